@@ -103,6 +103,9 @@ func (r *reader) checkCycles() {
 	trusts := map[string][]string{} // maps each role to the roles in its trust policy
 	lines := map[string]int{}
 	for _, a := range r.d.accounts {
+		if a.mirrored { // IAM accepts cycles; AssumeRole still rejects a chain that repeats a role
+			continue
+		}
 		for _, x := range a.roles {
 			key := roleKey(a.id, x.name)
 			lines[key] = x.line

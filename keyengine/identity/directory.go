@@ -38,7 +38,9 @@ type orgUnit struct {
 type account struct {
 	id, unit string
 	scps     []string
-	outside  bool // the account is not in the organization
+	outside  bool     // the account is not in the organization
+	mirrored bool     // the account is a copy of another emulator's IAM; see [Directory.Mirrored]
+	revoked  []string // IDs of access keys that are known but must be rejected
 	line     int
 	rootKeys []accessKey
 	managed  map[string]*policy.Attached
@@ -102,13 +104,14 @@ func (d *Directory) Digest() string {
 
 // Development reports whether the identity file permits the built-in development access keys. An
 // explicit developmentKeys setting wins. Otherwise, defining any access key disables them, unless
-// keepEnabled is set for a cluster that was created under the first release's rule.
+// keepEnabled is set for a cluster that was created under the first release's rule. The keys of
+// mirrored accounts do not count.
 func (d *Directory) Development(keepEnabled bool) bool {
 	if d != nil && d.development != nil {
 		return *d.development
 	}
 	_, _, _, keys := d.Counts()
-	return keepEnabled || keys == 0
+	return keepEnabled || keys == d.mirroredKeys()
 }
 
 // Counts returns the number of accounts, users, roles and access keys, for display.

@@ -107,12 +107,14 @@ func (r *reader) account(n *yaml.Node) {
 	}
 	r.Fields(n, "an account", strictyaml.Members{
 		"id": r.Text(&a.id), "name": func(*yaml.Node) {}, "unit": r.Text(&a.unit), "inOrganization": r.Bool(&inside),
-		"controlPolicies": r.names("controlPolicies", maxPolicies, &a.scps),
-		"root":            func(n *yaml.Node) { r.Fields(n, "root", strictyaml.Members{"accessKeys": r.accessKeys(&a.rootKeys)}) },
-		"policies":        later("policies", r.managedPolicy),
-		"groups":          later("groups", r.group),
-		"users":           later("users", r.user),
-		"roles":           later("roles", r.role),
+		"mirrored":          r.Bool(&a.mirrored),
+		"revokedAccessKeys": r.names("revokedAccessKeys", maxPerAccount, &a.revoked),
+		"controlPolicies":   r.names("controlPolicies", maxPolicies, &a.scps),
+		"root":              func(n *yaml.Node) { r.Fields(n, "root", strictyaml.Members{"accessKeys": r.accessKeys(&a.rootKeys)}) },
+		"policies":          later("policies", r.managedPolicy),
+		"groups":            later("groups", r.group),
+		"users":             later("users", r.user),
+		"roles":             later("roles", r.role),
 	})
 	a.outside = !inside
 	if len(a.id) != 12 || strings.Trim(a.id, "0123456789") != "" {

@@ -14,8 +14,18 @@ func (d *Directory) MayExist(partition, name string) bool {
 
 // Identify returns the unique ID of the user or role with the given ARN, and whether that principal
 // may exist. Principals of accounts outside the identity file are assumed to exist, as are all
-// principals if there is no file. Their ID is empty, as is the ID of a role session.
+// principals if there is no file, and unknown principals of mirrored accounts. Their ID is empty,
+// as is the ID of a role session.
 func (d *Directory) Identify(partition, name string) (id string, ok bool) {
+	if id, ok = d.identify(partition, name); ok {
+		return id, true
+	}
+	p, err := arn.ParsePrincipal(name)
+	return "", err == nil && p.Partition == partition && d.Mirrored(p.Account)
+}
+
+// identify is Identify without the exception for mirrored accounts.
+func (d *Directory) identify(partition, name string) (id string, ok bool) {
 	if d == nil {
 		return "", true
 	}
@@ -54,10 +64,11 @@ func (d *Directory) Identify(partition, name string) (id string, ok bool) {
 // users resolve.
 func (d *Directory) Principal(partition, name string) (*Caller, bool) {
 	p, err := arn.ParsePrincipal(name)
+	_, exists := d.identify(partition, name)
 	switch {
 	case err != nil:
 		return d.service(name)
-	case p.Partition != partition || !d.MayExist(partition, name):
+	case p.Partition != partition || !exists:
 		return nil, false
 	case p.Resource == "root":
 		return d.RootCaller(partition, p.Account), true

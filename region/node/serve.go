@@ -3,6 +3,7 @@ package node
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"time"
@@ -105,6 +106,10 @@ func fromFront(h http.Handler) http.Handler {
 // credentialLookup resolves an access key ID and session token for SigV4 verification.
 type credentialLookup = func(accessKeyID, token string, now time.Time) (sigv4.Credential, error)
 
+// errRevoked marks credentials that drop-in mode must not treat as unknown, because that would turn
+// a deleted role or access key into the root user.
+var errRevoked = fmt.Errorf("revoked: %w", sigv4.ErrUnknown)
+
 // credentials adapts the credential store to the SigV4 verifier.
 func credentials(keys *sessions.Store) credentialLookup {
 	return func(accessKeyID, token string, now time.Time) (sigv4.Credential, error) {
@@ -112,6 +117,8 @@ func credentials(keys *sessions.Store) credentialLookup {
 		switch {
 		case errors.Is(err, sessions.ErrExpired):
 			return sigv4.Credential{}, sigv4.ErrExpired
+		case errors.Is(err, sessions.ErrRevoked):
+			return sigv4.Credential{}, errRevoked
 		case err != nil:
 			return sigv4.Credential{}, sigv4.ErrUnknown
 		}
@@ -126,7 +133,7 @@ func credentials(keys *sessions.Store) credentialLookup {
 func acceptUnknown(lookup credentialLookup) credentialLookup {
 	return func(accessKeyID, token string, now time.Time) (sigv4.Credential, error) {
 		c, err := lookup(accessKeyID, token, now)
-		if errors.Is(err, sigv4.ErrUnknown) {
+		if errors.Is(err, sigv4.ErrUnknown) && !errors.Is(err, errRevoked) {
 			c, err = lookup(sigv4.DevelopmentAccessKeyID, "", now)
 			c.Unverified = true
 		} else if _, development := sigv4.DevelopmentAccountOf(accessKeyID); development {

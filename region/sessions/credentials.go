@@ -17,6 +17,8 @@ import (
 var (
 	ErrUnknown = errors.New("unknown access key or session token")
 	ErrExpired = errors.New("expired session token")
+	// ErrRevoked wraps ErrUnknown for credentials that the cluster recognizes but no longer accepts.
+	ErrRevoked = fmt.Errorf("revoked credentials: %w", ErrUnknown)
 )
 
 // Find returns the secret and caller for an access key. A session token, if given, must have been
@@ -26,10 +28,13 @@ func (k *Store) Find(accessKeyID, token string, now time.Time) (identity.Credent
 		return k.findSession(accessKeyID, token, now)
 	}
 	known, ok := k.findLongTerm(accessKeyID)
-	if !ok {
-		return identity.Credential{}, ErrUnknown
+	switch {
+	case ok:
+		return known, nil
+	case k.Directory().Revoked(accessKeyID):
+		return identity.Credential{}, ErrRevoked
 	}
-	return known, nil
+	return identity.Credential{}, ErrUnknown
 }
 
 // findLongTerm looks up an access key from the identity file, or a development key if enabled.
@@ -78,7 +83,7 @@ func (k *Store) findSession(accessKeyID, token string, now time.Time) (identity.
 		return known.Caller
 	})
 	if err != nil {
-		return identity.Credential{}, ErrUnknown
+		return identity.Credential{}, ErrRevoked
 	}
 	return identity.Credential{Secret: s.Secret, Caller: caller}, nil
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -155,6 +156,9 @@ func (k *Store) activate(next *snapshot) {
 	if next.development = dev.Work; dev.Work && dev.Why != "" {
 		k.config.Logger.Warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + dev.Why)
 	}
+	if !dev.Work { // anyone who could reach the endpoint was able to create a mirrored key
+		maps.DeleteFunc(next.keys, func(_ string, c identity.Credential) bool { return next.directory.Mirrored(c.Caller.Who.Account) })
+	}
 	k.current.Store(next)
 }
 
@@ -203,3 +207,6 @@ func (k *Store) State() State {
 
 // Directory returns the parsed active identity file, or nil if there is none.
 func (k *Store) Directory() *identity.Directory { return k.current.Load().directory }
+
+// AcceptsDevelopmentKeys reports whether the development access keys currently work.
+func (k *Store) AcceptsDevelopmentKeys() bool { return k.current.Load().development }

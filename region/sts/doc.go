@@ -1,5 +1,5 @@
-// Package sts serves the AWS Security Token Service (STS) operations GetCallerIdentity, AssumeRole
-// and GetSessionToken on the same endpoints as the KMS API.
+// Package sts serves the AWS Security Token Service (STS) operations GetCallerIdentity, AssumeRole,
+// AssumeRoleWithWebIdentity and GetSessionToken on the same endpoints as the KMS API.
 //
 //	h := sts.New(sts.Config{Verifier: verifier, Sessions: store, Partition: "aws", …})
 //	if sts.Matches(r) { h.ServeHTTP(w, r) }
@@ -8,7 +8,8 @@
 // requires permission from the role's trust policy and the caller's own policies. Session
 // credentials are valid on every node in every Region. Secrets never appear in logs or errors.
 //
-// Identity federation and MFA are not supported.
+// The signatures of web identity tokens are not verified, so the tokens are accepted only where the
+// development access keys are. SAML and MFA are not supported.
 //
 // A Handler is safe for concurrent use and starts no goroutines.
 package sts

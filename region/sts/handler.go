@@ -110,19 +110,21 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 	if r.Method != http.MethodPost && r.Method != http.MethodGet || r.URL.Path != "/" && r.URL.Path != "" {
 		return nil, &kmsapi.Error{Code: "InvalidAction", Message: "STS requests must use GET or POST with the path /.", Status: http.StatusNotFound}
 	}
-	signed, apiErr := h.config.Verifier.Verify(r, body)
-	if apiErr != nil {
-		return nil, apiErr
+	p, malformed := readParameters(r, body)
+	if malformed != nil || p.text("Action") != webIdentityAction { // a web identity has no access key
+		signed, apiErr := h.config.Verifier.Verify(r, body)
+		if apiErr != nil {
+			return nil, apiErr
+		}
+		var ok bool
+		if outcome.Caller, ok = signed.Identity.(*identity.Caller); !ok {
+			return nil, internalError()
+		}
 	}
-	caller, ok := signed.Identity.(*identity.Caller)
-	if !ok {
-		return nil, internalError()
+	if malformed != nil {
+		return nil, malformed
 	}
-	outcome.Caller = caller
-	p, apiErr := readParameters(r, body)
-	if apiErr != nil {
-		return nil, apiErr
-	}
+	caller := outcome.Caller
 	if v := p.text("Version"); v != version {
 		return nil, kmsapi.Errorf("NoSuchVersion", "The requested version (%s) is not valid, it must be %s.", truncate(v), version)
 	}
@@ -132,6 +134,8 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 		out = &getCallerIdentity{UserID: caller.Who.UserID, Account: caller.Who.Account, ARN: caller.Who.ARN}
 	case "AssumeRole":
 		out, apiErr = h.assumeRole(caller, p, outcome)
+	case webIdentityAction:
+		out, apiErr = h.assumeRoleWithWebIdentity(p, outcome)
 	case "GetSessionToken":
 		out, apiErr = h.getSessionToken(caller, p, outcome)
 	default:
@@ -170,13 +174,7 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 	}
 	outcome.Role, outcome.Seconds = &in, in.Seconds
 	now := h.config.Now()
-	moment := identity.RequestContext{
-		Partition: h.config.Partition, Region: h.config.Region, Now: now.UnixMilli(), Context: map[string][]string{"aws:SecureTransport": {"true"}},
-	}
-	if outcome.SourceIP != "" {
-		moment.Context["aws:SourceIp"] = []string{outcome.SourceIP}
-	}
-	session, apiErr := h.config.Sessions.Directory().AssumeRole(moment, caller, in)
+	session, apiErr := h.config.Sessions.Directory().AssumeRole(h.requestContext(now, outcome.SourceIP), caller, in)
 	if apiErr != nil {
 		return nil, apiErr
 	}
@@ -192,6 +190,17 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 		out.PackedPolicySize = &size
 	}
 	return out, nil
+}
+
+// requestContext returns the context in which a trust policy is evaluated.
+func (h *Handler) requestContext(now time.Time, sourceIP string) identity.RequestContext {
+	c := identity.RequestContext{
+		Partition: h.config.Partition, Region: h.config.Region, Now: now.UnixMilli(), Context: map[string][]string{"aws:SecureTransport": {"true"}},
+	}
+	if sourceIP != "" {
+		c.Context["aws:SourceIp"] = []string{sourceIP}
+	}
+	return c
 }
 
 // getSessionToken exchanges the long-term key of an IAM or root user for temporary credentials.

@@ -79,8 +79,9 @@ type errorResponse struct {
 	RequestID string   `xml:"RequestId"`
 }
 
-// WriteError writes an API error in the STS XML format.
+// WriteError writes an API error in the STS XML format, translating KMS error codes.
 func WriteError(w http.ResponseWriter, requestID string, f *kmsapi.Error) {
+	f = toSTSError(f)
 	out := errorResponse{Type: "Sender", Code: f.Code, Message: f.Message, RequestID: requestID}
 	if f.StatusCode() >= http.StatusInternalServerError {
 		out.Type = "Receiver"
@@ -101,7 +102,11 @@ func toSTSError(f *kmsapi.Error) *kmsapi.Error {
 	case kmsapi.UnrecognizedClientException:
 		code, status = "InvalidClientTokenId", http.StatusForbidden
 	case kmsapi.ExpiredTokenException:
-		code, status = "ExpiredToken", http.StatusForbidden
+		if status == 0 { // an expired web identity token has an explicit status and keeps this code
+			code, status = "ExpiredToken", http.StatusForbidden
+		}
+	case kmsapi.KMSInternalException:
+		code, status = "InternalFailure", http.StatusInternalServerError
 	case identity.AccessDenied:
 		status = http.StatusForbidden
 	}

@@ -1,0 +1,143 @@
+package identity
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/policy"
+)
+
+// InvalidIdentityToken is the STS error code for an unusable web identity token.
+const InvalidIdentityToken = "InvalidIdentityToken"
+
+// maxWebToken is STS's limit on the length of a web identity token.
+const maxWebToken = 20000
+
+// A WebToken holds the claims of an OpenID Connect ID token whose signature was not verified.
+type WebToken struct {
+	Issuer   string // iss, without https:// and a trailing slash
+	Subject  string // sub
+	Audience string // azp if present, and otherwise the first aud
+	claims   map[string]any
+}
+
+// ParseWebToken decodes a JSON Web Token and checks its validity period at now, in Unix
+// milliseconds. It does not verify the signature. Errors never include the token.
+func ParseWebToken(text string, now int64) (*WebToken, *kmsapi.Error) {
+	t := &WebToken{}
+	parts := strings.SplitN(text, ".", 4)
+	if len(text) > maxWebToken || len(parts) != 3 {
+		return nil, kmsapi.Errorf(InvalidIdentityToken, "The web identity token must be a JWT of three dot-separated parts and at most %d characters.", maxWebToken)
+	}
+	payload, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(strings.TrimSpace(parts[1]), "="))
+	if err != nil || json.Unmarshal(payload, &t.claims) != nil {
+		return nil, kmsapi.Errorf(InvalidIdentityToken, "The payload of the web identity token is not a base64url-encoded JSON object.")
+	}
+	for _, name := range []string{"iss", "sub", "aud"} {
+		if t.claim(name) == nil {
+			return nil, kmsapi.Errorf(InvalidIdentityToken, "Missing a required claim: %s", name)
+		}
+	}
+	expires, ok := t.claims["exp"].(float64)
+	notBefore, _ := t.claims["nbf"].(float64)
+	switch seconds := float64(now) / 1000; {
+	case !ok:
+		return nil, kmsapi.Errorf(InvalidIdentityToken, "Missing a required claim: exp")
+	case seconds >= expires:
+		return nil, &kmsapi.Error{Code: kmsapi.ExpiredTokenException, Status: 400, Message: "Token expired: the exp claim is in the past."}
+	case seconds < notBefore:
+		return nil, kmsapi.Errorf(InvalidIdentityToken, "The web identity token is not valid yet: the nbf claim is in the future.")
+	}
+	t.Issuer = strings.TrimSuffix(strings.TrimPrefix(t.claim("iss")[0], "https://"), "/")
+	t.Subject, t.Audience = t.claim("sub")[0], t.audiences()[0]
+	return t, nil
+}
+
+// claim returns the non-empty strings of a claim that is a string or a list.
+func (t *WebToken) claim(name string) (values []string) {
+	list, ok := t.claims[name].([]any)
+	if !ok {
+		list = []any{t.claims[name]}
+	}
+	for _, v := range list {
+		if s, _ := v.(string); s != "" {
+			values = append(values, s)
+		}
+	}
+	return values
+}
+
+// audiences returns the values of the aud condition key, for which IAM prefers the azp claim.
+func (t *WebToken) audiences() []string {
+	if azp := t.claim("azp"); azp != nil {
+		return azp
+	}
+	return t.claim("aud")
+}
+
+// addConditionKeys sets the keys ISSUER:CLAIM. As in IAM, other claims are not visible to policies.
+func (t *WebToken) addConditionKeys(values policy.Values) {
+	names := []string{"sub", "amr", "email"}
+	if strings.HasPrefix(t.Issuer, "token.actions.githubusercontent.com") {
+		names = append(names, "actor", "actor_id", "enterprise_id", "environment", "job_workflow_ref", "ref",
+			"repository", "repository_id", "repository_owner_id", "workflow")
+	}
+	for _, name := range names {
+		values.Set(t.Issuer+":"+name, t.claim(name)...)
+	}
+	values.Set(t.Issuer+":aud", t.audiences()...)
+	values.Set(t.Issuer+":oaud", t.claim("aud")...)
+}
+
+// Caller returns the token's subject as a caller in the account of the role that it wants to
+// assume.
+func (t *WebToken) Caller(partition, roleARN string) *Caller {
+	account, _, _ := parseRole(roleARN)
+	provider := t.Issuer
+	if provider != "accounts.google.com" && provider != "cognito-identity.amazonaws.com" { // built into IAM, so they have no ARN
+		provider = iamARN(partition, account, "oidc-provider/"+provider)
+	}
+	return &Caller{Who: policy.Principal{
+		Kind: policy.WebIdentity, Account: account, Provider: provider,
+		UserName: shorten(t.Subject), UserID: shorten(provider + ":" + t.Audience + ":" + t.Subject),
+	}}
+}
+
+// AssumeRoleWithWebIdentity validates a request and authorizes it by the role's trust policy alone.
+// The returned session does not have an access key or timestamps yet.
+func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in AssumeRole) (*Session, *kmsapi.Error) {
+	const action = "sts:AssumeRoleWithWebIdentity"
+	session, apiErr := in.check()
+	if apiErr != nil {
+		return nil, apiErr
+	}
+	id, name, ok := parseRole(in.RoleARN)
+	a, r := d.role(id, name)
+	if !ok || r == nil || r.arn(m.Partition, a) != in.RoleARN {
+		return nil, kmsapi.Errorf(AccessDenied, "Not authorized to perform %s: there is no role %s", action, shorten(in.RoleARN))
+	}
+	c, values := t.Caller(m.Partition, in.RoleARN), policy.Values{}
+	t.addConditionKeys(values)
+	values.Set("sts:RoleSessionName", in.SessionName)
+	for key, v := range m.Context {
+		values.Set(key, v...)
+	}
+	q := policy.Request{
+		Principal: &c.Who, Action: action, Region: m.Region, Now: m.Now, Context: values,
+		Resource: policy.Resource{ARN: in.RoleARN, Account: a.id, Tags: r.tags},
+	}
+	if !policy.Evaluate(&q, &policy.Policies{Resource: r.trust.Document}).Allowed {
+		return nil, kmsapi.Errorf(AccessDenied, "Not authorized to perform %s: the trust policy of %s does not allow provider %s with sub %q and aud %q",
+			action, in.RoleARN, shorten(c.Who.Provider), shorten(t.Subject), shorten(t.Audience))
+	}
+	session.Account, session.Role, session.RoleID = a.id, r.name, r.id
+	if apiErr := session.inherit(c, a, r, in.Seconds); apiErr != nil {
+		return nil, apiErr
+	}
+	if apiErr := a.checkSessionPolicies(in.PolicyARNs); apiErr != nil {
+		return nil, apiErr
+	}
+	return session, nil
+}

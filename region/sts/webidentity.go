@@ -1,0 +1,65 @@
+package sts
+
+import (
+	"encoding/xml"
+
+	"github.com/meridian-kms/meridian/keyengine/identity"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+const webIdentityAction = "AssumeRoleWithWebIdentity"
+
+type assumeRoleWithWebIdentity struct {
+	XMLName        xml.Name `xml:"AssumeRoleWithWebIdentityResult"`
+	Subject        string   `xml:"SubjectFromWebIdentityToken"`
+	Audience       string
+	Provider       string
+	AssumedRoleARN string `xml:"AssumedRoleUser>Arn"`
+	AssumedRoleID  string `xml:"AssumedRoleUser>AssumedRoleId"`
+	Credentials    credentials
+}
+
+func (x *assumeRoleWithWebIdentity) envelope(id string) any {
+	return newResponse(webIdentityAction, id, x)
+}
+
+// assumeRoleWithWebIdentity implements the operation for test tokens. Anyone can write such a
+// token, so it requires the development keys, which already make every caller a root user.
+func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (result, *kmsapi.Error) {
+	if !h.config.Sessions.AcceptsDevelopmentKeys() {
+		return nil, kmsapi.Errorf(identity.AccessDenied,
+			"Meridian does not verify web identity tokens, so it accepts them only where the development access keys work. Run `meridian status` to see why they are disabled.")
+	}
+	in := identity.AssumeRole{
+		RoleARN: p.text("RoleArn"), SessionName: p.text("RoleSessionName"), Policy: p.text("Policy"), PolicyARNs: p.list("PolicyArns", "arn"),
+	}
+	text, now := p.text("WebIdentityToken"), h.config.Now()
+	var apiErr *kmsapi.Error
+	if in.Seconds, apiErr = p.seconds(); apiErr != nil {
+		return nil, apiErr
+	}
+	if apiErr := p.rejectUnused(); apiErr != nil {
+		return nil, apiErr
+	}
+	token, apiErr := identity.ParseWebToken(text, now.UnixMilli())
+	if apiErr != nil {
+		return nil, apiErr
+	}
+	caller := token.Caller(h.config.Partition, in.RoleARN)
+	if caller.Who.Account != "" { // an audit record needs an account
+		outcome.Caller, outcome.Role, outcome.Seconds = caller, &in, in.Seconds
+	}
+	session, apiErr := h.config.Sessions.Directory().AssumeRoleWithWebIdentity(h.requestContext(now, outcome.SourceIP), token, in)
+	if apiErr != nil {
+		return nil, apiErr
+	}
+	issued, apiErr := h.issue(session, now, in.Seconds, 3600)
+	if apiErr != nil {
+		return nil, apiErr
+	}
+	outcome.Issued = &issued
+	return &assumeRoleWithWebIdentity{
+		Subject: token.Subject, Audience: token.Audience, Provider: caller.Who.Provider,
+		AssumedRoleARN: issued.Caller.Who.ARN, AssumedRoleID: issued.Caller.Who.UserID, Credentials: revealCredentials(issued),
+	}, nil
+}

@@ -165,6 +165,15 @@ softhsm: ## test CloudHSM key stores and PKCS #11 root keys with SoftHSM 2
 	@if command -v softhsm2-util && command -v cc; then CGO_ENABLED=1 $(GO) test -tags softhsm,pkcs11 ./region/hsm ./region/rootlock; \
 	else echo "softhsm: skipped, because SoftHSM 2 or a C compiler is not installed"; fi
 
+MOTO_VERSION := 5.1.22
+MOTO         := $(CURDIR)/bin/moto-$(MOTO_VERSION)
+
+.PHONY: stack
+stack: ## test serve --forward-to against moto, which micromamba installs from conda-forge
+	@if [ -x "$(MOTO)/bin/moto_server" ] || micromamba create -q -y -p "$(MOTO)" --override-channels -c conda-forge python=3.11 moto=$(MOTO_VERSION) flask=3.1.3 flask-cors=6.0.2; then \
+		MERIDIAN_MOTO="$(MOTO)/bin/moto_server" $(GO) test -count=1 -v -run '^TestStack$$' $(E2E); \
+	else echo "stack: skipped, because micromamba is missing or cannot install moto"; fi
+
 .PHONY: terraform
 terraform: ## run the key lifecycle under Terraform (set PLUGINS)
 	MERIDIAN_TERRAFORM_PLUGINS=$(PLUGINS) $(GO) test -count=1 -v -run '^TestTerraform' -timeout 40m $(E2E)

@@ -1,28 +1,31 @@
-# KMS by Meridian, every other service by moto, which needs no account. `make image && docker load -i bin/image/meridian.tar` makes the image.
+# One endpoint for a whole stack: Meridian serves KMS and STS, and forwards every other service to
+# moto. See docs/stack.md. Build the image with `make image && docker load -i bin/image/meridian.tar`.
 services:
-  kms:
+  meridian:
     image: meridian:latest
     ports: ["127.0.0.1:4566:4566"]
     read_only: true
-    environment: { PERSISTENCE: "1" }
+    environment:
+      MERIDIAN_FORWARD_TO: http://moto:5000
+      PERSISTENCE: "1" # keeps the KMS keys; moto keeps nothing across restarts
     volumes: ["kms:/var/lib/localstack"]
+    depends_on: [moto]
 
-  aws:
-    image: motoserver/moto
-    ports: ["127.0.0.1:5000:5000"]
+  moto:
+    image: motoserver/moto:5.1.22
 
   app:
     image: amazon/aws-cli
     command: kms create-key
     environment:
-      AWS_ENDPOINT_URL: http://aws:5000
-      AWS_ENDPOINT_URL_KMS: http://kms:4566
+      AWS_ENDPOINT_URL: http://meridian:4566
       AWS_REGION: us-east-1
       AWS_DEFAULT_REGION: us-east-1
-      AWS_ACCESS_KEY_ID: test
-      AWS_SECRET_ACCESS_KEY: test
+      # The built-in administrator. Unlike the root key "test", it can assume roles.
+      AWS_ACCESS_KEY_ID: AKIAMERIDIANADMIN000
+      AWS_SECRET_ACCESS_KEY: meridian-admin
     depends_on:
-      kms: { condition: service_healthy }
+      meridian: { condition: service_healthy }
 
 volumes:
   kms:

@@ -44,7 +44,10 @@ type Config struct {
 	// RequestID generates the ID of each incoming request. Nil means random UUIDs.
 	RequestID func() string
 	Console   http.Handler // serves /_meridian/console/, and /_meridian/ to browsers; may be nil
-	Log       *slog.Logger // repeated lines are rate-limited, so that clients cannot flood the log
+	// OtherServices serves requests for AWS services other than KMS and STS. If it is nil, they are
+	// rejected.
+	OtherServices http.Handler
+	Log           *slog.Logger // repeated lines are rate-limited, so that clients cannot flood the log
 	// Rules holds the fault rules, and Calls receives the request log. New creates them if they are nil.
 	Rules *rules.Set
 	Calls *rules.Log
@@ -74,6 +77,8 @@ type Door struct {
 	eventual     *eventual.Switch
 	queue        *httpserver.FairQueue
 	rotateNodes  atomic.Bool // rotate nodes on every request, so that clients can observe stale reads
+
+	otherServices http.Handler // nil rejects services other than KMS and STS
 }
 
 // timing holds the front door's intervals and timeouts.
@@ -96,6 +101,7 @@ func New(c Config) *Door {
 		timing: timing{probeInterval: 150 * time.Millisecond, reloadInterval: 250 * time.Millisecond, probeTimeout: time.Second, attemptTimeout: 6 * time.Second, keygenTimeout: 28 * time.Second, readyWait: 3 * time.Second, sticky: 100 * time.Millisecond},
 	}
 	d.initFaults(c)
+	d.otherServices = c.OtherServices
 	if d.newRequestID == nil {
 		d.newRequestID = uuid.NewString
 	}
@@ -232,9 +238,9 @@ func (d *Door) Handler(region string) http.Handler {
 		}
 		d.metrics.calls.WithLabelValues(to, strconv.Itoa(resp.Status)).Inc()
 		d.metrics.duration.WithLabelValues(to).Observe(time.Since(start).Seconds())
-		resp.write(w)
+		resp.writeFor(w, r)
 	})
-	return mux
+	return d.routeByService(mux)
 }
 
 // serveAPI routes, forwards and records one API request. It returns the target Region, or "" if the

@@ -22,7 +22,7 @@ func (d *Door) route(r *http.Request, region string) (*pool, *kmsapi.Error) {
 			region = host
 		}
 	}
-	if region == "" && !hasSignature(r) {
+	if region == "" && !hasSignature(r) && !sts.Matches(r) { // AssumeRoleWithWebIdentity is unsigned
 		return nil, kmsapi.Errorf(kmsapi.MissingAuthenticationTokenException, "Missing Authentication Token")
 	}
 	if region == "" {

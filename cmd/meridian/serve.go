@@ -28,6 +28,7 @@ import (
 func (a *app) serve() *cobra.Command {
 	var o clusterFlags
 	var dropIn bool
+	var upstream forwarding
 	var clock, ids string
 	listen := net.JoinHostPort(cluster.DefaultHost, strconv.Itoa(cluster.DefaultPort))
 	cmd := &cobra.Command{
@@ -94,7 +95,11 @@ and IDs.
 			if !o.Fleeting {
 				opts.Folder = a.data
 			}
-			c, err := inprocess.Start(cmd.Context(), func(dir string) (*cluster.Cluster, error) { return a.prepare(cmd, dir, &o) }, opts)
+			prepare, err := upstream.attach(cmd.Context(), a, &opts.Door, func(dir string) (*cluster.Cluster, error) { return a.prepare(cmd, dir, &o) })
+			if err != nil {
+				return err
+			}
+			c, err := inprocess.Start(cmd.Context(), prepare, opts)
 			if err != nil {
 				return err
 			}
@@ -102,6 +107,7 @@ and IDs.
 		},
 	}
 	o.register(cmd)
+	upstream.register(cmd)
 	cmd.Flags().BoolVar(&dropIn, "drop-in", false, "enable compatibility with LocalStack and local-kms")
 	cmd.Flags().StringVar(&clock, inprocess.FixedClock, "", "start Region time at this date or time, and freeze it except for clock advance")
 	cmd.Flags().StringVar(&ids, inprocess.FixedIDs, "", "seed string that makes the IDs of keys, key material, grants and requests reproducible")

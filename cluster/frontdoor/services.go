@@ -1,0 +1,53 @@
+package frontdoor
+
+import (
+	"encoding/json"
+	"net/http"
+	"strings"
+
+	"github.com/meridian-kms/meridian/internal/cluster/stack"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/sts"
+)
+
+// routeByService diverts requests for services other than KMS and STS before they reach mux, which
+// would redirect S3 keys that contain "//" and serve its own route for a bucket named "metrics".
+func (d *Door) routeByService(mux *http.ServeMux) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch service := stack.Service(r); {
+		case service == "kms" || service == sts.Service:
+			mux.ServeHTTP(w, r)
+		case service == "" && (d.otherServices == nil || isOwnRoute(mux, r)):
+			mux.ServeHTTP(w, r)
+		case d.otherServices == nil:
+			stack.Reject(w, r)
+		default:
+			d.otherServices.ServeHTTP(w, r)
+		}
+	})
+}
+
+// isOwnRoute reports whether a request that names no service is meant for the front door rather
+// than, for example, for a public S3 object.
+func isOwnRoute(mux *http.ServeMux, r *http.Request) bool {
+	if r.URL.Path == "/" || strings.HasPrefix(r.URL.Path, "/_meridian") {
+		return true
+	}
+	_, pattern := mux.Handler(r)
+	return pattern != "/"
+}
+
+// writeFor sends the response to req. The front door builds its errors in KMS's JSON format, which
+// STS clients cannot parse, so for them it converts an error to XML.
+func (r response) writeFor(w http.ResponseWriter, req *http.Request) {
+	var apiErr struct {
+		Code    string `json:"__type"`
+		Message string `json:"message"`
+	}
+	if r.Status < http.StatusBadRequest || !sts.Matches(req) || json.Unmarshal(r.Body, &apiErr) != nil {
+		r.write(w)
+		return
+	}
+	sts.WriteError(w, w.Header().Get(awsjson.RequestIDHeader), &kmsapi.Error{Code: apiErr.Code, Message: apiErr.Message, Status: r.Status})
+}

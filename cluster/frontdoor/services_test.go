@@ -1,0 +1,38 @@
+package frontdoor
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+func TestRouteByService(t *testing.T) {
+	const forwarded = "forwarded"
+	for _, tt := range []struct{ name, service, path, alone, forwarding string }{
+		{"IAM", "iam", "/", "--forward-to", forwarded},
+		{"a bucket named like a route", "s3", "/metrics", "--forward-to", forwarded},
+		{"an unclean S3 key", "s3", "/b/a//../c", "--forward-to", forwarded},
+		{"a public object", "", "/b/key", "MissingAuthenticationToken", forwarded},
+		{"health", "", "/_meridian/health", `"ok"`, `"ok"`},
+		{"KMS in a missing Region", "kms", "/", `"__type":"InvalidSignatureException"`, `"__type":"InvalidSignatureException"`},
+		{"STS in a missing Region", "sts", "/", "<Code>SignatureDoesNotMatch</Code>", "<Code>SignatureDoesNotMatch</Code>"},
+	} {
+		for i, want := range []string{tt.alone, tt.forwarding} {
+			c := Config{File: &layout.Cluster{Regions: []layout.Region{{Name: "us-east-1"}}}, Log: slog.New(slog.DiscardHandler)}
+			if i == 1 {
+				c.OtherServices = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(forwarded)) })
+			}
+			r, w := httptest.NewRequest(http.MethodGet, tt.path, nil), httptest.NewRecorder()
+			if tt.service != "" {
+				r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=test/20260101/ca-west-1/"+tt.service+"/aws4_request, SignedHeaders=host, Signature=0")
+			}
+			if New(c).Handler("").ServeHTTP(w, r); !strings.Contains(w.Body.String(), want) {
+				t.Errorf("%s, forwarding %t: got %d %.200s, want %s", tt.name, i == 1, w.Code, w.Body, want)
+			}
+		}
+	}
+}

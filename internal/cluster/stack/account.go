@@ -1,0 +1,117 @@
+package stack
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/meridian-kms/meridian/keyengine/identity"
+	"github.com/meridian-kms/meridian/keyengine/strictyaml"
+	"github.com/meridian-kms/meridian/region/sigv4"
+)
+
+// account is the mirrored account in the format of the identity file.
+type account struct {
+	ID       string   `yaml:"id"`
+	Mirrored bool     `yaml:"mirrored"`
+	Revoked  []string `yaml:"revokedAccessKeys,omitempty"`
+	Policies []entity `yaml:"policies,omitempty"`
+	Groups   []entity `yaml:"groups,omitempty"`
+	Users    []entity `yaml:"users,omitempty"`
+	Roles    []entity `yaml:"roles,omitempty"`
+}
+
+// entity is a policy, group, user or role. Only the fields of its kind are set.
+type entity struct {
+	Name        string            `yaml:"name"`
+	Path        string            `yaml:"path,omitempty"`
+	ID          string            `yaml:"id,omitempty"`
+	Document    string            `yaml:"document,omitempty"`
+	TrustPolicy string            `yaml:"trustPolicy,omitempty"`
+	MaxSeconds  int               `yaml:"maxSessionSeconds,omitempty"`
+	Tags        map[string]string `yaml:"tags,omitempty"`
+	Groups      []string          `yaml:"groups,omitempty"`
+	Policies    []string          `yaml:"policies,omitempty"`
+	Inline      []entity          `yaml:"inlinePolicies,omitempty"`
+	Boundary    string            `yaml:"permissionsBoundary,omitempty"`
+	Keys        []accessKey       `yaml:"accessKeys,omitempty"`
+}
+
+// accessKey is an access key in an IAM response or in the identity file.
+type accessKey struct {
+	ID     string `xml:"AccessKeyId" yaml:"id"`
+	Secret string `xml:"SecretAccessKey" yaml:"secret"`
+	Status string `yaml:"-"`
+}
+
+// validate returns the error that the identity file parser reports for a alone.
+func (a account) validate() error {
+	a.ID, a.Mirrored = sigv4.DevelopmentAccount, true
+	text, err := yaml.Marshal(map[string][]account{"accounts": {a}})
+	if err == nil {
+		_, err = identity.Parse(text)
+	}
+	return err
+}
+
+// replaceAccount replaces the mirrored account in an identity file with the result of update, and
+// keeps the rest of the file. text may be empty.
+func replaceAccount(text []byte, update func(previous account) (account, error)) ([]byte, error) {
+	decoded, err := strictyaml.Decode(text)
+	if err != nil {
+		return nil, err
+	}
+	var file yaml.Node
+	if err := yaml.Unmarshal([]byte(decoded), &file); err != nil {
+		return nil, err
+	}
+	if len(file.Content) == 0 {
+		file = yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{{Kind: yaml.MappingNode}}}
+	}
+	root := file.Content[0]
+	if root.Kind != yaml.MappingNode {
+		return nil, errors.New("the identity file must be a mapping")
+	}
+	accounts := field(root, "accounts")
+	if accounts == nil {
+		accounts = new(yaml.Node)
+		root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: "accounts"}, accounts)
+	}
+	accounts.Kind, accounts.Tag = yaml.SequenceNode, "" // the value may have been null
+	var previous account
+	at := slices.IndexFunc(accounts.Content, func(n *yaml.Node) bool {
+		id := field(n, "id")
+		return id != nil && id.Value == sigv4.DevelopmentAccount
+	})
+	if at < 0 {
+		at, accounts.Content = len(accounts.Content), append(accounts.Content, new(yaml.Node))
+	} else if accounts.Content[at].Decode(&previous) != nil || !previous.Mirrored {
+		return nil, fmt.Errorf("the identity file defines account %s, which would be overwritten: remove it from the file, and create its users and roles through IAM", sigv4.DevelopmentAccount)
+	}
+	next, err := update(previous)
+	if err != nil {
+		return nil, err
+	}
+	if err := accounts.Content[at].Encode(next); err != nil {
+		return nil, err
+	}
+	if text, err = yaml.Marshal(&file); err != nil {
+		return nil, err
+	}
+	if _, err := identity.Parse(text); err != nil {
+		return nil, fmt.Errorf("the identity file would become invalid: %w", err)
+	}
+	return text, nil
+}
+
+// field returns the value of a key in a YAML mapping, or nil.
+func field(mapping *yaml.Node, key string) *yaml.Node {
+	for i := 0; i+1 < len(mapping.Content); i += 2 {
+		if mapping.Content[i].Value == key {
+			return mapping.Content[i+1]
+		}
+	}
+	return nil
+}

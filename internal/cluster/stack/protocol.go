@@ -1,0 +1,89 @@
+package stack
+
+import (
+	"encoding/json"
+	"encoding/xml"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/meridian-kms/meridian/keyengine/canonical"
+	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/sigv4"
+	"github.com/meridian-kms/meridian/region/sts"
+)
+
+// Service returns the name of the AWS service that r addresses, or "" if r does not identify one.
+// It does not read the body or verify the signature.
+func Service(r *http.Request) string {
+	target, _, hasOperation := strings.Cut(r.Header.Get("X-Amz-Target"), ".")
+	if target == "TrentService" {
+		return "kms"
+	}
+	if service := sigv4.ScopeService(r); service != "" {
+		return service
+	}
+	switch {
+	case hasOperation && r.Header.Get("Authorization") == "": // such as Cognito's public operations
+		return target
+	case r.URL.Query().Has("AWSAccessKeyId"), strings.HasPrefix(r.Header.Get("Authorization"), "AWS "), // Signature Version 2
+		strings.HasPrefix(r.Header.Get("Content-Type"), "multipart/form-data"): // presigned POST
+		return "s3"
+	}
+	return ""
+}
+
+// Reject responds that Meridian does not provide the service that r addresses. Clients do not retry
+// the error.
+func Reject(w http.ResponseWriter, r *http.Request) {
+	reject(w, r, "UnsupportedService", fmt.Sprintf("Meridian provides only kms and %s, not %.64s. "+
+		"To use one endpoint for all services, run another emulator and start `meridian serve` with --forward-to URL (or set %s).",
+		sts.Service, Service(r), EnvVar))
+}
+
+// reject discards the request body and writes an error with status 400. A client that is cut off
+// during an upload would report a connection error and retry.
+func reject(w http.ResponseWriter, r *http.Request, code, message string) {
+	if r.Header.Get("Expect") == "" {
+		const maxDiscard = 64 << 20
+		_, _ = io.CopyN(io.Discard, httpserver.Stream(w, r), maxDiscard) // the response is the same after a read error
+	}
+	writeError(w, r, http.StatusBadRequest, code, message)
+}
+
+// writeError writes an error in the wire protocol of the service that r addresses.
+func writeError(w http.ResponseWriter, r *http.Request, status int, code, message string) {
+	var escaped strings.Builder
+	_ = xml.EscapeText(&escaped, []byte(message)) // a Builder cannot fail
+	fields := "<Code>" + code + "</Code><Message>" + escaped.String() + "</Message>"
+	object := map[string]string{"__type": code, "message": strings.ToValidUTF8(message, "?")}
+	id, contentType := uuid.NewString(), "text/xml"
+	var body []byte
+	switch service := Service(r); {
+	case r.Header.Get("Smithy-Protocol") == "rpc-v2-cbor":
+		w.Header().Set("Smithy-Protocol", "rpc-v2-cbor")
+		contentType, body = "application/cbor", canonical.Marshal(object)
+	case service == "s3" || service == "s3express" || service == "":
+		body = fmt.Appendf(nil, "<Error>%s<RequestId>%s</RequestId></Error>", fields, id)
+	case service == "ec2":
+		body = fmt.Appendf(nil, "<Response><Errors><Error>%s</Error></Errors><RequestID>%s</RequestID></Response>", fields, id)
+	case service == "route53" || service == "cloudfront" || isQuery(r):
+		body = fmt.Appendf(nil, "<ErrorResponse><Error><Type>Sender</Type>%s</Error><RequestId>%s</RequestId></ErrorResponse>", fields, id)
+	default: // the JSON and REST-JSON protocols
+		w.Header().Set("X-Amzn-Errortype", code)
+		contentType = "application/json"
+		body, _ = json.Marshal(object) // a string map always encodes
+	}
+	w.Header().Set("Content-Type", contentType)
+	w.Header().Set("X-Amzn-Requestid", id)
+	w.WriteHeader(status)
+	_, _ = w.Write(body) // fails only if the client has disconnected
+}
+
+// isQuery reports whether r uses the AWS query protocol.
+func isQuery(r *http.Request) bool {
+	return strings.HasPrefix(r.Header.Get("Content-Type"), "application/x-www-form-urlencoded") || r.URL.Query().Has("Action")
+}

@@ -49,6 +49,7 @@ type textCase struct {
 var textCases = map[string][]textCase{
 	"audit":           {{"", "CreateGrant"}, {"--failed", "CreateAlias"}},
 	"bench":           {{"--against SERVER --calls Encrypt --clients 1 --rounds 1 --turn 10ms", "Z9"}},
+	"calls":           {{"", `Z9\nforged`}},
 	"chaos":           {{"--running --schedule TEXTFILE", "Z9"}},
 	"check":           {{"RECORDING --report REPORT", "linearizable"}, {"HISTORY --report REPORT", `Z9\nforged`}},
 	"compare":         {{"SERVER --only policies --regions us-east-1,eu-west-1", "Z9"}},
@@ -66,6 +67,8 @@ var textCases = map[string][]textCase{
 	"loss":            {{"", "us-east-1"}},
 	"record start":    {{"HOSTILEPATH", "Z9"}},
 	"restore":         {{"HOSTILE --check", "Z9"}},
+	"rule add":        {{"error --error HOSTILE", "Z9"}, {"throttle --operation Sign --message HOSTILE", "throttle"}},
+	"rule remove":     {{"HOSTILE", "Z9"}},
 	"scenario run":    {{"SCENARIO", "Z9"}},
 	"seed from":       {{"SERVER NEWFILE --regions us-east-1", "Z9"}},
 	"serve":           {{"--seed-file TEXTFILE --listen 127.0.0.1:0", "Z9"}},
@@ -84,7 +87,7 @@ var noUserText = []string{
 	"force-promote", "front", "heal", "holder", "hsm", "hsm create", "hsm down", "hsm kmsuser",
 	"hsm up", "identity", "invite", "join", "keyring", "kill", "metrics", "metrics alerts",
 	"metrics dashboard", "metrics scrape-config", "node", "partition", "pause", "profile", "record",
-	"record stop", "recover-region", "remove", "replace", "restart", "resume", "scenario",
+	"record stop", "recover-region", "remove", "replace", "restart", "resume", "rule", "rule list", "scenario",
 	"scenario list", "scenario show", "seed", "sim", "start", "stop", "supervise", "sync",
 	"sync pause", "sync resume", "token", "unseal", "version", "xks-proxy", "xks-proxy set",
 }

@@ -14,9 +14,9 @@ import (
 func (a *app) heal() *cobra.Command {
 	return &cobra.Command{
 		Use:   "heal [A B]",
-		Short: "Remove injected network faults",
-		Long: `Removes the network faults between two Regions or nodes, or all faults if there are no
-arguments. The faults are gone when the command returns.`,
+		Short: "Remove injected network faults and fault rules",
+		Long: `Removes the network faults between two Regions or nodes. Without arguments, removes all
+network faults, fault rules and Region outages. The faults are gone when the command returns.`,
 		Example: `  meridian heal
   meridian heal us-east-1 eu-west-1`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -37,6 +37,11 @@ arguments. The faults are gone when the command returns.`,
 			if err := c.Heal(ctx, x, y); err != nil {
 				return err
 			}
+			if len(args) == 0 {
+				if err := a.removeRules(ctx, c); err != nil {
+					return err
+				}
+			}
 			a.note("healed")
 			if s, err := a.fetchStatus(ctx, c.Client()); err == nil {
 				a.noteStill("down", s.Nodes(view.Stopped, view.Failed))
@@ -49,6 +54,15 @@ arguments. The faults are gone when the command returns.`,
 			return a.faultsJSON(c)
 		}),
 	}
+}
+
+// removeRules removes all fault rules, including those of Regions stopped through the control API.
+func (a *app) removeRules(ctx context.Context, c *cluster.Cluster) error {
+	active, api := a.activeRules(ctx, c.Client())
+	if len(active) == 0 {
+		return nil
+	}
+	return api.Heal(ctx)
 }
 
 // noteStill lists the nodes or Regions that remain in a state that heal does not clear, such as

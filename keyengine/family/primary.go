@@ -68,10 +68,15 @@ func (d *decision) updatePrimary(c *UpdatePrimary) error {
 	if m == nil || m.Gone {
 		return reject(NoReplica)
 	}
-	if s := d.local.status(to); s == nil || s.Inc != m.Inc {
+	// A new primary has no statuses yet. Init is set until a replica first reports to any primary, so
+	// without it the replica's state is merely unknown, and the target decides (rule R4).
+	switch s := d.local.status(to); {
+	case s != nil && s.Inc == m.Inc:
+		if s.State != Enabled {
+			return &Rejection{Cause: TargetNotEnabled, State: s.State, Region: to}
+		}
+	case m.Init != nil:
 		return &Rejection{Cause: TargetNotEnabled, State: Creating, Region: to}
-	} else if s.State != Enabled {
-		return &Rejection{Cause: TargetNotEnabled, State: s.State, Region: to}
 	}
 	r := d.nextRecord()
 	r.Attempt++

@@ -30,6 +30,8 @@ type member struct {
 	lost      []family.MaterialID // key materials lost in a restore and not yet recovered
 	fenced    bool                // an operator has declared the Region lost at some point
 	rejoining bool                // returned after fencing, and not yet fully readmitted
+	restores  uint64              // number of times that the Region was restored
+	known     uint64              // restores of other Regions that it knew of at its last recovery response
 	logGap    bool                // the Region's log is truncated or unreadable
 }
 
@@ -83,6 +85,7 @@ func isMessage(operation string) bool {
 func (c *Checker) Restored(region string, kept *family.MemberState, peers []string, alone bool) {
 	c.restored = true
 	m := c.member(region)
+	m.restores++
 	if m.logGap = kept == nil; !m.logGap {
 		c.rollBack(m, *kept)
 	}

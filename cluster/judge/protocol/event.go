@@ -44,6 +44,8 @@ func (c *Checker) event(m *member, fromMessage bool, e family.Event) {
 		c.checkActivation(m)
 	case family.StatusReceived:
 		c.checkReceivedStatus(m, &e.Status)
+	case family.PeerHeard:
+		m.known = e.Known
 	case family.PrimaryResumed:
 		c.pruneUsed()
 	case family.AlarmRaised:

@@ -84,22 +84,35 @@ func (c *Checker) decrypts(m *member) {
 }
 
 // checkErasure checks that a Region did not erase the last copy of key material while the key still
-// exists. Two losses are allowed: in a split brain, clients may delete the materials that only one
-// side used, and after a restore, clients may delete the remaining copies before the restored
-// Region recovers them. Material that no Region holds is not checked again, even when a fenced
-// Region returns.
+// exists. Three losses are allowed: in a split brain, clients may delete the materials that only
+// one side used; after a restore, clients may delete the remaining copies before the restored
+// Region recovers them; and an orphan may trust a response that predates the primary's restore.
+// Material that no Region holds is not checked again, even when a fenced Region returns.
 func (c *Checker) checkErasure(m *member, before *family.MemberState, fromMessage bool) {
 	if len(m.local.Held) >= len(before.Held) || c.hasLogGaps() {
 		return
 	}
 	if !m.local.Shared.Ended && c.someLive(fromMessage) && (fromMessage || !c.split()) {
+		unavoidable := !fromMessage || c.resumedUnaware(m, before)
 		for _, id := range before.Held {
-			if slices.Contains(c.used, id) && !c.someHold(id) && (fromMessage || !c.wasLost(id)) {
+			if slices.Contains(c.used, id) && !c.someHold(id) && !(unavoidable && c.wasLost(id)) {
 				c.fail(NoSilentMaterialLoss, m, "erased the last copy of key material %s", short(id))
 			}
 		}
 	}
 	c.pruneUsed()
+}
+
+// resumedUnaware reports whether the orphan m just ended its recovery without knowing that another
+// Region had been restored. To m, that is the same as a restore just after it erased its material.
+func (c *Checker) resumedUnaware(m *member, before *family.MemberState) bool {
+	var restores uint64
+	for _, o := range c.members {
+		if o != m {
+			restores += o.restores
+		}
+	}
+	return before.Orphan && before.Suspended && !m.local.Suspended && m.known < restores
 }
 
 // wasLost reports whether some Region lost the key material in a restore and has not recovered it.

@@ -1,0 +1,171 @@
+package modelcheck
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// KMS operations whose races [Outcomes] can list.
+const (
+	Update    = "UpdatePrimaryRegion"
+	Replicate = "ReplicateKey"
+	Schedule  = "ScheduleKeyDeletion"
+	Cancel    = "CancelKeyDeletion"
+	Disable   = "DisableKey"
+	Enable    = "EnableKey"
+	Rotate    = "RotateKeyOnDemand"
+)
+
+// Create is the first call of every setup.
+const Create = "CreateKey"
+
+// Operations that only [Check] supports.
+const (
+	createExternal = "CreateExternalKey"
+	importMaterial = "ImportKeyMaterial"
+	deleteMaterial = "DeleteImportedKeyMaterial"
+	fence          = "FenceLost"
+	promote        = "ForcePromote"
+	backUp         = "Backup"
+	restore        = "Restore" // from the last backup, or to an empty log if there is none
+	isolate        = "Isolate" // in a setup: delay messages to the Region until the search starts
+)
+
+// Operations returns the KMS operations that [Outcomes] supports.
+func Operations() []string {
+	return []string{Update, Replicate, Schedule, Cancel, Disable, Enable, Rotate}
+}
+
+// TargetField returns the request field in which an operation names another Region, or "".
+func TargetField(operation string) string {
+	switch operation {
+	case Update:
+		return "PrimaryRegion"
+	case Replicate:
+		return "ReplicaRegion"
+	}
+	return ""
+}
+
+// Call is a KMS request or an operator's action on the modeled key.
+type Call struct {
+	Region    string `json:"region"`
+	Operation string `json:"operation"`
+	Target    string `json:"target,omitempty"` // the other Region that the call names
+	material  byte   // identifies imported key material
+}
+
+func (c Call) String() string {
+	text := c.Region + ": " + c.Operation
+	if c.Target != "" {
+		text += " " + c.Target
+	}
+	if c.material != 0 {
+		text += " material " + strconv.Itoa(int(c.material))
+	}
+	return text
+}
+
+// Response is the part of an API response that a race can affect.
+type Response struct {
+	Code     string `json:"code,omitempty"`     // error code; empty on success
+	Message  string `json:"message,omitempty"`  // one possible error message, with "…" for the key
+	KeyState string `json:"keyState,omitempty"` // for ScheduleKeyDeletion
+}
+
+// String returns the error code, or "ok" followed by any key state.
+func (r Response) String() string {
+	if r.Code != "" {
+		return r.Code
+	}
+	return strings.TrimSpace("ok " + r.KeyState)
+}
+
+// The modeled key.
+const (
+	account = "111122223333"
+	keyID   = "mrk-00000000000000000000000000000000"
+)
+
+func keyRef() keyengine.Ref { return keyengine.Ref{Account: account, KeyID: keyID} }
+
+// errorResponse converts an API error, replacing the modeled key's ID or ARN with a wildcard.
+func errorResponse(err *kmsapi.Error) Response {
+	message := err.Message
+	if before, after, found := strings.Cut(message, keyID); found {
+		before, _, _ = strings.Cut(before, "arn:")
+		message = before + "…" + after
+	}
+	return Response{Code: err.Code, Message: message}
+}
+
+// command returns the engine command for c in Region r.
+func (r *region) command(c Call) keyengine.Command {
+	id := new(keyID)
+	imported := family.MaterialID{c.material}
+	// Generated material is named after its origin, so that equal histories give equal states.
+	generated := keyengine.NewMaterial{ID: family.MaterialID{byte(len(r.key.Shared.Materials) + 1), byte(r.index), byte(r.life)}}
+	switch c.Operation {
+	case Create:
+		return keyengine.CreateKey{Request: &kmsapi.CreateKeyRequest{MultiRegion: new(true)}, KeyID: keyID, Material: generated}
+	case createExternal:
+		return keyengine.CreateKey{Request: &kmsapi.CreateKeyRequest{MultiRegion: new(true), Origin: new(kmsapi.OriginType(family.OriginExternal))}, KeyID: keyID}
+	case Update:
+		return keyengine.UpdatePrimaryRegion{Request: &kmsapi.UpdatePrimaryRegionRequest{KeyId: id, PrimaryRegion: &c.Target}}
+	case Replicate:
+		return keyengine.ReplicateKey{Request: &kmsapi.ReplicateKeyRequest{KeyId: id, ReplicaRegion: &c.Target}}
+	case Schedule:
+		return keyengine.ScheduleKeyDeletion{Request: &kmsapi.ScheduleKeyDeletionRequest{KeyId: id}}
+	case Cancel:
+		return keyengine.CancelKeyDeletion{Request: &kmsapi.CancelKeyDeletionRequest{KeyId: id}}
+	case Disable:
+		return keyengine.DisableKey{Request: &kmsapi.DisableKeyRequest{KeyId: id}}
+	case Enable:
+		return keyengine.EnableKey{Request: &kmsapi.EnableKeyRequest{KeyId: id}}
+	case Rotate:
+		return keyengine.RotateKeyOnDemand{Request: &kmsapi.RotateKeyOnDemandRequest{KeyId: id}, Material: generated}
+	case importMaterial:
+		request := &kmsapi.ImportKeyMaterialRequest{KeyId: id, ExpirationModel: new(kmsapi.ExpirationModelType("KEY_MATERIAL_DOES_NOT_EXPIRE"))}
+		if !slices.ContainsFunc(r.key.Shared.Materials, func(m family.Material) bool { return m.ID == imported }) {
+			request.ImportType = new(kmsapi.ImportType("NEW_KEY_MATERIAL"))
+		}
+		return keyengine.ImportKeyMaterial{Request: request, Material: keyengine.NewMaterial{ID: imported}}
+	case deleteMaterial:
+		return keyengine.DeleteImportedKeyMaterial{Request: &kmsapi.DeleteImportedKeyMaterialRequest{KeyId: id, KeyMaterialId: new(imported.String())}}
+	case fence:
+		return keyengine.FenceLost{Ref: keyRef(), Region: c.Target}
+	case promote:
+		return keyengine.ForcePromote{Ref: keyRef()}
+	}
+	panic("modelcheck: unsupported operation " + c.Operation)
+}
+
+// call returns the transition that c causes in r.
+func (r *region) call(c Call) *transition {
+	if r.calls[c] == nil {
+		r.calls[c] = r.decide(r.command(c), 0)
+	}
+	return r.calls[c]
+}
+
+// precheck returns the error with which r, the target of c, rejects the precheck, or nil.
+func (r *region) precheck(c Call) *transition {
+	t, known := r.prechecks[c.Operation]
+	if known {
+		return t
+	}
+	err := r.view.PrecheckPrimary(keyRef())
+	if c.Operation == Replicate {
+		err = r.view.PrecheckReplica(keyRef(), family.Init{})
+	}
+	if err != nil {
+		t = &transition{response: errorResponse(err)}
+	}
+	r.prechecks[c.Operation] = t
+	return t
+}

@@ -1,0 +1,187 @@
+package modelcheck
+
+import (
+	"fmt"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/canonical"
+	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/replication/relay"
+)
+
+// message is an interned replication request, or the response to one.
+type message struct {
+	id, from, to int
+	request      relay.Message
+	response     *relay.Answer // if not nil, the message is this response to request
+}
+
+// message interns a request or, if response is not nil, that response to it.
+func (m *model) message(request relay.Message, response *relay.Answer) *message {
+	request.ID, request.Patience = 0, 0
+	id := fmt.Sprintf("%s %s %d %T %s", request.From, request.To, request.Life, request.Body, canonical.Marshal(request.Body))
+	from, to := m.index(request.From), m.index(request.To)
+	if response != nil {
+		id += string(canonical.Marshal(response))
+		from, to = to, from
+	}
+	if m.messages[id] == nil {
+		m.messages[id] = &message{id: len(m.messages), from: from, to: to, request: request, response: response}
+	}
+	return m.messages[id]
+}
+
+func (m *message) String() string {
+	if m.response != nil {
+		return fmt.Sprintf("the response to a query of life %d, reporting key record %v", m.request.Life, m.response.Version)
+	}
+	switch body := m.request.Body.(type) {
+	case *family.ReceiveRecord:
+		return fmt.Sprintf("key record %v with %d key material(s)", body.Record.Version, len(body.Carried))
+	case *family.ReceiveStatus:
+		return fmt.Sprintf("status %d (%v)", body.Status.SV, body.Status.State)
+	}
+	return fmt.Sprintf("a message from life %d", m.request.Life)
+}
+
+// newRelay returns the Relay of a newly elected leader, with a link to one peer.
+func (r *region) newRelay(peer int) *relay.Relay {
+	return relay.New(r.name(), r.model.names[peer:peer+1], relayState{r}, 0)
+}
+
+// outboxKey identifies a peer, and the peer's state if anti-entropy has compared with it.
+type outboxKey struct {
+	peer     int
+	compared *region
+}
+
+// outbox returns the messages that a new leader of r sends to a peer. If compared is not nil, it
+// includes the repairs that anti-entropy finds for the peer in that state.
+func (r *region) outbox(peer int, compared *region) []*message {
+	key := outboxKey{peer, compared}
+	all, known := r.outboxes[key]
+	if known {
+		return all
+	}
+	peerName := r.model.names[peer]
+	events := []relay.Event{relay.Changed{keyRef()}}
+	if compared != nil {
+		theirs := relay.DescribeAll(peerName, r.name(), compared.families)
+		repairs := relay.Compared(r.name(), peerName, r.families, theirs, func(keyengine.Ref) bool { return true })
+		if len(repairs) == 0 {
+			r.outboxes[key] = r.outbox(peer, nil)
+			return r.outboxes[key]
+		}
+		events = append(events, relay.Mismatch{From: peerName, Families: repairs})
+	}
+	// The relay sends one message per key at a time, so acknowledge each to obtain the next. A query
+	// comes last.
+	for leader := r.newRelay(peer); len(events) > 0; {
+		work := leader.Step(0, events...)
+		events = nil
+		for _, m := range work.Messages {
+			switch body := m.Body.(type) {
+			case relay.Probe:
+				if r.life > 1 { // otherwise it tells the peer nothing new
+					all = append(all, r.model.message(*m, nil))
+				}
+				continue
+			case relay.Question:
+				all = append(all, r.model.message(*m, nil))
+				continue
+			case *family.ReceiveRecord:
+				all = append(all, r.model.message(*m, nil))
+				if len(body.Carried) > 0 {
+					bare, record := *m, *body
+					record.Carried, bare.Body = nil, &record
+					all = append(all, r.model.message(bare, nil))
+				}
+			default:
+				all = append(all, r.model.message(*m, nil))
+			}
+			events = append(events, &relay.Answer{From: peerName, ID: m.ID, Life: relayState{r}.Life(peerName), Version: r.key.Shared.Version})
+		}
+	}
+	r.outboxes[key] = all
+	return all
+}
+
+func (r *region) families(yield func(keyengine.Ref, *family.MemberState) bool) {
+	yield(keyRef(), r.key)
+}
+
+// deliver returns the transition that m causes in r. It stops at the first proposal that changes
+// the state. The message stays in the network, so a later delivery performs its remaining stages.
+func (r *region) deliver(m *message) *transition {
+	if r.deliveries[m] == nil {
+		r.deliveries[m] = r.receive(m)
+	}
+	return r.deliveries[m]
+}
+
+func (r *region) receive(m *message) *transition {
+	leader := r.newRelay(m.from)
+	events := []relay.Event{new(m.request)}
+	if m.response != nil {
+		leader.Track(m.request)
+		events = []relay.Event{m.response}
+	}
+	unchanged := new(transition)
+	for len(events) > 0 {
+		work := leader.Step(0, events...)
+		events = nil
+		for _, p := range work.Proposals {
+			if t := r.propose(p); t.to != nil {
+				return t
+			}
+			events = append(events, p.Outcome(nil))
+		}
+		for _, a := range work.Answers {
+			unchanged.sends = append(unchanged.sends, r.responses(m, a)...)
+		}
+		for _, next := range work.Messages {
+			if _, isRecord := next.Body.(*family.ReceiveRecord); isRecord && m.response != nil {
+				unchanged.sends = append(unchanged.sends, r.model.message(*next, nil)) // the response may have asked for it
+			}
+		}
+	}
+	// The relay filters key records by a state that may be older than the one that the log decides
+	// on, so the engine must be safe without the filter.
+	if record, ok := m.request.Body.(*family.ReceiveRecord); ok && m.response == nil {
+		if t := r.propose(&relay.Proposal{Command: *record, By: keyengine.Sender{Region: m.request.From, Life: m.request.Life}}); t.to != nil {
+			return t
+		}
+	}
+	return unchanged
+}
+
+func (r *region) propose(p *relay.Proposal) *transition {
+	var materials []keyengine.NewMaterial
+	for _, id := range p.Carried() {
+		materials = append(materials, keyengine.NewMaterial{ID: id})
+	}
+	return r.decide(p.Engine(materials), 0)
+}
+
+// responses converts the relay's response to m into messages. A key record that is piggybacked on
+// an acknowledgment becomes a message of its own.
+func (r *region) responses(m *message, a *relay.Answer) (all []*message) {
+	if _, isProbe := m.request.Body.(relay.Probe); isProbe || a.Code != relay.OK {
+		return nil
+	}
+	if !m.isQuery() && a.Record != nil {
+		all = append(all, r.model.message(relay.Message{From: a.From, To: a.To, Life: a.Life, Ref: keyRef(), Body: a.Record}, nil))
+		a.Record = nil
+	}
+	a.Inc, a.SV = family.Version{}, 0 // the relay ignores them, and they would only multiply messages
+	return append(all, r.model.message(m.request, a))
+}
+
+// isQuery reports whether m is a recovery query or the response to one.
+func (m *message) isQuery() bool {
+	_, ok := m.request.Body.(relay.Question)
+	return ok
+}
+
+// isAck reports whether m is a response that never changes its receiver's state.
+func (m *message) isAck() bool { return m.response != nil && !m.isQuery() }

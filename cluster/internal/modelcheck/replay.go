@@ -1,0 +1,312 @@
+package modelcheck
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/family"
+)
+
+// A scenario cannot deliver individual messages, so a trace of the exhaustive search cannot be
+// exported as it is. This file runs a second, much smaller search whose steps are the things that a
+// scenario can force on a real cluster, and finds the cheapest schedule for each outcome.
+
+// linkMode is how a scenario currently controls replication.
+type linkMode uint8
+
+const (
+	flowing linkMode = iota // no delay; the Regions have converged
+	held                    // a long lag holds every message, and each link can be opened separately
+	paused                  // a clock advance has made the held messages due, so replication is paused
+)
+
+// holdLag is longer than any run of an exported scenario.
+const holdLag = "1h"
+
+// Costs of replay steps. Steps that move the clock are the last resort, since a cluster's clock
+// cannot be moved back.
+const (
+	costStep       = 2
+	costConverge   = 1
+	costNoPrecheck = 5
+	costClock      = 100
+)
+
+// replayKey identifies a state of the replay search. It needs no network, because a link always
+// delivers its sender's current state.
+type replayKey struct {
+	regions regions
+	calls   [MaxCalls]progress
+	mode    linkMode
+}
+
+// replay is a replay state together with the last step of the schedule that leads to it.
+type replay struct {
+	replayKey
+	parent    *replay
+	cost      int
+	responses [MaxCalls]Response
+	timeout   bool
+	trace     string   // description of the last step
+	lines     []string // the last step in the scenario language
+}
+
+func (p *replay) next(cost int) *replay {
+	return &replay{replayKey: p.replayKey, parent: p, cost: p.cost + cost, responses: p.responses, timeout: p.timeout}
+}
+
+func (p *replay) emit(format string, args ...any) {
+	p.lines = append(p.lines, fmt.Sprintf(format, args...))
+}
+
+// hold stops messages from flowing freely.
+func (p *replay) hold() {
+	if p.mode == flowing {
+		p.mode = held
+		p.emit("lag all " + holdLag)
+	}
+}
+
+// findReplays sets the scenario and trace of each outcome that a scenario can reproduce. It uses
+// Dijkstra's algorithm with a bucket queue.
+func (x *search) findReplays(ctx context.Context) error {
+	byCost := [][]*replay{{{replayKey: replayKey{regions: x.initial.regions}}}}
+	visited := map[replayKey]bool{}
+	for cost, missing := 0, len(x.outcomes); cost < len(byCost) && missing > 0 && len(visited) < x.MaxStates; cost++ {
+		for _, p := range byCost[cost] {
+			if visited[p.replayKey] {
+				continue
+			}
+			visited[p.replayKey] = true
+			if p.mode == flowing && x.allDone(p.calls) && x.nextStep(&p.regions) == nil {
+				text := x.outcomeText(p.calls, x.keys(&p.regions))
+				o := x.outcomes[text]
+				if o == nil {
+					return fmt.Errorf("the exhaustive search missed the reachable outcome %q", text)
+				}
+				if o.Scenario == "" {
+					x.export(o, p)
+					missing--
+				}
+			}
+			for _, next := range x.replaySteps(p) {
+				for len(byCost) <= next.cost {
+					byCost = append(byCost, nil)
+				}
+				byCost[next.cost] = append(byCost[next.cost], next)
+			}
+		}
+		byCost[cost] = nil
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// replaySteps returns the successors of p.
+func (x *search) replaySteps(p *replay) []*replay {
+	steps := []*replay{x.replayConverge(p), x.replayTimeout(p), x.replayExpiry(p)}
+	for i := range x.Calls {
+		if !p.calls[i].done() {
+			steps = append(steps, x.replayCall(p, i)...)
+		}
+	}
+	for from := range x.Regions {
+		for to := range x.Regions {
+			if from != to && p.mode == held {
+				steps = append(steps, x.replayLink(p, from, to), x.replayAppearance(p, from, to))
+			}
+		}
+	}
+	return slices.DeleteFunc(steps, func(next *replay) bool { return next == nil })
+}
+
+// replayCall makes call i. If the precheck would reject it, there is a second successor in which
+// the target does not respond.
+func (x *search) replayCall(p *replay, i int) []*replay {
+	c := x.Calls[i]
+	finish := func(next *replay, e edge) *replay {
+		t := e.transition
+		if t.to != nil {
+			next.regions[t.to.index] = t.to
+		}
+		next.calls[i], next.responses[i], next.trace = progress(t.response.String()), t.response, x.describe(e)
+		next.lines = append(next.lines, requestLines(c, t.response)...)
+		return next
+	}
+	local := edge{call: &c, transition: p.regions[x.model.index(c.Region)].call(c)}
+	var rejection *transition
+	if p.mode != paused && x.needsPrecheck(&p.regions, c) {
+		rejection = p.regions[x.model.index(c.Target)].precheck(c)
+	}
+	next := p.next(costStep)
+	next.hold()
+	if rejection == nil {
+		return []*replay{finish(next, local)}
+	}
+	silent := p.next(costNoPrecheck)
+	silent.hold()
+	silent.emit("sync pause %s", c.Target)
+	finish(silent, local).emit("sync resume %s", c.Target)
+	silent.trace += ", with no response to the precheck"
+	return []*replay{finish(next, edge{call: &c, transition: rejection, prechecked: true}), silent}
+}
+
+// replayLink opens one direction of a link until the receiver has caught up.
+func (x *search) replayLink(p *replay, from, to int) *replay {
+	next := p.next(costStep)
+	var events []family.Event
+	for changed := true; changed; {
+		changed = false
+		for _, m := range p.regions[from].outbox(to, nil) {
+			if t := next.regions[to].deliver(m); t.to != nil {
+				next.regions[to], events, changed = t.to, append(events, t.events...), true
+				break
+			}
+		}
+	}
+	if next.regions == p.regions {
+		return nil
+	}
+	sender, receiver := x.Regions[from], x.Regions[to]
+	next.trace = fmt.Sprintf("%s: receives the updates from %s%s", receiver, sender, eventNames(events))
+	next.emit("lag all 0s %s -> %s", sender, receiver)
+	next.emit("wait until %s has caught up with %s in $key", receiver, sender)
+	next.emit("lag all %s %s -> %s", holdLag, sender, receiver)
+	return next
+}
+
+// replayAppearance delivers a new replica's key record without its key material.
+func (x *search) replayAppearance(p *replay, from, to int) *replay {
+	outbox := p.regions[from].outbox(to, nil)
+	if len(outbox) == 0 || p.regions[to].key.Live() {
+		return nil
+	}
+	t := p.regions[to].deliver(outbox[0])
+	if t.to == nil || t.to.key.State != family.Creating {
+		return nil
+	}
+	next, sender, receiver := p.next(costStep+1), x.Regions[from], x.Regions[to]
+	next.regions[to] = t.to
+	next.trace = fmt.Sprintf("%s: receives the key record from %s, but no key material%s", receiver, sender, eventNames(t.events))
+	next.emit("lag appearance 0s %s -> %s", sender, receiver)
+	next.emit("wait until %s $key is Creating", receiver)
+	next.emit("lag appearance %s %s -> %s", holdLag, sender, receiver)
+	return next
+}
+
+// replayConverge releases all messages.
+func (x *search) replayConverge(p *replay) *replay {
+	if p.mode == flowing {
+		return nil
+	}
+	next := p.next(costConverge)
+	var events []family.Event
+	for t := x.nextDelivery(&next.regions, -1); t != nil; t = x.nextDelivery(&next.regions, -1) {
+		next.regions[t.to.index] = t.to
+		for _, e := range t.events {
+			switch e.(type) {
+			case family.RecordAccepted, family.StatusReceived: // too frequent to be informative
+			default:
+				events = append(events, e)
+			}
+		}
+	}
+	next.mode, next.trace = flowing, "the Regions converge"+eventNames(events)
+	next.emit("lag instant")
+	if p.mode == paused {
+		next.emit("sync resume")
+	}
+	next.emit("wait until converged")
+	return next
+}
+
+// fireAll fires a timer in every Region in which it has an effect.
+func (x *search) fireAll(p *replay, which timer) (fired bool) {
+	for t := x.nextTimer(&p.regions, which); t != nil; t = x.nextTimer(&p.regions, which) {
+		if p.trace != "" {
+			p.trace += "; "
+		}
+		p.regions[t.to.index], fired = t.to, true
+		p.trace += x.describe(edge{timer: which, transition: t})
+	}
+	return fired
+}
+
+// replayTimeout lets a handoff time out. A lag extends the timeout, so a pause has to replace it.
+func (x *search) replayTimeout(p *replay) *replay {
+	next := p.next(costClock)
+	if !x.fireAll(next, handoffTimesOut) {
+		return nil
+	}
+	next.mode, next.timeout = paused, true
+	next.emit("sync pause")
+	next.emit("lag instant")
+	next.emit("clock advance %v", 2*handoffTimeout)
+	return next
+}
+
+// replayExpiry ends all waiting periods, which also times out any handoff.
+func (x *search) replayExpiry(p *replay) *replay {
+	next := p.next(costClock)
+	if x.fireAll(next, handoffTimesOut) {
+		next.timeout, next.cost = true, next.cost+costClock
+	}
+	if !x.fireAll(next, waitingPeriodEnds) {
+		return nil
+	}
+	if p.mode == flowing {
+		next.hold()
+	} else {
+		next.mode = paused
+		next.emit("sync pause")
+	}
+	next.emit("clock advance 30d")
+	return next
+}
+
+// requestLines returns the scenario lines that make a call and expect its response.
+func requestLines(c Call, r Response) []string {
+	if c.Operation == Create {
+		return []string{"in " + c.Region + " CreateKey MultiRegion=true", "save $key = KeyMetadata.KeyId"}
+	}
+	lines := []string{fmt.Sprintf("in %s %s KeyId=$key", c.Region, c.Operation)}
+	if field := TargetField(c.Operation); field != "" {
+		lines[0] += " " + field + "=" + c.Target
+	}
+	switch {
+	case r.Code != "":
+		lines = append(lines, fmt.Sprintf("expect error %s saying %q", r.Code, r.Message))
+	case r.KeyState != "":
+		lines = append(lines, "expect KeyState = "+r.KeyState)
+	}
+	return lines
+}
+
+// export replaces o's trace with the schedule that ends in last, and writes it as a scenario.
+func (x *search) export(o *Outcome, last *replay) {
+	var steps []*replay
+	for p := last; p.parent != nil; p = p.parent {
+		steps = append(steps, p)
+	}
+	lines := []string{"title Race outcome: " + o.Text, "regions " + strings.Join(x.Regions, " "), ""}
+	for _, c := range x.Setup {
+		lines = append(append(lines, requestLines(c, Response{})...), "wait until converged")
+	}
+	o.Responses, o.Timeout, o.Trace = last.responses[:len(x.Calls)], last.timeout, nil
+	for _, p := range slices.Backward(steps) {
+		o.Trace = append(o.Trace, p.trace)
+		lines = append(append(lines, "", "# "+p.trace), p.lines...)
+	}
+	lines = append(lines, "")
+	for _, k := range o.Keys {
+		lines = append(lines, strings.TrimSpace(fmt.Sprintf("wait until %s $key is %s %s", k.Region, k.State, k.Role)))
+		if k.State != Missing {
+			lines = append(lines, fmt.Sprintf("wait until %s $key rotations %d", k.Region, k.Rotations))
+		}
+	}
+	o.Scenario = strings.Join(lines, "\n") + "\n"
+}

@@ -1,0 +1,264 @@
+package modelcheck
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/family"
+)
+
+// Bounds of a search.
+const (
+	MaxRegions = 4
+	MaxCalls   = 4
+	// MaxStates is the default state limit, which keeps a search well within 1 GiB.
+	MaxStates = 100_000
+)
+
+// ErrStateLimit is returned by a search that is too large to complete.
+var ErrStateLimit = errors.New("the search reached its state limit")
+
+// Config describes one search.
+type Config struct {
+	Regions []string
+	Setup   []Call // made one at a time before the search; the first creates the key
+	Calls   []Call // made concurrently, once each
+	Ordered bool   // each of Calls waits for the previous one
+
+	// Alphabet and Budget add every sequence of up to Budget calls from Alphabet.
+	Alphabet []Call
+	Budget   int
+
+	Expiry    bool // waiting periods may end at any step
+	MaxStates int  // 0 means the constant MaxStates
+}
+
+// Violation is a counterexample to an invariant or to convergence.
+type Violation struct {
+	Finding string
+	Trace   []string // a shortest sequence of steps after the setup
+}
+
+func (v *Violation) Error() string {
+	return strings.Join(append([]string{"violation of " + v.Finding + ", after:"}, v.Trace...), "\n  ")
+}
+
+// Check visits every reachable state and returns their number. The error is a [*Violation] if the
+// protocol is wrong, and wraps [ErrStateLimit] if the search is incomplete.
+func Check(ctx context.Context, c Config) (states int, err error) {
+	x := newSearch(c)
+	err = x.run(ctx)
+	return len(x.edges), err
+}
+
+// search is a breadth-first search in progress.
+type search struct {
+	Config
+	model     *model
+	initial   *state
+	queue     []*state                  // the state with edge i is queue[i], or nil once expanded
+	edges     []edge                    // how each state was first reached
+	visited   map[stateKey][][]*message // the networks with which each state was reached
+	quiescent map[convergenceKey]bool   // states that are known to converge
+	outcomes  map[string]*Outcome       // by Outcome.Text
+	violation string                    // the first finding
+	trace     []string                  // the steps that lead to violation
+}
+
+// stateKey identifies a state without its network.
+type stateKey struct {
+	convergenceKey
+	backups regions
+	calls   [MaxCalls]progress
+	spent   int
+}
+
+// edge is a step from the state with index parent: a call, a delivery, or else a timer.
+type edge struct {
+	parent     int // -1 for the initial state
+	call       *Call
+	message    *message
+	timer      timer
+	transition *transition // nil when a call starts its precheck
+	prechecked bool        // the call's target rejected it
+}
+
+func newSearch(c Config) *search {
+	c.MaxStates = cmp.Or(c.MaxStates, MaxStates)
+	return &search{
+		Config: c, model: &model{names: c.Regions, regions: map[string]*region{}, messages: map[string]*message{}},
+		visited: map[stateKey][][]*message{}, quiescent: map[convergenceKey]bool{}, outcomes: map[string]*Outcome{},
+	}
+}
+
+func (x *search) run(ctx context.Context) (err error) {
+	if len(x.Regions) > MaxRegions || len(x.Calls) > MaxCalls {
+		return fmt.Errorf("%d calls in %d Regions exceed the limit of %d calls in %d Regions", len(x.Calls), len(x.Regions), MaxCalls, MaxRegions)
+	}
+	if x.initial, err = x.initialState(); err != nil {
+		return err
+	}
+	x.visit(*x.initial, edge{parent: -1})
+	for i := 0; i < len(x.queue) && x.violation == ""; i++ {
+		if len(x.queue) > x.MaxStates {
+			return fmt.Errorf("%w of %d", ErrStateLimit, x.MaxStates)
+		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		x.expand(x.queue[i], i)
+		x.queue[i] = nil
+	}
+	if x.violation != "" {
+		return &Violation{x.violation, x.trace}
+	}
+	return nil
+}
+
+// expand visits the successors of s, which has the given index.
+func (x *search) expand(s *state, index int) {
+	for i := range x.Calls {
+		if !s.calls[i].done() && (!x.Ordered || i == 0 || s.calls[i-1].done()) {
+			x.expandCall(*s, index, i)
+		}
+	}
+	for i := 0; i < len(x.Alphabet) && s.spent < x.Budget; i++ {
+		next := *s
+		next.spent++
+		if t := x.perform(&next, x.Alphabet[i]); next.regions != s.regions || next.backups != s.backups {
+			x.visit(next, edge{parent: index, call: &x.Alphabet[i], transition: t})
+		}
+	}
+	take := func(e edge) {
+		if e.transition.to != nil {
+			next := *s
+			x.apply(&next, e.transition)
+			x.visit(next, e)
+		}
+	}
+	for _, m := range s.network {
+		take(edge{parent: index, message: m, transition: s.regions[m.to].deliver(m)})
+	}
+	for _, r := range s.regions[:len(x.Regions)] {
+		for t := range timerCount {
+			if t != waitingPeriodEnds || x.Expiry {
+				take(edge{parent: index, timer: t, transition: r.fire(t)})
+			}
+		}
+	}
+}
+
+// expandCall visits the states in which call i has taken its next step. Like a real node, a Region
+// prechecks only calls that it would accept, and proceeds if the target does not respond.
+func (x *search) expandCall(s state, index, i int) {
+	c := &x.Calls[i]
+	if s.calls[i] == notStarted && x.needsPrecheck(&s.regions, *c) {
+		s.calls[i] = prechecking
+		x.visit(s, edge{parent: index, call: c})
+		return
+	}
+	if s.calls[i] == prechecking {
+		if t := s.regions[x.model.index(c.Target)].precheck(*c); t != nil {
+			s.calls[i] = progress(t.response.String())
+			x.visit(s, edge{parent: index, call: c, transition: t, prechecked: true})
+		}
+	}
+	t := x.perform(&s, *c)
+	s.calls[i] = progress(t.response.String())
+	x.visit(s, edge{parent: index, call: c, transition: t})
+}
+
+func (x *search) needsPrecheck(at *regions, c Call) bool {
+	return TargetField(c.Operation) != "" && at[x.model.index(c.Region)].call(c).response.Code == ""
+}
+
+// visit queues s, which was reached by e, unless a visited state subsumes it.
+func (x *search) visit(s state, e edge) {
+	if x.violation != "" {
+		if x.trace == nil {
+			x.trace = x.describePath(e)
+		}
+		return
+	}
+	s.network = slices.DeleteFunc(x.send(&s.regions, s.network), func(m *message) bool { return x.obsolete(&s, m) })
+	slices.SortFunc(s.network, func(a, b *message) int { return cmp.Compare(a.id, b.id) })
+	key := stateKey{convergenceKey{s.regions, s.checker.Fingerprint()}, s.backups, s.calls, s.spent}
+	for _, network := range x.visited[key] {
+		if isSubset(s.network, network) {
+			return
+		}
+	}
+	s.network = slices.Clone(s.network) // releases the unused capacity
+	x.visited[key] = append(x.visited[key], s.network)
+	x.queue, x.edges = append(x.queue, new(s)), append(x.edges, e)
+	switch quiescent := x.checkConvergence(s); {
+	case x.violation != "":
+		x.trace = append(x.describePath(e), "all messages in flight are lost, and the Regions try to converge")
+	case quiescent && len(x.Calls) > 0 && x.allDone(s.calls):
+		x.recordOutcome(&s, e)
+	}
+}
+
+func (x *search) allDone(calls [MaxCalls]progress) bool {
+	return !slices.ContainsFunc(calls[:len(x.Calls)], func(p progress) bool { return !p.done() })
+}
+
+// isSubset reports whether one sorted set is contained in another.
+func isSubset(part, whole []*message) bool {
+	for _, m := range whole {
+		if len(part) > 0 && part[0] == m {
+			part = part[1:]
+		}
+	}
+	return len(part) == 0
+}
+
+// path returns the edges from the initial state up to and including last.
+func (x *search) path(last edge) (edges []edge) {
+	for e := last; e.parent >= 0; e = x.edges[e.parent] {
+		edges = append(edges, e)
+	}
+	slices.Reverse(edges)
+	return edges
+}
+
+func (x *search) describePath(last edge) []string {
+	lines := []string{}
+	for _, e := range x.path(last) {
+		lines = append(lines, x.describe(e))
+	}
+	return lines
+}
+
+func (x *search) describe(e edge) string {
+	t := e.transition
+	switch {
+	case t == nil:
+		return fmt.Sprintf("%v starts its precheck", e.call)
+	case e.prechecked:
+		return fmt.Sprintf("%v → %v, from the precheck in %s", e.call, t.response, e.call.Target)
+	case e.call != nil:
+		return fmt.Sprintf("%v → %v", e.call, t.response)
+	case e.message != nil:
+		return fmt.Sprintf("%s: receives %v from %s%s", t.to.name(), e.message, x.Regions[e.message.from], eventNames(t.events))
+	}
+	return fmt.Sprintf("%s: %v%s", t.to.name(), e.timer, eventNames(t.events))
+}
+
+// eventNames formats events as a parenthesized suffix, leaving out the ubiquitous StatusAdvanced.
+func eventNames(events []family.Event) string {
+	var names []string
+	for _, e := range events {
+		if _, routine := e.(family.StatusAdvanced); !routine {
+			names = append(names, family.EventName(e))
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(names, ", ") + ")"
+}

@@ -1,0 +1,163 @@
+package modelcheck
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// calls parses a list such as "A create; A replicate B; B import 1".
+func calls(text string) (all []Call) {
+	operations := map[string]string{
+		"create": Create, "create-external": createExternal, "replicate": Replicate, "update": Update,
+		"schedule": Schedule, "cancel": Cancel, "disable": Disable, "rotate": Rotate, "import": importMaterial,
+		"erase": deleteMaterial, "fence": fence, "promote": promote, "backup": backUp, "restore": restore, "isolate": isolate,
+	}
+	for one := range strings.SplitSeq(text, ";") {
+		words := strings.Fields(one)
+		c := Call{Region: SuiteRegions()[words[0][0]-'A'], Operation: operations[words[1]]}
+		if len(words) > 2 && words[2] >= "A" {
+			c.Target = SuiteRegions()[words[2][0]-'A']
+		} else if len(words) > 2 {
+			c.material = words[2][0] - '0'
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// inBoth returns the listed calls in both A and B. "peer" stands for the other of the two.
+func inBoth(text string) []Call {
+	in := func(self, peer string) []Call {
+		return calls(self + strings.NewReplacer(";", ";"+self, "peer", peer).Replace(text))
+	}
+	return append(in("A ", "B"), in("B ", "A")...)
+}
+
+func check(t *testing.T, configs ...Config) {
+	t.Helper()
+	total, largest := 0, 0
+	for i, c := range configs {
+		states, err := Check(t.Context(), c)
+		if err != nil {
+			t.Fatalf("%v\nsetup %v\ncalls %v, expiry %v", err, c.Setup, c.Calls, c.Expiry)
+		}
+		total, largest = total+states, max(largest, states)
+		if (i+1)%50 == 0 || i+1 == len(configs) {
+			t.Logf("%d of %d searches: %d states, at most %d in one", i+1, len(configs), total, largest)
+		}
+	}
+}
+
+// TestTwoRegions checks every pair and triple of calls on a primary and one replica.
+func TestTwoRegions(t *testing.T) {
+	t.Run("pairs", func(t *testing.T) { check(t, Suite(2, 2, false)...) })
+	t.Run("triples", func(t *testing.T) { check(t, Suite(3, 2, false)...) })
+}
+
+// TestExhaustive runs the searches that are too slow for every test run. Mutation testing in
+// keyengine/family runs it too, and stops at the first failure, so the cheapest searches come first.
+func TestExhaustive(t *testing.T) {
+	if os.Getenv("MERIDIAN_MODELCHECK") == "" {
+		t.Skip("use `make modelcheck` to run it")
+	}
+	two, three := SuiteRegions()[:2], SuiteRegions()[:3]
+	sequences := func(setup, alphabet string) Config {
+		return Config{Regions: two, Setup: calls(setup), Alphabet: inBoth(alphabet), Budget: 3, Expiry: true}
+	}
+	for _, test := range []struct {
+		name    string
+		configs []Config
+	}{
+		{"sequences/operator", []Config{sequences("A create; A replicate B", "replicate peer; update peer; schedule; rotate; fence peer; promote")}},
+		{"sequences/imported", []Config{sequences("A create-external; A import 1; A replicate B; B import 1", "import 1; import 2; erase 1; erase 2; rotate; update peer; promote; fence peer")}},
+
+		// Schedules that need three Regions and a particular history.
+		{"directed/re-created replica", []Config{{
+			Regions: three, Setup: calls("A create; A replicate B; A replicate C"),
+			Calls: calls("A rotate; A fence B; A replicate B"), Ordered: true,
+		}}},
+		{"directed/last copy in a deleted replica", []Config{{
+			Regions: three, Setup: calls("A create; A replicate B; A replicate C; A backup; C backup; A rotate; B schedule"),
+			Calls: calls("A restore; C restore"), Expiry: true,
+		}}},
+		{"directed/restore after a missed handoff", []Config{{
+			Regions: three, Setup: calls("A create; A replicate B; B backup; A rotate; C isolate; A replicate C; A update B; A schedule"),
+			Calls: calls("B restore"), Expiry: true,
+		}}},
+		{"directed/two restores and a delayed replica", []Config{{
+			Regions: three, Setup: calls("A create; A replicate B; A backup; B backup; A rotate; C isolate; A replicate C"),
+			Calls: calls("A restore; B restore"),
+		}}},
+
+		{"sequences/restore", []Config{sequences("A create; A replicate B; A backup; B backup", "restore; rotate; update peer; schedule")}},
+		{"sequences/log loss", []Config{sequences("A create; A replicate B; B backup", "restore; rotate; update peer; schedule")}},
+		{"pairs/with a new replica", Suite(2, 2, true)},
+		{"pairs/three members", Suite(2, 3, false)},
+	} {
+		t.Run(test.name, func(t *testing.T) { check(t, test.configs...) })
+	}
+}
+
+// TestOrphanMayTrustDelayedResponse covers a loss that no protocol can prevent: the primary reports
+// that it holds the key material and then loses its log, and the orphan erases its copy when the
+// report arrives. The checker must not count that as a violation.
+func TestOrphanMayTrustDelayedResponse(t *testing.T) {
+	check(t, Config{
+		Regions: SuiteRegions()[:2], Setup: calls("A create; A replicate B; B backup; B schedule"),
+		Calls: calls("A restore; B restore"), Expiry: true,
+	})
+}
+
+// TestNewPrimaryKnowsItsReplicasExist checks that the primary can move straight back, before the
+// old primary's first status arrives.
+func TestNewPrimaryKnowsItsReplicasExist(t *testing.T) {
+	x := newSearch(Config{Regions: SuiteRegions()[:2], Setup: calls("A create; A replicate B"), Calls: calls("A update B; B update A")})
+	if err := x.run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range x.model.regions {
+		for c, result := range r.calls {
+			if strings.Contains(result.response.Message, "creating") {
+				t.Fatalf("%v at key record %v reports an Enabled replica as creating", c, r.key.Shared.Version)
+			}
+		}
+	}
+}
+
+func TestIncompleteSearchIsAnError(t *testing.T) {
+	c := Config{Regions: SuiteRegions()[:2], Setup: calls("A create; A replicate B"), Calls: calls("A update B; A rotate"), MaxStates: 10}
+	if _, err := Outcomes(t.Context(), c); !errors.Is(err, ErrStateLimit) {
+		t.Errorf("got %v, want ErrStateLimit", err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := Outcomes(ctx, c); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want context.Canceled", err)
+	}
+}
+
+func TestOutcomes(t *testing.T) {
+	race, err := Outcomes(t.Context(), Config{Regions: SuiteRegions()[:2], Setup: calls("A create; A replicate B"), Calls: calls("A update B; B schedule")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, o := range race.Outcomes {
+		got = append(got, fmt.Sprint(o.Text, " timeout=", o.Timeout))
+	}
+	want := []string{
+		"KMSInvalidStateException, ok PendingDeletion => Enabled PRIMARY, PendingDeletion REPLICA timeout=false",
+		"ok, KMSInvalidStateException => Enabled PRIMARY, Enabled REPLICA timeout=true",
+		"ok, KMSInvalidStateException => Enabled REPLICA, Enabled PRIMARY timeout=false",
+		"ok, ok PendingDeletion => Enabled PRIMARY, PendingDeletion REPLICA timeout=false",
+		"ok, ok PendingReplicaDeletion => Enabled REPLICA, PendingReplicaDeletion PRIMARY timeout=false",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got outcomes\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}

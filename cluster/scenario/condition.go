@@ -30,6 +30,7 @@ type condition interface {
 //	$ciphertext decrypts in PLACE | $ciphertext fails in PLACE [CODE]
 //	PLACE answers | PLACE silent | converged | invariants hold
 //	losing REGION costs nothing|WHAT... of $key | REGION is behind REGION in $key
+//	REGION has caught up with REGION in $key
 func (p *parser) parseCondition(words []string) (condition, error) {
 	if at := slices.Index(words, "and"); at > 0 {
 		first, err := p.parseCondition(words[:at])
@@ -49,6 +50,8 @@ func (p *parser) parseCondition(words []string) (condition, error) {
 		return p.parseLoss(words)
 	case len(words) == 6 && words[1] == "is" && words[2] == "behind" && words[4] == "in":
 		return p.parseBehind(words)
+	case len(words) == 8 && slices.Equal(words[1:5], []string{"has", "caught", "up", "with"}) && words[6] == "in":
+		return p.parseCaughtUp(words)
 	case len(words) >= 4 && words[2] == "in" && (words[1] == "decrypts" || words[1] == "fails"):
 		return p.parseDecrypt(words)
 	case len(words) == 2 && (words[1] == "answers" || words[1] == "silent"):
@@ -60,7 +63,7 @@ func (p *parser) parseCondition(words []string) (condition, error) {
 		return parseKeyCondition(words[0], words[1], words[2:])
 	}
 	return nil, fmt.Errorf("invalid condition %q; use one of: REGION $key is STATE [PRIMARY|REPLICA], REGION $key PATH = VALUE, REGION $key rotations N, "+
-		"$ciphertext decrypts in REGION, $ciphertext fails in REGION [CODE], REGION answers, REGION silent, converged, losing REGION costs nothing|WHAT of $key, REGION is behind REGION in $key, or invariants hold", strings.Join(words, " "))
+		"$ciphertext decrypts in REGION, $ciphertext fails in REGION [CODE], REGION answers, REGION silent, converged, losing REGION costs nothing|WHAT of $key, REGION is behind REGION in $key, REGION has caught up with REGION in $key, or invariants hold", strings.Join(words, " "))
 }
 
 // andCondition holds if both of its operands hold.

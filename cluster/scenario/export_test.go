@@ -17,7 +17,7 @@ type Stage struct{ r *runner }
 func RunTo(ctx context.Context, s *Scenario, w world.World, steps int) (*Stage, Report) {
 	part := *s
 	part.steps = s.steps[:steps]
-	r, report := run(ctx, &part, w, io.Discard, noAudience{})
+	r, report := run(ctx, &part, w, io.Discard, noAudience{}, Options{})
 	return &Stage{r}, report
 }
 

@@ -9,6 +9,8 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -98,4 +100,50 @@ func (c behindCondition) holds(ctx context.Context, r *runner) (bool, string, er
 		}
 	}
 	return false, fmt.Sprintf("%s does not replicate to %s for key %s", c.from, c.to, c.key), nil
+}
+
+// caughtUpCondition holds if Region to has applied everything that Region from has to send it about
+// a key. Unlike convergence, it does not need any message in the other direction.
+type caughtUpCondition struct{ to, from, key string }
+
+// parseCaughtUp parses "REGION has caught up with REGION in $key".
+func (p *parser) parseCaughtUp(words []string) (condition, error) {
+	c := caughtUpCondition{words[0], words[5], words[7]}
+	return c, errors.Join(p.checkRegion(c.to), p.checkRegion(c.from), p.checkVariable(c.key))
+}
+
+func (c caughtUpCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
+	states, err := r.keyStates(ctx, c.key)
+	if err != nil {
+		return false, "", err
+	}
+	var both []control.KeyState
+	for _, region := range []string{c.from, c.to} {
+		i := slices.IndexFunc(states, func(s control.KeyState) bool { return s.Region == region })
+		if i < 0 {
+			return false, fmt.Sprintf("%s reported no state for key %s", region, c.key), nil
+		}
+		both = append(both, states[i])
+	}
+	if lacks := unreceived(both[0], both[1]); lacks != "" {
+		return false, fmt.Sprintf("%s has not received %s of %s from %s", c.to, lacks, c.key, c.from), nil
+	}
+	return true, "", nil
+}
+
+// unreceived names an update that from has for to and that to has not applied, or returns "".
+func unreceived(from, to control.KeyState) string {
+	sendsRecord := slices.Contains(from.Own.Owes, control.PendingMessage{To: to.Region, What: "record"})
+	if sendsRecord && timeline.Older(to.Shared.Version, from.Shared.Version) {
+		return "key record " + from.Shared.Version
+	}
+	sendsMaterial := sendsRecord && from.Shared.Primary == from.Region && from.Shared.Origin == family.OriginAWS && to.Own.State != family.Deleted.String()
+	if sendsMaterial && (!to.Own.Complete || slices.ContainsFunc(from.Own.Held, func(id string) bool { return !slices.Contains(to.Own.Held, id) })) {
+		return "the key material"
+	}
+	knowsStatus := slices.ContainsFunc(to.Own.Knows, func(k control.KnownStatus) bool { return k.From == from.Region && k.SV >= from.Own.SV })
+	if from.Shared.Primary == to.Region && to.Shared.Primary == to.Region && !knowsStatus {
+		return "the latest status"
+	}
+	return ""
 }

@@ -50,6 +50,8 @@ func actionLabel(a action) string {
 		return "have " + plain.Place(a.region) + " take over"
 	case *proxyAction:
 		return "change the outside key manager"
+	case *togetherAction:
+		return "list every outcome of the race"
 	case *taskAction:
 		return "your turn"
 	case *narration:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
@@ -66,9 +67,12 @@ func (p *parser) parseLag(words []string) (action, error) {
 		}
 		return nil, language.Unknown("class", words[0], names)
 	}
-	d, err := parseDuration(words[1])
-	if err != nil {
-		return nil, err
+	var d time.Duration
+	if words[1] != "0s" {
+		var err error
+		if d, err = parseDuration(words[1]); err != nil {
+			return nil, err
+		}
 	}
 	if len(words) > 2 && slices.Contains(inside, l.class) {
 		return nil, fmt.Errorf("lag class %s applies within a Region, not to a link: remove the Region names", l.class)

@@ -23,7 +23,7 @@ var verbs = [...]string{
 	"in", "again", "expect", "save", "import", "lose",
 	"partition", "delay", "drop", "flap", "heal", "wipe", "kill", "start", "pause", "resume", "clock",
 	"lag", "sync", "fence", "force-promote", "proxy",
-	"wait", "check", "hold", "repeat", "meanwhile", "you", "end", "say", "guess", "or", "is", "look",
+	"wait", "check", "hold", "repeat", "meanwhile", "together", "you", "end", "say", "guess", "or", "is", "look",
 }
 
 // parser holds the state of a line-by-line parse of one scenario.
@@ -37,10 +37,11 @@ type parser struct {
 	inQuestion    bool       // whether that step is a "guess"
 }
 
-// block is a "repeat", "meanwhile" or "you" block whose "end" line has not been parsed yet.
+// block is a "repeat", "meanwhile", "together" or "you" block whose "end" line has not been parsed yet.
 type block struct {
 	open  step
 	steps []step
+	lines int // number of lines in a "together" block, including invalid ones
 }
 
 // Parse parses the text of a scenario file. The file name appears in errors, and its base name
@@ -93,6 +94,10 @@ func (p *parser) parseLine(n int, text string) error {
 	}
 	verb, rest, _ := strings.Cut(text, " ")
 	rest = strings.TrimSpace(rest)
+	if t := p.openTogether(); t != nil && verb != "end" {
+		p.blocks[len(p.blocks)-1].lines++
+		return p.parseTogetherLine(t, verb, rest)
+	}
 	if head, err := p.parseHeader(verb, rest); head {
 		return err
 	}
@@ -121,7 +126,7 @@ func (p *parser) parseLine(n int, text string) error {
 	}
 	st := step{n, text, a}
 	switch a.(type) {
-	case *repeatAction, *meanwhileAction, *taskAction:
+	case *repeatAction, *meanwhileAction, *togetherAction, *taskAction:
 		if len(p.blocks) == 4 {
 			return errors.New("blocks are nested more than 4 levels deep")
 		}
@@ -145,7 +150,7 @@ func (p *parser) add(st step) {
 // endBlock closes the innermost open block and adds it to its parent as one step.
 func (p *parser) endBlock() error {
 	if len(p.blocks) == 0 {
-		return errors.New("`end` without an open repeat, meanwhile or you block")
+		return errors.New("`end` without an open repeat, meanwhile, together or you block")
 	}
 	b := p.blocks[len(p.blocks)-1]
 	p.blocks = p.blocks[:len(p.blocks)-1]
@@ -154,6 +159,10 @@ func (p *parser) endBlock() error {
 		a.steps = b.steps
 	case *meanwhileAction:
 		a.steps = b.steps
+	case *togetherAction:
+		if b.lines == 0 || b.lines == 1 && a.expiry {
+			return errors.New("empty `together` block: list the concurrent requests before `end`")
+		}
 	case *taskAction:
 		if a.steps = b.steps; len(a.steps) == 0 {
 			return errors.New("empty `you` block: list the steps that solve the task before `end`")
@@ -249,6 +258,8 @@ func (p *parser) parseAction(verb string, words []string) (action, error) {
 		return &repeatAction{times: n}, nil
 	case "meanwhile":
 		return p.parseMeanwhile(words)
+	case "together":
+		return &togetherAction{}, expectWords(words)
 	case "you":
 		return p.parseTask(words)
 	}

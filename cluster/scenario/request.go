@@ -72,6 +72,8 @@ func (p *parser) parseResponseClause(verb string, words []string) error {
 		c = &a.requestAction
 	case *importAction:
 		c = &a.requestAction
+	case *togetherAction:
+		return a.parseClause(verb, words)
 	default:
 		return fmt.Errorf("%s must follow a request, but the previous step is %q", verb, last.text)
 	}
@@ -131,6 +133,9 @@ func (c *requestAction) send(ctx context.Context, r *runner, req world.Call) err
 // checkResponse checks the response against all expectations, then saves the captured fields.
 func (c *requestAction) checkResponse(r *runner, req world.Call, a world.Response) error {
 	r.summary = Summarize(req.Region, req.Operation, a)
+	if r.options.Responses {
+		r.response = &Response{Code: a.Code, Message: a.Text, Output: a.Output}
+	}
 	if a.Code != "" && !c.expectsError {
 		return &mismatchError{want: "success", got: formatOutcome(a)}
 	}
@@ -165,7 +170,7 @@ func checkExpectation(e language.Expectation, r *runner, a world.Response, out a
 	}
 	switch {
 	case e.Code == world.Unavailable && unavailable(a):
-	case a.Code != e.Code, !strings.Contains(a.Text, e.Said):
+	case a.Code != e.Code, !language.MatchWildcard(a.Text, "…"+e.Said+"…"):
 		return &mismatchError{want: strings.TrimSpace("error " + e.Code + " " + e.Said), got: formatOutcome(a)}
 	}
 	return nil

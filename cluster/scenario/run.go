@@ -1,15 +1,18 @@
 package scenario
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/meridian-kms/meridian/cluster/internal/modelcheck"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -37,6 +40,32 @@ type Step struct {
 	Got    string           `json:"got,omitempty"`
 	Second float64          `json:"second"` // completion time, in seconds since the run started
 	Says   *ResponseSummary `json:"says,omitempty"`
+	// Response is set for a request in an interactive run or with [Options.Responses].
+	Response *Response `json:"response,omitempty"`
+	// Race is set for a "together" block whose search completed.
+	Race *modelcheck.Race `json:"race,omitempty"`
+}
+
+// Response is the complete response to a request.
+type Response struct {
+	Code    string          `json:"code,omitempty"` // error code; empty on success
+	Message string          `json:"message,omitempty"`
+	Output  json.RawMessage `json:"output,omitempty"` // absent for operations without output
+}
+
+// String formats the response as indented JSON, "success" or "error CODE MESSAGE".
+func (r *Response) String() string {
+	var body bytes.Buffer
+	if json.Indent(&body, r.Output, "", "  ") == nil && body.Len() > len("{}\n") {
+		return strings.TrimSpace(body.String())
+	}
+	return formatOutcome(world.Response{Code: r.Code, Text: r.Message})
+}
+
+// Options configures [RunWith].
+type Options struct {
+	// Responses prints each response and adds it to the report, including any plaintext in it.
+	Responses bool
 }
 
 // ResponseSummary is a short, plain-English description of a Region's response to a request.
@@ -76,6 +105,7 @@ type runner struct {
 	backend  world.World
 	out      io.Writer
 	audience Audience
+	options  Options
 	start    time.Duration
 	report   *Report
 
@@ -88,6 +118,8 @@ type runner struct {
 	lagSet     bool
 	loseNext   bool
 	summary    *ResponseSummary // summary of the current step's response
+	response   *Response        // the current step's response
+	race       *modelcheck.Race // the current step's outcomes
 	decrypts   int
 }
 
@@ -96,7 +128,12 @@ var errStop = errors.New("scenario aborted after a failed step")
 
 // Run executes a scenario on backend w and prints each step's result to out.
 func Run(ctx context.Context, s *Scenario, w world.World, out io.Writer) Report {
-	_, report := run(ctx, s, w, out, noAudience{})
+	return RunWith(ctx, s, w, out, Options{})
+}
+
+// RunWith is like [Run], with options.
+func RunWith(ctx context.Context, s *Scenario, w world.World, out io.Writer, o Options) Report {
+	_, report := run(ctx, s, w, out, noAudience{}, o)
 	return report
 }
 
@@ -125,13 +162,13 @@ func (noAudience) Helped() bool     { return true }
 
 // RunInteractive executes a scenario on backend w at the pace set by the Audience.
 func RunInteractive(ctx context.Context, s *Scenario, w world.World, a Audience) Report {
-	_, report := run(ctx, s, w, io.Discard, a)
+	_, report := run(ctx, s, w, io.Discard, a, Options{Responses: true})
 	return report
 }
 
-func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audience) (*runner, Report) {
+func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audience, o Options) (*runner, Report) {
 	r := &runner{
-		scenario: s, backend: w, out: out, audience: a, start: w.Now(),
+		scenario: s, backend: w, out: out, audience: a, options: o, start: w.Now(),
 		report: &Report{Scenario: s.Name, World: w.Name(), Verdict: Passed, Steps: []Step{}, Keys: map[string]string{}},
 		vars:   map[string]any{}, ciphers: map[string]savedCiphertext{}, cipherKeys: map[string]string{},
 	}
@@ -187,6 +224,8 @@ func (r *runner) runSteps(ctx context.Context, steps []step) error {
 			return err
 		}
 		result := Step{Line: st.line, Text: st.text, OK: err == nil, Second: (r.backend.Now() - r.start).Seconds(), Says: r.summary}
+		result.Response, result.Race = r.response, r.race
+		r.response, r.race = nil, nil // so that an enclosing block does not repeat them
 		var w *mismatchError
 		switch {
 		case errors.As(err, &w):
@@ -241,7 +280,20 @@ func (r *runner) print(st step, result Step, err error) {
 		mark = "✗"
 	}
 	fmt.Fprintf(r.out, "%9s %s %3d  %s\n", formatSeconds(r.backend.Now()-r.start), mark, st.line, st.text)
+	if result.Response != nil {
+		for line := range strings.SplitSeq(result.Response.String(), "\n") {
+			fmt.Fprint(r.out, escape.Sprintf("%17s%s\n", "", line))
+		}
+	}
+	if result.Race != nil {
+		printRace(r.out, result.Race)
+	}
 	if err == nil {
+		if t, ok := st.action.(*togetherAction); ok {
+			for _, e := range t.expected {
+				fmt.Fprintf(r.out, "%9s ✓      %s\n", "", e.text)
+			}
+		}
 		if c := requestOf(st.action); c != nil {
 			for _, e := range c.expected {
 				fmt.Fprintf(r.out, "%9s ✓      %s\n", "", e)

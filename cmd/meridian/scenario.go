@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -105,7 +106,8 @@ timed out, or a scenario was skipped or interrupted.`,
 		Example: `  meridian scenario run replica-stuck-in-creating
   meridian scenario run promote-during-a-partition --world cluster
   meridian scenario run my.txt --seed 7 -o json
-  meridian scenario run replica-stuck-in-creating --events`,
+  meridian scenario run replica-stuck-in-creating --events --responses
+  meridian scenario run race.txt --export outcomes`,
 		Args: between(1, 1000),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains(backends[:], o.backend) {
@@ -125,16 +127,20 @@ timed out, or a scenario was skipped or interrupted.`,
 	cmd.Flags().StringVar(&o.backend, "world", o.backend, "backend to run on: "+strings.Join(backends[:], ", "))
 	cmd.Flags().Uint64Var(&o.seed, "seed", o.seed, "random seed for the sim backend")
 	cmd.Flags().BoolVar(&o.events, "events", false, "also show the events of the scenario's keys")
+	cmd.Flags().BoolVar(&o.responses, "responses", false, "also show the response to each request")
+	cmd.Flags().StringVar(&o.export, "export", "", "write a scenario that reproduces each outcome of a together block into this `directory`")
 	cmd.Flags().BoolVar(&o.fencing, "fencing", false, "allow scenarios to fence a Region of the running cluster, which affects all of its keys")
 	return cmd
 }
 
 // scenarioFlags holds the flags of `scenario run`.
 type scenarioFlags struct {
-	backend string
-	seed    uint64
-	fencing bool
-	events  bool
+	backend   string
+	seed      uint64
+	fencing   bool
+	events    bool
+	responses bool
+	export    string // directory for the outcomes of together blocks
 }
 
 // findScenario parses the scenario file at arg or, if no such file exists, returns the built-in
@@ -202,7 +208,7 @@ func (a *app) runScenario(ctx context.Context, s *scenario.Scenario, o scenarioF
 	if err != nil {
 		return scenarioResult{}, err
 	}
-	p := scenarioResult{Report: scenario.Run(ctx, s, w, out)}
+	p := scenarioResult{Report: scenario.RunWith(ctx, s, w, out, scenario.Options{Responses: o.responses})}
 	if o.events {
 		out, color := a.colorOut(out)
 		diagram := timeline.NewDiagram(out, w.Regions(), a.width(0), color, true)
@@ -214,7 +220,40 @@ func (a *app) runScenario(ctx context.Context, s *scenario.Scenario, o scenarioF
 			return diagram.Draw(e)
 		})
 	}
+	if o.export != "" {
+		err = errors.Join(err, exportOutcomes(o.export, p.Report, out))
+	}
 	return p, errors.Join(err, w.Close())
+}
+
+// exportOutcomes writes the scenario of each outcome in the report to dir/NAME-LINE-NUMBER.txt,
+// where LINE is that of the together block.
+func exportOutcomes(dir string, report scenario.Report, out io.Writer) error {
+	found := false
+	for _, step := range report.Steps {
+		if step.Race == nil {
+			continue
+		}
+		found = true
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return fmt.Errorf("--export: %w", err)
+		}
+		for i, o := range step.Race.Outcomes {
+			if o.Scenario == "" {
+				fmt.Fprintf(out, "outcome %d of line %d was not exported: scenario steps cannot force its schedule\n", i+1, step.Line)
+				continue
+			}
+			path := filepath.Join(dir, fmt.Sprintf("%s-%d-%d.txt", report.Scenario, step.Line, i+1))
+			if err := os.WriteFile(path, []byte(o.Scenario), 0o644); err != nil {
+				return fmt.Errorf("--export: %w", err)
+			}
+			fmt.Fprintf(out, "exported %s\n", path)
+		}
+	}
+	if !found {
+		fmt.Fprintln(out, "nothing was exported: no together block completed")
+	}
+	return nil
 }
 
 // scenarioResult is a scenario's report plus, with --events, the events of the keys it created.

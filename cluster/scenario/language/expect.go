@@ -11,7 +11,7 @@ import (
 // the output field at Path otherwise.
 type Expectation struct {
 	Code  string // expected error code
-	Said  string // expected substring of the error message
+	Said  string // expected substring of the error message; "…" matches any characters
 	Path  string
 	Op    string // "=", "!=", "exists" or "absent"
 	Value any

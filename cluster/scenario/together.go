@@ -1,0 +1,312 @@
+package scenario
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/modelcheck"
+	"github.com/meridian-kms/meridian/cluster/scenario/language"
+	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/policy"
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/sigv4"
+)
+
+// togetherAction lists every outcome of concurrent requests by model checking. It reads the key's
+// state from the backend, but sends none of the requests.
+type togetherAction struct {
+	key         string // variable that holds the key ID
+	calls       []modelcheck.Call
+	expiry      bool // waiting periods may end
+	customDelay bool // a request sets PendingWindowInDays
+	expected    []outcomeExpectation
+}
+
+// outcomeExpectation is an assertion on the number of outcomes that match a pattern.
+type outcomeExpectation struct {
+	text     string // as written after "expect"
+	pattern  string // "…" matches any characters
+	min, max int
+}
+
+// waitingPeriod is the length of every waiting period in the model.
+const waitingPeriod = 30 * 24 * time.Hour
+
+// openTogether returns the together block that is being parsed, or nil.
+func (p *parser) openTogether() *togetherAction {
+	if len(p.blocks) == 0 {
+		return nil
+	}
+	t, _ := p.blocks[len(p.blocks)-1].open.action.(*togetherAction)
+	return t
+}
+
+// parseTogetherLine parses a line inside a together block, other than "end".
+func (p *parser) parseTogetherLine(t *togetherAction, verb, rest string) error {
+	switch verb {
+	case "in", "clock":
+	case "expect", "save":
+		return fmt.Errorf("a request in a together block has several possible responses, so it cannot have `%s`: put `expect outcome` after `end`", verb)
+	default:
+		return fmt.Errorf("a together block can contain only requests and `clock advance 30d`, not `%s`: the search already tries every delay and loss of a message", verb)
+	}
+	words, err := language.Split(rest)
+	if err != nil {
+		return err
+	}
+	a, err := p.parseAction(verb, words)
+	if err != nil {
+		return err
+	}
+	if advance, ok := a.(*advanceAction); !ok {
+		err = t.addRequest(p, a.(*requestAction))
+	} else if t.expiry = true; advance.d != waitingPeriod {
+		err = errors.New("a together block supports only `clock advance 30d`, which lets waiting periods end; handoff timeouts are always included")
+	}
+	if err == nil && t.expiry && t.customDelay {
+		return errors.New("with `clock advance`, a together block supports only waiting periods of 30 days: remove PendingWindowInDays")
+	}
+	return err
+}
+
+func (t *togetherAction) addRequest(p *parser, c *requestAction) error {
+	key, _ := c.input["KeyId"].(string)
+	switch {
+	case !slices.Contains(modelcheck.Operations(), c.operation):
+		return fmt.Errorf("a together block cannot model %s: use %s", c.operation, strings.Join(modelcheck.Operations(), ", "))
+	case c.account != "" || c.consistency != "" || strings.Contains(c.place, "/"):
+		return errors.New("a together block does not model accounts, consistency levels or nodes: name a Region, and remove `as` and `with`")
+	case !p.vars[key]:
+		return errors.New("a request in a together block needs KeyId=$variable, where the variable holds a saved key ID")
+	case t.key != "" && key != t.key:
+		return fmt.Errorf("a together block models one key, but this request uses %s instead of %s", key, t.key)
+	case len(t.calls) == modelcheck.MaxCalls:
+		return fmt.Errorf("a together block can have at most %d requests", modelcheck.MaxCalls)
+	}
+	call, targetField := modelcheck.Call{Region: c.place, Operation: c.operation}, modelcheck.TargetField(c.operation)
+	for _, field := range slices.Sorted(maps.Keys(c.input)) {
+		switch field {
+		case "KeyId", targetField:
+		case "PendingWindowInDays":
+			t.customDelay = true
+			if days, err := strconv.Atoi(fmt.Sprint(c.input[field])); err != nil || days < 7 || days > 30 {
+				return errors.New("PendingWindowInDays must be a number from 7 to 30")
+			}
+		default:
+			return fmt.Errorf("a together block does not model the field %s: remove it", field)
+		}
+	}
+	if targetField != "" {
+		if call.Target, _ = c.input[targetField].(string); call.Target == "" {
+			return fmt.Errorf("%s needs %s=REGION", c.operation, targetField)
+		}
+		if err := p.checkRegion(call.Target); err != nil {
+			return err
+		}
+	}
+	t.key, t.calls = key, append(t.calls, call)
+	return nil
+}
+
+// parseClause parses "expect outcomes N", "expect outcome PATTERN" or "expect no outcome PATTERN".
+func (t *togetherAction) parseClause(verb string, words []string) error {
+	usage := errors.New("usage after a together block: expect outcomes N, expect outcome RESPONSES => STATES, or expect no outcome RESPONSES => STATES")
+	e := outcomeExpectation{text: strings.Join(words, " ")}
+	switch {
+	case verb != "expect":
+		return usage
+	case len(words) == 2 && words[0] == "outcomes":
+		n, err := strconv.Atoi(words[1])
+		if err != nil || n < 1 {
+			return usage
+		}
+		e.pattern, e.min, e.max = "…", n, n
+	case len(words) > 1 && words[0] == "outcome":
+		e.pattern, e.min, e.max = strings.Join(words[1:], " "), 1, modelcheck.MaxStates
+	case len(words) > 2 && words[0] == "no" && words[1] == "outcome":
+		e.pattern = strings.Join(words[2:], " ")
+	default:
+		return usage
+	}
+	if e.pattern != "…" && !strings.Contains(e.pattern, " => ") {
+		return usage
+	}
+	// A misspelled word would make "expect no outcome" pass without checking anything.
+	known := slices.Concat([]string{"ok", "=>", "PRIMARY", "REPLICA", "rotations"}, keyStateNames(), language.ErrorCodes())
+	for word := range strings.FieldsSeq(strings.ReplaceAll(e.pattern, ",", " ")) {
+		if _, err := strconv.Atoi(word); err != nil && !strings.Contains(word, "…") && !slices.Contains(known, word) {
+			return language.Unknown("word", word, known)
+		}
+	}
+	t.expected = append(t.expected, e)
+	return nil
+}
+
+func (*togetherAction) needs() []world.Feature { return nil }
+
+func (t *togetherAction) run(ctx context.Context, r *runner) error {
+	config, err := t.config(ctx, r)
+	if err != nil {
+		return err
+	}
+	r.race, err = modelcheck.Outcomes(ctx, config)
+	if errors.Is(err, modelcheck.ErrStateLimit) {
+		return &mismatchError{want: "a race that is small enough to search completely", got: err.Error() + ": use fewer requests or Regions"}
+	}
+	if err != nil {
+		return err
+	}
+	for _, e := range t.expected {
+		var matches []string
+		for i, o := range r.race.Outcomes {
+			if language.MatchWildcard(o.Text, e.pattern) {
+				matches = append(matches, strconv.Itoa(i+1))
+			}
+		}
+		switch n := len(matches); {
+		case n >= e.min && n <= e.max:
+		case n == 0:
+			return &mismatchError{want: e.text, got: "no such outcome"}
+		case e.max == 0:
+			return &mismatchError{want: e.text, got: "outcome " + strings.Join(matches, ", ")}
+		default:
+			return &mismatchError{want: e.text, got: fmt.Sprintf("outcomes %d", n)}
+		}
+	}
+	return nil
+}
+
+// config returns a search whose setup rebuilds the key's current state.
+func (t *togetherAction) config(ctx context.Context, r *runner) (c modelcheck.Config, err error) {
+	members, err := t.members(ctx, r)
+	if err != nil {
+		return c, err
+	}
+	c.Calls, c.Expiry = t.calls, t.expiry
+	var primary string
+	var rotations int
+	for _, m := range members {
+		primary, rotations = m.Shared.Primary, len(m.Shared.Materials)-1
+	}
+	c.Setup = []modelcheck.Call{{Region: primary, Operation: modelcheck.Create}}
+	for range rotations {
+		c.Setup = append(c.Setup, modelcheck.Call{Region: primary, Operation: modelcheck.Rotate})
+	}
+	var stateChanges []modelcheck.Call
+	for _, region := range slices.Concat(r.scenario.Regions, r.backend.Regions()) {
+		m, isMember := members[region]
+		isNamed := slices.ContainsFunc(t.calls, func(c modelcheck.Call) bool { return c.Region == region || c.Target == region })
+		if !isMember && !isNamed || slices.Contains(c.Regions, region) {
+			continue
+		}
+		if c.Regions = append(c.Regions, region); !isMember {
+			continue
+		}
+		if region != primary {
+			c.Setup = append(c.Setup, modelcheck.Call{Region: primary, Operation: modelcheck.Replicate, Target: region})
+		}
+		switch m.Own.State {
+		case family.Enabled.String():
+		case family.Disabled.String():
+			stateChanges = append(stateChanges, modelcheck.Call{Region: region, Operation: modelcheck.Disable})
+		case family.PendingDeletion.String(), family.PendingReplicaDeletion.String():
+			stateChanges = append(stateChanges, modelcheck.Call{Region: region, Operation: modelcheck.Schedule})
+		default:
+			return c, unmodeled("a key that is Enabled, Disabled or pending deletion", "%s in %s is %s", t.key, region, m.Own.State)
+		}
+	}
+	c.Setup = append(c.Setup, stateChanges...)
+	if len(c.Regions) > modelcheck.MaxRegions {
+		return c, unmodeled(fmt.Sprintf("at most %d Regions", modelcheck.MaxRegions), "the key and the requests involve %d", len(c.Regions))
+	}
+	return c, nil
+}
+
+// members returns the key's state in each Region that has it, or an error if the model cannot
+// represent that state.
+func (t *togetherAction) members(ctx context.Context, r *runner) (map[string]control.KeyState, error) {
+	if id, _ := r.vars[t.key].(string); !arn.ValidKeyID(id) || !arn.IsMultiRegion(id) {
+		return nil, unmodeled("the key ID of a multi-Region key", "%s is %v", t.key, r.vars[t.key])
+	}
+	converged, got, err := convergedCondition{}.holds(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if !converged {
+		return nil, unmodeled("converged Regions: heal all faults and add `wait until converged` before it", "%s", got)
+	}
+	states, err := r.keyStates(ctx, t.key)
+	if err != nil {
+		return nil, err
+	}
+	members := map[string]control.KeyState{}
+	for _, s := range states {
+		switch {
+		case s.Own.State == family.Deleted.String():
+			continue
+		case s.Shared.Account != sigv4.DevelopmentAccount:
+			return nil, unmodeled("a key of the default account", "%s belongs to %s", t.key, s.Shared.Account)
+		case s.Shared.Spec != "SYMMETRIC_DEFAULT" || s.Shared.Origin != family.OriginAWS:
+			return nil, unmodeled("a SYMMETRIC_DEFAULT key of origin AWS_KMS", "%s is a %s key of origin %s", t.key, s.Shared.Spec, s.Shared.Origin)
+		case s.Shared.Rotation != nil:
+			return nil, unmodeled("a key without automatic rotation", "%s has automatic rotation enabled", t.key)
+		case t.expiry && s.Own.WindowDays != 0 && s.Own.WindowDays != 30:
+			return nil, unmodeled("waiting periods of 30 days, because it has `clock advance`", "%s in %s has one of %d days", t.key, s.Region, s.Own.WindowDays)
+		}
+		a, err := probe(ctx, r.backend, s.Region, "", "GetKeyPolicy", "", map[string]any{"KeyId": r.vars[t.key]})
+		if err != nil {
+			return nil, err
+		}
+		var out struct{ Policy string }
+		if json.Unmarshal(a.Output, &out) != nil || out.Policy != policy.Default(arn.PartitionOf(s.Region), s.Shared.Account) {
+			return nil, unmodeled("the default key policy, because it does not model authorization", "%s has another policy in %s", t.key, s.Region)
+		}
+		members[s.Region] = s
+	}
+	if len(members) == 0 {
+		return nil, unmodeled("a key that exists", "%s is missing in every Region", t.key)
+	}
+	return members, nil
+}
+
+// unmodeled reports a starting state that the model cannot represent.
+func unmodeled(need, format string, args ...any) error {
+	return &mismatchError{want: "a together block to start from " + need, got: fmt.Sprintf(format, args...)}
+}
+
+// printRace writes a table of the outcomes, followed by a trace of each.
+func printRace(out io.Writer, race *modelcheck.Race) {
+	const indent = "                 "
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	var operations, regions string
+	for _, c := range race.Calls {
+		operations, regions = operations+"\t"+c.Operation, regions+"\tin "+c.Region
+	}
+	fmt.Fprintf(table, "\n%s%s\t\n%s%s\t%s\n", indent, operations, indent, regions, strings.Join(race.Regions, "\t"))
+	for i, o := range race.Outcomes {
+		fmt.Fprintf(table, "%s%d", indent, i+1)
+		for _, response := range o.Responses {
+			fmt.Fprintf(table, "\t%v", response)
+		}
+		for _, key := range o.Keys {
+			fmt.Fprintf(table, "\t%v", key)
+		}
+		fmt.Fprintln(table)
+	}
+	_ = table.Flush() // like the rest of the transcript, best effort
+	for i, o := range race.Outcomes {
+		fmt.Fprintf(out, "\n%s%-2d %s\n", indent, i+1, strings.Join(o.Trace, "\n"+indent+"   "))
+	}
+	fmt.Fprintf(out, "\n%s%d outcome(s) in %d states\n", indent, len(race.Outcomes), race.States)
+}

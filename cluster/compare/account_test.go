@@ -97,7 +97,7 @@ func (a *account) options() compare.Options {
 // keys returns the ARNs of all keys, and of those that AWS would bill.
 func (a *account) keys() (all, billed []string) {
 	a.t.Helper()
-	a.Converge()
+	a.WaitConverged()
 	for _, region := range []string{east, west} {
 		client := kms.NewFromConfig(a.Config(region))
 		list, err := client.ListKeys(a.t.Context(), &kms.ListKeysInput{Limit: new(int32(1000))})

@@ -1,6 +1,8 @@
 package kmstest
 
 import (
+	"time"
+
 	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 )
 
@@ -44,4 +46,29 @@ func (u User) Connected(store string) { testkit.AwaitConnected(u, store) }
 // Deprecated: This helper is meant for Meridian's own tests.
 func (u User) MakeExternal(store, external string) string {
 	return testkit.CreateExternalKey(u, store, external)
+}
+
+// Advance is the former name of [KMS.AdvanceClock].
+//
+// Deprecated: Use [KMS.AdvanceClock].
+func (k *KMS) Advance(d time.Duration) {
+	k.t.Helper()
+	k.AdvanceClock(d)
+}
+
+// Cut is the former name of [KMS.Partition]. It blocks only replication: both Regions keep serving
+// clients, so it does not exercise failover.
+//
+// Deprecated: Use [KMS.Partition], or [KMS.StopRegion] to make a Region unavailable.
+func (k *KMS) Cut(a, b string) {
+	k.t.Helper()
+	k.Partition(a, b)
+}
+
+// Converge is the former name of [KMS.WaitConverged].
+//
+// Deprecated: Use [KMS.WaitConverged].
+func (k *KMS) Converge() {
+	k.t.Helper()
+	k.WaitConverged()
 }

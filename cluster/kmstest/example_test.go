@@ -52,7 +52,7 @@ func ExampleSeedFile() {
 	// Output: the seed file made a key and its replica
 }
 
-func ExampleKMS_Advance() {
+func ExampleKMS_AdvanceClock() {
 	t := inTest()
 	defer t.end()
 
@@ -62,31 +62,70 @@ func ExampleKMS_Advance() {
 	if _, err := user.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &key}); err != nil {
 		t.Fatal(err)
 	}
-	service.Advance(30 * 24 * time.Hour)
+	service.AdvanceClock(30 * 24 * time.Hour)
 	_, err := user.Describe(key)
 	fmt.Println("a month later:", kmstest.Code(err))
 	// Output: a month later: NotFoundException
 }
 
-func ExampleKMS_Cut() {
+func ExampleKMS_Partition() {
 	t := inTest()
 	defer t.end()
 
 	service := kmstest.Start(t)
 	home, away := service.In("us-east-1"), service.In("eu-west-1")
 	key := home.Make(true)
-	service.Cut("us-east-1", "eu-west-1")
+	service.Partition("us-east-1", "eu-west-1")
 	if _, err := home.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: aws.String("eu-west-1")}); err != nil {
 		t.Fatal(err)
 	}
 	_, err := away.Describe(key)
-	fmt.Println("while they are cut off:", kmstest.Code(err))
+	fmt.Println("during the partition:", kmstest.Code(err))
 	service.Heal()
-	service.Converge()
+	service.WaitConverged()
 	fmt.Println("afterwards:", away.Await(key, types.KeyStateEnabled).KeyState)
 	// Output:
-	// while they are cut off: NotFoundException
+	// during the partition: NotFoundException
 	// afterwards: Enabled
+}
+
+func ExampleKMS_AddRule() {
+	t := inTest()
+	defer t.end()
+
+	service := kmstest.Start(t, kmstest.Regions("us-east-1"))
+	user := service.In("us-east-1")
+	key := user.Make(false)
+	rule := service.AddRule(kmstest.Rule{Effect: kmstest.Error, Error: "NotFoundException", Operation: "DescribeKey", Count: 1})
+	for range 2 {
+		_, _ = user.Describe(key)
+	}
+	for _, call := range service.Calls(kmstest.CallFilter{Operation: "DescribeKey"}) {
+		fmt.Printf("%d %q\n", call.Status, call.Error)
+	}
+	fmt.Println("hits:", rule.Hits())
+	// Output:
+	// 400 "NotFoundException"
+	// 200 ""
+	// hits: 1
+}
+
+func ExampleKMS_StopRegion() {
+	t := inTest()
+	defer t.end()
+
+	service := kmstest.Start(t, kmstest.Regions("us-east-1"))
+	user := service.In("us-east-1").Trying(1)
+	key := user.Make(false)
+	service.StopRegion("us-east-1")
+	_, err := user.Describe(key)
+	fmt.Println("during the outage:", kmstest.Code(err))
+	service.StartRegion("us-east-1")
+	_, err = user.Describe(key)
+	fmt.Println("afterwards:", err)
+	// Output:
+	// during the outage: KMSInternalException
+	// afterwards: <nil>
 }
 
 // exampleTB is a minimal testing.TB for Example functions, which have no *testing.T.
@@ -109,5 +148,6 @@ func (*exampleTB) Fatal(args ...any)         { panic(fmt.Sprint(args...)) }
 func (*exampleTB) Fatalf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
 func (*exampleTB) Errorf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
 func (*exampleTB) Helper()                   {}
+func (*exampleTB) Skipped() bool             { return false }
 func (*exampleTB) Name() string              { return "Example" }
 func (*exampleTB) Output() io.Writer         { return os.Stderr }

@@ -49,7 +49,7 @@ func TestReset(t *testing.T) {
 	}
 }
 
-// TestConcurrentAdvance checks that concurrent calls add up. With -race it also covers In and Converge.
+// TestConcurrentAdvance checks that concurrent calls add up. With -race it also covers In and WaitConverged.
 func TestConcurrentAdvance(t *testing.T) {
 	const region = "us-east-1"
 	service := kmstest.Start(t, kmstest.Regions(region))
@@ -58,10 +58,10 @@ func TestConcurrentAdvance(t *testing.T) {
 	kmstest.OK(t, err)
 	var wg sync.WaitGroup
 	for range 4 {
-		wg.Go(func() { service.Advance(48 * time.Hour) })
+		wg.Go(func() { service.AdvanceClock(48 * time.Hour) })
 		wg.Go(func() {
 			service.In(region)
-			service.Converge()
+			service.WaitConverged()
 		})
 	}
 	wg.Wait()

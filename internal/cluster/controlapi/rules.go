@@ -54,6 +54,7 @@ func (s *Server) listCalls(r request, _ none) (list Calls, err error) {
 			return list, err
 		}
 	}
+	list.Last = s.door.Calls().Last() // first, so that polling with after never misses a call
 	list.Calls, list.Dropped = s.door.Calls().Calls(f)
 	return list, nil
 }

@@ -27,6 +27,7 @@ type Rules struct {
 type Calls struct {
 	Calls   []rules.Call `json:"calls"`
 	Dropped uint64       `json:"dropped"` // number of entries in the requested range that the bounded log has overwritten
+	Last    uint64       `json:"last"`    // seq of the latest call, whether or not it matches; pass it as after to skip earlier calls
 }
 
 // Partition blocks replication between two Regions. Clients can still use both.

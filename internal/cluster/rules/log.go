@@ -120,3 +120,10 @@ func (l *Log) Clear() {
 	defer l.mu.Unlock()
 	l.cleared = l.last
 }
+
+// Last returns the Seq of the latest entry, or 0 if there never was one.
+func (l *Log) Last() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.last
+}

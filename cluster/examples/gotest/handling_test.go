@@ -1,0 +1,47 @@
+package gotest
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+)
+
+// TestRecipesFailWithoutHandling runs the recipes without the lines marked "handling", to show that
+// the injected faults reach the application.
+func TestRecipesFailWithoutHandling(t *testing.T) {
+	source, err := os.ReadFile("recipes_test.go")
+	kmstest.OK(t, err)
+	stripped, overlay := filepath.Join(t.TempDir(), "recipes_test.go"), filepath.Join(t.TempDir(), "overlay.json")
+	kmstest.OK(t, os.WriteFile(stripped, regexp.MustCompile(`(?m)^.*// handling$`).ReplaceAll(source, nil), 0o600))
+	replace, err := json.Marshal(map[string]any{"Replace": map[string]string{"recipes_test.go": stripped}})
+	kmstest.OK(t, err)
+	kmstest.OK(t, os.WriteFile(overlay, replace, 0o600))
+
+	out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay,
+		"-run", "^Test(RegionOutage|Throttling|LostCreateKeyResponse|WaitForReplica)$", ".").CombinedOutput()
+	for _, failure := range []string{"unreadable during the outage", "the client gave up", "has 2 keys", "the replica is not usable"} {
+		if !strings.Contains(string(out), failure) {
+			t.Errorf("no recipe failed with %q:\n%s", failure, out)
+		}
+	}
+}
+
+func TestRecipesAreShort(t *testing.T) {
+	source, err := os.ReadFile("recipes_test.go")
+	kmstest.OK(t, err)
+	recipes := regexp.MustCompile(`(?ms)^func (Test\w+).*?^}`).FindAllStringSubmatch(string(source), -1)
+	if len(recipes) != 6 {
+		t.Errorf("found %d recipes, want 6", len(recipes))
+	}
+	for _, r := range recipes {
+		if lines := strings.Count(r[0], "\n") + 1; lines > 20 {
+			t.Errorf("%s has %d lines, want at most 20", r[1], lines)
+		}
+	}
+}

@@ -1,0 +1,187 @@
+package kmstest
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/cluster/controlapi"
+	"github.com/meridian-kms/meridian/internal/cluster/rules"
+)
+
+// defaultAccount is the account of the access key "test".
+const defaultAccount = "000000000000"
+
+// KMS is one test's handle to a multi-Region key service. It is safe for concurrent use.
+type KMS struct {
+	URL string // endpoint for all Regions: http://127.0.0.1:PORT
+
+	t       testing.TB
+	api     *controlapi.Client
+	account string
+	private bool   // the server runs only for this test and its subtests
+	after   uint64 // sequence number of the last call before the test began
+
+	mu     sync.Mutex
+	faults []fault // in the order in which they were set
+}
+
+// Start returns a key service that is ready for requests. By default it runs all Regions in the
+// current process, with temporary storage and a free port of 127.0.0.1, until the test ends. See the
+// package documentation for sharing a server and attaching to a running one.
+func Start(t testing.TB, opts ...Option) *KMS {
+	t.Helper()
+	var o options
+	for _, set := range opts {
+		set(&o)
+	}
+	OK(t, o.validate())
+	api, err := attach(t.Context(), &o)
+	OK(t, err)
+	private := api == nil && !o.shared
+	switch {
+	case private:
+		output := &testOutput{w: t.Output()}
+		t.Cleanup(output.detach)
+		s, err := startServer(&o, output)
+		OK(t, err)
+		t.Cleanup(func() { OK(t, s.cluster.Close()) })
+		api = s.api
+	case api == nil:
+		api, err = sharedServer(&o)
+		OK(t, err)
+	}
+	k := &KMS{URL: api.URL, api: api, account: cmp.Or(o.account, defaultAccount), private: private}
+	if !private && o.account == "" && o.seedFile == "" {
+		k.account = newAccount(t)
+	}
+	return k.For(t)
+}
+
+// For returns a handle to the same server and account for a subtest. Faults set through it end with
+// that subtest, and its Calls start now.
+func (k *KMS) For(t testing.TB) *KMS {
+	t.Helper()
+	log, err := k.api.Calls(t.Context(), rules.Filter{After: math.MaxUint64})
+	OK(t, err)
+	sub := &KMS{URL: k.URL, t: t, api: k.api, account: k.account, private: k.private, after: log.Last}
+	t.Cleanup(func() {
+		t.Helper()
+		if err := sub.undo(func(fault) bool { return true }); err != nil {
+			t.Errorf("%v", err)
+		}
+	})
+	return sub
+}
+
+// attach returns a client for the server at MERIDIAN_ENDPOINT. It returns nil if the variable is not
+// set or if the options need a server of their own, because a running one cannot be reconfigured.
+func attach(ctx context.Context, o *options) (*controlapi.Client, error) {
+	url := strings.TrimSuffix(os.Getenv("MERIDIAN_ENDPOINT"), "/")
+	if url == "" || o.private || o.seedFile != "" || o.identityFile != "" || len(o.flags) > 0 {
+		return nil, nil
+	}
+	overview, err := frontdoor.FetchOverviewAt(ctx, url)
+	if err == nil && len(overview.Regions) == 0 {
+		err = errors.New("it is not a Meridian server")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot attach to MERIDIAN_ENDPOINT %s: %w", url, err)
+	}
+	for _, name := range o.regions {
+		if !slices.ContainsFunc(overview.Regions, func(r frontdoor.RegionOverview) bool { return r.Region == name }) {
+			return nil, nil
+		}
+	}
+	noIdleConns := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	return &controlapi.Client{URL: url, AccessCode: os.Getenv("MERIDIAN_ACCESS_CODE"), HTTP: noIdleConns}, nil
+}
+
+// shared holds the servers of the option Shared, by their configuration.
+var shared = struct {
+	sync.Mutex
+	servers map[string]*server
+}{servers: map[string]*server{}}
+
+func sharedServer(o *options) (*controlapi.Client, error) {
+	shared.Lock()
+	defer shared.Unlock()
+	key := fmt.Sprintf("%q %q %q %q", o.regions, o.seedFile, o.identityFile, o.flags)
+	if shared.servers[key] == nil {
+		s, err := startServer(o, os.Stderr)
+		if err != nil {
+			return nil, err
+		}
+		shared.servers[key] = s
+	}
+	return shared.servers[key].api, nil
+}
+
+// CloseShared stops the servers that the option [Shared] started and removes their temporary files.
+// Call it from TestMain, after the tests have run.
+func CloseShared() (err error) {
+	shared.Lock()
+	defer shared.Unlock()
+	for _, s := range shared.servers {
+		err = errors.Join(err, s.cluster.Close())
+	}
+	clear(shared.servers)
+	return err
+}
+
+// accountUses counts the accounts created for each test name, so that a test that runs or calls
+// Start twice gets two accounts even with MERIDIAN_ACCOUNT_SEED.
+var accountUses = struct {
+	sync.Mutex
+	byTest map[string]int
+}{byTest: map[string]int{}}
+
+// newAccount returns a random account, or one that follows from MERIDIAN_ACCOUNT_SEED and the test's
+// package directory and name.
+func newAccount(t testing.TB) string {
+	accountUses.Lock()
+	defer accountUses.Unlock()
+	accountUses.byTest[t.Name()]++
+	dir, _ := os.Getwd() // distinguishes tests with the same name in different packages
+	seed := cmp.Or(os.Getenv("MERIDIAN_ACCOUNT_SEED"), rand.Text())
+	digest := sha256.Sum256(fmt.Appendln(nil, seed, dir, t.Name(), accountUses.byTest[t.Name()]))
+	return fmt.Sprintf("%012d", binary.BigEndian.Uint64(digest[:])%1e12)
+}
+
+// Account returns the ID of the test's account.
+func (k *KMS) Account() string { return k.account }
+
+// Config returns an AWS SDK configuration for KMS and STS clients in a Region. The credentials are
+// those of the root user of the test's account.
+func (k *KMS) Config(region string) aws.Config {
+	accessKey := k.account
+	if accessKey == defaultAccount {
+		accessKey = view.DevAccessKey
+	}
+	return aws.Config{Region: region, BaseEndpoint: &k.URL, Credentials: credentials.NewStaticCredentialsProvider(accessKey, view.DevSecretKey, "")}
+}
+
+// Client returns an AWS SDK client for a Region, configured with [KMS.Config] and then optFns.
+func (k *KMS) Client(region string, optFns ...func(*kms.Options)) *kms.Client {
+	return kms.NewFromConfig(k.Config(region), optFns...)
+}
+
+// In returns a client for a Region that also has test helpers.
+func (k *KMS) In(region string) User { return User{k.Client(region), k.t} }

@@ -1,0 +1,41 @@
+// Package kmstest runs a multi-Region KMS for a Go test, and injects faults into it.
+//
+//	func TestDecryptRetries(t *testing.T) {
+//		meridian := kmstest.Start(t)
+//		app := NewApp(meridian.Config("us-east-1"))
+//		meridian.AddRule(kmstest.Rule{Effect: kmstest.Throttle, Operation: "Decrypt", Count: 2})
+//		...
+//	}
+//
+// Give the code under test [KMS.Config] or [KMS.Client], or [KMS.URL] if it has an endpoint setting.
+// The methods of [User] are shortcuts for the test itself. The directory cluster/examples/gotest has
+// complete recipes.
+//
+// # Faults
+//
+//   - [KMS.AddRule] fails, throttles or delays requests, loses responses or serves stale reads.
+//   - [KMS.StopRegion] makes a Region unavailable.
+//   - [KMS.Partition] and [KMS.SetLag] block or delay replication while all Regions keep serving.
+//   - [KMS.SetThrottle] enforces request quotas.
+//
+// Faults end with the test that set them; a subtest uses [KMS.For]. A rule that never matched fails
+// the test. [KMS.Calls] lists the requests that the server received.
+//
+// # Private, shared and attached servers
+//
+// By default each call of [Start] runs a private server. With [Shared], the tests of a process use
+// one server and each gets its own account. Rules and calls are then restricted to that account, but
+// outages, partitions, lag, quotas and the clock affect every test that runs at the same time.
+//
+// If the environment variable MERIDIAN_ENDPOINT holds the URL of a running server, Start attaches to
+// it as to a shared one. It still starts a server for [Private], [SeedFile], [IdentityFile], [Flags],
+// or a Region that the running server lacks. MERIDIAN_ACCESS_CODE holds the server's access code, if
+// it requires one. Accounts are random unless MERIDIAN_ACCOUNT_SEED is set.
+//
+// # Errors
+//
+// Helpers that do not return an error fail the test instead. Helpers that wait share one five-minute
+// timeout, which is meant only to catch a hung test.
+//
+// This is a public package: its API and behavior stay backward compatible.
+package kmstest

@@ -1,0 +1,164 @@
+package kmstest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/internal/cluster/controlapi"
+)
+
+// fault is a change to the server that ends with the test that made it.
+type fault struct {
+	kind faultKind
+	name string // the rule's ID, the Region or the setting's route
+	undo func(context.Context) error
+}
+
+type faultKind int
+
+const (
+	ruleFault faultKind = iota
+	partitionFault
+	outageFault
+	settingFault
+)
+
+func (k *KMS) track(f fault) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.faults = append(k.faults, f)
+}
+
+// undo ends the matching faults, latest first.
+func (k *KMS) undo(match func(fault) bool) (err error) {
+	var ended []fault
+	k.mu.Lock()
+	k.faults = slices.DeleteFunc(k.faults, func(f fault) bool {
+		if match(f) {
+			ended = append(ended, f)
+		}
+		return match(f)
+	})
+	k.mu.Unlock()
+	ctx := context.WithoutCancel(k.t.Context()) // the test's context is canceled before cleanup
+	for _, f := range slices.Backward(ended) {
+		err = errors.Join(err, f.undo(ctx))
+	}
+	return err
+}
+
+// OutageMode selects what the clients of an unavailable Region see.
+type OutageMode string
+
+// Outage modes.
+const (
+	OutageFail   OutageMode = "fail"   // KMSInternalException at once; the default
+	OutageRefuse OutageMode = "refuse" // the connection closes without a response
+	OutageHang   OutageMode = "hang"   // no response until the client gives up or the outage ends
+)
+
+// StopRegion stops a Region, for all accounts: it neither serves requests nor replicates. The
+// optional mode defaults to [OutageFail].
+func (k *KMS) StopRegion(region string, mode ...OutageMode) {
+	k.t.Helper()
+	var outage controlapi.Outage
+	if len(mode) > 1 {
+		k.t.Fatalf("StopRegion takes at most one mode, got %q", mode)
+	} else if len(mode) == 1 {
+		outage.Mode = string(mode[0])
+	}
+	OK(k.t, k.api.StopRegion(k.t.Context(), region, outage))
+	k.track(fault{outageFault, region, func(ctx context.Context) error { return k.api.StartRegion(ctx, region) }})
+}
+
+// StartRegion starts a stopped Region and returns when it serves requests.
+func (k *KMS) StartRegion(region string) {
+	k.t.Helper()
+	OK(k.t, k.api.StartRegion(k.t.Context(), region))
+	OK(k.t, k.undo(func(f fault) bool { return f.kind == outageFault && f.name == region }))
+}
+
+// Partition blocks replication between two Regions. Both keep serving clients, so use
+// [KMS.StopRegion] to test failover.
+func (k *KMS) Partition(a, b string) {
+	k.t.Helper()
+	OK(k.t, k.api.Partition(k.t.Context(), controlapi.Partition{Regions: []string{a, b}}))
+	k.track(fault{kind: partitionFault, undo: func(ctx context.Context) error { return k.api.RemovePartition(ctx, a, b) }})
+}
+
+// Heal removes the rules, partitions and outages that were set through k.
+func (k *KMS) Heal() {
+	k.t.Helper()
+	OK(k.t, k.undo(func(f fault) bool { return f.kind != settingFault }))
+}
+
+// Lag describes replication delays: either a Profile or a Latency.
+type Lag struct {
+	Profile string        // a built-in lag profile, such as "aws-like", which replaces the active one
+	Latency time.Duration // a fixed delay in Region time, applied on top of the active profile
+	// Class restricts Latency to one class of updates, such as "creation"; see
+	// `meridian lag set --help`.
+	Class    string
+	From, To string // restrict Latency to updates from or to a Region
+}
+
+// SetLag delays replication, for all accounts. [KMS.AdvanceClock] skips the delays.
+func (k *KMS) SetLag(l Lag) {
+	k.t.Helper()
+	lag := controlapi.Lag{Profile: l.Profile, Class: l.Class, From: l.From, To: l.To}
+	if l.Profile == "" || l.Latency != 0 {
+		lag.Latency = l.Latency.String()
+	}
+	k.set("/lag", lag)
+}
+
+// SetThrottle replaces the request quotas, for all accounts. rates holds requests per second by
+// quota, such as "symmetric" or "CreateKey". Other quotas are unlimited.
+func (k *KMS) SetThrottle(rates map[string]float64) {
+	k.t.Helper()
+	k.set("/throttle", controlapi.Throttle{Rates: rates})
+}
+
+// set changes the setting at a route until the test ends.
+func (k *KMS) set(route string, value any) {
+	k.t.Helper()
+	var previous json.RawMessage
+	OK(k.t, k.api.Do(k.t.Context(), http.MethodGet, route, nil, &previous))
+	OK(k.t, k.api.Do(k.t.Context(), http.MethodPut, route, value, nil))
+	k.track(fault{settingFault, route, func(ctx context.Context) error { return k.api.Do(ctx, http.MethodPut, route, previous, nil) }})
+}
+
+// AdvanceClock moves every Region's clock forward by d, a whole number of seconds, and returns the
+// new time. Key deletions, rotations and expirations that fall due happen in order, in all accounts.
+// Only Reset moves the clock back.
+func (k *KMS) AdvanceClock(d time.Duration) time.Time {
+	k.t.Helper()
+	now, err := k.api.AdvanceClock(k.t.Context(), d)
+	OK(k.t, err)
+	return now
+}
+
+// convergeTimeout bounds WaitConverged. It is long enough that only a hung test reaches it.
+const convergeTimeout = 5 * time.Minute
+
+// WaitConverged waits until all pending cross-Region replication has finished, so that new replicas
+// are usable and every Region knows the current primary. It blocks during a partition or an outage.
+func (k *KMS) WaitConverged() {
+	k.t.Helper()
+	OK(k.t, k.api.WaitConverged(k.t.Context(), convergeTimeout))
+}
+
+// Reset deletes all keys and calls, ends all faults, undoes clock advances and reapplies the seed
+// file, leaving the service as it was after Start. It requires a private server.
+func (k *KMS) Reset() {
+	k.t.Helper()
+	if !k.private {
+		k.t.Fatal("Reset would delete the keys of other tests: start the server with kmstest.Private()")
+	}
+	OK(k.t, k.undo(func(fault) bool { return true }))
+	OK(k.t, k.api.Reset(k.t.Context()))
+}

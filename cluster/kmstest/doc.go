@@ -16,6 +16,7 @@
 //   - [KMS.AddRule] fails, throttles or delays requests, loses responses or serves stale reads.
 //   - [KMS.StopRegion] makes a Region unavailable.
 //   - [KMS.Partition] and [KMS.SetLag] block or delay replication while all Regions keep serving.
+//   - [KMS.SetEventualConsistency] hides recent changes from some requests.
 //   - [KMS.SetThrottle] enforces request quotas.
 //
 // Faults end with the test that set them; a subtest uses [KMS.For]. A rule that never matched fails

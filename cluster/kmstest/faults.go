@@ -123,6 +123,13 @@ func (k *KMS) SetThrottle(rates map[string]float64) {
 	k.set("/throttle", controlapi.Throttle{Rates: rates})
 }
 
+// SetEventualConsistency lets the requests of all accounts see the earlier state for up to window
+// after a change, as at AWS. seed determines the lag of each request. A zero window turns this off.
+func (k *KMS) SetEventualConsistency(window time.Duration, seed uint64) {
+	k.t.Helper()
+	k.set("/consistency", controlapi.Consistency{Window: window.String(), Seed: seed})
+}
+
 // set changes the setting at a route until the test ends.
 func (k *KMS) set(route string, value any) {
 	k.t.Helper()

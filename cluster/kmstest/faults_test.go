@@ -107,6 +107,22 @@ func TestAttach(t *testing.T) {
 	}
 }
 
+func TestEventualConsistency(t *testing.T) {
+	service := kmstest.Start(t, kmstest.Regions(east), kmstest.Flags("--eventual-consistency=5s"))
+	user := service.In(east)
+	kmstest.Eventually(t, "a new key is not found", func() error {
+		if _, err := user.Describe(user.Make(false)); kmstest.Code(err) != "NotFoundException" {
+			return fmt.Errorf("DescribeKey returned %w", err)
+		}
+		return nil
+	})
+	service.SetEventualConsistency(0, 0)
+	for range 5 {
+		_, err := user.Describe(user.Make(false))
+		kmstest.OK(t, err)
+	}
+}
+
 func TestFlags(t *testing.T) {
 	service := kmstest.Start(t, kmstest.Regions(east), kmstest.Flags("--fixed-clock", "2030-01-31", "--lag=aws-like"))
 	for range 2 {

@@ -9,8 +9,10 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/internal/cluster/eventual"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
@@ -36,8 +38,9 @@ type options struct {
 func IdentityFile(path string) Option { return func(o *options) { o.identityFile = path } }
 
 // Flags passes flags of `meridian serve`, as in Flags("--lag", "aws-like", "--explain"). These apply
-// to an in-process server: --authorization, --consistency, --explain, --fixed-clock, --fixed-ids,
-// --grant-delay, --lag, --log-level and --throttle. Any other flag fails the test.
+// to an in-process server: --authorization, --consistency, --eventual-consistency,
+// --eventual-consistency-seed, --explain, --fixed-clock, --fixed-ids, --grant-delay, --lag,
+// --log-level and --throttle. Any other flag fails the test.
 func Flags(args ...string) Option { return func(o *options) { o.flags = append(o.flags, args...) } }
 
 // Private starts a server for this test even if MERIDIAN_ENDPOINT is set.
@@ -75,6 +78,8 @@ func (o *options) serverConfig() (c serverConfig, err error) {
 	f.SetOutput(io.Discard)
 	f.StringVar(&c.Authorization, "authorization", "", "")
 	f.StringVar(&c.Consistency, "consistency", "", "")
+	f.BoolFunc("eventual-consistency", "", c.parseWindow)
+	f.Uint64Var(&c.StaleReads.Seed, "eventual-consistency-seed", 0, "")
 	f.BoolVar(c.Explain, "explain", false, "")
 	f.StringVar(&clock, "fixed-clock", "", "")
 	f.StringVar(&ids, "fixed-ids", "", "")
@@ -105,6 +110,18 @@ func (o *options) serverConfig() (c serverConfig, err error) {
 	}
 	c.Identity = &cluster.Identity{Path: o.identityFile, Text: text}
 	return c, nil
+}
+
+// parseWindow parses the optional value of --eventual-consistency, which is "true" if omitted.
+func (c *serverConfig) parseWindow(text string) (err error) {
+	window := eventual.DefaultWindow
+	if text != "true" {
+		if window, err = time.ParseDuration(text); err != nil {
+			return err
+		}
+	}
+	c.StaleReads.WindowMillis = window.Milliseconds()
+	return eventual.Settings{Window: window}.Validate()
 }
 
 func (c *serverConfig) readLag(name string) error {

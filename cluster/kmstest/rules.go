@@ -42,7 +42,7 @@ type Rule struct {
 	Seed        uint64  // seeds Probability and Distribution
 	AllAttempts bool    // a hit also applies to the SDK's retries of that request
 
-	Error        string        // for Error: the error code; defaults to KMSInternalException
+	Error        string        // the error code for Error (default KMSInternalException), or the outcome for StaleRead
 	Message      string        // replaces the error's usual message
 	Latency      time.Duration // for Latency: a fixed delay
 	Distribution string        // for Latency: a random delay, such as "{uniform: [10ms, 50ms]}"

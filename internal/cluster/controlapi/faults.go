@@ -104,12 +104,13 @@ func (s *Server) heal(r request, _ none) (none, error) {
 	return none{}, err
 }
 
-// Forget removes the rules, outages and logged calls, and restores the request quotas from startup.
-// A reset calls it while all nodes are stopped.
+// Forget removes the rules, outages and logged calls, and restores the request quotas and eventual
+// consistency from startup. A reset calls it while all nodes are stopped.
 func (s *Server) Forget(ctx context.Context, c *cluster.Cluster) error {
 	defer s.outageLock.lock()()
 	clear(s.outages)
 	s.door.Rules().Clear()
 	s.door.Calls().Clear()
+	s.door.EventualConsistency().Reset()
 	return c.SetThrottle(ctx, s.startThrottle)
 }

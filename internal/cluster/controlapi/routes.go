@@ -43,6 +43,9 @@ func (s *Server) routes() []route {
 		newRoute("GET", "/throttle", "getThrottle", "Get the request quotas", getThrottle),
 		newRoute("PUT", "/throttle", "setThrottle", "Replace the request quotas", setThrottle),
 		newRoute("DELETE", "/throttle", "restoreThrottle", "Restore the request quotas from startup", s.restoreThrottle),
+		newRoute("GET", "/consistency", "getConsistency", "Get the eventual consistency window", s.getConsistency),
+		newRoute("PUT", "/consistency", "setConsistency", "Let requests see the earlier state after a change", s.setConsistency),
+		newRoute("DELETE", "/consistency", "restoreConsistency", "Restore the eventual consistency window from startup", s.restoreConsistency),
 
 		newRoute("GET", "/clock", "getClock", "Get Region time", getClock),
 		newRoute("POST", "/clock/advance", "advanceClock", "Advance Region time and run the work that falls due", s.advanceClock),

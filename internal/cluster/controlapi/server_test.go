@@ -111,6 +111,12 @@ func TestRoutes(t *testing.T) {
 		a.want("PUT /throttle", `{"profile": "aws"}`, 200, "")
 		listKeys(t, server, west, "")
 	})
+	run("consistency", func(_ *testing.T, a api) {
+		a.want("PUT /consistency", `{"window": "2s", "seed": 7}`, 200, "")
+		a.want("GET /consistency", "", 200, `{"window":"2s","seed":7}`)
+		a.want("PUT /consistency", `{"window": "1000h"}`, 400, "window")
+		a.want("DELETE /consistency", "", 200, `{"window":"0s"}`)
+	})
 	run("lag and clock", func(t *testing.T, a api) {
 		initial := a.want("GET /lag", "", 200, "")
 		a.want("PUT /lag", `{"profile": "aws-like"}`, 200, "aws-like")
@@ -156,7 +162,9 @@ func TestRoutes(t *testing.T) {
 		a.want("POST /rules", `{"effect": "error"}`, 201, "")
 		a.want("PUT /throttle", `{"rates": {"ListKeys": 0}}`, 200, "")
 		a.want("POST /regions/eu-west-1/stop", "", 204, "")
+		a.want("PUT /consistency", `{"window": "2s"}`, 200, "")
 		a.want("POST /reset?fixed-clock=2030-01-31", "", 204, "")
+		a.want("GET /consistency", "", 200, `"0s"`)
 		a.want("GET /calls", "", 200, `"calls":[]`)
 		a.want("GET /clock", "", 200, "2030-01-31T00:00:00Z")
 		listKeys(t, server, west, "")

@@ -15,6 +15,8 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/cluster/eventual"
+	"github.com/meridian-kms/meridian/internal/region/stale"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/throttle"
@@ -119,6 +121,30 @@ func (s *Server) restoreThrottle(r request, _ none) (Throttle, error) {
 		return Throttle{}, err
 	}
 	return getThrottle(r, none{})
+}
+
+func (s *Server) getConsistency(request, none) (Consistency, error) {
+	now := s.door.EventualConsistency().Get()
+	return Consistency{Window: now.Window.String(), Seed: now.Seed}, nil
+}
+
+func (s *Server) setConsistency(r request, c Consistency) (Consistency, error) {
+	window, err := parseDuration("window", c.Window, stale.MaxAge)
+	if err != nil {
+		return c, err
+	}
+	switch err := s.door.EventualConsistency().Set(eventual.Settings{Window: window, Seed: c.Seed}); {
+	case errors.Is(err, eventual.ErrNotAllowed):
+		return c, errorf(http.StatusConflict, "%v", err)
+	case err != nil:
+		return c, invalid("%v", err)
+	}
+	return s.getConsistency(r, none{})
+}
+
+func (s *Server) restoreConsistency(r request, _ none) (Consistency, error) {
+	s.door.EventualConsistency().Reset()
+	return s.getConsistency(r, none{})
 }
 
 func getClock(r request, _ none) (Clock, error) {

@@ -63,6 +63,12 @@ type Throttle struct {
 	Rates   map[string]float64 `json:"rates,omitempty" yaml:"rates,omitempty"`  // requests per second, by quota or operation name
 }
 
+// Consistency sets eventual consistency inside each Region.
+type Consistency struct {
+	Window string `json:"window"`         // how long a change may stay invisible; 0s turns eventual consistency off
+	Seed   uint64 `json:"seed,omitempty"` // seeds the lag of each request
+}
+
 // Clock is the current Region time.
 type Clock struct {
 	Now time.Time `json:"now"`

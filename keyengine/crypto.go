@@ -83,7 +83,7 @@ func (t *target) useToDecrypt(f Facts, op string) (*UsableKey, error) {
 	return t.use(f, op)
 }
 
-// use checks that the key's usage and then its state allow a cryptographic operation.
+// use checks that the key's usage, state and spec allow a cryptographic operation, in AWS's order.
 func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 	op := operationOf(permission)
 	if err := t.checkUsage(op); err != nil {
@@ -96,6 +96,9 @@ func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 		return nil, t.rejectionError(&family.Rejection{Cause: family.StatePendingImport})
 	}
 	r := &t.local.Shared
+	if _, symmetric := usageFor(op); symmetric && r.Spec != keyspec.SymmetricDefault {
+		return nil, apiError(kmsapi.InvalidKeyUsageException, "You cannot generate a data key with an asymmetric CMK")
+	}
 	stored, _, err := t.backing()
 	if err != nil {
 		return nil, err
@@ -105,16 +108,11 @@ func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 	}, nil
 }
 
-// checkUsage rejects a cryptographic operation that the key's usage or spec does not support.
+// checkUsage rejects a cryptographic operation that the key's usage does not support.
 func (t *target) checkUsage(op string) error {
-	r := &t.local.Shared
-	spec, _ := keyspec.Lookup(r.Spec)
-	wanted, symmetric := usageFor(op)
-	switch {
-	case wanted != "" && r.Usage != wanted:
-		return apiError(kmsapi.InvalidKeyUsageException, "%s key usage is %s which is not valid for %s.", t.arn, r.Usage, op)
-	case symmetric && spec.Class != keyspec.Symmetric:
-		return apiError(kmsapi.InvalidKeyUsageException, "You cannot generate a data key with an asymmetric CMK")
+	usage := t.local.Shared.Usage
+	if wanted, _ := usageFor(op); wanted != "" && usage != wanted {
+		return apiError(kmsapi.InvalidKeyUsageException, "%s key usage is %s which is not valid for %s.", t.arn, usage, op)
 	}
 	return nil
 }

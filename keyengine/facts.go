@@ -41,7 +41,8 @@ type Facts struct {
 	Asker          *AuthRequest // authorization inputs; nil for internal requests
 	Identify       Identify     // looks up IAM unique IDs; may be nil
 	Leaf           uint64       // first key hierarchy leaf that no previous leader can have used
-	// Seeding marks a request from a seed file. Its tags may contain any character, as earlier releases allowed.
+	// Seeding marks a request from a seed file. As in earlier releases, its tags may contain any
+	// character, its grants may name missing principals, and its policies may use any condition key.
 	Seeding bool
 }
 

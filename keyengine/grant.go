@@ -117,9 +117,13 @@ func (d *draft) newGrant(t *target, in *kmsapi.CreateGrantRequest) (Grant, error
 // checkPrincipal rejects a name that is not a valid principal ARN in this partition.
 func (v *View) checkPrincipal(name string) error {
 	if p, err := arn.ParsePrincipal(name); err != nil || p.Partition != v.place.Partition {
-		return apiError(kmsapi.InvalidArnException, "ARN does not refer to a valid principal: %s", name)
+		return invalidPrincipal(name)
 	}
 	return nil
+}
+
+func invalidPrincipal(name string) error {
+	return apiError(kmsapi.InvalidArnException, "ARN does not refer to a valid principal: %s", name)
 }
 
 // grantOperations validates a grant's operations and removes duplicates.

@@ -134,6 +134,11 @@ func (v *View) grantEntry(f *Facts, r GrantRef, g *Grant) kmsapi.GrantListEntry 
 	}
 	e.GranteePrincipal, e.GranteeServicePrincipal = principalOrService(f.displayPrincipal(g.Grantee, g.GranteeID))
 	e.RetiringPrincipal, e.RetiringServicePrincipal = principalOrService(f.displayPrincipal(g.Retiring, g.RetiringID))
+	if isService(g.Grantee) && g.SourceARN == "" {
+		// GranteeServicePrincipal requires SourceArn, so the request used the ordinary fields.
+		e.GranteePrincipal, e.GranteeServicePrincipal = e.GranteeServicePrincipal, nil
+		e.RetiringPrincipal, e.RetiringServicePrincipal = cmp.Or(e.RetiringPrincipal, e.RetiringServicePrincipal), nil
+	}
 	for _, op := range slices.Sorted(slices.Values(g.Operations)) {
 		e.Operations = append(e.Operations, kmsapi.GrantOperation(op))
 	}

@@ -16,6 +16,12 @@ func isService(principal string) bool {
 	return !strings.HasPrefix(principal, "arn:") && strings.Contains(principal, ".")
 }
 
+// isServiceName reports whether s is a host name in one of the domains of AWS service principals.
+func isServiceName(s string) bool {
+	name, ok := strings.CutSuffix(strings.TrimSuffix(s, ".cn"), ".amazonaws.com")
+	return ok && name != "" && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789.-") == ""
+}
+
 // ServiceGrant reports whether the grant uses a service principal or SourceArn, which require
 // Level12.
 func (g *Grant) ServiceGrant() bool {
@@ -24,16 +30,24 @@ func (g *Grant) ServiceGrant() bool {
 
 // grantPrincipals validates and returns the grantee and the optional retiring principal of a
 // CreateGrant request. Either may be a service.
-func (v *View) grantPrincipals(in *kmsapi.CreateGrantRequest) (grantee, retiring string, err error) {
-	if grantee, err = v.onePrincipal("Grantee", in.GranteePrincipal, in.GranteeServicePrincipal); err != nil {
+func (d *draft) grantPrincipals(in *kmsapi.CreateGrantRequest) (grantee, retiring string, err error) {
+	if grantee, err = d.onePrincipal("Grantee", in.GranteePrincipal, in.GranteeServicePrincipal); err != nil {
 		return "", "", err
 	}
 	if in.RetiringPrincipal != nil || in.RetiringServicePrincipal != nil {
-		if retiring, err = v.onePrincipal("Retiring", in.RetiringPrincipal, in.RetiringServicePrincipal); err != nil {
+		if retiring, err = d.onePrincipal("Retiring", in.RetiringPrincipal, in.RetiringServicePrincipal); err != nil {
 			return "", "", err
 		}
 	}
-	if isService(grantee) && (retiring == "" || in.Constraints == nil || in.Constraints.SourceArn == nil) {
+	for _, name := range []string{grantee, retiring} {
+		if d.facts.Identify == nil || d.facts.Seeding || !strings.HasPrefix(name, "arn:") {
+			continue
+		}
+		if _, exists := d.facts.Identify(name); !exists {
+			return "", "", invalidPrincipal(name)
+		}
+	}
+	if in.GranteeServicePrincipal != nil && (retiring == "" || in.Constraints == nil || in.Constraints.SourceArn == nil) {
 		return "", "", apiError(kmsapi.ValidationException, "A grant with a GranteeServicePrincipal needs a SourceArn constraint and either a RetiringPrincipal or a RetiringServicePrincipal.")
 	}
 	return grantee, retiring, nil
@@ -47,6 +61,8 @@ func (v *View) onePrincipal(role string, principal, service *string) (string, er
 		return "", apiError(kmsapi.ValidationException, "Specify either %[1]sPrincipal or %[1]sServicePrincipal, not both.", role)
 	case service != nil:
 		return *service, nil // already validated against the service model
+	case isServiceName(*principal): // undocumented, but Terraform's aws_kms_grant relies on it
+		return *principal, nil
 	}
 	return *principal, v.checkPrincipal(*principal)
 }

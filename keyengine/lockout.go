@@ -1,6 +1,8 @@
 package keyengine
 
 import (
+	"strings"
+
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
@@ -8,9 +10,9 @@ import (
 // lockoutMessage is AWS's error text for a key policy that fails the lockout safety check.
 const lockoutMessage = "The new key policy will not allow you to update the key policy in the future."
 
-// checkNewPolicy rejects a key policy that names nonexistent principals. Unless bypass is set, it
-// also runs the lockout safety check: the policy must let the caller call PutKeyPolicy. The target
-// t is nil for a key that is being created.
+// checkNewPolicy rejects a key policy that has forbidden condition keys or names nonexistent
+// principals. Unless bypass is set, it also runs the lockout safety check: the policy must let the
+// caller call PutKeyPolicy. The target t is nil for a key that is being created.
 func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *bool) error {
 	a := f.Asker
 	if a == nil {
@@ -18,6 +20,9 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *
 	}
 	doc, err := policy.Parse(text)
 	if err != nil {
+		return err
+	}
+	if err := checkConditionKeys(doc); err != nil && !f.Seeding {
 		return err
 	}
 	if f.Identify != nil {
@@ -49,4 +54,19 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *
 		return nil
 	}
 	return apiError(kmsapi.MalformedPolicyDocumentException, lockoutMessage)
+}
+
+// checkConditionKeys rejects conditions on the key's own tags or aliases, which AWS permits only in
+// IAM policies. It is not part of policy.Parse, because stored policies may have such conditions.
+func checkConditionKeys(doc *policy.Document) error {
+	for i := range doc.Statements {
+		for _, c := range doc.Statements[i].Conditions {
+			switch name, _, _ := strings.Cut(strings.ToLower(c.Key), "/"); name {
+			case "aws:resourcetag", "kms:resourcetag", "kms:resourcealiases":
+				return apiError(kmsapi.MalformedPolicyDocumentException,
+					"These condition keys are not permitted in a key policy: aws:ResourceTag, kms:ResourceTag, kms:ResourceAliases")
+			}
+		}
+	}
+	return nil
 }

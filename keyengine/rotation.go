@@ -123,9 +123,8 @@ func (d *draft) rotatable(op string, id *string) (*target, error) {
 
 // checkRotatable rejects a key whose spec does not support rotation.
 func (t *target) checkRotatable() error {
-	r := &t.local.Shared
-	if spec, ok := keyspec.Lookup(r.Spec); !ok || !spec.Rotates {
-		return apiError(kmsapi.UnsupportedOperationException, "%s has a key spec that does not support rotation: %s.", t.arn, r.Spec)
+	if spec, ok := keyspec.Lookup(t.local.Shared.Spec); !ok || !spec.Rotates {
+		return apiError(kmsapi.UnsupportedOperationException, "") // AWS sends no message
 	}
 	return nil
 }

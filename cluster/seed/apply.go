@@ -138,7 +138,7 @@ func (s seeder) finish(ctx context.Context, k *Key, m member, staged bool) (err 
 	for _, g := range m.grants[min(done, len(m.grants)):] {
 		grant := *g
 		grant.KeyId = &k.ID
-		if err := s.Call(ctx, m.region, s.account, "CreateGrant", &grant, nil); err != nil {
+		if err := s.SeedCall(ctx, m.region, s.account, "CreateGrant", &grant, nil); err != nil {
 			return fmt.Errorf("grant for %s: %w", grantee(g), err)
 		}
 	}
@@ -158,7 +158,7 @@ func (s seeder) finish(ctx context.Context, k *Key, m member, staged bool) (err 
 	}
 	final := cmp.Or(m.policy, new(policy.Default(arn.PartitionOf(m.region), s.account)))
 	in := &kmsapi.PutKeyPolicyRequest{KeyId: &k.ID, Policy: final, BypassPolicyLockoutSafetyCheck: new(true)}
-	return s.Call(ctx, m.region, s.account, "PutKeyPolicy", in, nil)
+	return s.SeedCall(ctx, m.region, s.account, "PutKeyPolicy", in, nil)
 }
 
 func (s seeder) countGrants(ctx context.Context, region, id string) (int, error) {

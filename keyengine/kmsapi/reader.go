@@ -30,15 +30,18 @@ func (r *reader) fail(format string, args ...any) {
 }
 
 // wrongType records an error that names the expected JSON type and the type of the next value.
+// For an unexpected object or array it uses AWS's text.
 func (r *reader) wrongType(expected string) {
 	found := "nothing"
 	switch c := r.peek(); {
 	case c == '"':
 		found = "a string"
 	case c == '{':
-		found = "a structure"
+		r.fail("Start of structure or map found where not expected.")
+		return
 	case c == '[':
-		found = "a list"
+		r.fail("Start of list found where not expected")
+		return
 	case c == 't', c == 'f':
 		found = "a boolean"
 	case c == 'n':

@@ -69,6 +69,8 @@ func (v *violations) structure(s reflect.Value, at string) {
 		m := &members[i]
 		if f := s.Field(m.field); !f.IsNil() {
 			v.value(reflect.Indirect(f), at+m.path, m)
+		} else if m.required && m.rule.secret {
+			v.add(at+m.path, "", "Member must not be null")
 		} else if m.required {
 			v.add(at+m.path, "null", "Member must not be null")
 		}

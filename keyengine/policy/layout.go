@@ -9,8 +9,8 @@ import (
 )
 
 // Layout formats a policy as GetKeyPolicy returns it, with AWS's indentation and the original
-// member order. A list of one principal becomes a string, and the ARNs in deleted are replaced by
-// their unique IDs. Invalid JSON is returned unchanged.
+// member order. Booleans, numbers and a list of one principal become strings, and the ARNs in
+// deleted are replaced by their unique IDs. Invalid JSON is returned unchanged.
 func Layout(text string, deleted map[string]string) string {
 	root, err := parseJSON(text)
 	if err != nil {
@@ -58,6 +58,8 @@ func (out *formatter) writeValue(v any, margin string) {
 			out.WriteString("[")
 		}
 		out.WriteString(" ]")
+	case bool, json.Number: // valid only as condition values, which IAM stores as strings
+		out.writeValue(fmt.Sprint(v), margin)
 	default:
 		var plain strings.Builder
 		e := json.NewEncoder(&plain)

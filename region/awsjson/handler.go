@@ -265,15 +265,15 @@ func (h *Handler) errorResponse(call *kmsapi.Call, operation string, in kmsapi.I
 }
 
 // errorBody encodes an API error as AWS does: an empty message is omitted, and
-// AccessDeniedException capitalizes the "Message" key.
+// AccessDeniedException and SerializationException capitalize the "Message" key.
 func errorBody(apiErr *kmsapi.Error) []byte {
 	payload := struct {
 		Type    string `json:"__type"`
 		Message string `json:"message,omitempty"`
-		Denial  string `json:"Message,omitempty"`
+		Capital string `json:"Message,omitempty"`
 	}{Type: apiErr.Code, Message: apiErr.Message}
-	if apiErr.Code == kmsapi.AccessDeniedException {
-		payload.Message, payload.Denial = "", apiErr.Message
+	if apiErr.Code == kmsapi.AccessDeniedException || apiErr.Code == kmsapi.SerializationException {
+		payload.Message, payload.Capital = "", apiErr.Message
 	}
 	body, err := encode(nil, payload)
 	if err != nil {

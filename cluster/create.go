@@ -183,7 +183,7 @@ func plan(o Options) (*layout.Cluster, error) {
 	}
 	c := &layout.Cluster{
 		Format: layout.Format, ID: uuid.NewString(), Host: DefaultHost, Port: o.Port, Consistency: o.Consistency, Fixed: o.Fixed, Ephemeral: o.Fleeting,
-		Level: keyengine.FeatureLevel, StaleReads: o.StaleReads,
+		Level: keyengine.FeatureLevel, StaleReads: o.StaleReads, DropInAccount: o.DropInAccount,
 	}
 	if err := errors.Join(o.Logging.apply(c), applyRootKey(o.RootKey)(c)); err != nil {
 		return nil, err

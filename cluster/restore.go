@@ -230,6 +230,7 @@ func (r *restorer) inheritAccess(o *Options) {
 func (r *restorer) inheritSettings() {
 	f, original := r.file, r.original
 	f.Consistency, f.Authorization, f.Explain, f.DropIn = original.Consistency, original.Authorization, original.Explain, original.DropIn
+	f.DropInAccount, f.DropInHost = original.DropInAccount, original.DropInHost
 	f.GrantDelayMillis, f.LogFormat, f.LogLevel, f.Fixed = original.GrantDelayMillis, original.LogFormat, original.LogLevel, original.Fixed
 	if h := original.History; h != nil {
 		f.History = &layout.History{Millis: h.Millis, Bytes: h.Bytes, Archive: h.Archive}

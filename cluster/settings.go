@@ -126,6 +126,8 @@ type Decisions struct {
 	Authorization string // "enforce", or "soft" to log denials without enforcing them
 	Explain       *bool  // let clients request explanations of authorization decisions
 	DropIn        *bool  // accept any access key, and let tags set key IDs and material
+	DropInAccount string // with DropIn, the account of unknown access keys; applies only to a new cluster
+	DropInHost    string // with DropIn, one more host name that clients may use
 	GrantDelay    string // grant propagation delay in Region time, or GrantDelayLag
 }
 
@@ -148,7 +150,7 @@ func (d Decisions) apply(f *layout.Cluster) error {
 		f.Explain = *d.Explain
 	}
 	if d.DropIn != nil {
-		f.DropIn = *d.DropIn
+		f.DropIn, f.DropInHost = *d.DropIn, d.DropInHost
 	}
 	switch d.GrantDelay {
 	case "":

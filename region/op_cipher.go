@@ -192,7 +192,22 @@ func (dec *decryption) materialName() *string {
 	if dec.blob == nil {
 		return nil
 	}
-	return dec.cipherKey.materialName(dec.blob.Key.Material)
+	return dec.cipherKey.materialName(dec.materialID())
+}
+
+// materialID returns the key material to decrypt the blob with. That is normally the one in the
+// blob's header. A key that is re-created with a chosen ID and chosen material, as after a restart
+// of an in-memory cluster, gets a new material ID each time, so an unknown ID selects the material
+// that the key was created with. The header is authenticated, so any other material fails to decrypt.
+func (dec *decryption) materialID() family.MaterialID {
+	id := dec.blob.Key.Material
+	if dec.key.Origin != family.OriginAWS || dec.key.Holds(id) {
+		return id
+	}
+	if l, ok := dec.cr.view().Family(dec.key.Ref); ok && len(l.Shared.Materials) > 0 {
+		return l.Shared.Materials[0].ID
+	}
+	return id
 }
 
 func (dec *decryption) decrypt(ctx context.Context, encryptionContext map[string]string) (plaintext []byte, err error) {
@@ -209,7 +224,7 @@ func (dec *decryption) decrypt(ctx context.Context, encryptionContext map[string
 			return err
 		})
 	case dec.blob != nil:
-		err = withMaterial(dec.cr, dec.key, dec.blob.Key.Material, primitive.Set.Encrypter, func(e primitive.Encrypter) error {
+		err = withMaterial(dec.cr, dec.key, dec.materialID(), primitive.Set.Encrypter, func(e primitive.Encrypter) error {
 			plaintext, err = e.Open(dec.blob, encryptionContext)
 			return err
 		})

@@ -3,7 +3,12 @@ package region
 import (
 	"context"
 	"encoding/base64"
+	"reflect"
+	"strings"
 
+	"github.com/meridian-kms/meridian/internal/keyengine/customkey"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -43,10 +48,16 @@ func (st *state) extractCustomTags(in *kmsapi.CreateKeyRequest) (id string, mate
 func (w *writer) createCustomKey(ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateKeyRequest, id string, encoded *string) (*kmsapi.CreateKeyResponse, error) {
 	var material []byte
 	if encoded != nil {
-		var err error
-		if material, err = base64.StdEncoding.DecodeString(*encoded); err != nil || len(material) == 0 {
+		raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.Join(strings.Fields(*encoded), ""), "="))
+		defer clear(raw)
+		if err != nil || len(raw) == 0 {
 			return nil, kmsapi.Errorf(kmsapi.ValidationException, "The value of tag %s must be base64-encoded key material.", tagMaterial)
 		}
+		spec, err := keyengine.NewKeySpec(w.Place, in)
+		if err != nil {
+			return nil, err
+		}
+		material = customkey.Material(spec, raw)
 		defer clear(material)
 	}
 	if id == "" {
@@ -56,9 +67,39 @@ func (w *writer) createCustomKey(ctx context.Context, call *kmsapi.Call, in *kms
 		}
 		id = generated
 	}
-	created, err := w.seed(ctx, call, SeedKey{Request: in, KeyID: id, Material: material})
+	created, err := w.seed(ctx, call, SeedKey{Request: in, KeyID: customkey.ID(id, in.MultiRegion != nil && *in.MultiRegion), Material: material})
 	if err == nil && created == nil {
 		err = kmsapi.Errorf(kmsapi.AlreadyExistsException, "Key ID %s, requested by tag %s, belongs to an existing or deleted key. Choose another ID.", id, tagID)
 	}
 	return created, err
+}
+
+// resolveCustomIDs lets requests name a key by a chosen ID that is not in AWS's format. It replaces
+// such an ID, alone or in an ARN, with the derived ID if a key has it. It does nothing unless
+// Config.Choosable is set.
+func (st *state) resolveCustomIDs(call *kmsapi.Call, in kmsapi.Input) {
+	if !st.Choosable {
+		return
+	}
+	request := reflect.ValueOf(in).Elem()
+	for _, name := range [...]string{"KeyId", "TargetKeyId", "SourceKeyId", "DestinationKeyId"} {
+		field := request.FieldByName(name)
+		if !field.IsValid() || field.IsNil() {
+			continue
+		}
+		prefix, id, account := "", field.Elem().String(), call.Caller.Account
+		if parts := strings.SplitN(id, ":", 6); len(parts) == 6 && strings.HasPrefix(parts[5], "key/") {
+			prefix, id, account = strings.Join(parts[:5], ":")+":key/", parts[5][len("key/"):], parts[4]
+		}
+		if !arn.ValidAccount(account) || strings.HasPrefix(id, "alias/") {
+			continue
+		}
+		multiRegion := arn.IsMultiRegion(id)
+		for _, derived := range [...]string{customkey.ID(id, multiRegion), customkey.ID(id, !multiRegion)} {
+			if _, ok := st.view().Family(keyengine.Ref{Account: account, KeyID: derived}); ok {
+				field.Elem().SetString(prefix + derived)
+				break
+			}
+		}
+	}
 }

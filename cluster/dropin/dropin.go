@@ -10,24 +10,51 @@
 package dropin
 
 import (
+	"cmp"
+	"errors"
+	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 
 // Routes returns a function that registers LocalStack's health, init status and state reset
 // endpoints. State reset requests are forwarded to the path reset.
 func Routes(s *Stages, version, reset string) func(*http.ServeMux) {
-	health := struct {
-		Services map[string]string `json:"services"`
-		Edition  string            `json:"edition"`
-		Version  string            `json:"version"`
-	}{map[string]string{"kms": "running", "sts": "running"}, "meridian", version}
+	type states = map[string]string
+	health := func(w http.ResponseWriter, _ *http.Request) {
+		scripts := "initializing"
+		if s.done(Ready) {
+			scripts = "initialized"
+		}
+		writeJSON(w, struct {
+			Services states `json:"services"`
+			// LocalStack reports a service as "available" until its first request and as "running"
+			// after it. Wait loops grep for either, so the response has both.
+			Supported states `json:"supported"`
+			Features  states `json:"features"`
+			Edition   string `json:"edition"`
+			Version   string `json:"version"`
+		}{states{"kms": "running", "sts": "running"}, states{"kms": "available", "sts": "available"}, states{"initScripts": scripts}, "meridian", version})
+	}
 	return func(mux *http.ServeMux) {
-		mux.HandleFunc("GET /_localstack/health", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, health) })
+		mux.HandleFunc("GET /_localstack/health", health)
+		mux.HandleFunc("GET /health", health) // the path before LocalStack 1.3
+		mux.HandleFunc("GET /_localstack/info", func(w http.ResponseWriter, _ *http.Request) {
+			writeJSON(w, map[string]any{"version": version, "edition": "meridian", "is_license_activated": false})
+		})
+		mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.RawQuery == "" && r.Header.Get("Authorization") == "" {
+				return // a health check such as curl -f http://localhost:4566
+			}
+			api, _ := mux.Handler(&http.Request{Method: http.MethodPost, Host: r.Host, URL: r.URL})
+			api.ServeHTTP(w, r)
+		})
 		mux.Handle("GET /_localstack/init", s)
 		mux.Handle("GET /_localstack/init/{stage}", s)
 		mux.HandleFunc("POST /_localstack/state/reset", func(w http.ResponseWriter, r *http.Request) {
@@ -45,7 +72,11 @@ type Settings struct {
 	LogLevel string
 	SeedFile string
 	Region   string // default Region of clients
-	Ignored  []string
+	// SeedRegion is the Region of seeded keys that name none.
+	SeedRegion string
+	Account    string   // account of seeded keys and of callers without a known access key
+	Host       string   // host name by which clients reach the server
+	Ignored    []string // variables that are unsupported or have an unusable value
 }
 
 // Default paths in the container images of LocalStack (data) and local-kms (seed file).
@@ -72,26 +103,38 @@ func FromEnvironment(env func(string) string) (s Settings) {
 	} else if port := first("EDGE_PORT", "PORT"); port != "" {
 		s.Listen = "0.0.0.0:" + port
 	}
-	if data := env("KMS_DATA_PATH"); data != "" {
+	if data := first("KMS_DATA_PATH", "DATA_PATH"); data != "" {
 		s.Data = filepath.Join(data, "meridian") // a subdirectory, to avoid the other emulator's files
 	} else if isTrue(env("PERSISTENCE")) {
 		s.Data = filepath.Join(dataDir, "meridian")
 	}
 	switch level := strings.ToLower(env("LS_LOG")); {
-	case level == "trace" || level == "" && isTrue(env("DEBUG")):
+	case strings.HasPrefix(level, "trace") || level == "" && isTrue(env("DEBUG")):
 		s.LogLevel = "debug"
 	case level == "warning":
 		s.LogLevel = "warn"
 	case slices.Contains([]string{"debug", "info", "warn", "error"}, level):
 		s.LogLevel = level
 	}
-	if s.SeedFile = env("KMS_SEED_PATH"); s.SeedFile == "" {
-		if _, err := os.Stat(seedFile); err == nil {
-			s.SeedFile = seedFile
+	// usable is like first, but skips values that Meridian cannot use and the other emulators tolerate.
+	usable := func(valid func(string) bool, names ...string) string {
+		for _, name := range names {
+			if v := env(name); v != "" && valid(v) {
+				return v
+			} else if v != "" {
+				s.Ignored = append(s.Ignored, name)
+			}
 		}
+		return ""
 	}
-	s.Region = first("KMS_REGION", "AWS_REGION", "AWS_DEFAULT_REGION", "DEFAULT_REGION")
-	for _, name := range []string{"USE_SSL", "CUSTOM_SSL_CERT_PATH", "KMS_ACCOUNT_ID"} {
+	if s.SeedFile = usable(exists, "KMS_SEED_PATH", "SEED_PATH"); first("KMS_SEED_PATH", "SEED_PATH") == "" && exists(seedFile) {
+		s.SeedFile = seedFile
+	}
+	s.Account = usable(arn.ValidAccount, "KMS_ACCOUNT_ID", "ACCOUNT_ID")
+	s.SeedRegion = usable(arn.ValidRegion, "KMS_REGION", "REGION")
+	s.Region = cmp.Or(s.SeedRegion, usable(arn.ValidRegion, "AWS_REGION", "AWS_DEFAULT_REGION", "DEFAULT_REGION"))
+	s.Host, _, _ = strings.Cut(first("LOCALSTACK_HOST", "HOSTNAME_EXTERNAL", "LOCALSTACK_HOSTNAME"), ":")
+	for _, name := range []string{"USE_SSL", "CUSTOM_SSL_CERT_PATH", "EXTRA_CORS_ALLOWED_ORIGINS", "DISABLE_CORS_CHECKS", "INIT_SCRIPTS_PATH"} {
 		if env(name) != "" {
 			s.Ignored = append(s.Ignored, name)
 		}
@@ -102,4 +145,9 @@ func FromEnvironment(env func(string) string) (s Settings) {
 func isTrue(text string) bool {
 	yes, err := strconv.ParseBool(text)
 	return err == nil && yes
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return !errors.Is(err, fs.ErrNotExist)
 }

@@ -1,11 +1,13 @@
 package dropin
 
 import (
-	"bufio"
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"net/http"
@@ -15,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 )
 
 // InitDir is LocalStack's init script directory, with one subdirectory per stage, such as ready.d.
@@ -53,8 +56,13 @@ type Script struct {
 
 // Stages runs users' init scripts and reports their status over HTTP.
 type Stages struct {
-	dir string
-	log *slog.Logger
+	// Output receives the scripts' output unchanged, because wait loops look for lines in it. Nil
+	// means standard error.
+	Output io.Writer
+
+	dir   string
+	log   *slog.Logger
+	paths []string // file of each entry in scripts
 
 	mu        sync.Mutex
 	completed map[Stage]bool
@@ -66,14 +74,39 @@ func NewStages(dir string, log *slog.Logger) *Stages {
 	s := &Stages{dir: dir, log: log, completed: map[Stage]bool{}, scripts: []Script{}}
 	for _, stage := range stages() {
 		s.completed[stage] = false
-		_ = fs.WalkDir(os.DirFS(s.path(stage)), ".", func(name string, entry fs.DirEntry, err error) error {
-			if err == nil && !entry.IsDir() {
-				s.scripts = append(s.scripts, Script{stage, name, Unknown})
-			}
-			return nil // skip unreadable directories
-		})
+		s.discover(stage, s.path(stage))
 	}
 	return s
+}
+
+// discover adds the scripts in dir in LocalStack's order: files by name, then subdirectories by
+// name. A script is a .sh file, a .py file or any other executable file.
+func (s *Stages) discover(stage Stage, dir string) {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.log.Error("cannot list init scripts", "err", err)
+	}
+	var subdirs []string
+	for _, entry := range entries {
+		name, path := entry.Name(), filepath.Join(dir, entry.Name())
+		info, err := os.Stat(path)
+		switch ext := filepath.Ext(name); {
+		case strings.HasPrefix(name, ".."): // Kubernetes keeps a second copy of a ConfigMap's files here
+		case entry.IsDir():
+			subdirs = append(subdirs, path)
+		case err == nil && info.Mode().IsRegular() && (ext == ".sh" || ext == ".py" || info.Mode()&0o111 != 0):
+			s.scripts, s.paths = append(s.scripts, Script{stage, name, Unknown}), append(s.paths, path)
+		}
+	}
+	for _, path := range subdirs {
+		s.discover(stage, path)
+	}
+}
+
+func (s *Stages) done(stage Stage) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.completed[stage]
 }
 
 func (s *Stages) path(stage Stage) string {
@@ -91,7 +124,7 @@ func (s *Stages) Run(ctx context.Context, stage Stage, env [][2]string) {
 			continue
 		}
 		s.setState(i, Running)
-		if err := s.run(ctx, filepath.Join(s.path(stage), filepath.FromSlash(script.Name)), env); err != nil {
+		if err := s.run(ctx, s.paths[i], env); err != nil {
 			s.log.Error("script failed", "stage", stage, "script", script.Name, "err", err)
 			s.setState(i, Failed)
 			continue
@@ -109,28 +142,50 @@ func (s *Stages) setState(i int, state State) {
 	s.scripts[i].State = state
 }
 
-// run runs one init script and logs each line of its output.
+// awslocal stands in for LocalStack's wrapper of the AWS CLI.
+const awslocal = "#!/bin/sh\nexec aws --endpoint-url \"$AWS_ENDPOINT_URL\" \"$@\"\n"
+
+// run runs one init script.
 func (s *Stages) run(ctx context.Context, path string, env [][2]string) error {
 	cmd := exec.CommandContext(ctx, path)
+	if filepath.Ext(path) == ".py" && !hasInterpreter(path) {
+		cmd = exec.CommandContext(ctx, "python3", path)
+	}
 	cmd.Env = os.Environ()
 	for _, v := range env {
 		cmd.Env = append(cmd.Env, v[0]+"="+v[1])
 	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
-	cmd.Stderr = cmd.Stdout
-	if err := cmd.Start(); err != nil {
-		if _, statErr := os.Stat(path); statErr == nil && errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%w: the interpreter named in the script's #! line is not installed", err)
+	if _, err := exec.LookPath("awslocal"); err != nil {
+		if bin, err := os.MkdirTemp("", "meridian-init"); err == nil { // fails on a read-only file system
+			defer os.RemoveAll(bin)
+			if err := os.WriteFile(filepath.Join(bin, "awslocal"), []byte(awslocal), 0o700); err != nil {
+				return err
+			}
+			cmd.Env = append(cmd.Env, "PATH="+os.Getenv("PATH")+string(os.PathListSeparator)+bin)
 		}
+	}
+	cmd.Stdout = cmp.Or[io.Writer](s.Output, os.Stderr)
+	cmd.Stderr = cmd.Stdout
+	cmd.WaitDelay = time.Second // a background process may keep the output open
+	switch err := cmd.Run(); {
+	case errors.Is(err, exec.ErrWaitDelay):
+		return nil
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("%w: the interpreter named in the script's #! line is not installed", err)
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("%w: make the script executable with chmod +x", err)
+	default:
 		return err
 	}
-	for lines := bufio.NewScanner(out); lines.Scan(); {
-		s.log.Info("script", "name", filepath.Base(path), "says", lines.Text())
+}
+
+// hasInterpreter reports whether the file is executable and starts with a #! line.
+func hasInterpreter(path string) bool {
+	if _, err := exec.LookPath(path); err != nil {
+		return false
 	}
-	return cmd.Wait()
+	text, err := os.ReadFile(path)
+	return err == nil && bytes.HasPrefix(text, []byte("#!"))
 }
 
 // report is the JSON response of the init status endpoints.
@@ -158,11 +213,10 @@ func (s *Stages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, resp)
 }
 
-// writeJSON writes v with a space after each colon, because existing health checks grep for the
-// exact text "kms": "running".
+// writeJSON writes v as Python does, on one line with a space after each colon and comma, because
+// wait loops grep for exact text such as "kms": "running".
 func writeJSON(w http.ResponseWriter, v any) {
+	text, _ := json.MarshalIndent(v, "", "") // v holds only strings and Booleans
 	w.Header().Set("Content-Type", "application/json")
-	out := json.NewEncoder(w)
-	out.SetIndent("", " ")
-	_ = out.Encode(v) // fails only if the client disconnected
+	fmt.Fprintln(w, strings.NewReplacer(",\n", ", ", "\n", "").Replace(string(text)))
 }

@@ -41,6 +41,8 @@ type Config struct {
 	Also    func(*http.ServeMux) // registers extra routes on every port; may be nil
 	Version string               // binary version, exported as a metric
 	Tracer  *trace.Tracer        // nil disables tracing
+	// UnsignedRegion receives requests that have no signature. If it is empty, they are rejected.
+	UnsignedRegion string
 	// RequestID generates the ID of each incoming request. Nil means random UUIDs.
 	RequestID func() string
 	Console   http.Handler // serves /_meridian/console/, and /_meridian/ to browsers; may be nil
@@ -79,6 +81,8 @@ type Door struct {
 	rotateNodes  atomic.Bool // rotate nodes on every request, so that clients can observe stale reads
 
 	otherServices http.Handler // nil rejects services other than KMS and STS
+
+	unsignedRegion string // empty rejects unsigned requests
 }
 
 // timing holds the front door's intervals and timeouts.
@@ -102,6 +106,7 @@ func New(c Config) *Door {
 	}
 	d.initFaults(c)
 	d.otherServices = c.OtherServices
+	d.unsignedRegion = c.UnsignedRegion
 	if d.newRequestID == nil {
 		d.newRequestID = uuid.NewString
 	}

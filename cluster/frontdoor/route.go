@@ -3,6 +3,7 @@ package frontdoor
 import (
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -20,6 +21,11 @@ func (d *Door) route(r *http.Request, region string) (*pool, *kmsapi.Error) {
 	if region == "" {
 		if host := hostRegion(r.Host); d.regions[host] != nil {
 			region = host
+		}
+	}
+	if region == "" && d.unsignedRegion != "" {
+		if region = d.unsignedRegion; !slices.Contains(d.file.Names(), region) {
+			region = d.file.Regions[0].Name
 		}
 	}
 	if region == "" && !hasSignature(r) && !sts.Matches(r) { // AssumeRoleWithWebIdentity is unsigned

@@ -30,7 +30,8 @@
 //
 // The second format is that of the local-kms emulator, with the fields Keys and Aliases. Only the
 // last of a key's BackingKeys is used. NextKeyRotation enables rotation, but its date is ignored.
-// File.Notes warns about both.
+// As in local-kms, unknown fields, repeated keys and aliases, and aliases without a key are skipped.
+// File.Notes warns about all of these.
 //
 // [Parse] reports the errors in a file with their line numbers, and rejects the whole file if there
 // is one. [File.AssignRegions] checks the file against a cluster's Regions, and [File.Apply]

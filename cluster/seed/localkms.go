@@ -1,10 +1,13 @@
 package seed
 
 import (
+	"cmp"
 	"fmt"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/meridian-kms/meridian/internal/keyengine/customkey"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
@@ -15,14 +18,18 @@ const maxBackingKeys = 1000
 // localKMS parses a seed file in the format of the local-kms emulator.
 func (r *reader) localKMS(n *yaml.Node) {
 	var aliases []*yaml.Node
-	r.Fields(n, "the file", strictyaml.Members{
+	r.localFields(n, "the file", strictyaml.Members{
 		"Keys": func(n *yaml.Node) {
-			r.Fields(n, "Keys", strictyaml.Members{
+			if n.Kind == yaml.SequenceNode { // the legacy format, which has only AES keys
+				r.localKeys(r.localAES)(n)
+				return
+			}
+			r.localFields(n, "Keys", strictyaml.Members{
 				"Symmetric": func(n *yaml.Node) {
-					r.Fields(n, "Symmetric", strictyaml.Members{"Aes": r.localKeys(r.localAES)})
+					r.localFields(n, "Symmetric", strictyaml.Members{"Aes": r.localKeys(r.localAES), "Hmac": r.localKeys(r.localHMAC)})
 				},
 				"Asymmetric": func(n *yaml.Node) {
-					r.Fields(n, "Asymmetric", strictyaml.Members{"Rsa": r.localKeys(r.localPair), "Ecc": r.localKeys(r.localPair)})
+					r.localFields(n, "Asymmetric", strictyaml.Members{"Rsa": r.localKeys(r.localPair), "Ecc": r.localKeys(r.localPair)})
 				},
 			})
 		},
@@ -32,13 +39,47 @@ func (r *reader) localKMS(n *yaml.Node) {
 			})
 		},
 	})
-	keys := map[string]*Key{}
+	keys, defined := map[string]*Key{}, map[string]bool{}
 	for i := range r.file.Keys {
 		keys[r.file.Keys[i].ID] = &r.file.Keys[i]
 	}
 	for _, n := range aliases { // read last, because an alias may precede its key
-		r.localAlias(n, keys)
+		r.localAlias(n, keys, defined)
 	}
+}
+
+// localFields is like Fields, but only warns about an unknown field, because local-kms ignores it.
+func (r *reader) localFields(n *yaml.Node, label string, known strictyaml.Members) {
+	if n = strictyaml.Resolve(n); n.Kind == yaml.MappingNode {
+		for i := 0; i < len(n.Content); i += 2 {
+			if name := n.Content[i]; known[name.Value] == nil {
+				r.note(name.Line, "ignoring the unknown field %.40q of %s", name.Value, label)
+				known[name.Value] = func(*yaml.Node) {}
+			}
+		}
+	}
+	r.Fields(n, label, known)
+}
+
+// addLocal adds a key under the ID that localID gives it. Like local-kms, it skips a repeated ID.
+func (r *reader) addLocal(k Key) {
+	if id := localID(k.ID); id != k.ID {
+		r.note(k.Line, "KeyId %.60q is not in AWS's format, so the key gets the ID %s; with --drop-in, requests can use either", k.ID, id)
+		k.ID = id
+	}
+	if first, duplicate := r.seen[k.Account+"/"+k.ID]; duplicate {
+		r.note(k.Line, "skipping key %s, which is already defined on line %d", k.ID, first)
+		return
+	}
+	r.add(k)
+}
+
+// localID returns the ID of the key with this KeyId, which local-kms does not validate.
+func localID(name string) string {
+	if name == "" || arn.ValidKeyID(name) {
+		return name
+	}
+	return customkey.ID(name, false)
 }
 
 func (r *reader) localKeys(read func(*yaml.Node)) func(*yaml.Node) {
@@ -48,19 +89,34 @@ func (r *reader) localKeys(read func(*yaml.Node)) func(*yaml.Node) {
 // metadata returns a parser for the Metadata field of a local-kms key.
 func (r *reader) metadata(k *Key) func(*yaml.Node) {
 	return func(n *yaml.Node) {
-		r.Fields(n, "Metadata", strictyaml.Members{
+		r.localFields(n, "Metadata", strictyaml.Members{
 			"KeyId": r.Text(&k.ID), "Description": strictyaml.Optional(&r.Reader, &k.Create.Description),
 			"Origin": strictyaml.Optional(&r.Reader, &k.Create.Origin), "KeyUsage": strictyaml.Optional(&r.Reader, &k.Create.KeyUsage),
+			"KeySpec": strictyaml.Optional(&r.Reader, &k.Create.KeySpec),
 		})
 	}
 }
 
-func (r *reader) localAES(n *yaml.Node) {
+func (r *reader) localAES(n *yaml.Node) { r.addLocal(r.localSymmetric(n)) }
+
+func (r *reader) localHMAC(n *yaml.Node) {
+	k := r.localSymmetric(n)
+	k.Create.KeySpec = cmp.Or(k.Create.KeySpec, new(kmsapi.KeySpec("HMAC_256")))
+	k.Create.KeyUsage = cmp.Or(k.Create.KeyUsage, new(kmsapi.KeyUsageType("GENERATE_VERIFY_MAC")))
+	k.RotationDays = 0 // HMAC keys cannot rotate
+	if k.Material != nil {
+		k.Material = customkey.Material(spec(&k), k.Material)
+	}
+	r.addLocal(k)
+}
+
+// localSymmetric parses a key whose material is in BackingKeys.
+func (r *reader) localSymmetric(n *yaml.Node) Key {
 	k := Key{Line: n.Line, Account: DefaultAccount, Create: new(kmsapi.CreateKeyRequest)}
 	var next string
 	var last *yaml.Node
 	backing := 0
-	r.Fields(n, "a key", strictyaml.Members{
+	r.localFields(n, "a key", strictyaml.Members{
 		"Metadata": r.metadata(&k), "NextKeyRotation": r.Text(&next),
 		"BackingKeys": func(n *yaml.Node) {
 			r.List(n, "BackingKeys", maxBackingKeys, func(n *yaml.Node) { last, backing = n, backing+1 })
@@ -76,13 +132,13 @@ func (r *reader) localAES(n *yaml.Node) {
 		k.RotationDays = 365
 		r.note(k.Line, "key %s: NextKeyRotation enables rotation, but the first rotation is a year from now, not on %s", k.ID, next)
 	}
-	r.add(k)
+	return k
 }
 
 func (r *reader) localPair(n *yaml.Node) {
 	k := Key{Line: n.Line, Account: DefaultAccount, Create: new(kmsapi.CreateKeyRequest)}
 	var pem *yaml.Node
-	r.Fields(n, "a key", strictyaml.Members{"Metadata": r.metadata(&k), "PrivateKeyPem": func(n *yaml.Node) { pem = n }})
+	r.localFields(n, "a key", strictyaml.Members{"Metadata": r.metadata(&k), "PrivateKeyPem": func(n *yaml.Node) { pem = n }})
 	if pem == nil {
 		r.Fail(n, "PrivateKeyPem is missing")
 		return
@@ -91,23 +147,31 @@ func (r *reader) localPair(n *yaml.Node) {
 	if k.Create.KeyUsage == nil {
 		k.Create.KeyUsage = new(kmsapi.KeyUsageType("SIGN_VERIFY"))
 	}
-	r.add(k)
+	r.addLocal(k)
 }
 
-func (r *reader) localAlias(n *yaml.Node, keys map[string]*Key) {
+func (r *reader) localAlias(n *yaml.Node, keys map[string]*Key, defined map[string]bool) {
 	var target string
 	var names []string
-	r.Fields(n, "an alias", strictyaml.Members{
+	r.localFields(n, "an alias", strictyaml.Members{
 		"AliasName": func(n *yaml.Node) {
 			r.aliases(&names)(&yaml.Node{Kind: yaml.SequenceNode, Line: n.Line, Content: []*yaml.Node{n}})
 		},
 		"TargetKeyId": r.Text(&target),
 	})
-	if k := keys[target]; k != nil {
-		k.Aliases = append(k.Aliases, names...)
+	k := keys[localID(target)]
+	if k == nil {
+		r.note(n.Line, "skipping the alias, because TargetKeyId %.60q is not a key of this file", target)
 		return
 	}
-	r.Fail(n, "TargetKeyId %.60q is not a key of this file", target)
+	for _, name := range names {
+		if defined[name] {
+			r.note(n.Line, "skipping %s, which is already defined", name)
+			continue
+		}
+		defined[name] = true
+		k.Aliases = append(k.Aliases, name)
+	}
 }
 
 func (r *reader) note(line int, format string, args ...any) {

@@ -42,6 +42,8 @@ type clusterFlags struct {
 	keys    *seed.File
 	profile *lagprofile.Profile
 	routes  map[string]xks.Route
+
+	seedRegion string // default Region of seeded keys in drop-in mode
 }
 
 // register adds the shared flags to cmd.
@@ -176,6 +178,7 @@ func (o *clusterFlags) load(cmd *cobra.Command) (err error) {
 		return err
 	}
 	o.Check = func(regions []string) error {
+		setSeedRegion(o.keys, o.seedRegion, regions)
 		if err := o.keys.AssignRegions(regions); err != nil {
 			return fmt.Errorf("--seed-file %s: %w", o.seedFile, err)
 		}
@@ -244,6 +247,7 @@ func (a *app) seed(ctx context.Context, c *cluster.Cluster, keys *seed.File) err
 	for _, n := range keys.Notes {
 		a.note("seed: %s", n)
 	}
+	setSeedAccount(keys, c.File.DropInAccount)
 	s, err := keys.Apply(ctx, c.Client())
 	if err != nil {
 		return fmt.Errorf("seed: %w", err)

@@ -9,8 +9,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -31,6 +29,7 @@ func (a *app) serve() *cobra.Command {
 	var upstream forwarding
 	var clock, ids string
 	listen := net.JoinHostPort(cluster.DefaultHost, strconv.Itoa(cluster.DefaultPort))
+	var healthCheck bool
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run all Regions in one process, in memory by default",
@@ -48,9 +47,9 @@ default port.
 and IDs.
 
 --drop-in enables compatibility with LocalStack and local-kms:
-  - any access key is accepted
+  - any access key is accepted, as are unsigned requests
   - the CreateKey tags _custom_id_ and _custom_key_material_ set a key's ID and material
-  - scripts in ` + dropin.InitDir + `/ready.d run at startup
+  - scripts in ` + dropin.InitDir + `/ready.d run before "Ready."
   - /_localstack/health is served
   - variables such as PERSISTENCE and DEBUG provide defaults for unset flags`,
 		Example: `  meridian serve
@@ -60,12 +59,16 @@ and IDs.
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var stages *dropin.Stages
-			if dropIn {
-				if err := a.applyEmulatorEnv(cmd); err != nil {
+			if dropIn || healthCheck {
+				if err := a.applyEmulatorEnv(cmd, &o); err != nil {
 					return err
+				}
+				if healthCheck {
+					return checkDropInHealth(cmd.Context(), listen)
 				}
 				o.DropIn = &dropIn
 				stages = dropin.NewStages(dropin.InitDir, slog.New(slog.NewTextHandler(a.err, nil)))
+				stages.Output = a.err
 				stages.Run(cmd.Context(), dropin.Boot, nil)
 				stages.Run(cmd.Context(), dropin.Start, nil)
 			}
@@ -91,6 +94,7 @@ and IDs.
 			}
 			if dropIn {
 				opts.Door.Also = dropin.Routes(stages, buildVersion(), inprocess.ResetPath)
+				opts.Door.UnsignedRegion = cmp.Or(dropin.FromEnvironment(a.env).Region, cluster.DefaultRegions()[0])
 			}
 			if !o.Fleeting {
 				opts.Folder = a.data
@@ -112,6 +116,7 @@ and IDs.
 	cmd.Flags().StringVar(&clock, inprocess.FixedClock, "", "start Region time at this date or time, and freeze it except for clock advance")
 	cmd.Flags().StringVar(&ids, inprocess.FixedIDs, "", "seed string that makes the IDs of keys, key material, grants and requests reproducible")
 	cmd.Flags().StringVar(&listen, "listen", listen, "address to listen on; port 0 picks a free port")
+	cmd.Flags().BoolVar(&healthCheck, "health-check", false, "do not serve, but exit with 0 if a --drop-in server with the same settings is ready")
 	return cmd
 }
 
@@ -123,7 +128,7 @@ func withQuietLogs(file layout.Cluster) *layout.Cluster {
 }
 
 // serveUntilDone prints the endpoints and "Ready.", then blocks until ctx is canceled. In drop-in
-// mode it also runs the ready and shutdown hook scripts.
+// mode it runs the ready scripts before "Ready.", and the shutdown scripts at the end.
 func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, stages *dropin.Stages) error {
 	if dir := string(c.Dir); a.dataDir() != dir { // other commands would not find this cluster without --data
 		a.data = dir
@@ -134,6 +139,13 @@ func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, stages *
 	// and may not have the meridian binary.
 	if stages != nil {
 		next = "meridian env --endpoint " + frontURL
+		s := dropin.FromEnvironment(a.env)
+		if slices.Contains(c.File.Names(), s.Region) {
+			region = s.Region
+		}
+		if s.Account != "" && s.Account != c.File.DropInAccount {
+			a.note("ignoring the account %s from the environment: the data directory was created with another one", s.Account)
+		}
 	}
 	if err := a.printEndpoints(c.Cluster, next); err != nil {
 		return err
@@ -143,41 +155,22 @@ func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, stages *
 			"export AWS_ENDPOINT_URL_KMS=%s\nexport AWS_REGION=%[2]s AWS_DEFAULT_REGION=%[2]s\nexport AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s\n",
 			frontURL, region, view.DevAccessKey, view.DevSecretKey)
 	}
-	a.note("Ready.")
 	if stages == nil {
+		a.note("Ready.")
 		return c.Wait(ctx)
 	}
-	env := append(view.Env(frontURL, region, ""), [2]string{"AWS_ENDPOINT_URL", frontURL})
-	stages.Run(ctx, dropin.Ready, env)
+	env := a.initScriptEnv(frontURL, region)
+	if stages.Run(ctx, dropin.Ready, env); ctx.Err() == nil {
+		if _, terminal := a.terminal(); !terminal && !a.json {
+			fmt.Fprintln(a.out, "Ready.") // for `docker logs | grep`, which sees only standard output
+		}
+		a.note("Ready.")
+	}
 	err := c.Wait(ctx)
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownHookTimeout)
 	defer cancel()
 	stages.Run(last, dropin.Shutdown, env)
 	return err
-}
-
-// shutdownHookTimeout limits the run time of the drop-in mode's shutdown scripts.
-const shutdownHookTimeout = 5 * time.Second
-
-// applyEmulatorEnv fills unset flags from the environment variables of LocalStack and local-kms.
-func (a *app) applyEmulatorEnv(cmd *cobra.Command) error {
-	s := dropin.FromEnvironment(a.env)
-	var regions string
-	if s.Region != "" && !slices.Contains(cluster.DefaultRegions(), s.Region) {
-		regions = strings.Join(append(cluster.DefaultRegions(), s.Region), ",")
-	}
-	for _, f := range [][2]string{{"listen", s.Listen}, {"data", s.Data}, {"log-level", s.LogLevel}, {"seed-file", s.SeedFile}, {"regions", regions}} {
-		if f[1] == "" || cmd.Flags().Changed(f[0]) {
-			continue
-		}
-		if err := cmd.Flags().Set(f[0], f[1]); err != nil {
-			return err
-		}
-	}
-	for _, name := range s.Ignored {
-		a.note("ignoring unsupported environment variable %s", name)
-	}
-	return nil
 }
 
 // splitListen parses the HOST:PORT value of --listen. An empty host means all interfaces.

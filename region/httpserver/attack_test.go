@@ -161,7 +161,15 @@ func TestAttackForeignWebsite(t *testing.T) {
 		{"", "", true}, // browsers always send Host
 		{"localhost:4566", "http://localhost:4566", true},
 
+		{"host.docker.internal:4566", "", true},
+		{"kms.tests.svc.cluster.local", "", true},
+		{"kms.tests.svc", "", true},
+		{"kms.shop_default", "", true},
+
 		{"evil.example", "", false},
+		{"internal.evil.example", "", false},
+		{"my-site.xn--p1ai", "", false},
+		{"evil.notlocal", "", false},
 		{"evil.example:4566", "http://evil.example:4566", false},
 		{"localhost.evil.example", "", false},
 		{"notlocalhost.localstack.cloud", "", false},

@@ -23,7 +23,7 @@
 // 15 seconds.
 //
 // To prevent DNS rebinding and cross-origin requests, the Host header must be an IP address, a name
-// without a dot, localhost, localhost.localstack.cloud, a subdomain of those two, or one of
+// without a dot, a name that no website can have (such as *.localhost or *.internal), or one of
 // Config.Names. An Origin header must name the same host.
 //
 // Each connection has one goroutine, plus one that detects a client disconnect while a handler

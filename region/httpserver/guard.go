@@ -27,8 +27,8 @@ func Guard(names []string, next http.Handler) http.Handler {
 }
 
 // isAllowedHost reports whether a Host header is safe from DNS rebinding: an IP address, a name
-// without a dot (such as a container name), a loopback name, or one of names. An empty host is
-// allowed because browsers always send one.
+// without a dot (such as a container name), a name that public DNS cannot have, or one of names.
+// An empty host is allowed because browsers always send one.
 func isAllowedHost(host string, names []string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -41,15 +41,30 @@ func isAllowedHost(host string, names []string) bool {
 		return true
 	}
 	host = strings.ToLower(host)
-	for _, local := range [...]string{"localhost", "localhost.localstack.cloud"} { // both resolve to 127.0.0.1
-		if host == local || strings.HasSuffix(host, "."+local) {
-			return true
-		}
+	if isPrivateName(host) {
+		return true
 	}
 	_, parent, _ := strings.Cut(host, ".")
 	return slices.ContainsFunc(names, func(name string) bool {
 		return strings.EqualFold(name, host) || strings.EqualFold(name, "*."+parent) // wildcard, as in TLS certificates
 	})
+}
+
+// isPrivateName reports whether a lower-case host name cannot belong to a website.
+func isPrivateName(host string) bool {
+	for _, domain := range [...]string{
+		"localhost", "localhost.localstack.cloud", // resolve to 127.0.0.1
+		"internal", "local", "test", "home.arpa", // reserved by ICANN or the IETF
+		"svc", "default", "localdomain", // Kubernetes and /etc/hosts; not top-level domains
+	} {
+		if host == domain || strings.HasSuffix(host, "."+domain) {
+			return true
+		}
+	}
+	// SERVICE.NAMESPACE in Kubernetes or CONTAINER.NETWORK in Docker. A top-level domain consists of
+	// letters, unless it is internationalized.
+	last := host[strings.LastIndexByte(host, '.')+1:]
+	return strings.ContainsAny(last, "-_") && !strings.HasPrefix(last, "xn--")
 }
 
 // isSameOrigin reports whether there is exactly one Origin header and it names host.

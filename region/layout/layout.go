@@ -57,6 +57,8 @@ type Cluster struct {
 	Authorization      string `json:"authorization,omitempty"`    // "soft" logs policy denials without enforcing them
 	Explain            bool   `json:"explain,omitempty"`          // clients may request explanations of authorization decisions
 	DropIn             bool   `json:"dropIn,omitempty"`           // accept any access key, and let tags set new keys' IDs and material
+	DropInAccount      string `json:"dropInAccount,omitempty"`    // account of unknown access keys and of "test"; empty means 000000000000
+	DropInHost         string `json:"dropInHost,omitempty"`       // one more host name that clients may use
 	GrantDelayMillis   *int64 `json:"grantDelayMillis,omitempty"` // delay before a grant works without its token; nil uses the lag profile
 	RootKey            string `json:"rootKey,omitempty"`          // root key provider (see package rootlock); empty means plain files
 	LogFormat          string `json:"logFormat,omitempty"`        // "json", or empty for text
@@ -121,6 +123,9 @@ type Certificate struct {
 // loopback names.
 func (c *Cluster) CallerNames() []string {
 	names := []string{c.Listen, c.ListenPeers}
+	if c.DropInHost != "" {
+		names = append(names, c.DropInHost)
+	}
 	if c.Certificate != nil {
 		names = append(names, c.Certificate.Names...)
 	}

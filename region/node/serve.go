@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,16 +26,17 @@ import (
 func (n *Node) serve() error {
 	c := &n.config
 	lookup := credentials(n.identities)
+	var unsignedRegion string
 	if c.Cluster.DropIn {
-		lookup = acceptUnknown(lookup)
+		lookup, unsignedRegion = acceptUnknown(lookup, c.Cluster.DropInAccount), c.Region.Name
 	}
 	verifier := &sigv4.Verifier{
-		Credentials: lookup, Now: time.Now,
+		Credentials: lookup, Now: time.Now, UnsignedRegion: unsignedRegion,
 		Regions: func(region string) bool { return region == c.Region.Name },
 	}
 	tokens := sts.New(sts.Config{
 		Verifier: &sigv4.Verifier{
-			Credentials: lookup, Now: time.Now, Service: sts.Service,
+			Credentials: lookup, Now: time.Now, Service: sts.Service, UnsignedRegion: unsignedRegion,
 			Regions: func(region string) bool {
 				_, ok := c.Cluster.Region(region)
 				return ok || region == sts.GlobalRegion
@@ -129,12 +131,13 @@ func credentials(keys *sessions.Store) credentialLookup {
 // acceptUnknown wraps lookup for drop-in mode. It treats an unknown access key as the development
 // account's root user and skips signature checks for development keys. If development keys are
 // disabled, unknown keys are still rejected. Sessions and keys from the identity file are always
-// verified.
-func acceptUnknown(lookup credentialLookup) credentialLookup {
+// verified. A non-empty account replaces the development account.
+func acceptUnknown(lookup credentialLookup, account string) credentialLookup {
+	root := cmp.Or(account, sigv4.DevelopmentAccessKeyID)
 	return func(accessKeyID, token string, now time.Time) (sigv4.Credential, error) {
 		c, err := lookup(accessKeyID, token, now)
-		if errors.Is(err, sigv4.ErrUnknown) && !errors.Is(err, errRevoked) {
-			c, err = lookup(sigv4.DevelopmentAccessKeyID, "", now)
+		if errors.Is(err, sigv4.ErrUnknown) && !errors.Is(err, errRevoked) || account != "" && accessKeyID == sigv4.DevelopmentAccessKeyID {
+			c, err = lookup(root, "", now)
 			c.Unverified = true
 		} else if _, development := sigv4.DevelopmentAccountOf(accessKeyID); development {
 			c.Unverified = true

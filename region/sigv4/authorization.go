@@ -133,7 +133,8 @@ func (a *authorization) readCredential(credential string) *kmsapi.Error {
 }
 
 // readSignedHeaders parses SignedHeaders. It requires the signature to cover the host, the date and
-// all x-amz-* headers, which include the operation name.
+// all x-amz-* headers, which include the operation name. X-Amz-Content-Sha256 is exempt, because it
+// must equal the hash of the body, which is always signed.
 func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHeader string) *kmsapi.Error {
 	if strings.Count(list, ";") >= maxSignedHeaders {
 		return incomplete("SignedHeaders lists more than %d headers.", maxSignedHeaders)
@@ -153,7 +154,7 @@ func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHead
 	}
 	for name := range r.Header {
 		const amazon = "x-amz-"
-		if (len(name) >= len(amazon) && isHeader(name[:len(amazon)], amazon) || name == dateHeader) && !signed(name) {
+		if (len(name) >= len(amazon) && isHeader(name[:len(amazon)], amazon) || name == dateHeader) && name != "X-Amz-Content-Sha256" && !signed(name) {
 			return kmsapi.Errorf(kmsapi.InvalidSignatureException, "'%s' must be a 'SignedHeader' in the AWS Authorization.", truncate(name))
 		}
 	}

@@ -1,6 +1,7 @@
 package sigv4
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -62,6 +63,10 @@ type Verifier struct {
 	Regions func(region string) bool
 	// Service is the service name required in the credential scope. The default is "kms".
 	Service string
+	// UnsignedRegion, if set, lets an Unverified credential send a malformed, expired or missing
+	// signature, and is the Region of such a request if it names none. For a request without an
+	// access key ID, Credentials is called with an empty one.
+	UnsignedRegion string
 
 	keys keyCache
 }
@@ -71,6 +76,9 @@ type Verifier struct {
 // Headers other than x-amz-* are unauthenticated unless the signer listed them. They may affect how
 // a request is served, but must not grant permissions.
 func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Error) {
+	if signed, ok := v.acceptUnverified(r, body); ok {
+		return signed, nil
+	}
 	a := new(authorization)
 	if apiErr := a.read(r); apiErr != nil {
 		return Signed{}, apiErr
@@ -103,6 +111,20 @@ func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Error) 
 		signed.Signature, signed.At = a.signature, a.signedAt
 	}
 	return signed, nil
+}
+
+// acceptUnverified implements UnsignedRegion. If ok is false, the request needs full verification.
+func (v *Verifier) acceptUnverified(r *http.Request, body []byte) (_ Signed, ok bool) {
+	if v.UnsignedRegion == "" {
+		return Signed{}, false
+	}
+	region := cmp.Or(ScopeRegion(r), v.UnsignedRegion)
+	token := cmp.Or(r.Header.Get("X-Amz-Security-Token"), r.URL.Query().Get("X-Amz-Security-Token"))
+	c, err := v.Credentials(ScopeAccessKey(r), token, v.Now().UTC())
+	if err != nil || !c.Unverified || !v.Regions(region) {
+		return Signed{}, false
+	}
+	return Signed{Caller: c.Principal, Identity: c.Identity, Region: region, BodyHash: sha256.Sum256(body)}, true
 }
 
 // rootURL is shared by requests without a query string. It is read-only.

@@ -94,12 +94,12 @@ func runtimeConfig() map[string]any {
 	return map[string]any{
 		"User":         fmt.Sprintf("%d:%d", user, user),
 		"ExposedPorts": map[string]any{"4566/tcp": struct{}{}},
-		"Env":          []string{"PATH=/bin", "AWS_ENDPOINT_URL_KMS=http://127.0.0.1:4566"},
-		"Entrypoint":   []string{"/bin/meridian", "serve", "--drop-in", "--listen", "0.0.0.0:4566", "--public-credentials"},
+		"Env":          []string{"PATH=/bin", "PORT=4566", "AWS_ENDPOINT_URL_KMS=http://127.0.0.1:4566"}, // unlike --listen, PORT lets users override it
+		"Entrypoint":   []string{"/bin/meridian", "serve", "--drop-in", "--public-credentials"},
 		"WorkingDir":   "/",
 		"StopSignal":   "SIGTERM",
 		"Healthcheck": map[string]any{ // durations are encoded as nanoseconds
-			"Test": []string{"CMD", "/bin/meridian", "status"}, "Interval": 10 * time.Second, "Timeout": 5 * time.Second, "Retries": 3,
+			"Test": []string{"CMD", "/bin/meridian", "serve", "--health-check"}, "Interval": 10 * time.Second, "Timeout": 5 * time.Second, "Retries": 3,
 		},
 		"Labels": map[string]string{"org.opencontainers.image.title": "meridian", "org.opencontainers.image.licenses": "Apache-2.0"},
 	}

@@ -45,7 +45,7 @@ func TestChosenKeysDecryptAfterRecreation(t *testing.T) {
 	blobs["new"] = encrypt("orders")
 	foreign := encrypt("arn:aws:kms:us-east-1:000000000000:key/other")
 
-	s.reset(t, "", http.StatusOK)
+	s.reset(t, "", http.StatusNoContent)
 	create(tagged, material)
 	create("orders", "c2l4dGVlbiBieXRlIGtleQ")
 	create("other", "b3RoZXI=")

@@ -45,6 +45,7 @@ func operations() (names []string) {
 func ErrorCodes() []string {
 	codes := []string{
 		kmsapi.ValidationException, kmsapi.ThrottlingException, kmsapi.AccessDeniedException, kmsapi.KMSInternalException,
+		kmsapi.SerializationException,
 		"NotAuthorizedException", // not in the API model; returned for AWS managed aliases
 	}
 	for op := range kmsapi.Operations() {

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/internal/cluster/stack"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -22,6 +23,9 @@ import (
 
 // upstreamWait is how long `serve` waits for the other emulator, which often starts at the same time.
 const upstreamWait = time.Minute
+
+// nodeWait is how long an IAM change waits for a node that is starting or stopping.
+const nodeWait = 15 * time.Second
 
 // forwarding implements `serve --forward-to` and adapts the cluster to [stack.Cluster].
 type forwarding struct {
@@ -76,10 +80,8 @@ func (f *forwarding) firstSync(ctx context.Context, a *app, proxy *stack.Proxy) 
 		if first {
 			a.note("Waiting up to %s for the emulator behind --forward-to: %v", upstreamWait, err)
 		}
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := client.Wait(ctx, 200*time.Millisecond); err != nil {
+			return err
 		}
 	}
 }
@@ -109,8 +111,14 @@ func (f *forwarding) EditIdentity(ctx context.Context, edit func([]byte) ([]byte
 	if err := editIdentityFile(f.cluster.Dir, edit); err != nil {
 		return err
 	}
-	_, err := f.cluster.ReloadIdentity(ctx, nil)
-	return err
+	// A node that is starting or stopping counts as running but does not respond. A starting node
+	// may already have read the old file, so wait until it can be told to reload.
+	for deadline := time.Now().Add(nodeWait); ; {
+		_, err := f.cluster.ReloadIdentity(ctx, nil)
+		if err == nil || time.Now().After(deadline) || client.Wait(ctx, 50*time.Millisecond) != nil {
+			return err
+		}
+	}
 }
 
 // editIdentityFile rewrites the identity file under the directory lock, which `meridian share` also

@@ -29,6 +29,8 @@ type Client struct {
 	Note func(format string, args ...any) // prints a progress message or warning for the user
 	// Network is used to connect to nodes. Nil means TCP.
 	Network network.Network
+	// Account is where [Client.FindKey] looks up alias names before trying the default account.
+	Account string
 }
 
 // Open returns a Client for the cluster in dir. The cluster need not be running.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -39,9 +40,20 @@ func CheckKeyName(text string) error {
 // FindKey resolves a key ID, key ARN, alias name or alias ARN to a key.
 //
 // Aliases are per Region, so an alias name is looked up in each of the given Regions (all, if
-// empty), under the default account 000000000000. Regions that do not respond are skipped. It is an
-// error if the alias refers to different keys in different Regions.
+// empty), first under c.Account and then under the default account 000000000000. Regions that do not
+// respond are skipped. It is an error if the alias refers to different keys in different Regions.
 func (c *Client) FindKey(ctx context.Context, text string, regions []string) (KeyName, error) {
+	if c.Account != "" {
+		if key, err := c.findKeyIn(ctx, c.Account, text, regions); !errors.Is(err, errNoAlias) {
+			return key, err
+		}
+	}
+	return c.findKeyIn(ctx, defaultAccount, text, regions)
+}
+
+var errNoAlias = errors.New("there is no alias")
+
+func (c *Client) findKeyIn(ctx context.Context, account, text string, regions []string) (KeyName, error) {
 	name, err := arn.Parse(text)
 	if err != nil || !name.Form.IsAlias() {
 		return ParseKey(text)
@@ -49,7 +61,7 @@ func (c *Client) FindKey(ctx context.Context, text string, regions []string) (Ke
 	if name.Form == arn.AliasARN {
 		regions = []string{name.Region}
 	} else {
-		name.Account = defaultAccount
+		name.Account = account
 	}
 	if len(regions) == 0 {
 		regions = c.File.Names()
@@ -78,7 +90,7 @@ func (c *Client) FindKey(ctx context.Context, text string, regions []string) (Ke
 	case len(where) == 0 && lookupErr != nil:
 		return KeyName{}, fmt.Errorf("%w: cannot resolve %s in any Region: %w", ErrUnknown, text, lookupErr)
 	case len(where) == 0:
-		return KeyName{}, fmt.Errorf("there is no alias %s in %s", text, strings.Join(regions, ", "))
+		return KeyName{}, fmt.Errorf("%w %s in %s", errNoAlias, text, strings.Join(regions, ", "))
 	case lookupErr != nil:
 		c.Note("%s was resolved only in %s, because another Region failed: %v", text, strings.Join(where, ", "), lookupErr)
 	}

@@ -20,7 +20,8 @@ func (a *app) describe() *cobra.Command {
 		Use:   "describe KEY",
 		Short: "Show a key's state in every Region, side by side",
 		Long: `Shows a key's role, state, key material, versions and replication progress in each Region. KEY
-is a key ID, alias or ARN. Differences are marked with ≠.
+is a key ID, alias or ARN. Differences are marked with ≠. An alias name is looked up in the
+account in MERIDIAN_ACCOUNT, if set, and then in account 000000000000.
 
 Shared properties are written by the primary and replicated. A Region whose copy differs is
 lagging and is reported as such. Two Regions with the same version but different contents

@@ -101,6 +101,7 @@ func (a *app) findKey(ctx context.Context, name string, regions []string) (c *cl
 		return nil, key, err
 	}
 	if c, err = a.client(); err == nil {
+		c.Account = a.env("MERIDIAN_ACCOUNT")
 		key, err = c.FindKey(ctx, name, regions)
 	}
 	return c, key, err

@@ -72,7 +72,7 @@ lint: ## run gofumpt, vet, staticcheck, go fix and the architecture rules, and c
 
 # TESTED=1 skips `make test`. FUZZ_TIME=0 skips fuzzing; the tests still run the seed corpora.
 .PHONY: check
-check: lint tidy api ## run everything that must pass before a change is merged
+check: lint lint-scripts tidy api ## run everything that must pass before a change is merged
 	scripts/unchanged.sh $(MAKE) --no-print-directory generate
 	$(if $(TESTED),,$(MAKE) --no-print-directory test)
 	$(MAKE) --no-print-directory mutants
@@ -90,6 +90,10 @@ clean: ## remove build output (cluster data in .meridian is kept)
 	rm -rf bin coverage
 
 ##@ Parts of make check
+
+.PHONY: lint-scripts
+lint-scripts: ## check Python with ruff and mypy, and JavaScript with eslint and tsc (installs them in bin/tools)
+	scripts/lint/run.sh
 
 .PHONY: tidy
 tidy: ## check that go.mod and go.sum are tidy
@@ -144,7 +148,7 @@ fuzz: ## run every fuzz target for FUZZ_TIME
 ##@ Tests that need other tools
 
 .PHONY: examples
-examples: packages ## run the Go, pytest and Node.js examples against the built packages
+examples: packages ## run the examples, recipes and library tests against the built packages
 	cluster/examples/run.sh
 
 # The accessibility checker. Its checks are skipped if npm cannot install it.

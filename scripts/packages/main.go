@@ -1,5 +1,5 @@
 // Command packages bundles the meridian binary as a Python wheel with a pytest fixture, and as an
-// npm package with a start function. Both are installed from local files.
+// npm package for Node.js test runners. Both are installed from local files.
 //
 //	go run ./scripts/packages -version v1.2.0 -system linux-amd64 -program bin/meridian -o bin/packages
 //
@@ -20,6 +20,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -35,6 +36,8 @@ func main() {
 		os.Exit(1)
 	}
 }
+
+const description = "A local multi-Region AWS KMS emulator for tests, with fault injection and a controllable clock"
 
 // systems maps GOOS-GOARCH to pip's and npm's platform names. The binary is statically linked, so
 // one wheel serves both glibc and musl.
@@ -61,11 +64,15 @@ func write(out, sourceDir, program, version, system string) error {
 	if err != nil {
 		return err
 	}
-	module, err := os.ReadFile(filepath.Join(sourceDir, "python", "meridian_kms.py"))
+	module, err := readSources(filepath.Join(sourceDir, "python", "meridian_kms"), "meridian_kms/", ".py", ".pyi", ".typed")
 	if err != nil {
 		return err
 	}
-	index, err := os.ReadFile(filepath.Join(sourceDir, "node", "index.js"))
+	readme, err := os.ReadFile(filepath.Join(sourceDir, "python", "README.md"))
+	if err != nil {
+		return err
+	}
+	nodeSources, err := readSources(filepath.Join(sourceDir, "node"), "", ".js", ".ts", ".md")
 	if err != nil {
 		return err
 	}
@@ -79,19 +86,19 @@ func write(out, sourceDir, program, version, system string) error {
 	}
 	version = packageVersion(version)
 	tag := "py3-none-" + names.wheel
-	wheel, err := packWheel("meridian_kms-"+version, version, tag, module, binary, licences)
+	wheel, err := packWheel("meridian_kms-"+version, version, tag, module, readme, binary, licences)
 	if err != nil {
 		return err
 	}
 	packageJSON, err := json.MarshalIndent(map[string]any{
-		"name": "meridian-kms", "version": version, "description": "KMS of several Regions, for tests", "license": "Apache-2.0",
-		"type": "module", "exports": "./index.js", "bin": map[string]string{"meridian": "meridian"},
+		"name": "meridian-kms", "version": version, "description": description, "license": "Apache-2.0",
+		"type": "module", "exports": "./index.js", "types": "./index.d.ts", "bin": map[string]string{"meridian": "meridian"},
 		"os": []string{names.os}, "cpu": []string{names.cpu}, "engines": map[string]string{"node": ">=20"},
 	}, "", "  ")
 	if err != nil {
 		return err
 	}
-	npm, err := packNPM(append([]file{{"package.json", 0o644, packageJSON}, {"index.js", 0o644, index}, {"meridian", 0o755, binary}}, licences...))
+	npm, err := packNPM(slices.Concat([]file{{"package.json", 0o644, packageJSON}, {"meridian", 0o755, binary}}, nodeSources, licences))
 	if err != nil {
 		return err
 	}
@@ -102,6 +109,29 @@ func write(out, sourceDir, program, version, system string) error {
 		return err
 	}
 	return os.WriteFile(filepath.Join(out, "meridian-kms-"+version+"-"+system+".tgz"), npm, 0o644)
+}
+
+// readSources reads the files in dir that have one of the suffixes, and names them prefix+NAME.
+func readSources(dir, prefix string, suffixes ...string) ([]file, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	var files []file
+	for _, entry := range entries {
+		if !slices.Contains(suffixes, filepath.Ext(entry.Name())) {
+			continue
+		}
+		text, err := os.ReadFile(filepath.Join(dir, entry.Name()))
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, file{prefix + entry.Name(), 0o644, text})
+	}
+	if len(files) == 0 {
+		return nil, fmt.Errorf("%s has no source files", dir)
+	}
+	return files, nil
 }
 
 // release matches a release version such as v1.2.3, whose number is valid for both pip and npm.
@@ -117,19 +147,19 @@ func packageVersion(version string) string {
 }
 
 // packWheel builds a Python wheel as specified by PEP 427.
-func packWheel(name, version, tag string, module, program []byte, licences []file) ([]byte, error) {
+func packWheel(name, version, tag string, module []file, readme, program []byte, licences []file) ([]byte, error) {
 	info := name + ".dist-info/"
 	var tags strings.Builder
 	for platform := range strings.SplitSeq(strings.TrimPrefix(tag, "py3-none-"), ".") {
 		fmt.Fprintf(&tags, "Tag: py3-none-%s\n", platform)
 	}
 	files := []file{
-		{"meridian_kms.py", 0o644, module},
 		{name + ".data/scripts/meridian", 0o755, program},
-		{info + "METADATA", 0o644, fmt.Appendf(nil, "Metadata-Version: 2.1\nName: meridian-kms\nVersion: %s\nSummary: KMS of several Regions, for tests\nLicense: Apache-2.0\nRequires-Python: >=3.9\nRequires-Dist: pytest\n", version)},
+		{info + "METADATA", 0o644, fmt.Appendf(nil, "Metadata-Version: 2.1\nName: meridian-kms\nVersion: %s\nSummary: %s\nLicense: Apache-2.0\nRequires-Python: >=3.9\nRequires-Dist: pytest\nDescription-Content-Type: text/markdown\n\n%s", version, description, readme)},
 		{info + "WHEEL", 0o644, []byte("Wheel-Version: 1.0\nGenerator: meridian\nRoot-Is-Purelib: false\n" + tags.String())},
 		{info + "entry_points.txt", 0o644, []byte("[pytest11]\nmeridian = meridian_kms\n")},
 	}
+	files = slices.Concat(module, files)
 	for _, f := range licences {
 		files = append(files, file{info + "licenses/" + f.name, f.mode, f.text})
 	}

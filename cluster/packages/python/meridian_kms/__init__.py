@@ -5,28 +5,34 @@
 """
 
 import dataclasses
-import json
 import os
 import pathlib
-import secrets
 import shutil
-import subprocess
 import sysconfig
 
 import pytest
 
+from . import _plugin
+from ._api import ControlError
+from ._command import CommandError
+from ._controls import Call, Controls
+from ._faults import Faults, Rule, UnmatchedRuleError
+from ._plugin import pytest_addoption, pytest_configure, pytest_runtest_call
+from ._server import StartError
+
 # pip puts the program among the scripts, or below the folder of --target.
-_PLACES = [sysconfig.get_path("scripts"), str(pathlib.Path(__file__).with_name("bin")), os.environ.get("PATH", "")]
+_PLACES = [sysconfig.get_path("scripts"), str(pathlib.Path(__file__).parent.with_name("bin")), os.environ.get("PATH", "")]
 PROGRAM = shutil.which("meridian", path=os.pathsep.join(_PLACES))
 
 
 @dataclasses.dataclass(frozen=True)
-class Meridian:
+class Meridian(Controls):
     """A running service, as one account sees it."""
 
     url: str  # the endpoint of every Region
     folder: str  # by which the program's commands find it
     account: str = "000000000000"
+    _faults: Faults = dataclasses.field(default_factory=Faults, repr=False, compare=False)
 
     def config(self, region="us-east-1"):
         """Return what boto3.client takes beside the name of the service: "kms" or "sts"."""
@@ -37,26 +43,16 @@ class Meridian:
 
     def run(self, *command):
         """Run a command of the program, such as run("clock", "advance", "30d"), and return what it prints."""
-        line = [PROGRAM, "--data", self.folder, *command]
-        return subprocess.run(line, check=True, stdout=subprocess.PIPE, text=True).stdout
+        return self._run(PROGRAM, command)
 
 
 @pytest.fixture(scope="session")
-def meridian_process():
+def meridian_process(request):
     """Start the service once for all tests."""
-    command = [PROGRAM, "serve", "--listen", "127.0.0.1:0", "-o", "json"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
-        answer = ""
-        for line in process.stdout:  # it says where it is as soon as it is ready
-            answer += line
-            if line == "}\n":
-                break
-        where = json.loads(answer)
-        yield Meridian(where["endpoint"], where["folder"])
-        process.terminate()
+    yield from _plugin.for_session(request, PROGRAM, Meridian)
 
 
 @pytest.fixture
-def meridian(meridian_process):
+def meridian(meridian_process, request):
     """Return the service with an account that no other test has."""
-    return dataclasses.replace(meridian_process, account=f"{secrets.randbelow(10**12):012}")
+    yield from _plugin.for_test(request, PROGRAM, meridian_process)

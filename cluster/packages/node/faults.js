@@ -1,0 +1,98 @@
+// Tracks the faults that one test has set, so that they end with the test.
+import { ControlError, request } from "./api.js";
+
+export class Rule {
+  #url;
+  #fields;
+  #optional;
+  #removed = false;
+  #lost = false; // removed by a reset or a global heal, so the final count is unknown
+
+  /**
+   * @param {string} url
+   * @param {{id: string, hits?: number}} fields
+   * @param {boolean} optional
+   */
+  constructor(url, fields, optional) {
+    this.id = String(fields.id);
+    this.#url = url;
+    this.#fields = fields;
+    this.#optional = optional;
+  }
+
+  async hits() {
+    await this.#sync("GET");
+    return this.#fields.hits ?? 0;
+  }
+
+  async remove() {
+    await this.#sync("DELETE");
+    this.#removed = true;
+  }
+
+  async unmatched() {
+    return !this.#optional && (await this.hits()) === 0 && !this.#lost;
+  }
+
+  toString() {
+    return JSON.stringify(this.#fields);
+  }
+
+  /** @param {string} method */
+  async #sync(method) {
+    if (this.#removed) return;
+    try {
+      this.#fields = await request(this.#url, method, `/v1/rules/${this.id}`);
+    } catch (error) {
+      if (!(error instanceof ControlError && error.status === 404)) throw error;
+      this.#removed = this.#lost = true;
+    }
+  }
+}
+
+/** The rules of one test, and an undo action for each of its faults. */
+export class Faults {
+  /** @type {Rule[]} */
+  #rules = [];
+  /** @type {Map<string, () => Promise<unknown>>} */
+  #undo = new Map();
+
+  /**
+   * Records how to end a fault. The first action for a name wins: it restores the oldest state.
+   * @param {string} name
+   * @param {() => Promise<unknown>} undo
+   */
+  add(name, undo) {
+    if (!this.#undo.has(name)) this.#undo.set(name, undo);
+  }
+
+  /** @param {Rule} rule */
+  addRule(rule) {
+    this.#rules.push(rule);
+    this.add(`rule ${rule.id}`, () => rule.remove());
+  }
+
+  /** @param {string} name */
+  forget(name) {
+    this.#undo.delete(name);
+  }
+
+  /** Ends all faults, newest first. A failure does not prevent the remaining actions. */
+  async undo() {
+    const actions = [...this.#undo.values()].reverse();
+    this.#undo.clear();
+    /** @type {unknown[]} */
+    const errors = [];
+    for (const undo of actions) await undo().catch((error) => errors.push(error));
+    if (errors.length > 0) throw new AggregateError(errors, `cannot end the test's faults: ${errors.join("; ")}`);
+  }
+
+  /** Rejects if a required rule has no hits. */
+  async check() {
+    const unmatched = [];
+    for (const rule of this.#rules) if (await rule.unmatched()) unmatched.push(rule);
+    if (unmatched.length > 0) {
+      throw new Error(`no request matched the rule ${unmatched.join(", ")}: check the operation, Region and account, or pass optional: true`);
+    }
+  }
+}

@@ -1,0 +1,165 @@
+// The methods of a Meridian handle. index.d.ts documents them.
+import { isDeepStrictEqual } from "node:util";
+import { checkOptions, duration, request } from "./api.js";
+import { CommandLine, faultCommands, words } from "./command.js";
+import { Faults, Rule } from "./faults.js";
+
+const ruleOptions = [
+  "operation", "region", "account", "key", "skip", "count", "probability", "seed",
+  "error", "message", "attempts", "latency", "after", "mode", "optional",
+];
+
+/**
+ * Creates a handle. Its methods are closures, so callers may destructure it.
+ * @param {import("./server.js").Server} server
+ * @param {string} account
+ * @param {boolean} owner whether stop() stops the server
+ * @returns {Promise<import("./index.js").Meridian>}
+ */
+export async function createHandle(server, account, owner) {
+  const { url } = server;
+  const cli = new CommandLine(server.folder, account);
+  const faults = new Faults();
+  /** @type {(method: string, route: string, body?: object) => Promise<any>} */
+  const api = (method, route, body) => request(url, method, `/v1${route}`, body);
+  /** @type {(region: string, action: string) => string} */
+  const regionRoute = (region, action) => `/regions/${encodeURIComponent(region)}/${action}`;
+
+  /**
+   * @param {Record<string, string | number | undefined>} filter
+   * @returns {Promise<import("./index.js").Call[]>}
+   */
+  async function listCalls(filter) {
+    const query = new URLSearchParams({ account });
+    for (const [name, value] of Object.entries(filter)) if (value) query.set(name, String(value));
+    return (await api("GET", `/calls?${query}`)).calls ?? [];
+  }
+
+  /** @returns {Promise<{id: string, effect: string, region?: string, account?: string}[]>} */
+  async function listRules() {
+    return (await api("GET", "/rules")).rules ?? [];
+  }
+
+  /**
+   * Arranges for a setting to get its current value back when the test ends.
+   * @param {string} route
+   */
+  async function save(route) {
+    const before = await api("GET", route);
+    faults.add(route, async () => {
+      await api("DELETE", route);
+      if (!isDeepStrictEqual(await api("GET", route), before)) await api("PUT", route, before); // it was changed after start-up
+    });
+  }
+
+  /** @type {(route: string, value: object) => Promise<void>} */
+  async function set(route, value) {
+    await save(route);
+    await api("PUT", route, value);
+  }
+
+  /**
+   * Runs a command, and records the faults that it sets by comparing the state around it.
+   * @param {string[]} command
+   */
+  async function run(...command) {
+    const [name, verb] = words(command);
+    if (["lag", "throttle"].includes(name) && verb === "set") await save(`/${name}`);
+    if (name === "rule") {
+      const known = (await listRules()).map((rule) => rule.id);
+      const output = await cli.run(command);
+      for (const rule of await listRules()) if (!known.includes(rule.id)) faults.addRule(new Rule(url, rule, true));
+      return output;
+    }
+    if (!faultCommands.includes(name)) return cli.run(command);
+    const before = await cli.repairs();
+    try {
+      return await cli.run(command);
+    } finally {
+      // A command that fails may have done part of its work.
+      for (const line of await cli.repairs()) if (!before.includes(line)) faults.add(line, () => cli.repair(line));
+    }
+  }
+
+  async function stop() {
+    try {
+      await faults.check();
+    } finally {
+      await (owner ? server.stop() : faults.undo());
+    }
+  }
+
+  const after = owner ? 0 : (await listCalls({})).at(-1)?.seq;
+  /** @type {Promise<void> | undefined} */
+  let stopped;
+  return {
+    url,
+    account,
+    config: (region = "us-east-1", accessKeyId = account) => ({ endpoint: url, region, credentials: { accessKeyId, secretAccessKey: "test" } }),
+    run,
+    stop: () => (stopped ??= stop()),
+    heal: () => faults.undo(),
+
+    async addRule(effect, options = {}) {
+      checkOptions(options, ruleOptions);
+      const { optional = false, account: target = account, latency, ...fields } = options;
+      const body = { ...fields, effect, account: target === "*" ? undefined : target, latency: duration(latency) };
+      const rule = new Rule(url, await api("POST", "/rules", body), optional);
+      faults.addRule(rule);
+      return rule;
+    },
+
+    async stopRegion(region, options = {}) {
+      checkOptions(options, ["mode"]);
+      const before = (await listRules()).filter((rule) => rule.effect === "outage" && rule.region === region && !rule.account);
+      await api("POST", regionRoute(region, "stop"), options);
+      // Stopping a stopped Region replaces its outage rule. Such an outage is not ours to end.
+      const remaining = (await listRules()).map((rule) => rule.id);
+      if (before.every((rule) => remaining.includes(rule.id))) faults.add(`stop ${region}`, () => api("POST", regionRoute(region, "start")));
+    },
+
+    async startRegion(region) {
+      await api("POST", regionRoute(region, "start"));
+      faults.forget(`stop ${region}`);
+    },
+
+    async partition(a, b, options = {}) {
+      checkOptions(options, ["oneWay"]);
+      /** @type {{regions: string[]}[]} */
+      const existing = (await api("GET", "/partitions")).partitions ?? [];
+      const before = existing.filter(({ regions }) => regions.includes(a) && regions.includes(b));
+      await api("POST", "/partitions", { regions: [a, b], ...options });
+      faults.add(`partition ${[a, b].sort()}`, async () => {
+        await api("DELETE", `/partitions?${new URLSearchParams({ regions: `${a},${b}` })}`);
+        for (const partition of before) await api("POST", "/partitions", partition);
+      });
+    },
+
+    async setLag(lag) {
+      checkOptions(lag, ["profile", "latency", "class", "from", "to"]);
+      await set("/lag", { ...lag, latency: duration(lag.latency) });
+    },
+
+    async setThrottle(throttle) {
+      checkOptions(throttle, ["profile", "rates"]);
+      await set("/throttle", throttle);
+    },
+
+    async setEventualConsistency(window, options = {}) {
+      checkOptions(options, ["seed"]);
+      await set("/consistency", { window: duration(window), ...options });
+    },
+
+    now: async () => new Date((await api("GET", "/clock")).now),
+    advanceClock: async (by) => new Date((await api("POST", "/clock/advance", { by: duration(by) })).now),
+
+    async waitConverged(timeout = "30s") {
+      await api("POST", "/converge", { timeout: duration(timeout) });
+    },
+
+    async calls(filter = {}) {
+      checkOptions(filter, ["operation", "region"]);
+      return listCalls({ ...filter, after });
+    },
+  };
+}

@@ -1,0 +1,93 @@
+// Starts `meridian serve`, or attaches to the server in MERIDIAN_ENDPOINT.
+import { spawn } from "node:child_process";
+import { resolve } from "node:path";
+import { accessCodes, request } from "./api.js";
+import { CommandLine, program } from "./command.js";
+
+/**
+ * @typedef {import("./index.js").Options} Options
+ * @typedef {{url: string, folder: string, stop: () => Promise<void>}} Server
+ */
+
+/** @type {Set<import("node:child_process").ChildProcess>} */
+const children = new Set();
+process.on("exit", () => children.forEach((child) => child.kill()));
+
+/**
+ * Returns the flags of `meridian serve`. Tests with equal flags can share a server.
+ * @param {Options} options
+ */
+export function serveFlags({ regions = [], seedFile, identityFile, flags = [] }) {
+  return [
+    ...(regions.length > 0 ? [`--regions=${regions.join(",")}`] : []),
+    ...(seedFile ? [`--seed-file=${resolve(seedFile)}`] : []),
+    ...(identityFile ? [`--identity=${resolve(identityFile)}`] : []),
+    ...flags,
+  ];
+}
+
+/**
+ * Resolves to the server in MERIDIAN_ENDPOINT, unless there is none or the options need another.
+ * @param {Options} options
+ * @returns {Promise<Server | undefined>}
+ */
+export async function attach(options) {
+  const url = process.env.MERIDIAN_ENDPOINT?.replace(/\/+$/, "");
+  if (!url || options.private || options.seedFile || options.identityFile || options.flags?.length) return undefined;
+  if (!/^https?:\/\//.test(url)) throw new Error(`MERIDIAN_ENDPOINT is "${url}": want a URL such as http://127.0.0.1:4566`);
+  /** @type {{folder?: string, regions: {region: string}[]}} */
+  const { folder = "", regions } = await request(url, "GET", "/");
+  if (options.regions?.some((name) => !regions.some(({ region }) => region === name))) return undefined;
+  return { url, folder, stop: async () => {} };
+}
+
+/**
+ * Starts a server on a free port. It ends with stop(), or when this process exits.
+ * @param {Options} options
+ * @param {boolean} background whether this process may exit while the server runs
+ * @returns {Promise<Server>}
+ */
+export async function serve(options, background) {
+  const child = spawn(program, ["serve", "--listen", "127.0.0.1:0", ...serveFlags(options), "-o", "json"], { stdio: ["ignore", "pipe", "pipe"] });
+  children.add(child);
+  const closed = new Promise((done) => child.once("close", (code, signal) => done(code ?? signal)));
+  closed.then(() => children.delete(child));
+
+  let log = "";
+  child.stderr.setEncoding("utf8").on("data", (text) => {
+    log = (log + text).slice(-4096);
+    process.stderr.write(text);
+  });
+
+  // The server prints an indented JSON object when it is ready.
+  const { endpoint, folder } = JSON.parse(await new Promise((ready, fail) => {
+    let output = "";
+    child.stdout.setEncoding("utf8").on("data", (text) => {
+      output += text;
+      if (output.endsWith("\n}\n")) ready(output);
+    });
+    child.once("error", fail);
+    closed.then((code) => fail(new Error(`meridian serve exited with code ${code} before it was ready:\n${log.trim()}`)));
+  }));
+
+  // An identity file can close the control API.
+  if (options.identityFile || options.flags?.length) {
+    const output = await new CommandLine(folder, "").run(["console", "-o", "json"]).catch((error) => {
+      child.kill();
+      throw error;
+    });
+    accessCodes.set(endpoint, JSON.parse(output).address.split("#code=")[1]);
+  }
+  if (background) {
+    child.unref();
+    for (const pipe of [child.stdout, child.stderr]) /** @type {import("node:net").Socket} */ (pipe).unref();
+  }
+  return {
+    url: endpoint,
+    folder,
+    async stop() {
+      child.kill();
+      await closed;
+    },
+  };
+}

@@ -1,0 +1,106 @@
+// Tests of the installed package. `make examples` runs them.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { KMS } from "@aws-sdk/client-kms";
+import { ControlError, forTest, start } from "meridian-kms";
+
+const client = (meridian, ...args) => new KMS({ ...meridian.config(...args), maxAttempts: 1 });
+
+async function state({ url, run }) {
+  const routes = ["lag", "throttle", "partitions", "rules"];
+  const settings = await Promise.all(routes.map(async (route) => (await fetch(`${url}/_meridian/v1/${route}`)).json()));
+  return [settings, await run("faults", "-o", "json"), JSON.parse(await run("status", "-o", "json")).syncPaused];
+}
+
+test("an attached handle ends its own faults and no others", async (t) => {
+  const host = await forTest(t);
+  await host.addRule("throttle", { operation: "Sign", optional: true });
+  await host.partition("us-east-1", "eu-west-1", { oneWay: true });
+  await host.setLag({ latency: 5000, class: "material" });
+  const before = await state(host);
+
+  process.env.MERIDIAN_ENDPOINT = host.url;
+  const attached = await start().finally(() => delete process.env.MERIDIAN_ENDPOINT);
+  assert.equal(attached.url, host.url);
+  await attached.addRule("error", { error: "KMSInternalException", account: "*", optional: true });
+  await attached.partition("eu-west-1", "us-east-1");
+  await attached.run("partition", "eu-west-1", "ap-southeast-2");
+  await attached.run("lag", "set", "aws-like");
+  await attached.setThrottle({ profile: "aws" });
+  await attached.run("sync", "pause", "eu-west-1");
+  await attached.stopRegion("eu-west-1");
+  await attached.run("-o", "json", "kill", "us-east-1");
+  await attached.stop();
+
+  assert.deepEqual(await state(host), before);
+  for (const region of ["us-east-1", "eu-west-1"]) assert.deepEqual((await client(host, region).listKeys({})).Keys, []);
+});
+
+test("a Region that another test stopped stays stopped", async (t) => {
+  const [first, second] = [await forTest(t), await forTest(t)];
+  await first.stopRegion("eu-west-1");
+  await second.stopRegion("eu-west-1");
+  await second.heal();
+  await assert.rejects(client(first, "eu-west-1").listKeys({}), { name: "KMSInternalException" });
+});
+
+test("an unmatched rule fails the test's cleanup and is removed", async () => {
+  let cleanup;
+  const meridian = await forTest({ after: (fn) => (cleanup = fn) });
+  await meridian.addRule("throttle", { operation: "ListKeys" });
+  await assert.rejects(cleanup(), /no request matched.*ListKeys/);
+  await client(meridian).listKeys({});
+});
+
+test("mistakes are reported", async (t) => {
+  await assert.rejects(start({ region: "us-west-2" }), /unknown option "region"/);
+  await assert.rejects(start({ regions: ["nowhere"] }), /code 2.*"nowhere"/s);
+  const meridian = await forTest(t);
+  await assert.rejects(meridian.addRule("throttle", { times: 1 }), /unknown option "times"/);
+  await assert.rejects(meridian.stopRegion("mars-east-1"), (error) => error instanceof ControlError && error.status >= 400);
+  await assert.rejects(meridian.run("describe", "alias/y"), /no alias alias\/y/);
+});
+
+test("rules, calls and aliases are per account", async (t) => {
+  const [meridian, other] = [await forTest(t), await forTest(t)];
+  assert.equal(meridian.url, other.url);
+  const rule = await meridian.addRule("throttle", { operation: "ListKeys" });
+  await client(other).listKeys({});
+  await assert.rejects(client(meridian).listKeys({}), { name: "ThrottlingException" });
+  await rule.remove();
+  await client(meridian, "eu-west-1").listKeys({});
+  assert.equal(await rule.hits(), 1);
+  assert.deepEqual((await meridian.calls()).map((call) => call.region), ["us-east-1", "eu-west-1"]);
+
+  const { KeyId } = (await client(meridian).createKey({})).KeyMetadata;
+  await client(meridian).createAlias({ AliasName: "alias/x", TargetKeyId: KeyId });
+  assert.match(await meridian.run("describe", "alias/x"), new RegExp(KeyId));
+});
+
+test("start applies files and flags", async (t) => {
+  const dir = mkdtempSync(join(tmpdir(), "meridian-"));
+  t.after(() => rmSync(dir, { recursive: true }));
+  const [seedFile, identityFile] = [join(dir, "keys.yaml"), join(dir, "identity.yaml")];
+  writeFileSync(seedFile, "keys: [{keyId: 11111111-2222-4333-8444-555555555555, aliases: [alias/seeded]}]");
+  writeFileSync(identityFile, "developmentKeys: false");
+  const { config, run, advanceClock, stop } = await start({ seedFile, identityFile, flags: ["--fixed-clock", "2030-01-31"] });
+  t.after(stop);
+  assert.equal(config().credentials.accessKeyId, "000000000000");
+  await assert.rejects(client({ config }).listKeys({}), { name: "UnrecognizedClientException" });
+  assert.match(await run("describe", "alias/seeded"), /11111111-2222/);
+  assert.deepEqual(await advanceClock("1d"), new Date("2030-02-01"));
+});
+
+test("MERIDIAN_ACCOUNT_SEED repeats accounts", async (t) => {
+  const env = { ...process.env, MERIDIAN_ENDPOINT: (await forTest(t)).url, MERIDIAN_ACCOUNT_SEED: "1" };
+  const script = `import { forTest } from "meridian-kms";
+    for (const name of ["a", "a"]) console.log((await forTest({ name, after() {} })).account);`;
+  const accounts = () => execFileSync(process.execPath, ["--input-type=module", "-e", script], { env, encoding: "utf8" }).split("\n");
+  const first = accounts();
+  assert.notEqual(first[0], first[1]);
+  assert.deepEqual(accounts(), first);
+});

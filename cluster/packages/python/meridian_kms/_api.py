@@ -1,0 +1,61 @@
+"""HTTP client for the control API."""
+
+from __future__ import annotations
+
+import datetime
+import json
+import os
+import urllib.error
+import urllib.request
+from collections.abc import Mapping
+from typing import Any, Union
+
+Duration = Union[str, datetime.timedelta]
+
+# An empty ProxyHandler keeps HTTP_PROXY from diverting requests to a local server.
+_OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+# Access codes of the servers that this process started, by URL.
+access_codes: dict[str, str] = {}
+
+
+class ControlError(Exception):
+    """A control API request failed. `status` is the HTTP status, or 0 if there was no response."""
+
+    def __init__(self, message: str, status: int = 0) -> None:
+        super().__init__(message)
+        self.status = status
+
+
+def request(url: str, method: str, route: str, body: Mapping[str, object] | None = None) -> Any:
+    """Send a request to a route below /_meridian, omitting the body's None fields."""
+    headers = {"Content-Type": "application/json"}
+    if code := access_codes.get(url) or os.environ.get("MERIDIAN_ACCESS_CODE"):
+        headers["Authorization"] = f"Bearer {code}"
+    data = None
+    if body is not None:
+        data = json.dumps({k: v for k, v in body.items() if v is not None}, default=_encode).encode()
+    target = f"{url}/_meridian{route}"
+    try:
+        with _OPENER.open(urllib.request.Request(target, data, headers, method=method)) as response:
+            text = response.read()
+        return json.loads(text) if text else None
+    except urllib.error.HTTPError as error:
+        with error:
+            raise ControlError(f"{method} {target}: {_message(error)}", error.code) from None
+    except (OSError, ValueError) as error:
+        raise ControlError(f"{method} {target}: no response from a Meridian server: {error}") from None
+
+
+def _encode(value: object) -> str:
+    if isinstance(value, datetime.timedelta):
+        return f"{value.total_seconds():f}s"
+    raise TypeError(f"cannot send {value!r} to the control API")
+
+
+def _message(error: urllib.error.HTTPError) -> str:
+    text = error.read().decode(errors="replace")
+    try:
+        return str(json.loads(text)["error"])
+    except (ValueError, KeyError, TypeError):
+        return f"HTTP {error.code}: {text.strip()}"

@@ -1,0 +1,75 @@
+"""Runs meridian commands, and finds the faults that they set."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Sequence
+
+# Commands whose effect `meridian status` shows and another command reverses.
+FAULT_COMMANDS = frozenset({"kill", "stop", "pause", "partition", "delay", "drop", "duplicate", "sync"})
+
+
+class CommandError(subprocess.CalledProcessError):
+    """A meridian command failed. The message includes the command's standard error."""
+
+    def __str__(self) -> str:
+        return f"{super().__str__()}\n{self.stderr.strip()}"
+
+
+class CommandLine:
+    """The meridian binary, bound to a cluster and an account."""
+
+    def __init__(self, program: str | None, folder: str, account: str) -> None:
+        self._prefix = [require(program), "--data", folder]
+        self._account = account
+
+    def run(self, command: Sequence[str]) -> str:
+        result = self._execute(command)
+        if result.returncode != 0:
+            raise CommandError(result.returncode, result.args, result.stdout, result.stderr)
+        sys.stderr.write(result.stderr)
+        return result.stdout
+
+    def access_code(self) -> str:
+        address: str = json.loads(self.run(["console", "-o", "json"]))["address"]
+        return address.partition("#code=")[2]
+
+    def repairs(self) -> set[tuple[str, ...]]:
+        """Return the commands that would end the cluster's node and network faults."""
+        result = self._execute(["status", "-o", "json"])
+        if not result.stdout:  # an unhealthy cluster has a nonzero exit code, but still a status
+            raise CommandError(result.returncode, result.args, result.stdout, result.stderr)
+        status = json.loads(result.stdout)
+        verbs = {"stopped": "start", "paused": "resume"}
+        nodes = [node for region in status["regions"] for node in region["nodes"]]
+        return {
+            *((verbs[node["state"]], node["name"]) for node in nodes if node["state"] in verbs),
+            *(("heal", fault["a"], fault["b"]) for fault in status["faults"] or ()),
+            *(("sync", "resume", region) for region in status.get("syncPaused", ())),
+        }
+
+    def repair(self, command: tuple[str, ...]) -> None:
+        """Run one of `repairs`, unless the test has already ended that fault."""
+        if command in self.repairs():
+            self.run(command)
+
+    def _execute(self, command: Sequence[str]) -> subprocess.CompletedProcess[str]:
+        env = {**os.environ, "MERIDIAN_ACCOUNT": self._account}
+        return subprocess.run([*self._prefix, *command], capture_output=True, text=True, env=env, check=False)
+
+
+def require(program: str | None) -> str:
+    if program is None:
+        raise FileNotFoundError("the meridian binary is not installed: reinstall the wheel, or add it to PATH")
+    return program
+
+
+def words(command: Sequence[str]) -> list[str]:
+    """Return the command without the global flags that may precede its name."""
+    rest = list(map(str, command))
+    while rest and rest[0].startswith("-"):
+        del rest[: 2 if rest[0] in ("-o", "--output", "--data") else 1]
+    return rest

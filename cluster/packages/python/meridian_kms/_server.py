@@ -1,0 +1,94 @@
+"""Starts `meridian serve`, or attaches to the server in MERIDIAN_ENDPOINT."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import dataclasses
+import json
+import os
+import subprocess
+import threading
+from collections.abc import Iterable, Iterator
+
+from ._api import access_codes, request
+from ._command import CommandLine, require
+
+
+class StartError(Exception):
+    """The server did not start. The message includes its standard error."""
+
+
+@dataclasses.dataclass(frozen=True)
+class ServerOptions:
+    """The configuration of a server. Tests with equal options can share one."""
+
+    regions: tuple[str, ...] = ()
+    seed_file: str = ""
+    identity_file: str = ""
+    flags: tuple[str, ...] = ()
+
+    def arguments(self) -> list[str]:
+        named = {"--regions": ",".join(self.regions), "--seed-file": self.seed_file, "--identity": self.identity_file}
+        return [*(f"{flag}={value}" for flag, value in named.items() if value), *self.flags]
+
+
+@dataclasses.dataclass(frozen=True)
+class Address:
+    url: str
+    folder: str
+
+
+def attach(options: ServerOptions) -> Address | None:
+    """Return the server in MERIDIAN_ENDPOINT, unless there is none or the options need another."""
+    url = os.environ.get("MERIDIAN_ENDPOINT", "").rstrip("/")
+    if not url or options.seed_file or options.identity_file or options.flags:
+        return None
+    if not url.startswith(("http://", "https://")):
+        raise StartError(f"MERIDIAN_ENDPOINT is {url!r}: want a URL such as http://127.0.0.1:4566")
+    overview = request(url, "GET", "/")
+    if not set(options.regions) <= {region["region"] for region in overview["regions"]}:
+        return None
+    return Address(url, overview.get("folder", ""))
+
+
+@contextlib.contextmanager
+def serve(program: str | None, options: ServerOptions) -> Iterator[Address]:
+    """Run a server on a free port for the duration of the context."""
+    command = [require(program), "serve", "--listen", "127.0.0.1:0", *options.arguments(), "-o", "json"]
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+        assert process.stdout is not None
+        log: collections.deque[bytes] = collections.deque(maxlen=20)
+        reader = threading.Thread(target=_forward, args=(process.stderr, log), daemon=True)
+        reader.start()
+        try:
+            address = _read_address(process.stdout)
+            if address is None:
+                code = process.wait()
+                reader.join()
+                text = b"".join(log).decode(errors="replace").strip()
+                raise StartError(f"meridian serve exited with code {code} before it was ready:\n{text}")
+            if options.identity_file or options.flags:  # an identity file can close the control API
+                access_codes[address.url] = CommandLine(program, address.folder, "").access_code()
+            yield address
+        finally:
+            process.terminate()
+            reader.join()
+
+
+def _read_address(stdout: Iterable[bytes]) -> Address | None:
+    """Parse the indented JSON object that the server prints when it is ready."""
+    text = b""
+    for line in stdout:
+        text += line
+        if line == b"}\n":
+            ready = json.loads(text)
+            return Address(ready["endpoint"], ready["folder"])
+    return None
+
+
+def _forward(stderr: Iterable[bytes], log: collections.deque[bytes]) -> None:
+    for line in stderr:
+        log.append(line)
+        with contextlib.suppress(OSError):  # keep draining, or the server would block
+            os.write(2, line)

@@ -1,0 +1,150 @@
+"""Tests of the installed package. `make examples` runs them."""
+
+import dataclasses
+import datetime
+import subprocess
+
+import boto3
+import pytest
+from botocore.config import Config
+from botocore.exceptions import ClientError
+from meridian_kms import ControlError, Meridian
+
+pytest_plugins = ["pytester"]
+
+SEEDED_KEY = "11111111-2222-4333-8444-555555555555"
+
+
+def client(meridian, region="us-east-1"):
+    return boto3.client("kms", config=Config(retries={"total_max_attempts": 1}), **meridian.config(region))
+
+
+def state(meridian):
+    routes = ("/lag", "/throttle", "/partitions")
+    rules = [rule["id"] for rule in meridian._request("GET", "/rules")["rules"]]
+    return [meridian._request("GET", route) for route in routes], rules, meridian.run("faults", "-o", "json")
+
+
+@pytest.fixture
+def attached(meridian, pytester, monkeypatch):
+    """Run a test file in another pytest process that attaches to this test's server."""
+    monkeypatch.setenv("MERIDIAN_ENDPOINT", meridian.url)
+
+    def run(source, *args):
+        pytester.makepyfile(test_inner=source)
+        return pytester.runpytest_subprocess(*args)
+
+    return run
+
+
+def test_faults_end_with_the_test_and_others_remain(meridian, attached):
+    meridian.add_rule("throttle", operation="Sign", optional=True)
+    meridian.partition("us-east-1", "eu-west-1", one_way=True)
+    meridian.set_lag(latency="5s", message_class="material")
+    before = state(meridian)
+    attached("""
+        def test_fails_with_faults(meridian):
+            meridian.add_rule("error", error="KMSInternalException", account="*")
+            meridian.partition("eu-west-1", "us-east-1")
+            meridian.run("partition", "eu-west-1", "ap-southeast-2")
+            meridian.run("lag", "set", "aws-like")
+            meridian.set_throttle("aws")
+            meridian.run("sync", "pause", "eu-west-1")
+            meridian.stop_region("eu-west-1")
+            meridian.run("-o", "json", "kill", "us-east-1")
+            raise Exception("all faults set")
+    """).stdout.fnmatch_lines(["E * Exception: all faults set", "*= 1 failed in *"])
+    assert state(meridian) == before
+    assert "syncPaused" not in meridian.run("status", "-o", "json")
+    for region in ("us-east-1", "eu-west-1"):
+        assert client(meridian, region).list_keys()["Keys"] == []
+
+
+def test_region_stopped_by_another_test_stays_stopped(meridian):
+    meridian.stop_region("eu-west-1")
+    other = Meridian(meridian.url, meridian.folder)
+    other.stop_region("eu-west-1")
+    other.heal()
+    with pytest.raises(ClientError, match="KMSInternalException"):
+        client(meridian, "eu-west-1").list_keys()
+
+
+def test_mistakes_fail_the_test(attached):
+    result = attached("""
+        import pytest
+
+        def test_unmatched(meridian):
+            meridian.add_rule("throttle", operation="Decrypt")
+
+        def test_optional(meridian):
+            meridian.add_rule("throttle", operation="Decrypt", optional=True)
+
+        @pytest.mark.meridian(region="us-west-2")
+        def test_unknown_option(meridian): pass
+
+        @pytest.mark.meridian(regions=["nowhere"])
+        def test_start_failure(meridian): pass
+    """)
+    result.assert_outcomes(passed=1, failed=1, errors=2)
+    result.stdout.fnmatch_lines(
+        ["E *unknown meridian option 'region'*", "E *StartError*code 2*", 'E *"nowhere"*', "E *no request matched*Decrypt*"]
+    )
+
+
+def test_account_seed_repeats_accounts(attached, monkeypatch, pytester):
+    monkeypatch.setenv("MERIDIAN_ACCOUNT_SEED", "1")
+    for _ in range(2):
+        attached("""
+            def test_a(meridian): print(meridian.account, file=open("accounts", "a"))
+            def test_b(meridian): print(meridian.account, file=open("accounts", "a"))
+        """)
+    a, b, *again = (pytester.path / "accounts").read_text().split()
+    assert a != b
+    assert again == [a, b]
+
+
+def test_files_and_sharing(attached, pytester):
+    pytester.makefile(".yaml", keys=f"keys: [{{keyId: {SEEDED_KEY}, aliases: [alias/seeded]}}]")
+    pytester.makefile(".yaml", identity="developmentKeys: false")
+    pytester.makeini("[pytest]\nmeridian_seed_file = keys.yaml")
+    attached(f"""
+        import pytest
+
+        def test_shared(meridian, meridian_process):
+            assert meridian.url == meridian_process.url
+            assert "{SEEDED_KEY}" in meridian.run("describe", "alias/seeded")
+
+        @pytest.mark.meridian(private=True, identity_file="identity.yaml", flags=["--fixed-clock", "2030-01-31"])
+        def test_private(meridian, meridian_process):
+            assert meridian.url != meridian_process.url
+            assert meridian.advance_clock("1d").isoformat() == "2030-02-01T00:00:00+00:00"
+    """).assert_outcomes(passed=2)
+
+
+def test_rules_and_calls_are_per_account(meridian):
+    rule = meridian.add_rule("throttle", operation="ListKeys")
+    client(dataclasses.replace(meridian, account="111111111111")).list_keys()
+    with pytest.raises(ClientError, match="ThrottlingException"):
+        client(meridian).list_keys()
+    rule.remove()
+    client(meridian, "eu-west-1").list_keys()
+    assert rule.hits == 1
+    assert [(call.region, call.error) for call in meridian.calls()] == [("us-east-1", "ThrottlingException"), ("eu-west-1", "")]
+    assert len(meridian.calls(region="eu-west-1")) == 1
+
+
+def test_run(meridian):
+    kms = client(meridian)
+    key = kms.create_key()["KeyMetadata"]["KeyId"]
+    kms.create_alias(AliasName="alias/x", TargetKeyId=key)
+    assert key in meridian.run("describe", "alias/x")
+    assert key in Meridian(meridian.url, meridian.folder, meridian.account).run("describe", "alias/x")
+    with pytest.raises(subprocess.CalledProcessError, match="no alias alias/y"):
+        meridian.run("describe", "alias/y")
+
+
+def test_clock_and_errors(meridian):
+    before = meridian.now()
+    assert meridian.advance_clock(datetime.timedelta(days=30)) - before >= datetime.timedelta(days=30)
+    with pytest.raises(ControlError, match="mars-east-1"):
+        meridian.stop_region("mars-east-1")

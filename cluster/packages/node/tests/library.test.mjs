@@ -11,7 +11,7 @@ import { ControlError, forTest, start } from "meridian-kms";
 const client = (meridian, ...args) => new KMS({ ...meridian.config(...args), maxAttempts: 1 });
 
 async function state({ url, run }) {
-  const routes = ["lag", "throttle", "partitions", "rules"];
+  const routes = ["lag", "throttle", "consistency", "partitions", "rules"];
   const settings = await Promise.all(routes.map(async (route) => (await fetch(`${url}/_meridian/v1/${route}`)).json()));
   return [settings, await run("faults", "-o", "json"), JSON.parse(await run("status", "-o", "json")).syncPaused];
 }
@@ -31,6 +31,7 @@ test("an attached handle ends its own faults and no others", async (t) => {
   await attached.run("partition", "eu-west-1", "ap-southeast-2");
   await attached.run("lag", "set", "aws-like");
   await attached.setThrottle({ profile: "aws" });
+  await attached.setEventualConsistency("2s");
   await attached.run("sync", "pause", "eu-west-1");
   await attached.stopRegion("eu-west-1");
   await attached.run("-o", "json", "kill", "us-east-1");

@@ -20,7 +20,7 @@ def client(meridian, region="us-east-1"):
 
 
 def state(meridian):
-    routes = ("/lag", "/throttle", "/partitions")
+    routes = ("/lag", "/throttle", "/consistency", "/partitions")
     rules = [rule["id"] for rule in meridian._request("GET", "/rules")["rules"]]
     return [meridian._request("GET", route) for route in routes], rules, meridian.run("faults", "-o", "json")
 
@@ -49,6 +49,7 @@ def test_faults_end_with_the_test_and_others_remain(meridian, attached):
             meridian.run("partition", "eu-west-1", "ap-southeast-2")
             meridian.run("lag", "set", "aws-like")
             meridian.set_throttle("aws")
+            meridian.set_eventual_consistency("2s")
             meridian.run("sync", "pause", "eu-west-1")
             meridian.stop_region("eu-west-1")
             meridian.run("-o", "json", "kill", "us-east-1")

@@ -58,6 +58,9 @@ func Open(dir string, p process.Program, note func(string, ...any)) (*Cluster, e
 	if err != nil {
 		return nil, err
 	}
+	if p.Network == nil {
+		p.Network = c.Network
+	}
 	return &Cluster{Dir: c.Dir, File: c.File, Program: p, Note: note}, nil
 }
 

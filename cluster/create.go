@@ -192,12 +192,15 @@ func plan(o Options) (*layout.Cluster, error) {
 		return nil, err
 	}
 	for _, name := range o.Regions {
-		nodes, port := o.Nodes, freePort(c)
+		nodes, port, onDemand := o.Nodes, freePort(c), false
 		if o.template != nil {
 			was, _ := o.template.Region(name) // the template has every restored Region
 			nodes, port = cmp.Or(asked, len(was.Voters())), c.Port+was.Port-o.template.Port
+			onDemand = was.OnDemand && len(c.Regions) >= layout.MaxRegions // the first ones get a port
 		}
-		c.Regions = append(c.Regions, planRegion(c, name, port, nodes, o.Hosts))
+		r := planRegion(c, name, port, nodes, o.Hosts)
+		r.OnDemand = onDemand
+		c.Regions = append(c.Regions, r)
 	}
 	if err := errors.Join(c.Validate(), o.checkHosts(c)); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUsage, err)
@@ -304,7 +307,7 @@ func (c *Cluster) applyOptions(o Options) error {
 		return nil
 	}
 	for _, name := range c.snapshot().Names() {
-		if !slices.Contains(o.Regions, name) {
+		if r, _ := c.snapshot().Region(name); !r.OnDemand && !slices.Contains(o.Regions, name) {
 			return fmt.Errorf("%w: the cluster in %s has the Region %s, which --regions leaves out; Regions can be added, not removed", ErrUsage, c.Dir, name)
 		}
 	}
@@ -320,21 +323,40 @@ func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 	if c.anyRunning() {
 		return fmt.Errorf("%w: cannot add Regions (%s) to a running cluster: stop it with `meridian down`, then try again", ErrUsage, strings.Join(names, ", "))
 	}
+	return c.writeRegions(names, hosts, false)
+}
+
+// writeRegions creates the directories of the named Regions and adds them to cluster.json. If
+// onDemand is set, it skips on-demand Regions that exist.
+func (c *Cluster) writeRegions(names []string, hosts map[string]string, onDemand bool) error {
 	unlock, err := c.Dir.Lock()
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	next := *c.snapshot()
-	next.Regions = slices.Clone(c.snapshot().Regions)
+	next, err := layout.ReadCluster(c.Dir)
+	if err != nil {
+		return err
+	}
+	existing, nodes := len(next.Regions), len(next.Regions[0].Voters())
+	if onDemand {
+		nodes = 1
+	}
 	for _, name := range names {
-		next.Regions = append(next.Regions, planRegion(&next, name, freePort(&next), len(next.Regions[0].Voters()), hosts))
+		if r, ok := next.Region(name); ok && onDemand && r.OnDemand {
+			continue
+		}
+		r := planRegion(next, name, freePort(next), nodes, hosts)
+		r.OnDemand = onDemand
+		next.Regions = append(next.Regions, r)
 	}
 	if err := next.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
-	if err := c.checkPorts(allPorts(&next)); err != nil {
-		return err
+	if !onDemand { // an on-demand Region binds no port
+		if err := c.checkPorts(allPorts(next)); err != nil {
+			return err
+		}
 	}
 	temp := filepath.Join(string(c.Dir), ".new-regions")
 	if err := datadir.Erase(temp); err != nil { // left over from a killed command
@@ -344,13 +366,13 @@ func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 		return err
 	}
 	defer datadir.Erase(temp)
-	lock, err := datadir.RootLock(&next)
+	lock, err := datadir.RootLock(next)
 	if err != nil {
 		return err
 	}
-	for i := len(c.snapshot().Regions); i < len(next.Regions); i++ {
+	for i := existing; i < len(next.Regions); i++ {
 		r := &next.Regions[i]
-		if err := writeRegion(layout.Dir(temp), &next, r, lock); err != nil {
+		if err := writeRegion(layout.Dir(temp), next, r, lock); err != nil {
 			return err
 		}
 		place := filepath.Join(string(c.Dir), r.Name)
@@ -365,10 +387,10 @@ func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
 			return err
 		}
 	}
-	if err := layout.WriteCluster(c.Dir, &next); err != nil {
+	if err := layout.WriteCluster(c.Dir, next); err != nil {
 		return err
 	}
-	c.setSnapshot(&next)
+	c.setSnapshot(next)
 	c.Note("added %s", strings.Join(names, ", "))
 	return nil
 }

@@ -6,11 +6,15 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Empty resets a cluster's keys, audit logs, injected faults and clock offset. It keeps addresses,
-// settings and identities, and replaces the deterministic clock and ID settings with fixed. All
-// nodes must be stopped, and the root keys must be stored in plain files.
+// Empty resets a cluster's keys, audit logs, injected faults and clock offset, and removes its
+// on-demand Regions. It keeps addresses, settings and identities, and replaces the deterministic
+// clock and ID settings with fixed. All nodes must be stopped, and the root keys must be stored in
+// plain files.
 func (c *Cluster) Empty(fixed layout.Fixed) error {
 	return c.update(func(file *layout.Cluster) error {
+		if err := c.dropOnDemand(file); err != nil {
+			return err
+		}
 		gone := []string{c.Dir.FaultsFile()}
 		for _, name := range file.LocalNodes() {
 			d := c.Dir.Node(name)

@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/region/nodenet"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 )
@@ -30,7 +31,9 @@ type port struct {
 func allPorts(c *layout.Cluster) []port {
 	ports := []port{{addr: c.Addr(c.Port), label: "front door"}}
 	for _, r := range c.Regions {
-		ports = append(ports, port{addr: c.Addr(r.Port), label: "endpoint of " + r.Name})
+		if !r.OnDemand {
+			ports = append(ports, port{addr: c.Addr(r.Port), label: "endpoint of " + r.Name})
+		}
 		for _, n := range r.Nodes {
 			ports = append(ports, nodePorts(n)...)
 		}
@@ -172,6 +175,9 @@ func (c *Cluster) portOwner(p port) process.Role {
 
 // tryListen binds p and releases it again.
 func (c *Cluster) tryListen(p port) error {
+	if p.owner != "" && nodenet.InMemory(c.Program.Network) {
+		return nil
+	}
 	l, err := network.Or(c.Program.Network).Listen(layout.Bind(p.addr))
 	if err != nil {
 		return err

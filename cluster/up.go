@@ -99,7 +99,7 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 			if err := c.markBootstrapped(lost); err != nil {
 				return err
 			}
-			c.awaitLevels(ctx)
+			c.awaitLevels(ctx, c.snapshot().Names()...)
 			if err := c.markLevel(ctx); err != nil {
 				return err
 			}
@@ -144,20 +144,23 @@ func (c *Cluster) incompleteError(ctx context.Context, noQuorum []string) error 
 // milliseconds.
 const featureLevelTimeout = 2 * time.Second
 
-// awaitLevels briefly waits for pending feature level upgrades, so that new features work from the
-// first request.
-func (c *Cluster) awaitLevels(ctx context.Context) {
-	for end := time.Now().Add(featureLevelTimeout); time.Now().Before(end) && c.levelUpgradePending(ctx); {
-		if client.Wait(ctx, 20*time.Millisecond) != nil {
+// awaitLevels briefly waits for pending feature level upgrades in the given Regions, so that new
+// features work from the first request.
+func (c *Cluster) awaitLevels(ctx context.Context, regions ...string) {
+	for end, pace := time.Now().Add(featureLevelTimeout), client.NewBackoff(); time.Now().Before(end) && c.levelUpgradePending(ctx, regions); {
+		if pace.Wait(ctx) != nil {
 			return
 		}
 	}
 }
 
-// levelUpgradePending reports whether all nodes of some Region support a higher feature level than
-// the active one.
-func (c *Cluster) levelUpgradePending(ctx context.Context) bool {
+// levelUpgradePending reports whether all nodes of one of the Regions support a higher feature
+// level than the active one.
+func (c *Cluster) levelUpgradePending(ctx context.Context, regions []string) bool {
 	return slices.ContainsFunc(c.snapshot().Regions, func(r layout.Region) bool {
+		if !slices.Contains(regions, r.Name) {
+			return false
+		}
 		statuses := c.Client().Statuses(ctx, &r)
 		for _, s := range statuses {
 			if s.KnownLevel <= s.FeatureLevel {

@@ -38,6 +38,7 @@ type Facts struct {
 	Caller         kmsapi.Principal
 	HandoffTimeout int64        // milliseconds until a stalled UpdatePrimaryRegion is aborted
 	Regions        []string     // cluster Regions; if empty, any ReplicaRegion is allowed
+	SameBinary     bool         // all Regions run this binary, so they support this Region's feature level
 	Asker          *AuthRequest // authorization inputs; nil for internal requests
 	Identify       Identify     // looks up IAM unique IDs; may be nil
 	Leaf           uint64       // first key hierarchy leaf that no previous leader can have used

@@ -89,7 +89,11 @@ func (v *View) SharedLevel(regions []string) uint32 {
 // recordableCaller returns the encoded caller if every Region can read it in a key record (Level2),
 // and nil otherwise.
 func (d *draft) recordableCaller(caller []byte) []byte {
-	if d.SharedLevel(d.facts.Regions) < Level2 {
+	level := d.SharedLevel(d.facts.Regions)
+	if d.facts.SameBinary {
+		level = d.Level()
+	}
+	if level < Level2 {
 		return nil
 	}
 	return caller

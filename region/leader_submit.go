@@ -69,7 +69,7 @@ func proposeWithSeq[Reply any](ctx context.Context, w *writer, p *proposer, call
 		dedup: dedupKey(call, c.Operation()), command: c, secrets: secrets,
 		facts: keyengine.Facts{
 			Seeding:   call.Seeding,
-			RequestID: call.RequestID, Caller: call.Caller, HandoffTimeout: w.handoffTimeout(), Regions: w.Regions,
+			RequestID: call.RequestID, Caller: call.Caller, HandoffTimeout: w.handoffTimeout(), Regions: w.regions(), SameBinary: w.SameBinary,
 			Asker: w.authRequestOf(call), Identify: w.identifyFunc,
 		},
 	})

@@ -38,5 +38,5 @@ func (r *Region) beginLifeAfter(ctx context.Context, remembered uint64) error {
 
 // systemFacts returns the engine inputs for commands that the Region issues itself.
 func (st *state) systemFacts() keyengine.Facts {
-	return keyengine.Facts{Caller: systemPrincipal, HandoffTimeout: st.handoffTimeout(), Regions: st.Regions, Identify: st.identifyFunc}
+	return keyengine.Facts{Caller: systemPrincipal, HandoffTimeout: st.handoffTimeout(), Regions: st.regions(), SameBinary: st.SameBinary, Identify: st.identifyFunc}
 }

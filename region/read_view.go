@@ -8,7 +8,7 @@ import (
 
 // facts returns the engine inputs for a read-only request, such as the time and the caller.
 func (st *state) facts(call *kmsapi.Call) keyengine.Facts {
-	return keyengine.Facts{Now: st.Now(), RequestID: call.RequestID, Caller: call.Caller, Regions: st.Regions, Asker: st.authRequestOf(call), Identify: st.identifyFunc, Seeding: call.Seeding}
+	return keyengine.Facts{Now: st.Now(), RequestID: call.RequestID, Caller: call.Caller, Regions: st.regions(), SameBinary: st.SameBinary, Asker: st.authRequestOf(call), Identify: st.identifyFunc, Seeding: call.Seeding}
 }
 
 // viewFunc calls f with a consistent view. It is either state.cachedSnapshot or state.snapshot.

@@ -147,7 +147,7 @@ func (s *session) handlePartResponse(ctx context.Context, kind Kind, i, parts in
 		return nil, err
 	}
 	if own.Code == CodeReseal {
-		s.links[e.Src].update(own.Key, e.SrcLife, true)
+		s.link(e.Src).update(own.Key, e.SrcLife, true)
 		return nil, errCannotOpen
 	}
 	return s.handleResponse(ctx, kind, own, e.withPart(part))

@@ -122,7 +122,7 @@ var errForged = errors.New("message authentication failed")
 // verifyEnvelope checks that e has the expected kind, is addressed from src to the local Region in
 // this cluster, and is signed with src's current signing key.
 func (r *Relay) verifyEnvelope(e *Envelope, src string, kind Kind) error {
-	_, known := r.peers[src]
+	_, known := r.peers()[src]
 	switch {
 	case !known:
 		return fmt.Errorf("%w: unknown Region", errForged)

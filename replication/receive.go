@@ -23,7 +23,7 @@ func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte)
 			response = nil
 		}
 	}()
-	if s.peers[src] == nil {
+	if s.peers()[src] == nil {
 		s.poison(src, kind, raw, fmt.Errorf("%w: unknown Region", errForged))
 		return nil
 	}
@@ -104,7 +104,7 @@ func isPoison(err error) bool {
 // binary supports, which may be why its message is unreadable. The peer resends the message until
 // this Region is upgraded.
 func (s *session) withUpgradeHint(src string, err error) error {
-	if _, level := s.links[src].last(); level > keyengine.FeatureLevel {
+	if _, level := s.link(src).last(); level > keyengine.FeatureLevel {
 		return fmt.Errorf("%w (Region %s is at feature level %d, but Region %s supports only %d and must be upgraded)", err, src, level, s.config.Place.Region, keyengine.FeatureLevel)
 	}
 	return err
@@ -206,7 +206,7 @@ func (s *session) decodeProbe(e *Envelope, m *relay.Message) error {
 	if err != nil {
 		return err
 	}
-	s.links[e.Src].update(b, e.SrcLife, false)
+	s.link(e.Src).update(b, e.SrcLife, false)
 	s.recordHead(e.Src, b)
 	m.Body = relay.Probe{Seen: b.LifeSeen, Level: b.Level}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/panics"
@@ -35,6 +36,10 @@ type Config struct {
 	Tracer   *trace.Tracer // nil disables tracing
 	Settings *LiveSettings // lag profile and paused Regions; nil means no delays or pauses
 	Logger   *slog.Logger  // nil disables logging
+	// SameBinary means that all Regions run this binary, so every peer supports the local feature
+	// level even before it has announced its own.
+	SameBinary bool
+	Lazy       bool // see [relay.Relay.Lazy]; requires SameBinary
 }
 
 // Relay sends a Region's multi-Region key changes to its peers and applies theirs, while its node
@@ -42,7 +47,7 @@ type Config struct {
 type Relay struct {
 	config   Config
 	log      *slog.Logger
-	peers    map[string][]byte // each peer's public signing key; Config.Keys takes precedence
+	peerKeys atomic.Pointer[map[string][]byte] // copy-on-write; see peers
 	counters counters
 	poisons  poisons
 	traces   traces
@@ -56,15 +61,17 @@ type Relay struct {
 
 // New returns a stopped Relay.
 func New(c Config) *Relay {
-	r := &Relay{config: c, log: c.Logger, peers: make(map[string][]byte)}
+	r := &Relay{config: c, log: c.Logger}
 	if r.log == nil {
 		r.log = slog.New(slog.DiscardHandler)
 	}
+	peers := make(map[string][]byte)
 	for _, p := range c.Peers {
 		if p.Region != c.Place.Region {
-			r.peers[p.Region] = p.SigningKey
+			peers[p.Region] = p.SigningKey
 		}
 	}
+	r.peerKeys.Store(&peers)
 	if r.config.Settings == nil {
 		r.config.Settings = new(LiveSettings)
 	}
@@ -94,12 +101,9 @@ func (r *Relay) start(term uint64) (err error) {
 	if r.currentSession() != nil {
 		return errors.New("relay is already started")
 	}
-	s := &session{Relay: r, term: term, generation: r.generation, began: time.Now(), inbox: newInbox(), links: make(map[string]*link), state: state{Relay: r}}
+	s := &session{Relay: r, term: term, generation: r.generation, began: time.Now(), inbox: newInbox(), state: state{Relay: r}}
 	s.flushes = make(chan chan struct{})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	for region := range r.peers {
-		s.links[region] = new(link)
-	}
 	r.installSession(s)
 	// Serve can be slow, so it runs without r.mu, which the Region's apply path takes in Changed.
 	if s.stop, err = r.config.Bus.Serve(s.handle); err != nil {
@@ -113,7 +117,7 @@ func (r *Relay) start(term uint64) (err error) {
 	// Build the anti-entropy buckets now, so that a peer's first digest request does not wait for
 	// the scan.
 	s.spawn(func() { s.withDigest("", func(*keyengine.View, *digestBuckets) {}) })
-	r.log.Info("relay started", "term", term, "peers", len(s.links))
+	r.log.Info("relay started", "term", term, "peers", len(r.peers()))
 	return nil
 }
 
@@ -123,7 +127,8 @@ func (r *Relay) installSession(s *session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s.withMachine(func() {
-		s.machine = relay.New(r.config.Place.Region, slices.Collect(maps.Keys(r.peers)), &s.state, rand.Uint64())
+		s.machine = relay.New(r.config.Place.Region, slices.Collect(maps.Keys(r.peers())), &s.state, rand.Uint64())
+		s.machine.Lazy = r.config.Lazy
 	})
 	r.session = s
 }
@@ -221,7 +226,7 @@ func (r *Relay) Lag() (all []relay.Lag) {
 // because dst checks again when the key record arrives.
 func (r *Relay) Precheck(ctx context.Context, dst string, p ConsentRequest) *kmsapi.Error {
 	s := r.currentSession()
-	if s == nil || r.peers[dst] == nil {
+	if s == nil || r.peers()[dst] == nil {
 		return nil
 	}
 	return s.requestConsent(ctx, dst, p)

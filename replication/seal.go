@@ -79,7 +79,7 @@ func (s *session) seal(dst string, rec *family.Record, version family.Version, i
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	key, _ := s.links[dst].last()
+	key, _ := s.link(dst).last()
 	if len(key.public) == 0 {
 		return nil, errNoKey
 	}

@@ -76,7 +76,7 @@ func (s *session) roundTrip(ctx context.Context, m *relay.Message) (*relay.Answe
 		if a.Code != CodeReseal {
 			return s.handleResponse(ctx, kind, a, e)
 		}
-		s.links[m.To].update(a.Key, e.SrcLife, true)
+		s.link(m.To).update(a.Key, e.SrcLife, true)
 	}
 	return nil, errors.New("the peer cannot decrypt key material encrypted to its announced sealing key")
 }
@@ -114,7 +114,11 @@ func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *
 // log. Messages to the peer must omit fields from higher levels. Key records can be forwarded, so
 // they use the cluster-wide minimum instead; see keyengine.View.SharedLevel.
 func (s *session) level(to string) (level uint32) {
-	s.config.Region.View(func(v *keyengine.View) { level = min(v.Level(), v.PeerLevel(to)) })
+	s.config.Region.View(func(v *keyengine.View) {
+		if level = v.Level(); !s.config.SameBinary {
+			level = min(level, v.PeerLevel(to))
+		}
+	})
 	return level
 }
 
@@ -126,7 +130,7 @@ func (s *session) handleResponse(ctx context.Context, kind Kind, a *AnswerBody, 
 	}
 	switch {
 	case a.Code == CodeKey && kind == KindKey:
-		s.links[e.Src].update(a.Key, e.SrcLife, true)
+		s.link(e.Src).update(a.Key, e.SrcLife, true)
 		s.recordHead(e.Src, a.Key)
 		out.Probe = relay.Probe{Seen: a.Key.LifeSeen, Level: a.Key.Level}
 	case a.Code == CodeOK && kind != KindKey:

@@ -34,8 +34,8 @@ type session struct {
 	flushes    chan chan struct{} // requests for an immediate step; see flush
 	pending    pendingResponses
 	digests    digests
-	links      map[string]*link // each peer's announced sealing key and feature level
-	recovering atomic.Bool      // a call to Region.Outlived is in progress
+	links      sync.Map    // *link by peer, with its announced sealing key and feature level
+	recovering atomic.Bool // a call to Region.Outlived is in progress
 
 	machineMu sync.Mutex // guards machine and state
 	machine   *relay.Relay

@@ -81,7 +81,7 @@ func (r *Relay) keysOf(region string) [][]byte {
 	if region == r.config.Place.Region {
 		return [][]byte{r.config.Ring.Public().Signing}
 	}
-	if key, ok := r.peers[region]; ok {
+	if key, ok := r.peers()[region]; ok {
 		return [][]byte{key}
 	}
 	return nil

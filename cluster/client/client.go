@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/internal/region/nodenet"
 	"github.com/meridian-kms/meridian/keyengine/typo"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
@@ -68,7 +69,7 @@ func OpenAny(dir string, note func(string, ...any)) (*Client, error) {
 	if err := process.CheckFormat(d); err != nil {
 		return nil, err
 	}
-	return &Client{Dir: d, File: file, Note: note}, nil
+	return &Client{Dir: d, File: file, Note: note, Network: nodenet.Attach(d)}, nil
 }
 
 // CanonicalDir returns the absolute path of dir with symbolic links resolved. A cluster's processes

@@ -13,6 +13,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/region/nodenet"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -99,7 +100,7 @@ func (c *Client) lagsOf(ctx context.Context, leader string) view.Lags {
 
 func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.RegionStatus {
 	statuses := c.Statuses(ctx, r)
-	s := view.RegionStatus{Region: r.Name, Endpoint: "http://" + c.File.Addr(r.Port), Awaited: r.Awaits}
+	s := view.RegionStatus{Region: r.Name, Endpoint: "http://" + c.File.RegionAddr(r), Awaited: r.Awaits}
 	s.Leader, s.Term = LeaderOf(statuses)
 	for _, n := range r.Nodes {
 		node := c.nodeStatus(n)
@@ -153,6 +154,9 @@ func unregistered(d layout.NodeDir, id string) bool {
 // nodeStatus derives a node's status from its process and exit file, without contacting the node.
 func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 	s := view.NodeStatus{Name: n.Name, ID: n.ID, State: view.Stopped, ReadReplica: n.ReadReplica, Endpoint: "http://" + n.KMS}
+	if r, ok := c.File.Region(layout.RegionOf(n.Name)); ok && nodenet.InMemory(c.Network) {
+		s.Endpoint = "http://" + c.File.RegionAddr(r) // the node has no port of its own
+	}
 	if n.Remote {
 		s.State = view.Silent
 		s.Host, _, _ = net.SplitHostPort(n.Internal) // the address was validated when cluster.json was read

@@ -43,6 +43,9 @@ type Config struct {
 	Tracer  *trace.Tracer        // nil disables tracing
 	// UnsignedRegion receives requests that have no signature. If it is empty, they are rejected.
 	UnsignedRegion string
+	// StartRegions starts AWS Regions that an authenticated request needs, and calls [Door.Reload].
+	// If it is nil, requests for Regions outside the cluster are rejected.
+	StartRegions func(ctx context.Context, names ...string) error
 	// RequestID generates the ID of each incoming request. Nil means random UUIDs.
 	RequestID func() string
 	Console   http.Handler // serves /_meridian/console/, and /_meridian/ to browsers; may be nil
@@ -70,7 +73,11 @@ type Door struct {
 	newRequestID func() string   // generates request IDs
 	trust        *trust.Identity // nil if the cluster has no certificate authority
 	timing       timing
-	regions      map[string]*pool
+	regions      map[string]*pool        // read-only; excludes on-demand Regions
+	onDemand     atomic.Pointer[[]*pool] // copy-on-write
+	startRegions func(context.Context, ...string) error
+	reloads      chan chan struct{} // see Reload
+	near         *forward.LocalNodes
 	metrics      *proxyMetrics
 	recorder     *recorder
 	rules        *rules.Set
@@ -100,6 +107,7 @@ type timing struct {
 func New(c Config) *Door {
 	d := &Door{
 		file: c.File, network: network.Or(c.Network), dir: c.Dir, extraRoutes: c.Also, log: slog.New(seldom.Handler(c.Log.Handler())), tracer: c.Tracer, console: c.Console, newRequestID: c.RequestID,
+		startRegions: c.StartRegions, reloads: make(chan chan struct{}), near: c.Near,
 		regions: make(map[string]*pool), recorder: newRecorder(c.File.ID), metrics: newProxyMetrics(c.Version),
 		queue:  httpserver.NewFairQueue(8 * runtime.GOMAXPROCS(0)), // many slots per CPU, because a request mostly waits for a node
 		timing: timing{probeInterval: 150 * time.Millisecond, reloadInterval: 250 * time.Millisecond, probeTimeout: time.Second, attemptTimeout: 6 * time.Second, keygenTimeout: 28 * time.Second, readyWait: 3 * time.Second, sticky: 100 * time.Millisecond},
@@ -111,8 +119,12 @@ func New(c Config) *Door {
 		d.newRequestID = uuid.NewString
 	}
 	for _, r := range c.File.Regions {
-		d.regions[r.Name] = newPool(r, d.dial, c.Near)
+		if !r.OnDemand {
+			d.regions[r.Name] = newPool(r, d.dial, c.Near)
+		}
 	}
+	d.onDemand.Store(new([]*pool))
+	d.setOnDemand(c.File)
 	return d
 }
 
@@ -143,7 +155,9 @@ func (d *Door) Run(ctx context.Context) (err error) {
 	}
 	err = open(d.file.Port, "")
 	for _, r := range d.file.Regions {
-		err = errors.Join(err, open(r.Port, r.Name))
+		if !r.OnDemand {
+			err = errors.Join(err, open(r.Port, r.Name))
+		}
 	}
 	if err != nil {
 		for _, l := range listeners {
@@ -256,6 +270,9 @@ func (d *Door) serveAPI(w http.ResponseWriter, r *http.Request, region string) (
 	if apiErr != nil {
 		return "", errorResponse(w, id, apiErr) // the same error that a node would return
 	}
+	if resp, ok := d.startMissingRegions(w, r, region, id, body); !ok {
+		return "", resp
+	}
 	p, apiErr := d.route(r, region)
 	if apiErr != nil {
 		return "", errorResponse(w, id, apiErr)
@@ -286,9 +303,12 @@ type RegionOverview struct {
 
 func (d *Door) overview() Overview {
 	o := Overview{ClusterID: d.file.ID, Folder: string(d.dir), Endpoint: "http://" + d.file.Addr(d.file.Port), Recording: d.recorder.state()}
-	for _, r := range d.file.Regions {
-		ro := RegionOverview{Region: r.Name, Endpoint: "http://" + d.file.Addr(r.Port), Ready: []string{}}
-		for _, n := range d.regions[r.Name].nodes() {
+	for _, p := range d.pools() {
+		ro := RegionOverview{Region: p.region, Endpoint: o.Endpoint, Ready: []string{}}
+		if r, ok := d.file.Region(p.region); ok {
+			ro.Endpoint = "http://" + d.file.RegionAddr(r)
+		}
+		for _, n := range p.nodes() {
 			ro.Nodes = append(ro.Nodes, n.name)
 			if n.ready.Load() {
 				ro.Ready = append(ro.Ready, n.name)

@@ -38,7 +38,7 @@ func (d *Door) checkRule(r rules.Rule) error {
 	if r.Effect == rules.StaleRead && !d.file.AllowsStaleReads() {
 		return eventual.ErrNotAllowed
 	}
-	if r.Region != "" && d.regions[r.Region] == nil {
+	if r.Region != "" && d.pool(r.Region) == nil {
 		return fmt.Errorf("unknown Region %.40q: this cluster serves %s", r.Region, strings.Join(d.file.Names(), ", "))
 	}
 	if r.Effect == rules.LostResponse && len(d.file.Authority) == 0 {

@@ -120,11 +120,17 @@ func (d *Door) Watch(ctx context.Context) {
 	defer d.recorder.apply(recordConfig{})
 	reload := time.NewTicker(d.timing.reloadInterval)
 	defer reload.Stop()
+	var applied chan struct{} // of a waiting Reload
 	for file := d.file; ; {
+		for _, p := range d.setOnDemand(file) {
+			for _, b := range p.nodes() {
+				b.stopProbes()
+			}
+		}
 		d.rotateNodes.Store(file.Consistency != "")
 		for _, r := range file.Regions {
-			p := d.regions[r.Name]
-			if p == nil { // a Region added since startup needs a restart of the front door
+			p := d.pool(r.Name)
+			if p == nil { // still starting on demand, or added in a way that needs a restart
 				continue
 			}
 			for _, b := range p.set(r.Nodes) {
@@ -146,10 +152,15 @@ func (d *Door) Watch(ctx context.Context) {
 				d.log.Warn("cannot read the recording configuration", "err", err)
 			}
 		}
+		if applied != nil {
+			close(applied)
+			applied = nil
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-reload.C:
+		case applied = <-d.reloads:
 		}
 		if d.dir != "" {
 			// On error, keep the old configuration; the commands that edit the file report errors.

@@ -19,7 +19,7 @@ func (d *Door) route(r *http.Request, region string) (*pool, *kmsapi.Error) {
 		region = sigv4.ScopeRegion(r)
 	}
 	if region == "" {
-		if host := hostRegion(r.Host); d.regions[host] != nil {
+		if host := hostRegion(r.Host); d.pool(host) != nil {
 			region = host
 		}
 	}
@@ -34,14 +34,18 @@ func (d *Door) route(r *http.Request, region string) (*pool, *kmsapi.Error) {
 	if region == "" {
 		region = d.file.Regions[0].Name
 	}
-	p, ok := d.regions[region]
-	if !ok && sigv4.ScopeService(r) == sts.Service && region == sts.GlobalRegion {
+	p := d.pool(region)
+	if p == nil && sigv4.ScopeService(r) == sts.Service && region == sts.GlobalRegion {
 		// Clients of the global STS endpoint sign for a fixed Region, which the cluster may lack.
-		p, ok = d.regions[d.file.Regions[0].Name], true
+		p = d.pool(d.file.Regions[0].Name)
 	}
-	if !ok {
+	if p == nil {
+		served := strings.Join(d.file.Names(), ", ")
+		if d.startRegions != nil {
+			served = "every AWS Region, such as us-east-1"
+		}
 		return nil, kmsapi.Errorf(kmsapi.InvalidSignatureException,
-			"Credential should be scoped to a valid region, not %.64q: this cluster serves %s.", region, strings.Join(d.file.Names(), ", "))
+			"Credential should be scoped to a valid region, not %.64q: this cluster serves %s.", region, served)
 	}
 	return p, nil
 }

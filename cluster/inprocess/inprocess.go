@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -32,6 +33,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/internal/cluster/controlapi"
+	"github.com/meridian-kms/meridian/internal/region/nodenet"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication"
@@ -54,19 +56,26 @@ type Options struct {
 	// Fill, if not nil, seeds the cluster with initial data after Start and after each Reset.
 	Fill func(ctx context.Context, c *cluster.Cluster) error
 	Log  func(*layout.Cluster) *slog.Logger
+	// OnDemand starts any other AWS Region when a request needs it; see [Cluster.StartRegions]. Run
+	// must set node.Machine.Colocated, and the nodes' addresses must be in memory.
+	OnDemand bool
+	// FillRegions, if not nil, returns the Regions to start on demand before Fill.
+	FillRegions func() []string
 }
 
 // Cluster is a cluster that runs in the current process.
 type Cluster struct {
 	*cluster.Cluster
 	options    Options
+	door       *frontdoor.Door
+	unexpose   func() error // closes the socket for commands, if any
 	log        *slog.Logger
 	removeTemp func() error    // removes the temporary data directory, if any
 	runCtx     context.Context // canceled with the error of the first component to fail
 	fail       context.CancelCauseFunc
 	settings   replication.Settings // replication settings at startup, restored by Reset
 	fixed      layout.Fixed         // fixed clock and ID seed at startup
-	resetMu    sync.Mutex           // serializes Reset
+	resetMu    sync.Mutex           // serializes Reset and StartRegions
 	api        *controlapi.Server   // nil until the front door starts
 
 	requestIDs atomic.Pointer[func(string, []byte)] // seeded request ID generator; nil for random IDs
@@ -102,7 +111,7 @@ func Start(ctx context.Context, prepare func(dataDir string) (*cluster.Cluster, 
 }
 
 func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, error), o Options) (*Cluster, error) {
-	c := &Cluster{options: o, removeTemp: func() error { return nil }, components: make(map[string]*component)}
+	c := &Cluster{options: o, removeTemp: func() error { return nil }, unexpose: func() error { return nil }, components: make(map[string]*component)}
 	dataDir := o.Folder
 	if dataDir == "" {
 		m, err := newTempDir()
@@ -119,6 +128,7 @@ func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, erro
 		return nil, errors.Join(err, c.removeTemp())
 	}
 	c.Program.Keeper = c
+	c.options.OnDemand = o.OnDemand && nodenet.Supports(c.File)
 	c.fixed = c.File.Fixed
 	c.seedRequestIDs(c.fixed)
 	c.log = o.Log(c.File)
@@ -133,6 +143,15 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := process.Supervisor(c.Dir).Share(); err != nil {
 		return err
 	}
+	if nodes, ok := c.Program.Network.(*nodenet.Server); ok {
+		stop, err := nodes.Expose()
+		if err != nil {
+			return err
+		}
+		c.unexpose = sync.OnceValue(stop)
+	}
+	c.resetMu.Lock()
+	defer c.resetMu.Unlock()
 	if err := c.startNodes(ctx, c.File.LocalNodes()); err != nil {
 		return err
 	}
@@ -140,9 +159,13 @@ func (c *Cluster) start(ctx context.Context) error {
 	door.File, door.Network, door.Dir, door.Log, door.RequestID = c.File, c.Program.Network, c.Dir, c.log, c.requestID
 	door.Also = func(mux *http.ServeMux) {
 		mux.HandleFunc("POST "+ResetPath, c.serveReset)
+		mux.HandleFunc("GET /_meridian/nodes/{region}/{number}/metrics", c.serveNodeMetrics)
 		if c.options.Door.Also != nil {
 			c.options.Door.Also(mux)
 		}
+	}
+	if c.options.OnDemand {
+		door.StartRegions = c.StartRegions
 	}
 	consoleCtx, stopConsole := context.WithCancel(context.WithoutCancel(c.runCtx))
 	if c.options.Console != nil {
@@ -150,7 +173,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	}
 	server, api, err := controlapi.NewDoor(door, c.Program, c.resetOnRequest)
 	if err == nil {
-		c.api = api
+		c.door, c.api = server, api
 		err = c.startComponent(frontDoor, process.Front(c.Dir), func(ctx context.Context) error {
 			context.AfterFunc(ctx, stopConsole)
 			return server.Run(ctx)
@@ -167,6 +190,11 @@ func (c *Cluster) start(ctx context.Context) error {
 func (c *Cluster) fill(ctx context.Context) error {
 	if err := c.unlessFailed(ctx, c.AwaitReady); err != nil || c.options.Fill == nil {
 		return err
+	}
+	if c.options.FillRegions != nil {
+		if err := c.startRegions(ctx, c.options.FillRegions()); err != nil {
+			return err
+		}
 	}
 	return c.options.Fill(ctx, c.Cluster)
 }
@@ -192,7 +220,8 @@ func (c *Cluster) requestID() string {
 }
 
 // Reset deletes all data and returns when the cluster is back in its initial state, with fixed as
-// its new fixed clock and ID seed. Added and removed nodes stay as they are. Concurrent calls wait.
+// its new fixed clock and ID seed. On-demand Regions are removed, while added and removed nodes
+// stay as they are. Concurrent calls wait.
 func (c *Cluster) Reset(ctx context.Context, fixed layout.Fixed) error {
 	c.resetMu.Lock()
 	defer c.resetMu.Unlock()
@@ -200,6 +229,9 @@ func (c *Cluster) Reset(ctx context.Context, fixed layout.Fixed) error {
 		return err
 	}
 	if err := c.Empty(fixed); err != nil {
+		return err
+	}
+	if err := c.unlessFailed(ctx, c.door.Reload); err != nil {
 		return err
 	}
 	if err := c.api.Forget(ctx, c.Cluster); err != nil {
@@ -396,5 +428,9 @@ func (c *Cluster) stopNodes() error {
 
 // Close gracefully shuts down the cluster and removes its data directory if that is temporary.
 func (c *Cluster) Close() error {
-	return errors.Join(c.stopNodes(), c.stop(frontDoor), process.Supervisor(c.Dir).Release(), c.removeTemp())
+	c.fail(net.ErrClosed) // aborts StartRegions, which could otherwise start a node after stopNodes
+	c.resetMu.Lock()
+	err := c.stopNodes()
+	c.resetMu.Unlock()
+	return errors.Join(err, c.stop(frontDoor), c.unexpose(), process.Supervisor(c.Dir).Release(), c.removeTemp())
 }

@@ -31,8 +31,9 @@ type server struct {
 	api     *controlapi.Client
 }
 
-// Regions sets the Regions to run. The first is the seed file's default Region. The default is
-// us-east-1, eu-west-1 and ap-southeast-2.
+// Regions sets the Regions to run. The first is the seed file's default Region. Requests for
+// other Regions are rejected. Without this option, us-east-1, eu-west-1 and ap-southeast-2 start at
+// once and any other AWS Region starts when it is first used.
 func Regions(names ...string) Option { return func(o *options) { o.regions = names } }
 
 // SeedFile creates the keys listed in a YAML file, with the given key IDs. The format is that of
@@ -50,13 +51,17 @@ func startServer(o *options, output io.Writer) (*server, error) {
 		return nil, err
 	}
 	mem, near, quiet := memnet.New(), new(forward.LocalNodes), func(string, ...any) {}
+	onDemand, check := len(o.regions) == 0, keys.AssignRegions
+	if onDemand {
+		check = keys.AssignAnyRegion
+	}
 	prepare := func(dataDir string) (*cluster.Cluster, error) {
 		port, err := freePort()
 		if err != nil {
 			return nil, err
 		}
 		hybrid := hybridNetwork{mem.Host(), fmt.Sprintf("%s:%d", cluster.DefaultHost, port)}
-		config.Port, config.Check = port, keys.AssignRegions
+		config.Port, config.Check = port, check
 		c, err := cluster.Prepare(dataDir, config.Options, process.Program{Network: hybrid}, quiet)
 		if err == nil && config.lag != nil {
 			err = c.UpdateReplicationSettings(context.Background(), func(s *replication.Settings) { s.Lag = *config.lag })
@@ -65,8 +70,9 @@ func startServer(o *options, output io.Writer) (*server, error) {
 	}
 	c, err := inprocess.Start(context.Background(), prepare, inprocess.Options{
 		Run: func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
-			return runNode(ctx, dir, name, node.Machine{Network: mem.Host(), Near: near}, log)
+			return runNode(ctx, dir, name, node.Machine{Network: mem.Host(), Near: near, Colocated: true}, log)
 		},
+		OnDemand: onDemand, FillRegions: keys.Regions,
 		Door: frontdoor.Config{Near: near},
 		Log: func(*layout.Cluster) *slog.Logger {
 			return slog.New(slog.NewTextHandler(output, &slog.HandlerOptions{Level: config.logLevel}))

@@ -27,10 +27,7 @@ func Alerts() string { return alerts }
 // nodes are added.
 func ScrapeConfig(file *layout.Cluster) string {
 	var b strings.Builder
-	b.WriteString("global:\n  scrape_interval: 5s\n\nscrape_configs:\n")
-	b.WriteString("  - job_name: meridian-front\n    static_configs:\n")
-	fmt.Fprintf(&b, "      - targets: [%q]\n", file.Addr(file.Port))
-	b.WriteString("  - job_name: meridian-nodes\n    static_configs:\n")
+	b.WriteString(scrapeHeader(file))
 	for _, r := range file.Regions {
 		var addrs []string
 		for _, n := range r.Nodes {
@@ -44,4 +41,23 @@ func ScrapeConfig(file *layout.Cluster) string {
 		fmt.Fprintf(&b, "      - targets: [%s] # %s\n", strings.Join(slices.Compact(addrs), ", "), r.Name)
 	}
 	return b.String()
+}
+
+// SingleProcessScrapeConfig is like [ScrapeConfig] for `meridian serve`, whose nodes have no ports
+// and are scraped through the front door.
+func SingleProcessScrapeConfig(file *layout.Cluster) string {
+	var b strings.Builder
+	b.WriteString(scrapeHeader(file))
+	for _, name := range file.Nodes() {
+		fmt.Fprintf(&b, "      - targets: [%q]\n        labels: {instance: %q, __metrics_path__: %q}\n", file.Addr(file.Port), name, "/_meridian/nodes/"+name+"/metrics")
+	}
+	return b.String()
+}
+
+// scrapeHeader returns a configuration up to the list of node targets.
+func scrapeHeader(file *layout.Cluster) string {
+	return "global:\n  scrape_interval: 5s\n\nscrape_configs:\n" +
+		"  - job_name: meridian-front\n    static_configs:\n" +
+		fmt.Sprintf("      - targets: [%q]\n", file.Addr(file.Port)) +
+		"  - job_name: meridian-nodes\n    static_configs:\n"
 }

@@ -5,6 +5,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/meridian-kms/meridian/internal/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -122,6 +123,31 @@ func (f *File) AssignRegions(regions []string) error {
 		}
 	}
 	return r.Err()
+}
+
+// AssignAnyRegion is like AssignRegions for a cluster that starts AWS Regions on demand.
+func (f *File) AssignAnyRegion(regions []string) error {
+	return f.AssignRegions(slices.Concat(regions, awsregion.Names()))
+}
+
+// Regions returns the Regions of all keys and replicas, in order of first use. Call it after
+// AssignRegions. A nil File has none.
+func (f *File) Regions() (names []string) {
+	if f == nil {
+		return nil
+	}
+	add := func(name string) {
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	for i := range f.Keys {
+		add(f.Keys[i].Region)
+		for _, replica := range f.Keys[i].Replicas {
+			add(replica.Region)
+		}
+	}
+	return names
 }
 
 // reader builds a File from YAML nodes and accumulates validation errors.

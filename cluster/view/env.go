@@ -81,7 +81,7 @@ func AWSConfig(c *layout.Cluster) string {
 		name := "kms-" + r.Name
 		fmt.Fprintf(&b, "[profile %s]\nregion = %s\nservices = %s\naws_access_key_id = %s\naws_secret_access_key = %s\n\n",
 			name, r.Name, name, DevAccessKey, DevSecretKey)
-		fmt.Fprintf(&b, "[services %s]\nkms =\n  endpoint_url = http://%s\nsts =\n  endpoint_url = http://%s\n", name, c.Addr(r.Port), c.Addr(r.Port))
+		fmt.Fprintf(&b, "[services %s]\nkms =\n  endpoint_url = http://%s\nsts =\n  endpoint_url = http://%s\n", name, c.RegionAddr(&r), c.RegionAddr(&r))
 	}
 	return b.String()
 }

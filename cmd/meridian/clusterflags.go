@@ -35,6 +35,7 @@ type clusterFlags struct {
 	explain, public                                      bool
 	roots, throttle, seedFile, identityFile, lag, record string
 	certificate, key                                     string
+	onDemand                                             bool // AWS Regions that are not listed start when they are needed
 	proxies                                              []string
 	window                                               time.Duration // of --eventual-consistency
 
@@ -89,6 +90,7 @@ func (a *app) prepare(cmd *cobra.Command, dir string, o *clusterFlags) (*cluster
 	if err != nil {
 		return nil, err
 	}
+	p.Network = a.network
 	if err := a.ensurePassphrase(dir, o.RootKey); err != nil {
 		return nil, err
 	}
@@ -179,7 +181,11 @@ func (o *clusterFlags) load(cmd *cobra.Command) (err error) {
 	}
 	o.Check = func(regions []string) error {
 		setSeedRegion(o.keys, o.seedRegion, regions)
-		if err := o.keys.AssignRegions(regions); err != nil {
+		assign := o.keys.AssignRegions
+		if o.onDemand {
+			assign = o.keys.AssignAnyRegion
+		}
+		if err := assign(regions); err != nil {
 			return fmt.Errorf("--seed-file %s: %w", o.seedFile, err)
 		}
 		return nil

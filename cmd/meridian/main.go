@@ -29,6 +29,7 @@ import (
 	"github.com/meridian-kms/meridian/cmd/meridian/otlp"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/node"
 )
 
@@ -37,7 +38,7 @@ func main() {
 	a.runNode = func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
 		tracer, shutdown := a.tracer(ctx, otlp.Identity{Instance: name, Region: layout.RegionOf(name), Version: buildVersion()}, log)
 		defer shutdown()
-		return node.Run(ctx, dir, name, node.Options{Version: buildVersion(), Tracer: tracer, Logger: log, Hold: process.Node(dir, name).Hold, Near: a.near})
+		return node.Run(ctx, dir, name, node.Options{Version: buildVersion(), Tracer: tracer, Logger: log, Hold: process.Node(dir, name).Hold, Near: a.near, Network: a.network, Colocated: a.network != nil})
 	}
 	os.Exit(a.main(os.Args[1:]))
 }
@@ -50,7 +51,8 @@ type app struct {
 	env      func(string) string
 	runNode  func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error
 
-	near *forward.LocalNodes // in-process transport to the nodes; nil except under `serve`
+	near    *forward.LocalNodes // in-process transport to the nodes; nil except under `serve`
+	network network.Network     // keeps the nodes' ports in memory; nil except under `serve`
 
 	data string // --data
 	json bool   // -o json

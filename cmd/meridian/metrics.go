@@ -8,6 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/metrics"
+	"github.com/meridian-kms/meridian/internal/region/nodenet"
 )
 
 func (a *app) metrics() *cobra.Command {
@@ -35,6 +36,9 @@ func (a *app) scrapeConfig() *cobra.Command {
 		Args:    exactly(0),
 		RunE: with(a.client, func(_ context.Context, c *client.Client, _ []string) error {
 			text := metrics.ScrapeConfig(c.File)
+			if nodenet.InMemory(c.Network) {
+				text = metrics.SingleProcessScrapeConfig(c.File)
+			}
 			return a.show(map[string]string{"config": text}, text)
 		}),
 	}

@@ -111,17 +111,18 @@ func (a *app) printEndpoints(c *cluster.Cluster, env string) error {
 		Region   string `json:"region"`
 		Endpoint string `json:"endpoint"`
 	}
-	frontURL := "http://" + c.File.Addr(c.File.Port)
+	file := c.Client().File
+	frontURL := "http://" + file.Addr(file.Port)
 	var regions []endpoint
-	for _, r := range c.File.Regions {
-		regions = append(regions, endpoint{r.Name, "http://" + c.File.Addr(r.Port)})
+	for _, r := range file.Regions {
+		regions = append(regions, endpoint{r.Name, "http://" + file.RegionAddr(&r)})
 	}
 	return a.show(struct {
 		ClusterID string     `json:"clusterId"`
 		Folder    string     `json:"folder"`
 		Endpoint  string     `json:"endpoint"`
 		Regions   []endpoint `json:"regions"`
-	}{c.File.ID, string(c.Dir), frontURL, regions}, view.Table(func(row func(string, ...any)) {
+	}{file.ID, string(c.Dir), frontURL, regions}, view.Table(func(row func(string, ...any)) {
 		row("front door\t%s\t(all Regions, routed by the request's signature)", frontURL)
 		for _, r := range regions {
 			row("%s\t%s", r.Region, r.Endpoint)

@@ -13,11 +13,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console"
 	"github.com/meridian-kms/meridian/cluster/dropin"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/region/nodenet"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -36,6 +38,8 @@ func (a *app) serve() *cobra.Command {
 		Long: `Runs all Regions, with one node each, and the front door gateway in this process until
 interrupted. Prints "Ready." when every Region is serving. Use this for tests and containers;
 use ` + "`meridian up`" + ` to run nodes as separate processes.
+
+Without --regions, three Regions start at once and any other AWS Region starts when it is first used.
 
 By default the cluster is in memory and is discarded on exit. With --data it is stored in that
 directory, which ` + "`up`" + ` can also use. All other commands work with it except ` + "`pause`" + `, because the
@@ -58,6 +62,7 @@ and IDs.
   meridian serve --fixed-clock 2026-01-31 --fixed-ids orders`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			o.onDemand = !cmd.Flags().Changed("regions") // before the environment can set the flag
 			var stages *dropin.Stages
 			if dropIn || healthCheck {
 				if err := a.applyEmulatorEnv(cmd, &o); err != nil {
@@ -87,8 +92,8 @@ and IDs.
 			o.Nodes, o.Port, o.AnyPort, o.Listen = 1, port, port == 0, &host
 			a.near = new(forward.LocalNodes)
 			opts := inprocess.Options{
-				Console: console.New,
-				Run:     a.runNode, Door: frontdoor.Config{Version: buildVersion(), Near: a.near},
+				Console: console.New, OnDemand: o.onDemand, FillRegions: func() []string { return o.keys.Regions() },
+				Run: a.runNode, Door: frontdoor.Config{Version: buildVersion(), Near: a.near},
 				Log:  func(file *layout.Cluster) *slog.Logger { return cluster.Logger(withQuietLogs(*file), a.err) },
 				Fill: func(ctx context.Context, c *cluster.Cluster) error { return a.seed(ctx, c, o.keys) },
 			}
@@ -99,7 +104,7 @@ and IDs.
 			if !o.Fleeting {
 				opts.Folder = a.data
 			}
-			prepare, err := upstream.attach(cmd.Context(), a, &opts.Door, func(dir string) (*cluster.Cluster, error) { return a.prepare(cmd, dir, &o) })
+			prepare, err := upstream.attach(cmd.Context(), a, &opts.Door, func(dir string) (*cluster.Cluster, error) { return a.prepareInMemory(cmd, dir, &o) })
 			if err != nil {
 				return err
 			}
@@ -120,6 +125,21 @@ and IDs.
 	return cmd
 }
 
+// prepareInMemory is like prepare, but keeps the nodes' ports in memory unless other machines
+// connect to them.
+func (a *app) prepareInMemory(cmd *cobra.Command, dir string, o *clusterFlags) (*cluster.Cluster, error) {
+	canonical, err := client.CanonicalDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	if file, err := layout.ReadCluster(canonical); err != nil || nodenet.Supports(file) { // prepare reports the error
+		a.network = nodenet.NewServer(canonical)
+	} else {
+		o.onDemand = false
+	}
+	return a.prepare(cmd, dir, o)
+}
+
 // withQuietLogs returns a copy of the configuration whose log level defaults to warn. Users of
 // `serve` are testing their own application and do not need the nodes' info logs.
 func withQuietLogs(file layout.Cluster) *layout.Cluster {
@@ -133,7 +153,8 @@ func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, stages *
 	if dir := string(c.Dir); a.dataDir() != dir { // other commands would not find this cluster without --data
 		a.data = dir
 	}
-	frontURL, region := "http://"+c.File.Addr(c.File.Port), c.File.Regions[0].Name
+	file := c.Client().File
+	frontURL, region := "http://"+file.Addr(file.Port), file.Regions[0].Name
 	next := a.commandPrefix() + " env"
 	// Drop-in mode usually runs in a container, so the user's shell cannot see the data directory
 	// and may not have the meridian binary.

@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/region/nodenet"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -39,8 +40,9 @@ type Client struct {
 	addr, token string
 }
 
-// Connect returns a client for the named node of the cluster in d. A nil network means TCP. Connect
-// does not dial, so the node need not be running.
+// Connect returns a client for the named node of the cluster in d. A nil network means TCP, or the
+// socket of a cluster whose nodes are in memory. Connect does not dial, so the node need not be
+// running.
 func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 	text, _ := os.ReadFile(d.ClusterFile()) // ReadCluster reports any error below
 	to := target{d, name, sha256.Sum256(text)}
@@ -63,7 +65,7 @@ func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 		return nil, err
 	}
 	if over == nil {
-		over = &network.TCP{Dialer: net.Dialer{Timeout: dialTimeout}}
+		over = nodenet.NewClient(d, net.Dialer{Timeout: dialTimeout})
 	}
 	dial := self.Dialer(over.DialContext, func(string) string { return node.ID })
 	c := &Client{addr: node.Internal, http: &http.Client{Transport: &http.Transport{

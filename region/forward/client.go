@@ -166,3 +166,7 @@ func (c *Client) roundTrip(ctx context.Context, addr string, r *http.Request, bo
 	}
 	return a, nil
 }
+
+// AuthenticateHeader asks a node of a single-process cluster to verify a request's signature without
+// executing the request. The front door sets it before it starts a Region on demand.
+const AuthenticateHeader = "X-Meridian-Authenticate-Only"

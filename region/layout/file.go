@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/meridian-kms/meridian/internal/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
@@ -178,8 +179,14 @@ func (c *Cluster) Validate() error {
 	if c.ID == "" || c.Host == "" {
 		return errors.New("cluster ID or host is missing")
 	}
-	if len(c.Regions) < 1 || len(c.Regions) > MaxRegions {
-		return fmt.Errorf("%d Regions, want 1 to %d", len(c.Regions), MaxRegions)
+	named := 0
+	for _, r := range c.Regions {
+		if !r.OnDemand || !awsregion.Exists(r.Name) {
+			named++
+		}
+	}
+	if named < 1 || named > MaxRegions {
+		return fmt.Errorf("%d Regions, want 1 to %d", named, MaxRegions)
 	}
 	if err := CheckPort(c.Port); err != nil {
 		return err
@@ -241,6 +248,14 @@ func CheckPort(port int) error {
 
 // Addr returns host:port for the cluster's host.
 func (c *Cluster) Addr(port int) string { return net.JoinHostPort(c.Host, strconv.Itoa(port)) }
+
+// RegionAddr returns the host:port at which clients reach Region r.
+func (c *Cluster) RegionAddr(r *Region) string {
+	if r.OnDemand {
+		return c.Addr(c.Port)
+	}
+	return c.Addr(r.Port)
+}
 
 // Region returns a Region by its name.
 func (c *Cluster) Region(name string) (*Region, bool) {

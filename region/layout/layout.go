@@ -34,8 +34,8 @@ const (
 
 // Limits on the size of a cluster.
 const (
-	MaxNodes   = 9 // per Region
-	MaxRegions = 20
+	MaxNodes   = 9  // per Region
+	MaxRegions = 20 // not counting on-demand Regions
 )
 
 // Cluster is the contents of cluster.json: the shared configuration and root of trust. It is the
@@ -173,6 +173,9 @@ type Region struct {
 	Port       int    `json:"port"`       // port of the Region's KMS endpoint
 	SigningKey []byte `json:"signingKey"` // Ed25519 public key
 	NKey       string `json:"nkey"`       // NATS public user key
+	// OnDemand marks a Region that a single-process cluster added while running. Its Port only
+	// numbers its nodes' ports; clients reach it through the front door's shared port.
+	OnDemand bool `json:"onDemand,omitempty"`
 	// FormerKeys are the public halves of signing keys lost with all of the Region's nodes. They
 	// verify older records.
 	FormerKeys   [][]byte `json:"formerKeys,omitempty"`

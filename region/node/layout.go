@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/natsbus"
 )
 
@@ -98,11 +99,15 @@ func (n *Node) reloadLayout() error {
 }
 
 // checkLayout rejects a cluster.json that changes the cluster ID or the Regions, or omits this
-// node.
+// node. Only a single-process cluster may gain Regions.
 func checkLayout(next *layout.Cluster, c *Config) error {
 	own, ok := next.Node(c.Node.Name)
+	names := next.Names()
+	if c.Machine.Colocated {
+		names = names[:min(len(names), len(c.Cluster.Regions))]
+	}
 	switch {
-	case next.ID != c.Cluster.ID || !slices.Equal(next.Names(), c.Cluster.Names()):
+	case next.ID != c.Cluster.ID || !slices.Equal(names, c.Cluster.Names()):
 		return errors.New("describes another cluster or other Regions than this node was started with")
 	case !ok || own.ID != c.Node.ID:
 		return fmt.Errorf("no longer lists this node (%s)", c.Node.ID)
@@ -130,7 +135,9 @@ func (n *Node) applyLayout(next *layout.Cluster) {
 			continue
 		}
 		n.bus.SetNodes(r.Name, natsNodes(&r))
+		n.relay.AddPeer(replication.Peer{Region: r.Name, SigningKey: r.SigningKey})
 	}
+	n.region.SetRegions(next.Names())
 }
 
 // neighbours returns the voter count of Region r and the internal addresses of its nodes other than

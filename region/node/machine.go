@@ -13,6 +13,9 @@ import (
 type Machine struct {
 	Network network.Network     // nil means TCP
 	Near    *forward.LocalNodes // in-process link from the front door gateway; may be nil
+	// Colocated means that all nodes of the cluster run in this process. Regions can then be added
+	// while the node runs.
+	Colocated bool
 	// Folder is the node directory. If empty, the default path inside the cluster directory is
 	// used.
 	Folder layout.NodeDir

@@ -269,7 +269,7 @@ func (n *Node) openRegion() error {
 	}
 	n.heads = &logHeads{node: n, auditHeads: map[string]audit.Head{}, savedAt: map[string]time.Time{}}
 	n.region = region.New(region.Config{
-		Place: n.place(), Regions: regions, Node: c.Node.Name, Nodes: others.Voters, OtherNodes: others.Others,
+		Place: n.place(), Regions: regions, SameBinary: c.Machine.Colocated, Node: c.Node.Name, Nodes: others.Voters, OtherNodes: others.Others,
 		LeastLife: c.Region.Life, Store: keystore.Reads{Store: n.store}, Log: n.log, Ring: c.Ring, SaveRing: func() error { return c.Safe.Save(c.Ring, c.Random) }, Peers: n.peers, Leases: n.leases(),
 		Primitives: primitives, Generator: c.Generator, Random: c.Random, Wall: c.Wall, RegionTime: c.RegionTime, DrawID: c.DrawID, Consistency: c.Consistency, HashEvery: c.HashEvery,
 		Attestation: c.Attestation, KeyManagers: c.KeyManagers, Directory: n.identities.Directory, Replication: c.Replication, Able: n.members.minFeatureLevel, Opening: n.members.pendingShredders,
@@ -277,6 +277,7 @@ func (n *Node) openRegion() error {
 		NewRelay: func(of replication.Region) region.Relay {
 			return n.newRelay(replication.Config{
 				Place: n.place(), ClusterID: c.Cluster.ID, Peers: peers, Keys: n.signingKeys, Region: of, Ring: c.Ring, Bus: n.bus, Settings: c.Replication, Head: n.heads.local, Heard: n.heads.receive, Tracer: c.Tracer, Logger: c.Logger,
+				SameBinary: c.Machine.Colocated, Lazy: c.Machine.Colocated && c.Cluster.Ephemeral,
 			})
 		},
 		Journal: n.journal,

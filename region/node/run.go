@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/rootlock"
 	"github.com/meridian-kms/meridian/replication/trace"
 )
@@ -39,11 +40,13 @@ const seeStatus = "run `meridian status` for recovery steps"
 
 // Options holds the settings of a node process that do not come from the cluster directory.
 type Options struct {
-	Version string
-	Tracer  *trace.Tracer // nil disables tracing
-	Logger  *slog.Logger
-	Hold    func(port *os.File) error // see Config.Hold
-	Near    *forward.LocalNodes       // see Machine.Near
+	Version   string
+	Tracer    *trace.Tracer // nil disables tracing
+	Logger    *slog.Logger
+	Hold      func(port *os.File) error // see Config.Hold
+	Near      *forward.LocalNodes       // see Machine.Near
+	Network   network.Network           // see Machine.Network
+	Colocated bool                      // see Machine.Colocated
 }
 
 // Run runs the named node of the cluster in dir until ctx is done or the admin API requests a
@@ -56,7 +59,7 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	if err != nil {
 		return fmt.Errorf("node %s: %w", name, err)
 	}
-	c, err := load(dir, name, Machine{Near: o.Near}, safe, o.Logger)
+	c, err := load(dir, name, Machine{Near: o.Near, Network: o.Network, Colocated: o.Colocated}, safe, o.Logger)
 	if err != nil {
 		return err
 	}

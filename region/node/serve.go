@@ -37,10 +37,7 @@ func (n *Node) serve() error {
 	tokens := sts.New(sts.Config{
 		Verifier: &sigv4.Verifier{
 			Credentials: lookup, Now: time.Now, Service: sts.Service, UnsignedRegion: unsignedRegion,
-			Regions: func(region string) bool {
-				_, ok := c.Cluster.Region(region)
-				return ok || region == sts.GlobalRegion
-			},
+			Regions: func(region string) bool { return n.knownRegion(region) || region == sts.GlobalRegion },
 		},
 		Sessions: n.identities, Partition: n.place().Partition, Region: c.Region.Name,
 		RequestID: uuid.NewString, Now: time.Now, Logger: c.Logger, Observe: n.observeSTSRequest,
@@ -81,7 +78,7 @@ func (n *Node) serve() error {
 		}
 	}
 	n.startServer("forwarding", n.port.Calls(), forward.Handler(n.traced("leader", forwarded(api)), peer{n.region, n}))
-	front := n.startServer("front door listener", n.port.Front(), n.acceptStaleQueries(fromFront(callers), verifier))
+	front := n.startServer("front door listener", n.port.Front(), n.acceptStaleQueries(fromFront(n.withAuthenticateOnly(callers, lookup, api, tokens)), verifier))
 	if c.Machine.Near != nil {
 		n.addCleanup(c.Machine.Near.Register(c.Node.Name, front))
 	}

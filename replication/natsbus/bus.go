@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"strings"
 	"sync"
@@ -50,6 +51,8 @@ type Bus struct {
 	log    *slog.Logger
 	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
+
+	mu     sync.RWMutex
 	routes map[string]*route
 }
 
@@ -74,26 +77,41 @@ func New(c Config) *Bus {
 	return b
 }
 
-// SetNodes replaces the list of nodes for a peer Region. It ignores a Region that was not in
-// Config.Peers.
+// SetNodes replaces the list of nodes for a peer Region, or adds the Region if it is new.
 func (b *Bus) SetNodes(region string, nodes []Node) {
-	if r, ok := b.routes[region]; ok {
+	b.mu.Lock()
+	r, known := b.routes[region]
+	if !known {
+		b.routes[region] = newRoute(b, nodes)
+	}
+	b.mu.Unlock()
+	if known {
 		r.set(nodes)
 	}
+}
+
+func (b *Bus) routeTo(region string) (*route, bool) {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	r, ok := b.routes[region]
+	return r, ok
 }
 
 // Close closes the connections to other Regions, which fails requests in flight. It does not stop
 // serving; call the function that Serve returned.
 func (b *Bus) Close() {
 	b.cancel()
-	for _, r := range b.routes {
+	b.mu.RLock()
+	routes := maps.Clone(b.routes)
+	b.mu.RUnlock()
+	for _, r := range routes {
 		r.close()
 	}
 }
 
 // Request implements replication.Bus.
 func (b *Bus) Request(ctx context.Context, dst string, kind replication.Kind, envelope []byte) ([]byte, error) {
-	r, ok := b.routes[dst]
+	r, ok := b.routeTo(dst)
 	if !ok {
 		return nil, fmt.Errorf("%w: %s is not in the cluster", replication.ErrUnreachable, dst)
 	}
@@ -164,7 +182,7 @@ func (s *serving) receive(m *nats.Msg) {
 	if !ok || len(m.Data) > replication.MaxEnvelope {
 		return
 	}
-	if r, ok := s.bus.routes[src]; ok {
+	if r, ok := s.bus.routeTo(src); ok {
 		r.resetBackoff()
 	}
 	select {

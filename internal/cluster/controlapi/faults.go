@@ -12,9 +12,13 @@ import (
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
-func addPartition(r request, p Partition) (Partition, error) {
+func (s *Server) addPartition(r request, p Partition) (Partition, error) {
 	if len(p.Regions) != 2 || p.Regions[0] == p.Regions[1] {
 		return p, invalid("regions must list two different Regions")
+	}
+	r, err := s.withRegions(r, p.Regions...)
+	if err != nil {
+		return p, err
 	}
 	return p, r.cluster.AddFault(r.Context(), fault.Rule{Kind: fault.Partition, A: p.Regions[0], B: p.Regions[1], OneWay: p.OneWay})
 }
@@ -61,12 +65,16 @@ func nodesOf(c *cluster.Cluster, name string) (names []string, err error) {
 // door would otherwise hold each request while it waits for a ready node.
 func (s *Server) stopRegion(r request, o Outage) (none, error) {
 	region := r.PathValue("region")
+	r, err := s.withRegions(r, region)
+	if err != nil {
+		return none{}, err
+	}
 	nodes, err := nodesOf(r.cluster, region)
 	if err != nil {
 		return none{}, err
 	}
 	defer s.outageLock.lock()()
-	rule, err := s.addRule(r, rules.Rule{Effect: rules.Outage, Region: region, Mode: o.Mode})
+	rule, err := s.storeRule(rules.Rule{Effect: rules.Outage, Region: region, Mode: o.Mode})
 	if err != nil {
 		return none{}, err
 	}
@@ -76,6 +84,10 @@ func (s *Server) stopRegion(r request, o Outage) (none, error) {
 }
 
 func (s *Server) startRegion(r request, _ none) (none, error) {
+	r, err := s.withRegions(r, r.PathValue("region"))
+	if err != nil {
+		return none{}, err
+	}
 	defer s.outageLock.lock()()
 	return none{}, s.endOutage(r, r.PathValue("region"))
 }

@@ -30,7 +30,7 @@ func (s *Server) routes() []route {
 		newRoute("DELETE", "/rules/{id}", "removeRule", "Remove a fault rule and get its final hits", s.removeRule),
 		newRoute("GET", "/calls", "listCalls", "List the attempts received, oldest first", s.listCalls, "account", "operation", "region", "after"),
 
-		newRoute("POST", "/partitions", "addPartition", "Block replication between two Regions", addPartition).created(),
+		newRoute("POST", "/partitions", "addPartition", "Block replication between two Regions", s.addPartition).created(),
 		newRoute("GET", "/partitions", "listPartitions", "List the partitions", listPartitions),
 		newRoute("DELETE", "/partitions", "removePartitions", "Heal all partitions, or the one between regions=A,B", removePartitions, "regions"),
 		newRoute("POST", "/regions/{region}/stop", "stopRegion", "Stop a Region's nodes, so that it neither serves nor replicates", s.stopRegion),

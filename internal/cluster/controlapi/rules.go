@@ -10,7 +10,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-func (s *Server) addRule(_ request, rule rules.Rule) (rules.Rule, error) {
+func (s *Server) addRule(r request, rule rules.Rule) (rules.Rule, error) {
+	if _, err := s.withRegions(r, rule.Region); err != nil {
+		return rule, err
+	}
+	return s.storeRule(rule)
+}
+
+func (s *Server) storeRule(rule rules.Rule) (rules.Rule, error) {
 	rule, err := s.door.Rules().Add(rule)
 	if err != nil {
 		return rule, invalid("%v", err)
@@ -50,6 +57,9 @@ func (s *Server) listCalls(r request, _ none) (list Calls, err error) {
 		return list, invalid("account must be 12 digits, not %.40q", f.Account)
 	}
 	if f.Region != "" {
+		if r, err = s.withRegions(r, f.Region); err != nil {
+			return list, err
+		}
 		if _, err := r.cluster.Client().Region(f.Region); err != nil {
 			return list, err
 		}

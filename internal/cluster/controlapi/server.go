@@ -40,6 +40,8 @@ type Server struct {
 	door    *frontdoor.Door
 	reset   ResetFunc // nil if the cluster cannot be reset
 
+	onDemand func(context.Context, ...string) error // see frontdoor.Config.StartRegions; may be nil
+
 	startLag      lagprofile.Profile
 	startThrottle []byte
 
@@ -60,7 +62,7 @@ func (s semaphore) lock() (unlock func()) {
 // NewDoor returns a front door that also serves the control API of the cluster in config.Dir. The
 // current lag profile and request quotas become the values that DELETE restores. reset may be nil.
 func NewDoor(config frontdoor.Config, program process.Program, reset ResetFunc) (*frontdoor.Door, *Server, error) {
-	s := &Server{dir: config.Dir, program: program, reset: reset, clockLock: make(semaphore, 1), outageLock: make(semaphore, 1), outages: map[string]string{}}
+	s := &Server{dir: config.Dir, program: program, reset: reset, onDemand: config.StartRegions, clockLock: make(semaphore, 1), outageLock: make(semaphore, 1), outages: map[string]string{}}
 	c, err := s.open()
 	if err != nil {
 		return nil, nil, err
@@ -82,6 +84,19 @@ func NewDoor(config frontdoor.Config, program process.Program, reset ResetFunc) 
 	}
 	s.door = frontdoor.New(config)
 	return s.door, s, nil
+}
+
+// withRegions starts the named Regions if the cluster adds Regions on demand, and returns r with a
+// cluster that includes them.
+func (s *Server) withRegions(r request, names ...string) (_ request, err error) {
+	if s.onDemand == nil {
+		return r, nil
+	}
+	if err := s.onDemand(r.Context(), names...); err != nil {
+		return r, err
+	}
+	r.cluster, err = s.open()
+	return r, err
 }
 
 // open loads the cluster for one request, because nodes can be added and removed.

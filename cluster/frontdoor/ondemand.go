@@ -1,0 +1,122 @@
+package frontdoor
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+
+	"github.com/meridian-kms/meridian/internal/keyengine/awsregion"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/sigv4"
+)
+
+// pool returns a Region's pool, or nil if the front door does not route to that Region.
+func (d *Door) pool(region string) *pool {
+	if p := d.regions[region]; p != nil {
+		return p
+	}
+	for _, p := range *d.onDemand.Load() {
+		if p.region == region {
+			return p
+		}
+	}
+	return nil
+}
+
+// pools returns the pools of all Regions, in the order of cluster.json.
+func (d *Door) pools() (all []*pool) {
+	for _, r := range d.file.Regions {
+		if !r.OnDemand {
+			all = append(all, d.regions[r.Name])
+		}
+	}
+	return append(all, *d.onDemand.Load()...)
+}
+
+// setOnDemand routes to exactly those on-demand Regions of file that have finished starting, and
+// returns the pools that it removed.
+func (d *Door) setOnDemand(file *layout.Cluster) (removed []*pool) {
+	var next []*pool
+	for _, r := range file.Regions {
+		if !r.OnDemand || !r.Bootstrapped {
+			continue
+		}
+		p := d.pool(r.Name)
+		if p == nil {
+			p = newPool(r, d.dial, d.near)
+		}
+		next = append(next, p)
+	}
+	previous := slices.Clone(*d.onDemand.Swap(&next))
+	return slices.DeleteFunc(previous, func(p *pool) bool { return slices.Contains(next, p) })
+}
+
+// Reload makes the running front door read cluster.json now, and waits until it has applied it.
+func (d *Door) Reload(ctx context.Context) error {
+	applied := make(chan struct{})
+	select {
+	case d.reloads <- applied:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	select {
+	case <-applied:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// missingRegions returns the AWS Regions that a request needs and that are not running: the one it
+// is signed for, and the target of ReplicateKey. port is the Region of the request's port, if any.
+func (d *Door) missingRegions(r *http.Request, port string, body []byte) []string {
+	signed := sigv4.ScopeRegion(r)
+	if port != "" && port != signed {
+		return nil // the port's Region rejects the request
+	}
+	names := []string{signed}
+	if operation(r) == "ReplicateKey" {
+		var in struct{ ReplicaRegion string }
+		if json.Unmarshal(body, &in) == nil && arn.PartitionOf(in.ReplicaRegion) == arn.PartitionOf(signed) {
+			names = append(names, in.ReplicaRegion)
+		}
+	}
+	if d.pool(signed) == nil && !awsregion.Exists(signed) {
+		return nil // route rejects the request
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return d.pool(name) != nil || !awsregion.Exists(name) })
+}
+
+// startMissingRegions starts the Regions that a request needs. If ok is false, resp is the error
+// response for the client.
+//
+// A Region costs memory, so a running node authenticates the request first. Any node can, because
+// all Regions share their credentials.
+func (d *Door) startMissingRegions(w http.ResponseWriter, r *http.Request, port, id string, body []byte) (resp response, ok bool) {
+	if d.startRegions == nil {
+		return resp, true
+	}
+	missing := d.missingRegions(r, port, body)
+	if len(missing) == 0 {
+		return resp, true
+	}
+	pools := d.pools()
+	ready := slices.IndexFunc(pools, func(p *pool) bool { return p.pick(nil, 0) != nil })
+	check := r.Clone(r.Context())
+	check.Header.Set(forward.AuthenticateHeader, "1")
+	if resp = d.proxy(w, check, pools[max(ready, 0)], id, body); resp.Status != http.StatusOK {
+		return resp, false
+	}
+	clear(w.Header())
+	httpserver.ReleaseSlot(r.Context())
+	if err := d.startRegions(r.Context(), missing...); err != nil {
+		d.log.Error("cannot start a Region on demand", "regions", missing, "err", err)
+		return errorResponse(w, id, kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s could not be started; see the server's log.", missing[0])), false
+	}
+	return response{}, true
+}

@@ -1,0 +1,44 @@
+package inprocess
+
+import (
+	"context"
+	"slices"
+
+	"github.com/meridian-kms/meridian/internal/keyengine/awsregion"
+)
+
+// StartRegions starts those of the named AWS Regions that the cluster does not have yet, and
+// returns when the front door routes requests to them. It ignores all other names, and does nothing
+// unless Options.OnDemand is set. It must not be called from Options.Fill.
+func (c *Cluster) StartRegions(ctx context.Context, names ...string) error {
+	c.resetMu.Lock()
+	defer c.resetMu.Unlock()
+	return c.startRegions(ctx, names)
+}
+
+// startRegions implements StartRegions. The caller must hold resetMu.
+func (c *Cluster) startRegions(ctx context.Context, names []string) error {
+	if !c.options.OnDemand {
+		return nil
+	}
+	if err := context.Cause(c.runCtx); err != nil {
+		return err
+	}
+	file := c.Client().File
+	var missing []string
+	for _, name := range names {
+		r, ok := file.Region(name)
+		if (!ok || r.OnDemand && !r.Bootstrapped) && awsregion.Exists(name) && !slices.Contains(missing, name) {
+			missing = append(missing, name)
+		}
+	}
+	// Other requests may be waiting for the same Region, so finish even if this caller disconnects.
+	return c.unlessFailed(context.WithoutCancel(ctx), func(ctx context.Context) error {
+		if len(missing) > 0 {
+			if err := c.StartOnDemand(ctx, missing...); err != nil {
+				return err
+			}
+		}
+		return c.door.Reload(ctx)
+	})
+}

@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// StartOnDemand adds the named Regions to a running single-process cluster and returns when they
+// are ready. It also finishes starting those that an earlier call left incomplete. Calls must not
+// overlap.
+func (c *Cluster) StartOnDemand(ctx context.Context, names ...string) error {
+	if c.Program.Keeper == nil {
+		return errors.New("only a single-process cluster can add Regions while it runs")
+	}
+	existing := c.running()
+	if err := c.writeRegions(names, nil, true); err != nil {
+		return err
+	}
+	// The other Regions must know a new one before it can replicate to them.
+	err := c.push(ctx, existing, "the new Regions", func(ctx context.Context, node *control.Client) error { return node.ReloadLayout(ctx) })
+	if err != nil {
+		return err
+	}
+	var nodes []string
+	for _, name := range names {
+		r, _ := c.snapshot().Region(name) // written above
+		nodes = append(nodes, r.Names()...)
+	}
+	if err := c.Start(ctx, nodes...); err != nil {
+		return err
+	}
+	c.awaitLevels(ctx, names...)
+	return c.update(func(file *layout.Cluster) error {
+		for i := range file.Regions {
+			r := &file.Regions[i]
+			r.Bootstrapped = r.Bootstrapped || slices.Contains(names, r.Name)
+		}
+		return nil
+	})
+}
+
+// dropOnDemand removes the on-demand Regions from file and deletes their directories.
+func (c *Cluster) dropOnDemand(file *layout.Cluster) error {
+	for _, r := range file.Regions {
+		if !r.OnDemand {
+			continue
+		}
+		if err := os.RemoveAll(filepath.Join(string(c.Dir), r.Name)); err != nil {
+			return err
+		}
+	}
+	file.Regions = slices.DeleteFunc(file.Regions, func(r layout.Region) bool { return r.OnDemand })
+	return nil
+}

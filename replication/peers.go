@@ -1,0 +1,49 @@
+package replication
+
+import (
+	"maps"
+
+	"github.com/meridian-kms/meridian/replication/relay"
+)
+
+// peers returns each peer's public signing key, which Config.Keys overrides. The map is read-only.
+func (r *Relay) peers() map[string][]byte { return *r.peerKeys.Load() }
+
+// AddPeer starts replicating with a Region that joined the cluster, without disturbing the other
+// links. It ignores the local Region and known peers.
+func (r *Relay) AddPeer(p Peer) {
+	if _, known := r.peers()[p.Region]; known || p.Region == r.config.Place.Region {
+		return
+	}
+	r.lifecycleMu.Lock()
+	defer r.lifecycleMu.Unlock()
+	next := maps.Clone(r.peers())
+	next[p.Region] = p.SigningKey
+	s := r.currentSession()
+	if s == nil {
+		r.peerKeys.Store(&next)
+		return
+	}
+	s.digests.invalidate(func() { r.peerKeys.Store(&next) })
+	s.withMachine(func() { s.machine.AddPeer(p.Region) })
+	s.inbox.put(relay.Changed(nil)) // triggers a step
+}
+
+// link returns the session's state for a peer.
+func (s *session) link(peer string) *link {
+	l, ok := s.links.Load(peer)
+	if !ok {
+		l, _ = s.links.LoadOrStore(peer, new(link))
+	}
+	return l.(*link)
+}
+
+// invalidate calls change while no digest is being read, and makes the next read rescan all keys.
+func (s *digests) invalidate(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.changedMu.Lock()
+	defer s.changedMu.Unlock()
+	change()
+	s.changed = nil
+}

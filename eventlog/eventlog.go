@@ -27,15 +27,16 @@ type Record struct {
 	At       int64     `cbor:"3,keyasint"` // Region time in Unix milliseconds; monotonic
 	Commands []Command `cbor:"4,keyasint"`
 	Events   []Event   `cbor:"5,keyasint"`
-	// Hash is the leader's state digest before this record, included periodically. A node with a
-	// different digest has diverged and stops.
+	// Hash is a digest of the leader's state before this record. Only some records carry one. A
+	// node whose own digest differs has diverged and stops.
 	Hash *StateHash `cbor:"6,keyasint,omitempty"`
 	// Archived, if not nil, tells every node to truncate its event log up to and including the
 	// given record, which the leader has copied to the archive.
 	Archived *Link `cbor:"7,keyasint,omitempty"`
 }
 
-// Link identifies a log record by its sequence number and the hash chain value after it.
+// Link identifies a log record by its sequence number and by the value of the log's hash chain
+// after that record.
 type Link struct {
 	_     struct{} `cbor:",toarray"`
 	Seq   uint64

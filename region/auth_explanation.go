@@ -11,7 +11,7 @@ import (
 // HeaderExplain is the request header that asks for an explanation of the authorization decision,
 // and the response header that carries it.
 const (
-	HeaderExplain  = "x-meridian-explain"
+	HeaderExplain        = "x-meridian-explain"
 	headerExplainRequest = "X-Meridian-Explain"
 	// maxExplanation limits the explanation header, in bytes, because clients reject longer
 	// headers.
@@ -65,8 +65,8 @@ func NewExplanation(j keyengine.AuthDecision) Explanation {
 	return e
 }
 
-// decisionLog collects a request's authorization decisions. It needs a lock because the proposer
-// may add a decision after the request has timed out.
+// decisionLog collects a request's authorization decisions. It needs a lock because the leader's
+// commit goroutine may add a decision after the request has timed out.
 type decisionLog struct {
 	mu   sync.Mutex
 	list []Explanation
@@ -85,8 +85,8 @@ func (l *decisionLog) add(j keyengine.AuthDecision) {
 	l.list = append(l.list, e)
 }
 
-// setExplainHeader writes the request's authorization decisions to the response header, dropping
-// near misses until the header fits in maxExplanation.
+// setExplainHeader writes the request's authorization decisions to the response header. It omits
+// near misses (statements and grants that almost matched) as needed to fit in maxExplanation.
 func setExplainHeader(call *kmsapi.Call) {
 	decisions, ok := call.Judgements.(*decisionLog)
 	if !ok || call.ResponseHeader(HeaderExplain) != "" {
@@ -113,8 +113,8 @@ func setExplainHeader(call *kmsapi.Call) {
 	}
 }
 
-// dropNearMiss removes one near miss from the explanation that has the most. It returns false if
-// none is left.
+// dropNearMiss removes one near miss (a statement or grant that almost matched) from the
+// explanation that has the most of them. It returns false if none is left.
 func dropNearMiss(list []Explanation) bool {
 	most := 0
 	for i := range list {

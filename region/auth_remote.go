@@ -42,10 +42,10 @@ func (az *authorizer) remoteCaller(call *kmsapi.Call) ([]byte, error) {
 	return b, nil
 }
 
-// setRemoteCaller adds the caller of a cross-Region precheck to facts, with this Region's IAM
-// policies for that caller. It does nothing if the sender is too old to include a caller. A caller
-// encoded in a newer format yields KMSInternalException instead of a denial, so that the sender
-// retries.
+// setRemoteCaller handles a precheck, in which another Region asks whether this one would accept an
+// operation. It adds the original caller and that caller's IAM policies in this Region to facts. It
+// does nothing if the sender's release is too old to include a caller. A caller encoded in a newer
+// format yields KMSInternalException instead of a denial, so that the sender retries.
 func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *keyengine.Facts) *kmsapi.Error {
 	caller, conditions := (*identity.Caller)(nil), policy.Context(nil)
 	switch {

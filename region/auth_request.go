@@ -62,7 +62,8 @@ func (az *authorizer) baseAuthRequest() keyengine.AuthRequest {
 	return a
 }
 
-// identify implements keyengine.Identify using the current identity file.
+// identify returns the unique ID of an IAM user or role from the current identity file. It
+// implements keyengine.Identify.
 func (az *authorizer) identify(principal string) (id string, ok bool) {
 	return az.directory().Identify(az.Place.Partition, principal)
 }
@@ -165,8 +166,9 @@ func nonEmpty(s string) []string {
 	return []string{s}
 }
 
-// attested returns a PCR from the request's attestation document in hex, or "" if the document is
-// missing or untrusted. The document is verified at most once per request.
+// attested returns a platform configuration register (PCR) from the request's enclave attestation
+// document in hex, or "" if the document is missing or untrusted. The document is verified at most
+// once per request.
 func (a *requestConditions) attested(register string) string {
 	a.verifyOnce.Do(func() {
 		in := kmsapi.Member[*kmsapi.RecipientInfo](a.in, "Recipient")

@@ -15,7 +15,8 @@ const (
 	clockTimeout  = 500 * time.Millisecond
 )
 
-// Clock is one node's estimate of Region time, in Unix milliseconds.
+// Clock is one node's estimate of Region time, the adjustable clock that a Region's nodes share, in
+// Unix milliseconds.
 //
 // It is the last sampled median of a quorum's wall clocks, plus the monotonic time since that
 // sample, plus the offset logged by AdvanceClock. The median keeps a single node with a wrong clock
@@ -89,7 +90,8 @@ func (r *Region) AdvanceClock(ctx context.Context, offset int64) error {
 	return nil
 }
 
-// ClockStatus reports the Region time and the next scheduled work.
+// ClockStatus reports the time on the Region's adjustable clock and the next scheduled task, such
+// as a key rotation or deletion.
 type ClockStatus struct {
 	Now     int64           // Unix milliseconds
 	Offset  int64           // milliseconds ahead of the nodes' wall clocks
@@ -97,7 +99,8 @@ type ClockStatus struct {
 	Next    *keyengine.Work // earliest future work, or nil
 }
 
-// ReadClock returns the Region time and the next scheduled work, as seen by this node.
+// ReadClock returns the time on the Region's adjustable clock and the next scheduled task, such as
+// a key rotation, as seen by this node.
 func (r *Region) ReadClock() (c ClockStatus) {
 	c.Now = r.Now()
 	r.snapshot(func(v *keyengine.View) {
@@ -123,7 +126,8 @@ func (r *Region) ReadClock() (c ClockStatus) {
 	return c
 }
 
-// keepEarliest sets c.Next to w if w is due earlier.
+// keepEarliest makes the scheduled task w the next one (c.Next) if it is due before the current
+// one.
 func (c *ClockStatus) keepEarliest(w keyengine.Work) {
 	if c.Next == nil || w.At < c.Next.At {
 		c.Next = &w

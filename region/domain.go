@@ -67,7 +67,8 @@ func (d Domain) checkLevel(r rows.Reader, encoded eventlog.Event, e keyengine.Ev
 // Level returns the feature level recorded in the state.
 func (d Domain) Level(r rows.Reader) uint32 { return keyengine.NewView(r, d.Place).Level() }
 
-// Marks reports whether the feature level guarantees that every node supports snapshot marks.
+// Marks reports whether every node, going by the Region's feature level, can read snapshot markers:
+// small references to on-disk state that replace full Raft snapshots.
 func (d Domain) Marks(r rows.Reader) bool { return d.Level(r) >= keyengine.Level12 }
 
 // Newest returns the highest feature level that this binary supports.
@@ -94,7 +95,8 @@ func (d Domain) Materials(r rows.Reader) iter.Seq[[32]byte] {
 	}
 }
 
-// Queue returns the row key prefix of the expiry queue for stored responses, ordered oldest first.
+// Queue returns the row key prefix of the queue that expires the responses stored for deduplicating
+// retries. Its rows are ordered oldest first.
 func (d Domain) Queue() []byte { return keyengine.ReplyExpiryPrefix() }
 
 // CheckIndexes describes each mismatch between the secondary indexes and the primary rows.

@@ -14,9 +14,10 @@ const levelInterval = time.Second
 // Level returns the Region's feature level, which gates the event formats allowed in its log.
 func (st *state) Level() uint32 { return st.view().Level() }
 
-// Archived reports that the log up to last is in an archive. The leader's next log record carries
-// that position, which lets all nodes truncate their event logs. The report is lost on a follower,
-// below Level12, or if that record does not commit, so the caller must check and retry.
+// Archived tells the leader that the log records up to last have been copied to the archive. Its
+// next log record carries that position, which lets all nodes truncate their event logs. The call
+// has no effect on a follower, below feature level 12, or if that record does not commit, so the
+// caller must check and retry.
 func (w *writer) Archived(last eventlog.Link) { w.archived.Store(&last) }
 
 // raiseLevel raises the Region's feature level to the highest one that every node supports. It does

@@ -45,8 +45,9 @@ func (r *Region) newLessor(ctx context.Context, term uint64) *lessor {
 	}
 }
 
-// expireExitedNode ends earlier terms' leases early if the only node that has not joined this term,
-// usually the previous leader, has exited. This unblocks writes sooner after a failover.
+// expireExitedNode unblocks writes sooner after a failover. If all nodes but one have connected to
+// this leader, and that one (usually the previous leader) has exited, the leader need not wait for
+// read leases from earlier terms to expire.
 func (l *lessor) expireExitedNode() {
 	for ; l.ctx.Err() == nil; sleep(l.ctx, exitPollInterval) {
 		l.mu.Lock()
@@ -105,7 +106,8 @@ func (l *lessor) announce(seq uint64, change lease.Change) error {
 	return l.wait(l.lease.AnnounceWait)
 }
 
-// wait blocks until remaining returns zero or the term ends. It allows only one waiter: announce.
+// wait blocks until the remaining function returns zero or the term ends. Only announce may call
+// it, because it supports a single waiter.
 func (l *lessor) wait(remaining func(time.Duration) time.Duration) error {
 	for {
 		l.mu.Lock()
@@ -130,7 +132,8 @@ func (l *lessor) wait(remaining func(time.Duration) time.Duration) error {
 	}
 }
 
-// wakeIfDone wakes announce if its wait is over. The caller must hold l.mu.
+// wakeIfDone wakes the goroutine blocked in announce if that goroutine no longer needs to wait for
+// lease holders. The caller must hold l.mu.
 func (l *lessor) wakeIfDone(now time.Duration) {
 	if l.remaining == nil || l.remaining(now) > 0 {
 		return
@@ -216,8 +219,8 @@ func (l *lessor) maintainOwnLease(lessee *lease.Lessee) {
 	l.mu.Unlock()
 }
 
-// Steady blocks until the read leases allow the Raft membership to change. It
-// returns eventlog.ErrNotLeader on a follower.
+// Steady blocks until the Raft membership can change without making outstanding read leases unsafe.
+// It returns eventlog.ErrNotLeader on a follower.
 func (r *Region) Steady(ctx context.Context) error {
 	l := r.lessor.Load()
 	if l == nil {

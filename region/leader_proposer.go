@@ -34,9 +34,9 @@ const (
 	hashEvery      = 1024    // log records between state hash checks
 )
 
-// After a group commit, its clients tend to send their next commands in quick succession. With at
-// least minLingerClients of them, the next batch lingers for those commands. Otherwise the first
-// arrival would be committed alone while all the others waited.
+// The clients of one group commit tend to send their next commands at about the same time. If there
+// were at least minLingerClients of them, the next batch waits briefly (lingers) for those
+// commands. Otherwise the first arrival would be committed alone while all the others waited.
 const (
 	minLingerClients = 8
 	linger           = 500 * time.Microsecond // maximum wait for each further command
@@ -48,7 +48,8 @@ var errQueueFull = &kmsapi.Error{
 	Message: "You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls.",
 }
 
-// proposal is a command waiting to be decided and appended to the log.
+// proposal is a command waiting for the leader to execute it and append the resulting events to the
+// log.
 type proposal struct {
 	dedup    []byte // idempotency key; nil disables deduplication
 	facts    keyengine.Facts
@@ -66,7 +67,7 @@ type outcome struct {
 }
 
 // proposer implements group commit for one leadership term. Its single goroutine drains the queue,
-// decides each command against the applied state plus the earlier commands in the batch, appends
+// evaluates each command against the applied state plus the earlier commands in the batch, appends
 // one log record, and responds once the record is applied. At most one record is in flight.
 type proposer struct {
 	term   uint64
@@ -103,9 +104,9 @@ type proposer struct {
 	linkTrace func(parent string, keyIDs ...string) // links a trace to the keys it changes; may be nil
 }
 
-// firstLeaf returns the first key ring leaf for materials created in this term. Terms use disjoint
-// ranges, so a deposed leader's uncommitted material never shares a wrapping key with live
-// material.
+// firstLeaf returns the first of this term's leaves in the key hierarchy. Each leaf is a key that
+// wraps one key material. Terms use disjoint ranges, so a deposed leader's uncommitted material
+// never shares a wrapping key with live material.
 func (p *proposer) firstLeaf() uint64 { return p.term * keyring.FirstLeaf }
 
 // submit proposes pr and waits for its outcome. A rejection is a *kmsapi.Error.
@@ -193,8 +194,8 @@ func (p *proposer) round(first *proposal) (next *proposal, err error) {
 	return nil, b.commit()
 }
 
-// next returns another proposal for a batch that has taken proposals so far, or nil if the batch
-// should be committed now.
+// next returns another queued proposal for the current batch, or nil if the batch should be
+// committed now. taken is the number of proposals in the batch so far.
 func (p *proposer) next(taken int) *proposal {
 	select {
 	case pr := <-p.queue:
@@ -253,7 +254,8 @@ func (b *batch) conflicts(pr *proposal) bool {
 	return false
 }
 
-// add decides pr against the applied state plus the batch so far, and saves the outcome.
+// add evaluates pr's command against the applied state plus the batch's earlier commands, and saves
+// the outcome.
 func (b *batch) add(pr *proposal) {
 	b.taken = append(b.taken, pr)
 	b.results = append(b.results, b.decide(pr))
@@ -285,7 +287,8 @@ func (b *batch) decide(pr *proposal) (o outcome) {
 	return b.include(pr, d)
 }
 
-// include adds a decision's events and secrets to the log record. On error, the batch is unchanged.
+// include adds the events and wrapped key material that a command produced to the log record. On
+// error, the batch is unchanged.
 func (b *batch) include(pr *proposal, d keyengine.Decision) outcome {
 	command := eventlog.Command{
 		RequestID: pr.facts.RequestID, Operation: pr.command.Operation(), Caller: pr.facts.Caller.ARN, Events: len(d.Events),
@@ -336,8 +339,8 @@ func encodeReply(reply any) ([]byte, error) {
 	return json.Marshal(reply)
 }
 
-// wrap rewraps each key material that the decision accepted under its assigned key ring leaf.
-// Unused materials are discarded.
+// wrap rewraps each key material that a command accepted under its own wrapping key, the leaf of
+// the key hierarchy assigned to it. Materials that the command did not use are discarded.
 func (b *batch) wrap(secrets []eventlog.Secret, taken []keyengine.AcceptedMaterial) (wrapped []eventlog.Secret, err error) {
 	for _, m := range taken {
 		i := slices.IndexFunc(secrets, func(s eventlog.Secret) bool { return s.ID == m.ID })
@@ -375,7 +378,7 @@ func (b *batch) commit() error {
 			b.record.Archived = b.p.archived.Swap(nil)
 		}
 		entry := codec.EncodeEntry(&b.record, b.secrets)
-		// Use the applied feature level, not the batch's. The record that raises the level stays
+		// Use the feature level from before this batch. A record that raises the level thus stays
 		// uncompressed, so that an older binary can read it and report why it must stop.
 		if keyengine.NewestView(b.p.state, b.p.place, b.p.cache).Level() >= keyengine.Level15 {
 			entry = codec.Compress(entry)
@@ -410,8 +413,8 @@ func (b *batch) commit() error {
 	return err
 }
 
-// maxStripes is the number of stripes (key hash buckets) above which a log record is announced as
-// affecting all reads.
+// maxStripes limits how many stripes (hash buckets of keys) the leader lists when it announces a
+// write to read lease holders. A write that changes more is announced as affecting all reads.
 const maxStripes = lease.Stripes / 8
 
 // change summarizes the keys and aliases that the batch modifies, so that lease holders delay only

@@ -91,7 +91,8 @@ func (r *Region) runDue(ctx context.Context, ref keyengine.Ref, now int64) error
 	return nil
 }
 
-// background runs f in a goroutine that Close waits for. In manual mode, it runs f synchronously.
+// background runs f in a goroutine that Close waits for. In a deterministic simulation (see
+// Manual), it runs f synchronously.
 func (r *Region) background(f func()) {
 	if r.manual {
 		f()

@@ -6,16 +6,16 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 )
 
-// life returns the Region's life (recovery epoch): the store's initial life, or a later one from
-// the log.
+// life returns the Region's life, a recovery epoch that increases when the Region loses part of its
+// log. It is the store's initial value unless the log has raised it.
 func (st *state) life() uint64 { return max(st.Store.Life(), st.view().Life()) }
 
 // Life returns the Region's life (recovery epoch), as applied on this node.
 func (st *state) Life() uint64 { return st.life() }
 
-// beginLife queues BeginLife as the term's first command if the Region's life (recovery epoch) is
-// below Config.LeastLife. Going first keeps other commands from being decided on state that may
-// have lost writes.
+// beginLife starts a new life (recovery epoch) if the Region's is below Config.LeastLife. It queues
+// the command as the first of the Raft term, so that no other command runs on state that may have
+// lost writes.
 func (w *writer) beginLife(p *proposer) {
 	if w.life() >= w.LeastLife {
 		return
@@ -26,8 +26,9 @@ func (w *writer) beginLife(p *proposer) {
 	}
 }
 
-// beginLifeAfter starts a life (recovery epoch) greater than the one that a peer Region remembers.
-// It handles log loss that a peer detected and no operator declared.
+// beginLifeAfter raises this Region's life (recovery epoch) above remembered, the value that a peer
+// Region last saw for it. It is used when a peer, rather than an operator, detects that this Region
+// lost part of its log.
 func (r *Region) beginLifeAfter(ctx context.Context, remembered uint64) error {
 	p, err := r.activeProposer()
 	if err != nil {

@@ -23,8 +23,8 @@ func NewManual(c Config, retryWait func() bool) Manual {
 	return Manual{r}
 }
 
-// withTimeout is context.WithTimeout, except that manual mode sets no deadline, so that simulations
-// do not depend on machine load.
+// withTimeout is context.WithTimeout, except that it sets no deadline in a deterministic simulation
+// (see Manual), which must not depend on machine load.
 func (st *state) withTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	if st.manual {
 		return context.WithCancel(ctx)
@@ -46,8 +46,8 @@ func (m Manual) RunDue(ctx context.Context) {
 // FlushUsage sends all of this node's pending key usage to the leader.
 func (m Manual) FlushUsage(ctx context.Context) { m.reportUses(ctx, true) }
 
-// inlineProposer returns the current term's proposer for manual mode, which commits each command on
-// the caller's goroutine.
+// inlineProposer returns the current term's proposer for a deterministic simulation (see Manual).
+// That proposer commits each command on the caller's goroutine.
 func (w *writer) inlineProposer() (*proposer, error) {
 	l := w.Log.Leadership()
 	if !l.Leader {

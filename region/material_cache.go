@@ -22,8 +22,8 @@ const maxCachedMaterials = 4096
 // errNoMaterial means that a key material is missing from this node's state or has been destroyed.
 var errNoMaterial = errors.New("no such key material")
 
-// unwrapped is plaintext key material with the primitives built from it. They are cached because
-// parsing a private key can cost more than using it.
+// unwrapped is plaintext key material with the ciphers or signers built from it. They are cached
+// because parsing a private key can cost more than using it.
 type unwrapped struct {
 	primitive.Material
 	primitives sync.Map // primitives, such as a Signer, by reflect.Type
@@ -38,7 +38,8 @@ type materialCache struct {
 	keys       map[keyengine.Ref]map[family.MaterialID]*unwrapped
 }
 
-// get looks up a cached material. On a miss, pass the returned generation asOf to put.
+// get looks up a cached material. It also returns asOf, the cache's invalidation counter, which the
+// caller passes to put after a miss.
 func (c *materialCache) get(ref keyengine.Ref, id family.MaterialID) (m *unwrapped, ok bool, asOf uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -89,9 +90,10 @@ func (c *materialCache) evictLocked(ref keyengine.Ref) {
 	delete(c.keys, ref)
 }
 
-// OnApply must be called for each applied log record, with its changed row keys, erased key ring
-// leaves and Region time. It invalidates caches, crypto-shreds erased material and notifies the
-// replicator. all means that a restore replaced the whole state. OnApply does not block.
+// OnApply must be called for each applied log record, with the keys of the rows that it changed,
+// the wrapping keys (leaves) of the material that it erased, and its timestamp. It invalidates
+// caches, destroys those wrapping keys and notifies the replicator. If all is true, a restore
+// replaced the whole state. OnApply does not block.
 func (r *Region) OnApply(keys [][]byte, erased []uint64, at int64, all bool) {
 	if all {
 		r.materials.clear()
@@ -129,9 +131,9 @@ func (c *materialCache) clear() {
 	}
 }
 
-// withMaterial calls use with the primitive that prepare builds from key material id. If a
-// concurrent change to the key zeroes the cached material, it unwraps the material again and
-// retries.
+// withMaterial calls prepare to build a cipher or signer from key material id, and passes the
+// result to use. If a concurrent change to the key zeroes the cached material, it unwraps the
+// material again and retries.
 func withMaterial[C any](cr *cryptographer, key *keyengine.UsableKey, id family.MaterialID, prepare func(primitive.Set, string, primitive.Material) (C, error), use func(C) error) error {
 	for {
 		material, err := cr.material(key.Ref, key.Spec, id)

@@ -10,13 +10,13 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 )
 
-// Erased key material survives in old logs, snapshots and backups, wrapped under its own leaf key
-// in the key ring. Each node therefore crypto-shreds it by destroying that leaf key: in memory
-// while applying the log record, and on disk soon after.
+// Erased key material survives in old logs, snapshots and backups, each material wrapped under its
+// own key, a leaf of the key ring's hierarchy. Each node therefore crypto-shreds it by destroying
+// that leaf key: in memory while applying the log record, and on disk soon after.
 //
-// The live leaves are derived from the state alone: those it refers to, plus all from View.NextLeaf
-// on. This makes shredding crash-safe, because a node reconciles its ring with the state after a
-// restart or snapshot restore.
+// The leaves to keep are derived from the state alone: those that it refers to, plus the unassigned
+// ones from View.NextLeaf on. This makes shredding crash-safe, because a node reconciles its ring
+// with the state after a restart or snapshot restore.
 const (
 	minSaveInterval = 100 * time.Millisecond // minimum time between key ring saves, to batch deletions
 	saveDelayFactor = 10                     // wait this many times the last save's duration before the next
@@ -44,8 +44,8 @@ func (p *ringProgress) wake() {
 	}
 }
 
-// eraseLeaves crypto-shreds erased key material by destroying its leaf keys in the in-memory key
-// ring, and schedules a save.
+// eraseLeaves crypto-shreds erased key material by destroying its wrapping keys (leaves) in the
+// in-memory key ring, and schedules a save.
 func (r *Region) eraseLeaves(leaves []uint64) {
 	if len(leaves) == 0 || r.Level() < keyengine.Level12 {
 		return
@@ -57,8 +57,9 @@ func (r *Region) eraseLeaves(leaves []uint64) {
 	r.rings.wake()
 }
 
-// updateRingForRows updates the key ring if a log record changed the sealing key step, the feature
-// level or the leaf allocator.
+// updateRingForRows updates the key ring if a log record changed a row that the ring depends on:
+// the ratchet step of the cross-Region sealing key, the feature level, or the counter that assigns
+// wrapping keys (leaves).
 func (r *Region) updateRingForRows(keys [][]byte) {
 	for _, k := range keys {
 		switch string(k) {

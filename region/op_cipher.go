@@ -195,10 +195,11 @@ func (dec *decryption) materialName() *string {
 	return dec.cipherKey.materialName(dec.materialID())
 }
 
-// materialID returns the key material to decrypt the blob with. That is normally the one in the
-// blob's header. A key that is re-created with a chosen ID and chosen material, as after a restart
-// of an in-memory cluster, gets a new material ID each time, so an unknown ID selects the material
-// that the key was created with. The header is authenticated, so any other material fails to decrypt.
+// materialID returns the key material to decrypt the blob with, normally the one named in the
+// blob's header. If the key has no such material, it returns the key's first one. This supports
+// keys that are re-created with the same chosen ID and material, as after a restart of an in-memory
+// cluster, because their material ID changes each time. A wrong guess is harmless: the header is
+// authenticated, so decryption fails.
 func (dec *decryption) materialID() family.MaterialID {
 	id := dec.blob.Key.Material
 	if dec.key.Origin != family.OriginAWS || dec.key.Holds(id) {

@@ -19,7 +19,8 @@ import (
 )
 
 // customStoreWriter implements the custom key store operations. It contacts the external key
-// manager before submitting a command, because the proposer must never block on one.
+// manager before submitting a command, because the leader's single commit goroutine must never wait
+// for an external service.
 type customStoreWriter struct{ *writer }
 
 // Timeouts and polling intervals for custom key stores.
@@ -200,9 +201,9 @@ func (st *state) credential(ref keyengine.StoreRef, s *keyengine.CustomStore) (c
 	return c, nil
 }
 
-// probe validates a custom key store's settings against its key manager and returns an API error if
-// they do not work. If mustReach is false, the key manager need not be reachable yet, and its only
-// errors that count are those about the VPC endpoint service.
+// probe tests a custom key store's settings against its HSM cluster or XKS proxy and returns an API
+// error if they do not work. If mustReach is false, it ignores the backend's errors, except for a
+// missing or unsuitable VPC endpoint service.
 func (st *state) probe(ctx context.Context, call *kmsapi.Call, ref keyengine.StoreRef, m keyengine.KeyManager, c credential, operation string, mustReach bool) *kmsapi.Error {
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()

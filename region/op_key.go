@@ -28,8 +28,9 @@ func (w *writer) newMaterial(ctx context.Context, ref keyengine.Ref, spec string
 	return w.wrapNew(ref, keyring.MaterialID(family.OriginAWS, ref.KeyID, salt), spec, material)
 }
 
-// wrapNew wraps key material under the temporary transit key. The proposer rewraps it under its own
-// leaf of the key ring once the engine has assigned one.
+// wrapNew wraps new key material under a temporary key. When the command is committed, the leader
+// rewraps the material under the permanent wrapping key assigned to it, a leaf of the key
+// hierarchy.
 func (w *writer) wrapNew(ref keyengine.Ref, id family.MaterialID, spec string, m primitive.Material) (keyengine.NewMaterial, eventlog.Secret, error) {
 	wrapped, err := w.Ring.Wrap(w.Random, keyring.Transit, w.binding(ref, id, spec), m)
 	if err != nil {

@@ -13,9 +13,9 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// replicateKey implements ReplicateKey. It first prechecks with the replica Region, for up to a
-// second, so that the client sees a definite rejection. Without a timely response, that Region
-// decides when the key record arrives.
+// replicateKey implements ReplicateKey. It first asks the replica Region whether it would accept
+// the key, waiting up to a second, so that a rejection reaches the client. Without a timely
+// response, that Region accepts or rejects the key later, when replication delivers it.
 func (w *writer) replicateKey(ctx context.Context, call *kmsapi.Call, in *kmsapi.ReplicateKeyRequest) (*kmsapi.ReplicateKeyResponse, error) {
 	p, err := w.syncedProposer(ctx)
 	if err != nil {
@@ -46,9 +46,10 @@ func replicaInit(call *kmsapi.Call, in *kmsapi.ReplicateKeyRequest) family.Init 
 	return init
 }
 
-// updatePrimaryRegion implements UpdatePrimaryRegion and returns once the handoff has started. If
-// the precheck times out, the target Region decides when the key record arrives. The primary does
-// not move until then, and a rejection cancels the handoff.
+// updatePrimaryRegion implements UpdatePrimaryRegion and returns once the move has started. It
+// first asks the target Region whether it would accept. If that query times out, the target decides
+// later, when replication delivers the change. The primary does not move until then, and a
+// rejection cancels the move.
 func (w *writer) updatePrimaryRegion(ctx context.Context, call *kmsapi.Call, in *kmsapi.UpdatePrimaryRegionRequest) error {
 	p, err := w.syncedProposer(ctx)
 	if err != nil {
@@ -88,8 +89,9 @@ func (w *writer) suggestForcePromote(call *kmsapi.Call, keyID string, err error)
 }
 
 // precheckRemote asks Region dst whether it would accept command, unless the request is a retry of
-// a committed one. A local rejection is returned immediately: if the command were proposed anyway,
-// it could succeed on newer state without dst having been asked.
+// a committed one. If this Region's own state rejects the command, that error is returned
+// immediately. Proposing the command anyway could succeed on newer state without dst having been
+// asked.
 func (w *writer) precheckRemote(ctx context.Context, call *kmsapi.Call, command keyengine.Command, keyID, dst string, pre replication.ConsentRequest) error {
 	if w.relay == nil {
 		return nil
@@ -144,7 +146,8 @@ func (a relayAdapter) Precheck(ctx context.Context, pre replication.ConsentReque
 		a.snapshot(func(v *keyengine.View) { fault = evaluatePrecheck(v, facts, ref, pre) })
 	}
 	if fault != nil {
-		// A rejection is final, so a deposed leader, whose state may be stale, must not send one.
+		// The requesting Region treats a rejection as final, so first confirm leadership: a deposed
+		// leader's state may be stale.
 		if _, err := a.Position(ctx); err != nil {
 			return nil
 		}

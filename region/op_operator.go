@@ -30,10 +30,10 @@ type Fencing struct {
 	Headless []string `json:"headless"`
 }
 
-// FenceLost declares a Region permanently lost. It fences that Region's replicas of all keys whose
-// primary is in this Region, so that rotation and deletion stop waiting for them. Keys suspended
-// during recovery also stop waiting for that Region. FenceLost must run on the leader and is safe
-// to retry.
+// FenceLost declares a Region permanently lost. For each key whose primary is in this Region, it
+// excludes (fences) the lost Region's replica, so that rotation and deletion stop waiting for it.
+// Keys that are suspended while this Region recovers from data loss also stop waiting for the lost
+// Region. FenceLost must run on the leader and is safe to retry.
 func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err error) {
 	f = Fencing{Keys: []Declared{}, Headless: []string{}}
 	if !arn.ValidRegion(lost) || lost == r.Place.Region {
@@ -72,7 +72,8 @@ func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err err
 	return f, nil
 }
 
-// waitsFor reports whether a multi-Region key in Region local depends on hearing from Region lost.
+// waitsFor reports whether a multi-Region key, whose state in the local Region is l, needs
+// responses from the lost Region to make progress.
 func waitsFor(l *family.MemberState, local, lost string) bool {
 	if l.Suspended {
 		return family.WaitsFor(local, l, lost)
@@ -82,9 +83,9 @@ func waitsFor(l *family.MemberState, local, lost string) bool {
 	})
 }
 
-// ForcePromote makes this Region's replica the primary without the old primary's consent, and
-// fences the old primary. Changes that had not been replicated from the old primary are lost. It
-// must run on the leader.
+// ForcePromote makes this Region's replica the primary without the old primary's agreement, and
+// excludes (fences) the old primary from the key. Changes that had not been replicated from the old
+// primary are lost. It must run on the leader.
 func (r *Region) ForcePromote(ctx context.Context, ref keyengine.Ref) (d Declared, err error) {
 	p, err := r.activeProposer()
 	if err != nil {
@@ -108,8 +109,8 @@ func (r *Region) ForcePromote(ctx context.Context, ref keyengine.Ref) (d Declare
 	return d, nil
 }
 
-// overrideResult reports a key record's version before and after an operator override. It also
-// returns the current key record.
+// overrideResult reports the version of a multi-Region key's replicated state before and after
+// FenceLost or ForcePromote. It also returns the current replicated state.
 func (r *Region) overrideResult(ref keyengine.Ref, before *family.Record) (Declared, *family.Record) {
 	now := before
 	if l, ok := r.view().Family(ref); ok {

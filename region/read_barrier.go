@@ -27,10 +27,11 @@ func (r *Region) readBarrier(ctx context.Context, op *kmsapi.Operation, call *km
 	return leased && r.waitAnnounced(ctx, h, announced, op, call, in) || r.CatchUp(ctx) == nil
 }
 
-// waitAnnounced waits until this node has applied the log records, up to announced, that affect the
-// request. It returns false if the lease expires or is replaced, because records announced in a term
-// that has ended may never commit. It also returns false when ctx is done: in a one-way partition, a
-// node can reach its leader and still receive no records.
+// waitAnnounced waits until this node has applied the log records that affect the request, among
+// those that the leader has announced to read lease holders (up to sequence number announced). It
+// returns false if the lease expires or is replaced, because records announced in a term that has
+// ended may never commit. It also returns false when ctx is done: in a one-way partition, a node
+// can reach its leader and still receive no records.
 func (r *Region) waitAnnounced(ctx context.Context, h *lease.Holder, announced uint64, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) bool {
 	for {
 		applied, need := r.Store.Applied().Seq, announced
@@ -66,8 +67,8 @@ func stripes(subjects []keyengine.Subject) []uint16 {
 	return list
 }
 
-// stripe hashes a subject to one of lease.Stripes buckets. Announcements identify writes by stripe,
-// so all nodes must use the same hash.
+// stripe hashes a key or alias to one of lease.Stripes buckets. The leader tells read lease holders
+// which buckets a write changes, so all nodes must use the same hash.
 func stripe(s keyengine.Subject) uint16 {
 	h := uint32(2166136261) // FNV-1a
 	for i := range len(s) {

@@ -10,8 +10,8 @@ import (
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
-// nodePicker chooses the node that serves each read at the Flapping consistency level. The sequence
-// is deterministic for a given seed and receiving node.
+// nodePicker chooses a random node for each read at the Flapping consistency level, which simulates
+// inconsistent reads. The choices are deterministic for a given seed and receiving node.
 type nodePicker struct {
 	mu   sync.Mutex
 	seed uint64

@@ -128,8 +128,8 @@ func (c *grantCache) invalidate(prefix, id []byte) {
 	}
 }
 
-// drop evicts a grant list. Readers that still hold the list are unaffected, because they started
-// before the change that caused the eviction.
+// drop evicts a grant list. Readers that already hold the list may keep using it, because their
+// requests began before the change that caused the eviction.
 func (c *grantCache) drop(prefix []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -22,8 +22,8 @@ type Leases struct {
 	// Dial connects to the lease Listener of the node at the internal address addr.
 	Dial     func(ctx context.Context, addr string) (net.Conn, error)
 	Listener net.Listener
-	// Gone reports whether a node's process has definitely exited. If Gone is nil, leases must
-	// expire instead.
+	// Gone reports whether a node's process has definitely exited, so that its read lease can end
+	// early. If Gone is nil, the leader waits for the lease to expire.
 	Gone func(ctx context.Context, id string) bool
 	// Campaign starts a Raft election on this node.
 	Campaign func()
@@ -160,9 +160,9 @@ func (r *Region) processExited(ctx context.Context, id string) bool {
 // awaitLeaseTimeout limits how long a former leader waits for a lease from its successor.
 const awaitLeaseTimeout = 250 * time.Millisecond
 
-// AwaitLease waits briefly until this node, the leader of term led, holds a lease from a later
-// leader. Call it before shutting down: the successor may need this node's vote, and blocks writes
-// until it knows that this node's old lease has ended.
+// AwaitLease waits briefly until this node, which was the leader in the term given by led, holds a
+// read lease from a later leader. Call it before shutting down: the successor may need this node's
+// vote, and blocks writes until it knows that this node's old lease has ended.
 func (r *Region) AwaitLease(ctx context.Context, led uint64) {
 	ctx, cancel := context.WithTimeout(ctx, awaitLeaseTimeout)
 	defer cancel()

@@ -13,8 +13,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// errNotExecuted means that a request was accepted on an earlier state, and was stopped before it
-// could change anything or generate key material.
+// errNotExecuted means that a trial run of a request against an earlier state would have succeeded,
+// and was stopped before it could change anything or generate key material.
 var errNotExecuted = errors.New("accepted on an earlier state, but not executed")
 
 // pastState is the Region's state at an earlier log position: a snapshot with the latest records
@@ -26,12 +26,13 @@ type pastState struct {
 	entries []*stale.Entry // records that can still be undone, newest first
 }
 
-// withPast calls f with a pastState at the applied position, unless the journal does not reach it.
+// withPast calls f with a rewindable copy of the state, starting at the last applied log record. It
+// does not call f if the undo log has no entry at or before that record.
 func (r *Region) withPast(ctx context.Context, f func(*pastState)) {
 	applied := r.Store.Applied().Seq
 	r.Store.View(func(snapshot rows.Reader) {
-		// The snapshot may include records after applied. Wait until they are in the journal, and
-		// undo them to reach a known position.
+		// The snapshot may already include log records newer than applied. Wait until they are in
+		// the undo log, then undo them so that the state's position is known exactly.
 		if !r.awaitApplied(ctx, r.Store.Seq(), false) {
 			return
 		}
@@ -68,8 +69,8 @@ func (p *pastState) run(ctx context.Context, generator Generator, op *kmsapi.Ope
 	return r.serveHere(ctx, op, &copied, in)
 }
 
-// decideInPast stands in for a proposal on an earlier state. It returns the engine's rejection or
-// errNotExecuted.
+// decideInPast evaluates a write against an earlier state without proposing it. It returns the
+// error that the write would have received, or errNotExecuted if it would have succeeded.
 func (w *writer) decideInPast(call *kmsapi.Call, c keyengine.Command) error {
 	facts := w.facts(call)
 	facts.HandoffTimeout = w.handoffTimeout()
@@ -95,7 +96,8 @@ func (s pastStore) View(f func(rows.Reader))   { f(s) }
 func (s pastStore) Seq() uint64                { return s.past.seq }
 func (s pastStore) Applied() eventlog.Position { return eventlog.Position{Seq: s.past.seq} }
 
-// noGenerator stops a request where it would generate key material, which can take seconds.
+// noGenerator is a Generator that always fails, so that a trial run of a request stops before
+// generating key material, which can take seconds.
 type noGenerator struct{}
 
 func (noGenerator) Generate(context.Context, string, string) (primitive.Material, error) {

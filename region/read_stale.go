@@ -17,11 +17,13 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// maxProbedStates limits the number of earlier states on which one probe runs its request.
+// maxProbedStates limits how many earlier states a request is tried against when listing its
+// possible stale responses.
 const maxProbedStates = 64
 
-// serveStale serves a request as the front door's query q demands. done is false if the request
-// must be served normally. seen is the log position of the request's session and grant tokens.
+// serveStale injects a stale read: it serves a request from the earlier state that the gateway
+// (front door) selected with q. done is false if the request must be served normally. Log records
+// up to seen, the position in the request's session and grant tokens, stay visible.
 func (r *Region) serveStale(ctx context.Context, q stale.Query, want Consistency, seen uint64, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (out any, err error, done bool) {
 	maxAge := stale.MaxAge
 	if q.Lag > 0 {
@@ -48,8 +50,9 @@ func (r *Region) serveStale(ctx context.Context, q stale.Query, want Consistency
 	return out, err, done
 }
 
-// maxLag returns the staleness that a request's consistency level permits under the eventual
-// consistency switch. The switch replaces the default level only if the client did not ask for it.
+// maxLag returns how stale a response may be when the cluster simulates eventual consistency
+// (--eventual-consistency). A client that explicitly requests the default or strong level gets no
+// staleness.
 func maxLag(want Consistency, call *kmsapi.Call) time.Duration {
 	switch {
 	case want.Level == Strong, want.Level == Default && call.Consistency != "":
@@ -81,8 +84,9 @@ func (r *Region) probe(ctx context.Context, want Consistency, seen uint64, op *k
 	return []stale.Alternative{}
 }
 
-// noteSettled records that a DescribeKey response has shown the end of a multi-Region key's Creating
-// or Updating state. AWS advises clients to wait for this, so those states must not return.
+// noteSettled records that DescribeKey has reported a multi-Region key as no longer Creating or
+// Updating. AWS advises clients to wait for that response, so later stale reads must not show those
+// states again.
 func (r *Region) noteSettled(call *kmsapi.Call, out any) {
 	described, ok := out.(*kmsapi.DescribeKeyResponse)
 	if !ok || !arn.IsMultiRegion(*described.KeyMetadata.KeyId) {
@@ -97,7 +101,8 @@ func (r *Region) noteSettled(call *kmsapi.Call, out any) {
 	}
 }
 
-// A rewinder steps one request back through the earlier states that it may see.
+// A rewinder undoes log records one at a time to find the earlier states from which a request may
+// be served as a stale read.
 type rewinder struct {
 	*pastState
 	op     *kmsapi.Operation
@@ -107,8 +112,9 @@ type rewinder struct {
 	maxAge time.Duration // so do records of at least this age
 }
 
-// serve runs the request on the state before the given log record, or on the oldest reachable state
-// if before is 0. done is false unless that changes the response.
+// serve runs the request on the state just before the log record numbered before, or on the oldest
+// permitted state if before is 0. done is true only if the response differs from the one that the
+// current state gives.
 func (w *rewinder) serve(ctx context.Context, before uint64) (out any, err error, done bool) {
 	current := w.try(ctx)
 	var oldest uint64
@@ -135,7 +141,8 @@ func (w *rewinder) serve(ctx context.Context, before uint64) (out any, err error
 	return past.out, past.err, true
 }
 
-// alternatives lists the log records at which the response changed, newest first.
+// alternatives lists the recent log records that changed the response to this request, newest
+// first. Each is a possible stale response.
 func (w *rewinder) alternatives(ctx context.Context) []stale.Alternative {
 	list := []stale.Alternative{}
 	current := w.try(ctx)
@@ -158,8 +165,8 @@ func (w *rewinder) alternatives(ctx context.Context) []stale.Alternative {
 }
 
 // back undoes log records up to and including the next one that affects the request, and describes
-// that record. If there is none, or it must stay visible, back returns false and leaves a state
-// that is equivalent for the request.
+// that record. It returns false if there is no such record or if a stale read may not hide it. Any
+// records undone in that case do not affect the request.
 func (w *rewinder) back() (change stale.Alternative, ok bool) {
 	affects := w.readSet()
 	for len(w.entries) > 0 {
@@ -196,9 +203,9 @@ func (w *rewinder) readSet() func(keyengine.Subject) bool {
 	}
 }
 
-// transitions returns the operations that caused e, the next record to undo. The replication
-// messages that create a replica or move a primary count as the operation that started them.
-// settled is true if DescribeKey has shown the end of such a transition.
+// transitions returns the API operations that caused e, the next log record to undo. Replication
+// messages that create a replica or move a primary count as ReplicateKey or UpdatePrimaryRegion.
+// settled is true if DescribeKey has already reported such an operation as complete.
 func (w *rewinder) transitions(e *stale.Entry) (causes []string, settled bool) {
 	causes = slices.Clone(e.Operations)
 	for _, key := range e.MultiRegionKeys() {

@@ -83,9 +83,9 @@ func (c *replayCache) expire(now time.Time) {
 	}
 }
 
-// evictOldest drops the oldest minute's signatures, and from then on rejects anything signed in or
-// before that minute. The last two minutes are exempt from rejection, so that a flooding client
-// cannot lock out others.
+// evictOldest forgets the signatures from the oldest minute. Replays of those can no longer be
+// detected, so anything signed in or before that minute is rejected from then on. Requests signed
+// in the last two minutes are exempt, so that a flooding client cannot lock out others.
 func (c *replayCache) evictOldest(present int64) {
 	oldest := int64(1) << 62
 	for minute := range c.minutes {

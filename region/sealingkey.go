@@ -23,7 +23,8 @@ const (
 	maxSteps = 1024
 )
 
-// stepSealingKey commits the sealing key's next ratchet step if one is due.
+// stepSealingKey commits the next forward-secrecy ratchet step, if one is due, for the key that
+// protects key material sent from other Regions.
 func (r *Region) stepSealingKey(ctx context.Context) {
 	view := r.view()
 	born, at := r.Store.Born(), view.SealingStep()
@@ -44,8 +45,8 @@ func (r *Region) stepSealingKey(ctx context.Context) {
 	}
 }
 
-// syncSealingKey ratchets the in-memory key ring to the step in the applied state and schedules a
-// save.
+// syncSealingKey ratchets the in-memory sealing key, which protects key material sent from other
+// Regions, to the step recorded in the applied state. It then schedules a save of the key ring.
 func (r *Region) syncSealingKey() {
 	step := r.view().SealingStep()
 	if step <= r.Ring.SealingStep() {

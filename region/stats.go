@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Round describes one group commit: a batch of commands decided together and appended as one log
+// Round describes one group commit: a batch of commands executed together and appended as one log
 // record.
 type Round struct {
 	Commands int           // commands taken from the queue

@@ -12,8 +12,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-// MaxEventBytes limits the size of an event body. It leaves room for a key record with a 32 KiB
-// policy for each of several dozen pending replicas.
+// MaxEventBytes limits the size of an event body. It fits the replicated state of a multi-Region
+// key with several dozen pending replicas, each with a 32 KiB policy.
 const MaxEventBytes = 2 << 20
 
 // familyBody wraps a cross-Region replication event with the account and ID of its key.

@@ -8,9 +8,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// revision is an event version introduced after feature level 1. Events are encoded in the oldest
-// version that can represent them, and the engine leaves new fields empty until the Region reaches
-// their level, so older nodes never see a version they cannot read.
+// revision is a newer encoding of an event type, tied to a feature level (the version that gates
+// formats during rolling upgrades). Events use the oldest encoding that can represent them, and new
+// fields stay empty until the Region reaches their level, so older nodes never see an encoding that
+// they cannot read.
 type revision struct {
 	number  uint16
 	version uint8
@@ -28,8 +29,8 @@ var revisions = func() map[uint16][]revision {
 	return m
 }()
 
-// level2 returns the event versions added at feature level 2: PeerLevelSeen, and a caller identity
-// in every event that carries a multi-Region key record.
+// level2 returns the event versions added at feature level 2: the PeerLevelSeen event, and versions
+// that add the caller's identity to every event carrying a multi-Region key's replicated state.
 func level2() []revision {
 	list := []revision{{18, 1, keyengine.Level2, nil}}
 	for _, k := range familyKinds() {
@@ -66,7 +67,8 @@ func level13() []revision {
 	}
 }
 
-// hasCallerIdentity reports whether the key record in event identifies a caller.
+// hasCallerIdentity reports whether event carries a multi-Region key's replicated state that
+// includes the identity of an API caller.
 func hasCallerIdentity(event any) bool {
 	r, ok := recordIn(event)
 	if !ok {
@@ -76,7 +78,8 @@ func hasCallerIdentity(event any) bool {
 	return inHandoff || slices.ContainsFunc(r.Members, func(m family.Member) bool { return m.Init != nil && len(m.Init.Caller) > 0 })
 }
 
-// recordIn returns the multi-Region key record that event carries, if any.
+// recordIn returns the key record (a multi-Region key's replicated state) that event carries, if
+// any.
 func recordIn(event any) (r family.Record, holds bool) {
 	switch e := event.(type) {
 	case family.RecordAccepted:

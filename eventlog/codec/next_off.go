@@ -2,6 +2,6 @@
 
 package codec
 
-// next returns the event versions of a simulated future feature level. There are none without the
-// nextlevel build tag.
+// next returns nil. With the nextlevel build tag, it instead returns the event versions of a
+// simulated future release, for upgrade tests.
 func next() []revision { return nil }

@@ -130,10 +130,12 @@ func (Counters) Evolve(w rows.Writer, _ uint64, r *eventlog.Record) error {
 	return nil
 }
 
-// Marks implements keystore.MarkerSupport by always allowing snapshot markers.
+// Marks implements keystore.MarkerSupport. It always lets Raft store a marker (a small reference to
+// the on-disk state) in place of a full snapshot.
 func (Counters) Marks(rows.Reader) bool { return true }
 
-// Materials yields the IDs of the secrets that the state requires.
+// Materials yields the IDs of the secrets (stand-ins for key material) that the state in r refers
+// to.
 func (Counters) Materials(r rows.Reader) iter.Seq[[32]byte] {
 	return func(yield func([32]byte) bool) {
 		for k := range r.Scan([]byte("f/"), nil) {

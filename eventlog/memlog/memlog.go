@@ -69,8 +69,8 @@ func (g *Group) Committed() []eventlog.Entry {
 	return slices.Clone(g.log)
 }
 
-// Elect starts a new term with node i as leader, after committing any entries delayed by the Late
-// outcome. It panics if the node is closed, partitioned or held.
+// Elect starts a new term with node i as leader. It first commits any entries whose Append was told
+// to commit late (see Late). It panics if the node is closed, partitioned or paused by Hold.
 func (g *Group) Elect(i int) {
 	defer g.lock()()
 	g.elect(i)
@@ -171,7 +171,8 @@ func (g *Group) commit(term uint64, data []byte) (eventlog.Position, error) {
 	return at, err
 }
 
-// catchUp applies n's backlog of committed entries, unless n is partitioned, held or closed.
+// catchUp applies n's backlog of committed entries, unless n is partitioned, closed or paused by
+// Hold.
 func (g *Group) catchUp(n *Log) []eventlog.Result {
 	at := n.machine.Applied().Index
 	if n.partitioned || n.held || n.closed || at >= uint64(len(g.log)) {
@@ -232,7 +233,8 @@ func (n *Log) VerifyLeader(ctx context.Context) error {
 	return nil
 }
 
-// Term implements eventlog.Log. A partitioned leader keeps reporting its own term.
+// Term implements eventlog.Log. A partitioned leader keeps reporting the term in which it led,
+// unaware of later elections.
 func (n *Log) Term() uint64 {
 	defer n.group.lock()()
 	if l := n.leader.Current(); n.partitioned && l.Leader {

@@ -16,8 +16,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// snapshotBytes is the amount of log data that triggers a snapshot. It is also the minimum that a
-// rebuilt log retains for lagging followers.
+// snapshotBytes is the amount of log data that triggers a snapshot. When the bbolt file is rebuilt,
+// at least this much of the log is kept for lagging followers.
 const snapshotBytes = 8 << 20
 
 // checkBolt verifies the structure of the bbolt file at path, if it exists, because bbolt misses

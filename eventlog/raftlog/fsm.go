@@ -104,9 +104,9 @@ type fsmSnapshot struct {
 	counters *counters
 }
 
-// Persist implements raft.FSMSnapshot. It writes a small marker instead of the full state when the
-// state machine supports that. If the node's own snapshot fails validation, its state is corrupt,
-// which is fatal.
+// Persist implements raft.FSMSnapshot. If the state machine supports it, Persist writes only a
+// marker, a small reference to the on-disk state. A local snapshot that fails validation means that
+// the state is corrupt, which is fatal.
 func (f fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	mark, err := f.Mark()
 	if own, ok := sink.(*validatingSink); ok && mark != nil && err == nil {

@@ -32,7 +32,8 @@ type guard struct {
 	onWrite      func(op string) // see Config.OnWrite
 }
 
-// write runs the disk write f through do, calling the OnWrite hook before and after.
+// write runs the disk write f with the guard's fail-stop error handling, calling the OnWrite test
+// hook before and after.
 func (g *guard) write(op string, f func() error) error {
 	g.callHook(op)
 	defer g.callHook(op)
@@ -49,8 +50,8 @@ const writeTimeout = 30 * time.Second
 func (g *guard) writeWithWatchdog(op string, f func() error) error {
 	var done atomic.Bool
 	watchdog := time.AfterFunc(writeTimeout/2, func() {
-		// Wait in two halves, so that suspending and resuming the process can expire only one of
-		// them.
+		// The timeout is split into two waits. If the process is suspended for a long time, only
+		// one of them expires, so the pause is not mistaken for a hung disk.
 		time.Sleep(writeTimeout / 2)
 		if !done.Load() {
 			_ = g.fail(fmt.Errorf("raft log: %s: disk did not respond within %v", op, writeTimeout)) // the next write returns this error

@@ -98,8 +98,8 @@ func Replay(dir string, sm eventlog.StateMachine) (err error) {
 	return replay(logs, sm)
 }
 
-// Replay is like the package-level [Replay] for an open log. The state machine sm must be a copy of
-// the log's own.
+// Replay applies every entry of this open Raft log to sm, like the package-level [Replay]. sm must
+// be a copy of the state machine that the log drives.
 func (l *Log) Replay(sm eventlog.StateMachine) error {
 	if !l.calls.enter() {
 		return eventlog.ErrClosed

@@ -11,7 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 )
 
-// markerMagic is the prefix of a snapshot marker, as returned by eventlog.Snapshot.Mark.
+// markerMagic is the prefix of a snapshot marker: the small reference to on-disk state that
+// eventlog.Snapshot.Mark returns in place of a full snapshot.
 const markerMagic = "MRDMARK."
 
 // errMembershipUnknown means that a snapshot cannot be generated until Raft has replayed the log
@@ -19,8 +20,8 @@ const markerMagic = "MRDMARK."
 var errMembershipUnknown = errors.New("membership is unknown until the log has been replayed")
 
 // Open implements raft.SnapshotStore. Raft calls it to send a snapshot to a follower or to restore
-// a received one. If the stored snapshot is only a marker, Open streams the current state instead,
-// with the matching index and membership.
+// a received one. If the stored snapshot is only a marker (a reference to the on-disk state), Open
+// streams the current state instead, with the matching index and membership.
 func (store snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, r, err := store.openStored(id)
 	if err != nil {

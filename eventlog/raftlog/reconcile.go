@@ -9,13 +9,13 @@ import (
 // This file works around hashicorp/raft 1.7, which deviates from the Raft paper where a follower's
 // log meets its snapshot. See appendEntries and installSnapshot in the library's raft.go.
 
-// reconcileLog makes the log consistent with the latest snapshot. Unless the log contains the
-// snapshot's last entry, all entries up to that index are deleted. Otherwise they would leave a
-// gap, which startup treats as corruption, or be replicated later although they never committed.
+// reconcileLog makes the log consistent with the latest snapshot. If the log lacks the snapshot's
+// last entry, it deletes all entries up to that index. Keeping them could leave a gap, which
+// startup treats as corruption, or replicate entries that never committed. Later entries stay until
+// the leader overwrites them.
 //
-// Later entries stay until the leader overwrites them. Declaring a raft.MonotonicLogStore is no
-// alternative: Raft would delete those entries, still believe it had them, and reject every
-// AppendEntries.
+// Implementing raft.MonotonicLogStore would not work: Raft would delete the later entries too,
+// still believe that it had them, and reject every AppendEntries.
 func (s *stores) reconcileLog() error {
 	list, err1 := s.snapshots.List()
 	first, err2 := s.log.FirstIndex()
@@ -67,10 +67,10 @@ func (t trimTransport) forward(s *stores, stopped <-chan struct{}) {
 	}
 }
 
-// trim removes the entries up to snapshotIndex from an AppendEntries request. They are committed,
-// so they match on every leader. hashicorp/raft looks for PrevLogEntry only in the log, so a
-// follower that received the first entries after its snapshot twice would reject them and be sent
-// snapshots forever.
+// trim removes the entries up to snapshotIndex from an AppendEntries request. That is safe because
+// they are committed. It is needed because hashicorp/raft looks for PrevLogEntry only in the log,
+// not in the snapshot: if the first entries after a snapshot were sent twice, the follower would
+// reject them and be sent snapshots forever.
 func trim(a raft.AppendEntriesRequest, snapshotIndex uint64) *raft.AppendEntriesRequest {
 	// Cap the commit index at the last entry of this request, as the Raft paper requires. The
 	// library would also commit local entries that it has not yet matched with the leader's.

@@ -39,8 +39,9 @@ func encodeHeader(m *raft.SnapshotMeta) ([]byte, error) {
 	return append(b, body...), nil
 }
 
-// openStored opens a snapshot file and verifies and strips its header. Unlike Open, it returns a
-// snapshot marker unexpanded.
+// openStored opens a snapshot file and verifies and strips its header. If the file is only a marker
+// (a reference to the on-disk state), openStored returns it as is, whereas Open substitutes the
+// state.
 func (store snapshotStore) openStored(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, r, err := store.SnapshotStore.Open(id)
 	if err != nil {

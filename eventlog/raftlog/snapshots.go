@@ -46,8 +46,9 @@ type snapshotStore struct {
 	sm       eventlog.StateMachine
 	guard    *guard
 	progress *applyProgress
-	// nameLock is held for a millisecond after each Create. Raft names a snapshot by term, index
-	// and millisecond (snapshotName in file_snapshot.go), and a name collision would be fatal.
+	// nameLock is held for a millisecond after each Create, so that snapshot names are unique. Raft
+	// names a snapshot by its term, index and creation time in milliseconds (snapshotName in
+	// file_snapshot.go), and a collision would be fatal.
 	nameLock chan struct{}
 }
 

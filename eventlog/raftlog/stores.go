@@ -158,8 +158,8 @@ func (s *stores) prepare(cfg *Config) error {
 	return s.bootstrap(cfg, s.guard)
 }
 
-// bootstrap writes the initial Raft configuration. It does nothing if there is already a log entry,
-// a snapshot or a term in stable.
+// bootstrap writes the initial Raft configuration. It does nothing if a log entry or a snapshot
+// exists, or if the given stable store already holds a term.
 func (s *stores) bootstrap(cfg *Config, stable raft.StableStore) error {
 	if len(cfg.Bootstrap) == 0 {
 		return nil
@@ -186,9 +186,9 @@ func (s *stores) checkIdentity(cfg *Config) error {
 	return nil
 }
 
-// restore offers the latest snapshot to the state machine, which skips it if already applied. Raft
-// cannot make that decision, because its snapshot index counts barriers that the state machine
-// never sees.
+// restore passes the latest snapshot to the state machine, which ignores it if its state is at
+// least as new. Raft cannot make that comparison, because its snapshot index counts barrier entries
+// that never reach the state machine.
 func (s *stores) restore(sm eventlog.StateMachine) error {
 	var snapshot uint64
 	list, err := s.snapshots.List()

@@ -75,7 +75,8 @@ type messageState struct {
 	record slog.Record  // the last suppressed message
 }
 
-// pass reports whether to write r now, and how many messages like it were suppressed before.
+// allow reports whether to log r now, and how many similar messages were suppressed since the last
+// one logged.
 func (l *limiter) allow(text string, next slog.Handler, r slog.Record) (suppressed int, ok bool) {
 	now := time.Now()
 	l.mu.Lock()
@@ -107,7 +108,8 @@ func (l *limiter) allow(text string, next slog.Handler, r slog.Record) (suppress
 	return 0, false
 }
 
-// flush writes the last suppressed message of a burst, unless a later line has reported the count.
+// flush logs the last suppressed message of a burst, with a count of the other suppressed ones. It
+// does nothing if a later log line already reported them.
 func (l *limiter) flush(m *messageState) {
 	l.mu.Lock()
 	suppressed, next, r := m.suppressed, m.next, m.record
@@ -118,7 +120,7 @@ func (l *limiter) flush(m *messageState) {
 	}
 }
 
-// write passes r on with the number of messages that were suppressed before it.
+// write passes r to next, adding the number of similar messages that were suppressed before it.
 func write(ctx context.Context, next slog.Handler, r slog.Record, suppressed int) error {
 	if suppressed > 0 {
 		r = r.Clone()

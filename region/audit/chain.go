@@ -21,7 +21,8 @@ type chain struct {
 	last   [32]byte // SHA-256 of the last line, without its newline
 }
 
-// next returns the hash chain extended by line, which may be a record torn by a crash.
+// next returns the hash chain extended by line. The line may be an incomplete record left by a
+// crash.
 func (c chain) next(line []byte) chain {
 	if n, _ := parseLink(line); n > 0 {
 		c.number = n

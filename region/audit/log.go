@@ -132,7 +132,7 @@ func (l *Log) enqueue(n *queueItem) {
 	l.total.Add(1)
 }
 
-// Lost returns the number of dropped records that the audit log has not yet reported.
+// Lost returns the number of dropped records that no AuditRecordsLost record has reported yet.
 func (l *Log) Lost() int64 { return l.lost.Load() }
 
 // Sync fsyncs the records written so far, so that they survive a power loss. It has no timeout.
@@ -157,8 +157,8 @@ func (l *Log) Sync() error {
 	return nil
 }
 
-// Head returns the last record covered by Sync, for other nodes to store. It returns the zero Head
-// if no record has been synced.
+// Head identifies the last record that Sync made durable. Other nodes store it to detect a
+// rewritten log. It returns the zero Head if no record has been synced.
 func (l *Log) Head() Head {
 	end := l.synced.Load()
 	if end.number == 0 {

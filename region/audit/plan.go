@@ -8,7 +8,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// planner encodes request and response structs for the audit log, caching one plan per type.
+// planner encodes request and response structs for the audit log. It caches, per type, which fields
+// to record.
 type planner struct {
 	recorded map[string]bool
 	plans    map[reflect.Type]*plan
@@ -127,7 +128,8 @@ func (p *planner) appendValue(b []byte, v reflect.Value) []byte {
 	return appendText(b, time.UnixMilli(v.Int()).UTC().Format(dateLayout)) // recordable admits no other type than Timestamp here
 }
 
-// secretsOf appends the strings in the withheld fields of the struct v, for redaction.
+// secretsOf appends the strings in those fields of the struct v that the audit log must not record,
+// so that they can be redacted from error messages.
 func (p *planner) secretsOf(found []string, v reflect.Value) []string {
 	plan := p.of(v.Type())
 	for _, i := range plan.withheld {

@@ -183,7 +183,8 @@ func (r *recorder) elementsOf(c *Call, keys []resource) []byte {
 	return o.b
 }
 
-// messageOf returns the API error message with the request's withheld values redacted.
+// messageOf returns the API error message, redacting any request values that the audit log must not
+// record.
 func (r *recorder) messageOf(c *Call) string {
 	message := clip(c.Fault.Message, maxMessage)
 	if c.Input == nil {

@@ -199,9 +199,9 @@ func (h *Handler) decode(op *kmsapi.Operation, call *kmsapi.Call) (in kmsapi.Inp
 	return decoded, nil
 }
 
-// dryRun authenticates a request without executing it, so that the front door learns the caller's
-// account from the response header. An injected error is reported as the request's outcome, which
-// puts it in the audit log.
+// dryRun authenticates a request without executing it, so that the gateway (front door) can read
+// the caller's account from the response header. If d injects an error, that error is reported as
+// the request's outcome, which puts it in the audit log.
 func (h *Handler) dryRun(op *kmsapi.Operation, call *kmsapi.Call, d inject.Directive, header http.Header) Response {
 	in, _ := h.decode(op, call) // the injected error takes precedence over the request's own
 	if d.Code != "" {

@@ -34,9 +34,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}))
 }
 
-// ReadBody reads a body of at most limit bytes and then waits for the request's fair-queue slot. A
-// truncated body is an error. Only small bodies are preallocated, because a client can claim any
-// Content-Length for free.
+// ReadBody reads a body of at most limit bytes and then waits until the per-account fair queue lets
+// the request run. A truncated body is an error. Only small bodies are preallocated, because a
+// client can claim any Content-Length for free.
 func ReadBody(w http.ResponseWriter, r *http.Request, limit int64) (body []byte, _ *kmsapi.Error) {
 	var err error
 	if n := r.ContentLength; n > 0 && n <= min(limit, 16<<10) {

@@ -110,12 +110,13 @@ type Faults struct {
 	Version uint64 `json:"version"`
 }
 
-// ClockOffset is a request to set Region time at least OffsetMillis ahead of the system clock.
+// ClockOffset is a request to set the Region's adjustable clock at least OffsetMillis ahead of the
+// system clock.
 type ClockOffset struct {
 	OffsetMillis int64 `json:"offsetMillis"`
 }
 
-// Clock is one node's reading of Region time. Times are in Unix milliseconds.
+// Clock is one node's reading of its Region's adjustable clock. Times are in Unix milliseconds.
 type Clock struct {
 	Region       string `json:"region"`
 	TimeMillis   int64  `json:"timeMillis"`

@@ -71,8 +71,8 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 	return s
 }
 
-// fillReplication adds the statuses received from other Regions, the pending replication messages
-// and the known primary handoffs to s.
+// fillReplication adds a multi-Region key's replication details to s: the status reports received
+// from other Regions, the unacknowledged messages, and the known moves of the primary.
 func fillReplication(region string, l *family.MemberState, s *OwnState) {
 	for _, v := range l.View {
 		s.Knows = append(s.Knows, KnownStatus{

@@ -20,8 +20,8 @@ type KeyState struct {
 	Own    *OwnState    `json:"own,omitempty"`
 }
 
-// SharedState is the versioned key record that the primary replicates to all replicas. Two copies
-// with the same version are identical.
+// SharedState is the versioned state of a multi-Region key that the primary replicates to all
+// replicas. Two copies with the same version are identical.
 type SharedState struct {
 	Version     string         `json:"version"`
 	Writer      string         `json:"writer"`
@@ -40,7 +40,7 @@ type SharedState struct {
 	Ended       bool           `json:"ended,omitempty"`
 }
 
-// ListedMember is one Region's entry in a multi-Region key's member list.
+// ListedMember describes the primary or replica of a multi-Region key in one Region.
 type ListedMember struct {
 	Region string `json:"region"`
 	Inc    string `json:"inc"` // incarnation: the key record version that added this member
@@ -93,7 +93,7 @@ type Imported struct {
 	ValidTo string `json:"validTo,omitempty"`
 }
 
-// KnownStatus is the latest status that a replica reported to the primary.
+// KnownStatus is the latest report that a replica key sent to its primary about its own state.
 type KnownStatus struct {
 	From    string `json:"from"`
 	Inc     string `json:"inc"`
@@ -117,7 +117,8 @@ type HandoffRecord struct {
 }
 
 // Holding is one line of a Region's key listing: a key or, on the last line, a summary. Keys omit
-// their policy, tags and grants, and include aliases only with all=1.
+// their policy, tags and grants. They include aliases only if the request has the query parameter
+// all=1.
 type Holding struct {
 	Key  *KeyState        `json:"key,omitempty"`
 	Rest *HoldingsSummary `json:"rest,omitempty"`

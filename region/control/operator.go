@@ -12,7 +12,8 @@ type Fence struct {
 	Lost string `json:"lost"`
 }
 
-// Promote is a request to make this Region's replica the primary without the old primary's consent.
+// Promote is a request to make this Region's replica of a key the primary without the old primary's
+// agreement.
 type Promote struct {
 	Account string `json:"account"`
 	Key     string `json:"key"` // key ID

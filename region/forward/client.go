@@ -167,6 +167,7 @@ func (c *Client) roundTrip(ctx context.Context, addr string, r *http.Request, bo
 	return a, nil
 }
 
-// AuthenticateHeader asks a node of a single-process cluster to verify a request's signature without
-// executing the request. The front door sets it before it starts a Region on demand.
+// AuthenticateHeader asks a node of a single-process cluster to verify a request's signature
+// without executing the request. The gateway (front door) uses it to authenticate a request before
+// starting a new Region for it.
 const AuthenticateHeader = "X-Meridian-Authenticate-Only"

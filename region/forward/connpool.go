@@ -83,7 +83,8 @@ type pooledConn struct {
 // is false only if the node cannot have received any of the request. After an error, a may hold a
 // partial response.
 //
-// If Exchange has to dial, or the response takes over 100 ms, it releases the fair-queue slot of ctx.
+// If Exchange has to dial, or the response takes over 100 ms, it lets other requests run by calling
+// httpserver.ReleaseSlot on ctx.
 func (p *ConnPool) Exchange(ctx context.Context, limit time.Duration, r *http.Request, body []byte, extra http.Header, a *Response) (sent bool, err error) {
 	deadline := time.Now().Add(limit)
 	if ctxDeadline, ok := ctx.Deadline(); ok && ctxDeadline.Before(deadline) {

@@ -23,8 +23,9 @@ const (
 	kindAdmin = 'A'
 )
 
-// Setting muxFlag makes the kind byte lower case and requests a mux session whose streams are of
-// that kind. The server replies with muxAck. An older server closes the connection instead.
+// A client requests a multiplexed session by setting muxFlag in the handshake's first byte, the
+// letter that gives the connection kind (the flag makes it lower case). All streams of the session
+// are of that kind. The server replies with muxAck. An older server closes the connection instead.
 const (
 	muxFlag = 0x20
 	muxAck  = 1

@@ -14,8 +14,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 )
 
-// maxFrame is the size limit of a lease message in bytes. The largest, an announcement that lists
-// every stripe, is under 4 KiB.
+// maxFrame is the size limit of a read lease message in bytes. The largest message, which announces
+// a write to every hash bucket of keys, is under 4 KiB.
 const maxFrame = 8 << 10
 
 // sendTimeout bounds a blocked Send. Socket buffers hold thousands of frames, so a Send blocks only

@@ -14,9 +14,9 @@ import (
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
-// LocalNodes is a registry of nodes that run in the front door's process. The front door calls them
-// directly for small requests, which saves 10% of CPU time, or 25% at low concurrency. The zero
-// value is an empty registry.
+// LocalNodes is a registry of nodes that run in the same process as the gateway (front door). The
+// gateway calls them directly for small requests, which saves 10% of CPU time, or 25% at low
+// concurrency. The zero value is an empty registry.
 type LocalNodes struct{ servers sync.Map } // node name to *httpserver.Server
 
 // Register adds a node's server to the registry and returns a function that removes it.

@@ -17,7 +17,8 @@ const (
 	deadlineStep = time.Second
 )
 
-// conn is a connection on which every request so far has taken the fast path.
+// conn is a connection served by the fast path, this package's minimal HTTP parser. It moves to
+// net/http at the first request that the parser does not support.
 type conn struct {
 	*trackedConn
 	server       *Server
@@ -148,9 +149,9 @@ func (c *conn) handle() (keepAlive bool) {
 	clear(old[len(c.buf):]) // the request may contain secrets
 	c.lineEnds = 4
 	q.reset()
-	// When only one account is active, yield before writing so that responses go out in a batch and
-	// a client with many connections wakes only once. Otherwise write first, so that the response
-	// does not wait behind another account's flood of requests.
+	// If only one account is sending requests, yield to other goroutines before writing, so that
+	// responses go out together and a client with many connections wakes only once. Otherwise write
+	// first, so that the response does not wait behind another account's flood of requests.
 	if c.slot.wasSolo() {
 		yield()
 	} else {

@@ -12,24 +12,26 @@ import (
 )
 
 const (
-	// maxWait is the queueing delay of an account's oldest request above which the account's new
-	// requests are rejected.
+	// An account's new requests are rejected once its oldest queued request has waited longer than
+	// maxWait.
 	maxWait = time.Second
-	// requestOverhead is charged per request for I/O outside its slot. maxCharge caps the time
-	// charged for the slot, because a longer time usually means that the OS descheduled the
-	// process.
+	// Each request is charged to its account as the time that it ran plus requestOverhead, which
+	// stands for its network I/O. The running time is capped at maxCharge, because a longer time
+	// usually means that the OS descheduled the process.
 	requestOverhead, maxCharge = 30 * time.Microsecond, time.Millisecond
-	// pollInterval is the minimum time between network polls while requests are queued. A poll
-	// occupies one slot, for up to 10 ms on a busy machine.
+	// pollInterval is the minimum time between forced network polls, which let new requests reach a
+	// non-empty queue. A poll takes the place of one running request, for up to 10 ms on a busy
+	// machine.
 	pollInterval = 300 * time.Microsecond
-	// After soloAfter without requests from a second account, the concurrency limit is multiplied
-	// by soloFactor, since no other account can be delayed.
+	// Once a single account has been the only one sending requests for soloAfter, the concurrency
+	// limit is multiplied by soloFactor, since there is no other account to delay.
 	soloAfter, soloFactor = time.Second, 4
 	// maxKeys bounds the map from access keys to accounts.
 	maxKeys = 16_384
 )
 
-// ErrOverloaded is returned by [AcquireSlot] when the account's queue is too slow.
+// ErrOverloaded is returned by [AcquireSlot] when the account's queued requests have already waited
+// too long.
 var ErrOverloaded = errors.New("too many requests from this account are queued")
 
 // FairQueue gives each account an equal share of CPU time, however many requests it sends. A

@@ -28,8 +28,9 @@ func newTrackedConn(c net.Conn) *trackedConn {
 	return tc
 }
 
-// evictable reports whether the connection is waiting on its client or has exceeded maxBusy. Others
-// are protected so that the response to a write is not lost.
+// evictable reports whether the connection may be closed to make room for a new one: it is waiting
+// for its client, or its request has run longer than maxBusy. Other connections are kept so that
+// the response to a write is not lost.
 func (tc *trackedConn) evictable() bool {
 	return !tc.busy.Load() || tc.writing.Load() || time.Now().UnixNano()-tc.since.Load() > int64(maxBusy)
 }

@@ -68,7 +68,7 @@ func (q *waitQueue) dequeue() *slot {
 	return sl
 }
 
-// charge records that one of an account's requests released its slot after the given time.
+// charge adds took, the running time of a finished request, to its account's CPU usage.
 func (q *waitQueue) charge(a *account, took time.Duration) {
 	a.running--
 	a.used += took
@@ -84,8 +84,9 @@ func (q *waitQueue) first(name string) *slot {
 
 func (q *waitQueue) empty() bool { return len(q.waiting) == 0 }
 
-// evictIdle enforces maxAccounts. It drops idle accounts that are not ahead of the queue's virtual
-// time, and then, if that is not enough, all idle accounts.
+// evictIdle enforces maxAccounts. It first drops the idle accounts that have used no more than
+// their fair share of CPU time (by virtual time), and then, if that is not enough, all idle
+// accounts.
 func (q *waitQueue) evictIdle() {
 	for _, all := range []bool{false, true} {
 		if len(q.accounts) < maxAccounts {

@@ -179,7 +179,8 @@ func (s *Store) commit(b *batch) {
 	s.applied.broadcast()
 }
 
-// write commits the batch without fsync and refreshes the cached head of the queue.
+// write commits the batch without fsync and refreshes the cached first key of the Domain's queue
+// (see Queued).
 func (b *batch) write() error {
 	if err := b.w.b.Commit(pebble.NoSync); err != nil {
 		return err

@@ -28,10 +28,11 @@ func (d stateDir) walBytes(name string) (bytes uint64, err error) {
 	return bytes, nil
 }
 
-// checkContinuity detects a gap in the recovered state. Pebble replays its write-ahead log over the
-// tables listed in MANIFEST without checking that they are contiguous, so a truncated MANIFEST puts
-// recent batches on top of old tables. Every record has an event log row, so such a gap shows up
-// within the last depth bytes of the event log, where depth is the size of the write-ahead log.
+// checkContinuity detects writes missing from the middle of the recovered state. Pebble replays its
+// write-ahead log (WAL) over the tables listed in MANIFEST without checking that they are
+// contiguous, so a truncated MANIFEST puts recent batches on top of old tables. Each applied record
+// adds a row to the event log, so such a gap shows up in the event log's last depth bytes, where
+// depth is the size of the WAL.
 func (g *generation) checkContinuity(m Meta, depth uint64) error {
 	it, err := g.db.NewIter(&pebble.IterOptions{LowerBound: []byte("e/"), UpperBound: prefixEnd([]byte("e/"))})
 	if err != nil {

@@ -53,9 +53,9 @@ type Leveled interface {
 	Newest() uint32
 }
 
-// MarkerSupport is implemented by a [Domain] that can allow snapshot markers in place of full local
-// snapshots; see eventlog.Snapshot. Marks must return false while an older build, which cannot read
-// markers, might still open the data.
+// MarkerSupport is implemented by a [Domain] that lets Raft store a marker, a small reference to
+// the on-disk state, in place of a full local snapshot; see eventlog.Snapshot. Its Marks method
+// must return false while an older build, which cannot read markers, might still open the data.
 type MarkerSupport interface {
 	Marks(r rows.Reader) bool
 }

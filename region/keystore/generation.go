@@ -23,8 +23,8 @@ type generation struct {
 	// chainVerified is the sequence number up to which the hash chain has been verified, at startup
 	// or by a snapshot.
 	chainVerified atomic.Uint64
-	// nextAudit is the sequence number from which the next snapshot recomputes the digest of all
-	// rows.
+	// nextAudit is the log sequence number at which the next full check is due. The first snapshot
+	// at or after it recomputes the state digest from all rows.
 	nextAudit atomic.Uint64
 	skipAudit atomic.Bool   // set at shutdown to abort a digest audit in progress
 	refs      atomic.Int64  // one per reader, plus one while this is the current generation

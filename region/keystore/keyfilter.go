@@ -71,8 +71,8 @@ func (f *keyFilter) maintain(db *pebble.DB) {
 			s.add(it.Key())
 			m.row()
 		}
-		// On error, leave next set so that no rebuild is tried again. Reads that need the
-		// unreadable rows will report the error.
+		// On error, leave f.next set, which prevents further attempts to rebuild the filter. Reads
+		// that need the unreadable rows will report the error.
 		if err := it.Close(); err == nil && !f.closing.Load() {
 			f.known.Store(s)
 			f.next.Store(nil)
@@ -116,8 +116,9 @@ type keySet struct {
 	short *shortKeys   // exact set for short keys, which bypass the Bloom filter
 }
 
-// shortKeys is an exact set of short row keys, such as those of counters. They are few but read by
-// every command, so one Bloom filter false positive would cost a Pebble lookup each time.
+// shortKeys is an exact set of the short row keys, such as those of counters. They are kept out of
+// the Bloom filter because every command reads them, so a single false positive would cost a Pebble
+// lookup per command.
 type shortKeys struct {
 	mu   sync.RWMutex
 	keys map[string]struct{}

@@ -152,8 +152,9 @@ func (s *Store) load() error {
 		return errors.Join(err, g.db.Close())
 	}
 	g.chainVerified.Store(m.Seq)
-	// Schedule the first digest audit of a large state at a random point. This staggers audits
-	// across nodes, and frequent restarts cannot postpone them forever.
+	// For a large state, schedule the first full recomputation of the state digest at a random log
+	// position. This staggers the work across nodes, and frequent restarts cannot postpone it
+	// forever.
 	if rows := estimateRows(g.db); rows > 1<<16 {
 		g.nextAudit.Store(m.Seq + rand.Uint64N(uint64(rows/auditRowsPerRecord)))
 	}
@@ -189,8 +190,8 @@ func (s *Store) create() error {
 	return nil
 }
 
-// Hurry aborts the digest audit of any snapshot in progress. Call it before shutdown, which waits
-// for that snapshot.
+// Hurry makes a snapshot in progress skip its slow recomputation of the state digest. Call it
+// before shutdown, which waits for that snapshot.
 func (s *Store) Hurry() { s.current.Load().skipAudit.Store(true) }
 
 // Close waits for all views and snapshots to be released and then closes the database. The store

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Row key prefixes. Only the rows under the digested prefixes count toward the state digest that
-// nodes compare; the others are derived from them or must stay out of the digest.
+// Row key prefixes. Only some prefixes count toward the state digest that nodes compare. Rows under
+// the others are derived data or must stay out of the digest.
 const (
 	digested       = "kagfdcs" // keys, aliases, grants, families, cached responses, counters and peers, custom key stores
 	events         = 'e'       // event log records

@@ -112,7 +112,8 @@ type secretRow struct {
 	Wrapped []byte
 }
 
-// leafOf returns the key ring leaf recorded in an encoded secretRow.
+// leafOf returns the number of the wrapping key (a leaf of the key hierarchy) recorded in an
+// encoded secretRow.
 func leafOf(value []byte) (uint64, error) {
 	var row secretRow
 	if err := canonical.UnmarshalTrusted(value, &row); err != nil {

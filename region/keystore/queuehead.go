@@ -53,7 +53,8 @@ func (h *queueHead) willPut(key []byte) {
 	}
 }
 
-// refresh recomputes the queue head if rows were dequeued or the head is unknown.
+// refresh recomputes the cached first key of the queue if rows were dequeued or that key is
+// unknown.
 func (h *queueHead) refresh(r reader, dequeued bool) {
 	if h.prefix == nil || !dequeued && h.at.Load() != nil {
 		return

@@ -76,8 +76,8 @@ func (r reader) scan(lower, upper []byte, pause time.Duration) iter.Seq2[[]byte,
 	}
 }
 
-// liveReader reads the latest state, using the Bloom filter and the cached queue head to avoid
-// Pebble lookups.
+// liveReader reads the latest state. It uses a Bloom filter to skip lookups of missing rows, and
+// the cached first key of the Domain's queue to skip tombstones.
 type liveReader struct {
 	reader
 	filter *keyFilter // nil sends every lookup to Pebble
@@ -100,8 +100,8 @@ func (r liveReader) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
 	return r.reader.Scan(prefix, after)
 }
 
-// willPut updates the Bloom filter and the queue head. It must be called before the row becomes
-// readable.
+// willPut adds key to the Bloom filter and updates the cached first key of the Domain's queue. It
+// must be called before the row becomes readable.
 func (r liveReader) willPut(key []byte) {
 	if r.filter != nil {
 		r.filter.willPut(key)

@@ -57,8 +57,8 @@ func (s *Store) Restore(r io.Reader) error {
 		return fmt.Errorf("restore: %w", err)
 	}
 	if err := s.dir.setCurrent(g.name); err != nil {
-		// CURRENT may now name either database, as after a crash. Only a restart can recover
-		// safely.
+		// After this failure, the CURRENT file may name either the old or the new database, as
+		// after a crash. Only a restart can recover safely.
 		s.fail("restore", err)
 	}
 	s.swap(g, in.header.Meta)

@@ -27,8 +27,8 @@ type RewriteOptions struct {
 	// Past reads archived records, or is nil if there is no archive. A point-in-time restore needs
 	// it once records have been archived.
 	Past ArchiveReader
-	// Opens reports whether the key ring still holds the key for a leaf. If nil, all leaves are
-	// assumed to exist.
+	// Opens reports whether the key ring still holds the given wrapping key (a leaf of the key
+	// hierarchy). If Opens is nil, all leaves are assumed to exist.
 	Opens func(leaf uint64) bool
 	// Look, if set, is called with the rebuilt state before the new snapshot is written.
 	Look func(rows.Reader)
@@ -149,8 +149,9 @@ func (w *rewriter) initMeta() {
 	w.Meta.Chain = ChainStart(w.Meta.ClusterID, w.Meta.Region, w.Meta.Life)
 }
 
-// copyRows copies the state instead of replaying it, for a full restore of a log whose first
-// records are archived. The retained records keep their original hash chain.
+// copyRows copies the state's rows instead of replaying the log. It is used to restore the latest
+// state when the log's first records have been archived. The retained records keep their original
+// hash chain.
 func (w *rewriter) copyRows() error {
 	b := w.new.NewBatch()
 	defer func() { _ = b.Close() }()

@@ -40,8 +40,8 @@ func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
 	return out.wrote, nil
 }
 
-// Mark implements eventlog.Snapshot. It audits and flushes the local state and returns a
-// header-only snapshot, so its cost does not grow with the length of the event log.
+// Mark implements eventlog.Snapshot. It verifies the local state, flushes it to disk and returns
+// only a snapshot header, so its cost does not grow with the length of the event log.
 func (s *snapshot) Mark() ([]byte, error) {
 	if m, ok := s.view.domain.(MarkerSupport); !ok || !m.Marks(s.view) {
 		return nil, nil
@@ -60,8 +60,8 @@ func (s *snapshot) Mark() ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// auditRowsPerRecord amortizes the full digest audit: a state of n rows is audited once per
-// n/auditRowsPerRecord log records.
+// auditRowsPerRecord amortizes the cost of recomputing the state digest from all rows: for a state
+// of n rows, that happens once every n/auditRowsPerRecord log records.
 const auditRowsPerRecord = 64
 
 // check verifies the hash chain since the previous check and, if an audit is due, recomputes the

@@ -123,7 +123,8 @@ func withReadOnlyDB(disk vfs.FS, dir string, f func(*pebble.DB) error) (err erro
 	}
 	db, err := pebble.Open(in.path(name), &pebble.Options{
 		FS: disk, ReadOnly: true, Logger: quietLogger{},
-		// The failed read returns the same error. Pebble's default listener would pass a stack trace to Fatalf.
+		// Ignore corruption events, because the failed read returns the same error. Pebble's
+		// default listener would pass a stack trace to Fatalf.
 		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}},
 	})
 	if err != nil && inconsistentTable.MatchString(err.Error()) {
@@ -246,8 +247,8 @@ func (v *verifier) checkChainOnly() bool {
 	return true
 }
 
-// checkLink verifies e against the preceding record and any witnessed hash chain value. It returns
-// false if there is a gap in the sequence numbers.
+// checkLink verifies that e continues the hash chain from the preceding record and matches any hash
+// that another process saved for it. It returns false if there is a gap in the sequence numbers.
 func (v *verifier) checkLink(last, e Stored) bool {
 	if e.Seq != last.Seq+1 {
 		v.ChainOK = false
@@ -350,8 +351,8 @@ func (v *verifier) diffPrefix(prefix []byte) {
 	}
 }
 
-// secrets compares m/ with the materials that the state requires. Checking their contents takes the
-// key ring: see region.CheckRing.
+// secrets checks that the stored key material rows (prefix m/) are exactly those that the state
+// refers to. Checking their contents requires the key ring: see region.CheckRing.
 func (v *verifier) secrets() {
 	wanted := map[[32]byte]bool{}
 	for id := range v.domain.Materials(v.stored) {

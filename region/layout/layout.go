@@ -47,8 +47,8 @@ type Cluster struct {
 	Listen            string `json:"listen,omitempty"`            // address or host name on which the front door (gateway) listens
 	ListenPeers       string `json:"listenPeers,omitempty"`       // address for node-to-node traffic, reachable from other machines
 	PublicCredentials bool   `json:"publicCredentials,omitempty"` // accept development access keys even when reachable from other machines
-	// DevelopmentKeysStay marks a cluster created by the first release, in which development access
-	// keys remain valid unless the identity file disables them.
+	// DevelopmentKeysStay marks a cluster created by the first release. In such a cluster, the
+	// built-in development access keys remain valid unless the identity file disables them.
 	DevelopmentKeysStay bool `json:"developmentKeysStay,omitempty"`
 	// Level is the last feature level that all Regions were seen to have, or 0 if not recorded.
 	Level              uint32 `json:"featureLevel,omitempty"`
@@ -158,7 +158,7 @@ func (c *Cluster) Open() bool {
 }
 
 // GrantDelay returns how long a new grant takes to work without its grant token, or nil to use the
-// lag profile's delay.
+// delay from the replication settings.
 func (c *Cluster) GrantDelay() *time.Duration {
 	if c.GrantDelayMillis == nil {
 		return nil
@@ -173,19 +173,20 @@ type Region struct {
 	Port       int    `json:"port"`       // port of the Region's KMS endpoint
 	SigningKey []byte `json:"signingKey"` // Ed25519 public key
 	NKey       string `json:"nkey"`       // NATS public user key
-	// OnDemand marks a Region that a single-process cluster added while running. Its Port only
-	// numbers its nodes' ports; clients reach it through the front door's shared port.
+	// OnDemand marks a Region that a single-process cluster added while running. Clients reach it
+	// through the shared port of the gateway (front door), so its Port is only the base for
+	// computing its nodes' ports.
 	OnDemand bool `json:"onDemand,omitempty"`
-	// FormerKeys are the public halves of signing keys lost with all of the Region's nodes. They
-	// verify older records.
+	// FormerKeys are the public keys of the Region's earlier signing key pairs, whose private keys
+	// were lost when all of its nodes were. They verify records signed before that loss.
 	FormerKeys   [][]byte `json:"formerKeys,omitempty"`
 	Bootstrapped bool     `json:"bootstrapped"`
 	Life         uint64   `json:"life,omitempty"` // minimum life (recovery epoch) of the Region; see NewLife
 	Nodes        []Node   `json:"nodes"`
 	// Awaits lists nodes reserved for machines that have not joined yet.
 	Awaits []Awaited `json:"awaits,omitempty"`
-	// StandIn is the local node, if any, that holds the Region's state until the machines in Awaits
-	// have joined.
+	// StandIn names the temporary local node, if any, that holds the Region's state until the
+	// remote machines listed in Awaits have joined.
 	StandIn string `json:"standIn,omitempty"`
 	// RingLineage is nil unless the key ring was derived from another by a restore or recovery.
 	RingLineage *RingLineage `json:"ringLineage,omitempty"`
@@ -195,7 +196,8 @@ type Region struct {
 // can be crypto-shredded in retained copies of them.
 type RingLineage struct {
 	Generation string `json:"generation"` // of the ring described; see keyring.Ring.Generation
-	// Ancestors maps each earlier generation to the first leaf that the two rings do not share.
+	// Ancestors maps the generation ID of each earlier key ring to the first wrapping key (leaf
+	// number) that it does not share with this ring.
 	Ancestors map[string]uint64 `json:"ancestors"`
 }
 
@@ -208,10 +210,10 @@ type Awaited struct {
 // SigningKeys returns the Region's current and former public signing keys, the current one first.
 func (r *Region) SigningKeys() [][]byte { return append([][]byte{r.SigningKey}, r.FormerKeys...) }
 
-// NewLife starts a new life (recovery epoch) after the Region lost part of its log, through a
-// restore or a recovery from a lagging node. The argument is the highest life seen in its own files
-// or by any other Region. After a restart, the leader enters the new life before doing anything
-// else.
+// NewLife raises the Region's life (recovery epoch) after it lost part of its log, through a
+// restore or a recovery from a lagging node. seen is the highest life recorded for this Region, in
+// its own files or by any other Region. After a restart, the leader commits the new life before
+// doing anything else.
 func (r *Region) NewLife(seen uint64) { r.Life = max(r.Life, seen, 1) + 1 }
 
 // Node is one node of a Region.
@@ -454,10 +456,12 @@ func (d NodeDir) Admin() string    { return filepath.Join(string(d), "admin.json
 func (d NodeDir) PID() string      { return filepath.Join(string(d), "pid") }
 func (d NodeDir) Exit() string     { return filepath.Join(string(d), "exit.json") }
 
-// Unseal returns the path of the named pipe on which a sealed node receives its passphrase or PIN.
+// Unseal returns the path of the named pipe on which a node receives the passphrase or PIN that
+// decrypts its root key.
 func (d NodeDir) Unseal() string { return filepath.Join(string(d), "unseal") }
 
-// Sealed returns the path of the file that exists while the node is sealed.
+// Sealed returns the path of the file that exists while the node is sealed, that is, unable to
+// decrypt its root key.
 func (d NodeDir) Sealed() string { return filepath.Join(string(d), "sealed.json") }
 
 // Ring returns the location of the node's copy of the Region's key ring.

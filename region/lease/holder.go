@@ -13,8 +13,8 @@ type Lessee struct {
 	priorTermContact time.Duration // like lastContact, but only for leaders of earlier terms
 }
 
-// NewLessee returns the Lessee for a starting process. It conservatively assumes that the node's
-// previous process was in contact with a leader until now.
+// NewLessee returns the read lease state for a starting process. It conservatively assumes that,
+// before this restart, the node was in contact with a leader until now.
 func NewLessee(now time.Duration) *Lessee { return &Lessee{lastContact: now, priorTermContact: now} }
 
 // Open returns the Holder for a new stream to the leader of term, which must be the node's latest
@@ -27,7 +27,8 @@ func (l *Lessee) Open(term uint64) *Holder {
 	return &Holder{Term: term, lessee: l}
 }
 
-// Holder is a node's read lease and the announcements received on one stream from the leader.
+// Holder is a node's read lease on one connection (stream) to the leader, with the upcoming writes
+// that the leader has announced on it.
 type Holder struct {
 	Term    uint64 // the leader's Raft term
 	lessee  *Lessee
@@ -78,9 +79,9 @@ func (h *Holder) End(now time.Duration) NodeMessage {
 	return a
 }
 
-// Known returns an upper bound on the log records that any client can have seen before the call. If
-// ok is false, the node has no lease and must fall back to ReadIndex. Known is safe for concurrent
-// use.
+// Known returns an upper bound on the sequence number of any log record that a client can have seen
+// before the call. If ok is false, the node has no lease and must fall back to ReadIndex. Known is
+// safe for concurrent use.
 func (h *Holder) Known(clock func() time.Duration) (seq uint64, ok bool) {
 	until := h.until.Load() // load before known, the reverse of the order in Receive
 	if int64(clock()) >= until {
@@ -89,8 +90,9 @@ func (h *Holder) Known(clock func() time.Duration) (seq uint64, ok bool) {
 	return h.known.Load(), true
 }
 
-// Needs returns the log record that must be applied before reading the given stripes. known is the
-// result of Known, and bounds the result.
+// Needs returns the sequence number of the log record that this node must apply before it reads
+// keys in the given stripes (hash buckets). The result is at most known, which must come from
+// [Holder.Known].
 func (h *Holder) Needs(known uint64, stripes []uint16) (seq uint64) {
 	seq = h.floor.Load()
 	for _, s := range stripes {

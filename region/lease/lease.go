@@ -15,7 +15,7 @@ const Stripes = 1024
 // withDrift extends d by 2%, to cover clocks whose rates differ by up to 1%.
 func withDrift(d time.Duration) time.Duration { return d + d/50 }
 
-// Change describes the stripes that a log record modifies.
+// Change lists the stripes (hash buckets of keys and aliases) that a log record modifies.
 type Change struct {
 	_       struct{} `cbor:",toarray"`
 	All     bool     // the record may change any stripe
@@ -33,7 +33,8 @@ type NodeMessage struct {
 	Over  bool          // the node has given up its lease
 }
 
-// LeaderMessage is an announcement or lease grant from the leader to a node.
+// LeaderMessage is sent by the leader to a node, to announce an upcoming log record or to grant a
+// read lease.
 type LeaderMessage struct {
 	_      struct{}      `cbor:",toarray"`
 	Stamp  time.Duration // send time on the leader's clock; strictly increasing

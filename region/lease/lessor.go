@@ -66,7 +66,8 @@ func (l *Lessor) node(id string) *node {
 	return l.nodes[id]
 }
 
-// message returns the current announcement with a new, unique Stamp.
+// message returns a message that announces the latest log record. Its Stamp is a unique, increasing
+// timestamp.
 func (l *Lessor) message(now time.Duration) LeaderMessage {
 	l.stamp = max(now, l.stamp+1)
 	return LeaderMessage{Stamp: l.stamp, Seq: l.seq, Change: l.change}
@@ -80,7 +81,8 @@ func (l *Lessor) Open(id string, now time.Duration) (Stream, LeaderMessage) {
 }
 
 // Receive processes a node's message and, for a renewal request, returns a reply to send. The
-// granted lease ends Length after the latest leader message that a majority of voters acknowledged.
+// granted lease expires one lease duration (Length) after the leader sent the latest message that a
+// majority of voters acknowledged.
 func (l *Lessor) Receive(s Stream, a NodeMessage, now time.Duration) (w LeaderMessage, reply bool) {
 	n := l.node(s.node)
 	if a.Echo < s.opened || a.Echo > l.stamp || s.opened < n.stream {
@@ -162,7 +164,8 @@ func (l *Lessor) PriorLeaseWait(now time.Duration) (wait time.Duration) {
 		return 0
 	}
 	// An earlier leader needed acknowledgments from a majority to grant a lease. By quorum
-	// intersection, its leases have expired once a majority has had no contact with it for Length.
+	// intersection, its leases have expired once a majority has had no contact with it for a full
+	// lease duration (Length).
 	contacts := l.sortedByVoter(func(n *node) time.Duration {
 		if !n.joined {
 			return math.MaxInt64 / 2
@@ -174,8 +177,8 @@ func (l *Lessor) PriorLeaseWait(now time.Duration) (wait time.Duration) {
 	return wait
 }
 
-// Missing returns the only member that has not joined this term, or "" if there are zero or
-// several.
+// Missing returns the ID of the only Raft member that has not yet connected to this term's leader,
+// or "" if there are zero or several.
 func (l *Lessor) Missing() (id string) {
 	for _, m := range l.members {
 		switch {
@@ -189,8 +192,9 @@ func (l *Lessor) Missing() (id string) {
 	return id
 }
 
-// Ended records that a member's process was found dead after Missing returned it. A restarted
-// process cannot get a lease from an earlier term, because all other members have joined this one.
+// Ended records that node id has exited and so holds no lease from an earlier term. Call it only if
+// [Lessor.Missing] returned id and the node's process was then found dead. If the node restarts, it
+// cannot get a lease from an earlier leader, because all other nodes have joined this term.
 func (l *Lessor) Ended(id string, now time.Duration) {
 	if n := l.node(id); !n.joined {
 		n.joined, n.priorContact = true, now
@@ -217,7 +221,8 @@ func (l *Lessor) Leave(id string, now time.Duration) (wait time.Duration) {
 // CancelLeave undoes Leave, so that the node can get leases again.
 func (l *Lessor) CancelLeave(id string) { l.node(id).leaving = false }
 
-// Newest returns a node's most recent confirmed stream. The process that opened it may have exited.
+// Newest returns the most recent connection (stream) that a node has opened and acknowledged. The
+// process that opened it may have exited.
 func (l *Lessor) Newest(id string) Stream { return Stream{node: id, opened: l.node(id).stream} }
 
 // Remaining returns an upper bound on the time left on the lease granted over s, or 0 if a newer
@@ -229,8 +234,8 @@ func (l *Lessor) Remaining(s Stream, now time.Duration) time.Duration {
 	return 0
 }
 
-// Gone revokes the lease granted over s. Call it only if the node's process was found dead after
-// Newest returned s.
+// Gone revokes the lease granted over connection s. To use it safely, get s from [Lessor.Newest]
+// first and then confirm that the node's process is dead.
 func (l *Lessor) Gone(s Stream) {
 	if n := l.node(s.node); n.stream == s.opened {
 		n.expiry, n.unackedExpiry = 0, 0

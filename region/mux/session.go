@@ -21,8 +21,8 @@ const (
 	maxStreams    = 4096
 	maxUnsent     = 1 << 20 // bytes queued for sending before Write blocks
 	maxIdleBuffer = 64 << 10
-	// deadPeerTimeout is how long a stream must have waited for a response, with nothing received
-	// on the whole session, for closing that stream to also close the connection.
+	// deadPeerTimeout detects a dead server. If a stream is closed after waiting this long for a
+	// response, and nothing arrived on any stream in that time, the whole connection is closed too.
 	deadPeerTimeout = time.Second
 )
 

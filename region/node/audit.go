@@ -26,7 +26,7 @@ func (n *Node) openAudit() (err error) {
 }
 
 // startAuditLoops starts two goroutines: one writes service-initiated events to the audit log, and
-// the other polls the other nodes for the heads of their audit logs.
+// the other polls the other nodes for the latest position and hash of their audit logs.
 func (n *Node) startAuditLoops() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup

@@ -148,9 +148,10 @@ func (n *Node) eventID(record *eventlog.Record, seq uint64, i int) string {
 	return uuid.NewSHA1(uuid.NameSpaceURL, name).String()
 }
 
-// auditEvent converts a key event to an audit event. It returns false for events that are not
-// audited, including those caused by a request to this Region, which is logged itself. accepted is
-// the key record received in the same command, or nil.
+// auditEvent converts an event from the log to an audit event. It returns false for events that are
+// not audited, including those caused by an API request to this Region, since the request has its
+// own audit record. accepted is the multi-Region key state that the same command received from
+// another Region, or nil.
 func (n *Node) auditEvent(command *eventlog.Command, fe keyengine.FamilyEvent, accepted *family.Record) (audit.Event, bool) {
 	e := audit.Event{Key: n.arnOf(fe.Ref, n.config.Region.Name)}
 	switch event := fe.Event.(type) {

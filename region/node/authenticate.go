@@ -19,9 +19,9 @@ func (n *Node) knownRegion(name string) bool {
 	return ok || n.config.Machine.Colocated && awsregion.Exists(name)
 }
 
-// withAuthenticateOnly wraps the front door's handler. For a request with
-// [forward.AuthenticateHeader], it verifies the signature, for whichever Region, and responds with
-// an empty 200 or the authentication error. It never executes such a request.
+// withAuthenticateOnly wraps the handler for requests from the gateway (front door). For a request
+// with [forward.AuthenticateHeader], it verifies the signature, whichever Region it was signed for,
+// and responds with an empty 200 or the authentication error. It never executes such a request.
 func (n *Node) withAuthenticateOnly(next http.Handler, lookup credentialLookup, api *awsjson.Handler, tokens http.Handler) http.Handler {
 	if !n.config.Machine.Colocated {
 		return next

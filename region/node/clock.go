@@ -11,7 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// clock returns this node's view of Region time and the next scheduled key action.
+// clock returns this node's reading of the Region's adjustable clock, and the next scheduled
+// action, such as a key rotation.
 func (n *Node) clock() control.Clock {
 	r := n.region.ReadClock()
 	c := control.Clock{Region: n.config.Region.Name, TimeMillis: r.Now, OffsetMillis: r.Offset, Overdue: r.Overdue}

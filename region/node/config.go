@@ -84,8 +84,9 @@ type Config struct {
 	// Stop requests a graceful shutdown on behalf of the admin API. If nil, shutdown and kill
 	// requests are rejected.
 	Stop func()
-	// Hold starts a helper process that calls [RunPauseHelper] with the given listener. If nil, the
-	// node cannot be paused through the admin API.
+	// Hold starts the helper process that suspends and later resumes this node. The helper calls
+	// [RunPauseHelper] with the given listener. If Hold is nil, the node cannot be paused through
+	// the admin API.
 	Hold func(port *os.File) error
 }
 
@@ -93,14 +94,15 @@ type Config struct {
 // On error, no listener is left open.
 func Load(dir layout.Dir, name string, machine Machine, log *slog.Logger) (c Config, err error) {
 	safe, err := rootlock.OpenSafe(context.Background(), machine.nodeDir(dir, name).Ring(), rootlock.SecretsFromEnv())
-	// For a missing key ring, load gives a better error, since other files may be missing too.
+	// If the key ring is missing, continue: other files may be missing too, and load reports that
+	// better.
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return c, fmt.Errorf("open the key ring of %s: %w", name, err)
 	}
 	return load(dir, name, machine, safe, log)
 }
 
-// load is like Load, but takes key ring storage whose root key is already unsealed.
+// load is like Load, but takes key ring storage that can already decrypt its root key.
 func load(dir layout.Dir, name string, machine Machine, safe keyring.Store, log *slog.Logger) (c Config, err error) {
 	cluster, err := layout.ReadCluster(dir)
 	if err != nil {

@@ -50,7 +50,7 @@ func (m *members) pendingShredders(ctx context.Context, seq uint64) (names []str
 	return names, nil
 }
 
-// statusResult is a Raft member's status, or the error from fetching it.
+// statusResult is another Raft node's response to a status request, or the error from that request.
 type statusResult struct {
 	forward.MemberStatus
 	err error

@@ -9,7 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// fenceLost declares another Region permanently lost and fences its replicas of multi-Region keys.
+// fenceLost declares another Region permanently lost, so that multi-Region keys stop waiting for
+// their replicas in that Region.
 func (n *Node) fenceLost(w http.ResponseWriter, r *http.Request) {
 	var req control.Fence
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
@@ -25,7 +26,8 @@ func (n *Node) fenceLost(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, resp)
 }
 
-// forcePromote makes this Region's replica of a key the primary, without the old primary's consent.
+// forcePromote makes this Region's replica of a key the primary, without the old primary's
+// agreement.
 func (n *Node) forcePromote(w http.ResponseWriter, r *http.Request) {
 	var req control.Promote
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {

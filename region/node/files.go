@@ -15,7 +15,7 @@ import (
 )
 
 // The files API lets a remote operator read parts of the node directory: the process log, the audit
-// log, the signed log heads of other Regions, and checkpoints.
+// log, the signed log positions and hashes received from other Regions, and checkpoints.
 
 // readable reports whether the files API may serve path, which is relative to the node directory.
 func (n *Node) readable(path string) bool {

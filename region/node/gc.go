@@ -23,10 +23,11 @@ const (
 	burstHeadroom = 2 * nodeHeadroom
 )
 
-// gcPercent returns the GOGC value, from 50 to 400, that gives a live heap of used bytes about
-// headroom bytes of garbage. Go's default of 100 collects a small heap several times per second,
-// while a larger constant would let a large heap grow severalfold. A large heap is mostly cached
-// table blocks, which are cheap to scan, so 50 is enough for it.
+// gcPercent returns the GOGC value, from 50 to 400, at which about headroom bytes of garbage
+// accumulate between collections when the live heap is used bytes. Go's default of 100 collects a
+// small heap several times per second, while a larger constant would let a large heap grow
+// severalfold. A large heap is mostly cached table blocks, which are cheap to scan, so 50 is enough
+// for it.
 func gcPercent(used, headroom uint64) int {
 	const step = 25 // round, because SetGCPercent briefly stops the world
 	return int(min(max(100*headroom/max(used, 1), 50), 400)) / step * step

@@ -22,9 +22,10 @@ const (
 // maxHeadsFileSize is the size in bytes at which heads.jsonl is rotated. One old file is kept.
 const maxHeadsFileSize = 4 << 20
 
-// logHeads tracks the heads of this Region's event log and audit logs, which the leader signs and
-// sends to other Regions, and saves the heads received from them. `meridian verify` detects
-// rewritten or truncated logs by comparing them with the heads that other Regions saved.
+// logHeads tracks the head (latest position and hash) of this Region's event log and of each audit
+// log. The leader signs the heads and sends them to other Regions, and this node saves the heads
+// that it receives. `meridian verify` detects rewritten or truncated logs by comparing them with
+// the heads that other Regions saved.
 type logHeads struct {
 	node *Node
 
@@ -33,8 +34,9 @@ type logHeads struct {
 	savedAt    map[string]time.Time  // when each peer Region's head was last saved
 }
 
-// poll periodically syncs the audit log, because only durable heads are published. On the leader it
-// also fetches the other nodes' audit log heads. It runs until ctx is done.
+// poll periodically fsyncs the audit log, because its head (latest position and hash) is shared
+// with other nodes only once durable. On the leader it also fetches the other nodes' audit log
+// heads. It runs until ctx is done.
 func (h *logHeads) poll(ctx context.Context) {
 	tick := time.NewTicker(headPollInterval)
 	defer tick.Stop()
@@ -63,7 +65,7 @@ func (h *logHeads) poll(ctx context.Context) {
 	}
 }
 
-// local returns the current heads of this Region's event log and audit logs.
+// local returns the latest position and hash of this Region's event log and of each audit log.
 func (h *logHeads) local() replication.Head {
 	meta := h.node.store.Meta()
 	head := replication.Head{Life: h.node.region.Life(), Seq: meta.Seq, Chain: meta.Chain[:]}
@@ -83,7 +85,8 @@ func (h *logHeads) local() replication.Head {
 	return head
 }
 
-// receive saves a peer Region's signed log head, at most once per headSaveInterval.
+// receive saves a peer Region's signed log head (latest position and hash), at most once per
+// headSaveInterval.
 func (h *logHeads) receive(head replication.Head) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -96,8 +99,8 @@ func (h *logHeads) receive(head replication.Head) {
 	}
 }
 
-// appendHead appends a signed log head to the file at path as a JSON line, rotating a full file
-// first.
+// appendHead appends a signed log head (latest position and hash) to the file at path as a JSON
+// line, rotating a full file first.
 func appendHead(path string, head replication.Head) error {
 	if info, err := os.Stat(path); err == nil && info.Size() > maxHeadsFileSize {
 		if err := os.Rename(path, path+".old"); err != nil {

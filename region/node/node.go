@@ -244,8 +244,8 @@ func (n *Node) openLog() (err error) {
 		if err := n.log.Close(); err != nil {
 			c.Logger.Warn("failed to close the Raft log cleanly", "err", err)
 		}
-		// Close the pooled connections. A node that elected itself has one to itself, which would
-		// keep the whole node in memory.
+		// Close the pooled connections. A node that triggered its own election has a connection to
+		// itself, which would keep the whole node from being garbage collected.
 		transport.CloseStreams()
 	})
 	return nil

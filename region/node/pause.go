@@ -28,8 +28,8 @@ const (
 	pausedConnTimeout  = 5 * time.Second        // how long a non-operator connection hangs before it is closed
 )
 
-// pause starts the helper process that stops this node. The node may stop before it sends the
-// response.
+// pause starts a helper process that suspends this node with SIGSTOP. The node may be suspended
+// before it sends the response.
 func (n *Node) pause(w http.ResponseWriter, _ *http.Request) {
 	port, shared := n.config.Internal.(*net.TCPListener)
 	if n.config.Hold == nil || !shared {

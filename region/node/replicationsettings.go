@@ -9,8 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
-// replicationSettings returns the live settings for cross-Region replication: lag profile and
-// pauses.
+// replicationSettings returns the live settings for cross-Region replication: the configured delays
+// and pauses.
 func (n *Node) replicationSettings() *replication.LiveSettings {
 	if n.config.Replication == nil { // not configured: use the defaults
 		return new(replication.LiveSettings)

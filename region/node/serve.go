@@ -105,8 +105,8 @@ func fromFront(h http.Handler) http.Handler {
 // credentialLookup resolves an access key ID and session token for SigV4 verification.
 type credentialLookup = func(accessKeyID, token string, now time.Time) (sigv4.Credential, error)
 
-// errRevoked marks credentials that drop-in mode must not treat as unknown, because that would turn
-// a deleted role or access key into the root user.
+// errRevoked marks revoked credentials. Drop-in mode, which accepts any unknown access key as the
+// root user, must still reject them, or a deleted role or access key would gain root access.
 var errRevoked = fmt.Errorf("revoked: %w", sigv4.ErrUnknown)
 
 // credentials adapts the credential store to the SigV4 verifier.
@@ -125,10 +125,11 @@ func credentials(keys *sessions.Store) credentialLookup {
 	}
 }
 
-// acceptUnknown wraps lookup for drop-in mode. It treats an unknown access key as the development
-// account's root user and skips signature checks for development keys. If development keys are
-// disabled, unknown keys are still rejected. Sessions and keys from the identity file are always
-// verified. A non-empty account replaces the development account.
+// acceptUnknown wraps lookup for drop-in mode, in which clients may use any credentials, as with
+// other KMS emulators. It treats an unknown access key as the development account's root user and
+// skips signature checks for development keys. If development keys are disabled, unknown keys are
+// still rejected. Sessions and keys from the identity file are always verified. A non-empty account
+// replaces the development account.
 func acceptUnknown(lookup credentialLookup, account string) credentialLookup {
 	root := cmp.Or(account, sigv4.DevelopmentAccessKeyID)
 	return func(accessKeyID, token string, now time.Time) (sigv4.Credential, error) {

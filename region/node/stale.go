@@ -11,7 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// journalChange adds an applied log record to the undo log for stale reads, if they are allowed.
+// journalChange adds an applied log record to the undo log that rebuilds earlier states. It does
+// nothing unless injected stale reads are enabled.
 func (n *Node) journalChange(c keystore.Change) {
 	switch {
 	case n.journal == nil:
@@ -22,13 +23,15 @@ func (n *Node) journalChange(c keystore.Change) {
 	}
 }
 
-// acceptStaleQueries wraps the handler of the front door's connection. No other listener may use
-// it, because a query lets its sender bypass DisableKey or RevokeGrant.
+// acceptStaleQueries wraps next so that the gateway (front door) can ask for a request to be served
+// from an earlier state. Use it only on the gateway's listener, because reading an earlier state
+// bypasses DisableKey and RevokeGrant.
 func (n *Node) acceptStaleQueries(next http.Handler, verifier awsjson.Verifier) http.Handler {
 	if n.journal == nil {
 		return next
 	}
-	// Probes are authenticated like requests, but are not throttled, audited or counted.
+	// A probe only lists the stale responses that a request could receive. It is authenticated like
+	// a request, but is not throttled, audited or counted.
 	probes := fromFront(awsjson.New(awsjson.Config{Dispatch: n.region.Dispatch, Verifier: verifier, RequestID: uuid.NewString, Node: n.config.Node.Name}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for _, directive := range r.Header[forward.RequestIDHeader] {

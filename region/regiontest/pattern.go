@@ -72,7 +72,8 @@ type placeholder struct{ at, name int }
 // identifierRE matches account, key, grant and key material IDs and alias names in text form.
 var identifierRE = regexp.MustCompile(`0{12}|mrk-[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{64}|crowd/\d{9}`)
 
-// capture adds a log entry to the pattern, unless recording has finished.
+// capture saves a log entry as a template for cloning keys, unless the set of templates is already
+// complete.
 func (p *pattern) capture(t testing.TB, entry []byte) {
 	if p.keys > 0 {
 		return
@@ -108,7 +109,8 @@ func (p *pattern) capture(t testing.TB, entry []byte) {
 	p.calls = append(p.calls, n)
 }
 
-// leafBytes returns the CBOR encoding of a key tree leaf number, as it appears in events.
+// leafBytes returns the CBOR encoding of a wrapping key's number (a leaf of the key hierarchy), as
+// it appears in events.
 func leafBytes(leaf uint64) []byte { return binary.BigEndian.AppendUint64([]byte{0x1b}, leaf) }
 
 func (p *pattern) newTemplate(b []byte, binaries [][]byte) template {
@@ -141,7 +143,7 @@ func (p *pattern) name(b []byte) int {
 	return i
 }
 
-// render returns a copy of the template with names substituted.
+// render returns a copy of the template with its identifiers replaced by those in names.
 func (t template) render(names [][]byte) []byte {
 	b := bytes.Clone(t.b)
 	for _, s := range t.placeholders {
@@ -150,7 +152,7 @@ func (t template) render(names [][]byte) []byte {
 	return b
 }
 
-// clonePattern adds one copy of every key in the pattern.
+// clonePattern adds one copy, with new IDs, of every key that was recorded as a template.
 func (c *LargeRegion) clonePattern() {
 	p := &c.pattern
 	p.copies++
@@ -174,7 +176,8 @@ func (c *LargeRegion) clonePattern() {
 	c.Keys += p.keys
 }
 
-// record encodes calls as one log entry, with names substituted.
+// record encodes the recorded API calls as one log entry, with their identifiers replaced by those
+// in names.
 func (c *LargeRegion) record(calls []call, names [][]byte) []byte {
 	r := eventlog.Record{Version: eventlog.RecordVersion, Term: c.term, At: c.now.UnixMilli()}
 	var secrets []eventlog.Secret

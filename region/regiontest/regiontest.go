@@ -153,7 +153,8 @@ func (l Latencies) At(q float64) time.Duration {
 	return l[min(len(l)-1, int(q*float64(len(l))))].Round(time.Microsecond)
 }
 
-// Writes creates one key, and then more while on returns true. It returns the measured latencies.
+// Writes creates one key, and keeps creating keys while the callback on returns true. It returns
+// the measured latencies.
 func (c *LargeRegion) Writes(on func(i int) bool) Costs {
 	c.costs = Costs{}
 	for i := 0; i == 0 || on(i); i++ {

@@ -17,8 +17,8 @@ import (
 // kmsTimeout limits a request to the external KMS, including retries.
 const kmsTimeout = 15 * time.Second
 
-// kmsProvider wraps the lock key with a key in AWS KMS or another Meridian cluster. It uses the
-// default AWS credential chain.
+// kmsProvider protects the key that wraps root keys by encrypting it with a key in AWS KMS or
+// another Meridian cluster. It uses the default AWS credential chain.
 type kmsProvider struct {
 	Key      string `json:"key"`                // ARN
 	Endpoint string `json:"endpoint,omitempty"` // empty means the AWS endpoint

@@ -16,8 +16,8 @@ const keyBytes = 32
 // guessing.
 const minPassphraseLen = 12
 
-// passphrase derives the lock key with Argon2id, using the time and memory costs of RFC 9106's
-// second recommended option.
+// passphrase derives the key that wraps root keys from a passphrase. It uses Argon2id with the time
+// and memory costs of RFC 9106's second recommended option.
 type passphrase struct {
 	Salt   []byte `json:"salt"`
 	Passes uint32 `json:"passes"`

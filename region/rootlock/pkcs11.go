@@ -15,7 +15,8 @@ import (
 // label names the AES key in the PKCS#11 token. The key is generated on first use.
 const label = "meridian root"
 
-// token wraps the lock key with a non-extractable AES key in a PKCS#11 token.
+// token protects the key that wraps root keys by encrypting it with a non-extractable AES key in a
+// PKCS#11 token.
 type token struct {
 	Module string `json:"module"` // path of the PKCS#11 library
 	Token  string `json:"token"`  // token label

@@ -34,9 +34,9 @@ func SecretsFromEnv() Secrets {
 type provider interface {
 	// parse reads the options that follow "kind:" in a provider specification.
 	parse(text string) error
-	// make generates a new lock key.
+	// make generates a new key for wrapping root keys.
 	make(ctx context.Context, s Secrets) ([]byte, error)
-	// open recovers the lock key that make generated.
+	// open recovers the wrapping key that the make method generated.
 	open(ctx context.Context, s Secrets) ([]byte, error)
 }
 
@@ -103,7 +103,8 @@ func New(ctx context.Context, spec string, s Secrets) (*keyring.Lock, error) {
 	return keyring.NewLock(string(note), key)
 }
 
-// Open recovers a root key's lock from note, the provider metadata stored with the root key.
+// Open recovers the key that wraps a root key (its lock). note is the provider metadata stored with
+// the root key.
 func Open(ctx context.Context, note string, s Secrets) (*keyring.Lock, error) {
 	key, err := openKey(ctx, note, s)
 	if err != nil {
@@ -113,7 +114,7 @@ func Open(ctx context.Context, note string, s Secrets) (*keyring.Lock, error) {
 	return keyring.NewLock(note, key)
 }
 
-// openKey recovers the wrapping key from the provider that note describes.
+// openKey recovers the key that wraps root keys, using the provider metadata in note.
 func openKey(ctx context.Context, note string, s Secrets) ([]byte, error) {
 	var found map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(note), &found); err != nil || len(found) != 1 {
@@ -136,7 +137,8 @@ func openKey(ctx context.Context, note string, s Secrets) ([]byte, error) {
 	return nil, errNote
 }
 
-// OpenSafe returns s with its Lock set, if the key ring's root key is wrapped.
+// OpenSafe returns s with its Lock set to the key that decrypts the key ring's root key. If the
+// root key is not encrypted, s is returned unchanged.
 func OpenSafe(ctx context.Context, s keyring.Store, secrets Secrets) (keyring.Store, error) {
 	note, err := s.Note()
 	if err != nil || note == "" {

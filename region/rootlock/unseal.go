@@ -15,14 +15,15 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 )
 
-// Unsealer delivers a passphrase or PIN to a sealed node through a named pipe, so that the secret
-// touches neither disk nor network. Only the owner of the node's files can write to the pipe.
+// Unsealer delivers a passphrase or PIN to a node that needs it to decrypt its root key (a sealed
+// node). It uses a named pipe, so that the secret touches neither disk nor network. Only the owner
+// of the node's files can write to the pipe.
 type Unsealer struct {
 	Pipe  string
 	State string // path of the status file that exists while the node is sealed
 }
 
-// Sealed is the status of a node that is waiting to be unsealed.
+// Sealed is the status of a node that is waiting until it can decrypt its root key.
 type Sealed struct {
 	PID     int    `json:"pid"`
 	Attempt int    `json:"attempt"` // number of unseal attempts, starting at 1
@@ -35,8 +36,9 @@ const (
 	maxSecrets    = 4 << 10 // bytes; the largest atomic pipe write
 )
 
-// Await blocks until it can open the lock that note describes, either with secrets sent by Give or
-// because the KMS provider is reachable again.
+// Await blocks until it can recover the key that wraps the root key, either with secrets sent by
+// Give or because the external KMS is reachable again. note is the provider metadata stored with
+// the root key.
 func (d Unsealer) Await(ctx context.Context, note string, reason error) (*keyring.Lock, error) {
 	err := d.close()
 	if err == nil {

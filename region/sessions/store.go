@@ -54,7 +54,7 @@ type snapshot struct {
 	directory   *identity.Directory // nil if there is no file
 	keys        map[string]identity.Credential
 	development bool // whether development keys are accepted
-	// lastRoot caches the caller of the most recently used development key.
+	// lastRoot caches the root user identity of the most recently used development access key.
 	lastRoot atomic.Pointer[identity.Caller]
 	text     []byte
 }

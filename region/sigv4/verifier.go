@@ -63,9 +63,9 @@ type Verifier struct {
 	Regions func(region string) bool
 	// Service is the service name required in the credential scope. The default is "kms".
 	Service string
-	// UnsignedRegion, if set, lets an Unverified credential send a malformed, expired or missing
-	// signature, and is the Region of such a request if it names none. For a request without an
-	// access key ID, Credentials is called with an empty one.
+	// UnsignedRegion, if set, accepts a malformed, expired or missing signature from a credential
+	// marked Unverified. Its value is the Region assumed for such a request if the request names
+	// none. For a request without an access key ID, Credentials is called with an empty one.
 	UnsignedRegion string
 
 	keys keyCache
@@ -113,7 +113,8 @@ func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Error) 
 	return signed, nil
 }
 
-// acceptUnverified implements UnsignedRegion. If ok is false, the request needs full verification.
+// acceptUnverified accepts a request without checking its signature, if UnsignedRegion is set and
+// the credential is marked Unverified. If ok is false, the request needs full verification.
 func (v *Verifier) acceptUnverified(r *http.Request, body []byte) (_ Signed, ok bool) {
 	if v.UnsignedRegion == "" {
 		return Signed{}, false

@@ -23,8 +23,9 @@ func (x *assumeRoleWithWebIdentity) envelope(id string) any {
 	return newResponse(webIdentityAction, id, x)
 }
 
-// assumeRoleWithWebIdentity implements the operation for test tokens. Anyone can write such a
-// token, so it requires the development keys, which already make every caller a root user.
+// assumeRoleWithWebIdentity implements the operation without verifying the token's signature, for
+// testing. Anyone can forge such a token, so it works only while the public development access keys
+// are enabled, which already let anyone act as a root user.
 func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (result, *kmsapi.Error) {
 	if !h.config.Sessions.AcceptsDevelopmentKeys() {
 		return nil, kmsapi.Errorf(identity.AccessDenied,

@@ -54,8 +54,9 @@ func (l *Limiter) Admit(id string, op *kmsapi.Operation, in kmsapi.Input) *kmsap
 	return l.admit(bucketKey{id, first}, bucketKey{id, second}, false)
 }
 
-// AdmitShare is like Admit but uses this node's share of the quota. stores lists the IDs of the
-// custom key stores, at most two, whose keys the request uses.
+// AdmitShare is like Admit but enforces only this node's fraction of the quota, which is split
+// equally among the Region's nodes. stores lists the IDs of the custom key stores, at most two,
+// whose keys the request uses.
 func (l *Limiter) AdmitShare(id string, op *kmsapi.Operation, in kmsapi.Input, stores ...string) *kmsapi.Error {
 	first, second := QuotasOf(op, in)
 	counted := [2]bucketKey{{id, first}, {id, second}}

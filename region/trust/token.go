@@ -47,8 +47,9 @@ func (i *Identity) Grant(n Name, outside string) (text []byte, err error) {
 	return text, nil
 }
 
-// grantedOutside returns a joined node's client certificate for external servers. It returns nil if
-// there is none, as with grants from earlier releases.
+// grantedOutside returns the client certificate for external servers, such as XKS proxies, that a
+// remote node received when it joined. It returns nil if there is none, as when an earlier release
+// issued the node's credentials.
 func (i *Identity) grantedOutside() *tls.Certificate {
 	if i == nil {
 		return nil

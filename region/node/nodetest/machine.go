@@ -46,9 +46,9 @@ func (s *Machines) OnSameNetwork(dir layout.Dir, addr string) *Machines {
 	return other
 }
 
-// Machine is a node's simulated host until it is killed. Its successor gets a copy of the disks,
-// because the killed node's goroutines take time to exit and their late writes must not reach the
-// restarted node.
+// Machine is the simulated host of one run of a node, until it is killed. The next run's Machine
+// gets a copy of the disks, because the killed node's goroutines take time to exit and their late
+// writes must not reach the restarted node.
 type Machine struct {
 	node.Machine
 	Gone <-chan struct{} // closed when the machine is killed
@@ -135,8 +135,8 @@ func (s *Machines) Kill(name string) error {
 	return s.crash(name, 100, rand.New(rand.NewPCG(0, 0)), (*memnet.Host).Kill)
 }
 
-// CutPower simulates a power loss on a node. Its peers get no replies until it restarts, and only
-// kept percent of the state store's unsynced blocks survive.
+// CutPower simulates a power loss on a node. Its peers get no replies until it restarts. kept is
+// the percentage of the state store's unsynced blocks that survive.
 func (s *Machines) CutPower(name string, kept int, r *rand.Rand) error {
 	return s.crash(name, kept, r, (*memnet.Host).PowerOff)
 }
@@ -210,8 +210,8 @@ type diskLatency struct {
 	traps   map[string]chan struct{}
 }
 
-// trapDuration is how long a trap blocks a write. A node would treat a much longer stall as a hung
-// disk.
+// trapDuration is how long [Machines.Trap] blocks a disk write. A node would treat a much longer
+// stall as a hung disk.
 const trapDuration = 20 * time.Second
 
 func (d *diskLatency) write(op string, gone <-chan struct{}) {
@@ -268,7 +268,8 @@ func (s *Machines) State(name string) (disk vfs.FS, dir string) {
 	return s.Of(name).disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(0, 0))}), "state"
 }
 
-// Disarm removes a node's traps that have not fired.
+// Disarm cancels the disk stalls that [Machines.Trap] set for a node and that have not happened
+// yet.
 func (s *Machines) Disarm(name string) {
 	d := s.Of(name).latency
 	d.mu.Lock()

@@ -245,8 +245,8 @@ func (c *Cluster) Kill(name string) {
 	c.killed(name)
 }
 
-// CutPower simulates a power loss on a node. Only kept percent of its state store's unsynced blocks
-// survive.
+// CutPower simulates a power loss on a node. kept is the percentage of its state store's unsynced
+// blocks that survive.
 func (c *Cluster) CutPower(name string, kept int, r *rand.Rand) {
 	c.T.Helper()
 	c.must(c.Machines.CutPower(name, kept, r))

@@ -88,8 +88,9 @@ func (t *Thief) Open(blob []byte) ([]byte, error) {
 	return nil, ErrCannotDecrypt
 }
 
-// leaves returns the key-tree leaves that can wrap a test's keys: the first 24 of each early Raft
-// term, including term 0, which older releases used.
+// leaves returns the numbers of the wrapping keys (leaves of the key hierarchy) that a test's key
+// material can use: the first 24 assigned in each early Raft term, including term 0, which older
+// releases used.
 func leaves() (all []uint64) {
 	const terms, materials = 12, 24
 	for term := range uint64(terms) {

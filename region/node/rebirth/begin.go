@@ -21,7 +21,7 @@ var ErrWrongRing = errors.New("wrong key ring")
 
 const wrongRingAdvice = "name the key ring that was saved with this backup, or a later copy of it, with --keyring"
 
-// Begun describes the initial state of a Region's new history.
+// Begun describes the state from which a recovered or restored Region starts.
 type Begun struct {
 	keystore.Rewritten
 	Life      uint64        // latest life (recovery epoch) in the snapshot; the new one must be greater
@@ -39,11 +39,13 @@ func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOption
 	return BeginWithSavedRing(in, to, ring, o, nil)
 }
 
-// BeginWithSavedRing is like [Begin] for a ring that was saved together with a cluster file.
+// BeginWithSavedRing is like [Begin] for a key ring that was saved together with a copy of
+// cluster.json, savedWith.
 //
-// An unrelated ring may have destroyed the same leaves, so unwrapping proves nothing if all
-// material is lost. In that case savedWith decides whether the ring belongs to the snapshot's
-// history. It is ignored if it is nil or describes another ring.
+// If the ring has destroyed the wrapping keys of all of the snapshot's key material, there is
+// nothing to unwrap, so even an unrelated ring would pass. In that case savedWith decides whether
+// the ring belongs to the snapshot's history. savedWith is ignored if it is nil or describes
+// another ring.
 func BeginWithSavedRing(in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOptions, savedWith *layout.Cluster) (b Begun, err error) {
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -84,7 +86,8 @@ func BeginWithSavedRing(in io.Reader, to string, ring *keyring.Ring, o keystore.
 	return b, out.Sync()
 }
 
-// acceptRing decides from the result of unwrapping whether ring belongs to the snapshot.
+// acceptRing returns an error unless ring belongs to the snapshot, judging by how much of the
+// snapshot's key material it unwrapped.
 func (b Begun) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWith *layout.Cluster) error {
 	name := b.From.Region
 	switch {
@@ -100,8 +103,9 @@ func (b Begun) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWith 
 	return nil
 }
 
-// fromOtherHistory reports whether a cluster file shows that ring was copied in an earlier life
-// than the snapshot, or in a later life of a Region whose ring has been replaced.
+// fromOtherHistory reports whether c, the cluster.json saved with ring, shows that the ring does
+// not match the snapshot. That is the case if the ring was copied in an earlier life (recovery
+// epoch) than the snapshot, or in a later one and the Region's ring has been replaced.
 func (b Begun) fromOtherHistory(ring *keyring.Ring, c *layout.Cluster) bool {
 	if c == nil || c.ID != ring.ClusterID() {
 		return false

@@ -63,8 +63,9 @@ func (u *UsableKey) CheckMessage(a keyspec.Algorithm, requested *kmsapi.MessageT
 	return kind, nil
 }
 
-// messageSize returns the required length in bytes of a digest or external mu, or the maximum
-// length of a raw message. It returns 0 if the algorithm does not accept the message type.
+// messageSize returns the required length in bytes of a digest or of an ML-DSA EXTERNAL_MU value,
+// or the maximum length of a raw message. It returns 0 if the algorithm does not accept the message
+// type.
 func messageSize(a keyspec.Algorithm, kind string) int {
 	switch kind {
 	case messageRaw:

@@ -41,8 +41,9 @@ func (t *target) checkAccess(f Facts, op string, sealed bool) error {
 	return a.enforce(&i.request, a.evaluate(&i.request, &i.policies), "")
 }
 
-// authCheck prepares the policy evaluation of op on the key, without grants. If it returns nil, no
-// evaluation is needed and the returned error, possibly nil, is the result.
+// authCheck prepares the inputs for evaluating the policies for op on the key; grants are not
+// included. A nil *authCheck means that the outcome is already known: the request is allowed if the
+// error is nil too.
 func (t *target) authCheck(f Facts, op string) (*authCheck, error) {
 	a := f.Asker
 	key, err := t.parsed()

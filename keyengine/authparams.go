@@ -59,8 +59,9 @@ func operationOf(permission string) string {
 	return permission
 }
 
-// childOf returns the unvalidated grant that a CreateGrant request would create, for comparison
-// with a parent grant. It returns nil for other requests.
+// childOf returns the grant that a CreateGrant request asks for, not yet validated, so that it can
+// be compared with the grant that authorizes the caller (the parent). It returns nil for other
+// requests.
 func childOf(op string, in kmsapi.Input) *Grant {
 	create, ok := in.(*kmsapi.CreateGrantRequest)
 	if !ok || op != "CreateGrant" {

@@ -7,8 +7,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// Kind holds the spec, usage and origin of a key that another Region wants to replicate. The fields
-// are empty if that Region runs an older release.
+// Kind holds the key spec, usage and origin of a key that another Region asks to replicate here.
+// The fields are empty if that Region runs an older release.
 type Kind struct{ Spec, Usage, Origin string }
 
 // AuthorizeReplica authorizes ReplicateKey in the destination Region. The caller must be allowed to

@@ -9,8 +9,8 @@ import (
 )
 
 // AuthRequest describes the caller of one API request and holds the inputs needed to authorize it.
-// It must not be modified after creation, because the leader's proposer may still read it after the
-// client has disconnected.
+// It must not be modified after creation, because the goroutine that proposes Raft log records may
+// still read it after the client has disconnected.
 type AuthRequest struct {
 	Who *policy.Principal
 	// Policies holds the caller's identity policies, permissions boundary, session policies and
@@ -27,9 +27,9 @@ type AuthRequest struct {
 	// Tokens lists the grants named by the request's grant tokens. These grants take effect
 	// immediately.
 	Tokens []GrantRef
-	// Unseen simulates eventual consistency. It reports whether a grant of the given age, in
-	// milliseconds of Region time, is still invisible to callers without its token. If nil, grants
-	// take effect immediately.
+	// Unseen simulates eventual consistency. It reports whether a grant created age milliseconds
+	// ago is still invisible to callers without its grant token. If nil, grants take effect
+	// immediately.
 	Unseen func(grant GrantRef, age int64) bool
 	// UnseenAlias reports whether an alias change made age milliseconds ago is still invisible to
 	// callers. If nil, alias changes take effect immediately.
@@ -58,7 +58,7 @@ type AuthDecision struct {
 	Soft    bool   // denied, but allowed to proceed in audit-only mode
 }
 
-// parsedKey is a key row with its policy and tags parsed for authorization.
+// parsedKey is a stored key whose policy and tags have been parsed for authorization.
 type parsedKey struct {
 	*Key
 	tags     map[string]string

@@ -7,17 +7,19 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// MaxClockOffset is the maximum offset of Region time from the nodes' clocks, in milliseconds. The
-// limit of 100 years keeps all derived dates representable as timestamps.
+// MaxClockOffset is how far, in milliseconds, the Region's adjustable clock (Region time) may run
+// ahead of the nodes' system clocks. The limit of 100 years keeps all derived dates representable
+// as timestamps.
 const MaxClockOffset = 100 * 366 * 24 * 60 * 60 * 1000
 
-// AdvanceClock is the command that sets the offset of Region time from the nodes' clocks, in
-// milliseconds. The offset is absolute, which makes the command idempotent. An offset below the
-// current one is ignored, so time never moves backward.
+// AdvanceClock is the command that sets how far, in milliseconds, the Region's adjustable clock
+// (Region time) runs ahead of the nodes' system clocks. The offset is absolute, which makes the
+// command idempotent. An offset below the current one is ignored, so time never moves backward.
 type AdvanceClock struct{ Offset int64 }
 
-// ClockAdvanced records an increase of the Region time offset. The log record that contains it is
-// timestamped with the old offset, and later records with the new one.
+// ClockAdvanced records that the Region's adjustable clock (Region time) was moved forward. The log
+// record that contains the event is timestamped with the old clock offset, and later records with
+// the new one.
 type ClockAdvanced struct {
 	OffsetMillis int64 `cbor:"1,keyasint"`
 }
@@ -34,7 +36,8 @@ func (c AdvanceClock) decide(d *draft) (any, error) {
 
 func (e ClockAdvanced) evolve(s state) { s.raise(rowClock, uint64(e.OffsetMillis)) }
 
-// ClockOffset returns the offset of Region time from the nodes' clocks, in milliseconds.
+// ClockOffset returns how far, in milliseconds, the Region's adjustable clock (Region time) runs
+// ahead of the nodes' system clocks.
 func (v *View) ClockOffset() int64 { return int64(v.counter(rowClock)) }
 
 // Work is a scheduled action on a key, such as deletion or automatic rotation.

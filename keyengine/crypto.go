@@ -35,9 +35,9 @@ func (v *View) Use(f Facts, op, keyID string) (*UsableKey, error) {
 	return t.use(f, op)
 }
 
-// UseForCiphertext is like Use for the key ref that is embedded in a ciphertext. If keyID is not
-// nil, it must identify the same key. Related multi-Region keys share one Ref, so any of them can
-// decrypt.
+// UseForCiphertext is like Use, but for the key that a ciphertext names, given as ref. If keyID is
+// not nil, it must identify the same key. Related multi-Region keys share one Ref, so any of them
+// can decrypt.
 func (v *View) UseForCiphertext(f Facts, op string, keyID *string, ref Ref) (*UsableKey, error) {
 	var named *target
 	var lookupErr error

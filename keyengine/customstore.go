@@ -33,7 +33,8 @@ type StoreRef struct {
 
 func (r StoreRef) String() string { return r.Account + "/" + r.ID }
 
-// asKey returns the store's ID as a Ref, so that its credential can be tracked like key material.
+// asKey converts the store's ID to a key reference, so that the code that tracks a key's material
+// can also track the store's credential.
 func (r StoreRef) asKey() Ref { return Ref{Account: r.Account, KeyID: r.ID} }
 
 // CustomStore is the stored form of a custom key store.
@@ -148,13 +149,15 @@ func (e CustomStoreDeleted) evolve(s state) {
 	s.Delete(storeRow(e.Ref))
 }
 
-// transitioning reports whether s is a transient connection state that the leader must resolve.
+// transitioning reports whether s is Connecting or Disconnecting, the states whose transition the
+// Raft leader must complete.
 func transitioning(s ConnectionState) bool { return s == Connecting || s == Disconnecting }
 
 func storeRow(r StoreRef) []byte         { return []byte(prefixStore + r.String()) }
 func transitioningRow(r StoreRef) []byte { return []byte(prefixTransitioning + r.String()) }
 
-// backingKeyRow returns the index row that maps a key manager's key ID to the KMS key that uses it.
+// backingKeyRow returns the index row that maps the ID of a key in a CloudHSM cluster or external
+// key store to the KMS key that it backs.
 func backingKeyRow(r StoreRef, managerKey string) []byte {
 	return []byte(prefixBackingKey + r.String() + "/" + managerKey)
 }

@@ -50,15 +50,17 @@ func (c CreateCustomKeyStore) decide(d *draft) (any, error) {
 	return &kmsapi.CreateCustomKeyStoreResponse{CustomKeyStoreId: new(ref.ID)}, nil
 }
 
-// CredentialSpec takes the place of the key spec when a custom key store's credential is wrapped.
+// CredentialSpec is the placeholder key spec used to encrypt a custom key store's credential, which
+// is stored like key material but has no spec of its own.
 const CredentialSpec = "custom key store credential"
 
-// CredentialOwner returns the Ref to which a wrapped store credential is bound. It omits the store
-// ID because a repeated CreateCustomKeyStore may apply the credential to an existing store.
+// CredentialOwner returns the owner to which a custom key store's credential is bound when it is
+// encrypted. The owner is the account alone, without a store ID, because a repeated
+// CreateCustomKeyStore may apply the credential to an existing store.
 func CredentialOwner(account string) Ref { return Ref{Account: account} }
 
-// acceptCredential assigns a key hierarchy leaf to a store credential and adds it to the secrets
-// that the decision persists.
+// acceptCredential assigns a custom key store's credential its own wrapping key (a leaf of the key
+// hierarchy) and adds the credential to the secrets to be stored with the command's events.
 func (d *draft) acceptCredential(ref StoreRef, m NewMaterial) NewMaterial {
 	m.Leaf = max(d.NextLeaf(), d.facts.Leaf)
 	d.materials = append(d.materials, AcceptedMaterial{NewMaterial: m, Ref: CredentialOwner(ref.Account), Spec: CredentialSpec})

@@ -66,13 +66,14 @@ func (c DisconnectCustomKeyStore) decide(d *draft) (any, error) {
 	return new(kmsapi.DisconnectCustomKeyStoreResponse), nil
 }
 
-// beginTransition emits a requested connection state change and increments the change counter.
+// beginTransition emits the event that starts connecting or disconnecting a custom key store. It
+// increments the store's change counter, which makes the results of earlier attempts stale.
 func (d *draft) beginTransition(ref StoreRef, s *CustomStore, to ConnectionState) {
 	d.emit(StoreConnectionChanged{Ref: ref, Connection: Connection{State: to, Change: s.Connection.Change + 1}})
 }
 
 // SettleCustomStore is the command that completes a custom key store's connect or disconnect. It is
-// ignored if Change is stale.
+// ignored if its Change counter shows that a later connect or disconnect has started.
 type SettleCustomStore struct {
 	Store   StoreRef
 	Change  uint32

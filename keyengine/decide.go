@@ -21,11 +21,13 @@ type Command interface {
 type Decision struct {
 	Events []Event
 	Reply  any // a kmsapi response, or nil if the operation has no output
-	// Materials lists the command's key materials that the events accepted. The caller must persist
-	// the secrets of these materials only, because nothing would ever delete any others.
+	// Materials lists the key materials, among those supplied with the command, that a key now
+	// holds. The caller must store only these secrets, because nothing would ever delete the
+	// others.
 	Materials []AcceptedMaterial
-	// Changes holds the events' row changes as an overlay on the View. A caller that pipelines
-	// commands can decide the next one on this overlay before the events are committed.
+	// Changes holds the writes that the events make, as an in-memory overlay on the current state.
+	// A caller that pipelines commands can evaluate the next one against this overlay before the
+	// events are committed.
 	Changes *rows.Overlay
 }
 
@@ -48,7 +50,8 @@ func Decide(v *View, f Facts, c Command) (Decision, error) {
 	return Decision{Events: d.events, Reply: reply, Materials: d.materials, Changes: overlay}, nil
 }
 
-// draft accumulates a Decision while a command runs. Its View includes the events emitted so far.
+// draft accumulates a command's events and results while the command runs. Reads through it see the
+// effects of the events emitted so far.
 type draft struct {
 	*View
 	facts     Facts
@@ -63,8 +66,9 @@ func (d *draft) emit(e Event) {
 	e.evolve(d.state)
 }
 
-// family runs a command through the key family state machine and emits the resulting events. The
-// offered key materials came with the command; those that the key accepts are persisted.
+// family runs a command through the key's lifecycle state machine (package family) and emits the
+// resulting events. offered is the key material that came with the command; only the materials that
+// the key accepts are stored.
 func (d *draft) family(ref Ref, c family.Command, offered ...NewMaterial) error {
 	before := localOrNew(d.rows, ref)
 	env := family.Env{Region: d.place.Region, Now: d.facts.Now, HandoffTimeout: d.facts.HandoffTimeout, Life: d.Life(), Peers: d.facts.Regions}
@@ -86,9 +90,9 @@ func (d *draft) family(ref Ref, c family.Command, offered ...NewMaterial) error 
 	return nil
 }
 
-// acceptMaterials assigns consecutive key hierarchy leaves to the offered materials that the key
-// newly holds, and emits MaterialsWrapped. Leaves are assigned in increasing order, so an unused
-// leaf below NextLeaf is never used later.
+// acceptMaterials assigns each offered key material that the key newly holds its own wrapping key
+// (a leaf of the key hierarchy), and emits MaterialsWrapped. Leaves are assigned consecutively in
+// increasing order, so an unused leaf below NextLeaf is never used later.
 func (d *draft) acceptMaterials(ref Ref, before, after *family.MemberState, offered []NewMaterial) {
 	var taken []NewMaterial
 	leaf := max(d.NextLeaf(), d.facts.Leaf)
@@ -106,7 +110,8 @@ func (d *draft) acceptMaterials(ref Ref, before, after *family.MemberState, offe
 	}
 }
 
-// runFamily is like family for a client request: it converts a rejection into a KMS API error.
+// runFamily runs a client's command through the key's state machine, like draft.family, and
+// converts a rejection into a KMS API error.
 func (d *draft) runFamily(t *target, c family.Command, offered ...NewMaterial) error {
 	err := d.family(t.ref, c, offered...)
 	var r *family.Rejection

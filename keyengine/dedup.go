@@ -6,15 +6,16 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// DedupWindow is how long a command's response is cached to deduplicate retries, in milliseconds of
-// log record time.
+// DedupWindow is how long a command's response is cached to deduplicate retries, in milliseconds.
+// It is measured by the timestamps of log records.
 const DedupWindow = 15 * 60 * 1000
 
 // expireBatchSize is the maximum number of expired responses that each command deletes. It exceeds
 // one so that the cache shrinks when the load falls.
 const expireBatchSize = 4
 
-// dedupEntry is a cached command response, stored in a d/r/ row.
+// dedupEntry is a command's response, cached under the row key prefix "d/r/" to deduplicate
+// retries.
 type dedupEntry struct {
 	Operation string `cbor:"1,keyasint"`
 	Reply     []byte `cbor:"2,keyasint"`

@@ -17,8 +17,8 @@ type (
 		Ref    Ref
 		Region string
 	}
-	// ForcePromote is the command that makes this Region's replica the primary without a handoff,
-	// and fences the old primary.
+	// ForcePromote is the command that makes this Region's replica the primary without the old
+	// primary's agreement, and declares the old primary lost.
 	ForcePromote struct{ Ref Ref }
 )
 

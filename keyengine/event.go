@@ -9,16 +9,18 @@ import (
 // eventlog/codec defines each event's type number and encoding.
 type Event interface{ evolve(s state) }
 
-// Region-local events. They carry final values, so Evolve applies them without validation.
+// Events that change state that is not replicated to other Regions. They carry the resulting
+// values, so Evolve applies them without validation.
 type (
-	// KeyCreated sets the Region-local properties of a new key. It follows the FamilyEvent that
-	// creates the key in the same decision.
+	// KeyCreated sets a new key's unreplicated properties, such as its policy and tags. The command
+	// that creates the key emits it after the FamilyEvent for the creation.
 	KeyCreated struct {
 		Account string `cbor:"1,keyasint"`
 		KeyID   string `cbor:"2,keyasint"`
 		Key     Key    `cbor:"3,keyasint"`
 	}
-	// MaterialsWrapped records the key hierarchy leaf that wraps each new key material.
+	// MaterialsWrapped records which wrapping key (leaf of the key hierarchy) encrypts each new key
+	// material at rest.
 	MaterialsWrapped struct {
 		Account   string        `cbor:"1,keyasint"`
 		KeyID     string        `cbor:"2,keyasint"`

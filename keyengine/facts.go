@@ -42,14 +42,15 @@ type Facts struct {
 	Asker          *AuthRequest // authorization inputs; nil for internal requests
 	Identify       Identify     // looks up IAM unique IDs; may be nil
 	Leaf           uint64       // first key hierarchy leaf that no previous leader can have used
-	// Seeding marks a request from a seed file. As in earlier releases, its tags may contain any
-	// character, its grants may name missing principals, and its policies may use any condition key.
+	// Seeding marks a request that comes from a seed file, which lists keys to create at startup.
+	// For compatibility with earlier releases, its tags may contain any character, its grants may
+	// name missing principals, and its policies may use any condition key.
 	Seeding bool
 }
 
-// NewMaterial refers to key material that was generated or decrypted for a command. Decide assigns
-// Leaf, its position in the key hierarchy. The secret is wrapped under that leaf's key and stored
-// beside the log record, never in an event.
+// NewMaterial refers to key material that was generated or decrypted for a command. Decide sets
+// Leaf, which selects the material's own wrapping key in the key hierarchy. The wrapped secret is
+// stored beside the log record, never in an event.
 type NewMaterial struct {
 	ID   family.MaterialID `cbor:"1,keyasint"`
 	Leaf uint64            `cbor:"2,keyasint"`

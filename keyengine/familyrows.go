@@ -6,9 +6,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// minHandoffTimeout is the smallest timeout for moving a primary key, in milliseconds (rule R6).
-// The due index uses it because the configured timeout is not part of the state. With a longer
-// timeout, RunDue emits nothing until that timeout expires.
+// minHandoffTimeout is the smallest allowed timeout for UpdatePrimaryRegion, in milliseconds (rule
+// R6 in package family). The index of scheduled work uses this minimum, because the configured
+// timeout is not part of the state. If that timeout is longer, RunDue does nothing until it
+// expires.
 const minHandoffTimeout = 30_000
 
 // live reports whether the key exists in this Region and has not been deleted.
@@ -16,9 +17,9 @@ func live(l *family.MemberState) bool {
 	return l != nil && l.State != family.None && l.State != family.Deleted
 }
 
-// putFamily is the only writer of f/ rows. It also maintains the derived state: the pending
-// replication index, the due index and the key count. It cleans up after deleted keys and erased
-// key material.
+// putFamily stores a key's lifecycle and replication state, and is the only writer of those rows
+// (prefix "f/"). It also maintains the indexes of pending replication and of scheduled work, and
+// the key count. It cleans up after deleted keys and erased key material.
 func (s state) putFamily(ref Ref, before, after *family.MemberState) {
 	s.put(familyRow(ref), after)
 	s.updateIndex(obligationRows(s.place, ref, before), obligationRows(s.place, ref, after))
@@ -66,8 +67,8 @@ func (s state) deleteKeyRows(ref Ref) {
 	}
 }
 
-// obligationRows returns a key's o/ index rows, one for each Region to which it must send an
-// update.
+// obligationRows returns a key's rows in the index of pending replication, one for each Region that
+// must be sent an update.
 func obligationRows(p Place, ref Ref, l *family.MemberState) [][]byte {
 	if l.State == family.None {
 		return nil
@@ -81,7 +82,7 @@ func obligationRows(p Place, ref Ref, l *family.MemberState) [][]byte {
 	return keys
 }
 
-// dueRows returns a key's t/ index row if the key has scheduled work.
+// dueRows returns a key's row in the index of scheduled work, or nothing if no work is scheduled.
 func dueRows(p Place, ref Ref, l *family.MemberState) [][]byte {
 	at, ok := dueAt(p, l)
 	if !ok {

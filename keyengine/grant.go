@@ -147,7 +147,8 @@ func grantOperations(in []kmsapi.GrantOperation, spec keyspec.Spec, usage string
 	return ops, nil
 }
 
-// grantable reports whether a grant may include op for a key of this class and usage.
+// grantable reports whether a grant may include op for a key of this class (symmetric, asymmetric
+// or HMAC) and key usage.
 func grantable(op string, class keyspec.Class, usage string) bool {
 	switch op {
 	case "DescribeKey", "CreateGrant", "RetireGrant":

@@ -88,8 +88,8 @@ func contextOf(pairs []Pair) map[string]string {
 	return context
 }
 
-// Allows reports whether the grant covers op with this encryption context. It checks neither the
-// grantee nor, for CreateGrant, the limits on the child grant.
+// Allows reports whether the grant covers op with this encryption context. It does not check the
+// grantee, nor whether a grant requested with CreateGrant stays within this grant's permissions.
 func (g *Grant) Allows(op string, context map[string]string) bool {
 	if !slices.Contains(g.Operations, op) {
 		return false

@@ -103,8 +103,8 @@ func (x *GrantIndex) Len() int { return len(x.all) }
 // Size returns the index's approximate memory use in bytes.
 func (x *GrantIndex) Size() int { return x.size }
 
-// Estimated memory use in bytes for each grant, and for each of its operations assuming an unshared
-// bucket.
+// Estimated memory use of the index in bytes: per grant, and per operation of a grant, assuming
+// that no other grant shares the operation's bucket.
 const (
 	slotSize   = 192
 	bucketSize = 96
@@ -272,7 +272,7 @@ func (x *GrantIndex) lists(query GrantQuery) (lists [][]uint32) {
 	return lists
 }
 
-// merged merges slot lists that are sorted by grant ID into one sorted sequence.
+// merged merges several lists of index entries, each sorted by grant ID, into one sorted sequence.
 func (x *GrantIndex) merged(lists [][]uint32) iter.Seq[uint32] {
 	if len(lists) == 1 {
 		return slices.Values(lists[0])

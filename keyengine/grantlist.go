@@ -135,7 +135,9 @@ func (v *View) grantEntry(f *Facts, r GrantRef, g *Grant) kmsapi.GrantListEntry 
 	e.GranteePrincipal, e.GranteeServicePrincipal = principalOrService(f.displayPrincipal(g.Grantee, g.GranteeID))
 	e.RetiringPrincipal, e.RetiringServicePrincipal = principalOrService(f.displayPrincipal(g.Retiring, g.RetiringID))
 	if isService(g.Grantee) && g.SourceARN == "" {
-		// GranteeServicePrincipal requires SourceArn, so the request used the ordinary fields.
+		// A grant created with GranteeServicePrincipal always has a SourceArn. This one has none,
+		// so report its principals in the fields that created it: GranteePrincipal and
+		// RetiringPrincipal.
 		e.GranteePrincipal, e.GranteeServicePrincipal = e.GranteeServicePrincipal, nil
 		e.RetiringPrincipal, e.RetiringServicePrincipal = cmp.Or(e.RetiringPrincipal, e.RetiringServicePrincipal), nil
 	}

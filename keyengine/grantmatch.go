@@ -49,8 +49,9 @@ func (g *keyGrants) visible(grants iter.Seq2[string, *Grant]) iter.Seq2[string, 
 	}
 }
 
-// boundGrant is a grant bound to a request. It adds the grantee, source ARN and delegation checks
-// to those of Grant.
+// boundGrant pairs a grant with the request being authorized. In addition to Grant's own checks, it
+// checks the grantee, the source ARN and, for CreateGrant, that the new grant is no broader than
+// this one.
 type boundGrant struct {
 	*Grant
 	request *keyGrants

@@ -57,8 +57,8 @@ func granteeRow(key Ref, principal, id string) []byte {
 	return []byte(prefixGrantee + key.String() + "/" + principal + "|" + id)
 }
 
-// retiringRow returns a grant's row in the index by retiring principal. For a zero GrantRef it
-// returns the prefix of all the principal's rows.
+// retiringRow returns a grant's row key in the index of grants by retiring principal. For a zero
+// GrantRef it returns the prefix of all the principal's rows.
 func retiringRow(principal string, r GrantRef) []byte {
 	row := []byte(prefixRetiring + principal + "|")
 	if r == (GrantRef{}) {

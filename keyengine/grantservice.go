@@ -22,8 +22,8 @@ func isServiceName(s string) bool {
 	return ok && name != "" && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789.-") == ""
 }
 
-// ServiceGrant reports whether the grant uses a service principal or SourceArn, which require
-// Level12.
+// ServiceGrant reports whether the grant uses a service principal or SourceArn. Such grants need
+// feature level 12 (Level12).
 func (g *Grant) ServiceGrant() bool {
 	return g.SourceARN != "" || isService(g.Grantee) || isService(g.Retiring)
 }
@@ -67,8 +67,8 @@ func (v *View) onePrincipal(role string, principal, service *string) (string, er
 	return *principal, v.checkPrincipal(*principal)
 }
 
-// requireService rejects the request parameter field unless the caller is an AWS service. If own is
-// true, the caller must be that particular service.
+// requireService returns an error that names the request parameter field unless the caller is an
+// AWS service. If own is true, the caller must be the given service itself.
 func (f Facts) requireService(field, service string, own bool) error {
 	if f.Asker == nil || f.Asker.Who.Kind == policy.Service && (!own || f.Asker.Who.Service == service) {
 		return nil

@@ -10,8 +10,8 @@ const (
 	sweepBatchSize  = 8   // grants removed by each later command
 )
 
-// sweepQueue is the value of the g/gone row: a FIFO queue of deleted keys that still have grant
-// rows.
+// sweepQueue is a FIFO queue of deleted keys whose grants still await garbage collection. It is
+// stored in the row "g/gone".
 type sweepQueue struct {
 	_    struct{} `cbor:",toarray"`
 	Keys []string // <account>/<key id>

@@ -59,7 +59,8 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 	return &kmsapi.ImportKeyMaterialResponse{KeyId: new(t.arn), KeyMaterialId: t.responseMaterialID(settings.ID)}, nil
 }
 
-// importable is like manage, and also requires the key's origin to be EXTERNAL.
+// importable resolves a key, authorizes op and checks the key state, as View.manage does. It also
+// requires the key's origin to be EXTERNAL.
 func (v *View) importable(f Facts, op string, id *string) (*target, error) {
 	t, err := v.manage(f, op, id)
 	if err != nil {

@@ -30,8 +30,9 @@ type CreateKey struct {
 	Request  *kmsapi.CreateKeyRequest
 	KeyID    string
 	Material NewMaterial
-	// ManagerKey is the backing key's ID if the key is in a custom key store. Unfit is the key
-	// manager's error if there is no backing key; it is returned only if all other checks pass.
+	// ManagerKey is, for a key in a custom key store, the ID of its backing key in the CloudHSM
+	// cluster or external key store. Unfit is the error that explains why there is no backing key;
+	// the command returns it only if all other checks pass.
 	ManagerKey string
 	Unfit      *kmsapi.Error
 }

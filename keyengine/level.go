@@ -5,22 +5,25 @@ import "github.com/meridian-kms/meridian/keyengine/kmsapi"
 // Released feature levels. A feature level gates stored and wire formats during rolling upgrades. A
 // Region starts at level 1.
 const (
-	// Level2 adds the caller of ReplicateKey or UpdatePrimaryRegion to the replicated key record,
-	// so that the destination Region can authorize the same caller from the record alone.
+	// Level2 adds the identity of the client that called ReplicateKey or UpdatePrimaryRegion to the
+	// replicated key record, so that the destination Region can authorize that client from the
+	// record alone.
 	Level2 = 2
-	// Level12 enables the events that package codec lists for it, and:
+	// Level12 enables the event types that package codec assigns to this level, and:
 	//
-	//   - read leases, which require every node to know that a new leader waits out its
-	//     predecessor's leases;
-	//   - crypto-shredding of single key hierarchy leaves, whose wrapping format older nodes cannot
+	//   - read leases, which require every node to know that a new leader waits for its
+	//     predecessor's leases to expire;
+	//   - crypto-shredding of individual key materials, whose wrapping format older nodes cannot
 	//     decrypt;
 	//   - event log truncation, with nodes no longer writing out their own snapshots;
-	//   - the exchange of log heads between Regions, and batching of several messages per envelope.
+	//   - the exchange of signed log checkpoints (heads) between Regions, and batching of several
+	//     replication messages per envelope.
 	Level12 = 12
 	// Level13 stores the unique IDs of IAM users and roles with key policies and grants, and the
 	// previous target with each alias.
 	Level13 = 13
-	// Level14 lets a Region start the TLS handshake without waiting for the peer port's greeting.
+	// Level14 lets a Region that connects to another Region start the TLS handshake at once,
+	// without waiting for the server's plaintext greeting.
 	Level14 = 14
 	// Level15 enables compression of large records in the Raft log.
 	Level15 = 15
@@ -86,8 +89,8 @@ func (v *View) SharedLevel(regions []string) uint32 {
 	return least
 }
 
-// recordableCaller returns the encoded caller if every Region can read it in a key record (Level2),
-// and nil otherwise.
+// recordableCaller returns the encoded client identity if it may be included in a replicated key
+// record, which requires every Region to be at Level2 or higher. Otherwise it returns nil.
 func (d *draft) recordableCaller(caller []byte) []byte {
 	level := d.SharedLevel(d.facts.Regions)
 	if d.facts.SameBinary {

@@ -17,7 +17,8 @@ func (v *View) Resolve(f Facts, op, keyID string) (Ref, string, error) {
 	return t.ref, t.local.Shared.Spec, nil
 }
 
-// FamilyOfRow returns the key to which a k/ or f/ row belongs. It returns false for other rows.
+// FamilyOfRow returns the KMS key whose properties (prefix "k/") or lifecycle state (prefix "f/") a
+// row stores. It returns false for other rows.
 func FamilyOfRow(key []byte) (Ref, bool) {
 	for _, prefix := range []string{prefixFamily, prefixKey} {
 		if tail, ok := bytes.CutPrefix(key, []byte(prefix)); ok {

@@ -11,8 +11,9 @@ import (
 )
 
 // ReplicateKey is the command that starts creating a replica of a primary key in another Region.
-// Caller is the encoded principal, which lets that Region authorize the same caller. If Caller is
-// empty or any Region is below Level2, the destination authorizes by the caller's ARN alone.
+// Caller is the client's encoded identity, which lets that Region authorize the client too. If
+// Caller is empty or any Region is below feature level 2, the destination authorizes by the
+// client's ARN alone.
 type ReplicateKey struct {
 	Request *kmsapi.ReplicateKeyRequest
 	Caller  []byte
@@ -57,13 +58,13 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 	return out, nil
 }
 
-// maxPendingInit limits the bytes of initial policies, tags and descriptions that a key record
-// carries for replicas still being created. The record must fit in one replication message. The
-// limit allows eight maximum-size policies.
+// maxPendingInit limits the total bytes of the policies, tags and descriptions of replicas that are
+// still being created. These travel in the replicated key record, which must fit in one message.
+// The limit allows eight maximum-size policies.
 const maxPendingInit = 8*policy.MaxBytes + 16<<10
 
-// pendingInit returns the size of the initial settings that a key record carries for replicas that
-// have not reported a status yet.
+// pendingInit returns the total size of the initial policies, tags and descriptions that the key
+// record carries for new replicas that have not yet reported to the primary.
 func pendingInit(r *family.Record) (bytes int) {
 	for _, m := range r.Members {
 		if m.Init != nil {
@@ -107,8 +108,9 @@ func (d *draft) checkReplicaRegion(region string) error {
 	return nil
 }
 
-// multiRegionKey is like manage, and also requires a multi-Region key. The request's other Region
-// is kept for error messages.
+// multiRegionKey resolves a key, authorizes op and checks the key state, as View.manage does. It
+// also requires a multi-Region key. other is the Region that the request names, used in error
+// messages.
 func (d *draft) multiRegionKey(op string, id *string, other string) (*target, error) {
 	t, err := d.manage(d.facts, op, id)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 )
 
 // policyName is the only key policy name that clients can write. A key shared through AWS RAM also
-// has the policy policy.SharedName.
+// has a second policy, named "AWS_RAM".
 const policyName = "default"
 
 // PutKeyPolicy is the command that replaces a key's policy. It is allowed in every key state.

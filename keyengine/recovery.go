@@ -19,9 +19,9 @@ const MaxLife = 1 << 14
 type LifeBegun struct {
 	Life  uint64   `cbor:"1,keyasint"`
 	Peers []string `cbor:"2,keyasint,omitempty"` // cluster Regions that must respond before keys resume
-	// Alone also suspends keys whose other Regions were all declared lost, because such a Region
-	// may still be running and hold key records that this Region has lost. It was added in event
-	// version 2.
+	// Alone extends the suspension to multi-Region keys whose other Regions were all declared lost
+	// by an operator. Such a Region may still be running and have updates that this Region has
+	// lost. The field was added in event version 2.
 	Alone bool `cbor:"3,keyasint,omitempty"`
 }
 
@@ -78,13 +78,14 @@ type Sender struct {
 	Life   uint64
 }
 
-// staleSender reports whether a message comes from an earlier life (recovery epoch) of its sender.
-// This fencing check must run in Decide, not on arrival, because in between this Region may have
-// reported its state to the recovered sender (rule R13).
+// staleSender reports whether a message was sent before its sender lost part of its log, that is,
+// in an earlier life (recovery epoch). The check must run in Decide and not when the message
+// arrives, because in between this Region may have reported its state to the recovered sender (rule
+// R13).
 func (v *View) staleSender(s Sender) bool { return s.Region != "" && s.Life < v.Peer(s.Region) }
 
-// Hear is the command that applies a peer Region's response to a recovery query about a suspended
-// key.
+// Hear is the command that applies another Region's response to a recovery query. After losing part
+// of its log, a Region sends such queries to learn the latest state of each multi-Region key.
 type Hear struct {
 	Ref     Ref
 	By      Sender

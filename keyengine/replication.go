@@ -12,9 +12,10 @@ import (
 // command that changes nothing emits no events, and a message from an earlier life (recovery epoch)
 // of its sender is ignored.
 type (
-	// ReceiveRecord is the command that applies a key record from another Region. The caller has
-	// verified the signature and put the key materials that it could decrypt in Carried. A nonempty
-	// Refuse is this Region's reason for declining to create the replica.
+	// ReceiveRecord is the command that applies a multi-Region key's shared state (key record)
+	// received from another Region. The caller has verified the record's signature, and lists in
+	// Carried the accompanying key materials that it could decrypt. A nonempty Refuse is this
+	// Region's reason for declining to create the replica.
 	ReceiveRecord struct {
 		Record       family.Record
 		Signature    []byte

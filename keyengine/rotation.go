@@ -97,8 +97,8 @@ func onDemandRotations(r *family.Record) (n int) {
 	return n
 }
 
-// rotatable is like manage, and also requires a key that supports op and whose primary is in this
-// Region.
+// rotatable resolves a key, authorizes op and checks the key state, as View.manage does. It also
+// requires that the key supports the rotation operation op and that its primary is in this Region.
 func (d *draft) rotatable(op string, id *string) (*target, error) {
 	t, err := d.manage(d.facts, op, id)
 	if err != nil {

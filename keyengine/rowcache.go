@@ -24,8 +24,8 @@ type Decoded struct {
 	Value any    // nil if the row does not exist
 }
 
-// NewestView returns a cached View. The reader r must be the latest state, which k caches, or an
-// overlay on it.
+// NewestView returns a View of r that reads decoded rows from the cache k. Because k caches the
+// latest state, r must be that state or an overlay on it.
 func NewestView(r rows.Reader, p Place, k RowCache) *View {
 	return &View{rows: r, place: p, cache: k, newest: true}
 }

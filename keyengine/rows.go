@@ -58,23 +58,24 @@ const (
 	prefixDue           = "t/"
 )
 
-// Counter rows that a node's key ring watches. View.NextLeaf, View.Level and View.SealingStep read
-// them.
+// Row keys of the counters that a node watches to keep its key ring (the Region's secret keys) up
+// to date. View.NextLeaf, View.Level and View.SealingStep read them.
 const (
 	RowLeaf  = "c/leaf"
 	RowLevel = "c/level"
 	RowStep  = "c/seal"
 )
 
-// SecretRow is the value of an m/ row: wrapped key material. The storage layer writes these rows.
-// They are never part of a digest or an event, and never appear unencrypted in a snapshot.
+// SecretRow is wrapped key material, stored under the row key prefix "m/". The storage layer writes
+// these rows. They are never part of an event or of the state's hash, and never appear unencrypted
+// in a snapshot.
 type SecretRow struct {
 	_       struct{} `cbor:",toarray"`
 	Leaf    uint64
 	Wrapped []byte
 }
 
-// SecretKey returns the key of the m/ row that stores the wrapped material id.
+// SecretKey returns the row key under which the wrapped key material with this ID is stored.
 func SecretKey(id family.MaterialID) []byte { return append([]byte(prefixSecret), id[:]...) }
 
 func keyRow(r Ref) []byte    { return []byte(prefixKey + r.Account + "/" + r.KeyID) }

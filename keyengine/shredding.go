@@ -7,9 +7,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// Crypto-shredding commands and events. Erased key material remains, wrapped, in old logs,
-// snapshots and backups. It becomes unrecoverable once every node has destroyed the leaf key that
-// wraps it. Until then, the state tracks the material as erased.
+// Crypto-shredding commands and events. Erased key material remains, encrypted, in old logs,
+// snapshots and backups. It becomes unrecoverable once every node has destroyed its wrapping key (a
+// leaf of the key hierarchy). Until then, the state tracks the material as erased.
 type (
 	// ConfirmDestroyed is the command that reports that every node in the Region has destroyed the
 	// wrapping keys of these materials.
@@ -20,8 +20,9 @@ type (
 		KeyID     string              `cbor:"2,keyasint"`
 		Materials []family.MaterialID `cbor:"3,keyasint"`
 	}
-	// LeavesPassed retires the unused key hierarchy leaves below Next. Uncommitted log records from
-	// a deposed leader may hold key material wrapped under them.
+	// LeavesPassed retires the unused wrapping keys (leaves of the key hierarchy) numbered below
+	// Next, so that they can be destroyed. A deposed leader may have used them to wrap key material
+	// in log records that never committed.
 	LeavesPassed struct {
 		Next uint64 `cbor:"1,keyasint"`
 	}
@@ -95,8 +96,8 @@ func (s state) erase(ref Ref, before, after *family.MemberState) {
 	}
 }
 
-// eraseSecret deletes the wrapped secret of a key material or store credential. From Level12 on, it
-// also marks the secret for crypto-shredding.
+// eraseSecret deletes stored key material or a custom key store's credential. From feature level 12
+// on, it also marks the secret for crypto-shredding.
 func (s state) eraseSecret(ref Ref, id family.MaterialID) {
 	s.Delete(SecretKey(id))
 	if counter(s, RowLevel) >= Level12 {
@@ -104,9 +105,9 @@ func (s state) eraseSecret(ref Ref, id family.MaterialID) {
 	}
 }
 
-// retireLeavesIfErased retires the unused key hierarchy leaves if a change erased key material. A
-// previous leader may have wrapped that material under one of them in an uncommitted log record, so
-// they must be shredded too.
+// retireLeavesIfErased retires the unused wrapping keys (leaves of the key hierarchy) if a change
+// erased key material. A previous leader may have wrapped that material under one of them in an
+// uncommitted log record, so they must be destroyed too.
 func (d *draft) retireLeavesIfErased(before, after *family.MemberState) {
 	erased := slices.ContainsFunc(before.Held, func(id family.MaterialID) bool { return !slices.Contains(after.Held, id) })
 	if erased {

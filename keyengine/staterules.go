@@ -79,8 +79,8 @@ var rejectionErrors = [family.StateSuspended + 1]struct{ code, format string }{
 	family.NotEverywhere:      {kmsapi.KMSInvalidStateException, "%s has key material that is pending import, here or in a replica."},
 }
 
-// rejectionError converts a rejection from the key family state machine into the error that AWS
-// returns.
+// rejectionError converts a rejection from the key's lifecycle state machine (package family) into
+// the error that AWS returns.
 func (t *target) rejectionError(r *family.Rejection) error {
 	cause, key := r.Cause, t.arn
 	switch {

@@ -9,8 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Subject identifies a key or alias that a log record writes or a request reads. A request need not
-// wait for log records with which it shares no subject.
+// Subject identifies a key or alias that a log record writes or a request reads. Before serving a
+// read, a node needs to apply only the log records that share a subject with the request.
 type Subject string
 
 func keySubject(r Ref) Subject                  { return Subject("key/" + r.Account + "/" + r.KeyID) }
@@ -46,8 +46,9 @@ func SubjectOfRow(row []byte) (s Subject, all bool) {
 	return "", true
 }
 
-// subjectOfGrant returns the key that a grant row belongs to. The index by retiring principal needs
-// no subject, because ListRetirableGrants depends on all rows.
+// subjectOfGrant returns the KMS key whose readers a change to a grant row affects, or "" if none.
+// Rows in the index by retiring principal return "", because their reader, ListRetirableGrants,
+// waits for all changes anyway.
 func subjectOfGrant(row []byte) Subject {
 	for _, quiet := range []string{prefixRetiring, prefixNamedGrant, rowSweepQueue} {
 		if bytes.HasPrefix(row, []byte(quiet)) {

@@ -91,7 +91,7 @@ func (v *View) isLatestUse(u Use) bool {
 	return !ok || u.At > known.At || u.At == known.At && u.RequestID != known.RequestID
 }
 
-// usageEntry is a key's last use, stored in a c/used/ row.
+// usageEntry is a key's last use, stored under the row key prefix "c/used/".
 type usageEntry struct {
 	_         struct{} `cbor:",toarray"`
 	Operation string

@@ -43,8 +43,9 @@ func (v *View) Families() iter.Seq2[Ref, *family.MemberState] {
 	return v.families(func([]byte) bool { return true })
 }
 
-// SharedFamilies is like Families but skips keys whose row mentions none of regions. It searches
-// the raw bytes to avoid decoding unreplicated keys, so it can yield false positives.
+// SharedFamilies yields the state of the keys that are replicated to or from any of regions. To
+// avoid decoding every key, it searches each stored row's raw bytes for the Region names, so it can
+// yield false positives.
 func (v *View) SharedFamilies(regions iter.Seq[string]) iter.Seq2[Ref, *family.MemberState] {
 	return v.families(func(row []byte) bool {
 		for region := range regions {
@@ -89,9 +90,9 @@ func (v *View) Due(now int64) iter.Seq[Ref] {
 	}
 }
 
-// HandoffDeadline reports whether a key in the due index is only waiting for its primary handoff to
-// time out, and returns the deadline. This happens when timeout exceeds the minimum that the index
-// assumes.
+// HandoffDeadline reports whether a key that [View.Due] lists is merely waiting for an
+// UpdatePrimaryRegion to time out, and returns that deadline. Due lists such a key too early if
+// timeout exceeds the minimum that its index assumes.
 func (v *View) HandoffDeadline(ref Ref, now, timeout int64) (until int64, ok bool) {
 	l, found := v.Family(ref)
 	if !found || !isPrimary(v.place, l) || l.Shared.Handoff == nil {
@@ -116,7 +117,8 @@ func dueTime(key []byte) int64 {
 	return int64(binary.BigEndian.Uint64(key[len(prefixDue):]))
 }
 
-// NextLeaf returns the first key hierarchy leaf that no committed key material has used.
+// NextLeaf returns the number of the first wrapping key (leaf of the key hierarchy) that no
+// committed key material has used.
 func (v *View) NextLeaf() uint64 { return counter(v.rows, RowLeaf) }
 
 // SealingStep returns the current generation of the key that other Regions use to encrypt key
@@ -141,7 +143,8 @@ func (v *View) Peers() iter.Seq2[string, uint64] {
 // Keys returns the number of undeleted keys that the account has in this Region.
 func (v *View) Keys(account string) uint64 { return counter(v.rows, prefixCount+account) }
 
-// Secret returns wrapped key material and the key hierarchy leaf whose key wraps it.
+// Secret returns wrapped key material and the number of its wrapping key (leaf of the key
+// hierarchy).
 func (v *View) Secret(id family.MaterialID) (leaf uint64, wrapped []byte, ok bool) {
 	row, ok := load[SecretRow](v.rows, SecretKey(id))
 	if !ok {
@@ -150,7 +153,8 @@ func (v *View) Secret(id family.MaterialID) (leaf uint64, wrapped []byte, ok boo
 	return row.Leaf, bytes.Clone(row.Wrapped), true
 }
 
-// Leaves yields the key hierarchy leaf of every stored secret, in no particular order.
+// Leaves yields the number of the wrapping key (leaf of the key hierarchy) of every stored secret,
+// in no particular order.
 func (v *View) Leaves() iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for k, value := range v.rows.Scan([]byte(prefixSecret), nil) {
@@ -180,8 +184,8 @@ func (v *View) Materials() iter.Seq2[Ref, family.MaterialID] {
 	}
 }
 
-// CheckIndexes verifies the o/ and t/ indexes against the f/ rows and returns a description of each
-// inconsistency.
+// CheckIndexes verifies the indexes of pending replication and of scheduled work against the keys'
+// stored state, and returns a description of each inconsistency.
 func CheckIndexes(r rows.Reader, p Place) []string {
 	want := map[string]bool{}
 	var problems []string

@@ -131,9 +131,9 @@ func (s *session) sendBatch(messages []*relay.Message) {
 	s.inbox.put(outcomes...)
 }
 
-// handlePartResponse extracts the response to part i from a batch's response. If the peer could not
-// decrypt that part's key material, it stores the peer's current sealing key and returns
-// errCannotOpen.
+// handlePartResponse extracts the response to message i from a batch's response. If the peer could
+// not decrypt that message's key material, it stores the peer's current HPKE public key (sealing
+// key) and returns errCannotOpen.
 func (s *session) handlePartResponse(ctx context.Context, kind Kind, i, parts int, a *AnswerBody, e *Envelope) (*relay.Answer, error) {
 	switch {
 	case a.Code == CodeRetry, a.Code == CodeRefused: // applies to the whole batch

@@ -28,8 +28,8 @@ func newNonce() (n Nonce) {
 	return n
 }
 
-// RecordBody carries a key record with its signature and handoff certificates. Any key material is
-// in [Envelope.Sealed].
+// RecordBody carries a multi-Region key's shared state (key record), its signature, and the
+// certificates that prove each change of primary. Any key material is in [Envelope.Sealed].
 type RecordBody struct {
 	Nonce        Nonce                `cbor:"1,keyasint"`
 	Record       family.Record        `cbor:"2,keyasint"`
@@ -37,9 +37,9 @@ type RecordBody struct {
 	Certificates []family.Certificate `cbor:"4,keyasint,omitempty"`
 }
 
-// KeyBody is the body of a link probe and of its response. It announces the sender's public sealing
-// key (the HPKE key for key material sent to it), feature level and signed log head. LifeSeen is
-// the highest life (recovery epoch) that the sender knows for the recipient.
+// KeyBody is the body of a heartbeat (probe) between Regions and of its response. It announces the
+// sender's HPKE public key for receiving key material, its feature level and a signed checkpoint of
+// its log. LifeSeen is the highest life (recovery epoch) that the sender knows for the recipient.
 type KeyBody struct {
 	Nonce    Nonce  `cbor:"1,keyasint"`
 	Step     uint64 `cbor:"2,keyasint"`
@@ -49,8 +49,8 @@ type KeyBody struct {
 	Head     *Head  `cbor:"6,keyasint,omitempty"` // only from keyengine.Level12 on
 }
 
-// ConsentBody is the body of a KindPre request, which asks a peer to approve a new replica or a
-// handoff.
+// ConsentBody is the body of a KindPre request, which asks a peer Region in advance whether it
+// would create a replica or become the primary.
 type ConsentBody struct {
 	Nonce Nonce          `cbor:"1,keyasint"`
 	Pre   ConsentRequest `cbor:"2,keyasint"`

@@ -8,21 +8,23 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// Limits on the change history that is kept for lag profiles.
+// Limits on the history of key changes that is kept to compute simulated replication delays.
 const (
 	maxTrackedKeys = 1 << 16 // keys
 	maxVersions    = 16      // record versions, and statuses, per key
 )
 
-// changeTimes remembers the logged Region time of recent changes to multi-Region keys. Followers
-// track them too, so that a new leader sends delayed messages when the old one would have. An
-// unknown change is timed from its first lookup, which can only lengthen a delay.
+// changeTimes remembers when multi-Region keys recently changed, according to the log's timestamps,
+// because simulated replication delays run from the time of the change. Followers track the times
+// too, so that a new leader sends a delayed message when the old one would have. A change whose
+// time is unknown counts as made when it is first looked up, which can only lengthen its delay.
 type changeTimes struct {
 	mu    sync.Mutex
 	known map[keyengine.Ref]*keyHistory
 }
 
-// keyHistory holds the times of one key's recent record and status changes.
+// keyHistory holds the times of recent changes to one key's shared record and to the local
+// replica's status report.
 type keyHistory struct {
 	records  []recordChange // oldest first
 	statuses []statusChange
@@ -110,8 +112,8 @@ func (c *changeTimes) recordTime(ref keyengine.Ref, l *family.MemberState, versi
 	return now
 }
 
-// firstStatusAfter returns the time of the oldest remembered status that the peer has not
-// acknowledged.
+// firstStatusAfter returns the time of the oldest remembered change to the local replica's status
+// report that the peer has not acknowledged.
 func (c *changeTimes) firstStatusAfter(ref keyengine.Ref, l *family.MemberState, known Confirmed, now int64) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,10 +10,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// consentTimeout limits how long a client request waits for another Region's consent.
+// consentTimeout limits how long ReplicateKey or UpdatePrimaryRegion waits for the destination
+// Region's approval.
 const consentTimeout = time.Second
 
-// requestConsent implements [Relay.Precheck] for a running session.
+// requestConsent asks Region dst whether it would create a replica or become the primary. It
+// implements [Relay.Precheck] while replication is running.
 func (s *session) requestConsent(ctx context.Context, dst string, p ConsentRequest) *kmsapi.Error {
 	p.From = s.config.Place.Region
 	body := ConsentBody{Nonce: newNonce(), Pre: p}
@@ -38,7 +40,8 @@ func (s *session) requestConsent(ctx context.Context, dst string, p ConsentReque
 	return &kmsapi.Error{Code: a.FaultCode, Message: a.Reason}
 }
 
-// serveConsent responds to a peer's consent request.
+// serveConsent responds to a peer that asks whether this Region would create a replica or become
+// the primary.
 func (s *session) serveConsent(ctx context.Context, src string, b *ConsentBody) *AnswerBody {
 	if b.Pre.From != src {
 		return rejection("consent request names a Region other than its sender")
@@ -52,7 +55,7 @@ func (s *session) serveConsent(ctx context.Context, src string, b *ConsentBody) 
 
 // ConsentNeeded reports whether received key record r asks region to create a replica or to become
 // the primary, and returns the request that region must authorize. It returns false for a stale
-// record, and for a handoff attempt that already has consent.
+// record, and if region has already agreed to this attempt to make it the primary.
 func ConsentNeeded(region string, l *family.MemberState, r *family.Record) (p ConsentRequest, needed bool) {
 	p = ConsentRequest{
 		Partition: r.Partition, Account: r.Account, KeyID: r.KeyID, From: r.Primary,

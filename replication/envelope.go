@@ -45,8 +45,8 @@ type Envelope struct {
 	Signature []byte // Ed25519 signature of the other fields, in domainEnvelope
 }
 
-// Sealed is key material encrypted with HPKE to the destination Region's sealing key. All boxes
-// share one HPKE context and must be decrypted in order.
+// Sealed is key material encrypted with HPKE to the destination Region's public key. Each material
+// is in its own [Box]; the boxes share one HPKE context and must be decrypted in order.
 type Sealed struct {
 	_     struct{} `cbor:",toarray"`
 	Step  uint64   // version of the destination's sealing key

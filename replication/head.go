@@ -10,12 +10,13 @@ import (
 // domainHead is the domain-separation label for the signature of a Head.
 const domainHead = "meridian/head/1"
 
-// maxAudits is the maximum number of audit logs, one per node, in a Head.
+// maxAudits is the maximum number of audit logs, one per node, that a Region's signed checkpoint
+// ([Head]) covers.
 const maxAudits = 64
 
 // Head is a Region's signed checkpoint of its event log and its nodes' audit logs. Regions exchange
-// heads in link probes and store the ones they receive, so a Region that rewrites or forks its
-// history can be proven to have done so.
+// checkpoints in their heartbeats and store the ones they receive, so a Region that rewrites or
+// forks its history can be proven to have done so.
 type Head struct {
 	Region    string      `cbor:"1,keyasint" json:"region"`
 	Life      uint64      `cbor:"2,keyasint" json:"life"`

@@ -10,10 +10,11 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// Dues holds the earliest Region times at which a key's messages to a peer may be sent.
+// Dues holds the earliest times at which the simulated replication delays allow a key's updates to
+// be sent to a peer.
 type Dues = relay.Dues
 
-// Confirmed identifies the latest local status that a peer has acknowledged.
+// Confirmed identifies the local replica's latest status report that a peer has acknowledged.
 type Confirmed = relay.Confirmed
 
 // LagSchedule remembers when multi-Region keys changed, and computes when a lag profile (configured
@@ -21,14 +22,16 @@ type Confirmed = relay.Confirmed
 // for concurrent use.
 type LagSchedule struct{ changes changeTimes }
 
-// Note records that key ref changed to state l at Region time at, in Unix milliseconds.
+// Note records that key ref changed to state l. at is the time of the change on the Region's
+// adjustable clock, in Unix milliseconds.
 func (c *LagSchedule) Note(p *lagprofile.Profile, ref keyengine.Ref, l *family.MemberState, at int64) {
 	c.changes.note(ref, l, at, at-p.Longest().Milliseconds())
 }
 
 // Dues returns the earliest times at which Region self may send key ref's record, key material and
-// status to Region to, which has acknowledged the status confirmed. Each delay runs from the oldest
-// unacknowledged change, so that frequent changes cannot postpone sending forever.
+// status report to the peer to. confirmed is the last report that the peer acknowledged. Each delay
+// runs from the oldest unacknowledged change, so that frequent changes cannot postpone sending
+// forever.
 func (c *LagSchedule) Dues(p *lagprofile.Profile, self string, ref keyengine.Ref, l *family.MemberState, to string, confirmed Confirmed, now int64) (d Dues) {
 	if p.Instant() {
 		return d
@@ -58,7 +61,8 @@ func (c *LagSchedule) Dues(p *lagprofile.Profile, self string, ref keyengine.Ref
 	return d
 }
 
-// recordClass returns the lag class that applies to sending l's key record to member.
+// recordClass returns which category of simulated delay applies to sending l's key record to the
+// given replica.
 func recordClass(self string, l *family.MemberState, member *family.Member, status *family.Status) lagprofile.Class {
 	r := &l.Shared
 	switch {

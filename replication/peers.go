@@ -6,7 +6,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// peers returns each peer's public signing key, which Config.Keys overrides. The map is read-only.
+// peers returns the configured public signing key of each peer Region. If Config.Keys is set, its
+// keys take precedence over these. The map is read-only.
 func (r *Relay) peers() map[string][]byte { return *r.peerKeys.Load() }
 
 // AddPeer starts replicating with a Region that joined the cluster, without disturbing the other
@@ -38,7 +39,8 @@ func (s *session) link(peer string) *link {
 	return l.(*link)
 }
 
-// invalidate calls change while no digest is being read, and makes the next read rescan all keys.
+// invalidate calls change while nothing is reading the anti-entropy buckets, and makes the next
+// read rebuild them from all keys.
 func (s *digests) invalidate(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

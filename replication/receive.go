@@ -119,12 +119,13 @@ func decodeRequest[T any, P body[T]](b []byte) (*T, error) {
 	return v, nil
 }
 
-// serve serves an authenticated request. Anti-entropy and consent requests are handled directly;
-// all others go through the state machine.
+// serve serves an authenticated request. Anti-entropy requests, and requests to approve a new
+// replica or primary, are handled directly; all others go through the replication state machine.
 func (s *session) serve(ctx context.Context, e *Envelope) (*AnswerBody, *Sealed, error) {
 	var seen uint64
 	s.config.Region.View(func(v *keyengine.View) { seen = v.Peer(e.Src) })
-	// Probes are exempt, because the response is how a restored peer learns that its life is stale.
+	// Heartbeats are accepted even from an earlier life (recovery epoch), because the response is
+	// how a peer restored from a backup learns that it is out of date.
 	if e.SrcLife < seen && e.Kind != KindKey {
 		return nil, nil, fmt.Errorf("%w: sent in life %d, but the sender reached life %d", errStaleLife, e.SrcLife, seen)
 	}

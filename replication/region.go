@@ -17,19 +17,19 @@ type Region interface {
 	// not call the Region's methods.
 	View(f func(*keyengine.View))
 	// Propose runs command c on the leader and returns nil once it is applied, even if it produced
-	// no events. The secrets are the key materials that c lists, wrapped under keyring.Transit. The
-	// Region stores only those that the resulting events accept.
+	// no events. secrets holds the key materials that c refers to, wrapped under the temporary key
+	// keyring.Transit. The Region stores only those that the command adds to the key.
 	Propose(ctx context.Context, c keyengine.Command, secrets []eventlog.Secret) error
-	// Precheck returns the API error with which the Region would currently deny p, or nil if it
-	// consents.
+	// Precheck checks whether this Region would now create the replica, or accept the primary role,
+	// that p asks for. It returns nil if so, and otherwise the API error for the client.
 	Precheck(ctx context.Context, p ConsentRequest) *kmsapi.Error
-	// Now returns the Region time in Unix milliseconds.
+	// Now returns the time on the Region's adjustable clock, in Unix milliseconds.
 	Now() int64
 	// Life returns the Region's recovery epoch, which starts at 1 and increases each time the
 	// Region loses part of its log.
 	Life() uint64
-	// Outlived starts recovery with a life (recovery epoch) greater than remembered, which is the
-	// life that a peer last saw for this Region.
+	// Outlived starts recovery from log loss, because a peer has seen this Region in a later life
+	// (recovery epoch) than its current one. remembered is that life; the new life will be greater.
 	Outlived(ctx context.Context, remembered uint64) error
 }
 
@@ -39,10 +39,10 @@ type Peer struct {
 	SigningKey []byte // Ed25519 public key
 }
 
-// ConsentOperation is the API operation for which a [ConsentRequest] is made.
+// ConsentOperation is the API operation that a [ConsentRequest] asks another Region to approve.
 type ConsentOperation string
 
-// Operations that need the consent of another Region.
+// Operations that the destination Region must approve.
 const (
 	PreReplicate     ConsentOperation = "ReplicateKey"
 	PreUpdatePrimary ConsentOperation = "UpdatePrimaryRegion"
@@ -62,8 +62,8 @@ type ConsentRequest struct {
 	Spec   string `cbor:"7,keyasint,omitempty"`
 	Usage  string `cbor:"8,keyasint,omitempty"`
 	Origin string `cbor:"9,keyasint,omitempty"`
-	// Arrived is set if the request was derived locally from a received key record. For a handoff,
-	// the Region then checks only the client's authorization, since package family checks the key
-	// state.
+	// Arrived is set if the local Region built the request from a key record that it received,
+	// instead of being asked in advance. For UpdatePrimaryRegion, the Region then checks only the
+	// client's authorization, since package family checks the key state.
 	Arrived bool `cbor:"-"`
 }

@@ -25,8 +25,8 @@ type Config struct {
 	ClusterID string
 	Peers     []Peer // the other Regions; an entry for the local Region is ignored
 	// Keys returns the public signing keys of any Region, including the local one, from the current
-	// cluster.json. The current key comes first, followed by lost keys that signed older records.
-	// If Keys is nil, the keys in Peers are used.
+	// cluster.json. The current key comes first, followed by former keys, which were lost but are
+	// still needed to verify older records. If Keys is nil, the keys in Peers are used.
 	Keys     func(region string) [][]byte
 	Region   Region
 	Ring     *keyring.Ring
@@ -105,7 +105,8 @@ func (r *Relay) start(term uint64) (err error) {
 	s.flushes = make(chan chan struct{})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	r.installSession(s)
-	// Serve can be slow, so it runs without r.mu, which the Region's apply path takes in Changed.
+	// Call Serve without holding r.mu: Serve can be slow, and applying log records needs r.mu (see
+	// Changed).
 	if s.stop, err = r.config.Bus.Serve(s.handle); err != nil {
 		s.cancel()
 		r.mu.Lock()
@@ -162,9 +163,9 @@ func (r *Relay) currentSession() *session {
 	return r.session
 }
 
-// Changed notifies the Relay that the given keys changed, in log records up to Region time at. Call
+// Changed notifies the Relay that the given keys changed, in log records timestamped up to at. Call
 // it once the changes are visible in [Region.View]. It does not wait for replication. A stopped
-// Relay only records the time, for lag profiles.
+// Relay only records the time, from which simulated replication delays are measured.
 func (r *Relay) Changed(at int64, refs ...keyengine.Ref) {
 	refs = slices.DeleteFunc(slices.Clone(refs), func(ref keyengine.Ref) bool { return !multiRegion(ref) })
 	if len(refs) == 0 {
@@ -177,7 +178,7 @@ func (r *Relay) Changed(at int64, refs ...keyengine.Ref) {
 	}
 }
 
-// noteChangeTimes records when keys changed, if the lag profile has any delays.
+// noteChangeTimes records when keys changed, if any simulated replication delays are configured.
 func (r *Relay) noteChangeTimes(at int64, refs []keyengine.Ref) {
 	profile := r.config.Settings.Current().Lag
 	if profile.Instant() {
@@ -192,8 +193,8 @@ func (r *Relay) noteChangeTimes(at int64, refs []keyengine.Ref) {
 	})
 }
 
-// TimeMoved notifies the Relay that Region time jumped forward, so that it sends delayed messages
-// that are now due.
+// TimeMoved notifies the Relay that the Region's adjustable clock jumped forward, so that it sends
+// delayed messages that are now due.
 func (r *Relay) TimeMoved() { r.settingsChanged() }
 
 // LevelRaised notifies the Relay that the Region's feature level increased, so that it informs its
@@ -221,9 +222,10 @@ func (r *Relay) Lag() (all []relay.Lag) {
 	return all
 }
 
-// Precheck asks Region dst to consent to p, and returns an API error only if dst denies or cannot
-// decode the request. After a one-second timeout or any other failure it returns nil, which is safe
-// because dst checks again when the key record arrives.
+// Precheck asks Region dst in advance whether it would create the replica or accept the primary
+// role described by p. It returns an API error only if dst denies or cannot decode the request.
+// After a one-second timeout or any other failure it returns nil, which is safe because dst checks
+// again when the key record arrives.
 func (r *Relay) Precheck(ctx context.Context, dst string, p ConsentRequest) *kmsapi.Error {
 	s := r.currentSession()
 	if s == nil || r.peers()[dst] == nil {

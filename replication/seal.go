@@ -70,10 +70,11 @@ func (r *Relay) binding(rec *family.Record, id family.MaterialID) keyring.Bindin
 	}
 }
 
-// errNoKey means that the peer has not yet announced a sealing key to this leader.
+// errNoKey means that the peer has not yet sent this leader its HPKE public key (sealing key) for
+// encrypting key material.
 var errNoKey = errors.New("the peer has not announced a sealing key yet")
 
-// seal unwraps the given key materials and encrypts them to Region dst's sealing key. It skips
+// seal unwraps the given key materials and encrypts them to Region dst's HPKE public key. It skips
 // materials that no longer exist, and returns nil if none remain.
 func (s *session) seal(dst string, rec *family.Record, version family.Version, ids []family.MaterialID) (*Sealed, error) {
 	if len(ids) == 0 {
@@ -120,7 +121,7 @@ func (r *Relay) box(sealer *keyring.Sealer, rec *family.Record, version family.V
 }
 
 // errCannotOpen means that received key material could not be decrypted, usually because the sender
-// used a sealing key that has since been rotated.
+// encrypted it to an HPKE key that this Region has since rotated.
 var errCannotOpen = errors.New("cannot decrypt key material with the local sealing key")
 
 // messageSecrets holds the key material from a received message, rewrapped under the local key
@@ -192,8 +193,9 @@ func (r *Relay) rewrap(out *messageSecrets, rec *family.Record, id family.Materi
 	return nil
 }
 
-// announcement returns the body of a probe, or probe response, for Region to. It includes the local
-// sealing key and, if both Regions support it, the signed log head. Feature level 1 is omitted.
+// announcement returns the body of a heartbeat (probe), or of its response, for Region to. It
+// includes the local HPKE public key and, if both Regions support it, a signed checkpoint of the
+// log. The feature level is omitted if it is 1.
 func (s *session) announcement(to string, p relay.Probe) (*KeyBody, error) {
 	b := &KeyBody{Nonce: newNonce(), LifeSeen: p.Seen}
 	if p.Level > 1 {
@@ -213,7 +215,8 @@ func (s *session) announcement(to string, p relay.Probe) (*KeyBody, error) {
 	return b, nil
 }
 
-// recordHead verifies the log head in a peer's probe and passes it to Config.Heard.
+// recordHead verifies the signed log checkpoint in a peer's heartbeat and passes it to the
+// Config.Heard callback.
 func (s *session) recordHead(src string, b *KeyBody) {
 	if b.Head == nil || s.config.Heard == nil {
 		return

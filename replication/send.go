@@ -13,7 +13,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// link caches a peer's announced sealing key and feature level for one session.
+// link caches the HPKE public key (sealing key) and feature level that a peer announced. It lasts
+// until the Relay stops.
 type link struct {
 	mu    sync.Mutex
 	key   sealingKey
@@ -21,9 +22,9 @@ type link struct {
 	level uint32 // highest feature level announced
 }
 
-// update stores a peer's announced sealing key. A key in a response is always fresh, because
-// responses are bound to requests. A key in a request could be a replay, so it is ignored if it is
-// older than the stored one.
+// update stores the HPKE public key that a peer announced. A key in a response is always fresh,
+// because responses are bound to requests. A key in a request could be a replay, so it is ignored
+// if it is older than the stored one.
 func (l *link) update(b *KeyBody, life uint64, inResponse bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,8 +59,8 @@ func (s *session) outcome(m *relay.Message, a *relay.Answer, err error) relay.Ev
 	return a
 }
 
-// roundTrip sends m and returns the response. If the peer cannot decrypt the key material, it
-// responds with its current sealing key, and roundTrip retries once.
+// roundTrip sends m and returns the response. If the peer cannot decrypt the key material, the peer
+// returns its current HPKE public key, and roundTrip retries once with that key.
 func (s *session) roundTrip(ctx context.Context, m *relay.Message) (*relay.Answer, error) {
 	if m.Body == (relay.Compare{}) {
 		return s.compare(ctx, m.To)
@@ -122,8 +123,8 @@ func (s *session) level(to string) (level uint32) {
 	return level
 }
 
-// handleResponse converts a peer's response for the state machine, and stores any sealing key or
-// log head in it.
+// handleResponse converts a peer's response for the replication state machine, and stores any HPKE
+// public key or signed log checkpoint that the response carries.
 func (s *session) handleResponse(ctx context.Context, kind Kind, a *AnswerBody, e *Envelope) (*relay.Answer, error) {
 	out := &relay.Answer{
 		Life: e.SrcLife, Reason: a.Reason, Version: a.Version, Inc: a.Inc, SV: a.SV, Lacks: a.Lacks, Held: a.Held, Lives: a.Lives,

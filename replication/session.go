@@ -146,8 +146,9 @@ func (s *session) dispatch(work *relay.Work) {
 	}
 }
 
-// startRecovery starts a new life (recovery epoch) after a peer reported a later one than the local
-// Region's, which proves that this Region was restored from an old state.
+// startRecovery starts recovery from log loss, in a new life (recovery epoch). It is called when a
+// peer has seen this Region in a later life than its current one, which proves that this Region was
+// restored from an old state.
 func (s *session) startRecovery(remembered uint64) {
 	s.log.Error("this Region has lost part of its log: a peer knows a later life (recovery epoch) of it; starting recovery", "remembered", remembered)
 	ctx, cancel := context.WithTimeout(s.ctx, proposeTimeout)

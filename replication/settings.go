@@ -87,8 +87,8 @@ func (s *LiveSettings) Pauses(a, b string) bool {
 	return s.settings.Pauses(a, b)
 }
 
-// HandoffTimeout returns the timeout for a primary handoff: usual, extended as needed for the
-// active lag profile.
+// HandoffTimeout returns the timeout for moving a key's primary to another Region: the default,
+// usual, extended as needed to allow for the configured replication delays.
 func (s *LiveSettings) HandoffTimeout(usual time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

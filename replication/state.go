@@ -35,8 +35,8 @@ func (s *state) Life(of string) uint64 {
 // Levels implements relay.State.
 func (s *state) Levels(of string) (own, other uint32) { return s.Level(), s.PeerLevel(of) }
 
-// Refusal implements relay.State. It never declines, because authorization may block;
-// session.submit does it when the record is proposed.
+// Refusal implements relay.State. It never declines a key record, because the authorization check
+// may block. session.submit makes that check instead, when it proposes the record to the log.
 func (s *state) Refusal(*family.Record) (reason string, later bool) { return "", false }
 
 // Now implements relay.State.

@@ -52,9 +52,9 @@ const (
 	// AES256GCM encrypts with AES-256-GCM under a per-message key derived from the key material and
 	// the salt.
 	AES256GCM Algorithm = 1
-	// Stored means that a custom key store's key manager produced Blob.Sealed. If the Region first
-	// encrypted the data with AES256GCM (double encryption), the salt and IV belong to that inner
-	// layer. Otherwise they are zero.
+	// Stored marks a blob whose Sealed bytes were encrypted by a custom key store (CloudHSM or an
+	// external key store). If the Region first encrypted the data with AES256GCM (double
+	// encryption), the salt and IV belong to that inner layer. Otherwise they are zero.
 	Stored Algorithm = 2
 )
 

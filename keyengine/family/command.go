@@ -25,10 +25,10 @@ type Command interface{ command() }
 // Client commands, which correspond to KMS API operations. Decide may reject them with a
 // [*Rejection].
 type (
-	// Create creates a key whose only member, and primary, is in the local Region. Decide fills in
-	// Record's Version, Primary, Writer, Members, Materials and Current; the caller sets the rest.
-	// Material is zero for origin EXTERNAL, which starts in PendingImport, and for keys stored in
-	// an HSM.
+	// Create creates a key that exists only in the local Region, which is its primary. Decide fills
+	// in Record's Version, Primary, Writer, Members, Materials and Current; the caller sets the
+	// rest. Material is zero for origin EXTERNAL, which starts in PendingImport, and for keys
+	// stored in an HSM.
 	Create struct {
 		Record   Record
 		Material MaterialID
@@ -79,12 +79,14 @@ type (
 // Protocol commands, which deliver replication messages and the passage of time. Decide never
 // rejects them: a stale or duplicate message produces no events.
 type (
-	// ReceiveRecord delivers a key record sent by Region From; an empty From means the primary.
-	// Carried lists the key material that came with the record and was decrypted successfully.
+	// ReceiveRecord delivers a multi-Region key's shared state (key record) sent by Region From; an
+	// empty From means the primary. Carried lists the key material that came with the record and
+	// was decrypted successfully.
 	//
 	// A non-empty Refuse is the local Region's reason to decline what the record requests, such as
 	// missing permission, an exhausted quota or an invalid policy. It matters only if the record
-	// would create a replica here, or proposes a handoff that this Region has not yet consented to.
+	// would create a replica here, or asks this Region to become the primary and it has not yet
+	// agreed.
 	ReceiveRecord struct {
 		From         string
 		Record       Record
@@ -93,24 +95,27 @@ type (
 		Carried      []MaterialID
 		Refuse       string
 	}
-	// ReceiveStatus delivers a member's status report to the primary. Carried lists the key
-	// material that came with the report.
+	// ReceiveStatus delivers a replica's report of its own state to the primary. Carried lists the
+	// key material that came with the report.
 	ReceiveStatus struct {
 		Status  Status
 		Carried []MaterialID
 	}
-	// FinishCreate is the second step of replica creation. It stores Materials, which Region From
-	// sent with a record of version Of, and completes the replica if no key material is missing.
+	// FinishCreate is the second step of replica creation. It stores the key material in Materials
+	// and completes the replica if none is missing. From is the Region that sent the material, and
+	// Of is the version of the key record that came with it.
 	FinishCreate struct {
 		From      string
 		Of        Version
 		Materials []MaterialID
 	}
-	// Hear delivers Region From's response to a recovery query (rule R13). Version is the version
-	// of From's key record, or zero if it has none, and Held lists key material that From has.
+	// Hear delivers Region From's response to a query that the local Region sent after losing part
+	// of its log (rule R13). Version is the version of From's key record, or zero if it has none,
+	// and Held lists key material that From has.
 	//
-	// Life is the local Region's life (recovery epoch) when it sent the query. Lives are the lives
-	// that From knew when it responded; From rejects messages of earlier lives from then on.
+	// Life is the local Region's life (recovery epoch) when it sent the query. Lives holds the life
+	// that From knew for each Region when it responded; from then on, From rejects messages sent in
+	// earlier lives.
 	Hear struct {
 		From    string
 		Life    uint64
@@ -126,9 +131,9 @@ type (
 
 // Operator commands, used after the loss of a Region.
 type (
-	// FenceLost declares a Region permanently lost, so that the primary stops waiting for its
-	// member. On a key that is suspended for recovery, it only stops the wait for that Region's
-	// response.
+	// FenceLost declares a Region permanently lost, so that the primary stops waiting for the
+	// replica there. If the key is suspended while the local Region recovers from log loss, the
+	// command only stops the wait for the lost Region's response.
 	FenceLost struct{ Region string }
 	// ForcePromote makes the local replica the primary without the old primary's consent.
 	ForcePromote struct{}

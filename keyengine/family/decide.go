@@ -86,8 +86,9 @@ func (d *decision) dispatch(c Command) error {
 	return nil
 }
 
-// haltedError returns the result of any command on a halted key (rule R14): protocol commands are
-// ignored, and client and operator commands are rejected.
+// haltedError returns the result of a command on a key that was halted after an invariant violation
+// (rule R14): nil for replication messages and ticks, which are ignored, and a rejection for client
+// and operator commands.
 func haltedError(c Command) error {
 	switch c.(type) {
 	case ReceiveRecord, ReceiveStatus, FinishCreate, Hear, Tick:
@@ -96,11 +97,12 @@ func haltedError(c Command) error {
 	return &Rejection{Cause: StateHalted}
 }
 
-// advanceStatus increments the status version (SV) if the decision changed the member's status. The
-// primary orders reports by SV (rule R12), so two different statuses must never share one.
+// advanceStatus increments the status version (SV) if the command changed the status that this
+// replica reports to the primary. The primary orders reports by SV (rule R12), so two different
+// reports must never share one.
 //
-// A primary sends no status and does not count its changes. SV is therefore always incremented when
-// a primary becomes a replica.
+// A primary sends no reports, so its SV does not track its changes. SV is therefore always
+// incremented when a primary becomes a replica.
 func (d *decision) advanceStatus(before *MemberState) {
 	if d.local.Shared.Primary == d.env.Region || d.local.Shared.Version.IsZero() {
 		return
@@ -124,8 +126,8 @@ func sameStatus(a, b *MemberState) bool {
 // receiver may be nil.
 func (l *MemberState) Live() bool { return l != nil && l.State != None && l.State != Deleted }
 
-// IsPrimary reports whether region, whose state of the key is l, may write the key record now. A
-// primary that is suspended for recovery may not.
+// IsPrimary reports whether region is the key's primary and may write the key record now; l is that
+// Region's state of the key. A primary may not write while it recovers from log loss.
 func IsPrimary(region string, l *MemberState) bool {
 	return l.Live() && !l.Suspended && l.Shared.Primary == region
 }
@@ -141,5 +143,6 @@ func (d *decision) nextRecord() Record {
 	return r
 }
 
-// alarm halts the key after an invariant violation (rule R14).
+// alarm blocks further changes to the key (halts it) after a protocol invariant was violated (rule
+// R14).
 func (d *decision) alarm(reason string) { d.emit(AlarmRaised{Reason: reason}) }

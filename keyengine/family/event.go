@@ -9,30 +9,32 @@ type Event interface{ written() (Record, bool) }
 // Events that only the primary emits. Each one except StatusReceived writes a new version of the
 // key record.
 type (
-	// FamilyCreated creates a key with the local Region as its primary and only member.
+	// FamilyCreated creates a key that exists only in the local Region, which is its primary.
 	FamilyCreated struct {
 		Record Record `cbor:"1,keyasint"`
 		State  State  `cbor:"2,keyasint"` // Enabled, or PendingImport for origin EXTERNAL
 	}
-	// ReplicaAdded adds a member to the key record. Region creates the replica on receiving the
-	// record.
+	// ReplicaAdded adds a replica to the key record. The named Region creates the replica when it
+	// receives the record.
 	ReplicaAdded struct {
 		Record Record `cbor:"1,keyasint"`
 		Region string `cbor:"2,keyasint"`
 	}
-	// ReplicaReported records that Region has confirmed its replica. It drops a new member's
-	// creation parameters (Init), or readmits a fenced member (rule R16).
+	// ReplicaReported records that Region has confirmed that its replica exists. For a new replica,
+	// the key record drops the creation parameters (Init). A replica that an operator had declared
+	// lost (fenced) is listed again (rule R16).
 	ReplicaReported struct {
 		Record Record `cbor:"1,keyasint"`
 		Region string `cbor:"2,keyasint"`
 	}
-	// MemberGone marks a member as permanently deleted, or as never created.
+	// MemberGone marks a replica in the key record as permanently deleted, or as never created.
 	MemberGone struct {
 		Record Record `cbor:"1,keyasint"`
 		Region string `cbor:"2,keyasint"`
 		Reason string `cbor:"3,keyasint,omitempty"` // why the Region declined to create the replica, if it did
 	}
-	// MemberFenced marks a member as gone because an operator declared its Region lost.
+	// MemberFenced marks a replica in the key record as gone because an operator declared its
+	// Region lost.
 	MemberFenced struct {
 		Record Record `cbor:"1,keyasint"`
 		Region string `cbor:"2,keyasint"`
@@ -43,8 +45,8 @@ type (
 		Record Record `cbor:"1,keyasint"`
 		At     int64  `cbor:"2,keyasint"`
 	}
-	// HandoffAborted withdraws a proposed handoff because the target declined, timed out, was
-	// deleted or was fenced.
+	// HandoffAborted withdraws a proposal to move the primary role, because the target replica
+	// declined, timed out, was deleted or was declared lost.
 	HandoffAborted struct {
 		Record Record `cbor:"1,keyasint"`
 		Reason string `cbor:"2,keyasint,omitempty"`
@@ -59,8 +61,9 @@ type (
 	PrimaryTaken struct {
 		Record Record `cbor:"1,keyasint"`
 	}
-	// PrimaryForced makes the local key the primary without a handoff, in a new generation. It
-	// follows ForcePromote, or a fenced member's discovery that all other members were deleted.
+	// PrimaryForced makes the local key the primary without the old primary's agreement, and starts
+	// a new generation of record versions. It is emitted for ForcePromote, and when a key that was
+	// declared lost (fenced) finds that all its related keys were deleted.
 	PrimaryForced struct {
 		Record      Record      `cbor:"1,keyasint"`
 		Certificate Certificate `cbor:"2,keyasint"`
@@ -77,8 +80,8 @@ type (
 	RotationSet struct {
 		Record Record `cbor:"1,keyasint"`
 	}
-	// MaterialSalvaged adds to the key record key material that a member held but the record did
-	// not list (rule R11).
+	// MaterialSalvaged adds key material to the key record so that it is not lost: some Region held
+	// the material, but the record did not list it (rule R11).
 	MaterialSalvaged struct {
 		Record    Record       `cbor:"1,keyasint"`
 		Materials []MaterialID `cbor:"2,keyasint"` // sorted; the primary now holds these materials
@@ -93,17 +96,16 @@ type (
 		Record Record `cbor:"1,keyasint"`
 	}
 	// PrimaryResumed is a primary's first write after its Region recovered from log loss. It starts
-	// a new generation (rule R13).
+	// a new generation of record versions, so that no lost version is reused (rule R13).
 	PrimaryResumed struct {
 		Record      Record      `cbor:"1,keyasint"`
 		Certificate Certificate `cbor:"2,keyasint"`
 	}
-	// FamilyEnded writes the final key record when the primary, the last remaining member, is
-	// deleted.
+	// FamilyEnded writes the final key record when the primary is deleted and no replicas remain.
 	FamilyEnded struct {
 		Record Record `cbor:"1,keyasint"`
 	}
-	// StatusReceived replaces the primary's copy of a member's status.
+	// StatusReceived stores a replica's latest status report at the primary.
 	StatusReceived struct {
 		Status Status `cbor:"1,keyasint"`
 	}
@@ -124,8 +126,8 @@ type (
 		Certificates []Certificate `cbor:"3,keyasint,omitempty"`
 		Inc          Version       `cbor:"4,keyasint"`
 	}
-	// ReplicaRefused declines to create a replica. It leaves a tombstone, whose status informs the
-	// primary.
+	// ReplicaRefused records that the local Region declined to create a replica. It leaves a
+	// tombstone, which is reported to the primary.
 	ReplicaRefused struct {
 		Record       Record        `cbor:"1,keyasint"`
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
@@ -142,12 +144,13 @@ type (
 	MaterialImported struct {
 		Materials []MaterialID `cbor:"1,keyasint"` // sorted
 	}
-	// Frozen records a replica's consent to a handoff. The replica enters Updating, which blocks
-	// disabling and deletion until the handoff ends (rule R4).
+	// Frozen records that the local replica agreed to become the primary. The replica enters
+	// Updating, which blocks disabling and deletion until the handoff ends (rule R4).
 	Frozen struct {
 		Attempt uint32 `cbor:"1,keyasint"`
 	}
-	// Thawed ends the Updating state, at a handoff's target or at the old primary.
+	// Thawed ends the Updating state that a move of the primary role caused, in either the target
+	// Region or the old primary's.
 	Thawed struct{}
 	// HandoffRefused records that the local replica declines a handoff attempt.
 	HandoffRefused struct {
@@ -175,7 +178,7 @@ type (
 	KeyDeleted struct{}
 	// Orphaned deletes the local key because a newer key record excludes it, or because the Region
 	// declined to re-create it. Unlike KeyDeleted, it keeps the key material, which may be the last
-	// copy, until the primary has salvaged it (rule R11).
+	// copy, until the primary has added that material to the key record (rule R11).
 	Orphaned struct {
 		Record       Record        `cbor:"1,keyasint"`
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
@@ -183,9 +186,10 @@ type (
 		Inc          Version       `cbor:"4,keyasint"`
 		Reason       string        `cbor:"5,keyasint,omitempty"` // why the Region declined to re-create the replica, if it did
 	}
-	// Returned accepts a key record written after an operator fenced this member or promoted
-	// another in its place. The member continues as a replica and keeps its key state and other
-	// Region-specific properties (rule R16).
+	// Returned records that the local key rejoins its multi-Region key after an operator declared
+	// its Region lost or forcibly promoted another Region in its place. It accepts the newer key
+	// record and continues as a replica, keeping its key state and other Region-specific properties
+	// (rule R16).
 	Returned struct {
 		Record       Record        `cbor:"1,keyasint"`
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
@@ -193,9 +197,11 @@ type (
 		Inc          Version       `cbor:"4,keyasint"`
 		Overruled    Version       `cbor:"5,keyasint"` // version of the superseded record, if this Region wrote it
 	}
-	// OrphanReleased erases the key material that a deleted member was keeping for salvage.
+	// OrphanReleased erases the key material that a deleted key had kept in case it was the last
+	// copy.
 	OrphanReleased struct{}
-	// StatusAdvanced assigns a new status version (SV) after the member's status changed.
+	// StatusAdvanced assigns a new version number (SV) to the status that the local replica reports
+	// to the primary, because that status changed.
 	StatusAdvanced struct {
 		SV uint64 `cbor:"1,keyasint"`
 	}
@@ -216,15 +222,15 @@ type (
 	FamilySuspended struct {
 		Awaits []string `cbor:"1,keyasint,omitempty"` // the Regions that must respond, sorted
 	}
-	// PeerHeard ends recovery's wait for one Region, which either has nothing that the local Region
-	// lacks or was declared lost.
+	// PeerHeard records that log-loss recovery no longer waits for one Region, because that Region
+	// has no data that the local Region lacks or was declared lost.
 	PeerHeard struct {
 		Region string `cbor:"1,keyasint"`
 		Lost   bool   `cbor:"2,keyasint,omitempty"` // an operator declared the Region lost
 		Known  uint64 `cbor:"3,keyasint,omitempty"` // total recoveries of other Regions known at the time
 	}
-	// FamilyResumed ends recovery without writing the key record. A primary emits [PrimaryResumed]
-	// instead.
+	// FamilyResumed ends a key's suspension after recovery from log loss, without writing the key
+	// record. A primary emits [PrimaryResumed] instead.
 	FamilyResumed struct{}
 	// AlarmRaised halts management of the key because a protocol invariant was violated (rule R14).
 	AlarmRaised struct {

@@ -122,7 +122,7 @@ func applyPeerHeard(l *MemberState, e PeerHeard) {
 func clearRecovery(l *MemberState) { l.Suspended, l.Awaits, l.Lost, l.Known = false, nil, nil, 0 }
 
 // replaceRecord stores a received key record. If the record names another Region as primary, it
-// also discards the member statuses and handoff timer, which only a primary uses.
+// also discards the replicas' status reports and the handoff timer, which only a primary uses.
 func replaceRecord(region string, l *MemberState, r Record, signature []byte, certificates []Certificate) {
 	if r.Primary != region {
 		l.View, l.HandoffAt = nil, 0
@@ -131,9 +131,9 @@ func replaceRecord(region string, l *MemberState, r Record, signature []byte, ce
 	l.Certificates = withCertificates(l.Certificates, certificates)
 }
 
-// resetMember sets the key state and clears the fields that belong to one incarnation of a member,
-// when the member is created or deleted. The key record, the held key material and the status
-// version are kept.
+// resetMember sets the key state when the local key is created or deleted, and clears the fields
+// that must not carry over to a re-created replica. The key record, the held key material and the
+// status version are kept.
 func resetMember(l *MemberState, state State) {
 	l.State, l.Updating, l.Complete, l.Orphan = state, false, false, false
 	l.Ready, l.Refused, l.Reason = 0, 0, ""

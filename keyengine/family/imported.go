@@ -7,8 +7,9 @@ import (
 
 // This file implements imported key material (origin EXTERNAL, rule R15). The key record lists the
 // materials, as for any key, but the bytes are never replicated. Clients import the same bytes into
-// each Region, each copy has its own expiry, and a member is unusable while it lacks a non-pending
-// material. New material must be imported into the primary first.
+// each Region, and each copy has its own expiry. A Region cannot use the key until it has every
+// material except one that is pending rotation. New material must be imported into the primary
+// first.
 
 // Origins of key material, spelled as in the KMS API.
 const (
@@ -50,8 +51,9 @@ func holdsPermanent(held []MaterialID, r *Record) bool {
 	return !r.Current.IsZero()
 }
 
-// HeldByAllMembers reports whether every member that is not gone has reported holding key material
-// id. It returns false unless region is the primary, which alone receives those reports.
+// HeldByAllMembers reports whether every Region of the key, except deleted or lost replicas, has
+// reported holding key material id. It returns false unless region is the primary, which alone
+// receives those reports.
 func HeldByAllMembers(region string, l *MemberState, id MaterialID) bool {
 	d := decision{env: Env{Region: region}, local: *l}
 	return l.Shared.Primary == region && d.allHold(id)
@@ -134,8 +136,9 @@ func (d *decision) addMaterial(id MaterialID) error {
 	return nil
 }
 
-// deleteMaterial erases imported key material in the local Region. Deleting the pending material at
-// the primary also removes it from the key record, so every member erases it.
+// deleteMaterial erases imported key material in the local Region. If the primary deletes the
+// material that is pending rotation, it also removes it from the key record, so every replica
+// erases it too.
 func (d *decision) deleteMaterial(id MaterialID) error {
 	if err := firstError(d.local.Allows("DeleteImportedKeyMaterial"), d.mustBeExternal()); err != nil {
 		return err
@@ -218,7 +221,7 @@ func (d *decision) eraseUnlisted() {
 	}
 }
 
-// rotateImported makes the pending imported material current. Every member must have reported
+// rotateImported makes the pending imported material current. Every replica must have reported
 // importing it, so that each can decrypt new ciphertexts.
 func (d *decision) rotateImported() error {
 	switch id := d.local.Shared.Pending; {

@@ -77,8 +77,8 @@ func (d *decision) scheduleDeletion(windowDays uint16) error {
 	return nil
 }
 
-// othersLive reports whether the key record lists another member that is not gone. A replica that
-// is pending deletion still counts, because its deletion can be cancelled (rule R8).
+// othersLive reports whether the key still exists in another Region, according to the key record. A
+// replica that is pending deletion still counts, because its deletion can be cancelled (rule R8).
 func (d *decision) othersLive() bool {
 	return slices.ContainsFunc(d.local.Shared.Members, func(m Member) bool { return m.Region != d.env.Region && !m.Gone })
 }
@@ -107,8 +107,8 @@ func (d *decision) tick() {
 	d.expire()
 }
 
-// endFamily writes the final key record before the primary is deleted. The record informs orphans
-// that no member is left to salvage their key material.
+// endFamily writes the final key record before the primary is deleted. The record informs deleted
+// replicas that still keep key material (orphans) that no Region needs it any more.
 func (d *decision) endFamily() {
 	r := d.nextRecord()
 	r.Handoff, r.Ended = nil, true

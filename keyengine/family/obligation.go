@@ -3,7 +3,7 @@ package family
 // This file derives pending replication from a key's state. There is no outbox, so a lost message
 // or a leader change cannot lose an update.
 
-// MessageKind is the kind of message that an [Obligation] requires.
+// MessageKind is the kind of replication message that a Region must send; see [Obligation].
 type MessageKind uint8
 
 // Message kinds.
@@ -20,11 +20,12 @@ type Obligation struct {
 	What MessageKind
 }
 
-// Obligations returns the messages that region must send for the key whose state is l. An
-// obligation ends only when the state changes, typically on a response from its destination.
+// Obligations returns the replication messages that region must keep sending for the key whose
+// state is l. Each stays pending until the state changes, typically on a response from its
+// destination.
 //
-// Ordinary status changes are not included, because a replica's state does not record which status
-// the primary has acknowledged. The relay tracks that in memory; see [SendsStatusTo].
+// A replica's routine status reports are not included, because its state does not record which
+// report the primary has acknowledged. Package relay tracks that in memory; see [SendsStatusTo].
 func Obligations(region string, l *MemberState) []Obligation {
 	if l == nil || l.Shared.Version.IsZero() || l.Halted != "" {
 		return nil
@@ -47,8 +48,8 @@ func Obligations(region string, l *MemberState) []Obligation {
 	return out
 }
 
-// recoveryQueries returns one query for each Region that a suspended member is waiting for. The
-// member has no other obligations, because its state may be stale.
+// recoveryQueries returns one query for each Region whose response the key needs to recover from
+// log loss. A recovering key sends nothing else, because its state may be stale.
 func recoveryQueries(l *MemberState) []Obligation {
 	var out []Obligation
 	for _, region := range l.Awaits {
@@ -57,9 +58,9 @@ func recoveryQueries(l *MemberState) []Obligation {
 	return out
 }
 
-// RecoveryMaterials returns the key material to include in the response to a recovery query from
-// Region requester: the materials in lacks that l both holds and lists in its record. It returns
-// nil for imported material, and if requester is not a current member.
+// RecoveryMaterials returns the key material to send to Region requester, which is recovering from
+// log loss: the materials in lacks that the local Region holds and its key record lists. It returns
+// nil for imported material, and if the record lists no primary or replica in requester.
 func RecoveryMaterials(requester string, l *MemberState, lacks []MaterialID) []MaterialID {
 	m := l.Shared.member(requester)
 	if l.Shared.External() || m == nil || m.Gone || !l.Live() && !l.Orphan {
@@ -74,9 +75,10 @@ func RecoveryMaterials(requester string, l *MemberState, lacks []MaterialID) []M
 	return out
 }
 
-// needsRecord reports whether the primary must send its key record to member m, because m's last
-// status shows an older record or missing key material. A fenced member is sent the record until it
-// reports its deletion, so that it learns of the fencing if its Region comes back.
+// needsRecord reports whether the primary must send its key record to replica m, because m's last
+// status report shows an older record or missing key material. A replica that an operator declared
+// lost (fenced) is sent the record until it reports its deletion, so that it learns of the
+// declaration if its Region comes back.
 func needsRecord(l *MemberState, m *Member) bool {
 	s := l.status(m.Region)
 	if m.Gone {
@@ -86,22 +88,24 @@ func needsRecord(l *MemberState, m *Member) bool {
 		!holdsAll(s.Held, l.Shared.Materials) && !l.Shared.External()
 }
 
-// memberObligations returns the obligations of a member that is not the primary. Every member that
-// holds a handoff offer (rule R5) forwards it to the new primary, because the old primary may fail
-// before delivering it.
+// memberObligations returns the messages that a Region other than the primary must send. Any Region
+// that has the record offering the primary role to a new Region (rule R5) forwards it there,
+// because the old primary may fail before delivering it.
 func memberObligations(region string, l *MemberState) []Obligation {
 	var out []Obligation
 	if l.Shared.Writer != l.Shared.Primary {
 		out = append(out, Obligation{To: l.Shared.Primary, What: SendRecord})
 	}
-	// Request salvage of unlisted key material (rule R11), or readmission (rule R16).
+	// Report to the primary if it must add key material held here to the record (rule R11), or list
+	// this replica again (rule R16).
 	if !listsAll(l.Shared.Materials, l.Held) || l.Live() && !l.Shared.Lists(region, l.Inc) {
 		out = append(out, Obligation{To: l.Shared.Primary, What: SendStatus})
 	}
 	return out
 }
 
-// StatusOf returns the status that region reports to the primary for the key whose state is l.
+// StatusOf returns the status report that region sends to the primary, given its state l of the
+// key.
 func StatusOf(region string, l *MemberState) Status {
 	return Status{
 		From: region, Inc: l.Inc, SV: l.SV, State: l.State, Complete: l.Complete,
@@ -109,8 +113,9 @@ func StatusOf(region string, l *MemberState) Status {
 	}
 }
 
-// SendsStatusTo returns the primary Region to which region reports its status. It returns "" if
-// region is the primary, or if the key is unknown, halted or waiting for recovery responses.
+// SendsStatusTo returns the primary Region to which region sends its status reports. It returns ""
+// if region is the primary, or if the key is unknown, halted by an invariant violation, or waiting
+// for other Regions' responses after log loss.
 func SendsStatusTo(region string, l *MemberState) string {
 	if l == nil || l.Shared.Version.IsZero() || l.Shared.Primary == region || l.Halted != "" || len(l.Awaits) > 0 {
 		return ""
@@ -118,9 +123,10 @@ func SendsStatusTo(region string, l *MemberState) string {
 	return l.Shared.Primary
 }
 
-// MaterialsToSend returns the key material to include in the message for obligation o. A record
-// carries the material that the destination has not reported holding. A status carries held
-// material that the record does not list, for salvage. Imported material is never sent.
+// MaterialsToSend returns the key material to attach to the pending message o. A key record carries
+// the material that the destination has not reported holding. A status report carries locally held
+// material that the record does not list, so that the primary can add it. Imported material is
+// never sent.
 func MaterialsToSend(region string, l *MemberState, o Obligation) []MaterialID {
 	if l.Shared.External() {
 		return nil
@@ -150,7 +156,8 @@ func MaterialsToSend(region string, l *MemberState, o Obligation) []MaterialID {
 
 // SenderIsStale reports whether a message shows that its sender has an older key record than l, in
 // which case the response must include l's record. Pass the version of a received record, or the
-// Applied field of a received status. It returns false for a halted key.
+// Applied field of a received status report. It returns false if the key was halted by an invariant
+// violation.
 func SenderIsStale(l *MemberState, received Version) bool {
 	return l != nil && received.Less(l.Shared.Version) && l.Halted == ""
 }

@@ -1,10 +1,11 @@
 package family
 
 // This file implements the operator commands for Region loss. They lose no key material even if the
-// "lost" Region is still running, because its material is salvaged later (rule R11).
+// "lost" Region is still running, because the primary later adds that Region's material to the key
+// record (rule R11).
 
-// fenceLost marks the member in a lost Region as gone, so that rotation and deletion stop waiting
-// for it. It also aborts a pending handoff to that Region.
+// fenceLost marks the replica in a lost Region as gone, so that rotation and deletion stop waiting
+// for it. It also aborts a pending move of the primary role to that Region.
 func (d *decision) fenceLost(lost string) error {
 	if err := firstError(d.local.mustExist(), d.mustBeMulti(), d.mustBePrimary()); err != nil {
 		return err
@@ -31,9 +32,10 @@ func fence(members []Member, m Member) []Member {
 	return withMember(members, m)
 }
 
-// forcePromote makes the local replica the primary in a new generation. Key material that the
-// record lists but this Region never received is dropped from the record. Either nothing was
-// encrypted with it, or a member that holds it will report it for salvage (rule R11).
+// forcePromote makes the local replica the primary without the old primary's agreement. Key
+// material that the record lists but this Region never received is dropped from the record. That is
+// safe: either nothing was encrypted with it, or a Region that holds it will report it and have it
+// added back (rule R11).
 func (d *decision) forcePromote() error {
 	if err := firstError(d.local.Allows("ForcePromote"), d.mustBeMulti()); err != nil {
 		return err
@@ -48,9 +50,9 @@ func (d *decision) forcePromote() error {
 	return nil
 }
 
-// promote makes the local member the primary in a new generation, which outranks all later writes
-// in the old one. It fences the old primary and lists the local member as live, even if the
-// previous record had fenced it.
+// promote makes the local key the primary and starts a new generation of record versions, which
+// outranks anything that the old primary may still write. It marks the old primary as lost (fenced)
+// and lists the local key as live, even if the previous record had marked it as lost.
 func (d *decision) promote() {
 	r := d.nextRecord()
 	r.Version = d.nextGeneration(r.Version)

@@ -1,7 +1,7 @@
 package family
 
-// This file implements the primary's commands that write the key record, and the steps that member
-// status reports unblock.
+// This file implements the primary's commands that write the key record, and the steps that wait
+// for the replicas' status reports.
 
 // mustBeMulti rejects a single-Region key. Callers check the key state first, so that a state error
 // takes precedence over this one and mustBePrimary's.
@@ -68,8 +68,9 @@ func (d *decision) updatePrimary(c *UpdatePrimary) error {
 	if m == nil || m.Gone {
 		return reject(NoReplica)
 	}
-	// A new primary has no statuses yet. Init is set until a replica first reports to any primary, so
-	// without it the replica's state is merely unknown, and the target decides (rule R4).
+	// A new primary may have no status report from the target yet. If Init is still set, the
+	// replica has never reported to any primary and counts as Creating. Otherwise its state is
+	// unknown, so the handoff proceeds and the target checks its own state (rule R4).
 	switch s := d.local.status(to); {
 	case s != nil && s.Inc == m.Inc:
 		if s.State != Enabled {
@@ -94,9 +95,9 @@ func (d *decision) abortHandoff(reason string) {
 	d.emit(HandoffAborted{Record: r, Reason: reason})
 }
 
-// relinquish gives up the primary role and offers it to the handoff's target in one write (rule
-// R5). The target must have consented to this attempt. No Region can write the key record until the
-// offer arrives, so two Regions never write at once.
+// relinquish gives up the primary role and offers it to the target replica in one write (rule R5).
+// The target must already have agreed to this handoff attempt. No Region can write the key record
+// until the offer arrives, so two Regions never write at once.
 func (d *decision) relinquish() {
 	r := d.nextRecord()
 	r.Version.Epoch, r.Version.Seq = r.Version.Epoch+1, 0
@@ -104,8 +105,8 @@ func (d *decision) relinquish() {
 	d.emit(PrimaryRelinquished{Record: r, Certificate: newCertificate(r, d.env.Region)})
 }
 
-// newCertificate returns an unsigned certificate stating that Region from started the epoch of
-// record r. The replication layer signs it when sending.
+// newCertificate returns an unsigned certificate stating that Region from gave the primary role to
+// r.Primary, for the epoch in r's version. The replication layer signs it when sending.
 func newCertificate(r Record, from string) Certificate {
 	v := r.Version
 	return Certificate{Gen: v.Gen, GenBy: v.GenBy, Epoch: v.Epoch, From: from, To: r.Primary}
@@ -165,9 +166,9 @@ func (d *decision) mustNotBeHandingOff() error {
 	return nil
 }
 
-// progress takes the steps that member status reports have unblocked at the primary: activating a
-// rotation (rule R7), starting the deletion waiting period (R9), and committing or aborting a
-// handoff (R5, R6).
+// progress runs at the primary and takes the steps that were waiting for the replicas' status
+// reports: activating a rotation (rule R7), starting the deletion waiting period (R9), and
+// committing or aborting a move of the primary role (R5, R6).
 func (d *decision) progress() {
 	if !d.isPrimary() {
 		return
@@ -184,9 +185,10 @@ func (d *decision) progress() {
 	}
 }
 
-// allHold reports whether every member that is not gone holds key material id, including members
-// still in Creating. Rotation waits for this (rule R7), so that every member can decrypt any
-// ciphertext. Reports from an earlier incarnation of a member do not count.
+// allHold reports whether every Region of the key holds key material id, including replicas still
+// in Creating but not deleted or lost ones. Rotation waits for this (rule R7), so that every Region
+// can decrypt any ciphertext. Reports sent before a replica was deleted and re-created do not
+// count.
 func (d *decision) allHold(id MaterialID) bool {
 	if !has(d.local.Held, id) {
 		return false
@@ -219,10 +221,11 @@ func (d *decision) activate() {
 	d.emit(RotationActivated{Record: r})
 }
 
-// checkHandoffResponse commits or aborts handoff h according to the target's latest status. Only a
-// response to this attempt, from the target's current incarnation, counts.
+// checkHandoffResponse commits or aborts h, a proposed move of the primary role, according to the
+// target replica's latest status report. The report counts only if it responds to this attempt and
+// the replica has not been re-created since.
 //
-// The target must hold all key material, because as primary it has to supply the other members.
+// The target must hold all key material, because as primary it has to supply the other replicas.
 // Imported material is never replicated, so the target of an EXTERNAL key only has to be usable.
 func (d *decision) checkHandoffResponse(h *Handoff) {
 	m, s := d.local.Shared.member(h.To), d.local.status(h.To)

@@ -1,6 +1,6 @@
 package family
 
-// This file handles the key records and statuses that arrive from other Regions.
+// This file handles the key records and replica status reports that arrive from other Regions.
 
 // receiveRecord applies a key record only if it is newer than the local one (rule R1), so that
 // duplicated and reordered messages never move the state backwards. A record that is not newer may
@@ -19,8 +19,9 @@ func (d *decision) receiveRecord(c *ReceiveRecord) {
 		return
 	}
 	if reason := d.invariantViolation(r); reason != "" {
-		// This Region wrote the record before losing its log, and recovery missed it because its
-		// holder had been declared lost. Recover again instead of halting.
+		// This Region wrote the record and then lost it with its log. Recovery did not find it,
+		// because the Region that had a copy had been declared lost. Run recovery again instead of
+		// halting the key.
 		if d.env.Life > 1 && r.Writer == d.env.Region {
 			d.suspend(r)
 			d.adopt(c)
@@ -40,12 +41,14 @@ func (d *decision) receiveRecord(c *ReceiveRecord) {
 	}
 }
 
-// handleUnlisted applies a key record under which the local Region has no live member; m is the
-// record's entry for this Region, if any. A live key becomes an orphan.
+// handleUnlisted applies a key record that lists no live key in the local Region; m is the record's
+// entry for this Region, if any. An existing local key is deleted but keeps its key material (it
+// becomes an orphan).
 //
-// A Region that was fenced before it learned of the key stores a tombstone, because the primary is
-// waiting for its status and a delayed older record must not create a replica. A recovering Region
-// does not, because it may have lost a newer record in which it is a live member.
+// If the Region was declared lost (fenced) before it learned of the key, it stores a tombstone,
+// because the primary is waiting for its status report and a delayed older record must not create a
+// replica. A Region that is recovering from log loss stores none, because it may have lost a newer
+// record that lists its replica as live.
 func (d *decision) handleUnlisted(c *ReceiveRecord, m *Member) {
 	switch {
 	case d.local.Live() || m != nil && d.local.Shared.Version.IsZero() && !d.local.Suspended:
@@ -61,9 +64,9 @@ func (d *decision) handleUnlisted(c *ReceiveRecord, m *Member) {
 }
 
 // invariantViolation returns why record r proves that the protocol's assumptions were broken, or ""
-// if it does not (rule R14). The record must be newer than the local one. The usual cause is log
-// loss that the Region was not informed of; writing again could then give two records the same
-// version.
+// if it does not (rule R14). The record must be newer than the local one. The usual cause is that
+// the Region lost part of its log without starting recovery; writing again could then give two
+// records the same version.
 func (d *decision) invariantViolation(r *Record) string {
 	self, own := d.env.Region, d.local.Shared.Version
 	switch {
@@ -87,8 +90,8 @@ func (d *decision) newCertificates(c *ReceiveRecord) []Certificate {
 	return missingCertificates(d.local.Certificates, c.Certificates)
 }
 
-// acceptAsLiveMember applies a newer key record to a member that survives it, then acts on the
-// record's handoff state.
+// acceptAsLiveMember applies a newer key record under which the local key continues to exist, then
+// handles any move of the primary role that the record proposes or offers.
 func (d *decision) acceptAsLiveMember(c *ReceiveRecord) {
 	d.acceptRecord(c)
 	r := &d.local.Shared
@@ -104,21 +107,22 @@ func (d *decision) acceptAsLiveMember(c *ReceiveRecord) {
 	}
 }
 
-// takeOver accepts a handoff offer (rule R3). The offer has sequence number 0, and the new primary
-// writes number 1 in the same log record, which informs the other members that the handoff is
-// complete.
+// takeOver accepts the primary role that the old primary offered (rule R3). The offer is a key
+// record with sequence number 0. The new primary writes number 1 in the same log record, which
+// informs the other Regions that the handoff is complete.
 func (d *decision) takeOver() {
 	d.emit(PrimaryTaken{Record: d.nextRecord()})
 	d.salvageOwn()
 	d.progress()
 }
 
-// respondToHandoff consents to or declines a handoff attempt that targets the local replica (rule
-// R4). A non-empty denial means that the Region did not authorize the client.
+// respondToHandoff accepts or declines a proposal to make the local replica the primary (rule R4).
+// A non-empty denial means that the Region did not authorize the client.
 //
-// Consent requires an Enabled, complete replica, and freezes it in that state. Consent is never
-// withdrawn and never times out, because the offer may already be in flight; only a newer key
-// record ends the freeze. This guarantees that the new primary is usable.
+// Only an Enabled replica with all its key material accepts, and its state is then frozen. The
+// acceptance is never withdrawn and never times out, because the old primary may already have given
+// up its role; only a newer key record ends the freeze. This guarantees that the new primary is
+// usable.
 func (d *decision) respondToHandoff(attempt uint32, denial string) {
 	consented := d.local.Updating && d.local.Ready == attempt
 	switch {
@@ -135,10 +139,10 @@ func (d *decision) respondToHandoff(attempt uint32, denial string) {
 	}
 }
 
-// join creates the local replica as incarnation inc (rule R2), or leaves a tombstone if the Region
-// declines. The caller checks that inc is newer than any earlier local incarnation, so that a
-// delayed record cannot resurrect a deleted replica. Key material kept by an orphan carries over,
-// unless it was imported.
+// join creates the local replica (rule R2), or leaves a tombstone if the Region declines. inc is
+// the replica's incarnation: the version of the record that added it. The caller checks that inc is
+// newer than that of any earlier local replica, so that a delayed record cannot resurrect a deleted
+// one. Key material that a deleted replica kept carries over, unless it was imported.
 func (d *decision) join(c *ReceiveRecord, inc Version) {
 	if d.local.Shared.External() && len(d.local.Held) > 0 { // a re-created replica needs a new import
 		d.emit(MaterialErased{Materials: d.local.Held})
@@ -154,19 +158,20 @@ func (d *decision) join(c *ReceiveRecord, inc Version) {
 	}
 }
 
-// orphan deletes the local key but keeps its key material until the primary has salvaged it (rule
-// R11).
+// orphan deletes the local key but keeps its key material, which may be the last copy, until the
+// primary has added it to the key record (rule R11).
 func (d *decision) orphan(c *ReceiveRecord, inc Version, reason string) {
 	d.emit(Orphaned{Record: c.Record, Signature: c.Signature, Certificates: d.newCertificates(c), Inc: inc, Reason: reason})
 	d.releaseOrphan()
 }
 
-// releaseOrphan erases an orphan's key material once it cannot be the last useful copy: when the
-// key record lists all of it, which implies that the primary holds it, or when the whole family is
-// deleted. Imported material is erased at once, since clients have their own copy.
+// releaseOrphan erases the key material that a deleted key (an orphan) kept, once it cannot be the
+// last useful copy: when the key record lists all of it, which implies that the primary holds it,
+// or when the key is deleted in every Region. Imported material is erased at once, since clients
+// have their own copy.
 //
-// During recovery the orphan keeps its material, because the primary may also have lost material
-// that the record lists.
+// During recovery from log loss the material is kept, because the primary may also have lost
+// material that the record lists.
 func (d *decision) releaseOrphan() {
 	if d.local.Suspended && !d.local.Shared.External() {
 		return
@@ -176,12 +181,14 @@ func (d *decision) releaseOrphan() {
 	}
 }
 
-// admissibleMaterials returns carried if the local Region may store the key material that Region
-// from sent with record r, and nil otherwise. The record must be from the current primary term, and
-// while the primary is recovering, a replica accepts material only from the primary.
+// admissibleMaterials returns carried, the key material that Region from sent with record r, if the
+// local Region may store it, and nil otherwise. The record must be from the current primary's term,
+// and while the primary is recovering from log loss, a replica accepts material only from the
+// primary.
 //
-// This keeps recovery responses final (rule R13). Otherwise a replica that had reported lacking a
-// material could then receive the last copy, which the primary would never learn of.
+// These rules keep a replica's response to the recovering primary accurate (rule R13). Without
+// them, a replica could report that it lacks a material and then receive the last copy, which the
+// primary would never learn of.
 func (d *decision) admissibleMaterials(from string, r *Record, carried []MaterialID) []MaterialID {
 	own := &d.local.Shared
 	fromPrimary := from == "" || from == own.Primary
@@ -221,9 +228,11 @@ func (d *decision) finishCreate(c *FinishCreate) {
 	d.emit(ReplicaCompleted{State: state})
 }
 
-// receiveStatus stores a member's status at the primary unless a newer one, by incarnation and then
-// status version, is known (rule R12). It then readmits the member (R16), salvages its key material
-// (R11), records its deletion (R8), and takes any steps that the status unblocks.
+// receiveStatus stores a replica's status report at the primary, unless a newer one is known (rule
+// R12). Reports are ordered by the replica's incarnation, then by status version. As needed, it
+// then readmits a replica that had been declared lost (R16), adds the replica's unlisted key
+// material to the record (R11), records its deletion (R8), and takes any steps that were waiting
+// for the report.
 func (d *decision) receiveStatus(c *ReceiveStatus) {
 	if d.local.Shared.Primary != d.env.Region || d.local.Orphan || c.Status.From == d.env.Region {
 		return
@@ -250,9 +259,9 @@ func (d *decision) receiveStatus(c *ReceiveStatus) {
 	d.progress()
 }
 
-// salvage adds key material that came with status s but is not in the key record (rule R11). Such
-// material comes from a history that was superseded, for example by a forced promotion, and may
-// have encrypted data.
+// salvage adds to the key record any key material that came with status report s but is not listed
+// (rule R11). Such material was created by writes that were later superseded, for example by a
+// forced promotion, and may have encrypted data.
 func (d *decision) salvage(s *Status, carried []MaterialID) {
 	if d.local.Shared.External() {
 		return
@@ -267,8 +276,8 @@ func (d *decision) salvage(s *Status, carried []MaterialID) {
 }
 
 // salvageOwn adds to the key record any key material that a new primary holds but the record does
-// not list. This happens if the member was once fenced and no earlier primary salvaged its
-// material.
+// not list. This happens if its Region was once declared lost (fenced) and no earlier primary added
+// the material.
 func (d *decision) salvageOwn() {
 	if d.local.Shared.External() {
 		return
@@ -282,8 +291,9 @@ func (d *decision) salvageOwn() {
 	d.addSalvaged(fresh)
 }
 
-// addSalvaged appends salvaged key material to the key record. It is used only to decrypt, unless
-// the key has no current material because all of it was lost (rule R13).
+// addSalvaged appends key material that a Region held but the key record did not list. That
+// material is used only to decrypt, unless the key has no current material because all of it was
+// lost (rule R13).
 func (d *decision) addSalvaged(fresh []MaterialID) {
 	if len(fresh) == 0 {
 		return
@@ -300,10 +310,10 @@ func (d *decision) addSalvaged(fresh []MaterialID) {
 	d.emit(MaterialSalvaged{Record: r, Materials: fresh})
 }
 
-// updateMembership writes the irreversible facts in a member's status to the key record: that the
-// replica was deleted (rule R8), or that it was created, after which its creation parameters are
-// dropped. A tombstone of a later incarnation, even from a superseded generation, also proves that
-// the listed incarnation is gone.
+// updateMembership copies the irreversible facts in a replica's status report to the key record:
+// that the replica was deleted (rule R8), or that it was created, after which its creation
+// parameters are dropped. The deletion of a later re-creation (incarnation) of the replica also
+// proves that the listed one is gone, even if a superseded primary added the later one.
 func (d *decision) updateMembership(s *Status) {
 	m := d.local.Shared.member(s.From)
 	if m == nil || m.Gone {

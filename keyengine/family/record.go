@@ -37,7 +37,8 @@ func (v Version) Compare(w Version) int {
 // Less reports whether v is older than w.
 func (v Version) Less(w Version) bool { return v.Compare(w) < 0 }
 
-// sameTerm reports whether v and w belong to the same primary term, that is, differ at most in Seq.
+// sameTerm reports whether v and w belong to the same tenure (term) of one primary Region, that is,
+// differ at most in Seq.
 func (v Version) sameTerm(w Version) bool {
 	return v.Gen == w.Gen && v.GenBy == w.GenBy && v.Epoch == w.Epoch
 }
@@ -116,8 +117,8 @@ type Tag struct {
 }
 
 // Init holds the ReplicateKey parameters for a new replica's Region-specific properties. It stays
-// in the key record until the replica's first status arrives. It is used only at creation and never
-// changes an existing replica.
+// in the key record until the replica first reports to the primary. It is used only at creation and
+// never changes an existing replica.
 type Init struct {
 	Policy       string `cbor:"1,keyasint,omitempty"` // key policy; empty means the default policy
 	Description  string `cbor:"2,keyasint,omitempty"`
@@ -137,9 +138,9 @@ type Member struct {
 	Life   uint64  `cbor:"6,keyasint,omitempty"` // the Region's life (recovery epoch) when added; 0 means 1
 }
 
-// Record is the key record: the versioned state that all members of a multi-Region key share. Only
-// the primary writes it, and Version orders all records that the key will ever have. Copies share
-// slices, so a record is replaced, never modified in place.
+// Record is the key record: the versioned state that a multi-Region key's primary and replicas
+// share. Only the primary writes it, and Version orders all records that the key will ever have.
+// Copies share slices, so a record is replaced, never modified in place.
 type Record struct {
 	Version   Version    `cbor:"1,keyasint"`
 	Partition string     `cbor:"2,keyasint"`
@@ -178,7 +179,7 @@ func sameMember(m, n Member) bool {
 	return same && m == n
 }
 
-// Status is a member's report of its own state to the primary. It is a snapshot, not a delta, so
+// Status is a replica's report of its own state to the primary. It is a snapshot, not a delta, so
 // only the newest matters and duplicates are harmless.
 type Status struct {
 	From     string       `cbor:"1,keyasint"`
@@ -193,8 +194,9 @@ type Status struct {
 	Reason   string       `cbor:"10,keyasint,omitempty"` // why replica creation or a handoff was declined
 }
 
-// Certificate is Region From's signed statement that Region To became primary in an epoch. From
-// equals To after a forced promotion or a recovery.
+// Certificate is Region From's signed statement that Region To became the key's primary in a given
+// epoch, which counts changes of primary. From equals To after a forced promotion or a recovery
+// from log loss.
 type Certificate struct {
 	Gen       uint32 `cbor:"1,keyasint,omitempty"`
 	GenBy     string `cbor:"2,keyasint,omitempty"`
@@ -204,7 +206,8 @@ type Certificate struct {
 	Signature []byte `cbor:"6,keyasint,omitempty"` // added when From sends it, so empty in From's own state
 }
 
-// MemberState is one Region's complete state of one key. It is stored in the key's "f/" row.
+// MemberState is one Region's complete state of one key. The key engine stores it under the row key
+// prefix "f/".
 type MemberState struct {
 	State        State         `cbor:"1,keyasint"`
 	Updating     bool          `cbor:"2,keyasint,omitempty"` // in a handoff; cryptographic operations continue

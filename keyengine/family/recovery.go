@@ -12,12 +12,13 @@ import "slices"
 // final: the responder must not be able to obtain more material afterwards. Most of the conditions
 // in this file, and admissibleMaterials, exist to guarantee that.
 
-// lifeShift is the bit position of the Region's life (recovery epoch) in a status version. Putting
-// the life in the high bits makes every status sent after a recovery newer than any sent before it.
+// lifeShift is the bit position of the Region's life (recovery epoch) in the version number of a
+// replica's status report. Putting the life in the high bits makes every report sent after a
+// recovery newer than any sent before it.
 const lifeShift = 32
 
-// minStatusVersion returns the lower bound for status versions in the Region's current life
-// (recovery epoch).
+// minStatusVersion returns the lower bound for the version numbers of status reports sent in the
+// Region's current life (recovery epoch).
 func (d *decision) minStatusVersion() uint64 {
 	if d.env.Life <= 1 {
 		return 0
@@ -25,8 +26,9 @@ func (d *decision) minStatusVersion() uint64 {
 	return (d.env.Life - 1) << lifeShift
 }
 
-// decideSuspended handles a command for a key that is suspended for recovery. Only commands that
-// advance recovery take effect. Statuses and ticks are ignored, and client commands are rejected.
+// decideSuspended handles a command for a key that is suspended while its Region recovers from log
+// loss. Only commands that advance recovery take effect. Status reports and timer ticks are
+// ignored, and client commands are rejected.
 func (d *decision) decideSuspended(c Command) error {
 	d.restartRecoveryIfNeeded()
 	if CanResume(d.env.Region, &d.local) { // recovery started with no Region to query
@@ -59,9 +61,9 @@ func (d *decision) decideSuspended(c Command) error {
 	return nil
 }
 
-// restartRecoveryIfNeeded queries all Regions again if another Region is found to have lost its log
-// since the last response. An earlier responder may not have known that, and may since have
-// accepted delayed messages from that Region's previous life.
+// restartRecoveryIfNeeded queries all Regions again if, since the last response, another Region is
+// found to have lost its log too. A Region that responded earlier may not have known of that loss,
+// and may since have accepted delayed messages that were sent before it.
 func (d *decision) restartRecoveryIfNeeded() {
 	if d.local.Known == d.knownRecoveries() {
 		return
@@ -89,9 +91,10 @@ func (d *decision) knownRecoveries() (n uint64) {
 	return n
 }
 
-// livesMatch reports whether the sender of a recovery response knew the same life (recovery epoch)
-// for every third Region as the local Region does. If so, the sender already rejects delayed
-// messages from earlier lives, which could otherwise bring it key material after its response.
+// livesMatch reports whether the sender of a recovery response agrees with the local Region on the
+// life (recovery epoch) of every other Region. If so, the sender already rejects delayed messages
+// from those Regions' earlier lives, which could otherwise bring it key material that its response
+// did not report.
 func (d *decision) livesMatch(c *Hear) bool {
 	for _, p := range d.env.Peers {
 		if p != d.env.Region && p != c.From && !d.declaredLost(p) && lifeOf(c.Lives, p) != lifeOf(d.env.Lives, p) {
@@ -112,9 +115,9 @@ func lifeOf(lives []Life, region string) uint64 {
 
 func (d *decision) declaredLost(region string) bool { return slices.Contains(d.local.Lost, region) }
 
-// forgotFamily reports whether record r proves that the local Region lost a key with its log. That
-// is so if the key is unknown here, yet r names this Region as writer or primary, or lists it as a
-// member added in an earlier life (recovery epoch).
+// forgotFamily reports whether record r proves that the local Region once had the key and lost it
+// with its log. That is so if the key is unknown here, yet r names this Region as writer or
+// primary, or lists a replica that was added here in an earlier life (recovery epoch).
 func (d *decision) forgotFamily(r *Record) bool {
 	if d.env.Life <= 1 || !d.local.Shared.Version.IsZero() {
 		return false
@@ -123,14 +126,16 @@ func (d *decision) forgotFamily(r *Record) bool {
 	return r.Writer == d.env.Region || r.Primary == d.env.Region || m != nil && max(m.Life, 1) < d.env.Life
 }
 
-// suspend starts recovery (rule R13) for a key whose lost history is revealed by record r.
+// suspend blocks changes to the key and starts recovery (rule R13), after the received record r
+// showed that the local Region lost updates to the key.
 func (d *decision) suspend(r *Record) {
 	d.emit(FamilySuspended{Awaits: RecoveryPeers(d.env.Region, d.env.Peers, r)})
 }
 
-// RecoveryPeers returns, sorted, the Regions that must respond before region resumes a suspended
-// key: every other cluster Region that r has not fenced, and every other member of r that is not
-// gone. Non-members are included because r may be stale.
+// RecoveryPeers returns, sorted, the Regions that must respond before region, after losing part of
+// its log, may change the key again. These are the cluster's other Regions, unless r marks them as
+// lost (fenced), and any other Region in which r lists a live key. Regions without a replica are
+// included because r may be stale.
 func RecoveryPeers(region string, peers []string, r *Record) []string {
 	var out []string
 	for _, p := range peers {
@@ -147,9 +152,10 @@ func RecoveryPeers(region string, peers []string, r *Record) []string {
 	return slices.Compact(out)
 }
 
-// adopt applies a received key record during recovery. Unlike receiveRecord, it accepts records
-// that the local Region itself wrote, and neither takes over as primary nor consents to a handoff.
-// A record from a different primary term invalidates the responses received so far.
+// adopt applies a received key record during recovery from log loss. Unlike receiveRecord, it
+// accepts records that the local Region itself wrote, and neither takes over as primary nor agrees
+// to do so. A record from a different primary's term invalidates the recovery responses received so
+// far.
 func (d *decision) adopt(c *ReceiveRecord) {
 	r := &c.Record
 	if !d.local.Shared.Version.Less(r.Version) {
@@ -177,9 +183,10 @@ func (d *decision) adopt(c *ReceiveRecord) {
 	}
 }
 
-// handleQueryResponse counts a Region's response to a recovery query, but only if the response is
-// final and the local Region has already obtained the responder's record and key material.
-// Otherwise the Region stays in Awaits and is queried again.
+// handleQueryResponse processes a Region's response to a recovery query. Recovery stops waiting for
+// that Region only if it cannot obtain more key material than it reported, and the local Region
+// already has its record and key material. Otherwise the Region stays in Awaits and is queried
+// again.
 func (d *decision) handleQueryResponse(c *Hear) {
 	if c.Life != d.env.Life || d.local.Shared.Version.Less(c.Version) {
 		return // response to an earlier life's query, or its newer record is not yet applied
@@ -204,9 +211,10 @@ func (d *decision) handleQueryResponse(c *Hear) {
 	}
 }
 
-// primaryRecovering reports whether the primary appears to be suspended for recovery. A primary
-// that resumes starts a generation whose low bits encode its life (recovery epoch), so a known life
-// greater than the record's means that it has not resumed yet.
+// primaryRecovering reports whether the primary appears to be recovering from log loss. When a
+// primary resumes, it encodes its life (recovery epoch) in the low bits of the record's generation
+// number. If the primary is known to have a later life than the one in the record, it has not
+// resumed yet.
 func (d *decision) primaryRecovering() bool {
 	r := &d.local.Shared
 	life := uint64(1)
@@ -216,10 +224,10 @@ func (d *decision) primaryRecovering() bool {
 	return lifeOf(d.env.Lives, r.Primary) > life
 }
 
-// Outdated reports whether a recovery response with the given record version is not final, because
-// Region from is in a different primary term than l, or is a member that has no record yet. Such a
-// Region could still accept key material from that term's primary, so it must be sent l's record
-// and queried again.
+// Outdated reports whether Region from's response to a recovery query cannot be counted yet, given
+// the version of from's key record. That is so if the version is from a different primary's term
+// than l's, or if from should have a replica but has no record. Such a Region could still accept
+// key material that its response did not report, so it must be sent l's record and queried again.
 func Outdated(l *MemberState, from string, version Version) bool {
 	if version.IsZero() {
 		m := l.Shared.member(from)
@@ -243,22 +251,22 @@ func (d *decision) stopAwaiting(region string) error {
 	return nil
 }
 
-// WaitsFor reports whether the recovery of Region self's key may be blocked on region. That
-// includes a region that has already responded, because other Regions' responses count only once
-// they know its current life (recovery epoch).
+// WaitsFor reports whether Region self's recovery of the key from log loss may be blocked on
+// region. That can be true even after region has responded, because the remaining Regions'
+// responses count only once those Regions know region's current life (recovery epoch).
 func WaitsFor(self string, l *MemberState, region string) bool {
 	return l.Suspended && region != self && len(l.Awaits) > 0 && !slices.Contains(l.Lost, region)
 }
 
-// CanResume reports whether region's suspended key will resume with the next command, because all
-// Regions have responded. A replica that still lacks key material keeps waiting until the primary
-// either sends the material or drops it from the record.
+// CanResume reports whether region's key, suspended after log loss, will resume with the next
+// command because all other Regions have responded. A replica that still lacks key material keeps
+// waiting until the primary either sends the material or drops it from the record.
 func CanResume(region string, l *MemberState) bool {
 	return l.Suspended && len(l.Awaits) == 0 && (!l.Live() || l.Shared.Primary == region || l.Shared.Ended || l.hasAllMaterials())
 }
 
-// resume ends a key's suspension if recovery is complete. A primary continues in a new generation.
-// A replica takes the steps that were deferred during recovery.
+// resume ends a key's suspension if recovery from log loss is complete. A primary starts a new
+// generation of record versions. A replica takes the steps that were deferred during recovery.
 func (d *decision) resume() {
 	if !CanResume(d.env.Region, &d.local) {
 		return
@@ -282,9 +290,9 @@ func (d *decision) resume() {
 	}
 }
 
-// unauthorizedReason returns the reason for declining a handoff that was received during recovery,
-// when the Region could not authorize the client. The client may retry. It returns "" if the
-// handoff names no client.
+// unauthorizedReason returns the reason for declining an UpdatePrimaryRegion request that arrived
+// during recovery, when the Region could not authorize the client. The client may retry. It returns
+// "" if h names no client.
 func unauthorizedReason(h *Handoff) string {
 	if h.By == "" && len(h.Caller) == 0 {
 		return ""
@@ -292,18 +300,20 @@ func unauthorizedReason(h *Handoff) string {
 	return "KMSInternalException: the Region was restored before it could decide about the caller"
 }
 
-// hasAllMaterials reports whether a replica has enough key material to resume after recovery. It
-// needs every material in the record, even a pending one, because the primary may rely on a status
-// sent before the log was lost. A replica that was once complete must also hold at least one
-// material: if the record has none, the primary will salvage the replica's.
+// hasAllMaterials reports whether a replica has enough key material to resume after log loss. It
+// needs every material in the record, even a pending one, because it may have reported holding that
+// material before the loss, and the primary relies on such reports. A replica that was once
+// complete must also hold at least one material; if the record lists none, the primary will add the
+// replica's.
 func (l *MemberState) hasAllMaterials() bool {
 	r := &l.Shared
 	return r.External() || holdsAll(l.Held, r.Materials) && !(l.Complete && r.Current.IsZero() && len(l.Held) == 0)
 }
 
-// resumePrimary ends a primary's recovery by starting a new generation with the key material that
-// survived. It resumes even if none did: the key is then unusable, but clients can delete it, and
-// it works again if another Region is later restored with the material.
+// resumePrimary ends a primary's recovery from log loss by writing a record, in a new generation of
+// versions, that lists the key material that survived. It resumes even if none did: the key is then
+// unusable, but clients can delete it, and it works again if another Region is later restored with
+// the material.
 func (d *decision) resumePrimary() {
 	r := d.nextRecord()
 	r.Handoff = nil
@@ -322,23 +332,24 @@ func (d *decision) resumePrimary() {
 	d.progress()
 }
 
-// nextGeneration returns the version of the first key record in a generation that the local Region
-// starts after version v.
+// nextGeneration returns the first version of a new generation started by the local Region. It
+// outranks v and every other version in v's generation.
 func (d *decision) nextGeneration(v Version) Version {
 	return Version{Gen: generationOf(v.Gen, d.env.Life), GenBy: d.env.Region, Epoch: v.Epoch + 1, Seq: 1}
 }
 
-// Generation numbers must stay unique even when a Region has forgotten which ones it used. The high
-// bits are a block number and the low blockShift bits are the Region's life (recovery epoch); a new
-// generation uses the next block, so two lives never produce the same number. Version.GenBy
-// distinguishes Regions. As an exception, the first life counts 1, 2, 3 and so on through block 0.
+// The generation number in a record version must stay unique even if log loss made a Region forget
+// which numbers it used. The low blockShift bits are therefore the Region's life (recovery epoch),
+// so two lives never produce the same number. The high bits are a block number, which each new
+// generation increments. Version.GenBy distinguishes Regions. As an exception, a Region in its
+// first life counts 1, 2, 3 and so on within block 0.
 const (
 	blockShift = 16
 	lastBlock  = MaxCount >> (blockShift + 1)
 )
 
-// generationOf returns the generation number that a Region in the given life (recovery epoch)
-// starts when last is the highest generation it knows.
+// generationOf returns the number of the next generation of record versions, given the Region's
+// life (recovery epoch) and last, the highest generation that it knows.
 func generationOf(last uint32, life uint64) uint32 {
 	block := last >> blockShift
 	if life <= 1 && (last+1)>>blockShift == 0 || block >= lastBlock {

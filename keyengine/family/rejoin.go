@@ -1,20 +1,21 @@
 package family
 
-// This file implements rejoining (rule R16). A member that was fenced, or replaced as primary by a
-// forced promotion, but whose Region is still running, returns as a replica. It keeps its
-// Region-specific properties and adopts the shared ones from the newer key record. Key material
-// that only it holds is salvaged (rule R11).
+// This file implements rejoining (rule R16). If an operator declared a Region lost (fenced it), or
+// replaced it as primary by a forced promotion, but the Region is still running, its key returns as
+// a replica. The key keeps its Region-specific properties and adopts the shared ones from the newer
+// key record. Key material that only it holds is added to the record (rule R11).
 
-// Lists reports whether the record lists incarnation inc in region as a member that is not gone.
+// Lists reports whether the record lists a key in region that is neither deleted nor declared lost.
+// Its incarnation, which distinguishes re-created replicas, must be inc.
 func (r *Record) Lists(region string, inc Version) bool {
 	m := r.member(region)
 	return m != nil && !m.Gone && m.Inc == inc
 }
 
-// EncryptionMaterial returns the key material that the member encrypts with, normally the record's
-// current one. A rejoining member may not have that yet. Until it does, it uses the newest
-// non-pending material in the record that it holds, or else an unlisted one, which the primary will
-// salvage.
+// EncryptionMaterial returns the key material that this Region encrypts with, normally the record's
+// current one. A replica that is rejoining after it was declared lost may not have that yet. Until
+// it does, it uses the newest non-pending material in the record that it holds, or else an unlisted
+// one, which the primary will add to the record.
 func (l *MemberState) EncryptionMaterial() MaterialID {
 	r := &l.Shared
 	if r.External() || len(l.Held) == 0 || has(l.Held, r.Current) {
@@ -28,30 +29,30 @@ func (l *MemberState) EncryptionMaterial() MaterialID {
 	return l.Held[0]
 }
 
-// survives reports whether the local key still exists after accepting record r. Fencing alone does
-// not delete a key. There are two exceptions:
+// survives reports whether the local key still exists after accepting record r. It normally does,
+// even if r marks its Region as lost (fenced). There are two exceptions:
 //
-//   - r lists this incarnation as deleted by a client, which means that the Region was restored to
-//     a time before the deletion.
-//   - The replica is incomplete and its family has ended, so no member can supply the missing key
-//     material. During recovery this check is deferred to resume, because the Region may have
-//     forgotten that it was promoted.
+//   - r shows that a client deleted this very key, which means that the Region was restored to a
+//     time before the deletion.
+//   - The replica is incomplete and the key is deleted in all other Regions, so none can supply the
+//     missing key material. During recovery from log loss this check is deferred to resume, because
+//     the Region may have forgotten that it was promoted.
 func (d *decision) survives(r *Record) bool {
 	m := r.member(d.env.Region)
 	return d.local.Live() && (m == nil || !m.Gone || m.Fenced || m.Inc.Less(d.local.Inc)) && (d.local.Complete || !r.Ended || d.local.Suspended)
 }
 
-// CausesRejoin reports whether receiving record r would make region's member rejoin its family with
-// a [Returned] event (rule R16).
+// CausesRejoin reports whether receiving record r would make region's key rejoin as a replica after
+// being declared lost or replaced as primary. See [Returned] (rule R16).
 func CausesRejoin(region string, l *MemberState, r *Record) bool {
 	d := decision{env: Env{Region: region}, local: *l}
 	_, rejoins := d.rejoins(r)
 	return rejoins && l.Shared.Version.Less(r.Version) && d.survives(r)
 }
 
-// rejoins reports whether record r excludes the previously listed local member, replaces it as
-// primary without a handoff, or lists it under a new incarnation. It also returns the incarnation
-// to use from then on.
+// rejoins reports whether the local key must rejoin as a replica under record r. That is so if r no
+// longer lists the key, replaces it as primary without a handoff, or lists it as newly added (a new
+// incarnation). It also returns the incarnation to use from then on.
 func (d *decision) rejoins(r *Record) (inc Version, rejoins bool) {
 	self, inc := d.env.Region, d.local.Inc
 	if m := r.member(self); m != nil && inc.Less(m.Inc) { // replicated to again while it was fenced
@@ -60,8 +61,8 @@ func (d *decision) rejoins(r *Record) (inc Version, rejoins bool) {
 	return inc, d.local.Shared.Lists(self, inc) && !r.Lists(self, inc) || d.isPrimary() && r.Primary != self
 }
 
-// acceptRecord stores a newer key record, and the key material sent with it, at a member that
-// survives the record.
+// acceptRecord stores a newer key record and the key material sent with it. The record must be one
+// under which the local key continues to exist.
 func (d *decision) acceptRecord(c *ReceiveRecord) {
 	wasUsable, r := holdsPermanent(d.local.Held, &d.local.Shared), &c.Record
 	if inc, rejoins := d.rejoins(r); rejoins {
@@ -77,23 +78,26 @@ func (d *decision) acceptRecord(c *ReceiveRecord) {
 	if d.local.Shared.External() {
 		d.reconcileImports(wasUsable)
 	}
-	// A demoted primary no longer waits for other members, so its waiting period starts now.
+	// A demoted primary no longer waits for the replicas to be deleted, so its own deletion waiting
+	// period starts now.
 	if d.local.State == PendingReplicaDeletion && d.local.Shared.Primary != d.env.Region {
 		d.emit(DeletionScheduled{At: d.env.Now + int64(d.local.WindowDays)*day, WindowDays: d.local.WindowDays})
 	}
 }
 
-// reviveFamily promotes a live member that finds that all other members were deleted while it was
-// fenced. No client deleted this member, and it may be the only key that can decrypt some data.
+// reviveFamily makes the local key the primary if it finds that the key was deleted in all other
+// Regions while this Region was considered lost (fenced). No client deleted the local key, and it
+// may be the only one that can decrypt some data.
 func (d *decision) reviveFamily() {
 	if d.local.Shared.Ended && d.local.Live() {
 		d.promote()
 	}
 }
 
-// ShouldReadmit reports whether the primary, whose state is l, should list the sender of status s
-// as a member again (rule R16). The sender must be live and must have applied the current key
-// record, which shows that it knows it was excluded.
+// ShouldReadmit reports whether the primary, whose state is l, should restore an excluded replica,
+// such as one declared lost, to the key record (rule R16). s is the replica's status report. The
+// replica must still exist and must have applied the current key record, which shows that it knows
+// it was excluded.
 func ShouldReadmit(l *MemberState, s *Status) bool {
 	m := l.Shared.member(s.From)
 	if s.Applied.Less(s.Inc) { // invalid: the incarnation is newer than the sender's own record
@@ -102,7 +106,7 @@ func ShouldReadmit(l *MemberState, s *Status) bool {
 	return s.State != Deleted && s.Applied == l.Shared.Version && (m == nil || m.Gone || m.Inc.Less(s.Inc))
 }
 
-// readmit lists a previously fenced member in the key record again.
+// readmit lists a replica in the key record again after an operator had declared it lost (fenced).
 func (d *decision) readmit(s *Status) {
 	r, member := d.nextRecord(), Member{Region: s.From, Inc: s.Inc}
 	if m := r.member(s.From); m != nil {

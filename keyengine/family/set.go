@@ -115,7 +115,8 @@ func withImport(imports []Import, m Import) []Import {
 	return upsert(imports, m, func(a, b Import) int { return a.ID.Compare(b.ID) })
 }
 
-// status returns the last status received from Region from, or nil. Callers must not modify it.
+// status returns the last status report received from the replica in Region from, or nil. Callers
+// must not modify it.
 func (l *MemberState) status(from string) *Status {
 	for i := range l.View {
 		if l.View[i].From == from {
@@ -125,14 +126,14 @@ func (l *MemberState) status(from string) *Status {
 	return nil
 }
 
-// opens returns the version that starts the certified epoch. It is the certificate's identity and
-// sort key.
+// opens returns the first record version of the primary's term that c certifies. It is the
+// certificate's identity and sort key.
 func (c Certificate) opens() Version {
 	return Version{Gen: c.Gen, GenBy: c.GenBy, Epoch: c.Epoch}
 }
 
 // withCertificates returns the sorted union of certificates and more, without modifying either. If
-// both cover an epoch, the entry in certificates is kept.
+// both certify the same change of primary, the entry in certificates is kept.
 func withCertificates(certificates, more []Certificate) []Certificate {
 	if len(more) == 0 {
 		return certificates
@@ -143,8 +144,8 @@ func withCertificates(certificates, more []Certificate) []Certificate {
 	return slices.CompactFunc(out, func(a, b Certificate) bool { return a.opens() == b.opens() })
 }
 
-// missingCertificates returns the certificates in offered for epochs that certificates does not
-// cover.
+// missingCertificates returns the entries of offered that certify a change of primary for which
+// certificates has no entry.
 func missingCertificates(certificates, offered []Certificate) []Certificate {
 	var out []Certificate
 	for _, c := range offered {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Limits on the key records and statuses that are accepted from other Regions.
+// Limits on the key records and replica status reports that are accepted from other Regions.
 const (
 	MaxMembers   = 128
 	MaxMaterials = 2048
@@ -96,7 +96,7 @@ func (r *Record) validateMaterials() error {
 	return nil
 }
 
-// Validate returns an error if a received status is malformed.
+// Validate returns an error if a status report received from a replica is malformed.
 func (s *Status) Validate() error {
 	switch {
 	case s.From == "" || len(s.From) > MaxRegion:

@@ -103,9 +103,9 @@ func (d *Directory) Digest() string {
 }
 
 // Development reports whether the identity file permits the built-in development access keys. An
-// explicit developmentKeys setting wins. Otherwise, defining any access key disables them, unless
-// keepEnabled is set for a cluster that was created under the first release's rule. The keys of
-// mirrored accounts do not count.
+// explicit developmentKeys setting wins. Otherwise they are disabled once the file defines an
+// access key of its own, not counting accounts copied from another emulator (mirrored). keepEnabled
+// turns that rule off, for clusters that were created under the first release's rule.
 func (d *Directory) Development(keepEnabled bool) bool {
 	if d != nil && d.development != nil {
 		return *d.development

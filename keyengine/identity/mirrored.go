@@ -2,10 +2,10 @@ package identity
 
 import "slices"
 
-// Mirrored reports whether an account is a copy of another emulator's IAM. Such an account may have
-// cycles of role trust, and key policies may name principals that it lacks, because AWS accounts
-// contain service-linked roles that nobody creates in an emulator. Its access keys must be accepted
-// only where the development keys are.
+// Mirrored reports whether an account was copied from another AWS emulator's IAM service. Such an
+// account may have cycles of role trust. Key policies may also name principals that it lacks,
+// because real AWS accounts contain service-linked roles that nobody creates in an emulator. Its
+// access keys must be accepted only where the built-in development access keys are accepted.
 func (d *Directory) Mirrored(accountID string) bool {
 	return d != nil && d.accounts[accountID] != nil && d.accounts[accountID].mirrored
 }
@@ -23,7 +23,8 @@ func (d *Directory) Revoked(accessKeyID string) bool {
 	return false
 }
 
-// mirroredKeys returns the number of access keys that users of mirrored accounts have.
+// mirroredKeys returns the number of access keys in the accounts that were copied from another
+// emulator; see [Directory.Mirrored].
 func (d *Directory) mirroredKeys() (n int) {
 	if d == nil {
 		return 0

@@ -13,9 +13,9 @@ func (d *Directory) MayExist(partition, name string) bool {
 }
 
 // Identify returns the unique ID of the user or role with the given ARN, and whether that principal
-// may exist. Principals of accounts outside the identity file are assumed to exist, as are all
-// principals if there is no file, and unknown principals of mirrored accounts. Their ID is empty,
-// as is the ID of a role session.
+// may exist. A principal is assumed to exist if there is no identity file, if its account is not in
+// the file, or if its account was copied from another emulator (mirrored). The ID is empty for an
+// assumed principal and for a role session.
 func (d *Directory) Identify(partition, name string) (id string, ok bool) {
 	if id, ok = d.identify(partition, name); ok {
 		return id, true
@@ -24,7 +24,8 @@ func (d *Directory) Identify(partition, name string) (id string, ok bool) {
 	return "", err == nil && p.Partition == partition && d.Mirrored(p.Account)
 }
 
-// identify is Identify without the exception for mirrored accounts.
+// identify is like Identify, but does not assume that unknown principals exist in accounts copied
+// from another emulator (mirrored accounts).
 func (d *Directory) identify(partition, name string) (id string, ok bool) {
 	if d == nil {
 		return "", true

@@ -77,7 +77,8 @@ func (t *WebToken) audiences() []string {
 	return t.claim("aud")
 }
 
-// addConditionKeys sets the keys ISSUER:CLAIM. As in IAM, other claims are not visible to policies.
+// addConditionKeys sets a policy condition key, named ISSUER:CLAIM, for each token claim that IAM
+// exposes. Other claims are not visible to policies.
 func (t *WebToken) addConditionKeys(values policy.Values) {
 	names := []string{"sub", "amr", "email"}
 	if strings.HasPrefix(t.Issuer, "token.actions.githubusercontent.com") {

@@ -8,12 +8,13 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// DestroyExcept destroys the key-encryption key (KEK) of every leaf below next that is not in
-// leaves. A Region allocates leaves in increasing order, so an unused leaf below next will never be
-// used. Leaves from next on are unaffected.
+// DestroyExcept destroys every key-encryption key (KEK) whose leaf number in the key tree is below
+// next and not in leaves. A Region allocates leaves in increasing order, so an unused leaf below
+// next will never be used. Leaves from next on are unaffected.
 //
-// If the ring still has its master key, DestroyExcept first moves the KEKs of the retained leaves
-// below FirstLeaf into the key tree and destroys the master key. Until then, Destroy has no effect.
+// Legacy KEKs, numbered below FirstLeaf, derive from a single master key. If the ring still has
+// that key, DestroyExcept first copies the legacy KEKs to be kept into the key tree and destroys
+// the master key. Until then, Destroy has no effect.
 func (r *Ring) DestroyExcept(leaves []uint64, next uint64) error {
 	r.treeMu.Lock()
 	defer r.treeMu.Unlock()
@@ -39,8 +40,9 @@ func (r *Ring) DestroyExcept(leaves []uint64, next uint64) error {
 	return nil
 }
 
-// migrateFromMaster stores the KEKs of the given legacy leaves (below FirstLeaf) in the key tree
-// and destroys the master key. The leaves must be sorted.
+// migrateFromMaster copies the given legacy key-encryption keys, which derive from the master key,
+// into the key tree and then destroys the master key. leaves holds their numbers, sorted and below
+// FirstLeaf.
 func (r *Ring) migrateFromMaster(leaves []uint64) error {
 	r.tree = r.tree.replace(allLeaves, span{0, FirstLeaf - 1}, emptyTree)
 	for _, leaf := range leaves {
@@ -60,9 +62,9 @@ func (r *Ring) migrateFromMaster(leaves []uint64) error {
 	return nil
 }
 
-// Destroy permanently destroys the KEKs of leaves first through last (crypto-shredding). Key
-// material wrapped under them is unrecoverable once every node has done this and saved its ring.
-// Destroy has no effect while the ring has its master key.
+// Destroy permanently destroys the key-encryption keys at leaves first through last of the key tree
+// (crypto-shredding). Key material wrapped under them is unrecoverable once every node has done
+// this and saved its ring. Destroy has no effect while the ring still has its legacy master key.
 func (r *Ring) Destroy(first, last uint64) {
 	r.treeMu.Lock()
 	defer r.treeMu.Unlock()
@@ -78,7 +80,8 @@ func (r *Ring) destroy(target span) {
 	}
 }
 
-// HasLeaf reports whether the ring still has the key-encryption key of a leaf.
+// HasLeaf reports whether the key-encryption key at the given leaf of the key tree has not been
+// destroyed.
 func (r *Ring) HasLeaf(leaf uint64) bool {
 	r.treeMu.RLock()
 	defer r.treeMu.RUnlock()
@@ -90,9 +93,9 @@ func (r *Ring) HasLeaf(leaf uint64) bool {
 func (r *Ring) Changes() uint64 { return r.changes.Load() }
 
 // Fork returns a copy of the ring, under the given cluster ID, for a Region that resumes from an
-// earlier state such as a backup. next is the first unused leaf in that state. Leaves from next on
-// get fresh keys, because this ring may have destroyed them or used them for material that the
-// restored state does not contain.
+// earlier state such as a backup. next is the index of the first key-encryption key (leaf of the
+// key tree) that is unused in that state. Keys from next on are generated afresh, because this ring
+// may have destroyed them or used them for material that the restored state does not contain.
 func (r *Ring) Fork(clusterID string, next uint64, rand io.Reader) (*Ring, error) {
 	c := r.contents()
 	defer c.clear()

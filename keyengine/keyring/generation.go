@@ -6,8 +6,8 @@ import (
 	"encoding/hex"
 )
 
-// Generation identifies the ring's key tree. It stays the same while leaves are destroyed, and
-// changes with the cluster ID and whenever [Ring.Fork] generates new keys. It is not secret.
+// Generation returns an identifier of the ring's tree of key-encryption keys. Destroying keys does
+// not change it; a new cluster ID or new keys from [Ring.Fork] do. It is not secret.
 func (r *Ring) Generation() string {
 	r.treeMu.RLock()
 	defer r.treeMu.RUnlock()
@@ -20,7 +20,8 @@ func (r *Ring) Generation() string {
 	return hex.EncodeToString(h.Sum(nil)[:12])
 }
 
-// DestroyedDigest identifies the ring's generation and its set of destroyed leaves. It is not secret.
+// DestroyedDigest returns a fingerprint of the ring's key tree ([Ring.Generation]) and of which
+// key-encryption keys in it have been destroyed. It is not secret.
 func (r *Ring) DestroyedDigest() string {
 	b := []byte(r.Generation())
 	for _, s := range r.destroyedSpans() {
@@ -30,11 +31,13 @@ func (r *Ring) DestroyedDigest() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// DestroyMissing destroys every leaf key below end that other has destroyed. The caller must ensure
-// that both rings share the same history up to that leaf.
+// DestroyMissing destroys every key-encryption key, at a leaf of the key tree below end, that the
+// ring other has already destroyed. The caller must ensure that both rings share the same history
+// up to that leaf.
 //
-// If the ring still has its master key, the master key is destroyed too. The exception is end <
-// FirstLeaf: the ring then cannot tell which later leaves are in use, and destroys nothing.
+// If the ring still has its legacy master key, that key is destroyed too. If end is below
+// FirstLeaf, however, such a ring cannot tell which later legacy keys are in use, so it destroys
+// nothing.
 func (r *Ring) DestroyMissing(other *Ring, end uint64) error {
 	missing := other.destroyedSpans()
 	r.treeMu.Lock()
@@ -63,7 +66,8 @@ func (r *Ring) DestroyMissing(other *Ring, end uint64) error {
 	return nil
 }
 
-// destroyedSpans returns the ranges of destroyed leaves in ascending order.
+// destroyedSpans returns the ranges of leaves in the key tree whose keys are destroyed, in
+// ascending order.
 func (r *Ring) destroyedSpans() (spans []span) {
 	r.treeMu.RLock()
 	defer r.treeMu.RUnlock()

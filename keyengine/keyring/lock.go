@@ -11,7 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// ErrLocked means that a root key file is encrypted and the Lock is missing or wrong.
+// ErrLocked means that a root key file is encrypted and the key that decrypts it (the [Lock]) is
+// missing or wrong.
 var ErrLocked = errors.New("the root key is encrypted, and the key that unlocks it is missing or wrong")
 
 // Lock encrypts root key files with a key that is not stored on the node.
@@ -29,11 +30,11 @@ func NewLock(note string, key []byte) (*Lock, error) {
 	return &Lock{note: note, key: primitive.NewMaterial(key)}, nil
 }
 
-// String returns the lock's note and never includes the key.
+// String returns the note that describes how to obtain the lock's key. It never includes the key.
 func (l *Lock) String() string { return "lock(" + l.note + ")" }
 
-// lockedHeader is the first line of an encrypted root key file. The second line is the lock's note,
-// and the third is the encrypted key in hexadecimal.
+// lockedHeader is the first line of an encrypted root key file. The second line is a note on how to
+// obtain the decryption key, and the third is the encrypted root key in hexadecimal.
 const lockedHeader = "meridian-root-key 2\n"
 
 // encode returns the content of a root key file encrypted under the lock.
@@ -74,7 +75,8 @@ func (l *Lock) parse(text []byte) (*Root, error) {
 	return &Root{primitive.NewMaterial(secret), l}, nil
 }
 
-// Note returns the lock note in the root key file, or "" if the file is not encrypted.
+// Note returns the plaintext note in an encrypted root key file, which describes how to obtain the
+// key that decrypts the file. It returns "" if the file is not encrypted.
 func (s Store) Note() (string, error) {
 	text, err := readSecretFile(s.Root, maxRootBytes)
 	defer clear(text)
@@ -91,7 +93,8 @@ func Note(root []byte) string {
 	return string(note)
 }
 
-// Relock re-encrypts the root key file under a new lock. A nil lock stores the key unencrypted.
+// Relock re-encrypts the root key file under the key in lock. A nil lock stores the root key
+// unencrypted.
 func (s Store) Relock(lock *Lock) error {
 	root, err := loadRoot(s.Root, s.Lock)
 	if err != nil {

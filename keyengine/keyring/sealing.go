@@ -12,11 +12,13 @@ import (
 
 // Errors of HPKE encryption between Regions.
 var (
-	// ErrErased means that the sealing key for a ratchet step has been erased.
+	// ErrErased means that the requested version (ratchet step) of the Region's HPKE key has been
+	// erased.
 	ErrErased = errors.New("sealing key is erased")
-	// ErrFuture means that a ratchet step is too far ahead of the ring's current step.
+	// ErrFuture means that the requested version (ratchet step) of the Region's HPKE key is too far
+	// ahead of the current one.
 	ErrFuture = errors.New("sealing key step is too far in the future")
-	// ErrSealingKey means that a public sealing key is malformed.
+	// ErrSealingKey means that a Region's HPKE public key (sealing key) is malformed.
 	ErrSealingKey = errors.New("invalid public sealing key")
 	// ErrOpen means that an HPKE message failed to decrypt.
 	ErrOpen = errors.New("cannot decrypt HPKE message")
@@ -113,7 +115,8 @@ func (c *chain) advance(step uint64) error {
 	return nil
 }
 
-// SealingStep returns the current step of the sealing key ratchet. A new ring is at step 0.
+// SealingStep returns the current version (ratchet step) of the HPKE key that peers use to encrypt
+// to this Region. A new ring is at step 0.
 func (r *Ring) SealingStep() uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -140,9 +143,9 @@ func (r *Ring) sealingKey(step uint64) (hpke.PrivateKey, error) {
 	return k, nil
 }
 
-// AdvanceTo moves the sealing key ratchet forward to step and erases seeds that are more than two
-// steps old. It ignores a step that is not ahead. The erased seeds remain in the keystore until the
-// next Save.
+// AdvanceTo rotates the Region's HPKE key forward to version step, and erases the seeds of versions
+// that are more than two steps old. It ignores a step that is not ahead. The erased seeds remain in
+// the keystore until the next Save.
 func (r *Ring) AdvanceTo(step uint64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 )
 
 // ErrUnwrap means that wrapped key material failed to decrypt: it was modified, or was wrapped for
-// another key, leaf or Region.
+// another KMS key or Region, or under another key-encryption key.
 var ErrUnwrap = errors.New("cannot decrypt wrapped key material")
 
 // wrapVersion is the format version, stored in the first byte of wrapped key material.
@@ -32,22 +32,25 @@ type Binding struct {
 	Spec      string
 }
 
-// Special leaf indexes in the key tree. Each stored key material is wrapped under its own leaf's
-// KEK.
+// Special leaf indexes in the key tree. Each leaf is a key-encryption key (KEK) that wraps one
+// stored key material.
 const (
-	// FirstLeaf is the first leaf whose KEK is derived from the key tree. Lower leaves hold legacy
-	// material whose KEKs were derived from a single master key; see [Ring.DestroyExcept].
+	// FirstLeaf is the lowest index of a key-encryption key that is derived from the key tree.
+	// Lower indexes belong to legacy keys that were derived from a single master key; see
+	// [Ring.DestroyExcept].
 	FirstLeaf uint64 = 1 << 32
-	// Transit is a pseudo-leaf for new or received key material that has no leaf yet. Its KEK
-	// exists only in this Ring's memory.
+	// Transit is the index of a temporary key-encryption key, which wraps new or received key
+	// material until it is assigned its own leaf of the key tree. That key exists only in this
+	// Ring's memory.
 	Transit uint64 = 1<<64 - 1
 )
 
-// ErrDestroyed means that a leaf's KEK was destroyed, so key material wrapped under it is
+// ErrDestroyed means that a key-encryption key was destroyed, so key material wrapped under it is
 // unrecoverable.
 var ErrDestroyed = errors.New("key-encryption key is destroyed")
 
-// Wrap encrypts key material under a leaf's KEK. The output is version, nonce, ciphertext and tag.
+// Wrap encrypts key material under the key-encryption key at the given leaf of the key tree. The
+// output is version, nonce, ciphertext and tag.
 func (r *Ring) Wrap(rand io.Reader, leaf uint64, b Binding, m primitive.Material) ([]byte, error) {
 	kek, err := r.kek(leaf)
 	if err != nil {
@@ -64,7 +67,8 @@ func (r *Ring) Wrap(rand io.Reader, leaf uint64, b Binding, m primitive.Material
 	return out, nil
 }
 
-// Rewrap re-encrypts wrapped key material from one leaf's KEK to another's.
+// Rewrap re-encrypts wrapped key material under a different key-encryption key. from and to are the
+// two keys' leaves in the key tree.
 func (r *Ring) Rewrap(rand io.Reader, from, to uint64, b Binding, wrapped []byte) ([]byte, error) {
 	m, err := r.Unwrap(from, b, wrapped)
 	if err != nil {
@@ -74,8 +78,8 @@ func (r *Ring) Rewrap(rand io.Reader, from, to uint64, b Binding, wrapped []byte
 	return r.Wrap(rand, to, b, m)
 }
 
-// Unwrap decrypts the output of Wrap for the same leaf and binding. The error matches ErrUnwrap or
-// ErrDestroyed.
+// Unwrap decrypts the output of Wrap. leaf and b must be the values that were passed to Wrap. The
+// error matches ErrUnwrap or ErrDestroyed.
 func (r *Ring) Unwrap(leaf uint64, b Binding, wrapped []byte) (primitive.Material, error) {
 	kek, err := r.kek(leaf)
 	if err != nil {
@@ -92,7 +96,7 @@ func (r *Ring) Unwrap(leaf uint64, b Binding, wrapped []byte) (primitive.Materia
 	return primitive.NewMaterial(secret), nil
 }
 
-// kek returns the AES-GCM cipher for a leaf's key-encryption key.
+// kek returns the AES-GCM cipher for the key-encryption key at the given leaf of the key tree.
 func (r *Ring) kek(leaf uint64) (cipher.AEAD, error) {
 	if leaf == Transit {
 		return r.transit()
@@ -110,13 +114,14 @@ func (r *Ring) kek(leaf uint64) (cipher.AEAD, error) {
 	return gcm(key[:])
 }
 
-// legacyKEKInfo returns the HKDF info that derives the KEK of a leaf below FirstLeaf from the
-// master key.
+// legacyKEKInfo returns the HKDF info string that derives a legacy key-encryption key, one numbered
+// below FirstLeaf, from the master key.
 func legacyKEKInfo(leaf uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte("meridian/kek/1"), leaf))
 }
 
-// newTransit returns a cipher with a random, ephemeral key for the Transit leaf.
+// newTransit returns a cipher with a random, ephemeral key, for wrapping key material that has no
+// key-encryption key of its own yet; see [Transit].
 func newTransit() (cipher.AEAD, error) {
 	key := make([]byte, keyBytes)
 	defer clear(key)

@@ -53,9 +53,10 @@ type Call struct {
 	UserAgent, SourceARN, SourceAccount string
 	// Forwarded is set if another node forwarded the request.
 	Forwarded bool
-	// Injected names the effect of the fault rule that applies to the request, if any.
+	// Injected names the fault that a fault-injection rule applies to this request, if any.
 	Injected string
-	// Seeding is set on operator requests that come from a seed file.
+	// Seeding is set on operator requests that come from a seed file, which lists keys to create at
+	// startup.
 	Seeding bool
 	// Raw is the request as received. It is forwarded unchanged so that its signature stays valid.
 	Raw Raw

@@ -137,8 +137,9 @@ func (d *Decision) Message(r *Request) string {
 	return fmt.Sprintf("User: %s is not authorized to perform: %s on %s%s", r.Principal.ARN, r.Action, on, because)
 }
 
-// hidesExistence reports whether the error must not reveal that the key exists. This applies when
-// the key's side denies a cross-account caller, or when only a ciphertext identifies the key.
+// hidesExistence reports whether the error must not reveal that the key exists. This applies if the
+// denial comes from the key's policy or the ban on cross-account use, and either the caller is in
+// another account or only a ciphertext identifies the key.
 func (d *Decision) hidesExistence(r *Request) bool {
 	crossAccount := r.Principal.Account != r.Resource.Account && r.Principal.Kind != Service && strings.HasPrefix(r.Action, "kms:")
 	deniedByResource := d.Reason == NoResource || d.Reason == NoCrossAccount || d.Reason == ExplicitDeny && d.By.Layer == LayerResource

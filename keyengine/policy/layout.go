@@ -70,8 +70,8 @@ func (out *formatter) writeValue(v any, margin string) {
 				out.WriteRune(r)
 				continue
 			}
-			// The service model restricts policy text to Latin-1, so PutKeyPolicy would reject
-			// the literal character.
+			// Write the character as a \u escape. PutKeyPolicy accepts only Latin-1 text, so it
+			// would reject the output otherwise.
 			for _, unit := range utf16.AppendRune(nil, r) {
 				fmt.Fprintf(out, `\u%04x`, unit)
 			}

@@ -32,7 +32,8 @@ func checkAliases(root *yaml.Node, fileBytes int) error {
 
 func (e *expansion) size(n *yaml.Node) (int64, error) {
 	if n.Kind == yaml.AliasNode {
-		// An anchor precedes its aliases, so one without a size encloses this alias.
+		// An anchor always precedes its aliases. If its size is not known yet, it is still being
+		// measured, so it contains this alias: a cycle.
 		size, ok := e.sizes[n.Alias]
 		if !ok {
 			return 0, fmt.Errorf("line %d: the alias is inside the value that it refers to: remove it", n.Line)
@@ -58,8 +59,9 @@ func (e *expansion) size(n *yaml.Node) (int64, error) {
 
 var tagDirective = regexp.MustCompile(`(?:^|[\n\x{85}\x{2028}\x{2029}])\x{feff}*%TAG[ \t]`)
 
-// checkDirectives rejects %TAG directives, YAML's other abbreviation. The parser expands them
-// itself, at quadratic cost and before any budget applies, and no file format has custom tags.
+// checkDirectives rejects %TAG directives, which, like aliases, let a small file expand. The YAML
+// parser expands them itself, at quadratic cost and before any limit applies, and none of
+// Meridian's file formats uses custom tags.
 func checkDirectives(text string) error {
 	if !strings.Contains(text, "%TAG") { // much faster than the regular expression
 		return nil

@@ -70,7 +70,8 @@ func toSpaces(runes []rune) {
 func (z *normalizer) line(line []rune) []rune {
 	spaces := skip(line, 0, func(r rune) bool { return r == ' ' })
 	width := skip(line, 0, func(r rune) bool { return r == ' ' || textfile.IsNoBreak(r) })
-	// In a scalar that real spaces indent far enough, a leading no-break space is content.
+	// If ordinary spaces already indent the line deeper than its parent node, a no-break space
+	// after them is part of the scalar's text, not indentation.
 	indent := width
 	if spaces > z.parent && !z.pasted {
 		indent = spaces

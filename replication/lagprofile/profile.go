@@ -25,13 +25,15 @@ const (
 	Status     Class = "status"     // a replica's status report to the primary
 )
 
-// Classes of updates that become visible late within a single Region.
+// Categories of updates whose visibility is delayed within a single Region, to simulate eventual
+// consistency.
 const (
 	Grants  Class = "grants"  // a new grant, for requests without its grant token
 	Aliases Class = "aliases" // a new or retargeted alias
 )
 
-// LocalClasses returns the classes that apply within a Region instead of to a link.
+// LocalClasses returns the categories of updates that are delayed within a Region instead of
+// between Regions.
 func LocalClasses() []Class { return []Class{Grants, Aliases} }
 
 // Classes returns all classes of cross-Region messages, in display order.
@@ -62,7 +64,8 @@ type Profile struct {
 	Aliases Dist           `json:"aliases,omitzero"`
 }
 
-// Rule overrides the delays of some classes on the links that it matches.
+// Rule overrides the delays of some categories of updates between the pairs of Regions that it
+// matches.
 type Rule struct {
 	From    string         `json:"from"` // a Region name, or Any
 	To      string         `json:"to"`
@@ -142,8 +145,8 @@ func (p *Profile) Longest() (longest time.Duration) {
 	return longest
 }
 
-// HandoffTimeout returns the timeout for a primary handoff under this profile: the greater of usual
-// and four times the longest delay.
+// HandoffTimeout returns the timeout for moving a key's primary under this profile: the default
+// timeout, usual, or four times the longest delay if that is greater.
 func (p *Profile) HandoffTimeout(usual time.Duration) time.Duration { return max(usual, 4*p.Longest()) }
 
 // With returns a copy of the profile in which class c has distribution d on link l, and on the

@@ -143,7 +143,8 @@ func (n *Network) delay() time.Duration {
 	return time.Duration(n.random.Int64N(int64(n.options.Delay)))
 }
 
-// canDeliver reports whether a message sent in the given Wipe epoch can be delivered now.
+// canDeliver reports whether a message can be delivered now. epoch is the number of Wipe calls made
+// before it was sent; a later Wipe drops the message.
 func (n *Network) canDeliver(src, dst string, epoch int) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

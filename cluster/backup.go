@@ -69,8 +69,8 @@ func InspectBackup(ctx context.Context, file string) (BackupInfo, error) {
 	return BackupInfo(info), err
 }
 
-// CheckBackups inspects the named backups. For a directory it inspects every file, and reports
-// those that are not intact backups to note.
+// CheckBackups inspects the named backups. For a directory it inspects every file, and calls note
+// for each one that is not an intact backup.
 func CheckBackups(ctx context.Context, names []string, note func(string, ...any)) (list []BackupInfo, err error) {
 	infos, err := backup.Check(ctx, names, note)
 	for _, info := range infos {
@@ -79,13 +79,13 @@ func CheckBackups(ctx context.Context, names []string, note func(string, ...any)
 	return list, asUsage(err)
 }
 
-// Backups replaces each directory or S3 prefix among names by the files in it.
+// Backups expands each directory or S3 prefix in names to the files that it contains.
 func Backups(ctx context.Context, names ...string) (files []string, err error) {
 	files, err = backup.Files(ctx, names...)
 	return files, asUsage(err)
 }
 
-// asUsage makes a usage error of package backup match ErrUsage.
+// asUsage converts a backup.UsageError to an error that matches ErrUsage.
 func asUsage(err error) error {
 	if errors.As(err, new(backup.UsageError)) {
 		return fmt.Errorf("%w: %w", ErrUsage, err)
@@ -124,7 +124,8 @@ func (s backupSource) Snapshot(ctx context.Context, name string) (io.ReadCloser,
 	return node.Backup(ctx)
 }
 
-// Ring prefers the most up-to-date node, because a partitioned one misses deletions.
+// Ring reads the key ring from the most up-to-date node, because the ring of a partitioned node may
+// lack recent deletions.
 func (s backupSource) Ring() (*keyring.Ring, error) {
 	ranked := s.Nodes(context.Background())
 	slices.Reverse(ranked) // an unreachable node has index -1 and sorts last

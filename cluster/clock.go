@@ -13,7 +13,8 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// maxOffset is the maximum offset of Region time from real time, in seconds.
+// maxOffset is the maximum offset of Region time (the adjustable clock behind key dates) from real
+// time, in seconds.
 const maxOffset = keyengine.MaxClockOffset / 1000
 
 // clockSyncInterval is how often the supervisor checks for Regions whose clock offset is behind.

@@ -61,8 +61,8 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 		if err := c.recordOffset(offset / 1000); err != nil {
 			return err
 		}
-		// Move all clocks close to the target first, so that no Region receives an event from its
-		// future.
+		// Move all clocks close to the target first, so that no Region receives an event with a
+		// timestamp ahead of its own clock.
 		s.each(ctx, approach(offset))
 		s.each(ctx, advanceTo(offset))
 		awaitIdle()

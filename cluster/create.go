@@ -34,8 +34,8 @@ const (
 	DefaultHost  = "127.0.0.1"
 )
 
-// Options.AnyPort picks the front door's port from anyPorts slots, anyPortStep apart. The slots lie
-// below the ephemeral port range and leave room for several Regions each.
+// With Options.AnyPort, the front door's port is one of anyPorts candidates, spaced anyPortStep
+// apart. The candidates lie below the ephemeral port range and leave room for several Regions each.
 const (
 	firstAnyPort = 10000
 	anyPortStep  = 50
@@ -64,7 +64,8 @@ type Options struct {
 	Retention
 	Schedule
 	Fixed layout.Fixed // deterministic clock and IDs; new clusters only
-	// StaleReads replaces the stored setting, even if it is zero, unless the cluster is running.
+	// StaleReads overwrites the stored stale read settings. A zero value clears them, unless the
+	// cluster is running.
 	StaleReads layout.StaleReads
 	Fleeting   bool // ephemeral: a new cluster stops with this process
 	// AttestationRoots holds the PEM root certificates for verifying attestation documents.

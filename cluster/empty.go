@@ -6,10 +6,10 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Empty resets a cluster's keys, audit logs, injected faults and clock offset, and removes its
-// on-demand Regions. It keeps addresses, settings and identities, and replaces the deterministic
-// clock and ID settings with fixed. All nodes must be stopped, and the root keys must be stored in
-// plain files.
+// Empty resets a cluster's keys, audit logs, injected faults and clock offset, and removes the
+// Regions that were started on demand. It keeps addresses, settings and identities, except that the
+// fixed argument replaces the deterministic clock and ID settings. All nodes must be stopped, and
+// the root keys must be stored in plain files.
 func (c *Cluster) Empty(fixed layout.Fixed) error {
 	return c.update(func(file *layout.Cluster) error {
 		if err := c.dropOnDemand(file); err != nil {
@@ -29,8 +29,8 @@ func (c *Cluster) Empty(fixed layout.Fixed) error {
 		for i := range file.Regions {
 			r := &file.Regions[i]
 			r.Bootstrapped = false // so that nodes do not treat the missing Raft log as a lost disk
-			// Replace the key ring: it records destroyed keys by leaf numbers that the new log will
-			// reuse.
+			// Replace the key ring: it records which leaves of the key hierarchy were destroyed,
+			// and the new log will reuse those leaf numbers.
 			for _, n := range r.Nodes {
 				if err := c.Dir.Node(n.Name).Ring().Erase(); err != nil {
 					return err

@@ -14,11 +14,12 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// fenceTimeout limits how long one Region may take to fence a lost peer across all its keys.
+// fenceTimeout limits how long one Region may take to mark a peer Region as permanently lost
+// (fenced) in all its keys.
 const fenceTimeout = 5 * time.Minute
 
-// ErrNotLost means that fencing or forced promotion was rejected because the supposedly lost Region
-// still responds.
+// ErrNotLost means that declaring a Region lost (fencing), or forcing the promotion of a replica,
+// was rejected because the supposedly lost Region still responds.
 var ErrNotLost = errors.New("that Region is not lost")
 
 // Fencing is the result of FenceLost. Silent lists the Regions that did not acknowledge.
@@ -28,9 +29,9 @@ type Fencing struct {
 	Silent []string `json:"silent,omitempty"`
 }
 
-// FenceLost tells all other Regions that the Region lost is permanently gone. Unless force is set,
-// it fails with ErrNotLost if a node of that Region responds. If some Regions are unreachable, it
-// lists them in the result and returns ErrUnknown. It is safe to retry.
+// FenceLost tells all other Regions that the Region named by lost is permanently gone. Unless force
+// is set, it fails with ErrNotLost if a node of that Region responds. If some Regions are
+// unreachable, it lists them in the result and returns ErrUnknown. It is safe to retry.
 func (c *Cluster) FenceLost(ctx context.Context, lost string, force bool) (f Fencing, err error) {
 	f = Fencing{Lost: lost, Fencing: region.Fencing{Keys: []region.Declared{}, Headless: []string{}}}
 	r, unknown := c.Client().Region(lost) // keys may refer to a Region that was not restored with this cluster

@@ -325,8 +325,8 @@ func (c *Cluster) Stop(ctx context.Context, names ...string) error {
 	return g.Wait()
 }
 
-// terminate stops a local node with graceful, falling back to SIGKILL if that is nil or fails. It
-// removes the PID file, which marks the node as stopped rather than crashed.
+// terminate stops a local node by calling graceful, and falls back to SIGKILL if graceful is nil or
+// fails. It removes the PID file, which marks the node as stopped rather than crashed.
 func (c *Cluster) terminate(ctx context.Context, name string, graceful func(process.Role, process.Process) bool) error {
 	r := c.node(name)
 	p, ok := r.Find()
@@ -339,8 +339,9 @@ func (c *Cluster) terminate(ctx context.Context, name string, graceful func(proc
 	return c.release(r)
 }
 
-// release removes the PID file of an exited process. Taking the directory lock waits out a
-// supervisor that is recording the exit status, so the caller may then delete the node's directory.
+// release removes the PID file of an exited process. It takes the directory lock to wait for a
+// supervisor that is still recording the exit status, so the caller may then delete the node's
+// directory.
 func (c *Cluster) release(r process.Role) error {
 	unlock, err := c.Dir.Lock()
 	if err != nil {

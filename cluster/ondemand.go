@@ -22,7 +22,7 @@ func (c *Cluster) StartOnDemand(ctx context.Context, names ...string) error {
 	if err := c.writeRegions(names, nil, true); err != nil {
 		return err
 	}
-	// The other Regions must know a new one before it can replicate to them.
+	// The existing Regions must learn of a new Region before it can replicate to them.
 	err := c.push(ctx, existing, "the new Regions", func(ctx context.Context, node *control.Client) error { return node.ReloadLayout(ctx) })
 	if err != nil {
 		return err

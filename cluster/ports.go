@@ -105,8 +105,8 @@ func (c *Cluster) checkPorts(ports []port) error {
 		what, first, first, elsewhere)
 }
 
-// movePorts shifts all ports of a stopped cluster so that the front door listens on to; 0 is a
-// no-op. It rejects a cluster that other machines can join, because they store its addresses.
+// movePorts shifts all ports of a stopped cluster so that the front door gets the given port; 0 is
+// a no-op. It rejects a cluster that other machines can join, because they store its addresses.
 func (c *Cluster) movePorts(to int) error {
 	if to == 0 || to == c.snapshot().Port {
 		return nil

@@ -155,7 +155,7 @@ type survivor struct {
 	ring    *keyring.Ring
 	current bool // the ID matches cluster.json; false after an interrupted recovery
 
-	// For a backup, these replace the fields above.
+	// If the source is a backup, these fields are set instead of those that describe a node.
 	backup backup.Info
 	rings  *backup.Rings
 }
@@ -299,7 +299,7 @@ func (r *recoverer) extract(_ context.Context, s *survivor, n layout.Node) error
 	return errors.Join(err, out.Close())
 }
 
-// replay writes the initial snapshot of the Region's next life to file.
+// replay writes to file the snapshot from which the Region starts its next life (recovery epoch).
 func (r *recoverer) replay(s survivor, file string, o keystore.RewriteOptions) (done backup.Restored, err error) {
 	o.ClusterID, o.Domain = r.snapshot().ID, rebirth.Domain(r.region.Name)
 	if s.rings != nil {
@@ -372,8 +372,9 @@ func (r *recoverer) rebuild(best survivor, until keystore.RewriteOptions) error 
 	return r.replaceRegion(next)
 }
 
-// keepLocalNodes fills next with the Region's local nodes and marks the remote ones as awaited. If
-// no node is local, it adds a temporary stand-in node to hold the state.
+// keepLocalNodes copies the Region's local nodes to next, and marks the remote ones as waiting for
+// their machines to rejoin. If no node is local, it adds a temporary stand-in node to hold the
+// state.
 func (r *recoverer) keepLocalNodes(next *layout.Region) {
 	next.Nodes = nil
 	next.Awaits = slices.Clone(r.region.Awaits)

@@ -12,8 +12,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// checkLag rejects a lag profile that is invalid or has a link rule for a Region outside this
-// cluster, since that rule would never apply.
+// checkLag rejects a lag profile (a set of replication delays) that is invalid or has a link rule
+// for a Region outside this cluster, since that rule would never apply.
 func (c *Cluster) checkLag(p *lagprofile.Profile) error {
 	if err := p.Validate(); err != nil {
 		return fmt.Errorf("%w: lag profile: %w", ErrUsage, err)

@@ -226,7 +226,8 @@ func (r *restorer) inheritAccess(o *Options) {
 	}
 }
 
-// inheritSettings gives the new cluster the remaining settings of the former one.
+// inheritSettings copies the backed-up cluster's settings, other than those that inheritAccess
+// handles, to the new cluster.
 func (r *restorer) inheritSettings() {
 	f, original := r.file, r.original
 	f.Consistency, f.Authorization, f.Explain, f.DropIn = original.Consistency, original.Authorization, original.Explain, original.DropIn
@@ -242,7 +243,8 @@ func (r *restorer) inheritSettings() {
 	switch s := original.Backups; {
 	case s == nil:
 	case f.Port != original.Port && errors.Is(r.tryListen(original.Addr(original.Port)), syscall.EADDRINUSE):
-		// Two clusters with one schedule would expire each other's backups and shred each other's rings.
+		// Two clusters with the same backup schedule would expire each other's backups and
+		// crypto-shred each other's key ring copies.
 		r.note("warning: the original cluster seems to run on port %d, so this one makes no backups to %s: give `meridian up` another place with --backup-to and --backup-keyring", original.Port, s.To)
 	default:
 		f.Backups = s

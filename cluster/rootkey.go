@@ -60,14 +60,15 @@ func (c *Cluster) changeRootKey(provider string) error {
 	return nil
 }
 
-// unsealDoor returns the pipe and state file through which a sealed node receives its unseal
-// secrets.
+// unsealDoor returns the pipe and state file through which a sealed node receives the secrets that
+// decrypt its key ring.
 func (c *Cluster) unsealDoor(name string) rootlock.Unsealer {
 	d := c.Dir.Node(name)
 	return rootlock.Unsealer{Pipe: d.Unseal(), State: d.Sealed()}
 }
 
-// sealed reports whether a node's current process is waiting to be unsealed.
+// sealed reports whether a node's current process is waiting for `meridian unseal` to supply the
+// secrets that decrypt its key ring.
 func (c *Cluster) sealed(name string) bool {
 	s, waits := c.unsealDoor(name).Status()
 	p, lives := c.node(name).Find()

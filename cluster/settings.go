@@ -131,8 +131,8 @@ type Decisions struct {
 	GrantDelay    string // grant propagation delay in Region time, or GrantDelayLag
 }
 
-// GrantDelayLag is the GrantDelay value that takes the grant propagation delay from the lag
-// profile.
+// GrantDelayLag is the GrantDelay value that takes the grant propagation delay from the lag profile
+// (the configured replication delays).
 const GrantDelayLag = "lag"
 
 // apply validates the authorization settings and stores them in f.

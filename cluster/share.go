@@ -11,7 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Shares returns the cross-account key shares in the cluster's identity file.
+// Shares returns the cross-account key shares (AWS RAM) in the cluster's identity file.
 func (c *Cluster) Shares() ([]identity.Share, error) {
 	_, d, err := c.readIdentity()
 	return d.Shares(), err
@@ -30,9 +30,9 @@ func (c *Cluster) readIdentity() ([]byte, *identity.Directory, error) {
 	return text, d, err
 }
 
-// ChangeShares edits the cross-account key shares and reloads them on every running node. The
-// cluster's copy of the identity file becomes its source from then on, because the original lacks
-// the change.
+// ChangeShares edits the cross-account key shares (AWS RAM) and reloads them on every running node.
+// It edits the cluster's copy of the identity file, and records that copy as the source from then
+// on, because the user's original file lacks the change.
 func (c *Cluster) ChangeShares(ctx context.Context, change func([]identity.Share) []identity.Share) ([]NodeIdentity, error) {
 	err := c.update(func(file *layout.Cluster) error {
 		text, d, err := c.readIdentity()

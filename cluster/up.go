@@ -118,8 +118,8 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 	}
 }
 
-// diskHint names a full disk as the cause of a failed start. The logs cannot, because they are on
-// that disk.
+// diskHint returns an error message suffix if a full disk caused a failed start. The logs cannot
+// report that cause, because they are on the same disk.
 func (c *Cluster) diskHint() string {
 	if !c.Dir.DiskFull() {
 		return ""
@@ -140,12 +140,12 @@ func (c *Cluster) incompleteError(ctx context.Context, noQuorum []string) error 
 	return fmt.Errorf("%w: %s", ErrIncomplete, strings.Join(text, "; "))
 }
 
-// featureLevelTimeout limits the wait for feature level upgrades at startup, which usually take
-// milliseconds.
+// featureLevelTimeout limits the wait at startup for Regions to raise their feature level (stored
+// and wire format version), which usually takes milliseconds.
 const featureLevelTimeout = 2 * time.Second
 
-// awaitLevels briefly waits for pending feature level upgrades in the given Regions, so that new
-// features work from the first request.
+// awaitLevels briefly waits for the given Regions to raise their feature level (stored and wire
+// format version), so that new features work from the first request.
 func (c *Cluster) awaitLevels(ctx context.Context, regions ...string) {
 	for end, pace := time.Now().Add(featureLevelTimeout), client.NewBackoff(); time.Now().Before(end) && c.levelUpgradePending(ctx, regions); {
 		if pace.Wait(ctx) != nil {
@@ -155,7 +155,7 @@ func (c *Cluster) awaitLevels(ctx context.Context, regions ...string) {
 }
 
 // levelUpgradePending reports whether all nodes of one of the Regions support a higher feature
-// level than the active one.
+// level (format version) than the active one.
 func (c *Cluster) levelUpgradePending(ctx context.Context, regions []string) bool {
 	return slices.ContainsFunc(c.snapshot().Regions, func(r layout.Region) bool {
 		if !slices.Contains(regions, r.Name) {
@@ -178,7 +178,7 @@ func (c *Cluster) everBootstrapped() bool {
 }
 
 // readiness returns the components that are not ready yet, and the Regions that lack a quorum until
-// an operator intervenes. It adds exited nodes to lost.
+// an operator intervenes. It records the nodes that have exited in the lost map.
 func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing, noQuorum []string, err error) {
 	ready := "/_meridian/ready"
 	for _, r := range c.snapshot().Regions {
@@ -254,7 +254,8 @@ func (c *Cluster) unreadyOf(ctx context.Context, r layout.Region, lost map[strin
 }
 
 // markBootstrapped records that all nodes of a Region have started, so that an empty Raft directory
-// is treated as a lost disk from then on. Regions with a node in lost are skipped.
+// is treated as a lost disk from then on. It skips Regions with a node that has exited, as listed
+// in lost.
 func (c *Cluster) markBootstrapped(lost map[string]bool) error {
 	late := func(r layout.Region) bool {
 		return !r.Bootstrapped && !slices.ContainsFunc(r.Names(), func(name string) bool { return lost[name] })

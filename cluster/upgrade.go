@@ -12,8 +12,8 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// upgradeWarning describes the irreversible feature level upgrade that this binary will perform,
-// and how to keep a rollback path. It is empty if no upgrade is pending.
+// upgradeWarning describes the irreversible upgrade of the feature level (format version) that this
+// binary will perform, and how to keep a rollback path. It is empty if no upgrade is pending.
 func (c *Cluster) upgradeWarning(ctx context.Context) string {
 	if c.snapshot().Level >= keyengine.FeatureLevel {
 		return ""
@@ -36,15 +36,16 @@ func (c *Cluster) upgradeWarning(ctx context.Context) string {
 		strings.Join(old, " and "), least, keyengine.FeatureLevel, back)
 }
 
-// NoteUpgrade warns the operator if starting the cluster will irreversibly raise its feature level.
+// NoteUpgrade warns the operator if starting the cluster will irreversibly raise its feature level,
+// the version of its stored and wire formats.
 func (c *Cluster) NoteUpgrade(ctx context.Context) {
 	if text := c.upgradeWarning(ctx); text != "" {
 		c.Note("%s", text)
 	}
 }
 
-// levelOf returns a Region's feature level from its running nodes, or else from a stopped node's
-// state on disk. It returns 0 if the level is unknown.
+// levelOf returns a Region's feature level (format version) from its running nodes, or else from a
+// stopped node's state on disk. It returns 0 if the level is unknown.
 func (c *Cluster) levelOf(ctx context.Context, r *layout.Region) (level uint32) {
 	for _, s := range c.Client().Statuses(ctx, r) {
 		level = max(level, s.FeatureLevel)
@@ -60,8 +61,8 @@ func (c *Cluster) levelOf(ctx context.Context, r *layout.Region) (level uint32) 
 	return level
 }
 
-// markLevel records in cluster.json that all Regions have reached this binary's feature level, so
-// that later starts skip the check.
+// markLevel records in cluster.json that all Regions have reached this binary's feature level
+// (format version), so that later starts skip the upgrade check.
 func (c *Cluster) markLevel(ctx context.Context) error {
 	if c.snapshot().Level >= keyengine.FeatureLevel || slices.ContainsFunc(c.snapshot().Regions, func(r layout.Region) bool { return c.levelOf(ctx, &r) < keyengine.FeatureLevel }) {
 		return nil

@@ -59,8 +59,8 @@ func flood(ctx context.Context, s Server) {
 	all.Wait()
 }
 
-// concurrently returns a background load that calls once in a loop from the given number of
-// goroutines.
+// concurrently returns a background load in which each of the given number of goroutines calls the
+// function once repeatedly.
 func concurrently(clients int, once func(context.Context, Server) error) Beside {
 	return func(ctx context.Context, s Server) {
 		var all sync.WaitGroup

@@ -183,8 +183,8 @@ func ServeBaseline(stdin io.Reader, stdout io.Writer) error {
 	return nil
 }
 
-// StartBaseline starts a child process that is expected to call ServeBaseline. The returned
-// function stops the process.
+// StartBaseline starts the benchmark's baseline server in a child process, which must call
+// ServeBaseline. The returned function stops the process.
 func StartBaseline(ctx context.Context, program string, args ...string) (s Server, end func() error, err error) {
 	cmd := exec.CommandContext(ctx, program, args...)
 	stdin, err := cmd.StdinPipe()

@@ -77,8 +77,8 @@ type Score struct {
 	// Memory is the total proportional set size (PSS) of the server's processes after the last
 	// round, in bytes, or 0 if unknown.
 	Memory int64 `json:"memory"`
-	// CPU, Speed and Tail summarize the per-round ratios to the first server of CPU time per
-	// request, throughput and p99 latency.
+	// CPU, Speed and Tail compare this server with the first one. They summarize the per-round
+	// ratios of CPU time per request, throughput and p99 latency.
 	CPU   Spread `json:"cpu"`
 	Speed Spread `json:"speed"`
 	Tail  Spread `json:"tail"`
@@ -97,8 +97,8 @@ func SpreadOf(all []float64) Spread {
 	return Spread{Median: (s[(len(s)-1)/2] + s[len(s)/2]) / 2, Least: s[0], Most: s[len(s)-1]}
 }
 
-// noiseThreshold is the lowest ratio of the first server's worst to best throughput for which a
-// result is not flagged as noisy.
+// noiseThreshold flags a result as noisy if the first server's worst throughput is below this
+// fraction of its best.
 const noiseThreshold = 0.75
 
 // Run benchmarks one workload on each server. Result.Scores has the same order as servers.

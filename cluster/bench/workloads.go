@@ -65,8 +65,8 @@ func signFields(algorithm string) string {
 	return `,"Message":"` + base64.StdEncoding.EncodeToString(make([]byte, 32)) + `","MessageType":"DIGEST","SigningAlgorithm":"` + algorithm + `"`
 }
 
-// onKeys returns a workload that cycles through keys created with the request body create. Each
-// request consists of a KeyId followed by the JSON fields in rest.
+// onKeys returns a workload that cycles through a set of keys. The create argument is their
+// CreateKey request body. Each request consists of a KeyId followed by the JSON fields in rest.
 func onKeys(name, create, rest string) Kind {
 	operation, _, _ := strings.Cut(name, "-")
 	return Kind{name, operation, func(ctx context.Context, s Server, keys int) (bodies [][]byte, err error) {

@@ -1,5 +1,5 @@
 // Package bubbletest runs whole clusters in the virtual time of a testing/synctest bubble, with
-// real nodes, the gateway and the management commands of package cluster.
+// real nodes, the front door and the management commands of package cluster.
 //
 //	synctest.Test(t, func(t *testing.T) {
 //		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Nodes: 3}})
@@ -202,8 +202,8 @@ func (c *Cluster) recordStartFailure(name string, err error) error {
 	return os.WriteFile(c.Dir.Node(name).Log(), []byte(err.Error()), 0o600)
 }
 
-// CutPower simulates a simultaneous power loss on the named nodes. About kept percent of their
-// unsynced writes survive. It requires Options.Crashable.
+// CutPower simulates a simultaneous power loss on the named nodes. The kept argument is the
+// approximate percentage of unsynced writes that survive. It requires Options.Crashable.
 func (c *Cluster) CutPower(ctx context.Context, kept int, r *rand.Rand, names ...string) error {
 	for _, name := range names {
 		if err := c.Machines.CutPower(name, kept, r); err != nil {
@@ -218,7 +218,7 @@ func (c *Cluster) CutPower(ctx context.Context, kept int, r *rand.Rand, names ..
 	return nil
 }
 
-// KMS returns a KMS client for a Region that connects through the gateway.
+// KMS returns a KMS client for a Region that connects through the front door.
 func (c *Cluster) KMS(region string) kmstest.User {
 	return kmstest.At(c.t, c.HTTP, region, c.File.Addr(c.File.Port))
 }

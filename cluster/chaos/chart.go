@@ -53,7 +53,7 @@ type chip struct {
 	Says   string
 }
 
-// TextX returns the x coordinate of the fault number inside the chip.
+// TextX returns the x coordinate of the number inside a fault's label.
 func (c chip) TextX() float64 { return c.X + 2 }
 func (c chip) TextY() int     { return c.Y + 13 }
 

@@ -38,7 +38,7 @@ func newClientFactory(file *layout.Cluster, over network.Network, rec *history.R
 }
 
 // address returns the endpoint that the numbered client uses for a Region. Odd-numbered clients
-// connect directly to a node, because the gateway would route around partitioned nodes.
+// connect directly to a node, because the front door would route around partitioned nodes.
 func (f *clientFactory) address(region string, number int) string {
 	r, _ := f.file.Region(region)
 	here := r.LocalNodes()
@@ -81,8 +81,8 @@ func (c *client) work(ctx context.Context, script *Script) {
 	}
 }
 
-// step sends one request, or replaces the slot's key if the key is due for renewal. The recorder
-// captures the response.
+// step sends one request, or replaces the request's target key if that key is due for renewal. The
+// history recorder captures the response.
 func (c *client) step(ctx context.Context, s Step) {
 	at := c.keys.at(s)
 	key, primary, renew := at.use()
@@ -144,7 +144,7 @@ func (c *client) describe(ctx context.Context, s Step, at *slot, key string) err
 }
 
 // cryptoOp sends an Encrypt, GenerateDataKey or Decrypt request and saves any new ciphertext in the
-// slot.
+// key's slot, for later Decrypt requests.
 func cryptoOp(ctx context.Context, k *kms.Client, s Step, at *slot, key string) error {
 	var blob []byte
 	switch s.Operation {
@@ -241,8 +241,9 @@ func manage(ctx context.Context, k *kms.Client, s Step, key string) (err error) 
 	return err
 }
 
-// createKey creates a key of the given class and, for Mobile keys, replicates it to every Region.
-// It returns an empty ID if CreateKey failed or its outcome is unknown.
+// createKey creates a key for the given workload class. For the class Mobile, whose primary moves,
+// it also replicates the key to every Region. It returns an empty ID if CreateKey failed or its
+// outcome is unknown.
 func (c *client) createKey(ctx context.Context, class Class, region, text string) (key, primary string) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

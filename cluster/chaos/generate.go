@@ -20,7 +20,7 @@ type Shape struct {
 	Shared bool `json:",omitempty"`
 }
 
-// Each fault lane and each client has its own random stream, derived from the seed.
+// Each client and each sequence of faults (lane) has its own random stream, derived from the seed.
 const (
 	streamNodes = iota
 	streamLinks
@@ -33,9 +33,9 @@ func newRand(seed uint64, stream int) *rand.Rand { return rand.New(rand.NewPCG(s
 const quietMargin = 1500 * time.Millisecond
 
 // GenerateSchedule returns a random fault schedule for a load of the given length. It merges two
-// lanes of consecutive faults: node faults, so that at most one Region loses nodes at a time, and
-// faults on links between Regions. Each lane uses all its generators, in shuffled order, before
-// repeating any.
+// sequences (lanes) of consecutive faults: node faults, so that at most one Region loses nodes at a
+// time, and faults on links between Regions. Each lane uses all its generators, in shuffled order,
+// before repeating any.
 func GenerateSchedule(seed uint64, s Shape, length time.Duration) Schedule {
 	nodes := lane{r: newRand(seed, streamNodes), shape: s, generators: nodeFaults(s)}
 	links := lane{r: newRand(seed, streamLinks), shape: s, generators: linkFaults(s)}

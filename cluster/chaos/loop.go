@@ -11,7 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
-// loopPause is the minimum delay between requests of a decrypt loop.
+// loopPause is the minimum delay between the Decrypt requests of an availability probe (see Loop).
 const loopPause = 100 * time.Millisecond
 
 // recoveryGrace is how long a Region may remain unavailable after the end of a fault that cost it
@@ -36,8 +36,8 @@ type LoopFailure struct {
 	Excused bool   `json:"excused"` // the Region had no Raft quorum at the time
 }
 
-// maxFailures caps the failures that a decrypt loop records. Later failures count only toward
-// Loop.Calls.
+// maxFailures caps the failures that a Decrypt availability probe records. Later failures count
+// only toward Loop.Calls.
 const maxFailures = 10_000
 
 func (l *Loop) run(ctx context.Context, d *clientFactory, pace time.Duration, blobs [][]byte) {

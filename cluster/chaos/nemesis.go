@@ -306,8 +306,8 @@ func (inj *injector) rules(f Fault, places []string) (rules []fault.Rule) {
 	return rules
 }
 
-// others returns the Regions from which to partition place in order to isolate it. For a node, the
-// result includes the node's own Region.
+// others returns the Regions that must be partitioned from the given Region or node in order to
+// isolate it. For a node, the result includes the node's own Region.
 func (inj *injector) others(place string) (names []string) {
 	for _, r := range inj.c.File.Names() {
 		if r != place {

@@ -9,9 +9,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 )
 
-// prepare creates the initial keys and waits until the decrypt loops' keys are usable in every
-// Region. It also stores the canary secrets for leak detection, which might never succeed once
-// faults begin.
+// prepare creates the initial keys and waits until those of the Decrypt availability probes are
+// usable in every Region. It also stores the canary secrets for leak detection now, because storing
+// them might never succeed once faults begin.
 func (r *run) prepare(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
 	defer cancel()
@@ -55,7 +55,7 @@ func (r *run) prepare(ctx context.Context) error {
 }
 
 // encryptEverywhere retries Encrypt with the slot's key in each Region until it succeeds, and saves
-// the ciphertexts for the decrypt loops.
+// the ciphertexts for the Decrypt availability probes.
 func (r *run) encryptEverywhere(ctx context.Context, c *client, s *slot) error {
 	for _, region := range r.c.File.Names() {
 		for {

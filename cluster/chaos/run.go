@@ -127,8 +127,8 @@ func (r *run) perform(ctx context.Context) error {
 	return nil
 }
 
-// audit starts the auditors and returns a channel that delivers their verdicts once all have
-// finished.
+// audit starts the checkers that monitor the running cluster (see Auditor) and returns a channel
+// that delivers their verdicts once all have finished.
 func (r *run) audit(ctx context.Context) <-chan []clients.Verdict {
 	found := make([]clients.Verdict, len(r.Auditors))
 	var wg sync.WaitGroup

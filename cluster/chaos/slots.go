@@ -139,8 +139,8 @@ func newKeyPool(regions []string) *keyPool {
 	return r
 }
 
-// permanentKeys is the number of multi-Region keys that are never replaced, because the decrypt
-// loops use them for the whole run.
+// permanentKeys is the number of multi-Region keys that are never replaced, because the Decrypt
+// availability probes use them for the whole run.
 const permanentKeys = 3
 
 // at returns the key slot that a step targets.

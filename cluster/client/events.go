@@ -190,8 +190,9 @@ func (m *streamMerger) waiting() bool {
 	return false
 }
 
-// drain shows every buffered event that wait mode p allows. With timeline.WaitNone, only the first
-// event is released without its cause; the rest wait for theirs again.
+// drain shows every buffered event that wait mode p allows. Mode timeline.WaitNone applies to the
+// first event only: it is shown even if the event that caused it has not arrived, while later
+// events again wait for their causes.
 func (m *streamMerger) drain(p timeline.WaitMode) (shown bool, err error) {
 	for {
 		e, ok := m.merger.Next(p)

@@ -28,9 +28,9 @@ type receivedHead struct {
 	receiver string // the Region that received the head
 }
 
-// loadSignedHeads reads the log heads that each node has received from other Regions. It skips
-// heads with an invalid signature, so write access to a node's directory is not enough to frame a
-// Region.
+// loadSignedHeads reads the signed event log heads (position and chain hash) that each node has
+// received from other Regions. It skips heads with an invalid signature, so that write access to a
+// node's directory is not enough to make a Region's log appear tampered with.
 func (c *Client) loadSignedHeads() signedHeads {
 	h := signedHeads{audits: map[string][]audit.Head{}, nodes: map[string]int{}}
 	for _, name := range c.File.Nodes() {
@@ -65,7 +65,8 @@ func (h *signedHeads) read(c *layout.Cluster, path, receiver string) {
 	}
 }
 
-// of returns the event log heads that region signed and sent to its peers.
+// of returns the event log heads (position and chain hash) that region signed and sent to its
+// peers.
 func (h *signedHeads) of(region string) (heads []keystore.ChainWitness) {
 	for _, s := range h.heads {
 		if s.Region == region {

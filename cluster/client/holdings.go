@@ -27,7 +27,7 @@ func (c *Client) Holdings(ctx context.Context) (all Holdings, silent []string) {
 }
 
 // EveryKey is like [Client.Holdings], but includes single-Region keys and aliases. A nonzero
-// atMillis selects the state at that past Region time, in Unix milliseconds.
+// atMillis selects the state at that past time on the Region's clock, in Unix milliseconds.
 func (c *Client) EveryKey(ctx context.Context, atMillis int64) (all Holdings, silent []string) {
 	return c.collectHoldings(ctx, func(node *control.Client, ctx context.Context) iter.Seq2[control.Holding, error] {
 		return node.EveryKey(ctx, atMillis)

@@ -217,8 +217,8 @@ func (c *Client) Faults() ([]fault.Rule, error) {
 	return t.Live(time.Now()), err
 }
 
-// ReplicationSettings returns the cross-Region replication settings: the lag profile and the paused
-// Regions.
+// ReplicationSettings returns the cross-Region replication settings: the configured delays (lag
+// profile) and the paused Regions.
 func (c *Client) ReplicationSettings() (replication.Settings, error) {
 	return replication.LoadSettings(c.Dir.DialsFile())
 }

@@ -111,7 +111,7 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
-	// The state was never flushed; the data is only in the Raft log.
+	// The node never flushed its state to disk; its data is only in the Raft log.
 	if !node.Remote && r.Meta.Seq == 0 && !process.Node(c.Dir, name).Alive() {
 		return view.NodeVerification{}, fmt.Errorf("the node was killed before it flushed its state to disk: run `meridian start %s` first", name)
 	}

@@ -76,7 +76,8 @@ func (c *Client) recordRingCheck(n *view.NodeVerification, check region.RingChec
 			check.Failed, check.Total(), n.Name,
 		))
 	}
-	// The ring is read after the state and is saved more often, so it may know of later deletions.
+	// The key ring is read after the node's state and is saved more often, so it may reflect key
+	// deletions that the state does not show yet.
 	if check.Destroyed > 0 {
 		c.Note("%s: its key ring has destroyed %d of %d key materials that its state still lists; this is expected only if keys were just deleted",
 			n.Name, check.Destroyed, check.Total())

@@ -78,7 +78,7 @@ func (st *step) variables() []string {
 	return names
 }
 
-// expectsError reports whether the claim says that the request fails.
+// expectsError reports whether the step's assertions expect its request to fail.
 func (st *step) expectsError() bool {
 	return slices.ContainsFunc(st.assertions, func(s assertion) bool { return s.Code != "" })
 }
@@ -94,7 +94,7 @@ type assertion struct {
 //go:embed claims
 var builtin embed.FS
 
-// Builtin returns the claims embedded in the package.
+// Builtin returns the conformance test cases (claims) embedded in the package.
 func Builtin() (*Set, error) {
 	files, err := fs.Sub(builtin, "claims")
 	if err != nil {
@@ -103,10 +103,10 @@ func Builtin() (*Set, error) {
 	return Read(files)
 }
 
-// keysFile declares the keys and constants that all claim files share.
+// keysFile declares the keys and constants that all files of conformance test cases (claims) share.
 const keysFile = "keys.txt"
 
-// Read parses all *.txt claim files in a directory.
+// Read parses the conformance test cases (claims) in all *.txt files of a directory.
 func Read(files fs.FS) (*Set, error) {
 	names, err := fs.Glob(files, "*.txt")
 	if err != nil {
@@ -158,8 +158,8 @@ func (s *Set) Choose(names ...string) ([]*Claim, error) {
 	return chosen, nil
 }
 
-// tests reports whether the claim asserts on a response of operation, as opposed to using it only
-// for setup.
+// tests reports whether the claim (a conformance test case) checks a response of the given
+// operation, as opposed to using that operation only for setup.
 func (c *Claim) tests(operation string) bool {
 	return slices.ContainsFunc(c.steps, func(st step) bool { return st.operation == operation && len(st.assertions) > 0 })
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// prefix starts every run's name, which marks the run's keys and aliases. Eight hex digits follow.
+// prefix, followed by eight hex digits, forms the name of a comparison run. That name marks the
+// keys and aliases that the run creates.
 const prefix = "meridian-compare-"
 
 // runName matches a description or alias name that begins with the name of a run.
@@ -23,8 +24,8 @@ var runName = regexp.MustCompile(`^(alias/)?` + prefix + `[0-9a-f]{8}\b`)
 // error lists everything that may remain.
 func Clean(ctx context.Context, e endpoint.Endpoint, o Options) (keys int, err error) {
 	r := newRunner(e, o)
-	// If Regions are named, the probe only checks that the endpoint responds. All of them are
-	// scanned, so that one that fails is reported instead of skipped.
+	// If the user named Regions, the probe only checks that the endpoint responds. Every named
+	// Region is then scanned, so that one that fails is reported instead of skipped.
 	limit := 2
 	if len(r.Regions) > 0 {
 		limit = 1
@@ -47,8 +48,8 @@ func Clean(ctx context.Context, e endpoint.Endpoint, o Options) (keys int, err e
 	return keys, nil
 }
 
-// scan adds the aliases and keys of all runs in a Region to the inventory. It returns a description
-// of everything that it could not examine.
+// scan finds the aliases and keys that any comparison run left in a Region, and adds them to the
+// cleanup inventory. It returns a description of everything that it could not examine.
 func (r *runner) scan(ctx context.Context, region string) (failures []string) {
 	err := r.reader().List(ctx, region, "ListAliases", map[string]any{}, "Aliases", func(item any) error {
 		if name := endpoint.Text(item, "AliasName"); runName.MatchString(name) {

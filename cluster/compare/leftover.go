@@ -49,7 +49,8 @@ func (res *resource) String() string {
 	return "key " + res.name + " in " + res.region
 }
 
-// inventory tracks what a run has created, or may have.
+// inventory tracks the keys and aliases that a comparison run created or may have created, for
+// cleanup.
 type inventory struct {
 	resources []*resource
 	lostKeys  map[string]int // by Region, CreateKey requests whose outcome is unknown
@@ -103,8 +104,8 @@ func (r *runner) record(region, operation string, input map[string]any, output a
 		}
 		inv.add(replicaResource, endpoint.Text(input, "ReplicaRegion"), keyID)
 	case "CreateAlias":
-		// If the response was lost, only the run's name in the alias proves that this run owns the
-		// alias.
+		// If the response was lost, the alias may belong to someone else, so track it only if it
+		// starts with this run's name.
 		if !unknown || strings.HasPrefix(alias, "alias/"+r.run) {
 			inv.add(aliasResource, region, alias)
 		}
@@ -135,7 +136,8 @@ func (r *runner) finish(ctx context.Context) (left []string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout+r.Patience)
 	defer cancel()
 
-	// Known resources go first: the search for lost keys can take long in a large account.
+	// Remove the known resources first: searching for keys whose CreateKey response was lost can
+	// take long in a large account.
 	_, left = r.removeAll(ctx, inv.resources)
 	known := len(inv.resources)
 	for _, region := range slices.Sorted(maps.Keys(inv.lostKeys)) {

@@ -56,8 +56,8 @@ func (p *planner) allow(actions ...string) {
 	}
 }
 
-// add counts steps and the shared keys that they use. If the steps create a shared key, own is
-// that key.
+// add adds steps, and the shared fixture keys that they use, to the plan's counts. If the steps are
+// the setup of a shared key, the own argument is that key.
 func (p *planner) add(set *Set, steps []step, own *sharedKey) {
 	for _, st := range steps {
 		p.addStep(st)

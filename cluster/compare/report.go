@@ -168,8 +168,8 @@ func (r *Report) Against(k Known, c Strictness) (worse, better []Result) {
 	return worse, better
 }
 
-// Differences returns the baseline before, updated with the report's verdicts. Existing reasons are
-// kept, as are the entries of claims that were not run.
+// Differences returns a copy of before, the baseline of known differences, updated with the
+// report's verdicts. Existing reasons are kept, as are the entries of claims that were not run.
 func (r *Report) Differences(before Known, c Strictness) Known {
 	now := maps.Clone(before)
 	if now == nil {

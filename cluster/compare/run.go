@@ -263,7 +263,8 @@ func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, 
 		if _, tried := r.setupErrors[made]; !tried {
 			failure, err := r.createShared(ctx, key, state)
 			if err == nil && failure != "" && failure != noSecondRegion && !r.IsLocal() {
-				// One lost response must not skip every claim that uses the key.
+				// Retry, because one lost response must not cause every test case that uses the
+				// shared key to be skipped.
 				failure, err = r.createShared(ctx, key, state)
 			}
 			if err != nil {
@@ -278,8 +279,9 @@ func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, 
 	return "", nil
 }
 
-// createShared creates the variant of a shared key that the suffix state selects, and defines its
-// variables. If a setup step fails, it returns the reason.
+// createShared creates a shared fixture key and defines its variables. The state argument is a
+// variable suffix that selects the enabled, disabled or pending-deletion variant. If a setup step
+// fails, it returns the reason.
 func (r *runner) createShared(ctx context.Context, key *sharedKey, state string) (failure string, err error) {
 	in, out := r.in, r.out
 	r.in, r.out = maps.Clone(in), maps.Clone(out)
@@ -298,7 +300,8 @@ func (r *runner) createShared(ctx context.Context, key *sharedKey, state string)
 		}
 	}
 	if failure == "" && state != "" && !r.IsLocal() {
-		// Wait until the new state is visible. If it never is, the claims report the difference.
+		// Wait until the key's new state is visible. If it never is, the test cases that use the
+		// key report the mismatch.
 		if _, _, err := r.step(ctx, key.awaitState(state)); err != nil {
 			return "", err
 		}
@@ -361,7 +364,8 @@ func (r *runner) discardShared(st step, a endpoint.Response, in, out map[string]
 	}
 }
 
-// state returns the state suffix ("", "Off" or "Dying") of one of the shared key's variables.
+// state returns the suffix of a shared key's variable name: "" for the enabled key, "Off" for the
+// disabled variant, or "Dying" for the one pending deletion.
 func (k *sharedKey) state(name string) string {
 	for _, given := range k.defines {
 		if rest, ok := strings.CutPrefix(name, given); ok && slices.Contains([]string{"", disabledSuffix, deletingSuffix}, rest) {

@@ -35,7 +35,7 @@ func Routes(s *Stages, version, reset string) func(*http.ServeMux) {
 		writeJSON(w, struct {
 			Services states `json:"services"`
 			// LocalStack reports a service as "available" until its first request and as "running"
-			// after it. Wait loops grep for either, so the response has both.
+			// after it. Users' readiness checks grep for either word, so the response has both.
 			Supported states `json:"supported"`
 			Features  states `json:"features"`
 			Edition   string `json:"edition"`
@@ -72,7 +72,7 @@ type Settings struct {
 	LogLevel string
 	SeedFile string
 	Region   string // default Region of clients
-	// SeedRegion is the Region of seeded keys that name none.
+	// SeedRegion is the Region for seed file keys that do not specify one.
 	SeedRegion string
 	Account    string   // account of seeded keys and of callers without a known access key
 	Host       string   // host name by which clients reach the server
@@ -116,7 +116,8 @@ func FromEnvironment(env func(string) string) (s Settings) {
 	case slices.Contains([]string{"debug", "info", "warn", "error"}, level):
 		s.LogLevel = level
 	}
-	// usable is like first, but skips values that Meridian cannot use and the other emulators tolerate.
+	// usable returns the first of the named environment variables that has a valid value. It skips
+	// values that the other emulators tolerate but Meridian cannot use.
 	usable := func(valid func(string) bool, names ...string) string {
 		for _, name := range names {
 			if v := env(name); v != "" && valid(v) {

@@ -56,8 +56,8 @@ type Script struct {
 
 // Stages runs users' init scripts and reports their status over HTTP.
 type Stages struct {
-	// Output receives the scripts' output unchanged, because wait loops look for lines in it. Nil
-	// means standard error.
+	// Output receives the scripts' output unchanged, because users' readiness checks search it for
+	// specific lines. Nil means standard error.
 	Output io.Writer
 
 	dir   string
@@ -214,7 +214,7 @@ func (s *Stages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // writeJSON writes v as Python does, on one line with a space after each colon and comma, because
-// wait loops grep for exact text such as "kms": "running".
+// users' readiness checks grep for exact text such as "kms": "running".
 func writeJSON(w http.ResponseWriter, v any) {
 	text, _ := json.MarshalIndent(v, "", "") // v holds only strings and Booleans
 	w.Header().Set("Content-Type", "application/json")

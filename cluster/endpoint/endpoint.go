@@ -167,8 +167,8 @@ func parseResponse(resp *http.Response, text []byte) (Response, error) {
 	return a, nil
 }
 
-// AvailableRegions probes the named Regions with ListKeys and returns the first limit that succeed.
-// If names is empty, it probes the default Regions of the endpoint's partition.
+// AvailableRegions probes the named Regions with ListKeys and returns those that succeed, up to
+// limit. If names is empty, it probes the default Regions of the endpoint's partition.
 func (e Endpoint) AvailableRegions(ctx context.Context, names []string, limit int) (available []string, err error) {
 	if len(names) == 0 {
 		names = e.defaultRegions()

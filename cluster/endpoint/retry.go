@@ -20,8 +20,8 @@ const (
 	maxBackoff = 20 * time.Second
 )
 
-// Call sends a request, and repeats it as [Endpoint.Retries] allows. An API error is an Answer with
-// a Code; a non-nil error means that no KMS response arrived.
+// Call sends a request, and repeats it as [Endpoint.Retries] allows. An API error is returned as a
+// Response with a Code; a non-nil error means that no KMS response arrived.
 func (e Endpoint) Call(ctx context.Context, region, operation string, input any) (Response, error) {
 	backoff := minBackoff
 	for attempt := 0; ; attempt++ {

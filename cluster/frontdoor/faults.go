@@ -47,7 +47,7 @@ func (d *Door) checkRule(r rules.Rule) error {
 	return nil
 }
 
-// exchange is a KMS request on its way through the fault rules.
+// exchange holds the state of a KMS request while the front door applies fault rules to it.
 type exchange struct {
 	rules.Request
 	w        http.ResponseWriter
@@ -152,8 +152,9 @@ func (d *Door) applyRules(x *exchange) response {
 	return response{}
 }
 
-// identify sets x.Account. Only nodes can resolve identity-file keys and session credentials, so it
-// queries one, unless the access key is known and no rule depends on the account being current.
+// identify sets x.Account to the caller's account. Only nodes can resolve identity-file keys and
+// session credentials, so it queries a node, unless the access key's account is cached and no fault
+// rule needs an up-to-date account.
 func (d *Door) identify(x *exchange) {
 	key := sigv4.ScopeAccessKey(x.r)
 	x.Account = d.recorder.account(key)
@@ -165,9 +166,9 @@ func (d *Door) identify(x *exchange) {
 	}
 }
 
-// dryRun has a node authenticate the request and audit the error in directive, if any, without
-// executing the request. It returns the caller's account, or "" if the signature is invalid or no
-// node responds. It does not wait for a node to become ready.
+// dryRun has a node authenticate the request without executing it. If directive carries an injected
+// error, the node writes that error to its audit log. dryRun returns the caller's account, or "" if
+// the signature is invalid or no node responds. It does not wait for a node to become ready.
 func (d *Door) dryRun(x *exchange, directive inject.Directive) (account string) {
 	directive.DryRun = true
 	r := x.r.WithContext(x.r.Context())

@@ -38,8 +38,8 @@ func (d *Door) pools() (all []*pool) {
 	return append(all, *d.onDemand.Load()...)
 }
 
-// setOnDemand routes to exactly those on-demand Regions of file that have finished starting, and
-// returns the pools that it removed.
+// setOnDemand updates the routing table to include exactly those on-demand Regions in file that
+// have finished starting. It returns the connection pools of the Regions that it removed.
 func (d *Door) setOnDemand(file *layout.Cluster) (removed []*pool) {
 	var next []*pool
 	for _, r := range file.Regions {

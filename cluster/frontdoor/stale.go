@@ -14,8 +14,8 @@ import (
 // EventualConsistency returns the switch for eventual consistency inside a Region.
 func (d *Door) EventualConsistency() *eventual.Switch { return d.eventual }
 
-// forwardStale serves a request that stale-read rules match. The first rule that would change the
-// response, and then hits, selects the state.
+// forwardStale serves a request that matches stale-read fault rules. It serves an earlier state for
+// the first rule that would change the response and whose skip, count and probability let it fire.
 func (d *Door) forwardStale(x *exchange, matches []rules.Hit) response {
 	alternatives, _ := d.probe(x) // if the probe fails, the request itself reports the cause
 	for _, hit := range matches {
@@ -29,7 +29,8 @@ func (d *Door) forwardStale(x *exchange, matches []rules.Hit) response {
 	return d.forwardLagged(x)
 }
 
-// forwardLagged serves a request under the eventual consistency switch, if that is on.
+// forwardLagged serves a request from a randomly lagging state if simulated eventual consistency is
+// on, and normally otherwise.
 func (d *Door) forwardLagged(x *exchange) response {
 	if lag := d.eventual.NextLag(); lag > 0 {
 		return d.forwardQuery(x, stale.Query{Lag: lag})
@@ -45,8 +46,8 @@ func (d *Door) forwardQuery(x *exchange, q stale.Query) response {
 	return resp
 }
 
-// probe asks a node what the request would have received at earlier log positions. It has no side
-// effects.
+// probe asks a node which responses the request would have received at earlier log positions. It
+// has no side effects.
 func (d *Door) probe(x *exchange) (alternatives []stale.Alternative, err error) {
 	if !d.file.AllowsStaleReads() {
 		return nil, eventual.ErrNotAllowed
@@ -70,6 +71,7 @@ type scratchWriter struct {
 
 func (w scratchWriter) Header() http.Header { return w.header }
 
-// pinsNode reports whether a Region's requests should all go to one node. Only the node that served
-// a DescribeKey knows that Creating or Updating has been seen to end and must not return.
+// pinsNode reports whether a Region's requests should all go to one node, as stale reads require.
+// Once DescribeKey has shown a key past Creating or Updating, a stale read must not show those
+// states again, and only the node that served the DescribeKey knows that it did.
 func (d *Door) pinsNode() bool { return d.eventual.On() || d.rules.HasStaleReads() }

@@ -75,8 +75,8 @@ func Start(t testing.TB, opts ...Option) *KMS {
 	return k.For(t)
 }
 
-// For returns a handle to the same server and account for a subtest. Faults set through it end with
-// that subtest, and its Calls start now.
+// For returns a handle to the same server and account for a subtest. Faults injected through the
+// handle end with that subtest, and its Calls method lists only requests from now on.
 func (k *KMS) For(t testing.TB) *KMS {
 	t.Helper()
 	log, err := k.api.Calls(t.Context(), rules.Filter{After: math.MaxUint64})
@@ -114,7 +114,7 @@ func attach(ctx context.Context, o *options) (*controlapi.Client, error) {
 	return &controlapi.Client{URL: url, AccessCode: os.Getenv("MERIDIAN_ACCESS_CODE"), HTTP: noIdleConns}, nil
 }
 
-// shared holds the servers of the option Shared, by their configuration.
+// shared holds the servers that were started with the [Shared] option, keyed by configuration.
 var shared = struct {
 	sync.Mutex
 	servers map[string]*server
@@ -153,8 +153,8 @@ var accountUses = struct {
 	byTest map[string]int
 }{byTest: map[string]int{}}
 
-// newAccount returns a random account, or one that follows from MERIDIAN_ACCOUNT_SEED and the test's
-// package directory and name.
+// newAccount returns a random account ID or, if MERIDIAN_ACCOUNT_SEED is set, one derived from that
+// seed and the test's package directory and name.
 func newAccount(t testing.TB) string {
 	accountUses.Lock()
 	defer accountUses.Unlock()

@@ -130,7 +130,7 @@ func (k *KMS) SetEventualConsistency(window time.Duration, seed uint64) {
 	k.set("/consistency", controlapi.Consistency{Window: window.String(), Seed: seed})
 }
 
-// set changes the setting at a route until the test ends.
+// set changes a server setting through the given control API route, until the test ends.
 func (k *KMS) set(route string, value any) {
 	k.t.Helper()
 	var previous json.RawMessage

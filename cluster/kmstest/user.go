@@ -87,8 +87,8 @@ func (u User) Await(key string, want types.KeyState) (m *types.KeyMetadata) {
 	return m
 }
 
-// Replicate replicates a multi-Region key to the Region of client to, and waits until the replica
-// is enabled.
+// Replicate replicates a multi-Region key to the Region that the other client uses, and waits until
+// the replica is enabled.
 func (u User) Replicate(key string, to User) {
 	u.T.Helper()
 	out, err := u.ReplicateKey(u.T.Context(), &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: aws.String(to.Options().Region)})
@@ -99,7 +99,7 @@ func (u User) Replicate(key string, to User) {
 	to.Await(key, types.KeyStateEnabled)
 }
 
-// Promote makes the replica in the Region of client to the primary key, and waits until both
+// Promote makes the replica in the other client's Region the primary key, and waits until both
 // Regions report the new primary.
 func (u User) Promote(key string, to User) {
 	u.T.Helper()

@@ -353,7 +353,8 @@ type Info struct {
 // the role.
 func (r Role) Claim() error { return r.claim("") }
 
-// Share is like Claim, for a process that runs every role of its cluster.
+// Share writes the role's pid file like Claim, for a single process that runs the supervisor, front
+// door and all nodes of its cluster.
 func (r Role) Share() error { return r.claim(string(r.dir)) }
 
 func (r Role) claim(shared string) error {
@@ -413,9 +414,9 @@ func (r Role) Start(p Program) (*exec.Cmd, error) {
 // maxLogBytes is the size at which a log is rotated. One previous log is kept.
 const maxLogBytes = 32 << 20
 
-// TeeLog returns a writer that copies out to the node's log file if this host joined a cluster
-// remotely, so that `meridian logs` can find the output. On other hosts it returns out, because
-// Start already redirects output to that file.
+// TeeLog returns a writer that writes to out and, if this host joined a cluster remotely, also to
+// the node's log file, so that `meridian logs` can find the output. On other hosts it returns out,
+// because Start already redirects output to that file.
 func (r Role) TeeLog(out io.Writer) (_ io.Writer, end func(), err error) {
 	if _, err := os.Stat(r.dir.Joined()); err != nil {
 		return out, func() {}, nil
@@ -437,8 +438,9 @@ func (r Role) Exec(p Program) error {
 // Holder is the subcommand of the helper process that pauses a node with SIGSTOP.
 const Holder = "holder"
 
-// Hold starts a helper process that pauses the calling node. The helper inherits the listening
-// socket port and keeps it open while the node is paused.
+// Hold starts a helper process that pauses the calling node with SIGSTOP, for `meridian pause` on
+// a remote node. The helper inherits the node's listening socket (port), on which it waits for the
+// request to resume.
 func (r Role) Hold(port *os.File) error {
 	p, err := ThisProgram()
 	if err != nil {

@@ -80,7 +80,8 @@ func (c lossCondition) holds(ctx context.Context, r *runner) (bool, string, erro
 	return slices.Equal(kinds, c.kinds), got, nil
 }
 
-// behindCondition holds if Region to has not yet received all of Region from's updates to a key.
+// behindCondition holds if the receiving Region (to) still lacks some of the sending Region's
+// (from) updates to a key.
 type behindCondition struct{ to, from, key string }
 
 // parseBehind parses "REGION is behind REGION in $key".
@@ -102,8 +103,9 @@ func (c behindCondition) holds(ctx context.Context, r *runner) (bool, string, er
 	return false, fmt.Sprintf("%s does not replicate to %s for key %s", c.from, c.to, c.key), nil
 }
 
-// caughtUpCondition holds if Region to has applied everything that Region from has to send it about
-// a key. Unlike convergence, it does not need any message in the other direction.
+// caughtUpCondition holds if the receiving Region (to) has applied all updates to a key that the
+// sending Region (from) has for it. Unlike convergence, it does not need any message in the other
+// direction.
 type caughtUpCondition struct{ to, from, key string }
 
 // parseCaughtUp parses "REGION has caught up with REGION in $key".
@@ -131,7 +133,8 @@ func (c caughtUpCondition) holds(ctx context.Context, r *runner) (bool, string, 
 	return true, "", nil
 }
 
-// unreceived names an update that from has for to and that to has not applied, or returns "".
+// unreceived describes a pending update from one Region's key state that the other Region has not
+// applied, or returns "" if there is none.
 func unreceived(from, to control.KeyState) string {
 	sendsRecord := slices.Contains(from.Own.Owes, control.PendingMessage{To: to.Region, What: "record"})
 	if sendsRecord && timeline.Older(to.Shared.Version, from.Shared.Version) {

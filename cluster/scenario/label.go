@@ -8,7 +8,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view/plain"
 )
 
-// actionLabel returns the button label for an action, or "" if the action has no visible effect.
+// actionLabel returns the label of the console button that runs an action, or "" if the action has
+// no visible effect.
 func actionLabel(a action) string {
 	switch a := a.(type) {
 	case *requestAction:

@@ -140,7 +140,8 @@ type promoteAction struct {
 	operatorOptions
 }
 
-// operatorOptions holds the optional suffix of a "fence" or "force-promote" step.
+// operatorOptions holds the optional suffix, "by force" or "is refused", of a "fence" or
+// "force-promote" step.
 type operatorOptions struct {
 	force        bool // proceed even if the supposedly lost Region responds
 	wantRejected bool // the step expects the command to be rejected

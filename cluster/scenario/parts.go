@@ -88,7 +88,8 @@ func (p *Part) add(st step) {
 	}
 }
 
-// hasExplicitFocus reports whether the narration at the given line has a "look" clause.
+// hasExplicitFocus reports whether the narration at the given line has a "look" clause, which
+// selects what the console highlights.
 func hasExplicitFocus(all []step, line int) bool {
 	return slices.ContainsFunc(all, func(st step) bool {
 		t, ok := st.action.(*narration)

@@ -40,10 +40,11 @@ type outcomeExpectation struct {
 	min, max int
 }
 
-// waitingPeriod is the length of every waiting period in the model.
+// waitingPeriod is the length of every key deletion waiting period in the model.
 const waitingPeriod = 30 * 24 * time.Hour
 
-// openTogether returns the together block that is being parsed, or nil.
+// openTogether returns the "together" block (a set of concurrent requests) that is being parsed, or
+// nil.
 func (p *parser) openTogether() *togetherAction {
 	if len(p.blocks) == 0 {
 		return nil
@@ -187,7 +188,7 @@ func (t *togetherAction) run(ctx context.Context, r *runner) error {
 	return nil
 }
 
-// config returns a search whose setup rebuilds the key's current state.
+// config returns a model checker configuration whose setup calls rebuild the key's current state.
 func (t *togetherAction) config(ctx context.Context, r *runner) (c modelcheck.Config, err error) {
 	members, err := t.members(ctx, r)
 	if err != nil {

@@ -29,8 +29,9 @@ type Summary struct {
 	Left int `json:"left"` // keys skipped because they exist or were deleted
 }
 
-// Apply creates the keys of the file that the cluster does not know. An existing key gets only the
-// aliases and replicas that it lacks, unless an interrupted run left it with the setup policy.
+// Apply creates the file's keys that do not exist in the cluster. An existing key gets only the
+// aliases and replicas that it lacks, unless it still has the temporary setup policy from an
+// interrupted run, in which case Apply finishes it.
 func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err error) {
 	for i := range f.Keys {
 		k := &f.Keys[i]
@@ -81,8 +82,9 @@ func (s seeder) seedKey(ctx context.Context, k *Key) (created bool, err error) {
 	return unfinished, err
 }
 
-// configure adds the aliases and replicas that k lacks. An unfinished key also gets its other settings.
-// A staged key is an unfinished key that has the setup policy.
+// configure adds the aliases and replicas that k lacks. If unfinished is set, it also applies the
+// key's other settings. staged means that the unfinished key still has the temporary policy used
+// during seeding.
 func (s seeder) configure(ctx context.Context, k *Key, unfinished, staged bool) error {
 	primary := k.member()
 	if unfinished {
@@ -122,11 +124,13 @@ func (s seeder) activate(ctx context.Context, k *Key, m member, staged bool) err
 	if !staged {
 		return nil
 	}
-	// An interrupted run may have disabled the key before it could replace the setup policy.
+	// An interrupted run may have disabled the key before it could replace the temporary setup
+	// policy.
 	return s.Call(ctx, m.region, s.account, "EnableKey", &kmsapi.EnableKeyRequest{KeyId: &k.ID}, nil)
 }
 
-// finish gives a primary or replica its grants and its state. If staged, it then replaces the setup policy.
+// finish creates the grants of a primary or replica and sets its key state. If staged is set, it
+// then replaces the temporary setup policy with the key's own.
 func (s seeder) finish(ctx context.Context, k *Key, m member, staged bool) (err error) {
 	done := 0
 	if staged && len(m.grants) > 0 {

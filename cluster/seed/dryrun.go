@@ -8,14 +8,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// dryRun is a key in an in-memory key engine. From tries every setting on it, so that the engine
-// itself decides what a cluster will accept.
+// dryRun is a key in an in-memory key engine. [From] tries every exported setting on this key, so
+// that the engine itself decides what a cluster will accept.
 type dryRun struct {
 	view  *keyengine.View
 	facts keyengine.Facts
 }
 
-// newDryRun creates an enabled key of the kind that in describes.
+// newDryRun creates an enabled in-memory key from the CreateKey request in.
 func newDryRun(region, account, id string, in kmsapi.CreateKeyRequest) (*dryRun, error) {
 	place := keyengine.Place{Partition: arn.PartitionOf(region), Region: region}
 	if err := kmsapi.Validate(&in); err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// DefaultRetries is the number of retries with which [From] outlasts about a minute of throttling.
+// DefaultRetries is the default retry count of [From], enough for about a minute of throttling.
 const DefaultRetries = 10
 
 // Export is the result of [From].
@@ -124,7 +124,8 @@ func (s *scanner) assemble(sources []*source) *Key {
 			}
 			return nil
 		}
-		// Replicas keep working while their primary waits for deletion, and a seeded key needs a primary.
+		// Replicas keep working while their primary is pending deletion. A seed file needs a
+		// primary, so promote a replica.
 		s.changed.add(first.id, first.region, "this replica becomes the primary, because the account has no primary that can be copied")
 	}
 	p := sources[i]
@@ -176,7 +177,8 @@ func addMaterial(k *Key, primitives primitive.Set) error {
 	return nil
 }
 
-// report counts messages about keys. Equal messages, as for thousands of grants, share a line.
+// report counts the occurrences of each message about the exported keys, so that a message repeated
+// for thousands of grants is printed once.
 type report map[string]int
 
 func (r report) add(name, region, format string, args ...any) {

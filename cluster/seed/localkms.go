@@ -61,7 +61,8 @@ func (r *reader) localFields(n *yaml.Node, label string, known strictyaml.Member
 	r.Fields(n, label, known)
 }
 
-// addLocal adds a key under the ID that localID gives it. Like local-kms, it skips a repeated ID.
+// addLocal adds a key from a local-kms seed file, converting its ID with localID. Like local-kms,
+// it skips a repeated ID.
 func (r *reader) addLocal(k Key) {
 	if id := localID(k.ID); id != k.ID {
 		r.note(k.Line, "KeyId %.60q is not in AWS's format, so the key gets the ID %s; with --drop-in, requests can use either", k.ID, id)
@@ -74,7 +75,7 @@ func (r *reader) addLocal(k Key) {
 	r.add(k)
 }
 
-// localID returns the ID of the key with this KeyId, which local-kms does not validate.
+// localID converts a local-kms KeyId, which may be any string, to a valid KMS key ID.
 func localID(name string) string {
 	if name == "" || arn.ValidKeyID(name) {
 		return name

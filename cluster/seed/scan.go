@@ -174,7 +174,7 @@ func decode(operation string, value, out any) error {
 	return nil
 }
 
-// readKey fills in x.
+// readKey reads a key's metadata and settings from the source account into x.
 func (s *scanner) readKey(ctx context.Context, x *source, aliases []string) error {
 	var described struct{ KeyMetadata *kmsapi.KeyMetadata }
 	if err := s.get(ctx, x, "DescribeKey", &described); err != nil {
@@ -317,7 +317,8 @@ func (s *scanner) readGrants(ctx context.Context, x *source) error {
 	for i := range grants {
 		in := x.grant(&grants[i])
 		err := try(in)
-		// A grant remains useful without a retiring principal that no caller can be, such as "AWS Internal".
+		// If the grant is rejected, try it without its retiring principal, which may be a name that
+		// no caller can have, such as "AWS Internal".
 		if retiring := in.RetiringPrincipal; err != nil && retiring != nil {
 			if in.RetiringPrincipal = nil; try(in) == nil {
 				s.changed.add(x.id, x.region, "the grant for %s loses its retiring principal %q, which CreateGrant rejects", grantee(in), *retiring)

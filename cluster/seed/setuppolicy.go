@@ -29,7 +29,8 @@ func (s seeder) setupPolicy(region string) *string {
 	return new(fmt.Sprintf(setupPolicyFormat, arn.PartitionOf(region), s.account))
 }
 
-// needsSetupPolicy reports whether k has a policy of its own and settings that CreateKey cannot apply.
+// needsSetupPolicy reports whether k must be created with a temporary policy: it has a policy of
+// its own, which might deny the seeder, and settings that CreateKey cannot apply.
 func (k *Key) needsSetupPolicy() bool {
 	steps := len(k.Aliases)+len(k.Grants)+len(k.Replicas) > 0 || k.Disabled || k.RotationDays != 0 || k.External() && k.Material != nil
 	return steps && validPolicy(k.Create.Policy)
@@ -41,7 +42,8 @@ func validPolicy(text *string) bool {
 	return text != nil && policy.Diagnose(*text) == nil
 }
 
-// hasSetupPolicy reports whether an earlier run left an existing primary or replica unfinished.
+// hasSetupPolicy reports whether an existing primary or replica still has the temporary setup
+// policy, which means that an earlier seeding run did not finish it.
 func (s seeder) hasSetupPolicy(ctx context.Context, region, id string) (bool, error) {
 	var out kmsapi.GetKeyPolicyResponse
 	err := s.Call(ctx, region, s.account, "GetKeyPolicy", &kmsapi.GetKeyPolicyRequest{KeyId: &id}, &out)

@@ -21,8 +21,9 @@ type translator struct {
 	from, to  string // account IDs; equal without --account
 }
 
-// deletedAccount holds the placeholders for deleted principals. It is not the key's account, because
-// a policy may name only existing principals of an account that the identity file describes.
+// deletedAccount is the account ID in the placeholder ARNs that replace deleted principals. It is
+// not the key's account, because for an account in the identity file, a policy may name only
+// principals that exist.
 const deletedAccount = "999999999999"
 
 var (
@@ -48,8 +49,9 @@ func (t translator) arns(s string) string {
 	})
 }
 
-// keyPolicy returns a policy that GetKeyPolicy returned in a form that PutKeyPolicy accepts, or nil for
-// the default policy. It also returns the unique IDs of deleted principals, which it has replaced.
+// keyPolicy converts a policy from GetKeyPolicy to a form that PutKeyPolicy accepts, or returns nil
+// for the default policy. It also returns the unique IDs of deleted principals, which it has
+// replaced with placeholders.
 func (t translator) keyPolicy(document string) (translated *string, deleted []string) {
 	if sameJSON(document, policy.Default(t.partition, t.from)) {
 		return nil, nil
@@ -74,7 +76,8 @@ func (t translator) keyPolicy(document string) (translated *string, deleted []st
 	return &document, deleted
 }
 
-// escapeBeyondLatin1 writes as JSON escapes the characters that a policy may not contain literally.
+// escapeBeyondLatin1 replaces characters outside Latin-1, which a key policy may not contain
+// literally, with JSON escapes.
 func escapeBeyondLatin1(s string) string {
 	var b strings.Builder
 	for _, r := range s {

@@ -14,9 +14,9 @@ func (w *simulation) runUnreliable() {
 	}
 }
 
-// converge heals all faults except 10% message loss, duplication and key material stripping, and
-// fails the run unless the Regions converge within convergeTicks. The first check comes after ten
-// ticks, to give pending work time to complete.
+// converge heals all faults except 10% message loss, duplication and removal of key material from
+// messages, and fails the run unless the Regions converge within convergeTicks. The first check
+// comes after ten ticks, to give pending work time to complete.
 func (w *simulation) converge() {
 	w.heal()
 	w.converging = true

@@ -37,8 +37,8 @@ func (w *simulation) importOf(id family.MaterialID) family.Import {
 	return m
 }
 
-// importMissing imports one missing key material into most Regions' copies of key k, as clients
-// must do in each Region.
+// importMissing imports, in most Regions, one key material that the Region lacks for key k. Clients
+// must do this in each Region, because imported material is not replicated.
 func (w *simulation) importMissing(k int) {
 	for r := range w.regions {
 		l := w.local(r, k)

@@ -27,8 +27,8 @@ var keyRefs = [keyCount]keyengine.Ref{{Account: "111122223333", KeyID: "0"}, {Ac
 
 func keyOf(ref keyengine.Ref) int { return int(ref.KeyID[0] - '0') }
 
-// elect gives Region r a new leader with a fresh relay. The old leader may keep running on a stale
-// copy of the state.
+// elect gives Region r a new leader with a fresh replication state machine (relay). The old leader
+// may keep running on a stale copy of the state.
 func (w *simulation) elect(r int) {
 	g := &w.regions[r]
 	if old := g.leaders[0]; old != nil && w.staleLeaders && w.rng.IntN(2) == 0 {

@@ -55,8 +55,8 @@ func (w *simulation) outage(r int) {
 	w.tracef("%s up: %v", regionNames[r], w.regions[r].up)
 }
 
-// failOver takes Region r down and has operators fence it or force-promote a replica in another
-// Region. A later step brings r back or restores it from a backup.
+// failOver takes Region r down and has operators declare it lost (fence it) or force-promote a
+// replica in another Region. A later step brings r back or restores it from a backup.
 func (w *simulation) failOver(r int) {
 	if w.regions[r].up {
 		w.outage(r)
@@ -239,8 +239,8 @@ func (w *simulation) tick() {
 	}
 }
 
-// notifySettingsChanged tells every leader's relay that the Region clock jumped or a replication
-// setting changed.
+// notifySettingsChanged tells every leader's replication relay that the clock behind key dates
+// jumped or a replication setting changed.
 func (w *simulation) notifySettingsChanged() {
 	for r := range w.regions {
 		if l := w.regions[r].leaders[0]; l != nil {

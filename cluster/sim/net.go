@@ -65,7 +65,8 @@ func (w *simulation) queueDelay(from, to int8) time.Duration {
 	return *free - w.clock
 }
 
-// runFor advances the relays' clock by d, processing every event that falls due.
+// runFor advances the virtual clock of the network and replication timers by d, processing every
+// event that falls due.
 func (w *simulation) runFor(d time.Duration) {
 	end := w.clock + d
 	for w.failure == nil && w.next(end) {

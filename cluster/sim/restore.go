@@ -28,7 +28,7 @@ func (w *simulation) backUp(r int) {
 }
 
 // restore rolls Region r back to its backup, increments its life (recovery epoch) and suspends its
-// multi-Region keys.
+// multi-Region keys until they have recovered from their peers.
 func (w *simulation) restore(r int) {
 	g := &w.regions[r]
 	w.count("fault: Region restored")

@@ -114,7 +114,8 @@ func (w *simulation) run(seed uint64) *Failure {
 	return w.failure
 }
 
-// sampled reports whether this seed also gets the expensive purity and replay checks.
+// sampled reports whether this seed also gets two expensive checks: that family.Decide does not
+// modify its input, and that replaying events reproduces the state.
 func (w *simulation) sampled() bool { return w.seed%64 == 0 || w.trace != nil }
 
 func (w *simulation) count(name string) { w.coverage[name]++ }

@@ -36,8 +36,8 @@ type Ability struct {
 	Behind    string `json:"behind,omitempty"` // if no primary would remain, a Region with a newer key record
 }
 
-// abilitiesWithout returns the operations that each surviving member of the key could perform if
-// the Region named by lost were destroyed.
+// abilitiesWithout returns the operations that each surviving primary or replica of the key could
+// perform if the Region named by lost were destroyed.
 func (f *keyFamily) abilitiesWithout(lost string, all []string) (list []Ability) {
 	newest := f.newest(func(r string) bool { return r != lost })
 	if newest == nil {
@@ -64,8 +64,8 @@ func (f *keyFamily) abilitiesWithout(lost string, all []string) (list []Ability)
 	return list
 }
 
-// inUse returns the IDs of the key materials that any member may have encrypted with, including a
-// member that was fenced and has not learned of it yet.
+// inUse returns the IDs of the key materials that any Region may have encrypted with, including a
+// Region that an operator declared lost (fenced) and that has not learned of it yet.
 func (f *keyFamily) inUse() (ids []string) {
 	for _, s := range f.states {
 		for _, m := range s.Shared.Materials {

@@ -92,7 +92,8 @@ func (r *Row) value(i int, fallback string) string {
 	return fallback
 }
 
-// analyze fills in Lacking, Behind and Violations.
+// analyze compares the key's per-Region states to fill in the Comparison's Lacking, Behind and
+// Violations fields.
 func (c *Comparison) analyze() {
 	newest := -1
 	for i := range c.States {
@@ -182,8 +183,9 @@ func (c *Comparison) Text(only bool) string {
 	return b.String()
 }
 
-// forText returns r with its display label and with user text escaped. It reads the states again
-// because r.Values does not distinguish a newline inside a value from one between two values.
+// forText returns r with its display label and with user text escaped. It rereads the values from
+// the key states, because r.Values uses newlines both inside a value and as the separator between
+// values.
 func (c *Comparison) forText(r Row) Row {
 	for _, p := range properties() {
 		if p.name != r.Name {

@@ -76,7 +76,8 @@ func live(s *control.KeyState) bool {
 	return s != nil && s.Known && s.Own.State != "None" && s.Own.State != "Deleted"
 }
 
-// listed reports whether key record r lists region as a current member.
+// listed reports whether the key's replicated record r lists region as its current primary or a
+// replica.
 func listed(r *control.SharedState, region string) bool {
 	return slices.ContainsFunc(r.Members, func(m control.ListedMember) bool { return m.Region == region && !m.Gone })
 }

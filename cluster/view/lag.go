@@ -176,12 +176,12 @@ type KeyLag struct {
 	since   int64
 }
 
-// Behind reports whether To lacks anything that From has.
+// Behind reports whether Region To has yet to receive any update to the key from Region From.
 func (l *KeyLag) Behind() bool { return l.Records+l.Statuses+l.Materials > 0 || l.Owed }
 
-// KeyLagsOf computes each key's lag in both directions: key records from the most up-to-date Region
-// to the other members, and status reports from the members to the primary. Exact record counts and
-// ages need the sender's event log; see [KeyLag.Count].
+// KeyLagsOf computes each key's lag in both directions: replicated key records from the most
+// up-to-date Region to the others, and status reports from the replicas to the primary. Exact
+// record counts and ages need the sender's event log; see [KeyLag.Count].
 func KeyLagsOf(states []control.KeyState) KeyLags {
 	lags := KeyLags{}
 	for _, f := range families(states) {
@@ -197,7 +197,8 @@ func KeyLagsOf(states []control.KeyState) KeyLags {
 	return lags
 }
 
-// recordLags returns each member's lag behind from, the state with the newest key record.
+// recordLags returns how far each Region's copy of the key lags behind the from argument, which is
+// the state with the newest key record.
 func (f *keyFamily) recordLags(from *control.KeyState) (lags []*KeyLag) {
 	var to []string
 	for _, m := range from.Shared.Members {
@@ -270,8 +271,8 @@ func (l *KeyLag) Count(events []control.Event, now int64) {
 	}
 }
 
-// unreplicated reports whether e wrote a key record or status that Region To has not received. For
-// a key record, it also increments *records.
+// unreplicated reports whether e wrote a key record or replica status report that Region To has not
+// received. For a key record, it also increments *records.
 func (l *KeyLag) unreplicated(e *control.Event, records *int) bool {
 	var payload struct {
 		Record *struct {

@@ -8,7 +8,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// Profile renders a lag profile for `meridian lag show` and `meridian lag set`.
+// Profile renders a lag profile (the configured replication delays) for `meridian lag show` and
+// `meridian lag set`.
 func Profile(p *lagprofile.Profile) string {
 	text := fmt.Sprintf("%s, seed %d, at most %v\n", cmp.Or(p.Name, "instant"), p.Seed, p.Longest())
 	if len(p.Classes)+len(p.Links) == 0 && len(p.LocalDelays()) == 0 {

@@ -83,7 +83,8 @@ type NodeStatus struct {
 	ReadReplica bool   `json:"readReplica,omitempty"`
 	Ready       bool   `json:"ready"`
 	Version     string `json:"version,omitempty"` // version of the node's binary
-	// KnownLevel is the highest feature level that the node's binary supports.
+	// KnownLevel is the highest feature level (stored and wire format version) that the node's
+	// binary supports.
 	KnownLevel uint32 `json:"knownLevel,omitempty"`
 	Seq        uint64 `json:"seq"`
 	Digest     string `json:"digest,omitempty"`
@@ -244,7 +245,7 @@ func (n *NodeStatus) state() string {
 }
 
 // levels returns a line for each Region that is partway through an upgrade: some nodes support a
-// higher feature level, and the others block it.
+// higher feature level (format version), and the others block it.
 func (s *Status) levels() (lines []string) {
 	for _, r := range s.Regions {
 		var mixed []string
@@ -267,7 +268,8 @@ func (s *Status) levels() (lines []string) {
 	return lines
 }
 
-// sealed returns a line for each sealed node, with the reason.
+// sealed returns a line, with the reason, for each node that cannot decrypt its key ring and is
+// waiting for `meridian unseal`.
 func (s *Status) sealed() (lines []string) {
 	for _, r := range s.Regions {
 		for _, n := range r.Nodes {

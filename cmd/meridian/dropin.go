@@ -20,7 +20,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 
-// shutdownHookTimeout limits the run time of the drop-in mode's shutdown scripts.
+// shutdownHookTimeout limits the run time of the shutdown scripts in drop-in
+// (LocalStack-compatible) mode.
 const shutdownHookTimeout = 5 * time.Second
 
 // applyEmulatorEnv fills unset flags from the environment variables of LocalStack and local-kms.
@@ -45,7 +46,8 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *clusterFlags) error {
 	return nil
 }
 
-// setSeedRegion moves the keys that name no Region to region, if the cluster has it.
+// setSeedRegion assigns region to the seed file keys that specify none, if the cluster has that
+// Region.
 func setSeedRegion(keys *seed.File, region string, regions []string) {
 	for i := range keys.Keys {
 		if k := &keys.Keys[i]; k.Region == "" && slices.Contains(regions, region) {
@@ -72,8 +74,8 @@ func (a *app) initScriptEnv(endpoint, region string) [][2]string {
 	return env
 }
 
-// checkDropInHealth returns an error unless the drop-in server at the listen address has run its
-// init scripts. It is the container image's health check.
+// checkDropInHealth returns an error unless the LocalStack-compatible server at the listen address
+// has run its init scripts. It is the container image's health check.
 func checkDropInHealth(ctx context.Context, listen string) error {
 	host, port, err := splitListen(listen)
 	if err != nil {

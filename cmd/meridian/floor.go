@@ -6,7 +6,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bench"
 )
 
-// baselineName names the baseline server, both as a command and as the default of bench --against.
+// baselineName is the name of the minimal server that benchmarks compare against. It is both a
+// command name and the default of bench --against.
 const baselineName = "floor"
 
 func (a *app) baseline() *cobra.Command {

@@ -21,7 +21,8 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// upstreamWait is how long `serve` waits for the other emulator, which often starts at the same time.
+// upstreamWait is how long `serve` waits for the emulator named by --forward-to, which often starts
+// at the same time.
 const upstreamWait = time.Minute
 
 // nodeWait is how long an IAM change waits for a node that is starting or stopping.
@@ -43,8 +44,9 @@ func (f *forwarding) register(cmd *cobra.Command) {
 // prepareFunc creates or opens the cluster in a data directory.
 type prepareFunc = func(dir string) (*cluster.Cluster, error)
 
-// attach adds the proxy to the front door, and extends prepare to mirror IAM before the nodes
-// start. It changes nothing if forwarding is not configured.
+// attach adds the --forward-to proxy to the front door, and wraps prepare so that it copies the
+// upstream emulator's IAM entities into the identity file before the nodes start. It changes
+// nothing if forwarding is not configured.
 func (f *forwarding) attach(ctx context.Context, a *app, door *frontdoor.Config, prepare prepareFunc) (prepareFunc, error) {
 	if f.url = cmp.Or(f.url, a.env(stack.EnvVar)); f.url == "" {
 		return prepare, nil
@@ -69,7 +71,8 @@ func (f *forwarding) attach(ctx context.Context, a *app, door *frontdoor.Config,
 	}, nil
 }
 
-// firstSync mirrors IAM, waiting up to upstreamWait for the emulator to respond.
+// firstSync copies the upstream emulator's IAM entities into the cluster, waiting up to
+// upstreamWait for the emulator to respond.
 func (f *forwarding) firstSync(ctx context.Context, a *app, proxy *stack.Proxy) error {
 	deadline := time.Now().Add(upstreamWait)
 	for first := true; ; first = false {

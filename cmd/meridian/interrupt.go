@@ -82,8 +82,9 @@ func (a *app) execute(ctx context.Context, root *cobra.Command, args []string) (
 	}
 }
 
-// aborted reports whether a signal has cut the command short. Its requests were cancelled, so its
-// result or error would describe a healthy cluster as unreachable.
+// aborted reports whether a signal has cut the command short. The command's requests were then
+// canceled, so its result or error is misleading: it would describe a healthy cluster as
+// unreachable.
 func (a *app) aborted() bool {
 	select {
 	case <-a.signalled:

@@ -238,7 +238,7 @@ func (a *app) lagShow() *cobra.Command {
 	}
 }
 
-// printProfile prints the active lag profile.
+// printProfile prints the active lag profile (the configured replication delays).
 func (a *app) printProfile(c *client.Client) error {
 	d, err := c.ReplicationSettings()
 	if err != nil {

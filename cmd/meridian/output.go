@@ -71,8 +71,9 @@ func (a *app) note(format string, args ...any) {
 	fmt.Fprintln(a.err, indent(a.expandCommands(fmt.Sprintf(format, args...))))
 }
 
-// indent indents every line of a message but the first. Errors can span lines and can quote a
-// file or a server; a quoted line must not pass for a message of its own, such as "next: ...".
+// indent indents every line of a message but the first. An error can quote several lines from a
+// file or a server, and a quoted line must not look like one of Meridian's own messages, such as
+// "next: ...".
 func indent(message string) string {
 	return strings.ReplaceAll(strings.TrimRight(message, "\n"), "\n", "\n  ")
 }

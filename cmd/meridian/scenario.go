@@ -226,8 +226,8 @@ func (a *app) runScenario(ctx context.Context, s *scenario.Scenario, o scenarioF
 	return p, errors.Join(err, w.Close())
 }
 
-// exportOutcomes writes the scenario of each outcome in the report to dir/NAME-LINE-NUMBER.txt,
-// where LINE is that of the together block.
+// exportOutcomes writes a reproducing scenario for each outcome of concurrent requests in the
+// report to dir/NAME-LINE-NUMBER.txt, where LINE is the line number of the "together" block.
 func exportOutcomes(dir string, report scenario.Report, out io.Writer) error {
 	found := false
 	for _, step := range report.Steps {

@@ -125,8 +125,8 @@ and IDs.
 	return cmd
 }
 
-// prepareInMemory is like prepare, but keeps the nodes' ports in memory unless other machines
-// connect to them.
+// prepareInMemory is like prepare, but connects the nodes over an in-memory network instead of TCP
+// ports, unless other machines need to reach them.
 func (a *app) prepareInMemory(cmd *cobra.Command, dir string, o *clusterFlags) (*cluster.Cluster, error) {
 	canonical, err := client.CanonicalDir(dir)
 	if err != nil {
@@ -148,7 +148,8 @@ func withQuietLogs(file layout.Cluster) *layout.Cluster {
 }
 
 // serveUntilDone prints the endpoints and "Ready.", then blocks until ctx is canceled. In drop-in
-// mode it runs the ready scripts before "Ready.", and the shutdown scripts at the end.
+// (LocalStack-compatible) mode it runs the ready scripts before "Ready.", and the shutdown scripts
+// at the end.
 func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, stages *dropin.Stages) error {
 	if dir := string(c.Dir); a.dataDir() != dir { // other commands would not find this cluster without --data
 		a.data = dir
@@ -156,8 +157,8 @@ func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, stages *
 	file := c.Client().File
 	frontURL, region := "http://"+file.Addr(file.Port), file.Regions[0].Name
 	next := a.commandPrefix() + " env"
-	// Drop-in mode usually runs in a container, so the user's shell cannot see the data directory
-	// and may not have the meridian binary.
+	// Drop-in (LocalStack-compatible) mode usually runs in a container, so the user's shell cannot
+	// see the data directory and may not have the meridian binary.
 	if stages != nil {
 		next = "meridian env --endpoint " + frontURL
 		s := dropin.FromEnvironment(a.env)

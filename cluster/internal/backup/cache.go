@@ -10,11 +10,12 @@ import (
 	"github.com/meridian-kms/meridian/region/storage"
 )
 
-// checkTTL bounds how long damage that changes neither size nor modification time goes unnoticed.
+// checkTTL is how long the result of a backup check is cached. It bounds how long damage that
+// changes neither the file's size nor its modification time goes unnoticed.
 const checkTTL = 10 * time.Minute
 
-// checks caches the results of reading whole backups for status, which the console polls. Restore
-// and recovery never use it.
+// checks caches the results of verifying whole backup files, because the console polls the
+// cluster's status, which needs them. Restore and recovery never use the cache.
 var checks = checkCache{results: map[string]checkResult{}}
 
 type checkCache struct {
@@ -28,8 +29,9 @@ type checkResult struct {
 	at   time.Time
 }
 
-// do returns the result of check, which is cached for this version of file and for variant if it is
-// a success or an error that permanent accepts.
+// do calls check, or returns its cached result. The cache key is the file's name, size and
+// modification time, plus variant. Successes are cached, and so are errors for which permanent
+// returns true.
 func (c *checkCache) do(ctx context.Context, file, variant string, permanent func(error) bool, check func() (Info, error)) (Info, error) {
 	version := fileVersion(ctx, file)
 	if version == "" {

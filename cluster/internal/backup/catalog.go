@@ -17,7 +17,7 @@ import (
 )
 
 // maxEarlier bounds the earlier backups that the catalog remembers for a Region. Scheduled backups
-// are also found by listing their place.
+// are also found by listing their directory or S3 prefix.
 const maxEarlier = 50
 
 // Catalog is the record of a cluster's successful backups, in backups.json.
@@ -83,8 +83,8 @@ func rememberKeyring(f layout.BackupsFile, region, dir string) {
 	}
 }
 
-// AddOrigin records the backup that a Region was restored from. It does not count as the newest,
-// so the schedule backs up the restored cluster at once.
+// AddOrigin records the backup that a Region was restored from. It does not count as the Region's
+// newest backup, so the schedule backs up the restored cluster at once.
 func (c Catalog) AddOrigin(b Info, keyring string) error {
 	file, err := absolute(b.File)
 	if err != nil {
@@ -102,7 +102,8 @@ func (c Catalog) AddOrigin(b Info, keyring string) error {
 
 // NewestUsable returns the newest known backup of a Region that is intact and has a key ring, or
 // nil. It reads the files, unless it has done so recently. If none is usable, it returns the newest
-// that could not be judged, because its storage is unreachable or its ring is somewhere unknown.
+// that could not be checked, because its storage is unreachable or the location of its key ring is
+// unknown.
 func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, region string) (*layout.Backup, error) {
 	known, ringDirs, err := c.known(ctx, cluster, region)
 	if err != nil {
@@ -137,8 +138,8 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 	return unjudged, nil
 }
 
-// known returns the recorded and scheduled backups of a Region, newest first, and the places where
-// its rings were saved.
+// known returns the recorded and scheduled backups of a Region, newest first, and the locations
+// where its key rings were saved.
 func (c Catalog) known(ctx context.Context, cluster *layout.Cluster, region string) (backups []layout.Backup, ringDirs []string, err error) {
 	f, err := c.Read()
 	if err != nil {
@@ -165,12 +166,13 @@ func (c Catalog) known(ctx context.Context, cluster *layout.Cluster, region stri
 	return backups, ringDirs, nil
 }
 
-// decrypts reports whether rings has the ring for a backup. A ring from the backup's own life
-// always fits, which saves the trial restore.
+// decrypts reports whether rings contains a key ring that decrypts backup b. A ring from the same
+// life (recovery epoch) as the backup always does, so it needs no trial restore.
 func (c Catalog) decrypts(rings *Rings, b Info) bool {
 	candidates, err := rings.candidates(b)
 	if err != nil {
-		// A locked ring cannot be judged without its secret, which recovery asks for.
+		// A key ring with an encrypted root key cannot be checked without its secret. Accept it:
+		// recovery prompts for that secret.
 		return slices.ContainsFunc(ringDirs(rings.places[0], b.Region), locked) ||
 			keyring.Note(readPacked(rings.places[0])[rootFile]) != ""
 	}

@@ -77,8 +77,8 @@ type damagedError struct{ error }
 
 func (e damagedError) Unwrap() error { return e.error }
 
-// unusable reports whether err condemns the file itself. After any other error, such as a broken
-// connection, falling back to an older backup would lose data needlessly.
+// unusable reports whether err is caused by the backup file itself. After any other error, such as
+// a broken connection, falling back to an older backup would lose data needlessly.
 func unusable(err error) bool {
 	return errors.As(err, new(damagedError)) || errors.Is(err, fs.ErrNotExist)
 }
@@ -100,7 +100,7 @@ func inspect(r io.Reader) (Info, error) {
 }
 
 // InspectState verifies a state snapshot and passes each row to visit, if that is not nil. The
-// returned life is the last one that the snapshot's records started.
+// returned Life is the Region's latest recovery epoch that the snapshot records.
 func InspectState(r io.Reader, visit func(key, value []byte)) (keystore.Meta, error) {
 	life := uint64(0)
 	m, err := keystore.Inspect(bufio.NewReader(r), func(key, value []byte) {
@@ -181,7 +181,7 @@ func expand(ctx context.Context, name string) ([]entry, error) {
 	return entries, err
 }
 
-// Files replaces each directory among names by the files in it.
+// Files expands each directory in names to the files that it contains.
 func Files(ctx context.Context, names ...string) (files []string, err error) {
 	for _, name := range names {
 		entries, err := expand(ctx, name)
@@ -198,12 +198,11 @@ func Files(ctx context.Context, names ...string) (files []string, err error) {
 	return files, nil
 }
 
-// Select resolves name to backups. A file stands for itself. A directory stands for the newest
-// intact backup of each Region that has a ring in rings and for which accept returns nil; other
-// files are skipped with a warning. If only is not empty, other Regions are ignored.
-//
-// The second result has the Regions for which every file was skipped, with the reason for the
-// newest.
+// Select resolves name, a file or a directory, to backups. From a directory it selects each
+// Region's newest intact backup that has a key ring in rings and for which accept returns nil;
+// other files are skipped with a warning. A nonempty only argument restricts the selection to that
+// Region. The second result maps each Region whose files were all skipped to the reason for its
+// newest file.
 func Select(ctx context.Context, name, only string, rings *Rings, accept func(Info) error, logf Logf) ([]Info, map[string]error, error) {
 	entries, err := expand(ctx, name)
 	if err != nil {
@@ -243,7 +242,8 @@ func Select(ctx context.Context, name, only string, rings *Rings, accept func(In
 		if e.region != "" {
 			done[e.region] = true // older scheduled backups need not be read
 		}
-		// Copying a file resets its modification time, so the log position decides within a cluster.
+		// Copying a file resets its modification time, so backups of the same cluster are ordered
+		// by log position instead.
 		switch i := slices.IndexFunc(chosen, func(b Info) bool { return b.Region == region }); {
 		case i < 0:
 			chosen = append(chosen, info)
@@ -263,8 +263,8 @@ func Select(ctx context.Context, name, only string, rings *Rings, accept func(In
 	return chosen, skipped, nil
 }
 
-// Check inspects every file that names stand for. Damaged files in a directory are skipped with a
-// warning, unless the directory has no intact backup.
+// Check inspects the named backup files, and all files in the named directories. Damaged files in a
+// directory are skipped with a warning, unless the directory has no intact backup.
 func Check(ctx context.Context, names []string, logf Logf) (infos []Info, err error) {
 	for _, name := range names {
 		files, err := Files(ctx, name)

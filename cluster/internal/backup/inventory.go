@@ -18,10 +18,10 @@ import (
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
-// materialID identifies key material in every Region and life.
+// materialID identifies one key material. It is the same in all Regions and across recoveries.
 type materialID = [32]byte
 
-// inventory is the key material of a state snapshot.
+// inventory lists the key material in a state snapshot.
 type inventory struct {
 	life      uint64
 	nextLeaf  uint64
@@ -82,12 +82,14 @@ func (v *inventory) addRecord(row []byte) error {
 	return nil
 }
 
-// indexEntry is one record of a ring copy's material index, stored big-endian.
+// indexEntry is one record, stored big-endian, of the index that lists the key material that a key
+// ring copy decrypts.
 type indexEntry struct {
 	ID   materialID
 	Leaf uint64
-	// Destroyed is the Region time at which an earlier copy of the material was destroyed, or 0.
-	// Imported material can be deleted and imported again, and only a later deletion counts.
+	// Destroyed is the time on the Region's clock at which an earlier copy of the material was
+	// destroyed, or 0. Imported material can be deleted and imported again, so only a deletion
+	// after this time applies to this entry.
 	Destroyed int64
 }
 
@@ -101,7 +103,8 @@ func (v *inventory) index() ([]byte, error) {
 
 func (v *inventory) usedLeaves() []uint64 { return slices.Collect(maps.Values(v.leaves)) }
 
-// readIndex reads a material index. Copies from earlier releases have none.
+// readIndex reads the index of key material that is stored with a key ring copy. Copies from
+// earlier releases have no index.
 func readIndex(path string) ([]indexEntry, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {

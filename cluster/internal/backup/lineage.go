@@ -9,8 +9,9 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Lineage returns the lineage of the ring child, which rebirth.Begin derived from parent while it
-// wrote the file snapshot. The cluster file saved with parent may be nil.
+// Lineage returns the ancestry of the key ring child, which rebirth.Begin derived from parent
+// during a restore or recovery. snapshot is the file that rebirth.Begin wrote. savedWith is the
+// cluster.json saved with parent, and may be nil.
 func Lineage(child, parent *keyring.Ring, savedWith *layout.Cluster, snapshot string) (*layout.RingLineage, error) {
 	f, err := os.Open(snapshot)
 	if err != nil {
@@ -28,22 +29,24 @@ func Lineage(child, parent *keyring.Ring, savedWith *layout.Cluster, snapshot st
 	return lineage, nil
 }
 
-// ancestors maps the generations that ring descends from, and its own, to the leaf at which their
-// histories diverge. A cluster file that describes another ring is ignored.
+// ancestors maps the key ring's own generation, and each one that it descends from, to the leaf
+// (position in the key hierarchy) at which that generation and this ring diverge. It ignores a
+// cluster.json that describes another ring.
 func ancestors(ring *keyring.Ring, file *layout.Cluster) map[string]uint64 {
 	all := map[string]uint64{ring.Generation(): math.MaxUint64}
 	if file == nil {
 		return all
 	}
 	if r, ok := file.Region(ring.Region()); ok && r.RingLineage != nil && r.RingLineage.Generation == ring.Generation() {
-		// A ring with a master key keeps its generation in a recovery, so it can be its own ancestor.
+		// A key ring that still has a master key keeps its generation ID in a recovery, so it can
+		// be its own ancestor.
 		maps.Copy(all, r.RingLineage.Ancestors)
 	}
 	return all
 }
 
-// divergence returns the leaf before which two rings, given by their ancestors, have the same
-// history. It is 0 for unrelated rings.
+// divergence returns the first leaf (position in the key hierarchy) at which two key rings may
+// differ, given their ancestors. It is 0 for unrelated rings.
 func divergence(a, b map[string]uint64) (leaf uint64) {
 	for generation, end := range a {
 		leaf = max(leaf, min(end, b[generation]))

@@ -24,7 +24,7 @@ import (
 // SnapshotTimeout bounds how long one node may take to stream its state.
 const SnapshotTimeout = 30 * time.Minute
 
-// Region is a running Region, as far as backups need it.
+// Region is the interface through which backups read a running Region.
 type Region interface {
 	// Nodes returns the nodes that respond, the most up-to-date first.
 	Nodes(ctx context.Context) []string
@@ -32,7 +32,8 @@ type Region interface {
 	Snapshot(ctx context.Context, node string) (io.ReadCloser, error)
 	// Ring returns a private copy of the key ring.
 	Ring() (*keyring.Ring, error)
-	// Lock returns the lock for the root key of a ring copy, or nil for none.
+	// Lock returns the lock that encrypts the root key of a key ring copy, or nil if the root key
+	// is stored unencrypted.
 	Lock() (*keyring.Lock, error)
 }
 
@@ -58,7 +59,8 @@ func (m *Manager) step(name string) error {
 // Backup writes a manual backup to a new file and verifies it with a trial restore. Manual backups
 // never expire.
 func (m *Manager) Backup(ctx context.Context, file string) (Info, error) {
-	// The operator may rely on the scheduled ring copies for this backup.
+	// Update the backup schedule's key ring directory too, because the operator may rely on it to
+	// restore this manual backup.
 	ringDir := m.scheduledRingDir()
 	if ringDir != "" {
 		if _, err := m.copyRing(ctx, ringDir, manifest{Last: now(), Pinned: true}); err != nil {
@@ -70,8 +72,8 @@ func (m *Manager) Backup(ctx context.Context, file string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	// A backup is most valuable when the cluster is in trouble, so a trial that cannot run does not
-	// fail it. The checksums have been verified already.
+	// A backup is most valuable when the cluster is in trouble, so keep it even if the trial
+	// restore cannot run. Its checksums have been verified already.
 	ring, err := m.Region.Ring()
 	if err == nil {
 		err = m.trial(ctx, info, ring)
@@ -90,7 +92,7 @@ func (m *Manager) Backup(ctx context.Context, file string) (Info, error) {
 // an error.
 func (m *Manager) RunScheduled(ctx context.Context) (Info, error) {
 	at, ringDir := now(), m.scheduledRingDir()
-	// The ring goes first, so that no backup ever exists without it.
+	// Copy the key ring first, so that no backup ever exists without the ring that decrypts it.
 	var ring *keyring.Ring
 	var err error
 	if ringDir == "" {
@@ -115,7 +117,7 @@ func (m *Manager) RunScheduled(ctx context.Context) (Info, error) {
 	return info, m.expire(ctx, at)
 }
 
-// now returns the time with the precision of a backup's name.
+// now returns the current time in whole seconds, the precision used in backup file names.
 func now() time.Time { return time.Now().UTC().Truncate(time.Second) }
 
 func (m *Manager) scheduledRingDir() string {
@@ -170,7 +172,8 @@ func (m *Manager) snapshot(ctx context.Context) (s snapshot, err error) {
 	if s.ring, err = m.Region.Ring(); err != nil {
 		return s, err
 	}
-	// A node saves its ring some time after it applies a deletion.
+	// A node saves its key ring some time after it applies a key deletion, so destroy the wrapping
+	// keys that the state no longer uses.
 	if s.state.nextLeaf >= keyring.FirstLeaf {
 		if err := s.ring.DestroyExcept(s.state.usedLeaves(), s.state.nextLeaf); err != nil {
 			return s, err
@@ -204,11 +207,11 @@ func (m *Manager) PackRing() ([]byte, error) {
 	return json.Marshal(files)
 }
 
-// nodeError reports a failure that another node may not have.
+// nodeError reports a failure specific to one node, so that trying another node may succeed.
 type nodeError struct{ error }
 
-// fromAnyNode passes the state of one node after another to read, until read returns something
-// other than a nodeError.
+// fromAnyNode streams each node's state to read in turn, until read returns something other than a
+// nodeError.
 func (m *Manager) fromAnyNode(ctx context.Context, read func(node string, state io.Reader) error) error {
 	reason := fmt.Errorf("no node of %s answers: `meridian up` starts the cluster, `meridian start %[1]s` the Region alone", m.Name)
 	for _, node := range m.Region.Nodes(ctx) {
@@ -298,8 +301,8 @@ func (m *Manager) trial(ctx context.Context, b Info, ring *keyring.Ring) error {
 	})
 }
 
-// setAside renames a backup that failed its trial so that it is never selected, and returns the
-// error to report.
+// setAside renames a backup that failed its trial restore so that it is never selected, and returns
+// the error to report.
 func (m *Manager) setAside(ctx context.Context, file string, cause error) error {
 	rename := func() error {
 		if err := m.step("set backup aside"); err != nil {
@@ -346,8 +349,9 @@ func (m *Manager) record(file, ringDir string) error {
 	})
 }
 
-// expire deletes the scheduled backups that were past retention when the newest was started, and
-// then the rings that only they needed. It recognizes backups by name and leaves other files alone.
+// expire deletes the scheduled backups that were past retention when the newest one was started,
+// and then the key rings that only those backups needed. It recognizes backups by name and leaves
+// other files alone.
 func (m *Manager) expire(ctx context.Context, newest time.Time) error {
 	entries, err := list(ctx, m.Schedule.To)
 	if err != nil {

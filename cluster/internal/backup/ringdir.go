@@ -23,7 +23,7 @@ import (
 	"github.com/meridian-kms/meridian/region/rootlock"
 )
 
-// Names in a ring directory.
+// File names in a directory of key ring copies.
 const (
 	generationsDir = "generations"
 	tempDir        = ".tmp"
@@ -34,7 +34,7 @@ const (
 	indexFile      = "materials"
 )
 
-// manifest describes a ring copy, and which backups may need it.
+// manifest describes a key ring copy, and which backups may need it.
 type manifest struct {
 	Format     int       `json:"format"`
 	ClusterID  string    `json:"clusterId"`
@@ -44,13 +44,14 @@ type manifest struct {
 	First      time.Time `json:"first"`           // when the generation was first copied
 	Last       time.Time `json:"last"`            // when it was last copied from the Region
 	Place      string    `json:"place,omitempty"` // of the scheduled backups that need it
-	// Pinned means that backups outside retention may need the ring, so it never expires.
+	// Pinned means that the key ring copy never expires, because backups that the retention policy
+	// does not cover may need it.
 	Pinned bool `json:"pinned,omitempty"`
 }
 
 func (m manifest) name() string { return fmt.Sprintf("%s.%d.%s", m.Region, m.Life, m.Generation) }
 
-// ringCopy is one directory under generations.
+// ringCopy is one stored copy of a key ring: a subdirectory of "generations" in the ring directory.
 type ringCopy struct {
 	manifest // zero if it cannot be read
 	path     string
@@ -60,7 +61,7 @@ type ringCopy struct {
 
 func (c ringCopy) file(name string) string { return filepath.Join(c.path, name) }
 
-// readCopies returns the latest version of each copy in a ring directory, and the paths of older
+// readCopies returns the latest version of each key ring copy in dir, and the paths of older
 // versions and temporary directories.
 func readCopies(dir string) (copies []ringCopy, stale []string, err error) {
 	entries, err := os.ReadDir(filepath.Join(dir, generationsDir))
@@ -94,7 +95,7 @@ func readCopies(dir string) (copies []ringCopy, stale []string, err error) {
 	return copies, stale, nil
 }
 
-// openRing opens the ring in a directory, and returns the lock that protects its root key.
+// openRing opens the key ring in a directory, and also returns the lock that encrypts its root key.
 func openRing(ctx context.Context, dir string) (*keyring.Ring, *keyring.Lock, error) {
 	safe, err := rootlock.OpenSafe(ctx, layout.NodeDir(dir).Ring(), rootlock.SecretsFromEnv())
 	if err != nil {
@@ -126,7 +127,8 @@ func readFiles(dir string, names ...string) (layout.Files, error) {
 	return files, nil
 }
 
-// parseCluster returns the cluster file among files, or nil if it is missing or damaged.
+// parseCluster parses the cluster.json among files. It returns nil if that file is missing or
+// damaged.
 func parseCluster(files layout.Files) *layout.Cluster {
 	c, err := layout.ParseCluster(files[clusterFile])
 	if err != nil {
@@ -135,7 +137,7 @@ func parseCluster(files layout.Files) *layout.Cluster {
 	return c
 }
 
-// describe returns the manifest of a ring that was saved without one.
+// describe derives a manifest for a key ring that was saved without one.
 func describe(ring *keyring.Ring, savedWith *layout.Cluster) manifest {
 	m := manifest{Format: layout.Format, ClusterID: ring.ClusterID(), Region: ring.Region(), Generation: ring.Generation()}
 	if savedWith != nil && savedWith.ID == m.ClusterID {
@@ -146,7 +148,7 @@ func describe(ring *keyring.Ring, savedWith *layout.Cluster) manifest {
 	return m
 }
 
-// ringDir changes a ring directory, which it holds locked.
+// ringDir modifies a directory of key ring copies while holding that directory's lock.
 type ringDir struct {
 	path   string
 	copies []ringCopy
@@ -154,7 +156,8 @@ type ringDir struct {
 	logf   Logf
 }
 
-// withRingDir locks a ring directory, cleans up after interrupted runs, and calls change.
+// withRingDir locks a directory of key ring copies, cleans up after interrupted runs, and calls
+// change.
 func (m *Manager) withRingDir(path string, change func(*ringDir) error) error {
 	if err := os.MkdirAll(filepath.Join(path, generationsDir), 0o700); err != nil {
 		return err
@@ -179,7 +182,7 @@ func (d *ringDir) do(name string, op func() error) error {
 	return op()
 }
 
-// sweep reloads the copies and erases stale versions.
+// sweep rereads the key ring copies in the directory and erases their outdated versions.
 func (d *ringDir) sweep() (err error) {
 	var stale []string
 	if d.copies, stale, err = readCopies(d.path); err != nil {
@@ -208,7 +211,8 @@ func (d *ringDir) find(key string) (ringCopy, bool) {
 	return d.copies[i], true
 }
 
-// commit has fill write a temporary directory, and renames that to the next version of key.
+// commit calls fill to populate a temporary directory, then renames that directory to the next
+// version of the key ring copy that key identifies.
 func (d *ringDir) commit(key string, fill func(temp string) error) error {
 	parent := filepath.Join(d.path, generationsDir)
 	temp := filepath.Join(parent, tempDir)
@@ -299,11 +303,12 @@ type snapshot struct {
 	settings layout.Files
 }
 
-// store makes live the current copy and shreds the others. Only Last, Place and Pinned of use are read.
-// A zero Last means that no backup goes with this copy, which must then not postpone its expiry.
+// store saves the live Region's key ring as the current copy, and crypto-shreds deleted key
+// material in the older copies. It reads only use.Last, use.Place and use.Pinned. A zero use.Last
+// means that no backup accompanies this copy, so storing it does not postpone its expiry.
 func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error {
-	// Earlier releases replaced a copy through these two directories, and a crash could leave the
-	// only matching pair of files in the second.
+	// Earlier releases replaced a key ring copy by way of these two directories. After a crash, the
+	// second may hold the only matching root.key and keystore.
 	legacy := []string{filepath.Join(d.path, ".new"), filepath.Join(d.path, ".new-old")}
 	for _, dir := range []string{d.path, legacy[1]} {
 		if err := d.adopt(ctx, dir); err != nil {
@@ -326,8 +331,9 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 		m.Last = cmp.Or(use.Last, old.Last)
 		m.First, m.Place = old.First, cmp.Or(m.Place, old.Place)
 		m.Pinned = m.Pinned || old.Pinned || old.Place != m.Place // retention leaves a former place alone
-		// Material that is gone since the last copy counts even if its event was archived. The
-		// ring tells it from material that a lagging node has not stored yet.
+		// Treat material that has disappeared since the last copy as destroyed, even if its
+		// deletion event has been archived. Checking the key ring distinguishes it from material
+		// that a lagging node has not stored yet.
 		index, err := readIndex(old.file(indexFile))
 		if err != nil {
 			return err
@@ -357,7 +363,8 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 	return d.publish(current)
 }
 
-// shred destroys in a retained copy the keys of all material that the live Region has destroyed.
+// shred crypto-shreds an older key ring copy: it destroys the wrapping keys of all key material
+// that the live Region has destroyed.
 func (d *ringDir) shred(ctx context.Context, c ringCopy, live snapshot) error {
 	ring, lock, err := openRing(ctx, c.path)
 	if err != nil {
@@ -388,7 +395,8 @@ func (d *ringDir) shred(ctx context.Context, c ringCopy, live snapshot) error {
 	return d.remove(c)
 }
 
-// publish links the files of the current copy into the top of the ring directory.
+// publish hard-links the files of the current key ring copy into the top level of the ring
+// directory.
 func (d *ringDir) publish(c ringCopy) error {
 	if err := d.do("erase top-level ring", layout.NodeDir(d.path).Ring().Erase); err != nil {
 		return err
@@ -411,7 +419,8 @@ func (d *ringDir) publish(c ringCopy) error {
 	return syncDir(d.path)
 }
 
-// remove erases a copy. The rename keeps a crash from leaving half of it behind.
+// remove erases a key ring copy. It renames the copy first, so that a crash cannot leave a partial
+// one in use.
 func (d *ringDir) remove(c ringCopy) error {
 	temp := filepath.Join(d.path, generationsDir, tempDir)
 	if err := d.do("retire ring copy", func() error { return os.Rename(c.path, temp) }); err != nil {
@@ -420,16 +429,17 @@ func (d *ringDir) remove(c ringCopy) error {
 	return d.sweep()
 }
 
-// expire erases the superseded copies of a Region's ring that no backup needs any more. Scheduled
-// backups in place that are older than cutoff have expired, and oldest is the oldest one left.
-//
-// A missing file is not enough to expire a ring: the backup storage may only be unmounted.
+// expire erases the superseded copies of a Region's key ring that no backup needs any more. place
+// is the backup location, where scheduled backups older than cutoff have expired, and oldest is the
+// time of the oldest backup left. A missing backup file is not enough to expire a ring: the storage
+// may only be unmounted.
 func (d *ringDir) expire(region, place string, cutoff, oldest time.Time) error {
 	for _, c := range slices.Clone(d.copies) {
 		if c.Region != region || c.Pinned || c.Place != place || !c.Last.Before(cutoff) {
 			continue
 		}
-		// Any backup from before the next generation's first copy may need this one.
+		// Keep this key ring copy while any remaining backup predates the first copy of the ring's
+		// next generation.
 		superseded := slices.ContainsFunc(d.copies, func(next ringCopy) bool {
 			return next.Region == region && next.key != c.key && !next.First.Before(c.Last) && !next.First.After(oldest)
 		})

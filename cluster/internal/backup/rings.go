@@ -22,8 +22,9 @@ import (
 // maxPackedBytes bounds a file written by Manager.PackRing.
 const maxPackedBytes = 64 << 20
 
-// Rings finds key rings in the places that an operator named. A place is a ring directory, a node's
-// directory, a directory of those by Region, a cluster's directory, or a packed file.
+// Rings finds key rings in the locations (places) that an operator named. A place is a directory of
+// key ring copies, a node's directory, a directory with one of those per Region, a cluster's
+// directory, or a file written by Manager.PackRing.
 type Rings struct {
 	ctx      context.Context
 	places   []string
@@ -31,7 +32,7 @@ type Rings struct {
 	failure  map[string]error // why a ring of the Region could not be opened
 }
 
-// source is a ring that was found.
+// source is a key ring found in one of the locations that the operator named.
 type source struct {
 	manifest
 	place    string
@@ -40,7 +41,7 @@ type source struct {
 	cluster  *layout.Cluster // saved with the ring; may be nil
 }
 
-// NewRings returns the rings in places. They are read when first needed, under ctx.
+// NewRings returns the key rings at the given paths. They are read lazily, using ctx.
 func NewRings(ctx context.Context, places []string) *Rings {
 	return &Rings{ctx: ctx, places: places, byRegion: map[string][]source{}, failure: map[string]error{}}
 }
@@ -99,7 +100,8 @@ func (r *Rings) add(region string, s source, err error) {
 	r.byRegion[region] = append(r.byRegion[region], s)
 }
 
-// readPacked returns the contents of a packed file, or nil if path is something else.
+// readPacked returns the contents of a file written by Manager.PackRing, or nil if path is
+// something else.
 func readPacked(path string) (files layout.Files) {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxPackedBytes {
 		return nil
@@ -131,9 +133,10 @@ func ringDirs(place, region string) []string {
 	return dirs
 }
 
-// candidates returns the rings of a backup's cluster and Region, nearest in life first. A ring from
-// the backup's life or before it comes ahead of later ones, which may have destroyed the leaves of
-// keys that only the backup has.
+// candidates returns the key rings of a backup's cluster and Region, ordered by how close their
+// life (recovery epoch) is to the backup's. Rings from the backup's life or earlier come first,
+// because later rings may have destroyed the wrapping keys of KMS keys that exist only in the
+// backup.
 func (r *Rings) candidates(b Info) (found []source, err error) {
 	reason := errors.New("no --keyring was given")
 	for _, s := range r.load(b.Region) {
@@ -154,7 +157,8 @@ func (r *Rings) candidates(b Info) (found []source, err error) {
 		return s.Life
 	}
 	slices.SortStableFunc(found, func(a, b source) int { return cmp.Compare(distance(a), distance(b)) })
-	// Further copies of one generation differ at most in keys that were deleted.
+	// Keep one copy per key ring generation: copies of a generation differ only in keys that were
+	// deleted.
 	seen := map[string]bool{}
 	return slices.DeleteFunc(found, func(s source) bool {
 		duplicate := seen[s.name()]
@@ -163,8 +167,8 @@ func (r *Rings) candidates(b Info) (found []source, err error) {
 	}), nil
 }
 
-// Settings returns the most recent cluster file, saved with a ring, that covers all backups, and
-// the other settings files beside it. It returns nil if there is none.
+// Settings returns the most recent cluster.json that was saved with a key ring and matches all the
+// backups, and the other settings files beside it. It returns nil if there is none.
 func (r *Rings) Settings(backups ...Info) (*layout.Cluster, layout.Files) {
 	var best source
 	for _, b := range backups {
@@ -186,7 +190,8 @@ func (r *Rings) Settings(backups ...Info) (*layout.Cluster, layout.Files) {
 	return best.cluster, files
 }
 
-// covers reports whether one backup is of cluster c, and all are of its Regions.
+// covers reports whether at least one backup was taken from cluster c, and every backup belongs to
+// one of c's Regions.
 func covers(c *layout.Cluster, backups []Info) bool {
 	return slices.ContainsFunc(backups, func(b Info) bool { return b.ClusterID == c.ID }) &&
 		!slices.ContainsFunc(backups, func(b Info) bool { return !BelongsTo(b, c) })
@@ -198,7 +203,8 @@ func BelongsTo(b Info, c *layout.Cluster) bool {
 	return ok && (b.ClusterID == c.ID || slices.Contains(c.RestoredFrom, b.ClusterID))
 }
 
-// lives grows with every recovery of a Region, which orders the versions of a cluster file.
+// lives returns the sum of the Regions' lives (recovery epochs). The sum grows with every recovery,
+// so it orders the versions of a cluster.json.
 func lives(c *layout.Cluster) (sum uint64) {
 	for _, r := range c.Regions {
 		sum += r.Life
@@ -213,7 +219,8 @@ type Restored struct {
 	Keyring string              // the place that had the ring
 }
 
-// Restore replays a backup into the new snapshot file to, with the ring that decrypts most of it.
+// Restore replays a backup into a new snapshot file at the path to, using the key ring that
+// decrypts the most key material.
 func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Restored, err error) {
 	candidates, err := r.candidates(b)
 	if err != nil {
@@ -243,7 +250,8 @@ func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Rest
 		if err != nil {
 			return best, fmt.Errorf("%s: %w", b.File, err)
 		}
-		// With the ring of the backup's own life, whatever is lost was deleted.
+		// If the key ring is from the backup's own life (recovery epoch), any material that it
+		// cannot decrypt was deleted, so stop searching.
 		if len(best.Lost) == 0 || parent.Life == max(b.Life, 1) && best.Unwrapped > 0 {
 			break
 		}

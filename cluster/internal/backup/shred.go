@@ -15,19 +15,21 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// LostSuffix precedes the time in the name of a node directory that was taken out of use.
+// LostSuffix is appended, followed by a timestamp, to the name of a node directory that was taken
+// out of use.
 const LostSuffix = ".lost-"
 
-// Shredder crypto-shreds the ring copies of one Region between backups. The zero value treats every
-// copy as outdated, which also completes the work of an interrupted process.
+// Shredder crypto-shreds deleted key material in one Region's key ring copies between backups. The
+// zero value treats every copy as outdated, which also completes the work of an interrupted
+// process.
 type Shredder struct {
 	keystores string            // keystoreDigest when destroyed was computed
 	destroyed string            // keyring.Ring.DestroyedDigest of the live ring
 	done      map[string]string // by directory, the value of destroyed at its last update
 }
 
-// Poll updates the ring directories and old node directories that have not been updated since the
-// Region's ring last destroyed a leaf. A directory that fails does not stop the others, and is
+// Poll crypto-shreds the key ring copies and old node directories that have not been updated since
+// the Region last destroyed key material. A directory that fails does not stop the others, and is
 // tried again by the next call.
 func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster) error {
 	ringDirs, catalogErr := m.ownRingDirs(cluster.ID)
@@ -36,7 +38,8 @@ func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster
 	if len(ringDirs)+len(lostDirs) == 0 {
 		return errors.Join(errs...)
 	}
-	// Opening a ring can take a passphrase derivation or a request to a key provider.
+	// Reopen the key ring only if it may have changed, because opening it can require a passphrase
+	// derivation or a request to a key provider.
 	if keystores := m.keystoreDigest(cluster); keystores == "" || keystores != s.keystores {
 		ring, err := m.Region.Ring()
 		if err != nil {
@@ -84,7 +87,8 @@ func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster
 	return errors.Join(errs...)
 }
 
-// keystoreDigest changes whenever a node saves its ring. It is empty if a node is on another machine.
+// keystoreDigest returns a digest that changes whenever a node saves its key ring. It is empty if a
+// node is on another machine.
 func (m *Manager) keystoreDigest(cluster *layout.Cluster) string {
 	region, ok := cluster.Region(m.Name)
 	if !ok {
@@ -134,13 +138,15 @@ func (m *Manager) lostDirs() (dirs []string, err error) {
 	return dirs, err
 }
 
-// lostIndexFile names the material index in an old node directory. The index may come from another
-// node's state, so the name says which generation of the ring it describes.
+// lostIndexFile returns the file name of the key material index in an old node directory. The index
+// may come from another node's state, so the name includes the generation of the key ring that it
+// describes.
 func lostIndexFile(ring *keyring.Ring) string { return indexFile + "." + ring.Generation() }
 
 // LostFiles returns the files to add to the old node directories of a Region that is being
-// recovered, by which a [Shredder] relates their rings to later ones: the cluster file from before
-// the recovery and, unless ring is nil, the material index of a surviving node's snapshot.
+// recovered: cluster.json from before the recovery and, unless ring is nil, an index of the key
+// material in a surviving node's snapshot. A [Shredder] needs them to match the old key rings with
+// later ones.
 func LostFiles(dir layout.Dir, ring *keyring.Ring, snapshot string) (layout.Files, error) {
 	files, err := readFiles(string(dir), clusterFile)
 	if err != nil || ring == nil {
@@ -159,8 +165,8 @@ func LostFiles(dir layout.Dir, ring *keyring.Ring, snapshot string) (layout.File
 	return files, err
 }
 
-// shredLost shreds the ring of an old node directory in place. The ring is never erased, because it
-// may be the only one that decrypts keys that the recovery lost.
+// shredLost crypto-shreds deleted key material in the key ring of an old node directory. The ring
+// itself is never erased, because it may be the only one that decrypts keys that the recovery lost.
 func (m *Manager) shredLost(ctx context.Context, dir string, live snapshot) error {
 	ring, lock, err := openRing(ctx, dir)
 	if err != nil {
@@ -182,8 +188,9 @@ func (m *Manager) shredLost(ctx context.Context, dir string, live snapshot) erro
 	return safe.Save(ring, rand.Reader)
 }
 
-// destroyIn destroys in an older ring the keys of all material that the live Region has destroyed.
-// The cluster file saved with the ring may be nil, and its material index may be missing.
+// destroyIn crypto-shreds an older key ring: it destroys the wrapping keys of all key material that
+// the live Region has destroyed. savedWith, the cluster.json saved with the ring, may be nil, and
+// the material index at indexPath may be missing.
 func (live snapshot) destroyIn(ring *keyring.Ring, savedWith *layout.Cluster, indexPath string) error {
 	index, err := readIndex(indexPath)
 	if err != nil {
@@ -193,8 +200,10 @@ func (live snapshot) destroyIn(ring *keyring.Ring, savedWith *layout.Cluster, in
 	if err := ring.DestroyMissing(live.ring, end); err != nil {
 		return err
 	}
-	// A node that stopped early may have saved its ring with the master key, which makes Destroy a
-	// no-op. Once a later leaf is in use, the index lists every leaf that needs the master key.
+	// The key ring of a node that stopped early may still contain the master key, which makes
+	// Destroy a no-op. Once a leaf (position in the key hierarchy) at or above FirstLeaf is in use,
+	// the index lists every leaf that depends on the master key, so all other leaves below
+	// FirstLeaf can be destroyed.
 	var leaves []uint64
 	for _, e := range index {
 		leaves = append(leaves, e.Leaf)

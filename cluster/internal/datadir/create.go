@@ -110,10 +110,11 @@ type staging struct {
 	dir    string
 }
 
-// contents is the directory whose entries install moves to the target.
+// contents returns the staging subdirectory whose entries install moves to the target directory.
 func (s staging) contents() layout.Dir { return layout.Dir(filepath.Join(s.dir, "cluster")) }
 
-// undoLog is the file that lists those entries, one name per line, from before the first rename.
+// undoLog returns the path of the file that lists the staged entries, one name per line. It is
+// written before install moves the first entry.
 func (s staging) undoLog() string { return filepath.Join(s.dir, "undo.log") }
 
 // install moves the staged entries to the target. Renaming cluster.json comes last and is the commit
@@ -163,7 +164,8 @@ func (s staging) rollBack() error {
 				return err
 			}
 		}
-		// Otherwise, entries missing after an interrupted Erase would look installed.
+		// Remove the undo log first. Otherwise, after an interrupted Erase, the staged entries that
+		// it had deleted would appear to have been moved to the target.
 		if err := os.Remove(s.undoLog()); err != nil {
 			return err
 		}

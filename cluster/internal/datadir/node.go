@@ -90,8 +90,8 @@ func ArchiveAuditLog(nodeDir string, at time.Time) error {
 	return nil
 }
 
-// RootLock returns the lock that encrypts new root keys, or nil if root keys are stored in plain
-// files.
+// RootLock returns the key provider's lock, which encrypts new root keys, or nil if root keys are
+// stored in plain files.
 func RootLock(f *layout.Cluster) (*keyring.Lock, error) {
 	if f.RootKey == "" {
 		return nil, nil

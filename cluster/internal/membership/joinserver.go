@@ -56,7 +56,8 @@ type JoinResponse struct {
 }
 
 // packNode collects the files and certificate that a remote machine needs to run n. It first
-// records the join attempt in node.json, so that no other attempt gets the same node ID.
+// records the ID of the joining process (attempt) in node.json, so that no other process gets the
+// same node ID.
 func (m *Manager) packNode(n layout.Node, attempt string) (w JoinResponse, err error) {
 	w.Node = n.Name
 	if _, err := keyring.OpenSessions(m.Dir.SessionKey(), m.File.ID, rand.Reader); err != nil { // create the session key if no local node has done so
@@ -90,9 +91,9 @@ func (m *Manager) packNode(n layout.Node, attempt string) (w JoinResponse, err e
 	return w, err
 }
 
-// canDeliver reports whether a remote node's staged directory may be sent to this join attempt. It
-// may not if another attempt received it: that copy may have voted and then lost its disk, so
-// reusing the ID could cast a second vote.
+// canDeliver reports whether a remote node's staged directory may be sent to the joining process
+// that attempt identifies. It may not if another process already received it: that node may have
+// voted and then lost its disk, so reusing its ID could cast a second vote in one Raft term.
 func (m *Manager) canDeliver(n layout.Node, attempt string) bool {
 	f, err := layout.ReadNode(m.Dir.Node(n.Name))
 	return err == nil && f.ID == n.ID && datadir.Exists(m.Dir.Node(n.Name).Keystore()) && (f.TakenBy == "" || f.TakenBy == attempt)
@@ -175,9 +176,9 @@ func (m *Manager) ServeJoins(token trust.Token, handle func(JoinRequest) (JoinRe
 	}, nil
 }
 
-// HandleJoin assigns a node to a joining machine: its staged node, a replacement for one that it
-// lost, or a new one. It fails instead of waiting for the Region's lock, so that it never delays a
-// recovery; the machine retries.
+// HandleJoin assigns a node to a joining machine: one already prepared for that machine, a
+// replacement for one that the machine lost, or a new one. It fails instead of waiting for the
+// Region's lock, so that it never delays a recovery; the machine retries.
 func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (w JoinResponse, err error) {
 	region, ok := m.File.Region(req.Region)
 	if !ok {

@@ -19,7 +19,7 @@ const (
 	adminTimeout        = 2 * time.Second  // for one admin request
 )
 
-// Cluster is the part of a cluster that a Manager changes indirectly: cluster.json and the nodes'
+// Cluster is the interface through which a Manager changes cluster.json and controls the nodes'
 // processes.
 type Cluster interface {
 	// Reload returns the current contents of cluster.json.

@@ -56,8 +56,8 @@ func (m *Manager) removeStandIn(ctx context.Context, region string) error {
 	return m.UpdateRegion(region, func(r *layout.Region) { r.StandIn = "" })
 }
 
-// standInRedundant reports whether all of a Region's nodes other than the stand-in are ready and
-// have their final Raft roles.
+// standInRedundant reports whether a Region no longer needs its temporary local node (stand-in):
+// all other nodes are ready and have their final Raft roles.
 func (m *Manager) standInRedundant(ctx context.Context, r *layout.Region) bool {
 	reqCtx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()

@@ -10,7 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// KMS operations whose races [Outcomes] can list.
+// KMS operations for which [Outcomes] can list the results of concurrent calls.
 const (
 	Update    = "UpdatePrimaryRegion"
 	Replicate = "ReplicateKey"
@@ -21,7 +21,7 @@ const (
 	Rotate    = "RotateKeyOnDemand"
 )
 
-// Create is the first call of every setup.
+// Create is the operation that starts every search's setup, by creating the modeled key.
 const Create = "CreateKey"
 
 // Operations that only [Check] supports.
@@ -108,7 +108,8 @@ func errorResponse(err *kmsapi.Error) Response {
 func (r *region) command(c Call) keyengine.Command {
 	id := new(keyID)
 	imported := family.MaterialID{c.material}
-	// Generated material is named after its origin, so that equal histories give equal states.
+	// Derive the ID of generated key material from where and when it is generated, so that equal
+	// histories give equal states.
 	generated := keyengine.NewMaterial{ID: family.MaterialID{byte(len(r.key.Shared.Materials) + 1), byte(r.index), byte(r.life)}}
 	switch c.Operation {
 	case Create:
@@ -153,7 +154,8 @@ func (r *region) call(c Call) *transition {
 	return r.calls[c]
 }
 
-// precheck returns the error with which r, the target of c, rejects the precheck, or nil.
+// precheck models the advance check that ReplicateKey and UpdatePrimaryRegion make in their target
+// Region r. It returns r's rejection of c, or nil if r accepts.
 func (r *region) precheck(c Call) *transition {
 	t, known := r.prechecks[c.Operation]
 	if known {

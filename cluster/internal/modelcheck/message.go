@@ -49,7 +49,8 @@ func (r *region) newRelay(peer int) *relay.Relay {
 	return relay.New(r.name(), r.model.names[peer:peer+1], relayState{r}, 0)
 }
 
-// outboxKey identifies a peer, and the peer's state if anti-entropy has compared with it.
+// outboxKey is the cache key for a Region's outgoing messages: the peer, plus the peer's state if
+// the messages include anti-entropy repairs.
 type outboxKey struct {
 	peer     int
 	compared *region
@@ -145,8 +146,9 @@ func (r *region) receive(m *message) *transition {
 			}
 		}
 	}
-	// The relay filters key records by a state that may be older than the one that the log decides
-	// on, so the engine must be safe without the filter.
+	// Also propose the key record directly, bypassing the relay's filter. That filter may see an
+	// older state than the engine does when the record commits, so the engine must be safe without
+	// it.
 	if record, ok := m.request.Body.(*family.ReceiveRecord); ok && m.response == nil {
 		if t := r.propose(&relay.Proposal{Command: *record, By: keyengine.Sender{Region: m.request.From, Life: m.request.Life}}); t.to != nil {
 			return t
@@ -177,7 +179,8 @@ func (r *region) responses(m *message, a *relay.Answer) (all []*message) {
 	return append(all, r.model.message(m.request, a))
 }
 
-// isQuery reports whether m is a recovery query or the response to one.
+// isQuery reports whether m is a restored Region's query for a peer's key state, or the response to
+// one.
 func (m *message) isQuery() bool {
 	_, ok := m.request.Body.(relay.Question)
 	return ok

@@ -16,8 +16,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// now is the Region time of every request and delivery, in Unix milliseconds. Timers run at a later
-// time, but the clock returns to now afterwards.
+// now is the time on every Region's clock at each request and delivery, in Unix milliseconds.
+// Timers run at a later time, but the clock returns to now afterwards.
 const (
 	now            = 1_800_000_000_000
 	handoffTimeout = 30 * time.Second
@@ -81,8 +81,8 @@ func (m *model) place(index int) keyengine.Place {
 	return keyengine.Place{Partition: "aws", Region: m.names[index]}
 }
 
-// intern returns the Region state for the rows in store. Rows that cannot affect replication, such
-// as the counter of key hierarchy leaves, do not distinguish states.
+// intern returns the canonical Region state for the rows in store. Rows that cannot affect
+// replication, such as the counter that allocates wrapping keys, do not distinguish states.
 func (m *model) intern(index int, store rows.Reader) *region {
 	view := keyengine.NewView(store, m.place(index))
 	key, exists := view.Family(keyRef())
@@ -167,7 +167,8 @@ func (r *region) fire(t timer) *transition {
 	return r.timers[t]
 }
 
-// relayState presents a Region state to a Relay, with no lag, pause or authorization.
+// relayState implements relay.State for a modeled Region, with no replication lag, pauses or
+// authorization checks.
 type relayState struct{ *region }
 
 var _ relay.State = relayState{}

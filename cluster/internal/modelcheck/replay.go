@@ -22,7 +22,8 @@ const (
 	paused                  // a clock advance has made the held messages due, so replication is paused
 )
 
-// holdLag is longer than any run of an exported scenario.
+// holdLag is the replication delay that an exported scenario sets to hold back all messages. It is
+// longer than any run of the scenario.
 const holdLag = "1h"
 
 // Costs of replay steps. Steps that move the clock are the last resort, since a cluster's clock
@@ -61,7 +62,8 @@ func (p *replay) emit(format string, args ...any) {
 	p.lines = append(p.lines, fmt.Sprintf(format, args...))
 }
 
-// hold stops messages from flowing freely.
+// hold adds a scenario step that holds back all replication messages, unless they are already held
+// or paused.
 func (p *replay) hold() {
 	if p.mode == flowing {
 		p.mode = held
@@ -124,8 +126,9 @@ func (x *search) replaySteps(p *replay) []*replay {
 	return slices.DeleteFunc(steps, func(next *replay) bool { return next == nil })
 }
 
-// replayCall makes call i. If the precheck would reject it, there is a second successor in which
-// the target does not respond.
+// replayCall returns the successors in which call i has been made. If the call's target Region
+// would reject it in the advance check (precheck), there is a second successor in which the target
+// does not respond.
 func (x *search) replayCall(p *replay, i int) []*replay {
 	c := x.Calls[i]
 	finish := func(next *replay, e edge) *replay {
@@ -179,7 +182,8 @@ func (x *search) replayLink(p *replay, from, to int) *replay {
 	return next
 }
 
-// replayAppearance delivers a new replica's key record without its key material.
+// replayAppearance makes a new replica appear in its Region: it delivers the key record but not the
+// key material.
 func (x *search) replayAppearance(p *replay, from, to int) *replay {
 	outbox := p.regions[from].outbox(to, nil)
 	if len(outbox) == 0 || p.regions[to].key.Live() {
@@ -236,7 +240,8 @@ func (x *search) fireAll(p *replay, which timer) (fired bool) {
 	return fired
 }
 
-// replayTimeout lets a handoff time out. A lag extends the timeout, so a pause has to replace it.
+// replayTimeout lets a move of the primary (handoff) time out. Configured lag would extend the
+// timeout, so the scenario holds messages back by pausing replication instead.
 func (x *search) replayTimeout(p *replay) *replay {
 	next := p.next(costClock)
 	if !x.fireAll(next, handoffTimesOut) {
@@ -249,7 +254,8 @@ func (x *search) replayTimeout(p *replay) *replay {
 	return next
 }
 
-// replayExpiry ends all waiting periods, which also times out any handoff.
+// replayExpiry advances the clock past all key deletion waiting periods, which also times out any
+// move of the primary.
 func (x *search) replayExpiry(p *replay) *replay {
 	next := p.next(costClock)
 	if x.fireAll(next, handoffTimesOut) {

@@ -29,7 +29,7 @@ type Config struct {
 	Calls   []Call // made concurrently, once each
 	Ordered bool   // each of Calls waits for the previous one
 
-	// Alphabet and Budget add every sequence of up to Budget calls from Alphabet.
+	// The search also explores every sequence of up to Budget calls chosen from Alphabet.
 	Alphabet []Call
 	Budget   int
 
@@ -69,7 +69,7 @@ type search struct {
 	trace     []string                  // the steps that lead to violation
 }
 
-// stateKey identifies a state without its network.
+// stateKey identifies a system state, ignoring the messages in the network.
 type stateKey struct {
 	convergenceKey
 	backups regions
@@ -153,7 +153,8 @@ func (x *search) expand(s *state, index int) {
 }
 
 // expandCall visits the states in which call i has taken its next step. Like a real node, a Region
-// prechecks only calls that it would accept, and proceeds if the target does not respond.
+// consults the call's target Region in advance (precheck) only if it would accept the call itself,
+// and proceeds if the target does not respond.
 func (x *search) expandCall(s state, index, i int) {
 	c := &x.Calls[i]
 	if s.calls[i] == notStarted && x.needsPrecheck(&s.regions, *c) {
@@ -176,7 +177,8 @@ func (x *search) needsPrecheck(at *regions, c Call) bool {
 	return TargetField(c.Operation) != "" && at[x.model.index(c.Region)].call(c).response.Code == ""
 }
 
-// visit queues s, which was reached by e, unless a visited state subsumes it.
+// visit queues s, which was reached by e, unless a visited state equals s apart from having more
+// messages in the network.
 func (x *search) visit(s state, e edge) {
 	if x.violation != "" {
 		if x.trace == nil {

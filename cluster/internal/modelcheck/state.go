@@ -13,7 +13,8 @@ import (
 // regions holds the state of each Region. Entries beyond the configured Regions are nil.
 type regions [MaxRegions]*region
 
-// progress is the state of one call: notStarted, prechecking, or its response without the message.
+// progress is the state of one call: notStarted, prechecking (waiting for the target Region's
+// advance check), or its response without the error message.
 type progress string
 
 const (
@@ -64,7 +65,7 @@ func (x *search) initialState() (*state, error) {
 	return s, nil
 }
 
-// perform makes a call in its own Region, without a precheck.
+// perform makes a call in its own Region, without first consulting the target Region.
 func (x *search) perform(s *state, c Call) *transition {
 	i := x.model.index(c.Region)
 	switch c.Operation {
@@ -148,8 +149,8 @@ func (x *search) obsolete(s *state, m *message) bool {
 	return true
 }
 
-// mayBecomePrimary reports whether a handoff to r is in progress or may start. A new primary has
-// no statuses, so it accepts old ones.
+// mayBecomePrimary reports whether a move of the primary to r is in progress or may start. A new
+// primary has no replica status reports yet, so it would accept even outdated ones.
 func (x *search) mayBecomePrimary(s *state, r *region) bool {
 	name := r.name()
 	if x.mayCall(s, func(c Call) bool { return c.Operation == Update && c.Target == name }) {
@@ -207,7 +208,8 @@ func (x *search) nextStep(at *regions) *transition {
 	return cmp.Or(x.nextTimer(at, handoffTimesOut), x.nextTimer(at, waitingPeriodEnds))
 }
 
-// convergenceKey identifies a state without its network and calls.
+// convergenceKey identifies a system state, ignoring the messages in the network and the progress
+// of calls.
 type convergenceKey struct {
 	regions regions
 	history uint64
@@ -227,7 +229,8 @@ func (x *search) checkConvergence(s state) bool {
 			x.report(s.checker.LivenessViolations())
 			return steps == 0
 		}
-		// Marking the state only on return keeps a cycle from passing as already checked.
+		// Mark the state as checked only on return. Otherwise a livelock that revisits the state
+		// would end the check as a success.
 		defer func() { x.quiescent[key] = false }()
 		if x.apply(&s, t); steps == maxConvergenceSteps {
 			x.violation = livelock

@@ -50,8 +50,8 @@ func next(s state, st step) (state, bool) {
 	return nextKey(s, st)
 }
 
-// expect reports whether the object's existence can equal is. If existence was undetermined, expect
-// sets it.
+// expect reports whether the model allows the object to be in the given existence state (present or
+// absent). If existence was undetermined, expect sets it.
 func (s *state) expect(is presence) bool {
 	if s.is == undetermined {
 		s.is = is

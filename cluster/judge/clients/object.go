@@ -62,8 +62,8 @@ func creates(e *history.Entry, o object) bool {
 	return false // an alias name may have been in use before the recording
 }
 
-// isRelevant reports whether a request matters for linearizability: any write except a dry run, or
-// a strongly consistent read with a known outcome.
+// isRelevant reports whether a request matters for linearizability. Those that do are writes other
+// than dry runs, and strongly consistent reads with a known outcome.
 func isRelevant(e *history.Entry) bool {
 	if e.Ask.DryRun {
 		return false

@@ -81,8 +81,8 @@ func (r *register) isPhantom(e *history.Entry) bool {
 	return !found || !r.ambiguous[e.Answer.Description] && w.Start > e.End
 }
 
-// missed returns the first acknowledged write that started after the observed write ended and that
-// completed before time at.
+// missed returns the first acknowledged write that a read failed to see: one that started after the
+// observed write ended, and completed by the given time.
 func (r *register) missed(observed *history.Entry, at int64) (*history.Entry, bool) {
 	for _, w := range r.order {
 		if w.End >= at {

@@ -24,8 +24,8 @@ type History struct {
 	Header  Header
 	Entries []Entry // in order of completion
 	Marks   []Mark
-	// Injected holds the requests whose response came from a fault rule. They changed nothing and
-	// say nothing about the server, so they are not in Entries.
+	// Injected holds the requests whose response was made up by a fault injection rule. They
+	// changed nothing and say nothing about the server, so they are not in Entries.
 	Injected []Entry
 }
 

@@ -69,7 +69,7 @@ func (a *Auditor) Next(name string) uint64 { return a.region(name).seq + 1 }
 func (a *Auditor) Begin(name string) { a.region(name).began = a.serial }
 
 // End records that the Region's log has been read at least to where it ended at Begin, and checks
-// the decisions that were waiting for that log.
+// the other Regions' events that were waiting for that log.
 func (a *Auditor) End(name string) {
 	r := a.region(name)
 	r.known = r.began

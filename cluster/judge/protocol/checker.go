@@ -9,8 +9,8 @@ import (
 )
 
 // A Checker checks the protocol invariants for one multi-Region key by tracking its state in every
-// Region. Decisions must be reported in causal order, with each send before its effects. The zero
-// value is ready to use.
+// Region. Each command's events must be reported in causal order, with each send before its
+// effects. The zero value is ready to use.
 type Checker struct {
 	members  []*member
 	records  []*family.Record    // every key record written, sorted by version
@@ -79,9 +79,9 @@ func isMessage(operation string) bool {
 	return false
 }
 
-// Restored records that a Region lost the end of its log and restarted from the earlier key state
-// kept. A nil kept means that the checker already has that state and never saw the lost events. The
-// peers and alone arguments come from keyengine.LifeBegun.
+// Restored records that a Region lost the end of its log and restarted from an earlier key state,
+// given in kept. If kept is nil, the checker already has that state and never saw the lost events.
+// The peers and alone arguments come from keyengine.LifeBegun.
 func (c *Checker) Restored(region string, kept *family.MemberState, peers []string, alone bool) {
 	c.restored = true
 	m := c.member(region)
@@ -133,8 +133,9 @@ func (c *Checker) fail(i Invariant, m *member, format string, args ...any) {
 // variables do not escape to the heap.
 func short(id family.MaterialID) string { return id.String()[:8] }
 
-// split reports whether operators caused a split brain by fencing or promoting on both sides of a
-// partition. DecryptAnywhere then holds only after the partition heals.
+// split reports whether operators caused a split brain by declaring Regions lost (fencing) or
+// forcing promotions on both sides of a partition. The DecryptAnywhere invariant then holds only
+// after the partition heals.
 func (c *Checker) split() bool {
 	fenced := 0
 	for _, m := range c.members {
@@ -146,8 +147,8 @@ func (c *Checker) split() bool {
 }
 
 // restoredWithFencedPeer reports whether a restored Region may have resumed without key material
-// held by a fenced peer, since recovery does not wait for fenced Regions. DecryptAnywhere then
-// holds only after the two have synchronized.
+// held by a peer that an operator declared lost (fenced), since recovery does not wait for such
+// peers. The DecryptAnywhere invariant then holds only after the two have synchronized.
 func (c *Checker) restoredWithFencedPeer() bool {
 	return c.restored && slices.ContainsFunc(c.members, func(m *member) bool { return m.fenced })
 }
@@ -162,8 +163,8 @@ func (c *Checker) someHold(id family.MaterialID) bool {
 	return slices.ContainsFunc(c.members, func(m *member) bool { return m.holds(id) })
 }
 
-// addRecord stores a key record, checks it for conflicts with known records, and reports whether
-// its version was already known.
+// addRecord stores a version of the replicated key record, checks it for conflicts with known
+// records, and reports whether that version was already known.
 func (c *Checker) addRecord(m *member, r *family.Record) bool {
 	i, known := c.find(r.Version)
 	if known {
@@ -197,7 +198,8 @@ func term(r *family.Record) family.Version {
 	return v
 }
 
-// status returns the replica's past status with the given incarnation and status number, or nil.
+// status returns the replica's past status report with the given sequence number and incarnation
+// (which distinguishes re-created replicas), or nil.
 func (m *member) status(inc family.Version, sv uint64) *family.Status {
 	for i := len(m.statuses) - 1; i >= 0 && m.statuses[i].SV >= sv; i-- {
 		if s := &m.statuses[i]; s.SV == sv && s.Inc == inc {
@@ -207,8 +209,8 @@ func (m *member) status(inc family.Version, sv uint64) *family.Status {
 	return nil
 }
 
-// unseenSender returns the Region that sent the key record or status in e if the checker has not
-// yet seen that Region produce it, and otherwise "".
+// unseenSender returns the Region that sent the key record or replica status report in e, if the
+// checker has not yet seen that Region produce it. Otherwise it returns "".
 func (c *Checker) unseenSender(e family.Event) string {
 	by, seen := "", true
 	if r := accepted(e); r != nil {

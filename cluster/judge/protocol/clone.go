@@ -23,7 +23,7 @@ func (c *Checker) Clone() *Checker {
 
 // Fingerprint hashes the parts of the history that decide which invariants apply, such as forced
 // promotions and lost key material. It omits the Regions' current states and the lists of past key
-// records and statuses.
+// records and replica status reports.
 func (c *Checker) Fingerprint() uint64 {
 	hash := uint64(14695981039346656037)
 	add := func(v uint64) {

@@ -53,8 +53,9 @@ func (c *Checker) event(m *member, fromMessage bool, e family.Event) {
 	}
 }
 
-// noteOperatorAction records fencing and forced promotion. It runs before the invariant checks,
-// because the exemptions that these actions grant apply to the same event.
+// noteOperatorAction records that an operator declared a Region lost (fencing) or forced a
+// promotion. It runs before the invariant checks, because these actions relax the invariants
+// starting with the same event.
 func (c *Checker) noteOperatorAction(was *family.MemberState, e family.Event) {
 	switch e := e.(type) {
 	case family.MemberFenced:
@@ -153,7 +154,7 @@ func (c *Checker) checkPrimaryDeletion(m *member) {
 }
 
 // checkGone checks that a replica that the primary marks as gone really was deleted. It consults
-// past statuses, because the replica's Region may since have been restored.
+// the replica's past status reports, because its Region may since have been restored from a backup.
 func (c *Checker) checkGone(m *member, region string) {
 	o := c.member(region)
 	for _, listed := range m.local.Shared.Members {
@@ -190,8 +191,8 @@ func (c *Checker) checkActivation(m *member) {
 	}
 }
 
-// checkReceivedStatus checks that a replica status received by the primary matches one that the
-// replica actually had.
+// checkReceivedStatus checks that a status report that the primary received from a replica matches
+// a state that the replica actually had.
 func (c *Checker) checkReceivedStatus(m *member, s *family.Status) {
 	o := c.member(s.From)
 	if actual := o.status(s.Inc, s.SV); actual == nil && !o.logGap || actual != nil && !sameStatus(actual, s) {
@@ -199,7 +200,8 @@ func (c *Checker) checkReceivedStatus(m *member, s *family.Status) {
 	}
 }
 
-// sameStatus reports whether two statuses are equal, treating nil and empty Held slices alike.
+// sameStatus reports whether two replica status reports are equal, treating nil and empty Held
+// slices alike.
 func sameStatus(a, b *family.Status) bool {
 	x, y := *a, *b
 	x.Held, y.Held = nil, nil

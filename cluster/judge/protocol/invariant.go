@@ -8,14 +8,15 @@ const (
 	// SingleWriter requires that each version of a key record is written once, by the Region named
 	// as its writer, and is identical in all Regions.
 	SingleWriter Invariant = "SingleWriter"
-	// AtMostOnePrimaryPerEpoch requires that all key records with the same generation and epoch
-	// name the same primary Region.
+	// AtMostOnePrimaryPerEpoch requires that all key records with the same generation (count of
+	// forced promotions) and epoch (count of primary moves) name the same primary Region.
 	AtMostOnePrimaryPerEpoch Invariant = "AtMostOnePrimaryPerEpoch"
 	// AtMostOnePrimary requires that only the primary Region writes the key record, and that a key
 	// never has two primaries at once except after a forced promotion.
 	AtMostOnePrimary Invariant = "AtMostOnePrimary"
-	// VersionMonotone requires that a key's record version, incarnation and status number never
-	// decrease within a Region.
+	// VersionMonotone requires that three counters of a key never decrease within a Region: its
+	// record version, its incarnation (which distinguishes re-created replicas) and the number of
+	// its status report.
 	VersionMonotone Invariant = "VersionMonotone"
 	// MaterialBeforeUse requires that key material becomes current only after every remaining
 	// replica holds it and has reported it.
@@ -23,12 +24,14 @@ const (
 	// DecryptAnywhere requires that the primary and every fully created replica hold all key
 	// material that has ever been current.
 	DecryptAnywhere Invariant = "DecryptAnywhere"
-	// NoLostReplica requires that a primary key is deleted only when no unfenced replica remains.
+	// NoLostReplica requires that a primary key is deleted only when no replica remains, other than
+	// those that an operator declared lost (fenced).
 	NoLostReplica Invariant = "NoLostReplica"
 	// GoneIsDead requires that a replica that the primary marks as gone was really deleted, unless
-	// an operator fenced it.
+	// an operator declared it lost (fenced).
 	GoneIsDead Invariant = "GoneIsDead"
-	// NoResurrection requires that a deleted replica never reappears with the same incarnation.
+	// NoResurrection requires that a deleted replica never reappears, except as a re-created
+	// replica with a new incarnation number.
 	NoResurrection Invariant = "NoResurrection"
 	// UpdatingIsFrozen requires that a key in the Updating state undergoes no change that the KMS
 	// key state table forbids.
@@ -45,11 +48,11 @@ const (
 	// IndependentStaysLocal requires that replication never changes a live key's Region-specific
 	// properties, such as its enabled state, deletion schedule, policy or tags.
 	IndependentStaysLocal Invariant = "IndependentStaysLocal"
-	// StatusIsNumbered requires that every change to a replica's status also changes its status
-	// number.
+	// StatusIsNumbered requires that every change to the status that a replica reports to its
+	// primary also changes the report's sequence number.
 	StatusIsNumbered Invariant = "StatusIsNumbered"
-	// StatusIsTrue requires that a replica status accepted by the primary matches the replica's
-	// actual status with that number.
+	// StatusIsTrue requires that a replica's status report, once accepted by the primary, matches
+	// the replica's actual state at that report's sequence number.
 	StatusIsTrue Invariant = "StatusIsTrue"
 	// RecordHasWriter requires that every key record that a Region accepts was really written by
 	// the Region named as its writer.
@@ -68,7 +71,8 @@ const (
 // Liveness properties, which must hold once activity stops and all messages are delivered. See
 // [Checker.LivenessViolations].
 const (
-	// NothingStuck requires that no primary or replica key remains suspended, Updating or Creating.
+	// NothingStuck requires that no primary or replica key remains Updating, Creating, or suspended
+	// for recovery after a restore.
 	NothingStuck Invariant = "NothingStuck"
 	// TokenNotLost requires that a key that still exists in any Region eventually has exactly one
 	// primary.

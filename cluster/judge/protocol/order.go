@@ -7,18 +7,20 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// This file merges the Regions' logs in causal order, since they share no clock: a decision
-// triggered by a message is checked after the decision that sent it. Any such order is a possible
-// execution, so it must satisfy the invariants.
+// This file merges the Regions' logs in causal order, since they share no clock: a decision (one
+// command's events) triggered by a message is checked after the decision that sent the message. Any
+// such order is a possible execution, so it must satisfy the invariants.
 
-// keyAudit holds one key's checker and its per-Region queues of unchecked decisions.
+// keyAudit holds one key's checker and its per-Region queues of unchecked decisions (the events of
+// one command each).
 type keyAudit struct {
 	ref     keyengine.Ref
 	checker Checker
 	queues  []*queue
 }
 
-// queue holds one Region's unchecked decisions for a key, in log order.
+// queue holds one Region's unchecked decisions (the events of one command each) for a key, in log
+// order.
 type queue struct {
 	region    string
 	decisions []decision
@@ -70,7 +72,8 @@ func (k *keyAudit) decided(region string, d decision) *decision {
 	return &q.decisions[len(q.decisions)-1]
 }
 
-// advance checks all of a key's queued decisions whose causes in other Regions have been checked.
+// advance checks each of a key's queued decisions (one command's events) once the decision in
+// another Region that caused it has been checked.
 func (a *Auditor) advance(k *keyAudit) {
 	delete(a.waiting, k)
 	for again := true; again; {
@@ -90,9 +93,10 @@ func (a *Auditor) advance(k *keyAudit) {
 	}
 }
 
-// waitsFor returns the Region whose log must be processed before decision d, or "" if d is ready. A
-// decision waits if the sender's log has not been read to the end since d was read, or if the cause
-// of d is still in the sender's queue.
+// waitsFor returns the Region whose log must be processed before d, one command's events, can be
+// checked, or "" if d is ready. If a message triggered d, it waits until the sender's log has been
+// read to the end since d was read, and until the decision that sent the message has left the
+// sender's queue.
 func (a *Auditor) waitsFor(k *keyAudit, d *decision) string {
 	for _, e := range d.events {
 		by := k.checker.unseenSender(e)
@@ -103,8 +107,8 @@ func (a *Auditor) waitsFor(k *keyAudit, d *decision) string {
 	return ""
 }
 
-// hasCause reports whether the queue holds the decision that produced the received record or
-// status, or a restore that may have erased that decision.
+// hasCause reports whether the queue holds the command that produced a received key record or
+// status report, or a restore that may have erased that command from the log.
 func (q *queue) hasCause(received family.Event) bool {
 	causes := func(e family.Event) bool {
 		if s, ok := received.(family.StatusReceived); ok {
@@ -128,8 +132,9 @@ func (a *Auditor) check(k *keyAudit, region string, d *decision) {
 	}
 }
 
-// Conclude returns a final report. It first checks the decisions still waiting for unreadable logs,
-// treating those logs as truncated. Report.Open is the number of such decisions.
+// Conclude returns a final report. It first checks the commands that are still waiting for another
+// Region's unreadable log, treating that log as truncated. Report.Open is the number of such
+// commands.
 func (a *Auditor) Conclude() Report {
 	open := a.Report().Open
 	for len(a.waiting) > 0 {

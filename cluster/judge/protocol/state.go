@@ -86,8 +86,9 @@ func (c *Checker) decrypts(m *member) {
 // checkErasure checks that a Region did not erase the last copy of key material while the key still
 // exists. Three losses are allowed: in a split brain, clients may delete the materials that only
 // one side used; after a restore, clients may delete the remaining copies before the restored
-// Region recovers them; and an orphan may trust a response that predates the primary's restore.
-// Material that no Region holds is not checked again, even when a fenced Region returns.
+// Region recovers them; and a deleted replica that still holds material (an orphan) may trust a
+// response that predates the primary's restore. Material that no Region holds is not checked again,
+// even when a Region that was declared lost returns.
 func (c *Checker) checkErasure(m *member, before *family.MemberState, fromMessage bool) {
 	if len(m.local.Held) >= len(before.Held) || c.hasLogGaps() {
 		return
@@ -103,8 +104,9 @@ func (c *Checker) checkErasure(m *member, before *family.MemberState, fromMessag
 	c.pruneUsed()
 }
 
-// resumedUnaware reports whether the orphan m just ended its recovery without knowing that another
-// Region had been restored. To m, that is the same as a restore just after it erased its material.
+// resumedUnaware reports whether m, a deleted replica that still held key material (an orphan),
+// just finished its own recovery without knowing that another Region had been restored. To m, that
+// is the same as if the other Region were restored just after m erased its material.
 func (c *Checker) resumedUnaware(m *member, before *family.MemberState) bool {
 	var restores uint64
 	for _, o := range c.members {
@@ -121,8 +123,9 @@ func (c *Checker) wasLost(id family.MaterialID) bool {
 }
 
 // someLive reports whether the key still exists in any Region. Unless evenFenced is set, it ignores
-// fenced replicas and incomplete replicas started by a fenced primary: these may never have
-// received key material, and they are deleted once they learn of the key's deletion.
+// replicas that an operator declared lost (fenced), and incomplete replicas started by a fenced
+// primary: these may never have received key material, and they are deleted once they learn of the
+// key's deletion.
 func (c *Checker) someLive(evenFenced bool) bool {
 	return slices.ContainsFunc(c.members, func(m *member) bool {
 		counts := !m.fenced && (m.local.Complete || !c.forced || c.newest.Lists(m.region, m.local.Inc))
@@ -130,8 +133,8 @@ func (c *Checker) someLive(evenFenced bool) bool {
 	})
 }
 
-// recordStatus saves the replica's current status and checks that it did not change without a new
-// status number.
+// recordStatus saves the status that the replica currently reports to its primary, and checks that
+// it did not change without a new sequence number.
 func (c *Checker) recordStatus(m *member) {
 	if family.SendsStatusTo(m.region, &m.local) == "" {
 		return

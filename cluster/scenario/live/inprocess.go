@@ -16,7 +16,8 @@ import (
 type Options struct {
 	Regions []string // nil selects the default Regions
 	Nodes   int      // nodes per Region; 0 means 1
-	// Console, if not nil, creates the handler that serves the web console on the gateway port.
+	// Console, if not nil, creates the handler that serves the web console on the front door's
+	// port.
 	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler
 }
 

@@ -13,7 +13,8 @@ import (
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
-// FenceLost implements world.World. Every other Region that has a leader records the fence.
+// FenceLost implements world.World. Every other Region that has a leader records that the given
+// Region is permanently lost.
 func (w *World) FenceLost(ctx context.Context, region string, force bool) error {
 	lost := w.region(region)
 	if lost == nil {

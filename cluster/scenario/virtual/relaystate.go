@@ -93,8 +93,8 @@ func (a relayState) Dues(ref keyengine.Ref, to string, c relay.Confirmed) relay.
 // Paused implements relay.State.
 func (a relayState) Paused(to string) bool { return a.world.settings.Pauses(a.simRegion.name, to) }
 
-// precheckTimeout is the longest round-trip time at which a precheck in another Region still gets a
-// response.
+// precheckTimeout is the longest round-trip time at which ReplicateKey or UpdatePrimaryRegion still
+// gets a response to its advance check (precheck) in the target Region.
 const precheckTimeout = time.Second
 
 // relayNotifier implements region.Relay by queuing a node's notifications for the Region's
@@ -121,8 +121,9 @@ func (r relayNotifier) TimeMoved() { r.region.settingsChanged = true }
 // LevelRaised implements region.Relay.
 func (r relayNotifier) LevelRaised() { r.region.settingsChanged = true }
 
-// Precheck implements region.Relay. It fails open: if Region dst is unreachable or too slow, the
-// request proceeds.
+// Precheck implements region.Relay: it asks Region dst in advance whether it would accept a new
+// replica or the primary role. It fails open: if dst is unreachable or too slow, the request
+// proceeds.
 func (r relayNotifier) Precheck(ctx context.Context, dst string, pre replication.ConsentRequest) *kmsapi.Error {
 	w, src := r.region.world, r.region.name
 	other := w.region(dst)

@@ -41,8 +41,8 @@ func (w *World) updateSettings(change func(*replication.Settings)) error {
 	return w.settings.Set(d)
 }
 
-// recordChanges records when multi-Region keys changed, because the lag profile's delays count from
-// that time.
+// recordChanges records when multi-Region keys changed, because the configured replication delays
+// count from that time.
 func (n *node) recordChanges(at int64, refs []keyengine.Ref) {
 	profile := n.region.world.settings.Current().Lag
 	if profile.Instant() {

@@ -31,7 +31,8 @@ type Origin struct {
 	Time    string `json:"time,omitempty"` // time of the sending event, by the sender's clock
 }
 
-// WaitMode selects the ordering guarantee that [Merger.Next] waits for before it returns an event.
+// WaitMode selects how long [Merger.Next] waits for more input before it returns an event, and
+// therefore which ordering it guarantees.
 type WaitMode int
 
 // Wait modes, from strictest to weakest.

@@ -50,8 +50,9 @@ func (o *Overruled) Add(e *Entry) (overruled []Entry) {
 	return overruled
 }
 
-// forkPoint follows forced promotions back from version now to the generation of old, and returns
-// the last version of that generation that the surviving Regions had.
+// forkPoint returns the last version that the surviving Regions had received before a forced
+// promotion superseded version old. It follows the chain of forced promotions back from version now
+// to the generation of old.
 func (o *Overruled) forkPoint(key string, now, old version) version {
 	for now.gen != old.gen || now.by != old.by {
 		before, ok := o.base[generation{key, now.gen, now.by}]

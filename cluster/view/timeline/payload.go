@@ -64,7 +64,8 @@ func parsePayload(e *control.Event) (f payload) {
 	return f
 }
 
-// message identifies a replication message: one version of a key record or status, from one Region.
+// message identifies a replication message: one version of a key record or of a replica's status
+// report, from one Region.
 type message struct {
 	sender, key, kind string // kind is "record" or "status"
 	version           version

@@ -92,17 +92,17 @@ func (c *Client) Rules(ctx context.Context) ([]rules.Rule, error) {
 	return list.Rules, err
 }
 
-// Rule returns a fault rule with its current hits.
+// Rule returns a fault rule with the number of requests that it has affected so far.
 func (c *Client) Rule(ctx context.Context, id string) (rules.Rule, error) {
 	return call[rules.Rule](ctx, c, http.MethodGet, "/rules/"+url.PathEscape(id), nil)
 }
 
-// RemoveRule removes a fault rule and returns it with its final hits.
+// RemoveRule removes a fault rule and returns it with the number of requests that it affected.
 func (c *Client) RemoveRule(ctx context.Context, id string) (rules.Rule, error) {
 	return call[rules.Rule](ctx, c, http.MethodDelete, "/rules/"+url.PathEscape(id), nil)
 }
 
-// Calls returns the logged attempts that match f.
+// Calls returns the logged KMS requests that match f, with one entry per SDK attempt.
 func (c *Client) Calls(ctx context.Context, f rules.Filter) (Calls, error) {
 	query := url.Values{"account": {f.Account}, "operation": {f.Operation}, "region": {f.Region}, "after": {strconv.FormatUint(f.After, 10)}}
 	return call[Calls](ctx, c, http.MethodGet, "/calls?"+query.Encode(), nil)

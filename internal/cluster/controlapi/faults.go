@@ -61,8 +61,9 @@ func nodesOf(c *cluster.Cluster, name string) (names []string, err error) {
 	return names, nil
 }
 
-// stopRegion kills a Region's nodes. An outage rule decides what clients see, because the front
-// door would otherwise hold each request while it waits for a ready node.
+// stopRegion kills a Region's nodes. It also adds a fault rule that decides what clients see during
+// the outage, because the front door would otherwise hold each request while it waits for a ready
+// node.
 func (s *Server) stopRegion(r request, o Outage) (none, error) {
 	region := r.PathValue("region")
 	r, err := s.withRegions(r, region)
@@ -92,7 +93,8 @@ func (s *Server) startRegion(r request, _ none) (none, error) {
 	return none{}, s.endOutage(r, r.PathValue("region"))
 }
 
-// endOutage starts a Region's nodes and then admits clients. The caller must hold outageLock.
+// endOutage starts a Region's nodes and then lets client requests through again. The caller must
+// hold outageLock.
 func (s *Server) endOutage(r request, region string) error {
 	nodes, err := nodesOf(r.cluster, region)
 	if err != nil {

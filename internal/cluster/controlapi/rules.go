@@ -43,7 +43,8 @@ func findRule(id string, find func(string) (rules.Rule, bool)) (rules.Rule, erro
 	return rule, nil
 }
 
-// listCalls rejects filters that can never match, so that a typo does not pass for "no calls".
+// listCalls returns the logged requests that match a filter. It rejects a filter that can never
+// match, so that a typo is not mistaken for "no calls".
 func (s *Server) listCalls(r request, _ none) (list Calls, err error) {
 	query := r.URL.Query()
 	f := rules.Filter{Account: query.Get("account"), Operation: query.Get("operation"), Region: query.Get("region")}

@@ -114,7 +114,8 @@ func (s *Server) handler() http.Handler {
 	mux, allowed := http.NewServeMux(), map[string][]string{}
 	for _, rt := range s.routes() {
 		mux.HandleFunc(rt.method+" "+Prefix+rt.path, func(w http.ResponseWriter, r *http.Request) {
-			// Errors mean that the connection has no deadline to extend.
+			// Ignore the error, which only means that the connection has no write deadline to
+			// extend.
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(maxWait + time.Minute))
 			result, err := s.serve(rt, r)
 			if err != nil {
@@ -179,8 +180,8 @@ func checkNotForged(r *http.Request) error {
 	return nil
 }
 
-// authorize requires the access code unless the public development keys work, in which case any
-// client can already act as every account's root.
+// authorize requires the cluster's access code, unless the cluster accepts the well-known
+// development access keys, with which any client can already act as every account's root.
 func authorize(c *cluster.Cluster, r *http.Request) error {
 	if keys, err := c.Client().DevelopmentKeys(); err == nil && keys.Work {
 		return nil

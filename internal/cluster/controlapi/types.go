@@ -23,7 +23,8 @@ type Rules struct {
 	Rules []rules.Rule `json:"rules"`
 }
 
-// Calls lists the attempts that the front door received, oldest first.
+// Calls lists the KMS requests that the front door received, oldest first, with one entry per SDK
+// attempt.
 type Calls struct {
 	Calls   []rules.Call `json:"calls"`
 	Dropped uint64       `json:"dropped"` // number of entries in the requested range that the bounded log has overwritten
@@ -69,7 +70,7 @@ type Consistency struct {
 	Seed   uint64 `json:"seed,omitempty"` // seeds the lag of each request
 }
 
-// Clock is the current Region time.
+// Clock is the current time on the Regions' adjustable clock, which drives key dates.
 type Clock struct {
 	Now time.Time `json:"now"`
 }

@@ -18,8 +18,8 @@ import (
 // DefaultWindow is the window of --eventual-consistency without a value.
 const DefaultWindow = 2 * time.Second
 
-// freshOneIn is the inverse of the share of requests that see the latest state however recent it
-// is. At AWS, too, one successful read does not prove that a change has reached every server.
+// One request in freshOneIn sees the latest state, however recent the last change is. This mimics
+// AWS, where one successful read does not prove that a change has reached every server.
 const freshOneIn = 5
 
 // ErrNotAllowed means that the cluster is persistent and was not started with stale reads allowed.

@@ -9,8 +9,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// messages holds the default message of each error that applications commonly handle, and of every
-// common error, which the service model does not list. {key} stands for the key's ARN.
+// messages holds the default error messages: for the KMS errors that applications commonly handle,
+// and for AWS's "common errors", which the KMS service model does not list. {key} is a placeholder
+// for the key's ARN.
 var messages = map[string]string{
 	kmsapi.AccessDeniedException:               "User: arn:{partition}:iam::{account}:root is not authorized to perform: kms:{operation} on resource: {key} because no resource-based policy allows the kms:{operation} action",
 	kmsapi.AlreadyExistsException:              "{key} already exists",

@@ -85,7 +85,8 @@ type Rule struct {
 // Probability is the chance that a rule hits a matching request. The zero value means unset.
 type Probability float64
 
-// UnmarshalJSON rejects an explicit 0, which would otherwise be taken for unset and always hit.
+// UnmarshalJSON rejects an explicit 0, which would otherwise be treated as unset and make the rule
+// affect every matching request.
 func (p *Probability) UnmarshalJSON(text []byte) error {
 	v := float64(1)
 	if err := json.Unmarshal(text, &v); err != nil || v == 0 {

@@ -18,7 +18,8 @@ import (
 // MaxRules is the maximum number of rules in a Set.
 const MaxRules = 1000
 
-// maxInvocations is the number of recent hits whose retries a rule with AttemptsAll recognizes.
+// maxInvocations is the number of recently affected requests whose SDK retries a rule with
+// AttemptsAll can recognize.
 const maxInvocations = 1024
 
 // A Request is one attempt of a KMS request.
@@ -172,8 +173,8 @@ type Decision struct {
 	Stale []Hit
 }
 
-// Decide matches req against the rules and counts their hits. Once a rule has become the decision's
-// Fault, only latency rules still see the request.
+// Decide matches req against the rules and counts their hits. Once one rule has been selected as
+// Decision.Fault, later rules are ignored unless they only add latency.
 func (s *Set) Decide(req *Request) (d Decision) {
 	keys := sync.OnceValue(func() []keyRef { return namedKeys(req.Body) })
 	s.mu.Lock()
@@ -201,8 +202,8 @@ func (s *Set) Decide(req *Request) (d Decision) {
 	return d
 }
 
-// Fire applies skip, count and probability to an element of Decision.Stale. It reports whether the
-// rule hits req, and if so counts the hit.
+// Fire decides whether a stale-read rule from Decision.Stale affects req, according to the rule's
+// skip, count and probability. If so, it counts the hit and returns true.
 func (s *Set) Fire(h Hit, req *Request) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

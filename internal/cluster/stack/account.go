@@ -12,7 +12,8 @@ import (
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// account is the mirrored account in the format of the identity file.
+// account holds the IAM entities mirrored from the upstream emulator, in the format of the identity
+// file.
 type account struct {
 	ID       string   `yaml:"id"`
 	Mirrored bool     `yaml:"mirrored"`
@@ -46,7 +47,7 @@ type accessKey struct {
 	Status string `yaml:"-"`
 }
 
-// validate returns the error that the identity file parser reports for a alone.
+// validate returns the parser's error for an identity file that contains only this account.
 func (a account) validate() error {
 	a.ID, a.Mirrored = sigv4.DevelopmentAccount, true
 	text, err := yaml.Marshal(map[string][]account{"accounts": {a}})

@@ -23,8 +23,8 @@ const (
 const (
 	// administratorAccess is the only AWS managed policy whose text Meridian has.
 	administratorAccess = "AdministratorAccess"
-	// denyAllName names the policy that replaces one that cannot be used. Omitting such a policy
-	// could omit a Deny.
+	// denyAllName names the deny-all policy that replaces a policy that Meridian cannot use. Simply
+	// omitting such a policy could drop a Deny statement.
 	denyAllName = "meridian-deny-all"
 	denyAll     = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"*","Resource":"*"}]}`
 	// Limits of the identity file.
@@ -123,7 +123,8 @@ func (c *converter) warn(format string, args ...any) {
 // linePrefix matches the line numbers in parser errors, which refer to a file that nobody sees.
 var linePrefix = regexp.MustCompile(`(?m)^line \d+: `)
 
-// accept reports whether e has an unused name and alone, an account that contains only e, is valid.
+// accept reports whether e has an unused name and is valid. It validates the alone argument, an
+// account that contains only e.
 func (c *converter) accept(kind string, e entity, alone account) bool {
 	key := kind + " " + strings.ToLower(e.Name)
 	if c.names[key] {
@@ -138,7 +139,7 @@ func (c *converter) accept(kind string, e entity, alone account) bool {
 	return true
 }
 
-// attach returns e with the managed policies and the permissions boundary of in.
+// attach returns e with the managed policies and permissions boundary of the upstream entity in.
 func (c *converter) attach(e entity, in iamEntity) entity {
 	for _, arn := range in.Attached {
 		switch name := c.policyName(arn); {
@@ -164,7 +165,8 @@ func (c *converter) attach(e entity, in iamEntity) entity {
 	return e
 }
 
-// policyName returns the identity file's name for a managed policy, or "" if it has no text.
+// policyName returns the identity file's name for a managed policy, or "" if the policy's document
+// is not available.
 func (c *converter) policyName(arn string) string {
 	// A customer managed policy of the same name hides the built-in one.
 	if strings.HasSuffix(arn, ":iam::aws:policy/"+administratorAccess) && !c.names["policy "+strings.ToLower(administratorAccess)] {
@@ -173,7 +175,8 @@ func (c *converter) policyName(arn string) string {
 	return c.policies[arn]
 }
 
-// baseEntity converts the fields that users, groups and roles share and that refer to nothing else.
+// baseEntity converts the fields that are common to users, groups and roles, except references to
+// other entities.
 func baseEntity(in iamEntity) entity {
 	e := entity{Tags: map[string]string{}}
 	e.Path, e.Name = splitARN(in.ARN)

@@ -29,7 +29,7 @@ type iamClient struct {
 	transport http.RoundTripper
 }
 
-// iamPage is the result element of any of those operations.
+// iamPage is one page of results from any of the IAM operations that iamClient calls.
 type iamPage struct {
 	IsTruncated bool
 	Marker      string

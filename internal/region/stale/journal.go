@@ -13,7 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// MaxAge is the age at which a change can no longer be hidden.
+// MaxAge is the maximum staleness of a read: a change older than this is always visible.
 const MaxAge = 5 * time.Minute
 
 // Size limits of a Journal. The oldest entries are dropped first.
@@ -49,8 +49,9 @@ type MultiRegionKey struct {
 	Settled atomic.Bool
 }
 
-// Age returns the time since the record was applied. It is the larger of the elapsed wall time and
-// Region time, so entries expire with a frozen clock as well as when the clock is advanced.
+// Age returns the time since the record was applied. It is the larger of the time elapsed on the
+// wall clock and on the Region's adjustable clock, so entries expire whether that clock is frozen
+// or advanced.
 func (e *Entry) Age(wall time.Time, regionTime int64) time.Duration {
 	return max(wall.Sub(e.applied), time.UnixMilli(regionTime).Sub(time.UnixMilli(e.at)))
 }
@@ -122,7 +123,8 @@ func (j *Journal) Append(c Change, now time.Time) {
 	}
 }
 
-// Clear makes all states before the current one unreachable. It does nothing on a nil Journal.
+// Clear drops all entries, so that no read can see a state before the current one. It does nothing
+// on a nil Journal.
 func (j *Journal) Clear() {
 	if j == nil {
 		return

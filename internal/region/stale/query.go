@@ -19,10 +19,11 @@ import (
 // that the response reflects.
 const PositionHeader = "X-Meridian-Stale-Position"
 
-// directivePrefix distinguishes a Query from the front door's other directives.
+// directivePrefix distinguishes a Query from the other fault injection directives that the front
+// door sends to nodes.
 const directivePrefix = "stale-query="
 
-// Effect is the name under which stale responses are marked as injected.
+// Effect is the fault name that marks a stale response as injected.
 const Effect = "stale-read"
 
 // A Query selects an earlier state for one request. Exactly one field is set. If the state is out
@@ -32,7 +33,8 @@ type Query struct {
 	Probe bool `json:"probe,omitempty"`
 	// Before selects the state just before the log record with this sequence number.
 	Before uint64 `json:"before,omitempty"`
-	// Lag selects the state of this long ago, or the oldest reachable one that is newer.
+	// Lag selects the state as of this long ago or, if the journal does not reach back that far,
+	// the oldest state that it can reconstruct.
 	Lag time.Duration `json:"lag,omitempty"`
 }
 

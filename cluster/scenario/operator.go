@@ -26,9 +26,10 @@ type lagAction struct {
 func (*lagAction) needs() []world.Feature { return []world.Feature{world.Lags} }
 
 func (l *lagAction) run(ctx context.Context, r *runner) error {
-	r.lag = l.preset
 	if l.change {
 		r.lag = r.currentLag().With(l.link, !l.oneWay, l.class, l.delay)
+	} else {
+		r.lag = l.preset
 	}
 	r.lagSet = true
 	return r.backend.SetLag(ctx, r.lag)

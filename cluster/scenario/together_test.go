@@ -177,3 +177,17 @@ func racesOfPairs(t *testing.T) []*modelcheck.Race {
 	}
 	return pairs
 }
+
+// TestLagStepsAccumulate checks that a lag step keeps the delays of earlier ones, which exported
+// outcomes rely on to open one direction of a link.
+func TestLagStepsAccumulate(t *testing.T) {
+	report, out := runText(t, withReplica+`lag all 1h
+in us-east-1 UpdatePrimaryRegion KeyId=$k PrimaryRegion=eu-west-1
+lag all 0s us-east-1 -> eu-west-1
+wait until eu-west-1 has caught up with us-east-1 in $k
+hold 2s eu-west-1 $k is Updating
+check us-east-1 has caught up with eu-west-1 in $k`)
+	if last := report.Steps[len(report.Steps)-1]; last.Got != "us-east-1 has not received the latest status of $k from eu-west-1" {
+		t.Errorf("want only the last step to fail:\n%s", out)
+	}
+}

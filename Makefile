@@ -75,6 +75,7 @@ lint: ## run gofumpt, vet, staticcheck, go fix and the architecture rules, and c
 check: lint lint-scripts tidy api ## run everything that must pass before a change is merged
 	scripts/unchanged.sh $(MAKE) --no-print-directory generate
 	$(if $(TESTED),,$(MAKE) --no-print-directory test)
+	$(MAKE) --no-print-directory modelcheck
 	$(MAKE) --no-print-directory mutants
 	$(MAKE) --no-print-directory levels
 	$(MAKE) --no-print-directory drills
@@ -121,6 +122,10 @@ e2e: ## run only the end-to-end tests: real processes on loopback
 .PHONY: mutants
 mutants: ## check that the tests detect every injected protocol defect
 	MERIDIAN_MUTANTS=1 $(GO) test -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/lease
+
+.PHONY: modelcheck
+modelcheck: ## model check the replication protocol in three Regions and with restores
+	MERIDIAN_MODELCHECK=1 $(GO) test -count=1 -v -run '^TestExhaustive$$' -timeout $(TEST_TIMEOUT) ./cluster/internal/modelcheck
 
 .PHONY: levels
 levels: ## run the feature level tests with a build that supports one more level

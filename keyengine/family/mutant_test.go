@@ -1,7 +1,9 @@
 package family
 
 import (
+	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/meridian-kms/meridian/keyengine/mutanttest"
@@ -9,97 +11,123 @@ import (
 
 // simulation names the randomized test in cluster/sim. The other tests in the mutant table are
 // scenarios in this package.
-const simulation = "../../cluster/sim/TestSeeds"
+const simulation = "TestSeeds"
 
-// mutants lists deliberate protocol bugs, each with the test that must detect it.
+// mutants lists deliberate protocol bugs, each with the search of cluster/internal/modelcheck and
+// the other test that must detect it. No search detects NoSalvage, because the invariant checker
+// stops tracking key material once no Region holds it.
 var mutants = []struct {
-	name, test string
-	edits      [][3]string // file name, original text, replacement
+	name, search, test string
+	edits              [][3]string // file name, original text, replacement
 }{
-	{"ActivateEarly", simulation, [][3]string{ // rotation does not wait for members to hold the material
+	{"ActivateEarly", "pairs", simulation, [][3]string{ // rotation does not wait for members to hold the material
 		{"primary.go", " && d.allHold(d.local.Shared.Pending)", ""},
 	}},
-	{"NoVerCheck", simulation, [][3]string{ // stale key records are accepted
+	{"NoVerCheck", "pairs", simulation, [][3]string{ // stale key records are accepted
 		{"receive.go", "if !d.local.Shared.Version.Less(r.Version) {", "if d.local.Shared.Version == r.Version {"},
 		{"receive.go", "	switch {\n	case r.Writer == self:", "	switch {\n	case !own.Less(r.Version):\n	case r.Writer == self:"},
 	}},
-	{"CreateBeforeMats", simulation, [][3]string{ // a replica is enabled before its key material arrives
+	{"CreateBeforeMats", "pairs", simulation, [][3]string{ // a replica is enabled before its key material arrives
 		{"evolve.go", "resetMember(l, Creating)", "resetMember(l, Enabled)"},
 	}},
-	{"LateRelinquish", simulation, [][3]string{ // the old primary keeps writing until its offer is acknowledged
+	{"LateRelinquish", "pairs", simulation, [][3]string{ // the old primary keeps writing until its offer is acknowledged
 		{"decide.go", "l.Shared.Primary == region\n}", "(l.Shared.Primary == region || l.Updating && l.Shared.Writer == region && l.Shared.Version.Seq == 0)\n}"},
 	}},
-	{"NoFreeze", simulation, [][3]string{ // the primary role is offered without the target's consent
+	{"NoFreeze", "pairs", simulation, [][3]string{ // the primary role is offered without the target's consent
 		{"primary.go", "d.emit(HandoffBegun{Record: r, At: d.env.Now})", "d.emit(HandoffBegun{Record: r, At: d.env.Now})\n	d.relinquish()"},
 	}},
-	{"NoTombstone", simulation, [][3]string{ // a replayed record resurrects a deleted replica
+	{"NoTombstone", "pairs", simulation, [][3]string{ // a replayed record resurrects a deleted replica
 		{"receive.go", "!m.Gone && d.local.Inc.Less(m.Inc):", "!m.Gone && (d.local.Inc.Less(m.Inc) || !d.local.Live()):"},
 	}},
-	{"PendDelIsGone", simulation, [][3]string{ // a replica that is pending deletion counts as deleted
+	{"PendDelIsGone", "pairs", simulation, [][3]string{ // a replica that is pending deletion counts as deleted
 		{"member.go", "m.Region != d.env.Region && !m.Gone })", "m.Region != d.env.Region && !m.Gone && (d.local.status(m.Region) == nil || d.local.status(m.Region).State != PendingDeletion) })"},
 	}},
-	{"UnfreezeAlone", "TestHandoffConsentDoesNotExpire", [][3]string{ // a handoff target withdraws its consent after a timeout
+	{"UnfreezeAlone", "pairs", "TestHandoffConsentDoesNotExpire", [][3]string{ // a handoff target withdraws its consent after a timeout
 		{"member.go", "	d.expire()\n", "	d.expire()\n	if d.local.Ready > 0 && d.env.Now/d.env.HandoffTimeout%3 == 0 {\n		d.emit(Thawed{})\n	}\n"},
 	}},
-	{"NoSalvage", "TestOrphanKeepsLastCopy", [][3]string{ // an orphan erases its key material without waiting for salvage
+	{"NoSalvage", "", "TestOrphanKeepsLastCopy", [][3]string{ // an orphan erases its key material without waiting for salvage
 		{"receive.go", "listsAll(d.local.Shared.Materials, d.local.Held)", "true"},
 	}},
-	{"NoReturn", simulation, [][3]string{ // a fenced member is deleted instead of rejoining
+	{"NoReturn", "operator", simulation, [][3]string{ // a fenced member is deleted instead of rejoining
 		{"rejoin.go", "m.Fenced || m.Inc.Less(d.local.Inc))", "false)"},
 	}},
-	{"NoReadmission", simulation, [][3]string{ // the primary never readmits a fenced member
+	{"NoReadmission", "operator", simulation, [][3]string{ // the primary never readmits a fenced member
 		{"rejoin.go", "return s.State != Deleted && ", "return false && "},
 	}},
-	{"NoSuspension", simulation, [][3]string{ // a restored Region resumes without waiting for responses
+	{"NoSuspension", "restore-from-backup", simulation, [][3]string{ // a restored Region resumes without waiting for responses
 		{"recovery.go", "return l.Suspended && len(l.Awaits) == 0 && (", "return l.Suspended && ("},
 	}},
-	{"SameEpoch", simulation, [][3]string{ // a restored primary resumes without a new generation
+	{"SameEpoch", "restore-from-backup", simulation, [][3]string{ // a restored primary resumes without a new generation
 		{"recovery.go", "r.Version = d.nextGeneration(d.local.Shared.Version)", ""},
 	}},
-	{"ReuseStatusVersions", simulation, [][3]string{ // a restored member reuses status versions
+	{"ReuseStatusVersions", "restore-from-backup", simulation, [][3]string{ // a restored member reuses status versions
 		{"recovery.go", "if d.env.Life <= 1 {", "if true {"},
 	}},
-	{"RotateUnheld", simulation, [][3]string{ // imported material becomes current before every member has it
+	{"RotateUnheld", "imported", simulation, [][3]string{ // imported material becomes current before every member has it
 		{"imported.go", "case !d.allHold(id):", "case false:"},
 	}},
-	{"KeepUnlisted", simulation, [][3]string{ // a member keeps imported material that the record dropped
+	{"KeepUnlisted", "imported", simulation, [][3]string{ // a member keeps imported material that the record dropped
 		{"imported.go", "	d.eraseUnlisted()\n	d.awaitImportIfUnusable(wasUsable)", "	d.awaitImportIfUnusable(wasUsable)"},
 	}},
-	{"StayEnabled", simulation, [][3]string{ // a key stays Enabled after its imported material is erased
+	{"StayEnabled", "imported", simulation, [][3]string{ // a key stays Enabled after its imported material is erased
 		{"imported.go", "if wasUsable && (", "if false && ("},
 	}},
-	{"NoAttemptCheck", "TestStaleHandoffConsentIsIgnored", [][3]string{ // consent to an earlier handoff attempt is accepted
+	{"NoAttemptCheck", "triples", "TestStaleHandoffConsentIsIgnored", [][3]string{ // consent to an earlier handoff attempt is accepted
 		{"primary.go", "ready := s.Ready == h.Attempt", "ready := s.Ready > 0"},
 	}},
-	{"NoIncCheck", "TestRotationIgnoresEarlierIncarnation", [][3]string{ // a status from an earlier incarnation unblocks rotation
+	{"NoIncCheck", "recreated-replica", "TestRotationIgnoresEarlierIncarnation", [][3]string{ // a status from an earlier incarnation unblocks rotation
 		{"primary.go", "s.Inc != m.Inc || !has(s.Held, id)", "!has(s.Held, id)"},
 	}},
-	{"StaleResponse", "TestResponseFromEarlierLifeIsIgnored", [][3]string{ // a response to an earlier recovery's query is accepted
+	{"StaleResponse", "restore-from-backup", "TestResponseFromEarlierLifeIsIgnored", [][3]string{ // a response to an earlier recovery's query is accepted
 		{"recovery.go", "c.Life != d.env.Life || ", ""},
 	}},
-	{"MissedRecovery", "TestResponderMustKnowAllRecoveries", [][3]string{ // a response counts although its sender missed another recovery
+	{"MissedRecovery", "two-restores", "TestResponderMustKnowAllRecoveries", [][3]string{ // a response counts although its sender missed another recovery
 		{"recovery.go", "if d.local.Known == d.knownRecoveries() {", "if true {"},
 		{"recovery.go", "lifeOf(d.env.Lives, p) {\n			return false", "lifeOf(d.env.Lives, p) {\n			return true"},
 	}},
-	{"EarlyRelease", "TestOrphanWaitsForRecoveringPrimary", [][3]string{ // a restored orphan erases material that the primary also lost
+	{"EarlyRelease", "restore-without-backup", "TestOrphanWaitsForRecoveringPrimary", [][3]string{ // a restored orphan erases material that the primary also lost
 		{"receive.go", "if d.local.Suspended && !d.local.Shared.External() {", "if false {"},
 		{"recovery.go", "if d.local.Orphan && d.primaryLostData(c) {", "if false {"},
 	}},
-	{"AnySender", "TestRecoveryBlocksReplicaToReplicaTransfer", [][3]string{ // key material is accepted from any member and any term
+	{"AnySender", "last-copy", "TestRecoveryBlocksReplicaToReplicaTransfer", [][3]string{ // key material is accepted from any member and any term
 		{"receive.go", "if r.Version.sameTerm(own.Version) && (", "if true || ("},
 	}},
-	{"OtherTerms", "TestResponseFromOtherTermIsIgnored", [][3]string{ // a response counts although its sender follows another primary
+	{"OtherTerms", "missed-handoff", "TestResponseFromOtherTermIsIgnored", [][3]string{ // a response counts although its sender follows another primary
 		{"recovery.go", "if !d.local.Shared.Version.sameTerm(r.Version) {", "if false {"},
 		{"recovery.go", " || Outdated(&d.local, c.From, c.Version)", ""},
 	}},
 }
 
-// TestMutants checks that the tests detect each deliberate bug in the mutants table.
+// TestMutants checks that each deliberate bug is detected by both of its tests, and prints how.
 func TestMutants(t *testing.T) {
-	found := regexp.MustCompile(`seed \d+, .*|rules_test.go:.*`)
+	const modelcheck, sim = "../../cluster/internal/modelcheck", "../../cluster/sim"
+	edits := map[string][][3]string{}
+	for _, m := range mutants {
+		edits[m.name] = m.edits
+	}
+	suite := mutanttest.Build(t, edits, ".", modelcheck, sim)
+	violation, failure := regexp.MustCompile(`violation of \w+`), regexp.MustCompile(`seed \d+, |rules_test.go:`)
+	table := fmt.Sprintf("%-20s %-62s %s\n", "mutant", "exhaustive search", "also killed by")
+	exhaustive := 0
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
-			mutanttest.Finds(t, m.test, m.edits, found, "MERIDIAN_SIM_SEEDS=5000")
+			bySearch, byTest := "survives", "survives"
+			if m.search != "" {
+				pattern := "^Test(TwoRegions|Exhaustive)$/^" + m.search
+				if found := suite.Kills(t, m.name, modelcheck, pattern, violation, "MERIDIAN_MODELCHECK=1"); found != "" {
+					bySearch = m.search + ": " + found
+					exhaustive++
+				}
+			}
+			if m.test != simulation {
+				if suite.Kills(t, m.name, ".", "^"+m.test+"$", failure) != "" {
+					byTest = m.test
+				}
+			} else if found := suite.Kills(t, m.name, sim, "^TestSeeds$", failure, "MERIDIAN_SIM_SEEDS=5000"); found != "" {
+				byTest = "random simulation, " + strings.TrimSuffix(found, ", ")
+			}
+			table += fmt.Sprintf("%-20s %-62s %s\n", m.name, bySearch, byTest)
 		})
 	}
+	t.Logf("the exhaustive search kills %d of %d mutants:\n%s", exhaustive, len(mutants), table)
 }

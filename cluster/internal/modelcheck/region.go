@@ -31,6 +31,10 @@ type model struct {
 	messages map[string]*message
 }
 
+func newModel(names []string) *model {
+	return &model{names: names, regions: map[string]*region{}, messages: map[string]*message{}}
+}
+
 func (m *model) index(name string) int { return slices.Index(m.names, name) }
 
 // region is one immutable state of one Region, with a cache of its transitions.

@@ -35,6 +35,8 @@ type Config struct {
 
 	Expiry    bool // waiting periods may end at any step
 	MaxStates int  // 0 means the constant MaxStates
+
+	model *model // if not nil, a cache of transitions that is shared with other searches
 }
 
 // Violation is a counterexample to an invariant or to convergence.
@@ -58,7 +60,6 @@ func Check(ctx context.Context, c Config) (states int, err error) {
 // search is a breadth-first search in progress.
 type search struct {
 	Config
-	model     *model
 	initial   *state
 	queue     []*state                  // the state with edge i is queue[i], or nil once expanded
 	edges     []edge                    // how each state was first reached
@@ -89,9 +90,11 @@ type edge struct {
 
 func newSearch(c Config) *search {
 	c.MaxStates = cmp.Or(c.MaxStates, MaxStates)
+	if c.model == nil {
+		c.model = newModel(c.Regions)
+	}
 	return &search{
-		Config: c, model: &model{names: c.Regions, regions: map[string]*region{}, messages: map[string]*message{}},
-		visited: map[stateKey][][]*message{}, quiescent: map[convergenceKey]bool{}, outcomes: map[string]*Outcome{},
+		Config: c, visited: map[stateKey][][]*message{}, quiescent: map[convergenceKey]bool{}, outcomes: map[string]*Outcome{},
 	}
 }
 

@@ -12,7 +12,8 @@ func SuiteRegions() []string {
 // ReplicateKey to one more Region.
 //
 // The setup schedules the deletion that a CancelKeyDeletion needs, unless one of the calls does. A
-// race that involves a deletion appears twice, without and then with Expiry.
+// race that involves a deletion appears twice, without and then with Expiry. The searches share
+// a cache, so they must not run concurrently.
 func Suite(n, members int, replicate bool) (all []Config) {
 	names := SuiteRegions()
 	var alphabet []Call
@@ -40,6 +41,10 @@ func Suite(n, members int, replicate bool) (all []Config) {
 		}
 	}
 	choose(nil, alphabet)
+	models := map[int]*model{members: newModel(names[:members]), members + 1: newModel(names[:members+1])}
+	for i := range all {
+		all[i].model = models[len(all[i].Regions)]
+	}
 	return all
 }
 

@@ -1,0 +1,126 @@
+package mutanttest
+
+import (
+	"encoding/json"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// A Suite holds test binaries that contain many mutants, of which an environment variable selects
+// one. It needs one compilation in total, where [Finds] needs one for each mutant.
+type Suite struct{ binaries string }
+
+// Build compiles the tests in the given directories with all mutants of the package in the current
+// directory. The edits are as for [Finds], but may change only function bodies. Like Finds, Build
+// skips the test unless MERIDIAN_MUTANTS is set.
+func Build(t *testing.T, mutants map[string][][3]string, dirs ...string) *Suite {
+	t.Helper()
+	variants := map[string]map[int]string{} // source file → offset of a function body → code to insert
+	var pkg string
+	for _, name := range slices.Sorted(maps.Keys(mutants)) {
+		for path, edited := range applyEdits(t, mutants[name]) {
+			original, mutated := parse(t, path), parse(t, edited)
+			if pkg = original.pkg; variants[path] == nil {
+				variants[path] = map[int]string{}
+			}
+			for i, f := range original.funcs {
+				if body := mutated.funcs[i].body; body != f.body {
+					variants[path][f.offset] += fmt.Sprintf("\nif activeMutant == %q {%s}\n", name, body)
+				}
+			}
+		}
+	}
+	if os.Getenv("MERIDIAN_MUTANTS") == "" {
+		t.Skip("the mutants still apply; use `make mutants` to run them")
+	}
+	dir, replace := t.TempDir(), map[string]string{}
+	write := func(name, content string) string {
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	selector := write("activemutant.go", "package "+pkg+"\nimport \"os\"\nvar activeMutant = os.Getenv(\"MERIDIAN_MUTANT\")\n")
+	for path, inserts := range variants {
+		source := parse(t, path).source
+		for _, offset := range slices.Backward(slices.Sorted(maps.Keys(inserts))) {
+			source = source[:offset] + inserts[offset] + source[offset:]
+		}
+		replace[path] = write(filepath.Base(path), source)
+		replace[filepath.Join(filepath.Dir(path), filepath.Base(selector))] = selector
+	}
+	overlay, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		t.Fatal(err)
+	}
+	args := append([]string{"test", "-c", "-vet=off", "-overlay", write("overlay.json", string(overlay)), "-o", dir + "/"}, dirs...)
+	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
+		t.Fatalf("compile the mutants: %v\n%s", err, out)
+	}
+	return &Suite{dir}
+}
+
+// Kills runs the tests in dir that match the pattern, with one mutant active. It fails t unless
+// they fail with output that matches found, and returns the match.
+func (s *Suite) Kills(t *testing.T, mutant, dir, pattern string, found *regexp.Regexp, env ...string) string {
+	t.Helper()
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	run := exec.CommandContext(t.Context(), filepath.Join(s.binaries, filepath.Base(dir)+".test"), "-test.failfast", "-test.run", pattern)
+	run.Dir, run.Env = dir, slices.Concat(os.Environ(), env, []string{"MERIDIAN_MUTANT=" + mutant})
+	out, err := run.CombinedOutput()
+	first := found.Find(out)
+	if err == nil || first == nil {
+		t.Errorf("%s did not detect the mutant: %v\n%s", pattern, err, out)
+		return ""
+	}
+	return string(first)
+}
+
+// sourceFile is a Go file with the bodies of its functions.
+type sourceFile struct {
+	pkg, source string
+	funcs       []function
+}
+
+type function struct {
+	offset int    // just after the opening brace
+	body   string // without braces; always ends in a terminating statement
+}
+
+func parse(t *testing.T, path string) sourceFile {
+	source, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fset := token.NewFileSet()
+	syntax, err := parser.ParseFile(fset, path, source, parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := sourceFile{pkg: syntax.Name.Name, source: string(source)}
+	for _, decl := range syntax.Decls {
+		if f, ok := decl.(*ast.FuncDecl); ok && f.Body != nil {
+			start, end := fset.Position(f.Body.Lbrace).Offset+1, fset.Position(f.Body.Rbrace).Offset
+			body := strings.TrimRight(file.source[start:end], "\n") + "\n"
+			if f.Type.Results == nil {
+				body += "return\n"
+			}
+			file.funcs = append(file.funcs, function{start, body})
+		}
+	}
+	return file
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/cluster/report"
 	"github.com/meridian-kms/meridian/internal/escape"
 )
 
@@ -99,7 +100,8 @@ func writeReport(name string, write func(io.Writer) error) error {
 	if err != nil {
 		return fmt.Errorf("write the report: %w", err)
 	}
-	if err := errors.Join(write(f), f.Close()); err != nil {
+	out := report.Output{Writer: f, Args: append([]string{"meridian"}, os.Args[1:]...), Version: buildVersion()}
+	if err := errors.Join(write(out), f.Close()); err != nil {
 		return fmt.Errorf("write the report: %w", err)
 	}
 	return nil

@@ -1,0 +1,81 @@
+package report
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func render(t *testing.T, p Page, args ...string) string {
+	t.Helper()
+	var b strings.Builder
+	if err := p.Write(Output{&b, args, "v1.2.3"}); err != nil {
+		t.Fatal(err)
+	}
+	return b.String()
+}
+
+func TestVerdictComesFirst(t *testing.T) {
+	p := Page{Title: "Test", Status: Fail, Verdict: "Broken"}
+	p.Add("Body", Text("text"))
+	rest := render(t, p, "meridian", "check", "it's here")
+	for _, want := range []string{
+		`class="verdict fail"`, "Broken", `meridian check &#39;it&#39;\&#39;&#39;s here&#39;`, "v1.2.3", "Date", "Machine", "<h2>Body",
+	} {
+		var found bool
+		if _, rest, found = strings.Cut(rest, want); !found {
+			t.Fatalf("%q is missing or out of order", want)
+		}
+	}
+}
+
+func TestTextIsEscaped(t *testing.T) {
+	const s = "\"><img>\x1b\u202e"
+	table := Table{Caption: s, Columns: []string{s, s}}
+	table.Add(s, Cell{Text: s, Note: s, Status: s})
+	axis := Axis{Title: s, Ticks: []Tick{{1, s}}}
+	plot := Plot{
+		Title: s, X: axis, Y: axis, Series: []Series{{Name: s, Points: []Point{{1, 1}}}},
+		Lanes: []Lane{{Name: s, Shade: true, Intervals: []Interval{{Tooltip: s}}}},
+	}
+	p := Page{Title: s, Verdict: s, Summary: s, Version: s, Facts: Facts{{s, s}}}
+	p.Add(s, Text(s), table, plot, Details{Summary: s, Blocks: []Block{Code(s)}})
+	page := render(t, p, s)
+	for _, bad := range []string{"<img", "\x1b", "\u202e", "<script", "src=", "url(", "http", "NaN", "ZgotmplZ"} {
+		if strings.Contains(page, bad) {
+			t.Errorf("the page contains %q", bad)
+		}
+	}
+	if want := `<pre>&#34;&gt;&lt;img&gt;\u001b\u202e</pre>`; !strings.Contains(page, want) {
+		t.Errorf("the page lacks %q", want)
+	}
+}
+
+func TestTicks(t *testing.T) {
+	for _, c := range []struct {
+		axis   Axis
+		values []float64
+		want   string
+	}{
+		{Axis{}, nil, "0 0.2 0.4 0.6 0.8 1"},
+		{Axis{}, []float64{3, 23}, "0 5 10 15 20"},
+		{Axis{Max: 60}, []float64{3}, "0 10 20 30 40 50 60"},
+		{Axis{Log: true}, []float64{0, 0.3, 250}, "0.1 1 10 100 1000"},
+		{Axis{Log: true}, []float64{0}, "1 10"},
+	} {
+		var got []string
+		for _, tick := range newScale(c.axis, c.values).ticks {
+			got = append(got, tick.Label)
+		}
+		if !slices.Equal(got, strings.Fields(c.want)) {
+			t.Errorf("%+v of %v: ticks %v, want %s", c.axis, c.values, got, c.want)
+		}
+	}
+}
+
+func TestOverlappingDotsAreDrawnOnce(t *testing.T) {
+	s := Series{Dots: true, Points: []Point{{0, 0}, {5, 1}, {5.001, 1}, {10, 2}}}
+	if got, want := s.path(Plot{Series: []Series{s}}.scales()), "M0 200h0M500 100h0M1000 0h0"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

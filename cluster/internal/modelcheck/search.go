@@ -17,6 +17,8 @@ const (
 	MaxCalls   = 4
 	// MaxStates is the default state limit, which keeps a search well within 1 GiB.
 	MaxStates = 100_000
+	// maxStatesInFourRegions replaces MaxStates where each state needs several times the memory.
+	maxStatesInFourRegions = 30_000
 )
 
 // ErrStateLimit is returned by a search that is too large to complete.
@@ -34,7 +36,7 @@ type Config struct {
 	Budget   int
 
 	Expiry    bool // waiting periods may end at any step
-	MaxStates int  // 0 means the constant MaxStates
+	MaxStates int  // 0 means the default for the number of Regions
 
 	model *model // if not nil, a cache of transitions that is shared with other searches
 }
@@ -89,6 +91,9 @@ type edge struct {
 }
 
 func newSearch(c Config) *search {
+	if len(c.Regions) > 3 {
+		c.MaxStates = cmp.Or(c.MaxStates, maxStatesInFourRegions)
+	}
 	c.MaxStates = cmp.Or(c.MaxStates, MaxStates)
 	if c.model == nil {
 		c.model = newModel(c.Regions)

@@ -44,6 +44,7 @@ func TestServeKeepsOnDemandRegions(t *testing.T) {
 	if text, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(text), `node="us-west-2/1"`) {
 		t.Errorf("node metrics: %v\n%.500s", err, text)
 	}
+	s.data = data // down does not follow AWS_ENDPOINT_URL_KMS
 	s.do(t, "down")
 	ok(t, s.process.Wait())
 }

@@ -71,7 +71,12 @@ func listenSocket(path string) (l net.Listener, remove func() error, err error) 
 		target := filepath.Join(temp, filepath.Base(path))
 		if l, err = net.Listen("unix", target); err == nil {
 			if err = os.Symlink(target, path); err == nil {
-				return l, func() error { return errors.Join(os.RemoveAll(path), os.RemoveAll(temp)) }, nil
+				return l, func() error {
+					if err := os.RemoveAll(temp); err != nil {
+						return err
+					}
+					return os.RemoveAll(path)
+				}, nil
 			}
 			l.Close()
 		}

@@ -256,7 +256,7 @@ func TestDamagedAndForeignFilesAreSkipped(t *testing.T) {
 // TestDocumentedS3Permissions runs the schedule against a bucket that allows only the actions that
 // the manual lists.
 func TestDocumentedS3Permissions(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/operate.md")
+	manual, err := os.ReadFile("../../../docs/backup.md")
 	must(t, err)
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	s3 := storagetest.S3(t)

@@ -5,53 +5,87 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
 
-// TestREADME runs the commands in the README's first two sections verbatim and checks their output.
+// shellBlock matches a fenced block of commands (sh), or of commands with their output (console).
+var shellBlock = regexp.MustCompile("(?ms)^```(sh|console)\n(.*?)^```")
+
+// TestREADME runs the commands of the README's quick start verbatim and checks their output.
 func TestREADME(t *testing.T) {
-	skipIfShort(t)
-	aws, err := exec.LookPath("aws")
-	if err != nil {
-		t.Skip("the AWS CLI is not installed")
-	}
 	page, err := os.ReadFile("../../README.md")
 	ok(t, err)
-	var commands strings.Builder
-	for _, chapter := range []string{"## The first key", "## Break it and see"} {
-		_, rest, _ := strings.Cut(string(page), chapter+"\n")
-		_, rest, _ = strings.Cut(rest, "```sh\n")
-		block, _, found := strings.Cut(rest, "```\n")
-		if !found {
-			t.Fatalf("README.md has no commands in %q", chapter)
+	var script strings.Builder
+	for _, heading := range []string{"## Create a multi-Region key", "## Inject failures"} {
+		_, section, _ := strings.Cut(string(page), heading+"\n")
+		section, _, _ = strings.Cut(section, "\n## ")
+		blocks := shellBlock.FindAllStringSubmatch(section, -1)
+		if len(blocks) == 0 {
+			t.Fatalf("README.md has no commands in %q", heading)
 		}
-		commands.WriteString(block)
+		for _, block := range blocks {
+			script.WriteString(block[2])
+		}
+	}
+	runDocumentedScript(t, script.String(), []string{
+		"hello\n", "injected: partition", `"Creating"`, "NotFoundException", "\u2260", "healed", `"Enabled"`,
+		"ReplicaCreated", `"aGVsbG8K"`, "arn:aws:kms:eu-west-1:...primary",
+	})
+}
+
+// TestTutorial runs every command in docs/tutorial.md and checks the output that the page shows.
+func TestTutorial(t *testing.T) {
+	page, err := os.ReadFile("../../docs/tutorial.md")
+	ok(t, err)
+	var commands, want []string
+	for _, block := range shellBlock.FindAllStringSubmatch(string(page), -1) {
+		for line := range strings.SplitSeq(strings.TrimSpace(block[2]), "\n") {
+			if command, prompted := strings.CutPrefix(line, "$ "); prompted || block[1] == "sh" {
+				commands = append(commands, command)
+				continue
+			}
+			want = append(want, line)
+			if strings.HasPrefix(line, "An error occurred") {
+				commands[len(commands)-1] += " || true"
+			}
+		}
+	}
+	if len(want) == 0 {
+		t.Fatal("docs/tutorial.md shows no output")
+	}
+	runDocumentedScript(t, strings.Join(commands, "\n"), want)
+}
+
+// runDocumentedScript runs a bash script against a new cluster. Every command must succeed, and the
+// output must contain the strings in want, in order. "..." in a string matches any text in a line.
+func runDocumentedScript(t *testing.T, script string, want []string) {
+	t.Helper()
+	skipIfShort(t)
+	if _, err := exec.LookPath("aws"); err != nil {
+		t.Skip("the AWS CLI is not installed")
 	}
 	t.Parallel()
 	c, workDir := start(t, regions(), nodes), t.TempDir()
-	// The cluster is already running, so the wrapper script turns `meridian up` into a no-op.
-	meridian := "#!/bin/sh\n[ \"$1\" = up ] || exec " + program + " --data " + c.data + ` "$@"` + "\n"
-	ok(t, os.WriteFile(filepath.Join(workDir, "meridian"), []byte(meridian), 0o700))
-	// A script outruns replication where a person typing would not, so the aws wrapper waits for
-	// convergence before decrypting.
-	typed := "#!/bin/sh\ncase $2 in decrypt) meridian lag --wait-converged >&2 ;; esac\nexec " + aws + ` "$@"` + "\n"
-	ok(t, os.WriteFile(filepath.Join(workDir, "aws"), []byte(typed), 0o700))
+	// The test starts and removes the cluster itself, so the wrapper ignores `up` and `down`.
+	wrapper := "#!/bin/sh\ncase $1 in up | down) exit ;; esac\nexec " + program + " --data " + c.data + ` "$@"` + "\n"
+	ok(t, os.WriteFile(filepath.Join(workDir, "meridian"), []byte(wrapper), 0o700))
 	ctx, cancel := context.WithTimeout(t.Context(), commandTimeout)
 	defer cancel()
-	shell := exec.CommandContext(ctx, "bash", "-exuo", "pipefail", "-c", commands.String())
+	shell := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)
 	shell.Dir = workDir
 	shell.Env = append(cleanEnv(), "PATH="+workDir+":"+os.Getenv("PATH"), "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null", "AWS_PAGER=")
 	out, err := shell.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s%v", out, err)
 	}
-	rest := string(out)
-	for _, want := range []string{"hello\n", "injected: partition", "\"Creating\"\n", "\u2260", "healed", "\"Enabled\"\n", "ReplicaCreated"} {
-		_, after, found := strings.Cut(rest, want)
-		if !found {
-			t.Fatalf("%q is missing or out of order:\n%s", want, out)
+	rest := out
+	for _, text := range want {
+		match := regexp.MustCompile(strings.ReplaceAll(regexp.QuoteMeta(text), `\.\.\.`, `.*`)).FindIndex(rest)
+		if match == nil {
+			t.Fatalf("%q is missing or out of order:\n%s", text, out)
 		}
-		rest = after
+		rest = rest[match[1]:]
 	}
 }

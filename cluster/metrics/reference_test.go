@@ -28,10 +28,14 @@ import (
 
 var update = flag.Bool("update", false, "regenerate the list of metrics")
 
-// reference is the golden list of metrics, which users' dashboards and alerts depend on.
-const reference = "testdata/metrics.txt"
+// reference is the manual page that lists the metrics, which users' dashboards and alerts depend
+// on. Its generated table starts at tableHeader and ends the page.
+const (
+	reference   = "../../docs/metrics.md"
+	tableHeader = "| Metric | Type | Labels | Description |\n|---|---|---|---|\n"
+)
 
-// TestReference compares the golden list with the metrics that a node and a front door serve.
+// TestReference compares the manual's table with the metrics that a node and a front door serve.
 func TestReference(t *testing.T) {
 	c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 	c.Ready()
@@ -65,7 +69,8 @@ func TestReference(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := "| metric | type | labels | what |\n|---|---|---|---|\n" + table(served)
+	intro, _, _ := strings.Cut(string(want), tableHeader)
+	got := intro + tableHeader + table(served)
 	if *update {
 		if err := os.WriteFile(reference, []byte(got), 0o644); err != nil {
 			t.Fatal(err)

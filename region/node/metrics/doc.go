@@ -11,6 +11,6 @@
 // ID, account, user name or secret. Counting a request takes less than a microsecond; component
 // statistics are read on each scrape.
 //
-// cluster/metrics/testdata/metrics.txt lists every metric name, and a test compares it with the
+// docs/metrics.md lists every metric name, and a test compares it with the
 // served metrics. A Node is safe for concurrent use and starts no goroutines.
 package metrics

@@ -18,7 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-var update = flag.Bool("update", false, "rewrite the transcripts' expected output")
+var update = flag.Bool("update", false, "rewrite the transcripts' expected output and docs/cli.md")
 
 // TestMain lets the test binary act as the meridian command in transcripts, with fake nodes.
 func TestMain(m *testing.M) {

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
-	"github.com/meridian-kms/meridian/cluster/view/plain"
 )
 
 // actionLabel returns the label of the console button that runs an action, or "" if the action has
@@ -15,42 +14,42 @@ func actionLabel(a action) string {
 	case *requestAction:
 		return requestLabel(a)
 	case *retryAction:
-		return "ask again"
+		return "retry the request"
 	case *loseResponseAction:
-		return "lose the next answer"
+		return "drop the next response"
 	case *importAction:
 		return "import key material in " + placeLabel(a.requestAction.place)
 	case *faultAction:
 		return faultLabel(a.fault)
 	case *flapAction:
-		return "shake " + linkLabel(a.fault.From, a.fault.To)
+		return "flap " + linkLabel(a.fault.From, a.fault.To)
 	case *healAction:
 		if a.a == "" {
-			return "mend all links"
+			return "heal all links"
 		}
-		return "mend " + linkLabel(a.a, a.b)
+		return "heal " + linkLabel(a.a, a.b)
 	case *wipeAction:
-		return "lose all that is on its way"
+		return "drop all messages in flight"
 	case *processAction:
-		return map[world.Act]string{world.Kill: "kill ", world.Start: "start ", world.Pause: "freeze ", world.Resume: "wake "}[a.act] + placeLabel(a.target)
+		return string(a.act) + " " + placeLabel(a.target)
 	case *advanceAction:
-		return "let " + humanDuration(a.d) + " pass"
+		return "advance the clock by " + humanDuration(a.d)
 	case *lagAction:
 		if a.preset.Name == "instant" {
-			return "let news travel at full speed"
+			return "remove the replication lag"
 		}
-		return "make news travel slowly"
+		return "add replication lag"
 	case *syncAction:
 		if a.pause {
-			return "stop the news of " + regionOrAllLabel(a.region)
+			return "pause replication for " + regionOrAllLabel(a.region)
 		}
-		return "let the news of " + regionOrAllLabel(a.region) + " go on"
+		return "resume replication for " + regionOrAllLabel(a.region)
 	case *fenceAction:
-		return "give up " + plain.Place(a.region) + " for ever"
+		return "fence " + a.region + " (Meridian only)"
 	case *promoteAction:
-		return "have " + plain.Place(a.region) + " take over"
+		return "force-promote the replica in " + a.region + " (Meridian only)"
 	case *proxyAction:
-		return "change the outside key manager"
+		return "reconfigure the XKS proxy"
 	case *togetherAction:
 		return "list every outcome of the race"
 	case *taskAction:
@@ -68,18 +67,18 @@ func placeLabel(place string) string {
 	region, node, ok := strings.Cut(place, "/")
 	switch {
 	case !ok:
-		return plain.Place(region)
+		return region
 	case node == "leader":
-		return "the leader of " + plain.Place(region)
+		return "the leader of " + region
 	}
-	return "node " + node + " of " + plain.Place(region)
+	return "node " + node + " of " + region
 }
 
 func regionOrAllLabel(region string) string {
 	if region == "" {
 		return "all Regions"
 	}
-	return plain.Place(region)
+	return region
 }
 
 func linkLabel(a, b string) string {
@@ -89,33 +88,32 @@ func linkLabel(a, b string) string {
 func faultLabel(f world.Fault) string {
 	link := linkLabel(f.From, f.To)
 	if f.OneWay {
-		link = "the way from " + placeLabel(f.From) + " to " + placeLabel(f.To)
+		link = "the link from " + placeLabel(f.From) + " to " + placeLabel(f.To)
 	}
 	switch f.Kind {
 	case world.Partition:
-		return "cut " + link
+		return "partition " + link
 	case world.Delay:
-		return fmt.Sprintf("slow down %s by %s", link, humanDuration(f.Latency))
+		return fmt.Sprintf("delay %s by %s", link, humanDuration(f.Latency))
 	}
-	return "lose messages on " + link
+	return "drop messages on " + link
 }
 
-// operationLabels maps a KMS operation to its button label. The caller appends the Region's display
-// name.
+// operationLabels maps a KMS operation to its button label. The caller appends the Region or node.
 var operationLabels = map[string]string{
-	"CreateKey": "make a key in", "Encrypt": "lock something in", "Decrypt": "open it in", "GenerateDataKey": "make a data key in", "DescribeKey": "look at the key in",
-	"ScheduleKeyDeletion": "schedule the deletion in", "CancelKeyDeletion": "cancel the deletion in", "RotateKeyOnDemand": "rotate the key in",
-	"CreateGrant": "grant the use of the key in", "DisableKey": "disable the key in", "EnableKey": "enable the key in", "CreateAlias": "name the key in",
-	"UpdateAlias": "move the name in", "DeleteAlias": "take the name away in", "Sign": "sign in", "Verify": "verify in",
+	"CreateKey": "create a key in", "Encrypt": "encrypt in", "Decrypt": "decrypt in", "GenerateDataKey": "generate a data key in", "DescribeKey": "describe the key in",
+	"ScheduleKeyDeletion": "schedule key deletion in", "CancelKeyDeletion": "cancel key deletion in", "RotateKeyOnDemand": "rotate the key in",
+	"CreateGrant": "create a grant in", "DisableKey": "disable the key in", "EnableKey": "enable the key in", "CreateAlias": "create an alias in",
+	"UpdateAlias": "update the alias in", "DeleteAlias": "delete the alias in", "Sign": "sign in", "Verify": "verify in",
 }
 
 func requestLabel(c *requestAction) string {
 	switch to, _ := c.input["ReplicaRegion"].(string); {
 	case c.operation == "ReplicateKey":
-		return "ask for a copy in " + plain.Place(to)
+		return "replicate the key to " + to
 	case c.operation == "UpdatePrimaryRegion":
 		to, _ = c.input["PrimaryRegion"].(string)
-		return "make " + plain.Place(to) + " the primary"
+		return "make " + to + " the primary"
 	case operationLabels[c.operation] != "":
 		return operationLabels[c.operation] + " " + placeLabel(c.place)
 	}

@@ -16,6 +16,7 @@ import (
 type narration struct {
 	text    string
 	answers []string
+	because string   // explanation of the correct answer
 	correct int      // 1-based index of the correct answer; 0 if unset
 	focus   []string // Regions to highlight, or a Region and a key variable
 }
@@ -24,10 +25,10 @@ func (*narration) needs() []world.Feature { return nil }
 
 func (*narration) run(context.Context, *runner) error { return nil }
 
-// parseNarration parses the lesson lines "say SENTENCE", "guess QUESTION", "or ANSWER", "is ANSWER"
-// and "look PLACE [PLACE|$key]". It returns false for any other verb.
+// parseNarration parses the lesson lines "say SENTENCE", "guess QUESTION", "or ANSWER", "is ANSWER",
+// "because REASON" and "look PLACE [PLACE|$key]". It returns false for any other verb.
 func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, err error) {
-	if !slices.Contains([]string{"say", "guess", "or", "is", "look"}, verb) {
+	if !slices.Contains([]string{"say", "guess", "or", "is", "because", "look"}, verb) {
 		return false, nil
 	}
 	if rest == "" {
@@ -45,6 +46,13 @@ func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, e
 	}
 	if verb == "look" {
 		return true, p.parseLook(strings.Fields(rest))
+	}
+	if verb == "because" {
+		if !p.inQuestion {
+			return true, errors.New("`because` explains an answer, so it must follow a `guess` line")
+		}
+		p.lastNarration.because = strings.TrimSpace(p.lastNarration.because + " " + rest)
+		return true, nil
 	}
 	if !p.inQuestion {
 		return true, fmt.Errorf("`%s` adds an answer, so it must follow a `guess` line", verb)
@@ -107,7 +115,7 @@ func humanDuration(d time.Duration) string {
 	}{{"day", 24 * time.Hour}, {"hour", time.Hour}, {"minute", time.Minute}, {"second", time.Second}} {
 		if n := d / u.long; n > 0 && d%u.long == 0 {
 			if n == 1 {
-				return "a " + u.name
+				return "1 " + u.name
 			}
 			return fmt.Sprintf("%d %ss", n, u.name)
 		}

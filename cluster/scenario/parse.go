@@ -23,7 +23,7 @@ var verbs = [...]string{
 	"in", "again", "expect", "save", "import", "lose",
 	"partition", "delay", "drop", "flap", "heal", "wipe", "kill", "start", "pause", "resume", "clock",
 	"lag", "sync", "fence", "force-promote", "proxy",
-	"wait", "check", "hold", "repeat", "meanwhile", "together", "you", "end", "say", "guess", "or", "is", "look",
+	"wait", "check", "hold", "repeat", "meanwhile", "together", "you", "end", "say", "guess", "or", "is", "because", "look",
 }
 
 // parser holds the state of a line-by-line parse of one scenario.

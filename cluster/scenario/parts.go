@@ -1,17 +1,9 @@
 package scenario
 
 import (
-	"encoding/base64"
-	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf8"
-
-	"github.com/meridian-kms/meridian/cluster/scenario/language"
-	"github.com/meridian-kms/meridian/cluster/scenario/world"
-	"github.com/meridian-kms/meridian/cluster/view/plain"
 )
 
 // Part is one page of a lesson: a narration or a task, and the steps that follow it. In a scenario
@@ -22,6 +14,7 @@ type Part struct {
 	Next     string    `json:"next"`              // label of the button that advances to this part
 	Answers  []string  `json:"answers,omitempty"` // multiple-choice options
 	Right    int       `json:"right,omitempty"`   // 1-based index of the correct answer
+	Because  string    `json:"because,omitempty"` // explanation of the correct answer
 	Yours    bool      `json:"yours,omitempty"`   // whether this part is a task for the viewer
 	Look     []string  `json:"look,omitempty"`    // Regions to highlight, or a Region and a key name
 	Commands []Command `json:"commands,omitempty"`
@@ -50,7 +43,7 @@ func (s *Scenario) Parts() []Part {
 		task, isTask := st.action.(*taskAction)
 		switch {
 		case isNarration:
-			parts = append(parts, Part{Line: st.line, Says: t.text, Answers: t.answers, Right: t.correct, Look: stripSigils(t.focus)})
+			parts = append(parts, Part{Line: st.line, Says: t.text, Answers: t.answers, Right: t.correct, Because: t.because, Look: stripSigils(t.focus)})
 			continue
 		case label == "" || len(parts) == 0 && narrated:
 			continue
@@ -148,30 +141,4 @@ func lowerFirst(s string) string {
 	}
 	r[0] = unicode.ToLower(r[0])
 	return string(r)
-}
-
-// Summarize describes a Region's response to a KMS request in a few words, for display.
-func Summarize(region, operation string, a world.Response) *ResponseSummary {
-	if a.Code != "" {
-		return &ResponseSummary{region, "No. " + plain.ErrorText(a.Code), true}
-	}
-	return &ResponseSummary{region, summarizeOutput(operation, a.Output), false}
-}
-
-func summarizeOutput(operation string, output []byte) string {
-	var out any
-	if json.Unmarshal(output, &out) != nil {
-		return "Done."
-	}
-	for _, path := range []string{"ReplicaKeyMetadata.KeyState", "KeyState"} {
-		if v, ok := language.At(out, path); ok {
-			return fmt.Sprintf("Yes. %v.", v)
-		}
-	}
-	if v, ok := language.At(out, "Plaintext"); ok && operation == "Decrypt" {
-		if text, err := base64.StdEncoding.DecodeString(fmt.Sprint(v)); err == nil && utf8.Valid(text) {
-			return "“" + string(text) + "”"
-		}
-	}
-	return "Done."
 }

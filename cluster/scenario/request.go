@@ -134,6 +134,7 @@ func (c *requestAction) send(ctx context.Context, r *runner, req world.Call) err
 func (c *requestAction) checkResponse(r *runner, req world.Call, a world.Response) error {
 	r.summary = Summarize(req.Region, req.Operation, a)
 	if r.options.Responses {
+		r.summary = summarize(req.Region, a, c.fieldsOfInterest(req.Operation))
 		r.response = &Response{Code: a.Code, Message: a.Text, Output: a.Output}
 	}
 	if a.Code != "" && !c.expectsError {

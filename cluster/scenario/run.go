@@ -68,7 +68,8 @@ type Options struct {
 	Responses bool
 }
 
-// ResponseSummary is a short, plain-English description of a Region's response to a request.
+// ResponseSummary is an excerpt of a Region's response to a request. Text is "CODE: MESSAGE" for an
+// error, and otherwise one "PATH: JSON" line per field of interest. It is empty if there is none.
 type ResponseSummary struct {
 	Region  string `json:"region"`
 	Text    string `json:"text"`
@@ -218,6 +219,9 @@ func (r *runner) runSteps(ctx context.Context, steps []step) error {
 		err := r.awaitAudience(ctx, st.line)
 		r.summary = nil
 		if err == nil {
+			err = ctx.Err() // steps that never wait would not notice a cancellation
+		}
+		if err == nil {
 			err = st.action.run(ctx, r)
 		}
 		if errors.Is(err, errStop) {
@@ -272,6 +276,9 @@ func (r *runner) print(st step, result Step, err error) {
 				mark = "→ "
 			}
 			fmt.Fprintf(r.out, "    %s%s\n", mark, option)
+		}
+		if t.because != "" {
+			fmt.Fprintf(r.out, "    %s\n", t.because)
 		}
 		return
 	}

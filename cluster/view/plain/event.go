@@ -45,33 +45,32 @@ func (t *Narrator) Event(e *timeline.Entry) string {
 	if json.Unmarshal(e.Data, &data) != nil {
 		return ""
 	}
-	local, peer := Place(e.Region), Place(data.Region)
+	local, peer := e.Region, data.Region
 	switch e.Type {
 	case "ReplicaAdded":
 		t.addPending(e, data.Region)
-		return fmt.Sprintf("%s promised %s a copy of {key}", local, peer)
+		return fmt.Sprintf("%s began to replicate {key} to %s", local, peer)
 	case "ReplicaCompleted":
 		if from, ok := t.pending[[2]string{e.Key, e.Region}]; ok {
 			e.From = &from
 			delete(t.pending, [2]string{e.Key, e.Region})
 		}
-		return fmt.Sprintf("The copy of {key} is in %s", local)
+		return fmt.Sprintf("The replica of {key} was created in %s", local)
 	case "HandoffBegun":
 		if data.Record != nil && data.Record.Handoff != nil {
-			return fmt.Sprintf("%s began to hand {key} over to %s", local, Place(data.Record.Handoff.To))
+			return fmt.Sprintf("%s began to move the primary of {key} to %s", local, data.Record.Handoff.To)
 		}
-	case "AliasCreated", "AliasUpdated":
-		return fmt.Sprintf("%s has a key by the name of %s", local, strings.TrimPrefix(data.Name, "alias/"))
-	case "AliasDeleted":
-		return fmt.Sprintf("%s has no key %s any more", local, strings.TrimPrefix(data.Name, "alias/"))
+	case "AliasCreated", "AliasUpdated", "AliasDeleted":
+		verb := strings.ToLower(strings.TrimPrefix(e.Type, "Alias"))
+		return fmt.Sprintf("%s %s alias/%s", local, verb, strings.TrimPrefix(data.Name, "alias/"))
 	case "DeletionScheduled":
-		return fmt.Sprintf("%s will delete {key} in %d days", local, data.Windows)
+		return fmt.Sprintf("%s scheduled the deletion of {key} in %d days", local, data.Windows)
 	case "AlarmRaised":
-		return fmt.Sprintf("%s raises an alarm about {key}: %s", local, data.Reason)
+		return fmt.Sprintf("%s raised an alarm about {key}: %s", local, data.Reason)
 	case "MemberFenced":
-		return fmt.Sprintf("%s declared the copy of {key} in %s lost", local, peer)
+		return fmt.Sprintf("%s fenced the replica of {key} in %s (Meridian only)", local, peer)
 	case "CustomStoreCreated", "CustomStoreUpdated", "CustomStoreDeleted", "StoreConnectionChanged":
-		return strings.TrimSpace(fmt.Sprintf("%s changed the key store %s: %s", local, data.Ref.ID, strings.ToLower(strings.TrimPrefix(e.Type, "CustomStore")+" "+data.Connection.State)))
+		return strings.TrimSpace(fmt.Sprintf("%s changed the custom key store %s: %s", local, data.Ref.ID, strings.ToLower(strings.TrimPrefix(e.Type, "CustomStore")+" "+data.Connection.State)))
 	}
 	return strings.ReplaceAll(sentences[e.Type], "{here}", local)
 }
@@ -80,34 +79,34 @@ func (t *Narrator) addPending(e *timeline.Entry, to string) {
 	if t.pending == nil || len(t.pending) > maxPendingReplicas {
 		t.pending = map[[2]string]timeline.Origin{}
 	}
-	t.pending[[2]string{e.Key, to}] = timeline.Origin{Region: e.Region, Message: "the promise", Seq: e.Seq, I: e.I, Time: e.Time}
+	t.pending[[2]string{e.Key, to}] = timeline.Origin{Region: e.Region, Message: "ReplicateKey", Seq: e.Seq, I: e.I, Time: e.Time}
 }
 
 // sentences maps event types to templates whose only parameters are the Region and the key.
 var sentences = map[string]string{
-	"FamilyCreated":          "{here} made {key}",
+	"FamilyCreated":          "{here} created {key}",
 	"DescriptionUpdated":     "{here} changed the description of {key}",
-	"PolicyPut":              "{here} changed the policy of {key}",
+	"PolicyPut":              "{here} changed the key policy of {key}",
 	"TagsChanged":            "{here} changed the tags of {key}",
-	"GrantCreated":           "{here} granted the use of {key}",
-	"GrantRetired":           "{here} ended a grant of {key}",
-	"GrantRevoked":           "{here} revoked a grant of {key}",
-	"LifeBegun":              "{here} began anew with what it had left",
-	"HandoffAborted":         "{here} gave up handing {key} over",
-	"PrimaryTaken":           "{here} is the primary of {key} now",
-	"PrimaryForced":          "{here} took over {key} without asking the old primary",
-	"PrimaryResumed":         "{here} is the primary of {key} again",
-	"Returned":               "{here} came back, as a replica of {key}",
-	"RotationStarted":        "{here} made new key material for {key}",
-	"RotationActivated":      "{key} locks with its new key material",
-	"RotationSet":            "{here} changed when {key} rotates",
+	"GrantCreated":           "{here} created a grant for {key}",
+	"GrantRetired":           "{here} retired a grant for {key}",
+	"GrantRevoked":           "{here} revoked a grant for {key}",
+	"LifeBegun":              "{here} recovered after losing part of its log",
+	"HandoffAborted":         "{here} aborted moving the primary of {key}",
+	"PrimaryTaken":           "{here} is now the primary Region of {key}",
+	"PrimaryForced":          "{here} was force-promoted to primary of {key} (Meridian only)",
+	"PrimaryResumed":         "{here} is the primary Region of {key} again",
+	"Returned":               "{here} rejoined as a replica of {key}",
+	"RotationStarted":        "{here} generated new key material for {key}",
+	"RotationActivated":      "{key} now encrypts with its new key material",
+	"RotationSet":            "{here} changed the rotation settings of {key}",
 	"MaterialAdded":          "{here} imported key material into {key}",
-	"MaterialErased":         "{here} erased imported key material of {key}",
+	"MaterialErased":         "{here} deleted the imported key material of {key}",
 	"KeyEnabled":             "{here} enabled {key}",
 	"KeyDisabled":            "{here} disabled {key}",
-	"ReplicaDeletionAwaited": "{here} will delete {key} when its copies are gone",
-	"DeletionCancelled":      "{here} will not delete {key} after all",
+	"ReplicaDeletionAwaited": "{here} set {key} to PendingReplicaDeletion",
+	"DeletionCancelled":      "{here} canceled the deletion of {key}",
 	"KeyDeleted":             "{here} deleted {key}",
-	"ReplicaRefused":         "{here} refused its copy of {key}",
-	"Orphaned":               "{here} has a copy of {key} that no primary knows",
+	"ReplicaRefused":         "{here} rejected the replica of {key}",
+	"Orphaned":               "{here} has an orphaned replica of {key}",
 }

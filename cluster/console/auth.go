@@ -67,7 +67,7 @@ func (c *console) authorize(next http.HandlerFunc) http.HandlerFunc {
 			return
 		}
 		if !AllowsAnonymous(cl) && !accesscode.Valid(c.dir, token) {
-			writeError(w, http.StatusUnauthorized, "Not everybody may use this cluster. Type `meridian console` on its machine: it prints the code for this page.")
+			writeError(w, http.StatusUnauthorized, "This console requires an access code. Run `meridian console` on the cluster's machine to print it.")
 			return
 		}
 		next(w, r)

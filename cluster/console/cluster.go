@@ -90,7 +90,7 @@ func (lc *liveCluster) Try(ctx context.Context, t *page.Try) (*page.Exchange, er
 	key := aws.Credentials{AccessKeyID: t.Key, SecretAccessKey: t.Secret}
 	if t.Key == "" {
 		if err := lc.NeedDevelopmentKeys("The console"); err != nil {
-			return nil, fmt.Errorf("%w. Name another access key", err)
+			return nil, fmt.Errorf("%w. Enter another access key", err)
 		}
 		key = client.DevelopmentKey(t.Account)
 	}
@@ -116,5 +116,5 @@ func (lc *liveCluster) Offers() ([]lesson.Offer, error) {
 }
 
 func (lc *liveCluster) Stage([]string) (world.World, error) {
-	return lc.World, lc.NeedDevelopmentKeys("a story")
+	return lc.World, lc.NeedDevelopmentKeys("A scenario")
 }

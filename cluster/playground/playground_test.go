@@ -129,7 +129,7 @@ func TestLesson(t *testing.T) {
 		v.request("act", `{"do":"heal","at":["us-east-1","eu-west-1"]}`, nil)
 		s = v.waitFor("the scenario has ended", func(s *liveState) bool { return !s.Lesson.Value.Playing })
 		l := s.Lesson.Value
-		decrypted := slices.ContainsFunc(l.Steps, func(s scenario.Step) bool { return s.Says != nil && s.Says.Text == "“two lamps”" })
+		decrypted := slices.ContainsFunc(l.Steps, func(s scenario.Step) bool { return s.Says != nil && s.Says.Text == `Plaintext: "dHdvIGxhbXBz"` })
 		if l.Verdict != scenario.Passed || !decrypted {
 			t.Errorf("verdict %s: %s; plaintext recovered: %v", l.Verdict, l.Reason, decrypted)
 		}
@@ -160,8 +160,8 @@ func TestHistory(t *testing.T) {
 			}
 		}
 		want := []string{
-			"Virginia made {key}", "The link between Virginia and Ireland is cut", "Virginia promised Ireland a copy of {key}",
-			"Ireland refused Decrypt: “You may not, or I do not know the key.”", "The link between Virginia and Ireland is sound again", "The copy of {key} is in Ireland",
+			"us-east-1 created {key}", "The link between us-east-1 and eu-west-1 is partitioned", "us-east-1 began to replicate {key} to eu-west-1",
+			"Decrypt in eu-west-1 failed with AccessDeniedException", "The link between us-east-1 and eu-west-1 is healed", "The replica of {key} was created in eu-west-1",
 		}
 		slices.Sort(want)
 		if slices.Sort(got); !slices.Equal(got, want) {

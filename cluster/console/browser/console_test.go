@@ -44,7 +44,7 @@ func cell(region string) string { return fmt.Sprintf(`.keys [data-cell^="%s "]`,
 
 // link returns the CSS selector of a button on the link between the first two Regions.
 func link(does string) string {
-	return fmt.Sprintf(`[aria-label="%s the link between Virginia and Ireland"]`, does)
+	return fmt.Sprintf(`[aria-label="%s the link between us-east-1 and eu-west-1"]`, does)
 }
 
 // TestByMouse partitions two Regions, checks that a new replica stays pending until the link heals,
@@ -53,38 +53,39 @@ func TestByMouse(t *testing.T) {
 	p := open(t, startConsole(t), 1440, 900)
 	p.click(`.keys .below button`)
 	p.click(`#menu button`)
-	p.click(link("Cut"))
-	p.waitText(`#sentence`, "Virginia and Ireland are cut apart.")
+	p.click(link("Partition"))
+	p.waitText(`#sentence`, "us-east-1 and eu-west-1 are partitioned.")
 	p.click(cell(west) + ` .here`)
-	p.waitText(cell(west), "not here yet")
-	p.waitText(`#sentence`, "Ireland has not heard of")
+	p.waitText(cell(west), "not replicated yet")
+	p.waitText(`#sentence`, "eu-west-1 has not received its replica of")
 	p.accessible("a replica waits")
 	p.screenshot("waits")
-	p.waitText(`.history`, "Virginia promised Ireland a copy")
+	p.waitText(`.history`, "us-east-1 began to replicate")
 	p.click(`#next`) // heals the partition
-	p.waitText(cell(west), "replica")
-	p.waitText(`#sentence`, "All Regions agree.")
+	p.waitText(cell(west)+` .bead`, "replica")
+	p.waitText(`#sentence`, "All Regions are in sync.")
 	p.waitText(`.typed`, "meridian heal")
-	p.waitText(`.history`, "is in Ireland")
+	p.waitText(`.typed`, "Meridian only")
+	p.waitText(`.history`, "was created in eu-west-1")
 
 	p.click(`.keys .name a`) // opens the key's page
 	p.click(`#try > p button`)
-	p.waitText(`#tries`, "Decrypt in Ireland: done")
-	p.waitText(`#tries`, "It says “hello”.")
-	p.waitText(`#tries`, "The audit record")
+	p.waitText(`#tries`, "Decrypt in eu-west-1: 200 OK")
+	p.waitText(`#tries`, "Plaintext, decoded: “hello”.")
+	p.waitText(`#tries`, "Audit record")
 	p.accessible("after a try")
 	p.screenshot("key")
 	p.click(`#all-keys`)
 
 	p.click(`.history li:has(+ .broken) > a`) // the ReplicaAdded event
 	p.waitText(`#tell`, "ago.")
-	p.waitText(cell(west), "not here yet")
+	p.waitText(cell(west), "not replicated yet")
 	p.waitText(`.records`, "ReplicaAdded")
 	p.until("nothing can be done there", `!document.querySelector('.map button, .here')`)
 	p.accessible("in the past")
 	p.screenshot("past")
 	p.click(`#next`)
-	p.waitText(`#sentence`, "All Regions agree.")
+	p.waitText(`#sentence`, "All Regions are in sync.")
 }
 
 // TestByKeyboard partitions and heals a link and navigates the timeline by keyboard, in a narrow
@@ -97,21 +98,21 @@ func TestByKeyboard(t *testing.T) {
 	p.until("the menu has the focus", `document.activeElement.closest('#menu')`)
 	p.press(kb.Enter)
 	p.waitText(cell(east), "primary")
-	p.tab(link("Cut"))
+	p.tab(link("Partition"))
 	p.press(kb.Enter)
-	p.waitText(`#sentence`, "cut apart")
+	p.waitText(`#sentence`, "are partitioned")
 	p.tab(cell(west) + ` .here`)
 	p.press(kb.Enter)
-	p.waitText(cell(west), "not here yet")
+	p.waitText(cell(west), "not replicated yet")
 	p.press("h")
-	p.waitText(cell(west), "replica")
-	p.waitText(`#sentence`, "All Regions agree.")
+	p.waitText(cell(west)+` .bead`, "replica")
+	p.waitText(`#sentence`, "All Regions are in sync.")
 	p.tab(`.picture a[tabindex="0"]`)
 	p.press(kb.ArrowLeft, kb.ArrowLeft)
 	p.waitText(`#tell`, "ago.")
 	p.until("the focus is on the moment", `document.activeElement.matches('.picture a') && document.activeElement.ariaLabel.includes(document.getElementById('sentence').textContent.slice(0, -1))`)
 	p.press("n")
-	p.waitText(`#sentence`, "All Regions agree.")
+	p.waitText(`#sentence`, "All Regions are in sync.")
 }
 
 // TestNarrow checks that a very long alias causes no horizontal scrolling at the equivalent of 200%
@@ -132,7 +133,7 @@ func TestNarrow(t *testing.T) {
 		p.screenshot(page)
 		if page == "the keys" {
 			p.click(`.keys .name a`)
-			p.waitText(`#key-says`, "agrees")
+			p.waitText(`#key-says`, "in sync")
 		}
 	}
 }
@@ -167,12 +168,12 @@ func TestLostDisks(t *testing.T) {
 	}
 	kill(east + "/1")
 	p.waitText(`#next`, "Start it")
-	lose(east+"/1", "1 machine of Virginia is down.", "meridian replace us-east-1/1")
+	lose(east+"/1", "1 node in us-east-1 is down.", "meridian replace us-east-1/1")
 	kill(east + "/2")
-	lose(east+"/2", "Virginia has lost its disks.", "meridian recover-region us-east-1 --accept-data-loss")
-	p.waitText(`.advice`, "That costs changes that only the lost nodes had")
-	p.waitText(`.history`, "Virginia went dark")
-	if history := value[string](p, `document.querySelector('.history').textContent`); strings.Contains(history, "runs again") {
+	lose(east+"/2", "us-east-1 has lost its disks.", "meridian recover-region us-east-1 --accept-data-loss")
+	p.waitText(`.advice`, "This loses changes stored only on the lost nodes")
+	p.waitText(`.history`, "us-east-1 is unavailable")
+	if history := value[string](p, `document.querySelector('.history').textContent`); strings.Contains(history, "running again") {
 		t.Errorf("no node runs again, and the history says: %s", history)
 	}
 }
@@ -185,13 +186,13 @@ func TestGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := open(t, w.Address()+"/_meridian/", 1024, 768)
-	p.waitText(`#sentence`, "All Regions agree.")
+	p.waitText(`#sentence`, "All Regions are in sync.")
 	p.mu.Lock()
 	p.muted = true // the browser logs the failed connections
 	p.mu.Unlock()
 	end()
 	_ = w.Close()
-	p.waitText(`#sentence`, "Meridian does not answer.")
+	p.waitText(`#sentence`, "Meridian is not responding.")
 	p.do("look", chromedp.WaitVisible(`#sentence`, chromedp.ByQuery))
 	if n := value[int](p, `document.querySelectorAll('h1').length`); n != 1 {
 		t.Errorf("%d headlines", n)

@@ -36,7 +36,7 @@ type Action struct {
 type ActionResult struct {
 	Said   []string                  `json:"said"`
 	Output json.RawMessage           `json:"output,omitempty"` // KMS response of a "call" action
-	Says   *scenario.ResponseSummary `json:"says,omitempty"`   // plain-English summary of Output
+	Says   *scenario.ResponseSummary `json:"says,omitempty"`   // excerpt of Output
 }
 
 // allowedOperations lists the KMS operations that an action may use. None reveals a secret or

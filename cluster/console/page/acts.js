@@ -1,4 +1,5 @@
 // How the page asks the console, and what people can do: each act is a command that they could have typed.
+import { meridianOnly } from './output.js';
 import { at, draw, state, tags } from './state.js';
 
 const { b, button, code, p } = tags;
@@ -78,10 +79,9 @@ export async function perform(act) {
   draw({ deed });
   try {
     const { said, output, says } = await ask('act', act);
-    const key = output?.ReplicaKeyMetadata ?? output?.KeyMetadata;
-    Object.assign(deed, { output, says, answer: key ? key.KeyState : said.join('\n') || 'done' });
+    Object.assign(deed, { output, says, answer: says ? says.text : said.join('\n') });
   } catch (e) {
-    Object.assign(deed, { error: e.message, answer: e.message, says: act.do === 'call' && { region: act.at[0], text: 'No.', refused: true } });
+    Object.assign(deed, { error: e.message, answer: e.message });
   }
   draw();
 }
@@ -122,5 +122,5 @@ export function menu() {
       e.currentTarget.closest('#menu').hidePopover();
       perform(act);
     },
-  }, b(name), typeof act === 'function' ? null : code(commandLine(act)))));
+  }, b(name), typeof act === 'function' ? null : [code(commandLine(act)), ' ', meridianOnly(commandLine(act))])));
 }

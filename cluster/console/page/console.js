@@ -1,6 +1,7 @@
 // The page: asks the console for news, and draws them.
 import { ask, copies, listen, menu, perform } from './acts.js';
 import { scenario } from './copy.js';
+import { editing, editor } from './editor.js';
 import { keyPage, learn as learnKey } from './key.js';
 import { stage } from './stage.js';
 import { at, beat, chosen, draw, go, show, span, state, tags } from './state.js';
@@ -46,15 +47,15 @@ async function follow() {
         for (const [name, { mark, value, error }] of Object.entries(news)) {
           marks[name] = mark;
           if (value) take[name]?.(value);
-          else if (name === 'status') draw({ lost: ['The cluster does not say how it is.', error] });
+          else if (name === 'status') draw({ lost: ['The cluster status is unavailable.', error] });
         }
         if (document.hidden) break;
       }
     } catch (e) {
       silent ||= Date.now();
       marks = {}; // the next answer has everything
-      if (e.closed) draw({ lost: ['The console is closed.', e.message, e.signIn] });
-      else if (Date.now() - silent >= patience) draw({ lost: ['Meridian does not answer.', `It has been silent for ${span(Date.now() - silent)}, and what stands here is old. \`meridian status\` says more in a terminal.`] });
+      if (e.closed) draw({ lost: ['Access to the console is denied.', e.message, e.signIn] });
+      else if (Date.now() - silent >= patience) draw({ lost: ['Meridian is not responding.', `There has been no response for ${span(Date.now() - silent)}, so this page is stale. Run \`meridian status\` in a terminal for details.`] });
       await new Promise((done) => { setTimeout(done, 1000); });
     }
   }
@@ -80,22 +81,24 @@ show(() => {
   return [
     header(svg({ viewBox: '0 0 22 22', 'aria-hidden': true }, path({ d: 'M1.5 11a9.5 9.5 0 1 0 19 0a9.5 9.5 0 1 0 -19 0M7 11a4 9.5 0 1 0 8 0a4 9.5 0 1 0 -8 0M1.5 11h19' })),
       p(tags.b('Meridian'), ' ', text('practice for AWS KMS, not by AWS')),
+      editing() ? a({ href: '#' }, 'Regions') : a({ href: '#editor' }, 'Editor'),
+      a({ href: 'https://github.com/meridian-kms/meridian/tree/main/docs', target: '_blank', rel: 'noreferrer' }, 'Docs'),
       globalThis.world ? a({ href: 'gallery.html' }, 'Compare') : null,
       button({ type: 'button', class: 'plain', onClick: () => theme(now === 'dark' ? 'light' : 'dark') }, now === 'dark' ? 'Light' : 'Dark'),
       state.loading < 1 ? tags.progress({ value: state.loading, 'aria-label': 'The engine is loading' }) : null, menu()),
-    div({ id: 'app', class: `${at() ? 'past' : ''} ${part() ? 'lesson' : ''}` },
+    editing() && !state.lost?.[2] ? editor() : div({ id: 'app', class: `${at() ? 'past' : ''} ${part() ? 'lesson' : ''}` },
       tell(present()),
       state.lost?.[2] ? null : stage(chosen() ? keyPage() : null, happened()),
       aside(shelf(),
-        state.deeds.length && !part() ? p({ class: 'deeds' }, 'What you did: ', copies(lastCommands, 'Copy as commands'), ' ', copies(scenario, 'Copy as a scenario')) : null,
-        ul({ class: 'legend', 'aria-label': 'Colours' }, li(mark({ class: 'hatch' }), 'you broke it'), li(mark({ class: 'wait' }), 'it waits'), li(mark({ class: 'fail' }), 'an app is refused')),
+        state.deeds.length && !part() ? p({ class: 'deeds' }, 'Your actions: ', copies(lastCommands, 'Copy as commands'), ' ', copies(scenario, 'Copy as a scenario')) : null,
+        ul({ class: 'legend', 'aria-label': 'Legend' }, li(mark({ class: 'hatch' }), 'injected fault'), li(mark({ class: 'wait' }), 'replication pending'), li(mark({ class: 'fail' }), 'request failed')),
         p({ class: 'soft' }, 'Meridian is not affiliated with Amazon Web Services.'))),
   ];
 });
 
 addEventListener('hashchange', travel);
 addEventListener('keydown', (e) => {
-  if (e.target.matches('input, select, textarea') || e.ctrlKey || e.metaKey || e.altKey || e.target.closest('#menu')) return;
+  if (editing() || e.target.matches('input, select, textarea') || e.ctrlKey || e.metaKey || e.altKey || e.target.closest('#menu')) return;
   const does = {
     '[': () => step(-1), ']': () => step(1), n: () => go(0), h: () => perform({ do: 'heal', at: [] }), '/': () => document.getElementById('find')?.focus(),
     ...(part() || state.over ? { ArrowRight: () => document.getElementById('next')?.click(), ArrowLeft: () => onward(-1), Escape: leave, 1: () => guess(0), 2: () => guess(1), 3: () => guess(2) } : {}),
@@ -105,7 +108,7 @@ addEventListener('keydown', (e) => {
   does();
 });
 setInterval(() => { if (!document.hidden && (state.status?.faults.length || state.status?.waiting.length || at() || part())) draw(); }, 1000); // what waits grows older
-document.addEventListener('loading', ({ detail }) => draw(detail > 0 ? { loading: detail } : { lost: ['This page cannot start its Regions.', detail] }));
+document.addEventListener('loading', ({ detail }) => draw(detail > 0 ? { loading: detail } : { lost: ['The simulation failed to start.', detail] }));
 theme();
 travel();
 follow();

@@ -63,5 +63,5 @@ export function scenario() {
   }
   wait(look(known()));
   const nodes = deeds.some((d) => d.act.at.some((place) => place.includes('/'))) && Math.max(...status.regions.map((r) => r.nodes.length));
-  return ['title   Done in the console', `regions ${status.regions.map((r) => r.region).join(' ')}`, ...(nodes ? [`nodes   ${nodes}`] : []), '', ...lines, ''].join('\n');
+  return ['title   Recorded in the console', `regions ${status.regions.map((r) => r.region).join(' ')}`, ...(nodes ? [`nodes   ${nodes}`] : []), '', ...lines, ''].join('\n');
 }

@@ -79,6 +79,7 @@ type Handler struct {
 	health     *Feed      // Health samples
 	snapshots  *Snapshots // earlier cluster statuses
 	lastStatus atomic.Pointer[view.Status]
+	draftMu    sync.Mutex // held while a scenario from the editor runs
 }
 
 // New returns a Handler that works until ctx is canceled. For each request, the handler calls open
@@ -134,6 +135,8 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 			return nil, err
 		}
 		return nil, h.Play(s)
+	case "scenario":
+		return h.runDraft(ctx, body)
 	case "next", "help":
 		defer h.Expire()
 		part, err := strconv.Atoi(q.Get("part"))

@@ -75,7 +75,7 @@ func (h *History) AddRejected(r *audit.Record) {
 	}
 	h.Add(HistoryEntry{
 		Time: time.UnixMilli(e.Meridian.TimeMillis).UTC().Format(timeLayout), Region: e.Region, Key: key[strings.LastIndexByte(key, '/')+1:], Kind: Refused,
-		Says:   fmt.Sprintf("%s refused %s: “%s”", plain.Place(e.Region), e.Name, plain.ErrorText(e.ErrorCode)),
+		Says:   fmt.Sprintf("%s in %s failed with %s", e.Name, e.Region, e.ErrorCode),
 		Record: strings.TrimSpace(fmt.Sprintf("%s %s to %s: %s", e.Name, e.ErrorCode, e.Identity.ARN, e.ErrorText)), Request: e.RequestID,
 	})
 }
@@ -113,15 +113,14 @@ func outages(s *view.Status, known map[string]outage) map[string]outage {
 		all[f.String()] = faultOutage(f)
 	}
 	for _, r := range s.Regions {
-		place := plain.Place(r.Region)
 		if r.Leader == "" {
-			all[r.Region+" does not answer"] = outage{[]string{r.Region}, place + " went dark", place + " answers again"}
+			all[r.Region+" is unavailable"] = outage{[]string{r.Region}, r.Region + " is unavailable", r.Region + " is available again"}
 		}
 		for _, n := range r.Nodes {
 			id := n.Name + " is down"
 			if _, reported := known[id]; n.State != view.Running && (reported || r.Leader != "") { // report a Region outage once, not per node
-				node := "Node " + n.Name[strings.LastIndexByte(n.Name, '/')+1:] + " of " + place
-				all[id] = outage{[]string{r.Region}, node + " is " + n.State, node + " runs again"}
+				node := "Node " + n.Name
+				all[id] = outage{[]string{r.Region}, node + " is " + n.State, node + " is running again"}
 			}
 		}
 	}
@@ -129,23 +128,19 @@ func outages(s *view.Status, known map[string]outage) map[string]outage {
 }
 
 func faultOutage(f fault.Rule) outage {
-	a, _, inside := strings.Cut(f.A, "/")
-	b, _, also := strings.Cut(f.B, "/")
-	link := fmt.Sprintf("the link between %s and %s", plain.Place(a), plain.Place(b))
-	switch {
-	case inside || also:
-		link = fmt.Sprintf("the link between %s and %s", f.A, f.B)
-	case f.OneWay:
-		link = fmt.Sprintf("the way from %s to %s", plain.Place(a), plain.Place(b))
+	a, _, _ := strings.Cut(f.A, "/")
+	b, _, _ := strings.Cut(f.B, "/")
+	link := fmt.Sprintf("The link between %s and %s", f.A, f.B)
+	if f.OneWay {
+		link = fmt.Sprintf("The link from %s to %s", f.A, f.B)
 	}
-	does := map[fault.Kind]string{fault.Partition: "is cut", fault.Delay: "is slow", fault.Drop: "loses messages"}[f.Kind]
+	does := map[fault.Kind]string{fault.Partition: "is partitioned", fault.Delay: "delays messages", fault.Drop: "drops messages"}[f.Kind]
 	if does == "" {
-		does = "is disturbed"
+		does = "has a fault"
 	}
 	ends := []string{a, b}
 	if a == b {
 		ends = ends[:1]
 	}
-	link = "T" + link[1:]
-	return outage{ends, link + " " + does, link + " is sound again"}
+	return outage{ends, link + " " + does, link + " is healed"}
 }

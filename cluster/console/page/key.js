@@ -7,9 +7,9 @@ const { a, b, button, code, datalist, details, div, form, h2, input, label, li, 
 // What can be done with a key in one Region, and undone in another.
 const text = (bytes) => new TextDecoder().decode(Uint8Array.from(atob(bytes), (c) => c.charCodeAt(0)));
 const uses = {
-  ENCRYPT_DECRYPT: { does: ['Encrypt', 'Decrypt'], algorithm: 'EncryptionAlgorithm', there: (Plaintext) => ({ Plaintext }), here: ({ CiphertextBlob }) => ({ CiphertextBlob }), says: ({ Plaintext }) => `It says “${text(Plaintext)}”.` },
-  SIGN_VERIFY: { does: ['Sign', 'Verify'], algorithm: 'SigningAlgorithm', there: (Message) => ({ Message }), here: ({ Signature }, Message) => ({ Signature, Message }), says: () => 'The signature is right.' },
-  GENERATE_VERIFY_MAC: { does: ['GenerateMac', 'VerifyMac'], algorithm: 'MacAlgorithm', there: (Message) => ({ Message }), here: ({ Mac }, Message) => ({ Mac, Message }), says: () => 'The MAC is right.' },
+  ENCRYPT_DECRYPT: { does: ['Encrypt', 'Decrypt'], algorithm: 'EncryptionAlgorithm', there: (Plaintext) => ({ Plaintext }), here: ({ CiphertextBlob }) => ({ CiphertextBlob }), says: ({ Plaintext }) => `Plaintext, decoded: “${text(Plaintext)}”.` },
+  SIGN_VERIFY: { does: ['Sign', 'Verify'], algorithm: 'SigningAlgorithm', there: (Message) => ({ Message }), here: ({ Signature }, Message) => ({ Signature, Message }), says: ({ SignatureValid }) => `SignatureValid: ${SignatureValid}` },
+  GENERATE_VERIFY_MAC: { does: ['GenerateMac', 'VerifyMac'], algorithm: 'MacAlgorithm', there: (Message) => ({ Message }), here: ({ Mac }, Message) => ({ Mac, Message }), says: ({ MacValid }) => `MacValid: ${MacValid}` },
 };
 const actions = ['Encrypt', 'Decrypt', 'GenerateDataKey', 'Sign', 'Verify', 'GenerateMac', 'VerifyMac', 'CreateGrant', 'DescribeKey', 'PutKeyPolicy', 'DisableKey', 'ScheduleKeyDeletion', 'ReplicateKey', 'UpdatePrimaryRegion'];
 
@@ -38,10 +38,10 @@ export async function reasons(question, record) {
   });
   const told = record ? record.errorMessage : r.message;
   return div({ class: 'reasons' },
-    told ? p(`The caller ${record ? 'was' : 'would be'} told: “${told}”`) : null,
-    p(b({ class: r.allowed ? '' : 'fail' }, r.allowed ? 'Allowed' : 'Denied'), `: ${r.principal} ${r.allowed ? 'may' : 'may not'} do ${r.action} in ${r.region}.`),
-    r.by ? p(`decided by: ${r.by}`) : null, r.via ? p(`which lets IAM policies decide: ${r.via}`) : null,
-    (r.near ?? []).map((n) => p(`nearly: ${n.where}${n.deny ? ' (Deny)' : ''}, but ${n.failed.join('; ')}`)), p(small(`${r.reason}, as of record ${r.seq}`)));
+    told ? p(`The caller ${record ? 'received' : 'would receive'}: “${told}”`) : null,
+    p(b({ class: r.allowed ? '' : 'fail' }, r.allowed ? 'Allowed' : 'Denied'), `: ${r.principal} ${r.allowed ? 'may' : 'may not'} perform ${r.action} in ${r.region}.`),
+    r.by ? p(`Decided by: ${r.by}`) : null, r.via ? p(`Delegated to IAM policies by: ${r.via}`) : null,
+    (r.near ?? []).map((n) => p(`Closest match: ${n.where}${n.deny ? ' (Deny)' : ''}, but ${n.failed.join('; ')}`)), p(small(`${r.reason}, as of log record ${r.seq}`)));
 }
 
 const unfold = (title, ...content) => details(summary(title), content);
@@ -52,12 +52,12 @@ async function call(name, region, input, caller) {
   draw({ tries: [...state.tries, t] });
   const answer = await ask('try', { ...caller, region, call: name, input }).catch((e) => ({ status: 0, output: { message: e.message } }));
   t.failed = answer.status !== 200;
-  t.says = t.failed ? answer.output?.message ?? answer.output?.Message ?? answer.output?.__type ?? String(answer.status) : `done in ${answer.millis.toFixed(1)} ms`;
-  t.more = answer.status ? [unfold('What was sent and answered', pre({ tabindex: 0 }, `${answer.request}\n\n${answer.answer}`))] : [];
+  t.says = t.failed ? [answer.output?.__type, answer.output?.message ?? answer.output?.Message].filter(Boolean).join(': ') || String(answer.status) : `200 OK in ${answer.millis.toFixed(1)} ms`;
+  t.more = answer.status ? [unfold('HTTP request and response', pre({ tabindex: 0 }, `${answer.request}\n\n${answer.answer}`))] : [];
   draw();
   if (answer.status) ask(`calls?${new URLSearchParams({ request: answer.requestId })}`).then(async ([record]) => { // it comes a moment later
     if (!record) return;
-    t.more.push(unfold('Why it was decided so', await reasons(null, record).catch((e) => p(e.message))), unfold('The audit record', pre({ tabindex: 0 }, JSON.stringify(record, null, 2))));
+    t.more.push(unfold('Authorization decision', await reasons(null, record).catch((e) => p(e.message))), unfold('Audit record', pre({ tabindex: 0 }, JSON.stringify(record, null, 2))));
     draw();
   }).catch(() => {});
   return t.failed ? null : answer.output;
@@ -101,22 +101,22 @@ export function keyPage() {
   const regions = held.map((s) => s.region);
   const use = at() ? null : uses[held[0]?.shared.usage];
   const { regions: all, rows } = view().keys;
-  const late = (rows.find((r) => r.key === id)?.members ?? []).map((m, i) => (m?.promised ? `${place(all[i])} has not heard of it yet` : m?.behind ? `${place(all[i])} has old news of it` : null));
-  const says = [...(key.violations ?? []).map((v) => `Broken promise: ${v}`), ...late.filter(Boolean), ...(key.silent ?? []).map((r) => `${place(r)} does not answer`)];
+  const late = (rows.find((r) => r.key === id)?.members ?? []).map((m, i) => (m?.promised ? `${place(all[i])} has not received its replica yet` : m?.behind ? `${place(all[i])} has stale state` : null));
+  const says = [...(key.violations ?? []).map((v) => `Invariant violated: ${v}`), ...late.filter(Boolean), ...(key.silent ?? []).map((r) => `${place(r)} is unavailable`)];
   return section({ id: 'key', 'aria-labelledby': 'key-name' },
     p(a({ href: address(), id: 'all-keys' }, 'All keys')), h2({ id: 'key-name' }, nameOf(id)), code(id),
-    p({ id: 'key-says' }, key.error ?? (!key.rows ? 'Asking the Regions.' : says.length ? `${says.join('. ')}.` : 'Every Region that has it agrees on what they share.')),
+    p({ id: 'key-says' }, key.error ?? (!key.rows ? 'Loading the key.' : says.length ? `${says.join('. ')}.` : 'Its shared properties are in sync in all its Regions.')),
     use ? form({ id: 'try', key: id, 'aria-label': 'Try it', onSubmit: tryIt(held, use) },
       p(label('Text ', input({ name: 'text', defaultValue: 'hello', maxlength: 4000, autocomplete: 'off' })), label(`${use.does[0]} in `, choice('there', regions, 0)), label(`${use.does[1]} in `, choice('here', regions, 1)), button('Try it')),
-      unfold('Call as somebody else', p(label('Access key ', input({ name: 'access', placeholder: '111122223333', autocomplete: 'off', spellcheck: false })), label('Secret ', input({ name: 'secret', type: 'password', placeholder: 'test', autocomplete: 'off' })),
-        small('The number of an account is an access key of its root. The secret is test.'))),
+      unfold('Use other credentials', p(label('Access key ID ', input({ name: 'access', placeholder: '111122223333', autocomplete: 'off', spellcheck: false })), label('Secret access key ', input({ name: 'secret', type: 'password', placeholder: 'test', autocomplete: 'off' })),
+        small('To call as an account’s root user, enter its account ID and the secret “test”.'))),
       ol({ id: 'tries', 'aria-live': 'polite' }, (state.tries ?? []).map((t, i) => li({ key: i }, p({ class: t.failed ? 'fail' : '' }, `${t.name} in ${place(t.region)}: ${t.says}`), t.more)))) : null,
-    regions.length ? details(summary('Who may do what'), form({ id: 'ask', key: id, onSubmit: askWho }, p(
-      label('May ', input({ name: 'who', required: true, spellcheck: false, autocomplete: 'off', size: 34, defaultValue: 'arn:aws:iam::111122223333:root' })),
-      label('do ', input({ name: 'what', required: true, list: 'actions', spellcheck: false, autocomplete: 'off', size: 14, defaultValue: 'kms:Decrypt' })), datalist({ id: 'actions' }, actions.map((x) => option({ key: x, value: `kms:${x}` }))),
-      label('in ', choice('region', regions, 0)), label('with ', input({ name: 'context', size: 14, placeholder: 'app=orders', autocomplete: 'off', 'aria-label': 'condition keys and encryption context' })), button('Ask')),
+    regions.length ? details(summary('Check permissions (Meridian only)'), form({ id: 'ask', key: id, onSubmit: askWho }, p(
+      label('Principal ', input({ name: 'who', required: true, spellcheck: false, autocomplete: 'off', size: 34, defaultValue: 'arn:aws:iam::111122223333:root' })),
+      label('Action ', input({ name: 'what', required: true, list: 'actions', spellcheck: false, autocomplete: 'off', size: 14, defaultValue: 'kms:Decrypt' })), datalist({ id: 'actions' }, actions.map((x) => option({ key: x, value: `kms:${x}` }))),
+      label('Region ', choice('region', regions, 0)), label('Condition keys and encryption context ', input({ name: 'context', size: 14, placeholder: 'app=orders', autocomplete: 'off' })), button('Check')),
     div({ id: 'verdict', 'aria-live': 'polite' }, state.verdict))) : null,
-    key.rows?.length ? details({ id: 'details' }, summary('Details, Region by Region'), div({ class: 'wide', tabindex: 0, role: 'group', 'aria-label': 'Details' }, table(
+    key.rows?.length ? details({ id: 'details' }, summary('Details by Region'), div({ class: 'wide', tabindex: 0, role: 'group', 'aria-label': 'Details' }, table(
       thead(tr(td(), key.heads.map((r) => th({ key: r, scope: 'col' }, place(r))))),
       [...Map.groupBy(key.rows, (r) => r.kind)].map(([kind, rows]) => tbody({ key: kind }, tr(th({ colspan: key.heads.length + 1, scope: 'rowgroup' }, kind)),
         rows.map((r) => tr({ key: r.name, class: r.differ ? 'differs' : '' }, th({ scope: 'row' }, r.name), r.values.map((v, i) => td({ key: i }, v)))))),

@@ -1,5 +1,6 @@
 // The stage: links between the Regions, the Regions, and what each has of the keys. A Region is a line from its links down to its keys.
 import { advised, choose, commandLine, perform } from './acts.js';
+import { breakable } from './output.js';
 import { first, part, yours } from './tell.js';
 import { address, at, chosen, count, draw, nameOf, place, places, span, state, tags, view } from './state.js';
 
@@ -16,16 +17,16 @@ export const linksOf = (status) => status.regions.flatMap((x, i) => status.regio
 // faultText says in a few words what a fault does.
 export function faultText(f) {
   const way = f.oneWay ? ` towards ${place(f.b)}` : '';
-  return { partition: 'cut', delay: `${span(f.latencyNanos / 1e6)} late`, drop: `loses ${Math.round(f.p * 100)} %` }[f.kind] + way;
+  return { partition: 'partition', delay: `${span(f.latencyNanos / 1e6)} delay`, drop: `${Math.round(f.p * 100)}% loss` }[f.kind] + way;
 }
 
 const linkChoices = (ends) => [
-  ['Cut', { do: 'partition', at: ends }],
-  ...ends.map((to, i) => [`Cut only the way to ${place(to)}`, { do: 'partition', at: [ends[1 - i], to], oneWay: true }]),
-  ['Make it 300 ms slower', { do: 'delay', at: ends, latency: '300ms' }],
-  ['Make it 5 seconds slower', { do: 'delay', at: ends, latency: '5s' }],
-  ['Lose every third message', { do: 'drop', at: ends, p: 0.33 }],
-  ['Mend', { do: 'heal', at: ends }],
+  ['Partition', { do: 'partition', at: ends }],
+  ...ends.map((to, i) => [`Partition one way, towards ${place(to)}`, { do: 'partition', at: [ends[1 - i], to], oneWay: true }]),
+  ['Add 300 ms of latency', { do: 'delay', at: ends, latency: '300ms' }],
+  ['Add 5 s of latency', { do: 'delay', at: ends, latency: '5s' }],
+  ['Drop 33% of messages', { do: 'drop', at: ends, p: 0.33 }],
+  ['Heal', { do: 'heal', at: ends }],
 ];
 
 // columns are where the Regions stand, in pixels. The last one needs no more than its words, so that the links get the room.
@@ -71,11 +72,11 @@ function map(status, c) {
       const late = waits > 0 && (broken || l.waits.some((w) => w.oldestMillis > 1500));
       if (!mine && !late && !broken) return null;
       return li({ key: l.key, style: { left: `${l.x}px`, top: `${l.top}px` } },
-        p({ class: late ? 'wait' : '' }, late ? `${count(waits, 'key')} wait${waits === 1 ? 's' : ''} ${span(Math.max(1000, ...l.waits.map((w) => w.oldestMillis)))}` : l.faults.map(faultText).join(', ')),
+        p({ class: late ? 'wait' : '' }, late ? `${count(waits, 'key')} pending, ${span(Math.max(1000, ...l.waits.map((w) => w.oldestMillis)))}` : l.faults.map(faultText).join(', ')),
         !mine || at() ? null : div(button({
-          type: 'button', ref: now && seen, class: now ? 'main' : broken ? 'strong' : '', title: commandLine(does), 'aria-label': `${broken ? 'Mend' : 'Cut'} the link between ${places(l.ends)}`, onClick: () => perform(does),
-        }, broken ? 'Mend' : 'Cut'),
-        now ? null : button({ type: 'button', class: 'more', 'aria-label': `More for the link between ${places(l.ends)}`, onClick: choose(l.ends.map(place).join(' – '), linkChoices(l.ends)) }, '⋯')));
+          type: 'button', ref: now && seen, class: now ? 'main' : broken ? 'strong' : '', title: commandLine(does), 'aria-label': `${broken ? 'Heal' : 'Partition'} the link between ${places(l.ends)}`, onClick: () => perform(does),
+        }, broken ? 'Heal' : 'Partition'),
+        now ? null : button({ type: 'button', class: 'more', 'aria-label': `More faults for the link between ${places(l.ends)}`, onClick: choose(l.ends.map(place).join(' – '), linkChoices(l.ends)) }, '⋯')));
     })));
 }
 
@@ -83,16 +84,16 @@ const broken = (n) => n.state !== 'running';
 
 function nodeChoices(n, alone) {
   const region = n.name.split('/')[0];
-  const inside = [['Cut it off from its Region', { do: 'partition', at: [n.name, region] }], ['Mend its links', { do: 'heal', at: [n.name, region] }]];
+  const inside = [['Partition it from its Region', { do: 'partition', at: [n.name, region] }], ['Heal its links', { do: 'heal', at: [n.name, region] }]];
   if (!alone) return inside; // it has no process of its own
-  if (n.state === 'paused') return [['Wake it', { do: 'resume', at: [n.name] }], ['Kill it', { do: 'kill', at: [n.name] }]];
-  return broken(n) ? [['Start it', { do: 'start', at: [n.name] }]] : [['Kill it', { do: 'kill', at: [n.name] }], ['Freeze it', { do: 'pause', at: [n.name] }], ...inside];
+  if (n.state === 'paused') return [['Resume it', { do: 'resume', at: [n.name] }], ['Kill it', { do: 'kill', at: [n.name] }]];
+  return broken(n) ? [['Start it', { do: 'start', at: [n.name] }]] : [['Kill it', { do: 'kill', at: [n.name] }], ['Pause it', { do: 'pause', at: [n.name] }], ...inside];
 }
 
 function region(r, i, status) {
   const down = r.nodes.filter(broken);
   const wait = at() ? undefined : state.beats.at(-1)?.waits[i];
-  const nodes = r.nodes.map((n) => [`Node ${n.name.split('/')[1]}: ${broken(n) ? n.state : n.name === r.leader ? 'leads' : n.ready ? 'runs' : 'not ready'}`, choose(n.name, nodeChoices(n, n.pid !== status.frontPid))]);
+  const nodes = r.nodes.map((n) => [`Node ${n.name.split('/')[1]}: ${broken(n) ? n.state : n.name === r.leader ? 'leader' : n.ready ? 'follower' : 'not ready'}`, choose(n.name, nodeChoices(n, n.pid !== status.frontPid))]);
   const together = r.nodes.some((n) => n.pid && n.pid === status.frontPid);
   const now = part();
   const start = advised(status, 'start', r.region);
@@ -100,43 +101,39 @@ function region(r, i, status) {
   const bubble = at() ? null : [state.bubble].find((s) => s?.region === r.region);
   return article({ key: r.region, 'data-region': r.region, class: r.leader ? '' : 'dark' },
     h2(button({
-      type: 'button', disabled: at() > 0, title: `What to do with ${place(r.region)}`,
-      onClick: choose(`${place(r.region)} ${wait === null ? 'answers no client' : wait === undefined ? '' : `answers in ${wait < 1 ? 'less than 1 ms' : span(wait)}`}`, [
-        ...(together ? [] : [down.length < r.nodes.length && ['Kill all its machines', { do: 'kill', at: [r.region] }]]), start && ['Start it', start], ...nodes,
+      type: 'button', disabled: at() > 0, title: `Actions for ${place(r.region)}`,
+      onClick: choose(`${place(r.region)} ${wait === null ? 'is unavailable' : wait === undefined ? '' : `responds in ${wait < 1 ? 'less than 1 ms' : span(wait)}`}`, [
+        ...(together ? [] : [down.length < r.nodes.length && ['Kill all its nodes', { do: 'kill', at: [r.region] }]]), start && ['Start it', start], ...nodes,
       ].filter(Boolean)),
     }, place(r.region))),
-    place(r.region) === r.region ? null : code(r.region),
-    r.leader ? null : p({ class: 'fail' }, 'answers nobody'),
+    state.status.places[r.region] === r.region ? null : code(state.status.places[r.region]),
+    r.leader ? null : p({ class: 'fail' }, 'unavailable'),
     down.length && r.leader ? p(`${count(down.length, 'node')} down`) : null,
     mine ? button({ type: 'button', ref: now && seen, class: now ? 'main' : '', onClick: () => perform(start) }, `Start ${now || !r.leader ? place(r.region) : 'it'}`) : null,
-    bubble ? p({ key: bubble.text, class: `bubble ${bubble.refused ? 'no' : ''}` }, bubble.text) : null);
+    bubble ? p({ key: bubble.text, class: `bubble ${bubble.refused ? 'no' : ''}` }, bubble.refused ? breakable(bubble.text.split(':')[0]) : '200 OK') : null);
 }
 
 const glyph = (how) => svg({ class: `key ${how}`, viewBox: '0 0 30 16', 'aria-hidden': true }, path({ class: 'bow', d: 'M2 8a5 5 0 1 0 10 0a5 5 0 1 0 -10 0' }), path({ d: 'M12.5 8H28M21.5 8v4.5M27 8v4.5' }));
 
-const states = {
-  Creating: 'is being created', Disabled: 'disabled', PendingDeletion: 'will be deleted', PendingReplicaDeletion: 'waits for its replicas to go', PendingImport: 'needs key material',
-  Updating: 'is changing role', Unavailable: 'cannot be used',
-};
-const roles = { PRIMARY: 'primary', REPLICA: 'replica', SINGLE: 'only here', ORPHAN: 'without a primary' };
+const roles = { PRIMARY: 'primary', REPLICA: 'replica', SINGLE: 'single-Region', ORPHAN: 'orphaned replica' };
 
 // wordsOf says what a Region has of a key, and how that looks.
 function wordsOf(m, silent) {
-  if (silent) return ['no answer', 'faint'];
+  if (silent) return ['unavailable', 'faint'];
   if (!m) return ['', ''];
-  if (m.promised) return ['not here yet', 'wait promised'];
-  const state = states[m.state];
-  return [`${roles[m.role] ?? m.role}${state ? `, ${state}` : ''}${m.behind ? ', has old news' : ''}`, `${m.role.toLowerCase()} ${m.behind || m.state === 'Creating' ? 'wait' : ''}`];
+  if (m.promised) return ['not replicated yet', 'wait promised'];
+  const state = m.state === 'Enabled' ? '' : m.state;
+  return [`${roles[m.role] ?? m.role}${state ? `, ${state}` : ''}${m.behind ? ', stale' : ''}`, `${m.role.toLowerCase()} ${m.behind || m.state === 'Creating' ? 'wait' : ''}`];
 }
 
 // actsOn are the calls that make sense for a key in a Region.
 function actsOn(row, r, m) {
   const call = (name, where, input) => ({ do: 'call', call: name, at: [where], account: row.account, input: { KeyId: row.key, ...input } });
-  if (!m) return row.key.startsWith('mrk-') ? [['Copy here', call('ReplicateKey', row.primary, { ReplicaRegion: r })]] : [];
+  if (!m) return row.key.startsWith('mrk-') ? [['Replicate here', call('ReplicateKey', row.primary, { ReplicaRegion: r })]] : [];
   if (m.promised) return [];
   const acts = [];
   if (m.role === 'REPLICA') acts.push(['Make it the primary', call('UpdatePrimaryRegion', row.primary, { PrimaryRegion: r })]);
-  else if (row.spec === 'SYMMETRIC_DEFAULT') acts.push(['Rotate it', call('RotateKeyOnDemand', r)]);
+  else if (row.spec === 'SYMMETRIC_DEFAULT') acts.push(['Rotate key material', call('RotateKeyOnDemand', r)]);
   return [...acts, m.state === 'Disabled' ? ['Enable it', call('EnableKey', r)] : ['Disable it', call('DisableKey', r)]];
 }
 
@@ -146,7 +143,7 @@ function cell(row, r, i, keys) {
   const acts = at() || keys.silent.includes(r) ? [] : actsOn(row, r, m);
   const now = part();
   const name = nameOf(row.key);
-  const shown = [words ? glyph(how) : null, words];
+  const shown = [words ? glyph(how) : null, words ? text(breakable(words)) : null];
   const mine = yours() && now.look?.[0] === r && now.look[1] === name && acts.find(([, act]) => now.commands?.[0].typed.includes(commandLine(act).match(/aws kms ([\w-]+)/)[1]));
   const does = now ? mine : !m && acts[0];
   return div({ key: r, class: `cell ${how}`, 'data-cell': `${r} ${name}` },
@@ -163,7 +160,7 @@ function keyRows(keys) {
     ul(rows.slice(0, most).map((row) => li({ key: row.account + row.key, class: 'cols' },
       div({ class: 'name' }, a({ href: address(row.key), title: row.key }, nameOf(row.key))), keys.regions.map((r, i) => cell(row, r, i, keys))))),
     now || at() ? null : div({ class: 'below' },
-      button({ type: 'button', class: 'plain', onClick: choose('A new key', keys.regions.map((r) => [`In ${place(r)}`, { do: 'call', call: 'CreateKey', at: [r], account: '000000000000', input: { MultiRegion: true } }])) }, 'New key'),
+      button({ type: 'button', class: 'plain', onClick: choose('Create a multi-Region key', keys.regions.map((r) => [`In ${place(r)}`, { do: 'call', call: 'CreateKey', at: [r], account: '000000000000', input: { MultiRegion: true } }])) }, 'Create key'),
       rows.length > most ? button({ type: 'button', class: 'plain', onClick: () => draw({ allKeys: true }) }, `${count(rows.length - most, 'more key')}`) : null,
       keys.rows.length > few ? label('Find ', input({ id: 'find', type: 'search', autocomplete: 'off', value: state.find ?? '', onInput: (e) => draw({ find: e.target.value }) })) : null));
 }

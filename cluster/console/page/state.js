@@ -46,7 +46,7 @@ export const now = () => Math.max(state.beats.at(-1)?.at ?? 0, state.lines.at(-1
 // view is what the page shows: the present, or a moment of the past.
 export const view = () => state.then ?? state;
 
-export const place = (region) => state.status?.places[region] ?? region;
+export const place = (region) => region;
 export const places = (regions) => regions.map(place).join(' and ');
 
 const rowOf = (id) => state.keys.rows.find((r) => r.key === id);

@@ -1,5 +1,6 @@
 // The one place that speaks: what to know now, and the one black button.
 import { advised, ask, commandLine, copies, perform } from './acts.js';
+import { commandOutput, meridianOnly } from './output.js';
 import { faultText, linksOf } from './stage.js';
 import { at, chosen, clock, count, draw, go, nameOf, now, place, places, said, span, state, tags } from './state.js';
 
@@ -103,34 +104,34 @@ const next = () => play(nextLesson().name);
 function judge(status) {
   const { diagnosis = [] } = status;
   const lost = diagnosis.find((x) => x.next?.startsWith('recover-region'));
-  if (lost) return { says: `${place(lost.about)} has lost its disks.`, why: 'Starting it does not help. This is the way on:', kind: 'fail', ends: [lost.about] };
+  if (lost) return { says: `${place(lost.about)} has lost its disks.`, why: 'Restarting it will not help. Recover it as follows:', kind: 'fail', ends: [lost.about] };
   const fix = (name, act) => act && { name, act, ends: act.at };
   const dark = status.regions.filter((r) => !r.leader).map((r) => r.region);
   if (dark.length) {
-    const mends = fix(`Start ${place(dark[0])}`, advised(status, 'start', dark[0])) ?? fix(`Wake ${place(dark[0])}`, advised(status, 'resume', dark[0])) ?? fix('Mend the links', advised(status, 'heal'));
-    return { says: `${places(dark)} ${dark.length === 1 ? 'does' : 'do'} not answer.`, why: 'Too few of its machines can talk to each other. What it had confirmed is safe on its disks.', kind: 'fail', ends: dark, fix: mends };
+    const mends = fix(`Start ${place(dark[0])}`, advised(status, 'start', dark[0])) ?? fix(`Resume ${place(dark[0])}`, advised(status, 'resume', dark[0])) ?? fix('Heal the links', advised(status, 'heal'));
+    return { says: `${places(dark)} ${dark.length === 1 ? 'is' : 'are'} unavailable.`, why: 'Too few nodes can reach each other to form a Raft quorum. Acknowledged writes are safe on disk.', kind: 'fail', ends: dark, fix: mends };
   }
   const links = linksOf(status);
   const late = status.waiting.filter((w) => w.oldestMillis > 1500 || links.some((l) => l.waits.includes(w) && l.faults.length)).sort((x, y) => y.oldestMillis - x.oldestMillis)[0];
   const bad = late ? links.find((l) => l.waits.includes(late)) : links.find((l) => l.faults.length);
-  const repair = bad?.faults.length ? fix('Mend the link', advised(status, 'heal')) : null;
+  const repair = bad?.faults.length ? fix('Heal the link', advised(status, 'heal')) : null;
   if (late) {
-    const why = late.paused ? 'The news between them is stopped.' : bad.faults.length ? `The link is ${bad.faults[0].kind === 'partition' ? 'cut' : 'disturbed'}.` : late.delayedKeys ? 'News travels slowly, as it can at AWS.' : 'It is on its way.';
+    const why = late.paused ? 'Replication is paused.' : bad.faults.length ? `The link is ${bad.faults[0].kind === 'partition' ? 'partitioned' : 'degraded'}.` : late.delayedKeys ? 'A lag profile is delaying replication, as can happen on AWS.' : 'The updates are in flight.';
     const fresh = state.keys.rows.filter((r) => r.members[state.keys.regions.indexOf(late.to)]?.promised);
-    return { says: `${place(late.to)} has not heard ${fresh.length === 1 ? `of ${nameOf(fresh[0].key)}` : `the news of ${count(late.pendingKeys, 'key')}`}.`, why: `${why} Nothing is lost: it arrives when it can.`, kind: 'wait', ends: bad.ends, fix: repair };
+    return { says: `${place(late.to)} has not received ${fresh.length === 1 ? `its replica of ${nameOf(fresh[0].key)}` : `updates for ${count(late.pendingKeys, 'key')}`}.`, why: `${why} Updates are resent until they are acknowledged.`, kind: 'wait', ends: bad.ends, fix: repair };
   }
   if (bad) {
     const cut = bad.faults.some((f) => f.kind === 'partition' && !f.oneWay);
-    return { says: cut ? `${places(bad.ends)} are cut apart.` : `The link between ${places(bad.ends)} ${bad.faults.map(faultText).join(', ')}.`.replace(/ (cut|\d+ m?s late)/, ' is $1'), why: 'Nothing waits yet. Ask for a copy on the other side, and it will.', ends: bad.ends, fix: repair };
+    return { says: cut ? `${places(bad.ends)} are partitioned.` : `The link between ${places(bad.ends)} has a fault: ${bad.faults.map(faultText).join(', ')}.`, why: 'No replication is pending. Replicate a key across this link to see the effect.', ends: bad.ends, fix: repair };
   }
   const down = status.regions.flatMap((r) => r.nodes).filter((n) => n.state !== 'running');
   if (down.length) {
     const where = down[0].name.split('/')[0];
-    const mends = fix('Start it', advised(status, 'start', where)) ?? fix('Wake it', advised(status, 'resume', where));
-    return { says: `${count(down.length, 'machine')} of ${place(where)} ${down.length === 1 ? 'is' : 'are'} down.`, why: 'Its other machines go on: a majority is enough.', ends: [where], fix: mends && { ...mends, ends: [] } };
+    const mends = fix('Start it', advised(status, 'start', where)) ?? fix('Resume it', advised(status, 'resume', where));
+    return { says: `${count(down.length, 'node')} in ${place(where)} ${down.length === 1 ? 'is' : 'are'} down.`, why: 'The Region stays available while a majority of its nodes is running.', ends: [where], fix: mends && { ...mends, ends: [] } };
   }
-  if (status.faults.length) return { says: 'A Region is disturbed inside.', why: 'Its machines go on while most of them hear each other.', ends: [], fix: fix('Mend it', advised(status, 'heal')) };
-  return byHand(status).length ? { says: 'Something needs your hand.', why: 'The Regions go on meanwhile.', ends: [] } : null;
+  if (status.faults.length) return { says: 'A Region has an internal network fault.', why: 'It stays available while a majority of its nodes can communicate.', ends: [], fix: fix('Heal it', advised(status, 'heal')) };
+  return byHand(status).length ? { says: 'The cluster needs operator action.', why: 'The Regions keep serving requests.', ends: [] } : null;
 }
 
 // byHand is the advice that the page has no button for: it loses something, or needs a file or another machine. An election needs nothing.
@@ -138,8 +139,8 @@ const byHand = ({ diagnosis = [] }) => diagnosis.filter((x) => (x.next ? !/^(sta
 
 // advice says the same as `meridian status`.
 function advice(x) {
-  const command = (line, cost) => [ul({ class: 'typed' }, li(code({ class: 'answer' }, `meridian ${line}`), copies(() => `meridian ${line}\n`))), cost ? p(`That costs ${cost}.`) : null];
-  return div({ key: x.about, class: 'advice' }, p(b(x.about), `: ${x.says}.`), x.next ? command(x.next, x.cost) : null, x.else ? [p('If that does not help, or never happens:'), command(x.else, x.elseCost)] : null);
+  const command = (line, cost) => [ul({ class: 'typed' }, li(code({ class: 'answer' }, `meridian ${line}`), copies(() => `meridian ${line}\n`), ' ', meridianOnly(`meridian ${line}`))), cost ? p(`This loses ${cost}.`) : null];
+  return div({ key: x.about, class: 'advice' }, p(b(x.about), `: ${x.says}.`), x.next ? command(x.next, x.cost) : null, x.else ? [p('If the problem persists:'), command(x.else, x.elseCost)] : null);
 }
 
 // strange is a problem that the lesson did not make: it takes the sentence back.
@@ -160,29 +161,32 @@ const main = (name, onClick, lead) => button({ id: 'next', type: 'button', class
 const backwards = () => button({ type: 'button', onClick: () => onward(-1) }, 'Back');
 
 // typed are commands with their answers: whatever is clicked could be typed.
-const typed = (deeds) => (deeds.length ? ul({ class: 'typed', 'aria-label': 'The same as commands' }, deeds.map(([line, answer, refused]) => li(code(line), answer ? code({ class: refused ? 'fail' : 'answer' }, answer) : null))) : null);
+const typed = (deeds) => (deeds.length ? ul({ class: 'typed', 'aria-label': 'Equivalent commands' }, deeds.map(([line, answer, refused, output]) => li({ key: line }, code(line), meridianOnly(line), commandOutput(answer, refused, output)))) : null);
 
 // What the page says has four parts: words, what belongs to them, the acts, and what comes after.
 function step(now) {
   const { parts, steps, verdict, reason } = state.lesson;
   const failed = steps.find((s) => !s.ok);
   if (failed || (verdict && verdict !== 'passed')) {
-    const why = failed ? `“${failed.text}”: expected ${failed.want || 'it to work'}, but ${failed.got || reason}.` : `The lesson ${verdict}: ${reason}.`;
-    return { words: [big('This did not go as it should.', 'fail'), p(why)], acts: [main('Play it again', () => play(state.lesson.name))] };
+    const why = failed ? `“${failed.text}”: expected ${failed.want || 'success'}, got ${failed.got || reason}.` : `The lesson ended as ${verdict}: ${reason}.`;
+    return { words: [big('This step failed.', 'fail'), p(why)], acts: [main('Restart the lesson', () => play(state.lesson.name))] };
   }
   const here = parts.indexOf(now);
   const asked = parts[here - 1];
   const past = state.back !== null;
-  const heard = asked?.answers && state.guess !== null ? `${state.guess + 1 === asked.right ? 'As you thought' : 'You thought'}: ${asked.answers[state.guess]}` : null;
+  const heard = asked?.answers ? [
+    state.guess + 1 === asked.right && state.guess !== null ? b('Correct. ') : [state.guess === null ? null : [b('Not quite. '), `You chose “${asked.answers[state.guess]}” `], `The answer is “${asked.answers[asked.right - 1]}” `],
+    asked.because,
+  ] : null;
   const commands = (now.commands ?? []).map((c) => {
     const end = steps.find((s) => s.line === c.line);
-    return [c.typed.replace(/^.*?(aws .*) --query .*$/, '$1'), end?.says?.text, end?.says?.refused]; // what it keeps of the answer is for scripts
+    return [c.typed.replace(/^.*?((?:AWS_ACCESS_KEY_ID=\d+ )?aws .*) --query .*$/, '$1'), end?.says?.text, end?.says?.refused, end?.response?.output]; // what it keeps of the answer is for scripts
   });
-  const label = here === parts.length - 1 ? 'what to remember' : now.answers ? 'just show me' : now.yours ? 'do it for me' : parts[here + 1].next;
+  const label = here === parts.length - 1 ? 'summary' : now.answers ? 'show the answer' : now.yours ? 'do it for me' : parts[here + 1].next;
   return {
-    words: [big(now.says), heard && p(heard), now.yours && !past ? p('Use the button on the map.') : null],
+    words: [big(now.says), heard && p({ id: 'explanation' }, heard), now.yours && !past ? p('Use the button on the map.') : null],
     more: now.answers ? div({ id: 'guesses', role: 'group', 'aria-label': 'What do you think?' }, now.answers.map((x, i) => button({ key: x, type: 'button', disabled: past, onClick: () => guess(i) }, x)))
-      : now.yours ? [state.deed?.error && !past ? typed([[state.deed.line, state.deed.answer, true]]) : null, details(summary('What one would type'), typed(commands))] : typed(commands),
+      : now.yours ? [state.deed?.error && !past ? typed([[state.deed.line, state.deed.answer, true]]) : null, details(summary('Equivalent command'), typed(commands))] : typed(commands),
     hands: (now.answers || now.yours) && !past,
     acts: [here ? backwards() : null, main(label, () => onward(1), 'Next')],
   };
@@ -194,15 +198,15 @@ function end() {
   const other = nextLesson();
   return {
     words: [big(rule), rest && p(rest)], acts: [backwards(), main(other.title, next, 'Next lesson')],
-    after: section(div({ class: 'head' }, h2('On a real cluster'), copies(() => `${script.join('\n')}\n`)), pre({ tabindex: 0 }, script.map((line) => text({ class: 'line' }, `${line}\n`))),
-      aws ? p({ class: 'aws' }, page ? a({ href: page, target: '_blank', rel: 'noreferrer' }, 'AWS writes') : 'AWS says', `: ${aws.replace(/^[^:]*: /, '')}`) : null,
-      button({ type: 'button', class: 'plain', onClick: leave }, 'Go on without a lesson')),
+    after: section(div({ class: 'head' }, h2('On a Meridian cluster'), copies(() => `${script.join('\n')}\n`)), pre({ tabindex: 0 }, script.map((line) => text({ class: 'line' }, `${line}\n`))),
+      aws ? p({ class: 'aws' }, `On AWS (our summary): ${aws.replace(/^[^:]*: /, '')} `, page ? a({ href: page, target: '_blank', rel: 'noreferrer' }, 'AWS documentation') : null) : null,
+      button({ type: 'button', class: 'plain', onClick: leave }, 'Continue without a lesson')),
   };
 }
 
 const moment = (line) => ({
-  words: [big(line ? `${said(line)}.` : 'So it was then.', line?.kind === 'refused' ? 'fail' : ''), p(`This is ${clock(at())}, ${span(now() - at())} ago.`),
-    state.then && !state.then.status ? p('What links and machines were like is known only of times at which this page was open.') : null],
+  words: [big(line ? `${said(line)}.` : 'The cluster at an earlier time.', line?.kind === 'refused' ? 'fail' : ''), p(`This is ${clock(at())}, ${span(now() - at())} ago.`),
+    state.then && !state.then.status ? p('Link and node states are recorded only while this page is open.') : null],
   acts: [main('Back to now', () => { draw({ back: null }); go(0); })],
 });
 
@@ -211,10 +215,10 @@ function free() {
   const lesson = nextLesson();
   const { deed } = state;
   const words = problem ? [problem.says, problem.why] : first()
-    ? ['What becomes of your keys when Regions lose each other?', 'Here are three AWS Regions to try it on. They run in this page, and nothing you do reaches AWS.']
-    : [state.status.regions.length > 1 ? 'All Regions agree.' : 'All is well.', 'Each has all the news of your keys. Cut a link, and see what changes.'];
+    ? ['What happens to your keys when Regions are partitioned?', 'Try it on three simulated AWS Regions. They run in this page, and nothing you do reaches AWS.']
+    : [state.status.regions.length > 1 ? 'All Regions are in sync.' : 'The Region is healthy.', 'No replication is pending. Inject a fault to see what changes.'];
   return {
-    words: [big(words[0], problem?.kind), p(words[1])], more: [byHand(state.status).map(advice), deed ? typed([[deed.line, deed.answer, deed.error]]) : null],
+    words: [big(words[0], problem?.kind), p(words[1])], more: [byHand(state.status).map(advice), deed ? typed([[deed.line, deed.answer, deed.error, deed.output]]) : null],
     acts: [problem?.fix ? main(problem.fix.name, () => perform(problem.fix.act)) : !problem && lesson && main(done.size ? lesson.title : 'Show me what happens', () => play(lesson.name), done.size > 0 && 'Lesson')],
   };
 }
@@ -222,17 +226,17 @@ function free() {
 const signIn = () => form({ onSubmit: (e) => {
   e.preventDefault();
   sessionStorage.setItem('code', e.target.code.value.trim().replace(/^.*#code=/, ''));
-} }, label('Code ', input({ name: 'code', type: 'password', autocomplete: 'off', required: true })), ' ', button({ class: 'main' }, 'Open'));
+} }, label('Access code ', input({ name: 'code', type: 'password', autocomplete: 'off', required: true })), ' ', button({ class: 'main' }, 'Open'));
 
 function says(now, line) {
   const odd = lasting(now && state.status && state.back === null && state.lesson.waits ? strange(judge(state.status)) : null);
   if (state.lost) return { words: [big(state.lost[0], 'fail'), p(state.lost[1])], more: state.lost[2] ? signIn() : null };
-  if (state.trouble) return { words: [big('That cannot be played here.', 'fail'), p(state.trouble)], acts: [main('Go on', () => draw({ trouble: null }))] };
-  if (state.coming) return { words: [big(state.coming.first), state.loading < 1 ? p(`It begins as soon as the engine is here: ${Math.round(100 * state.loading)} %.`) : null] };
-  if (!state.status) return { words: [big('Asking the Regions.')] };
+  if (state.trouble) return { words: [big('This scenario cannot run here.', 'fail'), p(state.trouble)], acts: [main('Continue', () => draw({ trouble: null }))] };
+  if (state.coming) return { words: [big(state.coming.first), state.loading < 1 ? p(`Loading the simulation: ${Math.round(100 * state.loading)} %.`) : null] };
+  if (!state.status) return { words: [big('Loading the Regions.')] };
   if (at() && state.back === null) return moment(line);
   if (state.over) return end();
-  if (odd) return { words: [big(odd.says, odd.kind), p(`The lesson did not do that. ${odd.why}`)], acts: [main(odd.fix.name, () => perform(odd.fix.act))] };
+  if (odd) return { words: [big(odd.says, odd.kind), p(`The lesson did not cause this. ${odd.why}`)], acts: [main(odd.fix.name, () => perform(odd.fix.act))] };
   return now ? step(now) : free();
 }
 
@@ -241,7 +245,7 @@ export function tell(line) {
   const now = part();
   const { words, more, hands, acts, after } = says(now, line);
   const here = state.back ?? state.step;
-  return section({ id: 'tell', 'aria-label': 'What to know now' },
+  return section({ id: 'tell', 'aria-label': 'Current status' },
     now && !state.lost ? div({ class: 'where' },
       ol({ 'aria-label': `Step ${here + 1} of ${state.lesson.parts.length}` }, state.lesson.parts.map((x, i) => li({ key: i, class: i <= here ? 'done' : '' }))),
       button({ type: 'button', class: 'plain', onClick: leave }, 'Leave')) : null,
@@ -251,9 +255,9 @@ export function tell(line) {
 // shelf offers the lessons; the other stories are behind All.
 export function shelf() {
   if (part() || chosen() || state.lost || !state.stories.length) return null;
-  const book = (s) => li({ key: s.name }, button({ type: 'button', disabled: Boolean(s.unable), onClick: () => play(s.name) }, text(s.title), small(s.unable ? 'not here' : done.has(s.name) ? 'done' : `${Math.max(1, Math.round(s.steps / 4))} min`)), s.unable ? small(s.unable) : null);
+  const book = (s) => li({ key: s.name }, button({ type: 'button', disabled: Boolean(s.unable), onClick: () => play(s.name) }, text(s.title), small(s.unable ? 'unavailable' : done.has(s.name) ? 'done' : `${Math.max(1, Math.round(s.steps / 4))} min`)), s.unable ? small(s.unable) : null);
   return section({ class: 'shelf' }, h2('Lessons'), ul(lessons().map(book)),
-    details(summary(`All ${state.stories.length} stories`), ul(state.stories.filter((s) => !s.lesson).map(book))));
+    details(summary(`All ${state.stories.length} scenarios`), ul(state.stories.filter((s) => !s.lesson).map(book))));
 }
 
 export const lastCommands = () => state.deeds.map(({ act }) => commandLine(act)).join('\n') + '\n';

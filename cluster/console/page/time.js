@@ -56,7 +56,7 @@ function picture(lines) {
   const broken = state.lines.filter((l) => l.kind === 'broken').map((l) => [l, state.lines.find((m) => m.kind === 'mended' && m.what === l.what && m.t >= l.t)?.t ?? end]).filter(([l, until]) => until > from && l.ends.length);
   const waiting = at() ? [] : (state.status?.waiting ?? []).filter((w) => w.oldestMillis > 1500);
   const here = present() ?? lines.at(-1);
-  return div({ class: 'picture', role: 'group', 'aria-label': 'The same on a line of time', onKeyDown: (e) => {
+  return div({ class: 'picture', role: 'group', 'aria-label': 'Timeline', onKeyDown: (e) => {
     const by = { ArrowLeft: -1, ArrowRight: 1 }[e.key];
     if (!by) return;
     e.preventDefault();
@@ -102,10 +102,10 @@ export function happened() {
   const here = present();
   return section({ class: 'history', 'aria-labelledby': 'what-happened' },
     lines.length ? picture(lines) : null,
-    div({ class: 'head' }, h2({ id: 'what-happened' }, 'What happened'), lines.length ? small('Choose a line to see that moment again') : null),
+    div({ class: 'head' }, h2({ id: 'what-happened' }, 'History'), lines.length ? small('Select an entry to see the state at that time') : null),
     lines.length ? ol(lines.toReversed().map((l) => li({ key: l.id, class: l.kind ?? '' },
       a({ onClick: () => { if (innerWidth < 860) scrollTo({ top: 0 }); }, href: l === here ? address(chosen(), 0) : address(chosen(), l.t), 'aria-current': l === here ? 'true' : null }, when(clock(l.t)), mark({ 'aria-hidden': true }),
-        text(said(l), l.sent && l.t - l.sent > 1500 ? text({ class: 'wait' }, `, ${span(l.t - l.sent)} late`) : null)),
-      l === here ? records(l) : null))) : p({ class: 'soft' }, 'Nothing yet.'),
-    all.length > lines.length ? button({ type: 'button', class: 'plain', onClick: () => draw({ older: lines.length + 50 }) }, `${count(all.length - lines.length, 'older line')}`) : null);
+        text(said(l), l.sent && l.t - l.sent > 1500 ? text({ class: 'wait' }, `, ${span(l.t - l.sent)} of replication lag`) : null)),
+      l === here ? records(l) : null))) : p({ class: 'soft' }, 'No events yet.'),
+    all.length > lines.length ? button({ type: 'button', class: 'plain', onClick: () => draw({ older: lines.length + 50 }) }, `${count(all.length - lines.length, 'older event')}`) : null);
 }

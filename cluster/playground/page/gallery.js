@@ -5,7 +5,7 @@ import { tags } from './state.js';
 const { a, small, table, tbody, td, th, thead, tr } = tags;
 const documentation = 'https://docs.aws.amazon.com/kms/latest/';
 const page = (name) => documentation + (name.startsWith('API_') ? 'APIReference/' : 'developerguide/') + name;
-const words = { 'as-aws': 'as AWS', 'in-other-words': 'in other words', otherwise: 'otherwise', 'not-there': 'not there', 'not-asked': 'not asked' };
+const words = { 'as-aws': 'match', 'in-other-words': 'message differs', otherwise: 'mismatch', 'not-there': 'unsupported', 'not-asked': 'skipped' };
 const { endpoints, claims } = await (await fetch('gallery.json')).json();
 
 render(table(

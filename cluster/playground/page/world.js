@@ -19,7 +19,7 @@ function start() {
     asked.get(id)({ status, text });
     asked.delete(id);
   });
-  w.addEventListener('error', (e) => tell(e.message || 'The program does not start.'));
+  w.addEventListener('error', (e) => tell(e.message || 'The WebAssembly engine did not start.'));
   return w;
 }
 

@@ -1,0 +1,54 @@
+//go:build browser
+
+package browser
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/chromedp/chromedp/kb"
+)
+
+func TestEditorOnACluster(t *testing.T) { testEditor(t, startConsole(t), 1440) }
+
+func TestEditorOnTheSite(t *testing.T) { testEditor(t, site(t)+"/", 390) }
+
+// testEditor runs both examples and an invalid scenario, and reproduces one outcome of a race.
+func testEditor(t *testing.T, address string, width int) {
+	p := open(t, address+"#editor", width, 900)
+	check := func(view string) {
+		p.accessible(view)
+		p.screenshot(view)
+		if got := value[int](p, `document.documentElement.scrollWidth`); got > width {
+			t.Errorf("%s: the page is %d pixels wide, want at most %d", view, got, width)
+		}
+	}
+	p.tab(`#run`)
+	p.press(kb.Enter)
+	p.waitText(`#result`, "Passed")
+	p.waitText(`#steps .fail`, "DisabledException: arn:aws:kms:us-east-1:")
+	p.waitText(`#steps`, `Plaintext: "aGVsbG8="`)
+	check("responses")
+
+	p.click(`[data-example=Race]`)
+	p.click(`#run`)
+	p.waitText(`#steps caption`, "5 outcomes")
+	p.waitText(`#steps tbody`, "KMSInvalidStateException")
+	check("outcomes")
+	p.click(`details:has(.reproduce) summary`)
+	p.click(`details[open] .reproduce`)
+	p.click(`#run`)
+	p.until("the outcome is reproduced", `document.getElementById('result').textContent.startsWith('Passed') && !document.querySelector('#steps table')`)
+
+	p.until("the text is selected", `(document.getElementById('source').focus(), document.getElementById('source').select(), true)`)
+	const typo = "heel"
+	p.press("title t", kb.Enter, typo)
+	p.click(`#run`)
+	p.waitText(`#problems`, "Line 2: ")
+	p.click(`#problems button`)
+	p.until("the line is selected", fmt.Sprintf(`(({ value, selectionStart, selectionEnd }) => value.slice(selectionStart, selectionEnd))(document.activeElement) === %q`, typo))
+	check("errors")
+
+	p.click(`header a[href="#"]`)
+	p.waitText(`.regions`, east)
+}

@@ -1,0 +1,96 @@
+package page
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"runtime"
+	"strconv"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
+)
+
+// Limits on one run of a scenario from the editor.
+const (
+	draftTimeout   = time.Minute
+	maxDraftOutput = 1 << 20 // bytes of transcript, which bounds the size of the report
+)
+
+// draftResult is the response to the editor: either syntax errors or the report of a run.
+type draftResult struct {
+	Errors []syntaxError    `json:"errors,omitempty"`
+	Report *scenario.Report `json:"report,omitempty"`
+}
+
+// syntaxError is one problem in a scenario's text.
+type syntaxError struct {
+	Line    int    `json:"line,omitempty"` // 0 if the problem concerns the whole text
+	Message string `json:"message"`
+}
+
+// runDraft parses and runs the scenario in the request. It uses a new simulation, so a scenario
+// cannot affect the cluster that the console shows.
+func (h *Handler) runDraft(ctx context.Context, body io.Reader) (*draftResult, error) {
+	draft, err := decodeBody[struct{ Text string }](body)
+	if err != nil {
+		return nil, err
+	}
+	s, err := scenario.Parse("draft", draft.Text)
+	if err != nil {
+		return &draftResult{Errors: syntaxErrors(err)}, nil
+	}
+	if !h.draftMu.TryLock() {
+		return nil, errors.New("another scenario from the editor is still running: try again when it has finished")
+	}
+	defer h.draftMu.Unlock()
+	backend, err := virtual.New(virtual.Options{Seed: 1, Regions: s.Regions, Nodes: s.Nodes})
+	if err != nil {
+		return &draftResult{Errors: []syntaxError{{Message: err.Error()}}}, nil
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, draftTimeout, fmt.Errorf("the editor's time limit is %.0f seconds", draftTimeout.Seconds()))
+	defer cancel()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	report := scenario.RunWith(yieldingContext{ctx}, s, backend, &outputLimit{stop: stop}, scenario.Options{Responses: true})
+	if report.Verdict == scenario.Stopped {
+		report.Reason += fmt.Sprintf(": %v; use `meridian scenario run` instead", context.Cause(ctx))
+	}
+	return &draftResult{Report: &report}, backend.Close()
+}
+
+// syntaxErrors splits an error from scenario.Parse, which has one problem per line of text.
+func syntaxErrors(err error) (all []syntaxError) {
+	for _, m := range regexp.MustCompile(`(?m)^scenario draft: (?:line (\d+): )?(.*)$`).FindAllStringSubmatch(err.Error(), -1) {
+		line, _ := strconv.Atoi(m[1]) // 0 if absent
+		all = append(all, syntaxError{line, m[2]})
+	}
+	return all
+}
+
+// outputLimit discards a transcript and stops the run when it exceeds maxDraftOutput.
+type outputLimit struct {
+	written int
+	stop    context.CancelCauseFunc
+}
+
+func (w *outputLimit) Write(p []byte) (int, error) {
+	if w.written += len(p); w.written > maxDraftOutput {
+		w.stop(fmt.Errorf("the editor's output limit is %d MiB", maxDraftOutput>>20))
+	}
+	return len(p), nil
+}
+
+// yieldingContext runs the scheduler whenever it is polled. WebAssembly has no preemption, so the
+// timer behind a deadline would otherwise never fire while a simulation is computing.
+type yieldingContext struct{ context.Context }
+
+func (c yieldingContext) Err() error {
+	if runtime.GOARCH == "wasm" {
+		runtime.Gosched()
+	}
+	return c.Context.Err()
+}

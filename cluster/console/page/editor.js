@@ -1,0 +1,174 @@
+// The scenario editor at #editor. The server, or the static site's WebAssembly engine, runs each
+// scenario in a new simulation, so a run never affects the cluster that the console shows.
+import { ask, copies } from './acts.js';
+import { commandOutput, meridianOnly } from './output.js';
+import { count, draw, state, tags } from './state.js';
+
+const { a, button, caption, code, details, div, h1, h2, li, main, ol, p, pre, section, small, summary, table, tbody, td, textarea, th, thead, tr, ul } = tags;
+
+/**
+ * The types below mirror the JSON of editor.go and scenario.Report.
+ * @typedef {import('./output.js').VNode} VNode
+ * @typedef {{line?: number, message: string}} Problem
+ * @typedef {object} Outcome One possible result of a `together` block.
+ * @property {Array<{code?: string, keyState?: string}>} responses Parallel to Race.calls.
+ * @property {Array<{state: string, role?: string, rotations?: number}>} keys Parallel to Race.regions.
+ * @property {boolean} timeout Whether a handoff of the primary times out.
+ * @property {string[]} trace
+ * @property {string} [scenario] A scenario that reproduces the outcome.
+ * @typedef {{calls: Array<{region: string, operation: string}>, regions: string[], states: number, outcomes: Outcome[]}} Race
+ * @typedef {object} Step
+ * @property {number} line
+ * @property {string} text
+ * @property {boolean} ok
+ * @property {string} [want]
+ * @property {string} [got]
+ * @property {{text: string, refused?: boolean}} [says]
+ * @property {{output?: object}} [response]
+ * @property {Race} [race]
+ * @typedef {{verdict: string, reason?: string, steps: Step[]}} Report
+ * @typedef {{errors?: Problem[], report?: Report}} Result
+ */
+
+const replicatedKey = `in us-east-1 CreateKey MultiRegion=true
+save $key = KeyMetadata.KeyId
+in us-east-1 ReplicateKey KeyId=$key ReplicaRegion=eu-west-1
+wait until converged`;
+
+const examples = {
+  Partition: `title Does a replica decrypt while its primary is disabled and unreachable?
+
+${replicatedKey}
+in us-east-1 Encrypt KeyId=$key Plaintext=text:hello
+save $ciphertext = CiphertextBlob
+
+partition us-east-1 eu-west-1
+in us-east-1 DisableKey KeyId=$key
+in us-east-1 Decrypt CiphertextBlob=$ciphertext
+expect error DisabledException
+in eu-west-1 Decrypt CiphertextBlob=$ciphertext
+`,
+  Race: `title What if a replica is deleted while it becomes the primary?
+
+${replicatedKey}
+
+together
+  in us-east-1 UpdatePrimaryRegion KeyId=$key PrimaryRegion=eu-west-1
+  in eu-west-1 ScheduleKeyDeletion KeyId=$key
+end
+`,
+};
+
+const syntaxURL = 'https://github.com/meridian-kms/meridian/blob/main/docs/scenarios.md';
+
+/** @type {{text: string, running: boolean, result: Result}} */
+const draft = { text: sessionStorage.getItem('draft') ?? examples.Partition, running: false, result: {} };
+
+/** @returns {boolean} Whether the URL selects the editor. */
+export const editing = () => location.hash === '#editor';
+
+const source = () => /** @type {HTMLTextAreaElement} */ (document.getElementById('source'));
+
+/** @param {string} text The editor's new content, which survives a reload of the tab. */
+function setText(text) {
+  draft.text = text;
+  draw();
+  sessionStorage.setItem('draft', text);
+}
+
+/** @param {string} text Replaces the content as an edit, so that the browser's Undo restores it. */
+function load(text) {
+  source().focus();
+  source().select();
+  if (!document.execCommand('insertText', false, text)) setText(text);
+}
+
+async function run() {
+  if (draft.running) return;
+  Object.assign(draft, { running: true, result: {} });
+  draw();
+  draft.result = await ask('scenario', { text: draft.text }).catch((e) => ({ errors: [{ message: e.message }] }));
+  draft.running = false;
+  draw();
+}
+
+/** @param {number} line The 1-based line to select. */
+function selectLine(line) {
+  const lines = draft.text.split('\n');
+  const start = lines.slice(0, line - 1).reduce((sum, text) => sum + text.length + 1, 0);
+  source().focus();
+  source().setSelectionRange(start, start + (lines[line - 1]?.length ?? 0));
+}
+
+/** @type {(line: number) => VNode} */
+const lineLink = (line) => button({ type: 'button', class: 'plain', onClick: () => selectLine(line) }, `Line ${line}`);
+
+/** @type {(outcome: Outcome, index: number) => VNode} */
+const outcomeRow = (outcome, index) => tr(
+  th({ scope: 'row' }, index + 1),
+  outcome.responses.map((r) => td({ class: r.code ? 'fail' : '' }, r.code ?? ['OK', r.keyState].filter(Boolean).join(', '))),
+  outcome.keys.map((k) => td([k.state, k.role, k.rotations && count(k.rotations, 'rotation')].filter(Boolean).join(' '))));
+
+/** @type {(outcome: Outcome, index: number) => VNode} */
+const outcomeTrace = (outcome, index) => details(
+  summary(`Trace of outcome ${index + 1}${outcome.timeout ? ' (the handoff times out)' : ''}`),
+  pre({ tabindex: 0 }, outcome.trace.join('\n')),
+  outcome.scenario ? button({ type: 'button', class: 'plain reproduce', onClick: () => load(outcome.scenario) }, 'Open as a scenario') : null);
+
+/** @type {(race: Race, line: number) => VNode[]} */
+const outcomes = (race, line) => [
+  div({ class: 'wide', tabindex: 0, role: 'group', 'aria-label': `Outcomes of line ${line}` }, table(
+    caption(`${count(race.outcomes.length, 'outcome')} in ${count(race.states, 'state')}`),
+    thead(tr(['No.', ...race.calls.map((c) => `${c.operation}\nin ${c.region}`), ...race.regions.map((r) => `Key in\n${r}`)].map((name) => th({ scope: 'col' }, name)))),
+    tbody(race.outcomes.map(outcomeRow)))),
+  ...race.outcomes.map(outcomeTrace),
+];
+
+/** @type {(step: Step) => VNode} */
+const stepResult = (step) => li(
+  code({ class: step.ok ? '' : 'fail' }, `${step.ok ? '✓' : '✗'} ${step.line}  ${step.text}`),
+  /^(force-promote|fence) /.test(step.text) ? meridianOnly(`meridian ${step.text}`) : null,
+  commandOutput(step.says?.text, step.says?.refused, step.response?.output),
+  step.want ? p({ class: 'fail' }, lineLink(step.line), `: expected ${step.want}, got ${step.got}`) : null,
+  step.race ? outcomes(step.race, step.line) : null);
+
+/** @returns {string} The heading of the results. */
+function verdict() {
+  const { errors, report } = draft.result;
+  if (draft.running) return state.loading < 1 ? 'Loading the simulation…' : 'Running…';
+  if (errors) return count(errors.length, 'error');
+  if (!report) return 'Run the scenario to see its responses';
+  if (report.verdict === 'passed') return `Passed: ${count(report.steps.length, 'step')}`;
+  return `${{ failed: 'Failed', late: 'Timed out', skipped: 'Skipped:', stopped: 'Stopped' }[report.verdict] ?? 'Error'} ${report.reason}`;
+}
+
+/** @returns {VNode} The editor's page. */
+export function editor() {
+  const { errors = [], report } = draft.result;
+  const failed = new Set([...errors, ...(report?.steps.filter((s) => !s.ok) ?? [])].map((x) => x.line));
+  const lines = draft.text.split('\n');
+  return main({ id: 'stage', key: 'editor', class: 'editor' },
+    div(
+      div({ class: 'words' }, h1('Scenario editor'),
+        p('Write requests and faults, one per line. Each run uses a new simulation in virtual time. ', a({ href: syntaxURL, target: '_blank', rel: 'noreferrer' }, 'Syntax reference'))),
+      div({ class: 'below' }, Object.entries(examples).map(([name, text]) => button({ type: 'button', class: 'plain', 'data-example': name, onClick: () => load(text) }, `${name} example`))),
+      div({ class: 'source' },
+        div({ class: 'gutter', 'aria-hidden': true }, lines.map((_, i) => div({ class: failed.has(i + 1) ? 'fail' : '' }, i + 1))),
+        textarea({
+          id: 'source', 'aria-label': 'Scenario', value: draft.text, rows: Math.max(12, lines.length + 1), wrap: 'off', spellcheck: false, autocapitalize: 'off',
+          onInput: () => setText(source().value),
+          onKeyDown: (/** @type {KeyboardEvent} */ e) => { if (e.key === 'Enter' && (e.ctrlKey || e.metaKey)) run(); },
+        })),
+      div({ class: 'below' }, button({ id: 'run', type: 'button', class: 'main', onClick: run }, 'Run'), small('or press Ctrl+Enter'), copies(() => draft.text))),
+    section({ 'aria-label': 'Results' },
+      div({ role: 'status' }, h2({ id: 'result', class: failed.size ? 'fail' : '' }, verdict())),
+      errors.length ? ul({ id: 'problems' }, errors.map((e) => li(e.line ? [lineLink(e.line), ': '] : null, e.message))) : null,
+      report?.steps.length ? ol({ id: 'steps', class: 'typed' }, report.steps.map(stepResult)) : null));
+}
+
+// Following the skip link would replace the URL fragment and so close the editor.
+document.querySelector('.skip')?.addEventListener('click', (e) => {
+  if (!editing()) return;
+  e.preventDefault();
+  source()?.focus();
+});

@@ -319,7 +319,7 @@ func readEvents(ctx context.Context, rc *regionClock) error {
 func (s *clockStepper) result(ctx context.Context, timeouts []string) error {
 	var errs []error
 	if len(timeouts) > 0 {
-		errs = append(errs, fmt.Errorf("%w: pending work timed out at %d steps, most recently: %s", ErrUnknown, len(timeouts), timeouts[len(timeouts)-1]))
+		errs = append(errs, fmt.Errorf("%w: pending work timed out at %d steps of the clock advance, most recently: %s", ErrUnknown, len(timeouts), timeouts[len(timeouts)-1]))
 	}
 	if err := ctx.Err(); err != nil {
 		errs = append(errs, fmt.Errorf("%w: interrupted while advancing the clock: %w", ErrUnknown, err))

@@ -69,7 +69,7 @@ func (c *Cluster) pushFaults(ctx context.Context, names []string) error {
 	return c.push(ctx, names, "the injected faults", func(ctx context.Context, node *control.Client) error {
 		version, err := node.SetFaults(ctx, t)
 		if err == nil && version < t.Version {
-			err = fmt.Errorf("the node uses version %d of the fault table, want %d", version, t.Version)
+			err = fmt.Errorf("the node uses version %d of the fault table (injected network faults), want %d", version, t.Version)
 		}
 		return err
 	})

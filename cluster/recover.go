@@ -174,7 +174,7 @@ func (r *recoverer) chooseSource(ctx context.Context) (best survivor, err error)
 			readable, voters, r.region.Name, r.region.Name)
 	case !r.from.Empty && r.from.Backup == "":
 		if best.name == "" {
-			return best, fmt.Errorf("no node of %s can be read", r.region.Name)
+			return best, fmt.Errorf("no node of %s can be read, so none can supply the state to recover from", r.region.Name)
 		}
 		return best, nil
 	case best.name != "" && !r.from.Force:

@@ -301,7 +301,7 @@ func parsePoints(until, regions []string) (map[string]keystore.RewriteOptions, e
 		name, number, _ := strings.Cut(text, "=")
 		seq, err := strconv.ParseUint(number, 10, 64)
 		if err != nil || seq == 0 || !slices.Contains(regions, name) {
-			return nil, fmt.Errorf("%w: %.80q is neither a time such as 2026-01-31T12:00:00Z nor a restored Region with a sequence number such as %s=42", ErrUsage, text, regions[0])
+			return nil, fmt.Errorf("%w: %.80q is neither a time such as 2026-01-31T12:00:00Z nor REGION=N, where REGION is being restored and N is the last log record to keep, such as %s=42", ErrUsage, text, regions[0])
 		}
 		o := points[name]
 		o.Seq = seq

@@ -15,7 +15,7 @@ import (
 
 // errNotExecuted means that a trial run of a request against an earlier state would have succeeded,
 // and was stopped before it could change anything or generate key material.
-var errNotExecuted = errors.New("accepted on an earlier state, but not executed")
+var errNotExecuted = errors.New("stale read simulation: the request would be accepted on an earlier state, but was not executed")
 
 // pastState is the Region's state at an earlier log position: a snapshot with the latest records
 // undone. Key material is never restored, so material that has been destroyed stays unusable.

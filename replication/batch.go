@@ -139,7 +139,7 @@ func (s *session) handlePartResponse(ctx context.Context, kind Kind, i, parts in
 	case a.Code == CodeRetry, a.Code == CodeRefused: // applies to the whole batch
 		return s.handleResponse(ctx, kind, a, e)
 	case a.Code != CodeBatch || len(a.Parts) != parts:
-		return nil, fmt.Errorf("invalid response to a batch of %d: code %d with %d parts", parts, a.Code, len(a.Parts))
+		return nil, fmt.Errorf("invalid response to a batch of %d replication messages: got response code %d with %d results, want one result per message", parts, a.Code, len(a.Parts))
 	}
 	part := a.Parts[i]
 	own, err := DecodeBody[AnswerBody](part.Body)

@@ -135,7 +135,7 @@ func DecodeBody[T any, P body[T]](b []byte) (*T, error) {
 	return v, nil
 }
 
-var errBounds = errors.New("a field is missing or out of bounds")
+var errBounds = errors.New("a field is missing or out of bounds in the replication message")
 
 // checkBounds returns errBounds unless all conditions are true.
 func checkBounds(conditions ...bool) error {

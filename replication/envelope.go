@@ -108,7 +108,7 @@ func DecodeEnvelope(b []byte) (*Envelope, error) {
 
 func (s *Sealed) validate() error {
 	if s != nil && (len(s.Boxes) == 0 || len(s.Boxes) > MaxMaterials) {
-		return fmt.Errorf("invalid number of key materials: %d", len(s.Boxes))
+		return fmt.Errorf("invalid number of key materials in a replication message: %d", len(s.Boxes))
 	}
 	return nil
 }

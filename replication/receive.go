@@ -127,7 +127,7 @@ func (s *session) serve(ctx context.Context, e *Envelope) (*AnswerBody, *Sealed,
 	// Heartbeats are accepted even from an earlier life (recovery epoch), because the response is
 	// how a peer restored from a backup learns that it is out of date.
 	if e.SrcLife < seen && e.Kind != KindKey {
-		return nil, nil, fmt.Errorf("%w: sent in life %d, but the sender reached life %d", errStaleLife, e.SrcLife, seen)
+		return nil, nil, fmt.Errorf("%w: sent in life %d, but the sender reached life %d (a later recovery epoch)", errStaleLife, e.SrcLife, seen)
 	}
 	switch e.Kind {
 	case KindDigest, KindPre:
@@ -229,7 +229,7 @@ func (s *session) decodeStatus(ctx context.Context, e *Envelope, m *relay.Messag
 		return err
 	}
 	if b.Status.From != e.Src || b.Partition != s.config.Place.Partition {
-		return fmt.Errorf("%w: status belongs to another Region or partition", errForged)
+		return fmt.Errorf("%w: replication status report belongs to another Region or partition", errForged)
 	}
 	m.Ref = keyengine.Ref{Account: b.Account, KeyID: b.KeyID}
 	status := &family.ReceiveStatus{Status: b.Status}

@@ -72,7 +72,7 @@ func (r *Relay) binding(rec *family.Record, id family.MaterialID) keyring.Bindin
 
 // errNoKey means that the peer has not yet sent this leader its HPKE public key (sealing key) for
 // encrypting key material.
-var errNoKey = errors.New("the peer has not announced a sealing key yet")
+var errNoKey = errors.New("the peer has not announced a sealing key yet, so key material cannot be encrypted for it")
 
 // seal unwraps the given key materials and encrypts them to Region dst's HPKE public key. It skips
 // materials that no longer exist, and returns nil if none remain.
@@ -210,7 +210,7 @@ func (s *session) announcement(to string, p relay.Probe) (*KeyBody, error) {
 	}
 	var err error
 	if b.Public, err = s.config.Ring.SealingKey(b.Step); err != nil {
-		return nil, fmt.Errorf("derive sealing key for step %d: %w", b.Step, err)
+		return nil, fmt.Errorf("derive the cross-Region sealing key for rotation step %d: %w", b.Step, err)
 	}
 	return b, nil
 }

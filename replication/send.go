@@ -138,7 +138,7 @@ func (s *session) handleResponse(ctx context.Context, kind Kind, a *AnswerBody, 
 	case a.Code == CodeNewer:
 		record, received, err := s.unpack(ctx, e, a.Record)
 		if err != nil && !errors.Is(err, errCannotOpen) { // key material that cannot be decrypted will be resent
-			return nil, fmt.Errorf("newer record from %s: %w", e.Src, err)
+			return nil, fmt.Errorf("newer key record from %s: %w", e.Src, err)
 		}
 		out.Record, out.Secrets = record, received
 	case a.Code == CodeRetry:

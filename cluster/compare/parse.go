@@ -76,7 +76,7 @@ func (p *parser) end() error {
 		}
 	case p.claim != nil:
 		if len(p.claim.steps) == 0 {
-			return fmt.Errorf("claim %s has no requests", p.claim.ID)
+			return fmt.Errorf("claim %s has no requests: add a KMS request below its `claim` line", p.claim.ID)
 		}
 		p.claim.Text = strings.TrimSpace(p.text.String())
 		p.Claims = append(p.Claims, p.claim)
@@ -118,7 +118,7 @@ func (p *parser) line(n int, text string) error {
 	switch verb {
 	case "expect", "until", "refused", "save":
 		if len(*steps) == 0 {
-			return fmt.Errorf("%s must follow a request", verb)
+			return fmt.Errorf("%s must follow a request: move this line below the KMS request that it applies to", verb)
 		}
 		return p.parseAssertion(&(*steps)[len(*steps)-1], verb, rest)
 	}
@@ -131,7 +131,7 @@ func (p *parser) line(n int, text string) error {
 		return err
 	}
 	if len(*steps) == maxSteps {
-		return fmt.Errorf("a claim may have at most %d requests", maxSteps)
+		return fmt.Errorf("a claim may have at most %d requests: split it into several test cases", maxSteps)
 	}
 	st.line, st.text = n, text
 	*steps = append(*steps, st)
@@ -158,7 +158,7 @@ func (p *parser) startClaim(rest string) error {
 	case p.find(id) != nil:
 		return fmt.Errorf("claim %s is already defined", id)
 	case p.source.Rank == "":
-		return errors.New("claim has no source: add a source line before it")
+		return errors.New("claim has no source: cite the evidence for this test case in a line before it, such as `source measured 2026`")
 	}
 	p.claim = &Claim{ID: id, Title: strings.TrimSpace(title), Subject: p.subject, Source: p.source, set: p.Set}
 	p.text.Reset()
@@ -175,7 +175,7 @@ func (p *parser) parseSource(rest string) error {
 	case !slices.Contains(ranks, rank):
 		return language.Unknown("rank", rank, ranks)
 	case s.Of == "" && s.Rank != SecondHand:
-		return fmt.Errorf("source rank %s needs a year or a documentation page", rank)
+		return fmt.Errorf("source rank %s needs a year or a documentation page after it on the `source` line", rank)
 	case p.claim != nil && len(p.claim.steps) == 0:
 		p.claim.Source = s
 	case p.claim != nil:
@@ -273,7 +273,7 @@ func (p *parser) parseAssertion(st *step, verb, rest string) error {
 		return err
 	}
 	if s.Code != "" {
-		return errors.New("to expect an error, write refused CODE: TEXT")
+		return errors.New("to expect an error, write refused CODE: TEXT on the line after the request")
 	}
 	st.assertions = append(st.assertions, s)
 	return p.checkVariables(s.Value)

@@ -54,10 +54,10 @@ func (d *Door) probe(x *exchange) (alternatives []stale.Alternative, err error) 
 	}
 	resp := d.proxy(scratchWriter{header: http.Header{}}, x.r, x.pool, x.RequestID, x.Body, stale.Query{Probe: true}.Directive())
 	if resp.Status != http.StatusOK {
-		return nil, fmt.Errorf("probe earlier states: status %d: %.200s", resp.Status, resp.Body)
+		return nil, fmt.Errorf("ask the node how earlier states would respond (simulated stale read): status %d: %.200s", resp.Status, resp.Body)
 	}
 	if err := json.Unmarshal(resp.Body, &alternatives); err != nil {
-		return nil, fmt.Errorf("probe earlier states: %w", err)
+		return nil, fmt.Errorf("ask the node how earlier states would respond (simulated stale read): %w", err)
 	}
 	return alternatives, nil
 }

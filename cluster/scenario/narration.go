@@ -32,7 +32,7 @@ func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, e
 		return false, nil
 	}
 	if rest == "" {
-		return true, fmt.Errorf("%s must be followed by text", verb)
+		return true, fmt.Errorf("%s must be followed by text on the same line", verb)
 	}
 	if verb == "say" || verb == "guess" {
 		p.lastNarration = &narration{text: rest}
@@ -69,7 +69,7 @@ func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, e
 
 func (p *parser) parseLook(words []string) error {
 	if len(words) > 2 {
-		return errors.New("usage: look PLACE, look PLACE PLACE, or look PLACE $key")
+		return errors.New("usage: look PLACE to highlight a Region, look PLACE PLACE to highlight the link between two Regions, or look PLACE $key to highlight a key")
 	}
 	err := p.checkPlace(words[0])
 	if len(words) == 2 && strings.HasPrefix(words[1], "$") {

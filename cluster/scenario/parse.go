@@ -150,7 +150,7 @@ func (p *parser) add(st step) {
 // endBlock closes the innermost open block and adds it to its parent as one step.
 func (p *parser) endBlock() error {
 	if len(p.blocks) == 0 {
-		return errors.New("`end` without an open repeat, meanwhile, together or you block")
+		return errors.New("`end` without an open block: start one with `repeat`, `meanwhile`, `together` or `you`, or remove this line")
 	}
 	b := p.blocks[len(p.blocks)-1]
 	p.blocks = p.blocks[:len(p.blocks)-1]

@@ -60,7 +60,7 @@ func (p *parser) parseTogetherLine(t *togetherAction, verb, rest string) error {
 	case "expect", "save":
 		return fmt.Errorf("a request in a together block has several possible responses, so it cannot have `%s`: put `expect outcome` after `end`", verb)
 	default:
-		return fmt.Errorf("a together block can contain only requests and `clock advance 30d`, not `%s`: the search already tries every delay and loss of a message", verb)
+		return fmt.Errorf("a together block can contain only requests and `clock advance 30d`, not `%s`: faults are unnecessary there, because the block is checked against every delay and loss of a message", verb)
 	}
 	words, err := language.Split(rest)
 	if err != nil {
@@ -85,7 +85,7 @@ func (t *togetherAction) addRequest(p *parser, c *requestAction) error {
 	key, _ := c.input["KeyId"].(string)
 	switch {
 	case !slices.Contains(modelcheck.Operations(), c.operation):
-		return fmt.Errorf("a together block cannot model %s: use %s", c.operation, strings.Join(modelcheck.Operations(), ", "))
+		return fmt.Errorf("a `together` block cannot model %s: use %s", c.operation, strings.Join(modelcheck.Operations(), ", "))
 	case c.account != "" || c.consistency != "" || strings.Contains(c.place, "/"):
 		return errors.New("a together block does not model accounts, consistency levels or nodes: name a Region, and remove `as` and `with`")
 	case !p.vars[key]:
@@ -93,7 +93,7 @@ func (t *togetherAction) addRequest(p *parser, c *requestAction) error {
 	case t.key != "" && key != t.key:
 		return fmt.Errorf("a together block models one key, but this request uses %s instead of %s", key, t.key)
 	case len(t.calls) == modelcheck.MaxCalls:
-		return fmt.Errorf("a together block can have at most %d requests", modelcheck.MaxCalls)
+		return fmt.Errorf("a `together` block can have at most %d requests", modelcheck.MaxCalls)
 	}
 	call, targetField := modelcheck.Call{Region: c.place, Operation: c.operation}, modelcheck.TargetField(c.operation)
 	for _, field := range slices.Sorted(maps.Keys(c.input)) {
@@ -105,7 +105,7 @@ func (t *togetherAction) addRequest(p *parser, c *requestAction) error {
 				return errors.New("PendingWindowInDays must be a number from 7 to 30")
 			}
 		default:
-			return fmt.Errorf("a together block does not model the field %s: remove it", field)
+			return fmt.Errorf("a `together` block does not model the field %s: remove it", field)
 		}
 	}
 	if targetField != "" {

@@ -104,7 +104,7 @@ func (t *Export) verify(body []byte, primitives primitive.Set) error {
 		err = parsed.AssignRegions(t.Regions)
 	}
 	if err == nil && !bytes.Equal(encode(parsed.Keys), body) {
-		err = errors.New("a value changes when it is read back")
+		err = errors.New("a value changes when it is read back from the generated YAML")
 	}
 	if err != nil {
 		return fmt.Errorf("the generated seed file would not load: %w", err)

@@ -93,7 +93,7 @@ func (s *Settings) check() error {
 		}
 		seen[k.ID] = true
 		if len(k.Materials) < 1 || len(k.Materials) > 255 || slices.ContainsFunc(k.Materials, func(m []byte) bool { return len(m) != keyBytes }) {
-			return fmt.Errorf("key %s does not have 1 to 255 materials of %d bytes", k.ID, keyBytes)
+			return fmt.Errorf("key %s does not have 1 to 255 materials of %d bytes each", k.ID, keyBytes)
 		}
 	}
 	return s.Fault.Check()

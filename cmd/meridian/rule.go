@@ -20,7 +20,7 @@ import (
 func (a *app) rule() *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list",
-		Short: "List the fault rules and their hits",
+		Short: "List the fault rules and how many requests each has affected",
 		Example: `  meridian rule list
   meridian rule list -o json | jq '.[].hits'`,
 		Args: exactly(0),
@@ -37,7 +37,7 @@ func (a *app) rule() *cobra.Command {
 	}
 	remove := &cobra.Command{
 		Use:     "remove ID",
-		Short:   "Remove a fault rule and show its final hits",
+		Short:   "Remove a fault rule and show how many requests it affected",
 		Example: `  meridian rule remove r1`,
 		Args:    exactly(1),
 		RunE: a.withControl(func(ctx context.Context, api *controlapi.Client, args []string) error {

@@ -146,7 +146,7 @@ func checkRecord(rec *eventlog.Record) error {
 	for _, c := range rec.Commands {
 		switch {
 		case c.Events < 0 || c.Events > len(rec.Events):
-			return fmt.Errorf("command has invalid event count %d", c.Events)
+			return fmt.Errorf("command has invalid event count %d in the log record", c.Events)
 		case len(c.Dedup) != 0 && len(c.Dedup) != dedupBytes:
 			return fmt.Errorf("deduplication key has invalid length %d", len(c.Dedup))
 		case len(c.Reply) > maxReplyBytes:

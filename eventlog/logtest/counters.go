@@ -76,7 +76,7 @@ func (Counters) Split(entry []byte) (record []byte, secrets []eventlog.Secret, e
 	}
 	n := binary.BigEndian.Uint32(entry)
 	if uint64(n) > uint64(len(entry)-4) {
-		return nil, nil, errors.New("record is longer than its entry")
+		return nil, nil, errors.New("log record is longer than its Raft entry")
 	}
 	record, rest := entry[4:4+n], entry[4+n:]
 	if len(rest) > 0 {

@@ -31,7 +31,7 @@ func (r *Record) Validate() error {
 	case r.Account == "" || r.KeyID == "":
 		return errors.New("key record has no account or key ID")
 	case len(r.Members) == 0 || len(r.Members) > MaxMembers:
-		return fmt.Errorf("key record has an invalid number of members: %d", len(r.Members))
+		return fmt.Errorf("key record has an invalid number of members (primary and replicas): %d", len(r.Members))
 	case len(r.Materials) > MaxMaterials:
 		return fmt.Errorf("key record has too many key materials: %d", len(r.Materials))
 	}
@@ -54,24 +54,24 @@ func (r *Record) validateMembers() error {
 		case m.Init != nil && (len(m.Init.Caller) > MaxCaller || len(m.Init.By) > MaxReason):
 			return fmt.Errorf("key record member %s has an oversized caller identity", m.Region)
 		case m.Fenced && !m.Gone:
-			return fmt.Errorf("key record member %s is marked fenced but not gone", m.Region)
+			return fmt.Errorf("key record member %s is marked fenced (its Region was declared lost) but not gone", m.Region)
 		}
 	}
 	primary, writer := r.member(r.Primary), r.member(r.Writer)
 	switch {
 	case primary == nil || primary.Gone:
-		return errors.New("key record's primary is not a live member")
+		return errors.New("key record's primary is not a live member of the multi-Region key")
 	case writer == nil || writer.Gone:
-		return errors.New("key record's writer is not a live member")
+		return errors.New("key record's writer is not a live member of the multi-Region key")
 	case (r.Writer != r.Primary) != (r.Version.Seq == 0 && r.Version.Epoch > 1):
 		return errors.New("key record's writer must be its primary, except in a handoff offer")
 	}
 	if h := r.Handoff; h != nil {
 		if to := r.member(h.To); to == nil || to.Gone || h.To == r.Primary || h.Attempt != r.Attempt {
-			return errors.New("key record's handoff has an invalid target or attempt number")
+			return errors.New("key record's handoff (change of primary Region) has an invalid target or attempt number")
 		}
 		if len(h.Caller) > MaxCaller || len(h.By) > MaxReason {
-			return errors.New("key record's handoff has an oversized caller identity")
+			return errors.New("key record's handoff (change of primary Region) has an oversized caller identity")
 		}
 	}
 	return nil
@@ -100,19 +100,19 @@ func (r *Record) validateMaterials() error {
 func (s *Status) Validate() error {
 	switch {
 	case s.From == "" || len(s.From) > MaxRegion:
-		return errors.New("status has an empty or overlong Region name")
+		return errors.New("replication status report has an empty or overlong Region name")
 	case s.Inc.Epoch == 0 || s.Applied.Epoch == 0:
-		return errors.New("status has no incarnation or record version")
+		return errors.New("replication status report has no replica incarnation number or key record version")
 	case s.State < Creating || s.State > Deleted:
-		return fmt.Errorf("status has invalid key state %v", s.State)
+		return fmt.Errorf("replication status report has invalid key state %v", s.State)
 	case len(s.Held) > MaxHeld || len(s.Reason) > MaxReason:
-		return errors.New("status has too many key materials or an overlong reason")
+		return errors.New("replication status report has too many key materials or an overlong reason")
 	case slices.ContainsFunc(s.Held, MaterialID.IsZero):
-		return errors.New("status lists key material without an ID")
+		return errors.New("replication status report lists key material without an ID")
 	}
 	for i := 1; i < len(s.Held); i++ {
 		if s.Held[i-1].Compare(s.Held[i]) >= 0 {
-			return errors.New("status's key materials are unsorted or duplicated")
+			return errors.New("replication status report's key materials are unsorted or duplicated")
 		}
 	}
 	return nil

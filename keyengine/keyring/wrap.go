@@ -54,7 +54,7 @@ var ErrDestroyed = errors.New("key-encryption key is destroyed")
 func (r *Ring) Wrap(rand io.Reader, leaf uint64, b Binding, m primitive.Material) ([]byte, error) {
 	kek, err := r.kek(leaf)
 	if err != nil {
-		return nil, fmt.Errorf("wrap under leaf %d: %w", leaf, err)
+		return nil, fmt.Errorf("wrap under leaf %d of the key hierarchy: %w", leaf, err)
 	}
 	out := []byte{wrapVersion}
 	err = m.Use(func(secret []byte) error {
@@ -62,7 +62,7 @@ func (r *Ring) Wrap(rand io.Reader, leaf uint64, b Binding, m primitive.Material
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("wrap under leaf %d: %w", leaf, err)
+		return nil, fmt.Errorf("wrap under leaf %d of the key hierarchy: %w", leaf, err)
 	}
 	return out, nil
 }
@@ -83,7 +83,7 @@ func (r *Ring) Rewrap(rand io.Reader, from, to uint64, b Binding, wrapped []byte
 func (r *Ring) Unwrap(leaf uint64, b Binding, wrapped []byte) (primitive.Material, error) {
 	kek, err := r.kek(leaf)
 	if err != nil {
-		return primitive.Material{}, fmt.Errorf("unwrap under leaf %d: %w", leaf, err)
+		return primitive.Material{}, fmt.Errorf("unwrap under leaf %d of the key hierarchy: %w", leaf, err)
 	}
 	if len(wrapped) == 0 || wrapped[0] != wrapVersion {
 		return primitive.Material{}, ErrUnwrap

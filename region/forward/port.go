@@ -195,7 +195,7 @@ func (p *Port) untrack(conn net.Conn) {
 // TLS, only node-to-node kinds are allowed.
 func (p *Port) authorize(kind byte, peer trust.Name) error {
 	if p.listeners[kind] == nil {
-		return fmt.Errorf("unknown connection kind %q", kind)
+		return fmt.Errorf("unknown connection kind %q on the node's internal port", kind)
 	}
 	allowed := p.tls == nil || peer.Role == trust.Node && layout.RegionOf(peer.Node) == p.self.Region
 	switch kind {

@@ -60,7 +60,7 @@ func (c *conn) serve(fallback *fallbackListener) {
 
 // Errors returned by readRequest.
 var (
-	errFallback   = errors.New("request does not qualify for the fast path")
+	errFallback   = errors.New("request does not qualify for the fast path and must be served by net/http")
 	errConnClosed = errors.New("connection closed")
 )
 

@@ -203,7 +203,7 @@ func (a *audit) add(key, value []byte) error {
 		return err
 	}
 	if e.Seq != a.last.Seq+1 {
-		return fmt.Errorf("record %d follows record %d", e.Seq, a.last.Seq)
+		return fmt.Errorf("gap in the event log: record %d follows record %d", e.Seq, a.last.Seq)
 	}
 	if ChainNext(a.last.Chain, e.Record) != e.Chain {
 		return fmt.Errorf("the hash chain breaks at record %d", e.Seq)
@@ -219,7 +219,7 @@ func (a *audit) finish() error {
 	case a.last.Chain != m.Chain:
 		return errors.New("hash chain head does not match the metadata")
 	case a.digest != m.Digest:
-		return fmt.Errorf("rows have digest %s, expected %s", a.digest, m.Digest)
+		return fmt.Errorf("state rows have digest %s, expected %s", a.digest, m.Digest)
 	}
 	return nil
 }

@@ -225,7 +225,7 @@ func (s *streamReader) chunk(b []byte, f func(key, value []byte) error) error {
 func field(b []byte, limit uint64) (v, rest []byte, err error) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > limit || n > uint64(len(b)-size) {
-		return nil, nil, errors.New("invalid length prefix")
+		return nil, nil, errors.New("invalid length prefix in a snapshot row")
 	}
 	b = b[size:]
 	return b[:n], b[n:], nil

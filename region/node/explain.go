@@ -23,7 +23,7 @@ var errBehind = errors.New("the node could not catch up with its Region's leader
 func (n *Node) explain(w http.ResponseWriter, r *http.Request) {
 	var q control.Question
 	if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("decode explain query: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the query of a `meridian explain` request: %w", err))
 		return
 	}
 	reasons, err := n.reasons(r, q)

@@ -14,7 +14,7 @@ import (
 func (n *Node) fenceLost(w http.ResponseWriter, r *http.Request) {
 	var req control.Fence
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("decode fence request: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the request to declare a Region lost (fence): %w", err))
 		return
 	}
 	result, err := n.region.FenceLost(r.Context(), req.Lost)
@@ -31,7 +31,7 @@ func (n *Node) fenceLost(w http.ResponseWriter, r *http.Request) {
 func (n *Node) forcePromote(w http.ResponseWriter, r *http.Request) {
 	var req control.Promote
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("decode promote request: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the request to promote a replica key: %w", err))
 		return
 	}
 	result, err := n.region.ForcePromote(r.Context(), keyengine.Ref{Account: req.Account, KeyID: req.Key})

@@ -25,7 +25,7 @@ func (n *Node) getKey(w http.ResponseWriter, r *http.Request) {
 		at.AtMillis, err = strconv.ParseInt(s, 10, 64)
 	}
 	if err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("invalid seq or at parameter: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("invalid query parameter: `seq` must be a log sequence number, and `at` a Unix time in milliseconds: %w", err))
 		return
 	}
 	state, err := n.keyState(r, id, at)

@@ -45,7 +45,7 @@ func (n *Node) pause(w http.ResponseWriter, _ *http.Request) {
 		err = errors.Join(n.config.Hold(file), syscall.SetNonblock(int(file.Fd()), true), file.Close())
 	}
 	if err != nil {
-		writeError(w, http.StatusInternalServerError, fmt.Errorf("start the pause helper: %w", err))
+		writeError(w, http.StatusInternalServerError, fmt.Errorf("start the helper process that pauses and later resumes this node: %w", err))
 		return
 	}
 	n.config.Logger.Warn("pausing this node at an operator's request")
@@ -88,7 +88,7 @@ func RunPauseHelper(dir layout.Dir, name string, pid int, port net.Listener, log
 	server := httpserver.New(httpserver.Config{Handler: h.handler(), Names: file.CallerNames(), Log: log})
 	go func() { _ = server.Serve(helperPort.Admin()) }() // returns on Shutdown
 	if os.Getppid() != h.pid {
-		return errors.New("the pause helper must be started by a running node, but its parent is a different process")
+		return errors.New("this internal command pauses the node that started it, but its parent process is not that node: use `meridian pause` instead")
 	}
 	if err := syscall.Kill(h.pid, syscall.SIGSTOP); err != nil {
 		return fmt.Errorf("pause node %s: %w", name, err)

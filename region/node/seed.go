@@ -20,7 +20,7 @@ import (
 func (n *Node) seedKey(w http.ResponseWriter, r *http.Request) {
 	var req control.SeedKey
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("decode seed key request: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the request to create a key from a seed file: %w", err))
 		return
 	}
 	defer clear(req.Material)
@@ -46,7 +46,7 @@ func (n *Node) seedKey(w http.ResponseWriter, r *http.Request) {
 func (n *Node) callAsRoot(w http.ResponseWriter, r *http.Request) {
 	var req control.Call
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("decode call request: %w", err))
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode the KMS call in an admin API request: %w", err))
 		return
 	}
 	out, err := n.dispatch(r, req)

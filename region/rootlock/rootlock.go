@@ -95,7 +95,7 @@ func New(ctx context.Context, spec string, s Secrets) (*keyring.Lock, error) {
 	again, err := openKey(ctx, string(note), s)
 	defer clear(again)
 	if err == nil && !bytes.Equal(again, key) {
-		err = errors.New("the recovered key differs from the original")
+		err = errors.New("the recovered key differs from the original in a test encryption and decryption")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot use %s, because root keys could not be decrypted again: %w", kind, err)

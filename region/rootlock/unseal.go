@@ -45,7 +45,7 @@ func (d Unsealer) Await(ctx context.Context, note string, reason error) (*keyrin
 		err = syscall.Mkfifo(d.Pipe, 0o600)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("create the unseal pipe: %w", err)
+		return nil, fmt.Errorf("create the named pipe that receives the unseal passphrase: %w", err)
 	}
 	defer func() { _ = d.close() }()
 	pipe, err := os.OpenFile(d.Pipe, os.O_RDWR|syscall.O_NONBLOCK, 0) // O_RDWR avoids EOF when a writer closes the pipe
@@ -125,7 +125,7 @@ func (d Unsealer) Give(ctx context.Context, s Secrets) error {
 	}
 	pipe, err := os.OpenFile(d.Pipe, os.O_WRONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
-		return fmt.Errorf("the node is not listening on its unseal pipe: %w", err)
+		return fmt.Errorf("the node is not listening on its unseal pipe, so it cannot receive the passphrase: %w", err)
 	}
 	_, err = pipe.Write(line)
 	if err := errors.Join(err, pipe.Close()); err != nil {

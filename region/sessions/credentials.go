@@ -98,7 +98,7 @@ type Issued struct {
 }
 
 // ErrTooLarge is returned by Issue if the session's policies and tags do not fit in a token.
-var ErrTooLarge = errors.New("the session does not fit into a token")
+var ErrTooLarge = errors.New("the session does not fit into a token: its data exceeds the maximum session token size")
 
 // Issue generates an access key for s, sets its validity period and encrypts it into a token.
 func (k *Store) Issue(s identity.Session, now time.Time, valid time.Duration) (Issued, error) {

@@ -47,12 +47,12 @@ func (s Shape) numValues() int {
 func (d Dist) Validate() error {
 	if d.Shape == "" {
 		if len(d.Values)+len(d.Points) > 0 {
-			return errors.New("distribution has values but no shape")
+			return errors.New("delay distribution has values but no shape")
 		}
 		return nil
 	}
 	if n := d.Shape.numValues(); n >= 0 && len(d.Values) != n {
-		return fmt.Errorf("%s has %d delays, want %d", d.Shape, len(d.Values), n)
+		return fmt.Errorf("distribution %s has %d delays, want %d", d.Shape, len(d.Values), n)
 	}
 	for _, v := range append([]time.Duration{d.Most}, d.Values...) {
 		if v < 0 || v > MaxDelay {

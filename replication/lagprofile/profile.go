@@ -213,7 +213,7 @@ func (p *Profile) Validate() error {
 	for i := range p.Links {
 		r := &p.Links[i]
 		if r.From == "" || r.To == "" {
-			errs = append(errs, errors.New("a link needs both from and to"))
+			errs = append(errs, errors.New("a link needs both from and to in a lag profile"))
 		}
 		errs = append(errs, checkClasses(r.Classes))
 	}

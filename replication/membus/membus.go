@@ -248,7 +248,7 @@ func (b *Bus) Serve(h replication.Handler) (stop func(), err error) {
 	defer n.mu.Unlock()
 	if n.serving[b.region] != nil {
 		cancel()
-		return nil, fmt.Errorf("%s already has a handler", b.region)
+		return nil, fmt.Errorf("%s already has a handler for replication messages", b.region)
 	}
 	n.serving[b.region] = s
 	return sync.OnceFunc(func() {

@@ -147,12 +147,12 @@ func (h *History) add(text []byte) error {
 	}
 	switch {
 	case l.Mark != nil && l.Entry != nil:
-		return errors.New("the line mixes call and mark fields")
+		return errors.New("the line mixes call and mark fields: a history line is either an API call or a marker, not both")
 	case l.Mark != nil:
 		h.Marks = append(h.Marks, *l.Mark)
 		return nil
 	case l.Entry == nil:
-		return errors.New("the line is neither a call nor a mark")
+		return errors.New("the line is neither a call nor a mark: a history line must be an API call or a marker")
 	}
 	if err := l.Entry.validate(); err != nil {
 		return err

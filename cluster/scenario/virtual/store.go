@@ -29,7 +29,7 @@ type store struct {
 }
 
 // errPastCutoff stops a historical replay at the first record after the requested point.
-var errPastCutoff = errors.New("log record is after the requested point")
+var errPastCutoff = errors.New("replay stopped: the next log record is later than the requested time or sequence number")
 
 var (
 	_ region.Store          = (*store)(nil)

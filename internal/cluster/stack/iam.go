@@ -111,7 +111,7 @@ func (c iamClient) list(ctx context.Context, action string, form url.Values) (al
 			return all, nil
 		}
 		if page.Marker == form.Get("Marker") {
-			return all, fmt.Errorf("iam:%s at %s: a truncated response has no new marker", action, c.endpoint)
+			return all, fmt.Errorf("iam:%s at %s: a truncated response has no new marker for the next page", action, c.endpoint)
 		}
 		form.Set("Marker", page.Marker)
 	}

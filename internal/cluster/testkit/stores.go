@@ -36,7 +36,7 @@ func AwaitConnected(u User, store string) {
 	Eventually(u.T, "the store is connected", func() error {
 		out, err := u.DescribeCustomKeyStores(u.T.Context(), &kms.DescribeCustomKeyStoresInput{CustomKeyStoreId: &store})
 		if err == nil && out.CustomKeyStores[0].ConnectionState != types.ConnectionStateTypeConnected {
-			err = fmt.Errorf("connection state is %s %s", out.CustomKeyStores[0].ConnectionState, out.CustomKeyStores[0].ConnectionErrorCode)
+			err = fmt.Errorf("custom key store connection state is %s %s", out.CustomKeyStores[0].ConnectionState, out.CustomKeyStores[0].ConnectionErrorCode)
 		}
 		return err
 	})

@@ -25,7 +25,7 @@ type conditionContext struct {
 
 var _ policy.Context = (*conditionContext)(nil)
 
-// Lookup implements policy.Context.
+// Lookup returns the values of a policy condition key. It implements policy.Context.
 func (c *conditionContext) Lookup(key string) []string {
 	if values, ok := c.f.Asker.override(key); ok {
 		return values

@@ -15,12 +15,12 @@ type keyGrants struct {
 	child *Grant // grant that a CreateGrant request would create, or nil
 }
 
-// To implements policy.Grants.
+// To yields the grants issued to a grantee. It implements policy.Grants.
 func (g *keyGrants) To(grantee string) iter.Seq2[string, policy.Grant] {
 	return g.visible(g.t.view.GrantsTo(g.t.ref, grantee))
 }
 
-// Fitting implements policy.Grants.
+// Fitting yields the grants that may match a request. It implements policy.Grants.
 func (g *keyGrants) Fitting(grantee, op string, context map[string]string) iter.Seq2[string, policy.Grant] {
 	return g.visible(g.t.view.candidateGrants(g.t.ref, grantee, GrantQuery{Operation: op, Context: context, Source: g.source(), Child: g.child}))
 }
@@ -57,7 +57,7 @@ type boundGrant struct {
 	request *keyGrants
 }
 
-// Allows implements policy.Grant.
+// Allows reports whether the grant permits a request. It implements policy.Grant.
 func (g boundGrant) Allows(op string, context map[string]string) bool {
 	return g.Grant.Allows(op, context) && g.request.a.Who.MatchesID(g.GranteeID) && g.sourceMatches() && (g.request.child == nil || g.CanDelegate(g.request.child))
 }
@@ -72,7 +72,7 @@ func (g boundGrant) sourceMatches() bool {
 	return !service || source == g.SourceARN
 }
 
-// WhyNot implements policy.Grant.
+// WhyNot explains why the grant does not permit a request. It implements policy.Grant.
 func (g boundGrant) WhyNot(op string, context map[string]string) string {
 	switch why := g.Grant.WhyNot(op, context); {
 	case why != "":
@@ -90,10 +90,10 @@ func (g boundGrant) WhyNot(op string, context map[string]string) string {
 // invisibleGrant is a grant that has not taken effect yet. It allows nothing.
 type invisibleGrant struct{ *Grant }
 
-// Allows implements policy.Grant.
+// Allows reports whether the grant permits a request. It implements policy.Grant.
 func (invisibleGrant) Allows(string, map[string]string) bool { return false }
 
-// WhyNot implements policy.Grant.
+// WhyNot explains why the grant does not permit a request. It implements policy.Grant.
 func (u invisibleGrant) WhyNot(op string, context map[string]string) string {
 	if why := u.Grant.WhyNot(op, context); why != "" {
 		return why

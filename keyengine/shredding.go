@@ -47,7 +47,7 @@ func (v *View) Erased() iter.Seq[Erased] {
 	}
 }
 
-// Operation implements Command.
+// Operation returns the command's name. It implements Command.
 func (ConfirmDestroyed) Operation() string { return "ConfirmDestroyed" }
 
 func (c ConfirmDestroyed) decide(d *draft) (any, error) {

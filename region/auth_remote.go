@@ -90,7 +90,7 @@ type remoteConditions struct {
 
 var _ policy.Context = remoteConditions{}
 
-// Lookup implements policy.Context.
+// Lookup returns the values of a policy condition key. It implements policy.Context.
 func (a remoteConditions) Lookup(key string) []string {
 	switch key {
 	case "aws:sourceip":

@@ -124,7 +124,7 @@ type requestConditions struct {
 
 var _ policy.Context = (*requestConditions)(nil)
 
-// Lookup implements policy.Context.
+// Lookup returns the values of a policy condition key. It implements policy.Context.
 func (a *requestConditions) Lookup(key string) []string {
 	switch key {
 	case "aws:sourceip":

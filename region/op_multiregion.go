@@ -125,10 +125,11 @@ type relayAdapter struct{ *Region }
 
 var _ replication.Region = relayAdapter{}
 
-// View implements replication.Region.
+// View calls read with a view of the applied state. It implements replication.Region.
 func (a relayAdapter) View(read func(*keyengine.View)) { read(a.view()) }
 
-// Propose implements replication.Region.
+// Propose runs a command on the leader and waits until it is applied. It implements
+// replication.Region.
 func (a relayAdapter) Propose(ctx context.Context, c keyengine.Command, secrets []eventlog.Secret) error {
 	p, err := a.activeProposer()
 	if err != nil {
@@ -137,7 +138,8 @@ func (a relayAdapter) Propose(ctx context.Context, c keyengine.Command, secrets 
 	return a.proposeInternal(ctx, p, c, secrets)
 }
 
-// Precheck implements replication.Region.
+// Precheck checks whether this Region would now create the requested replica or accept the primary
+// role. It implements replication.Region.
 func (a relayAdapter) Precheck(ctx context.Context, pre replication.ConsentRequest) (fault *kmsapi.Error) {
 	ref := keyengine.Ref{Account: pre.Account, KeyID: pre.KeyID}
 	facts := a.systemFacts()
@@ -178,10 +180,11 @@ func evaluatePrecheck(v *keyengine.View, f keyengine.Facts, ref keyengine.Ref, p
 	return nil
 }
 
-// Life implements replication.Region.
+// Life returns the Region's recovery epoch. It implements replication.Region.
 func (a relayAdapter) Life() uint64 { return a.life() }
 
-// Outlived implements replication.Region.
+// Outlived starts recovery from log loss, because a peer has seen this Region in a later recovery
+// epoch. It implements replication.Region.
 func (a relayAdapter) Outlived(ctx context.Context, remembered uint64) error {
 	return a.beginLifeAfter(ctx, remembered)
 }

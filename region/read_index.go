@@ -132,7 +132,7 @@ func (st *state) Position(ctx context.Context) (forward.Position, error) {
 	return forward.Position{Term: l.Term, Seq: seq}, nil
 }
 
-// WallClock implements forward.Peer.
+// WallClock returns the node's clock in Unix milliseconds. It implements forward.Peer.
 func (st *state) WallClock() int64 { return st.RegionTime().UnixMilli() }
 
 // readIndexBatcher lets concurrent callers share ReadIndex requests, with at most one in flight.

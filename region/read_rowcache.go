@@ -27,7 +27,7 @@ type rowCache struct {
 
 var _ keyengine.RowCache = (*rowCache)(nil)
 
-// Row implements keyengine.RowCache.
+// Row returns a decoded row, calling decode on a cache miss. It implements keyengine.RowCache.
 func (c *rowCache) Row(key []byte, decode func(key, row []byte) any) keyengine.Decoded {
 	c.mu.RLock()
 	d, ok := c.decoded[string(key)]
@@ -62,7 +62,8 @@ func (c *rowCache) put(key []byte, d keyengine.Decoded, asOf uint64) {
 // sizeOf estimates the bytes used by a cached row and its decoded value.
 func sizeOf(key []byte, d keyengine.Decoded) int { return len(key) + 4*len(d.Row) + 512 }
 
-// Fitting implements keyengine.RowCache.
+// Fitting yields the IDs of the grantee's grants on key that may match the query. It implements
+// keyengine.RowCache.
 func (c *rowCache) Fitting(key keyengine.Ref, grantee string, query keyengine.GrantQuery) iter.Seq[string] {
 	return c.grants.candidates(keyengine.GrantsOf(key, grantee), query, func(prefix string, index *keyengine.GrantIndex, changed []string) {
 		c.loadGrants(key, prefix, index, changed)

@@ -16,7 +16,7 @@ type state struct {
 
 var _ relay.State = (*state)(nil)
 
-// Family implements relay.State.
+// Family returns this Region's state of a multi-Region key. It implements relay.State.
 func (s *state) Family(ref keyengine.Ref) *family.MemberState {
 	if l, ok := s.View.Family(ref); ok {
 		return l
@@ -24,7 +24,7 @@ func (s *state) Family(ref keyengine.Ref) *family.MemberState {
 	return new(family.MemberState)
 }
 
-// Life implements relay.State.
+// Life returns the recovery epoch recorded for a Region. It implements relay.State.
 func (s *state) Life(of string) uint64 {
 	if of == s.config.Place.Region {
 		return s.life
@@ -32,21 +32,24 @@ func (s *state) Life(of string) uint64 {
 	return s.Peer(of)
 }
 
-// Levels implements relay.State.
+// Levels returns the feature levels (format versions) of this Region and a peer. It implements
+// relay.State.
 func (s *state) Levels(of string) (own, other uint32) { return s.Level(), s.PeerLevel(of) }
 
 // Refusal implements relay.State. It never declines a key record, because the authorization check
 // may block. session.submit makes that check instead, when it proposes the record to the log.
 func (s *state) Refusal(*family.Record) (reason string, later bool) { return "", false }
 
-// Now implements relay.State.
+// Now returns the time on the Region's adjustable clock, in Unix milliseconds. It implements
+// relay.State.
 func (s *state) Now() int64 { return s.now }
 
-// Dues implements relay.State.
+// Dues returns when the simulated replication delays allow a key's updates to be sent. It
+// implements relay.State.
 func (s *state) Dues(ref keyengine.Ref, to string, c Confirmed) Dues {
 	profile := s.config.Settings.Current().Lag
 	return s.schedule.Dues(&profile, s.config.Place.Region, ref, s.Family(ref), to, c, s.now)
 }
 
-// Paused implements relay.State.
+// Paused reports whether replication with a peer Region is paused. It implements relay.State.
 func (s *state) Paused(to string) bool { return s.paused(to) }

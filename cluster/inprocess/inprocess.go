@@ -313,7 +313,7 @@ func (c *Cluster) StartNode(_ context.Context, name string) error {
 	})
 }
 
-// EndNode implements [process.Keeper].
+// EndNode stops or kills a node. It implements [process.Keeper].
 func (c *Cluster) EndNode(_ context.Context, name string, kill bool) error {
 	if kill && c.options.Kill != nil && c.running(name) != nil {
 		if err := c.options.Kill(name); err != nil {

@@ -23,7 +23,7 @@ type pacedBackend struct {
 	ticks      int // ticks spent in the current step
 }
 
-// Pass implements world.World.
+// Pass lets the backend run for one polling interval. It implements world.World.
 func (w *pacedBackend) Pass(ctx context.Context) error {
 	lessons := w.playground.page.Lessons
 	l := lessons.State()

@@ -55,10 +55,11 @@ func (w *simulation) changed(r, k int) {
 	}
 }
 
-// Family implements relay.State.
+// Family returns this Region's state of a multi-Region key. It implements relay.State.
 func (l *leader) Family(ref keyengine.Ref) *family.MemberState { return &l.keys[keyOf(ref)].local }
 
-// Obligations implements relay.State.
+// Obligations yields the keys with updates waiting to be replicated to a peer Region. It implements
+// relay.State.
 func (l *leader) Obligations(to string) iter.Seq[keyengine.Ref] {
 	return func(yield func(keyengine.Ref) bool) {
 		for k := range l.keys {
@@ -74,7 +75,7 @@ func (l *leader) Obligations(to string) iter.Seq[keyengine.Ref] {
 	}
 }
 
-// Life implements relay.State.
+// Life returns the recovery epoch recorded for a Region. It implements relay.State.
 func (l *leader) Life(of string) uint64 {
 	if q := indexOf(of); q != l.r {
 		return l.seen[q]
@@ -82,7 +83,7 @@ func (l *leader) Life(of string) uint64 {
 	return l.life
 }
 
-// Lives implements relay.State.
+// Lives returns the recovery epoch recorded for each peer Region. It implements relay.State.
 func (l *leader) Lives() (lives []family.Life) {
 	for q, life := range l.seen {
 		if q != l.r {
@@ -92,7 +93,8 @@ func (l *leader) Lives() (lives []family.Life) {
 	return lives
 }
 
-// Levels implements relay.State.
+// Levels returns the feature levels (format versions) of this Region and a peer. It implements
+// relay.State.
 func (l *leader) Levels(string) (own, other uint32) { return 1, 1 }
 
 // Refusal implements relay.State. It occasionally rejects a new replica as over quota, or defers
@@ -113,10 +115,11 @@ func (l *leader) Refusal(r *family.Record) (reason string, later bool) {
 	return "", false
 }
 
-// Now implements relay.State.
+// Now returns the time on the Region's adjustable clock, in Unix milliseconds. It implements
+// relay.State.
 func (l *leader) Now() int64 { return l.w.now }
 
-// Paused implements relay.State.
+// Paused reports whether replication with a peer Region is paused. It implements relay.State.
 func (l *leader) Paused(to string) bool { return l.w.paused[l.r][indexOf(to)] }
 
 // Dues implements relay.State. It simulates replication lag by allowing sends only at fixed

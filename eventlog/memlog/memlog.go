@@ -212,13 +212,13 @@ func (g *Group) append(n *Log, entry []byte) (eventlog.Position, error) {
 	return g.applyOutcome(g.outcome(), entry)
 }
 
-// Leadership implements eventlog.Log.
+// Leadership returns this node's current view of who leads. It implements eventlog.Log.
 func (n *Log) Leadership() eventlog.Leadership { return n.leader.Current() }
 
-// Watch implements eventlog.Log.
+// Watch returns a channel that reports leadership changes. It implements eventlog.Log.
 func (n *Log) Watch() <-chan eventlog.Leadership { return n.leader.Watch() }
 
-// VerifyLeader implements eventlog.Log.
+// VerifyLeader confirms that this node is still the leader. It implements eventlog.Log.
 func (n *Log) VerifyLeader(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("verify leader: %w", err)

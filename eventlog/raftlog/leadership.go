@@ -9,10 +9,10 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 )
 
-// Leadership implements eventlog.Log.
+// Leadership returns this node's current view of who leads. It implements eventlog.Log.
 func (l *Log) Leadership() eventlog.Leadership { return l.leader.Current() }
 
-// Watch implements eventlog.Log.
+// Watch returns a channel that reports leadership changes. It implements eventlog.Log.
 func (l *Log) Watch() <-chan eventlog.Leadership { return l.leader.Watch() }
 
 // watchLeadership republishes the leader after each Raft state change, until the log is closed.

@@ -188,7 +188,7 @@ func appendError(err error) error {
 	}
 }
 
-// VerifyLeader implements eventlog.Log.
+// VerifyLeader confirms that this node is still the leader. It implements eventlog.Log.
 func (l *Log) VerifyLeader(ctx context.Context) error {
 	select {
 	case l.verifySem <- struct{}{}:
@@ -209,7 +209,7 @@ func (l *Log) VerifyLeader(ctx context.Context) error {
 	return nil
 }
 
-// Transfer implements eventlog.Log.
+// Transfer hands leadership to another node. It implements eventlog.Log.
 func (l *Log) Transfer(ctx context.Context) error {
 	if l.raft.State() != raft.Leader {
 		return fmt.Errorf("transfer leadership: %w", eventlog.ErrNotLeader)

@@ -42,7 +42,7 @@ type Context interface {
 // Values is a Context backed by a map with lowercase keys.
 type Values map[string][]string
 
-// Lookup implements Context.
+// Lookup returns the values of a policy condition key. It implements Context.
 func (v Values) Lookup(key string) []string { return v[key] }
 
 // Set stores the values of a condition key, which is case-insensitive.

@@ -68,7 +68,7 @@ func (c *Client) requireZones(zones int) (*Cluster, error) {
 	return cluster, nil
 }
 
-// Check implements keymanager.Manager.
+// Check tests the health of the custom key store. It implements keymanager.Manager.
 func (c *Client) Check(_ context.Context, use keymanager.Use) error {
 	switch use.Operation {
 	case keymanager.CreateStore, keymanager.UpdateStore:
@@ -149,7 +149,7 @@ func (c *Client) Close() error {
 	return c.logOut()
 }
 
-// Key implements keymanager.Manager.
+// Key checks that the key exists in the custom key store. It implements keymanager.Manager.
 func (c *Client) Key(_ context.Context, use keymanager.Use) error {
 	t, err := c.session()
 	if err != nil {
@@ -208,7 +208,7 @@ func (c *Client) Decrypt(_ context.Context, use keymanager.Use, sealed, aad []by
 	return t.open(use.Key, sealed[:ivBytes], slices.Clone(sealed[ivBytes:]), aad)
 }
 
-// Random implements keymanager.Manager.
+// Random returns n random bytes from the HSMs. It implements keymanager.Manager.
 func (c *Client) Random(_ context.Context, n int) ([]byte, error) {
 	t, err := c.session()
 	if err != nil {

@@ -222,7 +222,7 @@ func (s *Store) StateHash() eventlog.StateHash {
 	return eventlog.StateHash{Seq: m.Seq, Digest: m.Digest}
 }
 
-// Applied implements eventlog.StateMachine.
+// Applied returns the position of the last applied log entry. It implements eventlog.StateMachine.
 func (s *Store) Applied() eventlog.Position { return s.meta.Load().Position() }
 
 // fail reports err to Config.Fatal. It never returns: if Fatal returns, fail panics.

@@ -86,7 +86,7 @@ type auditTracker struct {
 	newest *atomic.Uint64
 }
 
-// Evolve implements keystore.Domain.
+// Evolve applies the events of a log record to the state. It implements keystore.Domain.
 func (t auditTracker) Evolve(w rows.Writer, seq uint64, record *eventlog.Record) error {
 	if slices.ContainsFunc(record.Events, audited) {
 		t.newest.Store(seq)

@@ -33,7 +33,7 @@ func newGenerator(set primitive.Set, random io.Reader) *generator {
 	}
 }
 
-// Generate implements region.Generator.
+// Generate creates key material for a key spec. It implements region.Generator.
 func (g *generator) Generate(ctx context.Context, account, spec string) (primitive.Material, error) {
 	if !g.pool.Has(spec) {
 		return g.set.Generate(spec, g.random)

@@ -200,12 +200,12 @@ func (c *LargeRegion) apply(data ...[]byte) (seq uint64) {
 	return seq
 }
 
-// Leadership implements eventlog.Log.
+// Leadership returns this node's current view of who leads. It implements eventlog.Log.
 func (l directLog) Leadership() eventlog.Leadership {
 	return eventlog.Leadership{Leader: true, Term: l.owner.term, ID: "n1", Addr: "n1"}
 }
 
-// VerifyLeader implements eventlog.Log.
+// VerifyLeader confirms that this node is still the leader. It implements eventlog.Log.
 func (directLog) VerifyLeader(context.Context) error { return nil }
 
 // Term implements eventlog.Log.

@@ -90,7 +90,7 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// Check implements keymanager.Manager.
+// Check tests the health of the custom key store. It implements keymanager.Manager.
 func (c *Client) Check(ctx context.Context, use keymanager.Use) error {
 	var r HealthResponse
 	if err := c.call(ctx, "/health", AboutRequest{Metadata{Operation: use.Operation, Request: use.RequestID}}, &r); err != nil {
@@ -117,7 +117,7 @@ func (c *Client) Check(ctx context.Context, use keymanager.Use) error {
 	return nil
 }
 
-// Key implements keymanager.Manager.
+// Key checks that the key exists in the custom key store. It implements keymanager.Manager.
 func (c *Client) Key(ctx context.Context, use keymanager.Use) error {
 	var r KeyResponse
 	if err := c.call(ctx, "/keys/"+use.Key+"/metadata", AboutRequest{metadataOf(use)}, &r); err != nil {

@@ -151,7 +151,7 @@ func (n *Network) canDeliver(src, dst string, epoch int) bool {
 	return n.epoch == epoch && !n.cut[[2]string{src, dst}]
 }
 
-// Request implements replication.Bus.
+// Request sends a message to Region dst and waits for the response. It implements replication.Bus.
 func (b *Bus) Request(ctx context.Context, dst string, kind replication.Kind, envelope []byte) ([]byte, error) {
 	if len(envelope) > replication.MaxEnvelope {
 		return nil, fmt.Errorf("envelope of %d bytes exceeds the size limit", len(envelope))
@@ -239,7 +239,8 @@ func (s *serving) handle(parent, src string, kind replication.Kind, envelope []b
 	return s.handler(trace.WithIncoming(s.ctx, parent), src, kind, envelope)
 }
 
-// Serve implements replication.Bus.
+// Serve passes incoming replication messages to h until stop is called. It implements
+// replication.Bus.
 func (b *Bus) Serve(h replication.Handler) (stop func(), err error) {
 	ctx, cancel := context.WithCancel(b.network.ctx)
 	s := &serving{handler: h, ctx: ctx}

@@ -109,7 +109,7 @@ func (b *Bus) Close() {
 	}
 }
 
-// Request implements replication.Bus.
+// Request sends a message to Region dst and waits for the response. It implements replication.Bus.
 func (b *Bus) Request(ctx context.Context, dst string, kind replication.Kind, envelope []byte) ([]byte, error) {
 	r, ok := b.routeTo(dst)
 	if !ok {
@@ -124,7 +124,8 @@ func (b *Bus) Request(ctx context.Context, dst string, kind replication.Kind, en
 	return r.request(ctx, subject(dst, kind, b.config.Region), envelope)
 }
 
-// Serve implements replication.Bus.
+// Serve passes incoming replication messages to h until stop is called. It implements
+// replication.Bus.
 func (b *Bus) Serve(h replication.Handler) (stop func(), err error) {
 	conn, err := b.config.Server.conn()
 	if err != nil {

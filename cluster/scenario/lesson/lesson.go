@@ -237,7 +237,8 @@ func (a *audience) Ended(step scenario.Step) {
 	})
 }
 
-// Helped implements scenario.Audience.
+// Helped reports whether the runner should perform the current task for the viewer. It implements
+// scenario.Audience.
 func (a *audience) Helped() (helped bool) {
 	a.update(func(l *Lesson) {
 		helped = a.requested > l.At

@@ -60,10 +60,10 @@ func Running(c *cluster.Cluster, fencing bool) *World {
 	}
 }
 
-// Name implements world.World.
+// Name returns the backend's name for the --world flag. It implements world.World.
 func (w *World) Name() string { return w.name }
 
-// Regions implements world.World.
+// Regions returns the Region names in configuration order. It implements world.World.
 func (w *World) Regions() []string { return w.file.Names() }
 
 // Address returns the base URL of the cluster's front door.
@@ -74,7 +74,7 @@ func (w *World) Events(ctx context.Context, visit func(*timeline.Entry) error) e
 	return w.c.Client().Events(ctx, nil, control.EventQuery{}, visit)
 }
 
-// Nodes implements world.World.
+// Nodes returns the names of a Region's nodes. It implements world.World.
 func (w *World) Nodes(region string) (names []string) {
 	r, ok := w.file.Region(region)
 	if !ok {
@@ -86,7 +86,8 @@ func (w *World) Nodes(region string) (names []string) {
 	return names
 }
 
-// Can implements world.World.
+// Can reports whether the backend supports a feature, with an error if it does not. It implements
+// world.World.
 func (w *World) Can(f world.Feature) error {
 	if f == world.Fencing && !w.fencing {
 		return fmt.Errorf("%w %s: fencing permanently affects every key in the cluster; pass --fencing to allow it", world.ErrUnsupported, f)
@@ -97,13 +98,14 @@ func (w *World) Can(f world.Feature) error {
 	return nil
 }
 
-// Fault implements world.World.
+// Fault injects a network fault. It implements world.World.
 func (w *World) Fault(ctx context.Context, f world.Fault) error {
 	w.faultyLinks = append(w.faultyLinks, [2]string{f.From, f.To})
 	return w.c.AddFault(ctx, fault.Rule{Kind: fault.Kind(f.Kind), A: f.From, B: f.To, OneWay: f.OneWay, Latency: f.Latency, P: f.P})
 }
 
-// Heal implements world.World.
+// Heal removes the network faults between a and b, or all of them if both are empty. It implements
+// world.World.
 func (w *World) Heal(ctx context.Context, a, b string) error {
 	w.faultyLinks = slices.DeleteFunc(w.faultyLinks, func(ends [2]string) bool {
 		return a == "" || ends == [2]string{a, b} || ends == [2]string{b, a}
@@ -132,7 +134,7 @@ func (w *World) WipeBroker(ctx context.Context) error {
 	return err
 }
 
-// Act implements world.World.
+// Act kills, starts, pauses or resumes the target nodes. It implements world.World.
 func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error {
 	var nodes []string
 	for _, target := range targets {
@@ -157,7 +159,7 @@ func (w *World) Act(ctx context.Context, act world.Act, targets ...string) error
 	return fmt.Errorf("unsupported node operation %s", act)
 }
 
-// Advance implements world.World.
+// Advance moves every Region's clock forward by d. It implements world.World.
 func (w *World) Advance(ctx context.Context, d time.Duration) error {
 	err := w.c.AdvanceClock(ctx, d, func(view.DueEvent) error { return nil })
 	if errors.Is(err, cluster.ErrAway) { // scenarios may advance the clock while a Region is down
@@ -166,12 +168,14 @@ func (w *World) Advance(ctx context.Context, d time.Duration) error {
 	return err
 }
 
-// Proxy implements world.World.
+// Proxy changes the settings of the external key store (XKS) proxy for host. It implements
+// world.World.
 func (w *World) Proxy(_ context.Context, host string, change func(*xksproxy.Settings) error) error {
 	return w.proxies.Change(host, change)
 }
 
-// Owed implements world.World.
+// Owed counts the keys that a Region has yet to replicate, plus its links that are down. It
+// implements world.World.
 func (w *World) Owed(ctx context.Context, region string) (pending int, err error) {
 	lags, unreachable := w.c.Client().Lag(ctx)
 	if slices.Contains(unreachable, region) {
@@ -189,13 +193,13 @@ func (w *World) Owed(ctx context.Context, region string) (pending int, err error
 	return pending, nil
 }
 
-// Pass implements world.World.
+// Pass lets the backend run for one polling interval. It implements world.World.
 func (w *World) Pass(ctx context.Context) error { return client.Wait(ctx, pollInterval) }
 
-// Now implements world.World.
+// Now returns the time elapsed since the backend started. It implements world.World.
 func (w *World) Now() time.Duration { return time.Since(w.start) }
 
-// Meanwhile implements world.World.
+// Meanwhile calls f repeatedly in the background until stop is called. It implements world.World.
 func (w *World) Meanwhile(ctx context.Context, f func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup

@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// SetLag implements world.World.
+// SetLag activates a profile of replication delays. It implements world.World.
 func (w *World) SetLag(ctx context.Context, p lagprofile.Profile) error {
 	if err := w.saveSettings(); err != nil {
 		return err
@@ -20,7 +20,7 @@ func (w *World) SetLag(ctx context.Context, p lagprofile.Profile) error {
 	return w.c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag = p })
 }
 
-// PauseSync implements world.World.
+// PauseSync pauses or resumes replication to and from a Region. It implements world.World.
 func (w *World) PauseSync(ctx context.Context, region string, paused bool) error {
 	if err := w.saveSettings(); err != nil {
 		return err
@@ -41,13 +41,14 @@ func (w *World) saveSettings() error {
 	return err
 }
 
-// FenceLost implements world.World.
+// FenceLost makes the other Regions treat a Region as permanently lost. It implements world.World.
 func (w *World) FenceLost(ctx context.Context, region string, force bool) error {
 	_, err := w.c.FenceLost(ctx, region, force)
 	return asRejection(err)
 }
 
-// ForcePromote implements world.World.
+// ForcePromote makes a replica key the primary without the old primary's agreement. It implements
+// world.World.
 func (w *World) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
 	_, err := w.c.ForcePromote(ctx, client.KeyName{ID: key, Account: account}, region, force)
 	return asRejection(err)

@@ -33,7 +33,8 @@ func (w *World) FenceLost(ctx context.Context, region string, force bool) error 
 	return nil
 }
 
-// ForcePromote implements world.World.
+// ForcePromote makes a replica key the primary without the old primary's agreement. It implements
+// world.World.
 func (w *World) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
 	s := w.region(region)
 	if s == nil || s.leader() == nil {
@@ -70,7 +71,8 @@ func asRejection(err error) error {
 	return err
 }
 
-// Proxy implements world.World.
+// Proxy changes the settings of the external key store (XKS) proxy for host. It implements
+// world.World.
 func (w *World) Proxy(_ context.Context, host string, change func(*xksproxy.Settings) error) error {
 	return w.proxies.Change(host, change)
 }

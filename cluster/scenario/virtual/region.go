@@ -187,7 +187,7 @@ func (s *simRegion) flushUsage(ctx context.Context) {
 	}
 }
 
-// Act implements world.World.
+// Act kills, starts, pauses or resumes the target nodes. It implements world.World.
 func (w *World) Act(_ context.Context, act world.Act, targets ...string) error {
 	var nodes []*node
 	for _, target := range targets {

@@ -34,17 +34,18 @@ type relayState struct {
 
 var _ relay.State = relayState{}
 
-// Family implements relay.State.
+// Family returns this Region's state of a multi-Region key. It implements relay.State.
 func (a relayState) Family(ref keyengine.Ref) *family.MemberState { return a.family(ref) }
 
-// Obligations implements relay.State.
+// Obligations yields the keys with updates waiting to be replicated to a peer Region. It implements
+// relay.State.
 func (a relayState) Obligations(to string) iter.Seq[keyengine.Ref] {
 	var refs []keyengine.Ref
 	a.repl.View(func(v *keyengine.View) { refs = slices.Collect(v.Obligations(to)) })
 	return slices.Values(refs)
 }
 
-// Life implements relay.State.
+// Life returns the recovery epoch recorded for a Region. It implements relay.State.
 func (a relayState) Life(of string) (life uint64) {
 	if of == a.simRegion.name {
 		return a.repl.Life()
@@ -53,19 +54,21 @@ func (a relayState) Life(of string) (life uint64) {
 	return life
 }
 
-// Lives implements relay.State.
+// Lives returns the recovery epoch recorded for each peer Region. It implements relay.State.
 func (a relayState) Lives() (lives []family.Life) {
 	a.repl.View(func(v *keyengine.View) { lives = v.Lives() })
 	return lives
 }
 
-// Levels implements relay.State.
+// Levels returns the feature levels (format versions) of this Region and a peer. It implements
+// relay.State.
 func (a relayState) Levels(of string) (own, other uint32) {
 	a.repl.View(func(v *keyengine.View) { own, other = v.Level(), v.PeerLevel(of) })
 	return own, other
 }
 
-// Refusal implements relay.State.
+// Refusal returns why this Region rejects the replica or primary role that r assigns to it, or ""
+// if it accepts. It implements relay.State.
 func (a relayState) Refusal(r *family.Record) (reason string, retryable bool) {
 	p, needsCheck := replication.ConsentNeeded(a.simRegion.name, a.family(keyengine.Ref{Account: r.Account, KeyID: r.KeyID}), r)
 	if !needsCheck {
@@ -78,10 +81,12 @@ func (a relayState) Refusal(r *family.Record) (reason string, retryable bool) {
 	return f.Error(), f.StatusCode() >= 500
 }
 
-// Now implements relay.State.
+// Now returns the time on the Region's adjustable clock, in Unix milliseconds. It implements
+// relay.State.
 func (a relayState) Now() int64 { return a.repl.Now() }
 
-// Dues implements relay.State.
+// Dues returns when the simulated replication delays allow a key's updates to be sent. It
+// implements relay.State.
 func (a relayState) Dues(ref keyengine.Ref, to string, c relay.Confirmed) relay.Dues {
 	profile := a.world.settings.Current().Lag
 	if profile.Instant() {
@@ -90,7 +95,7 @@ func (a relayState) Dues(ref keyengine.Ref, to string, c relay.Confirmed) relay.
 	return a.dates.Dues(&profile, a.simRegion.name, ref, a.family(ref), to, c, a.repl.Now())
 }
 
-// Paused implements relay.State.
+// Paused reports whether replication with a peer Region is paused. It implements relay.State.
 func (a relayState) Paused(to string) bool { return a.world.settings.Pauses(a.simRegion.name, to) }
 
 // precheckTimeout is the longest round-trip time at which ReplicateKey or UpdatePrimaryRegion still
@@ -109,16 +114,17 @@ func (relayNotifier) Start(uint64) error { return nil }
 // Stop implements region.Relay.
 func (relayNotifier) Stop() {}
 
-// Changed implements region.Relay.
+// Changed notes which keys were modified and may need replication. It implements region.Relay.
 func (r relayNotifier) Changed(at int64, refs ...keyengine.Ref) {
 	r.recordChanges(at, refs)
 	r.region.changed = append(r.region.changed, refs...)
 }
 
-// TimeMoved implements region.Relay.
+// TimeMoved notes that the Region's clock was advanced. It implements region.Relay.
 func (r relayNotifier) TimeMoved() { r.region.settingsChanged = true }
 
-// LevelRaised implements region.Relay.
+// LevelRaised notes that the Region's feature level (format version) was raised. It implements
+// region.Relay.
 func (r relayNotifier) LevelRaised() { r.region.settingsChanged = true }
 
 // Precheck implements region.Relay: it asks Region dst in advance whether it would accept a new
@@ -141,7 +147,7 @@ func (r relayNotifier) Precheck(ctx context.Context, dst string, pre replication
 	return nil
 }
 
-// Lag implements region.Relay.
+// Lag returns the replication lag to each peer Region. It implements region.Relay.
 func (r relayNotifier) Lag() []relay.Lag {
 	if r.region.relay == nil {
 		return nil
@@ -149,7 +155,8 @@ func (r relayNotifier) Lag() []relay.Lag {
 	return r.region.relay.Lag()
 }
 
-// Owed implements world.World.
+// Owed counts the keys that a Region has yet to replicate, plus its links that are down. It
+// implements world.World.
 func (w *World) Owed(_ context.Context, region string) (pending int, err error) {
 	s := w.region(region)
 	if s == nil || s.leader() == nil {

@@ -112,7 +112,7 @@ func (p peers) lookup(addr string) (*node, error) {
 	return nil, errUnreachable
 }
 
-// Forward implements region.Peers.
+// Forward sends a KMS request to the node at addr. It implements region.Peers.
 func (p peers) Forward(ctx context.Context, addr string, c forward.Call) (*forward.Response, error) {
 	n, err := p.lookup(addr)
 	if err != nil {
@@ -124,7 +124,7 @@ func (p peers) Forward(ctx context.Context, addr string, c forward.Call) (*forwa
 	return &forward.Response{Status: a.Status, Header: a.Header, Body: a.Body}, nil
 }
 
-// Position implements region.Peers.
+// Position asks the leader at addr for a Raft read index. It implements region.Peers.
 func (p peers) Position(ctx context.Context, addr string) (forward.Position, error) {
 	n, err := p.lookup(addr)
 	if err != nil {
@@ -133,7 +133,7 @@ func (p peers) Position(ctx context.Context, addr string) (forward.Position, err
 	return n.core.Position(ctx)
 }
 
-// Clock implements region.Peers.
+// Clock reads the clock of the node at addr. It implements region.Peers.
 func (p peers) Clock(_ context.Context, addr string) (int64, error) {
 	n, err := p.lookup(addr)
 	if err != nil {
@@ -142,7 +142,7 @@ func (p peers) Clock(_ context.Context, addr string) (int64, error) {
 	return n.core.WallClock(), nil
 }
 
-// ReportUses implements region.Peers.
+// ReportUses tells the leader at addr which keys were recently used. It implements region.Peers.
 func (p peers) ReportUses(ctx context.Context, addr string, uses []keyengine.Use) error {
 	n, err := p.lookup(addr)
 	if err != nil {

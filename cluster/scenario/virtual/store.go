@@ -104,7 +104,7 @@ func (w *trackingWriter) Delete(key []byte) {
 	w.Memory.Delete(key)
 }
 
-// Applied implements region.Store.
+// Applied returns the position of the last applied log entry. It implements region.Store.
 func (s *store) Applied() eventlog.Position { return s.applied }
 
 // WaitApplied implements region.Store. It fails instead of blocking, because no other goroutine
@@ -116,24 +116,26 @@ func (s *store) WaitApplied(_ context.Context, seq uint64) error {
 	return nil
 }
 
-// View implements region.Store.
+// View calls f with a consistent view of the state. It implements region.Store.
 func (s *store) View(f func(rows.Reader)) { f(&s.Memory) }
 
-// Seq implements region.Store.
+// Seq returns the sequence number of the last applied log record. It implements region.Store.
 func (s *store) Seq() uint64 { return s.applied.Seq }
 
 // StateHash implements region.Store. It returns the zero hash, because the simulation does not
 // compare node states.
 func (s *store) StateHash() eventlog.StateHash { return eventlog.StateHash{} }
 
-// Time implements region.Store.
+// Time returns the timestamp of the latest log record, in Unix milliseconds. It implements
+// region.Store.
 func (s *store) Time() int64 { return s.at }
 
 // Life implements region.Store. The life (recovery epoch) is always 1, because a simulated Region
 // never loses its log.
 func (s *store) Life() uint64 { return 1 }
 
-// Born implements region.Store.
+// Born returns the timestamp of the first log record, in Unix milliseconds. It implements
+// region.Store.
 func (s *store) Born() int64 { return s.createdAt }
 
 var errNoSnapshots = errors.New("the in-memory store does not support snapshots")

@@ -123,13 +123,13 @@ func (w *World) Events(_ context.Context, visit func(*timeline.Entry) error) err
 	return nil
 }
 
-// Name implements world.World.
+// Name returns the backend's name for the --world flag. It implements world.World.
 func (w *World) Name() string { return "sim" }
 
-// Regions implements world.World.
+// Regions returns the Region names in configuration order. It implements world.World.
 func (w *World) Regions() []string { return slices.Clone(w.options.Regions) }
 
-// Nodes implements world.World.
+// Nodes returns the names of a Region's nodes. It implements world.World.
 func (w *World) Nodes(region string) (names []string) {
 	if s := w.region(region); s != nil {
 		for _, n := range s.nodes {
@@ -139,14 +139,15 @@ func (w *World) Nodes(region string) (names []string) {
 	return names
 }
 
-// Can implements world.World.
+// Can reports whether the backend supports a feature, with an error if it does not. It implements
+// world.World.
 func (*World) Can(world.Feature) error { return nil }
 
 // Close implements world.World. It stops the external key store proxies, the simulation's only
 // background work.
 func (w *World) Close() error { return w.proxies.Close() }
 
-// Now implements world.World.
+// Now returns the time elapsed since the backend started. It implements world.World.
 func (w *World) Now() time.Duration { return w.time() - w.start }
 
 // time returns the virtual time since the simulation was created.
@@ -226,7 +227,7 @@ func (w *World) region(region string) *simRegion {
 	return nil
 }
 
-// Fault implements world.World.
+// Fault injects a network fault. It implements world.World.
 func (w *World) Fault(_ context.Context, f world.Fault) error {
 	for _, place := range []string{f.From, f.To} {
 		if len(w.nodesIn(place)) == 0 {
@@ -238,7 +239,8 @@ func (w *World) Fault(_ context.Context, f world.Fault) error {
 	return nil
 }
 
-// Heal implements world.World.
+// Heal removes the network faults between a and b, or all of them if both are empty. It implements
+// world.World.
 func (w *World) Heal(_ context.Context, a, b string) error {
 	w.faults = slices.DeleteFunc(w.faults, func(f world.Fault) bool {
 		return a == "" && b == "" || f.From == a && f.To == b || f.From == b && f.To == a
@@ -247,7 +249,7 @@ func (w *World) Heal(_ context.Context, a, b string) error {
 	return nil
 }
 
-// WipeBroker implements world.World.
+// WipeBroker drops all messages in flight between Regions. It implements world.World.
 func (w *World) WipeBroker(context.Context) error {
 	w.inFlight = nil
 	return nil

@@ -27,15 +27,15 @@ var (
 // Provider implements primitive.Provider and primitive.Encrypts.
 type Provider struct{}
 
-// Spec implements primitive.Provider.
+// Spec returns the name of the KMS key spec. It implements primitive.Provider.
 func (Provider) Spec() string { return keyspec.SymmetricDefault }
 
-// Generate implements primitive.Provider.
+// Generate creates new key material. It implements primitive.Provider.
 func (Provider) Generate(rand io.Reader) (primitive.Material, error) {
 	return primitive.ReadMaterial(rand, keyBytes)
 }
 
-// Import implements primitive.Provider.
+// Import parses imported key material. It implements primitive.Provider.
 func (Provider) Import(raw []byte) (primitive.Material, error) {
 	if len(raw) != keyBytes {
 		return primitive.Material{}, primitive.ErrMaterial
@@ -43,7 +43,7 @@ func (Provider) Import(raw []byte) (primitive.Material, error) {
 	return primitive.NewMaterial(raw), nil
 }
 
-// Encrypter implements primitive.Encrypts.
+// Encrypter returns a cipher for the key material. It implements primitive.Encrypts.
 func (Provider) Encrypter(m primitive.Material) (primitive.Encrypter, error) {
 	if m.Len() != keyBytes {
 		return nil, primitive.ErrMaterial

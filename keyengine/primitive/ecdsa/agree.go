@@ -11,7 +11,7 @@ import (
 // maxSPKI is the size limit of a peer's public key in bytes. A P-521 key needs 158.
 const maxSPKI = 512
 
-// Agreement implements primitive.Agrees.
+// Agreement returns a key agreement primitive for the key material. It implements primitive.Agrees.
 func (p Provider) Agreement(m primitive.Material) (primitive.Agreement, error) {
 	key, err := primitive.Prepare(m, func(raw []byte) (*ecdh.PrivateKey, error) {
 		key, err := p.parse(raw)
@@ -30,7 +30,7 @@ type agreement struct {
 	key primitive.Prepared[*ecdh.PrivateKey]
 }
 
-// Derive implements primitive.Agreement.
+// Derive computes the secret shared with the peer's public key. It implements primitive.Agreement.
 func (a agreement) Derive(peerSPKI []byte) ([]byte, error) {
 	return primitive.With(a.key, func(key *ecdh.PrivateKey) ([]byte, error) {
 		peer, err := parsePeer(peerSPKI)

@@ -33,10 +33,10 @@ func Providers() []primitive.Provider {
 	return []primitive.Provider{Provider{256}, Provider{384}, Provider{521}}
 }
 
-// Spec implements primitive.Provider.
+// Spec returns the name of the KMS key spec. It implements primitive.Provider.
 func (p Provider) Spec() string { return "ECC_NIST_P" + strconv.Itoa(p.Bits) }
 
-// Generate implements primitive.Provider.
+// Generate creates new key material. It implements primitive.Provider.
 func (p Provider) Generate(rand io.Reader) (m primitive.Material, err error) {
 	err = primitive.Scalar(rand, p.Bits, func(scalar []byte) error {
 		key, err := ecdsa.ParseRawPrivateKey(p.curve(), scalar)

@@ -28,10 +28,10 @@ type Provider struct{}
 // Providers returns the Ed25519 provider.
 func Providers() []primitive.Provider { return []primitive.Provider{Provider{}} }
 
-// Spec implements primitive.Provider.
+// Spec returns the name of the KMS key spec. It implements primitive.Provider.
 func (Provider) Spec() string { return "ECC_NIST_EDWARDS25519" }
 
-// Generate implements primitive.Provider.
+// Generate creates new key material. It implements primitive.Provider.
 func (Provider) Generate(rand io.Reader) (primitive.Material, error) {
 	seed := make([]byte, ed25519.SeedSize)
 	defer clear(seed)
@@ -57,7 +57,7 @@ func (Provider) PublicKey(m primitive.Material) ([]byte, error) {
 	})
 }
 
-// Signer implements primitive.Signs.
+// Signer returns a signer and verifier for the key material. It implements primitive.Signs.
 func (Provider) Signer(m primitive.Material) (primitive.Signer, error) {
 	key, err := primitive.Prepare(m, primitive.ParsePKCS8[ed25519.PrivateKey])
 	if err != nil {

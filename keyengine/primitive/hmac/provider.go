@@ -30,15 +30,15 @@ func Providers() []primitive.Provider {
 	return []primitive.Provider{Provider{224}, Provider{256}, Provider{384}, Provider{512}}
 }
 
-// Spec implements primitive.Provider.
+// Spec returns the name of the KMS key spec. It implements primitive.Provider.
 func (p Provider) Spec() string { return "HMAC_" + strconv.Itoa(p.Bits) }
 
-// Generate implements primitive.Provider.
+// Generate creates new key material. It implements primitive.Provider.
 func (p Provider) Generate(rand io.Reader) (primitive.Material, error) {
 	return primitive.ReadMaterial(rand, p.Bits/8)
 }
 
-// Import implements primitive.Provider.
+// Import parses imported key material. It implements primitive.Provider.
 func (p Provider) Import(raw []byte) (primitive.Material, error) {
 	if !p.validKeySize(len(raw)) {
 		return primitive.Material{}, primitive.ErrMaterial
@@ -46,7 +46,7 @@ func (p Provider) Import(raw []byte) (primitive.Material, error) {
 	return primitive.NewMaterial(raw), nil
 }
 
-// MAC implements primitive.MACs.
+// MAC returns a MAC generator and verifier for the key material. It implements primitive.MACs.
 func (p Provider) MAC(m primitive.Material) (primitive.MAC, error) {
 	if !p.validKeySize(m.Len()) {
 		return nil, primitive.ErrMaterial
@@ -76,7 +76,7 @@ type mac struct {
 	material  primitive.Material
 }
 
-// Generate implements primitive.MAC.
+// Generate computes the MAC of a message. It implements primitive.MAC.
 func (c mac) Generate(algorithm string, message []byte) (code []byte, err error) {
 	if algorithm != c.algorithm {
 		return nil, primitive.ErrAlgorithm

@@ -35,10 +35,10 @@ func Providers() []primitive.Provider {
 	return []primitive.Provider{Provider{44}, Provider{65}, Provider{87}}
 }
 
-// Spec implements primitive.Provider.
+// Spec returns the name of the KMS key spec. It implements primitive.Provider.
 func (p Provider) Spec() string { return "ML_DSA_" + strconv.Itoa(p.Set) }
 
-// Generate implements primitive.Provider.
+// Generate creates new key material. It implements primitive.Provider.
 func (p Provider) Generate(rand io.Reader) (primitive.Material, error) {
 	seed := make([]byte, mldsa.PrivateKeySize)
 	defer clear(seed)

@@ -11,7 +11,7 @@ import (
 
 const algorithm = "ML_DSA_SHAKE_256"
 
-// Signer implements primitive.Signs.
+// Signer returns a signer and verifier for the key material. It implements primitive.Signs.
 func (p Provider) Signer(m primitive.Material) (primitive.Signer, error) {
 	key, err := primitive.Prepare(m, p.parse)
 	if err != nil {

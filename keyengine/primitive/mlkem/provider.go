@@ -38,7 +38,7 @@ func Providers() []primitive.Provider {
 	return []primitive.Provider{Provider{512}, Provider{768}, Provider{1024}}
 }
 
-// Spec implements primitive.Provider.
+// Spec returns the name of the KMS key spec. It implements primitive.Provider.
 func (p Provider) Spec() string { return "ML_KEM_" + strconv.Itoa(p.Set) }
 
 func (p Provider) scheme() kem.Scheme {
@@ -73,7 +73,7 @@ func (p Provider) pkcs8Prefix() []byte {
 	return der[:len(der)-seedBytes]
 }
 
-// Generate implements primitive.Provider.
+// Generate creates new key material. It implements primitive.Provider.
 func (p Provider) Generate(rand io.Reader) (primitive.Material, error) {
 	seed := make([]byte, seedBytes)
 	defer clear(seed)
@@ -136,7 +136,8 @@ func (p Provider) PublicKey(m primitive.Material) ([]byte, error) {
 	})
 }
 
-// KEM implements primitive.Encapsulates.
+// KEM returns a key encapsulation mechanism for the key material. It implements
+// primitive.Encapsulates.
 func (p Provider) KEM(m primitive.Material) (primitive.KEM, error) {
 	key, err := primitive.Prepare(m, p.parse)
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// BareEncrypter implements primitive.EncryptsBare.
+// BareEncrypter returns an asymmetric cipher for the key material. It implements
+// primitive.EncryptsBare.
 func (p Provider) BareEncrypter(m primitive.Material) (primitive.BareEncrypter, error) {
 	key, err := primitive.Prepare(m, p.parse)
 	if err != nil {

@@ -36,7 +36,7 @@ func Providers() []primitive.Provider {
 	return []primitive.Provider{Provider{2048}, Provider{3072}, Provider{4096}}
 }
 
-// Spec implements primitive.Provider.
+// Spec returns the name of the KMS key spec. It implements primitive.Provider.
 func (p Provider) Spec() string { return "RSA_" + strconv.Itoa(p.Bits) }
 
 // Generate implements primitive.Provider. It ignores rand.

@@ -9,7 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// Signer implements primitive.Signs.
+// Signer returns a signer and verifier for the key material. It implements primitive.Signs.
 func (p Provider) Signer(m primitive.Material) (primitive.Signer, error) {
 	key, err := primitive.Prepare(m, p.parse)
 	if err != nil {

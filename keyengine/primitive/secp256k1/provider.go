@@ -35,10 +35,10 @@ const (
 	algorithm = "ECDSA_SHA_256"
 )
 
-// Spec implements primitive.Provider.
+// Spec returns the name of the KMS key spec. It implements primitive.Provider.
 func (Provider) Spec() string { return "ECC_SECG_P256K1" }
 
-// Generate implements primitive.Provider.
+// Generate creates new key material. It implements primitive.Provider.
 func (Provider) Generate(rand io.Reader) (primitive.Material, error) { return curve().Generate(rand) }
 
 // Import implements primitive.Provider. It takes PKCS #8 DER.
@@ -47,7 +47,7 @@ func (Provider) Import(raw []byte) (primitive.Material, error) { return curve().
 // PublicKey implements primitive.PublicKeys.
 func (Provider) PublicKey(m primitive.Material) ([]byte, error) { return curve().PublicKey(m) }
 
-// Signer implements primitive.Signs.
+// Signer returns a signer and verifier for the key material. It implements primitive.Signs.
 func (Provider) Signer(m primitive.Material) (primitive.Signer, error) {
 	key, err := primitive.Prepare(m, parse)
 	if err != nil {

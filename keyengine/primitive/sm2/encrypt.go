@@ -14,7 +14,8 @@ const (
 	sequence      = 0x30             // DER SEQUENCE tag; the library would also accept non-DER ciphertexts
 )
 
-// BareEncrypter implements primitive.EncryptsBare.
+// BareEncrypter returns an asymmetric cipher for the key material. It implements
+// primitive.EncryptsBare.
 func (Provider) BareEncrypter(m primitive.Material) (primitive.BareEncrypter, error) {
 	key, err := primitive.Prepare(m, parseSM2)
 	if err != nil {

@@ -35,10 +35,10 @@ func Providers() []primitive.Provider { return []primitive.Provider{Provider{}} 
 
 const bits = 256
 
-// Spec implements primitive.Provider.
+// Spec returns the name of the KMS key spec. It implements primitive.Provider.
 func (Provider) Spec() string { return "SM2" }
 
-// Generate implements primitive.Provider.
+// Generate creates new key material. It implements primitive.Provider.
 func (Provider) Generate(rand io.Reader) (primitive.Material, error) { return curve().Generate(rand) }
 
 // Import implements primitive.Provider. It takes PKCS #8 DER.
@@ -47,7 +47,7 @@ func (Provider) Import(raw []byte) (primitive.Material, error) { return curve().
 // PublicKey implements primitive.PublicKeys.
 func (Provider) PublicKey(m primitive.Material) ([]byte, error) { return curve().PublicKey(m) }
 
-// Agreement implements primitive.Agrees.
+// Agreement returns a key agreement primitive for the key material. It implements primitive.Agrees.
 func (Provider) Agreement(m primitive.Material) (primitive.Agreement, error) {
 	key, err := primitive.Prepare(m, parse)
 	if err != nil {
@@ -60,7 +60,7 @@ type agreement struct {
 	key primitive.Prepared[*ecdh.PrivateKey]
 }
 
-// Derive implements primitive.Agreement.
+// Derive computes the secret shared with the peer's public key. It implements primitive.Agreement.
 func (a agreement) Derive(peerSPKI []byte) ([]byte, error) {
 	return primitive.With(a.key, func(key *ecdh.PrivateKey) ([]byte, error) {
 		point, err := curve().ParseSPKI(peerSPKI)

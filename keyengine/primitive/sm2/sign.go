@@ -13,7 +13,7 @@ import (
 // identifier is SM2's default distinguishing identifier (signer ID).
 const identifier = "1234567812345678"
 
-// Signer implements primitive.Signs.
+// Signer returns a signer and verifier for the key material. It implements primitive.Signs.
 func (Provider) Signer(m primitive.Material) (primitive.Signer, error) {
 	key, err := primitive.Prepare(m, parseSM2)
 	if err != nil {

@@ -26,7 +26,7 @@ func Key(spec string, which int) ([]byte, error) {
 // pregenerated keys.
 type Generator struct{ count atomic.Int64 }
 
-// Generate implements region.Generator.
+// Generate creates key material for a key spec. It implements region.Generator.
 func (g *Generator) Generate(_ context.Context, _, spec string) (primitive.Material, error) {
 	if !strings.HasPrefix(spec, "RSA_") {
 		return builtin.Set().Generate(spec, rand.Reader)

@@ -45,7 +45,8 @@ func (c *Cluster) StartOnDemand(ctx context.Context, names ...string) error {
 	})
 }
 
-// dropOnDemand removes the on-demand Regions from file and deletes their directories.
+// dropOnDemand removes the Regions that were added on demand, while the cluster ran, from the
+// cluster configuration, and deletes their directories.
 func (c *Cluster) dropOnDemand(file *layout.Cluster) error {
 	for _, r := range file.Regions {
 		if !r.OnDemand {

@@ -19,7 +19,8 @@ import (
 // accepts for as long as it runs.
 const TokenVariable = "MERIDIAN_JOIN_TOKEN"
 
-// JoinPort is the offset of the supervisor's join port from the front door's port.
+// JoinPort is added to the cluster's API port to get the port on which the supervisor process
+// accepts join requests from other machines.
 const JoinPort = layout.InternalOffset
 
 // remotePollInterval is how often the supervisor checks remote nodes for outdated files.

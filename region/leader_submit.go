@@ -103,7 +103,8 @@ func proposeSimple[Reply any](ctx context.Context, w *writer, call *kmsapi.Call,
 	return propose[Reply](ctx, w, p, call, c)
 }
 
-// proposeVoid is proposeSimple for an operation without output.
+// proposeVoid proposes a command that needs no preparation, for a KMS operation whose response is
+// empty.
 func proposeVoid(ctx context.Context, w *writer, call *kmsapi.Call, c keyengine.Command) error {
 	_, err := proposeSimple[struct{}](ctx, w, call, c)
 	return err

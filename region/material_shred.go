@@ -57,9 +57,10 @@ func (r *Region) eraseLeaves(leaves []uint64) {
 	r.rings.wake()
 }
 
-// updateRingForRows updates the key ring if a log record changed a row that the ring depends on:
-// the ratchet step of the cross-Region sealing key, the feature level, or the counter that assigns
-// wrapping keys (leaves).
+// updateRingForRows updates the node's key ring, which holds its key-encryption keys, after a log
+// record changed the given rows. Three rows affect the ring: the rotation count of the key that
+// protects replicated key material, the feature level (format version), and the counter that
+// assigns wrapping keys.
 func (r *Region) updateRingForRows(keys [][]byte) {
 	for _, k := range keys {
 		switch string(k) {

@@ -29,7 +29,9 @@ type traced struct {
 	until  time.Time
 }
 
-// note associates keys with the trace context parent. New keys are dropped while the table is full.
+// note remembers parent, a request's trace context, for the given KMS keys, so that their
+// replication appears in the same trace. Keys that are not yet in the table are skipped while it is
+// full.
 func (t *traces) note(now time.Time, parent string, keys []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

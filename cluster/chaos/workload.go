@@ -28,8 +28,8 @@ const (
 	aliases    = 5 // per Region
 )
 
-// A Step describes one client request. It identifies its key by class and slot index, which the run
-// resolves to a key ID.
+// A Step describes one client request of the workload. Key IDs are not known in advance, so it
+// names its key by group (Class) and index in that group (Slot).
 type Step struct {
 	Operation string        `json:"op"`
 	Class     Class         `json:"class"`

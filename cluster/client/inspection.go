@@ -31,9 +31,10 @@ func (c *Client) NewInspection() *Inspection {
 	return &Inspection{client: c, auditor: protocol.New(), lives: map[string]uint64{}}
 }
 
-// Read checks the new records of every Region's event log, preferably from its leader, and returns
-// all findings so far. The error lists the Regions that could not be read; the other Regions are
-// still checked as far as possible.
+// Read checks the records added to each Region's event log since the last call against the
+// replication protocol's invariants, and returns all findings so far. It reads from the leader if
+// possible. The error lists the Regions that could not be read; the others are still checked as far
+// as possible.
 func (in *Inspection) Read(ctx context.Context) (protocol.Report, error) {
 	var err error
 	in.client = in.client.reloaded()

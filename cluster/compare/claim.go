@@ -22,7 +22,7 @@ const (
 	SecondHand Rank = "second-hand" // third-party notes on unverified recordings
 )
 
-// Source identifies the evidence for a claim.
+// Source identifies the evidence for the AWS behavior that a test case (claim) expects.
 type Source struct {
 	Rank Rank   `json:"rank"`
 	Of   string `json:"of,omitempty"` // years, or an AWS documentation page
@@ -42,14 +42,14 @@ type Claim struct {
 	set     *Set
 }
 
-// Set holds parsed claims and the keys that they share.
+// Set holds parsed conformance test cases (claims) and the fixture keys that they share.
 type Set struct {
 	Claims []*Claim
 	shared map[string]*sharedKey // by variable name
 	texts  map[string]any        // string constants declared with "text"
 }
 
-// sharedKey is a fixture key that is created on first use and reused by later claims.
+// sharedKey is a fixture key that is created on first use and reused by later test cases.
 type sharedKey struct {
 	name    string // variable name without the "$"
 	steps   []step
@@ -134,8 +134,8 @@ func Read(files fs.FS) (*Set, error) {
 	return s, nil
 }
 
-// Choose returns the claims that match any of names, without duplicates. A name is a subject, a KMS
-// operation or a claim ID. Without names, it returns all claims.
+// Choose returns the test cases (claims) that match any of names, without duplicates. A name is a
+// subject, a KMS operation or a claim ID. Without names, it returns all of them.
 func (s *Set) Choose(names ...string) ([]*Claim, error) {
 	if len(names) == 0 {
 		return s.Claims, nil
@@ -164,7 +164,7 @@ func (c *Claim) tests(operation string) bool {
 	return slices.ContainsFunc(c.steps, func(st step) bool { return st.operation == operation && len(st.assertions) > 0 })
 }
 
-// names returns all subjects, operations and claim IDs, for spelling suggestions.
+// names returns all subjects, operations and test case IDs, for spelling suggestions.
 func (s *Set) names() (names []string) {
 	for _, c := range s.Claims {
 		names = append(names, c.Subject)
@@ -182,7 +182,7 @@ func (s *Set) names() (names []string) {
 	return names
 }
 
-// find returns the claim with the given ID, or nil.
+// find returns the test case (claim) with the given ID, or nil.
 func (s *Set) find(id string) *Claim {
 	i := slices.IndexFunc(s.Claims, func(c *Claim) bool { return c.ID == id })
 	if i < 0 {

@@ -24,8 +24,8 @@ var runName = regexp.MustCompile(`^(alias/)?` + prefix + `[0-9a-f]{8}\b`)
 // error lists everything that may remain.
 func Clean(ctx context.Context, e endpoint.Endpoint, o Options) (keys int, err error) {
 	r := newRunner(e, o)
-	// If the user named Regions, the probe only checks that the endpoint responds. Every named
-	// Region is then scanned, so that one that fails is reported instead of skipped.
+	// Without named Regions, look for two that respond. With them, one response is enough to show
+	// that the endpoint is up; all of them are then scanned, so that a failing one is reported.
 	limit := 2
 	if len(r.Regions) > 0 {
 		limit = 1

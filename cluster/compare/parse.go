@@ -12,24 +12,24 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 
-// Size limits of a claim file.
+// Size limits of a file of conformance test cases (claims).
 const (
 	maxBytes = 1 << 20
 	maxSteps = 200 // per claim
 )
 
-// Variable suffixes that select a shared key's disabled or pending-deletion variant.
+// Suffixes that select the disabled or pending-deletion variant of a fixture key, as in $macOff.
 const (
 	disabledSuffix = "Off"
 	deletingSuffix = "Dying"
 )
 
-// predefinedVariables returns the variables that claims can use without declaring them.
+// predefinedVariables returns the variables that test cases can use without declaring them.
 func predefinedVariables() []string {
 	return []string{"$region", "$away", "$account", "$partition", "$nobody", "$run", "$caller"}
 }
 
-// parser parses one claim file line by line.
+// parser parses one file of conformance test cases (claims) line by line.
 type parser struct {
 	*Set
 	subject string
@@ -60,7 +60,7 @@ func (s *Set) Parse(subject, text string) error {
 	return nil
 }
 
-// end adds the claim or shared key being parsed to the set.
+// end adds the test case (claim) or shared fixture key being parsed to the set.
 func (p *parser) end() error {
 	defer func() { p.claim, p.key, p.vars = nil, nil, map[string]bool{} }()
 	switch {
@@ -138,7 +138,8 @@ func (p *parser) line(n int, text string) error {
 	return nil
 }
 
-// steps returns the step list of the claim or shared key being parsed.
+// steps returns the request list of the block being parsed: a test case (claim), or the setup of a
+// fixture key that test cases share.
 func (p *parser) steps() *[]step {
 	if p.key != nil {
 		return &p.key.steps
@@ -146,7 +147,7 @@ func (p *parser) steps() *[]step {
 	return &p.claim.steps
 }
 
-// startClaim parses the arguments of a "claim ID TITLE" line.
+// startClaim begins a test case by parsing the arguments of its "claim ID TITLE" line.
 func (p *parser) startClaim(rest string) error {
 	if err := p.end(); err != nil {
 		return err
@@ -165,8 +166,8 @@ func (p *parser) startClaim(rest string) error {
 	return nil
 }
 
-// parseSource parses a "source" line. Directly after a "claim" line it applies to that claim only;
-// elsewhere it applies to all later claims.
+// parseSource parses a "source" line, which cites evidence for AWS's behavior. Directly after a
+// "claim" line it applies to that test case only; elsewhere it applies to all later ones.
 func (p *parser) parseSource(rest string) error {
 	rank, of, _ := strings.Cut(rest, " ")
 	s := Source{Rank(rank), strings.TrimSpace(of)}

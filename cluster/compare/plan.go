@@ -29,7 +29,7 @@ const (
 	hoursPerMonth      = 730
 )
 
-// PlanOf computes the plan for running claims.
+// PlanOf computes what running the given test cases (claims) needs from an account.
 func PlanOf(claims []*Claim) Plan {
 	p := planner{
 		Plan:    Plan{Keys: 1, Calls: 1, MaxPendingDays: minWindowDays}, // the key that identifies the account

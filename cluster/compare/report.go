@@ -57,7 +57,7 @@ func shorten(s string) string {
 	return s
 }
 
-// table formats the number of claims per subject and verdict.
+// table formats the number of test cases per subject and verdict.
 func (r *Report) table() string {
 	var subjects []string
 	all := map[Verdict]int{}
@@ -84,10 +84,10 @@ func (r *Report) table() string {
 	return b.String() + "\n"
 }
 
-// Known is a baseline of accepted differences from AWS, indexed by claim ID.
+// Known is a baseline of accepted differences from AWS, indexed by test case (claim) ID.
 type Known map[string]Difference
 
-// Difference is the accepted verdict for one claim and the reason for accepting it.
+// Difference is the accepted verdict for one test case and the reason for accepting it.
 type Difference struct {
 	Verdict Verdict
 	Reason  string

@@ -17,7 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// Verdict classifies how an endpoint's behavior compares with AWS's for one claim.
+// Verdict classifies how an endpoint's behavior compares with AWS's in one test case.
 type Verdict string
 
 // Verdicts, from best to worst.
@@ -32,7 +32,7 @@ const (
 // Verdicts returns all verdicts, from best to worst.
 func Verdicts() []Verdict { return []Verdict{AsAWS, OtherWords, Otherwise, NotThere, NotAsked} }
 
-// Result is the outcome of running one claim.
+// Result is the outcome of running one conformance test case (claim).
 type Result struct {
 	Claim
 	Verdict Verdict `json:"verdict"`
@@ -81,7 +81,7 @@ const noSecondRegion = "there is no second Region"
 // unreachable.
 var ErrNoResults = errors.New("cannot run the comparison")
 
-// runner holds the state of one run of claims against an endpoint.
+// runner holds the state of one run of the conformance tests against an endpoint.
 type runner struct {
 	endpoint.Endpoint
 	Options
@@ -246,8 +246,8 @@ func base(name string) string {
 	return name
 }
 
-// ensureSharedKeys creates the shared keys that st needs and that do not exist yet. A non-empty
-// reason means that the claim must be skipped.
+// ensureSharedKeys creates the shared fixture keys that st needs and that do not exist yet. A
+// non-empty reason means that the test case must be skipped.
 func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, err error) {
 	names := st.variables()
 	if r.secondRegion == "" && (st.inSecondRegion || slices.Contains(names, "$away")) {
@@ -342,8 +342,8 @@ func (k *sharedKey) awaitState(state string) step {
 	return step{operation: "DescribeKey", input: map[string]any{"KeyId": "$" + k.name}, assertions: []assertion{{Expectation: want, until: true}}}
 }
 
-// discardShared drops the shared keys used by a request that succeeded but did not match AWS,
-// because the request may have modified them. Later claims create new ones.
+// discardShared drops the shared fixture keys used by a request that succeeded but did not match
+// AWS, because the request may have modified them. Later test cases create new ones.
 func (r *runner) discardShared(st step, a endpoint.Response, in, out map[string]any) {
 	if a.Code != "" {
 		return

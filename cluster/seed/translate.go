@@ -29,7 +29,8 @@ const deletedAccount = "999999999999"
 var (
 	// arnPrefix matches an ARN up to its account field, which it captures.
 	arnPrefix = regexp.MustCompile(`\barn:[\w*?-]*:[\w*?-]*:[\w*?-]*:(\d{12})\b`)
-	// jsonToken matches a JSON string, with the colon that makes it a name, or a number.
+	// jsonToken matches a JSON number or string. If the string is an object key, the match includes
+	// the colon after it.
 	jsonToken = regexp.MustCompile(`"(?:[^"\\]|\\.)*"(?:\s*:)?|[\d.]+`)
 	// accountField matches the names in a policy whose values are account IDs, such as kms:CallerAccount.
 	accountField = regexp.MustCompile(`(?i)^"(?:AWS|\w+:\w*(?:Account|AccountId|Owner))"`)

@@ -300,11 +300,11 @@ func unauthorizedReason(h *Handoff) string {
 	return "KMSInternalException: the Region was restored before it could decide about the caller"
 }
 
-// hasAllMaterials reports whether a replica has enough key material to resume after log loss. It
-// needs every material in the record, even a pending one, because it may have reported holding that
-// material before the loss, and the primary relies on such reports. A replica that was once
-// complete must also hold at least one material; if the record lists none, the primary will add the
-// replica's.
+// hasAllMaterials reports whether a replica key can resume service after its Region lost part of
+// its log. It must hold all key material that the primary's key record lists, even for a pending
+// rotation, because the primary may rely on an earlier report that the replica had it. A replica
+// whose creation had finished must also hold at least one material; if the record lists none, the
+// primary will adopt the replica's.
 func (l *MemberState) hasAllMaterials() bool {
 	r := &l.Shared
 	return r.External() || holdsAll(l.Held, r.Materials) && !(l.Complete && r.Current.IsZero() && len(l.Held) == 0)

@@ -90,9 +90,9 @@ func (h *Holder) Known(clock func() time.Duration) (seq uint64, ok bool) {
 	return h.known.Load(), true
 }
 
-// Needs returns the sequence number of the log record that this node must apply before it reads
-// keys in the given stripes (hash buckets). The result is at most known, which must come from
-// [Holder.Known].
+// Needs returns the log sequence number that this node must apply before it can read keys in the
+// given stripes (hash buckets of keys) under its read lease. The result is capped at known, the
+// sequence number that [Holder.Known] returned.
 func (h *Holder) Needs(known uint64, stripes []uint16) (seq uint64) {
 	seq = h.floor.Load()
 	for _, s := range stripes {

@@ -16,8 +16,9 @@ const (
 	clusterHeadroom = 3 * nodeHeadroom
 )
 
-// A process that allocates more than burstBytes per poll would run the GC five times per second,
-// which raises tail latency. It gets at least burstHeadroom for the next two seconds.
+// A process that allocates more than burstBytes in one 100 ms polling interval would run the GC
+// five times per second, which raises tail latency. For the next two seconds, it may therefore
+// accumulate at least burstHeadroom bytes of garbage between collections.
 const (
 	burstBytes    = nodeHeadroom / 2
 	burstHeadroom = 2 * nodeHeadroom

@@ -138,8 +138,9 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 	return unjudged, nil
 }
 
-// known returns the recorded and scheduled backups of a Region, newest first, and the locations
-// where its key rings were saved.
+// known returns a Region's backups, newest first: those in the catalog and those found at the
+// destination of scheduled backups. It also returns the directories with copies of the Region's key
+// ring, which is needed to decrypt them.
 func (c Catalog) known(ctx context.Context, cluster *layout.Cluster, region string) (backups []layout.Backup, ringDirs []string, err error) {
 	f, err := c.Read()
 	if err != nil {

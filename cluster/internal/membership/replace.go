@@ -8,7 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Replacement is the result of Replace.
+// Replacement describes a node that [Manager.Replace] rebuilt under a new Raft server ID.
 type Replacement struct {
 	Name  string `json:"name"`
 	OldID string `json:"oldId"`

@@ -44,7 +44,8 @@ func (m *message) String() string {
 	return fmt.Sprintf("a message from life %d", m.request.Life)
 }
 
-// newRelay returns the Relay of a newly elected leader, with a link to one peer.
+// newRelay returns a cross-Region replicator in the state of a newly elected leader, connected only
+// to the given peer Region.
 func (r *region) newRelay(peer int) *relay.Relay {
 	return relay.New(r.name(), r.model.names[peer:peer+1], relayState{r}, 0)
 }

@@ -66,8 +66,8 @@ func NewProxy(upstream string, c Cluster, log *slog.Logger) (*Proxy, error) {
 	return &Proxy{upstream: u, transport: transport, cluster: c, log: log, mirror: newMirror(iamClient{u.String(), transport}, c, log)}, nil
 }
 
-// Sync mirrors the upstream's IAM into the cluster. If the upstream does not accept connections or
-// drops them, the error wraps [ErrUnreachable].
+// Sync copies the IAM identities and policies of the upstream AWS emulator into the cluster. If
+// that emulator refuses or drops connections, the error wraps [ErrUnreachable].
 func (p *Proxy) Sync(ctx context.Context) error { return p.mirror.sync(ctx, true, accessKey{}) }
 
 // ServeHTTP implements [http.Handler].

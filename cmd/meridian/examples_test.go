@@ -76,6 +76,7 @@ func manualCommands(t *testing.T) map[string]string {
 		}
 		for _, block := range blocks.FindAllSubmatch(text, -1) {
 			lines := strings.ReplaceAll(string(block[1]), "\\\n", "")
+			lines = strings.ReplaceAll(lines, " 2>", " >") // a redirected descriptor is not an argument
 			for _, command := range commandLine.FindAllStringSubmatch(lines, -1) {
 				found[strings.TrimSpace(command[1])] = filepath.Base(page)
 			}

@@ -6,23 +6,15 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 	"sync"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
-	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/internal/cluster/controlapi"
+	"github.com/meridian-kms/meridian/internal/cluster/embedded"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
-	"github.com/meridian-kms/meridian/region/forward"
-	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/network/memnet"
-	"github.com/meridian-kms/meridian/region/node"
-	"github.com/meridian-kms/meridian/replication"
 )
 
 // server is a cluster that runs in this process.
@@ -50,37 +42,9 @@ func startServer(o *options, output io.Writer) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	mem, near, quiet := memnet.New(), new(forward.LocalNodes), func(string, ...any) {}
-	onDemand, check := len(o.regions) == 0, keys.AssignRegions
-	if onDemand {
-		check = keys.AssignAnyRegion
-	}
-	prepare := func(dataDir string) (*cluster.Cluster, error) {
-		port, err := freePort()
-		if err != nil {
-			return nil, err
-		}
-		hybrid := hybridNetwork{mem.Host(), fmt.Sprintf("%s:%d", cluster.DefaultHost, port)}
-		config.Port, config.Check = port, check
-		c, err := cluster.Prepare(dataDir, config.Options, process.Program{Network: hybrid}, quiet)
-		if err == nil && config.lag != nil {
-			err = c.UpdateReplicationSettings(context.Background(), func(s *replication.Settings) { s.Lag = *config.lag })
-		}
-		return c, err
-	}
-	c, err := inprocess.Start(context.Background(), prepare, inprocess.Options{
-		Run: func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
-			return runNode(ctx, dir, name, node.Machine{Network: mem.Host(), Near: near, Colocated: true}, log)
-		},
-		OnDemand: onDemand, FillRegions: keys.Regions,
-		Door: frontdoor.Config{Near: near},
-		Log: func(*layout.Cluster) *slog.Logger {
-			return slog.New(slog.NewTextHandler(output, &slog.HandlerOptions{Level: config.logLevel}))
-		},
-		Fill: func(ctx context.Context, c *cluster.Cluster) error {
-			_, err := keys.Apply(ctx, c.Client())
-			return err
-		},
+	c, err := embedded.Start(context.Background(), embedded.Config{
+		Cluster: config.Options, Lag: config.lag, Seeds: keys,
+		Log: slog.New(slog.NewTextHandler(output, &slog.HandlerOptions{Level: config.logLevel})),
 	})
 	if err != nil {
 		return nil, err
@@ -125,75 +89,4 @@ func (o *options) seeds() (*seed.File, error) {
 		return nil, fmt.Errorf("%s: %w", o.seedFile, err)
 	}
 	return f, nil
-}
-
-// runNode runs a node until ctx is canceled or the node reports a fatal error.
-func runNode(ctx context.Context, dir layout.Dir, name string, on node.Machine, log *slog.Logger) error {
-	c, err := node.Load(dir, name, on, log)
-	if err != nil {
-		return err
-	}
-	failed := make(chan error, 1)
-	c.Fatal = func(err error) {
-		select {
-		case failed <- err:
-		default: // keep only the first error
-		}
-	}
-	n, err := node.Start(c)
-	if err != nil {
-		return err
-	}
-	defer n.Close()
-	select {
-	case <-ctx.Done():
-		return nil
-	case err := <-failed:
-		log.Error("node stopped on a fatal error", "node", name, "err", err)
-		return err
-	}
-}
-
-// hybridNetwork is an in-memory network in which one address, the front door's, uses real TCP so
-// that ordinary clients can connect.
-type hybridNetwork struct {
-	*memnet.Host
-	addr string
-}
-
-// Listen implements network.Network.
-func (d hybridNetwork) Listen(addr string) (net.Listener, error) {
-	if addr == d.addr {
-		return net.Listen("tcp", addr)
-	}
-	return d.Host.Listen(addr)
-}
-
-// DialContext implements network.Network.
-func (d hybridNetwork) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
-	if addr == d.addr {
-		return new(net.Dialer).DialContext(ctx, network, addr)
-	}
-	return d.Host.DialContext(ctx, network, addr)
-}
-
-// highestPort caps the front door's port. Node ports are derived by adding offsets to it, and must
-// be valid port numbers even though they are never opened.
-const highestPort = 60000
-
-// freePort returns an unused TCP port. If another process binds it before the front door does,
-// inprocess.Start retries.
-func freePort() (int, error) {
-	for {
-		l, err := net.Listen("tcp", cluster.DefaultHost+":0")
-		if err != nil {
-			return 0, err
-		}
-		if err := l.Close(); err != nil {
-			return 0, err
-		}
-		if port := l.Addr().(*net.TCPAddr).Port; port <= highestPort {
-			return port, nil
-		}
-	}
 }

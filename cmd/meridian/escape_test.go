@@ -58,6 +58,7 @@ var textCases = map[string][]textCase{
 	"doctor":          {{"--data HOSTILE", "Z9"}},
 	"events":          {{"", "GrantCreated"}, {"--export mermaid", "GrantCreated"}, {"--export shiviz", "GrantCreated"}, {"--export json", "Z9"}},
 	"explain":         {{"--principal ROOT --action kms:Encrypt --key KEY --context CONTEXT", `Z9\nforged`}, {"--principal HOSTILE --action kms:Encrypt --key KEY", "Z9"}, {"--policy POLICY", "policy would be"}},
+	"explore":         {{"--fault HOSTILE true", "Z9"}, {"--known TEXTFILE true", "Z9"}},
 	"identity check":  {{"TEXTFILE", "Z9"}, {"HOSTILE", "Z9"}},
 	"identity reload": {{"TEXTFILE", "Z9"}},
 	"lag":             {{"", ""}},

@@ -30,7 +30,7 @@ func handlesSignal(cmd *cobra.Command) bool {
 	switch name := commandName(cmd); name {
 	case "up":
 		return !set("detach")
-	case "bench", "chaos", "compare", "console", "floor", "invite", "join", "scenario run", "sim", "xks-proxy":
+	case "bench", "chaos", "compare", "console", "explore", "floor", "invite", "join", "scenario run", "sim", "xks-proxy":
 		return true
 	default:
 		return slices.Contains(daemons, name) || set("follow") || set("watch")

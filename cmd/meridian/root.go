@@ -122,6 +122,7 @@ error, 3 timeout or unknown outcome.`,
 		a.sync(),
 		a.clock(),
 		a.chaos(),
+		a.explore(),
 	)
 	add(
 		"part",

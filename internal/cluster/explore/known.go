@@ -1,0 +1,53 @@
+package explore
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Known holds the accepted findings. In a file, each line has a fault ID, a verdict and an optional
+// reason. Blank lines and lines that start with # are ignored.
+type Known map[Fault]Acceptance
+
+// An Acceptance allows a fault to have a verdict, or any milder one.
+type Acceptance struct {
+	Verdict Verdict
+	Reason  string
+}
+
+// ParseKnown parses a file of accepted findings.
+func ParseKnown(text string) (Known, error) {
+	known := Known{}
+	for i, line := range strings.Split(text, "\n") {
+		fields := strings.Fields(line)
+		if len(fields) == 0 || strings.HasPrefix(fields[0], "#") {
+			continue
+		}
+		f, err := ParseFault(fields[0])
+		if err != nil {
+			return nil, fmt.Errorf("line %d: %w", i+1, err)
+		}
+		if len(fields) < 2 || !Verdict(fields[1]).isFinding() {
+			return nil, fmt.Errorf("line %d: the fault must be followed by rerun-fails, wrong-state, hang, failure or leak", i+1)
+		}
+		known[f] = Acceptance{Verdict(fields[1]), strings.Join(fields[2:], " ")}
+	}
+	return known, nil
+}
+
+func (k Known) accepts(r *Run) bool {
+	a, ok := k[r.Fault]
+	return ok && r.Verdict.isFinding() && r.Verdict.rank() >= a.Verdict.rank()
+}
+
+// Updated returns the text of a file that accepts exactly the findings of r, with the reasons in k.
+func (k Known) Updated(r *Report) string {
+	var b strings.Builder
+	b.WriteString("# Accepted findings of `meridian explore`: fault, verdict, reason.\n")
+	for _, run := range r.Runs {
+		if run.Verdict.isFinding() {
+			fmt.Fprintln(&b, strings.TrimSpace(fmt.Sprintf("%s %s %s", run.Fault, run.Verdict, k[run.Fault].Reason)))
+		}
+	}
+	return b.String()
+}

@@ -1,0 +1,82 @@
+package explore
+
+import (
+	"encoding/xml"
+	"strings"
+	"testing"
+)
+
+const hostile = "Z9\x1b[2J\u202e</code><img src=x>"
+
+func sampleReport() *Report {
+	calls := []Call{{Operation: "CreateAlias", Key: hostile, Status: 400, Error: "NotFoundException", Message: hostile, Faulted: true}}
+	r := &Report{Command: hostile, Calls: calls}
+	for i, v := range []Verdict{Leak, Failure, RerunFails, Passed} {
+		f := Fault{Kind: LostResponse, Operation: []string{"CreateGrant", "CreateAlias", "CreateAlias", "EnableKey"}[i], Skip: i}
+		r.Runs = append(r.Runs, &Run{Fault: f, Kind: f.Kind, Verdict: v, Detail: hostile, Reproduce: hostile, Exit: Exit{Code: 1, Output: hostile}, Calls: calls})
+	}
+	r.Accept(nil)
+	return r
+}
+
+func TestFindingsAreGroupedWorstFirst(t *testing.T) {
+	r := sampleReport()
+	if f := r.Findings; len(f) != 2 || f[0].Verdict != RerunFails || len(f[0].Runs) != 2 || f[1].Verdict != Leak {
+		t.Errorf("got %s", r)
+	}
+}
+
+func TestKnownFindings(t *testing.T) {
+	known, err := ParseKnown(`# comment
+lost-response:CreateGrant failure  a reason
+lost-response:CreateAlias,skip=2 failure
+lost-response:EnableKey,skip=3 leak`)
+	must(t, err)
+	r := sampleReport()
+	r.Accept(known)
+	if !r.Runs[0].Accepted || r.Runs[1].Accepted || r.Runs[2].Accepted || len(r.Findings) != 1 || len(r.Obsolete) != 1 {
+		t.Errorf("want only the milder verdict accepted, and one obsolete line: %s", r)
+	}
+	text := known.Updated(r)
+	known, err = ParseKnown(text)
+	must(t, err)
+	if r.Accept(known); len(r.Findings)+len(r.Obsolete) > 0 || !strings.Contains(text, "CreateGrant leak a reason\n") {
+		t.Errorf("after the update to\n%s: %s", text, r)
+	}
+	for _, bad := range []string{"lost-response:CreateKey", "lost-response:CreateKey passed", "lose:CreateKey leak", "outage:us-east-1,repeat hang", "stale-read:Nothing hang"} {
+		if _, err := ParseKnown("\n" + bad); err == nil || !strings.HasPrefix(err.Error(), "line 2: ") {
+			t.Errorf("%s: got %v", bad, err)
+		}
+	}
+}
+
+func TestFormatsEscapeUserText(t *testing.T) {
+	r := sampleReport()
+	var page, junit strings.Builder
+	must(t, r.WriteHTML(&page))
+	must(t, r.WriteJUnit(&junit))
+	for format, text := range map[string]string{"text": r.String(), "HTML": page.String(), "JUnit": junit.String()} {
+		if !strings.Contains(text, "Z9") || strings.ContainsAny(text, "\x1b\u202e") || format != "text" && strings.Contains(text, "<img") {
+			t.Errorf("%s: %q", format, text)
+		}
+	}
+	var parsed struct {
+		Suite junitSuite `xml:"testsuite"`
+	}
+	must(t, xml.Unmarshal([]byte(junit.String()), &parsed))
+	if s := parsed.Suite; s.Tests != 4 || s.Failures != 3 || s.Cases[0].Failure.Type != Leak || s.Cases[3].Failure != nil {
+		t.Errorf("got %s", &junit)
+	}
+}
+
+func FuzzParseKnown(f *testing.F) {
+	f.Add("stale-read:DescribeKey,region=eu-west-1,after=ReplicateKey,error=NotFoundException,skip=2,repeat failure why\noutage:us-east-1,skip=1 hang")
+	f.Fuzz(func(t *testing.T, text string) {
+		known, _ := ParseKnown(text)
+		for fault := range known {
+			if again, err := ParseFault(fault.String()); err != nil || again != fault {
+				t.Errorf("%+v became %+v, %v", fault, again, err)
+			}
+		}
+	})
+}

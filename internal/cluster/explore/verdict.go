@@ -1,0 +1,95 @@
+package explore
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Verdict classifies the outcome of a run.
+type Verdict string
+
+// Verdicts, worst first. The first five are findings.
+const (
+	RerunFails Verdict = "rerun-fails" // the command failed, and failed again without the fault
+	WrongState Verdict = "wrong-state" // the command succeeded, but the final state is wrong
+	Hang       Verdict = "hang"        // the command exceeded its time limit
+	Failure    Verdict = "failure"     // the command failed at a fault that it must survive
+	Leak       Verdict = "leak"        // an extra key or grant remains
+	Note       Verdict = "note"        // something extra remains, which the command can hardly prevent
+	GaveUp     Verdict = "gave-up"     // the command failed at a lasting fault and did no harm
+	Passed     Verdict = "passed"
+	NotReached Verdict = "not-reached" // no request matched the fault
+)
+
+func verdicts() []Verdict {
+	return []Verdict{RerunFails, WrongState, Hang, Failure, Leak, Note, GaveUp, Passed, NotReached}
+}
+
+// rank is 0 for the worst verdict, and -1 for an unknown one.
+func (v Verdict) rank() int { return slices.Index(verdicts(), v) }
+
+func (v Verdict) isFinding() bool { return v.rank() >= 0 && v.rank() < Note.rank() }
+
+// An observation is everything that one run produced.
+type observation struct {
+	*recording
+	exit  Exit
+	rerun *Exit // nil if the command was not run again
+	state state // after the last execution
+}
+
+// classify returns the verdict of a run with a fault, and a sentence that justifies it.
+func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, string) {
+	ended := "The command " + o.exit.String()
+	switch {
+	case o.hits == 0 && !o.exit.ok():
+		return NotReached, ended + " before any request matched the fault."
+	case o.hits == 0:
+		return NotReached, "No request matched the fault."
+	case o.exit.TimedOut:
+		return Hang, ended + "."
+	case o.rerun != nil && !o.rerun.ok():
+		return RerunFails, fmt.Sprintf("%s. A rerun without the fault %s.", ended, o.rerun)
+	}
+	verdict, problem := Passed, ""
+	if o.exit.ok() || o.rerun != nil { // otherwise the work is unfinished, and no state is expected
+		verdict, problem = classifyState(o.fault, want.compare(o.state))
+	}
+	switch {
+	case o.exit.ok() && verdict == Passed:
+		return Passed, ""
+	case o.exit.ok():
+		return verdict, fmt.Sprintf("The command succeeded, but %s.", problem)
+	case verdict == Passed:
+		verdict, ended = GaveUp, ended+"."
+	default:
+		ended = fmt.Sprintf("%s. A rerun succeeded, but %s.", ended, problem)
+	}
+	if mustSurvive && verdict != WrongState {
+		verdict = Failure
+	}
+	return verdict, ended
+}
+
+// classifyState judges the final state of a command that has reported success.
+func classifyState(f Fault, d difference) (Verdict, string) {
+	if d.empty() {
+		return Passed, ""
+	}
+	if len(d.missing) > 0 {
+		return WrongState, "the final state lacks " + d.missing[0].text
+	}
+	verdict, extra := WrongState, d.extra[0]
+	for _, kind := range []string{grantFact, keyFact} {
+		if i := slices.IndexFunc(d.extra, func(x fact) bool { return x.kind == kind }); i >= 0 {
+			verdict, extra = Leak, d.extra[i]
+		}
+	}
+	noIdempotencyToken := f.Kind == LostResponse && (f.Operation == "CreateKey" || f.Operation == "RotateKeyOnDemand")
+	cleanupBlocked := f.Kind == Outage ||
+		f.Kind == LastingError && slices.Contains([]string{"ScheduleKeyDeletion", "RevokeGrant", "RetireGrant"}, f.Operation)
+	if noIdempotencyToken || cleanupBlocked && verdict == Leak {
+		verdict = Note
+	}
+	return verdict, "the final state has a surplus: " + extra.text
+}

@@ -50,6 +50,7 @@ func New(ctx context.Context, dir layout.Dir, program process.Program) http.Hand
 			writeJSON(w, http.StatusOK, result)
 		}))
 	}
+	c.handleInspector(mux)
 	return withSecurityHeaders(mux)
 }
 

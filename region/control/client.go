@@ -290,6 +290,7 @@ type EventQuery struct {
 	Key    string // key ID or ARN; empty selects all keys
 	From   uint64 // first sequence number to return
 	Follow bool   // keep streaming new events until the context is canceled
+	Raft   bool   // include each event's Raft term and index
 }
 
 // Events yields the node's events in log order. If the stream ends early, the last item is an
@@ -304,6 +305,9 @@ func (c *Client) Events(ctx context.Context, q EventQuery) iter.Seq2[Event, erro
 	}
 	if q.Follow {
 		v.Set("follow", "1")
+	}
+	if q.Raft {
+		v.Set("raft", "1")
 	}
 	return lines[Event](ctx, c, "/v1/events?"+v.Encode())
 }
@@ -375,6 +379,9 @@ func (c *Client) Key(ctx context.Context, id string, at Point) (s KeyState, err 
 	}
 	if at.AtMillis > 0 {
 		v.Set("at", strconv.FormatInt(at.AtMillis, 10))
+	}
+	if at.Grants {
+		v.Set("grants", "1")
 	}
 	return s, c.call(ctx, http.MethodGet, "/v1/keys/"+url.PathEscape(id)+"?"+v.Encode(), nil, &s)
 }

@@ -80,6 +80,10 @@ type Status struct {
 	FaultVersion uint64   `json:"faultVersion"`
 	Identity     Identity `json:"identity"`
 	StartedAt    int64    `json:"startedAt"` // wall clock time in Unix milliseconds
+	// CommitIndex and AppliedIndex are Raft log indexes. Unlike Seq, they also count the entries
+	// that hold no record, such as the no-op of a new leader.
+	CommitIndex  uint64 `json:"commitIndex,omitempty"`
+	AppliedIndex uint64 `json:"appliedIndex,omitempty"`
 	// Undestroyed is set by the leader while crypto-shredding of deleted key material is
 	// incomplete.
 	Undestroyed *Undestroyed `json:"undestroyed,omitempty"`
@@ -142,6 +146,10 @@ type Event struct {
 	Key       string          `json:"key,omitempty"` // key ID
 	RequestID string          `json:"requestId,omitempty"`
 	Data      json.RawMessage `json:"data"`
+	// Term and Index identify the Raft entry that holds the record. They are set only for
+	// [EventQuery.Raft].
+	Term  uint64 `json:"term,omitempty"`
+	Index uint64 `json:"index,omitempty"`
 }
 
 // Record is an event log record in its stored encoding. Records never contain key material.

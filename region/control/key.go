@@ -1,10 +1,13 @@
 package control
 
+import "github.com/meridian-kms/meridian/keyengine/kmsapi"
+
 // Point selects a past state of a key. The zero value selects the current state.
 type Point struct {
 	Account  string // needed only if the key ID exists in several accounts
 	Seq      uint64 // state as of this event log record
 	AtMillis int64  // state as of this Region time, in Unix milliseconds
+	Grants   bool   // also return OwnState.GrantList
 }
 
 // KeyState is one Region's view of a key at a point in its event log. Times are Region time in RFC
@@ -85,6 +88,8 @@ type OwnState struct {
 	Knows       []KnownStatus    `json:"knows,omitempty"` // on the primary, the latest status from each replica
 	Owes        []PendingMessage `json:"owes,omitempty"`
 	Handovers   []HandoffRecord  `json:"handovers,omitempty"` // primary handoffs known to this Region
+	// GrantList holds the first 100 grants in ID order. It is set only for [Point.Grants].
+	GrantList []kmsapi.GrantListEntry `json:"grantList,omitempty"`
 }
 
 // Imported describes key material that was imported into this Region.

@@ -103,6 +103,8 @@ func (n *Node) Status() control.Status {
 		FeatureLevel: n.region.Level(), KnownLevel: keyengine.FeatureLevel,
 		Endpoint: "http://" + c.Node.KMS, FaultVersion: c.Faults.Version(), Identity: control.Identity(n.identities.State()), StartedAt: n.started.UnixMilli(),
 	}
+	raft := n.log.Stats()
+	s.CommitIndex, s.AppliedIndex = raft.Commit, raft.Applied
 	if own, member := n.membership(context.Background()); member && !own.Voter {
 		s.Role = control.Nonvoter
 	}
@@ -253,6 +255,9 @@ func (n *Node) getEvents(w http.ResponseWriter, r *http.Request) {
 			for _, e := range n.describe(stored) {
 				if key != "" && e.Key != key {
 					continue
+				}
+				if q.Has("raft") {
+					e.Term, e.Index = stored.Term, stored.Index
 				}
 				if out.Encode(e) != nil {
 					return

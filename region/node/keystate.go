@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -16,7 +17,7 @@ import (
 // getKey returns a key's state in this Region, either now or at a past sequence number or time.
 func (n *Node) getKey(w http.ResponseWriter, r *http.Request) {
 	q, id := r.URL.Query(), r.PathValue("id")
-	at := control.Point{Account: q.Get("account")}
+	at := control.Point{Account: q.Get("account"), Grants: q.Has("grants")}
 	var err error
 	if s := q.Get("seq"); s != "" {
 		at.Seq, err = strconv.ParseUint(s, 10, 64)
@@ -50,23 +51,23 @@ func (n *Node) keyState(r *http.Request, id string, at control.Point) (control.K
 				s.Time = timeOf(record.At)
 			}
 		}
-		return s, fillKeyState(&s, view, n.place(), at.Account)
+		return s, fillKeyState(&s, view, n.place(), at)
 	}
 	p := replayState{keyID: id, place: n.place()}
 	if err := p.replay(r.Context(), n.fullHistory(r.Context(), 1), at); err != nil {
 		return s, err
 	}
 	s.Seq, s.Time = p.seq, timeOf(p.at)
-	return s, fillKeyState(&s, &p.rows, n.place(), at.Account)
+	return s, fillKeyState(&s, &p.rows, n.place(), at)
 }
 
 // fillKeyState fills s from the stored rows of key s.KeyID. It leaves s unchanged if the key is
 // absent.
-func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, account string) error {
+func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, at control.Point) error {
 	view := keyengine.NewView(from, place)
 	var found []keyengine.Ref
 	for _, ref := range view.WithID(s.KeyID) {
-		if account == "" || account == ref.Account {
+		if at.Account == "" || at.Account == ref.Account {
 			found = append(found, ref)
 		}
 	}
@@ -78,6 +79,17 @@ func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, 
 	}
 	i, _ := view.Inspect(found[0])
 	s.Fill(&i)
+	if !at.Grants || i.Grants == 0 || !i.Local.Live() {
+		return nil
+	}
+	// Facts without an Asker skip authorization: the admin API reads stored state regardless of the
+	// key policy.
+	grants, err := view.ListGrants(keyengine.Facts{Caller: kmsapi.Principal{Account: i.Ref.Account}},
+		&kmsapi.ListGrantsRequest{KeyId: &s.KeyID, Limit: new(int32(100))})
+	if err != nil {
+		return fmt.Errorf("list the key's grants: %w", err)
+	}
+	s.Own.GrantList = grants.Grants
 	return nil
 }
 

@@ -84,6 +84,7 @@ show(() => {
       editing() ? a({ href: '#' }, 'Regions') : a({ href: '#editor' }, 'Editor'),
       a({ href: 'https://github.com/meridian-kms/meridian/tree/main/docs', target: '_blank', rel: 'noreferrer' }, 'Docs'),
       globalThis.world ? a({ href: 'gallery.html' }, 'Compare') : null,
+      globalThis.world ? null : a({ href: '/_meridian/console/inspect' }, 'Inspect'),
       button({ type: 'button', class: 'plain', onClick: () => theme(now === 'dark' ? 'light' : 'dark') }, now === 'dark' ? 'Light' : 'Dark'),
       state.loading < 1 ? tags.progress({ value: state.loading, 'aria-label': 'The engine is loading' }) : null, menu()),
     editing() && !state.lost?.[2] ? editor() : div({ id: 'app', class: `${at() ? 'past' : ''} ${part() ? 'lesson' : ''}` },

@@ -1,0 +1,221 @@
+//go:build browser
+
+package browser
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+
+	"github.com/meridian-kms/meridian/cluster/console"
+	"github.com/meridian-kms/meridian/cluster/scenario/live"
+)
+
+// markup is user text that would add an element if the page parsed it as HTML.
+const markup = `<img id="injected" src="x">`
+
+// TestInspector uses every view of the inspector. The steps share one browser and one cluster,
+// because both are expensive to start.
+func TestInspector(t *testing.T) {
+	w, err := live.InProcess(t.Context(), live.Options{Regions: []string{east, west}, Nodes: 3, Console: console.New})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := w.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	p := inspector{open(t, w.Address()+"/_meridian/", 1440, 900)}
+	p.click(`header a[href$="/inspect"]`)
+	p.do("open the inspector", chromedp.WaitVisible(`#inspect #view`, chromedp.ByQuery))
+
+	var created struct{ KeyMetadata struct{ KeyID string } }
+	p.kms("CreateKey", map[string]any{"MultiRegion": true, "Description": markup}, &created)
+	key := created.KeyMetadata.KeyID
+	p.followReplicateKey(key)
+	p.storedState(key)
+	p.pendingMessages(key)
+	p.faultRulesAndDenial(key)
+	p.election()
+}
+
+// inspector is a browser tab that shows the inspector.
+type inspector struct{ *page }
+
+// post sends a request to the console API from the page.
+func (p inspector) post(route string, body any) json.RawMessage {
+	p.Helper()
+	text, err := json.Marshal(body)
+	if err != nil {
+		p.Fatal(err)
+	}
+	return json.RawMessage(value[string](p.page, fmt.Sprintf(
+		`import('/_meridian/console/inspect/api.js').then((api) => api.send('POST', %q, %s)).then(JSON.stringify)`, route, text,
+	)))
+}
+
+// kms sends a KMS request to the first Region and decodes the response into out, unless it is nil.
+func (p inspector) kms(operation string, in map[string]any, out any) {
+	p.Helper()
+	exchange := struct{ Output any }{out}
+	if err := json.Unmarshal(p.post("try", map[string]any{"region": east, "call": operation, "input": in}), &exchange); err != nil {
+		p.Fatal(err)
+	}
+}
+
+// follow activates, by keyboard, the first link below selector whose text contains text, and waits
+// for the heading of the next view.
+func (p inspector) follow(selector, text, heading string) {
+	p.Helper()
+	p.until("focus the link "+text, fmt.Sprintf(
+		`(() => { const a = [...document.querySelectorAll(%q)].find((a) => a.textContent.includes(%q)); a?.focus(); return a === document.activeElement; })()`, selector+" a", text,
+	))
+	p.press(kb.Enter)
+	p.waitText("h1", heading)
+}
+
+// visit opens a view by its URL.
+func (p inspector) visit(route, heading string) {
+	p.Helper()
+	value[string](p.page, fmt.Sprintf("location.hash = %q", "#/"+route))
+	p.waitText("h1", heading)
+}
+
+// fill sets a form control as if the user had changed it.
+func (p inspector) fill(selector, text string) {
+	p.Helper()
+	p.until("fill "+selector, fmt.Sprintf(
+		`(() => { const e = document.querySelector(%q); if (!e) return false; e.value = %q; return e.dispatchEvent(new Event('change')); })()`, selector, text,
+	))
+}
+
+// submit activates a button by keyboard.
+func (p inspector) submit(selector string) {
+	p.Helper()
+	p.do("focus "+selector, chromedp.WaitEnabled(selector, chromedp.ByQuery), chromedp.Focus(selector, chromedp.ByQuery))
+	p.press(kb.Enter)
+}
+
+// check waits until the view shows all texts, and then audits it at phone and desktop width.
+func (p inspector) check(name string, texts ...string) {
+	p.Helper()
+	for _, text := range texts {
+		p.waitText("#view", text)
+	}
+	for _, width := range []int64{390, 1440} {
+		at := fmt.Sprintf("%s-%d", name, width)
+		p.do("resize", chromedp.EmulateViewport(width, 900))
+		if value[bool](p.page, "document.documentElement.scrollWidth > innerWidth") {
+			p.Errorf("%s: the page scrolls horizontally", at)
+		}
+		p.accessible(at)
+		p.screenshot(at)
+	}
+}
+
+// followReplicateKey follows one ReplicateKey by links alone: from the request, through the Raft
+// commit and the NATS message, to the replica's stored state.
+func (p inspector) followReplicateKey(key string) {
+	p.follow("nav", "Keys", "Keys")
+	p.check("keys", key)
+	p.follow("#view", key, "Key mrk-")
+	p.fill(`#operation [name=operation]`, "ReplicateKey")
+	p.submit(`#operation button`)
+	p.waitText("h1", "Request ")
+	p.follow("nav", "Requests", "Requests")
+	p.follow("#view", "ReplicateKey", "Request ")
+	p.check("1-request", "arn:aws:iam::000000000000:root", "ReplicaAdded 1.1 +"+west, "ReplicaCompleted Enabled")
+	p.follow("#view tbody", east+" #", "of "+east)
+	p.check("2-commit", "ReplicaAdded", ", index ")
+	p.follow("#view .effect", "record 1.1", "Message record 1.1")
+	p.check("3-message", "mr.v1."+west+".rec."+east, "delivered")
+	p.follow("#view tbody", west+" #", "of "+west)
+	p.waitText("#view", "ReplicaCreated 1.1")
+	p.follow("#view", "Stored state after this record", "as of record")
+	p.waitText(regionCard(west), "Creating")
+	p.follow("main", "Show the current state", "Key mrk-")
+	p.waitText(regionCard(west), "Enabled")
+	p.check("4-replica", west+": replica", `"Sid": "Enable IAM User Permissions"`)
+}
+
+func regionCard(region string) string { return fmt.Sprintf(`#view [data-region=%q]`, region) }
+
+// storedState checks that the open key view follows changes, and that an earlier record omits them.
+func (p inspector) storedState(key string) {
+	p.kms("CreateAlias", map[string]any{"AliasName": "alias/orders", "TargetKeyId": key}, nil)
+	p.kms("TagResource", map[string]any{"KeyId": key, "Tags": []any{map[string]string{"TagKey": "team", "TagValue": "billing"}}}, nil)
+	p.kms("CreateGrant", map[string]any{"KeyId": key, "Name": "reader", "GranteePrincipal": "arn:aws:iam::000000000000:root", "Operations": []string{"Decrypt"}}, nil)
+	for _, text := range []string{"alias/orders", "team=billing", `"Name": "reader"`, markup} {
+		p.waitText(regionCard(east), text)
+	}
+	if value[bool](p.page, `Boolean(document.getElementById('injected'))`) {
+		p.Error("the key's description was parsed as HTML")
+	}
+	p.visit("events?key="+key, "Event log")
+	p.check("events", "GrantCreated", "FamilyCreated")
+	p.follow("#view tbody tr:last-child", "state", "as of record")
+	p.waitText(regionCard(west), "does not exist")
+	if card := value[string](p.page, fmt.Sprintf("document.querySelector(%q).textContent", regionCard(east))); strings.Contains(card, "reader") {
+		p.Errorf("the key's first record shows a later grant: %s", card)
+	}
+}
+
+// pendingMessages writes two key records during a partition. After it heals, the second is
+// delivered and the first is dropped.
+func (p inspector) pendingMessages(key string) {
+	p.post("act", map[string]any{"do": "partition", "at": []string{east, west}})
+	p.kms("EnableKeyRotation", map[string]any{"KeyId": key}, nil)
+	p.kms("DisableKeyRotation", map[string]any{"KeyId": key}, nil)
+	p.visit("messages?state=pending", "Replication messages")
+	p.check("pending", "record 1.3", "record 1.4", "partition")
+	p.post("act", map[string]any{"do": "heal", "at": []string{}})
+	p.waitText("#view", "No messages.")
+	p.visit("messages?"+url.Values{"key": {key}, "state": {"dropped"}}.Encode(), "Replication messages")
+	p.waitText("#view", "superseded by record 1.4")
+}
+
+func (p inspector) faultRulesAndDenial(key string) {
+	p.follow("nav", "Requests", "Requests")
+	p.submit(`#rules summary`)
+	p.fill(`#rule [name=operation]`, "Encrypt")
+	p.submit(`#rule button`)
+	p.waitText("#rules table", "operation: Encrypt")
+	encrypt := map[string]any{"KeyId": key, "Plaintext": "c2VjcmV0IHRleHQ="}
+	p.kms("Encrypt", encrypt, nil)
+	p.waitText(`[aria-label=requests] tbody tr [data-label="Injected fault"]`, "throttle")
+	p.check("requests", "ThrottlingException")
+	p.submit(`#rules table button`)
+	p.waitText("#rules", "No fault rules.")
+
+	p.kms("PutKeyPolicy", map[string]any{"KeyId": key, "Policy": `{"Version": "2012-10-17", "Statement": [
+		{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::000000000000:root"}, "Action": "kms:*", "Resource": "*"},
+		{"Sid": "NoEncrypt", "Effect": "Deny", "Principal": "*", "Action": "kms:Encrypt", "Resource": "*"}]}`}, nil)
+	p.kms("Encrypt", encrypt, nil)
+	p.waitText(`[aria-label=requests] tbody tr`, "AccessDeniedException")
+	p.follow(`[aria-label=requests]`, "Encrypt", "Request ")
+	p.waitText("#authorization", "NoEncrypt")
+	p.check("denial", "Denied (explicit-deny)")
+	if text := value[string](p.page, "document.body.textContent"); strings.Contains(text, "c2VjcmV0") || strings.Contains(text, "secret text") {
+		p.Error("the request view shows plaintext")
+	}
+}
+
+// election kills a leader and waits for another node to lead in a higher term.
+func (p inspector) election() {
+	p.visit("nodes?region="+east, "Raft nodes of "+east)
+	const leaderTerm = `Number(document.querySelector('#view tr:has([data-label=Role] b) [data-label=Term]')?.textContent ?? 0)`
+	p.until("a leader is shown", leaderTerm+" > 0")
+	p.until("the commit index is shown", `Number(document.querySelector('[data-label="Commit index"]').textContent) > 0`)
+	term := value[int](p.page, leaderTerm)
+	p.submit(`[aria-label="Kill leader of ` + east + `"]`)
+	p.waitText("#view", "stopped")
+	p.until("another leader is elected", fmt.Sprintf("%s > %d", leaderTerm, term))
+	p.check("election")
+	p.do("leave before the cluster stops", chromedp.Navigate("about:blank"))
+}

@@ -1,0 +1,278 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"embed"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/console/page"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+const (
+	// inspectPath is the URL of the inspector page. Its assets are below it, and its API is below
+	// inspectPath + "/api".
+	inspectPath = Path + "inspect"
+	// pageSize is the number of rows in one page of any list.
+	pageSize = 50
+	// inspectTimeout limits one API request. Reading a key's past state replays the event log.
+	inspectTimeout = 2 * time.Minute
+)
+
+// inspectFiles is separate from page.Files, because the static site has no nodes to inspect.
+//
+//go:embed page/inspect
+var inspectFiles embed.FS
+
+// inspectRequest is an authorized API request with the cluster that it reads.
+type inspectRequest struct {
+	*http.Request
+	query   url.Values
+	cluster *client.Client
+	page    int // zero-based
+}
+
+// handleInspector registers the inspector, which shows a cluster's Raft nodes, event logs,
+// replication messages, stored keys and client requests.
+func (c *console) handleInspector(mux *http.ServeMux) {
+	files, _ := fs.Sub(inspectFiles, "page") // fails only for an invalid directory name
+	mux.Handle("GET "+inspectPath+"/", http.StripPrefix(Path, http.FileServerFS(files)))
+	mux.HandleFunc("GET "+inspectPath, func(w http.ResponseWriter, r *http.Request) {
+		http.ServeFileFS(w, r, files, "inspect/index.html")
+	})
+	events := &eventCache{}
+	for route, serve := range map[string]func(inspectRequest) (any, error){
+		"GET regions":       listRegions,
+		"GET nodes":         listNodes,
+		"GET events":        events.listEvents,
+		"GET record":        events.getRecord,
+		"GET messages":      events.listMessages,
+		"GET keys":          listKeys,
+		"GET key":           getKey,
+		"GET requests":      listRequests,
+		"GET rules":         forwardRules,
+		"POST rules":        forwardRules,
+		"DELETE rules/{id}": forwardRules,
+	} {
+		method, name, _ := strings.Cut(route, " ")
+		mux.HandleFunc(method+" "+inspectPath+"/api/"+name, c.authorize(func(w http.ResponseWriter, r *http.Request) {
+			ctx, cancel := context.WithTimeout(r.Context(), inspectTimeout)
+			defer cancel()
+			r = r.WithContext(ctx)
+			r.Body = http.MaxBytesReader(w, r.Body, page.MaxBody)
+			result, err := c.inspect(r, serve)
+			if err != nil {
+				writeHandlerError(w, err)
+				return
+			}
+			writeJSON(w, http.StatusOK, result)
+		}))
+	}
+}
+
+func (c *console) inspect(r *http.Request, serve func(inspectRequest) (any, error)) (any, error) {
+	cl, err := client.Open(string(c.dir), func(string, ...any) {})
+	if err != nil {
+		return nil, err
+	}
+	req := inspectRequest{Request: r, query: r.URL.Query(), cluster: cl}
+	number, err := strconv.ParseUint(cmp.Or(req.query.Get("page"), "1"), 10, 24)
+	if err != nil || number == 0 {
+		return nil, page.BadRequestError(fmt.Sprintf("page must be a positive number, not %.40q", req.query.Get("page")))
+	}
+	req.page = int(number) - 1
+	if region := req.query.Get("region"); region != "" {
+		if _, err := cl.Region(region); err != nil {
+			return nil, err
+		}
+	}
+	return serve(req)
+}
+
+// seq parses the query parameter that selects an event log record.
+func (r inspectRequest) seq() (uint64, error) {
+	seq, err := strconv.ParseUint(r.query.Get("seq"), 10, 64)
+	if err != nil || seq == 0 || r.query.Get("region") == "" {
+		return 0, page.BadRequestError(fmt.Sprintf("a log record is selected by a Region and a positive sequence number, not %.40q", r.query.Get("region")+"/"+r.query.Get("seq")))
+	}
+	return seq, nil
+}
+
+// keyFilter returns the "key" parameter, with a key ARN reduced to its key ID.
+func (r inspectRequest) keyFilter() string {
+	key := strings.TrimSpace(r.query.Get("key"))
+	if _, id, ok := strings.Cut(key, ":key/"); ok {
+		return id
+	}
+	return key
+}
+
+// listPage is one page of a filtered list.
+type listPage[T any] struct {
+	Rows   []T `json:"rows"`
+	Offset int `json:"offset"` // number of matching rows before this page
+	Total  int `json:"total"`  // number of matching rows on all pages
+}
+
+func newListPage[T any](page int) listPage[T] {
+	return listPage[T]{Rows: []T{}, Offset: page * pageSize}
+}
+
+// add counts a matching row, and keeps it if it belongs on the page.
+func (p *listPage[T]) add(row T) {
+	if p.Total >= p.Offset && len(p.Rows) < pageSize {
+		p.Rows = append(p.Rows, row)
+	}
+	p.Total++
+}
+
+func listRegions(r inspectRequest) (any, error) { return r.cluster.File.Names(), nil }
+
+// raftNode is a node's own view of its Raft state. Only Name and State are set if it does not
+// respond.
+type raftNode struct {
+	Name    string `json:"name"`
+	State   string `json:"state"`
+	Role    string `json:"role"`
+	Term    uint64 `json:"term"`
+	Commit  uint64 `json:"commit"`
+	Applied uint64 `json:"applied"`
+	Seq     uint64 `json:"seq"`
+}
+
+type raftGroup struct {
+	Region string     `json:"region"`
+	Leader string     `json:"leader"` // empty during an election
+	Nodes  []raftNode `json:"nodes"`
+}
+
+func listNodes(r inspectRequest) (any, error) {
+	groups := make([]raftGroup, len(r.cluster.File.Regions))
+	var wg sync.WaitGroup
+	for i, region := range r.cluster.File.Regions {
+		wg.Go(func() { groups[i] = raftGroupOf(r.Context(), r.cluster, region) })
+	}
+	wg.Wait()
+	return groups, nil
+}
+
+// raftGroupOf queries a Region's nodes. It skips paused processes, because waiting for their
+// timeout would hide the election that follows a pause.
+func raftGroupOf(ctx context.Context, c *client.Client, region layout.Region) raftGroup {
+	group, running := raftGroup{Region: region.Name}, layout.Region{Name: region.Name}
+	for _, n := range region.Nodes {
+		state := view.Silent
+		if !n.Remote {
+			if p, ok := process.Node(c.Dir, n.Name).Find(); !ok {
+				state = view.Stopped
+			} else if p.Paused {
+				state = view.Paused
+			}
+		}
+		if state == view.Silent {
+			running.Nodes = append(running.Nodes, n)
+		}
+		group.Nodes = append(group.Nodes, raftNode{Name: n.Name, State: state})
+	}
+	statuses := c.Statuses(ctx, &running)
+	group.Leader, _ = client.LeaderOf(statuses)
+	for i, n := range group.Nodes {
+		if s, ok := statuses[n.Name]; s.Paused {
+			group.Nodes[i].State = view.Paused
+		} else if ok {
+			group.Nodes[i] = raftNode{n.Name, view.Running, s.Role, s.Term, s.CommitIndex, s.AppliedIndex, s.Seq}
+		}
+	}
+	return group
+}
+
+// connect returns an admin client for the Region's leader, or else for its most advanced node, and
+// the sequence number of that node's last record.
+func connect(ctx context.Context, c *client.Client, region layout.Region) (*control.Client, uint64, error) {
+	group := raftGroupOf(ctx, c, region)
+	var best *raftNode
+	for i, n := range group.Nodes {
+		if n.Name == group.Leader || group.Leader == "" && n.State == view.Running && (best == nil || n.Seq > best.Seq) {
+			best = &group.Nodes[i]
+		}
+	}
+	if best == nil {
+		return nil, 0, fmt.Errorf("no node of %s is responding", region.Name)
+	}
+	node, err := control.Connect(c.Network, c.Dir, best.Name)
+	return node, best.Seq, err
+}
+
+// listKeys lists the keys whose ID or alias contains the "key" parameter.
+func listKeys(r inspectRequest) (any, error) {
+	held, silent := r.cluster.EveryKey(r.Context(), 0)
+	keys, filter := view.KeysOf(r.cluster.File.Names(), silent, held.States), r.keyFilter()
+	if _, name, ok := strings.Cut(filter, ":alias/"); ok {
+		filter = "alias/" + name
+	}
+	list := newListPage[view.KeyRow](r.page)
+	for _, row := range keys.Rows {
+		names := row.Key
+		for _, m := range row.Members {
+			if m != nil {
+				names += "\n" + strings.Join(m.Aliases, "\n")
+			}
+		}
+		if strings.Contains(names, filter) {
+			list.add(row)
+		}
+	}
+	return struct {
+		listPage[view.KeyRow]
+		Silent []string `json:"silent"`
+	}{list, keys.Silent}, nil
+}
+
+// getKey returns a key's stored state in every Region. With "region" and "seq", it returns that
+// Region's state as of that record, and the other Regions' state at the record's time.
+func getKey(r inspectRequest) (any, error) {
+	name, err := client.ParseKey(r.query.Get("key"))
+	if err != nil {
+		return nil, err
+	}
+	name.Account = cmp.Or(name.Account, r.query.Get("account"))
+	at := control.Point{Grants: true}
+	var exact []control.KeyState
+	if r.query.Get("seq") != "" {
+		seq, err := r.seq()
+		if err != nil {
+			return nil, err
+		}
+		region := r.query.Get("region")
+		if exact, _, err = r.cluster.KeyStates(r.Context(), []string{region}, name, control.Point{Seq: seq, Grants: true}); err != nil {
+			return nil, err
+		}
+		if len(exact) == 0 {
+			return nil, fmt.Errorf("no node of %s is responding", region)
+		}
+		recorded, err := time.Parse(time.RFC3339, exact[0].Time)
+		if err != nil {
+			return nil, fmt.Errorf("record %d of %s has no timestamp: select a later record", seq, region)
+		}
+		at.AtMillis = recorded.UnixMilli()
+	}
+	states, silent, err := r.cluster.KeyStates(r.Context(), nil, name, at)
+	for i := range states {
+		if len(exact) > 0 && states[i].Region == exact[0].Region {
+			states[i] = exact[0] // several records can share a timestamp
+		}
+	}
+	return map[string]any{"states": append([]control.KeyState{}, states...), "silent": append([]string{}, silent...)}, err
+}

@@ -1,0 +1,296 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/console/page"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+const (
+	// indexedRecords is how many of each Region's newest records a new index reads. The index is
+	// rebuilt when it has grown to twice that.
+	indexedRecords = 30000
+	// indexIdleTimeout is how long the index stays in memory after the last request.
+	indexIdleTimeout = 5 * time.Minute
+)
+
+// eventCache keeps an eventIndex current. Each request reads only the records that were appended
+// since the previous one, so nothing runs while the inspector is closed.
+type eventCache struct {
+	mu        sync.Mutex
+	index     *eventIndex // nil until first used, and when idle
+	merger    *timeline.Merger
+	cursors   map[string]*logCursor
+	idleTimer *time.Timer
+}
+
+// logCursor is the read position in one Region's event log.
+type logCursor struct {
+	first uint64        // first indexed record
+	last  control.Event // last event read; zero if none
+	stale bool          // the log no longer contains last, or the index is too large
+	err   error         // from the latest read
+}
+
+// read returns the events after the cursor and advances it. It reads the last known record again to
+// detect a log that was reset, restored or truncated.
+func (cur *logCursor) read(ctx context.Context, c *client.Client, region layout.Region) (events []control.Event) {
+	node, head, err := connect(ctx, c, region)
+	if cur.err = err; err != nil {
+		return nil
+	}
+	last := cur.last
+	if last.Seq == 0 {
+		cur.first = max(head, indexedRecords) - indexedRecords + 1
+	}
+	found := last.Seq == 0
+	for e, err := range node.Events(ctx, control.EventQuery{From: max(cur.first, last.Seq), Raft: true}) {
+		if cur.err = err; err != nil {
+			break
+		}
+		if found {
+			events, cur.last = append(events, e), e
+		} else if found = e.Seq == last.Seq && e.I == last.I && e.Time == last.Time && e.Key == last.Key && e.RequestID == last.RequestID; e.Seq > last.Seq {
+			break
+		}
+	}
+	cur.stale = !found && cur.err == nil || head > cur.first+2*indexedRecords
+	return events
+}
+
+// pull passes the new events of all Regions to the merger and returns their number by Region.
+func (ec *eventCache) pull(ctx context.Context, c *client.Client) map[string]int {
+	batches := make([][]control.Event, len(c.File.Regions))
+	var wg sync.WaitGroup
+	for i, region := range c.File.Regions {
+		wg.Go(func() { batches[i] = ec.cursors[region.Name].read(ctx, c, region) })
+	}
+	wg.Wait()
+	counts := map[string]int{}
+	for _, e := range slices.Concat(batches...) {
+		ec.merger.Push(e)
+		counts[e.Region]++
+	}
+	return counts
+}
+
+// drain indexes the merged events whose causes are known.
+func (ec *eventCache) drain() {
+	for e, ok := ec.merger.Next(timeline.WaitCauses); ok; e, ok = ec.merger.Next(timeline.WaitCauses) {
+		ec.index.add(e)
+	}
+}
+
+// refresh brings the index up to date and returns a note for each gap in it. The caller holds mu.
+func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []string) {
+	regions := c.File.Names()
+	if ec.idleTimer == nil {
+		ec.idleTimer = time.AfterFunc(indexIdleTimeout, func() {
+			ec.mu.Lock()
+			defer ec.mu.Unlock()
+			ec.index, ec.merger, ec.cursors = nil, nil, nil
+		})
+	}
+	ec.idleTimer.Reset(indexIdleTimeout)
+	stale := func(region string) bool { return ec.cursors[region] == nil || ec.cursors[region].stale }
+	if !slices.ContainsFunc(regions, stale) {
+		ec.pull(ctx, c)
+	}
+	if slices.ContainsFunc(regions, stale) {
+		ec.index, ec.merger, ec.cursors = newEventIndex(), timeline.New(regions...), map[string]*logCursor{}
+		for _, region := range regions {
+			ec.cursors[region] = &logCursor{}
+		}
+		ec.pull(ctx, c)
+	}
+	ec.drain()
+
+	// An event can be read before its cause. The cause was committed first, so a second read finds
+	// it unless its Region is down or it is outside the indexed range.
+	var newer map[string]int
+	blocked := func(region string) bool { return ec.merger.Waiting(region) > newer[region] }
+	if slices.ContainsFunc(regions, blocked) {
+		newer = ec.pull(ctx, c)
+		for ec.drain(); ctx.Err() == nil && slices.ContainsFunc(regions, blocked); ec.drain() {
+			e, _ := ec.merger.Next(timeline.WaitNone)
+			ec.index.add(e)
+		}
+	}
+
+	gaps = []string{}
+	for _, region := range regions {
+		if cur := ec.cursors[region]; cur.err != nil {
+			gaps = append(gaps, fmt.Sprintf("The log of %s may be incomplete: %v.", region, cur.err))
+		} else if cur.first > 1 {
+			gaps = append(gaps, fmt.Sprintf("Records of %s before %d are not listed. Use `meridian events` to read them.", region, cur.first))
+		}
+	}
+	return gaps
+}
+
+// linkStates describes the replication links, to classify messages that were not delivered.
+type linkStates struct {
+	Links  view.Lags    `json:"links"`
+	Faults []fault.Rule `json:"faults"`
+}
+
+// resolve returns a copy of m with the reason why it is pending. If the sender has nothing queued
+// for the receiver, the message is no longer pending.
+func (s *linkStates) resolve(m message) *message {
+	i := -1
+	for j, l := range s.Links {
+		if l.From == m.From && l.To == m.To {
+			i = j
+		}
+	}
+	switch {
+	case m.State != messagePending:
+	case i < 0:
+		m.Reason = m.From + " has no leader"
+	case s.Links[i].PendingKeys == 0:
+		m.State, m.Reason = messageDropped, "no longer queued, and changed nothing in "+m.To
+	case s.Links[i].Paused:
+		m.Reason = "replication is paused"
+	case !s.Links[i].LinkUp:
+		m.Reason = "the link is down; the sender retries"
+	case s.Links[i].DelayedKeys > 0:
+		m.Reason = "the lag profile delays this link"
+	}
+	return &m
+}
+
+// snapshot calls read with the current index, under the cache's lock. Responses must copy messages
+// with linkStates.resolve, because a later refresh updates them.
+func (ec *eventCache) snapshot(r inspectRequest, read func(x *eventIndex, links *linkStates, gaps []string) any) (any, error) {
+	faults, err := r.cluster.Faults()
+	if err != nil {
+		return nil, err
+	}
+	ec.mu.Lock()
+	defer ec.mu.Unlock()
+	// Sample the queues before and after the logs, so that a message that is queued or delivered in
+	// between does not look dropped.
+	before, _ := r.cluster.Lag(r.Context())
+	gaps := ec.refresh(r.Context(), r.cluster)
+	links, _ := r.cluster.Lag(r.Context())
+	for i, l := range links {
+		for _, b := range before {
+			if b.From == l.From && b.To == l.To {
+				links[i].PendingKeys = max(l.PendingKeys, b.PendingKeys)
+			}
+		}
+	}
+	return read(ec.index, &linkStates{links, append([]fault.Rule{}, faults...)}, gaps), nil
+}
+
+// resolveEvent returns a copy of e with its messages resolved.
+func (s *linkStates) resolveEvent(e *indexedEvent) *indexedEvent {
+	resolved := *e
+	resolved.Sends = nil
+	for _, m := range e.Sends {
+		resolved.Sends = append(resolved.Sends, s.resolve(*m))
+	}
+	return &resolved
+}
+
+// listEvents lists events, newest first. With "cause", a request ID or REGION/SEQ, it lists the
+// direct and indirect effects of that cause, oldest first.
+func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
+	region, key, cause := r.query.Get("region"), r.keyFilter(), r.query.Get("cause")
+	if strings.Contains(key, "alias/") {
+		return nil, page.BadRequestError("events are filtered by key ID or key ARN: look up the alias under Keys")
+	}
+	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
+		list, effects, order := newListPage[*indexedEvent](r.page), timeline.NewConsequences(cause), slices.Backward(x.events)
+		if cause != "" {
+			order = slices.All(x.events)
+		}
+		for _, e := range order {
+			if (cause == "" || effects.Add(&e.Entry)) && (region == "" || e.Region == region) && strings.Contains(e.Key, key) {
+				list.add(e)
+			}
+		}
+		for i, e := range list.Rows {
+			list.Rows[i] = links.resolveEvent(e)
+		}
+		return struct {
+			listPage[*indexedEvent]
+			Gaps []string `json:"gaps"`
+		}{list, gaps}
+	})
+}
+
+// getRecord returns the events of one log record with their payloads, from which the node has
+// removed all key material.
+func (ec *eventCache) getRecord(r inspectRequest) (any, error) {
+	seq, err := r.seq()
+	if err != nil {
+		return nil, err
+	}
+	region, err := r.cluster.Region(r.query.Get("region"))
+	if err != nil {
+		return nil, err
+	}
+	node, head, err := connect(r.Context(), r.cluster, *region)
+	if err != nil {
+		return nil, err
+	}
+	if seq > head {
+		return nil, page.BadRequestError(fmt.Sprintf("the event log of %s ends with record %d", region.Name, head))
+	}
+	events := []*indexedEvent{}
+	for e, err := range node.Events(r.Context(), control.EventQuery{From: seq, Raft: true}) {
+		if err != nil {
+			return nil, err
+		}
+		if e.Seq != seq {
+			break
+		}
+		events = append(events, &indexedEvent{Entry: timeline.Entry{Event: e, Text: e.Type}})
+	}
+	return ec.snapshot(r, func(x *eventIndex, links *linkStates, _ []string) any {
+		for _, e := range x.events {
+			if e.Seq == seq && e.Region == region.Name && e.I < len(events) {
+				var payload json.RawMessage
+				payload, events[e.I] = events[e.I].Data, links.resolveEvent(e)
+				events[e.I].Data = payload
+			}
+		}
+		return map[string]any{"events": events, "head": head}
+	})
+}
+
+// listMessages lists replication messages, newest first, and the state of the links.
+func (ec *eventCache) listMessages(r inspectRequest) (any, error) {
+	region, key, state, name := r.query.Get("region"), r.keyFilter(), r.query.Get("state"), r.query.Get("name")
+	from, to := r.query.Get("from"), r.query.Get("to")
+	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
+		list := newListPage[*message](r.page)
+		for _, m := range slices.Backward(x.messages) {
+			if region != "" && m.From != region && m.To != region || !strings.Contains(m.Key, key) ||
+				name != "" && (m.Name != name || m.From != from || m.To != to) {
+				continue
+			}
+			if m = links.resolve(*m); state == "" || m.State == state {
+				list.add(m)
+			}
+		}
+		return struct {
+			listPage[*message]
+			*linkStates
+			Gaps []string `json:"gaps"`
+		}{list, links, gaps}
+	})
+}

@@ -1,0 +1,138 @@
+package console
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
+)
+
+// States of a replication message.
+const (
+	messagePending   = "pending"
+	messageDelivered = "delivered"
+	messageDropped   = "dropped" // never applied, and the sender no longer retries it
+)
+
+// eventRef is the position of an event in a Region's log.
+type eventRef struct {
+	Region string `json:"region"`
+	Seq    uint64 `json:"seq"`
+	I      int    `json:"i"`
+	Time   string `json:"time"`
+}
+
+// message is a replication message. Regions do not store their messages, so it is reconstructed
+// from the event that sent it and the event that applied it.
+type message struct {
+	From     string    `json:"from"`
+	To       string    `json:"to"`
+	Key      string    `json:"key"`
+	Name     string    `json:"name"` // such as "record 1.2" or "status 3"
+	State    string    `json:"state"`
+	Reason   string    `json:"reason,omitempty"`   // why it is pending or was dropped
+	Sent     *eventRef `json:"sent,omitempty"`     // nil if the sending event is not indexed
+	Received *eventRef `json:"received,omitempty"` // nil unless delivered
+}
+
+// indexedEvent is an event without its payload, linked to its cause and its effects.
+type indexedEvent struct {
+	timeline.Entry
+	// Follows is the previous event on the same key in the same Region, if neither a request nor a
+	// message caused this event.
+	Follows *eventRef  `json:"follows,omitempty"`
+	Sends   []*message `json:"sends,omitempty"`
+}
+
+// messageStream identifies the messages of one kind about one key on one link. A newer message of a
+// stream replaces the older ones.
+type messageStream struct{ from, to, key, kind string }
+
+type regionKey struct{ region, key string }
+
+// eventIndex holds the events of all Regions in causal order, and the messages between them.
+type eventIndex struct {
+	events   []*indexedEvent
+	messages []*message
+	streams  map[messageStream][]*message
+	primary  map[regionKey]string // the key's primary Region, as each Region last knew it
+	previous map[regionKey]*eventRef
+}
+
+func newEventIndex() *eventIndex {
+	return &eventIndex{streams: map[messageStream][]*message{}, primary: map[regionKey]string{}, previous: map[regionKey]*eventRef{}}
+}
+
+// add appends the next event in causal order.
+func (x *eventIndex) add(entry timeline.Entry) {
+	var payload struct {
+		Record *struct {
+			Version, Writer, Primary string
+			Members                  []struct {
+				Region string
+				Gone   bool
+			}
+		}
+	}
+	_ = json.Unmarshal(entry.Data, &payload) // other payloads have no key record
+	entry.Data, entry.Clock = nil, nil
+	e, at := &indexedEvent{Entry: entry}, regionKey{entry.Region, entry.Key}
+	ref := &eventRef{e.Region, e.Seq, e.I, e.Time}
+	x.events = append(x.events, e)
+
+	if e.From != nil {
+		x.deliver(e, ref)
+	} else if e.RequestID == "" && e.Key != "" {
+		e.Follows = x.previous[at]
+	}
+	x.previous[at] = ref
+
+	switch record := payload.Record; {
+	case record != nil:
+		x.primary[at] = record.Primary
+		for _, m := range record.Members {
+			if e.From == nil && record.Writer == e.Region && m.Region != e.Region && !m.Gone {
+				e.Sends = append(e.Sends, x.send(e.Region, m.Region, e.Key, "record "+record.Version, ref))
+			}
+		}
+	case e.Type == "StatusAdvanced" && x.primary[at] != "" && x.primary[at] != e.Region:
+		e.Sends = append(e.Sends, x.send(e.Region, x.primary[at], e.Key, "status"+strings.TrimPrefix(e.Text, e.Type), ref))
+	}
+}
+
+func streamOf(from, to, key, name string) messageStream {
+	kind, _, _ := strings.Cut(name, " ")
+	return messageStream{from, to, key, kind}
+}
+
+func (x *eventIndex) send(from, to, key, name string, sent *eventRef) *message {
+	m, stream := &message{From: from, To: to, Key: key, Name: name, State: messagePending, Sent: sent}, streamOf(from, to, key, name)
+	x.messages, x.streams[stream] = append(x.messages, m), append(x.streams[stream], m)
+	return m
+}
+
+// deliver marks the message that caused e as delivered, and the older pending messages of its
+// stream as dropped.
+func (x *eventIndex) deliver(e *indexedEvent, received *eventRef) {
+	from := e.From
+	stream := streamOf(from.Region, e.Region, e.Key, from.Message)
+	var m *message
+	for _, earlier := range slices.Backward(x.streams[stream]) {
+		switch {
+		case m == nil && earlier.Name == from.Message:
+			m = earlier
+		case m != nil && earlier.State == messagePending:
+			earlier.State, earlier.Reason = messageDropped, "superseded by "+from.Message
+		}
+	}
+	if m == nil { // sent before the indexed range, or to a Region that left the key
+		m = x.send(from.Region, e.Region, e.Key, from.Message, nil)
+		if from.Seq > 0 {
+			m.Sent = &eventRef{from.Region, from.Seq, from.I, from.Time}
+		}
+	}
+	if m.Received == nil {
+		m.State, m.Reason, m.Received = messageDelivered, "", received
+	}
+}

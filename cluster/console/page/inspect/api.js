@@ -1,0 +1,48 @@
+// The inspector's HTTP client, and the types of the responses in cluster/console/inspect*.go.
+
+/**
+ * @template T
+ * @typedef {{ rows: T[], offset: number, total: number, gaps?: string[] }} Page
+ */
+/** @typedef {{ region: string, seq: number, time: string }} EventRef */
+/**
+ * @typedef {object} Message
+ * @property {string} from
+ * @property {string} to
+ * @property {string} key
+ * @property {string} name such as "record 1.2"
+ * @property {'pending' | 'delivered' | 'dropped'} state
+ * @property {string} [reason]
+ * @property {EventRef} [sent]
+ * @property {EventRef} [received]
+ */
+/**
+ * @typedef {EventRef & {
+ *   i: number, type: string, text: string, key?: string, requestId?: string, term?: number, index?: number, data: unknown,
+ *   from?: { region: string, message: string, seq?: number }, follows?: EventRef, sends?: Message[],
+ * }} LogEvent
+ */
+
+/**
+ * Sends a request to the console. The custom header carries the access code, and keeps other
+ * origins out because it needs a CORS preflight.
+ * @param {string} method
+ * @param {string} path relative to /_meridian/console/
+ * @param {unknown} [body]
+ * @returns {Promise<any>}
+ */
+export async function send(method, path, body) {
+  const response = await fetch(`/_meridian/console/${path}`, {
+    method, body: JSON.stringify(body), headers: { 'Meridian-Console': sessionStorage.getItem('code') ?? '1' },
+  });
+  const value = await response.json();
+  if (!response.ok) throw new Error(value.error);
+  return value;
+}
+
+/**
+ * Reads one of the inspector's routes.
+ * @param {string} route
+ * @param {Record<string, string>} [params]
+ */
+export const get = (route, params = {}) => send('GET', `inspect/api/${route}?${new URLSearchParams(params)}`);

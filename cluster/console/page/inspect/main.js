@@ -1,0 +1,112 @@
+// The inspector's router and polling loop. A view's URL is #/ROUTE?PARAMS.
+import { render } from '../preact.js';
+import { get } from './api.js';
+import { events, record } from './events.js';
+import { key, keys } from './keys.js';
+import { messages } from './messages.js';
+import { nodes } from './nodes.js';
+import { request, requests } from './requests.js';
+import { button, el, href, note } from './ui.js';
+
+/** @type {Map<string, import('./ui.js').View<any>>} */
+const views = new Map(Object.entries({ nodes, events, record, messages, keys, key, requests, request }));
+const tabs = { requests: 'Requests', nodes: 'Raft', events: 'Event log', messages: 'Replication', keys: 'Keys' };
+const minPollMillis = 700;
+const root = /** @type {HTMLElement} */ (document.getElementById('inspect'));
+
+/** Parses the URL into the state of a view that has not loaded yet. */
+function route() {
+  const [, name = '', query = ''] = location.hash.match(/^#\/(\w+)\??(.*)$/) ?? [];
+  /** @type {import('./ui.js').Params} */
+  const params = {};
+  new URLSearchParams(query).forEach((value, param) => { params[param] = value; });
+  return { url: location.hash, view: views.get(name) ?? requests, params, data: /** @type {any} */ (undefined), error: '' };
+}
+
+let current = route();
+/** @type {string[]} */
+let regions = [];
+let live = true;
+let notice = { text: '', failed: false };
+let generation = 0; // identifies the latest load, so that a slower, older response is discarded
+let timer = 0;
+
+/** @type {(error: unknown) => string} */
+const messageOf = (error) => (error instanceof Error ? error.message : String(error));
+
+/** @type {(text: string, failed?: boolean) => void} */
+function report(text, failed = false) {
+  notice = { text, failed };
+  draw();
+}
+
+/** @type {import('./ui.js').Context['run']} */
+async function run(label, action) {
+  report(`${label}…`);
+  try {
+    report(`${label}: ${await action() ?? 'done'}`);
+  } catch (error) {
+    report(`${label}: ${messageOf(error)}`, true);
+  }
+  await load();
+}
+
+function draw() {
+  const { url, view, params, data, error } = current;
+  const context = { params, regions, run };
+  document.title = `${view.title(params)} · Meridian`;
+  render([
+    el('header', null,
+      el('p', null, el('a', { href: '/_meridian/' }, el('b', null, 'Meridian')), ' ', el('span', null, 'inspector')),
+      el('label', null, el('input', { type: 'checkbox', checked: live, onChange: () => { live = !live; load(); } }), ' Live updates')),
+    el('nav', { 'aria-label': 'Views' }, el('ul', null, Object.entries(tabs).map(([name, label]) => (
+      el('li', null, el('a', { href: href(name), 'aria-current': name === view.tab ? 'page' : undefined }, label)))))),
+    el('main', null,
+      el('h1', { tabIndex: -1 }, view.title(params)),
+      el('div', { key: url }, // a new URL resets the forms
+        regions.length ? view.controls?.(context) : null,
+        error ? el('p', { class: 'fail', role: 'alert' }, error, data ? ' (The data below is out of date.)' : '') : null,
+        data ? el('div', { id: 'view' }, view.render(data, context)) : !error && note('Loading…')),
+      el('div', { id: 'notice', role: 'status', class: notice.failed ? 'fail' : '' },
+        notice.text ? [notice.text, button('Dismiss', () => report(''), { class: 'plain' })] : null)),
+  ], root);
+}
+
+/** Loads the current view and schedules the next load, later if the cluster is slow to respond. */
+async function load() {
+  const id = ++generation;
+  const start = performance.now();
+  const { view, params } = current;
+  let { data } = current;
+  let error = '';
+  clearTimeout(timer);
+  try {
+    if (!regions.length) regions = await get('regions');
+    data = await view.load(params, data);
+  } catch (e) {
+    error = messageOf(e);
+  }
+  if (id !== generation) return;
+  current = { ...current, data, error };
+  draw();
+  if (live && !document.hidden) timer = window.setTimeout(load, Math.max(minPollMillis, 2 * (performance.now() - start)));
+}
+
+const code = location.hash.match(/^#code=(\w+)$/)?.[1];
+if (code) {
+  sessionStorage.setItem('code', code);
+  history.replaceState(null, '', href('requests'));
+}
+const theme = localStorage.getItem('theme');
+if (theme) document.documentElement.dataset.theme = theme;
+
+addEventListener('hashchange', () => {
+  current = route();
+  report('');
+  scrollTo(0, 0);
+  root.querySelector('h1')?.focus({ preventScroll: true });
+  load();
+});
+document.addEventListener('visibilitychange', () => { if (live && !document.hidden) load(); });
+draw();
+load();

@@ -62,6 +62,7 @@ func (c *console) handleInspector(mux *http.ServeMux) {
 		"GET keys":          listKeys,
 		"GET key":           getKey,
 		"GET requests":      listRequests,
+		"GET audit":         getAudit,
 		"GET rules":         forwardRules,
 		"POST rules":        forwardRules,
 		"DELETE rules/{id}": forwardRules,

@@ -2,6 +2,7 @@ package console
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,9 +10,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console/page"
 	"github.com/meridian-kms/meridian/internal/cluster/controlapi"
 	"github.com/meridian-kms/meridian/internal/cluster/rules"
+	"github.com/meridian-kms/meridian/region/audit"
 )
 
 // callControlAPI sends a request to the front door's control API with the caller's own access code,
@@ -72,4 +75,23 @@ func listRequests(r inspectRequest) (any, error) {
 		}
 	}
 	return list, nil
+}
+
+// getAudit returns the audit record of the request "id", or null. The Region matters because a
+// replica's Region logs its CreateKey under the ID of the ReplicateKey request.
+func getAudit(r inspectRequest) (any, error) {
+	id, query := r.query.Get("id"), client.AuditQuery{Regions: strings.Fields(r.query.Get("region"))}
+	var record json.RawMessage
+	found := errors.New("found")
+	err := r.cluster.Audit(r.Context(), query, func(a *audit.Record) error {
+		if a.Event.RequestID != id {
+			return nil
+		}
+		record = json.RawMessage(a.Line)
+		return found
+	})
+	if errors.Is(err, found) {
+		err = nil
+	}
+	return record, err
 }

@@ -31,6 +31,7 @@ func TestInspectorRequiresConsoleAccess(t *testing.T) {
 		{"GET", "keys"},
 		{"GET", "key"},
 		{"GET", "requests"},
+		{"GET", "audit"},
 		{"GET", "rules"},
 		{"POST", "rules"},
 		{"DELETE", "rules/r1"},

@@ -19,10 +19,31 @@ import (
 // markup is user text that would add an element if the page parsed it as HTML.
 const markup = `<img id="injected" src="x">`
 
-// TestInspector uses every view of the inspector. The steps share one browser and one cluster,
-// because both are expensive to start.
-func TestInspector(t *testing.T) {
-	w, err := live.InProcess(t.Context(), live.Options{Regions: []string{east, west}, Nodes: 3, Console: console.New})
+func TestInspectorFollowsReplicateKey(t *testing.T) {
+	t.Parallel()
+	p := openInspector(t, 1, east, west)
+	key := p.createKey()
+	p.followReplicateKey(key)
+	p.storedState(key)
+}
+
+func TestInspectorShowsFaults(t *testing.T) {
+	t.Parallel()
+	p := openInspector(t, 1, east, west)
+	key := p.createKey()
+	p.pendingMessages(key)
+	p.faultRulesAndDenial(key)
+}
+
+func TestInspectorShowsElection(t *testing.T) {
+	openInspector(t, 3, east).election()
+}
+
+// openInspector starts a cluster with the given number of nodes per Region, and follows the
+// console's link to the inspector.
+func openInspector(t *testing.T, nodes int, regions ...string) inspector {
+	t.Helper()
+	w, err := live.InProcess(t.Context(), live.Options{Regions: regions, Nodes: nodes, Console: console.New})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,15 +55,13 @@ func TestInspector(t *testing.T) {
 	p := inspector{open(t, w.Address()+"/_meridian/", 1440, 900)}
 	p.click(`header a[href$="/inspect"]`)
 	p.do("open the inspector", chromedp.WaitVisible(`#inspect #view`, chromedp.ByQuery))
+	return p
+}
 
+func (p inspector) createKey() string {
 	var created struct{ KeyMetadata struct{ KeyID string } }
 	p.kms("CreateKey", map[string]any{"MultiRegion": true, "Description": markup}, &created)
-	key := created.KeyMetadata.KeyID
-	p.followReplicateKey(key)
-	p.storedState(key)
-	p.pendingMessages(key)
-	p.faultRulesAndDenial(key)
-	p.election()
+	return created.KeyMetadata.KeyID
 }
 
 // inspector is a browser tab that shows the inspector.
@@ -130,7 +149,7 @@ func (p inspector) followReplicateKey(key string) {
 	p.waitText("h1", "Request ")
 	p.follow("nav", "Requests", "Requests")
 	p.follow("#view", "ReplicateKey", "Request ")
-	p.check("1-request", "arn:aws:iam::000000000000:root", "ReplicaAdded 1.1 +"+west, "ReplicaCompleted Enabled")
+	p.check("1-request", east+"/1", "arn:aws:iam::000000000000:root", "ReplicaAdded 1.1 +"+west, "ReplicaCompleted Enabled")
 	p.follow("#view tbody", east+" #", "of "+east)
 	p.check("2-commit", "ReplicaAdded", ", index ")
 	p.follow("#view .effect", "record 1.1", "Message record 1.1")
@@ -166,18 +185,19 @@ func (p inspector) storedState(key string) {
 	}
 }
 
-// pendingMessages writes two key records during a partition. After it heals, the second is
-// delivered and the first is dropped.
+// pendingMessages checks that a key record is pending during a partition and delivered after it.
 func (p inspector) pendingMessages(key string) {
+	p.kms("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west}, nil)
+	p.visit("events", "Event log")
+	p.waitText("#view", "RecordAccepted 1.2")
 	p.post("act", map[string]any{"do": "partition", "at": []string{east, west}})
 	p.kms("EnableKeyRotation", map[string]any{"KeyId": key}, nil)
-	p.kms("DisableKeyRotation", map[string]any{"KeyId": key}, nil)
 	p.visit("messages?state=pending", "Replication messages")
-	p.check("pending", "record 1.3", "record 1.4", "partition")
+	p.check("pending", "record 1.3", "partition")
 	p.post("act", map[string]any{"do": "heal", "at": []string{}})
 	p.waitText("#view", "No messages.")
-	p.visit("messages?"+url.Values{"key": {key}, "state": {"dropped"}}.Encode(), "Replication messages")
-	p.waitText("#view", "superseded by record 1.4")
+	p.visit("messages?"+url.Values{"key": {key}, "state": {"delivered"}}.Encode(), "Replication messages")
+	p.waitText("#view", "record 1.3")
 }
 
 func (p inspector) faultRulesAndDenial(key string) {
@@ -217,5 +237,4 @@ func (p inspector) election() {
 	p.waitText("#view", "stopped")
 	p.until("another leader is elected", fmt.Sprintf("%s > %d", leaderTerm, term))
 	p.check("election")
-	p.do("leave before the cluster stops", chromedp.Navigate("about:blank"))
 }

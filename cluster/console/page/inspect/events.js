@@ -15,7 +15,7 @@ function cause(e) {
   }
   if (e.requestId) return link(`request ${e.requestId.slice(0, 8)}`, 'request', { id: e.requestId });
   if (!e.follows) return null;
-  return e.follows.seq === e.seq ? el('span', { class: 'soft' }, 'previous event') : ['follows ', recordLink(e.follows)];
+  return e.follows.seq === e.seq ? el('span', { class: 'soft' }, 'follows within this record') : ['follows ', recordLink(e.follows)];
 }
 
 /** @param {LogEvent} e */

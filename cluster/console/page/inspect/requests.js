@@ -81,11 +81,12 @@ export const requests = {
 /**
  * Loads a request's audit record and, for a denial, reevaluates its authorization at that time.
  * @param {string} id
+ * @param {string} region empty if unknown
  * @returns {Promise<Audit>}
  */
-async function loadAudit(id) {
-  /** @type {(AuditRecord | undefined)[]} */
-  const [record] = await send('GET', `calls?${new URLSearchParams({ request: id })}`);
+async function loadAudit(id, region) {
+  /** @type {AuditRecord | undefined} */
+  const record = await get('audit', { id, region }) ?? undefined;
   if (!record?.errorCode?.startsWith('AccessDenied')) return { record };
   const explanation = await send('POST', 'why', {
     region: record.awsRegion, principal: record.userIdentity.arn, action: `kms:${record.eventName === 'ReEncrypt' ? 'ReEncryptFrom' : record.eventName}`,
@@ -112,8 +113,10 @@ export const request = {
   title: ({ id = '' }) => `Request ${id.slice(0, 8)}`,
   async load({ id, page = '' }, previous) {
     if (!id) throw new Error('The URL has no request ID. Select a request under Requests.');
-    const [calls, audit, effects] = await Promise.all([get('requests', { id }), previous?.audit ?? loadAudit(id), get('events', { cause: id, page })]);
-    return { call: calls.rows[0], audit, effects };
+    const [{ rows: [call] }, effects] = await Promise.all([get('requests', { id }), get('events', { cause: id, page })]);
+    // Nodes write audit records asynchronously, so keep looking until the record appears.
+    const audit = previous?.audit.record ? previous.audit : await loadAudit(id, call?.region ?? effects.rows[0]?.region ?? '');
+    return { call, audit, effects };
   },
   render: ({ call, audit: { record, explanation }, effects }, { params }) => [
     fields([

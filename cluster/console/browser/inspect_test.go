@@ -20,7 +20,6 @@ import (
 const markup = `<img id="injected" src="x">`
 
 func TestInspectorFollowsReplicateKey(t *testing.T) {
-	t.Parallel()
 	p := openInspector(t, 1, east, west)
 	key := p.createKey()
 	p.followReplicateKey(key)
@@ -28,7 +27,6 @@ func TestInspectorFollowsReplicateKey(t *testing.T) {
 }
 
 func TestInspectorShowsFaults(t *testing.T) {
-	t.Parallel()
 	p := openInspector(t, 1, east, west)
 	key := p.createKey()
 	p.pendingMessages(key)

@@ -48,7 +48,7 @@ func TestBaselineWorkloads(t *testing.T) {
 	if err := WritePage(&page, all); err != nil {
 		t.Fatal(err)
 	}
-	if text := page.String(); strings.Count(text, `<polyline class="s1" points="6`) != len(all) || strings.Contains(text, "<floor>") {
+	if text := page.String(); strings.Count(text, `<path class="s1" d="M0 5h28"`) != len(all) || strings.Contains(text, "<floor>") {
 		t.Errorf("the page lacks curves or does not escape server names:\n%s", text)
 	}
 	leader, err := f.leader()

@@ -1,94 +1,128 @@
 package bench
 
 import (
-	_ "embed"
 	"fmt"
-	"html/template"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/internal/escape"
+	"github.com/meridian-kms/meridian/internal/cluster/report"
 )
-
-//go:embed page.html
-var pageText string
-
-// Chart dimensions, in SVG user units.
-const (
-	pictureWidth, pictureHeight = 900, 320
-	left, right, top, bottom    = 60, 20, 10, 30
-)
-
-// A chart plots each server's latency distribution. Both axes are logarithmic: equal steps on the x
-// axis lead to p90, p99 and p99.9, and the y axis shows latency.
-type chart struct {
-	ID            int
-	Table         string
-	Lines         []line
-	Shares, Times []mark
-	Operation     string
-	Width, Height int
-	Left, Right   int
-	Top, Bottom   int
-}
-
-type line struct{ Name, Points string }
-
-type mark struct {
-	At   float64
-	Text string
-}
 
 // WritePage writes the results as a self-contained HTML page with no scripts or external resources.
 func WritePage(w io.Writer, results []Result) error {
-	t, err := template.New("page").Parse(pageText)
-	if err != nil {
-		return err
+	p := report.Page{Title: "Benchmark", Status: report.Warn, Verdict: "No results"}
+	if len(results) == 0 {
+		return p.Write(w)
 	}
-	var charts []chart
+	scores := results[0].Scores
+	reference, subject := scores[0].Server, scores[len(scores)-1].Server
+	var speeds []float64
+	var noisy []string
+	for _, r := range results {
+		speeds = append(speeds, r.Scores[len(r.Scores)-1].Speed.Median)
+		if r.Noisy {
+			noisy = append(noisy, r.Operation)
+		}
+	}
+	ratio := fmt.Sprintf("%.2f", slices.Min(speeds))
+	if len(speeds) > 1 {
+		ratio += fmt.Sprintf(" to %.2f", slices.Max(speeds))
+	}
+	p.Status, p.Verdict = "", ratio+" times the baseline's throughput"
+	p.Summary = fmt.Sprintf("The server %q is compared with the baseline %q.", subject, reference)
+	if len(noisy) > 0 {
+		p.Status, p.Verdict = report.Warn, "Inconclusive: the machine was too noisy"
+		p.Summary += fmt.Sprintf(" The baseline's throughput varied too much between rounds for %s, so only CPU time is reliable there.", strings.Join(noisy, ", "))
+	}
+	baseline := reference + ", the first server"
+	if reference == "floor" {
+		baseline = "floor, a built-in server that does only the unavoidable work: HTTP, a Raft log entry for a write, and a signature for Sign"
+	}
+	p.Facts = report.Facts{
+		{Name: "Baseline", Value: baseline},
+		{Name: "Servers", Value: "A cluster is named by its data directory, any other server by its URL"},
+		{Name: "Rounds", Value: fmt.Sprintf("%d per server, alternating, with the same requests; figures are medians over the rounds", len(scores[0].Turns))},
+	}
+	p.Add("Relative to the baseline", ratioTable(results))
 	for i := range results {
-		charts = append(charts, results[i].chart(i))
+		r := &results[i]
+		blocks := []report.Block{r.measurementTable(), r.latencyPlot()}
+		if r.Noisy {
+			blocks = slices.Insert(blocks, 0, report.Block(report.Text(strings.TrimSpace(r.noiseWarning()))))
+		}
+		p.Add(r.Operation, blocks...)
 	}
-	return t.Execute(escape.Writer(w), charts)
+	return p.Write(w)
 }
 
-func (r *Result) chart(id int) chart {
-	p := chart{
-		ID: id, Table: r.Table(), Operation: r.Operation, Width: pictureWidth, Height: pictureHeight,
-		Left: left, Right: pictureWidth - right, Top: top, Bottom: pictureHeight - bottom,
+func ratioTable(results []Result) report.Table {
+	t := report.Table{
+		Caption: "Ratio to the baseline in the same round: the median, with the range below",
+		Columns: []string{"Operation", "Server", "Throughput ratio (higher is better)", "p99 ratio (lower is better)", "CPU ratio (lower is better)"},
 	}
-	const rarest = 0.999
-	x := func(share float64) float64 {
-		return left + (pictureWidth-left-right)*math.Log10(1-min(share, rarest))/math.Log10(1-rarest)
+	cell := func(s Spread) report.Cell {
+		return report.Cell{Text: fmt.Sprintf("%.2f×", s.Median), Note: fmt.Sprintf("%.2f–%.2f", s.Least, s.Most), Numeric: true}
 	}
-	least, most := math.MaxFloat64, 0.0
-	curves := make([][]Point, len(r.Scores))
-	for i := range r.Scores {
-		s := &r.Scores[i]
+	for _, r := range results {
+		for _, s := range r.Scores[1:] {
+			cpu := cell(s.CPU)
+			if s.median(serverCPU) == 0 || r.Scores[0].median(serverCPU) == 0 {
+				cpu = report.Number("not measured")
+			}
+			t.Add(r.Operation, s.Server, cell(s.Speed), cell(s.Tail), cpu)
+		}
+	}
+	return t
+}
+
+func serverCPU(t Turn) time.Duration { return t.CPU }
+
+func (r *Result) measurementTable() report.Table {
+	t := report.Table{
+		Caption: "Measurements of " + r.Operation,
+		Columns: []string{"Server", "Requests per second", "p50 latency", "p99 latency", "Maximum latency", "Server CPU per request", "Client CPU per request", "Server memory"},
+	}
+	for _, s := range r.Scores {
+		median := func(of func(Turn) time.Duration) report.Cell { return report.Number("%v", s.median(of)) }
+		cpu, memory := report.Number("not measured"), report.Number("not measured")
+		if s.median(serverCPU) > 0 {
+			cpu = median(serverCPU)
+		}
+		if s.Memory > 0 {
+			memory = report.Number("%d MiB", s.Memory>>20)
+		}
+		t.Add(s.Server, report.Number("%.0f", s.PerSecond()),
+			median(func(t Turn) time.Duration { return t.P50 }), median(func(t Turn) time.Duration { return t.P99 }),
+			median(func(t Turn) time.Duration { return t.Slowest }), cpu, median(func(t Turn) time.Duration { return t.ClientCPU }), memory)
+	}
+	return t
+}
+
+// latencyPlot plots each server's latency distribution. Equal steps on the x axis lead to p90, p99
+// and p99.9, which spreads out the tail.
+func (r *Result) latencyPlot() report.Plot {
+	const highest = 0.999
+	x := func(quantile float64) float64 { return math.Log10(1 / (1 - quantile)) }
+	plot := report.Plot{
+		Title: "Latency distribution of " + r.Operation,
+		X:     report.Axis{Title: "Percentile"},
+		Y:     report.Axis{Title: "Latency (ms, log scale)", Log: true},
+	}
+	for _, q := range []float64{0.5, 0.9, 0.99, highest} {
+		plot.X.Ticks = append(plot.X.Ticks, report.Tick{Value: x(q), Label: fmt.Sprintf("p%.3g", 100*q)})
+	}
+	for _, s := range r.Scores {
+		series := report.Series{Name: s.Server}
 		for n, point := range s.Turns[0].Curve {
-			point.Took = max(s.median(func(t Turn) time.Duration { return t.Curve[n].Took }), time.Microsecond)
-			curves[i] = append(curves[i], point)
-			least, most = min(least, float64(point.Took)), max(most, float64(point.Took))
+			if point.Share <= highest { // the table has the maximum
+				took := s.median(func(t Turn) time.Duration { return t.Curve[n].Took })
+				series.Points = append(series.Points, report.Point{X: x(point.Share), Y: took.Seconds() * 1000})
+			}
 		}
+		plot.Series = append(plot.Series, series)
 	}
-	low, high := math.Floor(math.Log10(least)), math.Ceil(math.Log10(most)+0.01)
-	y := func(took float64) float64 {
-		return top + (pictureHeight-top-bottom)*(high-math.Log10(took))/(high-low)
-	}
-	for i, curve := range curves {
-		var points strings.Builder
-		for _, at := range curve {
-			fmt.Fprintf(&points, "%.1f,%.1f ", x(at.Share), y(float64(at.Took)))
-		}
-		p.Lines = append(p.Lines, line{r.Scores[i].Server, points.String()})
-	}
-	for _, share := range []float64{0, 0.5, 0.9, 0.99, rarest} {
-		p.Shares = append(p.Shares, mark{x(share), fmt.Sprintf("%g %%", 100*share)})
-	}
-	for e := low; e <= high; e++ {
-		p.Times = append(p.Times, mark{y(math.Pow(10, e)), time.Duration(math.Round(math.Pow(10, e))).String()})
-	}
-	return p
+	return plot
 }

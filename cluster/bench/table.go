@@ -10,7 +10,7 @@ import (
 // Table formats the result as a text table with one row per server.
 func (r *Result) Table() string {
 	text := view.Table(func(row func(string, ...any)) {
-		row("%s\tCPU/CALL\tRATIO\t\tCALLS/S\tRATIO\t\tP50\tP99\tRATIO\t\tSLOWEST\tCLIENT CPU\tMEMORY", r.Operation)
+		row("%s\tCPU/CALL\tCPU RATIO\t\tCALLS/S\tCALLS/S RATIO\t\tP50\tP99\tP99 RATIO\t\tSLOWEST\tCLIENT CPU\tMEMORY", r.Operation)
 		for i, s := range r.Scores {
 			cpu, speed, tail := "", "", ""
 			if i > 0 {

@@ -1,81 +1,183 @@
 package chaos
 
 import (
-	_ "embed"
 	"fmt"
-	"html/template"
 	"io"
+	"maps"
+	"math"
+	"slices"
 	"strings"
-	"time"
 
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
-	"github.com/meridian-kms/meridian/internal/escape"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/cluster/checkreport"
+	"github.com/meridian-kms/meridian/internal/cluster/report"
+	"github.com/meridian-kms/meridian/replication/relay"
 )
-
-//go:embed report.html
-var pageText string
-
-// page is the data passed to the HTML report template.
-type page struct {
-	*Report
-	Timeline picture
-	Lags     []picture
-	Rows     []faultRow
-	Doubtful []history.Entry
-	Meanings map[Kind]string // descriptions of the fault kinds that occurred
-}
-
-// questions maps each checker's name to its description in the HTML report.
-var questions = map[string]string{
-	"linearizable": "Are the writes and strong reads of each key, alias and grant linearizable?",
-	"sessions":     "Does each client get read-your-writes and monotonic reads?",
-	"fresh":        "Is every read within the staleness bound of its consistency level?",
-	"decrypts":     "Does every ciphertext decrypt correctly in every Region?",
-	"converged":    "Do the Regions agree on each key after writes and faults have stopped?",
-	"decrypt loop": "Did Decrypt always succeed in every Region that had a quorum?",
-	"settled":      "Do the Regions converge within two minutes of the last fault?",
-	"logs":         "Does replaying each node's event log reproduce its state, and do a Region's nodes agree?",
-	"invariants":   "Do the event logs satisfy the replication protocol's invariants?",
-	"secrets":      "Are all files and unauthenticated endpoints free of key material and plaintexts?",
-}
-
-// A faultRow is one row of the HTML report's fault table.
-type faultRow struct {
-	Number     int
-	From, Till string
-	Text       string
-	Nodes      []string
-	Error      string
-	Late       string
-}
 
 // WriteHTML writes the report as a self-contained HTML page with no scripts or external resources.
 func (r *Report) WriteHTML(w io.Writer) error {
-	t, err := template.New("report").Funcs(template.FuncMap{
-		"question": func(judge string) string { return questions[judge] },
-		"word":     clients.Verdict.Word,
-		"counts":   func(caption string, list []Count) counts { return counts{caption, list} },
-		"seconds":  func(d time.Duration) string { return fmt.Sprintf("%.1f s", d.Seconds()) },
-		"millis":   func(d time.Duration) string { return fmt.Sprintf("%d ms", d.Milliseconds()) },
-	}).Parse(pageText)
-	if err != nil {
-		return err
+	p := checkreport.NewPage(fmt.Sprintf("Chaos test, seed %d", r.Seed), r.Verdicts)
+	p.Version, p.Date = r.Version, r.Began
+	p.Summary += fmt.Sprintf(" %s, %s and %s in %s.",
+		view.Count(r.Calls, "request"), view.Count(r.Writes, "acknowledged write"), r.faultsText(), r.durationText())
+	if r.Planted {
+		p.Summary += " A fake lost write was injected, so a checker must report a violation."
 	}
-	p := page{Report: r, Timeline: r.timeline(), Lags: r.lagCharts(), Doubtful: r.unknown, Meanings: map[Kind]string{}}
-	for i, a := range r.Faults {
-		kind, _, _ := strings.Cut(a.Text, " ")
-		p.Meanings[Kind(kind)] = kindDescriptions[Kind(kind)]
-		p.Rows = append(p.Rows, faultRow{i + 1, r.Clock(a.Begin), r.Clock(a.End), a.Text, a.Nodes, a.Error, a.Late})
+	if r.Stopped != "" && p.Status == report.Pass {
+		p.Status, p.Verdict = report.Warn, "Interrupted, with no violations so far"
 	}
-	return t.Execute(escape.Writer(w), p)
-}
+	p.Facts = report.Facts{
+		{Name: "Cluster", Value: fmt.Sprintf("%s: %s, with %s each", r.Cluster, strings.Join(r.Shape.Regions, ", "), view.Count(r.Shape.Nodes, "node"))},
+		{Name: "Workload", Value: fmt.Sprintf("%s, pausing %s on average", view.Count(r.Clients, "client"), r.Pace)},
+		{Name: "Lag profile", Value: r.Lag},
+	}
 
-// counts is a captioned table of request counts in the HTML report.
-type counts struct {
-	Caption string
-	Counts  []Count
+	p.Add("Requests and faults", append([]report.Block{report.Text(
+		"Time is measured from the start of the load. The bars above each plot and the shading behind it show when faults were active. " +
+			"A rejected request returned an API error and had no effect; the random workload causes some even without faults. " +
+			"A request with an unknown outcome may have taken effect.",
+	)}, r.plots...)...)
+	p.Add("Replication lag",
+		report.Text("A line has a gap where its link could not be sampled."),
+		r.lagPlot("Keys with pending replication, by link", "Keys", func(l relay.Lag) float64 { return float64(l.PendingKeys) }),
+		r.lagPlot("Oldest pending update, by link", "Age (s)", func(l relay.Lag) float64 { return float64(l.OldestMillis) / 1000 }))
+	p.Add("Faults", r.faultBlocks()...)
+	p.Add("Availability", r.availabilityBlocks()...)
+	p.Add("Request counts", r.countBlocks()...)
+	p.Add("Rerun",
+		report.Text("The seed fixes the faults and the sequence of requests, but the number of requests depends on the machine's speed."),
+		report.Code(r.rerunCommand()),
+		report.Details{Summary: "Fault schedule, for --schedule FILE", Blocks: []report.Block{report.Code(r.Schedule)}})
+	return p.Write(w)
 }
 
 // Clock formats a history timestamp as seconds since the start of the load.
-func (r *Report) Clock(at int64) string { return fmt.Sprintf("%.2f s", float64(at-r.LoadBegin)/1e9) }
+func (r *Report) Clock(at int64) string { return fmt.Sprintf("%.2f s", r.window().Seconds(at)) }
+
+func (r *Report) window() checkreport.Window {
+	return checkreport.Window{Begin: r.LoadBegin, End: r.End}
+}
+
+// lanes returns the intervals of the faults, and those in which a Region had no leader.
+func (r *Report) lanes() []report.Lane {
+	var faults []checkreport.Fault
+	for _, a := range r.Faults {
+		text := a.Text + resolvedSuffix(a.Nodes, a.Fault.Places)
+		if a.Error != "" {
+			text += " (failed)"
+		}
+		faults = append(faults, checkreport.Fault{Text: text, Begin: a.Begin, End: a.End})
+	}
+	w := r.window()
+	lanes := w.FaultLanes(faults)
+	for _, region := range r.Shape.Regions {
+		lane := report.Lane{Name: "no leader: " + region}
+		for i, s := range r.Samples {
+			if s.At >= r.LoadBegin && slices.Contains(s.Silent, region) {
+				next := r.Samples[min(i+1, len(r.Samples)-1)]
+				lane.Intervals = append(lane.Intervals, report.Interval{From: w.Seconds(s.At), To: w.Seconds(next.At), Tooltip: lane.Name, Status: report.Fail})
+			}
+		}
+		if len(lane.Intervals) > 0 {
+			lanes = append(lanes, lane)
+		}
+	}
+	return lanes
+}
+
+func (r *Report) lagPlot(title, axis string, value func(relay.Lag) float64) report.Plot {
+	w, links := r.window(), map[string][]report.Point{}
+	for _, s := range r.Samples {
+		if s.At < r.LoadBegin || s.At > r.End {
+			continue
+		}
+		for _, l := range s.Lags {
+			link := l.From + " → " + l.To
+			links[link] = append(links[link], report.Point{X: w.Seconds(s.At), Y: value(l)})
+		}
+		for link, points := range links {
+			if x := w.Seconds(s.At); points[len(points)-1].X != x { // not sampled: the Region was down
+				links[link] = append(points, report.Point{X: x, Y: math.NaN()})
+			}
+		}
+	}
+	plot := report.Plot{Title: title, X: w.Axis(), Y: report.Axis{Title: axis}, Lanes: r.lanes()}
+	for _, link := range slices.Sorted(maps.Keys(links)) {
+		plot.Series = append(plot.Series, report.Series{Name: link, Points: links[link]})
+	}
+	return plot
+}
+
+func (r *Report) faultBlocks() []report.Block {
+	table := report.Table{Caption: "Faults in order of start time", Columns: []string{"Fault", "Start", "End", "Targets"}}
+	var kinds report.Facts
+	for _, a := range r.Faults {
+		fault := report.Cell{Text: a.Text}
+		switch {
+		case a.Error != "":
+			fault.Status, fault.Note = report.Warn, "failed: "+a.Error
+		case a.Late != "":
+			fault.Note = "took longer than planned: " + a.Late
+		}
+		table.Add(fault, report.Number("%s", r.Clock(a.Begin)), report.Number("%s", r.Clock(a.End)), strings.Join(a.Nodes, " "))
+		kind, _, _ := strings.Cut(a.Text, " ")
+		if fact := (report.Fact{Name: kind, Value: kindDescriptions[Kind(kind)]}); !slices.Contains(kinds, fact) {
+			kinds = append(kinds, fact)
+		}
+	}
+	return []report.Block{table, kinds}
+}
+
+func (r *Report) availabilityBlocks() []report.Block {
+	table := report.Table{
+		Caption: "One client per Region calls Decrypt in a loop, with default SDK retries and keys that were replicated before the first fault",
+		Columns: []string{"Region", "Decrypt requests", "Failed", "Maximum latency", "Longest without a leader"},
+	}
+	var failures strings.Builder
+	for _, l := range r.Loops {
+		table.Add(l.Region, l.Calls, len(l.Failures), report.Number("%d ms", l.Slowest.Milliseconds()), report.Number("%.1f s", r.Leadless[l.Region].Seconds()))
+		for _, f := range l.Failures {
+			cause := "VIOLATION"
+			if f.Excused {
+				cause = "no quorum"
+			}
+			fmt.Fprintf(&failures, "%s, %s to %s (%s): %s\n", l.Region, r.Clock(f.Start), r.Clock(f.End), cause, f.Says)
+		}
+	}
+	if failures.Len() == 0 {
+		return []report.Block{table}
+	}
+	return []report.Block{table, report.Details{Summary: "Failed Decrypt requests", Blocks: []report.Block{report.Code(failures.String())}}}
+}
+
+func (r *Report) countBlocks() []report.Block {
+	table := func(caption, column string, counts []Count) report.Table {
+		t := report.Table{Caption: caption, Columns: []string{column, "Succeeded", "Rejected", "Outcome unknown", "Maximum latency"}}
+		for _, c := range counts {
+			t.Add(c.Name, c.OK, c.Refused, c.Unknown, report.Number("%d ms", c.Slowest.Milliseconds()))
+		}
+		return t
+	}
+	blocks := []report.Block{table("By client and consistency level", "Client", r.ByClient), table("By operation", "Operation", r.ByOp)}
+	if len(r.unknown) == 0 {
+		return blocks
+	}
+	var unknown strings.Builder
+	for _, e := range r.unknown {
+		fmt.Fprintln(&unknown, e)
+	}
+	summary := fmt.Sprintf("Requests with an unknown outcome (at most the first %d)", maxUnknown)
+	return append(blocks, report.Details{Summary: summary, Blocks: []report.Block{report.Code(unknown.String())}})
+}
+
+func (r *Report) rerunCommand() string {
+	command := fmt.Sprintf("meridian chaos --seed %d --for %s --clients %d --pace %s --regions %s --nodes %d",
+		r.Seed, r.For, r.Clients, r.Pace, strings.Join(r.Shape.Regions, ","), r.Shape.Nodes)
+	if r.Lag != "" {
+		command += " --lag " + report.CommandLine(r.Lag)
+	}
+	if r.Planted {
+		command += " --plant"
+	}
+	return command
+}

@@ -13,6 +13,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/internal/cluster/report"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // Count tallies requests by outcome for one client or operation.
@@ -68,8 +70,8 @@ type Report struct {
 	Loops     []*Loop                  `json:"loops"`
 	Verdicts  []clients.Verdict        `json:"verdicts"`
 
-	activity []activity
-	unknown  []history.Entry
+	plots   []report.Block // of latency, errors and throughput
+	unknown []history.Entry
 }
 
 func newReport(c *cluster.Cluster, o Options) *Report {
@@ -128,7 +130,13 @@ func (r *Report) count(h *history.History) {
 		}
 	}
 	r.ByClient, r.ByOp = sortedCounts(clients), sortedCounts(ops)
-	r.activity = activities(h, r.LoadBegin, r.End)
+	r.plots = r.window().Plots(h.Entries, r.lanes())
+}
+
+// isWrite reports whether a KMS operation modifies state.
+func isWrite(op string) bool {
+	o, ok := kmsapi.Lookup(op)
+	return ok && o.Mutating()
 }
 
 func sortedCounts(m map[string]*Count) (list []Count) {
@@ -168,6 +176,10 @@ func (r *Report) durationText() string {
 	return r.For
 }
 
+func (r *Report) faultsText() string {
+	return view.Count(r.Worked, "fault") + " of " + view.Count(r.Kinds, "kind")
+}
+
 func (r *Report) late() (n int) {
 	for _, a := range r.Faults {
 		if a.Late != "" {
@@ -185,7 +197,7 @@ func (r *Report) String() string {
 		refused, unknown = refused+c.Refused, unknown+c.Unknown
 	}
 	fmt.Fprintf(&b, "%d calls: %d writes acknowledged, %d rejected, %d with unknown outcome\n", r.Calls, r.Writes, refused, unknown)
-	fmt.Fprintf(&b, "%d faults of %d kinds in %s; seed %d\n", r.Worked, r.Kinds, r.durationText(), r.Seed)
+	fmt.Fprintf(&b, "%s in %s; seed %d\n", r.faultsText(), r.durationText(), r.Seed)
 	if failed := len(r.Faults) - r.Worked; failed > 0 {
 		fmt.Fprintf(&b, "%s failed: see the HTML report\n", view.Count(failed, "more fault"))
 	}

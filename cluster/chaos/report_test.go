@@ -87,36 +87,13 @@ func TestReport(t *testing.T) {
 	r.Lag = "adversarial"
 	page := renderHTML(t, r)
 	for _, want := range []string{
-		"<title>Chaos, seed 7: ok</title>", "v &lt;1&gt;", "cut us-east-1 eu-west-1 for 2s", "us-east-1 → eu-west-1",
-		`<rect class="band links"`, `<rect class="band nodes"`, "prefers-color-scheme: dark", `role="img"`, "no leader: us-east-1",
-		"Does each client get read-your-writes and monotonic reads?", "<dt>cut</dt><dd>partitions two nodes or Regions</dd>", "--lag adversarial</pre>",
+		"<title>Chaos test, seed 7: No violations</title>", "v &lt;1&gt;", "cut us-east-1 eu-west-1 for 2s", "us-east-1 → eu-west-1",
+		"kill us-east-1/leader for 2s (us-east-1/2)</text>", "Latency (ms, log scale)", "succeeded (3)",
+		"prefers-color-scheme: dark", `role="img"`, "no leader: us-east-1",
+		"Each client gets read-your-writes and monotonic reads.", "<dt>cut</dt><dd>partitions two nodes or Regions</dd>", "--lag adversarial</pre>",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)
-		}
-	}
-}
-
-// Each fault label in the timeline must be wide enough for its number, or omit the number.
-func TestFaultLabelsDoNotOverlap(t *testing.T) {
-	for _, faults := range []int{maxNumbered, 1500} {
-		r := &Report{LoadBegin: 0, End: 3600e9}
-		for i := range int64(faults) {
-			begin := i * (3600e9 / int64(faults))
-			r.Faults = append(r.Faults, Applied{Fault: Fault{Kind: Cut}, Begin: begin, End: begin + 2e9 + i%7*20e9})
-		}
-		chips, _ := r.chips()
-		shown := 0
-		for _, c := range chips {
-			if c.Number != "" {
-				shown++
-			}
-			if c.W < float64(7*len(c.Number)) {
-				t.Errorf("%d faults: label %s does not fit in %.1f units", faults, c.Number, c.W)
-			}
-		}
-		if shown == 0 || (shown == faults) != (faults <= maxNumbered) {
-			t.Errorf("%d of %d faults show their number", shown, faults)
 		}
 	}
 }
@@ -136,7 +113,7 @@ func TestReportShowsLostWrite(t *testing.T) {
 		t.Fatalf("no checker found the lost write:\n%s", r)
 	}
 	page := renderHTML(t, r)
-	for _, want := range []string{": VIOLATED</title>", `class="banner VIOLATED"`, `<td class="VIOLATED">`} {
+	for _, want := range []string{"Violation found: linearizable", `class="verdict fail"`, "Counterexample: linearizable", "UpdateKeyDescription in us-east-1"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)
 		}

@@ -61,7 +61,23 @@ func (v Verdict) String() string {
 	return b.String()
 }
 
-// All runs every checker in this package on the history.
+// skipReasons explains, for each checker, which requests a history lacks if nothing was checked.
+var skipReasons = map[string]string{
+	"linearizable": "no request writes a key, alias or grant, or reads one at the default or strong consistency level",
+	"sessions":     "no DescribeKey response at level session or stronger can be traced to a recorded write; give each write a unique description",
+	"fresh":        "no DescribeKey response can be traced to a recorded write; give each write a unique description",
+	"decrypts":     "no Decrypt request uses a ciphertext that was created during the recording",
+	"converged":    "no multi-Region key was read after writes and faults had stopped; only `meridian chaos` marks that point in a recording",
+}
+
+// All runs every checker in this package on the history. A checker that had nothing to check gets
+// a note with the reason.
 func All(h *history.History, o Options) []Verdict {
-	return []Verdict{Linearizable(h, o), Sessions(h), Fresh(h), Decrypts(h), Converged(h)}
+	verdicts := []Verdict{Linearizable(h, o), Sessions(h), Fresh(h), Decrypts(h), Converged(h)}
+	for i, v := range verdicts {
+		if v.OK() && v.Checked == 0 {
+			verdicts[i].Notes = append(v.Notes, "skipped: "+skipReasons[v.Judge])
+		}
+	}
+	return verdicts
 }

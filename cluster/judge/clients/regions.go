@@ -69,7 +69,6 @@ func Converged(h *history.History) Verdict {
 		}
 	}
 	if from < 0 {
-		v.Notes = []string{"the history has no mark " + history.Quiet}
 		return v
 	}
 	first := map[string]*history.Entry{}

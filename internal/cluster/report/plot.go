@@ -40,7 +40,7 @@ type Series struct {
 	Points []Point
 }
 
-// A Point is a pair of finite values.
+// A Point is a pair of finite values, except that a Y of NaN leaves a gap in a line.
 type Point struct{ X, Y float64 }
 
 // A Lane is a named row of intervals.
@@ -147,7 +147,9 @@ func (p Plot) scales() (x, y scale) {
 	var xs, ys []float64
 	for _, s := range p.Series {
 		for _, point := range s.Points {
-			xs, ys = append(xs, point.X), append(ys, point.Y)
+			if !math.IsNaN(point.Y) {
+				xs, ys = append(xs, point.X), append(ys, point.Y)
+			}
 		}
 	}
 	for _, lane := range p.Lanes {
@@ -201,11 +203,14 @@ func (s Series) path(x, y scale) string {
 	var b strings.Builder
 	drawn := map[[2]int]bool{}
 	for i, p := range s.Points {
+		if math.IsNaN(p.Y) {
+			continue
+		}
 		px, py := int(math.Round(gridWidth*x.at(p.X))), int(math.Round(gridHeight*(1-y.at(p.Y))))
 		switch cell := [2]int{px / 2, py / 2}; {
-		case i > 0 && !s.Dots:
+		case i > 0 && !s.Dots && !math.IsNaN(s.Points[i-1].Y):
 			fmt.Fprintf(&b, "L%d %d", px, py)
-		case !drawn[cell]:
+		case !s.Dots || !drawn[cell]:
 			drawn[cell] = true
 			fmt.Fprintf(&b, "M%d %dh0", px, py)
 		}

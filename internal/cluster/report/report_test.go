@@ -1,6 +1,7 @@
 package report
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -70,6 +71,13 @@ func TestTicks(t *testing.T) {
 		if !slices.Equal(got, strings.Fields(c.want)) {
 			t.Errorf("%+v of %v: ticks %v, want %s", c.axis, c.values, got, c.want)
 		}
+	}
+}
+
+func TestLineWithGap(t *testing.T) {
+	s := Series{Points: []Point{{0, 0}, {1, 1}, {2, math.NaN()}, {4, 2}}}
+	if got, want := s.path(Plot{Series: []Series{s}}.scales()), "M0 200h0L250 100M1000 0h0"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 

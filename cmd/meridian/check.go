@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/internal/cluster/checkreport"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
@@ -40,21 +40,17 @@ Exit codes: 1 a violation was found; 2 the file is not a valid recording; 3 a ch
 			if err != nil {
 				return err
 			}
+			verdicts := clients.All(h, o)
 			if page != "" {
-				var shown string
-				err := writeReport(page, func(w io.Writer) (err error) {
-					shown, err = clients.Visualize(w, h, o)
-					return err
-				})
-				if err != nil {
+				if err := writeReport(page, checkreport.Check(args[0], h, verdicts).Write); err != nil {
 					return err
 				}
-				a.note("%s shows the requests for %s", page, shown)
+				a.note("wrote the report to %s", page)
 			}
-			return a.printVerdicts(clients.All(h, o))
+			return a.printVerdicts(verdicts)
 		},
 	}
-	cmd.Flags().StringVar(&page, "report", "", "write an HTML timeline of the failing object (or else the busiest one) to this file")
+	cmd.Flags().StringVar(&page, "report", "", "write an HTML report with the verdicts and the requests to this file")
 	cmd.Flags().DurationVar(&o.Search, "timeout", 30*time.Second, "time limit for the linearizability search, per object")
 	a.addRenamedFlag(cmd, "html", "report")
 	a.addRenamedFlag(cmd, "search", "timeout")

@@ -22,7 +22,7 @@ import (
 
 // compareFlags holds the flags of `meridian compare`.
 type compareFlags struct {
-	known, profile            string
+	known, profile, report    string
 	update, words, yes, clean bool
 	only, regions             []string
 	timeout                   time.Duration
@@ -49,7 +49,7 @@ account ID in AWS_ACCESS_KEY_ID, unless you set --profile.
 
 Exit codes: 0 no differences; 1 a new difference, a known one that is gone, or an incomplete
 --clean; 2 usage error or missing --yes; 3 nothing could be compared.`,
-		Example: `  meridian compare http://localhost:4566
+		Example: `  meridian compare http://localhost:4566 --report compare.html
   meridian compare http://localhost:5000 --known known.txt --update
   meridian compare http://localhost:5000 --known known.txt
   meridian compare http://localhost:5000 --only Encrypt,Decrypt,aliases -o json
@@ -66,6 +66,7 @@ Exit codes: 0 no differences; 1 a new difference, a known one that is gone, or a
 	f.BoolVar(&o.words, "words", false, "also count different error messages as differences")
 	f.DurationVar(&o.timeout, "timeout", 0, "how long to wait for a key to appear or reach a state (default 3s, or 90s for a remote address)")
 	f.StringVar(&o.profile, "profile", "", "AWS profile whose credentials are sent to the endpoint")
+	f.StringVar(&o.report, "report", "", "write an HTML report to this file")
 	f.BoolVar(&o.yes, "yes", false, "confirm a run against a remote endpoint")
 	f.BoolVar(&o.clean, "clean", false, "only remove the keys and aliases that earlier runs left behind")
 	return cmd
@@ -86,6 +87,9 @@ func (a *app) runCompare(ctx context.Context, url string, o compareFlags) error 
 	}
 	if err == nil && o.update && o.known == "" {
 		err = errors.New("--update requires --known")
+	}
+	if err == nil && o.clean && o.report != "" {
+		err = errors.New("--report cannot be used with --clean")
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
@@ -113,7 +117,15 @@ func (a *app) runCompare(ctx context.Context, url string, o compareFlags) error 
 	if err != nil {
 		return classifyCompareError(err)
 	}
-	return a.showComparison(report, known, o)
+	// Print the results first, so that an unwritable report file does not lose a run against AWS.
+	err = a.showComparison(report, known, o)
+	if o.report != "" {
+		if err := writeReport(o.report, comparisonPage(report, known, o).Write); err != nil {
+			return err
+		}
+		a.note("wrote the report to %s", o.report)
+	}
+	return err
 }
 
 // classifyCompareError maps an unresponsive endpoint to exit code 3 (outcome unknown).

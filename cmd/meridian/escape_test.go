@@ -52,7 +52,7 @@ var textCases = map[string][]textCase{
 	"calls":           {{"", `Z9\nforged`}},
 	"chaos":           {{"--running --schedule TEXTFILE", "Z9"}},
 	"check":           {{"RECORDING --report REPORT", "linearizable"}, {"HISTORY --report REPORT", `Z9\nforged`}},
-	"compare":         {{"SERVER --only policies --regions us-east-1,eu-west-1", "Z9"}},
+	"compare":         {{"SERVER --only policies --regions us-east-1,eu-west-1 --report REPORT", "Z9"}},
 	"describe":        {{"KEY", `Z9\nforged`}, {"HOSTILE", "Z9"}},
 	"diff":            {{"KEY 1 now --region us-east-1", `Z9\nforged`}},
 	"doctor":          {{"--data HOSTILE", "Z9"}},
@@ -154,6 +154,7 @@ func TestUserTextStaysText(t *testing.T) {
 			checkInert(t, "log format "+format, log.String(), "Z9")
 		}
 	})
+	t.Run("Porcupine visualization", func(t *testing.T) { checkVisualization(t, values["HISTORY"]) })
 	t.Run("chaos and bench reports", func(t *testing.T) {
 		var page strings.Builder
 		report := chaos.Report{Verdicts: []clients.Verdict{{Judge: "sessions", Notes: []string{"Z9\x1b\u202e<img>"}}}}
@@ -200,13 +201,32 @@ func checkInert(t *testing.T, name, output, want string) {
 	}
 }
 
-// checkReport checks the page of `meridian check`, which assigns state descriptions to innerHTML.
+// checkReport checks that an HTML report shows the hostile text as text, and removes the file.
 func checkReport(t *testing.T, path string) {
 	t.Helper()
 	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer os.Remove(path)
+	checkInert(t, "report", string(page), "Z9")
+	if bytes.Contains(page, []byte("<img")) || bytes.Contains(page, []byte("script>")) {
+		t.Error("the report contains user text as markup")
+	}
+}
+
+// checkVisualization checks Porcupine's page, which assigns state descriptions to innerHTML.
+func checkVisualization(t *testing.T, recording string) {
+	t.Helper()
+	h, err := readHistory(recording)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var buf bytes.Buffer
+	if _, err := clients.Visualize(&buf, h, clients.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	page := buf.Bytes()
 	checkInert(t, "report", string(page), "Z9")
 	if bytes.Contains(page, []byte("<img")) || bytes.Count(page, []byte("</script>")) != 1 {
 		t.Error("user text breaks out of the report's script")
@@ -323,7 +343,7 @@ func serveInProcess(t *testing.T, flags ...string) string {
 	r, w := io.Pipe()
 	a := &app{out: w, err: t.Output(), env: func(string) string { return "" }}
 	a.runNode = func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
-		return node.Run(ctx, dir, name, node.Options{Logger: log, Near: a.near})
+		return node.Run(ctx, dir, name, node.Options{Logger: log, Near: a.near, Network: a.network, Colocated: a.network != nil})
 	}
 	root := a.root()
 	root.SetArgs(append([]string{"serve", "--listen", "127.0.0.1:0", "-o", "json"}, flags...))

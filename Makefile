@@ -350,6 +350,11 @@ site: ## build the static site bin/site, which runs the engine as WebAssembly (n
 	$(GO) run ./cmd/playground >$(SITE)/first.json
 	xz --lzma2=dict=32MiB --check=crc32 <$(SITE)/playground >$(SITE)/playground.bin && rm $(SITE)/playground
 
+.PHONY: screenshot
+screenshot: build ## regenerate docs/console.png (needs Chromium and curl)
+	$(GO) build -o bin/ ./scripts/screenshot
+	scripts/screenshot/run.sh bin/meridian bin/screenshot docs/console.png
+
 .PHONY: released
 released: api ## record the data, responses and CLI of the binary BEFORE as release NAME, and the Go API
 	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GO) test -count=1 -v -run '^TestKeep$$' ./cluster/released

@@ -82,7 +82,6 @@ show(() => {
     header(svg({ viewBox: '0 0 22 22', 'aria-hidden': true }, path({ d: 'M1.5 11a9.5 9.5 0 1 0 19 0a9.5 9.5 0 1 0 -19 0M7 11a4 9.5 0 1 0 8 0a4 9.5 0 1 0 -8 0M1.5 11h19' })),
       p(tags.b('Meridian'), ' ', text('practice for AWS KMS, not by AWS')),
       editing() ? a({ href: '#' }, 'Regions') : a({ href: '#editor' }, 'Editor'),
-      a({ href: 'https://github.com/meridian-kms/meridian/tree/main/docs', target: '_blank', rel: 'noreferrer' }, 'Docs'),
       globalThis.world ? a({ href: 'gallery.html' }, 'Compare') : null,
       globalThis.world ? null : a({ href: '/_meridian/console/inspect' }, 'Inspect'),
       button({ type: 'button', class: 'plain', onClick: () => theme(now === 'dark' ? 'light' : 'dark') }, now === 'dark' ? 'Light' : 'Dark'),
@@ -93,6 +92,7 @@ show(() => {
       aside(shelf(),
         state.deeds.length && !part() ? p({ class: 'deeds' }, 'Your actions: ', copies(lastCommands, 'Copy as commands'), ' ', copies(scenario, 'Copy as a scenario')) : null,
         ul({ class: 'legend', 'aria-label': 'Legend' }, li(mark({ class: 'hatch' }), 'injected fault'), li(mark({ class: 'wait' }), 'replication pending'), li(mark({ class: 'fail' }), 'request failed')),
+        p({ class: 'soft' }, 'The manual is in the repository: start with docs/console.md.'),
         p({ class: 'soft' }, 'Meridian is not affiliated with Amazon Web Services.'))),
   ];
 });

@@ -4,7 +4,7 @@ import { ask, copies } from './acts.js';
 import { commandOutput, meridianOnly } from './output.js';
 import { count, draw, state, tags } from './state.js';
 
-const { a, button, caption, code, details, div, h1, h2, li, main, ol, p, pre, section, small, summary, table, tbody, td, textarea, th, thead, tr, ul } = tags;
+const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, section, small, summary, table, tbody, td, textarea, th, thead, tr, ul } = tags;
 
 /**
  * The types below mirror the JSON of editor.go and scenario.Report.
@@ -58,8 +58,6 @@ together
 end
 `,
 };
-
-const syntaxURL = 'https://github.com/meridian-kms/meridian/blob/main/docs/scenarios.md';
 
 /** @type {{text: string, running: boolean, result: Result}} */
 const draft = { text: sessionStorage.getItem('draft') ?? examples.Partition, running: false, result: {} };
@@ -150,7 +148,7 @@ export function editor() {
   return main({ id: 'stage', key: 'editor', class: 'editor' },
     div(
       div({ class: 'words' }, h1('Scenario editor'),
-        p('Write requests and faults, one per line. Each run uses a new simulation in virtual time. ', a({ href: syntaxURL, target: '_blank', rel: 'noreferrer' }, 'Syntax reference'))),
+        p('Write requests and faults, one per line. Each run uses a new simulation in virtual time. For the syntax, see docs/scenarios.md.')),
       div({ class: 'below' }, Object.entries(examples).map(([name, text]) => button({ type: 'button', class: 'plain', 'data-example': name, onClick: () => load(text) }, `${name} example`))),
       div({ class: 'source' },
         div({ class: 'gutter', 'aria-hidden': true }, lines.map((_, i) => div({ class: failed.has(i + 1) ? 'fail' : '' }, i + 1))),

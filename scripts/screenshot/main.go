@@ -41,7 +41,8 @@ func capture(url, text, file string) error {
 	ctx, closeTab := chromedp.NewContext(ctx, chromedp.WithErrorf(func(string, ...any) {})) // chromedp logs unknown events from newer browsers
 	defer closeTab()
 	var png []byte
-	err := chromedp.Run(ctx,
+	err := chromedp.Run(
+		ctx,
 		chromedp.EmulateViewport(1280, 800),
 		chromedp.Navigate(url),
 		chromedp.Poll(fmt.Sprintf("document.fonts.status === 'loaded' && document.body.innerText.includes(%q)", text), nil),

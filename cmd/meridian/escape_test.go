@@ -52,7 +52,7 @@ var textCases = map[string][]textCase{
 	"calls":           {{"", `Z9\nforged`}},
 	"chaos":           {{"--running --schedule TEXTFILE", "Z9"}},
 	"check":           {{"RECORDING --report REPORT", "linearizable"}, {"HISTORY --report REPORT", `Z9\nforged`}},
-	"compare":         {{"SERVER --only policies --regions us-east-1,eu-west-1 --report REPORT", "Z9"}},
+	"compare":         {{"SERVER --only policies --regions us-east-1,eu-west-1", "Z9"}, {"PARTIALSERVER --only policies --regions us-east-1,eu-west-1 --report REPORT", "Z9"}},
 	"describe":        {{"KEY", `Z9\nforged`}, {"HOSTILE", "Z9"}},
 	"diff":            {{"KEY 1 now --region us-east-1", `Z9\nforged`}},
 	"doctor":          {{"--data HOSTILE", "Z9"}},
@@ -182,7 +182,10 @@ func TestUserTextStaysText(t *testing.T) {
 func runCommand(data string, args ...string) (stdout, stderr string) {
 	var out, err bytes.Buffer
 	a := &app{out: &out, err: &err, env: func(string) string { return "" }}
-	a.main(append([]string{"--data", data}, args...))
+	if args[0] != "explore" { // explore starts its own servers and rejects --data
+		args = append([]string{"--data", data}, args...)
+	}
+	a.main(args)
 	return out.String(), err.String()
 }
 
@@ -315,6 +318,15 @@ func hostileFixture(t *testing.T) (data string, values map[string]string) {
 		io.WriteString(w, encode(object{"__type": "ValidationException", "message": hostile}))
 	}))
 	t.Cleanup(server.Close)
+	// compare produces a report only for an endpoint that lets it list keys and create one.
+	partialServer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if op := r.Header.Get("X-Amz-Target"); op == "TrentService.ListKeys" || op == "TrentService.CreateKey" || op == "TrentService.ScheduleKeyDeletion" {
+			io.WriteString(w, `{"Keys":[],"KeyMetadata":{"KeyId":"k","Arn":"arn:aws:kms:us-east-1:000000000000:key/k"}}`)
+			return
+		}
+		server.Config.Handler.ServeHTTP(w, r)
+	}))
+	t.Cleanup(partialServer.Close)
 
 	// The read is stale, so that check prints the calls as a counterexample.
 	history := strings.ReplaceAll(`{"history":1}
@@ -325,7 +337,7 @@ func hostileFixture(t *testing.T) (data string, values map[string]string) {
 `, "@", encode(hostile))
 
 	return data, map[string]string{
-		"KEY": key, "ROOT": root, "SERVER": server.URL, "RECORDING": recording,
+		"KEY": key, "ROOT": root, "PARTIALSERVER": partialServer.URL, "SERVER": server.URL, "RECORDING": recording,
 		"HOSTILE":     hostile + "\xff",
 		"CONTEXT":     "Z9=" + hostile,
 		"HOSTILEPATH": filepath.Join(dir, strings.ReplaceAll(hostile, "/", "")),

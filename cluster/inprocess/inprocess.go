@@ -167,23 +167,32 @@ func (c *Cluster) start(ctx context.Context) error {
 	if c.options.OnDemand {
 		door.StartRegions = c.StartRegions
 	}
+	if err := c.startDoor(door); err != nil {
+		return err
+	}
+	return c.fill(ctx)
+}
+
+// startDoor starts the front door with its control API and console. The console stops with it.
+func (c *Cluster) startDoor(door frontdoor.Config) (err error) {
 	consoleCtx, stopConsole := context.WithCancel(context.WithoutCancel(c.runCtx))
+	defer func() {
+		if err != nil {
+			stopConsole()
+		}
+	}()
 	if c.options.Console != nil {
 		door.Console = c.options.Console(consoleCtx, c.Dir, c.Program)
 	}
 	server, api, err := controlapi.NewDoor(door, c.Program, c.resetOnRequest)
-	if err == nil {
-		c.door, c.api = server, api
-		err = c.startComponent(frontDoor, process.Front(c.Dir), func(ctx context.Context) error {
-			context.AfterFunc(ctx, stopConsole)
-			return server.Run(ctx)
-		})
-	}
 	if err != nil {
-		stopConsole()
 		return err
 	}
-	return c.fill(ctx)
+	c.door, c.api = server, api
+	return c.startComponent(frontDoor, process.Front(c.Dir), func(ctx context.Context) error {
+		context.AfterFunc(ctx, stopConsole)
+		return server.Run(ctx)
+	})
 }
 
 // fill waits until every Region is ready and then seeds initial data with Options.Fill.

@@ -31,7 +31,7 @@ func ExampleSealTo() {
 	fmt.Println(err)
 	// Output:
 	// material <nil>
-	// step 0: sealing key is erased
+	// step 0: sealing key is erased: the key that decrypts replicated key material has since been rotated
 }
 
 func TestSealing(t *testing.T) {

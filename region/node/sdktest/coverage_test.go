@@ -139,7 +139,7 @@ func (p pair) compare(q pair) int { return strings.Compare(p.operation+p.code, q
 
 // common reports whether any operation may return the error code without declaring it.
 // InvalidArnException is Meridian's own choice, and AWS returns NotAuthorizedException for its
-// reserved aliases.
+// reserved aliases. SerializationException comes from the JSON protocol, for a field of the wrong type.
 func common(code string) bool {
-	return slices.Contains([]string{"ValidationException", "AccessDeniedException", "InvalidArnException", "NotAuthorizedException"}, code)
+	return slices.Contains([]string{"ValidationException", "AccessDeniedException", "InvalidArnException", "NotAuthorizedException", "SerializationException"}, code)
 }

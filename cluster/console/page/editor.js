@@ -1,10 +1,10 @@
 // The scenario editor at #editor. The server, or the static site's WebAssembly engine, runs each
 // scenario in a new simulation, so a run never affects the cluster that the console shows.
 import { ask, copies } from './acts.js';
-import { commandOutput, meridianOnly } from './output.js';
-import { count, draw, state, tags } from './state.js';
+import { commandOutput, elements, meridianOnly } from './output.js';
+import { count, draw, state } from './state.js';
 
-const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, section, small, summary, table, tbody, td, textarea, th, thead, tr, ul } = tags;
+const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, section, small, summary, table, tbody, td, textarea, th, thead, tr, ul } = elements;
 
 /**
  * The types below mirror the JSON of editor.go and scenario.Report.
@@ -111,7 +111,7 @@ const outcomeRow = (outcome, index) => tr(
 const outcomeTrace = (outcome, index) => details(
   summary(`Trace of outcome ${index + 1}${outcome.timeout ? ' (the handoff times out)' : ''}`),
   pre({ tabindex: 0 }, outcome.trace.join('\n')),
-  outcome.scenario ? button({ type: 'button', class: 'plain reproduce', onClick: () => load(outcome.scenario) }, 'Open as a scenario') : null);
+  outcome.scenario ? button({ type: 'button', class: 'plain reproduce', onClick: () => load(outcome.scenario ?? '') }, 'Open as a scenario') : null);
 
 /** @type {(race: Race, line: number) => VNode[]} */
 const outcomes = (race, line) => [
@@ -133,7 +133,7 @@ const stepResult = (step) => li(
 /** @returns {string} The heading of the results. */
 function verdict() {
   const { errors, report } = draft.result;
-  if (draft.running) return state.loading < 1 ? 'Loading the simulation…' : 'Running…';
+  if (draft.running) return 'loading' in state && Number(state.loading) < 1 ? 'Loading the simulation…' : 'Running…';
   if (errors) return count(errors.length, 'error');
   if (!report) return 'Run the scenario to see its responses';
   if (report.verdict === 'passed') return `Passed: ${count(report.steps.length, 'step')}`;

@@ -1,7 +1,10 @@
 // Renders what commands print. Lessons, console actions and the scenario editor share it.
 import { tags } from './state.js';
 
-const { code, details, pre, small, summary, wbr } = tags;
+/** The element constructors of state.js, with types. */
+export const elements = /** @type {Record<string, (...args: unknown[]) => VNode>} */ (tags);
+
+const { code, details, pre, small, summary, wbr } = elements;
 
 /** @typedef {object} VNode A Preact element. */
 

@@ -30,14 +30,14 @@ const (
 func (k *KMS) track(f fault) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.faults = append(k.faults, f)
+	*k.faults = append(*k.faults, f)
 }
 
 // undo ends the matching faults, latest first.
 func (k *KMS) undo(match func(fault) bool) (err error) {
 	var ended []fault
 	k.mu.Lock()
-	k.faults = slices.DeleteFunc(k.faults, func(f fault) bool {
+	*k.faults = slices.DeleteFunc(*k.faults, func(f fault) bool {
 		if match(f) {
 			ended = append(ended, f)
 		}

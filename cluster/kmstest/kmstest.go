@@ -80,7 +80,7 @@ func (o *options) seeds() (*seed.File, error) {
 	if o.seedFile == "" {
 		return new(seed.File), nil
 	}
-	text, err := textfile.ReadFile(os.Open, o.seedFile, seed.MaxBytes)
+	text, err := textfile.ReadFile(os.Open, o.seedFile, seed.MaxFileBytes)
 	if err != nil {
 		return nil, err
 	}

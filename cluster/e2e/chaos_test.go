@@ -25,7 +25,7 @@ func TestChaos(t *testing.T) {
 	`, "--for", "5s", "--seed", "7", "--report", page, "--record", calls)
 	text, err := os.ReadFile(page)
 	ok(t, err)
-	for _, want := range []string{"<title>Chaos, seed", "linearizable", "decrypt loop", "</html>"} {
+	for _, want := range []string{"<title>Chaos test, seed", "linearizable", "decrypt loop", "</html>"} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the page lacks %q", want)
 		}

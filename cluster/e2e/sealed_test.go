@@ -28,7 +28,7 @@ func TestSealedNodes(t *testing.T) {
 	c.env = nil
 	one := layout.NodeName(east, 3)
 	c.do(t, "stop", one)
-	if out, err := c.run("start", one); err == nil || !strings.Contains(err.Error(), "is sealed") {
+	if out, err := c.run("start", one); err == nil || !strings.Contains(err.Error(), "is running but sealed") {
 		t.Errorf("start without the passphrase: %v\n%s", err, out)
 	}
 	if message := c.do(t, "status"); !strings.Contains(message, "sealed") || !strings.Contains(message, one+": ") || !strings.Contains(message, "unseal") {

@@ -17,7 +17,7 @@ const markerMagic = "MRDMARK."
 
 // errMembershipUnknown means that a snapshot cannot be generated until Raft has replayed the log
 // after a restart. Raft retries shortly.
-var errMembershipUnknown = errors.New("Raft membership is unknown until the log has been replayed")
+var errMembershipUnknown = errors.New("the Raft membership is unknown until the log has been replayed")
 
 // Open implements raft.SnapshotStore. Raft calls it to send a snapshot to a follower or to restore
 // a received one. If the stored snapshot is only a marker (a reference to the on-disk state), Open

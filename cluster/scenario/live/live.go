@@ -179,7 +179,7 @@ func (w *World) Proxy(_ context.Context, host string, change func(*xksproxy.Sett
 func (w *World) Owed(ctx context.Context, region string) (pending int, err error) {
 	lags, unreachable := w.c.Client().Lag(ctx)
 	if slices.Contains(unreachable, region) {
-		return 0, fmt.Errorf("Region %s has no reachable leader", region)
+		return 0, fmt.Errorf("no reachable leader in Region %s", region)
 	}
 	for _, l := range lags {
 		if l.From != region {

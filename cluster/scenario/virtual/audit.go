@@ -39,7 +39,7 @@ func (n *node) auditRecorder() func(audit.Call) {
 func (w *World) Explain(_ context.Context, name string, q control.Question) (out control.ExplainResponse, err error) {
 	s := w.region(name)
 	if s == nil || s.leader() == nil {
-		return out, fmt.Errorf("Region %q does not exist or has no leader", name)
+		return out, fmt.Errorf("the Region %q does not exist or has no leader", name)
 	}
 	l := s.leader()
 	state, now := l.store, l.core.Now()

@@ -38,7 +38,7 @@ func (w *World) FenceLost(ctx context.Context, region string, force bool) error 
 func (w *World) ForcePromote(ctx context.Context, account, key, region string, force bool) error {
 	s := w.region(region)
 	if s == nil || s.leader() == nil {
-		return fmt.Errorf("Region %q does not exist or has no leader", region)
+		return fmt.Errorf("the Region %q does not exist or has no leader", region)
 	}
 	ref := keyengine.Ref{Account: account, KeyID: key}
 	if old := w.region(s.leader().family(ref).Shared.Primary); old != nil && old != s {

@@ -225,7 +225,7 @@ func (w *World) resolveTarget(target string) ([]*node, error) {
 		if l := s.leader(); l != nil {
 			return []*node{l}, nil
 		}
-		return nil, fmt.Errorf("Region %s has no leader", s.name)
+		return nil, fmt.Errorf("the Region %s has no leader", s.name)
 	}
 	if nodes := w.nodesIn(target); len(nodes) > 0 {
 		return nodes, nil

@@ -135,9 +135,11 @@ levels: ## run the feature level tests with a build that supports one more level
 drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed nodes
 	MERIDIAN_DRILLS=1 $(GO) test -count=1 -run '^Test(Drill|MixedVersions|Chaos|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
-RACE_PACKAGES := ./eventlog/memlog ./eventlog/raftlog ./eventlog/seldom ./replication/membus ./replication/natsbus \
-	./region/audit ./region/fault ./region/forward ./region/httpserver ./region/mux ./region/network/memnet \
-	./region ./cluster/frontdoor ./cluster/inprocess ./cluster/kmstest
+# The concurrent packages whose tests are quick under the race detector. `make race` also covers the slow
+# ones, such as eventlog/raftlog and region.
+RACE_PACKAGES := ./eventlog/memlog ./eventlog/seldom ./replication/membus ./region/audit ./region/fault \
+	./region/forward ./region/httpserver ./region/mux ./region/network/memnet ./internal/cluster/rules \
+	./cluster/frontdoor ./cluster/inprocess ./cluster/kmstest
 
 # With more than one processor, Go 1.26's race detector can crash under testing/synctest. See
 # golang/go#78156 for a similar report.

@@ -5,17 +5,42 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 )
+
+// logBuffer collects log output. It needs a lock because a timer goroutine logs the suppressed count.
+type logBuffer struct {
+	mu  sync.Mutex
+	buf bytes.Buffer
+}
+
+func (b *logBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.Write(p)
+}
+
+func (b *logBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.String()
+}
+
+func (b *logBuffer) Reset() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.buf.Reset()
+}
 
 // TestRepeatedMessageIsRateLimited logs one message ten times per second for ten minutes, varying
 // only the port. It expects ten lines and then one per minute. Other messages are unaffected, and a
 // pause resets the limit.
 func TestRepeatedMessageIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var out bytes.Buffer
+		var out logBuffer
 		log := slog.New(Handler(slog.NewTextHandler(&out, nil))).With("node", "us-east-1/1")
 		for n := range 10 * 60 * 10 {
 			log.Warn(fmt.Sprintf("no answer from 127.0.0.1:%d", n))
@@ -30,7 +55,7 @@ func TestRepeatedMessageIsRateLimited(t *testing.T) {
 		synctest.Wait()
 		out.Reset()
 		log.Warn("no answer from 127.0.0.1:1")
-		if out.Len() == 0 {
+		if out.String() == "" {
 			t.Error("message is still suppressed after a pause")
 		}
 	})
@@ -40,7 +65,7 @@ func TestRepeatedMessageIsRateLimited(t *testing.T) {
 // exhaust memory.
 func TestDistinctMessagesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var out bytes.Buffer
+		var out logBuffer
 		h := Handler(slog.NewTextHandler(&out, nil))
 		for n := range 3 * maxTracked {
 			slog.New(h).Warn(strings.Repeat("x", n))
@@ -53,7 +78,7 @@ func TestDistinctMessagesAreBounded(t *testing.T) {
 
 func TestSuppressedCountIsLoggedAfterBurst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var out bytes.Buffer
+		var out logBuffer
 		log := slog.New(Handler(slog.NewTextHandler(&out, nil))).With("node", "us-east-1/1")
 		for range 2 {
 			out.Reset()

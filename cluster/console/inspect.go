@@ -225,13 +225,14 @@ func listKeys(r inspectRequest) (any, error) {
 	}
 	list := newListPage[view.KeyRow](r.page)
 	for _, row := range keys.Rows {
-		names := row.Key
+		var names strings.Builder
+		names.WriteString(row.Key)
 		for _, m := range row.Members {
 			if m != nil {
-				names += "\n" + strings.Join(m.Aliases, "\n")
+				names.WriteString("\n" + strings.Join(m.Aliases, "\n"))
 			}
 		}
-		if strings.Contains(names, filter) {
+		if strings.Contains(names.String(), filter) {
 			list.add(row)
 		}
 	}

@@ -107,7 +107,8 @@ func TestMutants(t *testing.T) {
 	}
 	suite := mutanttest.Build(t, edits, ".", modelcheck, sim)
 	violation, failure := regexp.MustCompile(`violation of \w+`), regexp.MustCompile(`seed \d+, |rules_test.go:`)
-	table := fmt.Sprintf("%-20s %-62s %s\n", "mutant", "exhaustive search", "also killed by")
+	var table strings.Builder
+	fmt.Fprintf(&table, "%-20s %-62s %s\n", "mutant", "exhaustive search", "also killed by")
 	exhaustive := 0
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
@@ -126,8 +127,8 @@ func TestMutants(t *testing.T) {
 			} else if found := suite.Kills(t, m.name, sim, "^TestSeeds$", failure, "MERIDIAN_SIM_SEEDS=5000"); found != "" {
 				byTest = "random simulation, " + strings.TrimSuffix(found, ", ")
 			}
-			table += fmt.Sprintf("%-20s %-62s %s\n", m.name, bySearch, byTest)
+			fmt.Fprintf(&table, "%-20s %-62s %s\n", m.name, bySearch, byTest)
 		})
 	}
-	t.Logf("the exhaustive search kills %d of %d mutants:\n%s", exhaustive, len(mutants), table)
+	t.Logf("the exhaustive search kills %d of %d mutants:\n%s", exhaustive, len(mutants), table.String())
 }

@@ -10,12 +10,13 @@ import (
 )
 
 func TestAliasBudget(t *testing.T) {
-	nested := "a0: &a0 [x, x]\n"
+	var nested strings.Builder
+	nested.WriteString("a0: &a0 [x, x]\n")
 	for i := range 100 { // 2^100 nodes, which would overflow a counter
-		nested += fmt.Sprintf("a%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
+		fmt.Fprintf(&nested, "a%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
 	}
 	for name, test := range map[string]struct{ file, want string }{
-		"nested":      {nested, "line 18: aliases expand to more than 10"},
+		"nested":      {nested.String(), "line 18: aliases expand to more than 10"},
 		"wide":        {"a: &a [" + strings.Repeat("x,", 2000) + "]\nb: [" + strings.Repeat("*a,", 2000) + "]", "line 2: aliases expand"},
 		"long scalar": {"a: &a " + strings.Repeat("x", 64<<10) + "\nb: [" + strings.Repeat("*a,", 1000) + "]", "line 2: aliases expand"},
 		"tag prefix":  {"# c\n%TAG !a! long\n---\na: !a!b c", "line 2: %TAG directives are not supported"},

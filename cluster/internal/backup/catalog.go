@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/keyring"
@@ -180,12 +181,13 @@ func (c Catalog) decrypts(rings *Rings, b Info) bool {
 	if candidates[0].Life == max(b.Life, 1) {
 		return true
 	}
-	variant := "trial"
+	var variant strings.Builder
+	variant.WriteString("trial")
 	for _, s := range candidates {
-		variant += " " + s.ring.DestroyedDigest()
+		variant.WriteString(" " + s.ring.DestroyedDigest())
 	}
 	wrongRing := func(err error) bool { return errors.Is(err, rebirth.ErrWrongRing) }
-	_, err = checks.do(rings.ctx, b.File, variant, wrongRing, func() (Info, error) {
+	_, err = checks.do(rings.ctx, b.File, variant.String(), wrongRing, func() (Info, error) {
 		return b, withScratch(string(c.Dir), func(to string) error {
 			_, err := rings.Restore(b, to, keystore.RewriteOptions{Domain: rebirth.Domain(b.Region)})
 			return err

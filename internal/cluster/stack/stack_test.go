@@ -144,15 +144,15 @@ func TestMirrorConvertsEntities(t *testing.T) {
 		if !ok {
 			t.Fatalf("%s is missing from\n%s", arn, f.file)
 		}
-		got := ""
+		var got strings.Builder
 		for _, p := range c.Policies.Identity {
-			got += p.Name
+			got.WriteString(p.Name)
 		}
 		if c.Policies.Boundary != nil {
-			got += "within " + c.Policies.Boundary.Name
+			got.WriteString("within " + c.Policies.Boundary.Name)
 		}
-		if got != want {
-			t.Errorf("%s has policies %q, want %q", arn, got, want)
+		if got.String() != want {
+			t.Errorf("%s has policies %q, want %q", arn, got.String(), want)
 		}
 	}
 	for _, want := range []string{"ReadOnlyAccess is ignored for app", "role APP is skipped", "role bad name is skipped", "policy broken is skipped"} {

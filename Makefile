@@ -136,10 +136,10 @@ drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed no
 	MERIDIAN_DRILLS=1 $(GO) test -count=1 -run '^Test(Drill|MixedVersions|Chaos|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
 # The concurrent packages whose tests are quick under the race detector. `make race` also covers the slow
-# ones, such as eventlog/raftlog and region.
+# ones, such as eventlog/raftlog, region and cluster/frontdoor.
 RACE_PACKAGES := ./eventlog/memlog ./eventlog/seldom ./replication/membus ./region/audit ./region/fault \
 	./region/forward ./region/httpserver ./region/mux ./region/network/memnet ./internal/cluster/rules \
-	./cluster/frontdoor ./cluster/inprocess ./cluster/kmstest
+	./cluster/inprocess ./cluster/kmstest
 
 # With more than one processor, Go 1.26's race detector can crash under testing/synctest. See
 # golang/go#78156 for a similar report.

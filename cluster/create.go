@@ -132,8 +132,10 @@ func (c *Cluster) create(o Options) (err error) {
 		return err
 	}
 	err = datadir.Create(c.Dir, func(staged layout.Dir) error {
-		if err := c.checkPorts(allPorts(c.File)); err != nil {
-			return err
+		if !o.AnyPort { // a port that was taken since the search above fails to bind, which callers can retry
+			if err := c.checkPorts(allPorts(c.File)); err != nil {
+				return err
+			}
 		}
 		lock, err := datadir.RootLock(c.File)
 		for i := range c.File.Regions {

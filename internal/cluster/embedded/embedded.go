@@ -1,21 +1,21 @@
-// Package embedded runs a temporary cluster inside the current process. Its nodes communicate over
-// an in-memory network, and only the front door listens, on a free port of 127.0.0.1.
+// Package embedded runs a temporary cluster inside the current process. As with `meridian serve`,
+// the front door listens on free ports of 127.0.0.1, the nodes communicate in memory, and CLI
+// commands reach the nodes through a socket in the data directory.
 package embedded
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
-	"net"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/internal/region/nodenet"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/network/memnet"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -23,7 +23,7 @@ import (
 
 // Config configures an embedded cluster.
 type Config struct {
-	Cluster cluster.Options     // Start sets its Nodes, Fleeting, Port and Check fields
+	Cluster cluster.Options     // Start sets its Nodes, Fleeting, AnyPort and Check fields
 	Door    frontdoor.Config    // Start sets its Near field
 	Lag     *lagprofile.Profile // nil for no lag
 	Seeds   *seed.File          // applied at startup and after each reset; must not be nil
@@ -33,21 +33,22 @@ type Config struct {
 // Start returns a cluster with one node per Region when all Regions are ready. If config names no
 // Regions, the default ones start at once and any other AWS Region starts when it is first used.
 func Start(ctx context.Context, config Config) (*inprocess.Cluster, error) {
-	mem, near, quiet := memnet.New(), new(forward.LocalNodes), func(string, ...any) {}
+	var nodes *nodenet.Server // of the latest attempt to start
+	near, quiet := new(forward.LocalNodes), func(string, ...any) {}
 	config.Door.Near = near
 	onDemand, check := len(config.Cluster.Regions) == 0, config.Seeds.AssignRegions
 	if onDemand {
 		check = config.Seeds.AssignAnyRegion
 	}
 	prepare := func(dataDir string) (*cluster.Cluster, error) {
-		port, err := freePort()
+		dir, err := client.CanonicalDir(dataDir)
 		if err != nil {
 			return nil, err
 		}
-		hybrid := hybridNetwork{mem.Host(), fmt.Sprintf("%s:%d", cluster.DefaultHost, port)}
+		nodes = nodenet.NewServer(dir)
 		o := config.Cluster
-		o.Nodes, o.Fleeting, o.Port, o.Check = 1, true, port, check
-		c, err := cluster.Prepare(dataDir, o, process.Program{Network: hybrid}, quiet)
+		o.Nodes, o.Fleeting, o.AnyPort, o.Check = 1, true, true, check
+		c, err := cluster.Prepare(dataDir, o, process.Program{Network: nodes}, quiet)
 		if err == nil && config.Lag != nil {
 			err = c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = *config.Lag })
 		}
@@ -55,7 +56,7 @@ func Start(ctx context.Context, config Config) (*inprocess.Cluster, error) {
 	}
 	return inprocess.Start(ctx, prepare, inprocess.Options{
 		Run: func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
-			return runNode(ctx, dir, name, node.Machine{Network: mem.Host(), Near: near, Colocated: true}, log)
+			return runNode(ctx, dir, name, node.Machine{Network: nodes, Near: near, Colocated: true}, log)
 		},
 		OnDemand: onDemand, FillRegions: config.Seeds.Regions,
 		Door: config.Door,
@@ -91,49 +92,5 @@ func runNode(ctx context.Context, dir layout.Dir, name string, on node.Machine, 
 	case err := <-failed:
 		log.Error("node stopped on a fatal error", "node", name, "err", err)
 		return err
-	}
-}
-
-// hybridNetwork is an in-memory network in which one address, the front door's, uses real TCP so
-// that ordinary clients can connect.
-type hybridNetwork struct {
-	*memnet.Host
-	addr string
-}
-
-// Listen implements network.Network.
-func (d hybridNetwork) Listen(addr string) (net.Listener, error) {
-	if addr == d.addr {
-		return net.Listen("tcp", addr)
-	}
-	return d.Host.Listen(addr)
-}
-
-// DialContext implements network.Network.
-func (d hybridNetwork) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
-	if addr == d.addr {
-		return new(net.Dialer).DialContext(ctx, network, addr)
-	}
-	return d.Host.DialContext(ctx, network, addr)
-}
-
-// highestPort caps the front door's port. Node ports are derived by adding offsets to it, and must
-// be valid port numbers even though they are never opened.
-const highestPort = 60000
-
-// freePort returns an unused TCP port. If another process binds it before the front door does,
-// inprocess.Start retries.
-func freePort() (int, error) {
-	for {
-		l, err := net.Listen("tcp", cluster.DefaultHost+":0")
-		if err != nil {
-			return 0, err
-		}
-		if err := l.Close(); err != nil {
-			return 0, err
-		}
-		if port := l.Addr().(*net.TCPAddr).Port; port <= highestPort {
-			return port, nil
-		}
 	}
 }

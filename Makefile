@@ -31,6 +31,12 @@ KEYS          ?= 1000000
 PLUGINS ?=
 # The binary of an earlier release, for upgrade tests and as a benchmark baseline.
 BEFORE ?=
+# For `make footprint`: a local-kms binary to compare with (it listens on all interfaces), the row
+# groups to measure, the number of rounds, and the length of an idle period.
+LOCAL_KMS    ?=
+ROWS         ?= start,serve,named,unnamed,up,seed,replica,writes
+ROUNDS       ?= 3
+IDLE_SECONDS ?= 5
 # The duration, HTML report and extra flags (such as --seed 7) of `make chaos`.
 CHAOS_TIME   ?= 3m
 CHAOS_REPORT ?= bin/chaos.html
@@ -285,6 +291,11 @@ failover: ## measure the leaderless and write-unavailable time over FAILOVERS le
 .PHONY: replicas
 replicas: ## measure lag, messages and CPU for REPLICAS replicated keys (and for BEFORE, if set)
 	MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestReplicasKeepUp$$' -timeout 0 $(E2E)
+
+.PHONY: footprint
+footprint: ## measure start-up, idle and seeding costs, compared with BEFORE and LOCAL_KMS if set (Linux)
+	MERIDIAN_FOOTPRINT=$(ROWS) MERIDIAN_ROUNDS=$(ROUNDS) MERIDIAN_IDLE_SECONDS=$(IDLE_SECONDS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) \
+		MERIDIAN_LOCAL_KMS=$(abspath $(LOCAL_KMS)) $(GO) test -count=1 -v -run '^TestFootprint$$' -timeout 0 $(E2E)
 
 .PHONY: keys
 keys: ## measure a Region with KEYS keys: restart, lists, memory, disk (KEYS_IN keeps the data)

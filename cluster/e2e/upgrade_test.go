@@ -74,7 +74,9 @@ func TestReplicasKeepUp(t *testing.T) {
 	}
 }
 
-func (c *cluster) measureReplicaLag(t *testing.T, keys int) {
+// measureReplicaLag creates and replicates keys, logs the lag and cost, and returns the CPU seconds
+// per key.
+func (c *cluster) measureReplicaLag(t *testing.T, keys int) float64 {
 	const callers = 16
 	cpu, messages := c.usage(t)
 	began := time.Now()
@@ -115,6 +117,7 @@ func (c *cluster) measureReplicaLag(t *testing.T, keys int) {
 	t.Logf("%s: %d keys in %v; the last replica was usable %v after the last call; a key cost %.1f messages between Regions and %.2f ms of processor time",
 		c.binary, usable, requested.Sub(began).Round(time.Millisecond), behind.Round(time.Millisecond),
 		(messagesAfter-messages)/float64(usable), 1000*(cpuAfter-cpu)/float64(usable))
+	return (cpuAfter - cpu) / float64(usable)
 }
 
 // usage returns the CPU seconds used and cross-Region messages sent, summed over all nodes.

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/clustertest"
 )
 
 // shellBlock matches a fenced block of commands (sh), or of commands with their output (console).
@@ -58,8 +60,36 @@ func TestTutorial(t *testing.T) {
 	runDocumentedScript(t, strings.Join(commands, "\n"), want)
 }
 
-// runDocumentedScript runs a bash script against a new cluster. Every command must succeed, and the
-// output must contain the strings in want, in order. "..." in a string matches any text in a line.
+// TestCIGuide runs the script in docs/ci.md that starts `meridian serve` in the background.
+func TestCIGuide(t *testing.T) {
+	skipIfShort(t)
+	if _, err := exec.LookPath("aws"); err != nil {
+		t.Skip("the AWS CLI is not installed")
+	}
+	t.Parallel()
+	script := strings.Join(codeBlocks(t, "../../docs/ci.md", "sh"), "")
+	// The wrapper moves the server from port 4566 to a free port.
+	addr, workDir := address(clustertest.FreePort(t, len(regions()), 1)), t.TempDir()
+	wrapper := "#!/bin/sh\n[ $1 != serve ] || exec " + program + ` "$@" --listen ` + addr +
+		"\nAWS_ENDPOINT_URL_KMS=http://" + addr + " exec " + program + ` "$@"` + "\n"
+	ok(t, os.WriteFile(filepath.Join(workDir, "meridian"), []byte(wrapper), 0o700))
+	// The initial endpoint keeps the AWS CLI on loopback if `meridian env` prints nothing.
+	prelude := "export AWS_ENDPOINT_URL=http://" + addr + "\ntrap 'kill $!; wait' EXIT\n"
+	runBash(t, workDir, prelude+script, []string{`"KeyState": "Enabled"`})
+}
+
+// codeBlocks returns the contents of a Markdown file's fenced code blocks in the given language.
+func codeBlocks(t *testing.T, path, language string) (blocks []string) {
+	t.Helper()
+	page, err := os.ReadFile(path)
+	ok(t, err)
+	for _, block := range regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```").FindAllStringSubmatch(string(page), -1) {
+		blocks = append(blocks, block[1])
+	}
+	return blocks
+}
+
+// runDocumentedScript runs a bash script against a new cluster, and checks it as runBash does.
 func runDocumentedScript(t *testing.T, script string, want []string) {
 	t.Helper()
 	skipIfShort(t)
@@ -71,6 +101,13 @@ func runDocumentedScript(t *testing.T, script string, want []string) {
 	// The test starts and removes the cluster itself, so the wrapper ignores `up` and `down`.
 	wrapper := "#!/bin/sh\ncase $1 in up | down) exit ;; esac\nexec " + program + " --data " + c.data + ` "$@"` + "\n"
 	ok(t, os.WriteFile(filepath.Join(workDir, "meridian"), []byte(wrapper), 0o700))
+	runBash(t, workDir, script, want)
+}
+
+// runBash runs a script in workDir, which is also first on its PATH. Every command must succeed, and
+// the output must contain the strings in want, in order. "..." in a string matches any text in a line.
+func runBash(t *testing.T, workDir, script string, want []string) {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), commandTimeout)
 	defer cancel()
 	shell := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)

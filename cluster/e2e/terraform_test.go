@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +30,45 @@ func TestTerraform(t *testing.T) {
 	plugins := terraformPlugins(t)
 	for _, lag := range []string{"instant", "aws-like"} {
 		t.Run(lag, func(t *testing.T) { terraformLifecycle(t, plugins, lag) })
+	}
+}
+
+// TestTerraformGuide applies the two configurations in docs/terraform.md.
+func TestTerraformGuide(t *testing.T) {
+	skipIfShort(t)
+	plugins := terraformPlugins(t)
+	modules := codeBlocks(t, "../../docs/terraform.md", "hcl")
+	if len(modules) != 2 {
+		t.Fatalf("docs/terraform.md has %d configurations, want 2", len(modules))
+	}
+	s := serve(t)
+	apply := func(t *testing.T, module string, env map[string]string) {
+		tf := newTerraformModule(t, &s.cluster, plugins, []byte(module))
+		for name, value := range env {
+			tf.env = append(tf.env, name+"="+value)
+		}
+		tf.do(t, "init")
+		tf.do(t, "apply", "-auto-approve")
+		tf.requireEmptyPlan(t)
+	}
+	t.Run("endpoints in the provider block", func(t *testing.T) {
+		const endpoint = "http://127.0.0.1:4566"
+		if strings.Count(modules[0], endpoint) != 2 { // otherwise the provider would call AWS
+			t.Fatalf("want %s as the endpoint of KMS and STS:\n%s", endpoint, modules[0])
+		}
+		apply(t, strings.ReplaceAll(modules[0], endpoint, "http://"+s.door()), nil)
+	})
+	t.Run("replica with meridian env", func(t *testing.T) {
+		var env map[string]string
+		parse(t, s.do(t, "env", "-o", "json"), &env)
+		apply(t, modules[1], env)
+	})
+	for region, want := range map[string]int{east: 2, west: 1} {
+		keys, err := s.client(region).ListKeys(t.Context(), &kms.ListKeysInput{})
+		ok(t, err)
+		if len(keys.Keys) != want {
+			t.Errorf("%s has %d keys, want %d", region, len(keys.Keys), want)
+		}
 	}
 }
 
@@ -125,9 +165,15 @@ type terraform struct {
 
 func newTerraform(t *testing.T, c *cluster, plugins, file string) *terraform {
 	t.Helper()
-	tf := &terraform{dir: t.TempDir()}
 	main, err := os.ReadFile(filepath.Join("testdata/terraform", file))
 	ok(t, err)
+	return newTerraformModule(t, c, plugins, main)
+}
+
+// newTerraformModule returns a working directory whose main.tf has the contents main.
+func newTerraformModule(t *testing.T, c *cluster, plugins string, main []byte) *terraform {
+	t.Helper()
+	tf := &terraform{dir: t.TempDir()}
 	ok(t, os.WriteFile(filepath.Join(tf.dir, "main.tf"), main, 0o600))
 	config := filepath.Join(tf.dir, "config.tfrc")
 	ok(t, os.WriteFile(config, []byte("provider_installation {\n  filesystem_mirror {\n    path = "+strconv.Quote(plugins)+"\n  }\n}\n"), 0o600))

@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
 # Runs the examples as a user would: from a clean directory, with the packages in bin/packages.
-# Also runs the packages' own tests. A part whose tools cannot be installed is reported as skipped.
+# Also runs the README's pytest example and the packages' own tests. A part whose tools cannot be
+# installed is reported as skipped.
 set -euo pipefail
 cd "$(dirname "$0")"
 packages=$PWD/../../bin/packages
 install=$PWD/../../scripts/tools/install.sh
+readme=$PWD/../../README.md
 unset MERIDIAN_ENDPOINT
 
 skipped=0
@@ -46,6 +48,8 @@ if python=$("$install" python boto3 pytest pip); then
   cd "$dir/python"
   "$python" -m pip install --quiet --no-deps --no-index --target site "$packages"/*.whl
   pytest=(env PYTHONPATH="$PWD/site" "$python" -m pytest -q --tb=line)
+  sed -n '/^```python$/,/^```$/{/^```/!p}' "$readme" >test_readme.py
+  "${pytest[@]}" test_readme.py # alone, so that pytest fails if the README has no test
   "${pytest[@]}" --tb=short test_orders.py recipes tests
   fails_without_handling recipes/test_region_outage.py KMSInternalException "${pytest[@]}"
   fails_without_handling recipes/test_throttling.py ThrottlingException "${pytest[@]}"

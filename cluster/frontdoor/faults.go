@@ -80,6 +80,9 @@ func (d *Door) serveIntercepted(x exchange) (resp response) {
 	x.Alternatives = func() ([]stale.Alternative, error) { return d.probe(&x) }
 	d.intercept(x.r.Context(), &x.Request, func() rules.Response {
 		resp = d.serveKMS(&x)
+		if x.StopRetries && x.injected != "" && resp.Status >= http.StatusInternalServerError {
+			resp.Status = http.StatusBadRequest
+		}
 		return rules.Response{Status: resp.Status, Body: resp.Body, Injected: x.injected}
 	})
 	return resp

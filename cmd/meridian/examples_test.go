@@ -49,8 +49,9 @@ func TestScenarioCommandsAreValid(t *testing.T) {
 // TestManualCommandsAreValid checks that every command in the manual's code blocks parses.
 func TestManualCommandsAreValid(t *testing.T) {
 	commands := manualCommands(t)
+	word := regexp.MustCompile(`(?:'[^']*'|\S)+`) // single quotes may enclose spaces
 	for command, page := range commands {
-		if err := validateCommandLine(strings.Fields(command)); err != nil {
+		if err := validateCommandLine(word.FindAllString(command, -1)); err != nil {
 			t.Errorf("%s: meridian %s: %v", page, command, err)
 		}
 	}

@@ -75,7 +75,7 @@ even without faults, or the search was interrupted.`,
 	f.StringVar(&o.Setup, "setup", "", "shell command to run before each run, without faults")
 	f.StringSliceVar(&o.SurviveOutage, "survive-outage", nil, "Regions whose outage the command must survive")
 	f.StringArrayVar(&o.faults, "fault", nil, "try only this fault, as printed in a finding; may be repeated")
-	f.BoolVar(&o.All, "all", false, "try every fault at every call, instead of once per operation")
+	f.BoolVar(&o.All, "all", false, "try every fault at every call, including equivalent calls such as those of a loop")
 	f.DurationVar(&o.Timeout, "timeout", explore.DefaultTimeout, "time limit of one run; with a fault, at most three times the usual time plus a minute")
 	f.StringVar(&o.knownFile, "known", "", "file of accepted findings, with a fault, a verdict and a reason on each line")
 	f.BoolVar(&o.update, "update", false, "rewrite the --known file to accept all findings, keeping its reasons")
@@ -118,6 +118,9 @@ func (o *exploreFlags) validate(cmd *cobra.Command) error {
 	for _, path := range []string{o.junit, o.report, o.knownFile} {
 		if _, err := os.Stat(filepath.Dir(path)); err != nil {
 			return fmt.Errorf("cannot use %s: %w", path, err)
+		}
+		if info, err := os.Stat(path); err == nil && info.IsDir() {
+			return fmt.Errorf("%s is a directory: specify a file", path)
 		}
 	}
 	return o.Seeds.AssignRegions(served)
@@ -183,6 +186,8 @@ func (a *app) runExplore(ctx context.Context, o *exploreFlags) error {
 		err = errors.Join(err, writeReport(o.report, report.WriteHTML))
 	}
 	switch {
+	case err != nil && len(report.Findings) == 0:
+		return fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
 	case err != nil:
 		return err
 	case len(report.Findings) > 0:

@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "rewrite the transcripts' expected outpu
 
 // TestMain lets the test binary act as the meridian command in transcripts, with fake nodes.
 func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"meridian": func() {
+	testscript.Main(m, map[string]func(){"list-keys-once": listKeysOnce, "meridian": func() {
 		a := &app{
 			out: os.Stdout, err: os.Stderr, env: os.Getenv,
 			runNode: func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {

@@ -45,7 +45,7 @@ func causeOf(f Fault) Cause {
 	}
 	return Cause{
 		f.Region + " is unavailable", developerGuide + "multi-region-keys-overview.html",
-		"Fall back to a replica in another Region, for every call including key lookups, and limit retries.",
+		"Limit retries and report the error, or fall back to a replica in another Region for every call, including key lookups.",
 	}
 }
 
@@ -62,7 +62,7 @@ func staleCause(after string) Cause {
 		c.Fix = "Use the key ID instead of the alias, or retry with backoff until the alias resolves to the key."
 	case "CreateGrant":
 		c.Documentation = developerGuide + "using-grant-token.html"
-		c.Fix = "Pass the GrantToken from CreateGrant in the requests that depend on the grant, or retry with backoff."
+		c.Fix = "Pass the GrantToken from CreateGrant in the requests that depend on the grant, or retry with backoff. To delete a new grant, pass its token to RetireGrant."
 	case "ReplicateKey", "UpdatePrimaryRegion":
 		c.Documentation = apiReference + "API_" + after + ".html"
 		c.Fix = "Poll DescribeKey with backoff, for minutes if necessary, until the key is Enabled. Or retry NotFoundException and KMSInvalidStateException."
@@ -78,6 +78,8 @@ func lostResponseFix(operation string) string {
 		return "RotateKeyOnDemand has no idempotency token. Turn off retries for it, and check ListKeyRotations after an error."
 	case "CreateGrant":
 		return "Set the grant's Name, which makes a repeated CreateGrant return the same grant."
+	case "RetireGrant":
+		return "RetireGrant gives AccessDeniedException for a grant that no longer exists. Continue if ListGrants confirms that it is gone."
 	case "CreateAlias", "ReplicateKey":
 		return "On AlreadyExistsException, describe what exists, and adopt it if it is what you asked for."
 	}

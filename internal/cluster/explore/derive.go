@@ -11,18 +11,33 @@ import (
 type candidate struct {
 	Fault
 	call int // index of the call
+	site callSite
+}
+
+// A callSite approximates the place in the program that made a call, which the server cannot see.
+// It separates the first page of a listing from later ones, and a lookup before a change from a
+// check after it, but not the iterations of a loop.
+type callSite struct {
+	operation string
+	fields    string // names of the request's fields
+	lastWrite string // the operation of the latest successful write
 }
 
 // derive returns every fault that AWS could produce at the calls, in call order.
 func derive(calls []Call) (all []candidate) {
 	matched := map[Fault]int{} // number of requests that each fault's rule has matched so far
+	lastWrite := ""
 	for i, c := range calls {
+		site := callSite{c.Operation, c.fields, lastWrite}
+		if c.mutating() && c.Error == "" {
+			lastWrite = c.Operation
+		}
 		offer := func(possible bool, f Fault) {
 			key := f
 			f.Skip = matched[key]
 			matched[key]++
 			if possible && c.Injected == "" { // the command's own fault rules are left alone
-				all = append(all, candidate{f, i})
+				all = append(all, candidate{f, i, site})
 			}
 		}
 		at := func(kind Kind, code string) Fault {
@@ -71,45 +86,36 @@ func (f Fault) selects(alternatives []stale.Alternative) int {
 	})
 }
 
-// firstOfEach keeps the first candidate of each equivalence class.
-func firstOfEach(all []candidate, class func(Fault) Fault) []candidate {
-	seen := map[Fault]bool{}
+// firstOfEach keeps the first candidate of each equivalence class. Two candidates are equivalent if
+// they differ only in their call, and in the fields that ignore clears.
+func firstOfEach(all []candidate, ignore func(*candidate)) []candidate {
+	seen := map[candidate]bool{}
 	return slices.DeleteFunc(slices.Clone(all), func(c candidate) bool {
-		key := class(c.Fault)
-		duplicate := seen[key]
-		seen[key] = true
+		c.call, c.Skip = 0, 0
+		ignore(&c)
+		duplicate := seen[c]
+		seen[c] = true
 		return duplicate
 	})
 }
 
-// sameOperation treats all calls of an operation in a Region as equivalent.
-func sameOperation(f Fault) Fault {
-	f.Skip = 0
-	return f
-}
-
-// prune drops the faults that are likely to exercise the same code as an earlier one. Transient
-// errors are tried at the first call only, because an SDK retries all operations alike. An outage
-// that must be survived is tried at the first call of each operation.
-func prune(all []candidate, calls []Call, surviveOutage []string) []candidate {
-	operationAt := map[Fault]string{}
-	for _, c := range all {
-		operationAt[c.Fault] = calls[c.call].Operation
-	}
-	return firstOfEach(all, func(f Fault) Fault {
+// prune drops the faults that are likely to exercise the same code as an earlier one. Lost responses,
+// lasting errors and outages that must be survived are tried once per call site.
+func prune(all []candidate, surviveOutage []string) []candidate {
+	return firstOfEach(all, func(c *candidate) {
 		switch {
-		case f.Kind == TransientError:
-			f.Operation, f.Region = "", ""
-		case f.Kind == Outage && slices.Contains(surviveOutage, f.Region):
-			f.Operation = operationAt[f]
+		case c.Kind == TransientError: // an SDK retries all operations alike
+			c.Operation, c.Region, c.site = "", "", callSite{}
+		case c.Kind == StaleRead, // the hidden change already separates the calls
+			c.Kind == Outage && !slices.Contains(surviveOutage, c.Region):
+			c.site = callSite{}
 		}
-		return sameOperation(f)
 	})
 }
 
 // followUps returns the faults that the run of c makes worth trying. If the command polled its way
 // past a stale read, it may still give up too early. If the SDK did not retry a transient error,
-// the command handles errors itself, and may do so differently for each operation.
+// the command handles errors itself, and may do so differently at each call site.
 func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []candidate {
 	first := slices.IndexFunc(calls, func(x Call) bool { return x.Faulted })
 	if first < 0 {
@@ -130,7 +136,7 @@ func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []c
 		c.Repeat = true
 		return []candidate{c}
 	case c.Kind == TransientError && !retriedBySDK:
-		return slices.DeleteFunc(firstOfEach(all, sameOperation), func(x candidate) bool { return x.Kind != TransientError || x.Error != c.Error })
+		return slices.DeleteFunc(firstOfEach(all, func(*candidate) {}), func(x candidate) bool { return x.Kind != TransientError || x.Error != c.Error })
 	}
 	return nil
 }

@@ -40,6 +40,11 @@ type Options struct {
 	Progress func(format string, args ...any)
 }
 
+// mustSurvive reports whether the command is expected to succeed in spite of f.
+func (o *Options) mustSurvive(f Fault) bool {
+	return !f.Kind.lasting() || f.Kind == Outage && slices.Contains(o.SurviveOutage, f.Region)
+}
+
 // A search is the state of one call of Explore.
 type search struct {
 	*Options
@@ -86,6 +91,7 @@ func (s *search) recordBaseline(ctx context.Context) error {
 				return err
 			}
 			s.want = newExpectation(o.state, runs[0].state)
+			s.want.initial = o.initial
 			if err := rerun(); err != nil || !o.rerun.ok() {
 				return err
 			}
@@ -115,7 +121,7 @@ func (s *search) recordBaseline(ctx context.Context) error {
 // plan returns the faults to try first, out of all that are possible.
 func (s *search) plan(all []candidate) (queue []candidate) {
 	for _, f := range s.Faults {
-		queue = append(queue, candidate{f, -1})
+		queue = append(queue, candidate{Fault: f, call: -1})
 		if i := slices.IndexFunc(all, func(c candidate) bool { c.Repeat = f.Repeat; return c.Fault == f }); i >= 0 {
 			queue[len(queue)-1].call = all[i].call
 		}
@@ -126,7 +132,7 @@ func (s *search) plan(all []candidate) (queue []candidate) {
 	case s.All:
 		return slices.Clone(all)
 	}
-	return prune(all, s.report.Calls, s.SurviveOutage)
+	return prune(all, s.SurviveOutage)
 }
 
 func (s *search) tryFaults(ctx context.Context) error {
@@ -162,7 +168,7 @@ func (s *search) tryFaults(ctx context.Context) error {
 
 func (s *search) newRun(c candidate, o *observation) *Run {
 	r := &Run{Fault: c.Fault, Kind: c.Kind, Call: c.call, Exit: o.exit, Rerun: o.rerun}
-	r.Verdict, r.Detail = classify(o, s.want, !c.Kind.lasting() || c.Kind == Outage && slices.Contains(s.SurviveOutage, c.Region))
+	r.Verdict, r.Detail = classify(o, s.want, s.mustSurvive(c.Fault))
 	r.Reproduce = report.CommandLine(slices.Concat([]string{"meridian", "explore"}, s.Flags, []string{"--fault", c.String(), "--"}, s.Command)...)
 	if r.Verdict.rank() <= Note.rank() {
 		r.Calls, r.StaleSeconds, r.AlreadySeen = o.calls, o.lag.Round(time.Millisecond).Seconds(), o.seen
@@ -198,6 +204,12 @@ func (s *search) run(ctx context.Context, f Fault, after epilogue) (_ *observati
 			return nil, &inconclusive{"the setup command " + exit.String(), exit.Output}
 		}
 	}
+	o := new(observation)
+	if f.Kind == "" {
+		if o.initial, err = srv.readState(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if err := srv.begin(ctx, f); err != nil {
 		return nil, err
 	}
@@ -205,7 +217,6 @@ func (s *search) run(ctx context.Context, f Fault, after epilogue) (_ *observati
 	if f.Kind.lasting() { // the SDK's backoff would only cost time
 		noRetries = []string{"AWS_MAX_ATTEMPTS=1"}
 	}
-	o := new(observation)
 	o.exit, err = execute(ctx, s.Command, env(noRetries...), s.timeout)
 	if o.recording = srv.end(); err != nil {
 		return nil, &inconclusive{reason: "the command cannot start: " + err.Error()}

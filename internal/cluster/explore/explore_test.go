@@ -111,6 +111,27 @@ func TestSetupIsExemptAndOutageMustBeSurvived(t *testing.T) {
 	wantVerdicts(t, o, map[string]Verdict{"outage:us-east-1": Failure})
 }
 
+func TestLastingFaultEndsSDKRetries(t *testing.T) {
+	t.Parallel()
+	o := testOptions(t, program("describe-persistently", globalKey), "lasting-error:DescribeKey", "outage:us-east-1")
+	for _, run := range wantVerdicts(t, o, nil).Runs {
+		if out := run.Exit.Output; !strings.Contains(out, "StatusCode: 400") || !strings.Contains(out, "KMSInternalException") {
+			t.Errorf("%s: the SDK used all of its attempts: %s", run.Fault, out)
+		}
+	}
+	o.Faults, o.SurviveOutage = o.Faults[1:], o.Regions
+	r := wantVerdicts(t, o, map[string]Verdict{"outage:us-east-1": Failure})
+	if n := len(r.Runs[0].Calls); n != 25 {
+		t.Errorf("an outage that must be survived saw %d attempts, want all 25", n)
+	}
+}
+
+func TestIgnoredDeletionErrorIsAFinding(t *testing.T) {
+	t.Parallel()
+	const fault = "lasting-error:ScheduleKeyDeletion"
+	wantVerdicts(t, testOptions(t, program("delete-ignoring-errors", globalKey), fault), map[string]Verdict{fault: WrongState})
+}
+
 func TestInconclusiveBaseline(t *testing.T) {
 	t.Parallel()
 	for want, o := range map[string]Options{

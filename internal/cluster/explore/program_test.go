@@ -66,6 +66,12 @@ func runProgram(ctx context.Context, name string, args []string) error {
 	case "describe":
 		_, err := east.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &args[0]})
 		return err
+	case "describe-persistently": // with Terraform's limit, whatever AWS_MAX_ATTEMPTS says
+		_, err := east.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &args[0]}, func(o *kms.Options) { o.RetryMaxAttempts = 25 })
+		return err
+	case "delete-ignoring-errors":
+		_, _ = east.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &args[0]})
+		return nil
 	case "poll-replica": // gives up after three polls
 		if _, err := east.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &args[0], ReplicaRegion: new("eu-west-1")}); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"reflect"
 	"slices"
@@ -28,6 +29,9 @@ const (
 	minStalePolls = 5
 	// convergeTimeout bounds the wait for replication after a change of a multi-Region key.
 	convergeTimeout = 30 * time.Second
+	// maxSDKAttempts is the attempt at which a lasting fault ends an SDK's retries. It exceeds the
+	// usual default of 3. Terraform's 25 attempts would take hours and look like a hang.
+	maxSDKAttempts = 4
 	// maxCalls bounds the calls recorded in one run, in case the command retries in a tight loop.
 	maxCalls = 100_000
 )
@@ -44,6 +48,7 @@ type Call struct {
 	Faulted   bool         `json:"faulted,omitempty"`  // the run's fault hit this attempt
 
 	invocationID string
+	fields       string // names of the request's fields, sorted
 	alternatives []stale.Alternative
 }
 
@@ -75,6 +80,8 @@ type recording struct {
 	firstHit time.Time
 	lag      time.Duration // age of the hidden change at the last stale response
 	seen     bool          // an earlier response had already reflected the hidden change
+
+	faultedAttempts map[string]int // by SDK invocation ID
 }
 
 func startServer(ctx context.Context, o *Options) (s *server, err error) {
@@ -118,7 +125,7 @@ func (s *server) begin(ctx context.Context, f Fault) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.active = &recording{fault: f}
+	s.active = &recording{fault: f, faultedAttempts: map[string]int{}}
 	if f.Kind == "" {
 		return nil
 	}
@@ -149,6 +156,7 @@ func (s *server) intercept(ctx context.Context, req *rules.Request, next func() 
 			s.rules.Remove(r.ruleID)
 		}
 	}
+	req.StopRetries = r != nil && !s.options.mustSurvive(r.fault) && r.faultedAttempts[req.InvocationID] >= maxSDKAttempts-1
 	resp := next()
 	call.describe(req.Body, resp)
 	if call.mutating() && call.Error == "" {
@@ -169,6 +177,9 @@ func (s *server) intercept(ctx context.Context, req *rules.Request, next func() 
 func (c *Call) describe(request []byte, resp rules.Response) {
 	var in struct{ KeyID, AliasName string }
 	_ = json.Unmarshal(request, &in) // a malformed request names no key
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal(request, &fields)
+	c.fields = strings.Join(slices.Sorted(maps.Keys(fields)), ",")
 	c.Key, c.Status, c.Injected = fmt.Sprintf("%.320s", cmp.Or(in.AliasName, in.KeyID)), resp.Status, resp.Injected
 	if resp.Status == http.StatusOK || resp.Status == 0 {
 		return
@@ -190,7 +201,10 @@ func (r *recording) add(c Call, hits int) {
 		}
 		c.Faulted, r.hits = true, hits
 	case r.fault.Kind == LastingError && c.Injected != "": // a rule does not count the SDK's retries
-		c.Faulted = slices.ContainsFunc(r.calls, func(x Call) bool { return x.Faulted && x.invocationID == c.invocationID })
+		c.Faulted = r.faultedAttempts[c.invocationID] > 0
+	}
+	if c.Faulted && c.invocationID != "" {
+		r.faultedAttempts[c.invocationID]++
 	}
 	if i := r.fault.selects(c.alternatives); c.Faulted && i >= 0 {
 		hidden := c.alternatives[i]

@@ -157,6 +157,7 @@ func policyDigest(policy string) string {
 // An expectation is the final state of the baseline, as far as two runs without faults agree on it.
 type expectation struct {
 	state     state
+	initial   state           // after the setup, before the command
 	countOnly map[string]bool // kinds whose texts vary, as with random names
 	ignored   map[string]bool // kinds whose number varies
 }

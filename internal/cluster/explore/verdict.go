@@ -36,6 +36,8 @@ type observation struct {
 	exit  Exit
 	rerun *Exit // nil if the command was not run again
 	state state // after the last execution
+
+	initial state // before the first execution; set only in the baseline
 }
 
 // classify returns the verdict of a run with a fault, and a sentence that justifies it.
@@ -53,7 +55,7 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 	}
 	verdict, problem := Passed, ""
 	if o.exit.ok() || o.rerun != nil { // otherwise the work is unfinished, and no state is expected
-		verdict, problem = classifyState(o.fault, want.compare(o.state))
+		verdict, problem = classifyState(o, want)
 	}
 	switch {
 	case o.exit.ok() && verdict == Passed:
@@ -72,7 +74,8 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 }
 
 // classifyState judges the final state of a command that has reported success.
-func classifyState(f Fault, d difference) (Verdict, string) {
+func classifyState(o *observation, want *expectation) (Verdict, string) {
+	f, d := o.fault, want.compare(o.state)
 	if d.empty() {
 		return Passed, ""
 	}
@@ -84,6 +87,11 @@ func classifyState(f Fault, d difference) (Verdict, string) {
 		if i := slices.IndexFunc(d.extra, func(x fact) bool { return x.kind == kind }); i >= 0 {
 			verdict, extra = Leak, d.extra[i]
 		}
+	}
+	// Deleting a temporary resource is cleanup, which may be best effort. Deleting one that existed
+	// before is the command's job, so it must not report success.
+	if f.Kind.lasting() && o.exit.ok() && want.initial[extra] > want.state[extra] {
+		return WrongState, "the final state still has " + extra.text
 	}
 	noIdempotencyToken := f.Kind == LostResponse && (f.Operation == "CreateKey" || f.Operation == "RotateKeyOnDemand")
 	cleanupBlocked := f.Kind == Outage ||

@@ -37,7 +37,7 @@ func TestClassify(t *testing.T) {
 	} {
 		f, err := ParseFault(c.fault)
 		must(t, err)
-		o := &observation{&recording{fault: f, hits: 1}, c.exit, c.rerun, c.state}
+		o := &observation{recording: &recording{fault: f, hits: 1}, exit: c.exit, rerun: c.rerun, state: c.state}
 		if got, detail := classify(o, newExpectation(good, good), !f.Kind.lasting()); got != c.want {
 			t.Errorf("%+v: got %s: %s", c, got, detail)
 		}
@@ -64,6 +64,19 @@ func TestDeriveCountsTheRequestsThatARuleMatches(t *testing.T) {
 		"stale-read:DescribeKey,after=CreateKey,error=NotFoundException",
 		"stale-read:DescribeKey,after=DisableKey",
 		"stale-read:DescribeKey,after=CreateKey,error=NotFoundException,skip=1",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestPruneKeepsOneCallPerSite(t *testing.T) {
+	first, next, tag := Call{Operation: "ListKeys"}, Call{Operation: "ListKeys", fields: "Marker"}, Call{Operation: "TagResource"}
+	kept := prune(derive([]Call{first, next, next, tag, tag, tag, first}), nil)
+	got := ids(slices.DeleteFunc(kept, func(c candidate) bool { return c.Kind != LastingError }))
+	want := []string{
+		"lasting-error:ListKeys", "lasting-error:ListKeys,skip=1",
+		"lasting-error:TagResource", "lasting-error:TagResource,skip=1", "lasting-error:ListKeys,skip=3",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

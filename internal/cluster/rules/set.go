@@ -34,6 +34,9 @@ type Request struct {
 	// log positions, newest first, without side effects. It is set only for an Interceptor, which
 	// should call it before next.
 	Alternatives func() ([]stale.Alternative, error)
+	// StopRetries makes an injected server error use HTTP status 400, which SDKs do not retry. An
+	// Interceptor may set it before next.
+	StopRetries bool
 }
 
 // A Set holds the active rules, oldest first. It is safe for concurrent use. The zero value is an

@@ -4,6 +4,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 // cacheBytes limits the total size of the log entries cached in memory.
@@ -17,6 +19,8 @@ type logCache struct {
 	mu      sync.RWMutex
 	entries []*raft.Log // contiguous, in index order
 	bytes   int
+
+	grown wake.Signal // broadcast after entries are stored
 }
 
 // GetLog implements raft.LogStore.
@@ -46,6 +50,7 @@ func (r *logCache) StoreLogs(logs []*raft.Log) error {
 	if err := r.guard.StoreLogs(logs); err != nil {
 		return err
 	}
+	defer r.grown.Broadcast()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range logs {

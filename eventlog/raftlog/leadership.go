@@ -76,15 +76,14 @@ func (l *Log) isSoleVoter(id string) bool {
 }
 
 // Campaign starts an election immediately, for use when there is known to be no leader.
-// hashicorp/raft has no API for this, so the node sends itself a TimeoutNow RPC. If that fails, the
-// normal election timeout applies.
+// hashicorp/raft has no API for this, so Campaign hands it a TimeoutNow RPC, as a leader does during a
+// leadership transfer.
 func (l *Log) Campaign() {
-	if !l.calls.enter() {
-		return
-	}
-	defer l.calls.leave()
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-	if err := l.cfg.Transport.TimeoutNow(raft.ServerID(l.cfg.ID), raft.ServerAddress(l.cfg.Addr), req, new(raft.TimeoutNowResponse)); err != nil {
-		l.cfg.Logger.Info("could not start an election early; waiting for the election timeout", "err", err)
+	responses := make(chan raft.RPCResponse, 1)
+	select {
+	case l.rpcs <- raft.RPC{Command: req, RespChan: responses}:
+		<-responses // Raft handles the RPC without blocking
+	case <-l.ctx.Done():
 	}
 }

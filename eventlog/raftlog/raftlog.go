@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 var _ eventlog.Log = (*Log)(nil)
@@ -34,6 +35,9 @@ const (
 
 // Log implements eventlog.Log on hashicorp/raft. It is safe for concurrent use.
 type Log struct {
+	rpcs   chan raft.RPC // incoming RPCs, consumed by Raft
+	unpark wake.Signal   // wakes parked replication goroutines; see park
+
 	cfg          Config
 	raft         *raft.Raft
 	stores       *stores
@@ -100,6 +104,7 @@ func Open(cfg Config) (*Log, error) {
 	l := &Log{
 		cfg: cfg, stores: st, stateChanged: make(chan raft.Observation, 1), appendSem: make(chan struct{}, maxInFlight),
 		verifySem: make(chan struct{}, maxVerifying), watcherDone: make(chan struct{}), stopped: make(chan struct{}), counters: new(counters),
+		rpcs: make(chan raft.RPC),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	if err := l.start(&cfg); err != nil {
@@ -120,7 +125,7 @@ func (l *Log) start(cfg *Config) error {
 		return err
 	}
 	state := fsm{cfg.StateMachine, l.stores.guard, l.counters, &l.applied, l.stores.snapshots.progress, l.stores.reconcileLog}
-	transport := trimTransport{dedupTransport{gatedTransport{cfg.Transport, &l.heartbeats}, cfg.Timeouts.Commit}, make(chan raft.RPC)}
+	transport := trimTransport{dedupTransport{gatedTransport{cfg.Transport, &l.heartbeats}, cfg.Timeouts.Commit, l.park}, l.rpcs}
 	r, err := raft.NewRaft(cfg.raft(), state, l.stores.log, l.stores.guard, l.stores.snapshots, transport)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
@@ -131,7 +136,10 @@ func (l *Log) start(cfg *Config) error {
 		l.counters.observe(o)
 		switch o.Data.(type) {
 		case raft.LeaderObservation, raft.RaftState:
+			l.unpark.Broadcast()
 			return true
+		case raft.FailedHeartbeatObservation:
+			l.unpark.Broadcast()
 		}
 		return false
 	})
@@ -214,6 +222,7 @@ func (l *Log) Transfer(ctx context.Context) error {
 	if l.raft.State() != raft.Leader {
 		return fmt.Errorf("transfer leadership: %w", eventlog.ErrNotLeader)
 	}
+	l.unpark.Broadcast()
 	if err := l.await(ctx, func() raft.Future { return l.raft.LeadershipTransfer() }); err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}

@@ -101,7 +101,7 @@ func (m *mitmProxy) proxy(t *testing.T, n network.Network, l net.Listener, to st
 	}()
 }
 
-// copyRecords forwards TLS records in one direction, and tampers with one after 50 to 349 records.
+// copyRecords forwards TLS records in one direction, and tampers with one after 30 to 199 records.
 func (m *mitmProxy) copyRecords(to net.Conn, from *bufio.Reader, end io.Closer) {
 	defer to.Close()
 	defer end.Close()
@@ -110,7 +110,7 @@ func (m *mitmProxy) copyRecords(to net.Conn, from *bufio.Reader, end io.Closer) 
 		_, _ = to.Write(line)
 	}
 	var held []byte
-	for left := 50 + rand.IntN(300); ; left-- {
+	for left := 30 + rand.IntN(170); ; left-- {
 		record := make([]byte, 5, 1<<10)
 		if _, err := io.ReadFull(from, record); err != nil {
 			return

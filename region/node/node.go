@@ -244,9 +244,7 @@ func (n *Node) openLog() (err error) {
 		if err := n.log.Close(); err != nil {
 			c.Logger.Warn("failed to close the Raft log cleanly", "err", err)
 		}
-		// Close the pooled connections. A node that triggered its own election has a connection to
-		// itself, which would keep the whole node from being garbage collected.
-		transport.CloseStreams()
+		transport.CloseStreams() // Close leaves the pooled connections open
 	})
 	return nil
 }

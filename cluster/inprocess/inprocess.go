@@ -387,10 +387,8 @@ func (c *Cluster) unlessFailed(ctx context.Context, wait func(context.Context) e
 	return err
 }
 
-// Wait blocks until ctx is canceled or a node or the front door fails, and returns the failure. It
-// first releases memory that only startup needed.
+// Wait blocks until ctx is canceled or a node or the front door fails, and returns the failure.
 func (c *Cluster) Wait(ctx context.Context) error {
-	releaseStartupMemory()
 	return c.unlessFailed(ctx, func(ctx context.Context) error {
 		<-ctx.Done()
 		return nil

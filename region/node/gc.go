@@ -3,110 +3,126 @@ package node
 import (
 	"context"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// GC headroom is the garbage, in bytes, that a small heap may accumulate between collections. A
-// process that hosts a whole cluster gets more, because each request allocates in several
-// components.
 const (
-	nodeHeadroom    = 16 << 20
-	clusterHeadroom = 3 * nodeHeadroom
+	// maxHeadroom is the most garbage, in bytes, that a small heap accumulates between collections.
+	maxHeadroom = 48 << 20
+	// A process is idle once it has allocated less than idleBytes within idleAfter.
+	idleBytes = 4 << 20
+	idleAfter = 2 * time.Second
+	// startupTime is how long a new process counts as busy.
+	startupTime = time.Second
+	// idlePercent is the GOGC value of an idle process.
+	idlePercent = 50
 )
 
-// A process that allocates more than burstBytes in one 100 ms polling interval would run the GC
-// five times per second, which raises tail latency. For the next two seconds, it may therefore
-// accumulate at least burstHeadroom bytes of garbage between collections.
-const (
-	burstBytes    = nodeHeadroom / 2
-	burstHeadroom = 2 * nodeHeadroom
-)
-
-// gcPercent returns the GOGC value, from 50 to 400, at which about headroom bytes of garbage
-// accumulate between collections when the live heap is used bytes. Go's default of 100 collects a
-// small heap several times per second, while a larger constant would let a large heap grow
-// severalfold. A large heap is mostly cached table blocks, which are cheap to scan, so 50 is enough
-// for it.
-func gcPercent(used, headroom uint64) int {
+// busyPercent returns the GOGC value, from 50 to 400, at which about maxHeadroom bytes of garbage
+// accumulate between collections of a live heap of the given size. Go's default of 100 collects a small
+// heap many times per second, while a larger constant would let a large heap grow severalfold. A large
+// heap is mostly cached table blocks, which are cheap to scan, so 50 is enough for it.
+func busyPercent(live uint64) int {
 	const step = 25 // round, because SetGCPercent briefly stops the world
-	return int(min(max(100*headroom/max(used, 1), 50), 400)) / step * step
+	return int(min(max(100*maxHeadroom/max(live, 1), idlePercent), 400)) / step * step
 }
 
-// The heap is polled often so that the first requests after an idle period get GC headroom quickly.
-// A process is idle once it has allocated at most idleBytes per poll for two seconds.
-const (
-	gcPollInterval = 100 * time.Millisecond
-	idleBytes      = 1 << 20
-	idlePolls      = int(2 * time.Second / gcPollInterval)
-)
-
-// gcTuner tracks the allocation rate to choose the GC headroom and to release memory to the OS once
-// after each busy period. The Go runtime alone would keep that memory for minutes.
-type gcTuner struct {
-	allocated      uint64 // cumulative bytes allocated at the last poll
-	busyBytes      uint64 // bytes allocated while busy since memory was last released
-	idleCount      int    // consecutive idle polls
-	burstPollsLeft int    // polls left with burst headroom
+// collector is the part of the Go runtime that tuneGC uses.
+type collector struct {
+	heap       func() (live, allocated uint64) // in bytes; allocated is cumulative
+	nextCycle  func() <-chan struct{}          // closed after the next collection
+	setPercent func(int)
+	release    func() // returns free memory to the OS
 }
 
-// poll records the cumulative bytes allocated and reports whether to release memory to the OS now.
-func (g *gcTuner) poll(allocated, headroom uint64) bool {
-	delta := allocated - g.allocated
-	g.allocated, g.idleCount, g.burstPollsLeft = allocated, g.idleCount+1, max(g.burstPollsLeft-1, 0)
-	if delta > burstBytes {
-		g.burstPollsLeft = idlePolls
+func runtimeCollector() collector {
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	return collector{
+		heap: func() (live, allocated uint64) {
+			metrics.Read(samples)
+			return samples[0].Value.Uint64(), samples[1].Value.Uint64()
+		},
+		nextCycle: func() <-chan struct{} {
+			done := make(chan struct{})
+			runtime.AddCleanup(new(*byte), func(done chan struct{}) { close(done) }, done)
+			return done
+		},
+		setPercent: func(percent int) { debug.SetGCPercent(percent) },
+		release:    debug.FreeOSMemory,
 	}
-	if delta > idleBytes {
-		g.busyBytes, g.idleCount = g.busyBytes+delta, 0
-	}
-	if g.idleCount < idlePolls || g.busyBytes < headroom {
-		return false
-	}
-	g.busyBytes = 0
-	return true
 }
 
-// headroom returns the bytes of garbage to allow: more than base during a burst, and less when
-// idle.
-func (g *gcTuner) headroom(base uint64) uint64 {
-	switch {
-	case g.burstPollsLeft > 0:
-		return max(base, burstHeadroom)
-	case g.idleCount >= idlePolls:
-		return base / 8
+// tuning is set while a goroutine tunes the collector, which all nodes in a process share.
+var tuning atomic.Bool
+
+// TuneGC trades memory for fewer garbage collections while the process is busy, and returns the memory
+// to the OS afterwards, which the Go runtime alone would do only after minutes. It blocks until ctx is
+// done, unless the user set GOGC or another call is active. GOMEMLIMIT applies either way.
+func TuneGC(ctx context.Context) { tuneProcess(ctx, func() {}) }
+
+// tuneProcess implements TuneGC. It calls started once, after releasing the memory that startup needed.
+func tuneProcess(ctx context.Context, started func()) {
+	if os.Getenv("GOGC") == "" && tuning.CompareAndSwap(false, true) {
+		defer tuning.Store(false)
+		tuneGC(ctx, runtimeCollector(), started)
 	}
-	return base
 }
 
-// TuneGC applies a node's garbage collector tuning to a process that runs no node. It blocks until
-// ctx is done.
-func TuneGC(ctx context.Context) { tuneGC(ctx, nodeHeadroom) }
-
-// tuneGC adjusts GOGC to the heap size and allocation rate, and releases memory after busy periods,
-// until ctx is done. It does nothing if the user set GOGC. GOMEMLIMIT applies either way.
-func tuneGC(ctx context.Context, headroom uint64) {
-	if os.Getenv("GOGC") != "" {
-		return
+// tuneGC alternates between busy and idle settings. An idle process runs no timer here: collections
+// themselves signal that it is allocating again.
+func tuneGC(ctx context.Context, gc collector, started func()) {
+	startup, cancel := context.WithTimeout(ctx, startupTime)
+	defer cancel()
+	whileBusy(startup, gc)
+	for started = sync.OnceFunc(started); ctx.Err() == nil; whileBusy(ctx, gc) {
+		gc.setPercent(idlePercent)
+		gc.release()
+		started()
+		whileIdle(ctx, gc)
 	}
-	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
-	tick := time.NewTicker(gcPollInterval)
-	defer tick.Stop()
-	var tuner gcTuner
-	for last := 0; ; {
-		metrics.Read(heap)
-		if tuner.poll(heap[1].Value.Uint64(), headroom) {
-			debug.FreeOSMemory()
-		}
-		if percent := gcPercent(heap[0].Value.Uint64(), tuner.headroom(headroom)); percent != last {
-			debug.SetGCPercent(percent)
-			last = percent
+}
+
+// whileBusy adapts GOGC to the live heap after each collection, until the process is idle.
+func whileBusy(ctx context.Context, gc collector) {
+	check := time.NewTicker(idleAfter)
+	defer check.Stop()
+	_, before := gc.heap()
+	for percent := 0; ctx.Err() == nil; {
+		cycle := gc.nextCycle()
+		if live, _ := gc.heap(); busyPercent(live) != percent {
+			percent = busyPercent(live)
+			gc.setPercent(percent)
 		}
 		select {
 		case <-ctx.Done():
+		case <-cycle:
+		case <-check.C:
+			_, allocated := gc.heap()
+			if allocated-before < idleBytes {
+				return
+			}
+			before = allocated
+		}
+	}
+}
+
+// whileIdle blocks until the process allocates faster than an idle one between two collections.
+func whileIdle(ctx context.Context, gc collector) {
+	for {
+		_, before := gc.heap()
+		start := time.Now()
+		select {
+		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-gc.nextCycle():
+		}
+		if _, allocated := gc.heap(); float64(allocated-before)/idleBytes > float64(time.Since(start))/float64(idleAfter) {
+			return
 		}
 	}
 }

@@ -2,15 +2,22 @@ package node
 
 import (
 	"context"
+	"fmt"
+	"runtime"
 	"runtime/debug"
 	"slices"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
-func TestGCPercent(t *testing.T) {
-	for used, want := range map[uint64]int{0: 400, 1 << 20: 400, 6 << 20: 250, 10 << 20: 150, 20 << 20: 75, 32 << 20: 50, 64 << 20: 50, 10 << 30: 50} {
-		if got := gcPercent(used, nodeHeadroom); got != want {
-			t.Errorf("%d bytes in use: %d %%, want %d", used, got, want)
+func TestBusyPercent(t *testing.T) {
+	for live, want := range map[uint64]int{0: 400, 6 << 20: 400, 20 << 20: 225, 48 << 20: 100, 96 << 20: 50, 10 << 30: 50} {
+		if got := busyPercent(live); got != want {
+			t.Errorf("busyPercent(%d) = %d, want %d", live, got, want)
 		}
 	}
 }
@@ -19,60 +26,69 @@ func TestGCPercent(t *testing.T) {
 func TestTuneGCRespectsGOGC(t *testing.T) {
 	const users = 77
 	defer debug.SetGCPercent(debug.SetGCPercent(users))
-	once, cancel := context.WithCancel(t.Context())
-	cancel()
 	t.Setenv("GOGC", "77")
-	tuneGC(once, nodeHeadroom)
+	TuneGC(t.Context())
 	if now := debug.SetGCPercent(users); now != users {
 		t.Errorf("GOGC=%d became %d", users, now)
 	}
-	t.Setenv("GOGC", "")
-	tuneGC(once, nodeHeadroom)
-	if now := debug.SetGCPercent(users); now < 50 || now > 400 {
-		t.Errorf("without GOGC a node collects at %d %%", now)
-	}
 }
 
-// TestMemoryIsReleasedOnceAfterLoad checks that memory is released to the OS exactly once after a
-// busy period, and never under load or during continued idleness.
-func TestMemoryIsReleasedOnceAfterLoad(t *testing.T) {
-	const idle, busy = 100 << 10, 50 << 20
-	var r gcTuner
-	var allocated uint64
-	var given []int
-	for poll, bytes := range slices.Concat(slices.Repeat([]uint64{idle}, 1000), []uint64{busy, busy, idle, busy}, slices.Repeat([]uint64{idle}, 1000)) {
-		if allocated += bytes; r.poll(allocated, nodeHeadroom) {
-			given = append(given, poll)
-		}
-	}
-	if !slices.Equal(given, []int{1003 + idlePolls}) {
-		t.Errorf("memory was released at polls %v", given)
-	}
+func TestNextCycleFollowsCollection(t *testing.T) {
+	cycle := runtimeCollector().nextCycle()
+	runtime.GC()
+	<-cycle
 }
 
-// TestGCHeadroomFollowsLoad checks that GC headroom grows immediately and shrinks after two
-// seconds.
-func TestGCHeadroomFollowsLoad(t *testing.T) {
-	var r gcTuner
-	var allocated uint64
-	for i, step := range []struct {
-		polls       int
-		bytes, room uint64
-	}{
-		{idlePolls, 100 << 10, nodeHeadroom / 8},
-		{1, 2 << 20, nodeHeadroom},
-		{1, 50 << 20, burstHeadroom},
-		{idlePolls - 1, 2 << 20, burstHeadroom},
-		{1, 2 << 20, nodeHeadroom},
-		{1, 50 << 20, burstHeadroom},
-		{idlePolls, 100 << 10, nodeHeadroom / 8},
-	} {
-		for range step.polls {
-			allocated += step.bytes
-			r.poll(allocated, nodeHeadroom)
+// TestGCFollowsLoad checks that GOGC rises under load, and that memory is released once after each busy
+// period, but neither under load nor during continued idleness.
+func TestGCFollowsLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var (
+			mu              sync.Mutex
+			live, allocated uint64 = 5 << 20, 0
+			actions         []string
+			cycles          wake.Signal
+		)
+		locked := func(f func()) {
+			mu.Lock()
+			defer mu.Unlock()
+			f()
 		}
-		if room := r.headroom(nodeHeadroom); room != step.room {
-			t.Errorf("step %d: headroom is %d bytes, want %d", i, room, step.room)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go tuneGC(ctx, collector{
+			heap: func() (l, a uint64) {
+				locked(func() { l, a = live, allocated })
+				return l, a
+			},
+			nextCycle:  cycles.Wait,
+			setPercent: func(percent int) { locked(func() { actions = append(actions, fmt.Sprint(percent)) }) },
+			release:    func() { locked(func() { actions = append(actions, "release") }) },
+		}, func() { locked(func() { actions = append(actions, "started") }) })
+		for _, phase := range []struct {
+			name           string
+			live, perCycle uint64
+			cycle          time.Duration
+			want           []string
+		}{
+			{"idle after startup", 5 << 20, 3 << 20, time.Minute, []string{"400", "50", "release", "started"}},
+			{"load", 5 << 20, 20 << 20, 300 * time.Millisecond, []string{"400"}},
+			{"load with a larger heap", 48 << 20, 48 << 20, 300 * time.Millisecond, []string{"100"}},
+			{"idle after load", 48 << 20, 3 << 20, time.Minute, []string{"50", "release"}},
+			{"still idle", 48 << 20, 3 << 20, time.Minute, nil},
+		} {
+			for range 100 {
+				time.Sleep(phase.cycle)
+				locked(func() { live, allocated = phase.live, allocated+phase.perCycle })
+				cycles.Broadcast()
+				synctest.Wait()
+			}
+			locked(func() {
+				if !slices.Equal(actions, phase.want) {
+					t.Errorf("%s: got actions %q, want %q", phase.name, actions, phase.want)
+				}
+				actions = nil
+			})
 		}
-	}
+	})
 }

@@ -76,11 +76,11 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	headroom := uint64(nodeHeadroom)
 	if o.Near != nil {
-		headroom = clusterHeadroom
+		go tuneProcess(ctx, dropCodePages)
+	} else {
+		go TuneGC(ctx) // node processes share the executable's pages, so unmapping them saves little
 	}
-	go tuneGC(ctx, headroom)
 	n, err := Start(c)
 	if layout.IsDiskFull(err) {
 		c.writeExitFile(ExitFatal)

@@ -1,4 +1,4 @@
-package inprocess
+package node
 
 import (
 	"slices"
@@ -26,5 +26,5 @@ Anonymous:             0 kB
 	if got := cleanMappings(strings.NewReader(smaps), "/bin/meridian"); !slices.Equal(got, want) {
 		t.Errorf("%x, want %x", got, want)
 	}
-	releaseStartupMemory() // must not crash the test process
+	dropCodePages() // must not crash the test process
 }

@@ -1,21 +1,18 @@
-package inprocess
+package node
 
 import (
 	"bufio"
 	"fmt"
 	"io"
 	"os"
-	"runtime/debug"
 	"strings"
 
 	"golang.org/x/sys/unix"
 )
 
-// releaseStartupMemory reduces RSS after startup by freeing heap garbage and dropping the
-// executable's clean pages. About half of those pages are never used again; the kernel faults the
-// rest back in.
-func releaseStartupMemory() {
-	debug.FreeOSMemory()
+// dropCodePages unmaps the executable's clean pages to reduce RSS. Most of the pages that startup
+// touched are never used again; the kernel faults the rest back in from the page cache.
+func dropCodePages() {
 	program, err := os.Executable()
 	if err != nil {
 		return // harmless: RSS just stays higher

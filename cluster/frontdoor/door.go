@@ -94,13 +94,15 @@ type Door struct {
 
 // timing holds the front door's intervals and timeouts.
 type timing struct {
-	probeInterval  time.Duration // maximum interval between readiness probes of a node
-	reloadInterval time.Duration // interval between reloads of cluster.json and record.json
-	probeTimeout   time.Duration // timeout of one readiness probe
-	attemptTimeout time.Duration // timeout of one forwarded request
-	keygenTimeout  time.Duration // timeout of a forwarded request that may generate an RSA key
-	readyWait      time.Duration // how long a request waits for a ready node; also the shutdown grace period
-	sticky         time.Duration // how long one node receives all requests to its host
+	probeInterval     time.Duration // maximum interval between readiness probes of a node
+	idleAfter         time.Duration // time without requests after which a Region is idle
+	idleProbeInterval time.Duration // interval between probes of an idle Region's ready nodes
+	reloadInterval    time.Duration // interval between reloads of cluster.json and record.json
+	probeTimeout      time.Duration // timeout of one readiness probe
+	attemptTimeout    time.Duration // timeout of one forwarded request
+	keygenTimeout     time.Duration // timeout of a forwarded request that may generate an RSA key
+	readyWait         time.Duration // how long a request waits for a ready node; also the shutdown grace period
+	sticky            time.Duration // how long one node receives all requests to its host
 }
 
 // New returns a front door. Call [Door.Run] to start listening.
@@ -109,8 +111,11 @@ func New(c Config) *Door {
 		file: c.File, network: network.Or(c.Network), dir: c.Dir, extraRoutes: c.Also, log: slog.New(seldom.Handler(c.Log.Handler())), tracer: c.Tracer, console: c.Console, newRequestID: c.RequestID,
 		startRegions: c.StartRegions, reloads: make(chan chan struct{}), near: c.Near,
 		regions: make(map[string]*pool), recorder: newRecorder(c.File.ID), metrics: newProxyMetrics(c.Version),
-		queue:  httpserver.NewFairQueue(8 * runtime.GOMAXPROCS(0)), // many slots per CPU, because a request mostly waits for a node
-		timing: timing{probeInterval: 150 * time.Millisecond, reloadInterval: 250 * time.Millisecond, probeTimeout: time.Second, attemptTimeout: 6 * time.Second, keygenTimeout: 28 * time.Second, readyWait: 3 * time.Second, sticky: 100 * time.Millisecond},
+		queue: httpserver.NewFairQueue(8 * runtime.GOMAXPROCS(0)), // many slots per CPU, because a request mostly waits for a node
+		timing: timing{
+			probeInterval: 150 * time.Millisecond, idleAfter: time.Second, idleProbeInterval: time.Second, reloadInterval: 200 * time.Millisecond, probeTimeout: time.Second,
+			attemptTimeout: 6 * time.Second, keygenTimeout: 28 * time.Second, readyWait: 3 * time.Second, sticky: 100 * time.Millisecond,
+		},
 	}
 	d.initFaults(c)
 	d.otherServices = c.OtherServices

@@ -111,7 +111,7 @@ func newTestDoor(t testing.TB, region string, without ...string) *testDoor {
 		file.Regions = append(file.Regions, region)
 	}
 	d.front = New(Config{File: file, Dir: layout.Dir(t.TempDir()), Log: slog.New(slog.NewTextHandler(d.log, nil))})
-	d.front.timing = timing{probeInterval: 5 * time.Millisecond, reloadInterval: 5 * time.Millisecond, probeTimeout: time.Second, attemptTimeout: 2 * time.Second, readyWait: 300 * time.Millisecond}
+	d.front.timing = timing{probeInterval: 5 * time.Millisecond, idleAfter: time.Hour, reloadInterval: 5 * time.Millisecond, probeTimeout: time.Second, attemptTimeout: 2 * time.Second, readyWait: 300 * time.Millisecond}
 	ctx, cancel := context.WithCancel(t.Context())
 	polled := make(chan struct{})
 	go func() { d.front.Watch(ctx); close(polled) }()

@@ -4,11 +4,13 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -22,8 +24,8 @@ type pool struct {
 	backends atomic.Pointer[[]*backend] // copy-on-write
 	counter  atomic.Uint64              // round-robin counter
 
-	mu      sync.Mutex
-	changed chan struct{} // closed and replaced whenever a node becomes ready
+	nodeReady wake.Signal // broadcast when a node becomes ready
+	requested wake.Signal // broadcast for each client request
 }
 
 // backend holds the connections to one node and its readiness.
@@ -40,7 +42,7 @@ type backend struct {
 type dial = func(ctx context.Context, n layout.Node, multiplexed bool) (net.Conn, error)
 
 func newPool(r layout.Region, dial dial, near *forward.LocalNodes) *pool {
-	p := &pool{region: r.Name, dial: dial, near: near, changed: make(chan struct{})}
+	p := &pool{region: r.Name, dial: dial, near: near}
 	p.backends.Store(new([]*backend))
 	p.set(r.Nodes)
 	return p
@@ -95,20 +97,9 @@ func (p *pool) set(nodes []layout.Node) (removed []*backend) {
 	return removed
 }
 
-// watch returns a channel that is closed when a node next becomes ready. Call it before pick to
-// avoid a lost wakeup.
-func (p *pool) watch() <-chan struct{} {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.changed
-}
-
 func (p *pool) setReady(b *backend, ready bool) {
 	if was := b.ready.Swap(ready); ready && !was {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		close(p.changed)
-		p.changed = make(chan struct{})
+		p.nodeReady.Broadcast()
 	}
 }
 
@@ -118,9 +109,8 @@ func (d *Door) Watch(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	defer d.recorder.apply(recordConfig{})
-	reload := time.NewTicker(d.timing.reloadInterval)
-	defer reload.Stop()
 	var applied chan struct{} // of a waiting Reload
+	var loaded os.FileInfo    // cluster.json before it was last read
 	for file := d.file; ; {
 		for _, p := range d.setOnDemand(file) {
 			for _, b := range p.nodes() {
@@ -159,14 +149,19 @@ func (d *Door) Watch(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-reload.C:
+		case <-wake.Tick(d.timing.reloadInterval):
 		case applied = <-d.reloads:
 		}
-		if d.dir != "" {
-			// On error, keep the old configuration; the commands that edit the file report errors.
-			if latest, err := layout.ReadCluster(d.dir); err == nil {
-				file = latest
-			}
+		if d.dir == "" {
+			continue
+		}
+		// On error, keep the old configuration; the commands that edit the file report errors.
+		info, err := os.Stat(d.dir.ClusterFile())
+		if err != nil || applied == nil && loaded != nil && os.SameFile(loaded, info) && loaded.ModTime().Equal(info.ModTime()) {
+			continue
+		}
+		if latest, err := layout.ReadCluster(d.dir); err == nil {
+			file, loaded = latest, info
 		}
 	}
 }
@@ -175,11 +170,13 @@ func (d *Door) Watch(ctx context.Context) {
 // backs off exponentially to timing.probeInterval.
 const minProbeInterval = 5 * time.Millisecond
 
-// watchNode probes one node's readiness until ctx is done.
+// watchNode probes one node's readiness until ctx is done. While the Region gets no requests, it probes
+// a ready node less often; the next request triggers a probe at once.
 func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 	defer b.conns.Close()
 	gauge := d.metrics.ready.WithLabelValues(b.name)
 	defer d.metrics.ready.DeleteLabelValues(b.name)
+	requested, lastRequest := p.requested.Wait(), time.Now()
 	for wait := minProbeInterval; ; wait = min(2*wait, d.timing.probeInterval) {
 		ready := d.isReady(ctx, b)
 		if ctx.Err() != nil {
@@ -192,9 +189,22 @@ func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 		p.setReady(b, ready)
 		gauge.Set(map[bool]float64{true: 1}[ready])
 		select {
+		case <-requested:
+			requested, lastRequest = p.requested.Wait(), time.Now()
+		default:
+		}
+		var next <-chan time.Time
+		var resume <-chan struct{}
+		if ready && time.Since(lastRequest) > d.timing.idleAfter {
+			next, resume = wake.Tick(d.timing.idleProbeInterval), requested
+		} else {
+			next = time.After(wait)
+		}
+		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(wait):
+		case <-next:
+		case <-resume:
 		}
 	}
 }

@@ -54,6 +54,7 @@ func errorResponse(w http.ResponseWriter, id string, apiErr *kmsapi.Error) respo
 // no node is ready, it waits briefly for one. directives instruct the node to inject a fault; see
 // package inject.
 func (d *Door) proxy(w http.ResponseWriter, r *http.Request, p *pool, id string, body []byte, directives ...string) response {
+	p.requested.Broadcast()
 	start := time.Now()
 	extraHeader := http.Header{forward.RequestIDHeader: append([]string{id}, directives...)} // the ID lets the Region recognize a retry through another node
 	sticky := d.timing.sticky
@@ -65,7 +66,7 @@ func (d *Door) proxy(w http.ResponseWriter, r *http.Request, p *pool, id string,
 	var tried []*backend
 	var unready response // the last "not ready" response, returned if no other node succeeds
 	for {
-		changed := p.watch()
+		changed := p.nodeReady.Wait() // before pick, to avoid a lost wakeup
 		b := p.pick(tried, sticky)
 		if b == nil {
 			httpserver.ReleaseSlot(r.Context())

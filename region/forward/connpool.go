@@ -36,6 +36,9 @@ const (
 	maxMuxBody = 8 << 10
 )
 
+// readyPath is a node's readiness probe.
+const readyPath = "/_meridian/ready"
+
 // ConnPool is an HTTP client for one node, for requests whose response is read in full. Small API
 // requests share one multiplexed connection. Other requests use a dedicated connection, as do all
 // requests to an older node that does not support multiplexing.
@@ -91,7 +94,7 @@ func (p *ConnPool) Exchange(ctx context.Context, limit time.Duration, r *http.Re
 		deadline = ctxDeadline
 	}
 	short := r.Method == http.MethodPost && r.URL.Path == "/" && len(body) <= maxMuxBody
-	if s := p.localServer(); s != nil && short {
+	if s := p.localServer(); s != nil && (short || r.Method == http.MethodGet && r.URL.Path == readyPath) {
 		return exchangeInProcess(ctx, s, deadline, r, body, extra, a)
 	}
 	for {

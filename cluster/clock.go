@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -49,8 +50,6 @@ func (c *Cluster) syncClocks(ctx context.Context, names ...string) error {
 // ctx is canceled.
 func (c *Cluster) runClockSync(ctx context.Context) {
 	synced := make(map[string]int64)
-	tick := time.NewTicker(clockSyncInterval)
-	defer tick.Stop()
 	for {
 		now := c.reloaded()
 		for _, p := range now.newClockStepper().regions {
@@ -62,7 +61,7 @@ func (c *Cluster) runClockSync(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-wake.Tick(clockSyncInterval):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/internal/wake"
 )
 
 // The supervisor checks the front door every watchInterval, and restarts it at most once per
@@ -107,9 +108,9 @@ func (s *supervisor) reap(name string, cmd *exec.Cmd) {
 func (s *supervisor) runFrontDoor(ctx context.Context) {
 	r := process.Front(s.c.Dir)
 	var last time.Time
-	tick := time.NewTicker(watchInterval)
-	defer tick.Stop()
 	for {
+		next := wake.Tick(watchInterval) // a front door that an earlier supervisor started must be polled
+		var exited chan struct{}
 		if !r.Alive() && time.Since(last) >= restartInterval {
 			if !last.IsZero() {
 				s.c.Note("the front door exited; restarting it")
@@ -119,13 +120,18 @@ func (s *supervisor) runFrontDoor(ctx context.Context) {
 			if err != nil {
 				s.c.Note("cannot start the front door: %v", err)
 			} else {
-				s.children.Go(func() { _ = cmd.Wait() })
+				next, exited = nil, make(chan struct{})
+				s.children.Go(func() {
+					_ = cmd.Wait()
+					close(exited)
+				})
 			}
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-next:
+		case <-exited:
 		}
 	}
 }

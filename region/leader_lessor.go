@@ -203,15 +203,17 @@ func (l *lessor) maintainOwnLease(lessee *lease.Lessee) {
 	l.own = &ownLease{holder, stream}
 	l.r.holder.Store(holder)
 	l.mu.Unlock()
-	for d := minRenewDelay; l.ctx.Err() == nil; sleep(l.ctx, d) {
+	for backoff := minRenewDelay; l.ctx.Err() == nil; backoff = min(2*backoff, lease.Renew) {
 		l.mu.Lock()
 		now := l.r.ticks()
 		msg, _ := l.lease.Receive(stream, holder.Message(true, now), now)
 		holder.Receive(msg, now)
 		l.wakeIfDone(now)
 		l.mu.Unlock()
-		if d = min(2*d, lease.Renew); msg.Left > 0 {
-			d = lease.Renew
+		if msg.Left > 0 {
+			sleepUntilTick(l.ctx, lease.Renew)
+		} else {
+			sleep(l.ctx, backoff)
 		}
 	}
 	l.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -22,15 +23,13 @@ var systemPrincipal = kmsapi.Principal{ARN: "meridian"}
 // runScheduler executes scheduled work in due order until ctx is done: key deletions, automatic
 // rotations and timeouts of primary Region handoffs.
 func (r *Region) runScheduler(ctx context.Context) {
-	tick := time.NewTicker(schedulerInterval)
-	defer tick.Stop()
 	for {
 		r.dueRound(ctx)
 		select {
 		case <-ctx.Done():
 			return
 		case <-r.dueNow:
-		case <-tick.C:
+		case <-wake.Tick(schedulerInterval):
 		}
 	}
 }

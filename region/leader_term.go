@@ -5,6 +5,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/meridian-kms/meridian/keyengine"
 )
 
 // watchLeadership starts the leader's goroutines when this node wins a term, and stops them when it
@@ -28,6 +30,7 @@ func (r *Region) watchLeadership(ctx context.Context) {
 		if l.Leader {
 			term, end = l.Term, r.lead(ctx, l.Term)
 		}
+		r.roleChanged.Broadcast()
 	}
 }
 
@@ -67,11 +70,12 @@ func (r *Region) lead(ctx context.Context, term uint64) (end func()) {
 	wg.Go(func() { r.reconcileStores(ctx) })
 	wg.Go(func() { every(ctx, sealingCheckInterval, func() { r.stepSealingKey(ctx) }) })
 	if r.Opening != nil {
-		wg.Go(func() { every(ctx, confirmInterval, func() { r.confirmDestroyed(ctx) }) })
+		wg.Go(func() { r.whilePending(ctx, confirmInterval, func() bool { return r.confirmDestroyed(ctx) }) })
 	}
 	wg.Go(func() {
-		r.raiseLevel(ctx) // run immediately, so that a new Region starts at the highest level
-		every(ctx, levelInterval, func() { r.raiseLevel(ctx) })
+		for r.raiseLevel(ctx); r.Level() < keyengine.FeatureLevel && ctx.Err() == nil; r.raiseLevel(ctx) {
+			sleep(ctx, levelInterval)
+		}
 	})
 	if r.relay != nil {
 		wg.Go(func() { r.replicate(ctx, term) })

@@ -185,8 +185,8 @@ func (r *Region) ShredBacklog() *ShredBacklog {
 }
 
 // confirmDestroyed commits ConfirmDestroyed for erased key materials once every node has
-// crypto-shredded them.
-func (r *Region) confirmDestroyed(ctx context.Context) {
+// crypto-shredded them. It reports whether there were any such materials.
+func (r *Region) confirmDestroyed(ctx context.Context) (pending bool) {
 	var erased []keyengine.Erased
 	for m := range r.view().Erased() {
 		if erased = append(erased, m); len(erased) == maxConfirmed {
@@ -195,12 +195,12 @@ func (r *Region) confirmDestroyed(ctx context.Context) {
 	}
 	if len(erased) == 0 {
 		r.rings.backlog.Store(nil)
-		return
+		return false
 	}
 	names, err := r.Opening(ctx, r.Store.Applied().Seq)
 	r.rings.backlog.Store(&ShredBacklog{Materials: len(erased), Nodes: names})
 	if err != nil || len(names) > 0 {
-		return
+		return true
 	}
 	p, err := r.activeProposer()
 	if err == nil {
@@ -209,4 +209,5 @@ func (r *Region) confirmDestroyed(ctx context.Context) {
 	if err != nil && ctx.Err() == nil {
 		r.Logger.Warn("failed to commit the confirmation that key material was destroyed; will retry", "materials", len(erased), "err", err)
 	}
+	return true
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/keyengine/family"
@@ -25,10 +26,11 @@ type customStoreWriter struct{ *writer }
 
 // Timeouts and polling intervals for custom key stores.
 const (
-	managerTimeout    = 2 * time.Second  // per request to a key manager
-	connectTimeout    = 10 * time.Second // per attempt to connect a store
-	reconcileInterval = 250 * time.Millisecond
-	healthInterval    = 3 * time.Minute
+	managerTimeout        = 2 * time.Second        // per request to a key manager
+	connectTimeout        = 10 * time.Second       // per attempt to connect a store
+	reconcilePollInterval = time.Second            // finds changes that committed after their request timed out
+	reconcileInterval     = 250 * time.Millisecond // between attempts
+	healthInterval        = 3 * time.Minute
 )
 
 // credential authenticates the Region to a custom key store's HSM cluster or XKS proxy.
@@ -248,8 +250,6 @@ func (st *state) wakeStoreReconciler() {
 // done. Pending changes are in the replicated state, so a new leader resumes its predecessor's
 // work.
 func (r *Region) reconcileStores(ctx context.Context) {
-	tick := time.NewTicker(reconcileInterval)
-	defer tick.Stop()
 	busy := map[keyengine.StoreRef]bool{}
 	done := make(chan keyengine.StoreRef)
 	for {
@@ -269,7 +269,7 @@ func (r *Region) reconcileStores(ctx context.Context) {
 		}
 		select {
 		case <-r.storesPending:
-		case <-tick.C:
+		case <-wake.Tick(reconcilePollInterval):
 		case ref := <-done:
 			delete(busy, ref)
 		case <-ctx.Done():

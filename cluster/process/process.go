@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 )
@@ -201,13 +202,11 @@ func (r Role) WatchDir(ctx context.Context) (context.Context, context.CancelFunc
 	own, err := layout.ReadNode(r.dir.Node(name))
 	isNode = isNode && err == nil
 	go func() {
-		tick := time.NewTicker(watchInterval)
-		defer tick.Stop()
 		for {
 			select {
 			case <-ctx.Done():
 				return
-			case <-tick.C:
+			case <-wake.Tick(watchInterval):
 				if _, err := os.Stat(r.dir.ClusterFile()); errors.Is(err, fs.ErrNotExist) {
 					cancel(removedError{fmt.Errorf("%s was removed while the cluster ran", r.dir)})
 				} else if now, err := layout.ReadNode(r.dir.Node(name)); isNode && (errors.Is(err, fs.ErrNotExist) || err == nil && now.ID != own.ID) {

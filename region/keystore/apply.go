@@ -176,7 +176,7 @@ func (s *Store) commit(b *batch) {
 		s.cfg.OnApply(Change{Seq: b.meta.Seq, At: b.meta.At, Keys: b.w.changed, Erased: b.w.erased, Record: b.applied, Before: b.w.previous})
 	}
 	s.meta.Store(&b.meta)
-	s.applied.broadcast()
+	s.applied.Broadcast()
 }
 
 // write commits the batch without fsync and refreshes the cached first key of the Domain's queue

@@ -121,6 +121,11 @@ func (s *Store) options() *pebble.Options {
 		o.Levels[i].FilterPolicy, o.Levels[i].BlockSize = bloom.FilterPolicy(10), 8<<10
 	}
 	o.L0CompactionThreshold, o.L0StopWritesThreshold = 24, 48
+	// The default scheduler wakes ten times per second in case the compaction concurrency has been raised.
+	// With a constant limit, it suffices to start a waiting compaction when the previous one ends. That is
+	// the only difference of this constructor, despite its name.
+	o.CompactionConcurrencyRange = func() (lower, upper int) { return 1, 1 }
+	o.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
 	// Give the append-only event log, about half of all data, its own SSTables so that compactions
 	// never rewrite it.
 	o.Experimental.SpanPolicyFunc = pebble.MakeStaticSpanPolicyFunc(bytes.Compare, pebble.KeyRange{Start: eventKey(0), End: prefixEnd([]byte("e/"))}, pebble.SpanPolicy{})

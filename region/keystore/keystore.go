@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
@@ -67,7 +68,7 @@ type Store struct {
 	current   atomic.Pointer[generation]
 	meta      atomic.Pointer[Meta]
 	writing   atomic.Uint64 // sequence number of the last record that is committed or being committed
-	applied   notifier
+	applied   wake.Signal
 	counters  counters
 	closeOnce sync.Once // makes Close idempotent
 	fatalOnce sync.Once // ensures that Config.Fatal is called at most once
@@ -114,7 +115,6 @@ func newStore(cfg Config) (*Store, error) {
 	s.fs = &failStopFS{FS: cfg.FS, fatal: func(err error) error { return s.fatal(fmt.Errorf("state disk I/O: %w", err)) }}
 	cfg.FS = s.fs
 	s.cfg, s.dir = cfg, stateDir{cfg.FS, cfg.Dir}
-	s.applied.init()
 	return s, nil
 }
 

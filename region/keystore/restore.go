@@ -150,7 +150,7 @@ func (s *Store) swap(g *generation, m Meta) {
 		s.cfg.OnApply(Change{Seq: m.Seq, At: m.At, All: true})
 	}
 	s.meta.Store(&m)
-	s.applied.broadcast()
+	s.applied.Broadcast()
 	old.unref()
 	s.retiring.Go(func() { s.retire(old) })
 }

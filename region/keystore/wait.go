@@ -3,29 +3,7 @@ package keystore
 import (
 	"context"
 	"fmt"
-	"sync"
 )
-
-// notifier wakes all goroutines that are waiting for the next applied batch.
-type notifier struct {
-	mu   sync.Mutex
-	next chan struct{} // closed and replaced by broadcast
-}
-
-func (n *notifier) init() { n.next = make(chan struct{}) }
-
-func (n *notifier) wait() <-chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.next
-}
-
-func (n *notifier) broadcast() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	close(n.next)
-	n.next = make(chan struct{})
-}
 
 // WaitApplied blocks until this node has applied the record numbered seq, or ctx is done.
 func (s *Store) WaitApplied(ctx context.Context, seq uint64) error {
@@ -40,7 +18,7 @@ func (s *Store) WaitIndex(ctx context.Context, index uint64) error {
 
 func (s *Store) waitFor(ctx context.Context, done func(*Meta) bool) error {
 	for {
-		next := s.applied.wait() // subscribe before checking, to avoid a lost wakeup
+		next := s.applied.Wait() // subscribe before checking, to avoid a lost wakeup
 		if done(s.meta.Load()) {
 			return nil
 		}

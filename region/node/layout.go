@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -60,8 +61,6 @@ func (n *Node) openLayout() error {
 func (n *Node) watchLayout(ctx context.Context) {
 	var seen os.FileInfo
 	var tlsFirst bool
-	tick := time.NewTicker(layoutPollInterval)
-	defer tick.Stop()
 	for {
 		now, err := os.Stat(n.config.Layout.ClusterFile())
 		if err == nil && (seen == nil || !os.SameFile(seen, now) || !seen.ModTime().Equal(now.ModTime())) {
@@ -72,7 +71,7 @@ func (n *Node) watchLayout(ctx context.Context) {
 		}
 		tlsFirst = tlsFirst || n.allRegionsUseTLSFirst() && n.enableTLSFirst()
 		select {
-		case <-tick.C:
+		case <-wake.Tick(layoutPollInterval):
 		case <-ctx.Done():
 			return
 		}

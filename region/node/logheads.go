@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/replication"
 )
@@ -38,13 +39,11 @@ type logHeads struct {
 // with other nodes only once durable. On the leader it also fetches the other nodes' audit log
 // heads. It runs until ctx is done.
 func (h *logHeads) poll(ctx context.Context) {
-	tick := time.NewTicker(headPollInterval)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-wake.Tick(headPollInterval):
 		}
 		if err := h.node.audit.Sync(); err != nil {
 			h.node.config.Logger.Warn("failed to sync the audit log", "err", err)

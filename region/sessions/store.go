@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/panics"
+	"github.com/meridian-kms/meridian/internal/wake"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -86,11 +87,9 @@ func Open(c Config) (*Store, error) {
 
 // Watch reloads the identity file whenever it changes, until ctx is done.
 func (k *Store) Watch(ctx context.Context) {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-wake.Tick(pollInterval):
 			k.reloadIfChanged()
 		case <-ctx.Done():
 			return

@@ -114,6 +114,7 @@ func (s *session) sendBatch(messages []*relay.Message) {
 	if len(sent) == 0 {
 		return
 	}
+	sentMillis := s.config.Region.Now()
 	a, e, err := s.request(ctx, sent[0].To, KindBatch, canonical.Marshal(&batch), nil)
 	outcomes := make([]relay.Event, 0, len(sent))
 	for i, m := range sent {
@@ -126,6 +127,7 @@ func (s *session) sendBatch(messages []*relay.Message) {
 			s.spawn(func() { s.send(m) })
 			continue
 		}
+		s.noteAttempt(m, sentMillis, true, response, each)
 		outcomes = append(outcomes, s.outcome(m, response, each))
 	}
 	s.inbox.put(outcomes...)

@@ -50,6 +50,7 @@ type Relay struct {
 	peerKeys atomic.Pointer[map[string][]byte] // copy-on-write; see peers
 	counters counters
 	poisons  poisons
+	attempts attemptRing
 	traces   traces
 	schedule LagSchedule
 

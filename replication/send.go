@@ -44,8 +44,10 @@ func (s *session) send(m *relay.Message) {
 	ctx, cancel := context.WithTimeout(s.ctx, m.Patience)
 	defer cancel()
 	ctx, span := s.startSendSpan(ctx, m)
+	sentMillis := s.config.Region.Now()
 	a, err := s.roundTrip(ctx, m)
 	span.End(err)
+	s.noteAttempt(m, sentMillis, false, a, err)
 	s.inbox.put(s.outcome(m, a, err))
 }
 

@@ -117,6 +117,11 @@ func (c *Client) Lag(ctx context.Context) (l []relay.Lag, err error) {
 	return l, c.call(ctx, http.MethodGet, "/v1/lag", nil, &l)
 }
 
+// Attempts returns the latest replication messages that the node sent while it was the leader.
+func (c *Client) Attempts(ctx context.Context) (a []Attempt, err error) {
+	return a, c.call(ctx, http.MethodGet, "/v1/attempts", nil, &a)
+}
+
 // Clock returns the Region's current time and clock offset.
 func (c *Client) Clock(ctx context.Context) (k Clock, err error) {
 	return k, c.call(ctx, http.MethodGet, "/v1/clock", nil, &k)

@@ -7,6 +7,7 @@
 //
 //	GET  /v1/status            Status
 //	GET  /v1/lag               []Lag
+//	GET  /v1/attempts          []Attempt: the latest replication messages that this node sent
 //	GET  /v1/clock             Clock
 //	POST /v1/clock             ClockOffset -> Clock, once applied; leader only
 //	POST /v1/fence             Fence -> Fenced: declare a Region permanently lost; leader only
@@ -47,6 +48,8 @@ package control
 
 import (
 	"encoding/json"
+
+	"github.com/meridian-kms/meridian/replication"
 )
 
 // Raft roles of a node, as reported in [Status].
@@ -156,6 +159,13 @@ type Event struct {
 type Record struct {
 	Seq    uint64 `json:"seq"`
 	Record []byte `json:"record"`
+}
+
+// Attempt is one transmission of a replication message, with the NATS subject that it was sent on.
+type Attempt struct {
+	replication.Attempt
+	From    string `json:"from"`
+	Subject string `json:"subject"`
 }
 
 // Checkpoint is a consistent copy of a node's state, for `meridian verify` to open.

@@ -121,7 +121,7 @@ func (b *Bus) Request(ctx context.Context, dst string, kind replication.Kind, en
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(b.ctx, cancel)()
-	return r.request(ctx, subject(dst, kind, b.config.Region), envelope)
+	return r.request(ctx, Subject(dst, kind, b.config.Region), envelope)
 }
 
 // Serve passes incoming replication messages to h until stop is called. It implements

@@ -261,9 +261,9 @@ func (s *Server) Close() {
 	s.nats.WaitForShutdown()
 }
 
-// subject returns the NATS subject for a request: mr.v1.<dst>.<kind>.<src>. Region names and kinds
+// Subject returns the NATS subject for a request: mr.v1.<dst>.<kind>.<src>. Region names and kinds
 // contain no dots.
-func subject(dst string, kind replication.Kind, src string) string {
+func Subject(dst string, kind replication.Kind, src string) string {
 	return "mr.v1." + dst + "." + string(kind) + "." + src
 }
 

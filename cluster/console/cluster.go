@@ -62,8 +62,12 @@ func (lc *liveCluster) Events() (*page.History, error) {
 }
 
 func (lc *liveCluster) Keys(ctx context.Context, atMillis int64) (view.Keys, error) {
+	cache := &lc.console.keys
+	if atMillis == 0 {
+		return cache.abridge(cache.current(ctx, lc.Client)), nil
+	}
 	held, silent := lc.EveryKey(ctx, atMillis)
-	return view.KeysOf(lc.Regions(), silent, held.States), nil
+	return cache.abridge(view.KeysOf(lc.Regions(), silent, held.States)), nil
 }
 
 func (lc *liveCluster) Key(ctx context.Context, account, id string, atMillis int64) ([]control.KeyState, []string, error) {

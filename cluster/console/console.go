@@ -23,6 +23,7 @@ type console struct {
 	program process.Program
 	page    *page.Handler
 	recent  historyTail
+	keys    keyCache
 }
 
 // New returns the console's HTTP handler for the cluster in dir. Background work stops when ctx is

@@ -29,6 +29,8 @@ const (
 	pageSize = 50
 	// inspectTimeout limits one API request. Reading a key's past state replays the event log.
 	inspectTimeout = 2 * time.Minute
+	// nodeTimeout limits a query that a node answers from memory.
+	nodeTimeout = 5 * time.Second
 )
 
 // inspectFiles is separate from page.Files, because the static site has no nodes to inspect.
@@ -59,7 +61,7 @@ func (c *console) handleInspector(mux *http.ServeMux) {
 		"GET events":        events.listEvents,
 		"GET record":        events.getRecord,
 		"GET messages":      events.listMessages,
-		"GET keys":          listKeys,
+		"GET keys":          c.keys.listKeys,
 		"GET key":           getKey,
 		"GET requests":      listRequests,
 		"GET audit":         getAudit,
@@ -118,6 +120,15 @@ func (r inspectRequest) keyFilter() string {
 		return id
 	}
 	return key
+}
+
+// keyIDFilter is keyFilter for lists whose rows have no aliases.
+func (r inspectRequest) keyIDFilter() (string, error) {
+	key := r.keyFilter()
+	if strings.Contains(key, "alias/") {
+		return "", page.BadRequestError("this list is filtered by key ID or key ARN: look up the alias under Keys")
+	}
+	return key, nil
 }
 
 // listPage is one page of a filtered list.
@@ -217,9 +228,8 @@ func connect(ctx context.Context, c *client.Client, region layout.Region) (*cont
 }
 
 // listKeys lists the keys whose ID or alias contains the "key" parameter.
-func listKeys(r inspectRequest) (any, error) {
-	held, silent := r.cluster.EveryKey(r.Context(), 0)
-	keys, filter := view.KeysOf(r.cluster.File.Names(), silent, held.States), r.keyFilter()
+func (kc *keyCache) listKeys(r inspectRequest) (any, error) {
+	keys, filter := kc.current(r.Context(), r.cluster), r.keyFilter()
 	if _, name, ok := strings.Cut(filter, ":alias/"); ok {
 		filter = "alias/" + name
 	}
@@ -238,8 +248,9 @@ func listKeys(r inspectRequest) (any, error) {
 	}
 	return struct {
 		listPage[view.KeyRow]
-		Silent []string `json:"silent"`
-	}{list, keys.Silent}, nil
+		Regions []string `json:"regions"`
+		Silent  []string `json:"silent"`
+	}{list, keys.Regions, keys.Silent}, nil
 }
 
 // getKey returns a key's stored state in every Region. With "region" and "seq", it returns that

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"sync"
@@ -15,7 +16,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
-	"github.com/meridian-kms/meridian/region/layout"
 )
 
 const (
@@ -36,24 +36,27 @@ type eventCache struct {
 	idleTimer *time.Timer
 }
 
+// eventSource is a node's event log.
+type eventSource interface {
+	Events(context.Context, control.EventQuery) iter.Seq2[control.Event, error]
+}
+
 // logCursor is the read position in one Region's event log.
 type logCursor struct {
-	first uint64        // first indexed record
-	last  control.Event // last event read; zero if none
-	stale bool          // the log no longer contains last, or the index is too large
-	err   error         // from the latest read
+	window uint64        // number of records that the first read returns
+	first  uint64        // first indexed record
+	last   control.Event // last event read; zero if none
+	stale  bool          // the log no longer contains last, or the index is too large
+	err    error         // from the latest read
 }
 
 // read returns the events after the cursor and advances it. It reads the last known record again to
 // detect a log that was reset, restored or truncated.
-func (cur *logCursor) read(ctx context.Context, c *client.Client, region layout.Region) (events []control.Event) {
-	node, head, err := connect(ctx, c, region)
-	if cur.err = err; err != nil {
-		return nil
-	}
+func (cur *logCursor) read(ctx context.Context, node eventSource, head uint64) (events []control.Event) {
+	cur.err = nil
 	last := cur.last
 	if last.Seq == 0 {
-		cur.first = max(head, indexedRecords) - indexedRecords + 1
+		cur.first = max(head, cur.window) - cur.window + 1
 	}
 	found := last.Seq == 0
 	for e, err := range node.Events(ctx, control.EventQuery{From: max(cur.first, last.Seq), Raft: true}) {
@@ -75,7 +78,13 @@ func (ec *eventCache) pull(ctx context.Context, c *client.Client) map[string]int
 	batches := make([][]control.Event, len(c.File.Regions))
 	var wg sync.WaitGroup
 	for i, region := range c.File.Regions {
-		wg.Go(func() { batches[i] = ec.cursors[region.Name].read(ctx, c, region) })
+		wg.Go(func() {
+			cur := ec.cursors[region.Name]
+			node, head, err := connect(ctx, c, region)
+			if cur.err = err; err == nil {
+				batches[i] = cur.read(ctx, node, head)
+			}
+		})
 	}
 	wg.Wait()
 	counts := map[string]int{}
@@ -111,7 +120,7 @@ func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []str
 	if slices.ContainsFunc(regions, stale) {
 		ec.index, ec.merger, ec.cursors = newEventIndex(), timeline.New(regions...), map[string]*logCursor{}
 		for _, region := range regions {
-			ec.cursors[region] = &logCursor{}
+			ec.cursors[region] = &logCursor{window: indexedRecords}
 		}
 		ec.pull(ctx, c)
 	}
@@ -182,9 +191,10 @@ func (ec *eventCache) snapshot(r inspectRequest, read func(x *eventIndex, links 
 	defer ec.mu.Unlock()
 	// Sample the queues before and after the logs, so that a message that is queued or delivered in
 	// between does not look dropped.
-	before, _ := r.cluster.Lag(r.Context())
+	before := queryNodes(r.Context(), r.cluster, true, (*control.Client).Lag)
 	gaps := ec.refresh(r.Context(), r.cluster)
-	links, _ := r.cluster.Lag(r.Context())
+	links := view.Lags(queryNodes(r.Context(), r.cluster, true, (*control.Client).Lag))
+	links.MarkCuts(faults)
 	for i, l := range links {
 		for _, b := range before {
 			if b.From == l.From && b.To == l.To {
@@ -208,9 +218,10 @@ func (s *linkStates) resolveEvent(e *indexedEvent) *indexedEvent {
 // listEvents lists events, newest first. With "cause", a request ID or REGION/SEQ, it lists the
 // direct and indirect effects of that cause, oldest first.
 func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
-	region, key, cause := r.query.Get("region"), r.keyFilter(), r.query.Get("cause")
-	if strings.Contains(key, "alias/") {
-		return nil, page.BadRequestError("events are filtered by key ID or key ARN: look up the alias under Keys")
+	region, cause := r.query.Get("region"), r.query.Get("cause")
+	key, err := r.keyIDFilter()
+	if err != nil {
+		return nil, err
 	}
 	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
 		list, effects, order := newListPage[*indexedEvent](r.page), timeline.NewConsequences(cause), slices.Backward(x.events)
@@ -269,28 +280,5 @@ func (ec *eventCache) getRecord(r inspectRequest) (any, error) {
 			}
 		}
 		return map[string]any{"events": events, "head": head}
-	})
-}
-
-// listMessages lists replication messages, newest first, and the state of the links.
-func (ec *eventCache) listMessages(r inspectRequest) (any, error) {
-	region, key, state, name := r.query.Get("region"), r.keyFilter(), r.query.Get("state"), r.query.Get("name")
-	from, to := r.query.Get("from"), r.query.Get("to")
-	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
-		list := newListPage[*message](r.page)
-		for _, m := range slices.Backward(x.messages) {
-			if region != "" && m.From != region && m.To != region || !strings.Contains(m.Key, key) ||
-				name != "" && (m.Name != name || m.From != from || m.To != to) {
-				continue
-			}
-			if m = links.resolve(*m); state == "" || m.State == state {
-				list.add(m)
-			}
-		}
-		return struct {
-			listPage[*message]
-			*linkStates
-			Gaps []string `json:"gaps"`
-		}{list, links, gaps}
 	})
 }

@@ -12,7 +12,7 @@ import (
 const (
 	messagePending   = "pending"
 	messageDelivered = "delivered"
-	messageDropped   = "dropped" // never applied, and the sender no longer retries it
+	messageDropped   = "dropped" // a failed attempt, or a message that the sender no longer retries
 )
 
 // eventRef is the position of an event in a Region's log.
@@ -34,6 +34,12 @@ type message struct {
 	Reason   string    `json:"reason,omitempty"`   // why it is pending or was dropped
 	Sent     *eventRef `json:"sent,omitempty"`     // nil if the sending event is not indexed
 	Received *eventRef `json:"received,omitempty"` // nil unless delivered
+
+	// The remaining fields are set by withAttempts.
+	Time     string `json:"time,omitempty"`
+	Subject  string `json:"subject,omitempty"`  // empty if no node remembers sending the message
+	Failures int    `json:"failures,omitempty"` // number of failed attempts to send the message
+	Attempt  int    `json:"attempt,omitempty"`  // if positive, this is the nth failed attempt, not the message
 }
 
 // indexedEvent is an event without its payload, linked to its cause and its effects.

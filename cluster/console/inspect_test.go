@@ -11,6 +11,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/replication"
 )
 
 func TestInspectorRequiresConsoleAccess(t *testing.T) {
@@ -52,7 +53,8 @@ func TestInspectorRequiresConsoleAccess(t *testing.T) {
 func TestInspectorRejectsInvalidQueries(t *testing.T) {
 	h, _ := newConsole(t)
 	for _, route := range []string{
-		"events?page=0", "events?page=99999999999", "events?region=mars-1", "events?key=alias/orders", "record?region=us-east-1", "record?seq=1", "key?key=x",
+		"events?page=0", "events?page=99999999999", "events?region=mars-1", "events?key=alias/orders", "messages?key=alias/orders",
+		"record?region=us-east-1", "record?seq=1", "key?key=x",
 	} {
 		if w := serve(h, request("GET", host, inspectPath+"/api/"+route, "", Header, "1")); w.Code != http.StatusBadRequest {
 			t.Errorf("%s: %d %s", route, w.Code, w.Body)
@@ -113,6 +115,37 @@ func TestMessageStates(t *testing.T) {
 		"a>b record 1.2 delivered ()",
 		"b>a status 1 dropped (no longer queued, and changed nothing in a)",
 		"a>b record 1.3 pending (the link is down; the sender retries)",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("messages:\n got %q\nwant %q", got, want)
+	}
+}
+
+func TestFailedAttemptsAreListedAsDropped(t *testing.T) {
+	sentAt := func(millis int64) *eventRef { return &eventRef{Time: control.Time(millis)} }
+	attempt := func(millis int64, name, subject string, result replication.AttemptResult) control.Attempt {
+		return control.Attempt{From: "a", Subject: subject, Attempt: replication.Attempt{SentMillis: millis, To: "b", KeyID: "k", Name: name, Result: result}}
+	}
+	messages := []*message{
+		{From: "a", To: "b", Key: "k", Name: "record 1.1", State: messageDelivered, Sent: sentAt(10)},
+		{From: "a", To: "b", Key: "k", Name: "record 1.2", State: messagePending, Sent: sentAt(30)},
+	}
+	attempts := []control.Attempt{
+		attempt(20, "record 1.1", "par", replication.AttemptAcknowledged),
+		attempt(15, "record 1.1", "rec", replication.AttemptUnreachable),
+		attempt(10, "record 1.1", "rec", replication.AttemptNoResponse),
+		attempt(5, "record 1.0", "rec", replication.AttemptRejected),
+	}
+	var got []string
+	for _, m := range withAttempts(messages, attempts, &linkStates{}) {
+		got = append(got, fmt.Sprintf("%s %s on %q, attempt %d, %d failures", m.Name, m.State, m.Subject, m.Attempt, m.Failures))
+	}
+	want := []string{
+		`record 1.2 pending on "", attempt 0, 0 failures`,
+		`record 1.1 dropped on "rec", attempt 2, 0 failures`,
+		`record 1.1 dropped on "rec", attempt 1, 0 failures`,
+		`record 1.1 delivered on "par", attempt 0, 2 failures`,
+		`record 1.0 dropped on "rec", attempt 1, 0 failures`,
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("messages:\n got %q\nwant %q", got, want)

@@ -14,6 +14,8 @@ type Keys struct {
 	Regions []string `json:"regions"`
 	Silent  []string `json:"silent"` // Regions in which no node responded
 	Rows    []KeyRow `json:"rows"`   // keys with pending replication first, then sorted by alias
+	// Omitted counts the keys that were left out of Rows to limit its size.
+	Omitted int `json:"omitted,omitempty"`
 }
 
 // KeyRow describes one key across all Regions.

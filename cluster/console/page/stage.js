@@ -161,8 +161,9 @@ function keyRows(keys) {
       div({ class: 'name' }, a({ href: address(row.key), title: row.key }, nameOf(row.key))), keys.regions.map((r, i) => cell(row, r, i, keys))))),
     now || at() ? null : div({ class: 'below' },
       button({ type: 'button', class: 'plain', onClick: choose('Create a multi-Region key', keys.regions.map((r) => [`In ${place(r)}`, { do: 'call', call: 'CreateKey', at: [r], account: '000000000000', input: { MultiRegion: true } }])) }, 'Create key'),
-      rows.length > most ? button({ type: 'button', class: 'plain', onClick: () => draw({ allKeys: true }) }, `${count(rows.length - most, 'more key')}`) : null,
-      keys.rows.length > few ? label('Find ', input({ id: 'find', type: 'search', autocomplete: 'off', value: state.find ?? '', onInput: (e) => draw({ find: e.target.value }) })) : null));
+      rows.length > most && !state.allKeys ? button({ type: 'button', class: 'plain', onClick: () => draw({ allKeys: true }) }, `${count(Math.min(rows.length, 200) - most, 'more key')}`) : null,
+      keys.rows.length > few ? label('Find ', input({ id: 'find', type: 'search', autocomplete: 'off', value: state.find ?? '', onInput: (e) => draw({ find: e.target.value }) })) : null,
+      keys.omitted ? a({ id: 'every-key', href: `/_meridian/console/inspect#/keys?${new URLSearchParams({ key: state.find ?? '' })}` }, `Search all ${count(keys.rows.length + keys.omitted, 'key')}`) : null));
 }
 
 // light slides white paper below what one is to look at.

@@ -15,6 +15,10 @@
  * @property {string} [reason]
  * @property {EventRef} [sent]
  * @property {EventRef} [received]
+ * @property {string} [time]
+ * @property {string} [subject] the NATS subject, if a node remembers sending the message
+ * @property {number} [failures] the number of failed attempts to send it
+ * @property {number} [attempt] set if the row is one failed attempt
  */
 /**
  * @typedef {EventRef & {

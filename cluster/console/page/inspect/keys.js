@@ -1,6 +1,7 @@
 // The key list, and the view of one key's stored state in each Region.
 import { get, send } from './api.js';
 import { eventTable } from './events.js';
+import { responses } from './requests.js';
 import { el, fields, filters, form, href, input, json, link, note, pager, recordLink, select, shortKey, silentRegions, table } from './ui.js';
 
 /** @typedef {import('./ui.js').Context} Context */
@@ -26,7 +27,7 @@ function keyCell(cell) {
   return [`${cell.state}, ${cell.role.toLowerCase()}`, cell.behind ? el('span', { class: 'wait' }, ', out of date') : null];
 }
 
-/** @type {import('./ui.js').View<import('./api.js').Page<KeyRow> & { silent: string[] }>} */
+/** @type {import('./ui.js').View<import('./api.js').Page<KeyRow> & { regions: string[], silent: string[] }>} */
 export const keys = {
   tab: 'keys',
   title: () => 'Keys',
@@ -35,12 +36,12 @@ export const keys = {
     note('Deleted keys are not listed. Their history remains in the ', link('event log', 'events'), '.'),
     filters('keys', input('Key ID, ARN or alias', 'key', params.key)),
   ],
-  render: (list, { params, regions }) => [
+  render: (list, { params }) => [
     silentRegions(list.silent),
     table('keys', list.rows, (k) => `${k.account} ${k.key}`, {
       Key: (k) => [link(el('code', null, k.key), 'key', { key: k.key, account: k.account }), el('small', null, `${k.spec}, account ${k.account}`)],
       Aliases: (k) => [...new Set(k.members.flatMap((m) => m?.aliases ?? []))].join(', '),
-      ...Object.fromEntries(regions.map((region, i) => [region, (/** @type {KeyRow} */ k) => keyCell(k.members[i])])),
+      ...Object.fromEntries(list.regions.map((region, i) => [region, (/** @type {KeyRow} */ k) => keyCell(k.members[i])])),
     }),
     pager(list, 'keys', params),
   ],
@@ -98,6 +99,14 @@ function storedState({ region, seq, known, shared, own }) {
 function operations({ keyId: KeyId, shared, own }, otherRegion) {
   return {
     DescribeKey: { KeyId },
+    GetKeyPolicy: { KeyId },
+    GetKeyRotationStatus: { KeyId },
+    GetPublicKey: { KeyId },
+    ListAliases: { KeyId },
+    ListGrants: { KeyId },
+    ListKeyPolicies: { KeyId },
+    ListKeyRotations: { KeyId },
+    ListResourceTags: { KeyId },
     EnableKey: { KeyId },
     DisableKey: { KeyId },
     UpdateKeyDescription: { KeyId, Description: own.description ?? '' },
@@ -109,11 +118,13 @@ function operations({ keyId: KeyId, shared, own }, otherRegion) {
     PutKeyPolicy: { KeyId, Policy: own.policy },
     CreateGrant: { KeyId, GranteePrincipal: `arn:aws:iam::${shared.account}:root`, Operations: ['Decrypt'] },
     RevokeGrant: { KeyId, GrantId: '' },
+    RetireGrant: { KeyId, GrantId: '' },
     CreateAlias: { AliasName: 'alias/example', TargetKeyId: KeyId },
     UpdateAlias: { AliasName: 'alias/example', TargetKeyId: KeyId },
     DeleteAlias: { AliasName: own.aliases?.[0] ?? '' },
     TagResource: { KeyId, Tags: [{ TagKey: 'team', TagValue: 'example' }] },
     UntagResource: { KeyId, TagKeys: ['team'] },
+    DeleteImportedKeyMaterial: { KeyId },
     ScheduleKeyDeletion: { KeyId, PendingWindowInDays: 30 },
     CancelKeyDeletion: { KeyId },
   };
@@ -136,7 +147,8 @@ function operationForm(states, { regions, run }) {
   /** @param {import('./ui.js').Params} values */
   const submit = ({ operation, region, parameters, accessKey, secret }) => run(operation, async () => {
     const exchange = await send('POST', 'try', { region, call: operation, input: JSON.parse(parameters), account: primary.shared.account, accessKey, secret });
-    if (exchange.status !== 200) throw new Error(`${exchange.output?.__type ?? exchange.status}: ${exchange.output?.message ?? exchange.output?.Message ?? ''}`);
+    if (!exchange.requestId) throw new Error(`${exchange.output?.__type ?? exchange.status}: ${exchange.output?.message ?? exchange.output?.Message ?? ''}`);
+    responses.set(exchange.requestId, exchange.output ?? {});
     location.hash = href('request', { id: exchange.requestId });
   });
   return form('operation', 'Send request', submit,

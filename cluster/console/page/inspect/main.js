@@ -81,7 +81,7 @@ async function load() {
   let error = '';
   clearTimeout(timer);
   try {
-    if (!regions.length) regions = await get('regions');
+    regions = await get('regions'); // `meridian serve` can start Regions on demand
     data = await view.load(params, data);
   } catch (e) {
     error = messageOf(e);

@@ -7,7 +7,12 @@ import { clock, el, filters, input, keyLink, note, pager, recordLink, select, ta
 /** @typedef {{ kind: string, a: string, b: string, oneWay?: boolean, p?: number, latencyNanos?: number }} Fault */
 
 /** @param {Message} m */
-const subject = (m) => `mr.v1.${m.to}.${m.name.startsWith('record') ? 'rec' : 'st'}.${m.from}`;
+const state = (m) => [
+  el('span', { class: m.attempt ? 'fail' : m.state === 'pending' ? 'wait' : '' }, m.state),
+  m.sent && m.received ? ` after ${Math.max(0, Date.parse(m.received.time) - Date.parse(m.sent.time)).toLocaleString('en')} ms` : null,
+  m.failures ? `, ${m.failures} ${m.failures === 1 ? 'attempt' : 'attempts'} dropped` : null,
+  m.reason ? el('small', null, m.reason) : null,
+];
 
 /** @param {Fault} f */
 const describeFault = (f) => [
@@ -20,25 +25,21 @@ export const messages = {
   title: ({ name, from, to }) => (name ? `Message ${name} from ${from} to ${to}` : 'Replication messages'),
   load: (params) => get('messages', params),
   controls: ({ params, regions }) => [
-    note('A primary sends key records to its replicas over NATS, and replicas send their status back. A message lost in transit stays pending and is retried. ',
-      'It is dropped when a newer one supersedes it. Messages that are sent together use the subject kind ', el('code', null, 'par'), '.'),
+    note('A primary sends key records to its replicas over NATS, and replicas send their status back. ',
+      'Each attempt that is lost in transit is listed as dropped. Its message stays pending until a retry arrives or a newer message supersedes it.'),
     filters('messages', input('Key ID or ARN', 'key', params.key), select('Region', 'region', ['', ...regions], params.region),
       select('State', 'state', ['', 'pending', 'delivered', 'dropped'], params.state)),
   ],
   render: (list, { params }) => [
     list.faults.length ? el('p', { class: 'fail' }, `Injected network faults: ${list.faults.map(describeFault).join('; ')}`) : null,
-    table('messages', list.rows, (m) => [m.from, m.to, m.key, m.name, m.sent?.seq].join(' '), {
-      'Sent (UTC)': (m) => m.sent && clock(m.sent.time),
-      Message: (m) => el('b', null, m.name),
+    table('messages', list.rows, (m) => [m.from, m.to, m.key, m.name, m.sent?.seq, m.attempt].join(' '), {
+      'Sent (UTC)': (m) => m.time && clock(m.time),
+      Message: (m) => (m.attempt ? `${m.name}, attempt ${m.attempt}` : el('b', null, m.name)),
       Key: (m) => keyLink(m.key),
-      'NATS subject': (m) => el('code', null, subject(m)),
+      'NATS subject': (m) => (m.subject ? el('code', null, m.subject) : el('span', { class: 'soft' }, 'not observed')),
       From: (m) => (m.sent ? recordLink(m.sent) : m.from),
       To: (m) => (m.received ? recordLink(m.received) : m.to),
-      State: (m) => [
-        el('span', { class: m.state === 'pending' ? 'wait' : '' }, m.state),
-        m.sent && m.received ? ` after ${Math.max(0, Date.parse(m.received.time) - Date.parse(m.sent.time)).toLocaleString('en')} ms` : null,
-        m.reason ? el('small', null, m.reason) : null,
-      ],
+      State: state,
     }),
     pager(list, 'messages', params),
     el('h2', null, 'Links'),

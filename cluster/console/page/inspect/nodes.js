@@ -40,7 +40,7 @@ export const nodes = {
   title: ({ region }) => (region ? `Raft nodes of ${region}` : 'Raft nodes'),
   load: (params) => get('nodes', params),
   render: (groups, { params, run }) => [
-    note('Each Region is one Raft group. Kill or pause a leader, and the remaining majority elects another in a higher term.'),
+    note('Each Region is one Raft group. Kill or pause a leader (Meridian only), and the remaining majority elects another in a higher term.'),
     groups.some((g) => g.nodes.length < 3) ? note('A Region needs three nodes to survive the loss of one. Start a cluster with ', el('code', null, 'meridian up'), ' to see an election.') : null,
     groups.filter((g) => !params.region || g.region === params.region).map((g) => raftGroup(g, run)),
   ],

@@ -15,6 +15,13 @@ import { button, clock, el, fields, filters, form, input, json, keyLink, link, n
  * @typedef {{ record?: AuditRecord, explanation?: Explanation | string }} Audit explanation is a string if it failed
  */
 
+/**
+ * The responses to the management requests that this tab sent, by request ID. The cluster does not
+ * keep responses.
+ * @type {Map<string, unknown>}
+ */
+export const responses = new Map();
+
 /** @param {Call} c */
 const result = (c) => (c.status === 200 ? 'OK' : el('span', { class: 'fail' }, c.error || (c.status ? `HTTP ${c.status}` : 'no response')));
 
@@ -34,7 +41,7 @@ function faultRules(rules, { regions, run }) {
   /** @param {Rule} rule */
   const remove = ({ id }) => run(`Remove rule ${id}`, async () => { await send('DELETE', `inspect/api/rules/${encodeURIComponent(id)}`); });
   return el('section', { id: 'rules' },
-    el('h2', null, 'Fault rules'),
+    el('h2', null, 'Fault rules (Meridian only)'),
     table('fault rules', rules, (r) => r.id, {
       Rule: (r) => r.id,
       Effect: (r) => el('b', null, r.effect),
@@ -131,6 +138,7 @@ export const request = {
       ['Message', record?.errorMessage],
       ['Injected fault', call?.injected],
     ]),
+    responses.has(params.id) ? el('details', { id: 'response', open: true }, el('summary', null, 'Response'), json(responses.get(params.id))) : null,
     record ? el('details', null, el('summary', null, 'Audit record'), json(record)) : note('No audit record was found. A request that never reaches a node has none.'),
     explanation ? authorization(explanation) : null,
     el('h2', null, 'Events caused, in all Regions'),

@@ -169,7 +169,7 @@ func (s *linkStates) resolve(m message) *message {
 	case i < 0:
 		m.Reason = m.From + " has no leader"
 	case s.Links[i].PendingKeys == 0:
-		m.State, m.Reason = messageDropped, "no longer queued, and changed nothing in "+m.To
+		m.State, m.Reason = messageSuperseded, "no longer queued, and changed nothing in "+m.To
 	case s.Links[i].Paused:
 		m.Reason = "replication is paused"
 	case !s.Links[i].LinkUp:
@@ -190,7 +190,7 @@ func (ec *eventCache) snapshot(r inspectRequest, read func(x *eventIndex, links 
 	ec.mu.Lock()
 	defer ec.mu.Unlock()
 	// Sample the queues before and after the logs, so that a message that is queued or delivered in
-	// between does not look dropped.
+	// between does not look superseded.
 	before := queryNodes(r.Context(), r.cluster, true, (*control.Client).Lag)
 	gaps := ec.refresh(r.Context(), r.cluster)
 	links := view.Lags(queryNodes(r.Context(), r.cluster, true, (*control.Client).Lag))

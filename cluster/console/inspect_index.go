@@ -10,9 +10,10 @@ import (
 
 // States of a replication message.
 const (
-	messagePending   = "pending"
-	messageDelivered = "delivered"
-	messageDropped   = "dropped" // a failed attempt, or a message that the sender no longer retries
+	messagePending    = "pending"
+	messageDelivered  = "delivered"
+	messageDropped    = "dropped"    // one failed attempt to send a message
+	messageSuperseded = "superseded" // never applied, and no longer needed
 )
 
 // eventRef is the position of an event in a Region's log.
@@ -31,7 +32,7 @@ type message struct {
 	Key      string    `json:"key"`
 	Name     string    `json:"name"` // such as "record 1.2" or "status 3"
 	State    string    `json:"state"`
-	Reason   string    `json:"reason,omitempty"`   // why it is pending or was dropped
+	Reason   string    `json:"reason,omitempty"`   // why it was not delivered
 	Sent     *eventRef `json:"sent,omitempty"`     // nil if the sending event is not indexed
 	Received *eventRef `json:"received,omitempty"` // nil unless delivered
 
@@ -119,7 +120,7 @@ func (x *eventIndex) send(from, to, key, name string, sent *eventRef) *message {
 }
 
 // deliver marks the message that caused e as delivered, and the older pending messages of its
-// stream as dropped.
+// stream as superseded.
 func (x *eventIndex) deliver(e *indexedEvent, received *eventRef) {
 	from := e.From
 	stream := streamOf(from.Region, e.Region, e.Key, from.Message)
@@ -129,7 +130,7 @@ func (x *eventIndex) deliver(e *indexedEvent, received *eventRef) {
 		case m == nil && earlier.Name == from.Message:
 			m = earlier
 		case m != nil && earlier.State == messagePending:
-			earlier.State, earlier.Reason = messageDropped, "superseded by "+from.Message
+			earlier.State, earlier.Reason = messageSuperseded, "replaced by "+from.Message
 		}
 	}
 	if m == nil { // sent before the indexed range, or to a Region that left the key

@@ -111,9 +111,9 @@ func TestMessageStates(t *testing.T) {
 		got = append(got, fmt.Sprintf("%s>%s %s %s (%s)", m.From, m.To, m.Name, m.State, m.Reason))
 	}
 	want := []string{
-		"a>b record 1.1 dropped (superseded by record 1.2)",
+		"a>b record 1.1 superseded (replaced by record 1.2)",
 		"a>b record 1.2 delivered ()",
-		"b>a status 1 dropped (no longer queued, and changed nothing in a)",
+		"b>a status 1 superseded (no longer queued, and changed nothing in a)",
 		"a>b record 1.3 pending (the link is down; the sender retries)",
 	}
 	if !slices.Equal(got, want) {

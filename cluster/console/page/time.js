@@ -30,6 +30,7 @@ export function learn({ whole, list }) {
 
 // fly shows news on its way, which took too little time to be seen.
 function fly(e) {
+  if (state.flying?.some((f) => f.from === e.from.region && f.to === e.region)) return; // one per link, however busy it is
   const flight = { key: e.id, from: e.from.region, to: e.region };
   draw({ flying: [...(state.flying ?? []), flight] });
   setTimeout(() => draw({ flying: state.flying.filter((f) => f !== flight) }), 1100);

@@ -11,7 +11,7 @@
  * @property {string} to
  * @property {string} key
  * @property {string} name such as "record 1.2"
- * @property {'pending' | 'delivered' | 'dropped'} state
+ * @property {'pending' | 'delivered' | 'dropped' | 'superseded'} state
  * @property {string} [reason]
  * @property {EventRef} [sent]
  * @property {EventRef} [received]

@@ -138,7 +138,7 @@ export const request = {
       ['Message', record?.errorMessage],
       ['Injected fault', call?.injected],
     ]),
-    responses.has(params.id) ? el('details', { id: 'response', open: true }, el('summary', null, 'Response'), json(responses.get(params.id))) : null,
+    responses.has(params.id) ? el('details', { id: 'response', open: !effects.total }, el('summary', null, 'Response'), json(responses.get(params.id))) : null,
     record ? el('details', null, el('summary', null, 'Audit record'), json(record)) : note('No audit record was found. A request that never reaches a node has none.'),
     explanation ? authorization(explanation) : null,
     el('h2', null, 'Events caused, in all Regions'),

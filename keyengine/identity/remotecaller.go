@@ -19,12 +19,8 @@ const MaxRemoteCallerBytes = 16 << 10
 // a newer format instead of ignoring fields that restrict the caller.
 const remoteCallerVersion = 1
 
-// Size limits, in bytes, of the request metadata in a RemoteCaller.
-const (
-	maxSourceIPBytes  = 64
-	maxUserAgentBytes = 1024
-	maxRequestIDBytes = 128
-)
+// maxRequestIDBytes limits the request ID, which only audit records use.
+const maxRequestIDBytes = 128
 
 // Errors from decoding and resolving a RemoteCaller.
 var (
@@ -64,16 +60,14 @@ func (c *Caller) RemoteCaller() RemoteCaller {
 	}
 }
 
-// Encode returns the wire format. It truncates an oversized request ID or source IP and drops an
-// oversized user agent, but never shortens session tags or policies.
+// Encode returns the wire format, or an error if it exceeds MaxRemoteCallerBytes. It truncates an
+// oversized request ID. It never shortens or drops a value that policies can test, because a Deny
+// statement might then not match in the other Region.
 func (rc RemoteCaller) Encode() ([]byte, error) {
-	rc.RequestID, rc.SourceIP = rc.RequestID[:min(len(rc.RequestID), maxRequestIDBytes)], rc.SourceIP[:min(len(rc.SourceIP), maxSourceIPBytes)]
-	if len(rc.UserAgent) > maxUserAgentBytes {
-		rc.UserAgent = "" // a truncated value could match a policy condition that the full value does not
-	}
+	rc.RequestID = rc.RequestID[:min(len(rc.RequestID), maxRequestIDBytes)]
 	b := append([]byte{remoteCallerVersion}, canonical.Marshal(rc)...)
 	if len(b) > MaxRemoteCallerBytes {
-		return nil, fmt.Errorf("the caller's session is %d bytes, over the limit of %d for cross-Region requests", len(b), MaxRemoteCallerBytes)
+		return nil, fmt.Errorf("the caller's session and user agent are %d bytes, over the limit of %d for cross-Region requests", len(b), MaxRemoteCallerBytes)
 	}
 	return b, nil
 }

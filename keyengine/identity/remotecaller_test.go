@@ -127,19 +127,22 @@ func TestLargestRemoteCallerEncodes(t *testing.T) {
 	}
 	tr := RemoteCaller{
 		ARN: strings.Repeat("a", 700), UserID: strings.Repeat("u", 200), Tags: s.Tags, Policy: s.Policy, SourceID: s.SourceID,
-		RequestID: strings.Repeat("r", 4096), SourceIP: strings.Repeat("1", 4096), UserAgent: strings.Repeat("x", maxUserAgentBytes+1),
+		RequestID: strings.Repeat("r", 4096), SourceIP: strings.Repeat("1", 65),
+		UserAgent: strings.Repeat("x", 2048), // the limit of the User-Agent header
 	}
 	b, err := tr.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
 	back, err := DecodeRemoteCaller(b)
-	if err != nil || len(back.RequestID) != maxRequestIDBytes || back.UserAgent != "" || back.Policy != s.Policy {
+	if err != nil || len(back.RequestID) != maxRequestIDBytes || back.UserAgent != tr.UserAgent || back.SourceIP != tr.SourceIP || back.Policy != s.Policy {
 		t.Errorf("%v: %+v", err, back)
 	}
-	tr.Policy = strings.Repeat("p", MaxRemoteCallerBytes)
-	if _, err := tr.Encode(); err == nil {
-		t.Error("Encode accepted an oversized caller")
+	long := strings.Repeat("x", MaxRemoteCallerBytes)
+	for name, rc := range map[string]RemoteCaller{"policy": {Policy: long}, "user agent": {UserAgent: long}, "source IP": {SourceIP: long}} {
+		if _, err := rc.Encode(); err == nil {
+			t.Errorf("Encode accepted an oversized %s", name)
+		}
 	}
 }
 

@@ -9,5 +9,5 @@
 //	lags, silent := c.Lag(ctx)
 //
 // A Client holds no connections and is safe for concurrent use. It does not change the cluster,
-// except through the KMS requests that [Client.Call] and [Client.SeedCall] send.
+// except through the KMS requests that [Client.Call] sends.
 package client

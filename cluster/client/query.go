@@ -176,15 +176,6 @@ func asUsageError(err error) error {
 // Call sends a KMS request to a Region's leader as the root principal of account. A KMS API error
 // is returned as a wrapped *control.Fault.
 func (c *Client) Call(ctx context.Context, region, account, operation string, in, out any) error {
-	return c.call(ctx, region, control.Call{Account: account, Operation: operation}, in, out)
-}
-
-// SeedCall is like [Client.Call] for a request from a seed file, whose tags may contain any character.
-func (c *Client) SeedCall(ctx context.Context, region, account, operation string, in, out any) error {
-	return c.call(ctx, region, control.Call{Account: account, Operation: operation, Seeding: true}, in, out)
-}
-
-func (c *Client) call(ctx context.Context, region string, request control.Call, in, out any) error {
 	r, err := c.Region(region)
 	if err != nil {
 		return err
@@ -193,6 +184,7 @@ func (c *Client) call(ctx context.Context, region string, request control.Call, 
 	if err != nil {
 		return err
 	}
+	request := control.Call{Account: account, Operation: operation}
 	if request.Input, err = json.Marshal(in); err != nil {
 		return err
 	}
@@ -201,7 +193,7 @@ func (c *Client) call(ctx context.Context, region string, request control.Call, 
 		err = resp.Fault
 	}
 	if err != nil {
-		return fmt.Errorf("%s in %s: %w", request.Operation, region, err)
+		return fmt.Errorf("%s in %s: %w", operation, region, err)
 	}
 	if out == nil || len(resp.Output) == 0 {
 		return nil

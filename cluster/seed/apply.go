@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -20,38 +19,35 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// replicaPollInterval is the delay between DescribeKey requests while a replica is being created.
-const replicaPollInterval = 50 * time.Millisecond
-
-// Summary counts the keys that [File.Apply] created and skipped.
-type Summary struct {
-	Made int `json:"made"` // keys created or completed
-	Left int `json:"left"` // keys skipped because they exist or were deleted
-}
-
-// Apply creates the file's keys that do not exist in the cluster. An existing key gets only the
-// aliases and replicas that it lacks, unless it still has the temporary setup policy from an
-// interrupted run, in which case Apply finishes it.
-func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err error) {
-	for i := range f.Keys {
-		k := &f.Keys[i]
-		created, err := seeder{c, k.Account}.seedKey(ctx, k)
-		if err != nil {
-			return s, fmt.Errorf("line %d: key %s: %w", k.Line, k.ID, err)
-		}
-		if created {
-			s.Made++
-		} else {
-			s.Left++
-		}
-	}
-	return s, nil
-}
-
-// seeder creates seed keys, acting as the root user of one account.
+// seeder creates one seed key, acting as the root user of the key's account.
 type seeder struct {
-	*client.Client
+	leaders *leaders
 	account string
+	note    func(format string, args ...any)
+}
+
+// call sends a KMS request to a Region's leader. It returns an API error as a wrapped
+// *control.Fault.
+func (s seeder) call(ctx context.Context, region, operation string, in, out any) error {
+	input, err := json.Marshal(in)
+	if err != nil {
+		return err
+	}
+	var resp control.CallResponse
+	err = s.leaders.do(ctx, region, func(leader *control.Client) (err error) {
+		resp, err = leader.Call(ctx, control.Call{Account: s.account, Operation: operation, Input: input, Seeding: true})
+		return err
+	})
+	if err == nil && resp.Fault != nil {
+		err = resp.Fault
+	}
+	if err != nil {
+		return fmt.Errorf("%s in %s: %w", operation, region, err)
+	}
+	if out == nil || len(resp.Output) == 0 {
+		return nil
+	}
+	return json.Unmarshal(resp.Output, out)
 }
 
 // seedKey creates and configures k if necessary, and reports whether it created or completed the
@@ -76,7 +72,7 @@ func (s seeder) seedKey(ctx context.Context, k *Key) (created bool, err error) {
 	err = s.configure(ctx, k, unfinished, staged)
 	if fault := new(control.Fault); errors.As(err, &fault) && !unfinished {
 		// Callers may have changed the key since it was seeded, and a seed file does not undo that.
-		s.Note("seed: line %d: key %s is left as it is: %v", k.Line, k.ID, fault)
+		s.note("seed: line %d: key %s is left as it is: %v", k.Line, k.ID, fault)
 		return false, nil
 	}
 	return unfinished, err
@@ -94,7 +90,7 @@ func (s seeder) configure(ctx context.Context, k *Key, unfinished, staged bool) 
 	}
 	if unfinished && k.RotationDays != 0 {
 		in := &kmsapi.EnableKeyRotationRequest{KeyId: &k.ID, RotationPeriodInDays: &k.RotationDays}
-		if err := s.Call(ctx, k.Region, s.account, "EnableKeyRotation", in, nil); err != nil {
+		if err := s.call(ctx, k.Region, "EnableKeyRotation", in, nil); err != nil {
 			return err
 		}
 	}
@@ -126,7 +122,7 @@ func (s seeder) activate(ctx context.Context, k *Key, m member, staged bool) err
 	}
 	// An interrupted run may have disabled the key before it could replace the temporary setup
 	// policy.
-	return s.Call(ctx, m.region, s.account, "EnableKey", &kmsapi.EnableKeyRequest{KeyId: &k.ID}, nil)
+	return s.call(ctx, m.region, "EnableKey", &kmsapi.EnableKeyRequest{KeyId: &k.ID}, nil)
 }
 
 // finish creates the grants of a primary or replica and sets its key state. If staged is set, it
@@ -142,18 +138,18 @@ func (s seeder) finish(ctx context.Context, k *Key, m member, staged bool) (err 
 	for _, g := range m.grants[min(done, len(m.grants)):] {
 		grant := *g
 		grant.KeyId = &k.ID
-		if err := s.SeedCall(ctx, m.region, s.account, "CreateGrant", &grant, nil); err != nil {
+		if err := s.call(ctx, m.region, "CreateGrant", &grant, nil); err != nil {
 			return fmt.Errorf("grant for %s: %w", grantee(g), err)
 		}
 	}
 	if m.disabled {
-		if err := s.Call(ctx, m.region, s.account, "DisableKey", &kmsapi.DisableKeyRequest{KeyId: &k.ID}, nil); err != nil {
+		if err := s.call(ctx, m.region, "DisableKey", &kmsapi.DisableKeyRequest{KeyId: &k.ID}, nil); err != nil {
 			return err
 		}
 	}
 	if m.pendingImport && k.Material != nil {
 		in := &kmsapi.DeleteImportedKeyMaterialRequest{KeyId: &k.ID}
-		if err := s.Call(ctx, m.region, s.account, "DeleteImportedKeyMaterial", in, nil); err != nil {
+		if err := s.call(ctx, m.region, "DeleteImportedKeyMaterial", in, nil); err != nil {
 			return err
 		}
 	}
@@ -162,14 +158,14 @@ func (s seeder) finish(ctx context.Context, k *Key, m member, staged bool) (err 
 	}
 	final := cmp.Or(m.policy, new(policy.Default(arn.PartitionOf(m.region), s.account)))
 	in := &kmsapi.PutKeyPolicyRequest{KeyId: &k.ID, Policy: final, BypassPolicyLockoutSafetyCheck: new(true)}
-	return s.SeedCall(ctx, m.region, s.account, "PutKeyPolicy", in, nil)
+	return s.call(ctx, m.region, "PutKeyPolicy", in, nil)
 }
 
 func (s seeder) countGrants(ctx context.Context, region, id string) (int, error) {
 	in, count := &kmsapi.ListGrantsRequest{KeyId: &id}, 0
 	for {
 		var page kmsapi.ListGrantsResponse
-		if err := s.Call(ctx, region, s.account, "ListGrants", in, &page); err != nil {
+		if err := s.call(ctx, region, "ListGrants", in, &page); err != nil {
 			return 0, err
 		}
 		count += len(page.Grants)
@@ -185,8 +181,8 @@ func (s seeder) exists(ctx context.Context, k *Key) (bool, error) {
 	if k.Create.MultiRegion == nil {
 		return false, nil // the Region's leader detects single-Region duplicates
 	}
-	for _, r := range s.File.Regions {
-		err := s.Call(ctx, r.Name, s.account, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new(k.ID)}, nil)
+	for _, r := range s.leaders.client.File.Regions {
+		err := s.call(ctx, r.Name, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new(k.ID)}, nil)
 		if err == nil || client.IsAPIError(err, kmsapi.AccessDeniedException) { // a key policy may exclude the root
 			return true, nil
 		}
@@ -199,14 +195,6 @@ func (s seeder) exists(ctx context.Context, k *Key) (bool, error) {
 
 // create sends the key to the Raft leader of its Region, and reports whether the leader created it.
 func (s seeder) create(ctx context.Context, k *Key) (created bool, err error) {
-	r, err := s.Region(k.Region)
-	if err != nil {
-		return false, err
-	}
-	leader, err := s.Leader(ctx, r)
-	if err != nil {
-		return false, err
-	}
 	create := *k.Create
 	create.BypassPolicyLockoutSafetyCheck = new(true) // the policy may name only unknown principals
 	if k.needsSetupPolicy() {
@@ -220,7 +208,11 @@ func (s seeder) create(ctx context.Context, k *Key) (created bool, err error) {
 	if !k.External() {
 		seedRequest.Material = k.Material
 	}
-	resp, err := leader.SeedKey(ctx, seedRequest)
+	var resp control.Seeded
+	err = s.leaders.do(ctx, k.Region, func(leader *control.Client) (err error) {
+		resp, err = leader.SeedKey(ctx, seedRequest)
+		return err
+	})
 	if err == nil && resp.Fault != nil {
 		err = resp.Fault
 	}
@@ -231,7 +223,7 @@ func (s seeder) create(ctx context.Context, k *Key) (created bool, err error) {
 // alone cannot wrap material as long as an RSA or P-521 private key.
 func (s seeder) importMaterial(ctx context.Context, k *Key, region string) error {
 	var params kmsapi.GetParametersForImportResponse
-	err := s.Call(ctx, region, s.account, "GetParametersForImport", &kmsapi.GetParametersForImportRequest{
+	err := s.call(ctx, region, "GetParametersForImport", &kmsapi.GetParametersForImportRequest{
 		KeyId: new(k.ID), WrappingAlgorithm: new(kmsapi.AlgorithmSpec("RSA_AES_KEY_WRAP_SHA_256")), WrappingKeySpec: new(kmsapi.WrappingKeySpec("RSA_2048")),
 	}, &params)
 	if err != nil {
@@ -256,7 +248,7 @@ func (s seeder) importMaterial(ctx context.Context, k *Key, region string) error
 	if err != nil {
 		return fmt.Errorf("wrap the material: %w", err)
 	}
-	return s.Call(ctx, region, s.account, "ImportKeyMaterial", &kmsapi.ImportKeyMaterialRequest{
+	return s.call(ctx, region, "ImportKeyMaterial", &kmsapi.ImportKeyMaterialRequest{
 		KeyId: new(k.ID), ImportToken: params.ImportToken, EncryptedKeyMaterial: append(wrappedKey, wrappedMaterial...),
 		ExpirationModel: new(kmsapi.ExpirationModelType("KEY_MATERIAL_DOES_NOT_EXPIRE")),
 	}, nil)
@@ -265,12 +257,12 @@ func (s seeder) importMaterial(ctx context.Context, k *Key, region string) error
 // alias creates an alias unless it already points to keyID. An alias that points to another key is
 // an error and is never updated.
 func (s seeder) alias(ctx context.Context, region, keyID, name string) error {
-	err := s.Call(ctx, region, s.account, "CreateAlias", &kmsapi.CreateAliasRequest{AliasName: &name, TargetKeyId: &keyID}, nil)
+	err := s.call(ctx, region, "CreateAlias", &kmsapi.CreateAliasRequest{AliasName: &name, TargetKeyId: &keyID}, nil)
 	if !client.IsAPIError(err, kmsapi.AlreadyExistsException) {
 		return err
 	}
 	var d kmsapi.DescribeKeyResponse
-	if describeErr := s.Call(ctx, region, s.account, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: &name}, &d); describeErr != nil {
+	if describeErr := s.call(ctx, region, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: &name}, &d); describeErr != nil {
 		return describeErr
 	}
 	if target := *d.KeyMetadata.KeyId; target != keyID {
@@ -284,25 +276,25 @@ func (s seeder) alias(ctx context.Context, region, keyID, name string) error {
 func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 	request := *x.Replicate
 	request.BypassPolicyLockoutSafetyCheck = new(true)
-	m, staged := x.member(), validPolicy(request.Policy)
+	m, staged := x.member(), x.needsSetupPolicy(k)
 	if staged {
 		request.Policy = s.setupPolicy(x.Region)
 	}
-	err := s.SeedCall(ctx, k.Region, s.account, "ReplicateKey", &request, nil)
+	err := s.call(ctx, k.Region, "ReplicateKey", &request, nil)
 	unfinished := err == nil
 	if err != nil && !client.IsAPIError(err, kmsapi.AlreadyExistsException) {
 		return err
 	}
-	for {
+	for backoff := client.NewBackoff(); ; {
 		var d kmsapi.DescribeKeyResponse
-		err := s.Call(ctx, x.Region, s.account, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new(k.ID)}, &d)
+		err := s.call(ctx, x.Region, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new(k.ID)}, &d)
 		if err == nil && *d.KeyMetadata.KeyState != "Creating" || !unfinished && client.IsAPIError(err, kmsapi.AccessDeniedException) {
 			break
 		}
 		if err != nil && !client.IsAPIError(err, kmsapi.NotFoundException) {
 			return err
 		}
-		if client.Wait(ctx, replicaPollInterval) != nil {
+		if backoff.Wait(ctx) != nil {
 			return fmt.Errorf("%w: the replica in %s is not available yet", client.ErrUnknown, x.Region)
 		}
 	}
@@ -315,7 +307,7 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 	for _, name := range x.Aliases {
 		err := s.alias(ctx, x.Region, k.ID, name)
 		if !unfinished && client.IsAPIError(err, kmsapi.AccessDeniedException) { // must not keep the primary from being finished
-			s.Note("seed: line %d: the replica in %s is left as it is: %v", x.Line, x.Region, err)
+			s.note("seed: line %d: the replica in %s is left as it is: %v", x.Line, x.Region, err)
 			return nil
 		}
 		if err != nil {

@@ -29,11 +29,24 @@ func (s seeder) setupPolicy(region string) *string {
 	return new(fmt.Sprintf(setupPolicyFormat, arn.PartitionOf(region), s.account))
 }
 
-// needsSetupPolicy reports whether k must be created with a temporary policy: it has a policy of
-// its own, which might deny the seeder, and settings that CreateKey cannot apply.
+// needsSetupPolicy reports whether k must be created with a temporary policy, either because its
+// own policy might deny a later step, or to mark it as unfinished. Aliases and replicas need no
+// mark, because every run adds those that are missing.
 func (k *Key) needsSetupPolicy() bool {
-	steps := len(k.Aliases)+len(k.Grants)+len(k.Replicas) > 0 || k.Disabled || k.RotationDays != 0 || k.External() && k.Material != nil
-	return steps && validPolicy(k.Create.Policy)
+	mark := len(k.Grants) > 0 || k.Disabled || k.RotationDays != 0 || k.External() && k.Material != nil
+	if k.Create.Policy == nil {
+		return mark
+	}
+	return (mark || len(k.Aliases)+len(k.Replicas) > 0) && validPolicy(k.Create.Policy)
+}
+
+// needsSetupPolicy is like [Key.needsSetupPolicy] for a replica of k. A replica's own policy might
+// also deny waiting for it.
+func (x *Replica) needsSetupPolicy(k *Key) bool {
+	if x.Replicate.Policy == nil {
+		return len(x.Grants) > 0 || x.Disabled || k.External() && k.Material != nil
+	}
+	return validPolicy(x.Replicate.Policy)
 }
 
 // validPolicy reports whether text is a key policy. A malformed policy is sent with the request that
@@ -46,7 +59,7 @@ func validPolicy(text *string) bool {
 // policy, which means that an earlier seeding run did not finish it.
 func (s seeder) hasSetupPolicy(ctx context.Context, region, id string) (bool, error) {
 	var out kmsapi.GetKeyPolicyResponse
-	err := s.Call(ctx, region, s.account, "GetKeyPolicy", &kmsapi.GetKeyPolicyRequest{KeyId: &id}, &out)
+	err := s.call(ctx, region, "GetKeyPolicy", &kmsapi.GetKeyPolicyRequest{KeyId: &id}, &out)
 	if errors.As(err, new(*control.Fault)) { // the key was deleted, or its own policy denies the request
 		return false, nil
 	}

@@ -76,7 +76,7 @@ even without faults, or the search was interrupted.`,
 	f.StringSliceVar(&o.SurviveOutage, "survive-outage", nil, "Regions whose outage the command must survive")
 	f.StringArrayVar(&o.faults, "fault", nil, "try only this fault, as printed in a finding; may be repeated")
 	f.BoolVar(&o.All, "all", false, "try every fault at every call, including equivalent calls such as those of a loop")
-	f.DurationVar(&o.Timeout, "timeout", explore.DefaultTimeout, "time limit of one run; with a fault, at most three times the usual time plus a minute")
+	f.DurationVar(&o.Timeout, "timeout", explore.DefaultTimeout, "time limit of one run; with a fault, usually at most three times the normal time plus a minute")
 	f.StringVar(&o.knownFile, "known", "", "file of accepted findings, with a fault, a verdict and a reason on each line")
 	f.BoolVar(&o.update, "update", false, "rewrite the --known file to accept all findings, keeping its reasons")
 	f.StringVar(&o.junit, "junit", "", "write a JUnit XML report to this file")

@@ -51,7 +51,7 @@ func causeOf(f Fault) Cause {
 
 func staleCause(after string) Cause {
 	c := Cause{
-		fmt.Sprintf("The effect of %s is not visible yet", cmp.Or(after, "a change in another Region")),
+		fmt.Sprintf("The effect of %s is not visible yet", cmp.Or(after, "a recent change")),
 		developerGuide + "programming-eventual-consistency.html",
 		"Use the values that you wrote instead of reading them back, or poll with backoff until the change is visible.",
 	}

@@ -114,8 +114,9 @@ func prune(all []candidate, surviveOutage []string) []candidate {
 }
 
 // followUps returns the faults that the run of c makes worth trying. If the command polled its way
-// past a stale read, it may still give up too early. If the SDK did not retry a transient error,
-// the command handles errors itself, and may do so differently at each call site.
+// past a stale read, it may still give up too early. If it repeated a call after a lasting error,
+// it may never give up, which an outage from that call on reveals. If the SDK did not retry a
+// transient error, the command handles errors itself, and may do so differently at each call site.
 func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []candidate {
 	first := slices.IndexFunc(calls, func(x Call) bool { return x.Faulted })
 	if first < 0 {
@@ -135,6 +136,8 @@ func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []c
 	case c.Kind == StaleRead && !c.Repeat && r.Verdict == Passed && count(calls) > count(baseline):
 		c.Repeat = true
 		return []candidate{c}
+	case c.Kind == LastingError && r.Verdict == Passed && count(calls) > count(baseline):
+		return slices.DeleteFunc(slices.Clone(all), func(x candidate) bool { return x.Kind != Outage || x.call != c.call })
 	case c.Kind == TransientError && !retriedBySDK:
 		return slices.DeleteFunc(firstOfEach(all, func(*candidate) {}), func(x candidate) bool { return x.Kind != TransientError || x.Error != c.Error })
 	}

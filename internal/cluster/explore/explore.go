@@ -21,6 +21,9 @@ const (
 	DefaultMinStale = 2 * time.Second
 )
 
+// retryLoopGrace is a common deadline of retry loops, such as those of Terraform's AWS provider.
+const retryLoopGrace = 2 * time.Minute
+
 // Options configures a search. Only Setup, Regions, SurviveOutage, Faults and All may be left unset.
 type Options struct {
 	Command       []string
@@ -116,6 +119,15 @@ func (s *search) recordBaseline(ctx context.Context) error {
 	usual := time.Duration(max(runs[0].exit.Seconds, runs[1].exit.Seconds) * float64(time.Second))
 	s.timeout = min(s.Timeout, 3*usual+time.Minute)
 	return nil
+}
+
+// limit returns the time limit of the execution with the fault f. An outage that starts at a later
+// call tests a retry loop of the command, which gets time to reach its own deadline.
+func (s *search) limit(f Fault) time.Duration {
+	if f.Kind == Outage && f.Skip > 0 && !s.mustSurvive(f) {
+		return min(s.Timeout, s.timeout+retryLoopGrace)
+	}
+	return s.timeout
 }
 
 // plan returns the faults to try first, out of all that are possible.
@@ -217,7 +229,7 @@ func (s *search) run(ctx context.Context, f Fault, after epilogue) (_ *observati
 	if f.Kind.lasting() { // the SDK's backoff would only cost time
 		noRetries = []string{"AWS_MAX_ATTEMPTS=1"}
 	}
-	o.exit, err = execute(ctx, s.Command, env(noRetries...), s.timeout)
+	o.exit, err = execute(ctx, s.Command, env(noRetries...), s.limit(f))
 	if o.recording = srv.end(); err != nil {
 		return nil, &inconclusive{reason: "the command cannot start: " + err.Error()}
 	}

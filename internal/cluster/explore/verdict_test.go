@@ -3,6 +3,7 @@ package explore
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/meridian-kms/meridian/internal/region/stale"
 )
@@ -83,22 +84,37 @@ func TestPruneKeepsOneCallPerSite(t *testing.T) {
 	}
 }
 
+func TestRetryLoopGetsMoreTime(t *testing.T) {
+	s := &search{Options: &Options{Timeout: DefaultTimeout, SurviveOutage: []string{"eu-west-1"}}, timeout: time.Minute}
+	for id, want := range map[string]time.Duration{
+		"outage:us-east-1": time.Minute, "outage:us-east-1,skip=1": 3 * time.Minute, "outage:eu-west-1,skip=1": time.Minute,
+	} {
+		f, err := ParseFault(id)
+		must(t, err)
+		if got := s.limit(f); got != want {
+			t.Errorf("%s: got %v, want %v", id, got, want)
+		}
+	}
+}
+
 func TestFollowUps(t *testing.T) {
-	baseline := []Call{{Operation: "Encrypt"}, {Operation: "Decrypt"}}
+	const region = "us-east-1"
+	baseline := []Call{{Operation: "Encrypt", Region: region}, {Operation: "Decrypt", Region: region}}
 	for _, c := range []struct {
 		fault, retryID string
 		want           []string
 	}{
 		{"stale-read:Encrypt", "2", []string{"stale-read:Encrypt,repeat"}},
 		{"stale-read:Encrypt,repeat", "2", nil},
+		{"lasting-error:Encrypt", "2", []string{"outage:us-east-1"}},
 		{"transient-error:Encrypt,error=ThrottlingException", "1", nil},
 		{"transient-error:Encrypt,error=ThrottlingException", "2", []string{
-			"transient-error:Encrypt,error=ThrottlingException", "transient-error:Decrypt,error=ThrottlingException",
+			"transient-error:Encrypt,region=us-east-1,error=ThrottlingException", "transient-error:Decrypt,region=us-east-1,error=ThrottlingException",
 		}},
 	} {
 		f, err := ParseFault(c.fault)
 		must(t, err)
-		calls := []Call{{Operation: "Encrypt", Faulted: true, invocationID: "1"}, {Operation: "Encrypt", invocationID: c.retryID}}
+		calls := []Call{{Operation: "Encrypt", Region: region, Faulted: true, invocationID: "1"}, {Operation: "Encrypt", Region: region, invocationID: c.retryID}}
 		if got := ids(followUps(candidate{Fault: f}, &Run{Verdict: Passed}, calls, baseline, derive(baseline))); !slices.Equal(got, c.want) {
 			t.Errorf("%+v: got %q", c, got)
 		}

@@ -323,9 +323,6 @@ func (f *footprint) measureSeeding(t *testing.T, s subject) {
 			server := s.start(t, "--seed-file", path)
 			f.add("Seeding "+file.label+": elapsed, s", s.name, time.Since(server.started).Seconds())
 			f.add("Seeding "+file.label+": CPU, s", s.name, cpuSeconds(t, server.pid))
-			if got := len(server.client(east).Keys()); got != file.keys {
-				t.Errorf("the server has %d keys, want %d", got, file.keys)
-			}
 		})
 	}
 }

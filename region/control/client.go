@@ -72,7 +72,8 @@ func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return forward.DialAdmin(ctx, dial, file.ID, *node)
 		},
-		IdleConnTimeout: idleTimeout,
+		IdleConnTimeout:     idleTimeout,
+		MaxIdleConnsPerHost: 64, // seeding sends this many requests at once, and each new connection costs a TLS handshake
 	}}}
 	clientCache.Store(to, c)
 	return c, nil

@@ -295,7 +295,7 @@ replicas: ## measure lag, messages and CPU for REPLICAS replicated keys (and for
 .PHONY: footprint
 footprint: ## measure start-up, idle and seeding costs, compared with BEFORE and LOCAL_KMS if set (Linux)
 	MERIDIAN_FOOTPRINT=$(ROWS) MERIDIAN_ROUNDS=$(ROUNDS) MERIDIAN_IDLE_SECONDS=$(IDLE_SECONDS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) \
-		MERIDIAN_LOCAL_KMS=$(abspath $(LOCAL_KMS)) $(GO) test -count=1 -v -run '^TestFootprint$$' -timeout 0 $(E2E)
+		MERIDIAN_LOCAL_KMS=$(abspath $(LOCAL_KMS)) $(GO) test -count=1 -v -run '^TestFootprint$$' -timeout 0 $(E2E) | grep -v '^=== \|--- PASS'
 
 .PHONY: keys
 keys: ## measure a Region with KEYS keys: restart, lists, memory, disk (KEYS_IN keeps the data)

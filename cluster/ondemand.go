@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node"
 )
 
 // StartOnDemand adds the named Regions to a running single-process cluster and returns when they
@@ -18,13 +18,11 @@ func (c *Cluster) StartOnDemand(ctx context.Context, names ...string) error {
 	if c.Program.Keeper == nil {
 		return errors.New("only a single-process cluster can add Regions while it runs")
 	}
-	existing := c.running()
 	if err := c.writeRegions(names, nil, true); err != nil {
 		return err
 	}
 	// The existing Regions must learn of a new Region before it can replicate to them.
-	err := c.push(ctx, existing, "the new Regions", func(ctx context.Context, node *control.Client) error { return node.ReloadLayout(ctx) })
-	if err != nil {
+	if err := node.ReloadColocated(c.Dir); err != nil {
 		return err
 	}
 	var nodes []string

@@ -46,6 +46,15 @@ func (n *Node) openLayout() error {
 	if n.config.Layout == "" {
 		return nil
 	}
+	if n.config.Machine.Colocated {
+		colocated.Store(n, nil)
+		n.addCleanup(func() {
+			colocated.Delete(n)
+			n.reloadLock <- struct{}{} // wait for a concurrent ReloadColocated
+			defer func() { <-n.reloadLock }()
+			n.closed = true
+		})
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -86,7 +95,10 @@ func (n *Node) reloadLayout() error {
 	}
 	n.reloadLock <- struct{}{}
 	defer func() { <-n.reloadLock }()
-	next, err := layout.ReadCluster(n.config.Layout)
+	if n.closed {
+		return nil
+	}
+	next, err := readSharedLayout(n.config.Layout)
 	if err != nil {
 		return err
 	}

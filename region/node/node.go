@@ -66,6 +66,7 @@ type Node struct {
 	// reloadLock serializes reloads. It is a channel because a mutex held while the bus blocks
 	// would stall virtual time under testing/synctest.
 	reloadLock chan struct{}
+	closed     bool // no more reloads; guarded by reloadLock
 	members    *members
 	heads      *logHeads
 	joining    atomic.Bool   // node.json does not yet record Raft membership

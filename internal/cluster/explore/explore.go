@@ -135,7 +135,7 @@ func (s *search) plan(all []candidate) (queue []candidate) {
 	for _, f := range s.Faults {
 		queue = append(queue, candidate{Fault: f, call: -1})
 		if i := slices.IndexFunc(all, func(c candidate) bool { c.Repeat = f.Repeat; return c.Fault == f }); i >= 0 {
-			queue[len(queue)-1].call = all[i].call
+			queue[len(queue)-1] = candidate{f, all[i].call, all[i].site}
 		}
 	}
 	switch {
@@ -181,6 +181,9 @@ func (s *search) tryFaults(ctx context.Context) error {
 func (s *search) newRun(c candidate, o *observation) *Run {
 	r := &Run{Fault: c.Fault, Kind: c.Kind, Call: c.call, Exit: o.exit, Rerun: o.rerun}
 	r.Verdict, r.Detail = classify(o, s.want, s.mustSurvive(c.Fault))
+	if c.Kind == LastingError && !(Call{Operation: c.Operation}).mutating() {
+		r.readAfter = c.site.lastWrite
+	}
 	r.Reproduce = report.CommandLine(slices.Concat([]string{"meridian", "explore"}, s.Flags, []string{"--fault", c.String(), "--"}, s.Command)...)
 	if r.Verdict.rank() <= Note.rank() {
 		r.Calls, r.StaleSeconds, r.AlreadySeen = o.calls, o.lag.Round(time.Millisecond).Seconds(), o.seen

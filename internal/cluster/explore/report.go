@@ -48,6 +48,14 @@ type Run struct {
 	Calls        []Call  `json:"calls,omitempty"`
 	StaleSeconds float64 `json:"staleSeconds,omitempty"` // how far AWS would have to lag
 	AlreadySeen  bool    `json:"alreadySeen,omitempty"`  // an earlier response reflected the hidden change
+
+	readAfter string // for a lasting error at a read, the preceding write operation
+}
+
+// sameStep reports whether two runs went wrong alike while reading back the same change. A program
+// usually handles the errors of all those reads in one place.
+func (r *Run) sameStep(other *Run) bool {
+	return r.readAfter != "" && r.readAfter == other.readAfter && r.Fault.Region == other.Fault.Region && r.Verdict == other.Verdict
 }
 
 // A Finding groups the runs that went wrong for the same cause.
@@ -96,7 +104,7 @@ func (r *Report) Accept(known Known) {
 func group(findings []*Finding, run *Run) []*Finding {
 	cause := causeOf(run.Fault)
 	for _, f := range findings {
-		if f.Cause == cause {
+		if f.Cause == cause || slices.ContainsFunc(f.Runs, run.sameStep) {
 			f.Runs = append(f.Runs, run)
 			return findings
 		}

@@ -26,6 +26,19 @@ func TestFindingsAreGroupedWorstFirst(t *testing.T) {
 	}
 }
 
+func TestFailedReadsAfterOneWriteAreOneFinding(t *testing.T) {
+	s := &search{Options: new(Options)}
+	r := new(Report)
+	for _, c := range derive([]Call{{Operation: "ListKeys"}, {Operation: "ReplicateKey"}, {Operation: "DescribeKey"}, {Operation: "GetKeyPolicy"}, {Operation: "CreateAlias"}}) {
+		if c.Kind == LastingError {
+			r.Runs = append(r.Runs, s.newRun(c, &observation{recording: &recording{hits: 1}, exit: Exit{Code: 1}, rerun: &Exit{Code: 1}}))
+		}
+	}
+	if r.Accept(nil); len(r.Findings) != 4 || len(r.Findings[2].Runs) != 2 {
+		t.Errorf("want only DescribeKey and GetKeyPolicy grouped: %s", r)
+	}
+}
+
 func TestKnownFindings(t *testing.T) {
 	known, err := ParseKnown(`# comment
 lost-response:CreateGrant failure  a reason

@@ -2,6 +2,8 @@ package console
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 const (
@@ -23,18 +26,34 @@ const (
 type historyTail struct {
 	mu        sync.Mutex
 	history   *page.History
+	logs      string // the logIdentity that history was read from
+	stop      context.CancelFunc
 	idleTimer *time.Timer // stops the tailing when idle; nil before first use
 }
 
+// logIdentity changes when a Region is added, restored, or reset, which gives it a new NATS key.
+func logIdentity(file *layout.Cluster) string {
+	var id strings.Builder
+	for _, r := range file.Regions {
+		fmt.Fprintln(&id, r.Name, r.Life, r.NKey)
+	}
+	return id.String()
+}
+
 // follow returns the history. It tails the event and audit logs in the background until ctx is
-// canceled or follow has not been called for idleTimeout.
+// canceled or follow has not been called for idleTimeout. It starts a new history if the logs were
+// replaced, because positions in the old logs would skip the first events of the new ones.
 func (r *historyTail) follow(ctx context.Context, c *client.Client) (*page.History, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.idleTimer == nil || !r.idleTimer.Reset(idleTimeout) {
+	if logs := logIdentity(c.File); r.idleTimer == nil || !r.idleTimer.Reset(idleTimeout) || logs != r.logs {
+		if r.idleTimer != nil {
+			r.idleTimer.Stop()
+			r.stop()
+		}
 		ctx, cancel := context.WithCancel(ctx)
 		history := page.NewHistory(maxRecent)
-		r.history, r.idleTimer = history, time.AfterFunc(idleTimeout, cancel)
+		r.history, r.logs, r.stop, r.idleTimer = history, logs, cancel, time.AfterFunc(idleTimeout, cancel)
 		go func() {
 			_ = c.Audit(ctx, client.AuditQuery{Follow: true, Failed: true}, func(a *audit.Record) error {
 				history.AddRejected(a)

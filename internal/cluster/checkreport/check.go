@@ -123,5 +123,6 @@ func requestTable(caption string, entries []history.Entry) report.Table {
 // fields formats a recorded request or response as JSON with spaces at which lines can wrap.
 func fields(v any) string {
 	text, _ := json.MarshalIndent(v, "", "") // cannot fail: only strings and bools
-	return strings.TrimSpace(strings.ReplaceAll(string(text[1:len(text)-1]), "\n", " "))
+	// A recording's "material" is the ID of key material, which readers could mistake for the secret.
+	return strings.TrimSpace(strings.NewReplacer("\n", " ", `"material":`, `"materialId":`).Replace(string(text[1 : len(text)-1])))
 }

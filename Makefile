@@ -168,14 +168,14 @@ examples: packages ## run the examples, recipes and library tests against the bu
 AXE := bin/axe/node_modules/axe-core/axe.min.js
 
 .PHONY: browser
-browser: site ## test the console and the site in Chromium, with axe-core
+browser: build site ## test the console, the site and the HTML reports in Chromium, with axe-core
 	@[ -e $(AXE) ] || npm install --prefix bin/axe --no-audit --no-fund --silent axe-core@4.14.1 || echo "skipped: accessibility checks, because npm cannot install axe-core"
-	MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GO) test -count=1 -v -parallel 4 -tags browser ./cluster/console/browser | grep -v '^=== '
+	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GO) test -count=1 -v -parallel 4 -timeout 40m -tags browser ./cluster/console/browser | grep -v '^=== '
 
 .PHONY: lessons
 lessons: ## run every lesson in the browser at three widths, and with the AWS CLI
 	MERIDIAN_LESSONS=all $(MAKE) --no-print-directory browser
-	MERIDIAN_LESSONS=all $(GO) test -count=1 -run '^TestLessonsTyped$$' $(E2E)
+	MERIDIAN_LESSONS=all $(GO) test -count=1 -run '^TestLessonsTyped$$' -timeout 30m $(E2E)
 
 .PHONY: softhsm
 softhsm: ## test CloudHSM key stores and PKCS #11 root keys with SoftHSM 2

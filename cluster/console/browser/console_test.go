@@ -24,10 +24,14 @@ const (
 	west = "eu-west-1"
 )
 
-// startConsole starts an in-process cluster and returns its console URL.
-func startConsole(t *testing.T) string {
+// startCluster starts an in-process cluster with a console. It has the default Regions unless some
+// are given.
+func startCluster(t *testing.T, nodes int, regions ...string) (w *live.World, data layout.Dir) {
 	t.Helper()
-	w, err := live.InProcess(t.Context(), live.Options{Console: console.New})
+	w, err := live.InProcess(t.Context(), live.Options{Nodes: nodes, Regions: regions, Console: func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler {
+		data = dir
+		return console.New(ctx, dir, program)
+	}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,6 +40,13 @@ func startConsole(t *testing.T) string {
 			t.Error(err)
 		}
 	})
+	return w, data
+}
+
+// startConsole starts an in-process cluster and returns its console URL.
+func startConsole(t *testing.T) string {
+	t.Helper()
+	w, _ := startCluster(t, 1)
 	return w.Address() + "/_meridian/"
 }
 
@@ -58,8 +69,7 @@ func TestByMouse(t *testing.T) {
 	p.click(cell(west) + ` .here`)
 	p.waitText(cell(west), "not replicated yet")
 	p.waitText(`#sentence`, "eu-west-1 has not received its replica of")
-	p.accessible("a replica waits")
-	p.screenshot("waits")
+	p.audit("overview")
 	p.waitText(`.history`, "us-east-1 began to replicate")
 	p.click(`#next`) // heals the partition
 	p.waitText(cell(west)+` .bead`, "replica")
@@ -73,8 +83,7 @@ func TestByMouse(t *testing.T) {
 	p.waitText(`#tries`, "Decrypt in eu-west-1: 200 OK")
 	p.waitText(`#tries`, "Plaintext, decoded: “hello”.")
 	p.waitText(`#tries`, "Audit record")
-	p.accessible("after a try")
-	p.screenshot("key")
+	p.audit("key")
 	p.click(`#all-keys`)
 
 	p.click(`.history li:has(+ .broken) > a`) // the ReplicaAdded event
@@ -82,8 +91,7 @@ func TestByMouse(t *testing.T) {
 	p.waitText(cell(west), "not replicated yet")
 	p.waitText(`.records`, "ReplicaAdded")
 	p.until("nothing can be done there", `!document.querySelector('.map button, .here')`)
-	p.accessible("in the past")
-	p.screenshot("past")
+	p.audit("past")
 	p.click(`#next`)
 	p.waitText(`#sentence`, "All Regions are in sync.")
 }
@@ -141,15 +149,15 @@ func TestNarrow(t *testing.T) {
 // After disk loss, the page gives the same advice as `meridian status` and does not offer to
 // restart the node.
 func TestLostDisks(t *testing.T) {
-	var folder layout.Dir
+	var data layout.Dir
 	w, err := live.InProcess(t.Context(), live.Options{Nodes: 3, Regions: []string{east, west}, Console: func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler {
-		folder = dir
+		data = dir
 		return console.New(ctx, dir, program)
 	}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = w.Close() })
+	t.Cleanup(func() { _ = w.Close() }) // fails because of the deleted node directories
 	p := open(t, w.Address()+"/_meridian/", 1440, 900)
 	kill := func(node string) {
 		if err := w.Act(t.Context(), "kill", node); err != nil {
@@ -157,7 +165,7 @@ func TestLostDisks(t *testing.T) {
 		}
 	}
 	lose := func(node, says, advice string) {
-		if err := os.RemoveAll(string(folder.Node(node))); err != nil {
+		if err := os.RemoveAll(string(data.Node(node))); err != nil {
 			t.Fatal(err)
 		}
 		p.waitText(`#sentence`, says)

@@ -16,25 +16,18 @@ func TestEditorOnTheSite(t *testing.T) { testEditor(t, site(t)+"/", 390) }
 // testEditor runs both examples and an invalid scenario, and reproduces one outcome of a race.
 func testEditor(t *testing.T, address string, width int) {
 	p := open(t, address+"#editor", width, 900)
-	check := func(view string) {
-		p.accessible(view)
-		p.screenshot(view)
-		if got := value[int](p, `document.documentElement.scrollWidth`); got > width {
-			t.Errorf("%s: the page is %d pixels wide, want at most %d", view, got, width)
-		}
-	}
 	p.tab(`#run`)
 	p.press(kb.Enter)
 	p.waitText(`#result`, "Passed")
 	p.waitText(`#steps .fail`, "DisabledException: arn:aws:kms:us-east-1:")
 	p.waitText(`#steps`, `Plaintext: "aGVsbG8="`)
-	check("responses")
+	p.audit("responses")
 
 	p.click(`[data-example=Race]`)
 	p.click(`#run`)
 	p.waitText(`#steps caption`, "5 outcomes")
 	p.waitText(`#steps tbody`, "KMSInvalidStateException")
-	check("outcomes")
+	p.audit("outcomes")
 	p.click(`details:has(.reproduce) summary`)
 	p.click(`details[open] .reproduce`)
 	p.click(`#run`)
@@ -47,7 +40,7 @@ func testEditor(t *testing.T, address string, width int) {
 	p.waitText(`#problems`, "Line 2: ")
 	p.click(`#problems button`)
 	p.until("the line is selected", fmt.Sprintf(`(({ value, selectionStart, selectionEnd }) => value.slice(selectionStart, selectionEnd))(document.activeElement) === %q`, typo))
-	check("errors")
+	p.audit("errors")
 
 	p.click(`header a[href="#"]`)
 	p.waitText(`.regions`, east)

@@ -11,9 +11,6 @@ import (
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
-
-	"github.com/meridian-kms/meridian/cluster/console"
-	"github.com/meridian-kms/meridian/cluster/scenario/live"
 )
 
 // markup is user text that would add an element if the page parsed it as HTML.
@@ -24,6 +21,11 @@ func TestInspectorFollowsReplicateKey(t *testing.T) {
 	key := p.createKey()
 	p.followReplicateKey(key)
 	p.storedState(key)
+
+	p.visit("key?key="+key, "Key mrk-")
+	p.fill(`#operation [name=operation]`, "ScheduleKeyDeletion")
+	p.submit(`#operation button`)
+	p.waitText("#response", `"KeyState": "PendingReplicaDeletion"`)
 }
 
 func TestInspectorShowsFaults(t *testing.T) {
@@ -41,15 +43,7 @@ func TestInspectorShowsElection(t *testing.T) {
 // console's link to the inspector.
 func openInspector(t *testing.T, nodes int, regions ...string) inspector {
 	t.Helper()
-	w, err := live.InProcess(t.Context(), live.Options{Regions: regions, Nodes: nodes, Console: console.New})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	w, _ := startCluster(t, nodes, regions...)
 	p := inspector{open(t, w.Address()+"/_meridian/", 1440, 900)}
 	p.click(`header a[href$="/inspect"]`)
 	p.do("open the inspector", chromedp.WaitVisible(`#inspect #view`, chromedp.ByQuery))
@@ -125,15 +119,7 @@ func (p inspector) check(name string, texts ...string) {
 	for _, text := range texts {
 		p.waitText("#view", text)
 	}
-	for _, width := range []int64{390, 1440} {
-		at := fmt.Sprintf("%s-%d", name, width)
-		p.do("resize", chromedp.EmulateViewport(width, 900))
-		if value[bool](p.page, "document.documentElement.scrollWidth > innerWidth") {
-			p.Errorf("%s: the page scrolls horizontally", at)
-		}
-		p.accessible(at)
-		p.screenshot(at)
-	}
+	p.audit(name)
 }
 
 // followReplicateKey follows one ReplicateKey by links alone: from the request, through the Raft
@@ -144,7 +130,7 @@ func (p inspector) followReplicateKey(key string) {
 	p.follow("#view", key, "Key mrk-")
 	p.fill(`#operation [name=operation]`, "ReplicateKey")
 	p.submit(`#operation button`)
-	p.waitText("h1", "Request ")
+	p.waitText("#response", `"KeyState": "Creating"`)
 	p.follow("nav", "Requests", "Requests")
 	p.follow("#view", "ReplicateKey", "Request ")
 	p.check("1-request", east+"/1", "arn:aws:iam::000000000000:root", "ReplicaAdded 1.1 +"+west, "ReplicaCompleted Enabled")
@@ -183,7 +169,8 @@ func (p inspector) storedState(key string) {
 	}
 }
 
-// pendingMessages checks that a key record is pending during a partition and delivered after it.
+// pendingMessages checks that a key record is pending during a partition, that its attempts are
+// dropped, and that it is delivered afterwards.
 func (p inspector) pendingMessages(key string) {
 	p.kms("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west}, nil)
 	p.visit("events", "Event log")
@@ -191,7 +178,12 @@ func (p inspector) pendingMessages(key string) {
 	p.post("act", map[string]any{"do": "partition", "at": []string{east, west}})
 	p.kms("EnableKeyRotation", map[string]any{"KeyId": key}, nil)
 	p.visit("messages?state=pending", "Replication messages")
-	p.check("pending", "record 1.3", "partition")
+	p.waitText("#view tbody", "record 1.3")
+	p.visit("messages?state=dropped", "Replication messages")
+	p.waitText("#view tbody", "record 1.3, attempt 1")
+	p.visit("messages", "Replication messages")
+	p.check("partition", "pending, ", "lost in transit", "Injected network faults: partition")
+	p.visit("messages?state=pending", "Replication messages")
 	p.post("act", map[string]any{"do": "heal", "at": []string{}})
 	p.waitText("#view", "No messages.")
 	p.visit("messages?"+url.Values{"key": {key}, "state": {"delivered"}}.Encode(), "Replication messages")

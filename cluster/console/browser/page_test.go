@@ -39,8 +39,16 @@ type page struct {
 	muted    bool     // stop collecting problems
 }
 
-// open loads address in a new browser. It skips the test if Chromium is not installed.
+// open loads a console page in a new browser, and exposes its state as the global variable state.
 func open(t *testing.T, address string, width, height int) *page {
+	t.Helper()
+	p := launch(t, address, width, height)
+	p.until("its state can be read", `(globalThis.module ??= import(new URL('state.js', document.querySelector('[src$="console.js"], [src$="gallery.js"]').src)).then((m) => { globalThis.state = m.state; })) && Boolean(globalThis.state)`)
+	return p
+}
+
+// launch loads address in a new browser. It skips the test if Chromium is not installed.
+func launch(t *testing.T, address string, width, height int) *page {
 	t.Helper()
 	u, err := url.Parse(address)
 	if err != nil {
@@ -60,7 +68,6 @@ func open(t *testing.T, address string, width, height int) *page {
 		t.Fatal(err)
 	}
 	p.do("open "+address, log.Enable(), chromedp.EmulateViewport(int64(width), int64(height)), chromedp.Navigate(address))
-	p.until("its state can be read", `(globalThis.module ??= import(new URL('state.js', document.querySelector('[src$="console.js"], [src$="gallery.js"]').src)).then((m) => { globalThis.state = m.state; })) && Boolean(globalThis.state)`)
 	t.Cleanup(func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -197,6 +204,28 @@ func (p *page) screenshot(name string) {
 	}
 }
 
+// audit checks the page at phone and desktop width for horizontal scrolling and axe-core findings,
+// and then restores the viewport.
+func (p *page) audit(name string) {
+	p.Helper()
+	resize := func(width, height int64) {
+		p.do("resize", chromedp.EmulateViewport(width, height))
+		// The overview measures its width in one frame and renders in the next.
+		value[bool](p, `(async () => { for (let i = 0; i < 3; i++) await new Promise(requestAnimationFrame); return true; })()`)
+	}
+	size := value[[2]int64](p, `[innerWidth, innerHeight]`)
+	for _, width := range []int64{390, 1440} {
+		at := fmt.Sprintf("%s-%d", name, width)
+		resize(width, 900)
+		p.accessible(at)
+		if got := value[int64](p, "document.documentElement.scrollWidth"); got > width {
+			p.Errorf("%s: the page is %d pixels wide", at, got)
+		}
+		p.screenshot(at)
+	}
+	resize(size[0], size[1])
+}
+
 // accessible runs an accessibility audit with the axe-core script at MERIDIAN_AXE, which `make
 // browser` downloads.
 func (p *page) accessible(when string) {
@@ -214,7 +243,9 @@ func (p *page) accessible(when string) {
 		ID, Impact, Help string
 		Nodes            []struct{ HTML string }
 	}
-	p.do("load axe-core", cdp.SetBypassCSP(true), chromedp.Evaluate(string(axe), nil))
+	if !value[bool](p, `'axe' in globalThis`) {
+		p.do("load axe-core", cdp.SetBypassCSP(true), chromedp.Evaluate(string(axe), nil))
+	}
 	p.do("let what moves arrive", chromedp.Evaluate(`Promise.allSettled(document.getAnimations().filter((a) => a.effect.getComputedTiming().endTime < Infinity).map((a) => a.finished)).then(() => true)`, nil, awaited))
 	found := value[[]finding](p, `axe.run(document, {resultTypes: ['violations']}).then((r) => r.violations.map(({id, impact, help, nodes}) => ({id, impact, help, nodes: nodes.map(({html}) => ({html}))})))`)
 	for _, f := range found {

@@ -34,8 +34,7 @@ func TestFirstVisit(t *testing.T) {
 	p.waitText(`#sentence`, "What happens to your keys")
 	p.until("it is painted", `performance.getEntriesByName('first-contentful-paint').length > 0`)
 	t.Logf("the page was painted after %.0f ms", value[float64](p, `performance.getEntriesByName('first-contentful-paint')[0].startTime`))
-	p.accessible("at first")
-	p.screenshot("first")
+	p.audit("overview")
 	p.click(`[aria-label="Partition the link between us-east-1 and ap-southeast-2"]`)
 	p.waitText(`#sentence`, "us-east-1 and ap-southeast-2 are partitioned.")
 	third := cell("ap-southeast-2")
@@ -80,10 +79,14 @@ func TestBack(t *testing.T) {
 	p.until("the link is cut", `document.querySelector('.map .cut')`)
 }
 
-// TestLessonOutput checks, on a phone, that a lesson explains a wrong answer and shows each command
+func TestLessonOutputOnACluster(t *testing.T) { testLessonOutput(t, startConsole(t)) }
+
+func TestLessonOutputOnTheSite(t *testing.T) { testLessonOutput(t, site(t)) }
+
+// testLessonOutput checks, on a phone, that a lesson explains a wrong answer and shows each command
 // with its real response.
-func TestLessonOutput(t *testing.T) {
-	p := open(t, site(t), 390, 844)
+func testLessonOutput(t *testing.T, address string) {
+	p := open(t, address, 390, 844)
 	p.click(`#next`)
 	p.waitText(`.typed`, `KeyMetadata.KeyState: "Enabled"`)
 	p.click(`#next`)
@@ -95,8 +98,7 @@ func TestLessonOutput(t *testing.T) {
 	p.waitText(`#explanation`, "Replication is asynchronous.")
 	p.click(`.typed summary`)
 	p.waitText(`.typed details[open] pre`, `"KeyState": "Creating"`)
-	p.accessible("after a wrong answer")
-	p.screenshot("explanation")
+	p.audit("explanation")
 	p.click(`#next`)
 	p.waitText(`.typed`, "AccessDeniedException: ")
 	p.screenshot("denied")
@@ -121,14 +123,12 @@ func TestAccessDenied(t *testing.T) {
 	p.press(kb.Enter)
 	p.waitText(`.records`, "The caller received: “User: arn:aws:iam::111122223333:root is not authorized")
 	p.waitText(`.records`, "Closest match: ")
-	p.accessible("after a refusal")
-	p.screenshot("refused")
+	p.audit("denial")
 }
 
 // TestGallery checks that the table of conformance claims renders and is accessible.
 func TestGallery(t *testing.T) {
 	p := open(t, site(t)+"/gallery.html", 390, 844)
 	p.waitText(`#disabled-encrypt`, "A disabled key does not encrypt")
-	p.accessible("the gallery")
-	p.screenshot("gallery")
+	p.audit("gallery")
 }

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/console"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 )
@@ -39,26 +38,14 @@ func TestSpeed(t *testing.T) {
 	if keys == 0 {
 		t.Skip("MERIDIAN_CONSOLE_KEYS says how many keys there are to be")
 	}
-	w, err := live.InProcess(t.Context(), live.Options{Console: console.New})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = w.Close() })
-	ids := make([]string, keys)
-	var g sync.WaitGroup
-	for part := range 50 {
-		g.Go(func() {
-			for i := part; i < keys; i += 50 {
-				ids[i] = create(t, w)
-			}
-		})
-	}
-	g.Wait()
+	w, _ := startCluster(t, 1)
+	ids := createKeys(t, w, keys)
 	p := open(t, w.Address()+"/_meridian/", 1440, 900)
-	p.until("it knows all keys", fmt.Sprintf(`state.keys.rows.length === %d`, keys))
+	p.until("it knows all keys", fmt.Sprintf(`state.keys.rows.length + (state.keys.omitted ?? 0) === %d`, keys))
 	t.Logf("%d keys, nothing happens: %+v", keys, value[frames](p, measure))
 
 	ctx, stop := context.WithCancel(t.Context())
+	var g sync.WaitGroup
 	sent := 0
 	g.Go(func() {
 		for tick := time.NewTicker(4 * time.Millisecond); ctx.Err() == nil; <-tick.C { // open-loop load: requests do not wait for each other

@@ -221,13 +221,12 @@ func (f *footprint) measureStart(t *testing.T, s subject) {
 func (f *footprint) measureServe(t *testing.T, s subject) {
 	ports := portCounter()
 	server := s.start(t)
-	if s.name == localKMS { // it has one Region
-		server.client(east).Make(false)
-	} else {
-		f.measureIdleServer("`serve`, unused", s, server)
+	server.client(east).Make(false)
+	f.measureIdleServer("`serve` with one key", s, server)
+	if s.name != localKMS { // it has one Region
 		server.client(east).Replicate(server.client(east).Make(true), server.client(west))
+		f.measureIdleServer("`serve` with a replica", s, server)
 	}
-	f.measureIdleServer("`serve`, used", s, server)
 	f.add("`serve`: listening TCP ports", s.name, ports())
 }
 
@@ -295,7 +294,7 @@ func (f *footprint) measureUp(t *testing.T, s subject) {
 		t.Fatalf("a process of the cluster is not running: %+v", status)
 	}
 	<-time.After(f.idle) // a longer idle period for the reads below
-	f.add("`up`, nine nodes, used: idle CPU, cores", s.name, f.idleCores(t, slices.Compact(pids)...))
+	f.add("`up`, nine nodes, with a replica: idle CPU, cores", s.name, f.idleCores(t, slices.Compact(pids)...))
 	for _, region := range regions() {
 		writer, reader := c.clientAt(region, c.door(), 1), c.clientAt(region, followers[region], 1)
 		began := time.Now()

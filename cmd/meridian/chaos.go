@@ -145,6 +145,9 @@ func (a *app) printSchedule(o *chaosFlags) error {
 		}
 		s = chaos.GenerateSchedule(o.Seed, shape, o.For)
 	}
+	if s == nil { // no fault fits into a short run
+		s = chaos.Schedule{} // an empty JSON array, not null
+	}
 	return a.show(s, fmt.Sprintf("# seed %d, for %s\n%s", o.Seed, o.For, s))
 }
 

@@ -147,6 +147,9 @@ func (kc *keyCache) current(ctx context.Context, c *client.Client) view.Keys {
 		kc.regions, kc.changedAt = map[string]*regionKeys{}, map[string]int{}
 	}
 
+	// Outlast the caller: if a slow first listing were canceled, every later one would be too.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), inspectTimeout)
+	defer cancel()
 	results := make([]struct {
 		changed  []string
 		reloaded bool

@@ -12,8 +12,10 @@ import (
 )
 
 const (
-	// maxHeadroom is the most garbage, in bytes, that a small heap accumulates between collections.
-	maxHeadroom = 48 << 20
+	// Headroom is the garbage, in bytes, that a small heap accumulates between collections under load. A
+	// process that hosts a whole cluster gets more, because each request allocates in several components.
+	nodeHeadroom    = 24 << 20
+	clusterHeadroom = 2 * nodeHeadroom
 	// A process is idle once it has allocated less than idleBytes within idleAfter.
 	idleBytes = 4 << 20
 	idleAfter = 2 * time.Second
@@ -23,13 +25,13 @@ const (
 	idlePercent = 50
 )
 
-// busyPercent returns the GOGC value, from 50 to 400, at which about maxHeadroom bytes of garbage
+// busyPercent returns the GOGC value, from 50 to 400, at which about headroom bytes of garbage
 // accumulate between collections of a live heap of the given size. Go's default of 100 collects a small
 // heap many times per second, while a larger constant would let a large heap grow severalfold. A large
 // heap is mostly cached table blocks, which are cheap to scan, so 50 is enough for it.
-func busyPercent(live uint64) int {
+func busyPercent(live, headroom uint64) int {
 	const step = 25 // round, because SetGCPercent briefly stops the world
-	return int(min(max(100*maxHeadroom/max(live, 1), idlePercent), 400)) / step * step
+	return int(min(max(100*headroom/max(live, 1), idlePercent), 400)) / step * step
 }
 
 // collector is the part of the Go runtime that tuneGC uses.
@@ -63,23 +65,23 @@ var tuning atomic.Bool
 // TuneGC trades memory for fewer garbage collections while the process is busy, and returns the memory
 // to the OS afterwards, which the Go runtime alone would do only after minutes. It blocks until ctx is
 // done, unless the user set GOGC or another call is active. GOMEMLIMIT applies either way.
-func TuneGC(ctx context.Context) { tuneProcess(ctx, func() {}) }
+func TuneGC(ctx context.Context) { tuneProcess(ctx, nodeHeadroom, func() {}) }
 
 // tuneProcess implements TuneGC. It calls started once, after releasing the memory that startup needed.
-func tuneProcess(ctx context.Context, started func()) {
+func tuneProcess(ctx context.Context, headroom uint64, started func()) {
 	if os.Getenv("GOGC") == "" && tuning.CompareAndSwap(false, true) {
 		defer tuning.Store(false)
-		tuneGC(ctx, runtimeCollector(), started)
+		tuneGC(ctx, runtimeCollector(), headroom, started)
 	}
 }
 
 // tuneGC alternates between busy and idle settings. An idle process runs no timer here: collections
 // themselves signal that it is allocating again.
-func tuneGC(ctx context.Context, gc collector, started func()) {
+func tuneGC(ctx context.Context, gc collector, headroom uint64, started func()) {
 	startup, cancel := context.WithTimeout(ctx, startupTime)
 	defer cancel()
-	whileBusy(startup, gc)
-	for started = sync.OnceFunc(started); ctx.Err() == nil; whileBusy(ctx, gc) {
+	whileBusy(startup, gc, headroom)
+	for started = sync.OnceFunc(started); ctx.Err() == nil; whileBusy(ctx, gc, headroom) {
 		gc.setPercent(idlePercent)
 		gc.release()
 		started()
@@ -88,14 +90,14 @@ func tuneGC(ctx context.Context, gc collector, started func()) {
 }
 
 // whileBusy adapts GOGC to the live heap after each collection, until the process is idle.
-func whileBusy(ctx context.Context, gc collector) {
+func whileBusy(ctx context.Context, gc collector, headroom uint64) {
 	check := time.NewTicker(idleAfter)
 	defer check.Stop()
 	_, before := gc.heap()
 	for percent := 0; ctx.Err() == nil; {
 		cycle := gc.nextCycle()
-		if live, _ := gc.heap(); busyPercent(live) != percent {
-			percent = busyPercent(live)
+		if live, _ := gc.heap(); busyPercent(live, headroom) != percent {
+			percent = busyPercent(live, headroom)
 			gc.setPercent(percent)
 		}
 		select {

@@ -16,7 +16,7 @@ import (
 
 func TestBusyPercent(t *testing.T) {
 	for live, want := range map[uint64]int{0: 400, 6 << 20: 400, 20 << 20: 225, 48 << 20: 100, 96 << 20: 50, 10 << 30: 50} {
-		if got := busyPercent(live); got != want {
+		if got := busyPercent(live, clusterHeadroom); got != want {
 			t.Errorf("busyPercent(%d) = %d, want %d", live, got, want)
 		}
 	}
@@ -64,7 +64,7 @@ func TestGCFollowsLoad(t *testing.T) {
 			nextCycle:  cycles.Wait,
 			setPercent: func(percent int) { locked(func() { actions = append(actions, fmt.Sprint(percent)) }) },
 			release:    func() { locked(func() { actions = append(actions, "release") }) },
-		}, func() { locked(func() { actions = append(actions, "started") }) })
+		}, clusterHeadroom, func() { locked(func() { actions = append(actions, "started") }) })
 		for _, phase := range []struct {
 			name           string
 			live, perCycle uint64

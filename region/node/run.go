@@ -77,7 +77,7 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if o.Near != nil {
-		go tuneProcess(ctx, dropCodePages)
+		go tuneProcess(ctx, clusterHeadroom, dropCodePages)
 	} else {
 		go TuneGC(ctx) // node processes share the executable's pages, so unmapping them saves little
 	}

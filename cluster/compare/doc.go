@@ -8,7 +8,7 @@
 // an ID, which must never change because lists of known differences refer to it:
 //
 //	source measured 2026
-//	claim usage-before-state Key usage is checked before key state
+//	claim usage-before-state Sign checks the key usage before the key state
 //	Sign KeyId=$macOff Message=text:hello SigningAlgorithm=RSASSA_PSS_SHA_256
 //	refused InvalidKeyUsageException: $macOff key usage is GENERATE_VERIFY_MAC which is not valid for Sign.
 //

@@ -10,9 +10,21 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
-// label returns the verdict as shown in text reports, such as "as AWS".
+// label returns the verdict as shown in text reports, such as "Matches AWS".
 func (v Verdict) label() string {
-	return strings.ReplaceAll(strings.Replace(string(v), "aws", "AWS", 1), "-", " ")
+	switch v {
+	case AsAWS:
+		return "Matches AWS"
+	case OtherWords:
+		return "Different message"
+	case Otherwise:
+		return "Different behavior"
+	case NotThere:
+		return "Not implemented"
+	case NotAsked:
+		return "Skipped"
+	}
+	return string(v)
 }
 
 // Mismatches returns the results whose verdict is not [AsAWS].
@@ -33,15 +45,15 @@ func (r *Report) Text(results []Result) string {
 		if i == 0 {
 			b.WriteByte('\n')
 		}
-		fmt.Fprintf(&b, "%-15s %s: %s (%s)\n", result.Verdict.label(), result.ID, result.Title, result.Source)
+		fmt.Fprintf(&b, "%-19s %s: %s (%s)\n", result.Verdict.label(), result.ID, result.Title, result.Source)
 		if result.Call != "" {
-			fmt.Fprintf(&b, "%16s%s\n", "", shorten(result.Call))
+			fmt.Fprintf(&b, "%20s%s\n", "", shorten(result.Call))
 		}
 		if result.AWS != "" {
-			fmt.Fprintf(&b, "%16sAWS   %s\n", "", shorten(result.AWS))
+			fmt.Fprintf(&b, "%20sAWS   %s\n", "", shorten(result.AWS))
 		}
 		if result.Here != "" {
-			fmt.Fprintf(&b, "%16shere  %s\n", "", shorten(result.Here))
+			fmt.Fprintf(&b, "%20shere  %s\n", "", shorten(result.Here))
 		}
 	}
 	return b.String() + "\n" + r.table()
@@ -71,14 +83,14 @@ func (r *Report) table() string {
 		all[result.Verdict]++
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%-14s", "")
+	fmt.Fprintf(&b, "%-14s", "Subject")
 	for _, v := range Verdicts() {
-		fmt.Fprintf(&b, " %14s", v.label())
+		fmt.Fprintf(&b, "  %s", v.label())
 	}
 	for _, subject := range append(subjects, "all") {
 		fmt.Fprintf(&b, "\n%-14s", subject)
 		for _, v := range Verdicts() {
-			fmt.Fprintf(&b, " %14d", counts[subject][v])
+			fmt.Fprintf(&b, "  %*d", len(v.label()), counts[subject][v])
 		}
 	}
 	return b.String() + "\n"

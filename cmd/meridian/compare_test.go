@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/meridian-kms/meridian/cluster/compare"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
@@ -52,6 +53,15 @@ func TestCompareRejectsBadInput(t *testing.T) {
 		a := &app{out: &out, err: &stderr, env: os.Getenv}
 		if code := a.main([]string{"compare", "http://127.0.0.1:1", tc.flag, tc.value}); code != 2 || !strings.Contains(stderr.String(), tc.want) {
 			t.Errorf("%s: exit code %d and %q, want 2 and %q", tc.flag, code, stderr.String(), tc.want)
+		}
+	}
+}
+
+func TestTextAndHTMLReportsUseSameVerdictLabels(t *testing.T) {
+	for _, v := range compare.Verdicts() {
+		r := compare.Report{Results: []compare.Result{{Verdict: v}}}
+		if text, label := r.Text(r.Results), comparisonLabels[v].Text; strings.Count(text, label) != 2 {
+			t.Errorf("want %q beside the result and as a column heading:\n%s", label, text)
 		}
 	}
 }

@@ -129,6 +129,6 @@ func TestAccessDenied(t *testing.T) {
 // TestGallery checks that the table of conformance claims renders and is accessible.
 func TestGallery(t *testing.T) {
 	p := open(t, site(t)+"/gallery.html", 390, 844)
-	p.waitText(`#disabled-encrypt`, "A disabled key does not encrypt")
+	p.waitText(`#disabled-encrypt`, "Encrypt rejects a disabled key")
 	p.audit("gallery")
 }

@@ -32,11 +32,20 @@ func Linearizable(h *history.History, o Options) Verdict {
 		}
 	}
 	v.Notes = []string{fmt.Sprintf("%d keys, aliases and grants", len(parts))}
+	if len(parts) == 1 {
+		v.Notes = []string{"1 key, alias or grant"}
+	}
 	if len(open) > 0 {
-		v.Undecided = fmt.Sprintf("the linearizability check timed out for %d objects, such as %s", len(open), open[0])
+		v.Undecided = fmt.Sprintf("the linearizability check timed out for %s", open[0])
+		if len(open) > 1 {
+			v.Undecided += fmt.Sprintf(" (%d objects timed out in total)", len(open))
+		}
 	}
 	if len(bad) > 0 {
-		v.Violation = fmt.Sprintf("these calls on %s are not linearizable (%d objects failed in total)", bad[0], len(bad))
+		v.Violation = fmt.Sprintf("these calls on %s are not linearizable", bad[0])
+		if len(bad) > 1 {
+			v.Violation += fmt.Sprintf(" (%d objects failed in total)", len(bad))
+		}
 		v.Example = entriesOf(shrink(parts[bad[0]], o))
 	}
 	return v

@@ -215,7 +215,8 @@ func (e Entry) String() string {
 	switch e.Outcome {
 	case OK:
 		response, _ := json.Marshal(e.Answer)
-		b.Write(response)
+		// Label the ID of the key material, so that readers do not mistake it for the secret.
+		b.WriteString(strings.Replace(string(response), `"material":`, `"materialId":`, 1))
 	case Fault:
 		b.WriteString(e.Code)
 	default:

@@ -29,14 +29,15 @@ func checkPage(t *testing.T, h *history.History, want ...string) {
 func TestCheckShowsEveryRequest(t *testing.T) {
 	checkPage(t, &history.History{
 		Entries: []history.Entry{
-			{Operation: "CreateKey", Region: "r", Start: 1, End: 2, Outcome: history.OK, Answer: history.Response{Key: "k", State: "Enabled"}},
+			{Operation: "CreateKey", Region: "r", Start: 1, End: 2, Outcome: history.OK, Answer: history.Response{Key: "k", State: "Enabled", Material: "8f79"}},
 			{Operation: "ListKeys", Region: "r", Start: 5, End: 6, Outcome: history.OK},
 		},
 		Injected: []history.Entry{
 			{Operation: "Sign", Region: "r", Start: 3, End: 4, Outcome: history.Fault, Code: "ThrottlingException", Injected: "throttle"},
 		},
 	}, "No violations", "1. CreateKey in r", "2. Sign in r: ThrottlingException", "3. ListKeys in r", "fault rule: throttle",
-		"Skipped: sessions, fresh, decrypts, converged.", "skipped: no Decrypt request")
+		"Skipped: sessions, fresh, decrypts, converged.", "skipped: no Decrypt request",
+		"&#34;materialId&#34;: &#34;8f79", "&#34;materialId&#34;:&#34;8f79") // the table and the tooltip
 }
 
 func TestEmptyRecordingDoesNotPass(t *testing.T) {

@@ -62,8 +62,14 @@ type Interval struct {
 const (
 	gridWidth  = 1000
 	gridHeight = 200 // pixels
-	laneHeight = 20  // pixels
 	lineStyles = 6   // classes s0 to s5
+)
+
+// A lane's name has its own line above the bars. The width of the text relative to the x axis
+// depends on the browser, so no position beside a bar is sure to be free.
+const (
+	labelHeight = 18 // pixels
+	laneHeight  = 32 // pixels, including the label
 )
 
 // A scale maps the values of an axis to the range from 0 to 1.
@@ -167,7 +173,7 @@ func (p Plot) view() (string, any) {
 		v.Labels = append(v.Labels, shape{Y: v.Top, Text: lane.Name})
 		for _, in := range lane.Intervals {
 			width := max(x.at(in.To)-x.at(in.From), 0.003) // keep an instant visible
-			bar := shape{X: percent(x.at(in.From)), Width: percent(width), Y: v.Top + 2, Text: in.Tooltip, Class: string(in.Status)}
+			bar := shape{X: percent(x.at(in.From)), Width: percent(width), Y: v.Top + labelHeight, Text: in.Tooltip, Class: string(in.Status)}
 			v.Bars = append(v.Bars, bar)
 			if lane.Shade {
 				v.Bands = append(v.Bands, bar)

@@ -2,7 +2,9 @@ package report
 
 import (
 	"math"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -85,5 +87,34 @@ func TestOverlappingDotsAreDrawnOnce(t *testing.T) {
 	s := Series{Dots: true, Points: []Point{{0, 0}, {5, 1}, {5.001, 1}, {10, 2}}}
 	if got, want := s.path(Plot{Series: []Series{s}}.scales()), "M0 200h0M500 100h0M1000 0h0"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestLaneNamesDoNotOverlapBars(t *testing.T) {
+	lane := Lane{Name: "lane", Intervals: []Interval{{From: 0, To: 1}}}
+	var p Page
+	p.Add("Timeline", Plot{Lanes: []Lane{lane, lane}})
+	page := render(t, p)
+	// find returns the two numbers that the pattern captures in each lane.
+	find := func(pattern string) (pairs [][2]int) {
+		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(page, -1) {
+			a, _ := strconv.Atoi(m[1])
+			b, _ := strconv.Atoi(m[2])
+			pairs = append(pairs, [2]int{a, b})
+		}
+		if len(pairs) != 2 {
+			t.Fatalf("%s matches %d elements, want 2", pattern, len(pairs))
+		}
+		return pairs
+	}
+	const ascent, descent = 12, 3 // of the 12-pixel font
+	bars := find(`<rect [^>]* y="(\d+)" height="(\d+)"`)
+	for _, name := range find(` y="(\d+)" dy="(\d+)"[^>]*>lane<`) {
+		baseline := name[0] + name[1]
+		for _, bar := range bars {
+			if top, bottom := bar[0], bar[0]+bar[1]; top < baseline+descent && bottom > baseline-ascent {
+				t.Errorf("the name at y=%d overlaps the bar from y=%d to %d", baseline, top, bottom)
+			}
+		}
 	}
 }

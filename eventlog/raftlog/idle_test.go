@@ -77,7 +77,10 @@ func TestIdleLeader(t *testing.T) {
 
 		for want := uint64(1); want <= 5; want++ {
 			time.Sleep(1234 * time.Millisecond) // a different point of the parking interval each time
-			appendTo(t, leader, 1)
+			start := time.Now()
+			if appendTo(t, leader, 1); time.Since(start) > 0 {
+				t.Errorf("write %d took %v of virtual time on a network without latency", want, time.Since(start))
+			}
 			time.Sleep(25 * time.Millisecond) // Raft sends the commit index within twice its commit timeout
 			for i, s := range servers {
 				if got := logtest.Count(s.state, "a"); got != want {

@@ -189,16 +189,13 @@ func (c *Client) Call(ctx context.Context, region, account, operation string, in
 		return err
 	}
 	resp, err := leader.Call(ctx, request)
-	if err == nil && resp.Fault != nil {
-		err = resp.Fault
+	if err == nil {
+		err = resp.Decode(out)
 	}
 	if err != nil {
 		return fmt.Errorf("%s in %s: %w", operation, region, err)
 	}
-	if out == nil || len(resp.Output) == 0 {
-		return nil
-	}
-	return json.Unmarshal(resp.Output, out)
+	return nil
 }
 
 // IsAPIError reports whether err is a KMS API error with the given code.

@@ -38,16 +38,13 @@ func (s seeder) call(ctx context.Context, region, operation string, in, out any)
 		resp, err = leader.Call(ctx, control.Call{Account: s.account, Operation: operation, Input: input, Seeding: true})
 		return err
 	})
-	if err == nil && resp.Fault != nil {
-		err = resp.Fault
+	if err == nil {
+		err = resp.Decode(out)
 	}
 	if err != nil {
 		return fmt.Errorf("%s in %s: %w", operation, region, err)
 	}
-	if out == nil || len(resp.Output) == 0 {
-		return nil
-	}
-	return json.Unmarshal(resp.Output, out)
+	return nil
 }
 
 // seedKey creates and configures k if necessary, and reports whether it created or completed the

@@ -215,6 +215,18 @@ type CallResponse struct {
 	Fault  *Fault          `json:"fault,omitempty"`
 }
 
+// Decode returns the response's API error, if any. Otherwise it unmarshals the output into out,
+// unless out is nil.
+func (r CallResponse) Decode(out any) error {
+	if r.Fault != nil {
+		return r.Fault
+	}
+	if out == nil || len(r.Output) == 0 {
+		return nil
+	}
+	return json.Unmarshal(r.Output, out)
+}
+
 // Fault is a KMS API error.
 type Fault struct {
 	Code    string `json:"code"`

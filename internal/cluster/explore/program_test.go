@@ -66,7 +66,7 @@ func runProgram(ctx context.Context, name string, args []string) error {
 	case "describe":
 		_, err := east.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &args[0]})
 		return err
-	case "describe-persistently": // with Terraform's limit, whatever AWS_MAX_ATTEMPTS says
+	case "describe-persistently": // ignores AWS_MAX_ATTEMPTS and makes 25 attempts, like Terraform
 		_, err := east.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &args[0]}, func(o *kms.Options) { o.RetryMaxAttempts = 25 })
 		return err
 	case "delete-ignoring-errors":

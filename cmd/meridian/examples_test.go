@@ -49,9 +49,8 @@ func TestScenarioCommandsAreValid(t *testing.T) {
 // TestManualCommandsAreValid checks that every command in the manual's code blocks parses.
 func TestManualCommandsAreValid(t *testing.T) {
 	commands := manualCommands(t)
-	word := regexp.MustCompile(`(?:'[^']*'|\S)+`) // single quotes may enclose spaces
 	for command, page := range commands {
-		if err := validateCommandLine(word.FindAllString(command, -1)); err != nil {
+		if err := validateCommandLine(shellWords(command)); err != nil {
 			t.Errorf("%s: meridian %s: %v", page, command, err)
 		}
 	}
@@ -131,6 +130,15 @@ func TestMessageCommandsAreValid(t *testing.T) {
 	if err != nil || tried < 100 {
 		t.Errorf("found %d commands, want at least 100; error: %v", tried, err)
 	}
+}
+
+// shellWords splits a command line at the spaces outside single quotes.
+func shellWords(line string) []string {
+	words := regexp.MustCompile(`(?:'[^']*'|\S)+`).FindAllString(line, -1)
+	for i, word := range words {
+		words[i] = strings.ReplaceAll(word, "'", "")
+	}
+	return words
 }
 
 // validateCommandLine parses the arguments after "meridian" without running the command.

@@ -38,8 +38,7 @@ var removed = map[string]string{
 
 // TestReleasedInterfaceIsPreserved checks backward compatibility with every release: commands,
 // flags, -o json fields, environment variables, non-KMS HTTP routes, and the example commands in
-// the manual and help. To record a new release's interface, run `go test ./cmd/meridian -run
-// Released -release VERSION`.
+// the manual and help. To record a new release's interface, run `make released`.
 func TestReleasedInterfaceIsPreserved(t *testing.T) {
 	now := surface(t)
 	if *release != "" {
@@ -61,7 +60,7 @@ func TestReleasedInterfaceIsPreserved(t *testing.T) {
 			line = strings.TrimSuffix(line, "\n")
 			version := strings.TrimSuffix(filepath.Base(list), ".txt")
 			if words, ok := strings.CutPrefix(line, "typed meridian "); ok {
-				if err := validateCommandLine(strings.Fields(words)); err != nil {
+				if err := validateCommandLine(shellWords(words)); err != nil {
 					t.Errorf("release %s documented `meridian %s`, which now fails: %v", version, words, err)
 				}
 			} else if !now[line] && removed[line] == "" {
@@ -89,8 +88,9 @@ func surface(t *testing.T) map[string]bool {
 // hidden ones.
 func collectCommands(c *cobra.Command, found map[string]bool) {
 	found["command "+c.CommandPath()] = true
-	for _, example := range regexp.MustCompile(`(?m)^ *(meridian [^#|&;<>$"'\n]+[^#|&;<>$"'\n ])`).FindAllStringSubmatch(c.Example, -1) {
-		found["typed "+example[1]] = true
+	commandLine := regexp.MustCompile(`(?m)^ *(meridian (?:'[^'\n]*'|[^#|&;<>$"'\n])+)`)
+	for _, example := range commandLine.FindAllStringSubmatch(c.Example, -1) {
+		found["typed "+strings.TrimSpace(example[1])] = true
 	}
 	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		found[fmt.Sprintf("flag %s --%s %s", c.CommandPath(), f.Name, f.Value.Type())] = true

@@ -144,7 +144,7 @@ drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed no
 # The concurrent packages whose tests are quick under the race detector. `make race` also covers the slow
 # ones, such as eventlog/raftlog, region and cluster/frontdoor.
 RACE_PACKAGES := ./eventlog/memlog ./eventlog/seldom ./replication/membus ./region/audit ./region/fault \
-	./region/forward ./region/httpserver ./region/mux ./region/network/memnet ./internal/cluster/rules \
+	./region/forward ./region/httpserver ./region/mux ./region/network/memnet ./cluster/internal/rules \
 	./cluster/inprocess ./cluster/kmstest
 
 # With more than one processor, Go 1.26's race detector can crash under testing/synctest. See
@@ -371,5 +371,5 @@ screenshot: build ## regenerate docs/console.png (needs Chromium and curl)
 .PHONY: released
 released: api ## record the data, responses and CLI of the binary BEFORE as release NAME, and the Go API
 	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GO) test -count=1 -v -run '^TestKeep$$' ./cluster/released
-	$(GO) test -count=1 -run '^TestReleasedInterfaceIsPreserved$$' ./cmd/meridian -release $(NAME)
+	$(GO) test -count=1 -run '^TestReleasedInterfaceIsPreserved$$' ./cluster/cli -release $(NAME)
 	$(call apicheck,-write)

@@ -15,9 +15,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/internal/region/nodenet"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
+	"github.com/meridian-kms/meridian/region/nodenet"
 )
 
 // port is a listen address of one of the cluster's processes.

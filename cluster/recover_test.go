@@ -10,8 +10,8 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 )
 
 // loseDisk kills a node, moves its directory away, and returns the new path.

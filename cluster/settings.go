@@ -11,8 +11,8 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
 	"github.com/meridian-kms/meridian/cluster/internal/membership"
-	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/internal/wake"
+	"github.com/meridian-kms/meridian/eventlog/wake"
 )
 
 // The supervisor checks the front door every watchInterval, and restarts it at most once per

@@ -6,9 +6,9 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/meridian-kms/meridian/internal/keyengine/customkey"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/customkey"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 

@@ -6,11 +6,11 @@ import (
 	"iter"
 
 	"github.com/meridian-kms/meridian/eventlog"
-	"github.com/meridian-kms/meridian/internal/region/stale"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/region/stale"
 )
 
 // errNotExecuted means that a trial run of a request against an earlier state would have succeeded,

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/checkreport"
+	"github.com/meridian-kms/meridian/cluster/internal/report"
 	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/internal/cluster/checkreport"
-	"github.com/meridian-kms/meridian/internal/cluster/report"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 

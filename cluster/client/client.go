@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/internal/region/nodenet"
 	"github.com/meridian-kms/meridian/keyengine/typo"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
+	"github.com/meridian-kms/meridian/region/nodenet"
 )
 
 // Sentinel errors that the command line maps to distinct exit codes.

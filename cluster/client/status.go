@@ -13,11 +13,11 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/internal/region/nodenet"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
+	"github.com/meridian-kms/meridian/region/nodenet"
 	"github.com/meridian-kms/meridian/region/rootlock"
 	"github.com/meridian-kms/meridian/replication"
 )

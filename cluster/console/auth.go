@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/internal/cluster/accesscode"
+	"github.com/meridian-kms/meridian/cluster/internal/accesscode"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console/page"
-	"github.com/meridian-kms/meridian/internal/cluster/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 )
 
 func TestHistoryRestartsAfterReset(t *testing.T) {

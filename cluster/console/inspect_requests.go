@@ -12,8 +12,8 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console/page"
-	"github.com/meridian-kms/meridian/internal/cluster/controlapi"
-	"github.com/meridian-kms/meridian/internal/cluster/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/region/audit"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/internal/cluster/testkit"
 )
 
 // ok stops the test if an error is not nil.

@@ -21,10 +21,10 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/bench"
 	"github.com/meridian-kms/meridian/cluster/clustertest"
+	"github.com/meridian-kms/meridian/cluster/internal/procstat"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/internal/cluster/procstat"
-	"github.com/meridian-kms/meridian/internal/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/region/control"
 )
 

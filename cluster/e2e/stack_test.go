@@ -28,7 +28,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/meridian-kms/meridian/cluster/clustertest"
-	"github.com/meridian-kms/meridian/internal/cluster/stack"
+	"github.com/meridian-kms/meridian/cluster/internal/stack"
 )
 
 // startComposeStack runs the services of cluster/examples/compose.yaml as plain processes, and

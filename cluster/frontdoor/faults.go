@@ -10,15 +10,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/internal/cluster/eventual"
-	"github.com/meridian-kms/meridian/internal/cluster/rules"
-	"github.com/meridian-kms/meridian/internal/region/inject"
-	"github.com/meridian-kms/meridian/internal/region/stale"
+	"github.com/meridian-kms/meridian/cluster/internal/eventual"
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/sigv4"
+	"github.com/meridian-kms/meridian/region/stale"
 	"github.com/meridian-kms/meridian/region/sts"
 )
 

@@ -26,13 +26,13 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/internal/cluster/rules"
-	"github.com/meridian-kms/meridian/internal/region/inject"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/region/inject"
 )
 
 // faultFixture is a cluster of one Region in virtual time, with access to its rules and request log.

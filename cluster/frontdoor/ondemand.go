@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/meridian-kms/meridian/internal/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/httpserver"

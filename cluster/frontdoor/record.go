@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
-	"github.com/meridian-kms/meridian/internal/cluster/rules"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/sigv4"
 )

@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/meridian-kms/meridian/internal/cluster/eventual"
-	"github.com/meridian-kms/meridian/internal/cluster/rules"
-	"github.com/meridian-kms/meridian/internal/region/stale"
+	"github.com/meridian-kms/meridian/cluster/internal/eventual"
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/region/stale"
 )
 
 // EventualConsistency returns the switch for eventual consistency inside a Region.

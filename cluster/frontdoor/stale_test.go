@@ -22,12 +22,11 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/eventual"
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/internal/cluster/eventual"
-	"github.com/meridian-kms/meridian/internal/cluster/rules"
-	"github.com/meridian-kms/meridian/internal/region/stale"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/awsjson"
@@ -35,6 +34,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 	"github.com/meridian-kms/meridian/region/sigv4"
+	"github.com/meridian-kms/meridian/region/stale"
 )
 
 const staleEast, staleWest, staleGrantee = "us-east-1", "eu-west-1", "111122223333"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/meridian-kms/meridian/internal/keyengine/awsregion"
+	"github.com/meridian-kms/meridian/keyengine/awsregion"
 )
 
 // StartRegions starts those of the named AWS Regions that the cluster does not have yet, and

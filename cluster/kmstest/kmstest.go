@@ -10,9 +10,9 @@ import (
 	"sync"
 
 	"github.com/meridian-kms/meridian/cluster/inprocess"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/embedded"
 	"github.com/meridian-kms/meridian/cluster/seed"
-	"github.com/meridian-kms/meridian/internal/cluster/controlapi"
-	"github.com/meridian-kms/meridian/internal/cluster/embedded"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )

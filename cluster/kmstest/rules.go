@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/internal/cluster/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
 )
 
 // Effect is what a [Rule] does to a request.

@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/meridian-kms/meridian/internal/wake"
+	"github.com/meridian-kms/meridian/eventlog/wake"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 )

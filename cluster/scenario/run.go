@@ -12,9 +12,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
 	"github.com/meridian-kms/meridian/cluster/internal/modelcheck"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
-	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 

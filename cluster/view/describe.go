@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
-	"github.com/meridian-kms/meridian/internal/escape"
 	"github.com/meridian-kms/meridian/region/control"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
 	"github.com/meridian-kms/meridian/cluster/judge/protocol"
-	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 // Findings renders invariant violations for `meridian verify --invariants`, one per line.

@@ -1,104 +1,31 @@
-// Command meridian runs and operates Meridian, a multi-Region key service with the AWS KMS API. It
-// starts clusters, injects faults and inspects their state. `meridian commands` lists all commands.
-//
-// A cluster consists of Regions, each a Raft group of node processes, and the front door: a gateway
-// that routes each request to its Region. This package contains only flags, output and wiring;
-// package cluster does the work. Each top-level command is in the file named after it, and root.go
-// registers them all.
-//
-// Results go to stdout and progress messages to stderr. The exit code is 0 on success, 1 on
-// failure, 2 for a usage error, and 3 for a timeout or unknown outcome. Package node defines
-// further exit codes for `meridian node`.
+// Command meridian runs and operates Meridian, a multi-Region key service with the AWS KMS API.
+// `meridian commands` lists all commands; package cluster/cli implements them.
 package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io"
 	"log/slog"
 	"os"
-	"os/signal"
-	"sync/atomic"
-	"syscall"
-	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/cli"
 	"github.com/meridian-kms/meridian/cmd/meridian/otlp"
-	"github.com/meridian-kms/meridian/region/forward"
-	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/network"
-	"github.com/meridian-kms/meridian/region/node"
+	"github.com/meridian-kms/meridian/replication/trace"
 )
 
+// version is set by the linker.
+var version = ""
+
 func main() {
-	a := &app{out: os.Stdout, err: os.Stderr, env: os.Getenv}
-	a.runNode = func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
-		tracer, shutdown := a.tracer(ctx, otlp.Identity{Instance: name, Region: layout.RegionOf(name), Version: buildVersion()}, log)
-		defer shutdown()
-		return node.Run(ctx, dir, name, node.Options{Version: buildVersion(), Tracer: tracer, Logger: log, Hold: process.Node(dir, name).Hold, Near: a.near, Network: a.network, Colocated: a.network != nil})
-	}
-	os.Exit(a.main(os.Args[1:]))
+	os.Exit(cli.Main(version, newTracer))
 }
 
-// app holds the I/O streams, environment and global flags that all commands share. Tests substitute
-// their own.
-type app struct {
-	out, err io.Writer // stdout and stderr, with control characters escaped
-	rawOut   io.Writer // stdout without escaping, for binary data and terminal control
-	env      func(string) string
-	runNode  func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error
-
-	near    *forward.LocalNodes // in-process transport to the nodes; nil except under `serve`
-	network network.Network     // keeps the nodes' ports in memory; nil except under `serve`
-
-	data string // --data
-	json bool   // -o json
-
-	signalled     <-chan struct{} // closed at the first signal
-	handlesSignal atomic.Bool     // the result of handlesSignal for the running command
-}
-
-// signalDebounce is the window in which repeated signals count as one. Some senders signal both a
-// process and its process group, so the signal arrives twice.
-const signalDebounce = 500 * time.Millisecond
-
-// main runs a command line and returns the exit code. The first signal starts a graceful shutdown;
-// a second one kills the process.
-func (a *app) main(args []string) int {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
-	defer stop()
-	context.AfterFunc(ctx, func() { time.AfterFunc(signalDebounce, stop) })
-	a.escapeOutput()
-	root := a.root()
-	root.SetOut(a.out)
-	root.SetErr(a.err)
-	cmd, err := a.execute(ctx, root, args)
-	if err == nil {
-		return 0
+// newTracer returns an OpenTelemetry tracer and a function that shuts it down. Invalid OTEL_*
+// variables disable tracing with a warning instead of failing the process.
+func newTracer(ctx context.Context, instance, region, version string, log *slog.Logger) (*trace.Tracer, func()) {
+	id := otlp.Identity{Instance: instance, Region: region, Version: version}
+	tracer, shutdown, err := otlp.FromEnvironment(ctx, os.Getenv, id, log)
+	if err != nil {
+		log.Warn("tracing is disabled", "err", err)
 	}
-	switch {
-	case errors.Is(err, errReported) && !a.aborted():
-	case ctx.Err() != nil:
-		fmt.Fprintln(a.err, "meridian:", indent(a.expandCommands(a.interruption(cmd, err))))
-	default:
-		fmt.Fprintln(a.err, "meridian:", indent(a.expandCommands(message(err)+diskAdvice(err))))
-	}
-	if cmd.Name() == "env" && !a.json {
-		fmt.Fprint(a.out, view.FailureExports())
-	}
-	switch {
-	case errors.Is(err, cluster.ErrUsage):
-		fmt.Fprintf(a.err, "see `%s --help`\n", cmd.CommandPath())
-		return exitUsage
-	case errors.Is(err, cluster.ErrUnknown):
-		return exitUnknown
-	case errors.As(err, new(node.Unusable)):
-		return node.ExitUnusable
-	case commandName(cmd) == "node" && layout.IsDiskFull(err):
-		return node.ExitFatal
-	}
-	return exitFailed
+	return tracer, shutdown
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/meridian-kms/meridian/internal/wake"
+	"github.com/meridian-kms/meridian/eventlog/wake"
 )
 
 // dedupTransport drops redundant empty AppendEntries RPCs. hashicorp/raft resends the commit index

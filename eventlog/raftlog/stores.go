@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/meridian-kms/meridian/eventlog"
-	"github.com/meridian-kms/meridian/internal/wake"
+	"github.com/meridian-kms/meridian/eventlog/wake"
 )
 
 // Format is the on-disk format version of the Raft directory. Newer formats are rejected. Format 1

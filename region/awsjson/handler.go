@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/panics"
-	"github.com/meridian-kms/meridian/internal/region/inject"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/audit"
+	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 

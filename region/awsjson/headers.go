@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/meridian-kms/meridian/internal/region/inject"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/inject"
 )
 
 // HTTP headers. Node, Account (the caller's), Session and RequestID are set on responses. Clients

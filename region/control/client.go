@@ -18,11 +18,11 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/meridian-kms/meridian/internal/region/nodenet"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
+	"github.com/meridian-kms/meridian/region/nodenet"
 	"github.com/meridian-kms/meridian/region/trust"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/relay"

@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/internal/region/inject"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 

@@ -13,8 +13,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/meridian-kms/meridian/internal/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 

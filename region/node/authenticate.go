@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/meridian-kms/meridian/internal/keyengine/awsregion"
+	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/sigv4"

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/internal/wake"
+	"github.com/meridian-kms/meridian/eventlog/wake"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/replication"
 )

@@ -14,7 +14,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/internal/region/stale"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
@@ -26,6 +25,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/metrics"
 	"github.com/meridian-kms/meridian/region/sessions"
+	"github.com/meridian-kms/meridian/region/stale"
 	"github.com/meridian-kms/meridian/region/throttle"
 	"github.com/meridian-kms/meridian/region/trust"
 	"github.com/meridian-kms/meridian/replication"

@@ -5,10 +5,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/meridian-kms/meridian/internal/region/stale"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/stale"
 )
 
 // journalChange adds an applied log record to the undo log that rebuilds earlier states. It does

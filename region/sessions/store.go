@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/panics"
-	"github.com/meridian-kms/meridian/internal/wake"
+	"github.com/meridian-kms/meridian/eventlog/wake"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/layout"

@@ -13,13 +13,12 @@ const Module = "github.com/meridian-kms/meridian"
 // its own layer and lower ones.
 func Layers() []string {
 	return []string{
-		"cmd",         // command-line flags and output
-		"cluster",     // multi-node tooling: processes, gateway, checkers, scenarios, chaos
+		"cmd",         // main packages
+		"cluster",     // multi-node tooling: commands, processes, gateway, checkers, scenarios, chaos
 		"region",      // one Region's nodes, storage, KMS API and admin API
 		"replication", // cross-Region replication
 		"eventlog",    // a Region's Raft log
 		"keyengine",   // deterministic key semantics
-		"internal",    // utilities that import no other layer
 	}
 }
 
@@ -89,11 +88,8 @@ func reaches(uses map[string]map[string]string, from, to string, seen map[string
 }
 
 // dirPrefix returns the first levels elements of a directory path: 1 gives the layer and 2 the
-// component. A package under internal/LAYER or LAYER/internal counts as part of that layer.
+// component. LAYER/internal/NAME is the component LAYER/NAME.
 func dirPrefix(dir string, levels int) string {
-	if rest, ok := strings.CutPrefix(dir, "internal/"); ok && slices.Contains(Layers(), strings.Split(rest, "/")[0]) {
-		dir = rest
-	}
 	dir = strings.Replace(dir, "/internal/", "/", 1)
 	parts := strings.SplitN(dir, "/", levels+1)
 	return strings.Join(parts[:min(levels, len(parts))], "/")

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
-	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 // Options configures the history checkers.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
-	"github.com/meridian-kms/meridian/internal/escape"
 )
 
 const defaultSearch = 30 * time.Second

@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/meridian-kms/meridian/internal/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
 )
 
 // Layout widths of the diagram, in characters.

@@ -1,0 +1,52 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+func (a *app) addNode() *cobra.Command {
+	var readReplica bool
+	var region string // the deprecated --region flag
+	cmd := &cobra.Command{
+		Use:   "add REGION|NODE",
+		Short: "Add a node to a running Region",
+		Long: `Adds a node to a running Region, with the lowest free number or the given one (us-east-1/4). A
+Region can have at most ` + strconv.Itoa(layout.MaxNodes) + ` nodes. The new node copies the leader's state and becomes a voter
+once it has caught up. The Region stays available.
+
+A read replica (--read-replica) serves requests like any node but never votes. Losing one does
+not affect the quorum, and it cannot replace a lost voter.
+
+The command prints the node's name and ID when the node is ready. If it is interrupted, run it
+again to resume.`,
+		Example: `  meridian add us-east-1
+  meridian add us-east-1/4 --read-replica`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if region != "" && len(args) == 0 {
+				return nil
+			}
+			return exactly(1)(cmd, args)
+		},
+		ValidArgsFunction: a.targets(false),
+		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
+			done, err := c.Add(ctx, append(args, region)[0], readReplica)
+			if err != nil {
+				return err
+			}
+			return a.show(done, fmt.Sprintln(done.Name, done.ID))
+		}),
+	}
+	cmd.Flags().BoolVar(&readReplica, "read-replica", false, "add a non-voting read replica")
+	a.addDeprecatedFlag(cmd, "region", "string", "is deprecated: pass the Region as an argument, as in: meridian add us-east-1", func(value string) error {
+		region = value
+		return nil
+	})
+	return cmd
+}

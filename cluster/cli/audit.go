@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/audit"
+)
+
+func (a *app) audit() *cobra.Command {
+	var q client.AuditQuery
+	cmd := &cobra.Command{
+		Use:   "audit",
+		Short: "Show the audit log in CloudTrail format",
+		Long: `Shows the audit records of API requests and of the Regions' automatic actions, merged by time.
+The nodes do not need to be running.
+
+With -o json the output is a CloudTrail log file, {"Records": [...]}, or one record per line
+with --follow.`,
+		Example: `  meridian audit --region us-east-1
+  meridian audit --key mrk-1234abcd12ab34cd56ef1234567890ab -o json | jq '.Records[].eventName'
+  meridian audit --failed --follow`,
+		Args: exactly(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := a.openWithKeyFilter(cmd.Context(), &q.Key, q.Regions)
+			if err != nil {
+				return err
+			}
+			return a.showAudit(cmd, c, q)
+		},
+	}
+	f := cmd.Flags()
+	f.StringSliceVar(&q.Regions, "region", nil, "limit to these Regions")
+	f.StringVar(&q.Key, "key", "", "filter by key ID, alias or ARN")
+	f.BoolVar(&q.Failed, "failed", false, "show only failed requests")
+	f.BoolVarP(&q.Follow, "follow", "f", false, "stream new records as they are written")
+	return cmd
+}
+
+func (a *app) showAudit(cmd *cobra.Command, c *client.Client, q client.AuditQuery) error {
+	if !a.json || q.Follow {
+		seen := false
+		err := c.Audit(cmd.Context(), q, func(r *audit.Record) error {
+			seen = true
+			return a.printRecord(r)
+		})
+		if err == nil && !seen && !q.Follow {
+			err = checkEmptyAudit(q)
+		}
+		return err
+	}
+	separator := `{"Records":[` + "\n"
+	err := c.Audit(cmd.Context(), q, func(r *audit.Record) error {
+		_, err := fmt.Fprint(a.out, separator, r.Line)
+		separator = ",\n"
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if strings.HasPrefix(separator, "{") {
+		_, err = fmt.Fprintln(a.out, `{"Records":[]}`)
+		err = errors.Join(err, checkEmptyAudit(q))
+	} else {
+		_, err = fmt.Fprintln(a.out, "\n]}")
+	}
+	return err
+}
+
+// checkEmptyAudit is called when an audit query matched no records. That is an error only if the
+// query filters by key.
+func checkEmptyAudit(q client.AuditQuery) error {
+	if q.Key == "" {
+		return nil
+	}
+	return fmt.Errorf("no audit records found for key %s%s", q.Key, map[bool]string{true: " among failed requests"}[q.Failed])
+}
+
+func (a *app) printRecord(r *audit.Record) error {
+	if a.json {
+		_, err := fmt.Fprintln(a.out, r.Line)
+		return err
+	}
+	_, err := fmt.Fprint(a.out, view.AuditLine(r))
+	return err
+}

@@ -1,0 +1,24 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+func (a *app) awsConfig() *cobra.Command {
+	return &cobra.Command{
+		Use:   "aws-config",
+		Short: "Print an AWS profile for each Region, for ~/.aws/config",
+		Example: `  meridian aws-config >> ~/.aws/config
+  aws --profile kms-us-east-1 kms list-keys`,
+		Args: exactly(0),
+		RunE: with(a.open, func(_ context.Context, c *cluster.Cluster, _ []string) error {
+			a.noteDevelopmentKeys(c)
+			return a.show(map[string]string{"config": view.AWSConfig(c.File)}, view.AWSConfig(c.File))
+		}),
+	}
+}

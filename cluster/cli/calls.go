@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+func (a *app) calls() *cobra.Command {
+	var filter rules.Filter
+	cmd := &cobra.Command{
+		Use:   "calls",
+		Short: "List the KMS requests that the front door received",
+		Long: `Lists the latest 10,000 KMS requests, oldest first. Each retry of an SDK is a separate line. The
+log is kept in memory, and a reset or a restart of the front door clears it.`,
+		Example: `  meridian calls
+  meridian calls --operation Decrypt -o json | jq '.calls | length'`,
+		Args: exactly(0),
+		RunE: a.withControl(func(ctx context.Context, api *controlapi.Client, _ []string) error {
+			log, err := api.Calls(ctx, filter)
+			switch {
+			case err != nil:
+				return err
+			case a.json:
+			case len(log.Calls) == 0:
+				a.note("no matching requests")
+				return nil
+			case log.Dropped > 0:
+				a.note("the log has dropped %s", view.Count(int(log.Dropped), "older request"))
+			}
+			return a.show(log, callTable(log.Calls))
+		}),
+	}
+	f := cmd.Flags()
+	f.StringVar(&filter.Account, "account", "", "show only callers from this account")
+	f.StringVar(&filter.Operation, "operation", "", "show only this operation")
+	f.StringVar(&filter.Region, "region", "", "show only requests to this Region")
+	f.Uint64Var(&filter.After, "after", 0, "show only requests after this sequence number")
+	return cmd
+}
+
+func callTable(calls []rules.Call) string {
+	return view.Table(func(row func(string, ...any)) {
+		row("SEQ\tTIME\tREGION\tACCOUNT\tOPERATION\tRESULT\tINJECTED\tLATENCY\tKEY")
+		for _, c := range calls {
+			result := cmp.Or(c.Error, strconv.Itoa(c.Status))
+			if c.Status == 0 {
+				result = "no response"
+			}
+			row("%d\t%s\t%s\t%s\t%s\t%s\t%s\t%.1fms\t%s", c.Seq, c.Time.Format("15:04:05.000"), c.Region, cmp.Or(c.Account, "-"),
+				c.Operation, result, cmp.Or(string(c.Injected), "-"), c.LatencyMs, cmp.Or(c.KeyID, "-"))
+		}
+	})
+}

@@ -1,0 +1,201 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+// chaosFlags holds the flags of `meridian chaos`.
+type chaosFlags struct {
+	chaos.Options
+	place    chaos.ClusterOptions
+	schedule string // path of the fault schedule
+	report   string // path of the HTML report
+	running  bool
+	print    bool
+	lag      string
+}
+
+func (a *app) chaos() *cobra.Command {
+	var o chaosFlags
+	cmd := &cobra.Command{
+		Use:   "chaos",
+		Short: "Inject random faults under load and check consistency",
+		Long: `Starts a temporary cluster, runs a client workload while injecting random faults, then heals the
+faults and checks that:
+
+  - the requests for each key are linearizable
+  - no read was staler than its consistency level allows
+  - every ciphertext decrypts
+  - the Regions converge
+  - replaying each node's event log reproduces its state
+  - Decrypt never failed in a Region that had a quorum
+
+With --running, the test uses the cluster in --data instead. That cluster keeps the new keys and
+any clock advance; all faults are healed and all nodes are running at the end.
+
+A seed fixes the fault schedule and the sequence of requests. --print shows the schedule, which
+you can edit and run with --schedule. Ctrl-C stops the workload, heals the faults and checks the
+requests recorded so far.
+
+Exit codes: 1 a violation was found, which is a bug in Meridian; 3 a checker timed out or the
+run was interrupted.`,
+		Example: `  meridian chaos --for 1m --report chaos.html
+  meridian chaos --for 10m --lag adversarial
+  meridian chaos --seed 7 --print
+  meridian chaos --running --schedule faults.txt --for 30s
+  meridian chaos --for 10s --plant        # inject a fake lost write; exits with code 1`,
+		Args: exactly(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !cmd.Flags().Changed("seed") {
+				o.Seed = rand.Uint64N(1_000_000)
+			}
+			if err := o.validate(cmd); err != nil {
+				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			}
+			if o.print {
+				return a.printSchedule(&o)
+			}
+			return a.runChaos(cmd.Context(), &o)
+		},
+	}
+	f := cmd.Flags()
+	f.Uint64Var(&o.Seed, "seed", 0, "random seed for faults and requests (default: chosen at random and printed)")
+	f.DurationVar(&o.For, "for", chaos.DefaultFor, "duration of the workload and fault injection")
+	f.IntVar(&o.Clients, "clients", chaos.DefaultClients, "number of concurrent clients")
+	f.DurationVar(&o.Pace, "pace", chaos.DefaultPace, "average pause between a client's requests")
+	f.StringVar(&o.lag, "lag", "", "lag profile that delays cross-Region replication during the run: "+strings.Join(lagprofile.Presets(), ", ")+", or a file")
+	f.StringVar(&o.schedule, "schedule", "", "read the fault schedule from this file instead of generating it from the seed")
+	f.StringVar(&o.report, "report", "", "write an HTML report to this file")
+	f.StringVar(&o.History, "record", "", "record every request to this file, for use with the check command")
+	a.addRenamedFlag(cmd, "history", "record")
+	f.StringSliceVar(&o.place.Regions, "regions", nil, "Regions of the temporary cluster")
+	f.IntVar(&o.place.Nodes, "nodes", 0, fmt.Sprintf("number of nodes per Region in the temporary cluster (default %d)", cluster.DefaultNodes))
+	f.IntVar(&o.place.Port, "port", 0, "port of the temporary cluster's front door gateway (default: any free port)")
+	f.BoolVar(&o.running, "running", false, "test the running cluster in --data instead of a temporary one")
+	f.BoolVar(&o.Plant, "plant", false, "inject a fake lost write to test the checkers")
+	f.BoolVar(&o.print, "print", false, "print the fault schedule without running it")
+	return cmd
+}
+
+// validate rejects conflicting flags, and loads the lag profile and the fault schedule.
+func (o *chaosFlags) validate(cmd *cobra.Command) error {
+	changed := cmd.Flags().Changed
+	switch {
+	case o.running && (changed("regions") || changed("nodes") || changed("port")):
+		return errors.New("--running cannot be used with --regions, --nodes or --port")
+	case !o.running && changed("data"):
+		return errors.New("--data requires --running; otherwise chaos creates a temporary cluster")
+	case o.For < time.Second: // fail before starting a cluster
+		return fmt.Errorf("--for %s is too short: the minimum is 1s", o.For)
+	}
+	if o.lag != "" {
+		p, err := readProfile(o.lag)
+		if err != nil {
+			return err
+		}
+		o.Lag = &p
+	}
+	if o.schedule == "" {
+		return nil
+	}
+	text, err := textfile.ReadFile(os.Open, o.schedule, 16<<20)
+	if err != nil {
+		return err
+	}
+	if o.Schedule, err = chaos.ParseSchedule(string(text)); err != nil {
+		return fmt.Errorf("%s: %w", o.schedule, err)
+	}
+	if len(o.Schedule) == 0 {
+		return fmt.Errorf("schedule %s contains no faults", o.schedule)
+	}
+	return nil
+}
+
+// printSchedule prints the fault schedule without running it.
+func (a *app) printSchedule(o *chaosFlags) error {
+	s := o.Schedule
+	if s == nil {
+		shape := chaos.Shape{Regions: o.place.Regions, Nodes: o.place.Nodes}
+		if o.running {
+			c, err := a.open()
+			if err != nil {
+				return err
+			}
+			shape = chaos.ShapeOf(c)
+		}
+		if shape.Regions == nil {
+			shape.Regions = cluster.DefaultRegions()
+		}
+		if shape.Nodes == 0 {
+			shape.Nodes = cluster.DefaultNodes
+		}
+		s = chaos.GenerateSchedule(o.Seed, shape, o.For)
+	}
+	if s == nil { // no fault fits into a short run
+		s = chaos.Schedule{} // an empty JSON array, not null
+	}
+	return a.show(s, fmt.Sprintf("# seed %d, for %s\n%s", o.Seed, o.For, s))
+}
+
+// runChaos runs the chaos test, writes the HTML report if requested, and prints the verdicts.
+func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
+	o.Note, o.Version = a.note, buildVersion()
+	c, cleanup, err := a.chaosTarget(ctx, o)
+	if err != nil {
+		return err
+	}
+	report, err := chaos.Run(ctx, c, o.Options)
+	if err = errors.Join(err, cleanup()); err != nil {
+		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+			return errors.New("stopped before the first fault; no checks were run")
+		}
+		return err
+	}
+	if o.report != "" {
+		if err := writeReport(o.report, report.WriteHTML); err != nil {
+			return err
+		}
+		a.note("wrote the report to %s", o.report)
+	}
+	err = a.show(report, report.String())
+	switch {
+	case report.Violated():
+		a.note("the seed was %d; rerun with --record to save the requests for `meridian check`", o.Seed)
+		return errors.Join(err, errReported)
+	case report.Undecided():
+		return errors.Join(err, fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported))
+	case report.Stopped != "":
+		return errors.Join(err, fmt.Errorf("%w: stopped after %s of %s; only that part of the run was checked", cluster.ErrUnknown, report.Stopped, o.For))
+	}
+	return err
+}
+
+// chaosTarget returns the cluster to test: the one in --data with --running, otherwise a temporary
+// cluster that cleanup removes.
+func (a *app) chaosTarget(ctx context.Context, o *chaosFlags) (c *cluster.Cluster, cleanup func() error, err error) {
+	if o.running {
+		if c, err = a.open(); err == nil {
+			err = c.Client().NeedDevelopmentKeys("chaos")
+		}
+		return c, func() error { return nil }, err
+	}
+	o.place.Note = a.note
+	if o.place.Program, err = process.ThisProgram(); err != nil {
+		return nil, nil, err
+	}
+	return chaos.StartCluster(ctx, o.place)
+}

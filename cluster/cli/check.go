@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/checkreport"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
+)
+
+func (a *app) check() *cobra.Command {
+	var o clients.Options
+	var page string
+	cmd := &cobra.Command{
+		Use:   "check HISTORY",
+		Short: "Check recorded requests for consistency violations",
+		Long: `Reads a recording from ` + "`meridian record`" + ` or ` + "`meridian chaos --record`" + ` and checks that:
+
+  - writes and strongly consistent reads are linearizable
+  - no read was staler than its consistency level allows
+  - ciphertexts decrypt to the original plaintext
+  - the Regions have converged by the end
+
+Each violation is shown with a minimal set of conflicting requests.
+
+Exit codes: 1 a violation was found; 2 the file is not a valid recording; 3 a checker timed out.`,
+		Example: `  meridian check run.jsonl
+  meridian check run.jsonl --report run.html`,
+		Args: exactly(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			h, err := readHistory(args[0])
+			if err != nil {
+				return err
+			}
+			verdicts := clients.All(h, o)
+			if page != "" {
+				if err := writeReport(page, checkreport.Check(args[0], h, verdicts).Write); err != nil {
+					return err
+				}
+				a.note("wrote the report to %s", page)
+			}
+			return a.printVerdicts(verdicts)
+		},
+	}
+	cmd.Flags().StringVar(&page, "report", "", "write an HTML report with the verdicts and the requests to this file")
+	cmd.Flags().DurationVar(&o.Search, "timeout", 30*time.Second, "time limit for the linearizability search, per object")
+	a.addRenamedFlag(cmd, "html", "report")
+	a.addRenamedFlag(cmd, "search", "timeout")
+	return cmd
+}
+
+func readHistory(name string) (*history.History, error) {
+	f, err := textfile.Open(os.Open, name, history.MaxBytes)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	defer f.Close()
+	h, err := history.Read(f)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", cluster.ErrUsage, name, err)
+	}
+	return h, nil
+}
+
+func (a *app) printVerdicts(verdicts []clients.Verdict) error {
+	var result error
+	var text strings.Builder
+	for _, v := range verdicts {
+		fmt.Fprintln(&text, v)
+		switch {
+		case v.Violation != "":
+			result = errReported
+		case v.Undecided != "" && result == nil:
+			result = fmt.Errorf("%w: checker %s was inconclusive: %s; increase --timeout", cluster.ErrUnknown, v.Judge, v.Undecided)
+		}
+	}
+	return errors.Join(a.show(verdicts, text.String()), result)
+}

@@ -1,0 +1,222 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/compare"
+	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// compareFlags holds the flags of `meridian compare`.
+type compareFlags struct {
+	known, profile, report    string
+	update, words, yes, clean bool
+	only, regions             []string
+	timeout                   time.Duration
+}
+
+func (a *app) compare() *cobra.Command {
+	var o compareFlags
+	cmd := &cobra.Command{
+		Use:   "compare URL",
+		Short: "Find where an endpoint differs from AWS KMS",
+		Long: `Tests claims about the behavior of AWS KMS against any endpoint that implements its API: an
+emulator, Meridian, or AWS itself. Each claim cites a source. The report lists each difference
+and a count per subject.
+
+With --known, a file of known differences, the report lists only claims whose result is worse or
+better than recorded, and the exit code is 1 only if there are any. --update writes the file.
+
+A run changes only keys that it creates. At the end, or after Ctrl-C, it schedules their
+deletion and lists any that may remain. For a remote endpoint, the command only prints a plan
+with the cost, unless you add --yes.
+
+Requests to AWS use your own credentials. Other endpoints get the access key "test", or the
+account ID in AWS_ACCESS_KEY_ID, unless you set --profile.
+
+Exit codes: 0 no differences; 1 a new difference, a known one that is gone, or an incomplete
+--clean; 2 usage error or missing --yes; 3 nothing could be compared.`,
+		Example: `  meridian compare http://localhost:4566 --report compare.html
+  meridian compare http://localhost:5000 --known known.txt --update
+  meridian compare http://localhost:5000 --known known.txt
+  meridian compare http://localhost:5000 --only Encrypt,Decrypt,aliases -o json
+  meridian compare https://kms.us-east-1.amazonaws.com --yes
+  meridian compare https://kms.us-east-1.amazonaws.com --clean`,
+		Args: exactly(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return a.runCompare(cmd.Context(), args[0], o) },
+	}
+	f := cmd.Flags()
+	f.StringSliceVar(&o.only, "only", nil, "test only these subjects, operations or claim IDs (default all)")
+	f.StringSliceVar(&o.regions, "regions", nil, "two Regions to use (default: the first two that respond in the endpoint's partition)")
+	f.StringVar(&o.known, "known", "", "file of known differences, with a claim ID, a verdict and a reason on each line")
+	f.BoolVar(&o.update, "update", false, "rewrite the --known file, keeping its reasons")
+	f.BoolVar(&o.words, "words", false, "also count different error messages as differences")
+	f.DurationVar(&o.timeout, "timeout", 0, "how long to wait for a key to appear or reach a state (default 3s, or 90s for a remote address)")
+	f.StringVar(&o.profile, "profile", "", "AWS profile whose credentials are sent to the endpoint")
+	f.StringVar(&o.report, "report", "", "write an HTML report to this file")
+	f.BoolVar(&o.yes, "yes", false, "confirm a run against a remote endpoint")
+	f.BoolVar(&o.clean, "clean", false, "only remove the keys and aliases that earlier runs left behind")
+	return cmd
+}
+
+func (a *app) runCompare(ctx context.Context, url string, o compareFlags) error {
+	set, err := compare.Builtin()
+	if err != nil {
+		return err
+	}
+	claims, err := set.Choose(o.only...)
+	if err == nil {
+		err = endpoint.CheckURL(url)
+	}
+	e := endpoint.Endpoint{URL: url}
+	if err == nil {
+		err = e.CheckRegions(o.regions)
+	}
+	if err == nil && o.update && o.known == "" {
+		err = errors.New("--update requires --known")
+	}
+	if err == nil && o.clean && o.report != "" {
+		err = errors.New("--report cannot be used with --clean")
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	known, err := readKnown(set, o.known, o.update)
+	if err != nil {
+		return err
+	}
+	opts := compare.Options{Regions: o.regions, Patience: o.timeout, Profile: o.profile, Note: a.note}
+	if !e.IsLocal() && !o.yes && !o.clean {
+		fmt.Fprint(a.err, compare.PlanOf(claims).Describe(url, opts))
+		return fmt.Errorf("%w: no request was sent; add --yes to proceed", cluster.ErrUsage)
+	}
+	if e.Key, err = credentials(ctx, e, o.profile); err != nil {
+		return err
+	}
+	if o.clean {
+		n, err := compare.Clean(ctx, e, opts)
+		if err == nil || n > 0 {
+			a.note("%s scheduled for deletion", view.Count(n, "key"))
+		}
+		return classifyCompareError(err)
+	}
+	report, err := compare.Run(ctx, claims, e, opts)
+	if err != nil {
+		return classifyCompareError(err)
+	}
+	// Print the results first, so that an unwritable report file does not lose a run against AWS.
+	err = a.showComparison(report, known, o)
+	if o.report != "" {
+		if err := writeReport(o.report, comparisonPage(report, known, o).Write); err != nil {
+			return err
+		}
+		a.note("wrote the report to %s", o.report)
+	}
+	return err
+}
+
+// classifyCompareError maps an unresponsive endpoint to exit code 3 (outcome unknown).
+func classifyCompareError(err error) error {
+	if errors.Is(err, compare.ErrNoResults) {
+		return fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
+	}
+	return err
+}
+
+// maxKnown is the size limit of the --known file, in bytes.
+const maxKnown = 1 << 20
+
+// readKnown parses the --known file. With --update, a missing file is not an error.
+func readKnown(set *compare.Set, path string, update bool) (compare.Known, error) {
+	if path == "" {
+		return nil, nil
+	}
+	text, err := textfile.ReadFile(os.Open, path, maxKnown)
+	if update && errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err == nil && len(text) > maxKnown {
+		err = errors.New("the file is larger than 1 MiB")
+	}
+	var known compare.Known
+	if err == nil {
+		known, err = set.ParseKnown(string(text))
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("%w: --known %s: no such file; create it with --update", cluster.ErrUsage, path)
+	case err != nil:
+		return nil, fmt.Errorf("%w: --known %s: %w", cluster.ErrUsage, path, err)
+	}
+	return known, nil
+}
+
+// writeKnown replaces the --known file atomically, so that a failed write cannot lose the reasons
+// that the user added. It follows symbolic links and keeps the file's mode.
+func writeKnown(path string, known compare.Known) error {
+	text := []byte(known.String())
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() {
+		return os.WriteFile(path, text, 0o644) // a new file or a device: nothing to lose
+	}
+	if path, err = filepath.EvalSymlinks(path); err != nil {
+		return err
+	}
+	return layout.WriteText(path, text, info.Mode().Perm())
+}
+
+// showComparison prints the report of `meridian compare`. It returns an error if the results differ
+// from the known differences, unless --update is set.
+func (a *app) showComparison(report *compare.Report, known compare.Known, o compareFlags) error {
+	worse, better := report.Against(known, compare.Strictness{Words: o.words})
+	ids := func(results []compare.Result) []string {
+		list := []string{}
+		for _, r := range results {
+			list = append(list, r.ID)
+		}
+		return list
+	}
+	out := struct {
+		*compare.Report
+		Worse  []string `json:"worse"`
+		Better []string `json:"better"`
+	}{report, ids(worse), ids(better)}
+	shown := report.Mismatches()
+	if o.known != "" && !o.update { // show only changes, so that known differences do not hide them
+		shown = slices.Concat(worse, better)
+	}
+	if err := a.show(out, report.Text(shown)); err != nil {
+		return err
+	}
+	switch {
+	case o.update:
+		now := report.Differences(known, compare.Strictness{Words: o.words})
+		a.note("%s: %s", o.known, view.Count(len(now), "known difference"))
+		return writeKnown(o.known, now)
+	case len(worse)+len(better) == 0:
+		return nil
+	case o.known == "":
+		return errReported
+	}
+	for _, r := range slices.Concat(worse, better) {
+		now := string(r.Verdict)
+		if d, ok := known[r.ID]; ok {
+			now += ", but is listed as " + string(d.Verdict)
+		}
+		a.note("%s is %s", r.ID, now)
+	}
+	return fmt.Errorf("%s worse than %s, and %d better; run with --update to accept the changes", view.Count(len(worse), "claim"), o.known, len(better))
+}

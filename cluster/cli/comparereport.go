@@ -1,0 +1,118 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/compare"
+	"github.com/meridian-kms/meridian/cluster/internal/report"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+// comparisonLabels names each verdict in the HTML report. The note defines it.
+var comparisonLabels = map[compare.Verdict]report.Cell{
+	compare.AsAWS:      {Text: "Matches AWS", Status: report.Pass, Note: "Every response was as claimed"},
+	compare.OtherWords: {Text: "Different message", Status: report.Warn, Note: "The error code matches, but its message does not"},
+	compare.Otherwise:  {Text: "Different behavior", Status: report.Fail, Note: "A response or error code differs"},
+	compare.NotThere:   {Text: "Not implemented", Status: report.Fail, Note: "The endpoint lacks the operation"},
+	compare.NotAsked:   {Text: "Skipped", Note: "Setup failed or access was denied"},
+}
+
+// comparisonPage builds the HTML report of `meridian compare`. Its verdict is red if and only if
+// the command exits with code 1.
+func comparisonPage(r *compare.Report, known compare.Known, o compareFlags) *report.Page {
+	worse, better := r.Against(known, compare.Strictness{Words: o.words})
+	mismatches := r.Mismatches()
+	p := &report.Page{
+		Title: "Comparison with AWS KMS", Date: r.Date, Status: report.Pass,
+		Verdict: fmt.Sprintf("%d of %s match AWS", len(r.Results)-len(mismatches), view.Count(len(r.Results), "claim")),
+		Summary: "A claim is a test of one behavior of AWS KMS, with a source.",
+		Facts:   report.Facts{{Name: "Endpoint", Value: r.Endpoint}, {Name: "Regions", Value: strings.Join(r.Regions, ", ")}},
+	}
+	switch {
+	case len(worse)+len(better) > 0 && !o.update:
+		p.Status = report.Fail
+	case len(mismatches) > 0:
+		p.Status = report.Warn
+	}
+	if o.known != "" {
+		p.Summary = fmt.Sprintf("Compared with the known differences in %s: %d worse, %d better. %s", o.known, len(worse), len(better), p.Summary)
+	}
+	p.Add("Summary", comparisonTotals(r.Results)...)
+
+	list := func(title string, results []compare.Result) {
+		var blocks []report.Block
+		for _, result := range results {
+			label := comparisonLabels[result.Verdict]
+			blocks = append(blocks, report.Details{
+				Summary: label.Text + ": " + result.Title, Status: label.Status, Open: len(results) <= 10,
+				Blocks: []report.Block{report.Facts{
+					{Name: "Claim", Value: result.ID},
+					{Name: "Source", Value: result.Source.String()},
+					{Name: "Request", Value: result.Call},
+					{Name: "AWS", Value: result.AWS},
+					{Name: "This endpoint", Value: result.Here},
+					{Name: "Known reason", Value: known[result.ID].Reason},
+				}},
+			})
+		}
+		if len(blocks) > 0 {
+			p.Add(fmt.Sprintf("%s (%d)", title, len(blocks)), blocks...)
+		}
+	}
+	if o.known != "" {
+		list("Worse than known", worse)
+		list("Better than known", better)
+	}
+	if len(r.Leftovers) > 0 {
+		p.Add("Keys and aliases that may remain", report.Code(strings.Join(r.Leftovers, "\n")))
+	}
+	list("Differences and skipped claims", mismatches)
+
+	all := report.Table{Caption: "Result of each claim", Columns: []string{"Claim", "Result", "Source"}}
+	for _, result := range r.Results {
+		label := comparisonLabels[result.Verdict]
+		all.Add(report.Cell{Text: result.Title, Note: result.ID}, report.Cell{Text: label.Text, Status: label.Status}, result.Source)
+	}
+	p.Add("All claims", report.Details{Summary: view.Count(len(r.Results), "claim"), Blocks: []report.Block{all}})
+	return p
+}
+
+// comparisonTotals returns tables that count the results by verdict, and by subject and verdict.
+func comparisonTotals(results []compare.Result) []report.Block {
+	count := func(subject string, v compare.Verdict) report.Cell {
+		n := 0
+		for _, r := range results {
+			if r.Verdict == v && (subject == "" || r.Subject == subject) {
+				n++
+			}
+		}
+		cell := report.Number("%d", n)
+		if n > 0 {
+			cell.Status = comparisonLabels[v].Status
+		}
+		return cell
+	}
+	totals := report.Table{Caption: "Claims by result", Columns: []string{"Result", "Claims"}}
+	bySubject := report.Table{Caption: "Claims by subject", Columns: []string{"Subject"}}
+	for _, v := range compare.Verdicts() {
+		label, total := comparisonLabels[v], count("", v)
+		label.Status = total.Status // no color for a count of zero
+		totals.Add(label, total)
+		bySubject.Columns = append(bySubject.Columns, comparisonLabels[v].Text)
+	}
+	var subjects []string
+	for _, r := range results {
+		if slices.Contains(subjects, r.Subject) {
+			continue
+		}
+		subjects = append(subjects, r.Subject)
+		row := []any{r.Subject}
+		for _, v := range compare.Verdicts() {
+			row = append(row, count(r.Subject, v))
+		}
+		bySubject.Add(row...)
+	}
+	return []report.Block{totals, bySubject}
+}

@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+func (a *app) describe() *cobra.Command {
+	var regions []string
+	var asOf string
+	cmd := &cobra.Command{
+		Use:   "describe KEY",
+		Short: "Show a key's state in every Region, side by side",
+		Long: `Shows a key's role, state, key material, versions and replication progress in each Region. KEY
+is a key ID, alias or ARN. Differences are marked with ≠. An alias name is looked up in the
+account in MERIDIAN_ACCOUNT, if set, and then in account 000000000000.
+
+Shared properties are written by the primary and replicated. A Region whose copy differs is
+lagging and is reported as such. Two Regions with the same version but different contents
+indicate a bug (exit code 1). Independent properties are set per Region and may differ.
+
+--as-of shows the key as it was at a given time, or after a given sequence number in a Region's
+event log (see ` + "`meridian events`" + `). The Region replays its log from the start to compute this.
+Sequence numbers and clocks are per Region.`,
+		Example: `  meridian describe alias/orders
+  meridian describe mrk-1234abcd12ab34cd56ef1234567890ab --as-of 42 --region eu-west-1
+  meridian describe mrk-1234abcd12ab34cd56ef1234567890ab --as-of 2026-01-31T12:00:00Z -o json | jq '.states[].own.state'`,
+		Args: exactly(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var at control.Point
+			if asOf != "" {
+				var err error
+				if at, err = a.parsePoint(asOf); err != nil {
+					return err
+				}
+			}
+			if name, err := arn.Parse(args[0]); err == nil && at.Seq > 0 && len(regions) == 0 && name.Form.IsARN() {
+				regions = []string{name.Region}
+			}
+			if at.Seq > 0 && len(regions) != 1 {
+				return fmt.Errorf("%w: sequence numbers are per Region: select exactly one Region with --region", cluster.ErrUsage)
+			}
+			c, key, err := a.findKey(cmd.Context(), args[0], regions)
+			if err != nil {
+				return err
+			}
+			states, unreachable, err := c.KeyStates(cmd.Context(), regions, key, at)
+			if err != nil {
+				return err
+			}
+			return a.printComparison(view.CompareRegions(states), unreachable, false)
+		},
+	}
+	f := cmd.Flags()
+	f.StringSliceVar(&regions, "region", nil, "limit to these Regions")
+	a.addIgnoredFlag(cmd, "all-regions", "bool", "all Regions are queried unless --region is set")
+	f.StringVar(&asOf, "as-of", "", "show the key as of a log sequence number or a time (RFC 3339, or as printed by events)")
+	return cmd
+}
+
+// printComparison prints key states side by side. It returns an error if a Region is unreachable,
+// an invariant is violated, or no Region has the key.
+func (a *app) printComparison(c view.Comparison, unreachable []string, onlyDiffs bool) error {
+	var err error
+	known := slices.ContainsFunc(c.States, func(s control.KeyState) bool { return s.Known })
+	if known || a.json && len(c.States) > 0 {
+		err = a.show(c, c.Text(onlyDiffs))
+	}
+	switch {
+	case len(unreachable) > 0:
+		return errors.Join(a.unreachableError(unreachable), err)
+	case err == nil && len(c.Violations) > 0:
+		return errReported
+	case err == nil && !known:
+		return fmt.Errorf("key %s not found in the queried Regions", c.KeyID)
+	}
+	return err
+}

@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+func (a *app) envCommand() *cobra.Command {
+	secure, endpoint := false, ""
+	cmd := &cobra.Command{
+		Use:   "env",
+		Short: "Print environment variables that point AWS clients at the cluster",
+		Long: `Prints shell commands that set the environment variables for AWS clients to use the cluster.
+
+The cluster serves HTTP and HTTPS on the same port. With --tls, clients use HTTPS and trust only
+the cluster's CA certificate, so unset AWS_CA_BUNDLE before calling AWS from the same shell.
+
+Use --endpoint if the cluster's data directory is not accessible, as when it runs in a
+container, as another user or on another machine.`,
+		Example: `  eval "$(meridian env)"
+  eval "$(meridian env --tls)"
+  eval "$(meridian env --endpoint http://127.0.0.1:4566)"`,
+		Args: exactly(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			found, err := a.clientEnv(cmd.Context(), endpoint, secure)
+			if err != nil {
+				return err
+			}
+			vars := make(map[string]string)
+			for _, v := range found {
+				vars[v[0]] = v[1]
+			}
+			return a.showScript(vars, view.Exports(found))
+		},
+	}
+	cmd.Flags().StringVar(&endpoint, "endpoint", "", "URL of the cluster to query (default: the cluster in --data)")
+	cmd.Flags().BoolVar(&secure, "tls", false, "configure clients to use HTTPS")
+	return cmd
+}
+
+// clientEnv returns the environment variables that point AWS clients at a cluster. If endpoint is
+// empty, it uses the cluster in --data, falling back to the default local endpoint.
+func (a *app) clientEnv(ctx context.Context, endpoint string, secure bool) ([][2]string, error) {
+	if endpoint != "" {
+		if secure {
+			return nil, fmt.Errorf("%w: --tls needs the certificate in the cluster's data directory and cannot be used with --endpoint", cluster.ErrUsage)
+		}
+		return clientEnvAt(ctx, endpoint)
+	}
+	c, err := a.open()
+	if err != nil {
+		if frontURL, local := a.defaultEndpoint(); local && !secure && a.data == process.DefaultDataDir {
+			if found, err := clientEnvAt(ctx, frontURL); err == nil {
+				return found, nil
+			}
+		}
+		return nil, err
+	}
+	a.noteDevelopmentKeys(c)
+	frontURL, bundle := "http://"+c.File.Addr(c.File.Port), ""
+	if secure {
+		if len(c.File.Authority) == 0 {
+			return nil, errors.New("this cluster was created by an earlier version and has no TLS certificate: run `meridian down` and `meridian up` to generate one")
+		}
+		frontURL, bundle = "https://"+c.File.Addr(c.File.Port), c.Dir.AuthorityBundle()
+	}
+	return view.Env(frontURL, c.File.Regions[0].Name, bundle), nil
+}
+
+func clientEnvAt(ctx context.Context, endpoint string) ([][2]string, error) {
+	at, err := url.Parse(endpoint)
+	if err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" {
+		return nil, fmt.Errorf("%w: invalid --endpoint %.80q: must be a URL such as http://%s:%d", cluster.ErrUsage, endpoint, cluster.DefaultHost, cluster.DefaultPort)
+	}
+	frontURL := at.Scheme + "://" + at.Host
+	o, err := frontdoor.FetchOverviewAt(ctx, frontURL)
+	if err == nil && len(o.Regions) == 0 {
+		err = errors.New("the server is not Meridian")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("no cluster at %s: %w", frontURL, err)
+	}
+	return view.Env(frontURL, o.Regions[0].Region, ""), nil
+}
+
+// noteDevelopmentKeys warns if the cluster rejects the development access key that `env` and
+// `aws-config` print.
+func (a *app) noteDevelopmentKeys(c *cluster.Cluster) {
+	switch keys, err := c.Client().DevelopmentKeys(); {
+	case err != nil:
+		a.note("%v", err)
+	case !keys.Work:
+		a.note("the cluster rejects the access key %s: %s. Replace it with a valid access key", view.DevAccessKey, keys.Why)
+	}
+}

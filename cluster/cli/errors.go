@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+const (
+	exitFailed  = 1
+	exitUsage   = 2
+	exitUnknown = 3
+)
+
+// errReported fails a command without printing a message, because the command's output already
+// describes the failure.
+var errReported = errors.New("see above")
+
+// message returns err's text without the ErrUsage or ErrUnknown prefix, which only selects the exit
+// code.
+func message(err error) string {
+	text := err.Error()
+	for _, kind := range []error{cluster.ErrUsage, cluster.ErrUnknown} {
+		if prefix := kind.Error() + ": "; errors.Is(err, kind) && len(text) > len(prefix) && text[:len(prefix)] == prefix {
+			return text[len(prefix):]
+		}
+	}
+	return text
+}
+
+// diskAdvice returns the next step to append to an error that a full disk caused.
+func diskAdvice(err error) string {
+	if !layout.IsDiskFull(err) || strings.Contains(err.Error(), "make room") {
+		return ""
+	}
+	return "; the disk is full: make room, then run the command again"
+}
+
+// unreachableError returns an error that names the Regions that did not respond, or nil if there
+// are none.
+func (a *app) unreachableError(unreachable []string) error {
+	if len(unreachable) == 0 {
+		return nil
+	}
+	if d, err := client.CanonicalDir(a.dataDir()); err == nil && process.CountAlive(d) == 0 {
+		return fmt.Errorf("%w: the cluster is not running: start it with `meridian up --detach`", cluster.ErrUnknown)
+	}
+	return fmt.Errorf("%w: no response from %s: run `meridian status` for the cause and next steps", cluster.ErrUnknown, strings.Join(unreachable, ", "))
+}

@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+// eventsFlags holds the flags of `meridian events`.
+type eventsFlags struct {
+	regions []string
+	query   control.EventQuery
+	export  string
+	file    string
+	width   int
+
+	overruled bool   // show only changes that a forced promotion discarded
+	cause     string // show only events caused by this request ID or REGION/SEQ
+}
+
+func (a *app) events() *cobra.Command {
+	var h eventsFlags
+	cmd := &cobra.Command{
+		Use:   "events [FILE]",
+		Short: "Show the Regions' event logs in causal order",
+		Long: `Shows the event logs of all Regions as one timeline, with a column per Region. An arrow marks an
+event caused by another Region, and a label such as +15ms gives the replication delay. Causes
+precede their effects; concurrent events are ordered by the Regions' clocks. With -o json, each
+event includes its cause ("from") and its vector clock.
+
+--cause shows the effects of one request in all Regions. It takes a request ID, or a log record
+as REGION/SEQ.
+
+--overruled shows changes to shared properties that were discarded: their Region was declared
+lost, another Region became primary without them, and the first Region returned as a replica.
+
+--export writes the timeline to FILE or stdout as mermaid (a sequence diagram), json (one object
+per line) or shiviz (a log for the ShiViz viewer).`,
+		Example: `  meridian events --follow
+  meridian events --key mrk-1234abcd12ab34cd56ef1234567890ab
+  meridian events --key mrk-1234abcd12ab34cd56ef1234567890ab --region us-east-1,eu-west-1 --follow -o json
+  meridian events --overruled
+  meridian events --cause us-east-1/7
+  meridian events --key mrk-1234abcd12ab34cd56ef1234567890ab --export mermaid events.mmd`,
+		Args: between(0, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				h.file = args[0]
+			}
+			if h.file != "" && h.export == "" {
+				return fmt.Errorf("%w: FILE requires --export with one of these formats: %s", cluster.ErrUsage, timeline.Formats)
+			}
+			if _, ok := timeline.NewExport(nil, h.export, nil, false); h.export != "" && !ok {
+				return fmt.Errorf("%w: --export %.40q is not one of %s", cluster.ErrUsage, h.export, timeline.Formats)
+			}
+			c, err := a.openWithKeyFilter(cmd.Context(), &h.query.Key, h.regions)
+			if err != nil {
+				return err
+			}
+			return a.showEvents(cmd.Context(), c, &h)
+		},
+	}
+	f := cmd.Flags()
+	f.StringSliceVar(&h.regions, "region", nil, "show only these Regions, in this order")
+	f.StringVar(&h.query.Key, "key", "", "filter by key ID, alias or ARN")
+	f.Uint64Var(&h.query.From, "from", 0, "start at this sequence number in each Region's log")
+	f.BoolVarP(&h.query.Follow, "follow", "f", false, "stream new events as they occur")
+	f.BoolVar(&h.overruled, "overruled", false, "show only changes that were discarded because their Region was declared lost")
+	f.StringVar(&h.cause, "cause", "", "show only events caused by this request ID or log record (REGION/SEQ)")
+	f.StringVar(&h.export, "export", "", "export format: "+timeline.Formats)
+	f.IntVar(&h.width, "width", 0, "output width in columns (default: the terminal's width, $COLUMNS, or 120)")
+	return cmd
+}
+
+// showEvents prints or exports the events that the flags select.
+func (a *app) showEvents(ctx context.Context, c *client.Client, h *eventsFlags) (err error) {
+	if len(h.regions) == 0 {
+		h.regions = c.File.Names()
+	}
+	all, seen := []timeline.Entry{}, 0
+	stdout, color := a.colorOut(a.out)
+	show := timeline.NewDiagram(stdout, h.regions, a.width(h.width), color, h.query.Key == "").Draw
+	switch {
+	case h.export != "":
+		out, finish, err := a.createOutput(h.file)
+		if err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, finish()) }()
+		x, _ := timeline.NewExport(out, h.export, h.regions, h.query.Key == "")
+		show = x.Add
+	case a.json && h.query.Follow:
+		show = func(e *timeline.Entry) error { return a.showLine(e, "") }
+	case a.json:
+		show = func(e *timeline.Entry) error {
+			all = append(all, *e)
+			return nil
+		}
+	}
+	found, overruled, consequences := timeline.NewOverruled(), 0, timeline.NewConsequences(h.cause)
+	err = c.Events(ctx, h.regions, h.query, func(e *timeline.Entry) error {
+		if h.cause != "" && !consequences.Add(e) {
+			return nil
+		}
+		seen++
+		if !h.overruled {
+			return show(e)
+		}
+		changes := found.Add(e)
+		overruled += len(changes)
+		for i := range changes {
+			if err := show(&changes[i]); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if a.json && h.export == "" && !h.query.Follow {
+		err = errors.Join(a.printJSON(all), err)
+	}
+	switch {
+	case err == nil && seen == 0 && h.cause != "":
+		return fmt.Errorf("no events in %s were caused by %.80q: --cause takes a request ID or a REGION/SEQ from `meridian events -o json`", strings.Join(h.regions, ", "), h.cause)
+	case err == nil && seen == 0 && h.query.Key != "":
+		return fmt.Errorf("no events found in %s for key %s", strings.Join(h.regions, ", "), h.query.Key)
+	case err == nil && h.overruled && overruled == 0:
+		a.note("no overruled changes found")
+	case err == nil && h.file != "":
+		a.note("wrote %d events to %s", seen, h.file)
+	}
+	return err
+}

@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+)
+
+func (a *app) fence() *cobra.Command {
+	var lost, force bool
+	cmd := &cobra.Command{
+		Use:   "fence REGION --lost",
+		Short: "Declare a Region permanently lost (Meridian only)",
+		Long: `Declares that a Region WILL NEVER RETURN. The other Regions stop waiting for its primary and
+replica keys, so that rotations and deletions can finish. Only Meridian has this operation; AWS
+KMS has no equivalent. Confirm with --lost.
+
+DATA ENCRYPTED UNDER KEY MATERIAL THAT ONLY THIS REGION HAD IS LOST, unless the Region returns.
+If it does return, its multi-Region keys rejoin as replicas and keep their aliases, tags,
+policies and grants. The primary then adopts that key material, so that the data can be
+decrypted.
+
+The command prints each affected key's old and new version, and then the keys left without a
+primary. Choose a new primary for those with ` + "`meridian force-promote`" + `. A MemberFenced event is
+logged for each key.
+
+The command fails if a node of the Region still responds, unless you add --force. It is safe to
+run again. Exit code 3 means that a surviving Region did not respond.`,
+		Example: `  meridian fence ap-southeast-2 --lost
+  meridian fence us-east-1 --lost -o json | jq -r '.headless[]'`,
+		Args:              exactly(1),
+		ValidArgsFunction: a.targets(false),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !lost {
+				return fmt.Errorf("%w: fence is only for a Region that will never return: confirm with --lost", cluster.ErrUsage)
+			}
+			c, err := a.open()
+			if err != nil {
+				return err
+			}
+			f, err := c.FenceLost(cmd.Context(), args[0], force)
+			if err != nil && !errors.Is(err, cluster.ErrUnknown) {
+				return err
+			}
+			var text strings.Builder
+			for _, k := range f.Keys {
+				fmt.Fprintf(&text, "%s fenced %s -> %s\n", k.Key, k.Before, k.After)
+			}
+			for _, k := range f.Headless {
+				fmt.Fprintf(&text, "%s has its primary in %s\n", k, f.Lost)
+			}
+			if len(f.Keys)+len(f.Headless) == 0 && err == nil && !a.json {
+				a.note("no other Region is waiting for %s", f.Lost)
+			}
+			if len(f.Headless) > 0 && !a.json {
+				defer a.note("choose a new primary for each of these keys with `meridian force-promote KEY --region REGION --accept-data-loss`")
+			}
+			return errors.Join(a.show(f, text.String()), err)
+		},
+	}
+	cmd.Flags().BoolVar(&lost, "lost", false, "confirm that the Region will never return")
+	cmd.Flags().BoolVar(&force, "force", false, "fence the Region even if one of its nodes still responds")
+	return cmd
+}

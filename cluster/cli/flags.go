@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// deprecatedFlag is a renamed or obsolete flag that is kept so that existing scripts still work. It
+// is hidden from help and prints a warning to stderr on first use.
+type deprecatedFlag struct {
+	kind   string
+	set    func(string) error
+	warn   func()
+	warned bool
+}
+
+var _ pflag.Value = (*deprecatedFlag)(nil)
+
+// Set implements pflag.Value.
+func (f *deprecatedFlag) Set(value string) error {
+	if !f.warned {
+		f.warned = true
+		f.warn()
+	}
+	return f.set(value)
+}
+
+// Type implements pflag.Value.
+func (f *deprecatedFlag) Type() string { return f.kind }
+
+// String implements pflag.Value.
+func (*deprecatedFlag) String() string { return "" }
+
+func (a *app) addDeprecatedFlag(cmd *cobra.Command, name, kind, advice string, set func(string) error) {
+	f := cmd.Flags().VarPF(&deprecatedFlag{kind: kind, set: set, warn: func() { a.note("--%s %s", name, advice) }}, name, "", "")
+	f.Hidden = true
+	if kind == "bool" {
+		f.NoOptDefVal = "true"
+	}
+}
+
+// addRenamedFlag registers name as a deprecated alias of the flag newName.
+func (a *app) addRenamedFlag(cmd *cobra.Command, name, newName string) {
+	kind := cmd.Flags().Lookup(newName).Value.Type()
+	a.addDeprecatedFlag(cmd, name, kind, "is deprecated: use --"+newName, func(value string) error { return cmd.Flags().Set(newName, value) })
+}
+
+// addIgnoredFlag registers a deprecated flag that is accepted but has no effect.
+func (a *app) addIgnoredFlag(cmd *cobra.Command, name, kind, why string) {
+	a.addDeprecatedFlag(cmd, name, kind, "is deprecated and has no effect: "+why, func(string) error { return nil })
+}

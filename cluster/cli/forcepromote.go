@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+)
+
+func (a *app) forcePromote() *cobra.Command {
+	var accept, force bool
+	var region string
+	cmd := &cobra.Command{
+		Use:   "force-promote KEY --region REGION --accept-data-loss",
+		Short: "Promote a replica key after its primary's Region is lost (Meridian only)",
+		Long: `Makes a replica key the primary WITHOUT CONTACTING THE OLD PRIMARY. Only Meridian has this
+operation; AWS KMS has no equivalent. Use it only if the old primary's Region is lost. If that
+Region is reachable, use UpdatePrimaryRegion, which loses nothing.
+
+CHANGES THAT THE OLD PRIMARY HAD NOT REPLICATED ARE LOST, such as its latest rotation. Confirm
+with --accept-data-loss. If the old primary returns, it becomes a replica and keeps its aliases,
+tags, policy and grants. Its unreplicated changes to shared properties are discarded, but its
+key material is kept for decryption. UpdatePrimaryRegion can then make it the primary again.
+
+KEY is a key ID, an ARN, or an alias in --region. The command prints the key's old and new
+version and any key material that the new primary lacks, and logs a PrimaryForced event. It
+fails if a node in the old primary's Region still responds, unless you add --force.`,
+		Example: `  meridian force-promote mrk-1234abcd12ab34cd56ef1234567890ab --region eu-west-1 --accept-data-loss
+  meridian fence us-east-1 --lost -o json | jq -r '.headless[] | select(contains(":eu-west-1:"))' |
+    xargs -n1 meridian force-promote --region eu-west-1 --accept-data-loss`,
+		Args: exactly(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case region == "":
+				return fmt.Errorf("%w: specify the Region of the replica to promote with --region REGION", cluster.ErrUsage)
+			case !accept:
+				return fmt.Errorf("%w: changes that the old primary has not replicated will be lost: confirm with --accept-data-loss", cluster.ErrUsage)
+			}
+			c, err := a.open()
+			if err != nil {
+				return err
+			}
+			key, err := c.Client().FindKey(cmd.Context(), args[0], []string{region})
+			if err != nil {
+				return err
+			}
+			result, err := c.ForcePromote(cmd.Context(), key, region, force)
+			if err != nil {
+				return err
+			}
+			var text strings.Builder
+			fmt.Fprintf(&text, "%s primary %s -> %s\n", result.Key, result.Before, result.After)
+			for _, id := range result.Dropped {
+				fmt.Fprintf(&text, "%s dropped material %s\n", result.Key, id)
+			}
+			return a.show(result, text.String())
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&region, "region", "", "Region of the replica to promote (required)")
+	f.BoolVar(&accept, "accept-data-loss", false, "confirm that changes the old primary has not replicated will be lost")
+	a.addIgnoredFlag(cmd, "account", "string", "the key's ID determines the account")
+	f.BoolVar(&force, "force", false, "promote even if a node in the old primary's Region still responds")
+	return cmd
+}

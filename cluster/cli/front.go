@@ -1,0 +1,47 @@
+package cli
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/console"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/node"
+)
+
+func (a *app) front() *cobra.Command {
+	return &cobra.Command{
+		Use:   "front",
+		Short: "Run a cluster's front door (API gateway)",
+		Long: `Runs the front door, the gateway that routes each request to its Region, in the foreground until
+interrupted. ` + "`meridian up`" + ` normally starts it for you.`,
+		Example: `  meridian front --data .meridian`,
+		Args:    exactly(0),
+		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, _ []string) error {
+			if err := process.Front(c.Dir).Claim(); err != nil {
+				return err
+			}
+			log := cluster.Logger(c.File, a.err)
+			if err := node.DisableCoreDumps(); err != nil {
+				log.Warn("cannot disable core dumps; a core dump could expose plaintext", "err", err)
+			}
+			tracer, shutdown := a.tracer(ctx, "front", "", log)
+			defer shutdown()
+			ctx, cancel := process.Front(c.Dir).WatchDir(ctx)
+			defer cancel()
+			go node.TuneGC(ctx)
+			server, _, err := controlapi.NewDoor(frontdoor.Config{
+				File: c.File, Dir: c.Dir, Version: buildVersion(), Tracer: tracer, Log: log, Console: console.New(ctx, c.Dir, c.Program),
+			}, c.Program, nil)
+			if err != nil {
+				return err
+			}
+			return errors.Join(server.Run(ctx), process.Removed(ctx))
+		}),
+	}
+}

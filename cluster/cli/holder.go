@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/node"
+)
+
+func (a *app) holder() *cobra.Command {
+	var name string
+	var pid int
+	cmd := &cobra.Command{
+		Use:   process.Holder + " --name NODE --pid PID",
+		Short: "Hold a remote node paused until it is resumed (internal)",
+		Long: `A node on another machine starts this process to implement ` + "`meridian pause`" + `. It freezes the node
+and listens on the node's internal port for the request to resume.`,
+		Args: exactly(0),
+		RunE: with(a.openPartial, func(_ context.Context, c *client.Client, _ []string) error {
+			port, err := process.HeldPort()
+			if err != nil {
+				return err
+			}
+			return node.RunPauseHelper(c.Dir, name, pid, port, cluster.Logger(c.File, a.err))
+		}),
+	}
+	cmd.Flags().StringVar(&name, "name", "", "name of the node to pause")
+	cmd.Flags().IntVar(&pid, "pid", 0, "process ID of the node, which must be this process's parent")
+	return cmd
+}

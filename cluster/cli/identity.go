@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/identity"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
+)
+
+func (a *app) identityCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "identity",
+		Short: "Validate or reload the identity file (accounts, access keys, policies)",
+		Long: `Validates an identity file or loads one into the running nodes. The identity file defines the
+accounts, users, roles, access keys and IAM policies.`,
+		Example: `  meridian identity check identity.yaml
+  meridian identity reload identity.yaml`,
+		Args: exactly(0),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(a.identityCheck(), a.identityReload())
+	return cmd
+}
+
+func (a *app) identityCheck() *cobra.Command {
+	return &cobra.Command{
+		Use:   "check FILE",
+		Short: "Validate an identity file",
+		Long: `Reports the errors in an identity file with their line numbers, without changing the cluster.
+Exits with code 1 if the file is invalid.`,
+		Example: `  meridian identity check identity.yaml`,
+		Args:    exactly(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			d, _, err := parseIdentity(args[0])
+			if err != nil {
+				return err
+			}
+			accounts, users, roles, keys := d.Counts()
+			return a.show(
+				map[string]any{"accounts": accounts, "users": users, "roles": roles, "accessKeys": keys, "digest": d.Digest()},
+				escape.Sprintf("%s is valid: %s, %s, %s, %s\n", args[0],
+					view.Count(accounts, "account"), view.Count(users, "user"), view.Count(roles, "role"), view.Count(keys, "access key")),
+			)
+		},
+	}
+}
+
+func (a *app) identityReload() *cobra.Command {
+	return &cobra.Command{
+		Use:   "reload [FILE]",
+		Short: "Load an identity file into the running nodes",
+		Long: `Loads an identity file into every running node and copies it to the data directory. Without
+FILE, rereads the most recently used file. An invalid file changes nothing.
+
+Nodes also reload identity.yaml in the data directory within a second of any change.`,
+		Example: `  meridian identity reload
+  meridian identity reload identity.yaml`,
+		Args: between(0, 1),
+		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
+			path := c.File.Identity
+			if len(args) > 0 {
+				path = args[0]
+			}
+			if path == "" {
+				return fmt.Errorf("%w: the cluster has no identity file yet: pass one as FILE", cluster.ErrUsage)
+			}
+			_, text, err := parseIdentity(path)
+			if err != nil {
+				return err
+			}
+			results, err := c.ReloadIdentity(ctx, &cluster.Identity{Path: path, Text: text})
+			if results == nil && err != nil {
+				return err
+			}
+			return errors.Join(err, a.show(results, view.Table(func(row func(string, ...any)) {
+				for _, s := range results {
+					row("%s\t%.12s\t%s", s.Node, s.Digest, s.Error)
+				}
+			})))
+		}),
+	}
+}
+
+func parseIdentity(path string) (*identity.Directory, []byte, error) {
+	text, err := textfile.ReadFile(os.Open, path, identity.MaxBytes)
+	if err != nil {
+		return nil, nil, err
+	}
+	d, err := identity.Parse(text)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return d, text, nil
+}

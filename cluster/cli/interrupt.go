@@ -1,0 +1,106 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster/process"
+)
+
+// interruptGrace is how long a command may take to return after a signal before the process exits
+// anyway. That is safe because commands write their files in a crash-safe way.
+const interruptGrace = 3 * time.Second
+
+// daemons lists the commands that run long-lived cluster processes. Their panics are not recovered,
+// so that the stack trace reaches the log.
+var daemons = []string{"node", "front", "supervise", "serve", process.Holder}
+
+// handlesSignal reports whether a signal is the normal way to stop cmd, or whether cmd has to clean
+// up or report afterwards. Such a command is exempt from interruptGrace, and its output is kept.
+func handlesSignal(cmd *cobra.Command) bool {
+	set := func(flag string) bool {
+		on, _ := cmd.Flags().GetBool(flag) // false if cmd has no such flag
+		return on
+	}
+	switch name := commandName(cmd); name {
+	case "up":
+		return !set("detach")
+	case "bench", "chaos", "compare", "console", "explore", "floor", "invite", "join", "scenario run", "sim", "xks-proxy":
+		return true
+	default:
+		return slices.Contains(daemons, name) || set("follow") || set("watch")
+	}
+}
+
+// commandName returns the command's path without the binary's name, such as "clock advance".
+func commandName(cmd *cobra.Command) string {
+	_, name, _ := strings.Cut(cmd.CommandPath(), " ")
+	return name
+}
+
+// execute runs a command line until it returns, or until interruptGrace after ctx is canceled. It
+// turns a panic into an error unless GOTRACEBACK is set.
+func (a *app) execute(ctx context.Context, root *cobra.Command, args []string) (*cobra.Command, error) {
+	a.signalled = ctx.Done()
+	root.SetArgs(args)
+	found, _, _ := root.Find(args) // ExecuteContextC reports the error
+	type result struct {
+		cmd *cobra.Command
+		err error
+	}
+	done := make(chan result, 1)
+	go func() {
+		if a.env("GOTRACEBACK") == "" && !slices.Contains(daemons, commandName(found)) {
+			defer func() {
+				if p := recover(); p != nil {
+					done <- result{found, fmt.Errorf("internal error: %v. Run `meridian verify` to check for corrupt files; otherwise rerun with GOTRACEBACK=all and report this bug with the output", p)}
+				}
+			}()
+		}
+		cmd, err := root.ExecuteContextC(ctx)
+		done <- result{cmd, err}
+	}()
+	select {
+	case r := <-done:
+		return r.cmd, r.err
+	case <-ctx.Done():
+	}
+	var overdue <-chan time.Time
+	if !a.handlesSignal.Load() {
+		overdue = time.After(interruptGrace)
+	}
+	select {
+	case r := <-done:
+		return r.cmd, r.err
+	case <-overdue:
+		return found, context.Canceled
+	}
+}
+
+// aborted reports whether a signal has cut the command short. The command's requests were then
+// canceled, so its result or error is misleading: it would describe a healthy cluster as
+// unreachable.
+func (a *app) aborted() bool {
+	select {
+	case <-a.signalled:
+		return !a.handlesSignal.Load()
+	default:
+		return false
+	}
+}
+
+// interruption returns the message for a command that failed with err after a signal.
+func (a *app) interruption(cmd *cobra.Command, err error) string {
+	switch {
+	case !a.aborted() && message(err) != context.Canceled.Error():
+		return "interrupted: " + message(err) // the error may list resources that were left behind
+	case commandName(cmd) == "clock advance": // a second run would advance by the whole span again
+		return "interrupted: time may have advanced partway; `meridian clock` shows how far"
+	}
+	return "interrupted before the command finished: run it again"
+}

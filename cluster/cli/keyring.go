@@ -1,0 +1,37 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+)
+
+func (a *app) keyring() *cobra.Command {
+	return &cobra.Command{
+		Use:   "keyring REGION",
+		Short: "Export a Region's key ring for safekeeping",
+		Long: `Writes a running Region's key ring to stdout as one file, for use with ` + "`restore --keyring`" + `. This
+is useful where copying a directory is impractical, such as from a Kubernetes pod.
+
+Anyone who has this file and a backup can use every key in the Region. After deleting keys,
+export the key ring again and delete the old file. After a restore or recovery, keep the old
+file for as long as you keep the earlier backups, which need it.`,
+		Example: `  meridian keyring us-east-1 >us-east-1.keyring
+  kubectl -n meridian exec home-0 -- meridian keyring us-east-1 >us-east-1.keyring`,
+		Args:              exactly(1),
+		ValidArgsFunction: a.targets(false),
+		RunE: with(a.open, func(_ context.Context, c *cluster.Cluster, args []string) error {
+			if _, ok := a.terminal(); ok {
+				return fmt.Errorf("%w: the key ring is secret and cannot be printed to a terminal: redirect the output to a file or a pipe", cluster.ErrUsage)
+			}
+			packed, err := c.PackRing(args[0])
+			if err == nil {
+				_, err = a.rawOut.Write(packed)
+			}
+			return err
+		}),
+	}
+}

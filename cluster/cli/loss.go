@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+func (a *app) loss() *cobra.Command {
+	limit, key := defaultRowLimit, ""
+	cmd := &cobra.Command{
+		Use:   "loss [REGION...]",
+		Short: "Show what data would be lost if a Region failed permanently",
+		Long: `Shows what would be lost if REGION, or each Region in turn, failed permanently right now:
+
+  key        a key that no other Region can use
+  material   key material that no other Region has
+  versions   changes to a key that have not been replicated
+  handoff    a primary Region change that has not reached the new primary
+
+It then shows what each surviving Region could still do with each key: encrypt, decrypt, sign
+(or generate a MAC or derive a secret), replicate, rotate and become primary. Special values
+are:
+
+  -          not applicable to this type of key
+  waits      rotation completes only after the lost Region is fenced
+  forced     possible only with force-promote
+  part       decrypts only ciphertexts that do not use the missing key material
+
+Data that is Regional by design is not listed: single-Region keys are only counted, and a key's
+policies, grants, aliases and tags are lost with their Region.
+
+Exit codes: 0 no multi-Region key data would be lost; 1 some would; 3 a Region did not respond.`,
+		Example: `  meridian loss
+  meridian loss us-east-1 --key alias/orders
+  meridian loss us-east-1 -o json | jq -r '.[].lost[] | .key + " " + .what'
+  until meridian loss us-east-1 >/dev/null; do sleep 1; done`,
+		Args:              between(0, 20),
+		ValidArgsFunction: a.targets(false),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx := cmd.Context()
+			c, err := a.openWithKeyFilter(ctx, &key, nil)
+			if err != nil {
+				return err
+			}
+			losses, unreachable, err := c.Loss(ctx, args, key)
+			if err != nil {
+				return err
+			}
+			err = a.show(losses, losses.Text(limit))
+			if s, failed := a.fetchStatus(ctx, c); failed == nil && len(unreachable) > 0 {
+				for _, advice := range s.Advice() {
+					a.note("%s", advice.Text("meridian"))
+				}
+			}
+			switch {
+			case len(unreachable) > 0:
+				return errors.Join(err, a.unreachableError(unreachable))
+			case slices.ContainsFunc(losses, func(l view.Loss) bool { return len(l.Lost) > 0 }):
+				return errors.Join(err, errReported)
+			}
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&key, "key", "", "filter by key ID, alias or ARN")
+	cmd.Flags().IntVar(&limit, "limit", limit, "maximum number of rows per table, or 0 for no limit")
+	return cmd
+}

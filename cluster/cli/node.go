@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/process"
+)
+
+func (a *app) node() *cobra.Command {
+	var name string
+	cmd := &cobra.Command{
+		Use:   "node --name NODE",
+		Short: "Run one node of a cluster",
+		Long: `Runs one node of a cluster in the foreground until interrupted. ` + "`meridian up`" + ` normally starts
+the nodes for you.`,
+		Example: `  meridian node --data .meridian --name us-east-1/1`,
+		Args:    exactly(0),
+		RunE: with(a.openPartial, func(ctx context.Context, c *client.Client, _ []string) error {
+			if _, ok := c.File.Node(name); !ok {
+				return fmt.Errorf("%w: the cluster has no node %q", cluster.ErrUsage, name)
+			}
+			if err := a.promptPassphrase(c.File.RootKey, false); err != nil {
+				return err
+			}
+			if err := process.Node(c.Dir, name).Claim(); err != nil {
+				return err
+			}
+			out, closeLog, err := process.Node(c.Dir, name).TeeLog(a.err)
+			if err != nil {
+				return err
+			}
+			defer closeLog()
+			ctx, cancel := process.Node(c.Dir, name).WatchDir(ctx)
+			defer cancel()
+			return errors.Join(a.runNode(ctx, c.Dir, name, cluster.Logger(c.File, out)), process.Removed(ctx))
+		}),
+	}
+	cmd.Flags().StringVar(&name, "name", "", "name of the node, such as us-east-1/1 (required)")
+	return cmd
+}

@@ -1,0 +1,40 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+func (a *app) profile() *cobra.Command {
+	duration := 10 * time.Second
+	cmd := &cobra.Command{
+		Use:   "profile NODE " + strings.Join(control.Profiles(), "|"),
+		Short: "Profile a running node",
+		Long: `Writes a Go runtime profile of a running node to stdout, for ` + "`go tool pprof`" + ` or, for a trace,
+` + "`go tool trace`" + `. Profiles contain function names and counts, but no user data.`,
+		Example: `  meridian profile us-east-1/leader cpu --for 30s > cpu.pprof && go tool pprof -top cpu.pprof
+  meridian profile us-east-1/2 heap > heap.pprof
+  meridian profile us-east-1/2 goroutine > goroutines.pprof`,
+		Args:              exactly(2),
+		ValidArgsFunction: a.targets(true),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if _, ok := a.terminal(); ok {
+				return fmt.Errorf("%w: cannot print a binary profile to a terminal: redirect the output with > FILE", cluster.ErrUsage)
+			}
+			c, err := a.client()
+			if err != nil {
+				return err
+			}
+			return c.Profile(cmd.Context(), args[0], args[1], duration, a.rawOut)
+		},
+	}
+	cmd.Flags().DurationVar(&duration, "for", duration, fmt.Sprintf("duration of a cpu or trace profile, from 1s to %ds", control.MaxProfileSeconds))
+	a.addDeprecatedFlag(cmd, "seconds", "int", "is deprecated: use --for with a duration, such as --for 30s", func(value string) error { return cmd.Flags().Set("for", value+"s") })
+	return cmd
+}

@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+)
+
+func (a *app) recoverRegion() *cobra.Command {
+	var accept bool
+	var from cluster.RecoverOptions
+	cmd := &cobra.Command{
+		Use:   "recover-region REGION --accept-data-loss",
+		Short: "Rebuild a Region that has permanently lost its quorum",
+		Long: `Rebuilds a Region in place after it has permanently lost a majority of its nodes. The state
+comes from the surviving node with the longest log or from a backup (--backup), or starts empty
+(--empty).
+
+WRITES STORED ONLY ON THE LOST NODES ARE LOST, even if they were acknowledged. Recent keys may
+be missing, and recently disabled, rotated or deleted keys may revert. Confirm with
+--accept-data-loss.
+
+The other Regions stay available and replicate their multi-Region keys back, even into an empty
+Region. Every node gets a new ID and directory, so a lost node that reappears is rejected. The
+old directories are renamed to NODE.lost-TIME and still contain keys.
+
+Nodes on other machines are re-created when those machines join again. If the Region has no
+local node, a temporary one substitutes until then.
+
+The command changes nothing if the Region still has a leader; ` + "`meridian status`" + ` shows which
+repair a Region needs. If the command is interrupted, run it again.`,
+		Example: `  meridian recover-region us-east-1 --accept-data-loss
+  meridian recover-region us-east-1 --accept-data-loss --backup s3://backups/friday/us-east-1 --keyring keyrings
+  meridian recover-region us-east-1 --accept-data-loss --empty`,
+		Args:              exactly(1),
+		ValidArgsFunction: a.targets(false),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !accept {
+				return fmt.Errorf("%w: writes stored only on the lost nodes will be lost permanently: confirm with --accept-data-loss", cluster.ErrUsage)
+			}
+			c, err := a.open()
+			if err != nil {
+				return err
+			}
+			done, err := c.RecoverRegion(cmd.Context(), args[0], from)
+			if err != nil {
+				return err
+			}
+			return a.show(done, fmt.Sprintf("%s life %d seq %d from %s\n", done.Region, done.Life, done.Seq, cmp.Or(done.Source, "nothing")))
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVar(&accept, "accept-data-loss", false, "confirm that writes stored only on the lost nodes may be lost")
+	f.BoolVar(&from.Force, "force", false, "recover even if a majority of nodes is running or readable, or a node has newer data than the backup")
+	f.StringVar(&from.Backup, "backup", "", "recover from a backup: a file, s3://BUCKET/NAME, or a directory (uses its newest usable backup)")
+	f.StringSliceVar(&from.Keys, "keyring", nil, "with --backup, the location of the Region's key ring (see restore)")
+	f.StringSliceVar(&from.Until, "until", nil, "with --backup, recover up to a time (RFC 3339) or a log record (REGION=SEQ)")
+	f.BoolVar(&from.Empty, "empty", false, "recover with no keys; multi-Region keys are replicated back from other Regions")
+	return cmd
+}

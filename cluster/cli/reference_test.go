@@ -1,0 +1,80 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+const cliReferenceIntro = `# CLI reference
+
+<!-- Generated from the commands' help. Run: go test ./cluster/cli -run TestCLIReference -update -->
+
+This page contains the help text of every meridian command. The commands operate a Meridian cluster and are not part of
+AWS KMS; to call the KMS API, use the AWS CLI or an SDK. See also [exit codes](exit-codes.md) and
+[JSON output](formats.md#json-output).
+
+Every command accepts these flags:
+
+`
+
+// TestCLIReference checks that docs/cli.md matches the command tree.
+func TestCLIReference(t *testing.T) {
+	const page = "../../docs/cli.md"
+	want := cliReference((&app{out: io.Discard, err: io.Discard, env: func(string) string { return "" }}).root())
+	if *update {
+		if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if string(got) != want {
+		t.Error("docs/cli.md is out of date: run `go test ./cluster/cli -run TestCLIReference -update`")
+	}
+}
+
+// cliReference renders an index of the commands by group, followed by each command's help.
+func cliReference(root *cobra.Command) string {
+	var index, details strings.Builder
+	for _, group := range slices.Concat(root.Groups(), []*cobra.Group{{Title: "Other commands:"}}) {
+		title := strings.TrimSuffix(group.Title, ":")
+		fmt.Fprintf(&index, "\n| %s | |\n|---|---|\n", title)
+		fmt.Fprintf(&details, "\n## %s\n", title)
+		for _, cmd := range root.Commands() {
+			if cmd.GroupID == group.ID && cmd.IsAvailableCommand() {
+				fmt.Fprintf(&index, "| [%s](#meridian-%[1]s) | %s |\n", cmd.Name(), cmd.Short)
+				writeCommandHelp(&details, cmd)
+			}
+		}
+	}
+	return cliReferenceIntro + "```text\n" + root.PersistentFlags().FlagUsages() + "```\n" + index.String() + details.String()
+}
+
+// writeCommandHelp renders the help of cmd and its subcommands. Help is preformatted text, so it
+// goes into a code block.
+func writeCommandHelp(w io.Writer, cmd *cobra.Command) {
+	fmt.Fprintf(w, "\n### %s\n\n%s.\n\n```text\n%s\n", cmd.CommandPath(), cmd.Short, cmd.UseLine())
+	for _, section := range []struct{ title, text string }{
+		{"", cmd.Long},
+		{"Flags:\n", cmd.LocalFlags().FlagUsagesWrapped(120)},
+		{"Examples:\n", cmd.Example},
+	} {
+		if section.text != "" {
+			fmt.Fprintf(w, "\n%s%s\n", section.title, strings.TrimRight(section.text, "\n"))
+		}
+	}
+	fmt.Fprint(w, "```\n")
+	for _, sub := range cmd.Commands() {
+		if sub.IsAvailableCommand() {
+			writeCommandHelp(w, sub)
+		}
+	}
+}

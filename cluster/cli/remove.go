@@ -1,0 +1,42 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+)
+
+func (a *app) removeNode() *cobra.Command {
+	var purge bool
+	cmd := &cobra.Command{
+		Use:   "remove NODE",
+		Short: "Permanently remove a node from its Region",
+		Long: `Permanently removes a running or stopped node from its Region. A leader transfers leadership
+first, and the Region stays available. The command fails without changes if the remaining nodes
+would not have a quorum.
+
+The node's directory is renamed to NODE.removed-TIME and its key ring is deleted. Delete the
+directory when you no longer need it, or use --purge. The node's name can be reused. If the
+command is interrupted, run it again to resume.`,
+		Example: `  meridian remove us-east-1/4
+  meridian remove us-east-1/4 --purge`,
+		Args:              exactly(1),
+		ValidArgsFunction: a.targets(true),
+		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
+			name, err := c.Client().ResolveLeader(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			done, err := c.Remove(ctx, name, purge)
+			if err != nil {
+				return err
+			}
+			return a.show(done, done.Name+"\n")
+		}),
+	}
+	cmd.Flags().BoolVar(&purge, "purge", false, "also delete the node's data")
+	a.addRenamedFlag(cmd, "delete", "purge")
+	return cmd
+}

@@ -1,0 +1,48 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+)
+
+func (a *app) restart() *cobra.Command {
+	rolling := false
+	cmd := a.nodeCommand("restart", "Restart nodes", `Stops and starts nodes, one at a time.
+
+With --rolling, the arguments are Regions (default all). Each node is restarted only when all of
+its Region's nodes are ready, and the leader goes last, so the Region stays available.`, true, withUpgradeNotice((*cluster.Cluster).Restart))
+	cmd.Example += "\n  meridian restart us-east-1 --rolling\n  meridian restart --rolling"
+	cmd.Args = between(0, 100)
+	restartNodes := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case rolling:
+			return a.restartRolling(cmd.Context(), args)
+		case len(args) == 0:
+			return fmt.Errorf("%w: specify the nodes to restart, or restart all of them one at a time with `meridian restart --rolling`", cluster.ErrUsage)
+		}
+		return restartNodes(cmd, args)
+	}
+	cmd.Flags().BoolVar(&rolling, "rolling", false, "restart one node at a time, waiting until all of the Region's nodes are ready after each")
+	return cmd
+}
+
+func (a *app) restartRolling(ctx context.Context, args []string) error {
+	c, err := a.open()
+	if err != nil {
+		return err
+	}
+	regions := args
+	if len(args) == 0 {
+		regions = c.File.Names()
+	}
+	c.NoteUpgrade(ctx)
+	if err := c.RollingRestart(ctx, regions...); err != nil {
+		return err
+	}
+	return a.show(regions, lines(regions))
+}

@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+func (a *app) restore() *cobra.Command {
+	var o cluster.RestoreOptions
+	var check bool
+	cmd := &cobra.Command{
+		Use:   "restore FILE...",
+		Short: "Create a new cluster from backups",
+		Long: `Creates a new cluster in --data from one backup per Region, without starting it. All backups
+must come from the same cluster. Each backup's event log is replayed and checked against its
+snapshot, and corrupt files are rejected.
+
+FILE may be in S3-compatible storage, as for ` + "`meridian backup`" + `. A directory or S3 prefix selects
+the newest usable backup of each Region; corrupt and unrelated files are skipped with a warning.
+--keyring gives the location of the key rings (root.key and keystore).
+
+The new cluster gets a new ID, so it cannot be confused with the original or connect to it. If
+the cluster.json that --keyring copied is present, the ports, Region order, node counts, backup
+schedule and other settings are preserved. --port, --nodes, --listen-peers and --host override
+them. A node placed with --host is created when its machine joins; a temporary local node
+substitutes for it until then. Backups do not include the identity file, so pass it to
+` + "`meridian up`" + `.
+
+--until restores to an earlier point: a time for all Regions, or a log record of one Region (see
+` + "`meridian events`" + `). Key material deleted after that point cannot be recovered.`,
+		Example: `  meridian restore us.backup eu.backup --keyring /safe/us-east-1 --keyring /safe/eu-west-1 --data restored
+  meridian restore us.backup eu.backup --keyring .meridian --data restored --port 5000 --until 2026-01-31T12:00:00Z
+  meridian restore us.backup --keyring .meridian --data restored --until us-east-1=42
+  meridian restore s3://backups/friday/ --keyring /safe --listen-peers home.example.com --host us-east-1/1=a.example.com,us-east-1/2=b.example.com
+  meridian restore us.backup --check          # validate the backup without restoring it
+  meridian restore s3://backups/meridian/ --check`,
+		Args: between(1, 20),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if check {
+				return a.checkBackups(cmd.Context(), args)
+			}
+			p, err := process.ThisProgram()
+			if err != nil {
+				return err
+			}
+			o.Backups = args
+			c, done, err := cluster.Restore(cmd.Context(), a.data, o, p, a.note)
+			if err != nil {
+				return err
+			}
+			a.note("created a cluster in %s; start it with `meridian up`", c.Dir)
+			a.note("backups do not include the identity file: pass it with `meridian up --identity FILE`, or the cluster will accept the access key %s", view.DevAccessKey)
+			return a.show(done, view.Table(func(row func(string, ...any)) {
+				row("REGION\tLIFE\tSEQ\tBACKUP SEQ\tTIME\tLOST MATERIALS")
+				for _, r := range done {
+					row("%s\t%d\t%d\t%d\t%s\t%d", r.Region, r.Life, r.Seq, r.From, r.Time, len(r.Lost))
+				}
+			}))
+		},
+	}
+	f := cmd.Flags()
+	f.StringSliceVar(&o.Keys, "keyring", nil, "key ring source: a node or cluster directory, a directory written by backup --keyring, or a file written by the keyring command (repeatable)")
+	a.addRenamedFlag(cmd, "keys", "keyring")
+	f.StringSliceVar(&o.Until, "until", nil, "restore up to a time (RFC 3339), or up to and including a log record given as REGION=SEQ (repeat for each Region)")
+	f.StringVar(&o.RootKey, "root-key", "", rootKeyUsage())
+	f.StringVar(&o.Archive, "event-archive", "", "location of the event archive, which --until needs for archived log records")
+	f.IntVar(&o.Nodes, "nodes", 0, "number of nodes per Region (default: same as the original cluster)")
+	f.IntVar(&o.Port, "port", 0, "port of the front door gateway (default: same as the original cluster)")
+	f.StringVar(&o.ListenPeers, "listen-peers", "", "host name or IP address at which nodes on other machines reach this one")
+	f.StringToStringVar(&o.Hosts, "host", nil, "place a node on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
+	f.BoolVar(&check, "check", false, "validate and list the backups without restoring them")
+	return cmd
+}
+
+func (a *app) checkBackups(ctx context.Context, names []string) error {
+	list, err := cluster.CheckBackups(ctx, names, a.note)
+	if err != nil {
+		return err
+	}
+	return a.printBackups(list)
+}

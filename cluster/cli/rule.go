@@ -1,0 +1,174 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+func (a *app) rule() *cobra.Command {
+	list := &cobra.Command{
+		Use:   "list",
+		Short: "List the fault rules and how many requests each has affected",
+		Example: `  meridian rule list
+  meridian rule list -o json | jq '.[].hits'`,
+		Args: exactly(0),
+		RunE: a.withControl(func(ctx context.Context, api *controlapi.Client, _ []string) error {
+			active, err := api.Rules(ctx)
+			if err != nil {
+				return err
+			}
+			if len(active) == 0 && !a.json {
+				a.note("no fault rules")
+			}
+			return a.show(active, ruleTable(active...))
+		}),
+	}
+	remove := &cobra.Command{
+		Use:     "remove ID",
+		Short:   "Remove a fault rule and show how many requests it affected",
+		Example: `  meridian rule remove r1`,
+		Args:    exactly(1),
+		RunE: a.withControl(func(ctx context.Context, api *controlapi.Client, args []string) error {
+			r, err := api.RemoveRule(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			return a.show(r, ruleTable(r))
+		}),
+	}
+	cmd := &cobra.Command{
+		Use:   "rule",
+		Short: "Inject faults into client requests",
+		Long: `Manages fault rules, which make the front door fail, delay or drop the KMS requests that they
+match. Rules last until they are removed, ` + "`meridian heal`" + ` runs or the front door restarts.
+Without a subcommand, lists the rules.`,
+		Example: `  meridian rule add error --operation Decrypt --count 1
+  meridian rule list
+  meridian rule remove r1`,
+		Args: exactly(0),
+		RunE: list.RunE,
+	}
+	cmd.AddCommand(a.ruleAdd(), list, remove)
+	return cmd
+}
+
+func (a *app) ruleAdd() *cobra.Command {
+	var r rules.Rule
+	add := a.withControl(func(ctx context.Context, api *controlapi.Client, _ []string) error {
+		added, err := api.AddRule(ctx, r)
+		if err != nil {
+			return err
+		}
+		return a.show(added, ruleTable(added))
+	})
+	cmd := &cobra.Command{
+		Use:   "add EFFECT",
+		Short: "Add a fault rule",
+		Long: `Adds a rule that applies EFFECT to every request that matches all the given filters:
+
+  error          respond with --error without executing the request
+  throttle       respond with ThrottlingException
+  latency        delay the request by --latency
+  lost-response  execute the request, then close the connection; a retry is a new request
+  stale-read     respond from the state before a recent change
+  outage         act as an unavailable Region, according to --mode`,
+		Example: `  meridian rule add error --operation Decrypt --count 1 --attempts all
+  meridian rule add throttle --probability 0.2 --seed 7
+  meridian rule add latency --latency '{lognormal: [20ms, 400ms], most: 2s}'
+  meridian rule add lost-response --operation CreateKey --count 1
+  meridian rule add stale-read --operation GetPublicKey --after CreateAlias --count 1
+  meridian rule add outage --region us-east-1 --mode hang`,
+		Args: exactly(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Effect = rules.Effect(args[0])
+			if r.Probability == 0 {
+				return fmt.Errorf("%w: --probability must be above 0 and at most 1", cluster.ErrUsage)
+			}
+			if err := r.Validate(); err != nil {
+				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			}
+			return add(cmd, args)
+		},
+	}
+	for _, effect := range rules.Effects() {
+		cmd.ValidArgs = append(cmd.ValidArgs, string(effect))
+	}
+	f := cmd.Flags()
+	f.StringVar(&r.Operation, "operation", "", "match only this operation, such as Decrypt")
+	f.StringVar(&r.Region, "region", "", "match only requests to this Region")
+	f.StringVar(&r.Account, "account", "", "match only callers from this account")
+	f.StringVar(&r.Key, "key", "", "match only requests that name this key ID, ARN or alias")
+	f.IntVar(&r.Skip, "skip", 0, "let this many matching requests pass first")
+	f.IntVar(&r.Count, "count", 0, "stop after this many hits (default unlimited)")
+	f.Float64Var((*float64)(&r.Probability), "probability", 1, "chance of hitting a matching request")
+	f.Uint64Var(&r.Seed, "seed", 0, "random seed for --probability and --latency")
+	f.StringVar(&r.Attempts, "attempts", "", "one: count each attempt separately (default); all: also hit the SDK's retries")
+	f.StringVar(&r.Error, "error", "", "error code (default KMSInternalException); for stale-read: the error that the earlier state must give")
+	f.StringVar(&r.Message, "message", "", "error message (default a typical one)")
+	f.StringVar((*string)(&r.Latency), "latency", "", "a duration, or a distribution as in a lag profile")
+	f.StringVar(&r.After, "after", "", "for stale-read: hide the latest change made by this operation")
+	f.StringVar(&r.Mode, "mode", "", "for outage: fail (default), refuse or hang")
+	return cmd
+}
+
+func ruleTable(list ...rules.Rule) string {
+	return view.Table(func(row func(string, ...any)) {
+		for _, r := range list {
+			row("%s\t%s\t%s", r.ID, r.String(), view.Count(r.Hits, "hit"))
+		}
+	})
+}
+
+var errNoFrontDoor = errors.New("the cluster's front door is not running: start it with `meridian up --detach`")
+
+// controlClient returns a client for the control API of c's front door. It checks the cluster ID
+// first, because another cluster may be using the port of a stopped one.
+func controlClient(ctx context.Context, c *client.Client) (*controlapi.Client, error) {
+	o, err := frontdoor.FetchOverview(ctx, c)
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED), err == nil && o.ClusterID != c.File.ID:
+		return nil, errNoFrontDoor
+	case err != nil:
+		return nil, err
+	}
+	return controlapi.ForCluster(c)
+}
+
+// withControl is like with for a command that uses the control API.
+func (a *app) withControl(do func(context.Context, *controlapi.Client, []string) error) func(*cobra.Command, []string) error {
+	return with(a.client, func(ctx context.Context, c *client.Client, args []string) error {
+		api, err := controlClient(ctx, c)
+		if err == nil {
+			err = do(ctx, api, args)
+		}
+		if e, ok := errors.AsType[*controlapi.Error](err); ok && e.Status == http.StatusBadRequest {
+			return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+		}
+		return err
+	})
+}
+
+// activeRules returns c's fault rules and the client that listed them. A failure is only a warning,
+// because commands for network faults must work without a front door, or with an older one.
+func (a *app) activeRules(ctx context.Context, c *client.Client) (active []rules.Rule, api *controlapi.Client) {
+	api, err := controlClient(ctx, c)
+	if err == nil {
+		active, err = api.Rules(ctx)
+	}
+	if err != nil && !errors.Is(err, errNoFrontDoor) {
+		a.note("cannot list the fault rules: %v", err)
+	}
+	return active, api
+}

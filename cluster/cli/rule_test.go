@@ -1,0 +1,40 @@
+package cli
+
+import (
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/endpoint"
+)
+
+func TestRuleCommands(t *testing.T) {
+	data := filepath.Join(t.TempDir(), "data")
+	kms := endpoint.Endpoint{URL: serveInProcess(t, "--data", data, "--regions", "us-east-1")}
+	expect := func(pattern string, args ...string) {
+		t.Helper()
+		if stdout, stderr := runCommand(data, args...); !regexp.MustCompile(pattern).MatchString(stdout + stderr) {
+			t.Errorf("%q: output does not match %q:\n%s%s", args, pattern, stdout, stderr)
+		}
+	}
+	listKeys := func(wantCode string) {
+		t.Helper()
+		if resp, err := kms.Call(t.Context(), "us-east-1", "ListKeys", map[string]any{}); err != nil || resp.Code != wantCode {
+			t.Errorf("ListKeys returned %v, %v; want the error code %q", resp, err, wantCode)
+		}
+	}
+	expect(`unknown effect "fail"`, "rule", "add", "fail")
+	expect(`above 0`, "rule", "add", "error", "--probability", "0")
+	expect(`this cluster serves us-east-1`, "rule", "add", "error", "--region", "eu-west-1")
+	expect(`^r1 +error \(InvalidMarkerException\) on ListKeys +0 hits`, "rule", "add", "error", "--operation", "ListKeys", "--error", "InvalidMarkerException")
+	expect(`^r2 +outage on Sign`, "rule", "add", "outage", "--operation", "Sign")
+	listKeys("InvalidMarkerException")
+	expect(`^r1 .* 1 hit\nr2 .* 0 hits\n$`, "faults")
+	expect(`(?s)"kind": "request",.*"rule": {\s+"id": "r1"`, "faults", "-o", "json")
+	expect(`000000000000 +ListKeys +InvalidMarkerException +error`, "calls", "--operation", "ListKeys")
+	expect(`^r2 `, "rule", "remove", "r2")
+	expect(`no rule "r2"`, "rule", "remove", "r2")
+	expect(`healed`, "heal")
+	expect(`^\[\]\n$`, "rule", "list", "-o", "json")
+	listKeys("")
+}

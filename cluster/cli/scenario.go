@@ -1,0 +1,286 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/cluster/scenario/live"
+	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
+	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
+)
+
+// backends lists the values of --world: the environments in which a scenario can run.
+var backends = [...]string{"cluster", "inprocess", "sim"}
+
+func (a *app) scenario() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "scenario",
+		Short: "List, show and run multi-Region key scenarios",
+		Long: `A scenario is a text file of steps: requests with expected responses, faults, and conditions to
+wait for. The same file can run in a simulation with virtual time, on in-process nodes, or on
+the running cluster.`,
+		Example: `  meridian scenario list
+  meridian scenario show replica-stuck-in-creating
+  meridian scenario run replica-stuck-in-creating
+  meridian scenario run my.txt --world cluster`,
+		Args: exactly(0),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(a.scenarioList(), a.scenarioShow(), a.scenarioRun())
+	return cmd
+}
+
+func (a *app) scenarioList() *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List the built-in scenarios", Args: exactly(0),
+		Example: "  meridian scenario list -o json",
+		RunE: func(*cobra.Command, []string) error {
+			all, err := scenario.Library()
+			if err != nil {
+				return err
+			}
+			type entry struct {
+				Name    string `json:"name"`
+				Title   string `json:"title"`
+				Teaches string `json:"teaches"`
+				AWS     string `json:"aws"`
+			}
+			entries := []entry{}
+			for _, s := range all {
+				entries = append(entries, entry{s.Name, s.Title, s.Teaches, s.AWS})
+			}
+			return a.show(entries, a.fit(view.Table(func(row func(string, ...any)) {
+				for _, e := range entries {
+					row("%s\t%s", e.Name, e.Title)
+				}
+			})))
+		},
+	}
+}
+
+func (a *app) scenarioShow() *cobra.Command {
+	return &cobra.Command{
+		Use: "show NAME", Short: "Print a scenario's source", Args: exactly(1),
+		Example: "  meridian scenario show replica-stuck-in-creating",
+		RunE: func(_ *cobra.Command, args []string) error {
+			s, err := findScenario(args[0])
+			if err != nil {
+				return err
+			}
+			return a.show(struct {
+				Name string `json:"name"`
+				Text string `json:"text"`
+			}{s.Name, s.Text}, s.Text)
+		},
+	}
+}
+
+func (a *app) scenarioRun() *cobra.Command {
+	o := scenarioFlags{backend: "sim", seed: 1}
+	cmd := &cobra.Command{
+		Use:   "run FILE|NAME...",
+		Short: "Run scenarios and check their expectations",
+		Long: `Runs built-in scenarios or scenario files and prints each step as it completes. On the sim
+backend, the same seed reproduces the same run.
+
+On the running cluster (--world cluster), a scenario leaves its keys and any clock advance
+behind; all faults are healed and all nodes are running at the end. Steps that declare a Region
+lost affect every key in the cluster and require --fencing.
+
+Exit codes: 0 all scenarios passed; 1 a step failed; 2 a scenario could not be read; 3 a wait
+timed out, or a scenario was skipped or interrupted.`,
+		Example: `  meridian scenario run replica-stuck-in-creating
+  meridian scenario run promote-during-a-partition --world cluster
+  meridian scenario run my.txt --seed 7 -o json
+  meridian scenario run replica-stuck-in-creating --events --responses
+  meridian scenario run race.txt --export outcomes`,
+		Args: between(1, 1000),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !slices.Contains(backends[:], o.backend) {
+				return fmt.Errorf("%w: --world %s is not one of %s", cluster.ErrUsage, o.backend, strings.Join(backends[:], ", "))
+			}
+			var all []*scenario.Scenario
+			for _, arg := range args {
+				s, err := findScenario(arg)
+				if err != nil {
+					return err
+				}
+				all = append(all, s)
+			}
+			return a.runScenarios(cmd.Context(), all, o)
+		},
+	}
+	cmd.Flags().StringVar(&o.backend, "world", o.backend, "backend to run on: "+strings.Join(backends[:], ", "))
+	cmd.Flags().Uint64Var(&o.seed, "seed", o.seed, "random seed for the sim backend")
+	cmd.Flags().BoolVar(&o.events, "events", false, "also show the events of the scenario's keys")
+	cmd.Flags().BoolVar(&o.responses, "responses", false, "also show the response to each request")
+	cmd.Flags().StringVar(&o.export, "export", "", "write a scenario that reproduces each outcome of a together block into this `directory`")
+	cmd.Flags().BoolVar(&o.fencing, "fencing", false, "allow scenarios to fence a Region of the running cluster, which affects all of its keys")
+	return cmd
+}
+
+// scenarioFlags holds the flags of `scenario run`.
+type scenarioFlags struct {
+	backend   string
+	seed      uint64
+	fencing   bool
+	events    bool
+	responses bool
+	export    string // directory for the outcomes of together blocks
+}
+
+// findScenario parses the scenario file at arg or, if no such file exists, returns the built-in
+// scenario of that name.
+func findScenario(arg string) (*scenario.Scenario, error) {
+	text, err := textfile.ReadFile(os.Open, arg, scenario.MaxBytes)
+	switch {
+	case err == nil:
+		s, err := scenario.Parse(arg, string(text))
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+		}
+		return s, nil
+	case errors.Is(err, textfile.ErrTooLarge):
+		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	case !errors.Is(err, fs.ErrNotExist):
+		return nil, err
+	}
+	s, err := scenario.Find(arg)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	return s, nil
+}
+
+// runScenarios runs scenarios in order. The worst verdict determines the exit code.
+func (a *app) runScenarios(ctx context.Context, all []*scenario.Scenario, o scenarioFlags) error {
+	reports := []scenarioResult{}
+	out := a.out
+	if a.json {
+		out = a.err
+	}
+	failed, inconclusive := false, false
+	for _, s := range all {
+		if ctx.Err() != nil {
+			break
+		}
+		report, err := a.runScenario(ctx, s, o, out)
+		if err != nil {
+			return err
+		}
+		reports = append(reports, report)
+		switch report.Verdict {
+		case scenario.Failed, scenario.Broken:
+			failed = true
+		case scenario.Late, scenario.Skipped, scenario.Stopped:
+			inconclusive = true
+		}
+	}
+	var err error
+	if a.json {
+		err = a.printJSON(reports)
+	}
+	switch {
+	case failed:
+		return errors.Join(err, errReported)
+	case inconclusive:
+		return errors.Join(err, fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported))
+	}
+	return err
+}
+
+func (a *app) runScenario(ctx context.Context, s *scenario.Scenario, o scenarioFlags, out io.Writer) (scenarioResult, error) {
+	w, err := a.newBackend(ctx, s, o)
+	if err != nil {
+		return scenarioResult{}, err
+	}
+	p := scenarioResult{Report: scenario.RunWith(ctx, s, w, out, scenario.Options{Responses: o.responses})}
+	if o.events {
+		out, color := a.colorOut(out)
+		diagram := timeline.NewDiagram(out, w.Regions(), a.width(0), color, true)
+		err = w.(eventSource).Events(ctx, func(e *timeline.Entry) error {
+			if _, ours := p.Keys[e.Key]; !ours {
+				return nil
+			}
+			p.Events = append(p.Events, *e)
+			return diagram.Draw(e)
+		})
+	}
+	if o.export != "" {
+		err = errors.Join(err, exportOutcomes(o.export, p.Report, out))
+	}
+	return p, errors.Join(err, w.Close())
+}
+
+// exportOutcomes writes a reproducing scenario for each outcome of concurrent requests in the
+// report to dir/NAME-LINE-NUMBER.txt, where LINE is the line number of the "together" block.
+func exportOutcomes(dir string, report scenario.Report, out io.Writer) error {
+	found := false
+	for _, step := range report.Steps {
+		if step.Race == nil {
+			continue
+		}
+		found = true
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return fmt.Errorf("--export: %w", err)
+		}
+		for i, o := range step.Race.Outcomes {
+			if o.Scenario == "" {
+				fmt.Fprintf(out, "outcome %d of line %d was not exported: scenario steps cannot force its schedule\n", i+1, step.Line)
+				continue
+			}
+			path := filepath.Join(dir, fmt.Sprintf("%s-%d-%d.txt", report.Scenario, step.Line, i+1))
+			if err := os.WriteFile(path, []byte(o.Scenario), 0o644); err != nil {
+				return fmt.Errorf("--export: %w", err)
+			}
+			fmt.Fprintf(out, "exported %s\n", path)
+		}
+	}
+	if !found {
+		fmt.Fprintln(out, "nothing was exported: no together block completed")
+	}
+	return nil
+}
+
+// scenarioResult is a scenario's report plus, with --events, the events of the keys it created.
+type scenarioResult struct {
+	scenario.Report
+	Events []timeline.Entry `json:"events,omitempty"`
+}
+
+// eventSource is a scenario backend that can list its Regions' events.
+type eventSource interface {
+	Events(ctx context.Context, show func(*timeline.Entry) error) error
+}
+
+// newBackend creates the scenario backend that --world selects.
+func (a *app) newBackend(ctx context.Context, s *scenario.Scenario, o scenarioFlags) (world.World, error) {
+	switch o.backend {
+	case "cluster":
+		c, err := a.open()
+		if err != nil {
+			return nil, err
+		}
+		if err := c.Client().NeedDevelopmentKeys("a scenario"); err != nil {
+			return nil, err
+		}
+		return live.Running(c, o.fencing), nil
+	case "inprocess":
+		return live.InProcess(ctx, live.Options{Regions: s.Regions, Nodes: s.Nodes})
+	}
+	return virtual.New(virtual.Options{Seed: o.seed, Regions: s.Regions, Nodes: s.Nodes, Remember: o.events})
+}

@@ -1,0 +1,118 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+func (a *app) seedCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "seed",
+		Short: "Export an account's keys as a seed file",
+		Long: `A seed file lists keys that ` + "`up`" + ` and ` + "`serve`" + ` create at startup (--seed-file). This command
+generates one from an existing account.`,
+		Example: `  meridian seed from https://kms.us-east-1.amazonaws.com keys.yaml`,
+		Args:    exactly(0),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(a.seedFrom())
+	return cmd
+}
+
+// maxRegions limits how many Regions `seed from` discovers.
+const maxRegions = 100
+
+func (a *app) seedFrom() *cobra.Command {
+	var regions []string
+	var account, profile string
+	cmd := &cobra.Command{
+		Use:   "from URL FILE",
+		Short: "Export an account's keys from AWS, an emulator or Meridian",
+		Long: `Reads the keys, aliases, tags, policies, grants and key states of an account and writes them to
+a new seed file. The keys keep their IDs but get new key material, so they cannot decrypt the
+account's ciphertexts. The account is not modified.
+
+Requests to AWS use your own credentials. Other endpoints get the access key "test", unless you
+set --profile. To read another account of an emulator, set AWS_ACCESS_KEY_ID to the account ID.
+
+Keys and settings that cannot be read or re-created are omitted. Comments at the top of the file
+list each of them with the reason. The file contains none of the account's key material, but it
+names users, roles and services, so it is readable only by its owner. If the command fails or is
+interrupted, it writes no file.`,
+		Example: `  meridian seed from https://kms.us-east-1.amazonaws.com keys.yaml --regions us-east-1,eu-west-1
+  meridian seed from http://localhost:5000 keys.yaml --account 000000000000
+  meridian serve --seed-file keys.yaml`,
+		Args: exactly(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			e := endpoint.Endpoint{URL: args[0], Retries: seed.DefaultRetries}
+			err := endpoint.CheckURL(e.URL)
+			if err == nil && account != "" && !arn.ValidAccount(account) {
+				err = fmt.Errorf("--account %.20q must be a 12-digit account ID", account)
+			}
+			if err := cmp.Or(err, e.CheckRegions(regions), checkNewSeedFile(args[1])); err != nil {
+				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			}
+			if e.Key, err = credentials(cmd.Context(), e, profile); err != nil {
+				return err
+			}
+			if awsRegion := e.OfAWS(); awsRegion != "" && len(regions) == 0 {
+				regions = []string{awsRegion}
+			}
+			if len(regions) == 0 {
+				if regions, err = e.AvailableRegions(cmd.Context(), nil, maxRegions); err != nil {
+					return fmt.Errorf("%w: %s: %w", cluster.ErrUnknown, e.URL, err)
+				}
+			}
+			export, err := seed.From(cmd.Context(), e, regions, account, builtin.Set())
+			if err != nil {
+				return err
+			}
+			// Check again: exporting a large account takes minutes, and the file may have been
+			// created since.
+			if err := cmp.Or(cmd.Context().Err(), checkNewSeedFile(args[1])); err != nil {
+				return err
+			}
+			if err := layout.WriteText(args[1], export.File, 0o600); err != nil {
+				return err
+			}
+			a.note("wrote %s with %s; %d omitted and %d changed, as listed at the top of the file", args[1], view.Count(export.Keys, "key"), len(export.Left), len(export.Changed))
+			if export.Keys > 0 {
+				a.note("load it with: meridian serve --regions %s --seed-file %s", strings.Join(export.Regions, ","), args[1])
+			}
+			return nil
+		},
+	}
+	cmd.Flags().StringSliceVar(&regions, "regions", nil, "Regions to read (default: the Region in an AWS URL, otherwise the common Regions that respond)")
+	cmd.Flags().StringVar(&account, "account", "", "account ID that replaces the original in account fields and ARNs")
+	cmd.Flags().StringVar(&profile, "profile", "", "AWS profile whose credentials are sent to the endpoint")
+	return cmd
+}
+
+// checkNewSeedFile checks that path does not exist and that its directory does.
+func checkNewSeedFile(path string) error {
+	switch _, err := os.Lstat(path); {
+	case err == nil:
+		return fmt.Errorf("%s already exists: remove it or choose another name", path)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	if _, err := os.Stat(filepath.Dir(path)); err != nil {
+		return fmt.Errorf("cannot create %s: %w", path, err)
+	}
+	return nil
+}

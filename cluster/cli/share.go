@@ -1,0 +1,122 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/identity"
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+// share builds `meridian share`, which emulates cross-account key sharing through AWS RAM.
+func (a *app) share() *cobra.Command {
+	var principals, actions, regions []string
+	var unshare bool
+	cmd := &cobra.Command{
+		Use:   "share [KEY --with ACCOUNT]",
+		Short: "Share a key with other accounts, as AWS RAM does",
+		Long: `Shares a key with other accounts, like an AWS RAM resource share. The key gets a second policy
+named AWS_RAM, and ListKeys with ResourceOwners lists it for those accounts. Their own IAM
+policies must also allow access. Without KEY, lists the current shares.
+
+KEY is an ARN, or a key ID or alias, which selects the key in every Region that has it. ACCOUNT
+is an account ID or the ARN of a user or role. Without --allow, the share uses AWS's default
+permission for keys: encrypt, decrypt, generate data keys, describe the key and list its grants.
+Sharing again with the same principal replaces its permissions.
+
+Shares are stored in the identity file in the data directory, so ` + "`meridian identity reload FILE`" + `
+overwrites them.`,
+		Example: `  meridian share alias/orders --with 444455556666
+  meridian share mrk-1234abcd12ab34cd56ef1234567890ab --with arn:aws:iam::444455556666:role/auditor --allow kms:Verify,kms:GetPublicKey
+  meridian share alias/orders --end
+  meridian share`,
+		Args: between(0, 1),
+		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
+			if len(args) == 0 {
+				if len(principals)+len(actions)+len(regions) > 0 || unshare {
+					return fmt.Errorf("%w: --with, --allow, --region and --end require a KEY argument", cluster.ErrUsage)
+				}
+				return a.showShares(c)
+			}
+			if !unshare && len(principals) == 0 {
+				return fmt.Errorf("%w: specify --with ACCOUNT to share the key, or --end to stop sharing it", cluster.ErrUsage)
+			}
+			keys, err := keyARNs(ctx, c.Client(), args[0], regions)
+			if err != nil {
+				return err
+			}
+			_, err = c.ChangeShares(ctx, func(shares []identity.Share) []identity.Share {
+				rest := identity.RemoveFromShares(shares, keys, principals)
+				if unshare {
+					return rest
+				}
+				return append(rest, identity.Share{Keys: keys, Principals: principals, Actions: actions})
+			})
+			if err != nil {
+				return err
+			}
+			return a.showShares(c)
+		}),
+	}
+	f := cmd.Flags()
+	f.StringSliceVar(&principals, "with", nil, "account IDs, or user or role ARNs, to share the key with")
+	f.StringSliceVar(&actions, "allow", nil, "actions to allow, such as kms:Sign (default: those of AWS RAM's default permission)")
+	f.StringSliceVar(&regions, "region", nil, "limit to these Regions")
+	f.BoolVar(&unshare, "end", false, "stop sharing the key with the principals in --with, or with everyone")
+	return cmd
+}
+
+// keyARNs resolves a key ID, alias or ARN to the key's ARN in each Region that has the key.
+func keyARNs(ctx context.Context, c *client.Client, text string, regions []string) (keys []string, err error) {
+	if name, err := arn.ParseKey(text); err == nil {
+		return []string{name.String()}, nil
+	}
+	key, err := c.FindKey(ctx, text, regions)
+	if err != nil {
+		return nil, err
+	}
+	if key.Region != "" {
+		regions = []string{key.Region}
+	}
+	states, unreachable, err := c.KeyStates(ctx, regions, key, control.Point{})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(unreachable) > 0:
+		return nil, fmt.Errorf("%w: no response from %s: use --region to select only reachable Regions", cluster.ErrUnknown, strings.Join(unreachable, ", "))
+	}
+	for _, s := range states {
+		if s.Own != nil && s.Own.State != "Deleted" {
+			keys = append(keys, arn.Key{Partition: arn.PartitionOf(s.Region), Region: s.Region, Account: s.Shared.Account, ID: s.KeyID}.String())
+		}
+	}
+	if len(keys) == 0 {
+		return nil, fmt.Errorf("key %s not found", text)
+	}
+	return keys, nil
+}
+
+func (a *app) showShares(c *cluster.Cluster) error {
+	shares, err := c.Shares()
+	if err != nil {
+		return err
+	}
+	return a.show(shares, view.Table(func(row func(string, ...any)) {
+		for _, s := range shares {
+			for _, key := range s.Keys {
+				allowed := "the default permission"
+				if len(s.Actions) > 0 {
+					allowed = strings.Join(s.Actions, ", ")
+				}
+				row("%s\t%s\t%s", key, strings.Join(s.Principals, ", "), allowed)
+			}
+		}
+	}))
+}

@@ -1,0 +1,11 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+)
+
+func (a *app) stop() *cobra.Command {
+	return a.nodeCommand("stop", "Stop nodes gracefully", "Stops nodes gracefully. A leader transfers leadership first.", true, (*cluster.Cluster).Stop)
+}

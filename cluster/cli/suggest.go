@@ -1,0 +1,53 @@
+package cli
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+// commandPrefix returns the shell words that run this binary against this cluster, including --data
+// if needed.
+func (a *app) commandPrefix() string {
+	if a.data == process.DefaultDataDir {
+		return a.executable()
+	}
+	return a.executable() + " --data " + view.Quoted(a.data)
+}
+
+// executable returns "meridian" if PATH resolves that name to this binary, and otherwise the
+// binary's quoted path.
+func (a *app) executable() string {
+	const name = "meridian"
+	self, err := os.Executable()
+	if found, lookErr := exec.LookPath(name); err == nil && (lookErr != nil || !sameFile(found, self)) {
+		return view.Quoted(self)
+	}
+	return name
+}
+
+// expandCommands rewrites the commands quoted in a message, such as `meridian heal`, with
+// commandPrefix, so that the user can paste them into a shell.
+func (a *app) expandCommands(text string) string {
+	return quotedCommand.ReplaceAllStringFunc(text, func(c string) string {
+		program := a.commandPrefix()
+		if strings.Contains(c, "--data ") { // the command already names its own cluster
+			program = a.executable()
+		}
+		return "`" + program + strings.TrimPrefix(c, "`meridian")
+	})
+}
+
+// quotedCommand matches a meridian command in backquotes.
+var quotedCommand = regexp.MustCompile("`meridian [^`]+`")
+
+func sameFile(a, b string) bool {
+	a, _ = filepath.EvalSymlinks(a)
+	b, _ = filepath.EvalSymlinks(b)
+	return a == b
+}

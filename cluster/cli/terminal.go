@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/term"
+)
+
+// terminal returns the file descriptor of stdout, if it is a terminal.
+func (a *app) terminal() (fd int, ok bool) {
+	f, ok := a.rawOut.(*os.File)
+	if !ok || !term.IsTerminal(int(f.Fd())) {
+		return 0, false
+	}
+	return int(f.Fd()), true
+}
+
+// width returns the output width in columns: requested if positive, else the terminal's width,
+// $COLUMNS, or 120.
+func (a *app) width(requested int) int {
+	if requested > 0 {
+		return requested
+	}
+	if fd, ok := a.terminal(); ok {
+		if n, _, err := term.GetSize(fd); err == nil && n > 0 {
+			return n
+		}
+	}
+	if n, err := strconv.Atoi(a.env("COLUMNS")); err == nil && n > 0 {
+		return min(n, 1000)
+	}
+	return 120
+}
+
+// useColor reports whether stdout is a terminal and the environment has not disabled color.
+func (a *app) useColor() bool {
+	_, ok := a.terminal()
+	return ok && a.env("NO_COLOR") == "" && a.env("TERM") != "dumb"
+}
+
+// colorOut returns the writer for a diagram destined for w. Colors are control sequences, so a
+// colored diagram bypasses a.out and escapes its own text.
+func (a *app) colorOut(w io.Writer) (_ io.Writer, color bool) {
+	if w == a.out && a.useColor() {
+		return a.rawOut, true
+	}
+	return w, false
+}
+
+// fit truncates each line of list to the terminal's width. Output to a file or pipe is unchanged.
+func (a *app) fit(list string) string {
+	if _, ok := a.terminal(); !ok {
+		return list
+	}
+	lines := strings.Split(list, "\n")
+	for i, line := range lines {
+		lines[i] = truncate(line, a.width(0))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// truncate shortens line to width runes, ending it with an ellipsis if it was longer.
+func truncate(line string, width int) string {
+	if utf8.RuneCountInString(line) > width {
+		return string([]rune(line)[:max(width-1, 0)]) + "…"
+	}
+	return line
+}

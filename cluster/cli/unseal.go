@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/region/rootlock"
+)
+
+func (a *app) unseal() *cobra.Command {
+	return &cobra.Command{
+		Use:   "unseal [NODE|REGION]",
+		Short: "Unlock sealed nodes with their passphrase or PIN",
+		Long: `Unlocks sealed nodes. A node is sealed if its root key is protected by a passphrase, a key
+service or a PKCS#11 token (` + "`up --root-key`" + `) and it could not unwrap that key at startup.
+
+The passphrase comes from ` + rootlock.PassphraseVariable + ` or a prompt, and a PKCS#11 PIN from
+` + rootlock.PINVariable + `. The secret is passed through a pipe in the node's directory, never over
+the disk, a command line or the network. To unseal a node on another machine, run this command
+there with the same --data as ` + "`meridian join`" + `.`,
+		Example: `  meridian unseal
+  meridian unseal us-east-1/2`,
+		Args:              between(0, 1),
+		ValidArgsFunction: a.targets(false),
+		RunE: with(a.openPartial, func(ctx context.Context, from *client.Client, args []string) error {
+			c := &cluster.Cluster{Dir: from.Dir, File: from.File, Note: from.Note}
+			names, err := c.File.LocalNodes(), error(nil)
+			if client.RequireCoordinator(c.Dir) != nil { // a joined machine, whose directory holds only its own node
+				names = c.File.Nodes()
+			}
+			if len(args) > 0 {
+				names, err = from.Resolve(ctx, args[0])
+			}
+			if err == nil {
+				err = a.promptPassphrase(c.File.RootKey, false)
+			}
+			if err != nil {
+				return err
+			}
+			opened, err := c.Unseal(ctx, rootlock.SecretsFromEnv(), names...)
+			if err != nil {
+				return err
+			}
+			if len(opened) == 0 {
+				a.note("no nodes are sealed")
+				return nil
+			}
+			a.note("unsealed %s", strings.Join(opened, ", "))
+			return nil
+		}),
+	}
+}

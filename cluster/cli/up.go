@@ -1,0 +1,203 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+func (a *app) up() *cobra.Command {
+	var o clusterFlags
+	var detach bool
+	var timeout time.Duration
+	var listen string
+	cmd := &cobra.Command{
+		Use:   "up",
+		Short: "Start a cluster and wait until every Region is ready",
+		Long: `Starts the cluster in --data, creating it first if necessary. If the cluster is already running,
+starts only its stopped nodes. A node that fails to start does not stop the others; the command
+reports it and suggests a fix.
+
+By default the command stays in the foreground, shows status changes, and stops the cluster on
+Ctrl-C. With --detach it returns once the cluster is ready.
+
+While the cluster is stopped, --regions can add Regions. Other settings carry over from the
+first start. With --host, a node runs on another machine (see ` + "`meridian join`" + `), and the cluster
+is ready once all such machines have joined.
+
+--seed-file creates keys with the IDs, key material, aliases, policies, tags and replicas given
+in a YAML file. Seed files of local-kms also work.
+
+--identity defines the principals and their access keys; ` + "`meridian identity`" + ` changes them later.
+Without it, only the access key "test" and 12-digit account IDs are accepted.
+
+Exit codes:
+  0  the cluster is ready (--detach) or was shut down on request
+  1  a Region cannot start (--detach), or nothing could be started
+  2  usage error; retrying will not help
+  3  the cluster was not ready within --timeout (--detach)`,
+		Example: `  meridian up
+  meridian up --detach --regions us-east-1,eu-west-1 --nodes 3 --port 4600
+  meridian up --consistency eventual
+  meridian up --detach --listen-peers 10.0.0.1
+  meridian up --listen 0.0.0.0 --identity identity.yaml
+  meridian up --regions us-east-1 --listen-peers home.example.com --host us-east-1/2=b.example.com --host us-east-1/3=c.example.com
+  meridian up --detach --lag aws-like
+  meridian up --grant-delay 5m --explain
+  meridian up --log-format json --log-level debug
+  meridian up --authorization soft
+  meridian up --detach --seed-file keys.yaml
+  meridian up --throttle aws
+  meridian up --attestation-roots roots.pem
+  meridian up --detach --identity identity.yaml`,
+		Args: exactly(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("listen") {
+				if _, _, err := net.SplitHostPort(listen); err == nil {
+					return fmt.Errorf("%w: --listen %s must not include a port: use --port", cluster.ErrUsage, listen)
+				}
+				o.Listen = &listen
+			}
+			c, err := a.prepare(cmd, a.data, &o)
+			if err != nil {
+				return err
+			}
+			if !detach {
+				if err := c.ClaimSupervision(); err == nil {
+					return a.upForeground(cmd.Context(), c, timeout, o.keys)
+				} else if !errors.Is(err, cluster.ErrSupervised) {
+					return err
+				}
+			}
+			return a.upDetached(cmd.Context(), c, timeout, o.keys)
+		},
+	}
+	o.register(cmd)
+	f := cmd.Flags()
+	f.StringVar(&listen, "listen", "", "address on which to serve clients, such as 0.0.0.0; also makes nodes on other machines serve clients (default "+cluster.DefaultHost+")")
+	f.StringVar(&o.ListenPeers, "listen-peers", "", "host name or IP address at which nodes on other machines reach this one; see invite and join (default "+cluster.DefaultHost+")")
+	f.StringToStringVar(&o.Hosts, "host", nil, "place a node of a new Region on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
+	f.IntVar(&o.Nodes, "nodes", 0, fmt.Sprintf("number of nodes per Region (default %d)", cluster.DefaultNodes))
+	f.IntVar(&o.Port, "port", 0, fmt.Sprintf("port of the front door gateway; Regions and nodes use higher ports (default %d)", cluster.DefaultPort))
+	a.addIgnoredFlag(cmd, "transport", "string", "Regions always communicate over NATS")
+	f.BoolVar(&detach, "detach", false, "run the cluster in the background and return when it is ready")
+	f.DurationVar(&timeout, "timeout", time.Minute, "how long to wait for the cluster to become ready; without --detach, it keeps running after the timeout")
+	return cmd
+}
+
+// upDetached starts the cluster under a background supervisor and waits until it is ready. On
+// failure it leaves the processes running for inspection.
+func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.Duration, keys *seed.File) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := c.Detach(ctx)
+	if err == nil {
+		err = a.finishStartup(ctx, c, keys)
+	}
+	if err != nil {
+		if n := process.CountAlive(c.Dir); n > 0 {
+			a.note("%d cluster process(es) still running; stop them with `meridian down`", n)
+		}
+		return err
+	}
+	return a.printEndpoints(c, a.commandPrefix()+" env")
+}
+
+// upForeground supervises the cluster in this process until ctx is canceled. The caller must have
+// called ClaimSupervision. A cluster that is only partly up, or not ready within timeout, keeps
+// running; any other startup error stops it.
+func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time.Duration, keys *seed.File) error {
+	a.data = string(c.Dir) // an absolute path keeps printed commands valid in any directory
+	screen := a.screen()
+	if screen != nil {
+		a.err = screen
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	supervised := make(chan error, 1)
+	own := *c // copy, because finishStartup modifies c.File concurrently
+	go func() {
+		supervised <- own.Supervise(ctx)
+		cancel()
+	}()
+	started := make(chan error, 1)
+	go func() { started <- a.finishStartup(ctx, c, keys) }()
+	var err error
+	select {
+	case err = <-started:
+	case <-time.After(timeout):
+		a.note("the cluster is not fully ready after %v; leaving it running", timeout)
+		go func() {
+			if err := <-started; ctx.Err() == nil {
+				a.note("%v", cmp.Or(err, errAllReady))
+			}
+		}()
+	}
+	if errors.Is(err, cluster.ErrIncomplete) {
+		a.note("%v", err)
+		err = nil
+	}
+	if err == nil {
+		err = a.printEndpoints(c, a.commandPrefix()+" env")
+	}
+	if err == nil {
+		err = a.followStatus(ctx, c, screen)
+	}
+	canceled := ctx.Err() != nil
+	cancel()
+	if superviseErr := <-supervised; superviseErr != nil || canceled {
+		return superviseErr // the supervisor's error is the root cause of any other
+	}
+	return err
+}
+
+// errAllReady is the message printed when the cluster becomes ready after --timeout.
+var errAllReady = errors.New("the cluster is now ready")
+
+// finishStartup waits until the cluster is ready and any requested recording has started, then
+// creates the seed file's keys.
+func (a *app) finishStartup(ctx context.Context, c *cluster.Cluster, keys *seed.File) error {
+	if err := c.AwaitReady(ctx); err != nil {
+		return err
+	}
+	if err := a.noteRecording(ctx, c); err != nil {
+		return err
+	}
+	return a.seed(ctx, c, keys)
+}
+
+// followStatus displays the cluster's status until ctx is canceled: full-screen if screen is not
+// nil, otherwise as one line per change.
+func (a *app) followStatus(ctx context.Context, c *cluster.Cluster, screen *screen) error {
+	const hint = "press Ctrl-C to stop the cluster"
+	if screen != nil {
+		defer screen.close()
+		return a.watch(ctx, c.Client(), func(s *view.Status) { screen.show(s.Text() + "\n" + hint) })
+	}
+	a.note("running; %s", hint)
+	last := make(map[string]string)
+	printIfChanged := func(subject, line string) {
+		if last[subject] != line {
+			last[subject] = line
+			a.note("%s  %s", time.Now().Format(time.TimeOnly), line)
+		}
+	}
+	return a.watch(ctx, c.Client(), func(s *view.Status) {
+		for _, r := range s.Regions {
+			printIfChanged(r.Region, r.Line())
+		}
+		for _, advice := range s.Advice() {
+			printIfChanged(advice.About+" ", advice.Text("meridian"))
+		}
+	})
+}

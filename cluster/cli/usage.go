@@ -1,0 +1,115 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/keyengine/typo"
+)
+
+// noSuchCommand returns the usage error for an unknown command, with a spelling suggestion if one
+// is close.
+func noSuchCommand(parent *cobra.Command, name string) error {
+	var names []string
+	for _, c := range parent.Commands() {
+		if c.IsAvailableCommand() {
+			names = append(names, c.Name())
+		}
+	}
+	if hint := typo.Hint(name, names); hint != "" {
+		return fmt.Errorf("%w: unknown command %q%s", cluster.ErrUsage, strings.TrimSpace(parentPath(parent)+name), hint)
+	}
+	if parent.HasParent() {
+		return fmt.Errorf("%w: unknown command %q; available subcommands: %s", cluster.ErrUsage, parentPath(parent)+name, strings.Join(names, ", "))
+	}
+	return fmt.Errorf("%w: unknown command %q; run `meridian commands` for a list", cluster.ErrUsage, name)
+}
+
+// parentPath returns the prefix of c's subcommands without the binary's name, such as "lag ". It is
+// empty for the root command.
+func parentPath(c *cobra.Command) string {
+	_, path, _ := strings.Cut(c.CommandPath()+" ", " ")
+	return path
+}
+
+// badFlag turns a pflag parse error into a usage error that suggests a flag name or describes the
+// expected value.
+func badFlag(cmd *cobra.Command, err error) error {
+	var unknown *pflag.NotExistError
+	var value *pflag.InvalidValueError
+	switch {
+	case errors.As(err, &unknown):
+		var names []string
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden {
+				names = append(names, "--"+f.Name)
+			}
+		})
+		// For an unknown shorthand such as -d, suggest the long flags that start with that letter.
+		if short := unknown.GetSpecifiedShortnames(); short != "" {
+			names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "--"+unknown.GetSpecifiedName()) })
+			if len(names) > 0 {
+				return fmt.Errorf("%w: unknown flag: -%s; did you mean %s?", cluster.ErrUsage, unknown.GetSpecifiedName(), strings.Join(names, " or "))
+			}
+		}
+		return fmt.Errorf("%w: %w%s", cluster.ErrUsage, err, typo.Hint("--"+unknown.GetSpecifiedName(), names))
+	case errors.As(err, &value):
+		wants := map[string]string{
+			"duration": "a duration such as 500ms, 10s or 2m", "float64": "a number such as 0.3", "int": "an integer", "int64": "an integer",
+			"uint": "an integer", "uint64": "an integer", "bool": "true or false",
+		}[value.GetFlag().Value.Type()]
+		if wants != "" {
+			return fmt.Errorf("%w: --%s %.80q is not %s", cluster.ErrUsage, value.GetFlag().Name, value.GetValue(), wants)
+		}
+	}
+	return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+}
+
+// exactly returns a validator that requires n positional arguments.
+func exactly(n int) cobra.PositionalArgs { return between(n, n) }
+
+// between returns a validator that requires least to most positional arguments.
+func between(least, most int) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(args) > most && cmd.HasAvailableSubCommands():
+			return noSuchCommand(cmd, args[0])
+		case len(args) > most:
+			return fmt.Errorf("%w: unexpected argument %.80q; usage: %s", cluster.ErrUsage, args[most], usage(cmd))
+		case len(args) < least:
+			return missingArgs(cmd)
+		}
+		return nil
+	}
+}
+
+// missingArgs returns the usage error for a missing argument or required flag. It quotes the
+// command's first example.
+func missingArgs(cmd *cobra.Command) error {
+	example, _, _ := strings.Cut(strings.TrimSpace(cmd.Example), "\n")
+	return fmt.Errorf("%w: missing arguments for %s; example: %s", cluster.ErrUsage, usage(cmd), example)
+}
+
+// usage returns the command's synopsis, such as "kill NODE...".
+func usage(cmd *cobra.Command) string { return parentPath(cmd.Parent()) + cmd.Use }
+
+// checkNumbers rejects a negative value for any numeric flag, and a zero --timeout or --for.
+func checkNumbers(cmd *cobra.Command) (err error) {
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		value := f.Value.String()
+		switch {
+		case f.Value.Type() == "string":
+		case strings.HasPrefix(value, "-"):
+			err = fmt.Errorf("%w: --%s %s must not be negative", cluster.ErrUsage, f.Name, value)
+		case value == "0s" && (f.Name == "timeout" || f.Name == "for"):
+			err = fmt.Errorf("%w: --%s %s must be greater than zero", cluster.ErrUsage, f.Name, value)
+		}
+	})
+	return err
+}

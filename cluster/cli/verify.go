@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/judge/protocol"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+func (a *app) verify() *cobra.Command {
+	var invariants, follow bool
+	cmd := &cobra.Command{
+		Use:   "verify",
+		Short: "Verify each node's state against its event log",
+		Long: `Replays each node's event log from the start and compares the result with the state on disk.
+Running nodes provide a copy of their data for this. The command also:
+
+  - verifies each event log's hash chain
+  - compares the nodes of a Region with each other, and with other Regions' records of it
+  - detects modified, missing or reordered audit records
+  - unwraps all key material with each node's key ring
+  - marks nodes with corrupt files as DAMAGED
+
+With --invariants, it instead checks the event logs of the running Regions, online, against the
+invariants of multi-Region keys. Examples are one writer per version, one primary per epoch, no
+key material in use before every replica has it, and no deleted key coming back. With --follow,
+it checks new events every second until interrupted.
+
+Exit codes: 1 an inconsistency was found; 3 a node or Region could not be read.`,
+		Example: `  meridian verify -o json | jq .ok
+  meridian verify --invariants --follow`,
+		Args: exactly(0),
+		RunE: with(a.client, func(ctx context.Context, c *client.Client, _ []string) error {
+			switch {
+			case follow && !invariants:
+				return fmt.Errorf("%w: --follow requires --invariants", cluster.ErrUsage)
+			case invariants:
+				return a.checkInvariants(ctx, c.NewInspection(), follow)
+			}
+			v, err := c.Verify(ctx)
+			err = errors.Join(a.show(v, v.Text()), err)
+			if err == nil && !v.OK {
+				err = errReported
+			}
+			return err
+		}),
+	}
+	cmd.Flags().BoolVar(&invariants, "invariants", false, "check the event logs against the invariants of multi-Region keys")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "with --invariants, keep checking and print violations as they are found")
+	return cmd
+}
+
+// checkInvariants checks the Regions' event logs against the replication invariants, once or, with
+// follow, until ctx is canceled.
+func (a *app) checkInvariants(ctx context.Context, inspection *client.Inspection, follow bool) error {
+	if follow {
+		return a.followInvariants(ctx, inspection)
+	}
+	report, err := inspection.Finish(ctx)
+	if err != nil {
+		err = fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
+	} else if !report.OK {
+		err = errReported
+	}
+	return errors.Join(a.show(report, view.Findings(report.Findings)+view.InspectionSummary(&report)), err)
+}
+
+// followInvariants checks invariants continuously and prints each violation once. With -o json it
+// prints one report per line whenever there is a new violation.
+func (a *app) followInvariants(ctx context.Context, inspection *client.Inspection) error {
+	shown, lastErr := 0, ""
+	var last protocol.Report
+	show := func(report protocol.Report, readErr error) error {
+		last = report
+		if msg := fmt.Sprint(readErr); readErr != nil && msg != lastErr {
+			a.note("%s", msg)
+			lastErr = msg
+		} else if readErr == nil {
+			lastErr = ""
+		}
+		if shown == len(report.Findings) {
+			return nil
+		}
+		fresh := report.Findings[shown:]
+		shown = len(report.Findings)
+		return a.showLine(report, view.Findings(fresh))
+	}
+	err := inspection.Follow(ctx, show)
+	report, _ := inspection.Finish(ctx) // the final report skips unreadable logs
+	err = errors.Join(err, show(report, nil))
+	err = errors.Join(err, a.showLine(last, view.InspectionSummary(&last)))
+	if err == nil && !last.OK {
+		err = errReported
+	}
+	return err
+}

@@ -1,0 +1,184 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
+	"github.com/meridian-kms/meridian/cluster/xksproxy"
+	"github.com/meridian-kms/meridian/region/xks"
+)
+
+// defaultXKSHost is under the reserved domain example.com, so it cannot name a real proxy.
+const defaultXKSHost = "xks.example.com"
+
+// xksProxy builds `meridian xks-proxy`, which runs a simulated external key store (XKS) proxy with
+// fault injection.
+func (a *app) xksProxy() *cobra.Command {
+	host, listen, quiet := defaultXKSHost, "127.0.0.1:0", false
+	cmd := &cobra.Command{
+		Use:   "xks-proxy",
+		Short: "Run a simulated external key store (XKS) proxy",
+		Long: `Runs a simulated external key manager and its XKS proxy in the foreground until interrupted,
+logging each request from KMS. A new proxy has a generated access key and the keys key-1, key-2
+and key-3. It registers its address with the cluster, so that key stores with the endpoint
+https://xks.example.com connect to it.
+
+Use ` + "`meridian xks-proxy set`" + ` to inject faults or change keys while it runs, and --host to run
+several proxies.`,
+		Example: `  meridian xks-proxy
+  meridian xks-proxy --listen 127.0.0.1:8443 --host other.example.com`,
+		Args: exactly(0),
+		RunE: with(a.client, func(ctx context.Context, c *client.Client, _ []string) error {
+			level := slog.LevelInfo
+			if quiet {
+				level = slog.LevelWarn
+			}
+			p, err := xksproxy.Open(c.Dir.XKSProxy(host), host, slog.New(slog.NewTextHandler(a.err, &slog.HandlerOptions{Level: level})))
+			if err != nil {
+				return err
+			}
+			l, err := new(net.ListenConfig).Listen(ctx, "tcp", listen)
+			if err != nil {
+				return fmt.Errorf("%w; choose another address with --listen", err)
+			}
+			if err := p.Route(l.Addr().String()).Save(c.Dir.XKSRoutes(), host); err != nil {
+				return errors.Join(err, l.Close())
+			}
+			a.note("proxy https://%s is listening on %s. To create a key store that uses it, run:", host, l.Addr())
+			a.note("  aws kms create-custom-key-store --cli-input-json file://%s", p.StoreInput())
+			a.note("Ready.")
+			return p.Serve(ctx, l)
+		}),
+	}
+	cmd.PersistentFlags().StringVar(&host, "host", host, "host name in the proxy endpoint URI that key stores use")
+	cmd.Flags().StringVar(&listen, "listen", listen, "address to listen on; port 0 picks a free port")
+	cmd.Flags().BoolVar(&quiet, "quiet", false, "do not log each request")
+	cmd.AddCommand(a.setXKSProxy(&host))
+	return cmd
+}
+
+// setXKSProxy builds `xks-proxy set`, which changes a proxy's settings whether or not it is
+// running.
+func (a *app) setXKSProxy(host *string) *cobra.Command {
+	var fault, client string
+	var delay time.Duration
+	var add, disable, enable, rotate []string
+	cmd := &cobra.Command{
+		Use:   "set",
+		Short: "Inject faults into an XKS proxy or change its keys",
+		Long: `Changes an XKS proxy's settings and shows its state. The change is active when the command
+returns.
+
+Available faults:
+` + xksproxy.FaultTable(),
+		Example: `  meridian xks-proxy set --fault ThrottlingException
+  meridian xks-proxy set --fault none --delay 100ms
+  meridian xks-proxy set --disable key-1 --add key-4`,
+		Args: exactly(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := a.client()
+			if err != nil {
+				return err
+			}
+			if _, err := c.Region(client); err != nil && cmd.Flags().Changed("client") && client != "anyone" {
+				return err
+			}
+			dir := c.Dir.XKSProxy(*host)
+			err = xksproxy.Change(dir, func(s *xksproxy.Settings) error {
+				if cmd.Flags().Changed("fault") {
+					s.Fault = xksproxy.Fault(strings.TrimPrefix(fault, "none"))
+				}
+				if cmd.Flags().Changed("delay") {
+					s.DelayMillis = int(delay.Milliseconds())
+				}
+				if cmd.Flags().Changed("client") {
+					s.ClientAuthority, s.ClientName = "", ""
+					if client != "anyone" {
+						s.ClientAuthority, s.ClientName = c.Dir.AuthorityBundle(), xks.KMSName(client)
+					}
+				}
+				for _, id := range add {
+					s.Keys = append(s.Keys, xksproxy.NewKey(id))
+				}
+				return errors.Join(
+					eachKey(s, disable, func(k *xksproxy.Key) { k.Disabled = true }),
+					eachKey(s, enable, func(k *xksproxy.Key) { k.Disabled = false }),
+					eachKey(s, rotate, (*xksproxy.Key).Rotate),
+				)
+			})
+			if errors.Is(err, fs.ErrNotExist) {
+				return fmt.Errorf("no XKS proxy exists for %s: start one with `meridian xks-proxy --host %s`", *host, *host)
+			}
+			if err != nil {
+				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			}
+			return a.showXKSProxy(dir)
+		},
+	}
+	cmd.Flags().StringVar(&fault, "fault", "", "fault to inject, or none to clear it")
+	cmd.Flags().DurationVar(&delay, "delay", 0, "delay before each response; KMS times out after 250ms")
+	cmd.Flags().StringVar(&client, "client", "", "require the TLS client certificate of KMS in this Region, or anyone to require no certificate")
+	cmd.Flags().StringSliceVar(&add, "add", nil, "create keys with these IDs")
+	cmd.Flags().StringSliceVar(&disable, "disable", nil, "disable the keys with these IDs")
+	cmd.Flags().StringSliceVar(&enable, "enable", nil, "enable the keys with these IDs")
+	cmd.Flags().StringSliceVar(&rotate, "rotate", nil, "rotate the keys with these IDs; existing ciphertexts remain decryptable")
+	return cmd
+}
+
+// eachKey calls do for each of the proxy's keys in ids, and fails on an unknown ID.
+func eachKey(s *xksproxy.Settings, ids []string, do func(*xksproxy.Key)) error {
+	for _, id := range ids {
+		k := s.Key(id)
+		if k == nil {
+			return fmt.Errorf("the proxy has no key %q", id)
+		}
+		do(k)
+	}
+	return nil
+}
+
+// xksProxyState is the JSON output for an XKS proxy. It omits credentials and key material.
+type xksProxyState struct {
+	Fault       string        `json:"fault"`
+	DelayMillis int           `json:"delayMillis"`
+	Client      string        `json:"client"`
+	Keys        []xksKeyState `json:"keys"`
+}
+
+type xksKeyState struct {
+	ID        string   `json:"id"`
+	Enabled   bool     `json:"enabled"`
+	Usage     []string `json:"usage"`
+	Materials int      `json:"materials"`
+}
+
+func (a *app) showXKSProxy(dir string) error {
+	s, err := xksproxy.Read(dir)
+	if err != nil {
+		return err
+	}
+	state := xksProxyState{Fault: string(s.Fault), DelayMillis: s.DelayMillis, Client: s.ClientName, Keys: []xksKeyState{}}
+	var text strings.Builder
+	escape.Fprintf(&text, "fault %s, delay %d ms, client %s\n", cmp.Or(state.Fault, "none"), s.DelayMillis, cmp.Or(s.ClientName, "anyone"))
+	for _, k := range s.Keys {
+		state.Keys = append(state.Keys, xksKeyState{k.ID, !k.Disabled, k.Usage, len(k.Materials)})
+		status := "enabled"
+		if k.Disabled {
+			status = "disabled"
+		}
+		escape.Fprintf(&text, "%-20s %-8s %s\n", k.ID, status, strings.Join(k.Usage, " "))
+	}
+	return a.show(state, text.String())
+}

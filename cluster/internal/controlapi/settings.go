@@ -1,0 +1,187 @@
+package controlapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/eventual"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/stale"
+	"github.com/meridian-kms/meridian/region/throttle"
+	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+func getLag(r request, _ none) (Lag, error) {
+	settings, err := r.cluster.Client().ReplicationSettings()
+	return Lag{Definition: &settings.Lag}, err
+}
+
+func setLag(r request, l Lag) (Lag, error) {
+	change, err := l.change()
+	if err != nil {
+		return Lag{}, err
+	}
+	if err := r.cluster.UpdateReplicationSettings(r.Context(), func(s *replication.Settings) { s.Lag = change(s.Lag) }); err != nil {
+		return Lag{}, err
+	}
+	return getLag(r, none{})
+}
+
+func (s *Server) restoreLag(r request, _ none) (Lag, error) {
+	return setLag(r, Lag{Definition: &s.startLag})
+}
+
+// change returns the function that applies l to the active lag profile.
+func (l Lag) change() (func(lagprofile.Profile) lagprofile.Profile, error) {
+	switch {
+	case l.Definition != nil && l == Lag{Definition: l.Definition}:
+		return func(lagprofile.Profile) lagprofile.Profile { return *l.Definition }, nil
+	case l.Profile != "" && l == Lag{Profile: l.Profile}:
+		p, err := lagprofile.Preset(l.Profile)
+		if err != nil {
+			return nil, invalid("%v", err)
+		}
+		return func(lagprofile.Profile) lagprofile.Profile { return p }, nil
+	case l.Latency == "" || l.Profile != "" || l.Definition != nil:
+		return nil, invalid("specify exactly one of profile, latency and definition; class, from, to and both require latency")
+	}
+	latency, err := parseDuration("latency", l.Latency, lagprofile.MaxDelay)
+	if err != nil {
+		return nil, err
+	}
+	link, class := lagprofile.Link{From: l.From, To: l.To}, lagprofile.Class(l.Class)
+	if link != (lagprofile.Link{}) && slices.Contains(lagprofile.LocalClasses(), class) {
+		return nil, invalid("class %s applies within a Region and cannot be used with from or to", class)
+	}
+	both := l.Both || link == lagprofile.Link{}
+	return func(p lagprofile.Profile) lagprofile.Profile {
+		return p.With(link, both, class, lagprofile.Fixed(latency))
+	}, nil
+}
+
+// parseDuration parses a duration from 0 to limit, which may include days.
+func parseDuration(field, text string, limit time.Duration) (time.Duration, error) {
+	d, err := time.ParseDuration(text)
+	if err != nil && strings.Contains(text, "d") {
+		d, err = cluster.ParseSpan(text)
+	}
+	if err != nil || d < 0 || d > limit {
+		return 0, invalid("%s %.40q must be a duration from 0s to %v, such as 250ms or 5s", field, text, limit)
+	}
+	return d, nil
+}
+
+// readThrottle returns the stored request quotas, or nil if there are none.
+func readThrottle(dir layout.Dir) ([]byte, error) {
+	text, err := textfile.ReadFile(os.Open, dir.ThrottleFile(), throttle.MaxBytes)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return text, err
+}
+
+func getThrottle(r request, _ none) (t Throttle, err error) {
+	text, err := readThrottle(r.cluster.Dir)
+	if err == nil {
+		err = yaml.Unmarshal(text, &t)
+	}
+	t.Profile = cmp.Or(t.Profile, "off")
+	return t, err
+}
+
+func setThrottle(r request, t Throttle) (_ Throttle, err error) {
+	t.Profile = cmp.Or(t.Profile, "off")
+	if t.Profile != "aws" && t.Profile != "off" {
+		return t, invalid("profile %.40q must be aws or off", t.Profile)
+	}
+	var text []byte
+	if t.Profile != "off" || len(t.Rates) > 0 {
+		if text, err = yaml.Marshal(t); err != nil {
+			return t, err
+		}
+	}
+	return t, r.cluster.SetThrottle(r.Context(), text)
+}
+
+func (s *Server) restoreThrottle(r request, _ none) (Throttle, error) {
+	if err := r.cluster.SetThrottle(r.Context(), s.startThrottle); err != nil {
+		return Throttle{}, err
+	}
+	return getThrottle(r, none{})
+}
+
+func (s *Server) getConsistency(request, none) (Consistency, error) {
+	now := s.door.EventualConsistency().Get()
+	return Consistency{Window: now.Window.String(), Seed: now.Seed}, nil
+}
+
+func (s *Server) setConsistency(r request, c Consistency) (Consistency, error) {
+	window, err := parseDuration("window", c.Window, stale.MaxAge)
+	if err != nil {
+		return c, err
+	}
+	switch err := s.door.EventualConsistency().Set(eventual.Settings{Window: window, Seed: c.Seed}); {
+	case errors.Is(err, eventual.ErrNotAllowed):
+		return c, errorf(http.StatusConflict, "%v", err)
+	case err != nil:
+		return c, invalid("%v", err)
+	}
+	return s.getConsistency(r, none{})
+}
+
+func (s *Server) restoreConsistency(r request, _ none) (Consistency, error) {
+	s.door.EventualConsistency().Reset()
+	return s.getConsistency(r, none{})
+}
+
+func getClock(r request, _ none) (Clock, error) {
+	return Clock{Now: r.cluster.Client().RegionTime().UTC().Truncate(time.Millisecond)}, nil
+}
+
+func (s *Server) advanceClock(r request, a Advance) (Clock, error) {
+	d, err := cluster.ParseSpan(a.By)
+	if err != nil {
+		return Clock{}, err
+	}
+	// Concurrent advances must add up, so each one starts from the offset that the previous one stored.
+	defer s.clockLock.lock()()
+	if r.cluster, err = s.open(); err != nil {
+		return Clock{}, err
+	}
+	// A stopped Region is not an error: its clock catches up when it starts.
+	if err := r.cluster.AdvanceClock(r.Context(), d, func(view.DueEvent) error { return nil }); err != nil && !errors.Is(err, cluster.ErrAway) {
+		return Clock{}, err
+	}
+	return getClock(r, none{})
+}
+
+func converge(r request, c Converge) (none, error) {
+	timeout, err := parseDuration("timeout", cmp.Or(c.Timeout, "30s"), maxWait)
+	if err != nil {
+		return none{}, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), timeout)
+	defer cancel()
+	_, err = r.cluster.Client().AwaitConverged(ctx)
+	return none{}, err
+}
+
+func (s *Server) resetCluster(r request, _ none) (none, error) {
+	if s.reset == nil {
+		return none{}, errorf(http.StatusConflict, "nothing was reset: only a cluster started by `meridian serve` without --data can be reset")
+	}
+	return none{}, s.reset(r.Context(), r.URL.Query())
+}

@@ -1,0 +1,89 @@
+package controlapi
+
+import (
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+// Prefix is the path prefix of all routes.
+const Prefix = "/_meridian/v1"
+
+// Error is the body of a response with status 4xx or 5xx.
+type Error struct {
+	Status  int    `json:"-"`
+	Message string `json:"error"`
+}
+
+func (e *Error) Error() string { return e.Message }
+
+// Rules lists the fault rules, oldest first.
+type Rules struct {
+	Rules []rules.Rule `json:"rules"`
+}
+
+// Calls lists the KMS requests that the front door received, oldest first, with one entry per SDK
+// attempt.
+type Calls struct {
+	Calls   []rules.Call `json:"calls"`
+	Dropped uint64       `json:"dropped"` // number of entries in the requested range that the bounded log has overwritten
+	Last    uint64       `json:"last"`    // seq of the latest call, whether or not it matches; pass it as after to skip earlier calls
+}
+
+// Partition blocks replication between two Regions. Clients can still use both.
+type Partition struct {
+	Regions []string `json:"regions"`          // exactly two Regions
+	OneWay  bool     `json:"oneWay,omitempty"` // block only the connections that the first Region opens
+}
+
+// Partitions lists the active partitions.
+type Partitions struct {
+	Partitions []Partition `json:"partitions"`
+}
+
+// Outage selects how a stopped Region appears to clients.
+type Outage struct {
+	Mode string `json:"mode,omitempty"` // fail (the default), refuse or hang
+}
+
+// Lag sets replication delays. Exactly one of profile, latency and definition must be present.
+type Lag struct {
+	Profile    string              `json:"profile,omitempty"`    // name of a built-in lag profile, which replaces the active one
+	Latency    string              `json:"latency,omitempty"`    // fixed delay in Region time, applied on top of the active profile
+	Class      string              `json:"class,omitempty"`      // with latency: the class of updates to delay; default all between Regions
+	From       string              `json:"from,omitempty"`       // with latency: the sending Region; default any
+	To         string              `json:"to,omitempty"`         // with latency: the receiving Region; default any
+	Both       bool                `json:"both,omitempty"`       // with latency: also delay the opposite direction
+	Definition *lagprofile.Profile `json:"definition,omitempty"` // a complete lag profile, as returned by GET
+}
+
+// Throttle sets request quotas per account and Region.
+type Throttle struct {
+	Profile string             `json:"profile,omitempty" yaml:"base,omitempty"` // aws or off (the default): the quotas that rates does not list
+	Rates   map[string]float64 `json:"rates,omitempty" yaml:"rates,omitempty"`  // requests per second, by quota or operation name
+}
+
+// Consistency sets eventual consistency inside each Region.
+type Consistency struct {
+	Window string `json:"window"`         // how long a change may stay invisible; 0s turns eventual consistency off
+	Seed   uint64 `json:"seed,omitempty"` // seeds the lag of each request
+}
+
+// Clock is the current time on the Regions' adjustable clock, which drives key dates.
+type Clock struct {
+	Now time.Time `json:"now"`
+}
+
+// Advance moves Region time forward.
+type Advance struct {
+	By string `json:"by"` // a whole number of seconds, such as 30d or 1h30m
+}
+
+// Converge limits the wait for pending replication.
+type Converge struct {
+	Timeout string `json:"timeout,omitempty"` // default 30s, at most 10m
+}
+
+// none is the type of an absent request or response body.
+type none struct{}

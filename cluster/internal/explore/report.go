@@ -1,0 +1,248 @@
+package explore
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+// A Report is the result of a search.
+type Report struct {
+	Summary string `json:"summary"`
+	Problem string `json:"problem,omitempty"` // why the search is incomplete
+	Output  string `json:"output,omitempty"`  // of the command that caused Problem
+
+	Command string    `json:"command"`
+	Version string    `json:"version"`
+	Date    time.Time `json:"date"`
+	Machine string    `json:"machine"`
+
+	Findings []*Finding `json:"findings"` // worst first, without accepted ones
+	Notes    []*Finding `json:"notes"`
+	Obsolete []string   `json:"obsolete,omitempty"` // accepted faults that were tried and gave no finding
+
+	Calls          []Call `json:"calls"`      // of the baseline
+	Idempotent     bool   `json:"idempotent"` // running the command again succeeds and changes nothing
+	PossibleFaults int    `json:"possibleFaults"`
+	Runs           []*Run `json:"runs"`
+}
+
+// A Run is the outcome of one fault.
+type Run struct {
+	Fault     Fault   `json:"fault"`
+	Kind      Kind    `json:"kind"`
+	Call      int     `json:"call"` // index in Report.Calls; -1 for a given fault that was not derived
+	Verdict   Verdict `json:"verdict"`
+	Accepted  bool    `json:"accepted,omitempty"`
+	Detail    string  `json:"detail,omitempty"`
+	Reproduce string  `json:"reproduce"`
+	Exit      Exit    `json:"exit"`
+	Rerun     *Exit   `json:"rerun,omitempty"`
+
+	// The remaining fields are set only for findings and notes.
+	Calls        []Call  `json:"calls,omitempty"`
+	StaleSeconds float64 `json:"staleSeconds,omitempty"` // how far AWS would have to lag
+	AlreadySeen  bool    `json:"alreadySeen,omitempty"`  // an earlier response reflected the hidden change
+
+	readAfter string // for a lasting error at a read, the preceding write operation
+}
+
+// sameStep reports whether two runs went wrong alike while reading back the same change. A program
+// usually handles the errors of all those reads in one place.
+func (r *Run) sameStep(other *Run) bool {
+	return r.readAfter != "" && r.readAfter == other.readAfter && r.Fault.Region == other.Fault.Region && r.Verdict == other.Verdict
+}
+
+// A Finding groups the runs that went wrong for the same cause.
+type Finding struct {
+	Verdict Verdict `json:"verdict"` // the worst of the runs
+	Cause
+	Runs []*Run `json:"runs"` // worst first
+}
+
+// Accept marks the runs that known accepts, and recomputes the findings and the summary.
+func (r *Report) Accept(known Known) {
+	r.Findings, r.Notes, r.Obsolete = []*Finding{}, []*Finding{}, nil
+	runs := slices.Clone(r.Runs)
+	slices.SortStableFunc(runs, func(a, b *Run) int { return cmp.Compare(a.Verdict.rank(), b.Verdict.rank()) })
+	accepted := 0
+	for _, run := range runs {
+		_, listed := known[run.Fault]
+		switch run.Accepted = known.accepts(run); {
+		case run.Accepted:
+			accepted++
+		case run.Verdict.isFinding():
+			r.Findings = group(r.Findings, run)
+		case run.Verdict == Note:
+			r.Notes = group(r.Notes, run)
+		}
+		if listed && !run.Verdict.isFinding() {
+			r.Obsolete = append(r.Obsolete, run.Fault.String())
+		}
+	}
+	r.Summary = "No findings"
+	if len(r.Findings) > 0 {
+		r.Summary = view.Count(len(r.Findings), "finding")
+	}
+	r.Summary += " in " + view.Count(len(r.Runs), "run")
+	if accepted > 0 {
+		r.Summary += fmt.Sprintf(", apart from %d accepted", accepted)
+	}
+	switch {
+	case r.Problem != "" && len(r.Runs) == 0:
+		r.Summary = "Inconclusive: " + r.Problem
+	case r.Problem != "":
+		r.Summary += ", but " + r.Problem
+	}
+}
+
+func group(findings []*Finding, run *Run) []*Finding {
+	cause := causeOf(run.Fault)
+	for _, f := range findings {
+		if f.Cause == cause || slices.ContainsFunc(f.Runs, run.sameStep) {
+			f.Runs = append(f.Runs, run)
+			return findings
+		}
+	}
+	return append(findings, &Finding{run.Verdict, cause, []*Run{run}})
+}
+
+// overview returns the number of runs with each verdict, and a warning if reruns were skipped.
+func (r *Report) overview() string {
+	counts := map[Verdict]int{}
+	for _, run := range r.Runs {
+		counts[run.Verdict]++
+	}
+	var parts []string
+	for _, v := range verdicts() {
+		if counts[v] > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", counts[v], v))
+		}
+	}
+	text := "Runs: " + strings.Join(parts, ", ") + "."
+	if !r.Idempotent {
+		text += " The command is not idempotent, so it was not rerun after failures."
+	}
+	return text
+}
+
+// String returns the report as text.
+func (r *Report) String() string {
+	var b strings.Builder
+	for _, f := range slices.Concat(r.Findings, r.Notes) {
+		fmt.Fprintf(&b, "\n%s: %s\n%s", f.Verdict, f.Title, f.text())
+	}
+	if len(r.Runs) > 0 {
+		b.WriteString("\n")
+	}
+	for _, id := range r.Obsolete {
+		fmt.Fprintf(&b, "No longer a finding, so remove it from the --known file: %s\n", id)
+	}
+	escape.Fprintf(&b, "%s.\n", r.Summary)
+	for _, line := range lastLines(r.Output, 20) {
+		escape.Fprintf(&b, "  | %s\n", line)
+	}
+	if len(r.Runs) > 0 {
+		fmt.Fprintln(&b, r.overview())
+	}
+	return b.String()
+}
+
+// A field is a labeled part of a finding's description.
+type field struct {
+	Label        string
+	Lines        []string
+	Preformatted bool
+}
+
+// fields describes the finding by its worst run, and lists the others.
+func (f *Finding) fields() []field {
+	run := f.Runs[0]
+	var message, lag, output, rerun, others []string
+	for _, c := range run.Calls {
+		if c.Error != "" && (c.Faulted || message != nil) {
+			message = []string{strings.TrimSuffix(c.Error+": "+c.Message, ": ")}
+		} else if c.Faulted {
+			message = []string{}
+		}
+	}
+	if run.Kind == StaleRead {
+		lag = []string{fmt.Sprintf("AWS would have to lag by %.3f s. It documents a few seconds, at times minutes.", run.StaleSeconds)}
+		if run.AlreadySeen {
+			lag = append(lag, "An earlier response already reflected the change, which makes this less likely.")
+		}
+	}
+	if !run.Exit.ok() {
+		output = lastLines(run.Exit.Output, 4)
+	}
+	if run.Rerun != nil && !run.Rerun.ok() {
+		rerun = lastLines(run.Rerun.Output, 4)
+	}
+	for _, other := range f.Runs[1:] {
+		others = append(others, fmt.Sprintf("%s (%s)", other.Fault, other.Verdict))
+	}
+	return slices.DeleteFunc([]field{
+		{"Result", []string{run.Detail}, false},
+		{"Calls", callSequence(run.Calls), true},
+		{"Error", message, false},
+		{"Output", output, true},
+		{"Rerun", rerun, true},
+		{"Lag", lag, false},
+		{"AWS", []string{f.Documentation}, false},
+		{"Fix", []string{f.Fix}, false},
+		{"Reproduce", []string{run.Reproduce}, true},
+		{"Also", others, true},
+	}, func(f field) bool { return len(f.Lines) == 0 })
+}
+
+func (f *Finding) text() string {
+	var b strings.Builder
+	for _, field := range f.fields() {
+		for _, line := range field.Lines {
+			fmt.Fprintf(&b, "  %-9s  %s\n", field.Label, escape.Line(line))
+			field.Label = ""
+		}
+	}
+	return b.String()
+}
+
+// callSequence formats the calls around the first one that the fault hit.
+func callSequence(calls []Call) (lines []string) {
+	const around = 6
+	hit := slices.IndexFunc(calls, func(c Call) bool { return c.Faulted })
+	from, to := max(0, hit-around), min(len(calls), hit+around+1)
+	if from > 0 {
+		lines = append(lines, "("+view.Count(from, "earlier call")+")")
+	}
+	for _, c := range calls[from:to] {
+		line := c.String()
+		if c.Faulted {
+			line += "  <- fault"
+		}
+		lines = append(lines, line)
+	}
+	if to < len(calls) {
+		lines = append(lines, "("+view.Count(len(calls)-to, "later call")+")")
+	}
+	return lines
+}
+
+// String returns the request and its outcome on one line.
+func (c Call) String() string {
+	outcome := cmp.Or(c.Error, "ok")
+	if c.Status == 0 {
+		outcome = "no response"
+	}
+	return fmt.Sprintf("%s in %s: %s", strings.TrimSpace(c.Operation+" "+c.Key), c.Region, outcome)
+}
+
+// lastLines returns the last n lines of output that are not blank.
+func lastLines(output string, n int) []string {
+	lines := slices.DeleteFunc(strings.Split(output, "\n"), func(line string) bool { return strings.TrimSpace(line) == "" })
+	return lines[max(0, len(lines)-n):]
+}

@@ -1,0 +1,252 @@
+package rules
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/stale"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+// MaxRules is the maximum number of rules in a Set.
+const MaxRules = 1000
+
+// maxInvocations is the number of recently affected requests whose SDK retries a rule with
+// AttemptsAll can recognize.
+const maxInvocations = 1024
+
+// A Request is one attempt of a KMS request.
+type Request struct {
+	Operation    string
+	Region       string
+	Account      string // the caller's account; empty if unknown
+	RequestID    string
+	InvocationID string // shared by an SDK's retries; may be empty
+	Body         []byte
+	// Alternatives returns the different responses that the request would have received at earlier
+	// log positions, newest first, without side effects. It is set only for an Interceptor, which
+	// should call it before next.
+	Alternatives func() ([]stale.Alternative, error)
+	// StopRetries makes an injected server error use HTTP status 400, which SDKs do not retry. An
+	// Interceptor may set it before next.
+	StopRetries bool
+}
+
+// A Set holds the active rules, oldest first. It is safe for concurrent use. The zero value is an
+// empty set.
+type Set struct {
+	// Check, if not nil, lets the server reject a valid rule that it cannot apply. It must be set
+	// before the first call of Add.
+	Check func(Rule) error
+
+	size   atomic.Int32 // len(active), so that requests need no lock while there are no rules
+	mu     sync.Mutex
+	active []*activeRule
+	lastID int
+}
+
+// activeRule is a rule with its matching state, which Set.mu guards.
+type activeRule struct {
+	Rule
+	key         keyRef
+	latency     lagprofile.Dist
+	random      *rand.Rand
+	skipped     int
+	invocations []string // of recent hits, oldest first; only for AttemptsAll
+	removed     chan struct{}
+}
+
+// Add validates and activates a rule. It returns the rule with its new ID.
+func (s *Set) Add(r Rule) (Rule, error) {
+	if err := r.Validate(); err != nil {
+		return Rule{}, err
+	}
+	if s.Check != nil {
+		if err := s.Check(r); err != nil {
+			return Rule{}, err
+		}
+	}
+	a := &activeRule{Rule: r, key: parseKey(r.Key), random: rand.New(rand.NewPCG(r.Seed, 0)), removed: make(chan struct{})}
+	if r.Effect == Latency {
+		a.latency, _ = lagprofile.ParseDist(string(r.Latency)) // checked by Validate
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.active) >= MaxRules {
+		return Rule{}, fmt.Errorf("there are already %d rules: remove some first", MaxRules)
+	}
+	s.lastID++
+	a.ID, a.Hits = "r"+strconv.Itoa(s.lastID), 0
+	s.active = append(s.active, a)
+	s.size.Add(1)
+	return a.Rule, nil
+}
+
+// List returns the rules, oldest first. A rule that has reached its count stays until it is removed.
+func (s *Set) List() []Rule {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	list := make([]Rule, len(s.active))
+	for i, a := range s.active {
+		list[i] = a.Rule
+	}
+	return list
+}
+
+// Get returns the rule with the given ID.
+func (s *Set) Get(id string) (Rule, bool) {
+	for _, r := range s.List() {
+		if r.ID == id {
+			return r, true
+		}
+	}
+	return Rule{}, false
+}
+
+// Remove removes a rule and returns it with its final hit count.
+func (s *Set) Remove(id string) (Rule, bool) {
+	if removed := s.removeIf(func(r *Rule) bool { return r.ID == id }); len(removed) > 0 {
+		return removed[0], true
+	}
+	return Rule{}, false
+}
+
+// Clear removes all rules and returns them. IDs are not reused.
+func (s *Set) Clear() []Rule { return s.removeIf(func(*Rule) bool { return true }) }
+
+func (s *Set) removeIf(match func(*Rule) bool) (removed []Rule) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.active = slices.DeleteFunc(s.active, func(a *activeRule) bool {
+		if !match(&a.Rule) {
+			return false
+		}
+		close(a.removed)
+		removed = append(removed, a.Rule)
+		return true
+	})
+	s.size.Store(int32(len(s.active)))
+	return removed
+}
+
+// HasStaleReads reports whether the set has a stale-read rule.
+func (s *Set) HasStaleReads() bool {
+	if s.Empty() {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.active, func(a *activeRule) bool { return a.Effect == StaleRead })
+}
+
+// Empty reports whether the set has no rules. It takes no lock.
+func (s *Set) Empty() bool { return s.size.Load() == 0 }
+
+// NeedsAccount reports whether the decision for req can depend on req.Account.
+func (s *Set) NeedsAccount(req *Request) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.active, func(a *activeRule) bool {
+		return (a.Account != "" || a.key.account != "") && a.matchesTarget(req)
+	})
+}
+
+// A Hit is the application of a rule to one request.
+type Hit struct {
+	Rule    Rule
+	Delay   time.Duration   // the sampled latency, for the effect Latency
+	Removed <-chan struct{} // closed when the rule is removed
+
+	source *activeRule
+}
+
+// A Decision lists the faults to inject into one request.
+type Decision struct {
+	Delays []Hit // latency rules, which add up and come first
+	Fault  *Hit  // the oldest error, throttle, outage or lost-response rule that hit, or nil
+	// Stale lists the stale-read rules that match, unless Fault is set. They are not yet counted,
+	// because such a rule counts only requests whose response it would change; see [Set.Fire].
+	Stale []Hit
+}
+
+// Decide matches req against the rules and counts their hits. Once one rule has been selected as
+// Decision.Fault, later rules are ignored unless they only add latency.
+func (s *Set) Decide(req *Request) (d Decision) {
+	keys := sync.OnceValue(func() []keyRef { return namedKeys(req.Body) })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, a := range s.active {
+		switch {
+		case a.Effect != Latency && d.Fault != nil, !a.matches(req, keys):
+		case a.Effect == StaleRead:
+			if !a.exhausted() || slices.Contains(a.invocations, req.InvocationID) {
+				d.Stale = append(d.Stale, a.hit())
+			}
+		case !a.fire(req):
+		case a.Effect == Latency:
+			hit := a.hit()
+			hit.Delay = a.latency.At(a.random.Float64())
+			d.Delays = append(d.Delays, hit)
+		default:
+			hit := a.hit()
+			d.Fault = &hit
+		}
+	}
+	if d.Fault != nil {
+		d.Stale = nil
+	}
+	return d
+}
+
+// Fire decides whether a stale-read rule from Decision.Stale affects req, according to the rule's
+// skip, count and probability. If so, it counts the hit and returns true.
+func (s *Set) Fire(h Hit, req *Request) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Contains(s.active, h.source) && h.source.fire(req)
+}
+
+func (a *activeRule) hit() Hit        { return Hit{Rule: a.Rule, Removed: a.removed, source: a} }
+func (a *activeRule) exhausted() bool { return a.Count > 0 && a.Hits >= a.Count }
+
+// fire reports whether the rule hits a matching request, and updates the rule's counters.
+func (a *activeRule) fire(req *Request) bool {
+	switch {
+	case slices.Contains(a.invocations, req.InvocationID):
+		return true
+	case a.skipped < a.Skip:
+		a.skipped++
+		return false
+	case a.exhausted(), a.Probability > 0 && a.random.Float64() >= float64(a.Probability):
+		return false
+	}
+	a.Hits++
+	if id := req.InvocationID; a.Attempts == AttemptsAll && id != "" && len(id) <= maxLogged {
+		a.invocations = append(a.invocations[max(0, len(a.invocations)+1-maxInvocations):], strings.Clone(id))
+	}
+	return true
+}
+
+func (a *activeRule) matches(req *Request, keys func() []keyRef) bool {
+	return a.matchesTarget(req) && (a.Account == "" || a.Account == req.Account) && (a.Key == "" || a.matchesKey(req, keys()))
+}
+
+func (a *activeRule) matchesTarget(req *Request) bool {
+	return (a.Operation == "" || a.Operation == req.Operation) && (a.Region == "" || a.Region == req.Region)
+}
+
+// matchesKey reports whether one of keys is the rule's key. An ARN in the rule also restricts the
+// Region and the key's account, because replicas share a key ID and accounts may share alias names.
+func (a *activeRule) matchesKey(req *Request, keys []keyRef) bool {
+	return slices.ContainsFunc(keys, func(k keyRef) bool {
+		return k.name == a.key.name && (a.key.region == "" || a.key.region == req.Region) &&
+			(a.key.account == "" || a.key.account == cmp.Or(k.account, req.Account))
+	})
+}

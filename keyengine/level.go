@@ -27,10 +27,13 @@ const (
 	Level14 = 14
 	// Level15 enables compression of large records in the Raft log.
 	Level15 = 15
+	// Level16 enables the events and key record fields that package codec assigns to this level,
+	// such as those of a rotation in progress.
+	Level16 = 16
 )
 
 // FeatureLevel is the highest feature level that this binary supports.
-const FeatureLevel = Level15 + testLevels
+const FeatureLevel = Level16 + testLevels
 
 // RaiseLevel is the command that irreversibly raises the Region's feature level. Every node in the
 // Region must already support the level. Raising to the current level or a lower one is a no-op.

@@ -4,18 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
-	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
 func (a *app) envCommand() *cobra.Command {
-	secure, endpoint := false, ""
+	var secure bool
 	cmd := &cobra.Command{
 		Use:   "env",
 		Short: "Print environment variables that point AWS clients at the cluster",
@@ -31,7 +28,7 @@ container, as another user or on another machine.`,
   eval "$(meridian env --endpoint http://127.0.0.1:4566)"`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			found, err := a.clientEnv(cmd.Context(), endpoint, secure)
+			found, err := a.clientEnv(cmd.Context(), secure)
 			if err != nil {
 				return err
 			}
@@ -42,27 +39,25 @@ container, as another user or on another machine.`,
 			return a.showScript(vars, view.Exports(found))
 		},
 	}
-	cmd.Flags().StringVar(&endpoint, "endpoint", "", "URL of the cluster to query (default: the cluster in --data)")
+	cmd.Flags().StringVar(&a.endpoint, "endpoint", "", endpointUsage) // released as a flag of this command
 	cmd.Flags().BoolVar(&secure, "tls", false, "configure clients to use HTTPS")
 	return cmd
 }
 
-// clientEnv returns the environment variables that point AWS clients at a cluster. If endpoint is
-// empty, it uses the cluster in --data, falling back to the default local endpoint.
-func (a *app) clientEnv(ctx context.Context, endpoint string, secure bool) ([][2]string, error) {
-	if endpoint != "" {
-		if secure {
-			return nil, fmt.Errorf("%w: --tls needs the certificate in the cluster's data directory and cannot be used with --endpoint", cluster.ErrUsage)
-		}
-		return clientEnvAt(ctx, endpoint)
+// clientEnv returns the environment variables that point AWS clients at the target.
+func (a *app) clientEnv(ctx context.Context, secure bool) ([][2]string, error) {
+	if secure && a.endpoint != "" {
+		return nil, fmt.Errorf("%w: --tls needs the certificate in the cluster's data directory and cannot be used with --endpoint", cluster.ErrUsage)
+	}
+	t, err := a.findTarget(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if t.remote != nil && !secure {
+		return view.Env(t.remote.URL, t.overview.Regions[0].Region, ""), nil
 	}
 	c, err := a.open()
 	if err != nil {
-		if frontURL, local := a.defaultEndpoint(); local && !secure && a.data == process.DefaultDataDir {
-			if found, err := clientEnvAt(ctx, frontURL); err == nil {
-				return found, nil
-			}
-		}
 		return nil, err
 	}
 	a.noteDevelopmentKeys(c)
@@ -74,22 +69,6 @@ func (a *app) clientEnv(ctx context.Context, endpoint string, secure bool) ([][2
 		frontURL, bundle = "https://"+c.File.Addr(c.File.Port), c.Dir.AuthorityBundle()
 	}
 	return view.Env(frontURL, c.File.Regions[0].Name, bundle), nil
-}
-
-func clientEnvAt(ctx context.Context, endpoint string) ([][2]string, error) {
-	at, err := url.Parse(endpoint)
-	if err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" {
-		return nil, fmt.Errorf("%w: invalid --endpoint %.80q: must be a URL such as http://%s:%d", cluster.ErrUsage, endpoint, cluster.DefaultHost, cluster.DefaultPort)
-	}
-	frontURL := at.Scheme + "://" + at.Host
-	o, err := frontdoor.FetchOverviewAt(ctx, frontURL)
-	if err == nil && len(o.Regions) == 0 {
-		err = errors.New("the server is not Meridian")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("no cluster at %s: %w", frontURL, err)
-	}
-	return view.Env(frontURL, o.Regions[0].Region, ""), nil
 }
 
 // noteDevelopmentKeys warns if the cluster rejects the development access key that `env` and

@@ -3,7 +3,38 @@ package cli
 import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/meridian-kms/meridian/keyengine/duration"
 )
+
+// durationFlag extends one of pflag's duration flags to the syntax of [duration.Parse].
+type durationFlag struct{ pflag.Value }
+
+// Set implements pflag.Value.
+func (f durationFlag) Set(text string) error {
+	d, err := duration.Parse(text)
+	if err != nil {
+		return err
+	}
+	return f.Value.Set(d.String())
+}
+
+// acceptDays makes every duration flag of cmd and its subcommands a durationFlag, so that commands
+// can declare theirs with DurationVar.
+func acceptDays(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Value.Type() != "duration" {
+			return
+		}
+		f.Value = durationFlag{f.Value}
+		if f.DefValue == "0s" { // pflag hides this default only for its own type
+			f.DefValue = "0"
+		}
+	})
+	for _, sub := range cmd.Commands() {
+		acceptDays(sub)
+	}
+}
 
 // deprecatedFlag is a renamed or obsolete flag that is kept so that existing scripts still work. It
 // is hidden from help and prints a warning to stderr on first use.

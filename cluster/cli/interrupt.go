@@ -63,7 +63,7 @@ func (a *app) execute(ctx context.Context, root *cobra.Command, args []string) (
 			}()
 		}
 		cmd, err := root.ExecuteContextC(ctx)
-		done <- result{cmd, err}
+		done <- result{cmd, fromControlAPI(err)}
 	}()
 	select {
 	case r := <-done:

@@ -64,8 +64,11 @@ type app struct {
 	near    *forward.LocalNodes // in-process transport to the nodes; nil except under `serve`
 	network network.Network     // keeps the nodes' ports in memory; nil except under `serve`
 
-	data string // --data
-	json bool   // -o json
+	data     string // --data
+	endpoint string // --endpoint
+	json     bool   // -o json
+
+	target *target // the result of findTarget, once it has succeeded
 
 	signalled     <-chan struct{} // closed at the first signal
 	handlesSignal atomic.Bool     // the result of handlesSignal for the running command

@@ -1,12 +1,12 @@
 package cli
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"net"
-	"net/url"
-	"os"
+	"net/http"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,9 +15,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
-	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // with returns a cobra RunE function that opens a cluster or client and passes it to do.
@@ -31,16 +31,20 @@ func with[C any](open func() (C, error), do func(context.Context, C, []string) e
 	}
 }
 
-// open opens the cluster in --data for administration, including starting and stopping its
+// open opens the target's data directory for administration, including starting and stopping its
 // processes.
 func (a *app) open() (*cluster.Cluster, error) {
 	p, err := process.ThisProgram()
 	if err != nil {
 		return nil, err
 	}
-	c, err := cluster.Open(a.dataDir(), p, a.note)
+	dir, err := a.requireDataDir()
 	if err != nil {
-		return nil, a.explainOpenError(err)
+		return nil, err
+	}
+	c, err := cluster.Open(dir, p, a.note)
+	if err != nil {
+		return nil, err
 	}
 	if p, _ := process.Supervisor(c.Dir).Find(); p.Shared {
 		c.Program.Keeper = console.NodeRunner(c.Client())
@@ -48,50 +52,79 @@ func (a *app) open() (*cluster.Cluster, error) {
 	return c, nil
 }
 
-// client returns a client for querying the cluster in --data.
+// client opens the target's data directory for queries.
 func (a *app) client() (*client.Client, error) {
-	c, err := client.Open(a.dataDir(), a.note)
-	return c, a.explainOpenError(err)
+	dir, err := a.requireDataDir()
+	if err != nil {
+		return nil, err
+	}
+	return client.Open(dir, a.note)
 }
 
 // openPartial is like client, but also accepts the data directory of a machine that joined the
 // cluster, which holds only one node.
 func (a *app) openPartial() (*client.Client, error) { return client.OpenAny(a.dataDir(), a.note) }
 
-// dataDir returns the data directory of the target cluster. If --data has its default value and
-// holds no cluster, dataDir asks the local front door for its directory. This finds the temporary
-// directory of an in-memory `serve` cluster.
-func (a *app) dataDir() string {
-	if _, err := os.Stat(layout.Dir(a.data).ClusterFile()); err == nil || a.data != process.DefaultDataDir {
-		return a.data
+var errNoGateway = errors.New("the cluster's gateway is not running: start it with `meridian up --detach`")
+
+// controlAPI returns a client for the target's control API. It returns errNoGateway if the target
+// is a data directory whose gateway is down.
+func (a *app) controlAPI(ctx context.Context) (*controlapi.Client, error) {
+	t, err := a.findTarget(ctx)
+	if err != nil {
+		return nil, err
 	}
-	endpoint, local := a.defaultEndpoint()
-	if !local {
-		return a.data
+	if t.remote != nil {
+		return t.remote, nil
 	}
-	if o, err := frontdoor.FetchOverviewAt(context.Background(), endpoint); err == nil && o.Folder != "" {
-		return o.Folder
+	c, err := client.Open(t.dir, a.note)
+	if err != nil {
+		return nil, err
 	}
-	return a.data
+	return controlClient(ctx, c)
 }
 
-// defaultEndpoint returns the URL in AWS_ENDPOINT_URL_KMS, or else the default front door URL, and
-// whether it is a loopback address.
-func (a *app) defaultEndpoint() (endpoint string, local bool) {
-	endpoint = cmp.Or(a.env("AWS_ENDPOINT_URL_KMS"), fmt.Sprintf("http://%s:%d", cluster.DefaultHost, cluster.DefaultPort))
-	u, err := url.Parse(endpoint)
-	return endpoint, err == nil && net.ParseIP(u.Hostname()).IsLoopback()
+// controlClient returns a client for the control API of c's gateway. It checks the cluster ID
+// first, because another cluster may be using the port of a stopped one.
+func controlClient(ctx context.Context, c *client.Client) (*controlapi.Client, error) {
+	o, err := frontdoor.FetchOverview(ctx, c)
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED), err == nil && o.ClusterID != c.File.ID:
+		return nil, errNoGateway
+	case err != nil:
+		return nil, err
+	}
+	return controlapi.ForCluster(c)
 }
 
-// explainOpenError replaces err with advice if a local front door responds but its data directory
-// cannot be opened, as when the cluster runs in a container.
-func (a *app) explainOpenError(err error) error {
-	dir := a.dataDir()
-	if err == nil || dir == a.data {
+// withControl is like with for a command that uses the control API.
+func (a *app) withControl(do func(context.Context, *controlapi.Client, []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		api, err := a.controlAPI(cmd.Context())
+		if err != nil {
+			return err
+		}
+		return do(cmd.Context(), api, args)
+	}
+}
+
+// fromControlAPI gives an error of the control API the exit code that it has without HTTP. It is
+// applied to the result of every command.
+func fromControlAPI(err error) error {
+	e, ok := errors.AsType[*controlapi.Error](err)
+	if !ok || errors.Is(err, cluster.ErrUsage) || errors.Is(err, cluster.ErrUnknown) {
 		return err
 	}
-	endpoint, _ := a.defaultEndpoint()
-	return fmt.Errorf("cannot open the data directory of the cluster at %s, which probably runs in a container or as another user: run the command there, such as `docker exec NAME meridian status`. Only `meridian env` works from here", endpoint)
+	switch e.Status {
+	case http.StatusBadRequest:
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	case http.StatusGatewayTimeout:
+		return fmt.Errorf("%w: %s", cluster.ErrUnknown, strings.TrimPrefix(err.Error(), cluster.ErrUnknown.Error()+": "))
+	case http.StatusUnauthorized:
+		return errors.New("the server requires a valid access code: run \"meridian console\" on its machine, " +
+			"and set MERIDIAN_ACCESS_CODE to the code in the URL")
+	}
+	return err
 }
 
 // findKey opens the cluster and resolves a key ID, alias or ARN. It rejects a malformed name before

@@ -35,12 +35,16 @@ error, 3 timeout or unknown outcome.`,
 			if a.data == "" { // an empty path would select the working directory
 				return fmt.Errorf("%w: --data must not be empty", cluster.ErrUsage)
 			}
+			if err := a.checkEndpointFlag(cmd); err != nil {
+				return err
+			}
 			a.json = output == "json"
 			return checkNumbers(cmd)
 		},
 	}
 	root.SetFlagErrorFunc(badFlag)
 	root.PersistentFlags().StringVar(&a.data, "data", process.DefaultDataDir, "data directory of the cluster")
+	root.PersistentFlags().StringVar(&a.endpoint, "endpoint", "", endpointUsage)
 	root.PersistentFlags().StringVarP(&output, "output", "o", output, "output format: text or json")
 	root.AddGroup(
 		&cobra.Group{ID: "run", Title: "Cluster management:"},
@@ -133,6 +137,7 @@ error, 3 timeout or unknown outcome.`,
 		a.baseline(),
 	)
 	root.AddCommand(a.commands(), a.versionCommand())
+	acceptDays(root)
 	a.setRootHelp(root)
 	a.addBashCompletionShim(root)
 	return root

@@ -4,14 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -131,35 +128,6 @@ func ruleTable(list ...rules.Rule) string {
 	})
 }
 
-var errNoFrontDoor = errors.New("the cluster's front door is not running: start it with `meridian up --detach`")
-
-// controlClient returns a client for the control API of c's front door. It checks the cluster ID
-// first, because another cluster may be using the port of a stopped one.
-func controlClient(ctx context.Context, c *client.Client) (*controlapi.Client, error) {
-	o, err := frontdoor.FetchOverview(ctx, c)
-	switch {
-	case errors.Is(err, syscall.ECONNREFUSED), err == nil && o.ClusterID != c.File.ID:
-		return nil, errNoFrontDoor
-	case err != nil:
-		return nil, err
-	}
-	return controlapi.ForCluster(c)
-}
-
-// withControl is like with for a command that uses the control API.
-func (a *app) withControl(do func(context.Context, *controlapi.Client, []string) error) func(*cobra.Command, []string) error {
-	return with(a.client, func(ctx context.Context, c *client.Client, args []string) error {
-		api, err := controlClient(ctx, c)
-		if err == nil {
-			err = do(ctx, api, args)
-		}
-		if e, ok := errors.AsType[*controlapi.Error](err); ok && e.Status == http.StatusBadRequest {
-			return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
-		}
-		return err
-	})
-}
-
 // activeRules returns c's fault rules and the client that listed them. A failure is only a warning,
 // because commands for network faults must work without a front door, or with an older one.
 func (a *app) activeRules(ctx context.Context, c *client.Client) (active []rules.Rule, api *controlapi.Client) {
@@ -167,7 +135,7 @@ func (a *app) activeRules(ctx context.Context, c *client.Client) (active []rules
 	if err == nil {
 		active, err = api.Rules(ctx)
 	}
-	if err != nil && !errors.Is(err, errNoFrontDoor) {
+	if err != nil && !errors.Is(err, errNoGateway) {
 		a.note("cannot list the fault rules: %v", err)
 	}
 	return active, api

@@ -11,9 +11,12 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
-// commandPrefix returns the shell words that run this binary against this cluster, including --data
-// if needed.
+// commandPrefix returns the shell words that run this binary against this cluster, including
+// --endpoint or --data if needed.
 func (a *app) commandPrefix() string {
+	if a.endpoint != "" {
+		return a.executable() + " --endpoint " + view.Quoted(a.endpoint)
+	}
 	if a.data == process.DefaultDataDir {
 		return a.executable()
 	}
@@ -36,7 +39,9 @@ func (a *app) executable() string {
 func (a *app) expandCommands(text string) string {
 	return quotedCommand.ReplaceAllStringFunc(text, func(c string) string {
 		program := a.commandPrefix()
-		if strings.Contains(c, "--data ") { // the command already names its own cluster
+		namesTarget := strings.Contains(c, "--data ") || strings.Contains(c, "--endpoint ")
+		name, _, _ := strings.Cut(strings.Trim(strings.TrimPrefix(c, "`meridian "), "`"), " ")
+		if namesTarget || (a.endpoint != "" && !worksOverHTTP(name)) {
 			program = a.executable()
 		}
 		return "`" + program + strings.TrimPrefix(c, "`meridian")

@@ -61,7 +61,7 @@ func badFlag(cmd *cobra.Command, err error) error {
 		return fmt.Errorf("%w: %w%s", cluster.ErrUsage, err, typo.Hint("--"+unknown.GetSpecifiedName(), names))
 	case errors.As(err, &value):
 		wants := map[string]string{
-			"duration": "a duration such as 500ms, 10s or 2m", "float64": "a number such as 0.3", "int": "an integer", "int64": "an integer",
+			"duration": "a duration such as 500ms, 10s, 2m or 7d", "float64": "a number such as 0.3", "int": "an integer", "int64": "an integer",
 			"uint": "an integer", "uint64": "an integer", "bool": "true or false",
 		}[value.GetFlag().Value.Type()]
 		if wants != "" {

@@ -1,0 +1,244 @@
+package cli
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+const (
+	endpointUsage = "URL of a server to use over HTTP instead of a data directory, such as a container"
+
+	overviewTimeout  = 5 * time.Second
+	maxOverviewBytes = 1 << 20
+)
+
+// worksOverHTTP reports whether a top-level command accepts --endpoint.
+func worksOverHTTP(command string) bool {
+	return slices.Contains([]string{
+		"audit", "calls", "clock", "console", "delay", "describe", "diff", "doctor", "drop", "duplicate", "env",
+		"events", "explain", "faults", "heal", "keys", "kill", "lag", "partition", "pause", "reset", "resume",
+		"rule", "start", "status", "stop", "sync",
+	}, command)
+}
+
+// checkEndpointFlag rejects --endpoint where it would be ignored, so that a command such as `down`
+// cannot act on another cluster than the one named.
+func (a *app) checkEndpointFlag(cmd *cobra.Command) error {
+	if !cmd.Flags().Changed("endpoint") || !cmd.HasParent() {
+		return nil
+	}
+	name, _, _ := strings.Cut(commandName(cmd), " ")
+	switch {
+	case name == "env": // as released, it ignores an empty --endpoint, and --data beside another
+	case !worksOverHTTP(name):
+		return fmt.Errorf("%w: %s does not work over HTTP: run it without --endpoint, where the data directory is",
+			cluster.ErrUsage, name)
+	case a.endpoint == "":
+		return fmt.Errorf("%w: --endpoint must not be empty", cluster.ErrUsage)
+	case cmd.Flags().Changed("data"):
+		return fmt.Errorf("%w: --endpoint and --data both select a cluster: use only one", cluster.ErrUsage)
+	}
+	return nil
+}
+
+// target is the cluster that a command acts on. Exactly one of dir and remote is set.
+type target struct {
+	dir      string             // the data directory, which may hold no cluster
+	remote   *controlapi.Client // a server that can be used only over HTTP
+	overview frontdoor.Overview // of the remote server
+}
+
+// findTarget selects the cluster that a command acts on. It takes the first of these:
+//
+//  1. the server at --endpoint, over HTTP alone;
+//  2. the directory in --data, or the default directory if it holds a cluster;
+//  3. the server at AWS_ENDPOINT_URL_KMS if that is set, and otherwise the first Meridian server at
+//     MERIDIAN_ENDPOINT, AWS_ENDPOINT_URL or the default port. If this process can read the
+//     server's data directory, as with `serve`, the target is that directory.
+func (a *app) findTarget(ctx context.Context) (target, error) {
+	if a.target != nil {
+		return *a.target, nil
+	}
+	t, err := a.searchTarget(ctx)
+	if err == nil {
+		a.target = &t
+	}
+	return t, err
+}
+
+func (a *app) searchTarget(ctx context.Context) (target, error) {
+	if a.endpoint != "" {
+		return a.connect(ctx, a.endpoint)
+	}
+	if a.dataSelectsTarget() {
+		return target{dir: a.data}, nil
+	}
+	var failures []string
+	for _, source := range a.endpointSources() {
+		t, err := a.connect(ctx, source.url)
+		if err != nil {
+			if source.variable != "" {
+				failures = append(failures, source.variable+": "+message(err))
+			}
+			continue
+		}
+		for _, failure := range failures {
+			a.note("using %s instead of %s", t.remote.URL, failure)
+		}
+		if t.hasLocalDir() {
+			return target{dir: t.overview.Folder}, nil
+		}
+		return t, nil
+	}
+	dir, _ := client.CanonicalDir(a.data)
+	advice := fmt.Sprintf("no cluster in %s: start one with `meridian up` or `meridian serve`, "+
+		"or select one with --data or --endpoint", dir)
+	return target{}, errors.New(strings.Join(append([]string{advice}, failures...), "\n"))
+}
+
+func (a *app) dataSelectsTarget() bool {
+	_, err := os.Stat(layout.Dir(a.data).ClusterFile())
+	return err == nil || a.data != process.DefaultDataDir
+}
+
+// endpointSource is a URL at which to look for a server.
+type endpointSource struct {
+	variable string // empty for the default port
+	url      string
+}
+
+func (a *app) endpointSources() []endpointSource {
+	if u := a.env("AWS_ENDPOINT_URL_KMS"); u != "" {
+		return []endpointSource{{"AWS_ENDPOINT_URL_KMS", u}}
+	}
+	var sources []endpointSource
+	for _, variable := range []string{"MERIDIAN_ENDPOINT", "AWS_ENDPOINT_URL"} {
+		if u := a.env(variable); u != "" {
+			sources = append(sources, endpointSource{variable, u})
+		}
+	}
+	return append(sources, endpointSource{url: fmt.Sprintf("http://%s:%d", cluster.DefaultHost, cluster.DefaultPort)})
+}
+
+// connect returns the server at endpoint as a remote target. The access code is not sent until the
+// server has identified itself as Meridian.
+func (a *app) connect(ctx context.Context, endpoint string) (target, error) {
+	u, err := url.Parse(endpoint)
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
+		return target{}, fmt.Errorf("%w: invalid endpoint %.80q: must be a URL such as http://%s:%d",
+			cluster.ErrUsage, endpoint, cluster.DefaultHost, cluster.DefaultPort)
+	}
+	transport := &http.Transport{DisableKeepAlives: true}
+	if bundle := a.env("AWS_CA_BUNDLE"); bundle != "" && u.Scheme == "https" {
+		pem, err := os.ReadFile(bundle)
+		if err != nil {
+			return target{}, fmt.Errorf("read AWS_CA_BUNDLE: %w", err)
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem)
+	}
+	api := &controlapi.Client{
+		URL:        u.Scheme + "://" + u.Host,
+		AccessCode: a.env("MERIDIAN_ACCESS_CODE"),
+		HTTP:       &http.Client{Transport: transport},
+	}
+	o, err := fetchOverview(ctx, api)
+	if err != nil {
+		return target{}, fmt.Errorf("no cluster at %s: %w", api.URL, err)
+	}
+	return target{remote: api, overview: o}, nil
+}
+
+func fetchOverview(ctx context.Context, api *controlapi.Client) (frontdoor.Overview, error) {
+	var o frontdoor.Overview
+	ctx, cancel := context.WithTimeout(ctx, overviewTimeout)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, api.URL+"/_meridian/", nil)
+	if err != nil {
+		return o, err
+	}
+	resp, err := api.HTTP.Do(r)
+	if err != nil {
+		return o, errors.Unwrap(err) // a *url.Error, which repeats the URL
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxOverviewBytes))
+	if err != nil {
+		return o, err
+	}
+	if resp.StatusCode == http.StatusForbidden { // the body explains a rejected host name
+		return o, fmt.Errorf("status %s: %.300s", resp.Status, strings.TrimSpace(string(body)))
+	}
+	if json.Unmarshal(body, &o) != nil || len(o.Regions) == 0 {
+		return o, errors.New("the server is not Meridian")
+	}
+	return o, nil
+}
+
+// hasLocalDir reports whether this process can read the data directory of a remote target. It
+// compares cluster IDs, because a container's path may hold another cluster on the host.
+func (t target) hasLocalDir() bool {
+	if !isLoopbackURL(t.remote.URL) {
+		return false
+	}
+	file, err := layout.ReadCluster(layout.Dir(t.overview.Folder))
+	return err == nil && file.ID == t.overview.ClusterID
+}
+
+func isLoopbackURL(endpoint string) bool {
+	u, err := url.Parse(endpoint)
+	return err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
+}
+
+// requireDataDir returns the target's data directory, for a command that cannot work over HTTP.
+func (a *app) requireDataDir() (string, error) {
+	t, err := a.findTarget(context.Background())
+	if err == nil && t.remote != nil {
+		err = fmt.Errorf("this command needs the data directory of the server at %s: run it as the server's user "+
+			"on the server's machine, or in its container with `docker exec`", t.remote.URL)
+	}
+	return t.dir, err
+}
+
+// dataDir returns the target's data directory, or --data if the target has none on this machine.
+// Unlike findTarget, it prints nothing and contacts no other machine.
+func (a *app) dataDir() string {
+	if a.dataSelectsTarget() {
+		return a.data
+	}
+	for _, source := range a.endpointSources() {
+		if !isLoopbackURL(source.url) {
+			continue
+		}
+		t, err := a.connect(context.Background(), source.url)
+		if err != nil {
+			continue
+		}
+		if t.hasLocalDir() {
+			return t.overview.Folder
+		}
+		break
+	}
+	return a.data
+}

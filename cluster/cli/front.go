@@ -37,7 +37,7 @@ interrupted. ` + "`meridian up`" + ` normally starts it for you.`,
 			go node.TuneGC(ctx)
 			server, _, err := controlapi.NewDoor(frontdoor.Config{
 				File: c.File, Dir: c.Dir, Version: buildVersion(), Tracer: tracer, Log: log, Console: console.New(ctx, c.Dir, c.Program),
-			}, c.Program, nil)
+			}, c.Program, nil, nil)
 			if err != nil {
 				return err
 			}

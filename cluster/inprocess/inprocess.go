@@ -32,6 +32,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -75,7 +76,7 @@ type Cluster struct {
 	fail       context.CancelCauseFunc
 	settings   replication.Settings // replication settings at startup, restored by Reset
 	fixed      layout.Fixed         // fixed clock and ID seed at startup
-	resetMu    sync.Mutex           // serializes Reset and StartRegions
+	owner      *lifecycle.Owner     // serializes everything that starts or stops nodes
 	api        *controlapi.Server   // nil until the front door starts
 
 	requestIDs atomic.Pointer[func(string, []byte)] // seeded request ID generator; nil for random IDs
@@ -111,7 +112,14 @@ func Start(ctx context.Context, prepare func(dataDir string) (*cluster.Cluster, 
 }
 
 func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, error), o Options) (*Cluster, error) {
-	c := &Cluster{options: o, removeTemp: func() error { return nil }, unexpose: func() error { return nil }, components: make(map[string]*component)}
+	nothing := func() error { return nil }
+	c := &Cluster{
+		options:    o,
+		owner:      lifecycle.New(),
+		removeTemp: nothing,
+		unexpose:   nothing,
+		components: make(map[string]*component),
+	}
 	dataDir := o.Folder
 	if dataDir == "" {
 		m, err := newTempDir()
@@ -133,7 +141,7 @@ func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, erro
 	c.seedRequestIDs(c.fixed)
 	c.log = o.Log(c.File)
 	c.runCtx, c.fail = context.WithCancelCause(context.WithoutCancel(ctx))
-	if err := c.start(ctx); err != nil {
+	if err := c.owner.Do(ctx, c.start); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
@@ -150,8 +158,6 @@ func (c *Cluster) start(ctx context.Context) error {
 		}
 		c.unexpose = sync.OnceValue(stop)
 	}
-	c.resetMu.Lock()
-	defer c.resetMu.Unlock()
 	if err := c.startNodes(ctx, c.File.LocalNodes()); err != nil {
 		return err
 	}
@@ -184,7 +190,7 @@ func (c *Cluster) startDoor(door frontdoor.Config) (err error) {
 	if c.options.Console != nil {
 		door.Console = c.options.Console(consoleCtx, c.Dir, c.Program)
 	}
-	server, api, err := controlapi.NewDoor(door, c.Program, c.resetOnRequest)
+	server, api, err := controlapi.NewDoor(door, c.Program, c.owner, c.resetOnRequest)
 	if err != nil {
 		return err
 	}
@@ -201,7 +207,7 @@ func (c *Cluster) fill(ctx context.Context) error {
 		return err
 	}
 	if c.options.FillRegions != nil {
-		if err := c.startRegions(ctx, c.options.FillRegions()); err != nil {
+		if err := c.StartRegions(ctx, c.options.FillRegions()...); err != nil {
 			return err
 		}
 	}
@@ -232,8 +238,10 @@ func (c *Cluster) requestID() string {
 // its new fixed clock and ID seed. On-demand Regions are removed, while added and removed nodes
 // stay as they are. Concurrent calls wait.
 func (c *Cluster) Reset(ctx context.Context, fixed layout.Fixed) error {
-	c.resetMu.Lock()
-	defer c.resetMu.Unlock()
+	return c.owner.Do(ctx, func(ctx context.Context) error { return c.reset(ctx, fixed) })
+}
+
+func (c *Cluster) reset(ctx context.Context, fixed layout.Fixed) error {
 	if err := c.stopNodes(); err != nil {
 		return err
 	}
@@ -285,12 +293,24 @@ func (c *Cluster) parseResetQuery(q url.Values) (layout.Fixed, error) {
 	return f, err
 }
 
+// serveReset serves ResetPath. It has the access rule of the control API, but needs no Content-Type.
 func (c *Cluster) serveReset(w http.ResponseWriter, r *http.Request) {
-	if err, ok := errors.AsType[*controlapi.Error](c.resetOnRequest(r.Context(), r.URL.Query())); ok {
-		http.Error(w, err.Message, err.Status)
+	err := c.api.Authorize(r)
+	if err == nil {
+		err = c.resetOnRequest(r.Context(), r.URL.Query())
+	}
+	if err == nil {
+		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	w.WriteHeader(http.StatusNoContent)
+	failure, ok := errors.AsType[*controlapi.Error](err)
+	if !ok {
+		failure = &controlapi.Error{Status: http.StatusInternalServerError, Message: err.Error()}
+	}
+	if failure.Status == http.StatusUnauthorized {
+		w.Header().Set("WWW-Authenticate", "Bearer")
+	}
+	http.Error(w, failure.Message, failure.Status)
 }
 
 // resetOnRequest serves ResetPath and the control API's reset. Every error is a [*controlapi.Error].
@@ -316,20 +336,32 @@ func (c *Cluster) startNodes(ctx context.Context, names []string) error {
 }
 
 // StartNode implements [process.Keeper].
-func (c *Cluster) StartNode(_ context.Context, name string) error {
-	return c.startComponent(name, process.Node(c.Dir, name), func(ctx context.Context) error {
-		return c.options.Run(ctx, c.Dir, name, c.log)
+func (c *Cluster) StartNode(ctx context.Context, name string) error {
+	return c.owner.Do(ctx, func(context.Context) error {
+		// The caller may have read cluster.json before a reset removed the node's Region.
+		file, err := layout.ReadCluster(c.Dir)
+		if err != nil {
+			return err
+		}
+		if _, ok := file.Node(name); !ok {
+			return fmt.Errorf("%w: node %s is not in the cluster", cluster.ErrUsage, name)
+		}
+		return c.startComponent(name, process.Node(c.Dir, name), func(ctx context.Context) error {
+			return c.options.Run(ctx, c.Dir, name, c.log)
+		})
 	})
 }
 
 // EndNode stops or kills a node. It implements [process.Keeper].
-func (c *Cluster) EndNode(_ context.Context, name string, kill bool) error {
-	if kill && c.options.Kill != nil && c.running(name) != nil {
-		if err := c.options.Kill(name); err != nil {
-			return err
+func (c *Cluster) EndNode(ctx context.Context, name string, kill bool) error {
+	return c.owner.Do(ctx, func(context.Context) error {
+		if kill && c.options.Kill != nil && c.running(name) != nil {
+			if err := c.options.Kill(name); err != nil {
+				return err
+			}
 		}
-	}
-	return c.stop(name)
+		return c.stop(name)
+	})
 }
 
 // running returns the named component, even if it is shutting down, or nil if it is stopped.
@@ -435,9 +467,7 @@ func (c *Cluster) stopNodes() error {
 
 // Close gracefully shuts down the cluster and removes its data directory if that is temporary.
 func (c *Cluster) Close() error {
-	c.fail(net.ErrClosed) // aborts StartRegions, which could otherwise start a node after stopNodes
-	c.resetMu.Lock()
-	err := c.stopNodes()
-	c.resetMu.Unlock()
-	return errors.Join(err, c.stop(frontDoor), c.unexpose(), process.Supervisor(c.Dir).Release(), c.removeTemp())
+	c.fail(net.ErrClosed) // also aborts an operation that ignores its caller's cancellation
+	c.owner.Close()
+	return errors.Join(c.stopNodes(), c.stop(frontDoor), c.unexpose(), process.Supervisor(c.Dir).Release(), c.removeTemp())
 }

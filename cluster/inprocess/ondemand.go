@@ -9,18 +9,15 @@ import (
 
 // StartRegions starts those of the named AWS Regions that the cluster does not have yet, and
 // returns when the front door routes requests to them. It ignores all other names, and does nothing
-// unless Options.OnDemand is set. It must not be called from Options.Fill.
+// unless Options.OnDemand is set.
 func (c *Cluster) StartRegions(ctx context.Context, names ...string) error {
-	c.resetMu.Lock()
-	defer c.resetMu.Unlock()
-	return c.startRegions(ctx, names)
-}
-
-// startRegions implements StartRegions. The caller must hold resetMu.
-func (c *Cluster) startRegions(ctx context.Context, names []string) error {
 	if !c.options.OnDemand {
 		return nil
 	}
+	return c.owner.Do(ctx, func(ctx context.Context) error { return c.startRegions(ctx, names) })
+}
+
+func (c *Cluster) startRegions(ctx context.Context, names []string) error {
 	if err := context.Cause(c.runCtx); err != nil {
 		return err
 	}

@@ -66,35 +66,37 @@ func nodesOf(c *cluster.Cluster, name string) (names []string, err error) {
 // node.
 func (s *Server) stopRegion(r request, o Outage) (none, error) {
 	region := r.PathValue("region")
-	r, err := s.withRegions(r, region)
-	if err != nil {
-		return none{}, err
-	}
-	nodes, err := nodesOf(r.cluster, region)
-	if err != nil {
-		return none{}, err
-	}
-	defer s.outageLock.lock()()
-	rule, err := s.storeRule(rules.Rule{Effect: rules.Outage, Region: region, Mode: o.Mode})
-	if err != nil {
-		return none{}, err
-	}
-	s.door.Rules().Remove(s.outages[region]) // a second stop changes the mode
-	s.outages[region] = rule.ID
-	return none{}, r.cluster.Kill(context.WithoutCancel(r.Context()), nodes...)
+	return none{}, s.exclusive(r, func(r request) error {
+		r, err := s.withRegions(r, region)
+		if err != nil {
+			return err
+		}
+		nodes, err := nodesOf(r.cluster, region)
+		if err != nil {
+			return err
+		}
+		rule, err := s.storeRule(rules.Rule{Effect: rules.Outage, Region: region, Mode: o.Mode})
+		if err != nil {
+			return err
+		}
+		s.door.Rules().Remove(s.outages[region]) // a second stop changes the mode
+		s.outages[region] = rule.ID
+		return r.cluster.Kill(context.WithoutCancel(r.Context()), nodes...)
+	})
 }
 
 func (s *Server) startRegion(r request, _ none) (none, error) {
-	r, err := s.withRegions(r, r.PathValue("region"))
-	if err != nil {
-		return none{}, err
-	}
-	defer s.outageLock.lock()()
-	return none{}, s.endOutage(r, r.PathValue("region"))
+	return none{}, s.exclusive(r, func(r request) error {
+		r, err := s.withRegions(r, r.PathValue("region"))
+		if err != nil {
+			return err
+		}
+		return s.endOutage(r, r.PathValue("region"))
+	})
 }
 
 // endOutage starts a Region's nodes and then lets client requests through again. The caller must
-// hold outageLock.
+// be in [Server.exclusive].
 func (s *Server) endOutage(r request, region string) error {
 	nodes, err := nodesOf(r.cluster, region)
 	if err != nil {
@@ -109,19 +111,20 @@ func (s *Server) endOutage(r request, region string) error {
 }
 
 func (s *Server) heal(r request, _ none) (none, error) {
-	defer s.outageLock.lock()()
-	err := r.cluster.Heal(r.Context(), "", "")
-	for _, region := range slices.Sorted(maps.Keys(s.outages)) {
-		err = errors.Join(err, s.endOutage(r, region))
-	}
-	s.door.Rules().Clear()
-	return none{}, err
+	return none{}, s.exclusive(r, func(r request) error {
+		err := r.cluster.Heal(r.Context(), "", "")
+		for _, region := range slices.Sorted(maps.Keys(s.outages)) {
+			err = errors.Join(err, s.endOutage(r, region))
+		}
+		s.door.Rules().Clear()
+		return err
+	})
 }
 
 // Forget removes the rules, outages and logged calls, and restores the request quotas and eventual
-// consistency from startup. A reset calls it while all nodes are stopped.
+// consistency from startup. A reset calls it as an operation of the owner, while all nodes are
+// stopped.
 func (s *Server) Forget(ctx context.Context, c *cluster.Cluster) error {
-	defer s.outageLock.lock()()
 	clear(s.outages)
 	s.door.Rules().Clear()
 	s.door.Calls().Clear()

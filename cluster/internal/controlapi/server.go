@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/accesscode"
+	"github.com/meridian-kms/meridian/cluster/internal/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -45,9 +46,9 @@ type Server struct {
 	startLag      lagprofile.Profile
 	startThrottle []byte
 
-	clockLock  semaphore         // serializes clock advances
-	outageLock semaphore         // serializes stopping and starting Regions, and guards outages
-	outages    map[string]string // ID of the outage rule, by stopped Region
+	clockLock semaphore         // serializes clock advances
+	owner     *lifecycle.Owner  // serializes stopping and starting Regions, and guards outages
+	outages   map[string]string // ID of the outage rule, by stopped Region
 }
 
 // semaphore is a mutex for long operations. Waiting for a sync.Mutex would stall virtual time under
@@ -60,9 +61,13 @@ func (s semaphore) lock() (unlock func()) {
 }
 
 // NewDoor returns a front door that also serves the control API of the cluster in config.Dir. The
-// current lag profile and request quotas become the values that DELETE restores. reset may be nil.
-func NewDoor(config frontdoor.Config, program process.Program, reset ResetFunc) (*frontdoor.Door, *Server, error) {
-	s := &Server{dir: config.Dir, program: program, reset: reset, onDemand: config.StartRegions, clockLock: make(semaphore, 1), outageLock: make(semaphore, 1), outages: map[string]string{}}
+// current lag profile and request quotas become the values that DELETE restores. owner is nil
+// unless the caller also starts and stops nodes. reset may be nil.
+func NewDoor(config frontdoor.Config, program process.Program, owner *lifecycle.Owner, reset ResetFunc) (*frontdoor.Door, *Server, error) {
+	if owner == nil {
+		owner = lifecycle.New()
+	}
+	s := &Server{dir: config.Dir, program: program, reset: reset, onDemand: config.StartRegions, clockLock: make(semaphore, 1), owner: owner, outages: map[string]string{}}
 	c, err := s.open()
 	if err != nil {
 		return nil, nil, err
@@ -97,6 +102,18 @@ func (s *Server) withRegions(r request, names ...string) (_ request, err error) 
 	}
 	r.cluster, err = s.open()
 	return r, err
+}
+
+// exclusive calls op while nothing else starts or stops nodes. It reloads the cluster, because a
+// reset may have removed Regions while the request waited.
+func (s *Server) exclusive(r request, op func(request) error) error {
+	return s.owner.Do(r.Context(), func(ctx context.Context) error {
+		c, err := s.open()
+		if err != nil {
+			return err
+		}
+		return op(request{r.WithContext(ctx), c})
+	})
 }
 
 // open loads the cluster for one request, because nodes can be added and removed.
@@ -180,6 +197,15 @@ func checkNotForged(r *http.Request) error {
 	return nil
 }
 
+// Authorize applies the API's access rule to a request for another route.
+func (s *Server) Authorize(r *http.Request) error {
+	c, err := s.open()
+	if err != nil {
+		return err
+	}
+	return authorize(c, r)
+}
+
 // authorize requires the cluster's access code, unless the cluster accepts the well-known
 // development access keys, with which any client can already act as every account's root.
 func authorize(c *cluster.Cluster, r *http.Request) error {
@@ -226,6 +252,8 @@ func writeError(w http.ResponseWriter, err error) {
 	case ok:
 	case errors.Is(err, cluster.ErrUsage):
 		e = &Error{http.StatusBadRequest, strings.ReplaceAll(err.Error(), cluster.ErrUsage.Error()+": ", "")}
+	case errors.Is(err, lifecycle.ErrClosed):
+		e = &Error{http.StatusServiceUnavailable, err.Error()}
 	case errors.Is(err, cluster.ErrUnknown):
 		e = &Error{http.StatusGatewayTimeout, err.Error()}
 	default:

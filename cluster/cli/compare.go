@@ -39,6 +39,7 @@ and a count per subject.
 
 With --known, a file of known differences, the report lists only claims whose result is worse or
 better than recorded, and the exit code is 1 only if there are any. --update writes the file.
+Without it, a Meridian endpoint's documented differences are listed as known and do not fail.
 
 A run changes only keys that it creates. At the end, or after Ctrl-C, it schedules their
 deletion and lists any that may remain. For a remote endpoint, the command only prints a plan
@@ -47,7 +48,7 @@ with the cost, unless you add --yes.
 Requests to AWS use your own credentials. Other endpoints get the access key "test", or the
 account ID in AWS_ACCESS_KEY_ID, unless you set --profile.
 
-Exit codes: 0 no differences; 1 a new difference, a known one that is gone, or an incomplete
+Exit codes: 0 no new differences; 1 a new difference, a known one that is gone, or an incomplete
 --clean; 2 usage error or missing --yes; 3 nothing could be compared.`,
 		Example: `  meridian compare http://localhost:4566 --report compare.html
   meridian compare http://localhost:5000 --known known.txt --update
@@ -113,9 +114,21 @@ func (a *app) runCompare(ctx context.Context, url string, o compareFlags) error 
 		}
 		return classifyCompareError(err)
 	}
+	subject := ""
+	opts.Progress = func(done int, next *compare.Claim) {
+		if next.Subject != subject {
+			subject = next.Subject
+			a.note("[%d/%d] %s", done+1, len(claims), subject)
+		}
+	}
 	report, err := compare.Run(ctx, claims, e, opts)
 	if err != nil {
 		return classifyCompareError(err)
+	}
+	if o.known == "" && report.Meridian {
+		if known, err = set.MeridianKnown(); err != nil {
+			return err
+		}
 	}
 	// Print the results first, so that an unwritable report file does not lose a run against AWS.
 	err = a.showComparison(report, known, o)
@@ -178,10 +191,20 @@ func writeKnown(path string, known compare.Known) error {
 	return layout.WriteText(path, text, info.Mode().Perm())
 }
 
+// changes returns the results that are worse or better than known. Only a --known file can be out of
+// date: Meridian's documented differences depend on its configuration, so they may be absent.
+func (o compareFlags) changes(report *compare.Report, known compare.Known) (worse, better []compare.Result) {
+	worse, better = report.Against(known, compare.Strictness{Words: o.words})
+	if o.known == "" {
+		return worse, nil
+	}
+	return worse, better
+}
+
 // showComparison prints the report of `meridian compare`. It returns an error if the results differ
 // from the known differences, unless --update is set.
 func (a *app) showComparison(report *compare.Report, known compare.Known, o compareFlags) error {
-	worse, better := report.Against(known, compare.Strictness{Words: o.words})
+	worse, better := o.changes(report, known)
 	ids := func(results []compare.Result) []string {
 		list := []string{}
 		for _, r := range results {
@@ -198,7 +221,7 @@ func (a *app) showComparison(report *compare.Report, known compare.Known, o comp
 	if o.known != "" && !o.update { // show only changes, so that known differences do not hide them
 		shown = slices.Concat(worse, better)
 	}
-	if err := a.show(out, report.Text(shown)); err != nil {
+	if err := a.show(out, report.TextWithKnown(shown, known)); err != nil {
 		return err
 	}
 	switch {

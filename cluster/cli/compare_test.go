@@ -41,6 +41,27 @@ func TestKnownDifferences(t *testing.T) {
 	}
 }
 
+// Without --known, Meridian's documented differences are reported as known, with real values.
+func TestCompareKnowsMeridiansDifferences(t *testing.T) {
+	service := kmstest.Start(t, kmstest.Regions("us-east-1", "eu-west-1"))
+	var out, stderr bytes.Buffer
+	a := &app{out: &out, err: &stderr, env: os.Getenv}
+	if code := a.main([]string{"compare", service.URL, "--only", "policy-of-nobody,default-key,lone-primary,new-replica"}); code != 0 {
+		t.Errorf("exit code %d: %s", code, &stderr)
+	}
+	for _, want := range []string{"policy-of-nobody: ", "arn:aws:iam::000000000000:", "  known ", "\n3 of 4 claims match AWS\n"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the report lacks %q:\n%s", want, &out)
+		}
+	}
+	if strings.Contains(out.String(), "$") {
+		t.Errorf("the report shows a variable in place of its value:\n%s", &out)
+	}
+	if got, want := stderr.String(), "[1/4] policies\n[2/4] creation\n[3/4] regions\n"; got != want {
+		t.Errorf("got progress %q, want %q", got, want)
+	}
+}
+
 // These cases end before any request is sent. The URL is a closed loopback port.
 func TestCompareRejectsBadInput(t *testing.T) {
 	large := filepath.Join(t.TempDir(), "known.txt")

@@ -22,12 +22,12 @@ var comparisonLabels = map[compare.Verdict]report.Cell{
 // comparisonPage builds the HTML report of `meridian compare`. Its verdict is red if and only if
 // the command exits with code 1.
 func comparisonPage(r *compare.Report, known compare.Known, o compareFlags) *report.Page {
-	worse, better := r.Against(known, compare.Strictness{Words: o.words})
+	worse, better := o.changes(r, known)
 	mismatches := r.Mismatches()
 	p := &report.Page{
 		Title: "Comparison with AWS KMS", Date: r.Date, Status: report.Pass,
-		Verdict: fmt.Sprintf("%d of %s match AWS", len(r.Results)-len(mismatches), view.Count(len(r.Results), "claim")),
-		Summary: "A claim is a test of one behavior of AWS KMS, with a source.",
+		Verdict: r.Score(),
+		Summary: "A claim is a test of one behavior of AWS KMS, with a source. Those with only a second-hand source are not counted.",
 		Facts:   report.Facts{{Name: "Endpoint", Value: r.Endpoint}, {Name: "Regions", Value: strings.Join(r.Regions, ", ")}},
 	}
 	switch {
@@ -39,7 +39,7 @@ func comparisonPage(r *compare.Report, known compare.Known, o compareFlags) *rep
 	if o.known != "" {
 		p.Summary = fmt.Sprintf("Compared with the known differences in %s: %d worse, %d better. %s", o.known, len(worse), len(better), p.Summary)
 	}
-	p.Add("Summary", comparisonTotals(r.Results)...)
+	p.Add("Summary", comparisonTotals(r.Counted())...)
 
 	list := func(title string, results []compare.Result) {
 		var blocks []report.Block

@@ -24,12 +24,24 @@ const (
 
 // Source identifies the evidence for the AWS behavior that a test case (claim) expects.
 type Source struct {
-	Rank Rank   `json:"rank"`
-	Of   string `json:"of,omitempty"` // years, or an AWS documentation page
+	Rank       Rank   `json:"rank"`
+	Of         string `json:"of,omitempty"`         // years, a recording, or an AWS documentation page
+	Date       string `json:"date,omitempty"`       // day of the observation, such as 2026-09-12
+	Confidence string `json:"confidence,omitempty"` // high, medium or low
 }
 
-// String returns the rank and the reference, such as "measured 2026".
-func (s Source) String() string { return strings.TrimSpace(string(s.Rank) + " " + s.Of) }
+// String returns the rank and the reference, such as "measured 2026", and then the date and the
+// confidence if the source has them.
+func (s Source) String() string {
+	text := strings.TrimSpace(string(s.Rank) + " " + s.Of)
+	if s.Date != "" {
+		text += ", " + s.Date
+	}
+	if s.Confidence != "" {
+		text += ", " + s.Confidence + " confidence"
+	}
+	return text
+}
 
 // Claim is a conformance test case: one stated behavior of AWS KMS and the requests that verify it.
 type Claim struct {

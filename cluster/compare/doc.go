@@ -22,6 +22,11 @@
 //	key NAME Field=value …     creates the key $NAME for this claim only
 //	import $key material NAME  imports key material; equal names mean equal bytes
 //
+// The source of a recorded response also gives its date, and the confidence (high, medium or low)
+// that the claim is AWS's rule rather than an accident of one observation:
+//
+//	source measured stackd/kms/ecc.json date=2026-09-12 confidence=high
+//
 // The file keys.txt declares shared keys, which are created on first use. For a shared key $mac,
 // $macOff is a disabled variant and $macDying a variant that is pending deletion. A key variable
 // expands to the key ID in requests and to the ARN in expectations; the suffixes .id and .arn
@@ -31,6 +36,12 @@
 // Run deletes its aliases and schedules the deletion of its keys, even if it is interrupted. Clean
 // does the same for a run that was killed. Clean recognizes a key by its description, or by that of
 // a related multi-Region key, so a description that a claim sets must begin with $run.
+//
+// A claim that Meridian does not satisfy needs a line in results/meridian.txt and an explanation in
+// docs/differences.md. After changing either the claims or that list, regenerate the published
+// figures with
+//
+//	go test ./cluster/playground -run Gallery -args -rewrite
 //
 // The package starts no goroutine.
 package compare

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -169,14 +170,10 @@ func (p *parser) startClaim(rest string) error {
 // parseSource parses a "source" line, which cites evidence for AWS's behavior. Directly after a
 // "claim" line it applies to that test case only; elsewhere it applies to all later ones.
 func (p *parser) parseSource(rest string) error {
-	rank, of, _ := strings.Cut(rest, " ")
-	s := Source{Rank(rank), strings.TrimSpace(of)}
-	ranks := []string{string(Measured), string(Recorded), string(Documented), string(SecondHand)}
+	s, err := sourceOf(rest)
 	switch {
-	case !slices.Contains(ranks, rank):
-		return language.Unknown("rank", rank, ranks)
-	case s.Of == "" && s.Rank != SecondHand:
-		return fmt.Errorf("source rank %s needs a year or a documentation page after it on the `source` line", rank)
+	case err != nil:
+		return err
 	case p.claim != nil && len(p.claim.steps) == 0:
 		p.claim.Source = s
 	case p.claim != nil:
@@ -188,6 +185,40 @@ func (p *parser) parseSource(rest string) error {
 		p.source = s
 	}
 	return nil
+}
+
+// sourceOf parses "RANK WHERE [date=YYYY-MM-DD confidence=LEVEL]".
+func sourceOf(text string) (Source, error) {
+	rank, rest, _ := strings.Cut(text, " ")
+	s := Source{Rank: Rank(rank)}
+	var where []string
+	for _, word := range strings.Fields(rest) {
+		switch name, value, _ := strings.Cut(word, "="); name {
+		case "date":
+			s.Date = value
+		case "confidence":
+			s.Confidence = value
+		default:
+			where = append(where, word)
+		}
+	}
+	s.Of = strings.Join(where, " ")
+
+	ranks := []string{string(Measured), string(Recorded), string(Documented), string(SecondHand)}
+	switch {
+	case !slices.Contains(ranks, rank):
+		return s, language.Unknown("rank", rank, ranks)
+	case s.Of == "" && s.Rank != SecondHand:
+		return s, fmt.Errorf("source rank %s needs a year or a documentation page after it on the `source` line", rank)
+	case s.Date == "" && s.Confidence == "":
+		return s, nil
+	case !slices.Contains([]string{"high", "medium", "low"}, s.Confidence):
+		return s, errors.New("a source with a date needs confidence=high, confidence=medium or confidence=low")
+	}
+	if _, err := time.Parse(time.DateOnly, s.Date); err != nil {
+		return s, errors.New("a source with a confidence needs a date such as date=2026-09-12")
+	}
+	return s, nil
 }
 
 // parseRequest parses a request line, which may start with "in $away" and has one of these forms:

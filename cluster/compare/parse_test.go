@@ -16,18 +16,21 @@ func read(text string) (*compare.Set, error) {
 func TestParseRejectsInvalidClaims(t *testing.T) {
 	const head = "source measured 2026\nclaim a-b A sentence\n"
 	for text, want := range map[string]string{
-		"claim a-b A sentence":                               "no source",
-		"source hearsay 2026":                                `unknown rank "hearsay"`,
-		"source measured":                                    "needs a year",
-		"source measured 2026\nclaim A_B A sentence":         "lower-case-id",
-		head + "DescribeKey KeyID=$mac":                      `did you mean "KeyId"`,
-		head + "DescribKey KeyId=$mac":                       `did you mean "DescribeKey"`,
-		head + "DescribeKey KeyId=$mca":                      `unknown variable "$mca"`,
-		head + "DescribeKey KeyId=$mac\nrefused NotFound: x": `did you mean "NotFoundException"`,
-		head + "refused NotFoundException: x":                "must follow a request",
-		head + "DescribeKey KeyId=$mac\n" + head:             "a-b is already defined",
-		head + "\n" + strings.ReplaceAll(head, "a-b", "c-d"): "claim a-b has no requests",
-		head + "DeleteAlias AliasName=alias/production":      "could name an existing resource",
+		"claim a-b A sentence":                                                               "no source",
+		"source hearsay 2026":                                                                `unknown rank "hearsay"`,
+		"source measured":                                                                    "needs a year",
+		"source measured a.json date=2026-09-12":                                             "needs confidence=high",
+		"source measured a.json date=2026-13-01 confidence=low":                              "needs a date",
+		"source measured a.json confidence=low":                                              "needs a date",
+		"source measured 2026\nclaim A_B A sentence":                                         "lower-case-id",
+		head + "DescribeKey KeyID=$mac":                                                      `did you mean "KeyId"`,
+		head + "DescribKey KeyId=$mac":                                                       `did you mean "DescribeKey"`,
+		head + "DescribeKey KeyId=$mca":                                                      `unknown variable "$mca"`,
+		head + "DescribeKey KeyId=$mac\nrefused NotFound: x":                                 `did you mean "NotFoundException"`,
+		head + "refused NotFoundException: x":                                                "must follow a request",
+		head + "DescribeKey KeyId=$mac\n" + head:                                             "a-b is already defined",
+		head + "\n" + strings.ReplaceAll(head, "a-b", "c-d"):                                 "claim a-b has no requests",
+		head + "DeleteAlias AliasName=alias/production":                                      "could name an existing resource",
 		head + "DisableKey KeyId=" + strings.Repeat("a", 8) + "-1234-1234-1234-123456789012": "could name an existing resource",
 		head + "DeleteCustomKeyStore CustomKeyStoreId=cks-1":                                 "affects custom key stores",
 	} {
@@ -47,6 +50,16 @@ func TestBuiltinClaims(t *testing.T) {
 		if c.Source.Rank == compare.Documented && !strings.HasSuffix(c.Source.Of, ".html") {
 			t.Errorf("%s: %q is not an AWS documentation page", c.ID, c.Source.Of)
 		}
+	}
+}
+
+func TestSourceHasDateAndConfidence(t *testing.T) {
+	set, err := read("source measured a.json date=2026-09-12 confidence=medium\nclaim a-b A sentence\nDescribeKey KeyId=$mac")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := set.Claims[0].Source.String(), "measured a.json, 2026-09-12, medium confidence"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -1,6 +1,8 @@
 package compare
 
 import (
+	"cmp"
+	_ "embed"
 	"fmt"
 	"maps"
 	"slices"
@@ -37,8 +39,29 @@ func (r *Report) Mismatches() (results []Result) {
 	return results
 }
 
-// Text formats the given results, followed by a table of verdict counts for the whole report.
-func (r *Report) Text(results []Result) string {
+// Counted returns the results that count towards the report's figures: all but those of rank
+// [SecondHand], whose evidence is too weak to rate an endpoint.
+func (r *Report) Counted() []Result {
+	return slices.DeleteFunc(slices.Clone(r.Results), func(result Result) bool { return result.Source.Rank == SecondHand })
+}
+
+// Score returns the report's headline figure, such as "318 of 320 claims match AWS".
+func (r *Report) Score() string {
+	counted := r.Counted()
+	matches := 0
+	for _, result := range counted {
+		if result.Verdict == AsAWS {
+			matches++
+		}
+	}
+	return fmt.Sprintf("%d of %d claims match AWS", matches, len(counted))
+}
+
+// Text formats the given results, followed by the verdict counts and the score of the whole report.
+func (r *Report) Text(results []Result) string { return r.TextWithKnown(results, nil) }
+
+// TextWithKnown is like [Report.Text], but marks each known difference and gives its reason.
+func (r *Report) TextWithKnown(results []Result, known Known) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, %s: %d claims\n", r.Endpoint, strings.Join(r.Regions, " and "), len(r.Results))
 	for i, result := range results {
@@ -55,14 +78,22 @@ func (r *Report) Text(results []Result) string {
 		if result.Here != "" {
 			fmt.Fprintf(&b, "%20shere  %s\n", "", shorten(result.Here))
 		}
+		if d, ok := known[result.ID]; ok && d.Verdict == result.Verdict {
+			fmt.Fprintf(&b, "%20sknown %s\n", "", cmp.Or(shorten(d.Reason), "(no reason given)"))
+		}
 	}
-	return b.String() + "\n" + r.table()
+	fmt.Fprintf(&b, "\n%s\n%s", r.table(), r.Score())
+	if n := len(r.Results) - len(r.Counted()); n > 0 {
+		fmt.Fprintf(&b, ", not counting %d with only a second-hand source", n)
+	}
+	return b.String() + "\n"
 }
 
 // shorten collapses white space and truncates s to fit a report line.
-func shorten(s string) string {
-	const limit = 400
-	s = strings.Join(strings.Fields(s), " ")
+func shorten(s string) string { return truncate(strings.Join(strings.Fields(s), " "), 400) }
+
+// truncate cuts s after limit runes and marks the cut with an ellipsis.
+func truncate(s string, limit int) string {
 	if r := []rune(s); len(r) > limit {
 		return string(r[:limit]) + "…"
 	}
@@ -74,7 +105,7 @@ func (r *Report) table() string {
 	var subjects []string
 	all := map[Verdict]int{}
 	counts := map[string]map[Verdict]int{"all": all}
-	for _, result := range r.Results {
+	for _, result := range r.Counted() {
 		if counts[result.Subject] == nil {
 			counts[result.Subject] = map[Verdict]int{}
 			subjects = append(subjects, result.Subject)
@@ -137,6 +168,13 @@ func (s *Set) ParseKnown(text string) (Known, error) {
 	}
 	return known, nil
 }
+
+//go:embed results/meridian.txt
+var meridianKnown string
+
+// MeridianKnown returns the differences from AWS that Meridian's manual documents. The set must
+// contain the [Builtin] claims.
+func (s *Set) MeridianKnown() (Known, error) { return s.ParseKnown(meridianKnown) }
 
 // String formats the list for [Set.ParseKnown], sorted by claim ID.
 func (k Known) String() string {

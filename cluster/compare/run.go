@@ -49,6 +49,8 @@ type Report struct {
 	Results  []Result  `json:"results"`
 	// Leftovers describes each key or alias that the run may have left behind, and why.
 	Leftovers []string `json:"leftovers,omitempty"`
+	// Meridian is true if the endpoint is a Meridian cluster, to which [Set.MeridianKnown] applies.
+	Meridian bool `json:"meridian,omitempty"`
 }
 
 // Options configures Run and Clean.
@@ -64,6 +66,8 @@ type Options struct {
 	Profile string
 	// Note receives messages for the user. Nil discards them.
 	Note func(format string, args ...any)
+	// Progress, if set, is called before each claim with the number of claims that have finished.
+	Progress func(done int, next *Claim)
 }
 
 const (
@@ -87,6 +91,7 @@ type runner struct {
 	Options
 	set           *Set
 	run           string
+	meridian      bool // the endpoint is a Meridian cluster
 	region        string
 	secondRegion  string         // second Region, or "" if there is none
 	in, out       map[string]any // variable values for requests (in) and assertions (out)
@@ -132,10 +137,14 @@ func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (
 		return nil, fmt.Errorf("%w: %s: %w", ErrNoResults, e.URL, err)
 	}
 	report = &Report{Endpoint: e.URL, Date: time.Now().UTC().Truncate(time.Second), Regions: []string{r.region}}
+	report.Meridian = r.meridian
 	if r.secondRegion != "" {
 		report.Regions = append(report.Regions, r.secondRegion)
 	}
-	for _, c := range claims {
+	for done, c := range claims {
+		if r.Progress != nil {
+			r.Progress(done, c)
+		}
 		result, err := r.runClaim(ctx, c)
 		if err != nil {
 			return nil, fmt.Errorf("%w to the end: %s: %w", ErrNoResults, e.URL, err)
@@ -169,6 +178,7 @@ func (r *runner) discover(ctx context.Context) error {
 		r.secondRegion = regions[1]
 	}
 	r.region = parts[3]
+	r.meridian = a.Node != ""
 	nobody := uuid.NewString()
 	r.in = map[string]any{"$region": parts[3], "$away": r.secondRegion, "$account": parts[4], "$partition": parts[1], "$run": r.run, "$caller": "…"}
 	maps.Copy(r.in, r.set.texts)
@@ -229,7 +239,7 @@ func (r *runner) runOnce(ctx context.Context, c *Claim) (Result, error) {
 			return worst, err
 		}
 		if found.Verdict != AsAWS {
-			found.Claim, found.Call = *c, st.text
+			found.Claim, found.Call = *c, r.requestText(st)
 			worst = found
 		}
 		if found.Verdict != AsAWS && found.Verdict != OtherWords {
@@ -273,7 +283,7 @@ func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, 
 			r.setupErrors[made] = failure
 		}
 		if failure := r.setupErrors[made]; failure != "" {
-			return made + " could not be created: " + failure, nil
+			return "shared key " + key.name + state + " could not be created: " + failure, nil
 		}
 	}
 	return "", nil
@@ -389,7 +399,7 @@ func (r *runner) step(ctx context.Context, st step) (a endpoint.Response, found 
 		if a, err = r.perform(ctx, region, st, input); err != nil {
 			return a, found, err
 		}
-		found = r.compare(st, a)
+		found = r.evaluate(st, a)
 		stale := found.Verdict == Otherwise && r.mayBeStale(a, input)
 		if !waits && !stale || found.Verdict == AsAWS || found.Verdict == NotThere || time.Since(start) > r.Patience {
 			break
@@ -404,7 +414,7 @@ func (r *runner) step(ctx context.Context, st step) (a endpoint.Response, found 
 	for _, s := range st.saved {
 		v, ok := language.At(a.Output, s[1])
 		if !ok {
-			return a, Result{Verdict: Otherwise, AWS: s[1] + " exists", Here: language.Show(a.Output, r.out)}, nil
+			return a, Result{Verdict: Otherwise, AWS: s[1] + " exists", Here: language.Show(a.Output, nil)}, nil
 		}
 		r.in[s[0]], r.out[s[0]] = v, v
 		if id, isText := v.(string); isText && r.ids[id] != "" {
@@ -414,16 +424,22 @@ func (r *runner) step(ctx context.Context, st step) (a endpoint.Response, found 
 	return a, found, nil
 }
 
-// compare checks a response against the step's assertions. It replaces key IDs and ARNs in the
-// result with variable names, so that reports are reproducible.
-func (r *runner) compare(st step, a endpoint.Response) Result {
-	found := r.evaluate(st, a)
-	names := maps.Clone(r.out)
-	maps.DeleteFunc(names, func(name string, _ any) bool { return r.set.texts[name] != nil })
-	found.AWS, found.Here = language.Abbreviate(found.AWS, names), language.Abbreviate(found.Here, names)
-	return found
+// requestText returns the step's request with the values of its variables, of which long ones are
+// truncated.
+func (r *runner) requestText(st step) string {
+	const limit = 120 // enough for an ARN
+	values := maps.Clone(r.in)
+	for name, value := range values {
+		text, isText := value.(string)
+		if !isText {
+			text = language.Show(value, nil)
+		}
+		values[name] = truncate(text, limit)
+	}
+	return fmt.Sprint(language.Resolve(st.text, values))
 }
 
+// evaluate checks a response against the step's assertions.
 func (r *runner) evaluate(st step, a endpoint.Response) Result {
 	wantError := st.expectsError()
 	switch {
@@ -437,7 +453,8 @@ func (r *runner) evaluate(st step, a endpoint.Response) Result {
 	worst := Result{Verdict: AsAWS}
 	for _, s := range st.assertions {
 		if s.Code == "" {
-			if m := s.Check(a.Output, r.out); m != nil {
+			s.Value = language.Resolve(s.Value, r.out) // Check would show variables in place of their values
+			if m := s.Check(a.Output, nil); m != nil {
 				return Result{Verdict: Otherwise, AWS: m.Want, Here: m.Got}
 			}
 			continue

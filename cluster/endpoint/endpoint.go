@@ -26,6 +26,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
+	"github.com/meridian-kms/meridian/region/awsjson"
 )
 
 // Timeout and response size limit of one HTTP request.
@@ -53,6 +54,7 @@ type Response struct {
 	Code    string // error code; empty on success
 	Message string // error message, if any
 	Output  any
+	Node    string // the Meridian node that responded; empty for any other server
 }
 
 // String returns the error code and message, or "accepted" on success.
@@ -139,7 +141,7 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 // parseResponse decodes a KMS response. The error code comes from the body's __type field or from
 // the X-Amzn-ErrorType header.
 func parseResponse(resp *http.Response, text []byte) (Response, error) {
-	a := Response{Status: resp.StatusCode}
+	a := Response{Status: resp.StatusCode, Node: resp.Header.Get(awsjson.NodeHeader)}
 	text = bytes.TrimSpace(text)
 	err := json.Unmarshal(text, &a.Output)
 	if a.Status == http.StatusOK && (err == nil || len(text) == 0) {

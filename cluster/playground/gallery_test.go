@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -13,17 +14,17 @@ import (
 	"github.com/meridian-kms/meridian/cluster/compare"
 )
 
-var rewrite = flag.Bool("rewrite", false, "regenerate gallery.json and the table in docs/compare.md")
+var rewrite = flag.Bool("rewrite", false, "regenerate gallery.json and the figures in README.md and docs/compare.md")
 
 // Inputs and outputs of the comparison gallery. The results for other KMS emulators come from
 // `meridian compare -o json`, with their response texts removed.
 const (
-	gallery  = "page/gallery.json"
-	results  = "../compare/results"
-	meridian = "meridian.txt"
-	manual   = "../../docs/compare.md"
-	begin    = "<!-- results -->\n"
-	end      = "<!-- /results -->"
+	gallery = "page/gallery.json"
+	results = "../compare/results"
+	readme  = "../../README.md"
+	manual  = "../../docs/compare.md"
+	begin   = "<!-- results -->\n"
+	end     = "<!-- /results -->"
 )
 
 type (
@@ -42,28 +43,29 @@ type (
 	}
 )
 
-// TestGallery checks that gallery.json and the table in docs/compare.md match the compatibility
-// claims and recorded results. Claims from second-hand sources are excluded as too weak to rate
-// other emulators.
+// TestGallery checks that gallery.json and the figures in README.md and docs/compare.md are those
+// that `meridian compare` prints. Meridian's verdicts come from its list of known differences, which
+// region/node/sdktest checks against a running cluster.
 func TestGallery(t *testing.T) {
 	set, err := compare.Builtin()
 	if err != nil {
 		t.Fatal(err)
 	}
-	known, err := set.ParseKnown(content(t, filepath.Join(results, meridian)))
+	known, err := set.MeridianKnown()
 	if err != nil {
 		t.Fatal(err)
 	}
-	page := table{Endpoints: []column{{Name: "Meridian"}}}
+	var report compare.Report
 	for _, c := range set.Claims {
-		if c.Source.Rank == compare.SecondHand {
-			continue
-		}
 		verdict := compare.AsAWS
 		if d, ok := known[c.ID]; ok {
 			verdict = d.Verdict
 		}
-		page.Claims = append(page.Claims, row{*c, []compare.Verdict{verdict}})
+		report.Results = append(report.Results, compare.Result{Claim: *c, Verdict: verdict})
+	}
+	page := table{Endpoints: []column{{Name: "Meridian"}}}
+	for _, result := range report.Counted() {
+		page.Claims = append(page.Claims, row{result.Claim, []compare.Verdict{result.Verdict}})
 	}
 	others, err := filepath.Glob(filepath.Join(results, "*.json"))
 	if err != nil || len(others) == 0 {
@@ -95,6 +97,36 @@ func TestGallery(t *testing.T) {
 		t.Fatalf("%s has no %s…%s", manual, begin, end)
 	}
 	checkGolden(t, manual, before+begin+page.summaryTable()+end+after)
+
+	text := replaceFigure(t, content(t, readme), `\d+ of \d+ claims match AWS`, report.Score())
+	for i, e := range page.Endpoints[1:] {
+		name := e.Name[:strings.LastIndex(e.Name, "-")] // without the version
+		text = replaceFigure(t, text, name+` matches \d+ of \d+`, name+" matches "+page.score(i+1))
+	}
+	checkGolden(t, readme, text)
+}
+
+// replaceFigure replaces the text that matches pattern, which must be present.
+func replaceFigure(t *testing.T, text, pattern, figure string) string {
+	re := regexp.MustCompile(pattern)
+	if !re.MatchString(text) {
+		t.Errorf("%s has no figure of the form %q", readme, pattern)
+	}
+	return re.ReplaceAllLiteralString(text, figure)
+}
+
+// score returns how many claims an endpoint matches, of those that were run against it.
+func (g table) score(endpoint int) string {
+	matches, run := 0, 0
+	for _, c := range g.Claims {
+		if c.Verdicts[endpoint] != "" {
+			run++
+		}
+		if c.Verdicts[endpoint] == compare.AsAWS {
+			matches++
+		}
+	}
+	return fmt.Sprintf("%d of %d", matches, run)
 }
 
 // checkGolden compares a file with the expected content, after writing that content if -rewrite is
@@ -149,6 +181,11 @@ func (g table) summaryTable() string {
 		}
 	}
 	line("all", func(row) bool { return true })
+	b.WriteString("| matches, of the claims run | |")
+	for i := range g.Endpoints {
+		fmt.Fprintf(&b, " %s |", g.score(i))
+	}
+	b.WriteString("\n")
 	return b.String()
 }
 

@@ -10,6 +10,8 @@
 //	run.jsonl        a request history from `meridian record`
 //	*.yaml, *.txt    configuration files, as documented for that release
 //
+// Where a release's response was wrong, corrections_test.go states the right one and the reason.
+//
 // To add a release, put the configuration files in a new directory and run `make released
 // BEFORE=PROGRAM NAME=VERSION` to generate the rest.
 package released

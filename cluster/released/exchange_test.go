@@ -103,9 +103,3 @@ func regressions(old, current any, path string) (found []string) {
 	}
 	return found
 }
-
-// changedErrors lists errors of earlier releases that were deliberately changed. It maps "Operation
-// ErrorCode" to the reason.
-var changedErrors = map[string]string{
-	"ListKeyRotations UnsupportedOperationException": "an empty list for keys that do not rotate, as at AWS",
-}

@@ -75,10 +75,13 @@ func checkCluster(t *testing.T, releaseDir, dir string) {
 			if _, exists := c.File.Region(old.Region); !exists { // skip Regions that are not in the backup
 				continue
 			}
+			for _, c := range corrections {
+				c.apply(&old)
+			}
 			now, err := old.send(c.HTTP, "http://"+c.File.Addr(c.File.Port))
 			kmstest.OK(t, err)
 			sent++
-			if now.Error != old.Error && changedErrors[old.Operation+" "+old.Error] == "" {
+			if now.Error != old.Error {
 				t.Errorf("%s %v in %s: error code %q, but the release returned %q", old.Operation, old.Input, old.Region, now.Error, old.Error)
 			}
 			for _, difference := range regressions(old.Output, now.Output, old.Operation) {

@@ -12,5 +12,5 @@ render(table(
   thead(tr(th({ scope: 'col' }, 'AWS KMS'), endpoints.map((e) => th({ scope: 'col' }, e.name, small(e.date))))),
   tbody({ id: 'claims' }, claims.map((c) => tr({ id: c.id },
     th({ scope: 'row' }, c.title, small(`${c.subject}, `, c.source.rank === 'documented'
-      ? a({ href: page(c.source.of), rel: 'noreferrer' }, 'documented') : `${c.source.rank} ${c.source.of}`)),
-    c.verdicts.map((v, i) => td({ 'data-name': endpoints[i].name, 'data-verdict': v }, words[v])))))), document.getElementById('gallery'));
+      ? a({ href: page(c.source.of), rel: 'noreferrer' }, 'documented') : `${c.source.rank} ${c.source.of} ${c.source.date ?? ''}`.trim())),
+    c.verdicts.map((v, i) => td({ 'data-name': endpoints[i].name, 'data-verdict': v }, words[v] ?? 'not run')))))), document.getElementById('gallery'));

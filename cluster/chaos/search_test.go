@@ -32,7 +32,8 @@ import (
 
 // TestSearch runs randomized chaos trials on whole clusters in virtual time. A seed fixes the
 // topology, load and faults but not goroutine scheduling, so a failure may not reproduce; turn each
-// one into a deterministic test with nodetest's Trap.
+// one into a deterministic test with nodetest's Trap. Every fourth seed also checks that a Region
+// without faults keeps its leader.
 //
 // MERIDIAN_SEARCH_FOR sets how long to keep trying seeds, and MERIDIAN_SEARCH_SEED sets the first
 // seed.
@@ -43,6 +44,9 @@ func TestSearch(t *testing.T) {
 	var all totals
 	runSeeds(t, func(played int) bool { return length == 0 && played < few || time.Since(began) < length }, func(t *testing.T, seed uint64) {
 		randomTrial(seed).mustPass(t, &all)
+		if seed%4 == 0 {
+			checkRandomStability(t, seed)
+		}
 	})
 	t.Log(&all)
 	if all.calls == 0 || all.faults == 0 || all.kills == 0 {

@@ -4,8 +4,6 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/meridian-kms/meridian/eventlog/wake"
 )
 
 // cacheBytes limits the total size of the log entries cached in memory.
@@ -19,8 +17,6 @@ type logCache struct {
 	mu      sync.RWMutex
 	entries []*raft.Log // contiguous, in index order
 	bytes   int
-
-	grown wake.Signal // broadcast after entries are stored
 }
 
 // GetLog implements raft.LogStore.
@@ -50,7 +46,6 @@ func (r *logCache) StoreLogs(logs []*raft.Log) error {
 	if err := r.guard.StoreLogs(logs); err != nil {
 		return err
 	}
-	defer r.grown.Broadcast()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range logs {

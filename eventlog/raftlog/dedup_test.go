@@ -25,13 +25,11 @@ func (l *recordingPipeline) AppendEntries(args *raft.AppendEntriesRequest, _ *ra
 func TestDedupPipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := new(recordingPipeline)
-		p := &dedupPipeline{AppendPipeline: l, interval: time.Millisecond, park: func(uint64) {
-			t.Error("parked although the log is not fully committed")
-		}}
+		p := &dedupPipeline{AppendPipeline: l, interval: time.Millisecond}
 		send := func(after time.Duration, commit uint64, entries ...*raft.Log) {
 			t.Helper()
 			time.Sleep(after)
-			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{PrevLogEntry: 10, LeaderCommitIndex: commit, Entries: entries}, nil); err != nil {
+			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{LeaderCommitIndex: commit, Entries: entries}, nil); err != nil {
 				t.Error(err)
 			}
 		}

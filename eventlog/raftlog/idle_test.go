@@ -35,7 +35,7 @@ func (c countingPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *r
 	return c.AppendPipeline.AppendEntries(args, resp)
 }
 
-// TestIdleLeader checks that an idle leader sends little but heartbeats and keeps its role, and that it
+// TestIdleLeader checks that an idle leader drops most repeats of its commit index and keeps its role, and that it
 // then replicates a write and transfers leadership without delay.
 func TestIdleLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -68,15 +68,17 @@ func TestIdleLeader(t *testing.T) {
 		const idleSeconds, followers = 30, 2
 		sent.Store(0)
 		time.Sleep(idleSeconds * time.Second)
-		if n := sent.Load(); n == 0 || n > (idleSeconds+1)*followers {
-			t.Errorf("the leader resent its commit index %d times in %d s, want about once per second and follower", n, idleSeconds)
+		const maxPerSecond = 34 // every third commit interval of 10 ms
+		if n := sent.Load(); n == 0 || n > idleSeconds*followers*maxPerSecond {
+			t.Errorf("the leader resent its commit index %d times in %d s, want at most %d per second and follower",
+				n, idleSeconds, maxPerSecond)
 		}
 		if now := leader.log.Leadership(); !now.Leader || now.Term != term {
 			t.Fatalf("leadership changed while idle: %+v", now)
 		}
 
 		for want := uint64(1); want <= 5; want++ {
-			time.Sleep(1234 * time.Millisecond) // a different point of the parking interval each time
+			time.Sleep(1234 * time.Millisecond)
 			start := time.Now()
 			if appendTo(t, leader, 1); time.Since(start) > 0 {
 				t.Errorf("write %d took %v of virtual time on a network without latency", want, time.Since(start))

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/meridian-kms/meridian/eventlog"
-	"github.com/meridian-kms/meridian/eventlog/wake"
 )
 
 var _ eventlog.Log = (*Log)(nil)
@@ -35,8 +34,7 @@ const (
 
 // Log implements eventlog.Log on hashicorp/raft. It is safe for concurrent use.
 type Log struct {
-	rpcs   chan raft.RPC // incoming RPCs, consumed by Raft
-	unpark wake.Signal   // wakes parked replication goroutines; see park
+	rpcs chan raft.RPC // incoming RPCs, consumed by Raft
 
 	cfg          Config
 	raft         *raft.Raft
@@ -125,7 +123,7 @@ func (l *Log) start(cfg *Config) error {
 		return err
 	}
 	state := fsm{cfg.StateMachine, l.stores.guard, l.counters, &l.applied, l.stores.snapshots.progress, l.stores.reconcileLog}
-	transport := trimTransport{dedupTransport{gatedTransport{cfg.Transport, &l.heartbeats}, cfg.Timeouts.Commit, l.park}, l.rpcs}
+	transport := trimTransport{dedupTransport{gatedTransport{cfg.Transport, &l.heartbeats}, cfg.Timeouts.Commit}, l.rpcs}
 	r, err := raft.NewRaft(cfg.raft(), state, l.stores.log, l.stores.guard, l.stores.snapshots, transport)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
@@ -136,10 +134,7 @@ func (l *Log) start(cfg *Config) error {
 		l.counters.observe(o)
 		switch o.Data.(type) {
 		case raft.LeaderObservation, raft.RaftState:
-			l.unpark.Broadcast()
 			return true
-		case raft.FailedHeartbeatObservation:
-			l.unpark.Broadcast()
 		}
 		return false
 	})
@@ -222,7 +217,6 @@ func (l *Log) Transfer(ctx context.Context) error {
 	if l.raft.State() != raft.Leader {
 		return fmt.Errorf("transfer leadership: %w", eventlog.ErrNotLeader)
 	}
-	l.unpark.Broadcast()
 	if err := l.await(ctx, func() raft.Future { return l.raft.LeadershipTransfer() }); err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}

@@ -14,7 +14,6 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/meridian-kms/meridian/eventlog"
-	"github.com/meridian-kms/meridian/eventlog/wake"
 )
 
 // Format is the on-disk format version of the Raft directory. Newer formats are rejected. Format 1
@@ -31,7 +30,6 @@ var (
 type stores struct {
 	guard         *guard // wraps the log store and the stable store
 	log           raft.LogStore
-	grown         *wake.Signal // broadcast after entries are stored in log
 	snapshots     snapshotStore
 	bolt          *raftboltdb.BoltStore // closed with the log; nil if Config.Stores was set
 	snapshotIndex atomic.Uint64         // last index of the snapshot loaded at startup or last installed
@@ -110,8 +108,7 @@ func removePartialSnapshots(snapshots string) error {
 
 func newStores(cfg *Config, s Stores, bolt *raftboltdb.BoltStore) *stores {
 	g := &guard{logs: s.Log, stable: s.Stable, fatal: cfg.Fatal, wrote: cfg.Wrote, onWrite: cfg.OnWrite, needSnapshot: make(chan struct{})}
-	cache := &logCache{guard: g}
-	return &stores{guard: g, log: cache, grown: &cache.grown, snapshots: snapshotStore{s.Snapshots, cfg.StateMachine, g, new(applyProgress), make(chan struct{}, 1)}, bolt: bolt}
+	return &stores{guard: g, log: &logCache{guard: g}, snapshots: snapshotStore{s.Snapshots, cfg.StateMachine, g, new(applyProgress), make(chan struct{}, 1)}, bolt: bolt}
 }
 
 // close closes the log store. Raft does not wait for some of its goroutines, such as the metrics

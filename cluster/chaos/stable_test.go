@@ -1,0 +1,73 @@
+package chaos_test
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/region/fault"
+)
+
+// maxStableRTT is the longest round-trip time between a Region's nodes at which the Region must keep
+// its leader. It is just below Raft's leader lease.
+const maxStableRTT = 240 * time.Millisecond
+
+// TestLeaderIsStableOnSlowLinks runs the stability check of TestSearch at its limit.
+func TestLeaderIsStableOnSlowLinks(t *testing.T) {
+	t.Run("idle", func(t *testing.T) { checkLeaderIsStable(t, maxStableRTT, 0) })
+	t.Run("busy", func(t *testing.T) { checkLeaderIsStable(t, maxStableRTT, 2) })
+}
+
+// checkRandomStability runs checkLeaderIsStable with a round-trip time and load derived from seed.
+func checkRandomStability(t *testing.T, seed uint64) {
+	r := rand.New(rand.NewPCG(seed, 2))
+	rtt := time.Duration(1+r.Int64N(maxStableRTT.Milliseconds())) * time.Millisecond
+	checkLeaderIsStable(t, rtt, r.IntN(2)*(1+r.IntN(3)))
+}
+
+// checkLeaderIsStable checks that a Region keeps its leader while nothing fails. Its nodes are rtt
+// apart, and the given number of clients create keys.
+func checkLeaderIsStable(t *testing.T, rtt time.Duration, writers int) {
+	const region, settling, observed = "us-east-1", 10 * time.Second, 20 * time.Second
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{region}, Nodes: 3}})
+		nodes := c.File.Nodes()
+		for i, a := range nodes {
+			for _, b := range nodes[:i] {
+				kmstest.OK(t, c.AddFault(t.Context(), fault.Rule{Kind: fault.Delay, A: a, B: b, Latency: rtt / 2}))
+			}
+		}
+		time.Sleep(settling) // the sudden step in latency may itself end a lease
+		leaderAndTerm := func() (string, uint64) {
+			status, err := c.Client().Status(t.Context())
+			kmstest.OK(t, err)
+			return status.Regions[0].Leader, status.Regions[0].Term
+		}
+		leader, term := leaderAndTerm()
+
+		ctx, cancel := context.WithTimeout(t.Context(), observed)
+		defer cancel()
+		var clients sync.WaitGroup
+		for range writers {
+			clients.Go(func() {
+				for user := c.KMS(region); ctx.Err() == nil; wait(ctx, 100*time.Millisecond) {
+					if _, err := user.CreateKey(t.Context(), nil); err != nil {
+						t.Errorf("round trip of %v: %v", rtt, err)
+					}
+				}
+			})
+		}
+		<-ctx.Done()
+		clients.Wait()
+		if laterLeader, laterTerm := leaderAndTerm(); leader == "" || laterLeader != leader || laterTerm != term {
+			t.Errorf("round trip of %v, %d writers: leader %q of term %d was followed by %q of term %d",
+				rtt, writers, leader, term, laterLeader, laterTerm)
+		}
+	})
+}

@@ -195,9 +195,9 @@ func (f *footprint) idleCores(t *testing.T, pids ...int) float64 {
 // measureIdleServer records a server's idle CPU use and memory.
 func (f *footprint) measureIdleServer(label string, s subject, server *measuredServer) {
 	f.add(label+": idle CPU, cores", s.name, f.idleCores(server.t, server.pid))
-	rss, err := procstat.RSS(server.pid)
+	memory, err := procstat.AnonymousMemory(server.pid)
 	ok(server.t, err)
-	f.add(label+": memory (RSS), MiB", s.name, float64(rss)/(1<<20))
+	f.add(label+": anonymous memory, MiB", s.name, float64(memory)/(1<<20))
 }
 
 // portCounter returns a function that counts the TCP listeners opened since portCounter was called.

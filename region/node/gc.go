@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -65,27 +64,27 @@ var tuning atomic.Bool
 // TuneGC trades memory for fewer garbage collections while the process is busy, and returns the memory
 // to the OS afterwards, which the Go runtime alone would do only after minutes. It blocks until ctx is
 // done, unless the user set GOGC or another call is active. GOMEMLIMIT applies either way.
-func TuneGC(ctx context.Context) { tuneProcess(ctx, nodeHeadroom, func() {}) }
+func TuneGC(ctx context.Context) { tuneProcess(ctx, nodeHeadroom) }
 
-// tuneProcess implements TuneGC. It calls started once, after releasing the memory that startup needed.
-func tuneProcess(ctx context.Context, headroom uint64, started func()) {
+// tuneProcess implements TuneGC.
+func tuneProcess(ctx context.Context, headroom uint64) {
 	if os.Getenv("GOGC") == "" && tuning.CompareAndSwap(false, true) {
 		defer tuning.Store(false)
-		tuneGC(ctx, runtimeCollector(), headroom, started)
+		tuneGC(ctx, runtimeCollector(), headroom)
 	}
 }
 
 // tuneGC alternates between busy and idle settings. An idle process runs no timer here: collections
 // themselves signal that it is allocating again.
-func tuneGC(ctx context.Context, gc collector, headroom uint64, started func()) {
+func tuneGC(ctx context.Context, gc collector, headroom uint64) {
 	startup, cancel := context.WithTimeout(ctx, startupTime)
 	defer cancel()
 	whileBusy(startup, gc, headroom)
-	for started = sync.OnceFunc(started); ctx.Err() == nil; whileBusy(ctx, gc, headroom) {
+	for ctx.Err() == nil {
 		gc.setPercent(idlePercent)
 		gc.release()
-		started()
 		whileIdle(ctx, gc)
+		whileBusy(ctx, gc, headroom)
 	}
 }
 

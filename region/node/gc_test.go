@@ -64,14 +64,14 @@ func TestGCFollowsLoad(t *testing.T) {
 			nextCycle:  cycles.Wait,
 			setPercent: func(percent int) { locked(func() { actions = append(actions, fmt.Sprint(percent)) }) },
 			release:    func() { locked(func() { actions = append(actions, "release") }) },
-		}, clusterHeadroom, func() { locked(func() { actions = append(actions, "started") }) })
+		}, clusterHeadroom)
 		for _, phase := range []struct {
 			name           string
 			live, perCycle uint64
 			cycle          time.Duration
 			want           []string
 		}{
-			{"idle after startup", 5 << 20, 3 << 20, time.Minute, []string{"400", "50", "release", "started"}},
+			{"idle after startup", 5 << 20, 3 << 20, time.Minute, []string{"400", "50", "release"}},
 			{"load", 5 << 20, 20 << 20, 300 * time.Millisecond, []string{"400"}},
 			{"load with a larger heap", 48 << 20, 48 << 20, 300 * time.Millisecond, []string{"100"}},
 			{"idle after load", 48 << 20, 3 << 20, time.Minute, []string{"50", "release"}},

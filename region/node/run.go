@@ -77,9 +77,9 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if o.Near != nil {
-		go tuneProcess(ctx, clusterHeadroom, dropCodePages)
+		go tuneProcess(ctx, clusterHeadroom)
 	} else {
-		go TuneGC(ctx) // node processes share the executable's pages, so unmapping them saves little
+		go TuneGC(ctx)
 	}
 	n, err := Start(c)
 	if layout.IsDiskFull(err) {

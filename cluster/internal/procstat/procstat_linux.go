@@ -21,17 +21,18 @@ func CPUTime(pid int) (time.Duration, error) {
 	return time.Duration(t.Nano()), nil
 }
 
-// RSS returns the resident set size of a process, in bytes.
-func RSS(pid int) (int64, error) {
+// AnonymousMemory returns the resident memory of a process that no file backs (RssAnon), in bytes.
+// It leaves out the executable's pages, which processes share and the kernel can reclaim.
+func AnonymousMemory(pid int) (int64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
 	if err != nil {
 		return 0, err
 	}
-	var size, resident int64 // in pages
-	if _, err := fmt.Sscan(string(text), &size, &resident); err != nil {
+	var size, resident, shared int64 // in pages; shared is RssFile plus RssShmem
+	if _, err := fmt.Sscan(string(text), &size, &resident, &shared); err != nil {
 		return 0, fmt.Errorf("parse the memory statistics of process %d: %w", pid, err)
 	}
-	return resident * int64(os.Getpagesize()), nil
+	return (resident - shared) * int64(os.Getpagesize()), nil
 }
 
 // Listeners returns the ports of all listening TCP sockets in the network namespace, keyed by the

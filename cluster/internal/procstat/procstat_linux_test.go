@@ -33,16 +33,18 @@ func TestCPUTimeAgreesWithRusage(t *testing.T) {
 	}
 }
 
-func TestRSSCountsOnlyTouchedPages(t *testing.T) {
-	const mapped, touched = 1 << 30, 32 << 20
-	memory, err := syscall.Mmap(-1, 0, mapped, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE|syscall.MAP_NORESERVE)
-	if err != nil {
-		t.Fatal(err)
+func TestAnonymousMemoryCountsOnlyPrivateTouchedPages(t *testing.T) {
+	const mapped, private, shared = 1 << 30, 32 << 20, 96 << 20
+	for mode, touched := range map[int]int{syscall.MAP_PRIVATE: private, syscall.MAP_SHARED: shared} {
+		memory, err := syscall.Mmap(-1, 0, mapped, syscall.PROT_READ|syscall.PROT_WRITE, mode|syscall.MAP_ANON|syscall.MAP_NORESERVE)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer syscall.Munmap(memory)
+		clear(memory[:touched])
 	}
-	defer syscall.Munmap(memory)
-	clear(memory[:touched])
-	if got, err := RSS(os.Getpid()); err != nil || got < touched || got >= mapped {
-		t.Errorf("RSS = %d, %v; want between %d and %d", got, err, touched, mapped)
+	if got, err := AnonymousMemory(os.Getpid()); err != nil || got < private || got >= private+shared {
+		t.Errorf("AnonymousMemory = %d, %v; want between %d and %d", got, err, private, private+shared)
 	}
 }
 
@@ -51,8 +53,8 @@ func TestMissingProcess(t *testing.T) {
 	if _, err := CPUTime(pid); err == nil {
 		t.Error("CPUTime returned no error")
 	}
-	if _, err := RSS(pid); err == nil {
-		t.Error("RSS returned no error")
+	if _, err := AnonymousMemory(pid); err == nil {
+		t.Error("AnonymousMemory returned no error")
 	}
 }
 

@@ -1,6 +1,7 @@
 package keyengine
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -24,6 +25,11 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *
 	}
 	if err := checkConditionKeys(doc); err != nil && !f.Seeding {
 		return err
+	}
+	if needsLevel16(doc) && v.Level() < Level16 {
+		return apiError(kmsapi.KMSInternalException,
+			"A key policy without Version, or with a Resource other than *, requires feature level %d, but Region %s is at level %d. Upgrade all of its nodes.",
+			Level16, v.place.Region, v.Level())
 	}
 	if f.Identify != nil {
 		for _, name := range doc.ARNs() {
@@ -56,17 +62,46 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *
 	return apiError(kmsapi.MalformedPolicyDocumentException, lockoutMessage)
 }
 
-// checkConditionKeys rejects conditions on the key's own tags or aliases, which AWS permits only in
-// IAM policies. It is not part of policy.Parse, because stored policies may have such conditions.
+// needsLevel16 reports whether nodes below Level16 cannot parse a key policy. They would deny every
+// request for its key.
+func needsLevel16(doc *policy.Document) bool {
+	isARN := func(resource string) bool { return resource != "*" }
+	return doc.Version == "" || slices.ContainsFunc(doc.Statements, func(s policy.Statement) bool {
+		return s.NotResources != nil || slices.ContainsFunc(s.Resources, isARN)
+	})
+}
+
+// checkConditionKeys rejects the conditions that AWS forbids in a new key policy. It is not part of
+// policy.Parse, because stored policies may have such conditions.
 func checkConditionKeys(doc *policy.Document) error {
 	for i := range doc.Statements {
 		for _, c := range doc.Statements[i].Conditions {
-			switch name, _, _ := strings.Cut(strings.ToLower(c.Key), "/"); name {
-			case "aws:resourcetag", "kms:resourcetag", "kms:resourcealiases":
-				return apiError(kmsapi.MalformedPolicyDocumentException,
-					"These condition keys are not permitted in a key policy: aws:ResourceTag, kms:ResourceTag, kms:ResourceAliases")
+			if err := checkConditionKey(c); err != nil {
+				return err
 			}
 		}
 	}
 	return nil
+}
+
+func checkConditionKey(c policy.Condition) error {
+	key := strings.ToLower(c.Key)
+	name, _, _ := strings.Cut(key, "/")
+	forAll := strings.HasPrefix(c.Operator, "ForAllValues:")
+	switch {
+	case name == "aws:resourcetag", name == "kms:resourcetag", name == "kms:resourcealiases":
+		return apiError(kmsapi.MalformedPolicyDocumentException,
+			"These condition keys are not permitted in a key policy: aws:ResourceTag, kms:ResourceTag, kms:ResourceAliases")
+	case forAll && strings.HasPrefix(key, "kms:encryptioncontext:"):
+		return overlyPermissive("encryption context")
+	case forAll && name == "aws:requesttag":
+		return overlyPermissive("tag")
+	}
+	return nil
+}
+
+func overlyPermissive(subject string) error {
+	return apiError(kmsapi.MalformedPolicyDocumentException,
+		"OverlyPermissiveCondition: Using the ForAllValues set operator with a single-valued condition key matches "+
+			"requests without the specified %[1]s or with an unspecified %[1]s. To fix, remove ForAllValues.", subject)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -12,11 +13,13 @@ import (
 
 // grammar holds the syntax rules that differ between policy types.
 type grammar struct {
-	versioned  bool // Version is required, as in key policies
+	key        bool // key policy: errors use the wording of KMS, and statement IDs are unrestricted
 	principals bool // Principal is required if set and forbidden otherwise
-	resources  bool // statements name resources; otherwise the policy is attached to its resource
 	trust      bool // role trust policy: only sts actions and no Resource element
 }
+
+// defaultVersion is the policy language version of a policy without a Version element.
+const defaultVersion = "2008-10-17"
 
 func (g grammar) document(v any) (*Document, error) {
 	o, ok := v.(object)
@@ -40,12 +43,12 @@ func (g grammar) document(v any) (*Document, error) {
 			return nil, err
 		}
 	}
-	if doc.Version == "" && !g.versioned {
-		doc.Version = "2008-10-17"
+	if doc.Version == "" && !g.key {
+		doc.Version = defaultVersion
 	}
 	switch {
-	case doc.Version != "2012-10-17" && doc.Version != "2008-10-17":
-		return nil, errors.New("the element Version is missing or not 2012-10-17")
+	case doc.Version != "" && doc.Version != "2012-10-17" && doc.Version != defaultVersion:
+		return nil, errors.New("the element Version is neither 2012-10-17 nor 2008-10-17")
 	case len(doc.Statements) == 0:
 		return nil, errors.New("the policy has no statement")
 	}
@@ -57,7 +60,7 @@ var sidPattern = regexp.MustCompile(`^[0-9A-Za-z]*$`)
 // checkSids checks that an IAM policy's statement IDs are alphanumeric and unique. Key policies are
 // exempt.
 func (g grammar) checkSids(doc *Document) error {
-	if g.versioned {
+	if g.key {
 		return nil
 	}
 	seen := map[string]struct{}{}
@@ -131,8 +134,8 @@ func (g grammar) statement(v any) (Statement, error) {
 	}
 	s.Deny = effect == "Deny"
 	err := s.check(effect, g)
-	if !g.resources {
-		s.Resources = nil // a resource-based policy always applies to its own resource
+	if g.key && slices.Equal(s.Resources, []string{"*"}) {
+		s.Resources = nil // in a key policy, "*" means the key itself
 	}
 	return s, err
 }
@@ -144,11 +147,12 @@ func (s *Statement) check(effect string, g grammar) error {
 		return errors.New("the element Effect is neither Allow nor Deny")
 	case !g.principals && (s.Principals != nil || s.NotPrincipals != nil):
 		return awsMessage("Policy document should not specify a principal")
-	case g.versioned && s.Principals == nil && s.NotPrincipals == nil:
-		const words = "Policy contains a statement with no principal."
-		return &detailedError{awsMessage(words), kmsapi.Errorf(kmsapi.MalformedPolicyDocumentException, words)}
+	case g.key && s.Principals == nil && s.NotPrincipals == nil:
+		return keyPolicyError("Policy contains a statement with no principal.")
 	case g.principals && (s.Principals == nil) == (s.NotPrincipals == nil):
 		return errors.New("exactly one of Principal and NotPrincipal is required")
+	case g.key && s.Actions == nil && s.NotActions == nil:
+		return keyPolicyError("Missing required field Action")
 	case s.Actions == nil && s.NotActions == nil:
 		return awsMessage("Policy statement must contain actions")
 	case s.Actions != nil && s.NotActions != nil:
@@ -163,21 +167,12 @@ func (s *Statement) checkResources(g grammar) error {
 		return awsMessage("Has prohibited field Resource")
 	case g.trust:
 		return s.checkTrust()
-	case g.resources && s.Resources == nil && s.NotResources == nil:
+	case g.key && s.Resources == nil && s.NotResources == nil:
+		return keyPolicyError("Missing required field Resource")
+	case s.Resources == nil && s.NotResources == nil:
 		return awsMessage("Policy statement must contain resources")
-	case g.resources && s.Resources != nil && s.NotResources != nil:
+	case s.Resources != nil && s.NotResources != nil:
 		return errors.New("exactly one of Resource and NotResource is required")
-	case g.resources:
-		return nil
-	case s.Resources == nil:
-		return errors.New("the element Resource is required")
-	case s.NotResources != nil:
-		return errors.New("the element NotResource is not allowed in key policies")
-	}
-	for _, r := range s.Resources {
-		if r != "*" {
-			return errors.New("the element Resource must be *")
-		}
 	}
 	return nil
 }
@@ -230,7 +225,7 @@ func (g grammar) principalsOf(m member) ([]PrincipalRef, error) {
 func (g grammar) invalidPrincipal(w PrincipalRef) error {
 	detail := awsMessage(fmt.Sprintf("Invalid principal in policy: %q:%.256q", w.Type, w.Name))
 	switch {
-	case !g.versioned:
+	case !g.key:
 		return detail
 	case w.Type == "AWS" && strings.HasPrefix(w.Name, "arn:") && !iamARN.MatchString(w.Name):
 		return &detailedError{detail, kmsapi.Errorf(kmsapi.InvalidArnException, "An ARN in the specified key policy is invalid.")}
@@ -251,6 +246,11 @@ type detailedError struct {
 }
 
 func (e *detailedError) Unwrap() error { return e.apiErr }
+
+// keyPolicyError returns an error that clients receive as AWS words it, without a location.
+func keyPolicyError(message string) error {
+	return &detailedError{awsMessage(message), kmsapi.Errorf(kmsapi.MalformedPolicyDocumentException, "%s", message)}
+}
 
 var (
 	principalARN = regexp.MustCompile(`^arn:(aws[a-z-]*):(?:iam::(\d{12}):(?:root|(?:user|role|federated-user)/[\w+=,.@:/-]+)|sts::(\d{12}):(?:assumed-role|federated-user)/[\w+=,.@:/-]+)$`)

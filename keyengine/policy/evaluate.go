@@ -42,7 +42,7 @@ func lowerASCII(c byte) byte {
 }
 
 // resourceARN returns the parts of the resource's ARN, or false if it has none. The ARN is split
-// lazily because key policies do not need it.
+// lazily because most key policies do not need it.
 func (e *evaluation) resourceARN() (*[arnParts]string, bool) {
 	if e.arn == nil {
 		e.arn = new([arnParts]string)

@@ -3,22 +3,36 @@ package policy
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf16"
 )
 
 // Layout formats a policy as GetKeyPolicy returns it, with AWS's indentation and the original
-// member order. Booleans, numbers and a list of one principal become strings, and the ARNs in
-// deleted are replaced by their unique IDs. Invalid JSON is returned unchanged.
+// member order. Booleans, numbers and a list of one principal become strings, a missing Version is
+// added, and the ARNs in deleted are replaced by their unique IDs. Invalid JSON is returned
+// unchanged.
 func Layout(text string, deleted map[string]string) string {
 	root, err := parseJSON(text)
 	if err != nil {
 		return text
 	}
 	f := formatter{deleted: deleted}
-	f.writeValue(root, "\n")
+	f.writeValue(withVersion(root), "\n")
 	return f.String()
+}
+
+// withVersion adds the default Version to a policy that has none.
+func withVersion(root any) any {
+	o, _ := root.(object)
+	has := func(name string) bool {
+		return slices.ContainsFunc(o, func(m member) bool { return m.name == name })
+	}
+	if has("Version") || !has("Statement") {
+		return root
+	}
+	return append(object{{name: "Version", value: defaultVersion}}, o...)
 }
 
 // formatter builds the output of Layout.

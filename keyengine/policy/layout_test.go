@@ -14,6 +14,7 @@ func TestLayout(t *testing.T) {
 		{"structures in lists", `{"a":[{"b":{}},{"c":[]}]}`, "{\n  \"a\" : [ {\n    \"b\" : { }\n  }, {\n    \"c\" : [ ]\n  } ]\n}"},
 		{"a list of one principal", `{"Principal":{"AWS":["a"],"Service":["b","c"]},"Action":["d"]}`, "{\n  \"Principal\" : {\n    \"AWS\" : \"a\",\n    \"Service\" : [ \"b\", \"c\" ]\n  },\n  \"Action\" : [ \"d\" ]\n}"},
 		{"text is not escaped", `{"a":"<\u0041&é\"\n"}`, "{\n  \"a\" : \"<A&é\\\"\\n\"\n}"},
+		{"a missing version is added", `{"Statement":[]}`, "{\n  \"Version\" : \"2008-10-17\",\n  \"Statement\" : [ ]\n}"},
 		{"no JSON", `{"a"`, `{"a"`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

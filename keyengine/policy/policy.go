@@ -39,15 +39,15 @@ const (
 // Document is a parsed policy. A Document that was not returned by this package has no compiled
 // rules, so it neither allows nor denies anything.
 type Document struct {
-	Version    string
+	Version    string // empty if a key policy omits it
 	ID         string
 	Statements []Statement
 	rules      []rule // compiled form of each statement
 }
 
 // Statement is one policy statement. At most one field is set in each of the pairs
-// Principals/NotPrincipals, Actions/NotActions and Resources/NotResources. A key policy implicitly
-// applies to its key, and a trust policy to its role.
+// Principals/NotPrincipals, Actions/NotActions and Resources/NotResources. A statement with neither
+// of the last pair applies to the resource that its policy is attached to.
 type Statement struct {
 	Sid           string
 	Deny          bool // true if Effect is Deny, false if Allow
@@ -55,7 +55,7 @@ type Statement struct {
 	NotPrincipals []PrincipalRef
 	Actions       []string
 	NotActions    []string
-	Resources     []string // empty in key policies and trust policies
+	Resources     []string // empty in trust policies, and for "*" in key policies
 	NotResources  []string
 	Conditions    []Condition
 	Line          int // line number in the policy text
@@ -146,7 +146,7 @@ func Parse(text string) (*Document, error) {
 	return doc, nil
 }
 
-var keyPolicyGrammar = grammar{versioned: true, principals: true}
+var keyPolicyGrammar = grammar{key: true, principals: true}
 
 // Diagnose validates a key policy like Parse, but returns a detailed error with a location instead
 // of AWS's message. It returns nil for a valid policy.
@@ -164,7 +164,7 @@ func Diagnose(text string) error {
 // ParseIdentity parses a policy without principals: an identity policy, permissions boundary,
 // session policy or service control policy. Errors include the location.
 func ParseIdentity(text string) (*Document, error) {
-	return readIAM(text, grammar{resources: true})
+	return readIAM(text, grammar{})
 }
 
 // ParseTrust parses a role's trust policy. Errors include the location.

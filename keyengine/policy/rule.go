@@ -12,7 +12,7 @@ type rule struct {
 	notPrincipals bool // the statement uses NotPrincipal
 	actions       []actionPattern
 	notActions    bool
-	resources     []resource // empty in key policies and trust policies
+	resources     []resource // if empty, the rule applies to the policy's own resource
 	notResources  bool
 	conditions    []compiledCondition
 }

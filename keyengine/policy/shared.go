@@ -6,7 +6,7 @@ const SharedName = "AWS_RAM"
 // ParseShared parses a key policy generated for an AWS RAM share. Such a policy has the key's ARN
 // as its Resource and no Deny statements. Errors include the location.
 func ParseShared(text string) (*Document, error) {
-	return read(text, grammar{versioned: true, principals: true, resources: true})
+	return read(text, keyPolicyGrammar)
 }
 
 // merged combines the results of a key's default and AWS_RAM policies. An Allow in either is

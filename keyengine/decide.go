@@ -93,12 +93,16 @@ func (d *draft) family(ref Ref, c family.Command, offered ...NewMaterial) error 
 // acceptMaterials assigns each offered key material that the key newly holds its own wrapping key
 // (a leaf of the key hierarchy), and emits MaterialsWrapped. Leaves are assigned consecutively in
 // increasing order, so an unused leaf below NextLeaf is never used later.
+//
+// It also accepts material that the key already holds but the Region does not store. A restore
+// leaves a key in that state if its material was crypto-shredded after the backup.
 func (d *draft) acceptMaterials(ref Ref, before, after *family.MemberState, offered []NewMaterial) {
 	var taken []NewMaterial
 	leaf := max(d.NextLeaf(), d.facts.Leaf)
 	for _, m := range offered {
-		isNew := slices.Contains(after.Held, m.ID) && !slices.Contains(before.Held, m.ID)
-		if isNew && !slices.ContainsFunc(d.materials, func(t AcceptedMaterial) bool { return t.ID == m.ID }) {
+		_, stored := d.rows.Get(SecretKey(m.ID))
+		needed := slices.Contains(after.Held, m.ID) && (!stored || !slices.Contains(before.Held, m.ID))
+		if needed && !slices.ContainsFunc(d.materials, func(t AcceptedMaterial) bool { return t.ID == m.ID }) {
 			m.Leaf = leaf
 			leaf++
 			taken = append(taken, m)

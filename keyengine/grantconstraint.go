@@ -121,16 +121,30 @@ func takesContext(op string) bool {
 // matches reports whether an encryption context satisfies the grant's constraints. Names are
 // compared case-insensitively and values case-sensitively.
 func (g *Grant) matches(context map[string]string) bool {
-	given := folded(pairsOf(context))
-	if len(g.Equals) > 0 && !slices.Equal(given, folded(g.Equals)) {
+	// One request can be checked against many grants, so a large context is neither copied nor sorted.
+	if len(g.Equals) > 0 && (len(context) != len(g.Equals) || !slices.Equal(folded(pairsOf(context)), folded(g.Equals))) {
 		return false
 	}
-	for _, p := range folded(g.Subset) {
-		if !slices.Contains(given, p) {
+	for _, p := range g.Subset {
+		if !hasPair(context, p) {
 			return false
 		}
 	}
 	return true
+}
+
+// hasPair reports whether an encryption context contains p, ignoring the case of names.
+func hasPair(context map[string]string, p Pair) bool {
+	if value, ok := context[p.Name]; ok && value == p.Value {
+		return true
+	}
+	want := strings.ToLower(p.Name)
+	for name, value := range context {
+		if value == p.Value && strings.ToLower(name) == want {
+			return true
+		}
+	}
+	return false
 }
 
 func folded(pairs []Pair) []Pair {

@@ -1,6 +1,7 @@
 package keyengine
 
 import (
+	"container/heap"
 	"crypto/sha256"
 	"encoding/binary"
 	"iter"
@@ -273,26 +274,45 @@ func (x *GrantIndex) lists(query GrantQuery) (lists [][]uint32) {
 }
 
 // merged merges several lists of index entries, each sorted by grant ID, into one sorted sequence.
+// A request can select one list per pair of its encryption context, so the lists form a heap.
 func (x *GrantIndex) merged(lists [][]uint32) iter.Seq[uint32] {
 	if len(lists) == 1 {
 		return slices.Values(lists[0])
 	}
 	return func(yield func(uint32) bool) {
-		rest := slices.Clone(lists)
-		for len(rest) > 0 {
-			first := 0
-			for i := range rest {
-				if x.slots[rest[i][0]].id < x.slots[rest[first][0]].id {
-					first = i
-				}
-			}
-			slot := rest[first][0]
-			if rest[first] = rest[first][1:]; len(rest[first]) == 0 {
-				rest = slices.Delete(rest, first, first+1)
-			}
-			if !yield(slot) {
+		h := &listHeap{index: x, lists: slices.Clone(lists)}
+		heap.Init(h)
+		for h.Len() > 0 {
+			first := h.lists[0]
+			if !yield(first[0]) {
 				return
 			}
+			if len(first) == 1 {
+				heap.Pop(h)
+				continue
+			}
+			h.lists[0] = first[1:]
+			heap.Fix(h, 0)
 		}
 	}
+}
+
+// listHeap is a [heap.Interface] that orders non-empty lists of index entries by their first grant ID.
+type listHeap struct {
+	index *GrantIndex
+	lists [][]uint32
+}
+
+func (h *listHeap) Len() int      { return len(h.lists) }
+func (h *listHeap) Swap(i, j int) { h.lists[i], h.lists[j] = h.lists[j], h.lists[i] }
+func (h *listHeap) Push(list any) { h.lists = append(h.lists, list.([]uint32)) }
+
+func (h *listHeap) Less(i, j int) bool {
+	return h.index.slots[h.lists[i][0]].id < h.index.slots[h.lists[j][0]].id
+}
+
+func (h *listHeap) Pop() any {
+	last := h.lists[len(h.lists)-1]
+	h.lists = h.lists[:len(h.lists)-1]
+	return last
 }

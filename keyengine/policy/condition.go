@@ -75,6 +75,9 @@ func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
 	}
 	any := t.set == forAny || t.set == noSet && deny
 	for _, v := range values {
+		if !e.spend(len(t.operands) * t.cost(v)) {
+			return false // the request is denied with TooManySteps
+		}
 		if t.matches(e, v) == any {
 			return any
 		}

@@ -22,6 +22,9 @@ const maxPatternBytes = 4096
 // budget is denied.
 const maxSteps = 2 << 20
 
+// stepsPerItem is the approximate cost of parsing, copying or sorting one name or value.
+const stepsPerItem = 16
+
 // spend charges steps to the work budget. It returns false once the budget is exhausted.
 func (e *evaluation) spend(steps int) bool {
 	e.steps += steps
@@ -117,21 +120,25 @@ func (p *pattern) expand(e *evaluation) (string, bool) {
 	var b strings.Builder
 	for _, q := range p.parts {
 		if q.variable == "" {
+			e.spend(len(q.text))
 			b.WriteString(q.text)
 			continue
 		}
 		var buf [1]string
 		values := e.lookup(q.variable, &buf)
 		switch {
+		case len(values) == 1 && !e.spend(len(values[0])): // before copying, because a variable can repeat
+			return "", false
 		case len(values) == 1 && !strings.ContainsAny(values[0], "\x00\x01"):
 			b.WriteString(values[0])
 		case len(values) == 0 && q.fallback != nil:
+			e.spend(len(*q.fallback))
 			b.WriteString(*q.fallback)
 		default:
 			return "", false
 		}
 	}
-	return b.String(), e.spend(b.Len())
+	return b.String(), e.steps <= maxSteps
 }
 
 // matches reports whether value matches the pattern after variable substitution.

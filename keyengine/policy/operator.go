@@ -123,6 +123,16 @@ func (op operator) operand(s string, variables bool) (o operand, err error) {
 	return o, err
 }
 
+// cost estimates the steps of comparing a request value with one condition value. Wildcards and
+// policy variables are charged separately.
+func (op operator) cost(value string) int {
+	switch op.compare {
+	case number, date, binary, address: // each comparison parses the value
+		return stepsPerItem + len(value)
+	}
+	return 1 + len(value)/stepsPerItem
+}
+
 // holds compares a request value with a condition value, ignoring the operator's negation.
 func (op operator) holds(e *evaluation, o *operand, value string) bool {
 	switch op.compare {

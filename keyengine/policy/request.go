@@ -95,8 +95,21 @@ type Grant interface {
 }
 
 // lookup returns the values of a lowercase condition key. A single value may be stored in buf to
-// avoid an allocation.
+// avoid an allocation. Many conditions can name the same large list, so lookup charges each value to
+// the work budget, and returns nothing once the budget is exhausted.
 func (e *evaluation) lookup(key string, buf *[1]string) []string {
+	if e.steps > maxSteps {
+		return nil
+	}
+	if strings.HasPrefix(key, "aws:requesttag/") { // Context searches all tags of the request
+		e.lookup("aws:tagkeys", buf)
+	}
+	values := e.valuesOf(key, buf)
+	e.spend(stepsPerItem * len(values))
+	return values
+}
+
+func (e *evaluation) valuesOf(key string, buf *[1]string) []string {
 	single := func(s string) []string {
 		if s == "" {
 			return nil
@@ -177,12 +190,11 @@ func (e *evaluation) lookup(key string, buf *[1]string) []string {
 // lookupFold returns the values of all entries in m whose key equals name ignoring case, sorted for
 // determinism.
 func (e *evaluation) lookupFold(m map[string]string, name string) []string {
-	const steps = 16 // approximate cost of one name comparison
-	if !e.spend(steps * len(m)) {
-		return nil
-	}
 	var found []string
 	for k, v := range m {
+		if !e.spend(max(stepsPerItem, len(k))) {
+			return nil
+		}
 		if SameName(k, name) {
 			found = append(found, v)
 		}

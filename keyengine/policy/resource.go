@@ -44,9 +44,9 @@ func splitARN(s string, variables bool) []string {
 	for i := 0; i < len(s) && len(parts) < arnParts-1; i++ {
 		switch {
 		case variables && strings.HasPrefix(s[i:], "${"):
-			if end := strings.IndexByte(s[i:], '}'); end > 0 {
-				i += end
-			}
+			end := strings.IndexByte(s[i:], '}')
+			variables = end > 0 // no later variable is closed either
+			i += max(end, 0)
 		case s[i] == ':':
 			parts = append(parts, s[start:i])
 			start = i + 1

@@ -293,7 +293,7 @@ func (c *pooledConn) readResponse(r *http.Request, a *Response) (reusable bool, 
 		if err != nil {
 			return false, err
 		}
-		for _, name := range hopHeaders(resp.Header) {
+		for name := range hopHeaders(resp.Header) {
 			resp.Header.Del(name)
 		}
 		maps.Copy(a.Header, resp.Header)
@@ -333,7 +333,7 @@ func appendRequest(b []byte, r *http.Request, body []byte, extra http.Header) []
 		}
 	}
 	for name, values := range r.Header {
-		if name != "Content-Length" && name != SourceHeader && extra[name] == nil && !slices.Contains(hopByHop, name) {
+		if name != "Content-Length" && name != SourceHeader && extra[name] == nil && !hopByHop[name] {
 			write(name, values)
 		}
 	}
@@ -346,19 +346,23 @@ func appendRequest(b []byte, r *http.Request, body []byte, extra http.Header) []
 	return append(append(b, "\r\n"...), body...)
 }
 
-// standardHopHeaders are the headers that are always hop-by-hop.
-var standardHopHeaders = []string{
-	"Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization", "Proxy-Connection",
-	"Te", "Trailer", "Transfer-Encoding", "Upgrade",
+// standardHopHeaders are the headers that are always hop-by-hop. It is read-only.
+var standardHopHeaders = map[string]bool{
+	"Connection": true, "Keep-Alive": true, "Proxy-Authenticate": true, "Proxy-Authorization": true,
+	"Proxy-Connection": true, "Te": true, "Trailer": true, "Transfer-Encoding": true, "Upgrade": true,
 }
 
-// hopHeaders returns the hop-by-hop headers, which a proxy must not forward: the standard ones and
-// those listed in Connection.
-func hopHeaders(h http.Header) []string {
-	names := standardHopHeaders
-	for _, list := range h["Connection"] {
+// hopHeaders returns the set of hop-by-hop headers, which a proxy must not forward: the standard
+// ones and those listed in Connection. The caller must not modify it.
+func hopHeaders(h http.Header) map[string]bool {
+	lists := h["Connection"]
+	if len(lists) == 0 || (len(lists) == 1 && strings.EqualFold(lists[0], "keep-alive")) {
+		return standardHopHeaders
+	}
+	names := maps.Clone(standardHopHeaders)
+	for _, list := range lists {
 		for name := range strings.SplitSeq(list, ",") {
-			names = append(names[:len(names):len(names)], http.CanonicalHeaderKey(strings.TrimSpace(name)))
+			names[http.CanonicalHeaderKey(strings.TrimSpace(name))] = true
 		}
 	}
 	return names

@@ -7,7 +7,6 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -47,7 +46,7 @@ func exchangeInProcess(ctx context.Context, s *httpserver.Server, deadline time.
 		headerPool.Put(header)
 	}()
 	for name, values := range r.Header {
-		if !slices.Contains(hopByHop, name) {
+		if !hopByHop[name] {
 			header[name] = values
 		}
 	}

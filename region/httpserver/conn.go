@@ -75,9 +75,14 @@ func (c *conn) readRequest() error {
 	if !c.busy.CompareAndSwap(false, true) {
 		return errConnClosed
 	}
+	const headEnd = "\r\n\r\n"
+	searched := 0 // headEnd does not start before this offset, so a slow client causes no rescans
 	for q, waited := &c.request, false; ; {
 		if q.head == 0 {
-			if i := bytes.Index(c.buf, []byte("\r\n\r\n")); i >= 0 && (!q.parse(string(c.buf[:i+4])) || q.size() > maxRequest) {
+			i := bytes.Index(c.buf[searched:], []byte(headEnd))
+			if i < 0 {
+				searched = max(0, len(c.buf)-len(headEnd))
+			} else if !q.parse(string(c.buf[:searched+i+len(headEnd)])) || q.size() > maxRequest {
 				return errFallback
 			}
 		}

@@ -220,3 +220,20 @@ func FuzzRule(f *testing.F) {
 		newSet(t, again).Decide(request(text))
 	})
 }
+
+func TestAddWhile(t *testing.T) {
+	for name, active := range map[string]func(*Set) bool{
+		"Decide": func(s *Set) bool { return s.Decide(request(`{}`)).Fault != nil },
+		"List":   func(s *Set) bool { return len(s.List()) > 0 },
+	} {
+		var s Set
+		stopped := true
+		if _, err := s.AddWhile(Rule{Effect: Outage}, func() bool { return stopped }); err != nil || !active(&s) {
+			t.Errorf("%s: the rule is not active: %v", name, err)
+		}
+		stopped = false
+		if active(&s) || !s.Empty() {
+			t.Errorf("%s: the rule outlived its condition", name)
+		}
+	}
+}

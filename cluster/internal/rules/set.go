@@ -61,10 +61,15 @@ type activeRule struct {
 	skipped     int
 	invocations []string // of recent hits, oldest first; only for AttemptsAll
 	removed     chan struct{}
+	while       func() bool // see Set.AddWhile; may be nil
 }
 
 // Add validates and activates a rule. It returns the rule with its new ID.
-func (s *Set) Add(r Rule) (Rule, error) {
+func (s *Set) Add(r Rule) (Rule, error) { return s.AddWhile(r, nil) }
+
+// AddWhile is like Add for a rule that is removed once while returns false. The Set calls while, with
+// its lock held, before it applies or lists the rule.
+func (s *Set) AddWhile(r Rule, while func() bool) (Rule, error) {
 	if err := r.Validate(); err != nil {
 		return Rule{}, err
 	}
@@ -74,6 +79,7 @@ func (s *Set) Add(r Rule) (Rule, error) {
 		}
 	}
 	a := &activeRule{Rule: r, key: parseKey(r.Key), random: rand.New(rand.NewPCG(r.Seed, 0)), removed: make(chan struct{})}
+	a.while = while
 	if r.Effect == Latency {
 		a.latency, _ = lagprofile.ParseDist(string(r.Latency)) // checked by Validate
 	}
@@ -93,6 +99,7 @@ func (s *Set) Add(r Rule) (Rule, error) {
 func (s *Set) List() []Rule {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.removeLocked((*activeRule).ended)
 	list := make([]Rule, len(s.active))
 	for i, a := range s.active {
 		list[i] = a.Rule
@@ -112,20 +119,27 @@ func (s *Set) Get(id string) (Rule, bool) {
 
 // Remove removes a rule and returns it with its final hit count.
 func (s *Set) Remove(id string) (Rule, bool) {
-	if removed := s.removeIf(func(r *Rule) bool { return r.ID == id }); len(removed) > 0 {
+	if removed := s.removeIf(func(a *activeRule) bool { return a.ID == id }); len(removed) > 0 {
 		return removed[0], true
 	}
 	return Rule{}, false
 }
 
 // Clear removes all rules and returns them. IDs are not reused.
-func (s *Set) Clear() []Rule { return s.removeIf(func(*Rule) bool { return true }) }
+func (s *Set) Clear() []Rule { return s.removeIf(func(*activeRule) bool { return true }) }
 
-func (s *Set) removeIf(match func(*Rule) bool) (removed []Rule) {
+// Reset returns to the rules at start.
+func (s *Set) Reset() { s.Clear() }
+
+func (s *Set) removeIf(match func(*activeRule) bool) []Rule {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.removeLocked(match)
+}
+
+func (s *Set) removeLocked(match func(*activeRule) bool) (removed []Rule) {
 	s.active = slices.DeleteFunc(s.active, func(a *activeRule) bool {
-		if !match(&a.Rule) {
+		if !match(a) {
 			return false
 		}
 		close(a.removed)
@@ -182,6 +196,7 @@ func (s *Set) Decide(req *Request) (d Decision) {
 	keys := sync.OnceValue(func() []keyRef { return namedKeys(req.Body) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.removeLocked(func(a *activeRule) bool { return a.matchesTarget(req) && a.ended() })
 	for _, a := range s.active {
 		switch {
 		case a.Effect != Latency && d.Fault != nil, !a.matches(req, keys):
@@ -213,6 +228,7 @@ func (s *Set) Fire(h Hit, req *Request) bool {
 	return slices.Contains(s.active, h.source) && h.source.fire(req)
 }
 
+func (a *activeRule) ended() bool     { return a.while != nil && !a.while() }
 func (a *activeRule) hit() Hit        { return Hit{Rule: a.Rule, Removed: a.removed, source: a} }
 func (a *activeRule) exhausted() bool { return a.Count > 0 && a.Hits >= a.Count }
 

@@ -1,6 +1,7 @@
 // Package frontdoor implements the front door: the cluster's gateway, a reverse proxy that routes
 // each request to a ready node of the Region that the request is for.
 //
+//	guard.go          strips internal headers and rejects cross-site requests
 //	route.go          selects the Region
 //	pool.go           load balancing and readiness probes
 //	proxy.go          forwarding and safe retries

@@ -118,7 +118,9 @@ func New(c Config) *Door {
 		},
 	}
 	d.initFaults(c)
-	d.otherServices = c.OtherServices
+	if c.OtherServices != nil {
+		d.otherServices = d.rejectCrossSite(c.OtherServices.ServeHTTP)
+	}
 	d.unsignedRegion = c.UnsignedRegion
 	if d.newRequestID == nil {
 		d.newRequestID = uuid.NewString
@@ -243,7 +245,7 @@ func (d *Door) Handler(region string) http.Handler {
 		})
 	}
 	mux.Handle("GET /metrics", metrics.Handler(d.metrics.registry))
-	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+	mux.Handle("/", d.rejectCrossSite(func(w http.ResponseWriter, r *http.Request) {
 		start := time.Now()
 		ctx, span := d.tracer.StartRequest(r.Context(), "front door", r.Header)
 		if span.Recording() {
@@ -263,8 +265,8 @@ func (d *Door) Handler(region string) http.Handler {
 		d.metrics.calls.WithLabelValues(to, strconv.Itoa(resp.Status)).Inc()
 		d.metrics.duration.WithLabelValues(to).Observe(time.Since(start).Seconds())
 		resp.writeFor(w, r)
-	})
-	return d.routeByService(mux)
+	}))
+	return stripInternalHeaders(d.routeByService(mux))
 }
 
 // serveAPI routes, forwards and records one API request. It returns the target Region, or "" if the

@@ -108,6 +108,7 @@ func (d *Door) startMissingRegions(w http.ResponseWriter, r *http.Request, port,
 	pools := d.pools()
 	ready := slices.IndexFunc(pools, func(p *pool) bool { return p.pick(nil, 0) != nil })
 	check := r.Clone(r.Context())
+	check.Header.Del("Connection") // it could name the next header as hop-by-hop
 	check.Header.Set(forward.AuthenticateHeader, "1")
 	if resp = d.proxy(w, check, pools[max(ready, 0)], id, body); resp.Status != http.StatusOK {
 		return resp, false

@@ -39,6 +39,18 @@ func (c *Cluster) Heal(ctx context.Context, a, b string) error {
 	return c.changeFaults(ctx, func(t fault.Table) fault.Table { return t.Without(a, b, time.Now()) })
 }
 
+// RemoveFault removes the network fault with the given [fault.Rule.ID], if it is active, and leaves
+// other faults on the same link. It waits until every running node applies the change.
+func (c *Cluster) RemoveFault(ctx context.Context, id string) error {
+	return c.removeFaults(ctx, func(rule fault.Rule) bool { return rule.ID() == id })
+}
+
+func (c *Cluster) removeFaults(ctx context.Context, match func(fault.Rule) bool) error {
+	return c.changeFaults(ctx, func(t fault.Table) fault.Table {
+		return fault.Table{Format: t.Format, Version: t.Version + 1, Rules: slices.DeleteFunc(t.Live(time.Now()), match)}
+	})
+}
+
 // changeFaults updates the fault table and pushes it to the nodes. It persists the table first, so
 // that a node that starts concurrently also gets it.
 func (c *Cluster) changeFaults(ctx context.Context, change func(fault.Table) fault.Table) error {
@@ -130,7 +142,5 @@ func (c *Cluster) dropFaults(ctx context.Context, name string) error {
 	if err != nil || !slices.ContainsFunc(rules, names) {
 		return err
 	}
-	return c.changeFaults(ctx, func(t fault.Table) fault.Table {
-		return fault.Table{Format: t.Format, Version: t.Version + 1, Rules: slices.DeleteFunc(t.Live(time.Now()), names)}
-	})
+	return c.removeFaults(ctx, names)
 }

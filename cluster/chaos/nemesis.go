@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
@@ -42,6 +43,7 @@ type nemesis struct {
 	program process.Program
 	rec     *history.Recorder
 	note    func(string, ...any)
+	begun   atomic.Int64 // number of faults so far
 
 	mu      sync.Mutex
 	applied []Applied
@@ -89,7 +91,8 @@ func (n *nemesis) applyExclusive(ctx context.Context, f Fault) {
 // apply injects one fault, reverts it and appends the result to n.applied.
 func (n *nemesis) apply(ctx context.Context, f Fault) {
 	a := Applied{Fault: f, Text: f.String(), Begin: n.rec.Now()}
-	inj := &injector{ctx: ctx, cleanupCtx: context.WithoutCancel(ctx), rec: n.rec, a: &a}
+	owner := fmt.Sprintf("chaos-%d", n.begun.Add(1))
+	inj := &injector{ctx: ctx, cleanupCtx: context.WithoutCancel(ctx), rec: n.rec, a: &a, owner: owner}
 	var err error
 	if inj.c, err = cluster.Open(n.dir, n.program, func(string, ...any) {}); err == nil {
 		err = inj.do(f)
@@ -115,6 +118,7 @@ type injector struct {
 	cleanupCtx context.Context // never canceled, so that the fault is always reverted
 	rec        *history.Recorder
 	a          *Applied
+	owner      string // marks the fault's rules, so that reverting it leaves overlapping faults active
 }
 
 // do injects the fault, waits for its duration and reverts it.
@@ -331,6 +335,7 @@ func (inj *injector) links() (pairs [][2]string) {
 func (inj *injector) rulesOn(rules []fault.Rule) action {
 	return func(ctx context.Context) (err error) {
 		for _, r := range rules {
+			r.Owner = inj.owner
 			err = errors.Join(err, inj.c.AddFault(ctx, r))
 		}
 		return err
@@ -340,7 +345,8 @@ func (inj *injector) rulesOn(rules []fault.Rule) action {
 func (inj *injector) rulesOff(rules []fault.Rule) action {
 	return func(ctx context.Context) (err error) {
 		for _, r := range rules {
-			err = errors.Join(err, inj.c.Heal(ctx, r.A, r.B))
+			r.Owner = inj.owner
+			err = errors.Join(err, inj.c.RemoveFault(ctx, r.ID()))
 		}
 		return err
 	}
@@ -372,7 +378,7 @@ func (inj *injector) swizzle(f Fault) (err error) {
 	sleep(inj.ctx, pause)
 	for _, i := range r.Perm(len(links)) {
 		l := links[i]
-		err = errors.Join(err, inj.bounded(inj.rulesOff([]fault.Rule{{A: l[0], B: l[1]}})))
+		err = errors.Join(err, inj.bounded(inj.rulesOff([]fault.Rule{{Kind: fault.Partition, A: l[0], B: l[1]}})))
 		sleep(inj.ctx, pause)
 	}
 	return err

@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/fault"
 )
 
 func TestMain(m *testing.M) {
@@ -147,6 +148,40 @@ func TestFaultsAreReverted(t *testing.T) {
 		n := newNemesis(c, rec, t.Logf)
 		if n.apply(ended, s[0]); n.applied[0].Error != "" || len(n.applied[0].Nodes) != 1 {
 			t.Errorf("%+v", n.applied[0])
+		}
+	})
+}
+
+// A fault that ends leaves the other faults on its link active, including the user's own.
+func TestOverlappingFaultsEndSeparately(t *testing.T) {
+	options := cluster.Options{Regions: []string{"us-east-1", "eu-west-1"}, Nodes: 1, Port: clustertest.FreePort(t, 2, 1)}
+	c, err := cluster.Prepare(filepath.Join(t.TempDir(), "c"), options, process.Program{}, t.Logf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		s, err := ParseSchedule(`
+0s cut us-east-1 eu-west-1 for 50s
+1s delay us-east-1 eu-west-1 by 50ms for 3s
+1s cut eu-west-1 us-east-1 for 3s
+2s isolate us-east-1 for 1s
+2s swizzle for 3s
+2s wipe-broker for 1s
+`)
+		rec, recErr := history.NewRecorder(io.Discard, history.Header{})
+		own := fault.Rule{Kind: fault.Drop, A: "us-east-1", B: "eu-west-1", P: 0.5}
+		if err := errors.Join(err, recErr, c.AddFault(t.Context(), own)); err != nil {
+			t.Fatal(err)
+		}
+		defer rec.Close()
+		go newNemesis(c, rec, t.Errorf).play(t.Context(), s)
+		time.Sleep(40 * time.Second)
+		if active, _ := c.Client().Faults(); len(active) != 2 || active[0] != own || active[1].Kind != fault.Partition {
+			t.Errorf("after 40s, the faults are %v, want %v and the long partition", active, own)
+		}
+		time.Sleep(20 * time.Second)
+		if active, _ := c.Client().Faults(); !slices.Equal(active, []fault.Rule{own}) {
+			t.Errorf("after the run, the faults are %v, want %v", active, own)
 		}
 	})
 }

@@ -47,6 +47,22 @@ type Rule struct {
 	Jitter  time.Duration `json:"jitterNanos,omitempty"`
 	P       float64       `json:"p,omitempty"`
 	Until   time.Time     `json:"until,omitzero"` // wall clock expiry; zero means until healed
+	// Owner distinguishes rules of the same kind on the same link, so that they can overlap and end
+	// separately. It is empty for the faults that a user injects.
+	Owner string `json:"owner,omitempty"`
+}
+
+// ID identifies the rule in a table. Rules have the same ID if they have the same kind, endpoints,
+// direction and owner.
+func (r Rule) ID() string {
+	id := fmt.Sprintf("%s:%s,%s", r.Kind, min(r.A, r.B), max(r.A, r.B))
+	if r.OneWay {
+		id = fmt.Sprintf("%s:%s,%s:one-way", r.Kind, r.A, r.B)
+	}
+	if r.Owner != "" {
+		id += "@" + r.Owner
+	}
+	return id
 }
 
 // Table is the set of fault rules for a cluster, stored in faults.json.
@@ -145,11 +161,9 @@ func (t Table) Live(now time.Time) []Rule {
 }
 
 // With returns the next version of the table, with r added and expired rules removed. The rule r
-// replaces any rule with the same kind, endpoints and direction.
+// replaces any rule with the same ID.
 func (t Table) With(r Rule, now time.Time) Table {
-	rules := slices.DeleteFunc(t.Live(now), func(o Rule) bool {
-		return o.Kind == r.Kind && o.OneWay == r.OneWay && samePair(o, r.A, r.B, r.OneWay)
-	})
+	rules := slices.DeleteFunc(t.Live(now), func(o Rule) bool { return o.ID() == r.ID() })
 	return Table{Format: Format, Version: t.Version + 1, Rules: append(rules, r)}
 }
 
@@ -157,13 +171,9 @@ func (t Table) With(r Rule, now time.Time) Table {
 // direction. If both are empty, it removes all rules.
 func (t Table) Without(a, b string, now time.Time) Table {
 	rules := slices.DeleteFunc(t.Live(now), func(o Rule) bool {
-		return a == "" && b == "" || samePair(o, a, b, false)
+		return (a == "" && b == "") || (o.A == a && o.B == b) || (o.A == b && o.B == a)
 	})
 	return Table{Format: Format, Version: t.Version + 1, Rules: rules}
-}
-
-func samePair(o Rule, a, b string, ordered bool) bool {
-	return o.A == a && o.B == b || !ordered && o.A == b && o.B == a
 }
 
 // Parse decodes and validates a fault table from untrusted input.

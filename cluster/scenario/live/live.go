@@ -41,7 +41,7 @@ type World struct {
 	client        *http.Client
 	start         time.Time
 	stoppedNodes  []string              // killed or paused nodes, which Close restarts
-	faultyLinks   [][2]string           // endpoints of injected faults, which Close heals
+	faults        []fault.Rule          // injected faults, which Close removes
 	savedSettings *replication.Settings // settings for Close to restore; nil if unchanged
 	proxies       xksproxy.Fleet
 }
@@ -100,16 +100,14 @@ func (w *World) Can(f world.Feature) error {
 
 // Fault injects a network fault. It implements world.World.
 func (w *World) Fault(ctx context.Context, f world.Fault) error {
-	w.faultyLinks = append(w.faultyLinks, [2]string{f.From, f.To})
-	return w.c.AddFault(ctx, fault.Rule{Kind: fault.Kind(f.Kind), A: f.From, B: f.To, OneWay: f.OneWay, Latency: f.Latency, P: f.P})
+	r := fault.Rule{Kind: fault.Kind(f.Kind), A: f.From, B: f.To, OneWay: f.OneWay, Latency: f.Latency, P: f.P, Owner: "scenario"}
+	w.faults = append(w.faults, r)
+	return w.c.AddFault(ctx, r)
 }
 
 // Heal removes the network faults between a and b, or all of them if both are empty. It implements
 // world.World.
 func (w *World) Heal(ctx context.Context, a, b string) error {
-	w.faultyLinks = slices.DeleteFunc(w.faultyLinks, func(ends [2]string) bool {
-		return a == "" || ends == [2]string{a, b} || ends == [2]string{b, a}
-	})
 	return w.c.Heal(ctx, a, b)
 }
 
@@ -119,7 +117,7 @@ func (w *World) WipeBroker(ctx context.Context) error {
 	var rules []fault.Rule
 	for i, a := range regions {
 		for _, b := range regions[i+1:] {
-			rules = append(rules, fault.Rule{Kind: fault.Drop, A: a, B: b, P: 1})
+			rules = append(rules, fault.Rule{Kind: fault.Drop, A: a, B: b, P: 1, Owner: "wipe-broker"})
 		}
 	}
 	for _, r := range rules {
@@ -129,7 +127,7 @@ func (w *World) WipeBroker(ctx context.Context) error {
 	}
 	err := client.Wait(ctx, brokerOutage)
 	for _, r := range rules {
-		err = errors.Join(err, w.c.Heal(ctx, r.A, r.B))
+		err = errors.Join(err, w.c.RemoveFault(ctx, r.ID()))
 	}
 	return err
 }
@@ -220,8 +218,8 @@ func (w *World) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	err := w.proxies.Close()
-	for _, ends := range w.faultyLinks { // faults that users injected on other links remain
-		err = errors.Join(err, w.c.Heal(ctx, ends[0], ends[1]))
+	for _, r := range w.faults { // faults that users injected remain
+		err = errors.Join(err, w.c.RemoveFault(ctx, r.ID()))
 	}
 	if saved := w.savedSettings; saved != nil {
 		err = errors.Join(err, w.c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag, d.Paused = saved.Lag, saved.Paused }))

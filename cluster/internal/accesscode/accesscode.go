@@ -9,11 +9,20 @@ import (
 	"os"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // TTL is the lifetime of an access code.
 const TTL = 12 * time.Hour
+
+// Required reports whether the console and the control API require the access code. They do not
+// while the cluster accepts the well-known development access keys, because any client can then
+// act as every account's root anyway.
+func Required(c *client.Client) bool {
+	keys, err := c.DevelopmentKeys()
+	return err != nil || !keys.Work
+}
 
 // Issue returns the cluster's access code, and rotates it after half its lifetime.
 func Issue(dir layout.Dir) (string, error) {

@@ -24,6 +24,8 @@ type Client struct {
 	URL        string       // the front door, such as http://127.0.0.1:4566
 	AccessCode string       // required unless the development keys work
 	HTTP       *http.Client // nil means http.DefaultClient
+	// Note, if not nil, receives the server's progress messages and warnings.
+	Note func(format string, args ...any)
 }
 
 // ForCluster returns a client for a cluster whose directory is on this machine. It leaves no idle
@@ -31,9 +33,9 @@ type Client struct {
 func ForCluster(c *client.Client) (*Client, error) {
 	transport := network.HTTP(c.Network)
 	transport.DisableKeepAlives = true
-	api := &Client{URL: "http://" + c.File.Addr(c.File.Port), HTTP: &http.Client{Transport: transport}}
-	keys, err := c.DevelopmentKeys()
-	if err != nil || !keys.Work {
+	api := &Client{URL: "http://" + c.File.Addr(c.File.Port), HTTP: &http.Client{Transport: transport}, Note: c.Note}
+	var err error
+	if accesscode.Required(c) {
 		api.AccessCode, err = accesscode.Issue(c.Dir)
 	}
 	return api, err
@@ -61,6 +63,11 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) error
 		return fmt.Errorf("the control API does not respond: %w", err)
 	}
 	defer resp.Body.Close()
+	if c.Note != nil {
+		for _, line := range resp.Header.Values(noteHeader) {
+			c.Note("%s", line)
+		}
+	}
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		failure := &Error{Status: resp.StatusCode}
 		if json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(failure) != nil || failure.Message == "" {
@@ -106,6 +113,34 @@ func (c *Client) RemoveRule(ctx context.Context, id string) (rules.Rule, error) 
 func (c *Client) Calls(ctx context.Context, f rules.Filter) (Calls, error) {
 	query := url.Values{"account": {f.Account}, "operation": {f.Operation}, "region": {f.Region}, "after": {strconv.FormatUint(f.After, 10)}}
 	return call[Calls](ctx, c, http.MethodGet, "/calls?"+query.Encode(), nil)
+}
+
+// Faults lists everything that was injected into the cluster.
+func (c *Client) Faults(ctx context.Context) ([]Fault, error) {
+	list, err := call[Faults](ctx, c, http.MethodGet, "/faults", nil)
+	return list.Faults, err
+}
+
+// AddFault injects a network fault.
+func (c *Client) AddFault(ctx context.Context, f NetworkFault) (Fault, error) {
+	return call[Fault](ctx, c, http.MethodPost, "/faults", f)
+}
+
+// RemoveFault removes one fault of any kind, and returns it.
+func (c *Client) RemoveFault(ctx context.Context, id string) (Fault, error) {
+	return call[Fault](ctx, c, http.MethodDelete, "/faults/"+url.PathEscape(id), nil)
+}
+
+// Regions lists the Regions and their nodes.
+func (c *Client) Regions(ctx context.Context) (Regions, error) {
+	return call[Regions](ctx, c, http.MethodGet, "/regions", nil)
+}
+
+// OnNodes applies an action (kill, stop, start, restart, pause or resume) to nodes, leaders or whole
+// Regions, and returns the names of the affected nodes.
+func (c *Client) OnNodes(ctx context.Context, action string, targets ...string) ([]string, error) {
+	affected, err := call[Nodes](ctx, c, http.MethodPost, "/nodes/"+action, Nodes{targets})
+	return affected.Nodes, err
 }
 
 // Partition blocks replication between two Regions.

@@ -1,133 +1,325 @@
 package controlapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
+	"net/http"
+	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-func (s *Server) addPartition(r request, p Partition) (Partition, error) {
-	if len(p.Regions) != 2 || p.Regions[0] == p.Regions[1] {
-		return p, invalid("regions must list two different Regions")
+// Values of Fault.Kind, besides the kinds of network fault.
+const (
+	KindRequest     fault.Kind = "request"     // a fault rule
+	KindStopped     fault.Kind = "stopped"     // a stopped Region or node
+	KindPaused      fault.Kind = "paused"      // a paused Region or node
+	KindSyncPaused  fault.Kind = "sync-paused" // a Region whose replication is paused
+	KindLag         fault.Kind = "lag"         // a lag profile with delays
+	KindThrottle    fault.Kind = "throttle"    // request quotas
+	KindConsistency fault.Kind = "consistency" // eventual consistency
+)
+
+// Fault is one thing that was injected into the cluster. Its kind is partition, delay, drop or
+// duplicate for a network fault between a and b; stopped, paused or sync-paused for the Region or
+// node in a; request for a fault rule; or lag, throttle or consistency for a setting.
+type Fault struct {
+	fault.Rule
+	Request *rules.Rule `json:"rule,omitempty"`    // the fault rule, also of a Region that was stopped with one
+	ID      string      `json:"id"`                // DELETE /faults/{id} removes the fault
+	Text    string      `json:"text"`              // a one-line description
+	Regions []string    `json:"regions,omitempty"` // the Regions affected; absent if all are
+	AtStart bool        `json:"atStart,omitempty"` // the server started with this setting, so heal keeps it even with all
+	Remove  string      `json:"remove"`            // the path of the DELETE request that removes the fault
+	Command string      `json:"command"`           // the command that removes the fault
+
+	remove func(request) error
+}
+
+// Faults lists everything that was injected into the cluster.
+type Faults struct {
+	Faults []Fault `json:"faults"`
+}
+
+// Heal selects what to heal. By default, that is all network faults, fault rules and Regions that
+// were stopped with POST /regions/{region}/stop.
+type Heal struct {
+	Between []string `json:"between,omitempty"` // remove only the network faults between these two Regions or nodes
+	All     bool     `json:"all,omitempty"`     // also start and resume all nodes and replication, and restore the settings from startup
+}
+
+// IsNetwork reports whether f is a network fault.
+func (f *Fault) IsNetwork() bool { return f.B != "" }
+
+func (s *Server) listFaults(r request, _ none) (Faults, error) {
+	list := []Fault{}
+	for _, find := range []func(request) ([]Fault, error){
+		networkFaults, s.ruleFaults, s.nodeFaults, s.replicationFaults, s.throttleFaults, s.consistencyFaults,
+	} {
+		found, err := find(r)
+		if err != nil {
+			return Faults{}, err
+		}
+		for _, f := range found {
+			list = append(list, f.withRemoval())
+		}
 	}
-	r, err := s.withRegions(r, p.Regions...)
+	return Faults{list}, nil
+}
+
+// withRemoval returns f with the fields that tell a client how to remove it.
+func (f Fault) withRemoval() Fault {
+	f.Remove = Prefix + "/faults/" + url.PathEscape(f.ID)
+	f.Command = cmp.Or(f.Command, "meridian faults remove "+f.ID)
+	return f
+}
+
+func (s *Server) removeFault(r request, _ none) (Fault, error) {
+	list, err := s.listFaults(r, none{})
 	if err != nil {
-		return p, err
+		return Fault{}, err
 	}
-	return p, r.cluster.AddFault(r.Context(), fault.Rule{Kind: fault.Partition, A: p.Regions[0], B: p.Regions[1], OneWay: p.OneWay})
-}
-
-func listPartitions(r request, _ none) (Partitions, error) {
-	faults, err := r.cluster.Client().Faults()
-	list := []Partition{}
-	for _, f := range faults {
-		if f.Kind == fault.Partition {
-			list = append(list, Partition{Regions: []string{f.A, f.B}, OneWay: f.OneWay})
+	id := r.PathValue("id")
+	for _, f := range list.Faults {
+		if f.ID == id {
+			return f, f.remove(r)
 		}
 	}
-	return Partitions{list}, err
+	return Fault{}, errorf(http.StatusNotFound, "there is no fault %.200q: `meridian faults` lists the active ones", id)
 }
 
-func removePartitions(r request, _ none) (none, error) {
-	if query := r.URL.Query(); query.Has("regions") {
-		pair := strings.Split(query.Get("regions"), ",")
-		if len(pair) != 2 || slices.Contains(pair, "") {
-			return none{}, invalid("regions must name two Regions, such as us-east-1,eu-west-1")
-		}
-		return none{}, r.cluster.Heal(r.Context(), pair[0], pair[1])
+func networkFaults(r request) (list []Fault, err error) {
+	active, err := r.cluster.Client().Faults()
+	for _, rule := range active {
+		list = append(list, networkFault(rule))
 	}
-	list, err := listPartitions(r, none{})
-	for _, p := range list.Partitions {
-		err = errors.Join(err, r.cluster.Heal(r.Context(), p.Regions[0], p.Regions[1]))
+	return list, err
+}
+
+func networkFault(rule fault.Rule) Fault {
+	return Fault{
+		Rule:    rule,
+		ID:      rule.ID(),
+		Text:    rule.String(),
+		Regions: slices.Compact([]string{layout.RegionOf(rule.A), layout.RegionOf(rule.B)}),
+		remove:  func(r request) error { return r.cluster.RemoveFault(r.Context(), rule.ID()) },
+	}
+}
+
+func (s *Server) ruleFaults(request) (list []Fault, _ error) {
+	if s.door == nil {
+		return nil, nil
+	}
+	outages := slices.Collect(maps.Values(s.outages.all()))
+	for _, rule := range s.door.Rules().List() {
+		if slices.Contains(outages, rule.ID) {
+			continue // listed with its stopped Region
+		}
+		list = append(list, Fault{
+			Rule:    fault.Rule{Kind: KindRequest},
+			Request: &rule,
+			ID:      rule.ID,
+			Text:    fmt.Sprintf("rule %s: %v (%s)", rule.ID, rule, view.Count(rule.Hits, "hit")),
+			Regions: strings.Fields(rule.Region),
+			Command: "meridian rule remove " + rule.ID,
+			remove: func(request) error {
+				s.door.Rules().Remove(rule.ID)
+				return nil
+			},
+		})
+	}
+	return list, nil
+}
+
+// nodeFaults lists the stopped and paused nodes, by Region if all of its nodes are in that state.
+func (s *Server) nodeFaults(r request) (list []Fault, _ error) {
+	if !isRunning(r.cluster) {
+		return nil, nil
+	}
+	for _, region := range r.cluster.Client().File.Regions {
+		if region.OnDemand && !region.Bootstrapped {
+			continue // still starting
+		}
+		states := nodeStates(r, &region)
+		outage := s.outageRule(region.Name)
+		if outage != nil || len(states[view.Stopped]) == len(region.Nodes) {
+			states[view.Stopped] = []string{region.Name}
+		}
+		if len(states[view.Paused]) == len(region.Nodes) {
+			states[view.Paused] = []string{region.Name}
+		}
+		for _, name := range states[view.Stopped] {
+			f := nodeFault(KindStopped, name, "start", s.startNodes)
+			f.Request = outage
+			list = append(list, f)
+		}
+		for _, name := range states[view.Paused] {
+			list = append(list, nodeFault(KindPaused, name, "resume", resumeNodes))
+		}
+	}
+	return list, nil
+}
+
+// nodeFault describes a Region or node in the given state. verb and undo end that state.
+func nodeFault(kind fault.Kind, name, verb string, undo func(request, []string) error) Fault {
+	return Fault{
+		Rule:    fault.Rule{Kind: kind, A: name},
+		ID:      string(kind) + ":" + name,
+		Text:    name + " is " + string(kind),
+		Regions: []string{layout.RegionOf(name)},
+		Command: "meridian " + verb + " " + name,
+		remove: func(r request) error {
+			nodes, err := r.cluster.Client().Resolve(r.Context(), name)
+			if err != nil {
+				return err
+			}
+			return undo(r, nodes)
+		},
+	}
+}
+
+func (s *Server) replicationFaults(r request) (list []Fault, _ error) {
+	settings, err := r.cluster.Client().ReplicationSettings()
+	if err != nil {
+		return nil, err
+	}
+	for _, region := range settings.Paused {
+		list = append(list, Fault{
+			Rule:    fault.Rule{Kind: KindSyncPaused, A: region},
+			ID:      string(KindSyncPaused) + ":" + region,
+			Text:    "replication is paused in " + region,
+			Regions: []string{region},
+			Command: "meridian sync resume " + region,
+			remove:  func(r request) error { return r.cluster.PauseSync(r.Context(), region, false) },
+		})
+	}
+	longest := settings.Lag.Longest()
+	for _, delay := range settings.Lag.LocalDelays() {
+		longest = max(longest, delay.Longest())
+	}
+	if longest == 0 {
+		return list, nil
+	}
+	return append(list, Fault{
+		Rule:    fault.Rule{Kind: KindLag},
+		ID:      string(KindLag),
+		Text:    fmt.Sprintf("lag profile %s: delays of up to %v", cmp.Or(settings.Lag.Name, "without a name"), longest),
+		AtStart: s.door != nil && reflect.DeepEqual(settings.Lag, s.startLag),
+		remove: func(r request) error {
+			_, err := s.setLag(r, Lag{Definition: new(lagprofile.Profile)})
+			return err
+		},
+	}), nil
+}
+
+func (s *Server) throttleFaults(r request) ([]Fault, error) {
+	text, err := readThrottle(r.cluster.Dir)
+	if err != nil {
+		return nil, err
+	}
+	t, err := ParseThrottle(text)
+	if err != nil || t.off() {
+		return nil, err
+	}
+	return []Fault{{
+		Rule:    fault.Rule{Kind: KindThrottle},
+		ID:      string(KindThrottle),
+		Text:    "request quotas: " + t.String(),
+		AtStart: s.door != nil && slices.Equal(text, s.startThrottle),
+		remove:  func(r request) error { return r.cluster.SetThrottle(r.Context(), nil) },
+	}}, nil
+}
+
+func (s *Server) consistencyFaults(request) ([]Fault, error) {
+	if s.door == nil {
+		return nil, nil
+	}
+	now := s.door.EventualConsistency().Get()
+	if now.Window == 0 {
+		return nil, nil
+	}
+	return []Fault{{
+		Rule:    fault.Rule{Kind: KindConsistency},
+		ID:      string(KindConsistency),
+		Text:    fmt.Sprintf("eventual consistency: stale reads for up to %v after a change", now.Window),
+		AtStart: now == s.startConsistency,
+		remove:  func(request) error { return s.door.EventualConsistency().Set(eventual.Settings{}) },
+	}}, nil
+}
+
+func (s *Server) heal(r request, h Heal) (none, error) {
+	if h.Between != nil {
+		if len(h.Between) != 2 || h.All {
+			return none{}, invalid("between must list two Regions or nodes, and cannot be used with all")
+		}
+		r, a, b, err := s.resolvePair(r, h.Between[0], h.Between[1])
+		if err != nil {
+			return none{}, err
+		}
+		return none{}, r.cluster.Heal(r.Context(), a, b)
+	}
+	// Heal the network first, because a node is not ready until it can reach its leader.
+	err := r.cluster.Heal(r.Context(), "", "")
+	if h.All {
+		err = errors.Join(err, s.restoreSettings(r.Context(), r.cluster))
+	}
+	err = errors.Join(err, s.healNodes(r, h.All))
+	if s.door != nil {
+		s.door.Rules().Clear()
 	}
 	return none{}, err
 }
 
-// nodesOf returns the names of a Region's nodes.
-func nodesOf(c *cluster.Cluster, name string) (names []string, err error) {
-	region, err := c.Client().Region(name)
-	if err != nil {
-		return nil, err
-	}
-	for _, n := range region.Nodes {
-		names = append(names, n.Name)
-	}
-	return names, nil
-}
-
-// stopRegion kills a Region's nodes. It also adds a fault rule that decides what clients see during
-// the outage, because the front door would otherwise hold each request while it waits for a ready
-// node.
-func (s *Server) stopRegion(r request, o Outage) (none, error) {
-	region := r.PathValue("region")
-	return none{}, s.exclusive(r, func(r request) error {
-		r, err := s.withRegions(r, region)
-		if err != nil {
-			return err
-		}
-		nodes, err := nodesOf(r.cluster, region)
-		if err != nil {
-			return err
-		}
-		rule, err := s.storeRule(rules.Rule{Effect: rules.Outage, Region: region, Mode: o.Mode})
-		if err != nil {
-			return err
-		}
-		s.door.Rules().Remove(s.outages[region]) // a second stop changes the mode
-		s.outages[region] = rule.ID
-		return r.cluster.Kill(context.WithoutCancel(r.Context()), nodes...)
-	})
-}
-
-func (s *Server) startRegion(r request, _ none) (none, error) {
-	return none{}, s.exclusive(r, func(r request) error {
-		r, err := s.withRegions(r, r.PathValue("region"))
-		if err != nil {
-			return err
-		}
-		return s.endOutage(r, r.PathValue("region"))
-	})
-}
-
-// endOutage starts a Region's nodes and then lets client requests through again. The caller must
-// be in [Server.exclusive].
-func (s *Server) endOutage(r request, region string) error {
-	nodes, err := nodesOf(r.cluster, region)
+// healNodes starts the Regions that stopRegion stopped. With all, it starts every stopped node and
+// resumes every paused one.
+func (s *Server) healNodes(r request, all bool) error {
+	list, err := s.nodeFaults(r)
 	if err != nil {
 		return err
 	}
-	if err := r.cluster.Start(r.Context(), nodes...); err != nil {
+	outages := s.outages.all()
+	var targets []string
+	for _, f := range list {
+		if all || (f.Kind == KindStopped && outages[f.A] != "") {
+			targets = append(targets, f.A)
+		}
+	}
+	s.outages.keepOnly(targets)
+	nodes, err := resolveNodes(r, targets)
+	if err != nil || len(nodes) == 0 {
 		return err
 	}
-	s.door.Rules().Remove(s.outages[region])
-	delete(s.outages, region)
-	return nil
+	return s.startNodes(r, nodes) // also resumes
 }
 
-func (s *Server) heal(r request, _ none) (none, error) {
-	return none{}, s.exclusive(r, func(r request) error {
-		err := r.cluster.Heal(r.Context(), "", "")
-		for _, region := range slices.Sorted(maps.Keys(s.outages)) {
-			err = errors.Join(err, s.endOutage(r, region))
-		}
-		s.door.Rules().Clear()
+// restoreSettings resumes replication, and restores the lag profile, request quotas and eventual
+// consistency from startup. Only the gateway knows those values.
+func (s *Server) restoreSettings(ctx context.Context, c *cluster.Cluster) error {
+	err := c.PauseSync(ctx, "", false)
+	if s.door == nil {
 		return err
-	})
+	}
+	s.door.EventualConsistency().Reset()
+	return errors.Join(err, storeLag(ctx, c, s.startLag), c.SetThrottle(ctx, s.startThrottle))
 }
 
-// Forget removes the rules, outages and logged calls, and restores the request quotas and eventual
-// consistency from startup. A reset calls it as an operation of the owner, while all nodes are
-// stopped.
+// Forget removes the rules, outages and logged calls, and restores the settings from startup. A
+// reset calls it as an operation of the owner, while all nodes are stopped.
 func (s *Server) Forget(ctx context.Context, c *cluster.Cluster) error {
-	clear(s.outages)
+	s.outages.keepOnly(nil)
 	s.door.Rules().Clear()
 	s.door.Calls().Clear()
-	s.door.EventualConsistency().Reset()
-	return c.SetThrottle(ctx, s.startThrottle)
+	return s.restoreSettings(ctx, c)
 }

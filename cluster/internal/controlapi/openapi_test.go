@@ -8,6 +8,7 @@ import (
 	"go/token"
 	"net/http"
 	"os"
+	"path"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -17,7 +18,6 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
-	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 var update = flag.Bool("update", false, "regenerate openapi.json")
@@ -77,7 +77,7 @@ func (g generator) document() object {
 		"openapi": "3.0.3",
 		"info": object{
 			"title": "Meridian control API", "version": "1",
-			"description": "Injects faults into a Meridian cluster and lists the requests that it received. Every request except GET needs " +
+			"description": "Injects faults into a Meridian cluster and lists the requests that it received. Every POST and PUT needs " +
 				"Content-Type: application/json, even without a body. The access code is required unless the development keys work.",
 		},
 		"servers":  []object{{"url": Prefix}},
@@ -112,9 +112,6 @@ func (g generator) operation(rt route) object {
 	for _, name := range rt.query {
 		add(name, "query")
 	}
-	if rt.method == http.MethodDelete { // generated clients send no content type without a body
-		parameters = append(parameters, object{"name": "Content-Type", "in": "header", "required": true, "schema": object{"type": "string", "enum": []string{"application/json"}}})
-	}
 	if parameters != nil {
 		op["parameters"] = parameters
 	}
@@ -140,7 +137,7 @@ func (g generator) schema(t reflect.Type) object {
 		return object{"type": "string"}
 	case reflect.Bool:
 		return object{"type": "boolean"}
-	case reflect.Int, reflect.Int64, reflect.Uint64:
+	case reflect.Int, reflect.Int64, reflect.Uint32, reflect.Uint64:
 		return object{"type": "integer", "format": "int64"}
 	case reflect.Float64:
 		return object{"type": "number", "format": "double"}
@@ -150,8 +147,12 @@ func (g generator) schema(t reflect.Type) object {
 		return object{"type": "object", "additionalProperties": g.schema(t.Elem())}
 	case reflect.Struct:
 		name := t.Name()
-		if t.PkgPath() == reflect.TypeFor[lagprofile.Profile]().PkgPath() {
+		switch pkg := path.Base(t.PkgPath()); pkg {
+		case "controlapi", "rules":
+		case "lagprofile":
 			name = "Lag" + name
+		default: // type names repeat across packages
+			name = strings.ToUpper(pkg[:1]) + pkg[1:] + name
 		}
 		g.schemas[name] = g.structSchema(t)
 		return object{"$ref": "#/components/schemas/" + name}
@@ -166,7 +167,7 @@ func (g generator) structSchema(t reflect.Type) object {
 	var required []string
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if name == "-" {
+		if name == "-" || !f.IsExported() || (f.Anonymous && name == "") {
 			continue
 		}
 		s := g.schema(f.Type)

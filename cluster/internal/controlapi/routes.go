@@ -17,6 +17,7 @@ type route struct {
 	query        []string // accepted query parameters
 	status       int      // on success
 	in, out      reflect.Type
+	needsGateway bool // the route uses state in the gateway's memory
 	serve        func(request) (any, error)
 }
 
@@ -24,32 +25,49 @@ func (s *Server) routes() []route {
 	return []route{
 		newRoute("GET", "/openapi.json", "getOpenAPI", "Get this document", getOpenAPI),
 
-		newRoute("POST", "/rules", "addRule", "Add a fault rule for client requests", s.addRule).created(),
-		newRoute("GET", "/rules", "listRules", "List the fault rules and their hits", s.listRules),
-		newRoute("GET", "/rules/{id}", "getRule", "Get a fault rule and its hits", s.getRule),
-		newRoute("DELETE", "/rules/{id}", "removeRule", "Remove a fault rule and get its final hits", s.removeRule),
-		newRoute("GET", "/calls", "listCalls", "List the attempts received, oldest first", s.listCalls, "account", "operation", "region", "after"),
+		newRoute("POST", "/rules", "addRule", "Add a fault rule for client requests", s.addRule).created().inGateway(),
+		newRoute("GET", "/rules", "listRules", "List the fault rules and their hits", s.listRules).inGateway(),
+		newRoute("GET", "/rules/{id}", "getRule", "Get a fault rule and its hits", s.getRule).inGateway(),
+		newRoute("DELETE", "/rules/{id}", "removeRule", "Remove a fault rule and get its final hits", s.removeRule).inGateway(),
+		newRoute("GET", "/calls", "listCalls", "List the attempts received, oldest first", s.listCalls, "account", "operation", "region", "after").inGateway(),
 
-		newRoute("POST", "/partitions", "addPartition", "Block replication between two Regions", s.addPartition).created(),
+		newRoute("GET", "/faults", "listFaults", "List everything that was injected, and how to remove it", s.listFaults),
+		newRoute("POST", "/faults", "addNetworkFault", "Partition, delay, drop or duplicate network traffic", exclusively(s, s.addNetworkFault)).created(),
+		newRoute("DELETE", "/faults/{id}", "removeFault", "Remove one fault of any kind", exclusively(s, s.removeFault)),
+		newRoute("POST", "/heal", "heal", "Remove all rules, network faults and outages", exclusively(s, s.heal)),
+		newRoute("POST", "/partitions", "addPartition", "Block replication between two Regions", exclusively(s, s.addPartition)).created(),
 		newRoute("GET", "/partitions", "listPartitions", "List the partitions", listPartitions),
-		newRoute("DELETE", "/partitions", "removePartitions", "Heal all partitions, or the one between regions=A,B", removePartitions, "regions"),
-		newRoute("POST", "/regions/{region}/stop", "stopRegion", "Stop a Region's nodes, so that it neither serves nor replicates", s.stopRegion),
-		newRoute("POST", "/regions/{region}/start", "startRegion", "Start a Region and wait until it serves", s.startRegion),
-		newRoute("POST", "/heal", "heal", "Remove all rules, network faults and outages", s.heal),
+		newRoute("DELETE", "/partitions", "removePartitions", "Heal all partitions, or the one between regions=A,B", exclusively(s, s.removePartitions), "regions"),
+
+		newRoute("GET", "/regions", "listRegions", "List the Regions and their nodes", s.listRegions),
+		newRoute("POST", "/regions/{region}/stop", "stopRegion", "Stop a Region's nodes, so that it neither serves nor replicates", exclusively(s, s.stopRegion)).inGateway(),
+		newRoute("POST", "/regions/{region}/start", "startRegion", "Start a Region and wait until it serves", exclusively(s, s.startRegion)),
+		newRoute("POST", "/nodes/kill", "killNodes", "Kill nodes, as in a crash", s.onNodes(killNodes)),
+		newRoute("POST", "/nodes/stop", "stopNodes", "Stop nodes gracefully", s.onNodes(stopNodes)),
+		newRoute("POST", "/nodes/start", "startNodes", "Start nodes and wait until they respond", s.onNodes(s.startNodes)),
+		newRoute("POST", "/nodes/restart", "restartNodes", "Stop and start nodes, one at a time", s.onNodes(s.restartNodes)),
+		newRoute("POST", "/nodes/pause", "pauseNodes", "Freeze nodes that run in their own processes", s.onNodes(pauseNodes)),
+		newRoute("POST", "/nodes/resume", "resumeNodes", "Resume paused nodes", s.onNodes(resumeNodes)),
 
 		newRoute("GET", "/lag", "getLag", "Get the lag profile", getLag),
-		newRoute("PUT", "/lag", "setLag", "Set replication delays", setLag),
-		newRoute("DELETE", "/lag", "restoreLag", "Restore the lag profile from startup", s.restoreLag),
+		newRoute("PUT", "/lag", "setLag", "Set replication delays", exclusively(s, s.setLag)),
+		newRoute("DELETE", "/lag", "restoreLag", "Restore the lag profile from startup", exclusively(s, s.restoreLag)).inGateway(),
 		newRoute("GET", "/throttle", "getThrottle", "Get the request quotas", getThrottle),
-		newRoute("PUT", "/throttle", "setThrottle", "Replace the request quotas", setThrottle),
-		newRoute("DELETE", "/throttle", "restoreThrottle", "Restore the request quotas from startup", s.restoreThrottle),
-		newRoute("GET", "/consistency", "getConsistency", "Get the eventual consistency window", s.getConsistency),
-		newRoute("PUT", "/consistency", "setConsistency", "Let requests see the earlier state after a change", s.setConsistency),
-		newRoute("DELETE", "/consistency", "restoreConsistency", "Restore the eventual consistency window from startup", s.restoreConsistency),
+		newRoute("PUT", "/throttle", "setThrottle", "Replace the request quotas", exclusively(s, setThrottle)),
+		newRoute("DELETE", "/throttle", "restoreThrottle", "Restore the request quotas from startup", exclusively(s, s.restoreThrottle)).inGateway(),
+		newRoute("GET", "/consistency", "getConsistency", "Get the eventual consistency window", s.getConsistency).inGateway(),
+		newRoute("PUT", "/consistency", "setConsistency", "Let requests see the earlier state after a change", s.setConsistency).inGateway(),
+		newRoute("DELETE", "/consistency", "restoreConsistency", "Restore the eventual consistency window from startup", s.restoreConsistency).inGateway(),
+
+		newRoute("GET", "/replication", "getReplication", "Get the pending replication between Regions", getReplication),
+		newRoute("GET", "/replication/keys", "getKeyReplication", "Get the replication of one key, or of all that are behind", getKeyReplication, "key", "account"),
+		newRoute("POST", "/replication/pause", "pauseReplication", "Pause replication", s.setSync(true)),
+		newRoute("POST", "/replication/resume", "resumeReplication", "Resume replication", s.setSync(false)),
+		newRoute("POST", "/converge", "waitConverged", "Wait until no replication is pending", converge),
 
 		newRoute("GET", "/clock", "getClock", "Get Region time", getClock),
-		newRoute("POST", "/clock/advance", "advanceClock", "Advance Region time and run the work that falls due", s.advanceClock),
-		newRoute("POST", "/converge", "waitConverged", "Wait until no replication is pending", converge),
+		newRoute("GET", "/clock/regions", "getRegionClocks", "Get each Region's time and next scheduled action", getRegionClocks),
+		newRoute("POST", "/clock/advance", "advanceClock", "Advance Region time and run the work that falls due", exclusively(s, advanceClock)),
 		newRoute("POST", "/reset", "reset", "Return an in-memory cluster to its initial state", s.resetCluster, "fixed-clock", "fixed-ids"),
 	}
 }
@@ -73,6 +91,11 @@ func newRoute[In, Out any](method, path, id, summary string, handle func(request
 
 func (rt route) created() route {
 	rt.status = http.StatusCreated
+	return rt
+}
+
+func (rt route) inGateway() route {
+	rt.needsGateway = true
 	return rt
 }
 

@@ -13,11 +13,14 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
+	"unicode"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/accesscode"
+	"github.com/meridian-kms/meridian/cluster/internal/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -26,8 +29,11 @@ import (
 
 const (
 	maxBody = 1 << 20 // bytes in a request body
-	// maxWait limits a request that waits for the cluster, such as for convergence.
-	maxWait = 10 * time.Minute
+	// MaxWait limits a request that waits for the cluster, such as for convergence.
+	MaxWait = 10 * time.Minute
+	// noteHeader is the response header that carries progress messages, one per value.
+	noteHeader = "Meridian-Note"
+	maxNotes   = 50
 )
 
 // ResetFunc deletes all data, given the query parameters of the request. It returns an [*Error] to
@@ -38,26 +44,18 @@ type ResetFunc func(context.Context, url.Values) error
 type Server struct {
 	dir     layout.Dir
 	program process.Program
-	door    *frontdoor.Door
-	reset   ResetFunc // nil if the cluster cannot be reset
+	door    *frontdoor.Door      // nil for [Direct]
+	note    func(string, ...any) // receives progress messages; if nil, the client does
+	reset   ResetFunc            // nil if the cluster cannot be reset
 
 	onDemand func(context.Context, ...string) error // see frontdoor.Config.StartRegions; may be nil
 
-	startLag      lagprofile.Profile
-	startThrottle []byte
+	startLag         lagprofile.Profile
+	startThrottle    []byte
+	startConsistency eventual.Settings
 
-	clockLock semaphore         // serializes clock advances
-	owner     *lifecycle.Owner  // serializes stopping and starting Regions, and guards outages
-	outages   map[string]string // ID of the outage rule, by stopped Region
-}
-
-// semaphore is a mutex for long operations. Waiting for a sync.Mutex would stall virtual time under
-// testing/synctest.
-type semaphore chan struct{}
-
-func (s semaphore) lock() (unlock func()) {
-	s <- struct{}{}
-	return func() { <-s }
+	owner   *lifecycle.Owner // serializes changes to the cluster
+	outages outageTable
 }
 
 // NewDoor returns a front door that also serves the control API of the cluster in config.Dir. The
@@ -67,8 +65,8 @@ func NewDoor(config frontdoor.Config, program process.Program, owner *lifecycle.
 	if owner == nil {
 		owner = lifecycle.New()
 	}
-	s := &Server{dir: config.Dir, program: program, reset: reset, onDemand: config.StartRegions, clockLock: make(semaphore, 1), owner: owner, outages: map[string]string{}}
-	c, err := s.open()
+	s := &Server{dir: config.Dir, program: program, reset: reset, onDemand: config.StartRegions, owner: owner}
+	c, err := s.open(discard)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -80,7 +78,10 @@ func NewDoor(config frontdoor.Config, program process.Program, owner *lifecycle.
 	if s.startThrottle, err = readThrottle(s.dir); err != nil {
 		return nil, nil, err
 	}
-	api, also := s.handler(), config.Also
+	if config.Console != nil {
+		config.Console = s.withClient(config.Console)
+	}
+	api, also := s.handler(admit), config.Also
 	config.Also = func(mux *http.ServeMux) {
 		mux.Handle(Prefix+"/", api)
 		if also != nil {
@@ -88,37 +89,71 @@ func NewDoor(config frontdoor.Config, program process.Program, owner *lifecycle.
 		}
 	}
 	s.door = frontdoor.New(config)
+	s.startConsistency = s.door.EventualConsistency().Get()
 	return s.door, s, nil
 }
 
-// withRegions starts the named Regions if the cluster adds Regions on demand, and returns r with a
-// cluster that includes them.
+// withRegions starts the named Regions, or those of the named nodes, if the cluster adds Regions on
+// demand. It returns r with a cluster that includes them.
 func (s *Server) withRegions(r request, names ...string) (_ request, err error) {
 	if s.onDemand == nil {
 		return r, nil
 	}
-	if err := s.onDemand(r.Context(), names...); err != nil {
+	var regions []string
+	for _, name := range names {
+		regions = append(regions, layout.RegionOf(name))
+	}
+	if err := s.onDemand(r.Context(), regions...); err != nil {
 		return r, err
 	}
-	r.cluster, err = s.open()
+	r.cluster, err = s.open(r.cluster.Note)
 	return r, err
 }
 
-// exclusive calls op while nothing else starts or stops nodes. It reloads the cluster, because a
-// reset may have removed Regions while the request waited.
-func (s *Server) exclusive(r request, op func(request) error) error {
-	return s.owner.Do(r.Context(), func(ctx context.Context) error {
-		c, err := s.open()
-		if err != nil {
+// exclusively wraps a handler so that it runs while nothing else changes the cluster. It reloads the
+// cluster, because a reset may have removed Regions while the request waited.
+func exclusively[In, Out any](s *Server, handle func(request, In) (Out, error)) func(request, In) (Out, error) {
+	return func(r request, in In) (out Out, err error) {
+		err = s.owner.Do(r.Context(), func(ctx context.Context) error {
+			c, err := s.open(r.cluster.Note)
+			if err != nil {
+				return err
+			}
+			out, err = handle(request{r.WithContext(ctx), c}, in)
 			return err
-		}
-		return op(request{r.WithContext(ctx), c})
-	})
+		})
+		return out, err
+	}
 }
 
 // open loads the cluster for one request, because nodes can be added and removed.
-func (s *Server) open() (*cluster.Cluster, error) {
-	return cluster.Open(string(s.dir), s.program, func(string, ...any) {})
+func (s *Server) open(note func(string, ...any)) (*cluster.Cluster, error) {
+	return cluster.Open(string(s.dir), s.program, note)
+}
+
+func discard(string, ...any) {}
+
+// noteList collects the progress messages of one request, which may come from several goroutines.
+type noteList struct {
+	mu    sync.Mutex
+	lines []string
+}
+
+func (n *noteList) add(format string, args ...any) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(n.lines) < maxNotes {
+		line := fmt.Sprintf("%.1000s", fmt.Sprintf(format, args...))
+		n.lines = append(n.lines, strings.Join(strings.FieldsFunc(line, unicode.IsControl), " "))
+	}
+}
+
+func (n *noteList) addTo(h http.Header) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, line := range n.lines {
+		h.Add(noteHeader, line)
+	}
 }
 
 // request is an authorized request with the cluster that it controls.
@@ -127,14 +162,23 @@ type request struct {
 	cluster *cluster.Cluster
 }
 
-func (s *Server) handler() http.Handler {
+// accessRule returns an error if a request may not use the API.
+type accessRule func(*cluster.Cluster, *http.Request) error
+
+func (s *Server) handler(allow accessRule) http.Handler {
 	mux, allowed := http.NewServeMux(), map[string][]string{}
 	for _, rt := range s.routes() {
 		mux.HandleFunc(rt.method+" "+Prefix+rt.path, func(w http.ResponseWriter, r *http.Request) {
 			// Ignore the error, which only means that the connection has no write deadline to
 			// extend.
-			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(maxWait + time.Minute))
-			result, err := s.serve(rt, r)
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(MaxWait + time.Minute))
+			var notes noteList
+			note := notes.add
+			if s.note != nil {
+				note = s.note
+			}
+			result, err := s.serve(rt, r, allow, note)
+			notes.addTo(w.Header())
 			if err != nil {
 				writeError(w, err)
 				return
@@ -155,16 +199,16 @@ func (s *Server) handler() http.Handler {
 	return mux
 }
 
-func (s *Server) serve(rt route, r *http.Request) (any, error) {
-	if err := checkNotForged(r); err != nil {
-		return nil, err
-	}
-	c, err := s.open()
+func (s *Server) serve(rt route, r *http.Request, allow accessRule, note func(string, ...any)) (any, error) {
+	c, err := s.open(note)
 	if err != nil {
 		return nil, err
 	}
-	if err := authorize(c, r); err != nil {
+	if err := allow(c, r); err != nil {
 		return nil, err
+	}
+	if rt.needsGateway && s.door == nil {
+		return nil, errorf(http.StatusServiceUnavailable, "the cluster's gateway is not running: start it with `meridian up --detach`")
 	}
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
@@ -176,6 +220,14 @@ func (s *Server) serve(rt route, r *http.Request) (any, error) {
 		}
 	}
 	return rt.serve(request{r, c})
+}
+
+// admit is the access rule for requests from the network.
+func admit(c *cluster.Cluster, r *http.Request) error {
+	if err := checkNotForged(r); err != nil {
+		return err
+	}
+	return authorize(c, r)
 }
 
 // checkNotForged rejects requests that a page on another site could have made a browser send. The
@@ -191,6 +243,9 @@ func checkNotForged(r *http.Request) error {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return nil
 	}
+	if r.Method == http.MethodDelete && r.ContentLength == 0 {
+		return nil // the method itself forces a preflight
+	}
 	if media, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); media != "application/json" {
 		return errorf(http.StatusUnsupportedMediaType, "%s requests need the header Content-Type: application/json, even without a body", r.Method)
 	}
@@ -199,17 +254,16 @@ func checkNotForged(r *http.Request) error {
 
 // Authorize applies the API's access rule to a request for another route.
 func (s *Server) Authorize(r *http.Request) error {
-	c, err := s.open()
+	c, err := s.open(discard)
 	if err != nil {
 		return err
 	}
 	return authorize(c, r)
 }
 
-// authorize requires the cluster's access code, unless the cluster accepts the well-known
-// development access keys, with which any client can already act as every account's root.
+// authorize checks the bearer token if the cluster requires an access code.
 func authorize(c *cluster.Cluster, r *http.Request) error {
-	if keys, err := c.Client().DevelopmentKeys(); err == nil && keys.Work {
+	if !accesscode.Required(c.Client()) {
 		return nil
 	}
 	if code, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok && accesscode.Valid(c.Dir, code) {
@@ -246,19 +300,29 @@ func errorf(status int, format string, args ...any) error {
 
 func invalid(format string, args ...any) error { return errorf(http.StatusBadRequest, format, args...) }
 
-func writeError(w http.ResponseWriter, err error) {
+// asError chooses the status code for err.
+func asError(err error) *Error {
 	e, ok := errors.AsType[*Error](err)
 	switch {
 	case ok:
+		return e
 	case errors.Is(err, cluster.ErrUsage):
-		e = &Error{http.StatusBadRequest, strings.ReplaceAll(err.Error(), cluster.ErrUsage.Error()+": ", "")}
+		return &Error{Status: http.StatusBadRequest, Message: withoutPrefix(err, cluster.ErrUsage)}
 	case errors.Is(err, lifecycle.ErrClosed):
-		e = &Error{http.StatusServiceUnavailable, err.Error()}
+		return &Error{Status: http.StatusServiceUnavailable, Message: err.Error()}
 	case errors.Is(err, cluster.ErrUnknown):
-		e = &Error{http.StatusGatewayTimeout, err.Error()}
-	default:
-		e = &Error{http.StatusInternalServerError, err.Error()}
+		return &Error{Status: http.StatusGatewayTimeout, Message: err.Error()}
 	}
+	return &Error{Status: http.StatusInternalServerError, Message: err.Error()}
+}
+
+// withoutPrefix returns err's text without that of the sentinel error that it wraps.
+func withoutPrefix(err, sentinel error) string {
+	return strings.ReplaceAll(err.Error(), sentinel.Error()+": ", "")
+}
+
+func writeError(w http.ResponseWriter, err error) {
+	e := asError(err)
 	if e.Status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 	}

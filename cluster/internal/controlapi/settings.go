@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
+	"maps"
 	"net/http"
 	"os"
 	"slices"
@@ -15,7 +17,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
-	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/duration"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/stale"
@@ -29,8 +31,16 @@ func getLag(r request, _ none) (Lag, error) {
 	return Lag{Definition: &settings.Lag}, err
 }
 
-func setLag(r request, l Lag) (Lag, error) {
+func (s *Server) setLag(r request, l Lag) (Lag, error) {
 	change, err := l.change()
+	if err != nil {
+		return Lag{}, err
+	}
+	var named []string
+	for _, link := range change(lagprofile.Profile{}).Links {
+		named = append(named, link.From, link.To)
+	}
+	r, err = s.withRegions(r, named...)
 	if err != nil {
 		return Lag{}, err
 	}
@@ -41,7 +51,11 @@ func setLag(r request, l Lag) (Lag, error) {
 }
 
 func (s *Server) restoreLag(r request, _ none) (Lag, error) {
-	return setLag(r, Lag{Definition: &s.startLag})
+	return s.setLag(r, Lag{Definition: &s.startLag})
+}
+
+func storeLag(ctx context.Context, c *cluster.Cluster, p lagprofile.Profile) error {
+	return c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = p })
 }
 
 // change returns the function that applies l to the active lag profile.
@@ -74,10 +88,7 @@ func (l Lag) change() (func(lagprofile.Profile) lagprofile.Profile, error) {
 
 // parseDuration parses a duration from 0 to limit, which may include days.
 func parseDuration(field, text string, limit time.Duration) (time.Duration, error) {
-	d, err := time.ParseDuration(text)
-	if err != nil && strings.Contains(text, "d") {
-		d, err = cluster.ParseSpan(text)
-	}
+	d, err := duration.Parse(text)
 	if err != nil || d < 0 || d > limit {
 		return 0, invalid("%s %.40q must be a duration from 0s to %v, such as 250ms or 5s", field, text, limit)
 	}
@@ -93,13 +104,33 @@ func readThrottle(dir layout.Dir) ([]byte, error) {
 	return text, err
 }
 
-func getThrottle(r request, _ none) (t Throttle, err error) {
-	text, err := readThrottle(r.cluster.Dir)
-	if err == nil {
-		err = yaml.Unmarshal(text, &t)
-	}
+// ParseThrottle converts request quotas from the YAML format of package throttle.
+func ParseThrottle(text []byte) (t Throttle, err error) {
+	err = yaml.Unmarshal(text, &t)
 	t.Profile = cmp.Or(t.Profile, "off")
 	return t, err
+}
+
+func (t Throttle) off() bool { return t.Profile == "off" && len(t.Rates) == 0 }
+
+// String describes the quotas in one line.
+func (t Throttle) String() string {
+	var parts []string
+	if t.Profile != "off" || t.off() {
+		parts = append(parts, t.Profile)
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.Rates)) {
+		parts = append(parts, fmt.Sprintf("%s %v/s", name, t.Rates[name]))
+	}
+	return strings.Join(parts, ", ")
+}
+
+func getThrottle(r request, _ none) (Throttle, error) {
+	text, err := readThrottle(r.cluster.Dir)
+	if err != nil {
+		return Throttle{}, err
+	}
+	return ParseThrottle(text)
 }
 
 func setThrottle(r request, t Throttle) (_ Throttle, err error) {
@@ -108,7 +139,7 @@ func setThrottle(r request, t Throttle) (_ Throttle, err error) {
 		return t, invalid("profile %.40q must be aws or off", t.Profile)
 	}
 	var text []byte
-	if t.Profile != "off" || len(t.Rates) > 0 {
+	if !t.off() {
 		if text, err = yaml.Marshal(t); err != nil {
 			return t, err
 		}
@@ -145,38 +176,6 @@ func (s *Server) setConsistency(r request, c Consistency) (Consistency, error) {
 func (s *Server) restoreConsistency(r request, _ none) (Consistency, error) {
 	s.door.EventualConsistency().Reset()
 	return s.getConsistency(r, none{})
-}
-
-func getClock(r request, _ none) (Clock, error) {
-	return Clock{Now: r.cluster.Client().RegionTime().UTC().Truncate(time.Millisecond)}, nil
-}
-
-func (s *Server) advanceClock(r request, a Advance) (Clock, error) {
-	d, err := cluster.ParseSpan(a.By)
-	if err != nil {
-		return Clock{}, err
-	}
-	// Concurrent advances must add up, so each one starts from the offset that the previous one stored.
-	defer s.clockLock.lock()()
-	if r.cluster, err = s.open(); err != nil {
-		return Clock{}, err
-	}
-	// A stopped Region is not an error: its clock catches up when it starts.
-	if err := r.cluster.AdvanceClock(r.Context(), d, func(view.DueEvent) error { return nil }); err != nil && !errors.Is(err, cluster.ErrAway) {
-		return Clock{}, err
-	}
-	return getClock(r, none{})
-}
-
-func converge(r request, c Converge) (none, error) {
-	timeout, err := parseDuration("timeout", cmp.Or(c.Timeout, "30s"), maxWait)
-	if err != nil {
-		return none{}, err
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), timeout)
-	defer cancel()
-	_, err = r.cluster.Client().AwaitConverged(ctx)
-	return none{}, err
 }
 
 func (s *Server) resetCluster(r request, _ none) (none, error) {

@@ -1,8 +1,6 @@
 package controlapi
 
 import (
-	"time"
-
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -14,6 +12,7 @@ const Prefix = "/_meridian/v1"
 type Error struct {
 	Status  int    `json:"-"`
 	Message string `json:"error"`
+	Clock   *Clock `json:"clock,omitempty"` // how far a failed advance of the clock got
 }
 
 func (e *Error) Error() string { return e.Message }
@@ -68,21 +67,6 @@ type Throttle struct {
 type Consistency struct {
 	Window string `json:"window"`         // how long a change may stay invisible; 0s turns eventual consistency off
 	Seed   uint64 `json:"seed,omitempty"` // seeds the lag of each request
-}
-
-// Clock is the current time on the Regions' adjustable clock, which drives key dates.
-type Clock struct {
-	Now time.Time `json:"now"`
-}
-
-// Advance moves Region time forward.
-type Advance struct {
-	By string `json:"by"` // a whole number of seconds, such as 30d or 1h30m
-}
-
-// Converge limits the wait for pending replication.
-type Converge struct {
-	Timeout string `json:"timeout,omitempty"` // default 30s, at most 10m
 }
 
 // none is the type of an absent request or response body.

@@ -1,0 +1,105 @@
+package controlapi
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+// Replication is the pending replication between each pair of Regions.
+type Replication struct {
+	Links       view.Lags `json:"links"`
+	Unreachable []string  `json:"unreachable,omitempty"` // Regions that did not respond
+}
+
+// KeyReplication is the pending replication of keys.
+type KeyReplication struct {
+	Keys        view.KeyLags `json:"keys"`                  // one entry per key and pair of Regions
+	Paused      []string     `json:"paused,omitempty"`      // Regions whose replication is paused
+	Unreachable []string     `json:"unreachable,omitempty"` // Regions that did not respond
+}
+
+// Sync selects the Regions whose replication to pause or resume.
+type Sync struct {
+	Region string `json:"region,omitempty"` // default all
+}
+
+// Converge selects the replication to wait for, and limits the wait.
+type Converge struct {
+	Timeout string `json:"timeout,omitempty"` // default 30s, at most 10m
+	Key     string `json:"key,omitempty"`     // wait only for this key ID, alias or ARN
+	Account string `json:"account,omitempty"` // where to look up an alias before the default account
+}
+
+func getReplication(r request, _ none) (Replication, error) {
+	c := r.cluster.Client()
+	lags, unreachable := c.Lag(r.Context())
+	faults, err := c.Faults()
+	lags.MarkCuts(faults)
+	return Replication{Links: lags, Unreachable: unreachable}, err
+}
+
+// lookUpKey resolves a key ID, alias or ARN.
+func lookUpKey(r request, name, account string) (client.KeyName, error) {
+	if err := client.CheckKeyName(name); err != nil {
+		return client.KeyName{}, err
+	}
+	c := r.cluster.Client()
+	c.Account = account
+	return c.FindKey(r.Context(), name, nil)
+}
+
+func getKeyReplication(r request, _ none) (KeyReplication, error) {
+	var only *client.KeyName
+	if query := r.URL.Query(); query.Get("key") != "" {
+		key, err := lookUpKey(r, query.Get("key"), query.Get("account"))
+		if err != nil {
+			return KeyReplication{}, err
+		}
+		only = &key
+	}
+	settings, err := r.cluster.Client().ReplicationSettings()
+	if err != nil {
+		return KeyReplication{}, err
+	}
+	lags, unreachable, err := r.cluster.Client().KeyLags(r.Context(), only)
+	if only == nil {
+		lags = lags.Behind()
+	}
+	return KeyReplication{Keys: lags, Paused: settings.Paused, Unreachable: unreachable}, err
+}
+
+// setSync returns a handler that pauses or resumes replication.
+func (s *Server) setSync(paused bool) func(request, Sync) (none, error) {
+	return exclusively(s, func(r request, in Sync) (none, error) {
+		r, err := s.withRegions(r, in.Region)
+		if err != nil {
+			return none{}, err
+		}
+		return none{}, r.cluster.PauseSync(r.Context(), in.Region, paused)
+	})
+}
+
+func converge(r request, c Converge) (none, error) {
+	timeout, err := parseDuration("timeout", cmp.Or(c.Timeout, "30s"), MaxWait)
+	if err != nil {
+		return none{}, err
+	}
+	var key client.KeyName
+	if c.Key != "" {
+		key, err = lookUpKey(r, c.Key, c.Account)
+		if err != nil {
+			return none{}, err
+		}
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), timeout)
+	defer cancel()
+	if c.Key != "" {
+		_, err = r.cluster.Client().AwaitKeyConverged(ctx, key)
+	} else {
+		_, err = r.cluster.Client().AwaitConverged(ctx)
+	}
+	return none{}, err
+}

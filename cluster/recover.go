@@ -22,6 +22,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/membership"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -48,6 +49,8 @@ type RecoverOptions struct {
 	Backup string   // backup file, or a directory for its newest usable backup
 	Keys   []string // key ring locations, as in RestoreOptions
 	Until  []string // recovery point, as in RestoreOptions
+	// Partial leaves out the backup's key material that the key ring cannot decrypt.
+	Partial bool
 }
 
 // RecoverRegion rebuilds a Region that has permanently lost its Raft quorum. Writes that only the
@@ -213,6 +216,7 @@ func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
 		return nil
 	}
 	s.rings = backup.NewRings(ctx, r.from.Keys)
+	s.rings.Partial = r.from.Partial
 	chosen, _, err := backup.Select(ctx, r.from.Backup, r.region.Name, s.rings, accept, r.Note)
 	if err != nil {
 		return s, err
@@ -310,6 +314,7 @@ func (r *recoverer) replay(s survivor, file string, o keystore.RewriteOptions) (
 		return done, err
 	}
 	defer in.Close()
+	o.Look = func(state rows.Reader) { done.Survey = backup.SurveyState(state, r.region.Name) }
 	if done.Begun, err = rebirth.Begin(in, file, s.ring, o); err != nil {
 		return done, fmt.Errorf("state of %s: %w", cmp.Or(s.name, "an empty Region"), err)
 	}
@@ -335,9 +340,7 @@ func (r *recoverer) rebuild(best survivor, until keystore.RewriteOptions) error 
 	if err != nil {
 		return err
 	}
-	if len(restored.Lost) > 0 {
-		r.Note("%s: %d key materials were deleted after the restore point; data encrypted with them cannot be decrypted", r.region.Name, len(restored.Lost))
-	}
+	restored.Survey.Report(time.Duration(r.snapshot().ClockOffsetSeconds)*time.Second, r.Note)
 	next := r.region
 	next.RingLineage = restored.Lineage
 	next.NewLife(restored.Life)

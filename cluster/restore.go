@@ -40,6 +40,9 @@ type RestoreOptions struct {
 	Hosts   map[string]string // as in Options; these nodes are created when their machines join
 	Access
 	Archive string // optional event archive, for restore points before the retained log
+	// Partial restores what it can: it leaves out Regions whose backups are all unusable, and key
+	// material that the key ring cannot decrypt.
+	Partial bool
 
 	beforeStep func(name string) error // as in Cluster
 }
@@ -53,7 +56,11 @@ type Restored struct {
 	Life    uint64   `json:"life"`
 	Digest  string   `json:"digest"`
 	Dropped uint64   `json:"dropped"`        // number of log records after the restore point
-	Lost    []string `json:"lost,omitempty"` // IDs of key material that was crypto-shredded since
+	Lost    []string `json:"lost,omitempty"` // IDs of key material that was crypto-shredded since, or cannot be decrypted
+	// LostKeys lists the ARNs of the keys that the material in Lost belongs to.
+	LostKeys []string `json:"lostKeys,omitempty"`
+	// DueDeletions lists the ARNs of the keys that the Region deletes as soon as it starts.
+	DueDeletions []string `json:"dueDeletions,omitempty"`
 }
 
 // Restore creates a stopped cluster in dir from backups, completely or not at all. The cluster gets
@@ -65,6 +72,7 @@ func Restore(ctx context.Context, dir string, o RestoreOptions, p process.Progra
 		return nil, nil, err
 	}
 	r := &restorer{options: o, program: p, note: note, rings: backup.NewRings(ctx, o.Keys)}
+	r.rings.Partial = o.Partial
 	err = datadir.Create(d, func(staged layout.Dir) error {
 		r.staged = staged
 		return r.run(ctx)
@@ -90,6 +98,7 @@ type restorer struct {
 	original *layout.Cluster // layout of the backed-up cluster; nil if unknown
 	staged   layout.Dir      // staged data directory; its parent holds scratch files
 	results  []Restored
+	surveys  []backup.Survey // parallel to results
 }
 
 func (r *restorer) run(ctx context.Context) error {
@@ -114,6 +123,7 @@ func (r *restorer) run(ctx context.Context) error {
 	if !kept {
 		return fmt.Errorf("%w: no Region has a log record at or before that time", ErrUsage)
 	}
+	r.report()
 	if err := c.step("create authority"); err != nil {
 		return err
 	}
@@ -126,10 +136,30 @@ func (r *restorer) run(ctx context.Context) error {
 	return layout.WriteCluster(r.staged, r.file)
 }
 
+// report adopts the clock offset of the Region that is furthest ahead, which the others catch up
+// with when they start, and then reports what each Region has lost or is about to delete.
+func (r *restorer) report() {
+	var offset time.Duration
+	for _, s := range r.surveys {
+		offset = max(offset, s.ClockOffset)
+	}
+	r.file.ClockOffsetSeconds = int64(offset / time.Second)
+	for i, s := range r.surveys {
+		r.results[i].LostKeys = s.LostKeys
+		r.results[i].DueDeletions = s.DueDeletions(offset)
+		s.Report(offset, r.note)
+	}
+}
+
 // plan selects the backups and lays out the cluster.
 func (r *restorer) plan(ctx context.Context) (backups []backup.Info, points map[string]keystore.RewriteOptions, err error) {
 	if backups, err = r.selectBackups(ctx); err != nil {
 		return nil, nil, err
+	}
+	for _, b := range backups { // before the settings, which are saved with the key rings
+		if err := r.rings.Find(b); err != nil {
+			return nil, nil, err
+		}
 	}
 	var settings layout.Files
 	r.original, settings = r.rings.Settings(backups...)
@@ -145,6 +175,7 @@ func (r *restorer) plan(ctx context.Context) (backups []backup.Info, points map[
 	if r.original != nil {
 		place := func(b backup.Info) int { return slices.Index(r.original.Names(), b.Region) }
 		slices.SortStableFunc(backups, func(a, b backup.Info) int { return place(a) - place(b) })
+		r.warnOfMissingRegions(backups)
 		r.suggestHosts(r.original)
 		r.inheritAccess(&o)
 	} else {
@@ -195,13 +226,25 @@ func (r *restorer) selectBackups(ctx context.Context) (backups []backup.Info, er
 			return nil, err
 		}
 		for _, region := range slices.Sorted(maps.Keys(skipped)) {
-			if file == nil || slices.Contains(file.Names(), region) {
-				return nil, fmt.Errorf("%s has no usable backup of %s; name the files of the other Regions to restore without it: %w", name, region, skipped[region])
+			expected := file == nil || slices.Contains(file.Names(), region)
+			if expected && !r.options.Partial {
+				return nil, fmt.Errorf("%s has no usable backup of %s; add --partial to restore the other Regions without it: %w",
+					name, region, skipped[region])
 			}
 		}
 		backups = append(backups, chosen...)
 	}
 	return backups, nil
+}
+
+// warnOfMissingRegions names the original cluster's Regions that have no backup.
+func (r *restorer) warnOfMissingRegions(backups []backup.Info) {
+	missing := slices.DeleteFunc(r.original.Names(), func(region string) bool {
+		return slices.ContainsFunc(backups, func(b backup.Info) bool { return b.Region == region })
+	})
+	if len(missing) > 0 {
+		r.note("warning: there is no backup of %s, so the restored cluster has only the other Regions", strings.Join(missing, ", "))
+	}
 }
 
 // inheritAccess fills in the former cluster's root key provider and front door settings, unless
@@ -243,8 +286,8 @@ func (r *restorer) inheritSettings() {
 	switch s := original.Backups; {
 	case s == nil:
 	case f.Port != original.Port && errors.Is(r.tryListen(original.Addr(original.Port)), syscall.EADDRINUSE):
-		// Two clusters with the same backup schedule would expire each other's backups and
-		// crypto-shred each other's key ring copies.
+		// This is probably a rehearsal. Its backups would be the newest in the shared location, so a
+		// later restore from that location would choose them instead of the original's.
 		r.note("warning: the original cluster seems to run on port %d, so this one makes no backups to %s: give `meridian up` another place with --backup-to and --backup-keyring", original.Port, s.To)
 	default:
 		f.Backups = s
@@ -312,6 +355,7 @@ func parsePoints(until, regions []string) (map[string]keystore.RewriteOptions, e
 
 // restoreRegion restores one backup and creates the Region's node directories from it.
 func (r *restorer) restoreRegion(ctx context.Context, region *layout.Region, b backup.Info, o keystore.RewriteOptions) error {
+	r.note("%s: restoring %s, a backup of cluster %s", region.Name, b.File, b.ClusterID)
 	o.ClusterID, o.Domain = r.file.ID, rebirth.Domain(region.Name)
 	if r.options.Archive != "" {
 		past, err := archive.Open(ctx, r.options.Archive, region.Name)
@@ -339,11 +383,12 @@ func (r *restorer) restoreRegion(ctx context.Context, region *layout.Region, b b
 	if err := writeSeededNodes(r.staged, r.file, *region, restored.Ring, file, restored.Meta); err != nil {
 		return err
 	}
-	r.results = append(r.results, r.summarize(*region, restored.Rewritten))
+	r.results = append(r.results, summarizeRestore(*region, restored.Rewritten))
+	r.surveys = append(r.surveys, restored.Survey)
 	return backup.Catalog{Dir: r.staged}.AddOrigin(b, restored.Keyring)
 }
 
-func (r *restorer) summarize(region layout.Region, done keystore.Rewritten) Restored {
+func summarizeRestore(region layout.Region, done keystore.Rewritten) Restored {
 	t := Restored{
 		Region: region.Name, From: done.From.Seq, Seq: done.Meta.Seq, Life: region.Life, Digest: done.Meta.Digest.String(),
 		Dropped: done.From.Seq - done.Meta.Seq,
@@ -353,9 +398,6 @@ func (r *restorer) summarize(region layout.Region, done keystore.Rewritten) Rest
 	}
 	for _, id := range done.Lost {
 		t.Lost = append(t.Lost, hex.EncodeToString(id[:]))
-	}
-	if len(t.Lost) > 0 {
-		r.note("%s: %d key materials were deleted after the restore point; data encrypted with them cannot be decrypted", region.Name, len(t.Lost))
 	}
 	return t
 }

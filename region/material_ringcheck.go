@@ -24,6 +24,33 @@ func (c RingCheck) Total() int { return c.Unwrapped + c.Destroyed + c.Failed }
 // CheckRing unwraps every key material in state with ring and discards the plaintext.
 func CheckRing(state rows.Reader, ring *keyring.Ring) RingCheck {
 	var c RingCheck
+	unwrapAll(state, ring, func(_ keyengine.Ref, _ uint64, err error) {
+		switch {
+		case err == nil:
+			c.Unwrapped++
+		case errors.Is(err, keyring.ErrDestroyed):
+			c.Destroyed++
+		default:
+			c.Failed++
+		}
+	})
+	return c
+}
+
+// WrongLeaves identifies the materials that [CheckRing] counts as failed. It maps the leaf of each
+// one's key-encryption key to the material's KMS key.
+func WrongLeaves(state rows.Reader, ring *keyring.Ring) map[uint64]keyengine.Ref {
+	wrong := map[uint64]keyengine.Ref{}
+	unwrapAll(state, ring, func(owner keyengine.Ref, leaf uint64, err error) {
+		if err != nil && !errors.Is(err, keyring.ErrDestroyed) {
+			wrong[leaf] = owner
+		}
+	})
+	return wrong
+}
+
+// unwrapAll unwraps every key material in state, discards the plaintext and reports each result.
+func unwrapAll(state rows.Reader, ring *keyring.Ring, report func(owner keyengine.Ref, leaf uint64, err error)) {
 	place := keyengine.Place{Partition: arn.PartitionOf(ring.Region()), Region: ring.Region()}
 	v := keyengine.NewView(state, place)
 	check := func(owner keyengine.Ref, id family.MaterialID, spec string) {
@@ -32,15 +59,11 @@ func CheckRing(state rows.Reader, ring *keyring.Ring) RingCheck {
 			return // keystore.Verify and keystore.Rewrite report missing materials
 		}
 		binding := keyring.Binding{Partition: place.Partition, Account: owner.Account, KeyID: owner.KeyID, ID: id, Spec: spec}
-		switch m, err := ring.Unwrap(leaf, binding, wrapped); {
-		case err == nil:
+		m, err := ring.Unwrap(leaf, binding, wrapped)
+		if err == nil {
 			m.Destroy()
-			c.Unwrapped++
-		case errors.Is(err, keyring.ErrDestroyed):
-			c.Destroyed++
-		default:
-			c.Failed++
 		}
+		report(owner, leaf, err)
 	}
 	for ref, store := range v.CustomStores("") {
 		check(keyengine.CredentialOwner(ref.Account), store.Credential.ID, keyengine.CredentialSpec)
@@ -50,5 +73,4 @@ func CheckRing(state rows.Reader, ring *keyring.Ring) RingCheck {
 			check(ref, id, member.Shared.Spec)
 		}
 	}
-	return c
 }

@@ -58,6 +58,7 @@ repair a Region needs. If the command is interrupted, run it again.`,
 	f.StringVar(&from.Backup, "backup", "", "recover from a backup: a file, s3://BUCKET/NAME, or a directory (uses its newest usable backup)")
 	f.StringSliceVar(&from.Keys, "keyring", nil, "with --backup, the location of the Region's key ring (see restore)")
 	f.StringSliceVar(&from.Until, "until", nil, "with --backup, recover up to a time (RFC 3339) or a log record (REGION=SEQ)")
+	f.BoolVar(&from.Partial, "partial", false, "with --backup, leave out key material that the key ring cannot decrypt")
 	f.BoolVar(&from.Empty, "empty", false, "recover with no keys; multi-Region keys are replicated back from other Regions")
 	return cmd
 }

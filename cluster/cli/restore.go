@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/backup"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
@@ -32,7 +33,12 @@ substitutes for it until then. Backups do not include the identity file, so pass
 ` + "`meridian up`" + `.
 
 --until restores to an earlier point: a time for all Regions, or a log record of one Region (see
-` + "`meridian events`" + `). Key material deleted after that point cannot be recovered.`,
+` + "`meridian events`" + `). Key material deleted after that point cannot be recovered.
+
+Warnings name the Regions without a backup, the keys whose material is lost, and the keys whose
+deletion is already due. If a Region's backups are all unusable, or the key ring decrypts only
+some keys, the restore fails; --partial restores the rest. --check with --keyring runs a trial
+restore, which gives the same warnings about keys.`,
 		Example: `  meridian restore us.backup eu.backup --keyring /safe/us-east-1 --keyring /safe/eu-west-1 --data restored
   meridian restore us.backup eu.backup --keyring .meridian --data restored --port 5000 --until 2026-01-31T12:00:00Z
   meridian restore us.backup --keyring .meridian --data restored --until us-east-1=42
@@ -42,7 +48,7 @@ substitutes for it until then. Backups do not include the identity file, so pass
 		Args: between(1, 20),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if check {
-				return a.checkBackups(cmd.Context(), args)
+				return a.checkBackups(cmd.Context(), args, o)
 			}
 			p, err := process.ThisProgram()
 			if err != nil {
@@ -73,14 +79,27 @@ substitutes for it until then. Backups do not include the identity file, so pass
 	f.IntVar(&o.Port, "port", 0, "port of the front door gateway (default: same as the original cluster)")
 	f.StringVar(&o.ListenPeers, "listen-peers", "", "host name or IP address at which nodes on other machines reach this one")
 	f.StringToStringVar(&o.Hosts, "host", nil, "place a node on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
+	f.BoolVar(&o.Partial, "partial", false, "leave out Regions without a usable backup, and key material that the key ring cannot decrypt")
 	f.BoolVar(&check, "check", false, "validate and list the backups without restoring them")
 	return cmd
 }
 
-func (a *app) checkBackups(ctx context.Context, names []string) error {
+// checkBackups lists the backups. If o names key rings, it also checks that they decrypt the backups
+// that a restore would use.
+func (a *app) checkBackups(ctx context.Context, names []string, o cluster.RestoreOptions) error {
 	list, err := cluster.CheckBackups(ctx, names, a.note)
 	if err != nil {
 		return err
 	}
-	return a.printBackups(list)
+	if err := a.printBackups(list); err != nil || len(o.Keys) == 0 {
+		return err
+	}
+	rings := backup.NewRings(ctx, o.Keys)
+	rings.Partial = o.Partial
+	for _, name := range names {
+		if err := rings.Try(name, a.note); err != nil {
+			return err
+		}
+	}
+	return nil
 }

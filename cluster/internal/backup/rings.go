@@ -7,14 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"github.com/meridian-kms/meridian/keyengine/keyring"
-	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/node/rebirth"
 	"github.com/meridian-kms/meridian/region/rootlock"
 	"github.com/meridian-kms/meridian/region/scratch"
 )
@@ -26,6 +26,9 @@ const maxPackedBytes = 64 << 20
 // key ring copies, a node's directory, a directory with one of those per Region, a cluster's
 // directory, or a file written by Manager.PackRing.
 type Rings struct {
+	// Partial lets Restore use a ring that decrypts only some of a backup's keys, if none decrypts all.
+	Partial bool
+
 	ctx      context.Context
 	places   []string
 	byRegion map[string][]source
@@ -90,7 +93,10 @@ func (r *Rings) addDir(region string, s source, dir string) {
 
 func (r *Rings) add(region string, s source, err error) {
 	if err != nil {
-		r.failure[region] = cmp.Or(r.failure[region], err)
+		// A ring that exists but does not open says more than a place without one.
+		if first := r.failure[region]; first == nil || isMissing(first) {
+			r.failure[region] = err
+		}
 		return
 	}
 	s.cluster = parseCluster(s.settings)
@@ -98,6 +104,11 @@ func (r *Rings) add(region string, s source, err error) {
 		s.manifest = describe(s.ring, s.cluster)
 	}
 	r.byRegion[region] = append(r.byRegion[region], s)
+}
+
+// isMissing reports whether err means that a place holds no key ring.
+func isMissing(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
 // readPacked returns the contents of a file written by Manager.PackRing, or nil if path is
@@ -144,6 +155,9 @@ func (r *Rings) candidates(b Info) (found []source, err error) {
 			found = append(found, s)
 		}
 		reason = fmt.Errorf("%s is the key ring of %s of cluster %s", s.place, s.Region, s.ClusterID)
+	}
+	if failure := r.failure[b.Region]; len(found) == 0 && failure != nil && !isMissing(failure) {
+		return nil, fmt.Errorf("cannot open the key ring of %s: %w", b.Region, failure)
 	}
 	if len(found) == 0 {
 		return nil, fmt.Errorf("the key ring of %s of cluster %s is needed, and a backup does not hold it: with --keyring, name a directory with keystore and root.key, or a file from `meridian keyring`: %w",
@@ -210,57 +224,6 @@ func lives(c *layout.Cluster) (sum uint64) {
 		sum += r.Life
 	}
 	return sum
-}
-
-// Restored is the initial state of a Region that is restored from a backup.
-type Restored struct {
-	rebirth.Begun
-	Lineage *layout.RingLineage // of Begun.Ring
-	Keyring string              // the place that had the ring
-}
-
-// Restore replays a backup into a new snapshot file at the path to, using the key ring that
-// decrypts the most key material.
-func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Restored, err error) {
-	candidates, err := r.candidates(b)
-	if err != nil {
-		return best, err
-	}
-	var (
-		parent    source
-		wrongRing error
-	)
-	for _, s := range candidates {
-		var begun rebirth.Begun
-		err := withFile(r.ctx, b.File, func(in io.Reader) (err error) {
-			begun, err = rebirth.BeginWithSavedRing(in, to+".candidate", s.ring, o, s.cluster)
-			return err
-		})
-		switch {
-		case errors.Is(err, rebirth.ErrWrongRing):
-			wrongRing = cmp.Or(wrongRing, err)
-			continue
-		case err != nil:
-		case parent.ring != nil && begun.Unwrapped <= best.Unwrapped:
-			err = os.Remove(to + ".candidate")
-		default:
-			best, parent = Restored{Begun: begun, Keyring: s.place}, s
-			err = os.Rename(to+".candidate", to)
-		}
-		if err != nil {
-			return best, fmt.Errorf("%s: %w", b.File, err)
-		}
-		// If the key ring is from the backup's own life (recovery epoch), any material that it
-		// cannot decrypt was deleted, so stop searching.
-		if len(best.Lost) == 0 || parent.Life == max(b.Life, 1) && best.Unwrapped > 0 {
-			break
-		}
-	}
-	if parent.ring == nil {
-		return best, fmt.Errorf("%s: %w", b.File, wrongRing)
-	}
-	best.Lineage, err = Lineage(best.Ring, parent.ring, parent.cluster, to)
-	return best, err
 }
 
 func withFile(ctx context.Context, file string, read func(io.Reader) error) error {

@@ -27,6 +27,8 @@ type Begun struct {
 	Life      uint64        // latest life (recovery epoch) in the snapshot; the new one must be greater
 	Ring      *keyring.Ring // the key ring of the new history
 	Unwrapped int           // key materials that the old ring decrypted: all that are not Lost
+	// WrongLeaves is set together with [ErrWrongRing]; see [region.WrongLeaves].
+	WrongLeaves map[uint64]keyengine.Ref
 }
 
 // Begin reads a snapshot and writes the initial snapshot of a new history to the file to, which
@@ -34,7 +36,8 @@ type Begun struct {
 //
 // Begin unwraps every key material with ring, the key ring of the old history, and fails with
 // [ErrWrongRing] if one does not decrypt. Material whose key-encryption key the ring has destroyed
-// was deleted after the snapshot and is reported in Lost.
+// was deleted after the snapshot and is reported in Lost. So is material for which o.Opens, if set,
+// returns false.
 func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOptions) (Begun, error) {
 	return BeginWithSavedRing(in, to, ring, o, nil)
 }
@@ -61,8 +64,9 @@ func BeginWithSavedRing(in io.Reader, to string, ring *keyring.Ring, o keystore.
 		check     region.RingCheck
 		destroyed int // Rewrite drops these materials before it calls Look
 	)
+	wanted, look := o.Opens, o.Look
 	o.Opens = func(leaf uint64) bool {
-		held := ring.HasLeaf(leaf)
+		held := ring.HasLeaf(leaf) && (wanted == nil || wanted(leaf))
 		if !held {
 			destroyed++
 		}
@@ -71,6 +75,12 @@ func BeginWithSavedRing(in io.Reader, to string, ring *keyring.Ring, o keystore.
 	o.Look = func(r rows.Reader) {
 		v := keyengine.NewView(r, keyengine.Place{})
 		b.Life, nextLeaf, check = v.Life(), v.NextLeaf(), region.CheckRing(r, ring)
+		if check.Failed > 0 {
+			b.WrongLeaves = region.WrongLeaves(r, ring)
+		}
+		if look != nil {
+			look(r)
+		}
 	}
 	if b.Rewritten, err = keystore.Rewrite(in, to+".scratch", o, out); err != nil {
 		return b, err

@@ -1,0 +1,136 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node/rebirth"
+)
+
+// Restored is the initial state of a Region that is restored from a backup.
+type Restored struct {
+	rebirth.Begun
+	Survey  Survey
+	Lineage *layout.RingLineage // of Begun.Ring
+	Keyring string              // the place that had the ring
+}
+
+// Find returns an error unless a key ring of the backup's cluster and Region can be opened.
+func (r *Rings) Find(b Info) error {
+	_, err := r.candidates(b)
+	return err
+}
+
+// Restore replays a backup into a new snapshot file at the path to, using the key ring that
+// decrypts the most key material.
+func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Restored, err error) {
+	candidates, err := r.candidates(b)
+	if err != nil {
+		return best, err
+	}
+	var (
+		parent  source
+		nearest mismatch
+	)
+	for _, s := range candidates {
+		restored, err := r.replay(b, to+".candidate", s, o)
+		switch {
+		case errors.Is(err, rebirth.ErrWrongRing):
+			if nearest.err == nil || restored.Unwrapped > nearest.begun.Unwrapped {
+				nearest = mismatch{source: s, begun: restored.Begun, err: err}
+			}
+			continue
+		case err != nil:
+		case parent.ring != nil && restored.Unwrapped <= best.Unwrapped:
+			err = os.Remove(to + ".candidate")
+		default:
+			best, parent = restored, s
+			err = os.Rename(to+".candidate", to)
+		}
+		if err != nil {
+			return best, fmt.Errorf("%s: %w", b.File, err)
+		}
+		// If the key ring is from the backup's own life (recovery epoch), any material that it
+		// cannot decrypt was deleted, so stop searching.
+		complete := len(best.Lost) == 0
+		if complete || (parent.Life == max(b.Life, 1) && best.Unwrapped > 0) {
+			break
+		}
+	}
+	if parent.ring == nil {
+		parent = nearest.source
+		best, err = r.restorePartially(b, to, nearest, o)
+		if err != nil {
+			return best, fmt.Errorf("%s: %w", b.File, err)
+		}
+	}
+	best.Lineage, err = Lineage(best.Ring, parent.ring, parent.cluster, to)
+	return best, err
+}
+
+// mismatch is a key ring that fails to decrypt some of a backup's key material.
+type mismatch struct {
+	source source
+	begun  rebirth.Begun
+	err    error
+}
+
+// restorePartially restores b without the key material that m cannot decrypt, if r.Partial allows it.
+func (r *Rings) restorePartially(b Info, to string, m mismatch, o keystore.RewriteOptions) (Restored, error) {
+	if m.begun.Unwrapped == 0 {
+		return Restored{}, m.err
+	}
+	if !r.Partial {
+		keys := keyARNs(b.Region, slices.Collect(maps.Values(m.begun.WrongLeaves)))
+		return Restored{}, fmt.Errorf("%w. If that ring is lost, add --partial to restore everything but the key material of:%s",
+			m.err, listKeys(keys))
+	}
+	o.Opens = func(leaf uint64) bool {
+		_, wrong := m.begun.WrongLeaves[leaf]
+		return !wrong
+	}
+	return r.replay(b, to, m.source, o)
+}
+
+// replay restores b with one key ring.
+func (r *Rings) replay(b Info, to string, s source, o keystore.RewriteOptions) (Restored, error) {
+	restored := Restored{Keyring: s.place}
+	o.Look = func(state rows.Reader) { restored.Survey = SurveyState(state, b.Region) }
+	err := withFile(r.ctx, b.File, func(in io.Reader) (err error) {
+		restored.Begun, err = rebirth.BeginWithSavedRing(in, to, s.ring, o, s.cluster)
+		return err
+	})
+	return restored, err
+}
+
+// Try restores what [Select] chooses from name into temporary files, and logs what a real restore
+// would lose.
+func (r *Rings) Try(name string, logf Logf) error {
+	chosen, skipped, err := Select(r.ctx, name, "", r, func(Info) error { return nil }, logf)
+	if err != nil {
+		return err
+	}
+	for _, region := range slices.Sorted(maps.Keys(skipped)) {
+		logf("warning: %s has no usable backup of %s", name, region)
+	}
+	var failed error
+	for _, b := range chosen {
+		err := withScratch(os.TempDir(), func(to string) error {
+			restored, err := r.Restore(b, to, keystore.RewriteOptions{Domain: rebirth.Domain(b.Region)})
+			if err == nil {
+				restored.Survey.Report(restored.Survey.ClockOffset, logf)
+			}
+			return err
+		})
+		failed = cmp.Or(failed, err)
+	}
+	return failed
+}

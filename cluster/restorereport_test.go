@@ -120,7 +120,7 @@ func TestPartialRestore(t *testing.T) {
 		time.Sleep(time.Minute) // a new ring has a master key, which decrypts every generation, until the Region drops it
 		packed, err := c.PackRing(east)
 		must(t, err)
-		must(t, os.WriteFile(ring, packed, 0o600))
+		must(t, os.WriteFile(ring, append([]byte("\ufeff"), packed...), 0o600)) // with a byte order mark, as PowerShell saves it
 		must(t, second(c.Backup(ctx, east, first)))
 		loseDisk(t, c, east+"/1")
 		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Backup: first, Keys: []string{ring}})))

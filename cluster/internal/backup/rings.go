@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/rootlock"
 	"github.com/meridian-kms/meridian/region/scratch"
@@ -119,7 +120,16 @@ func readPacked(path string) (files layout.Files) {
 	}
 	text, err := os.ReadFile(path)
 	defer clear(text)
-	if err != nil || json.Unmarshal(text, &files) != nil || files[rootFile] == nil || files[keystoreFile] == nil {
+	if err != nil {
+		return nil
+	}
+	if !json.Valid(text) {
+		// A Windows shell or an editor may have saved the file. Decoding leaves copies of the keys in
+		// memory, so it is only a fallback.
+		decoded, _ := textfile.Decode(text) // empty if this is not text, which Unmarshal rejects
+		text = []byte(decoded)
+	}
+	if json.Unmarshal(text, &files) != nil || files[rootFile] == nil || files[keystoreFile] == nil {
 		return nil
 	}
 	return files

@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
 	"github.com/meridian-kms/meridian/keyengine/duration"
+	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/stale"
@@ -106,7 +107,11 @@ func readThrottle(dir layout.Dir) ([]byte, error) {
 
 // ParseThrottle converts request quotas from the YAML format of package throttle.
 func ParseThrottle(text []byte) (t Throttle, err error) {
-	err = yaml.Unmarshal(text, &t)
+	decoded, err := strictyaml.Decode(text)
+	if err != nil {
+		return t, err
+	}
+	err = yaml.Unmarshal([]byte(decoded), &t)
 	t.Profile = cmp.Or(t.Profile, "off")
 	return t, err
 }

@@ -3,6 +3,8 @@ package explore
 import (
 	"fmt"
 	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
 // Known holds the accepted findings. In a file, each line has a fault ID, a verdict and an optional
@@ -17,6 +19,10 @@ type Acceptance struct {
 
 // ParseKnown parses a file of accepted findings.
 func ParseKnown(text string) (Known, error) {
+	text, err := textfile.Decode([]byte(text))
+	if err != nil {
+		return nil, err
+	}
 	known := Known{}
 	for i, line := range strings.Split(text, "\n") {
 		fields := strings.Fields(line)

@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
@@ -20,7 +21,7 @@ func (a *app) clock() *cobra.Command {
 		Example: `  meridian clock status
   meridian clock status -o json | jq -r '.regions[].next.time'`,
 		Args: exactly(0),
-		RunE: with(a.client, a.clockStatus),
+		RunE: a.withControlPlane(a.clockStatus),
 	}
 	cmd := &cobra.Command{
 		Use:   "clock",
@@ -31,15 +32,18 @@ Time never goes back. AWS KMS has no equivalent.`,
 		Example: `  meridian clock status
   meridian clock advance 30d`,
 		Args: exactly(0),
-		RunE: with(a.client, a.clockStatus),
+		RunE: a.withControlPlane(a.clockStatus),
 	}
 	cmd.AddCommand(status, a.clockAdvance())
 	return cmd
 }
 
-func (a *app) clockStatus(ctx context.Context, c *client.Client, _ []string) error {
-	clocks, unreachable := c.Clock(ctx)
-	return errors.Join(a.show(clocks, clocks.Text()), a.unreachableError(unreachable))
+func (a *app) clockStatus(ctx context.Context, api *controlapi.Client, _ []string) error {
+	var now controlapi.RegionClocks
+	if err := api.Do(ctx, http.MethodGet, "/clock/regions", nil, &now); err != nil {
+		return err
+	}
+	return errors.Join(a.show(now.Clocks, now.Text()), a.unreachableError(now.Unreachable))
 }
 
 func (a *app) clockAdvance() *cobra.Command {
@@ -47,38 +51,18 @@ func (a *app) clockAdvance() *cobra.Command {
 		Use:   "advance TIME",
 		Short: "Advance the clock of every Region",
 		Long: `Advances the clock of every Region, stopping at each scheduled deletion, rotation or expiry. At
-each stop, the command waits up to ten seconds for the action to complete and replicate, and
-prints it. An unreachable Region is reported, with exit code 3, and catches up when it returns.
+each stop, the command waits up to ten seconds for the action to complete and replicate. It then
+prints all of them. An unreachable Region is reported, with exit code 3, and catches up when it returns.
 
 TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d12h.`,
 		Example: `  meridian clock advance 30d
   meridian clock advance 1h30m -o json`,
 		Args: exactly(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := cluster.ParseSpan(args[0])
-			if err != nil {
+			if _, err := cluster.ParseSpan(args[0]); err != nil {
 				return err
 			}
-			c, err := a.open()
-			if err != nil {
-				return err
-			}
-			due := []view.DueEvent{}
-			err = c.AdvanceClock(cmd.Context(), d, func(f view.DueEvent) error {
-				if a.json {
-					due = append(due, f)
-					return nil
-				}
-				_, err := fmt.Fprint(a.out, f.Text())
-				return err
-			})
-			if err == nil {
-				a.note("Region time is now %s ahead of the system clock", view.FormatSeconds(c.File.ClockOffsetSeconds))
-			}
-			if a.json {
-				err = errors.Join(a.printJSON(advanceResult{c.File.ClockOffsetSeconds, due}), err)
-			}
-			return err
+			return a.advanceClock(cmd.Context(), args[0])
 		},
 	}
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { // pflag parses a negative duration such as -1d as a flag
@@ -89,6 +73,34 @@ TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d
 		return cmd.Root().FlagErrorFunc()(cmd, err)
 	})
 	return cmd
+}
+
+func (a *app) advanceClock(ctx context.Context, by string) error {
+	api, err := a.controlPlane(ctx)
+	if err != nil {
+		return err
+	}
+	var clock controlapi.Clock
+	err = api.Do(ctx, http.MethodPost, "/clock/advance", controlapi.Advance{By: by}, &clock)
+	failure, _ := errors.AsType[*controlapi.Error](err)
+	switch {
+	case failure != nil && failure.Clock != nil:
+		clock = *failure.Clock
+	case err != nil:
+		return err
+	case clock.Warning != "":
+		err = fmt.Errorf("%w: %s", cluster.ErrUnknown, clock.Warning)
+	}
+	var text strings.Builder
+	for _, e := range clock.Due {
+		text.WriteString(e.Text())
+	}
+	result := advanceResult{clock.OffsetSeconds, append([]view.DueEvent{}, clock.Due...)}
+	if err := errors.Join(a.show(result, text.String()), err); err != nil {
+		return err
+	}
+	a.note("Region time is now %s ahead of the system clock", view.FormatSeconds(clock.OffsetSeconds))
+	return nil
 }
 
 // advanceResult is the JSON output of `clock advance`.

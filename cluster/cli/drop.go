@@ -8,6 +8,6 @@ import (
 
 func (a *app) drop() *cobra.Command {
 	return a.faultCommand(fault.Drop, "Drop messages between Regions or nodes",
-		"Drops each message between Regions with probability --p. Within a Region, requests between nodes\nfail with that probability.",
-		`  meridian drop us-east-1 eu-west-1 --p 0.3`, addProbabilityFlag)
+		"Drops each message between Regions with the given --probability. Within a Region, requests between\nnodes fail with that probability.",
+		`  meridian drop us-east-1 eu-west-1 --probability 0.3`, a.addProbabilityFlag)
 }

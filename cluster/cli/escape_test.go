@@ -75,6 +75,7 @@ var textCases = map[string][]textCase{
 	"serve":           {{"--seed-file TEXTFILE --listen 127.0.0.1:0", "Z9"}},
 	"share":           {{"KEY --with HOSTILE", "Z9"}},
 	"status":          {{"", "us-east-1"}},
+	"throttle":        {{"TEXTFILE", "Z9"}},
 	"up":              {{"--seed-file TEXTFILE", "Z9"}},
 	"verify":          {{"", "us-east-1"}, {"--invariants", "invariant"}},
 }
@@ -91,6 +92,7 @@ var noUserText = []string{
 	"record stop", "recover-region", "remove", "replace", "restart", "resume", "rule", "rule list", "scenario",
 	"scenario list", "scenario show", "seed", "sim", "start", "stop", "supervise", "sync",
 	"sync pause", "sync resume", "token", "unseal", "version", "xks-proxy", "xks-proxy set",
+	"eventual-consistency", "faults remove", "reset",
 }
 
 // TestUserTextStaysText stores hostile text in a cluster, in files and in a server's responses,

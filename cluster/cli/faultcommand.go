@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -27,26 +27,19 @@ A and B are Regions (us-east-1), nodes (us-east-1/2) or a Region's current leade
 		Args:              exactly(2),
 		ValidArgsFunction: a.targets(true),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			for _, needed := range []string{"latency", "p"} {
+			for _, needed := range []string{"latency", "probability"} {
 				if f := cmd.Flags().Lookup(needed); f != nil && !f.Changed {
 					return missingArgs(cmd)
 				}
 			}
-			c, err := a.open()
-			if err != nil {
-				return err
+			request := controlapi.NetworkFault{Kind: kind, A: args[0], B: args[1], OneWay: r.OneWay, Probability: r.P}
+			if kind == fault.Delay {
+				request.Latency, request.Jitter = r.Latency.String(), r.Jitter.String()
 			}
-			if r.A, r.B, err = resolvePair(cmd.Context(), c, args); err != nil {
-				return err
+			if duration > 0 {
+				request.For = duration.String()
 			}
-			if cmd.Flags().Changed("for") {
-				r.Until = time.Now().Add(duration)
-			}
-			if err := c.AddFault(cmd.Context(), r); err != nil {
-				return err
-			}
-			a.note("injected: %v", r)
-			return a.faultsJSON(c)
+			return a.inject(cmd.Context(), request)
 		},
 	}
 	cmd.Flags().BoolVar(&r.OneWay, "one-way", false, "apply only to traffic from A to B")
@@ -55,16 +48,27 @@ A and B are Regions (us-east-1), nodes (us-east-1/2) or a Region's current leade
 	return cmd
 }
 
-// resolvePair resolves the two Region or node arguments of a fault. It stops at the first error, so
-// that a name given twice is not reported twice.
-func resolvePair(ctx context.Context, c *cluster.Cluster, args []string) (x, y string, err error) {
-	if x, err = c.Client().ResolveLeader(ctx, args[0]); err != nil {
-		return "", "", err
+func (a *app) inject(ctx context.Context, request controlapi.NetworkFault) error {
+	api, err := a.controlPlane(ctx)
+	if err != nil {
+		return err
 	}
-	y, err = c.Client().ResolveLeader(ctx, args[1])
-	return x, y, err
+	added, err := api.AddFault(ctx, request)
+	if err != nil {
+		return err
+	}
+	a.note("injected: %s", added.Text)
+	if !a.json {
+		return nil
+	}
+	active, err := api.Faults(ctx)
+	if err != nil {
+		return err
+	}
+	return a.showNetworkFaults(active)
 }
 
-func addProbabilityFlag(cmd *cobra.Command, r *fault.Rule) {
-	cmd.Flags().Float64Var(&r.P, "p", 0, "probability per message, greater than 0 and at most 1 (required)")
+func (a *app) addProbabilityFlag(cmd *cobra.Command, r *fault.Rule) {
+	cmd.Flags().Float64Var(&r.P, "probability", 0, "probability per message, greater than 0 and at most 1 (required)")
+	a.addRenamedFlag(cmd, "p", "probability")
 }

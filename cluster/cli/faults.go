@@ -2,58 +2,93 @@ package cli
 
 import (
 	"context"
-	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
 func (a *app) faults() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "faults",
-		Short: "List active network faults and fault rules",
+		Short: "List everything that was injected",
+		Long: `Lists network faults, fault rules, stopped and paused nodes, paused replication, the lag profile,
+request quotas and eventual consistency, each with the command that removes it.`,
 		Example: `  meridian faults
   meridian faults -o json | jq length`,
 		Args: exactly(0),
-		RunE: with(a.client, func(ctx context.Context, c *client.Client, _ []string) error {
-			network, err := c.Faults()
-			if err != nil {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			list, err := a.listFaults(cmd.Context())
+			switch {
+			case err != nil:
 				return err
-			}
-			all := []listedFault{}
-			var text strings.Builder
-			for _, r := range network {
-				all = append(all, listedFault{Rule: r})
-				fmt.Fprintln(&text, r)
-			}
-			active, _ := a.activeRules(ctx, c)
-			for _, r := range active {
-				all = append(all, listedFault{fault.Rule{Kind: "request"}, &r})
-			}
-			if len(all) == 0 && !a.json {
+			case a.json:
+				return a.printJSON(list)
+			case len(list) == 0:
 				a.note("no active faults")
 			}
-			return a.show(all, text.String()+ruleTable(active...))
-		}),
+			for _, f := range list {
+				if err := a.show(f, f.Text+"\n"); err != nil {
+					return err
+				}
+				a.note("  remove with `%s`", f.Command)
+			}
+			return nil
+		},
+	}
+	cmd.AddCommand(a.faultsRemove())
+	return cmd
+}
+
+func (a *app) faultsRemove() *cobra.Command {
+	return &cobra.Command{
+		Use:   "remove ID",
+		Short: "Remove one fault and leave the others",
+		Long: `Removes one fault of any kind. ID is the id that ` + "`meridian faults -o json`" + ` shows. Removing the lag
+profile, the quotas or eventual consistency turns it off, even if the server started with it.`,
+		Example: `  meridian faults remove delay:eu-west-1,us-east-1
+  meridian faults remove throttle`,
+		Args: exactly(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.preferGateway(cmd.Context(), func(api *controlapi.Client) error {
+				removed, err := api.RemoveFault(cmd.Context(), args[0])
+				if err != nil {
+					return err
+				}
+				a.note("removed: %s", removed.Text)
+				return a.show(removed, "")
+			})
+		},
 	}
 }
 
-// listedFault is a network fault, or a fault rule if its kind is "request".
-type listedFault struct {
-	fault.Rule
-	Request *rules.Rule `json:"rule,omitempty"`
-}
-
-// faultsJSON prints the active network faults if -o json is set, and nothing otherwise.
-func (a *app) faultsJSON(c *cluster.Cluster) error {
-	network, err := c.Client().Faults()
-	if err != nil {
+func (a *app) listFaults(ctx context.Context) (list []controlapi.Fault, err error) {
+	err = a.preferGateway(ctx, func(api *controlapi.Client) (err error) {
+		list, err = api.Faults(ctx)
 		return err
+	})
+	return list, err
+}
+
+// showNetworkFaults prints the network faults in list if -o json is set, and nothing otherwise.
+func (a *app) showNetworkFaults(list []controlapi.Fault) error {
+	network := []fault.Rule{}
+	for _, f := range list {
+		if f.IsNetwork() {
+			network = append(network, f.Rule)
+		}
 	}
-	return a.show(append([]fault.Rule{}, network...), "")
+	return a.show(network, "")
+}
+
+// subjects returns the Regions or nodes of the faults in list that have the given kind.
+func subjects(list []controlapi.Fault, kind fault.Kind) []string {
+	names := []string{}
+	for _, f := range list {
+		if f.Kind == kind {
+			names = append(names, f.A)
+		}
+	}
+	return names
 }

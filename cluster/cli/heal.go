@@ -3,66 +3,94 @@ package cli
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
 func (a *app) heal() *cobra.Command {
-	return &cobra.Command{
+	var request controlapi.Heal
+	cmd := &cobra.Command{
 		Use:   "heal [A B]",
 		Short: "Remove injected network faults and fault rules",
 		Long: `Removes the network faults between two Regions or nodes. Without arguments, removes all
-network faults, fault rules and Region outages. The faults are gone when the command returns.`,
+network faults, fault rules and Region outages. It then names everything that is still injected.
+
+--all also starts stopped nodes, resumes paused nodes and replication, and returns the lag profile,
+request quotas, eventual consistency and fault rules to those that the server started with. Keys
+and the clock stay as they are.`,
 		Example: `  meridian heal
-  meridian heal us-east-1 eu-west-1`,
+  meridian heal us-east-1 eu-west-1
+  meridian heal --all`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				return fmt.Errorf("%w: heal takes either two Regions or nodes, or no arguments", cluster.ErrUsage)
 			}
+			if len(args) > 0 && request.All {
+				return fmt.Errorf("%w: heal --all takes no arguments", cluster.ErrUsage)
+			}
 			return between(0, 2)(cmd, args)
 		},
 		ValidArgsFunction: a.targets(true),
-		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
-			x, y := "", ""
-			if len(args) == 2 {
-				var err error
-				if x, y, err = resolvePair(ctx, c, args); err != nil {
-					return err
-				}
-			}
-			if err := c.Heal(ctx, x, y); err != nil {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx := cmd.Context()
+			request.Between = args
+			if err := a.sendHeal(ctx, request); err != nil {
 				return err
 			}
-			if len(args) == 0 {
-				if err := a.removeRules(ctx, c); err != nil {
-					return err
-				}
-			}
 			a.note("healed")
-			if s, err := a.fetchStatus(ctx, c.Client()); err == nil {
-				a.noteStill("down", s.Nodes(view.Stopped, view.Failed))
-				a.noteStill("paused", s.Nodes(view.Paused))
-				a.noteStill("not replicating", s.SyncPaused)
-				for _, command := range s.RepairCommands() {
-					a.note("next: %s", command)
-				}
+			left, err := a.listFaults(ctx)
+			if err != nil {
+				return err
 			}
-			return a.faultsJSON(c)
-		}),
+			a.noteLeft(ctx, left)
+			return a.showNetworkFaults(left)
+		},
 	}
+	cmd.Flags().BoolVar(&request.All, "all", false, "return everything to the settings that the server started with")
+	return cmd
 }
 
-// removeRules removes all fault rules, including those of Regions stopped through the control API.
-func (a *app) removeRules(ctx context.Context, c *cluster.Cluster) error {
-	active, api := a.activeRules(ctx, c.Client())
-	if len(active) == 0 {
-		return nil
+func (a *app) sendHeal(ctx context.Context, request controlapi.Heal) error {
+	send := func(api *controlapi.Client) error { return api.Do(ctx, http.MethodPost, "/heal", request, nil) }
+	if len(request.Between) == 0 {
+		return a.preferGateway(ctx, send)
 	}
-	return api.Heal(ctx)
+	api, err := a.controlPlane(ctx)
+	if err != nil {
+		return err
+	}
+	return send(api)
+}
+
+// noteLeft names the faults that heal left, and the commands that repair the cluster.
+func (a *app) noteLeft(ctx context.Context, left []controlapi.Fault) {
+	down, next := subjects(left, controlapi.KindStopped), []string(nil)
+	if in, err := a.client(); err == nil {
+		if s, err := a.fetchStatus(ctx, in); err == nil {
+			down, next = s.Nodes(view.Stopped, view.Failed), s.RepairCommands()
+		}
+	}
+	a.noteStill("down", down)
+	a.noteStill("paused", subjects(left, controlapi.KindPaused))
+	a.noteStill("not replicating", subjects(left, controlapi.KindSyncPaused))
+	for _, f := range left {
+		switch {
+		case f.Kind == controlapi.KindStopped, f.Kind == controlapi.KindPaused, f.Kind == controlapi.KindSyncPaused:
+		case f.AtStart:
+			a.note("still active, as at start: %s; remove it with `%s`", f.Text, f.Command)
+		default:
+			a.note("still active: %s; remove it with `%s`", f.Text, f.Command)
+		}
+	}
+	for _, command := range next {
+		a.note("next: %s", command)
+	}
 }
 
 // noteStill lists the nodes or Regions that remain in a state that heal does not clear, such as

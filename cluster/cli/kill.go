@@ -1,11 +1,7 @@
 package cli
 
-import (
-	"github.com/spf13/cobra"
-
-	"github.com/meridian-kms/meridian/cluster"
-)
+import "github.com/spf13/cobra"
 
 func (a *app) kill() *cobra.Command {
-	return a.nodeCommand("kill", "Kill nodes (SIGKILL)", "Kills nodes immediately, simulating a crash.", true, (*cluster.Cluster).Kill)
+	return a.nodeCommand("kill", "Kill nodes (SIGKILL)", "Kills nodes immediately, simulating a crash.", true)
 }

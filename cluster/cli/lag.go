@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -13,6 +16,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/keyengine/typo"
@@ -36,7 +40,8 @@ the lag profile.
 status reports and key materials that are still pending, and their age in Region time. --keys
 shows the same for every multi-Region key with pending replication.
 
---wait-converged blocks until no replication is pending, and exits with code 3 on timeout.`,
+--wait-converged blocks until no replication is pending and prints "converged". On timeout, it
+shows what is pending and exits with code 3.`,
 		Example: `  meridian lag
   meridian lag --wait-converged --timeout 30s
   meridian lag --key mrk-1234abcd12ab34cd56ef1234567890ab --wait-converged
@@ -49,17 +54,31 @@ shows the same for every multi-Region key with pending replication.
 			case wait && keys:
 				return fmt.Errorf("%w: --wait-converged cannot be used with --keys: omit --keys to wait for all keys, or use --key for one", cluster.ErrUsage)
 			case key != "":
-				return a.keyLag(cmd.Context(), key, wait, timeout, limit)
+				if err := client.CheckKeyName(key); err != nil {
+					return err
+				}
 			}
-			c, err := a.client()
+			ctx := cmd.Context()
+			api, err := a.controlPlane(ctx)
 			if err != nil {
 				return err
 			}
-			if keys {
-				return a.keysLag(cmd.Context(), c, limit)
+			account := a.env("MERIDIAN_ACCOUNT")
+			var waitErr error
+			if wait {
+				waitErr = awaitConverged(ctx, api, controlapi.Converge{Key: key, Account: account}, timeout)
 			}
-			lags, err := a.fetchLag(cmd.Context(), c, wait, timeout)
-			return errors.Join(a.show(lags, lags.Text()), err)
+			switch {
+			case waitErr != nil && !isTimeout(waitErr):
+				return waitErr
+			case wait && waitErr == nil && !a.json:
+				return a.show(nil, "converged\n")
+			case key != "" || keys:
+				err = a.showKeyLag(ctx, api, url.Values{"key": {key}, "account": {account}}, limit)
+			default:
+				err = a.showLag(ctx, api)
+			}
+			return cmp.Or(waitErr, err) // the wait's error already names any unreachable Region
 		},
 	}
 	cmd.AddCommand(a.lagSet(), a.lagShow())
@@ -71,50 +90,52 @@ shows the same for every multi-Region key with pending replication.
 	return cmd
 }
 
-func (a *app) fetchLag(ctx context.Context, c *client.Client, wait bool, timeout time.Duration) (view.Lags, error) {
-	if wait {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		return c.AwaitConverged(ctx)
+// awaitConverged waits for up to timeout, which may exceed the limit of one request.
+func awaitConverged(ctx context.Context, api *controlapi.Client, request controlapi.Converge, timeout time.Duration) error {
+	for left := timeout; ; left -= controlapi.MaxWait {
+		request.Timeout = min(left, controlapi.MaxWait).String()
+		err := api.Do(ctx, http.MethodPost, "/converge", request, nil)
+		if left <= controlapi.MaxWait || !isTimeout(err) || ctx.Err() != nil {
+			return err
+		}
 	}
-	lags, unreachable := c.Lag(ctx)
-	faults, err := c.Faults()
-	if err != nil {
-		return nil, err
-	}
-	lags.MarkCuts(faults)
-	if len(c.File.Regions) == 1 && !a.json {
-		a.note("%s is the only Region", c.File.Regions[0].Name)
-	}
-	return lags, a.unreachableError(unreachable)
 }
 
-// keyLag prints the replication lag of one key, optionally after waiting for it to converge.
-func (a *app) keyLag(ctx context.Context, name string, wait bool, timeout time.Duration, limit int) error {
-	c, key, err := a.findKey(ctx, name, nil)
-	if err != nil {
-		return err
-	}
-	if wait {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		lags, err := c.AwaitKeyConverged(ctx, key)
-		return errors.Join(a.show(lags, lags.Text(limit)), err)
-	}
-	lags, unreachable, err := c.KeyLags(ctx, &key)
-	if err != nil {
-		return err
-	}
-	return errors.Join(a.show(lags, lags.Text(limit)), a.unreachableError(unreachable))
+func isTimeout(err error) bool {
+	e, ok := errors.AsType[*controlapi.Error](err)
+	return ok && e.Status == http.StatusGatewayTimeout
 }
 
-// keysLag prints the replication lag of every key that has not converged.
-func (a *app) keysLag(ctx context.Context, c *client.Client, limit int) error {
-	lags, unreachable, err := c.KeyLags(ctx, nil)
-	if err != nil {
+// showLag prints the pending replication between each pair of Regions.
+func (a *app) showLag(ctx context.Context, api *controlapi.Client) error {
+	var now controlapi.Replication
+	if err := api.Do(ctx, http.MethodGet, "/replication", nil, &now); err != nil {
 		return err
 	}
-	return errors.Join(a.show(lags.Behind(), lags.Summary(limit)), a.unreachableError(unreachable))
+	if len(now.Links) == 0 && !a.json {
+		if all, err := api.Regions(ctx); err == nil && len(all.Regions) == 1 {
+			a.note("%s is the only Region", all.Regions[0].Name)
+		}
+	}
+	return errors.Join(a.show(now.Links, now.Links.Text()), a.unreachableError(now.Unreachable))
+}
+
+// showKeyLag prints the replication lag of the key in query, or of every key that has not converged
+// if query names none.
+func (a *app) showKeyLag(ctx context.Context, api *controlapi.Client, query url.Values, limit int) error {
+	var now controlapi.KeyReplication
+	if err := api.Do(ctx, http.MethodGet, "/replication/keys?"+query.Encode(), nil, &now); err != nil {
+		return err
+	}
+	settings := replication.Settings{Paused: now.Paused}
+	for _, l := range now.Keys {
+		l.Paused = settings.Pauses(l.From, l.To)
+	}
+	text := now.Keys.Summary(limit)
+	if query.Get("key") != "" {
+		text = now.Keys.Text(limit)
+	}
+	return errors.Join(a.show(now.Keys, text), a.unreachableError(now.Unreachable))
 }
 
 // lagChange holds the flags of `lag set`.
@@ -185,28 +206,18 @@ Classes of delay within a Region:
 }
 
 func (a *app) changeLag(ctx context.Context, args []string, change lagChange) error {
-	c, err := a.open()
-	if err != nil {
-		return err
-	}
-	apply := func(d *replication.Settings) {
-		var l lagprofile.Link
-		if len(change.link) == 2 {
-			l = lagprofile.Link{From: change.link[0], To: change.link[1]}
-		}
-		d.Lag = d.Lag.With(l, !change.oneWay, lagprofile.Class(change.class), lagprofile.Fixed(change.latency))
+	request := controlapi.Lag{Latency: change.latency.String(), Class: change.class, Both: !change.oneWay}
+	if len(change.link) == 2 {
+		request.From, request.To = change.link[0], change.link[1]
 	}
 	if len(args) == 1 {
 		p, err := readProfile(args[0])
 		if err != nil {
 			return err
 		}
-		apply = func(d *replication.Settings) { d.Lag = p }
+		request = controlapi.Lag{Definition: &p}
 	}
-	if err := c.UpdateReplicationSettings(ctx, apply); err != nil {
-		return err
-	}
-	return a.printProfile(c.Client())
+	return a.printProfile(ctx, http.MethodPut, request)
 }
 
 func (a *app) lagShow() *cobra.Command {
@@ -217,13 +228,9 @@ func (a *app) lagShow() *cobra.Command {
   meridian lag show aws-like > mine.yaml`,
 		Args:      between(0, 1),
 		ValidArgs: lagprofile.Presets(),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				c, err := a.client()
-				if err != nil {
-					return err
-				}
-				return a.printProfile(c)
+				return a.printProfile(cmd.Context(), http.MethodGet, nil)
 			}
 			text, err := lagprofile.PresetText(args[0])
 			if err != nil {
@@ -238,13 +245,18 @@ func (a *app) lagShow() *cobra.Command {
 	}
 }
 
-// printProfile prints the active lag profile (the configured replication delays).
-func (a *app) printProfile(c *client.Client) error {
-	d, err := c.ReplicationSettings()
+// printProfile gets or sets the lag profile (the configured replication delays), and prints the
+// active one.
+func (a *app) printProfile(ctx context.Context, method string, request any) error {
+	api, err := a.controlPlane(ctx)
 	if err != nil {
 		return err
 	}
-	return a.show(d.Lag, view.Profile(&d.Lag))
+	active := controlapi.Lag{Definition: new(lagprofile.Profile)}
+	if err := api.Do(ctx, method, "/lag", request, &active); err != nil {
+		return err
+	}
+	return a.show(active.Definition, view.Profile(active.Definition))
 }
 
 // readProfile returns the built-in lag profile with the given name, or else parses the file at that

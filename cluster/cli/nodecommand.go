@@ -3,16 +3,15 @@ package cli
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 )
 
-// nodeCommand builds a command that applies do to the named nodes and prints their names. If leader
-// is set, its help and completion also offer REGION/leader.
-func (a *app) nodeCommand(verb, short, long string, leader bool, do func(*cluster.Cluster, context.Context, ...string) error) *cobra.Command {
+// nodeCommand builds a command that applies the control API's action verb to the named nodes and
+// prints their names. If leader is set, its help and completion also offer REGION/leader.
+func (a *app) nodeCommand(verb, short, long string, leader bool) *cobra.Command {
 	example := fmt.Sprintf("  meridian %[1]s us-east-1/2\n  meridian %[1]s us-east-1", verb)
 	if leader {
 		example += fmt.Sprintf("\n  meridian %s us-east-1/leader", verb)
@@ -25,28 +24,12 @@ func (a *app) nodeCommand(verb, short, long string, leader bool, do func(*cluste
 		Example:           example,
 		Args:              between(1, 100),
 		ValidArgsFunction: a.targets(leader),
-		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
-			var names []string
-			for _, target := range args {
-				nodes, err := c.Client().Resolve(ctx, target)
-				if err != nil {
-					return err
-				}
-				names = append(names, slices.DeleteFunc(nodes, func(n string) bool { return slices.Contains(names, n) })...)
-			}
-			if err := do(c, ctx, names...); err != nil {
+		RunE: a.withControlPlane(func(ctx context.Context, api *controlapi.Client, args []string) error {
+			names, err := api.OnNodes(ctx, verb, args...)
+			if err != nil {
 				return err
 			}
 			return a.show(names, lines(names))
 		}),
-	}
-}
-
-// withUpgradeNotice wraps an action that starts nodes. It first warns about irreversible changes
-// that starting them with a newer binary will make.
-func withUpgradeNotice(do func(*cluster.Cluster, context.Context, ...string) error) func(*cluster.Cluster, context.Context, ...string) error {
-	return func(c *cluster.Cluster, ctx context.Context, names ...string) error {
-		c.NoteUpgrade(ctx)
-		return do(c, ctx, names...)
 	}
 }

@@ -1,11 +1,7 @@
 package cli
 
-import (
-	"github.com/spf13/cobra"
-
-	"github.com/meridian-kms/meridian/cluster"
-)
+import "github.com/spf13/cobra"
 
 func (a *app) resume() *cobra.Command {
-	return a.nodeCommand("resume", "Resume paused nodes", "Resumes paused nodes. They apply any faults injected during the pause before the command returns.", false, (*cluster.Cluster).Resume)
+	return a.nodeCommand("resume", "Resume paused nodes", "Resumes paused nodes. They apply any faults injected during the pause before the command returns.", false)
 }

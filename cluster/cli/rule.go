@@ -2,13 +2,11 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -126,17 +124,4 @@ func ruleTable(list ...rules.Rule) string {
 			row("%s\t%s\t%s", r.ID, r.String(), view.Count(r.Hits, "hit"))
 		}
 	})
-}
-
-// activeRules returns c's fault rules and the client that listed them. A failure is only a warning,
-// because commands for network faults must work without a front door, or with an older one.
-func (a *app) activeRules(ctx context.Context, c *client.Client) (active []rules.Rule, api *controlapi.Client) {
-	api, err := controlClient(ctx, c)
-	if err == nil {
-		active, err = api.Rules(ctx)
-	}
-	if err != nil && !errors.Is(err, errNoGateway) {
-		a.note("cannot list the fault rules: %v", err)
-	}
-	return active, api
 }

@@ -29,7 +29,7 @@ func TestRuleCommands(t *testing.T) {
 	expect(`^r1 +error \(InvalidMarkerException\) on ListKeys +0 hits`, "rule", "add", "error", "--operation", "ListKeys", "--error", "InvalidMarkerException")
 	expect(`^r2 +outage on Sign`, "rule", "add", "outage", "--operation", "Sign")
 	listKeys("InvalidMarkerException")
-	expect(`^r1 .* 1 hit\nr2 .* 0 hits\n$`, "faults")
+	expect(`^rule r1: .*\(1 hit\)\nrule r2: .*\(0 hits\)\n  remove with .* rule remove r1`, "faults")
 	expect(`(?s)"kind": "request",.*"rule": {\s+"id": "r1"`, "faults", "-o", "json")
 	expect(`000000000000 +ListKeys +InvalidMarkerException +error`, "calls", "--operation", "ListKeys")
 	expect(`^r2 `, "rule", "remove", "r2")

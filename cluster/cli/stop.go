@@ -1,11 +1,7 @@
 package cli
 
-import (
-	"github.com/spf13/cobra"
-
-	"github.com/meridian-kms/meridian/cluster"
-)
+import "github.com/spf13/cobra"
 
 func (a *app) stop() *cobra.Command {
-	return a.nodeCommand("stop", "Stop nodes gracefully", "Stops nodes gracefully. A leader transfers leadership first.", true, (*cluster.Cluster).Stop)
+	return a.nodeCommand("stop", "Stop nodes gracefully", "Stops nodes gracefully. A leader transfers leadership first.", true)
 }

@@ -2,12 +2,12 @@ package cli
 
 import (
 	"context"
+	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 )
 
 func (a *app) sync() *cobra.Command {
@@ -21,40 +21,42 @@ does not resume replication. Without a subcommand, lists the paused Regions.`,
   meridian sync pause eu-west-1
   meridian sync resume`,
 		Args: exactly(0),
-		RunE: with(a.client, func(_ context.Context, c *client.Client, _ []string) error { return a.printPaused(c) }),
+		RunE: a.withControlPlane(a.printPaused),
 	}
 	cmd.AddCommand(
-		a.syncSubcommand("pause", "Pause replication for one Region or all Regions", true),
-		a.syncSubcommand("resume", "Resume replication for one Region or all Regions", false),
+		a.syncSubcommand("pause", "Pause replication for one Region or all Regions"),
+		a.syncSubcommand("resume", "Resume replication for one Region or all Regions"),
 	)
 	return cmd
 }
 
-func (a *app) syncSubcommand(use, short string, pause bool) *cobra.Command {
+func (a *app) syncSubcommand(use, short string) *cobra.Command {
 	return &cobra.Command{
 		Use:               use + " [REGION]",
 		Short:             short,
 		Example:           "  meridian sync " + use + " eu-west-1",
 		Args:              between(0, 1),
 		ValidArgsFunction: a.targets(false),
-		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
-			if err := c.PauseSync(ctx, strings.Join(args, ""), pause); err != nil {
+		RunE: a.withControlPlane(func(ctx context.Context, api *controlapi.Client, args []string) error {
+			request := controlapi.Sync{Region: strings.Join(args, "")}
+			if err := api.Do(ctx, http.MethodPost, "/replication/"+use, request, nil); err != nil {
 				return err
 			}
-			return a.printPaused(c.Client())
+			return a.printPaused(ctx, api, nil)
 		}),
 	}
 }
 
 // printPaused lists the Regions whose replication is paused.
-func (a *app) printPaused(c *client.Client) error {
-	d, err := c.ReplicationSettings()
+func (a *app) printPaused(ctx context.Context, api *controlapi.Client, _ []string) error {
+	list, err := api.Faults(ctx)
 	if err != nil {
 		return err
 	}
+	paused := subjects(list, controlapi.KindSyncPaused)
 	text := "no Region is paused\n"
-	if len(d.Paused) > 0 {
-		text = "paused: " + strings.Join(d.Paused, "\npaused: ") + "\n"
+	if len(paused) > 0 {
+		text = "paused: " + strings.Join(paused, "\npaused: ") + "\n"
 	}
-	return a.show(map[string][]string{"paused": append([]string{}, d.Paused...)}, text)
+	return a.show(map[string][]string{"paused": paused}, text)
 }

@@ -38,7 +38,7 @@ func worksOverHTTP(command string) bool {
 	return slices.Contains([]string{
 		"audit", "calls", "clock", "console", "delay", "describe", "diff", "doctor", "drop", "duplicate", "env",
 		"events", "explain", "faults", "heal", "keys", "kill", "lag", "partition", "pause", "reset", "resume",
-		"rule", "start", "status", "stop", "sync",
+		"eventual-consistency", "restart", "rule", "start", "status", "stop", "sync", "throttle",
 	}, command)
 }
 

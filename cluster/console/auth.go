@@ -1,10 +1,7 @@
 package console
 
 import (
-	"errors"
-	"io/fs"
 	"net/http"
-	"os"
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/accesscode"
@@ -40,14 +37,9 @@ func withSecurityHeaders(next http.Handler) http.Handler {
 // console's privileges.
 func Code(dir layout.Dir) (string, error) { return accesscode.Issue(dir) }
 
-// AllowsAnonymous reports whether the console may be used without an access code. The console acts
-// as every account's root, so this holds only if the access key "test" is accepted and no identity
-// file exists.
-func AllowsAnonymous(c *client.Client) bool {
-	keys, err := c.DevelopmentKeys()
-	_, statErr := os.Stat(c.Dir.IdentityFile())
-	return err == nil && keys.Work && errors.Is(statErr, fs.ErrNotExist)
-}
+// AllowsAnonymous reports whether the console may be used without an access code. The rule is that
+// of the control API: no code is needed while the development access keys work.
+func AllowsAnonymous(c *client.Client) bool { return !accesscode.Required(c) }
 
 // authorize rejects cross-origin requests and requests without [Header]. Unless anonymous use is
 // allowed, the header must hold the current access code.

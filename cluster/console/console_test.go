@@ -2,9 +2,11 @@ package console
 
 import (
 	"encoding/json"
+	"errors"
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"regexp"
 	"strings"
@@ -73,10 +75,19 @@ func TestSameOriginRequests(t *testing.T) {
 	if faults, err := c.Faults(); err != nil || len(faults) != 1 || faults[0].A != "us-east-1" {
 		t.Errorf("active faults: %v, %v", faults, err)
 	}
-	w := serve(h, request("GET", host, Path+"live", "", own...))
+	// A poll returns as soon as any part has changed, so continue until the status arrives.
 	var updates map[string]page.Update
-	if err := json.Unmarshal(w.Body.Bytes(), &updates); err != nil || !strings.Contains(string(updates["status"].Value), `"kind":"partition"`) {
-		t.Errorf("updates: %v %s", err, w.Body)
+	for marks := (url.Values{}); updates["status"].Mark == ""; {
+		w := serve(h, request("GET", host, Path+"live?"+marks.Encode(), "", own...))
+		if err := json.Unmarshal(w.Body.Bytes(), &updates); err != nil || w.Code != http.StatusOK {
+			t.Fatalf("updates: %v %d %s", err, w.Code, w.Body)
+		}
+		for part, update := range updates {
+			marks.Set(part, update.Mark)
+		}
+	}
+	if status := updates["status"]; !strings.Contains(string(status.Value), `"kind":"partition"`) {
+		t.Errorf("status: %s %s", status.Value, status.Error)
 	}
 	if w := serve(h, request("POST", host, Path+"act", `{"do":"heal","at":[]}`, own...)); w.Code != 200 {
 		t.Errorf("heal: %d %s", w.Code, w.Body)
@@ -129,11 +140,44 @@ func TestCrossOriginRequestsAreRejected(t *testing.T) {
 	}
 }
 
-// With an identity file, the console requires an unexpired access code, so that it cannot bypass
-// access control.
+// The console requires the access code exactly when the control API does: if the development keys
+// do not work, or if it cannot tell.
+func TestAccessRule(t *testing.T) {
+	const ownKeys = `accounts: [{id: "111122223333", root: {accessKeys: [{id: AKIAROOTEXAMPLE00001, secret: a-secret-for-tests}]}}]` + "\n"
+	for name, tt := range map[string]struct {
+		identity, listen  string
+		publicCredentials bool
+		want              int
+	}{
+		"default":                       {want: http.StatusOK},
+		"own keys":                      {identity: ownKeys + "developmentKeys: false", want: http.StatusUnauthorized},
+		"own and development keys":      {identity: ownKeys + "developmentKeys: true", want: http.StatusOK},
+		"invalid identity file":         {identity: "melt: true", want: http.StatusUnauthorized},
+		"public":                        {listen: "0.0.0.0", want: http.StatusUnauthorized},
+		"public, with development keys": {listen: "0.0.0.0", publicCredentials: true, want: http.StatusOK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, c := newConsole(t)
+			c.File.Listen, c.File.PublicCredentials = tt.listen, tt.publicCredentials
+			err := layout.WriteCluster(c.Dir, c.File)
+			if tt.identity != "" {
+				err = errors.Join(err, layout.WriteText(c.Dir.IdentityFile(), []byte(tt.identity), 0o600))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if w := serve(h, request("POST", host, Path+"act", partitionAction, Header, "1")); w.Code != tt.want {
+				t.Errorf("got %d %s, want %d", w.Code, w.Body, tt.want)
+			}
+		})
+	}
+}
+
+// If the development keys are disabled, the console requires an unexpired access code, so that it
+// cannot bypass access control.
 func TestIdentityFileRequiresCode(t *testing.T) {
 	h, c := newConsole(t)
-	if err := layout.WriteText(c.Dir.IdentityFile(), []byte("users: []"), 0o600); err != nil {
+	if err := layout.WriteText(c.Dir.IdentityFile(), []byte("developmentKeys: false"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := layout.WriteText(c.Dir.ConsoleCode(), []byte("old"), 0o600); err != nil {
@@ -165,19 +209,6 @@ func TestIdentityFileRequiresCode(t *testing.T) {
 	}
 	if w := serve(h, request("POST", host, Path+"act", partitionAction, Header, code)); w.Code != http.StatusOK {
 		t.Errorf("with the code: %d %s", w.Code, w.Body)
-	}
-}
-
-// A cluster that listens on all interfaces disables the access key "test", so the console requires
-// an access code.
-func TestPublicListenerRequiresCode(t *testing.T) {
-	h, c := newConsole(t)
-	c.File.Listen = "0.0.0.0"
-	if err := layout.WriteCluster(c.Dir, c.File); err != nil {
-		t.Fatal(err)
-	}
-	if w := serve(h, request("POST", host, Path+"act", partitionAction, Header, "1")); w.Code != http.StatusUnauthorized {
-		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
 

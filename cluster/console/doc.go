@@ -4,7 +4,7 @@
 //	handler := console.New(ctx, c.Dir, c.Program) // until ctx is canceled
 //
 // The package adds HTTP routing, CSRF protection and authentication to [page.Handler]. It relies on
-// package client for queries, package view for presentation and package cluster for changes, and is
+// package client for queries, package view for presentation and the control API for changes, and is
 // idle while no browser is connected.
 //
 // Updates are streamed as server-sent events. The page reads them with fetch, because EventSource

@@ -42,6 +42,7 @@ var inspectFiles embed.FS
 type inspectRequest struct {
 	*http.Request
 	query   url.Values
+	console *console
 	cluster *client.Client
 	page    int // zero-based
 }
@@ -90,7 +91,7 @@ func (c *console) inspect(r *http.Request, serve func(inspectRequest) (any, erro
 	if err != nil {
 		return nil, err
 	}
-	req := inspectRequest{Request: r, query: r.URL.Query(), cluster: cl}
+	req := inspectRequest{Request: r, query: r.URL.Query(), console: c, cluster: cl}
 	number, err := strconv.ParseUint(cmp.Or(req.query.Get("page"), "1"), 10, 24)
 	if err != nil || number == 0 {
 		return nil, page.BadRequestError(fmt.Sprintf("page must be a positive number, not %.40q", req.query.Get("page")))

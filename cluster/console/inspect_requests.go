@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -17,29 +16,8 @@ import (
 	"github.com/meridian-kms/meridian/region/audit"
 )
 
-// callControlAPI sends a request to the front door's control API with the caller's own access code,
-// so the console grants nothing that the API would reject.
-func (r inspectRequest) callControlAPI(method, path string, body io.Reader, out any) error {
-	file := r.cluster.File
-	req, err := http.NewRequestWithContext(r.Context(), method, "http://"+file.Addr(file.Port)+controlapi.Prefix+path, body)
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("Authorization", "Bearer "+r.Header.Get(Header))
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode < http.StatusMultipleChoices {
-		return json.NewDecoder(resp.Body).Decode(out)
-	}
-	var failure struct{ Error string }
-	if json.NewDecoder(resp.Body).Decode(&failure) != nil || failure.Error == "" {
-		return fmt.Errorf("the control API responded with %s", resp.Status)
-	}
-	return page.BadRequestError(failure.Error)
+func (r inspectRequest) control(method, path string, in, out any) error {
+	return r.console.control(r.Context(), r.cluster.Note, method, path, in, out)
 }
 
 // forwardRules lists, adds or removes fault rules.
@@ -48,12 +26,14 @@ func forwardRules(r inspectRequest) (any, error) {
 	if id := r.PathValue("id"); id != "" {
 		path += "/" + url.PathEscape(id)
 	}
-	var body io.Reader
+	rule := json.RawMessage("{}")
 	if r.Method == http.MethodPost {
-		body = r.Body
+		if err := json.NewDecoder(r.Body).Decode(&rule); err != nil {
+			return nil, page.BadRequestError(fmt.Sprintf("invalid request body: %v", err))
+		}
 	}
 	var result json.RawMessage
-	err := r.callControlAPI(r.Method, path, body, &result)
+	err := r.control(r.Method, path, rule, &result)
 	return result, err
 }
 
@@ -61,7 +41,7 @@ func forwardRules(r inspectRequest) (any, error) {
 func listRequests(r inspectRequest) (any, error) {
 	filter := url.Values{"operation": {strings.TrimSpace(r.query.Get("operation"))}, "region": {r.query.Get("region")}}
 	var log controlapi.Calls
-	if err := r.callControlAPI(http.MethodGet, "/calls?"+filter.Encode(), nil, &log); err != nil {
+	if err := r.control(http.MethodGet, "/calls?"+filter.Encode(), nil, &log); err != nil {
 		return nil, err
 	}
 	id, key, result := r.query.Get("id"), r.keyFilter(), r.query.Get("result")

@@ -16,7 +16,7 @@ import (
 
 func TestInspectorRequiresConsoleAccess(t *testing.T) {
 	h, c := newConsole(t)
-	if err := os.WriteFile(c.Dir.IdentityFile(), nil, 0o600); err != nil {
+	if err := os.WriteFile(c.Dir.IdentityFile(), []byte("developmentKeys: false"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	code, err := Code(c.Dir)

@@ -131,7 +131,7 @@ func faultCommand(f world.Fault) string {
 		line += " --latency " + shortDuration(f.Latency)
 	}
 	if f.P > 0 {
-		line += " --p " + strconv.FormatFloat(f.P, 'g', -1, 64)
+		line += " --probability " + strconv.FormatFloat(f.P, 'g', -1, 64)
 	}
 	if f.OneWay {
 		line += " --one-way"

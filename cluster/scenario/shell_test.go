@@ -39,7 +39,7 @@ end`)
 		`aws kms decrypt --region eu-west-1 --ciphertext-blob fileb://<(base64 -d <<<"$c") --no-dry-run`,
 		`meridian partition us-east-1 eu-west-1 --one-way`,
 		`meridian delay us-east-1 eu-west-1 --latency 10m`,
-		`meridian drop us-east-1 eu-west-1 --p 0.5`,
+		`meridian drop us-east-1 eu-west-1 --probability 0.5`,
 		`meridian lag set aws-like`,
 		`meridian lag set --link us-east-1,eu-west-1 --one-way --class material --latency 1h`,
 		`meridian fence eu-west-1 --lost --force`,

@@ -60,7 +60,7 @@ export function commandLine(act) {
     const fields = Object.entries(act.input).map(([name, v]) => ` --${dashed(name)}${v === true ? '' : ` ${v}`}`).join('');
     return `${caller}aws kms ${dashed(act.call)} --region ${act.at[0]}${fields}`;
   }
-  return ['meridian', act.do, ...act.at, act.latency && `--latency ${act.latency}`, act.p && `--p ${act.p}`, act.oneWay && '--one-way'].filter(Boolean).join(' ');
+  return ['meridian', act.do, ...act.at, act.latency && `--latency ${act.latency}`, act.p && `--probability ${act.p}`, act.oneWay && '--one-way'].filter(Boolean).join(' ');
 }
 
 // advised is the act by which the cluster's diagnosis says to start, resume or heal something in a Region; undefined: it does not say so.

@@ -260,7 +260,7 @@ func (s *Server) consistencyFaults(request) ([]Fault, error) {
 }
 
 func (s *Server) heal(r request, h Heal) (none, error) {
-	if h.Between != nil {
+	if len(h.Between) > 0 {
 		if len(h.Between) != 2 || h.All {
 			return none{}, invalid("between must list two Regions or nodes, and cannot be used with all")
 		}
@@ -276,7 +276,11 @@ func (s *Server) heal(r request, h Heal) (none, error) {
 		err = errors.Join(err, s.restoreSettings(r.Context(), r.cluster))
 	}
 	err = errors.Join(err, s.healNodes(r, h.All))
-	if s.door != nil {
+	switch {
+	case s.door == nil:
+	case h.All:
+		s.door.Rules().Reset()
+	default:
 		s.door.Rules().Clear()
 	}
 	return none{}, err
@@ -296,7 +300,6 @@ func (s *Server) healNodes(r request, all bool) error {
 			targets = append(targets, f.A)
 		}
 	}
-	s.outages.keepOnly(targets)
 	nodes, err := resolveNodes(r, targets)
 	if err != nil || len(nodes) == 0 {
 		return err
@@ -315,11 +318,11 @@ func (s *Server) restoreSettings(ctx context.Context, c *cluster.Cluster) error 
 	return errors.Join(err, storeLag(ctx, c, s.startLag), c.SetThrottle(ctx, s.startThrottle))
 }
 
-// Forget removes the rules, outages and logged calls, and restores the settings from startup. A
+// Forget removes the outages and logged calls, and restores the rules and settings from startup. A
 // reset calls it as an operation of the owner, while all nodes are stopped.
 func (s *Server) Forget(ctx context.Context, c *cluster.Cluster) error {
-	s.outages.keepOnly(nil)
-	s.door.Rules().Clear()
+	s.outages.clear()
+	s.door.Rules().Reset()
 	s.door.Calls().Clear()
 	return s.restoreSettings(ctx, c)
 }

@@ -2,9 +2,7 @@ package controlapi
 
 import (
 	"context"
-	"maps"
 	"slices"
-	"sync"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
@@ -113,7 +111,7 @@ func (s *Server) startNodes(r request, names []string) error {
 		return err
 	}
 	for _, name := range names {
-		s.setOutage(layout.RegionOf(name), "")
+		s.setOutage(layout.RegionOf(name), nil)
 	}
 	return nil
 }
@@ -125,7 +123,7 @@ func (s *Server) restartNodes(r request, names []string) error {
 		if err := r.cluster.Restart(r.Context(), name); err != nil {
 			return err
 		}
-		s.setOutage(layout.RegionOf(name), "")
+		s.setOutage(layout.RegionOf(name), nil)
 	}
 	return nil
 }
@@ -148,11 +146,14 @@ func (s *Server) stopRegion(r request, o Outage) (none, error) {
 	if err != nil {
 		return none{}, err
 	}
-	rule, err := s.storeRule(rules.Rule{Effect: rules.Outage, Region: region.Name, Mode: o.Mode})
+	next := &outage{dir: s.dir, nodes: region.LocalNodes()}
+	rule, err := s.door.Rules().AddWhile(rules.Rule{Effect: rules.Outage, Region: region.Name, Mode: o.Mode}, next.lasts)
 	if err != nil {
-		return none{}, err
+		return none{}, invalid("%v", err)
 	}
-	s.setOutage(region.Name, rule.ID) // a second stop changes the mode
+	next.ruleID = rule.ID
+	s.setOutage(region.Name, next) // a second stop changes the mode
+	defer next.begun.Store(true)
 	return none{}, r.cluster.Kill(context.WithoutCancel(r.Context()), region.Names()...)
 }
 
@@ -162,55 +163,4 @@ func (s *Server) startRegion(r request, _ none) (none, error) {
 		return none{}, err
 	}
 	return none{}, s.startNodes(r, region.Names())
-}
-
-// setOutage makes the rule with the given ID the outage rule of a Region, and removes the previous
-// one. An empty ID ends the outage.
-func (s *Server) setOutage(region, id string) {
-	if previous := s.outages.swap(region, id); previous != "" {
-		s.door.Rules().Remove(previous)
-	}
-}
-
-// outageRule returns the rule that stopRegion added for a Region, or nil if it is not active.
-func (s *Server) outageRule(region string) *rules.Rule {
-	id := s.outages.all()[region]
-	if id == "" {
-		return nil
-	}
-	rule, ok := s.door.Rules().Get(id)
-	if !ok {
-		return nil
-	}
-	return &rule
-}
-
-// outageTable holds the ID of the outage rule of each Region that stopRegion stopped. It has its own
-// lock, so that listing the faults does not wait for a node to start.
-type outageTable struct {
-	mu    sync.Mutex
-	rules map[string]string
-}
-
-func (t *outageTable) all() map[string]string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return maps.Clone(t.rules)
-}
-
-func (t *outageTable) swap(region, id string) (previous string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.rules == nil {
-		t.rules = map[string]string{}
-	}
-	previous = t.rules[region]
-	t.rules[region] = id
-	return previous
-}
-
-func (t *outageTable) keepOnly(regions []string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	maps.DeleteFunc(t.rules, func(region, _ string) bool { return !slices.Contains(regions, region) })
 }

@@ -1,6 +1,9 @@
 package controlapi
 
 import (
+	"net/http"
+	"strings"
+
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -16,6 +19,11 @@ type Error struct {
 }
 
 func (e *Error) Error() string { return e.Message }
+
+// IsUnknownRoute reports whether the server lacks the route, as an earlier release may.
+func (e *Error) IsUnknownRoute() bool {
+	return e.Status == http.StatusNotFound && strings.HasPrefix(e.Message, "unknown route")
+}
 
 // Rules lists the fault rules, oldest first.
 type Rules struct {

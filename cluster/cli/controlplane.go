@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+)
+
+// controlPlane returns the control API for a command that needs nothing from the gateway's memory.
+//
+// For a local cluster of processes, the API's handlers run in this process. The command then works
+// while the gateway is down, and starts nodes with this binary and environment, which an upgrade
+// relies on. A single-process cluster must start and stop its nodes itself.
+func (a *app) controlPlane(ctx context.Context) (*controlapi.Client, error) {
+	t, err := a.findTarget(ctx)
+	if err != nil || t.remote != nil {
+		return t.remote, err
+	}
+	c, err := a.open()
+	if err != nil {
+		return nil, err
+	}
+	if c.Program.Keeper != nil {
+		api, err := a.controlAPI(ctx)
+		if !errors.Is(err, errNoGateway) {
+			return api, err
+		}
+	}
+	return controlapi.Direct(c), nil
+}
+
+// withControlPlane is like with for a command that uses controlPlane.
+func (a *app) withControlPlane(do func(context.Context, *controlapi.Client, []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		api, err := a.controlPlane(cmd.Context())
+		if err != nil {
+			return err
+		}
+		return do(cmd.Context(), api, args)
+	}
+}
+
+// preferGateway calls do with the gateway's control API, which alone knows the fault rules and the
+// settings from startup. If a local gateway is down, hangs or is too old to have the route, do gets
+// the same API in this process instead.
+func (a *app) preferGateway(ctx context.Context, do func(*controlapi.Client) error) error {
+	t, err := a.findTarget(ctx)
+	if err != nil {
+		return err
+	}
+	if t.remote != nil {
+		return do(t.remote)
+	}
+	c, err := a.open()
+	if err != nil {
+		return err
+	}
+	api, err := a.controlAPI(ctx)
+	if err == nil {
+		err = do(api)
+		if e, ok := errors.AsType[*controlapi.Error](err); !ok || !e.IsUnknownRoute() {
+			return err
+		}
+		err = errors.New("it runs an earlier release")
+	}
+	if !errors.Is(err, errNoGateway) {
+		a.note("ignoring the gateway's fault rules and stale reads: %v", err)
+	}
+	return do(controlapi.Direct(c))
+}

@@ -41,7 +41,7 @@ IDLE_SECONDS ?= 5
 CHAOS_TIME   ?= 3m
 CHAOS_REPORT ?= bin/chaos.html
 CHAOS_FLAGS  ?=
-# The HTML report, cluster port and extra flags (such as --calls Encrypt) of `make bench`.
+# The HTML report, cluster port and extra flags (such as --operation Encrypt) of `make bench`.
 BENCH_REPORT ?= bin/bench.html
 BENCH_PORT   ?= 9300
 BENCH_FLAGS  ?=

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -57,8 +59,19 @@ func Diagnose(ctx context.Context, dir string, env func(string) string) []Findin
 		}
 		findings = append(findings, c.processFindings(ctx)...)
 	}
-	findings = append(findings, c.environmentFindings(env)...)
+	findings = append(findings, environmentFindings(file.Addr(file.Port), env)...)
 	return append(findings, c.clockFinding())
+}
+
+// DiagnoseServer is like [Diagnose] for the server at endpoint, of which only the status is known.
+func DiagnoseServer(endpoint string, status *view.Status, env func(string) string) []Finding {
+	server := Finding{Good, "server", fmt.Sprintf("%s serves cluster %s", endpoint, status.ClusterID)}
+	return slices.Concat(programs(), []Finding{server}, statusFindings(status), environmentFindings(hostPort(endpoint), env))
+}
+
+// hostPort strips the scheme and a final slash from a URL.
+func hostPort(endpoint string) string {
+	return strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(endpoint, "http://"), "https://"), "/")
 }
 
 func programs() (f []Finding) {
@@ -103,6 +116,14 @@ func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 	if err != nil {
 		return append(f, Finding{Bad, "cluster", err.Error()})
 	}
+	f = append(f, statusFindings(&status)...)
+	if dials, err := c.Client().ReplicationSettings(); err == nil && !dials.Lag.Instant() {
+		f = append(f, Finding{Warning, "lag profile", dials.Lag.Name + " delays cross-Region replication: `meridian lag set instant` removes the delay"})
+	}
+	return f
+}
+
+func statusFindings(status *view.Status) (f []Finding) {
 	for _, r := range status.Regions {
 		if r.Leader != "" {
 			f = append(f, Finding{Good, r.Region, "led by " + r.Leader})
@@ -115,21 +136,18 @@ func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 		}
 		f = append(f, Finding{grade, a.About, a.Detail("meridian")})
 	}
-	if dials, err := c.Client().ReplicationSettings(); err == nil && !dials.Lag.Instant() {
-		f = append(f, Finding{Warning, "lag profile", dials.Lag.Name + " delays cross-Region replication: `meridian lag set instant` removes the delay"})
-	}
 	return f
 }
 
 // environmentFindings reports environment variables that would direct AWS clients away from the
-// cluster. An endpoint in the environment overrides the profiles of `meridian aws-config`.
-func (c *Cluster) environmentFindings(env func(string) string) (f []Finding) {
-	door := c.snapshot().Addr(c.snapshot().Port)
-	if v := env("AWS_ENDPOINT_URL"); v != "" {
+// gateway at addr. An endpoint in the environment overrides the profiles of `meridian aws-config`.
+func environmentFindings(addr string, env func(string) string) (f []Finding) {
+	host := (&url.URL{Host: addr}).Hostname()
+	if v := env("AWS_ENDPOINT_URL"); v != "" && hostPort(v) != addr {
 		f = append(f, Finding{Warning, "AWS_ENDPOINT_URL", fmt.Sprintf("is %s, which overrides the profiles of `meridian aws-config` for every service: unset it", v)})
 	}
-	if v := env("AWS_ENDPOINT_URL_KMS"); v != "" && strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(v, "http://"), "https://"), "/") != door {
-		f = append(f, Finding{Warning, "AWS_ENDPOINT_URL_KMS", fmt.Sprintf("is %s, not this cluster's http://%s, and overrides the profiles: unset it or use `meridian env`", v, door)})
+	if v := env("AWS_ENDPOINT_URL_KMS"); v != "" && hostPort(v) != addr {
+		f = append(f, Finding{Warning, "AWS_ENDPOINT_URL_KMS", fmt.Sprintf("is %s, not this cluster's http://%s, and overrides the profiles: unset it or use `meridian env`", v, addr)})
 	}
 	if v := env("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"); strings.EqualFold(v, "true") {
 		f = append(f, Finding{Warning, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "is true: clients ignore all configured endpoints and call the real AWS; unset it"})
@@ -138,8 +156,8 @@ func (c *Cluster) environmentFindings(env func(string) string) (f []Finding) {
 		f = append(f, Finding{Warning, "AWS_SESSION_TOKEN", "is set: clients will send it with the credentials of `meridian env`, which have no session token; unset it"})
 	}
 	proxy, none := env("HTTP_PROXY")+env("http_proxy"), env("NO_PROXY")+env("no_proxy")
-	if proxy != "" && none != "*" && !strings.Contains(none, c.snapshot().Host) {
-		f = append(f, Finding{Warning, "HTTP_PROXY", "is set: some clients, including the AWS CLI, will use the proxy for " + c.snapshot().Host + "; add that address to NO_PROXY"})
+	if proxy != "" && none != "*" && !strings.Contains(none, host) {
+		f = append(f, Finding{Warning, "HTTP_PROXY", "is set: some clients, including the AWS CLI, will use the proxy for " + host + "; add that address to NO_PROXY"})
 	}
 	if len(f) == 0 {
 		f = append(f, Finding{Good, "environment", "no variable directs AWS clients away from the cluster"})

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -24,12 +25,12 @@ import (
 type port struct {
 	addr  string
 	label string // description for error messages
-	owner string // owning node; empty for the front door
+	owner string // owning node; empty for the gateway
 }
 
-// allPorts returns the local listen addresses of the front door and all nodes.
+// allPorts returns the local listen addresses of the gateway and all nodes.
 func allPorts(c *layout.Cluster) []port {
-	ports := []port{{addr: c.Addr(c.Port), label: "front door"}}
+	ports := []port{{addr: c.Addr(c.Port), label: "gateway"}}
 	for _, r := range c.Regions {
 		if !r.OnDemand {
 			ports = append(ports, port{addr: c.Addr(r.Port), label: "endpoint of " + r.Name})
@@ -94,18 +95,34 @@ func (c *Cluster) checkPorts(ports []port) error {
 		}
 		return fmt.Errorf("cannot listen on %s: %w; nothing was changed%s", what, err, below)
 	}
-	reqCtx, cancel := context.WithTimeout(context.Background(), portsGrace) // the program on that port may never respond
-	defer cancel()
-	if o, err := frontdoor.FetchOverview(reqCtx, c.Client()); err == nil && o.Folder != "" && o.Folder != string(c.Dir) {
-		return fmt.Errorf("another cluster runs on %s; nothing was changed. Stop it with `meridian down --data %s`, or choose another port: %s",
-			c.snapshot().Addr(c.snapshot().Port), view.Quoted(o.Folder), elsewhere)
+	if stop := howToStopServerAt(c.Program.Network, held[0].addr); stop != "" {
+		return fmt.Errorf("another cluster runs on %s; nothing was changed. Stop it %s, or choose another port: %s",
+			held[0].addr, stop, elsewhere)
 	}
 	_, first, _ := net.SplitHostPort(held[0].addr)
 	return fmt.Errorf("taken by another program: %s; nothing was changed. See which with `ss -ltnp 'sport = :%s'` (or `lsof -i :%s`), or choose another port: %s",
 		what, first, first, elsewhere)
 }
 
-// movePorts shifts all ports of a stopped cluster so that the front door gets the given port; 0 is
+// howToStopServerAt returns advice such as "with `meridian down`" if a Meridian gateway listens on
+// addr, and otherwise "".
+func howToStopServerAt(nw network.Network, addr string) string {
+	ctx, cancel := context.WithTimeout(context.Background(), portsGrace) // the program on that port may never respond
+	defer cancel()
+	host, port, _ := net.SplitHostPort(addr) // addresses were validated on load
+	number, _ := strconv.Atoi(port)
+	o, err := frontdoor.FetchOverview(ctx, &client.Client{Network: nw, File: &layout.Cluster{Host: host, Port: number}})
+	if err != nil || o.ClusterID == "" {
+		return ""
+	}
+	file, err := layout.ReadCluster(layout.Dir(o.Folder))
+	if err != nil || file.ID != o.ClusterID {
+		return "where it runs, probably in a container or as another user"
+	}
+	return fmt.Sprintf("with `meridian down --data %s`", view.Quoted(o.Folder))
+}
+
+// movePorts shifts all ports of a stopped cluster so that the gateway gets the given port; 0 is
 // a no-op. It rejects a cluster that other machines can join, because they store its addresses.
 func (c *Cluster) movePorts(to int) error {
 	if to == 0 || to == c.snapshot().Port {
@@ -160,7 +177,7 @@ func withHost(host, addr string) string {
 }
 
 // checkStartPorts checks the ports needed to start the cluster. After the first successful start it
-// checks only the front door's, so that one node's port conflict does not block the other nodes.
+// checks only the gateway's, so that one node's port conflict does not block the other nodes.
 func (c *Cluster) checkStartPorts() error {
 	return c.checkPorts(slices.DeleteFunc(allPorts(c.snapshot()), func(p port) bool { return p.owner != "" && c.everBootstrapped() }))
 }

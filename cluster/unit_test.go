@@ -63,8 +63,8 @@ func TestUnusablePort(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := &Cluster{Dir: layout.Dir(t.TempDir()), File: file}
-	err = c.checkPorts([]port{{addr: "192.0.2.1:80", label: "front door"}}) // TEST-NET-1, never a local address
-	if err == nil || !strings.Contains(err.Error(), "cannot listen on 192.0.2.1:80 (front door)") || strings.Contains(err.Error(), "taken") {
+	err = c.checkPorts([]port{{addr: "192.0.2.1:80", label: "gateway"}}) // TEST-NET-1, never a local address
+	if err == nil || !strings.Contains(err.Error(), "cannot listen on 192.0.2.1:80 (gateway)") || strings.Contains(err.Error(), "taken") {
 		t.Error(err)
 	}
 }

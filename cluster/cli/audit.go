@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/audit"
 )
@@ -27,11 +28,11 @@ with --follow.`,
   meridian audit --failed --follow`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.openWithKeyFilter(cmd.Context(), &q.Key, q.Regions)
+			in, err := a.inspectWithKeyFilter(cmd.Context(), &q.Key, q.Regions)
 			if err != nil {
 				return err
 			}
-			return a.showAudit(cmd, c, q)
+			return a.showAudit(cmd, in, q)
 		},
 	}
 	f := cmd.Flags()
@@ -42,10 +43,10 @@ with --follow.`,
 	return cmd
 }
 
-func (a *app) showAudit(cmd *cobra.Command, c *client.Client, q client.AuditQuery) error {
+func (a *app) showAudit(cmd *cobra.Command, in controlapi.Inspector, q client.AuditQuery) error {
 	if !a.json || q.Follow {
 		seen := false
-		err := c.Audit(cmd.Context(), q, func(r *audit.Record) error {
+		err := in.Audit(cmd.Context(), q, func(r *audit.Record) error {
 			seen = true
 			return a.printRecord(r)
 		})
@@ -55,7 +56,7 @@ func (a *app) showAudit(cmd *cobra.Command, c *client.Client, q client.AuditQuer
 		return err
 	}
 	separator := `{"Records":[` + "\n"
-	err := c.Audit(cmd.Context(), q, func(r *audit.Record) error {
+	err := in.Audit(cmd.Context(), q, func(r *audit.Record) error {
 		_, err := fmt.Fprint(a.out, separator, r.Line)
 		separator = ",\n"
 		return err

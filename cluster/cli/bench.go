@@ -54,11 +54,11 @@ creation.
 The benchmark creates keys in each cluster.`,
 		Example: `  meridian bench --report bench.html
   meridian bench --data /tmp/new --against /tmp/old --rounds 9
-  meridian bench --against floor,http://127.0.0.1:8080 --front --report bench.html
-  meridian bench --beside flood,rsa --calls Encrypt`,
+  meridian bench --against floor,http://127.0.0.1:8080 --gateway --report bench.html
+  meridian bench --beside flood,rsa --operation Encrypt`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			kinds, err := selectByName("--calls", o.calls, bench.Kinds(), func(k bench.Kind) string { return k.Name })
+			kinds, err := selectByName("--operation", o.calls, bench.Kinds(), func(k bench.Kind) string { return k.Name })
 			if err != nil {
 				return err
 			}
@@ -74,9 +74,11 @@ The benchmark creates keys in each cluster.`,
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&o.against, "against", []string{baselineName}, "servers to compare with: floor (the built-in baseline), data directories of running clusters, or URLs such as http://127.0.0.1:8080")
-	f.StringSliceVar(&o.calls, "calls", nil, "operations to measure (default all: "+strings.Join(kindNames(), ", ")+")")
+	f.StringSliceVar(&o.calls, "operation", nil, "operations to measure (default all: "+strings.Join(kindNames(), ", ")+")")
 	f.StringSliceVar(&o.beside, "beside", nil, "background workloads to run during the benchmark: "+strings.Join(slices.Sorted(maps.Keys(bench.BackgroundLoads())), ", "))
-	f.BoolVar(&o.front, "front", false, "send requests through the front door gateway and include its cost")
+	f.BoolVar(&o.front, "gateway", false, "send requests through the gateway and include its cost")
+	a.addRenamedFlag(cmd, "calls", "operation")
+	a.addRenamedFlag(cmd, "front", "gateway")
 	f.StringVar(&o.report, "report", "", "write an HTML report with tables and charts to this file")
 	f.IntVar(&o.Connections, "clients", 64, "number of concurrent clients")
 	f.IntVar(&o.Rounds, "rounds", 5, "number of measurement rounds per server")

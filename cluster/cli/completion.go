@@ -1,9 +1,21 @@
 package cli
 
 import (
+	"context"
 	"fmt"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
+	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/keyengine/awsregion"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // bashCompletionShim defines the one function that cobra's Bash script needs from the
@@ -27,24 +39,165 @@ func (a *app) addBashCompletionShim(root *cobra.Command) {
 	}
 }
 
+// completionTimeout limits how long a shell waits for a server to list values.
+const completionTimeout = 2 * time.Second
+
+// lister returns the values to offer for an argument or a flag. A value may be followed by a tab
+// and a description. It returns nil if it needs a server and none responds.
+type lister func(context.Context) []string
+
+func fixed(values ...string) lister { return func(context.Context) []string { return values } }
+
+// complete returns a completion function that offers the values of list, also after the commas of
+// a list. If none matches, files selects whether the shell offers file names.
+func complete(list lister, files bool) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+		defer cancel()
+		earlier := typed[:strings.LastIndex(typed, ",")+1]
+		var offers []string
+		for _, value := range list(ctx) {
+			if strings.HasPrefix(earlier+value, typed) {
+				offers = append(offers, earlier+value)
+			}
+		}
+		if files {
+			return offers, cobra.ShellCompDirectiveDefault
+		}
+		return offers, cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// byPosition completes each argument with the function at its index, and offers nothing after them.
+func byPosition(functions ...cobra.CompletionFunc) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		if len(args) >= len(functions) {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return functions[len(args)](cmd, args, typed)
+	}
+}
+
+// addCompletion completes cmd's arguments, and its flags by their names, so that a flag offers the
+// same values in every command.
+func (a *app) addCompletion(cmd *cobra.Command) {
+	keys, regions := complete(a.keyNames, false), complete(a.regionNames, false)
+	profiles := complete(fixed(lagprofile.Presets()...), true)
+	switch commandName(cmd) {
+	case "describe", "force-promote", "share":
+		cmd.ValidArgsFunction = byPosition(keys)
+	case "diff":
+		cmd.ValidArgsFunction = byPosition(keys, regions, regions)
+	case "rule remove":
+		cmd.ValidArgsFunction = byPosition(complete(a.ruleIDs, false))
+	case "scenario show":
+		cmd.ValidArgsFunction = byPosition(complete(scenarioNames, false))
+	case "scenario run":
+		cmd.ValidArgsFunction = complete(scenarioNames, true)
+	}
+	byFlag := map[string]cobra.CompletionFunc{
+		"action":         complete(operationNames("kms:"), false),
+		"key":            keys,
+		"lag":            profiles,
+		"link":           regions,
+		"operation":      complete(operationNames(""), false),
+		"region":         regions,
+		"regions":        complete(fixed(awsregion.Names()...), false),
+		"survive-outage": complete(fixed(awsregion.Names()...), false),
+	}
+	switch commandName(cmd) {
+	case "bench":
+		byFlag["operation"] = complete(fixed(kindNames()...), false)
+	case "rule add":
+		byFlag["after"] = byFlag["operation"]
+	case "sim": // its --key names a simulated key
+		delete(byFlag, "key")
+	}
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if offer, ok := byFlag[f.Name]; ok {
+			_ = cmd.RegisterFlagCompletionFunc(f.Name, offer) // fails only if the command has its own
+		}
+	})
+}
+
 // targets returns a shell completion function for Region and node names, including REGION/leader if
 // leader is set.
 func (a *app) targets(leader bool) cobra.CompletionFunc {
-	return func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		c, err := a.open()
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		var names []string
-		for _, r := range c.File.Regions {
-			names = append(names, r.Name)
+	return complete(func(ctx context.Context) (names []string) {
+		for _, r := range a.regionNodes(ctx) {
+			names = append(names, r.Region)
 			if leader {
-				names = append(names, r.Name+"/leader")
+				names = append(names, r.Region+"/leader")
 			}
-			for _, n := range r.Nodes {
-				names = append(names, n.Name)
-			}
+			names = append(names, r.Nodes...)
 		}
-		return names, cobra.ShellCompDirectiveNoFileComp
+		return names
+	}, false)
+}
+
+// regionNodes returns the names of the target's Regions and nodes, without contacting a node.
+func (a *app) regionNodes(ctx context.Context) (regions []frontdoor.RegionOverview) {
+	t, err := a.findTarget(ctx)
+	if err != nil || t.remote != nil {
+		return t.overview.Regions
+	}
+	c, err := a.client()
+	if err != nil {
+		return nil
+	}
+	for _, r := range c.File.Regions {
+		regions = append(regions, frontdoor.RegionOverview{Region: r.Name, Nodes: r.Names()})
+	}
+	return regions
+}
+
+// regionNames returns the target's Regions, or those of AWS if there is no target.
+func (a *app) regionNames(ctx context.Context) (names []string) {
+	for _, r := range a.regionNodes(ctx) {
+		names = append(names, r.Region)
+	}
+	if names == nil {
+		return awsregion.Names()
+	}
+	return names
+}
+
+// keyNames returns the target's key IDs and aliases.
+func (a *app) keyNames(ctx context.Context) (names []string) {
+	keys, _, _ := a.listKeys(ctx) // offer those of the Regions that responded
+	for _, k := range keys {
+		names = append(names, k.KeyID)
+		names = append(names, k.Aliases...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (a *app) ruleIDs(ctx context.Context) (ids []string) {
+	api, err := a.controlAPI(ctx)
+	if err != nil {
+		return nil
+	}
+	active, _ := api.Rules(ctx)
+	for _, r := range active {
+		ids = append(ids, escape.Sprintf("%s\t%s", r.ID, r.String()))
+	}
+	return ids
+}
+
+func scenarioNames(context.Context) (names []string) {
+	library, _ := scenario.Library() // embedded, and checked by its tests
+	for _, s := range library {
+		names = append(names, s.Name)
+	}
+	return names
+}
+
+func operationNames(prefix string) lister {
+	return func(context.Context) (names []string) {
+		for op := range kmsapi.Operations() {
+			names = append(names, prefix+op.Name)
+		}
+		return names
 	}
 }

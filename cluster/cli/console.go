@@ -5,7 +5,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console"
 )
 
@@ -16,22 +15,40 @@ func (a *app) console() *cobra.Command {
 		Long: `Prints the URL of the web console, which shows the cluster's events and pending replication and
 can inject and heal faults.
 
-If the cluster has an identity file or is exposed to other machines, the URL includes an access
-code that is valid for up to 12 hours. Keep it secret: it grants full administrative access.`,
+If the cluster rejects the development access keys, the URL includes an access code that is valid
+for up to 12 hours. Keep it secret: it grants full administrative access. The code is in the data
+directory, so over HTTP the command prints the URL without it.`,
 		Example: `  meridian console`,
 		Args:    exactly(0),
-		RunE: with(a.client, func(_ context.Context, c *client.Client, _ []string) error {
-			result := struct {
-				Address string `json:"address"`
-			}{"http://" + c.File.Addr(c.File.Port) + "/_meridian/"}
-			if !console.AllowsAnonymous(c) {
-				code, err := console.Code(c.Dir)
-				if err != nil {
-					return err
-				}
-				result.Address += "#code=" + code
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			address, err := a.consoleURL(cmd.Context())
+			if err != nil {
+				return err
 			}
-			return a.showLine(result, result.Address+"\n")
-		}),
+			return a.showLine(struct {
+				Address string `json:"address"`
+			}{address}, address+"\n")
+		},
 	}
+}
+
+func (a *app) consoleURL(ctx context.Context) (string, error) {
+	const path = "/_meridian/"
+	t, err := a.findTarget(ctx)
+	if err != nil {
+		return "", err
+	}
+	if t.remote != nil {
+		return t.remote.URL + path, nil
+	}
+	c, err := a.client()
+	if err != nil {
+		return "", err
+	}
+	address := "http://" + c.File.Addr(c.File.Port) + path
+	if console.AllowsAnonymous(c) {
+		return address, nil
+	}
+	code, err := console.Code(c.Dir)
+	return address + "#code=" + code, err
 }

@@ -38,7 +38,7 @@ Sequence numbers and clocks are per Region.`,
 			var at control.Point
 			if asOf != "" {
 				var err error
-				if at, err = a.parsePoint(asOf); err != nil {
+				if at, err = a.parsePoint(cmd.Context(), asOf); err != nil {
 					return err
 				}
 			}
@@ -48,15 +48,15 @@ Sequence numbers and clocks are per Region.`,
 			if at.Seq > 0 && len(regions) != 1 {
 				return fmt.Errorf("%w: sequence numbers are per Region: select exactly one Region with --region", cluster.ErrUsage)
 			}
-			c, key, err := a.findKey(cmd.Context(), args[0], regions)
+			in, key, err := a.inspectKey(cmd.Context(), args[0], regions)
 			if err != nil {
 				return err
 			}
-			states, unreachable, err := c.KeyStates(cmd.Context(), regions, key, at)
+			found, err := in.KeyStates(cmd.Context(), regions, key, at)
 			if err != nil {
 				return err
 			}
-			return a.printComparison(view.CompareRegions(states), unreachable, false)
+			return a.printComparison(view.CompareRegions(found.States), found.Unreachable, false)
 		},
 	}
 	f := cmd.Flags()

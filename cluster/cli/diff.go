@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -32,34 +33,38 @@ KEY is a key ID, alias or ARN. Comparing points requires --region unless KEY is 
 			if region != "" {
 				where = []string{region}
 			}
-			c, key, err := a.findKey(cmd.Context(), args[0], where)
+			in, key, err := a.inspectKey(cmd.Context(), args[0], where)
 			if err != nil {
 				return err
 			}
-			if names := args[1:]; !slices.ContainsFunc(names, func(n string) bool { _, ok := c.File.Region(n); return !ok }) {
-				states, unreachable, err := c.KeyStates(cmd.Context(), names, key, control.Point{})
+			s, err := in.Summary(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if slices.Contains(s.Regions, args[1]) && slices.Contains(s.Regions, args[2]) {
+				found, err := in.KeyStates(cmd.Context(), args[1:], key, control.Point{})
 				if err != nil {
 					return err
 				}
-				return a.printComparison(view.CompareRegions(states), unreachable, true)
+				return a.printComparison(view.CompareRegions(found.States), found.Unreachable, true)
 			}
 			for _, point := range args[1:] {
-				_, bad := a.parsePoint(point)
-				if _, ok := c.File.Region(point); !ok && point != "now" && bad != nil {
+				_, bad := client.ParsePoint(point, s.Time)
+				if !slices.Contains(s.Regions, point) && point != "now" && bad != nil {
 					return fmt.Errorf("%w: %.80q is neither a Region of this cluster (%s) nor a point in history such as 42, now or 2026-01-31T12:00:00Z",
-						cluster.ErrUsage, point, strings.Join(c.File.Names(), ", "))
+						cluster.ErrUsage, point, strings.Join(s.Regions, ", "))
 				}
 			}
 			if region == "" {
 				region = key.Region
 			}
-			if region == "" && len(c.File.Regions) == 1 {
-				region = c.File.Regions[0].Name
+			if region == "" && len(s.Regions) == 1 {
+				region = s.Regions[0]
 			}
 			if region == "" {
-				return fmt.Errorf("%w: --region is required to compare points in history; choose one of %s", cluster.ErrUsage, strings.Join(c.File.Names(), ", "))
+				return fmt.Errorf("%w: --region is required to compare points in history; choose one of %s", cluster.ErrUsage, strings.Join(s.Regions, ", "))
 			}
-			return a.diffPast(cmd, c, key, region, args[1:])
+			return a.diffPast(cmd, in, key, region, args[1:])
 		},
 	}
 	cmd.Flags().StringVar(&region, "region", "", "Region whose history to compare, if KEY is not an ARN")
@@ -67,24 +72,24 @@ KEY is a key ID, alias or ARN. Comparing points requires --region unless KEY is 
 }
 
 // diffPast compares a key's state at two points in one Region's history.
-func (a *app) diffPast(cmd *cobra.Command, c *client.Client, key client.KeyName, region string, points []string) error {
+func (a *app) diffPast(cmd *cobra.Command, in controlapi.Inspector, key client.KeyName, region string, points []string) error {
 	var two []control.KeyState
 	for _, text := range points {
 		var at control.Point
 		var err error
 		if text != "now" {
-			if at, err = a.parsePoint(text); err != nil {
+			if at, err = a.parsePoint(cmd.Context(), text); err != nil {
 				return err
 			}
 		}
-		states, unreachable, err := c.KeyStates(cmd.Context(), []string{region}, key, at)
+		found, err := in.KeyStates(cmd.Context(), []string{region}, key, at)
 		if err != nil {
 			return err
 		}
-		if len(unreachable) > 0 {
-			return a.printComparison(view.Comparison{}, unreachable, true)
+		if len(found.Unreachable) > 0 {
+			return a.printComparison(view.Comparison{}, found.Unreachable, true)
 		}
-		two = append(two, states...)
+		two = append(two, found.States...)
 	}
 	return a.printComparison(view.ComparePast(two[0], two[1]), nil, true)
 }

@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"context"
 	"errors"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
@@ -14,12 +17,13 @@ func (a *app) doctor() *cobra.Command {
 		Use:   "doctor",
 		Short: "Diagnose common problems",
 		Long: `Checks the data directory, ports, processes, active faults, environment variables, clock, and
-the tools that the examples use. Exits with code 1 if it finds a serious problem.`,
+the tools that the examples use. Over HTTP it cannot check the server's files, ports and clock.
+Exits with code 1 if it finds a serious problem.`,
 		Example: `  meridian doctor
   meridian doctor -o json | jq '.[] | select(.grade != "ok")'`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			findings := cluster.Diagnose(cmd.Context(), a.dataDir(), a.env)
+			findings := a.diagnose(cmd.Context())
 			err := a.show(findings, view.Table(func(row func(string, ...any)) {
 				for _, f := range findings {
 					row("%s\t%s\t%s", f.Grade, f.About, a.expandCommands(f.Says))
@@ -33,4 +37,39 @@ the tools that the examples use. Exits with code 1 if it finds a serious problem
 			return err
 		},
 	}
+}
+
+func (a *app) diagnose(ctx context.Context) []cluster.Finding {
+	failed := func(err error) []cluster.Finding {
+		return []cluster.Finding{{Grade: cluster.Bad, About: "server", Says: message(fromControlAPI(err))}}
+	}
+	t, err := a.findTarget(ctx)
+	switch {
+	case err != nil && a.endpoint != "":
+		return failed(err)
+	case err != nil: // check whether a cluster could start
+		return cluster.Diagnose(ctx, a.data, a.env)
+	case t.remote == nil:
+		findings := cluster.Diagnose(ctx, t.dir, a.env)
+		if _, err := a.client(); err != nil {
+			return findings
+		}
+		return a.withFaultFindings(ctx, findings)
+	}
+	status, err := t.remote.Inspector().Status(ctx)
+	if err != nil {
+		return failed(err)
+	}
+	return a.withFaultFindings(ctx, cluster.DiagnoseServer(t.remote.URL, &status, a.env))
+}
+
+// withFaultFindings adds a warning for each injected fault that findings does not mention yet.
+func (a *app) withFaultFindings(ctx context.Context, findings []cluster.Finding) []cluster.Finding {
+	hasLag := slices.ContainsFunc(findings, func(f cluster.Finding) bool { return f.About == "lag profile" })
+	for _, f := range a.injected(ctx) {
+		if !shownByStatus(f) || (f.Kind == controlapi.KindLag && !hasLag) {
+			findings = append(findings, cluster.Finding{Grade: cluster.Warning, About: "fault", Says: faultWithRemedy(f)})
+		}
+	}
+	return findings
 }

@@ -47,8 +47,18 @@ func (a *app) unreachableError(unreachable []string) error {
 	if len(unreachable) == 0 {
 		return nil
 	}
-	if d, err := client.CanonicalDir(a.dataDir()); err == nil && process.CountAlive(d) == 0 {
+	if a.targetIsStopped() {
 		return fmt.Errorf("%w: the cluster is not running: start it with `meridian up --detach`", cluster.ErrUnknown)
 	}
 	return fmt.Errorf("%w: no response from %s: run `meridian status` for the cause and next steps", cluster.ErrUnknown, strings.Join(unreachable, ", "))
+}
+
+// targetIsStopped reports whether the target is a data directory without a running process.
+func (a *app) targetIsStopped() bool {
+	dir, err := a.requireDataDir()
+	if err != nil {
+		return false
+	}
+	d, err := client.CanonicalDir(dir)
+	return err == nil && process.CountAlive(d) == 0
 }

@@ -61,6 +61,7 @@ var textCases = map[string][]textCase{
 	"explore":         {{"--fault HOSTILE true", "Z9"}, {"--known TEXTFILE true", "Z9"}},
 	"identity check":  {{"TEXTFILE", "Z9"}, {"HOSTILE", "Z9"}},
 	"identity reload": {{"TEXTFILE", "Z9"}},
+	"keys":            {{"", "PRIMARY"}, {"--region HOSTILE", "Z9"}},
 	"lag":             {{"", ""}},
 	"lag set":         {{"TEXTFILE", "Z9"}},
 	"lag show":        {{"HOSTILE", "Z9"}},

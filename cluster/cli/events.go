@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -61,11 +61,11 @@ per line) or shiviz (a log for the ShiViz viewer).`,
 			if _, ok := timeline.NewExport(nil, h.export, nil, false); h.export != "" && !ok {
 				return fmt.Errorf("%w: --export %.40q is not one of %s", cluster.ErrUsage, h.export, timeline.Formats)
 			}
-			c, err := a.openWithKeyFilter(cmd.Context(), &h.query.Key, h.regions)
+			in, err := a.inspectWithKeyFilter(cmd.Context(), &h.query.Key, h.regions)
 			if err != nil {
 				return err
 			}
-			return a.showEvents(cmd.Context(), c, &h)
+			return a.showEvents(cmd.Context(), in, &h)
 		},
 	}
 	f := cmd.Flags()
@@ -81,9 +81,13 @@ per line) or shiviz (a log for the ShiViz viewer).`,
 }
 
 // showEvents prints or exports the events that the flags select.
-func (a *app) showEvents(ctx context.Context, c *client.Client, h *eventsFlags) (err error) {
+func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, h *eventsFlags) (err error) {
 	if len(h.regions) == 0 {
-		h.regions = c.File.Names()
+		s, err := in.Summary(ctx)
+		if err != nil {
+			return err
+		}
+		h.regions = s.Regions
 	}
 	all, seen := []timeline.Entry{}, 0
 	stdout, color := a.colorOut(a.out)
@@ -106,7 +110,7 @@ func (a *app) showEvents(ctx context.Context, c *client.Client, h *eventsFlags) 
 		}
 	}
 	found, overruled, consequences := timeline.NewOverruled(), 0, timeline.NewConsequences(h.cause)
-	err = c.Events(ctx, h.regions, h.query, func(e *timeline.Entry) error {
+	err = in.Events(ctx, h.regions, h.query, func(e *timeline.Entry) error {
 		if h.cause != "" && !consequences.Add(e) {
 			return nil
 		}

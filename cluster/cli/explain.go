@@ -56,7 +56,7 @@ Exit codes: 0 allowed; 1 denied.`,
 				}
 			}
 			if asOf != "" {
-				at, err := a.parsePoint(asOf)
+				at, err := a.parsePoint(cmd.Context(), asOf)
 				if err != nil {
 					return err
 				}
@@ -70,17 +70,21 @@ Exit codes: 0 allowed; 1 denied.`,
 				}
 				q.Context[name] = value
 			}
-			c, err := a.client()
+			in, err := a.inspector(cmd.Context())
 			if err != nil {
 				return err
 			}
 			if region == "" {
-				region = c.File.Regions[0].Name
+				s, err := in.Summary(cmd.Context())
+				if err != nil {
+					return err
+				}
+				region = s.Regions[0]
 				if name, err := arn.Parse(q.Key); err == nil && name.Form.IsARN() {
 					region = name.Region
 				}
 			}
-			r, err := c.Explain(cmd.Context(), region, q)
+			r, err := in.Explain(cmd.Context(), region, q)
 			if err != nil {
 				return err
 			}

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -19,8 +21,8 @@ func (f durationFlag) Set(text string) error {
 	return f.Value.Set(d.String())
 }
 
-// acceptDays makes every duration flag of cmd and its subcommands a durationFlag, so that commands
-// can declare theirs with DurationVar.
+// acceptDays makes every duration flag of cmd a durationFlag, so that commands can declare theirs
+// with DurationVar.
 func acceptDays(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if f.Value.Type() != "duration" {
@@ -31,9 +33,29 @@ func acceptDays(cmd *cobra.Command) {
 			f.DefValue = "0"
 		}
 	})
-	for _, sub := range cmd.Commands() {
-		acceptDays(sub)
+}
+
+// flagSynonyms lists pairs of names that users cannot be expected to tell apart, such as --region
+// for a filter and --regions for the Regions to create.
+func flagSynonyms() [][2]string {
+	return [][2]string{{"region", "regions"}, {"operation", "operations"}, {"follow", "watch"}, {"limit", "last"}}
+}
+
+// acceptSynonyms makes cmd accept either name of a pair of flagSynonyms if it defines only one.
+func acceptSynonyms(cmd *cobra.Command) {
+	flags, defined := cmd.Flags(), map[string]string{}
+	for _, pair := range flagSynonyms() {
+		hasFirst, hasSecond := flags.Lookup(pair[0]) != nil, flags.Lookup(pair[1]) != nil
+		switch {
+		case hasFirst && !hasSecond:
+			defined[pair[1]] = pair[0]
+		case hasSecond && !hasFirst:
+			defined[pair[0]] = pair[1]
+		}
 	}
+	flags.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(cmp.Or(defined[name], name))
+	})
 }
 
 // deprecatedFlag is a renamed or obsolete flag that is kept so that existing scripts still work. It

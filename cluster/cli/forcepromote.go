@@ -50,6 +50,8 @@ fails if a node in the old primary's Region still responds, unless you add --for
 			if err != nil {
 				return err
 			}
+			a.note("%s is now the primary Region. The key's version changed from %s to %s, where @%[1]s marks "+
+				"the forced promotion: it outranks every version that the old primary wrote", region, result.Before, result.After)
 			var text strings.Builder
 			fmt.Fprintf(&text, "%s primary %s -> %s\n", result.Key, result.Before, result.After)
 			for _, id := range result.Dropped {

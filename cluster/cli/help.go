@@ -6,11 +6,18 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// commonCommands returns the commands shown by `meridian --help`. `meridian commands` lists all of
-// them.
-func commonCommands() []string {
-	return []string{
-		"up", "down", "status", "env", "kill", "start", "partition", "delay", "heal", "lag", "describe", "events", "clock", "verify",
+// job is a section of `meridian --help`: something that users come to do, with the commands that
+// they need first. `meridian commands` lists all commands.
+type job struct {
+	title    string
+	commands []string
+}
+
+func jobs() []job {
+	return []job{
+		{"Test your application", []string{"serve", "env", "rule", "faults", "heal", "clock", "explore", "console"}},
+		{"Study multi-Region keys", []string{"scenario", "partition", "lag", "keys", "describe", "events"}},
+		{"Run a cluster", []string{"up", "status", "kill", "start", "down"}},
 	}
 }
 
@@ -23,12 +30,19 @@ func (a *app) setRootHelp(root *cobra.Command) {
 			help(cmd, args)
 			return
 		}
-		fmt.Fprintf(a.out, "%s\n\nGetting started:\n%s\n\nCommon commands:\n", root.Long, root.Example)
-		for _, name := range commonCommands() {
-			if c, _, err := root.Find([]string{name}); err == nil {
-				fmt.Fprintf(a.out, "  %-10s %s\n", c.Name(), c.Short)
+		fmt.Fprintln(a.out, root.Long)
+		for _, j := range jobs() {
+			fmt.Fprintf(a.out, "\n%s:\n", j.title)
+			for _, name := range j.commands {
+				if c, _, err := root.Find([]string{name}); err == nil {
+					fmt.Fprintf(a.out, "  %-10s %s\n", c.Name(), c.Short)
+				}
 			}
 		}
-		fmt.Fprint(a.out, "\nRun `meridian commands` to list all commands, or `meridian COMMAND --help` for details.\n")
+		fmt.Fprintf(a.out, "\nGetting started:\n%s\n\n%s", root.Example, rootHelpFooter)
 	})
 }
+
+const rootHelpFooter = "Commands find a local server by themselves; use --endpoint URL for any other.\n" +
+	"Exit codes: 0 success, 1 failure, 2 usage error, 3 timeout or unknown outcome.\n" +
+	"Run `meridian commands` to list all commands, or `meridian COMMAND --help` for details.\n"

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,7 +16,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/region/control"
 )
 
 // with returns a cobra RunE function that opens a cluster or client and passes it to do.
@@ -149,14 +147,4 @@ func (a *app) openWithKeyFilter(ctx context.Context, name *string, regions []str
 	c, key, err := a.findKey(ctx, *name, regions)
 	*name = key.ID
 	return c, err
-}
-
-// parsePoint parses a sequence number or a time. It works without a cluster, so that bad input is
-// reported before a missing cluster.
-func (a *app) parsePoint(text string) (control.Point, error) {
-	now := time.Now()
-	if c, err := a.client(); err == nil {
-		now = c.RegionTime()
-	}
-	return client.ParsePoint(text, now)
 }

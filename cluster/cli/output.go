@@ -126,7 +126,7 @@ func (a *app) printEndpoints(c *cluster.Cluster, env string) error {
 		Endpoint  string     `json:"endpoint"`
 		Regions   []endpoint `json:"regions"`
 	}{file.ID, string(c.Dir), frontURL, regions}, view.Table(func(row func(string, ...any)) {
-		row("front door\t%s\t(all Regions, routed by the request's signature)", frontURL)
+		row("gateway\t%s\t(all Regions, routed by the request's signature)", frontURL)
 		for _, r := range regions {
 			row("%s\t%s", r.Region, r.Endpoint)
 		}

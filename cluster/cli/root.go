@@ -12,21 +12,24 @@ import (
 // root builds the command tree.
 func (a *app) root() *cobra.Command {
 	output := "text"
+	var showVersion bool
 	root := &cobra.Command{
 		Use:   "meridian",
 		Short: "A multi-Region key service with the AWS KMS API and fault injection",
-		Long: `Meridian is a multi-Region key service with the AWS KMS API. It runs as a cluster of processes,
-with one Raft group of nodes per Region. You can kill or pause nodes and partition Regions.
-
-Results go to stdout and progress messages to stderr. Exit codes: 0 success, 1 failure, 2 usage
-error, 3 timeout or unknown outcome.`,
-		Example: `  meridian up --detach
-  eval "$(meridian env)"
+		Long: `Meridian is a local AWS KMS with several Regions and fault injection. Use it to test your
+application, to study multi-Region keys, or to run a cluster.`,
+		Example: `  meridian serve
+  eval "$(meridian env)"    # in another terminal
   aws kms create-key --multi-region`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          exactly(0),
-		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if showVersion {
+				return a.printVersion()
+			}
+			return cmd.Help()
+		},
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			a.handlesSignal.Store(handlesSignal(cmd))
 			if output != "text" && output != "json" {
@@ -43,13 +46,15 @@ error, 3 timeout or unknown outcome.`,
 		},
 	}
 	root.SetFlagErrorFunc(badFlag)
+	root.Flags().BoolVar(&showVersion, "version", false, "print the Meridian version")
 	root.PersistentFlags().StringVar(&a.data, "data", process.DefaultDataDir, "data directory of the cluster")
 	root.PersistentFlags().StringVar(&a.endpoint, "endpoint", "", endpointUsage)
 	root.PersistentFlags().StringVarP(&output, "output", "o", output, "output format: text or json")
 	root.AddGroup(
-		&cobra.Group{ID: "run", Title: "Cluster management:"},
-		&cobra.Group{ID: "look", Title: "Inspection and testing:"},
-		&cobra.Group{ID: "break", Title: "Fault injection and recovery:"},
+		&cobra.Group{ID: "test", Title: "Test your application:"},
+		&cobra.Group{ID: "study", Title: "Study multi-Region keys:"},
+		&cobra.Group{ID: "run", Title: "Run a cluster:"},
+		&cobra.Group{ID: "check", Title: "Test Meridian or another emulator:"},
 		&cobra.Group{ID: "part", Title: "Individual processes (normally started by other commands):"},
 	)
 	add := func(group string, commands ...*cobra.Command) {
@@ -59,77 +64,81 @@ error, 3 timeout or unknown outcome.`,
 		}
 	}
 	add(
+		"test",
+		a.serve(),
+		a.envCommand(),
+		a.awsConfig(),
+		a.seedCommand(),
+		a.rule(),
+		a.calls(),
+		a.faults(),
+		a.heal(),
+		a.reset(),
+		a.throttle(),
+		a.eventualConsistency(),
+		a.clock(),
+		a.explore(),
+		a.console(),
+		a.explain(),
+		a.audit(),
+		a.identityCommand(),
+		a.share(),
+		a.xksProxy(),
+		a.hsms(),
+	)
+	add(
+		"study",
+		a.scenario(),
+		a.keys(),
+		a.describe(),
+		a.diff(),
+		a.events(),
+		a.lag(),
+		a.partition(),
+		a.delay(),
+		a.drop(),
+		a.duplicate(),
+		a.sync(),
+		a.loss(),
+		a.fence(),
+		a.forcePromote(),
+	)
+	add(
 		"run",
 		a.up(),
-		a.serve(),
 		a.down(),
+		a.status(),
+		a.doctor(),
 		a.start(),
 		a.stop(),
 		a.restart(),
+		a.kill(),
+		a.pause(),
+		a.resume(),
+		a.logs(),
+		a.metrics(),
+		a.profile(),
+		a.verify(),
 		a.unseal(),
 		a.addNode(),
 		a.removeNode(),
+		a.replace(),
 		a.invite(),
 		a.join(),
 		a.token(),
 		a.backup(),
 		a.keyring(),
 		a.restore(),
-		a.identityCommand(),
-		a.share(),
-		a.xksProxy(),
-		a.hsms(),
-		a.envCommand(),
-		a.awsConfig(),
-		a.doctor(),
-		a.seedCommand(),
+		a.recoverRegion(),
 	)
 	add(
-		"look",
-		a.status(),
-		a.console(),
-		a.lag(),
-		a.loss(),
-		a.events(),
-		a.describe(),
-		a.diff(),
-		a.explain(),
-		a.logs(),
-		a.audit(),
-		a.metrics(),
-		a.profile(),
-		a.bench(),
-		a.verify(),
-		a.faults(),
-		a.calls(),
-		a.sim(),
-		a.scenario(),
+		"check",
 		a.compare(),
+		a.sim(),
+		a.chaos(),
 		a.record(),
 		a.check(),
-	)
-	add(
-		"break",
-		a.kill(),
-		a.pause(),
-		a.resume(),
-		a.replace(),
-		a.recoverRegion(),
-		a.fence(),
-		a.forcePromote(),
-		a.partition(),
-		a.delay(),
-		a.drop(),
-		a.duplicate(),
-		a.rule(),
-		a.heal(),
-		a.reset(),
-		a.sync(),
-		a.throttle(),
-		a.eventualConsistency(),
-		a.clock(),
-		a.chaos(),
-		a.explore(),
+		a.bench(),
 	)
 	add(
 		"part",
@@ -140,8 +149,20 @@ error, 3 timeout or unknown outcome.`,
 		a.baseline(),
 	)
 	root.AddCommand(a.commands(), a.versionCommand())
-	acceptDays(root)
+	forEachCommand(root, func(cmd *cobra.Command) {
+		acceptDays(cmd)
+		acceptSynonyms(cmd)
+		a.addCompletion(cmd)
+	})
 	a.setRootHelp(root)
 	a.addBashCompletionShim(root)
 	return root
+}
+
+// forEachCommand calls visit for cmd and all commands below it.
+func forEachCommand(cmd *cobra.Command, visit func(*cobra.Command)) {
+	visit(cmd)
+	for _, sub := range cmd.Commands() {
+		forEachCommand(sub, visit)
+	}
 }

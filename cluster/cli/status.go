@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
@@ -19,38 +20,109 @@ func (a *app) status() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show Regions, nodes and faults",
-		Long: `Shows the state of Regions and nodes, active faults, pending replication and suggested next
-steps. With --watch and -o json, prints one object per line.`,
+		Long: `Shows the state of Regions and nodes, everything injected, pending replication and suggested
+next steps. With --watch and -o json, prints one object per line.`,
 		Example: `  meridian status
   meridian status -o json | jq -r '.regions[].leader'`,
 		Args: exactly(0),
-		RunE: with(a.client, func(ctx context.Context, c *client.Client, _ []string) error {
-			if screen := a.screen(); watch && screen != nil {
-				defer screen.close()
-				return a.watch(ctx, c, func(s *view.Status) { screen.show(s.Text()) })
-			} else if watch {
-				return a.watch(ctx, c, func(s *view.Status) { _ = a.showLine(s, s.Text()+"\n") })
-			}
-			s, err := a.fetchStatus(ctx, c)
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx := cmd.Context()
+			in, err := a.inspector(ctx)
 			if err != nil {
 				return err
 			}
-			return a.show(s, s.Text())
-		}),
+			switch screen := a.screen(); {
+			case watch && screen != nil:
+				defer screen.close()
+				return a.watch(ctx, in, func(s *view.Status) { screen.show(a.withInjected(ctx, s).Text()) })
+			case watch:
+				return a.watch(ctx, in, func(s *view.Status) {
+					full := a.withInjected(ctx, s)
+					_ = a.showLine(full, full.Text()+"\n")
+				})
+			}
+			s, err := a.fetchStatus(ctx, in)
+			if err != nil {
+				return err
+			}
+			full := a.withInjected(ctx, &s)
+			return a.show(full, full.Text())
+		},
 	}
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh the status every second")
 	return cmd
 }
 
+// statusResult is the result of `meridian status`.
+type statusResult struct {
+	*view.Status
+	Injected []controlapi.Fault `json:"injected"` // as `meridian faults` lists them
+}
+
+// withInjected adds the list of everything injected to s.
+func (a *app) withInjected(ctx context.Context, s *view.Status) statusResult {
+	injected := a.injected(ctx)
+	for _, f := range injected {
+		if !shownByStatus(f) {
+			s.OtherFaults = append(s.OtherFaults, a.expandCommands(faultWithRemedy(f)))
+		}
+	}
+	return statusResult{s, injected}
+}
+
+// shownByStatus reports whether a view.Status describes f without the list of faults.
+func shownByStatus(f controlapi.Fault) bool {
+	return f.Request == nil && f.Kind != controlapi.KindThrottle && f.Kind != controlapi.KindConsistency
+}
+
+func faultWithRemedy(f controlapi.Fault) string { return f.Text + "; `" + f.Command + "` removes it" }
+
+// injectedTimeout keeps a gateway that hangs from blocking the commands that diagnose it.
+const injectedTimeout = 10 * time.Second
+
+// injected lists everything injected into the target. If a local gateway does not respond, the list
+// lacks what only the gateway knows. Any failure is only a warning.
+func (a *app) injected(ctx context.Context) []controlapi.Fault {
+	limited, cancel := context.WithTimeout(ctx, injectedTimeout)
+	defer cancel()
+	var list []controlapi.Fault
+	api, err := a.controlAPI(limited)
+	if err == nil {
+		list, err = api.Faults(limited)
+	}
+	if err == nil {
+		return list
+	}
+	if !errors.Is(err, errNoGateway) && ctx.Err() == nil {
+		a.note("cannot list the gateway's faults: %v", err)
+	}
+	if c, err := a.open(); err == nil {
+		list, _ = controlapi.Direct(c).Faults(ctx) // the status has read the same files without an error
+	}
+	return append([]controlapi.Fault{}, list...)
+}
+
+// statusSource is a *client.Client or a controlapi.Inspector.
+type statusSource interface {
+	Status(context.Context) (view.Status, error)
+}
+
 // watch polls the cluster's status every second and passes it to show, until ctx is canceled.
-func (a *app) watch(ctx context.Context, c *client.Client, show func(*view.Status)) error {
+func (a *app) watch(ctx context.Context, source statusSource, show func(*view.Status)) error {
+	t, err := a.findTarget(ctx)
+	if err != nil {
+		return err
+	}
+	dir, _ := client.CanonicalDir(t.dir) // fetchStatus reports the error
+	_, err = os.Stat(dir.ClusterFile())
+	existed := t.remote == nil && err == nil
 	for {
-		s, err := a.fetchStatus(ctx, c)
+		s, err := a.fetchStatus(ctx, source)
 		if ctx.Err() != nil { // canceled during the poll, so the status is incomplete
 			return nil
 		}
-		if _, gone := os.Stat(c.Dir.ClusterFile()); errors.Is(gone, fs.ErrNotExist) {
-			return fmt.Errorf("the data directory %s was deleted", c.Dir)
+		if _, statErr := os.Stat(dir.ClusterFile()); existed && errors.Is(statErr, fs.ErrNotExist) {
+			return fmt.Errorf("the data directory %s was deleted", dir)
 		}
 		if err != nil {
 			return err
@@ -63,8 +135,8 @@ func (a *app) watch(ctx context.Context, c *client.Client, show func(*view.Statu
 }
 
 // fetchStatus returns the cluster's status, with the command prefix to use in suggested next steps.
-func (a *app) fetchStatus(ctx context.Context, c *client.Client) (view.Status, error) {
-	s, err := c.Status(ctx)
+func (a *app) fetchStatus(ctx context.Context, source statusSource) (view.Status, error) {
+	s, err := source.Status(ctx)
 	s.Program = a.commandPrefix()
 	return s, err
 }

@@ -30,6 +30,7 @@ const (
 	endpointUsage = "URL of a server to use over HTTP instead of a data directory, such as a container"
 
 	overviewTimeout  = 5 * time.Second
+	hintTimeout      = 250 * time.Millisecond // a paused gateway must not delay every command
 	maxOverviewBytes = 1 << 20
 )
 
@@ -37,8 +38,8 @@ const (
 func worksOverHTTP(command string) bool {
 	return slices.Contains([]string{
 		"audit", "calls", "clock", "console", "delay", "describe", "diff", "doctor", "drop", "duplicate", "env",
-		"events", "explain", "faults", "heal", "keys", "kill", "lag", "partition", "pause", "reset", "resume",
-		"eventual-consistency", "restart", "rule", "start", "status", "stop", "sync", "throttle",
+		"events", "eventual-consistency", "explain", "faults", "heal", "keys", "kill", "lag", "partition", "pause", "reset",
+		"restart", "resume", "rule", "start", "status", "stop", "sync", "throttle",
 	}, command)
 }
 
@@ -92,6 +93,7 @@ func (a *app) searchTarget(ctx context.Context) (target, error) {
 		return a.connect(ctx, a.endpoint)
 	}
 	if a.dataSelectsTarget() {
+		a.noteIgnoredServer(ctx)
 		return target{dir: a.data}, nil
 	}
 	var failures []string
@@ -120,6 +122,27 @@ func (a *app) searchTarget(ctx context.Context) (target, error) {
 func (a *app) dataSelectsTarget() bool {
 	_, err := os.Stat(layout.Dir(a.data).ClusterFile())
 	return err == nil || a.data != process.DefaultDataDir
+}
+
+// noteIgnoredServer warns if the default directory takes precedence over another local server that
+// the user probably means: one that a variable names, or one that has taken the cluster's port.
+func (a *app) noteIgnoredServer(ctx context.Context) {
+	if a.data != process.DefaultDataDir {
+		return
+	}
+	file, err := layout.ReadCluster(layout.Dir(a.data))
+	if err != nil {
+		return // the command reports it
+	}
+	source := a.endpointSources()[0]
+	if !isLoopbackURL(source.url) || (source.variable == "" && file.Port != cluster.DefaultPort) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, hintTimeout)
+	defer cancel()
+	if other, err := a.connect(ctx, source.url); err == nil && other.overview.ClusterID != file.ID {
+		a.note("using the cluster in %s; for the server at %s, add --endpoint %[2]s", a.data, other.remote.URL)
+	}
 }
 
 // endpointSource is a URL at which to look for a server.
@@ -161,6 +184,7 @@ func (a *app) connect(ctx context.Context, endpoint string) (target, error) {
 	api := &controlapi.Client{
 		URL:        u.Scheme + "://" + u.Host,
 		AccessCode: a.env("MERIDIAN_ACCESS_CODE"),
+		Note:       a.note,
 		HTTP:       &http.Client{Transport: transport},
 	}
 	o, err := fetchOverview(ctx, api)

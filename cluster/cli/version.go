@@ -17,10 +17,12 @@ func (a *app) versionCommand() *cobra.Command {
 		Example: `  meridian version
   meridian version -o json | jq -r .version`,
 		Args: exactly(0),
-		RunE: func(*cobra.Command, []string) error {
-			return a.show(map[string]string{"version": buildVersion()}, fmt.Sprintln("meridian", buildVersion()))
-		},
+		RunE: func(*cobra.Command, []string) error { return a.printVersion() },
 	}
+}
+
+func (a *app) printVersion() error {
+	return a.show(map[string]string{"version": buildVersion()}, fmt.Sprintln("meridian", buildVersion()))
 }
 
 // buildVersion returns the version set by the linker, falling back to the VCS revision and then the

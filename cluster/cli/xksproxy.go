@@ -84,7 +84,7 @@ returns.
 Available faults:
 ` + xksproxy.FaultTable(),
 		Example: `  meridian xks-proxy set --fault ThrottlingException
-  meridian xks-proxy set --fault none --delay 100ms
+  meridian xks-proxy set --fault none --latency 100ms
   meridian xks-proxy set --disable key-1 --add key-4`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -100,7 +100,7 @@ Available faults:
 				if cmd.Flags().Changed("fault") {
 					s.Fault = xksproxy.Fault(strings.TrimPrefix(fault, "none"))
 				}
-				if cmd.Flags().Changed("delay") {
+				if cmd.Flags().Changed("latency") {
 					s.DelayMillis = int(delay.Milliseconds())
 				}
 				if cmd.Flags().Changed("client") {
@@ -128,7 +128,8 @@ Available faults:
 		},
 	}
 	cmd.Flags().StringVar(&fault, "fault", "", "fault to inject, or none to clear it")
-	cmd.Flags().DurationVar(&delay, "delay", 0, "delay before each response; KMS times out after 250ms")
+	cmd.Flags().DurationVar(&delay, "latency", 0, "delay before each response; KMS times out after 250ms")
+	a.addRenamedFlag(cmd, "delay", "latency")
 	cmd.Flags().StringVar(&client, "client", "", "require the TLS client certificate of KMS in this Region, or anyone to require no certificate")
 	cmd.Flags().StringSliceVar(&add, "add", nil, "create keys with these IDs")
 	cmd.Flags().StringSliceVar(&disable, "disable", nil, "disable the keys with these IDs")

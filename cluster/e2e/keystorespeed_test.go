@@ -85,7 +85,7 @@ func TestKeyStoreSpeed(t *testing.T) {
 		measure("the proxy, called directly", proxy)
 		measure("Encrypt with the external key", encrypt(external))
 		measure("Encrypt with an ordinary key", encrypt(ordinary))
-		c.do(t, "xks-proxy", "set", "--host", host, "--delay", "1m")
+		c.do(t, "xks-proxy", "set", "--host", host, "--latency", "1m")
 		stop := make(chan struct{})
 		var hanging sync.WaitGroup
 		for range 4 * callers {
@@ -103,7 +103,7 @@ func TestKeyStoreSpeed(t *testing.T) {
 		measure("the same, while 64 callers wait for the proxy", encrypt(ordinary))
 		close(stop)
 		hanging.Wait()
-		c.do(t, "xks-proxy", "set", "--host", host, "--delay", "0s")
+		c.do(t, "xks-proxy", "set", "--host", host, "--latency", "0s")
 	}
 	if load, err := os.ReadFile(filepath.Join("/proc", "loadavg")); err == nil {
 		t.Logf("load %s", strings.TrimSpace(string(load)))

@@ -167,11 +167,11 @@ func proxyCommand(host string, words []string) string {
 	case "accepts":
 		return "meridian xks-proxy --host " + host
 	case "works":
-		return line + " --fault none --delay 0s"
+		return line + " --fault none --latency 0s"
 	case "fails":
 		return line + " --fault " + words[1]
 	case "takes":
-		return line + " --delay " + words[1]
+		return line + " --latency " + words[1]
 	case "disables":
 		return line + " --disable " + words[1]
 	}

@@ -44,7 +44,7 @@ end`)
 		`meridian lag set --link us-east-1,eu-west-1 --one-way --class material --latency 1h`,
 		`meridian fence eu-west-1 --lost --force`,
 		`meridian force-promote "$k" --region eu-west-1 --accept-data-loss`,
-		`meridian xks-proxy set --host xks.example.com --delay 1m`,
+		`meridian xks-proxy set --host xks.example.com --latency 1m`,
 		`meridian kill us-east-1`,
 	}
 	var got []string

@@ -48,7 +48,7 @@ func DiskFull() Advice {
 
 func (s *Status) clusterAdvice() (list []Advice) {
 	if s.SupervisorPID == 0 || s.FrontPID == 0 {
-		problem := "nodes are running, but the supervisor or the front door is not"
+		problem := "nodes are running, but the supervisor or the gateway is not"
 		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.any(NodeStatus.alive) }) {
 			problem = "not running"
 		}

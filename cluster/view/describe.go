@@ -208,6 +208,9 @@ func (c *Comparison) count(kind string) string {
 	if n := c.Differing(kind); n > 0 {
 		return fmt.Sprintf(" — %d differ", n)
 	}
+	if slices.ContainsFunc(c.States, func(s control.KeyState) bool { return !s.Known }) {
+		return " — no difference among the Regions that have the key"
+	}
 	return " — no difference"
 }
 

@@ -14,7 +14,7 @@ const (
 	DevSecretKey = "test"
 )
 
-// Env returns the environment variables that point AWS clients at a cluster: the front door's URL,
+// Env returns the environment variables that point AWS clients at a cluster: the gateway's URL,
 // the default Region and the development credentials. A nonempty bundle is the path of a CA
 // certificate for clients to trust.
 func Env(endpoint, region, bundle string) [][2]string {

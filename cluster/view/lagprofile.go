@@ -2,16 +2,16 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // Profile renders a lag profile (the configured replication delays) for `meridian lag show` and
 // `meridian lag set`.
 func Profile(p *lagprofile.Profile) string {
-	text := fmt.Sprintf("%s, seed %d, at most %v\n", cmp.Or(p.Name, "instant"), p.Seed, p.Longest())
+	text := escape.Sprintf("%s, seed %d, at most %v\n", cmp.Or(p.Name, "instant"), p.Seed, p.Longest())
 	if len(p.Classes)+len(p.Links) == 0 && len(p.LocalDelays()) == 0 {
 		return text
 	}

@@ -35,7 +35,7 @@ const Sealed = "sealed"
 type Status struct {
 	ClusterID          string               `json:"clusterId"`
 	ClockOffsetSeconds int64                `json:"clockOffsetSeconds"`
-	Endpoint           string               `json:"endpoint"` // URL of the front door
+	Endpoint           string               `json:"endpoint"` // URL of the gateway
 	FrontPID           int                  `json:"frontPid,omitempty"`
 	SupervisorPID      int                  `json:"supervisorPid"` // 0 if the supervisor is not running
 	Regions            []RegionStatus       `json:"regions"`
@@ -49,6 +49,8 @@ type Status struct {
 	Diagnosis          []Advice             `json:"diagnosis,omitempty"`   // the result of Status.Advice
 	// Binary name to use in suggested commands; empty means "meridian".
 	Program string `json:"-"`
+	// OtherFaults describes the injected faults that no other field shows, such as fault rules.
+	OtherFaults []string `json:"-"`
 }
 
 // RegionStatus is the status of one Region and its nodes.
@@ -118,11 +120,11 @@ func (n *NodeStatus) process() string {
 // Text renders the output of `meridian status`.
 func (s *Status) Text() string {
 	var b strings.Builder
-	door := "down"
+	gateway := "down"
 	if s.FrontPID != 0 {
-		door = fmt.Sprintf("process %d", s.FrontPID)
+		gateway = fmt.Sprintf("process %d", s.FrontPID)
 	}
-	fmt.Fprintf(&b, "cluster     %s\nfront door  %s (%s)\n", s.ClusterID, s.Endpoint, door)
+	fmt.Fprintf(&b, "cluster  %s\ngateway  %s (%s)\n", s.ClusterID, s.Endpoint, gateway)
 	b.WriteString(Table(func(row func(string, ...any)) {
 		row("NODE\tSTATE\tROLE\tREADY\tSEQ\tPROCESS\tENDPOINT")
 		for _, r := range s.Regions {
@@ -149,6 +151,7 @@ func (s *Status) Text() string {
 	for _, r := range s.Faults {
 		list("fault", []string{r.String()})
 	}
+	list("fault", s.OtherFaults)
 	if s.LagProfile != "" {
 		list("lag profile", []string{s.LagProfile})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/meridian-kms/meridian/keyengine/duration"
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
@@ -199,7 +200,7 @@ func (r *reader) duration(n *yaml.Node) time.Duration {
 }
 
 func (r *reader) parseDuration(n *yaml.Node, text string) time.Duration {
-	d, err := time.ParseDuration(text)
+	d, err := duration.Parse(text)
 	if err != nil || d < 0 || d > MaxDelay {
 		r.Fail(n, "must be a delay such as 200ms, 3s or 6m, of at most %v, not %.20q", MaxDelay, text)
 		return 0

@@ -44,15 +44,28 @@ func ForCluster(c *client.Client) (*Client, error) {
 // Do sends a request to a path below [Prefix] with the JSON body in, and decodes the response into
 // out. Both may be nil.
 func (c *Client) Do(ctx context.Context, method, path string, in, out any) error {
+	resp, err := c.send(ctx, method, path, in)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if out == nil {
+		return nil
+	}
+	return json.NewDecoder(resp.Body).Decode(out)
+}
+
+// send sends a request and returns its successful response, whose body the caller must close.
+func (c *Client) send(ctx context.Context, method, path string, in any) (*http.Response, error) {
 	var body bytes.Buffer
 	if in != nil {
 		if err := json.NewEncoder(&body).Encode(in); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	r, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(c.URL, "/")+Prefix+path, &body)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	r.Header.Set("Content-Type", "application/json")
 	if c.AccessCode != "" {
@@ -60,25 +73,22 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) error
 	}
 	resp, err := cmp.Or(c.HTTP, http.DefaultClient).Do(r)
 	if err != nil {
-		return fmt.Errorf("the control API does not respond: %w", err)
+		return nil, fmt.Errorf("the control API does not respond: %w", err)
 	}
-	defer resp.Body.Close()
 	if c.Note != nil {
 		for _, line := range resp.Header.Values(noteHeader) {
 			c.Note("%s", line)
 		}
 	}
 	if resp.StatusCode >= http.StatusMultipleChoices {
+		defer resp.Body.Close()
 		failure := &Error{Status: resp.StatusCode}
 		if json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(failure) != nil || failure.Message == "" {
 			failure.Message = fmt.Sprintf("%s %s: status %s; is this a Meridian server with the control API?", method, r.URL.Redacted(), resp.Status)
 		}
-		return failure
+		return nil, failure
 	}
-	if out == nil {
-		return nil
-	}
-	return json.NewDecoder(resp.Body).Decode(out)
+	return resp, nil
 }
 
 // call is Client.Do with a typed result.

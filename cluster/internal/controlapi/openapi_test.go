@@ -93,7 +93,9 @@ func (g generator) document() object {
 func (g generator) operation(rt route) object {
 	content := func(t reflect.Type) object { return object{"application/json": object{"schema": g.schema(t)}} }
 	success := object{"description": http.StatusText(rt.status)}
-	if rt.status != http.StatusNoContent {
+	if rt.out == reflect.TypeFor[stream]() {
+		success["content"] = object{"application/x-ndjson": object{"schema": g.schema(reflect.TypeFor[StreamLine]())}}
+	} else if rt.status != http.StatusNoContent {
 		success["content"] = content(rt.out)
 	}
 	op := object{"operationId": rt.id, "summary": rt.summary, "responses": object{

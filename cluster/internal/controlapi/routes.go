@@ -22,7 +22,7 @@ type route struct {
 }
 
 func (s *Server) routes() []route {
-	return []route{
+	return append([]route{
 		newRoute("GET", "/openapi.json", "getOpenAPI", "Get this document", getOpenAPI),
 
 		newRoute("POST", "/rules", "addRule", "Add a fault rule for client requests", s.addRule).created().inGateway(),
@@ -69,7 +69,7 @@ func (s *Server) routes() []route {
 		newRoute("GET", "/clock/regions", "getRegionClocks", "Get each Region's time and next scheduled action", getRegionClocks),
 		newRoute("POST", "/clock/advance", "advanceClock", "Advance Region time and run the work that falls due", exclusively(s, advanceClock)),
 		newRoute("POST", "/reset", "reset", "Return an in-memory cluster to its initial state", s.resetCluster, "fixed-clock", "fixed-ids"),
-	}
+	}, s.inspectRoutes()...)
 }
 
 // newRoute derives a route's body types from its handler, so that the OpenAPI document cannot

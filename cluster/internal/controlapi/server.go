@@ -183,6 +183,10 @@ func (s *Server) handler(allow accessRule) http.Handler {
 				writeError(w, err)
 				return
 			}
+			if lines, ok := result.(stream); ok {
+				lines.writeTo(w)
+				return
+			}
 			writeJSON(w, rt.status, result)
 		})
 		allowed[rt.path] = append(allowed[rt.path], rt.method)

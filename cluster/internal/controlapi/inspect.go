@@ -1,0 +1,68 @@
+package controlapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/region/audit"
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+// Inspector queries a cluster without changing it. [Inspect] implements it with the cluster's
+// directory. [Client.Inspector] implements it with the inspection routes, which call Inspect.
+type Inspector interface {
+	Summary(context.Context) (Summary, error)
+	Status(context.Context) (view.Status, error)
+	// FindKey resolves a key ID, ARN or alias. It looks for an alias name in account, if that is
+	// set, and then in the default account.
+	FindKey(ctx context.Context, account, name string, regions []string) (client.KeyName, error)
+	// Keys returns every key of every Region, without policies, tags and grants.
+	Keys(context.Context) (KeyStates, error)
+	KeyStates(ctx context.Context, regions []string, key client.KeyName, at control.Point) (KeyStates, error)
+	Explain(ctx context.Context, region string, q control.Question) (control.ExplainResponse, error)
+	Events(ctx context.Context, regions []string, q control.EventQuery, show func(*timeline.Entry) error) error
+	Audit(ctx context.Context, q client.AuditQuery, show func(*audit.Record) error) error
+}
+
+// Summary is what a cluster can report without contacting a node.
+type Summary struct {
+	Regions []string  `json:"regions"` // the first is the default Region
+	Time    time.Time `json:"time"`    // an estimate of Region time
+}
+
+// KeyStates holds one state per key and Region.
+type KeyStates struct {
+	States      []control.KeyState `json:"states"`
+	Unreachable []string           `json:"unreachable,omitempty"` // Regions that did not respond
+}
+
+// Inspect returns an Inspector for a cluster whose directory is on this machine. It needs no
+// gateway.
+func Inspect(c *client.Client) Inspector { return localInspector{c} }
+
+type localInspector struct{ *client.Client }
+
+func (l localInspector) Summary(context.Context) (Summary, error) {
+	return Summary{Regions: l.File.Names(), Time: l.RegionTime()}, nil
+}
+
+func (l localInspector) FindKey(ctx context.Context, account, name string, regions []string) (client.KeyName, error) {
+	c := *l.Client
+	c.Account = account
+	return c.FindKey(ctx, name, regions)
+}
+
+func (l localInspector) Keys(ctx context.Context) (KeyStates, error) {
+	held, unreachable := l.EveryKey(ctx, 0)
+	return KeyStates{held.States, unreachable}, nil
+}
+
+func (l localInspector) KeyStates(
+	ctx context.Context, regions []string, key client.KeyName, at control.Point,
+) (KeyStates, error) {
+	states, unreachable, err := l.Client.KeyStates(ctx, regions, key, at)
+	return KeyStates{states, unreachable}, err
+}

@@ -1,0 +1,232 @@
+package controlapi
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/region/audit"
+	"github.com/meridian-kms/meridian/region/control"
+)
+
+// inspectRoutes serves an [Inspector]. The results are the JSON of the commands, which the manual
+// documents, so the OpenAPI document does not repeat their schemas.
+func (s *Server) inspectRoutes() []route {
+	return []route{
+		newRoute("GET", "/summary", "getSummary", "Get the names of the Regions and an estimate of Region time", getSummary),
+		newRoute("GET", "/status", "getStatus", "Get the state of Regions and nodes, as in `meridian status`", getStatus),
+		newRoute("GET", "/keys", "listKeys", "List every key's state in every Region", listKeys),
+		newRoute("GET", "/keys/resolve", "resolveKey", "Resolve a key ID, ARN or alias", s.resolveKey,
+			"name", "account", "regions"),
+		newRoute("GET", "/keys/state", "getKeyState", "Get a key's state in each Region, as in `meridian describe`",
+			s.getKeyState, "id", "account", "regions", "seq", "at"),
+		newRoute("POST", "/explain", "explain", "Evaluate authorization, as in `meridian explain`", s.explain, "region"),
+		newRoute("GET", "/events", "listEvents", "Stream the event logs in causal order, as JSON Lines", s.listEvents,
+			"regions", "key", "from", "follow"),
+		newRoute("GET", "/audit", "listAudit", "Stream the audit log, as JSON Lines", s.listAudit,
+			"regions", "key", "failed", "follow"),
+	}
+}
+
+// inspection is an inspection request with its parsed query. The first parse error is kept in err.
+type inspection struct {
+	*client.Client
+	query   url.Values
+	regions []string
+	err     error
+}
+
+// newInspection starts the on-demand Regions in the query parameter regionsParameter.
+func (s *Server) newInspection(r request, regionsParameter string) (*inspection, error) {
+	in := &inspection{query: r.URL.Query()}
+	if list := in.query.Get(regionsParameter); list != "" {
+		in.regions = strings.Split(list, ",")
+	}
+	r, err := s.withRegions(r, in.regions...)
+	if err != nil {
+		return nil, err
+	}
+	in.Client = r.cluster.Client()
+	return in, nil
+}
+
+func (in *inspection) number(name string) uint64 {
+	text := in.query.Get(name)
+	if text == "" {
+		return 0
+	}
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil && in.err == nil {
+		in.err = invalid("%s %.40q must be a whole number", name, text)
+	}
+	return n
+}
+
+func (in *inspection) flag(name string) bool {
+	text := in.query.Get(name)
+	if text == "" {
+		return false
+	}
+	on, err := strconv.ParseBool(text)
+	if err != nil && in.err == nil {
+		in.err = invalid("%s %.40q must be true or false", name, text)
+	}
+	return on
+}
+
+// asJSON encodes a result whose schema is not part of the OpenAPI document.
+func asJSON(result any, err error) (json.RawMessage, error) {
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(result)
+}
+
+func getSummary(r request, _ none) (Summary, error) {
+	return Inspect(r.cluster.Client()).Summary(r.Context())
+}
+
+func getStatus(r request, _ none) (json.RawMessage, error) {
+	return asJSON(Inspect(r.cluster.Client()).Status(r.Context()))
+}
+
+func listKeys(r request, _ none) (json.RawMessage, error) {
+	return asJSON(Inspect(r.cluster.Client()).Keys(r.Context()))
+}
+
+// ResolvedKey is the key that a name refers to.
+type ResolvedKey struct {
+	ID      string `json:"id"`
+	Account string `json:"account,omitempty"` // set for an ARN or an alias
+	Region  string `json:"region,omitempty"`  // set for an ARN, or an alias that only one Region has
+}
+
+func (s *Server) resolveKey(r request, _ none) (ResolvedKey, error) {
+	in, err := s.newInspection(r, "regions")
+	if err != nil {
+		return ResolvedKey{}, err
+	}
+	key, err := Inspect(in.Client).FindKey(r.Context(), in.query.Get("account"), in.query.Get("name"), in.regions)
+	if err != nil && !errors.Is(err, client.ErrUsage) && !errors.Is(err, client.ErrUnknown) {
+		return ResolvedKey{}, errorf(http.StatusNotFound, "%v", err) // no Region has the alias
+	}
+	return ResolvedKey{ID: key.ID, Account: key.Account, Region: key.Region}, err
+}
+
+func (s *Server) getKeyState(r request, _ none) (json.RawMessage, error) {
+	in, err := s.newInspection(r, "regions")
+	if err != nil {
+		return nil, err
+	}
+	key, err := client.ParseKey(in.query.Get("id"))
+	if err != nil {
+		return nil, err
+	}
+	key.Account = cmp.Or(key.Account, in.query.Get("account"))
+	at := control.Point{Seq: in.number("seq"), AtMillis: int64(min(in.number("at"), math.MaxInt64))}
+	if in.err != nil {
+		return nil, in.err
+	}
+	return asJSON(Inspect(in.Client).KeyStates(r.Context(), in.regions, key, at))
+}
+
+func (s *Server) explain(r request, q control.Question) (json.RawMessage, error) {
+	in, err := s.newInspection(r, "region")
+	if err != nil {
+		return nil, err
+	}
+	region := cmp.Or(in.query.Get("region"), in.File.Regions[0].Name)
+	return asJSON(Inspect(in.Client).Explain(r.Context(), region, q))
+}
+
+func (s *Server) listEvents(r request, _ none) (stream, error) {
+	in, err := s.newInspection(r, "regions")
+	if err != nil {
+		return nil, err
+	}
+	q := control.EventQuery{Key: in.query.Get("key"), From: in.number("from"), Follow: in.flag("follow")}
+	return func(send func(StreamLine) error) error {
+		return Inspect(in.Client).Events(r.Context(), in.regions, q, func(e *timeline.Entry) error {
+			item, err := json.Marshal(e)
+			if err != nil {
+				return err
+			}
+			return send(StreamLine{Item: item})
+		})
+	}, in.err
+}
+
+func (s *Server) listAudit(r request, _ none) (stream, error) {
+	in, err := s.newInspection(r, "regions")
+	if err != nil {
+		return nil, err
+	}
+	q := client.AuditQuery{
+		Regions: in.regions,
+		Key:     in.query.Get("key"),
+		Failed:  in.flag("failed"),
+		Follow:  in.flag("follow"),
+	}
+	return func(send func(StreamLine) error) error {
+		in.Note = func(format string, args ...any) {
+			_ = send(StreamLine{Warning: fmt.Sprintf(format, args...)}) // the next send reports a failure
+		}
+		return Inspect(in.Client).Audit(r.Context(), q, func(record *audit.Record) error {
+			return send(StreamLine{Item: json.RawMessage(record.Line)})
+		})
+	}, in.err
+}
+
+// StreamLine is one line of a JSON Lines response. The last line has end set, so that a client can
+// tell a complete response from a broken connection.
+type StreamLine struct {
+	Item    json.RawMessage `json:"item,omitempty"`
+	Warning string          `json:"warning,omitempty"`
+	End     bool            `json:"end,omitempty"`
+	Status  int             `json:"status,omitempty"` // with end, the HTTP status of the error that ended the stream
+	Error   string          `json:"error,omitempty"`
+}
+
+// stream is the result of a route that responds with JSON Lines.
+type stream func(send func(StreamLine) error) error
+
+// writeTo runs the stream. An error before the first line becomes an ordinary error response.
+func (s stream) writeTo(w http.ResponseWriter) {
+	controller := http.NewResponseController(w)
+	_ = controller.SetWriteDeadline(time.Time{}) // fails only if there is no deadline to remove
+	out := json.NewEncoder(w)
+	out.SetEscapeHTML(false) // keep audit records as they are stored
+	started := false
+	send := func(line StreamLine) error {
+		if !started {
+			started = true
+			w.Header().Set("Content-Type", "application/x-ndjson")
+			w.Header().Set("Cache-Control", "no-store")
+			w.Header().Set("X-Content-Type-Options", "nosniff")
+		}
+		if err := out.Encode(line); err != nil {
+			return err
+		}
+		return controller.Flush()
+	}
+	err := s(send)
+	if err != nil && !started {
+		writeError(w, err)
+		return
+	}
+	last := StreamLine{End: true}
+	if err != nil {
+		e := asError(err)
+		last.Status, last.Error = e.Status, e.Message
+	}
+	_ = send(last) // fails only if the client has disconnected
+}

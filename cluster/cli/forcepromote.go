@@ -50,8 +50,7 @@ fails if a node in the old primary's Region still responds, unless you add --for
 			if err != nil {
 				return err
 			}
-			a.note("%s is now the primary Region. The key's version changed from %s to %s, where @%[1]s marks "+
-				"the forced promotion: it outranks every version that the old primary wrote", region, result.Before, result.After)
+			a.note("%s is now the primary Region. In the key's new version, @%[1]s marks the forced promotion:", region)
 			var text strings.Builder
 			fmt.Fprintf(&text, "%s primary %s -> %s\n", result.Key, result.Before, result.After)
 			for _, id := range result.Dropped {

@@ -71,7 +71,7 @@ func (a *app) sendHeal(ctx context.Context, request controlapi.Heal) error {
 // noteLeft names the faults that heal left, and the commands that repair the cluster.
 func (a *app) noteLeft(ctx context.Context, left []controlapi.Fault) {
 	down, next := subjects(left, controlapi.KindStopped), []string(nil)
-	if in, err := a.client(); err == nil {
+	if in, err := a.inspector(ctx); err == nil {
 		if s, err := a.fetchStatus(ctx, in); err == nil {
 			down, next = s.Nodes(view.Stopped, view.Failed), s.RepairCommands()
 		}

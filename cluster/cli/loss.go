@@ -42,7 +42,10 @@ Exit codes: 0 no multi-Region key data would be lost; 1 some would; 3 a Region d
 		ValidArgsFunction: a.targets(false),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			c, err := a.openWithKeyFilter(ctx, &key, nil)
+			if _, err := a.inspectWithKeyFilter(ctx, &key, nil); err != nil {
+				return err
+			}
+			c, err := a.client()
 			if err != nil {
 				return err
 			}

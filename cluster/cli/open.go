@@ -124,27 +124,3 @@ func fromControlAPI(err error) error {
 	}
 	return err
 }
-
-// findKey opens the cluster and resolves a key ID, alias or ARN. It rejects a malformed name before
-// contacting any node.
-func (a *app) findKey(ctx context.Context, name string, regions []string) (c *client.Client, key client.KeyName, err error) {
-	if err := client.CheckKeyName(name); err != nil {
-		return nil, key, err
-	}
-	if c, err = a.client(); err == nil {
-		c.Account = a.env("MERIDIAN_ACCOUNT")
-		key, err = c.FindKey(ctx, name, regions)
-	}
-	return c, key, err
-}
-
-// openWithKeyFilter opens the cluster for a command with an optional --key filter. If *name is set,
-// it is replaced with the key's ID.
-func (a *app) openWithKeyFilter(ctx context.Context, name *string, regions []string) (*client.Client, error) {
-	if *name == "" {
-		return a.client()
-	}
-	c, key, err := a.findKey(ctx, *name, regions)
-	*name = key.ID
-	return c, err
-}

@@ -77,27 +77,12 @@ func shownByStatus(f controlapi.Fault) bool {
 
 func faultWithRemedy(f controlapi.Fault) string { return f.Text + "; `" + f.Command + "` removes it" }
 
-// injectedTimeout keeps a gateway that hangs from blocking the commands that diagnose it.
-const injectedTimeout = 10 * time.Second
-
-// injected lists everything injected into the target. If a local gateway does not respond, the list
-// lacks what only the gateway knows. Any failure is only a warning.
+// injected lists everything injected into the target. A failure is only a warning, because the rest
+// of a diagnosis is still useful.
 func (a *app) injected(ctx context.Context) []controlapi.Fault {
-	limited, cancel := context.WithTimeout(ctx, injectedTimeout)
-	defer cancel()
-	var list []controlapi.Fault
-	api, err := a.controlAPI(limited)
-	if err == nil {
-		list, err = api.Faults(limited)
-	}
-	if err == nil {
-		return list
-	}
-	if !errors.Is(err, errNoGateway) && ctx.Err() == nil {
-		a.note("cannot list the gateway's faults: %v", err)
-	}
-	if c, err := a.open(); err == nil {
-		list, _ = controlapi.Direct(c).Faults(ctx) // the status has read the same files without an error
+	list, err := a.listFaults(ctx)
+	if err != nil && ctx.Err() == nil {
+		a.note("cannot list the faults: %v", err)
 	}
 	return append([]controlapi.Fault{}, list...)
 }

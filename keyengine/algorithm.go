@@ -58,7 +58,7 @@ func (u *UsableKey) CheckMessage(a keyspec.Algorithm, requested *kmsapi.MessageT
 	case kind == messageDigest && size != limit:
 		return "", apiError(kmsapi.ValidationException, "Digest is invalid length for algorithm %s.", a.Name)
 	case kind == messageMu && size != limit:
-		return "", apiError(kmsapi.ValidationException, "External mu is invalid length for algorithm %s.", a.Name)
+		return "", apiError(kmsapi.ValidationException, "External Mu is invalid length for algorithm %s.", a.Name)
 	}
 	return kind, nil
 }

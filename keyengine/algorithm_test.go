@@ -62,7 +62,7 @@ func TestMessages(t *testing.T) {
 		{"ECC_NIST_EDWARDS25519", "ED25519_PH_SHA_512", "", 64, "Message type RAW is incompatible with algorithm ED25519_PH_SHA_512."},
 		{"ML_DSA_65", "ML_DSA_SHAKE_256", "RAW", 4096, ""},
 		{"ML_DSA_65", "ML_DSA_SHAKE_256", "EXTERNAL_MU", 64, ""},
-		{"ML_DSA_65", "ML_DSA_SHAKE_256", "EXTERNAL_MU", 32, "External mu is invalid length for algorithm ML_DSA_SHAKE_256."},
+		{"ML_DSA_65", "ML_DSA_SHAKE_256", "EXTERNAL_MU", 32, "External Mu is invalid length for algorithm ML_DSA_SHAKE_256."},
 		{"ML_DSA_65", "ML_DSA_SHAKE_256", "DIGEST", 64, "Message type DIGEST is incompatible with key spec ML_DSA_65."},
 	} {
 		key := &keyengine.UsableKey{Spec: c.spec, Usage: keyspec.SignVerify}

@@ -2,7 +2,9 @@ package keyengine
 
 import (
 	"slices"
+	"strings"
 
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -56,13 +58,25 @@ func (v *View) UseForCiphertext(f Facts, op string, keyID *string, ref Ref) (*Us
 		return nil, err
 	case keyID == nil || *keyID == ref.KeyID: // a bare key ID matches a key in any account
 		return t.useToDecrypt(f, op)
+	case v.inOtherRegion(*keyID): // even the ARN of a related multi-Region key
+		return nil, incorrectKeyError()
 	case lookupErr != nil:
 		return nil, lookupErr
 	}
 	if err := named.authorize(f, op); err != nil {
 		return nil, err
 	}
-	return nil, apiError(kmsapi.IncorrectKeyException, "The key ID in the request does not identify a CMK that can perform this operation.")
+	return nil, incorrectKeyError()
+}
+
+func incorrectKeyError() error {
+	return apiError(kmsapi.IncorrectKeyException, "The key ID in the request does not identify a CMK that can perform this operation.")
+}
+
+// inOtherRegion reports whether id is the ARN of a key in another Region.
+func (v *View) inOtherRegion(id string) bool {
+	key, err := arn.ParseKey(id)
+	return err == nil && key.Region != v.place.Region
 }
 
 // ciphertextKey finds and authorizes the key embedded in a ciphertext. A missing key and a key that
@@ -97,6 +111,9 @@ func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 	}
 	r := &t.local.Shared
 	if _, symmetric := usageFor(op); symmetric && r.Spec != keyspec.SymmetricDefault {
+		if strings.HasPrefix(op, "GenerateDataKeyPair") {
+			return nil, apiError(kmsapi.InvalidKeyUsageException, "You cannot generate a data key pair with an asymmetric CMK")
+		}
 		return nil, apiError(kmsapi.InvalidKeyUsageException, "You cannot generate a data key with an asymmetric CMK")
 	}
 	stored, _, err := t.backing()

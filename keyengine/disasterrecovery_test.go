@@ -63,8 +63,8 @@ func TestReplicaRegions(t *testing.T) {
 	id := w.names["$k1"]
 	for region, want := range map[string]string{
 		"eu-west-1":  "",
-		"eu-north-1": kmsapi.UnsupportedOperationException,
-		"cn-north-1": kmsapi.UnsupportedOperationException,
+		"eu-north-1": kmsapi.ValidationException,
+		"cn-north-1": kmsapi.ValidationException,
 		"no-Region":  kmsapi.ValidationException,
 	} {
 		f := w.facts(account)

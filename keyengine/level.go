@@ -92,14 +92,18 @@ func (v *View) SharedLevel(regions []string) uint32 {
 	return least
 }
 
+// sharedLevel returns the feature level whose formats a replicated key record may use.
+func (d *draft) sharedLevel() uint32 {
+	if d.facts.SameBinary {
+		return d.Level()
+	}
+	return d.SharedLevel(d.facts.Regions)
+}
+
 // recordableCaller returns the encoded client identity if it may be included in a replicated key
 // record, which requires every Region to be at Level2 or higher. Otherwise it returns nil.
 func (d *draft) recordableCaller(caller []byte) []byte {
-	level := d.SharedLevel(d.facts.Regions)
-	if d.facts.SameBinary {
-		level = d.Level()
-	}
-	if level < Level2 {
+	if d.sharedLevel() < Level2 {
 		return nil
 	}
 	return caller

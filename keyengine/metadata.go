@@ -26,13 +26,17 @@ func (t *target) metadata() *kmsapi.KeyMetadata {
 
 // customerMetadata builds KeyMetadata on the assumption that the key is customer managed.
 func (t *target) customerMetadata() *kmsapi.KeyMetadata {
-	m := sharedMetadata(t.view.place, t.view.place.Region, t.ref, &t.local.Shared)
+	reported := t.local.Shared
+	reported.Primary = t.local.ReportedPrimary()
+	m := sharedMetadata(t.view.place, t.view.place.Region, t.ref, &reported)
 	state, key := t.apiState(), t.key()
 	m.CreationDate = timestamp(key.CreatedAt)
 	m.Description = new(key.Description)
 	m.Enabled = new(state == kmsapi.KeyStateEnabled)
 	m.KeyState = new(state)
 	switch t.local.State {
+	case family.Creating:
+		m.CurrentKeyMaterialId = nil
 	case family.PendingDeletion:
 		m.DeletionDate = timestamp(t.local.DeletionAt)
 	case family.PendingReplicaDeletion:

@@ -475,8 +475,8 @@ func (m *model) multiRegion(k *modelKey, c *modelCall) string {
 		return "UnsupportedOperationException"
 	case c.op == "UpdatePrimaryRegion":
 		return m.updatePrimary(k, c.region, to)
-	case to == "cn-north-1":
-		return "UnsupportedOperationException"
+	case to == "cn-north-1", to == c.region:
+		return "ValidationException"
 	}
 	tags, code := tagsGiven(c)
 	switch {
@@ -498,7 +498,7 @@ func (m *model) updatePrimary(k *modelKey, region, to string) string {
 	case k.updating(), k.primary != region:
 		return "KMSInvalidStateException"
 	case to == region:
-		return "UnsupportedOperationException"
+		return ""
 	case !slices.Contains(k.members, to):
 		return "ValidationException"
 	case reported && report.state == "Disabled":

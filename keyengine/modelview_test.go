@@ -55,7 +55,7 @@ func (k *modelKey) pendingWindow() int {
 }
 
 func (k *modelKey) currentShown() string {
-	if k.spec == "SYMMETRIC_DEFAULT" {
+	if k.spec == "SYMMETRIC_DEFAULT" && k.state != "Creating" {
 		return k.current
 	}
 	return ""

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
@@ -41,8 +42,8 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 		By: d.facts.Caller.ARN, BypassSafety: val(in.BypassPolicyLockoutSafetyCheck),
 		Caller: d.recordableCaller(c.Caller),
 	}
-	if region == d.place.Region {
-		return nil, t.rejectionError(&family.Rejection{Cause: family.AlreadyExists})
+	if d.sharedLevel() >= Level16 {
+		init.CreatedAt = key.CreatedAt
 	}
 	if pendingInit(&t.local.Shared)+initBytes(init) > maxPendingInit {
 		return nil, apiError(kmsapi.LimitExceededException, "%s is being replicated to other Regions with large policies. Try again when those replicas are no longer Creating.", t.arn)
@@ -52,6 +53,7 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 	}
 	l, _ := d.Family(t.ref)
 	out := &kmsapi.ReplicateKeyResponse{ReplicaKeyMetadata: d.replicaMetadata(t.ref, region, key, &l.Shared), ReplicaPolicy: new(key.Policy)}
+	t.describeImports(out.ReplicaKeyMetadata) // AWS shows the primary's expiration here
 	if len(key.Tags) > 0 {
 		out.ReplicaTags = apiTags(key.Tags)
 	}
@@ -94,18 +96,23 @@ func (v *View) replicaMetadata(ref Ref, region string, key Key, r *family.Record
 	return m
 }
 
-// checkReplicaRegion rejects a ReplicaRegion that is malformed, in another partition or outside the
-// cluster.
+// checkReplicaRegion rejects a ReplicaRegion that is the primary's own, in another partition, or
+// not in the cluster.
 func (d *draft) checkReplicaRegion(region string) error {
+	const unknown = "Region %[1]s is not a valid Region or multi-Region keys are not supported in Region %[1]s."
 	switch {
+	case region == d.place.Region:
+		return apiError(kmsapi.ValidationException, "%s cannot have a replica because it contains the primary.", region)
 	case !arn.ValidRegion(region):
-		return apiError(kmsapi.ValidationException, "ReplicaRegion %s is not a valid Region name.", region)
+		return apiError(kmsapi.ValidationException, unknown, region)
 	case arn.PartitionOf(region) != d.place.Partition:
-		return apiError(kmsapi.UnsupportedOperationException, "ReplicaRegion %s is in another partition.", region)
-	case len(d.facts.Regions) > 0 && !slices.Contains(d.facts.Regions, region):
-		return apiError(kmsapi.UnsupportedOperationException, "ReplicaRegion %s is not available: this cluster has %s.", region, strings.Join(d.facts.Regions, ", "))
+		return apiError(kmsapi.ValidationException, "The replica key Region must be in the same AWS partition as the primary key Region.")
+	case len(d.facts.Regions) == 0 || slices.Contains(d.facts.Regions, region):
+		return nil
+	case awsregion.Exists(region): // AWS would accept it, so its message alone would mislead
+		return apiError(kmsapi.ValidationException, unknown+" This cluster has %[2]s.", region, strings.Join(d.facts.Regions, ", "))
 	}
-	return nil
+	return apiError(kmsapi.ValidationException, unknown, region)
 }
 
 // multiRegionKey resolves a key, authorizes op and checks the key state, as View.manage does. It
@@ -128,6 +135,10 @@ func (d *draft) multiRegionKey(op string, id *string, other string) (*target, er
 type UpdatePrimaryRegion struct {
 	Request *kmsapi.UpdatePrimaryRegionRequest
 	Caller  []byte
+	// Agreed means that the target Region has just said that it would accept the role. DescribeKey
+	// then reports the new roles at once, as AWS does. Otherwise the move may well time out, so it
+	// reports them only when they take effect.
+	Agreed bool
 }
 
 func (c UpdatePrimaryRegion) decide(d *draft) (any, error) {
@@ -139,7 +150,7 @@ func (c UpdatePrimaryRegion) decide(d *draft) (any, error) {
 	if !arn.ValidRegion(region) {
 		return nil, apiError(kmsapi.ValidationException, "PrimaryRegion %s is not a valid Region name.", region)
 	}
-	move := family.UpdatePrimary{To: region}
+	move := family.UpdatePrimary{To: region, Announced: c.Agreed && d.sharedLevel() >= Level16}
 	if caller := d.recordableCaller(c.Caller); len(caller) > 0 {
 		move.By, move.Caller = d.facts.Caller.ARN, caller
 	}

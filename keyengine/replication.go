@@ -1,6 +1,7 @@
 package keyengine
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -119,7 +120,8 @@ func (d *draft) createReplica(ref Ref, init family.Init) error {
 		return err
 	}
 	d.emit(KeyCreated{Account: ref.Account, KeyID: ref.KeyID, Key: Key{
-		CreatedAt: d.facts.Now, CreatedBy: init.By, Description: init.Description, Policy: text, Tags: tags, PolicyIDs: d.principalIDs(init.Policy),
+		CreatedAt: cmp.Or(init.CreatedAt, d.facts.Now), CreatedBy: init.By, Description: init.Description,
+		Policy: text, Tags: tags, PolicyIDs: d.principalIDs(init.Policy),
 	}})
 	return nil
 }
@@ -132,9 +134,13 @@ func (v *View) PrecheckReplica(ref Ref, init family.Init) *kmsapi.Error {
 		return asAPIError(err)
 	}
 	if l, ok := v.Family(ref); ok && live(l) {
-		return kmsapi.Errorf(kmsapi.AlreadyExistsException, "%s already exists.", v.place.keyARN(v.place.Region, ref))
+		return replicaExistsError()
 	}
 	return v.validateReplica(ref, init)
+}
+
+func replicaExistsError() *kmsapi.Error {
+	return kmsapi.Errorf(kmsapi.AlreadyExistsException, "You can create only one replica of each primary key in each AWS Region.")
 }
 
 // validateReplica checks the account's key quota and a new replica's policy and tags.

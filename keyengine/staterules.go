@@ -84,7 +84,9 @@ var rejectionErrors = [family.StateSuspended + 1]struct{ code, format string }{
 func (t *target) rejectionError(r *family.Rejection) error {
 	cause, key := r.Cause, t.arn
 	switch {
-	case t.other != "" && (cause == family.AlreadyExists || cause == family.TargetNotEnabled):
+	case cause == family.AlreadyExists && t.op == "ReplicateKey":
+		return replicaExistsError()
+	case cause == family.TargetNotEnabled:
 		key = t.view.place.keyARN(t.other, t.ref)
 	case cause == family.NoReplica:
 		key = t.ref.KeyID

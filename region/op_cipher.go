@@ -55,7 +55,7 @@ func (c cipherKey) checkContext(context map[string]string) error {
 	}
 	switch {
 	case len(context) > 0 && !c.key.Symmetric():
-		return kmsapi.Errorf(kmsapi.ValidationException, "EncryptionContext is not supported with key spec %s.", c.key.Spec)
+		return kmsapi.Errorf(kmsapi.ValidationException, "EncryptionContext is not supported when encrypting/decrypting with asymmetric CMKs.")
 	case size > maxContextBytes:
 		return kmsapi.Errorf(kmsapi.ValidationException, "EncryptionContext of %d bytes is longer than %d.", size, maxContextBytes)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
@@ -64,7 +65,7 @@ func (cr *cryptographer) dataKeyPair(ctx context.Context, call *kmsapi.Call, op,
 		return nil, err
 	}
 	defer material.Destroy()
-	p := &keyPair{encryption: enc, private: material.Bytes()} // asymmetric material is already PKCS #8
+	p := &keyPair{encryption: enc, private: primitive.DataKeyPairDER(material)}
 	if p.public, err = cr.Primitives.PublicKey(spec.Name, material); err == nil {
 		p.sealed, err = enc.encrypt(ctx, p.private)
 	}

@@ -28,7 +28,7 @@ func (w *writer) replicateKey(ctx context.Context, call *kmsapi.Call, in *kmsapi
 	command := keyengine.ReplicateKey{Request: in, Caller: remoteCaller}
 	pre := replication.ConsentRequest{Operation: replication.PreReplicate, Init: replicaInit(call, in)}
 	pre.Init.Caller = remoteCaller
-	if err := w.precheckRemote(ctx, call, command, *in.KeyId, *in.ReplicaRegion, pre); err != nil {
+	if _, err := w.precheckRemote(ctx, call, command, *in.KeyId, *in.ReplicaRegion, pre); err != nil {
 		return nil, err
 	}
 	return propose[kmsapi.ReplicateKeyResponse](ctx, w, p, call, command)
@@ -61,7 +61,8 @@ func (w *writer) updatePrimaryRegion(ctx context.Context, call *kmsapi.Call, in 
 	}
 	command := keyengine.UpdatePrimaryRegion{Request: in, Caller: remoteCaller}
 	pre := replication.ConsentRequest{Operation: replication.PreUpdatePrimary, Init: family.Init{By: call.Caller.ARN, Caller: remoteCaller}}
-	if err := w.precheckRemote(ctx, call, command, *in.KeyId, *in.PrimaryRegion, pre); err != nil {
+	command.Agreed, err = w.precheckRemote(ctx, call, command, *in.KeyId, *in.PrimaryRegion, pre)
+	if err != nil {
 		return w.suggestForcePromote(call, *in.KeyId, err)
 	}
 	_, err = propose[struct{}](ctx, w, p, call, command)
@@ -91,14 +92,14 @@ func (w *writer) suggestForcePromote(call *kmsapi.Call, keyID string, err error)
 // precheckRemote asks Region dst whether it would accept command, unless the request is a retry of
 // a committed one. If this Region's own state rejects the command, that error is returned
 // immediately. Proposing the command anyway could succeed on newer state without dst having been
-// asked.
-func (w *writer) precheckRemote(ctx context.Context, call *kmsapi.Call, command keyengine.Command, keyID, dst string, pre replication.ConsentRequest) error {
+// asked. agreed is false if dst did not respond in time.
+func (w *writer) precheckRemote(ctx context.Context, call *kmsapi.Call, command keyengine.Command, keyID, dst string, pre replication.ConsentRequest) (agreed bool, err error) {
 	if w.relay == nil {
-		return nil
+		return false, nil
 	}
 	view, facts := w.view(), w.facts(call)
 	if _, _, repeated := view.CachedReply(dedupKey(call, command.Operation())); repeated {
-		return nil
+		return false, nil
 	}
 	ref, spec, err := view.Resolve(facts, command.Operation(), keyID)
 	if err == nil {
@@ -106,19 +107,35 @@ func (w *writer) precheckRemote(ctx context.Context, call *kmsapi.Call, command 
 	}
 	if err != nil {
 		if _, deposed := w.Position(ctx); deposed != nil { // a deposed leader must not reject from stale state
-			return deposed
+			return false, deposed
 		}
-		return err
+		return false, err
+	}
+	if dst == w.Place.Region { // UpdatePrimaryRegion to the current primary changes nothing
+		return false, nil
 	}
 	pre.Partition, pre.Account, pre.KeyID, pre.Spec = w.Place.Partition, ref.Account, ref.KeyID, spec
 	if l, ok := view.Family(ref); ok {
 		pre.Usage, pre.Origin = l.Shared.Usage, l.Shared.Origin
 	}
-	if fault := w.relay.Precheck(ctx, dst, pre); fault != nil {
-		return fault
+	var fault *kmsapi.Error
+	if c, ok := w.relay.(consenter); ok {
+		agreed, fault = c.Consent(ctx, dst, pre)
+	} else {
+		fault = w.relay.Precheck(ctx, dst, pre)
 	}
-	return nil
+	if fault != nil {
+		return false, fault
+	}
+	return agreed, nil
 }
+
+// consenter is a [Relay] that can tell a peer's agreement from its silence.
+type consenter interface {
+	Consent(ctx context.Context, dst string, pre replication.ConsentRequest) (agreed bool, fault *kmsapi.Error)
+}
+
+var _ consenter = (*replication.Relay)(nil)
 
 // relayAdapter exposes a Region to its cross-Region replicator as a replication.Region.
 type relayAdapter struct{ *Region }

@@ -15,8 +15,8 @@ import (
 const consentTimeout = time.Second
 
 // requestConsent asks Region dst whether it would create a replica or become the primary. It
-// implements [Relay.Precheck] while replication is running.
-func (s *session) requestConsent(ctx context.Context, dst string, p ConsentRequest) *kmsapi.Error {
+// implements [Relay.Consent] while replication is running.
+func (s *session) requestConsent(ctx context.Context, dst string, p ConsentRequest) (agreed bool, fault *kmsapi.Error) {
 	p.From = s.config.Place.Region
 	body := ConsentBody{Nonce: newNonce(), Pre: p}
 	requestCtx, cancel := context.WithTimeout(ctx, consentTimeout)
@@ -24,7 +24,7 @@ func (s *session) requestConsent(ctx context.Context, dst string, p ConsentReque
 	a, _, err := s.request(requestCtx, dst, KindPre, canonical.Marshal(&body), nil)
 	if err != nil {
 		s.log.Info("consent request failed; the peer will check when the key record arrives", "from", dst, "operation", p.Operation, "key", p.KeyID, "err", err)
-		return nil
+		return false, nil
 	}
 	switch {
 	case a.Code == CodeRefused && len(p.Init.Caller) > 0 && s.level(dst) < keyengine.Level2:
@@ -33,11 +33,11 @@ func (s *session) requestConsent(ctx context.Context, dst string, p ConsentReque
 	// The peer cannot decode the request, perhaps because it is older, and would reject the key
 	// record too.
 	case a.Code == CodeRefused:
-		return kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s could not process the %s request: %s. Retry when both Regions run the same version.", dst, p.Operation, a.Reason)
+		return false, kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s could not process the %s request: %s. Retry when both Regions run the same version.", dst, p.Operation, a.Reason)
 	case a.Code != CodeConsent || a.FaultCode == "":
-		return nil
+		return a.Code == CodeConsent, nil
 	}
-	return &kmsapi.Error{Code: a.FaultCode, Message: a.Reason}
+	return false, &kmsapi.Error{Code: a.FaultCode, Message: a.Reason}
 }
 
 // serveConsent responds to a peer that asks whether this Region would create a replica or become

@@ -71,14 +71,31 @@ func TestLagDelaysHandoff(t *testing.T) {
 		fx.lag(map[lagprofile.Class]time.Duration{lagprofile.Primary: 4 * time.Second, lagprofile.Status: time.Second})
 		fx.handOff(east, ref, west)
 		took := fx.within(time.Minute, "both are Updating", func() bool { return fx.member(east, ref).Updating && fx.member(west, ref).Updating })
-		fx.checkDuration("the offer", took, 4*time.Second)
-		took = fx.within(time.Minute, "both are replicas", func() bool {
+		fx.checkDuration("the proposal", took, 4*time.Second)
+		took = fx.within(time.Minute, "neither acts as the primary", func() bool {
 			return fx.member(east, ref).Shared.Primary == west && fx.member(west, ref).Shared.Primary == east
 		})
 		fx.checkDuration("the consent", took, time.Second)
 		took = fx.within(time.Minute, "west is primary", func() bool { return fx.member(west, ref).Shared.Writer == west })
 		fx.checkDuration("the transfer of the primary role", took, 4*time.Second)
 		fx.within(time.Minute, "all agree", func() bool { return fx.converged(ref, east, west, south) && fx.idle() })
+	})
+}
+
+// With a short appearance delay, both keys are Updating almost at once, and only the offer is slow.
+func TestOnlyHandoffOfferIsSlow(t *testing.T) {
+	withFixture(t, quick, func(fx *fixture) {
+		ref := fx.create(east)
+		fx.replicate(east, ref, west)
+		fx.within(time.Second, "converged", func() bool { return fx.converged(ref, east, west) && fx.idle() })
+		fx.lag(map[lagprofile.Class]time.Duration{lagprofile.Appearance: time.Second, lagprofile.Primary: 8 * time.Second})
+		fx.handOff(east, ref, west)
+		took := fx.within(time.Minute, "west is Updating", func() bool { return fx.member(west, ref).Updating })
+		fx.checkDuration("the proposal", took, time.Second)
+		took += fx.within(time.Minute, "west is primary", func() bool { return !fx.member(west, ref).Updating })
+		fx.checkDuration("the proposal and the offer", took, 9*time.Second)
+		took += fx.within(time.Minute, "east is a replica", func() bool { return !fx.member(east, ref).Updating })
+		fx.checkDuration("the whole handoff", took, 10*time.Second)
 	})
 }
 

@@ -41,10 +41,14 @@ func (c *LagSchedule) Dues(p *lagprofile.Profile, self string, ref keyengine.Ref
 	}
 	member, status := memberOf(l, to), statusOf(l, to)
 	class := recordClass(self, l, member, status)
+	isNew := class == lagprofile.Appearance
+	if class == lagprofile.Primary {
+		class = handoffClass(p, lagprofile.Link{From: self, To: to}, &l.Shared)
+	}
 	switch {
 	case status != nil && member != nil && status.Inc == member.Inc:
 		d.Record = after(c.changes.firstRecordAfter(ref, l, status.Applied, now), class, "after "+status.Applied.String())
-	case class == lagprofile.Appearance:
+	case isNew:
 		d.Record = after(c.changes.recordTime(ref, l, member.Inc, now), class, "of "+member.Inc.String())
 	default: // the peer's record version is unknown
 		d.Record = after(c.changes.recordTime(ref, l, l.Shared.Version, now), class, "of "+l.Shared.Version.String())
@@ -76,6 +80,18 @@ func recordClass(self string, l *family.MemberState, member *family.Member, stat
 		return lagprofile.Material
 	}
 	return lagprofile.Properties
+}
+
+// handoffClass returns the class of delay for key record r of a primary handoff. At AWS, both keys
+// show their new roles almost at once and then stay Updating for seconds. So in a profile where new
+// replicas appear faster than the primary moves, only the offer of the role takes the longer delay.
+func handoffClass(p *lagprofile.Profile, link lagprofile.Link, r *family.Record) lagprofile.Class {
+	isOffer := r.Writer != r.Primary
+	appearance := p.Dist(link, lagprofile.Appearance).Longest()
+	if isOffer || appearance == 0 || appearance >= p.Dist(link, lagprofile.Primary).Longest() {
+		return lagprofile.Primary
+	}
+	return lagprofile.Appearance
 }
 
 // isCreating reports whether, as far as the primary knows, member is a new replica that has not yet

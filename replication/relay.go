@@ -228,9 +228,16 @@ func (r *Relay) Lag() (all []relay.Lag) {
 // After a one-second timeout or any other failure it returns nil, which is safe because dst checks
 // again when the key record arrives.
 func (r *Relay) Precheck(ctx context.Context, dst string, p ConsentRequest) *kmsapi.Error {
+	_, fault := r.Consent(ctx, dst, p)
+	return fault
+}
+
+// Consent is like [Relay.Precheck], but also reports whether dst agreed, as opposed to not
+// responding.
+func (r *Relay) Consent(ctx context.Context, dst string, p ConsentRequest) (agreed bool, fault *kmsapi.Error) {
 	s := r.currentSession()
 	if s == nil || r.peers()[dst] == nil {
-		return nil
+		return false, nil
 	}
 	return s.requestConsent(ctx, dst, p)
 }

@@ -92,7 +92,7 @@ func TestRejectedRequestsStartNoRegion(t *testing.T) {
 	_, err = service.In("us-west-9").Describe(key)
 	kmstest.Refused(t, err, "InvalidSignatureException")
 	kmstest.Refused(t, replicate(service.In("us-east-1").As("test", "wrong"), "us-west-2"), "InvalidSignatureException")
-	kmstest.Refused(t, replicate(service.In("us-east-1"), "us-west-9"), "UnsupportedOperationException")
+	kmstest.Refused(t, replicate(service.In("us-east-1"), "us-west-9"), "ValidationException")
 
 	config := service.Config("us-west-2")
 	config.Credentials = credentials.NewStaticCredentialsProvider("test", "wrong", "")

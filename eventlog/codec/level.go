@@ -23,7 +23,7 @@ type revision struct {
 // is computed once because every encode and decode consults it.
 var revisions = func() map[uint16][]revision {
 	m := map[uint16][]revision{}
-	for _, r := range slices.Concat(level2(), level12(), level13(), next()) {
+	for _, r := range slices.Concat(level2(), level12(), level13(), level16Records(), next()) {
 		m[r.number] = append(m[r.number], r)
 	}
 	return m
@@ -65,6 +65,31 @@ func level13() []revision {
 			return created.Grant.GranteeID+created.Grant.RetiringID != ""
 		}},
 	}
+}
+
+// level16Records returns the versions added at feature level 16 to every event that carries a key
+// record.
+func level16Records() (list []revision) {
+	for _, k := range familyKinds() {
+		if _, holds := recordIn(k.example); !holds {
+			continue
+		}
+		version := k.version + 2 // after the version of level 2
+		if k.version == 0 {      // added after level 2, as version 1
+			version = 2
+		}
+		list = append(list, revision{k.number, version, keyengine.Level16, hasLevel16Fields})
+	}
+	return list
+}
+
+// hasLevel16Fields reports whether event carries a key record with a field of feature level 16.
+func hasLevel16Fields(event any) bool {
+	r, _ := recordIn(event)
+	if r.Handoff != nil && r.Handoff.Announced {
+		return true
+	}
+	return slices.ContainsFunc(r.Members, func(m family.Member) bool { return m.Init != nil && m.Init.CreatedAt != 0 })
 }
 
 // hasCallerIdentity reports whether event carries a multi-Region key's replicated state that

@@ -43,9 +43,10 @@ type (
 	// UpdatePrimary starts a handoff of the primary role to Region To. By and Caller identify the
 	// client, so that the target Region can authorize the request too.
 	UpdatePrimary struct {
-		To     string
-		By     string
-		Caller []byte
+		To        string
+		By        string
+		Caller    []byte
+		Announced bool // see Handoff.Announced
 	}
 	// Rotate adds new key material as pending. For origin EXTERNAL it instead makes the already
 	// imported pending material current, and ignores Material and Type.

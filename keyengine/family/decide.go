@@ -132,6 +132,16 @@ func IsPrimary(region string, l *MemberState) bool {
 	return l.Live() && !l.Suspended && l.Shared.Primary == region
 }
 
+// ReportedPrimary returns the Region that the API reports as the primary. AWS reports the new roles
+// from the start of a handoff. Both ends of an announced handoff do the same, although it can still
+// be aborted. Only [IsPrimary] says which Region may act as the primary.
+func (l *MemberState) ReportedPrimary() string {
+	if h := l.Shared.Handoff; l.Updating && h != nil && h.Announced {
+		return h.To
+	}
+	return l.Shared.Primary
+}
+
 func (d *decision) isPrimary() bool { return IsPrimary(d.env.Region, &d.local) }
 
 // nextRecord returns a copy of the key record with the next sequence number and the local Region as

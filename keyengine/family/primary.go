@@ -51,9 +51,8 @@ func (d *decision) updatePrimary(c *UpdatePrimary) error {
 	if err := firstError(d.local.Allows("UpdatePrimaryRegion"), d.mustBeMulti()); err != nil {
 		return err
 	}
-	// A handoff from this Region is in progress. Repeating the same request is a no-op.
-	if d.local.Updating && d.local.Ready == 0 {
-		if h := d.local.Shared.Handoff; h != nil && h.To == to || h == nil && d.local.Shared.Primary == to {
+	if d.local.Updating {
+		if h := d.local.Shared.Handoff; (h != nil && h.To == to) || (h == nil && d.local.Shared.Primary == to) { // a repeated request
 			return nil
 		}
 		return reject(StateUpdating)
@@ -62,7 +61,7 @@ func (d *decision) updatePrimary(c *UpdatePrimary) error {
 		return err
 	}
 	if to == d.env.Region {
-		return reject(TargetIsSelf)
+		return nil
 	}
 	m := d.local.Shared.member(to)
 	if m == nil || m.Gone {
@@ -81,7 +80,7 @@ func (d *decision) updatePrimary(c *UpdatePrimary) error {
 	}
 	r := d.nextRecord()
 	r.Attempt++
-	r.Handoff = &Handoff{To: to, Attempt: r.Attempt, By: c.By, Caller: c.Caller}
+	r.Handoff = &Handoff{To: to, Attempt: r.Attempt, By: c.By, Caller: c.Caller, Announced: c.Announced}
 	d.emit(HandoffBegun{Record: r, At: d.env.Now})
 	return nil
 }
@@ -157,10 +156,10 @@ func (d *decision) setRotation(rotation Rotation) error {
 	return nil
 }
 
-// mustNotBeHandingOff returns a StateUpdating rejection at an old primary that has not yet seen its
-// handoff complete. Clients see that key as Updating, not as a replica.
+// mustNotBeHandingOff returns a StateUpdating rejection at either end of a handoff. "Not the primary"
+// would contradict DescribeKey, which may already report the target as the primary.
 func (d *decision) mustNotBeHandingOff() error {
-	if d.local.Updating && d.local.Ready == 0 {
+	if d.local.Updating {
 		return reject(StateUpdating)
 	}
 	return nil

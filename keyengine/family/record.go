@@ -107,6 +107,9 @@ type Handoff struct {
 	Attempt uint32 `cbor:"2,keyasint"`
 	By      string `cbor:"3,keyasint,omitempty"` // ARN of the client that requested the handoff
 	Caller  []byte `cbor:"4,keyasint,omitempty"` // encoded client identity, for authorization in Region To
+	// Announced makes the API report the new roles before the handoff commits; see
+	// [MemberState.ReportedPrimary]. No rule of the protocol reads it.
+	Announced bool `cbor:"5,keyasint,omitempty"`
 }
 
 // Tag is a resource tag to set on a new replica.
@@ -126,6 +129,7 @@ type Init struct {
 	By           string `cbor:"4,keyasint,omitempty"` // ARN of the client that called ReplicateKey
 	BypassSafety bool   `cbor:"5,keyasint,omitempty"` // the request's BypassPolicyLockoutSafetyCheck
 	Caller       []byte `cbor:"6,keyasint,omitempty"` // encoded client identity, for authorization in the new Region
+	CreatedAt    int64  `cbor:"7,keyasint,omitempty"` // the CreationDate in ReplicateKey's response; 0 below feature level 16
 }
 
 // Member is a key record's entry for the primary or replica in one Region.

@@ -106,6 +106,30 @@ func (c EC) material(scalar []byte) (Material, error) {
 	return own(der), nil
 }
 
+// DataKeyPairDER returns a copy of the private key m in the encoding that AWS uses for data key
+// pairs. That is PKCS #8, like m itself, except that an elliptic curve key names its curve a second
+// time, in the optional parameters of ECPrivateKey (RFC 5915).
+func DataKeyPairDER(m Material) []byte {
+	raw := m.Bytes()
+	var outer pkcs8
+	var inner ecPrivateKey
+	defer func() {
+		clear(outer.Key)
+		clear(inner.Scalar)
+	}()
+	if decode(raw, &outer) != nil || !outer.Algorithm.Algorithm.Equal(idEcPublicKey()) {
+		return raw
+	}
+	if decode(outer.Key, &inner) != nil || decode(outer.Algorithm.Parameters.FullBytes, &inner.Curve) != nil {
+		return raw
+	}
+	defer clear(raw)
+	key, _ := asn1.Marshal(inner) // values that were just decoded can be encoded
+	defer clear(key)
+	der, _ := asn1.Marshal(pkcs8{Algorithm: outer.Algorithm, Key: key})
+	return der
+}
+
 // spki encodes a public point as a DER SubjectPublicKeyInfo.
 func (c EC) spki(point []byte) ([]byte, error) {
 	return asn1.Marshal(publicKeyInfo{Algorithm: c.algorithm(), Key: bits(point)})

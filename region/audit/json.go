@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// dateLayout is CloudTrail's time format in requestParameters and responseElements.
+// dateLayout is CloudTrail's time format for the expiration of STS credentials.
 const dateLayout = "Jan 2, 2006, 3:04:05 PM"
 
 // Records are encoded without encoding/json because field order matters and this code runs for

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"reflect"
 	"strings"
 	"time"
@@ -29,9 +30,35 @@ type plan struct {
 type member struct {
 	field int
 	name  string // JSON name in the record
-	// fallback is recorded if the request omits the field. CloudTrail shows the default encryption
-	// algorithm in that case.
+	// fallback is recorded if the request omits the field, because CloudTrail shows the default.
 	fallback reflect.Value
+}
+
+// fallbackFor returns the default that CloudTrail shows for a request field of type t, if any.
+func fallbackFor(t reflect.Type) reflect.Value {
+	switch t {
+	case reflect.TypeFor[*kmsapi.EncryptionAlgorithmSpec]():
+		return reflect.ValueOf(new(kmsapi.EncryptionAlgorithmSpecSymmetricDefault))
+	case reflect.TypeFor[*kmsapi.MessageType]():
+		return reflect.ValueOf(new(kmsapi.MessageType("RAW")))
+	}
+	return reflect.Value{}
+}
+
+// withDefaults returns the request as CloudTrail shows it. For CreateKey, that is a copy with the
+// defaults filled in, and with the key spec under both of its names.
+func withDefaults(in kmsapi.Input) kmsapi.Input {
+	sent, ok := in.(*kmsapi.CreateKeyRequest)
+	if !ok {
+		return in
+	}
+	shown := *sent
+	shown.KeySpec = cmp.Or(sent.KeySpec, (*kmsapi.KeySpec)(sent.CustomerMasterKeySpec), new(kmsapi.KeySpec("SYMMETRIC_DEFAULT")))
+	shown.CustomerMasterKeySpec = cmp.Or(sent.CustomerMasterKeySpec, (*kmsapi.CustomerMasterKeySpec)(shown.KeySpec))
+	shown.KeyUsage = cmp.Or(sent.KeyUsage, new(kmsapi.KeyUsageType("ENCRYPT_DECRYPT")))
+	shown.Origin = cmp.Or(sent.Origin, new(kmsapi.OriginType("AWS_KMS")))
+	shown.BypassPolicyLockoutSafetyCheck = cmp.Or(sent.BypassPolicyLockoutSafetyCheck, new(false))
+	return &shown
 }
 
 func (p *planner) of(t reflect.Type) *plan {
@@ -47,8 +74,8 @@ func (p *planner) of(t reflect.Type) *plan {
 		case !f.IsExported(), f.Type == reflect.TypeFor[[]byte]():
 		case p.recorded[f.Name]:
 			m := member{field: i, name: strings.ToLower(f.Name[:1]) + f.Name[1:]}
-			if isRequest && f.Type == reflect.TypeFor[*kmsapi.EncryptionAlgorithmSpec]() {
-				m.fallback = reflect.ValueOf(new(kmsapi.EncryptionAlgorithmSpecSymmetricDefault))
+			if isRequest {
+				m.fallback = fallbackFor(f.Type)
 			}
 			if recordable(f.Type) {
 				built.shown = append(built.shown, m)
@@ -125,7 +152,7 @@ func (p *planner) appendValue(b []byte, v reflect.Value) []byte {
 	case reflect.Int32:
 		return appendInt(b, v.Int())
 	}
-	return appendText(b, time.UnixMilli(v.Int()).UTC().Format(dateLayout)) // recordable admits no other type than Timestamp here
+	return appendText(b, time.UnixMilli(v.Int()).UTC().Format(time.RFC3339)) // recordable admits no other type than Timestamp here
 }
 
 // secretsOf appends the strings in those fields of the struct v that the audit log must not record,

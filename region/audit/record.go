@@ -16,7 +16,7 @@ import (
 
 // Fixed values of CloudTrail record fields.
 const (
-	eventVersion = "1.08"
+	eventVersion = "1.11"
 	eventSource  = "kms.amazonaws.com"
 	internal     = "AWS Internal"
 	keyType      = "AWS::KMS::Key"
@@ -129,8 +129,9 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 		source: c.Call.SourceIP, agent: clip(c.Call.UserAgent, maxAgent), requestID: c.Call.RequestID,
 		readOnly: c.Operation.ReadOnly(), affected: keys, kind: apiCall, injected: c.Call.Injected,
 	}
-	if c.Input != nil {
-		r.params = r.structure(r.params[:0], c.Input)
+	missing := c.Fault != nil && c.Fault.Code == kmsapi.NotFoundException && len(keys) == 0
+	if c.Input != nil && !missing { // CloudTrail omits the parameters of a request whose key it cannot identify
+		r.params = r.structure(r.params[:0], withDefaults(c.Input))
 		e.parameters, e.affected = r.params, append(keys, r.aliasOf(c)...)
 	}
 	if c.Fault == nil && keyengine.TracksUse(c.Operation.Name) && len(keys) > 0 {
@@ -145,14 +146,26 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 	if c.Operation.Mutating() {
 		e.elements = r.elementsOf(c, keys)
 	}
-	if id := textIn(c.Output, "KeyMaterialId"); id != "" && e.elements == nil {
-		o := object{r.added[:0]}
-		o.begin("")
-		o.text("keyMaterialId", id)
-		o.end()
-		r.added, e.additional = o.b, o.b
+	if e.elements == nil {
+		e.additional = r.materialsOf(c)
 	}
 	return e
+}
+
+// materialsOf returns the additionalEventData that names the key material of a cryptographic
+// operation, or nil if the response names none.
+func (r *recorder) materialsOf(c *Call) []byte {
+	o := object{r.added[:0]}
+	o.begin("")
+	o.text("keyMaterialId", textIn(c.Output, "KeyMaterialId"))
+	o.text("sourceKeyMaterialId", textIn(c.Output, "SourceKeyMaterialId"))
+	o.text("destinationKeyMaterialId", textIn(c.Output, "DestinationKeyMaterialId"))
+	o.end()
+	r.added = o.b
+	if len(o.b) == len("{}") {
+		return nil
+	}
+	return o.b
 }
 
 // structure encodes a request or response into the empty buffer buf. It returns nil if the result
@@ -165,19 +178,24 @@ func (r *recorder) structure(buf []byte, s any) []byte {
 	return b
 }
 
-// elementsOf returns the responseElements of a mutating operation. If the response is empty, they
-// contain only the key's ARN.
+// elementsOf returns the responseElements of a mutating operation. CloudTrail adds the key's ARN to
+// an empty response, and to that of CreateGrant.
 func (r *recorder) elementsOf(c *Call, keys []resource) []byte {
-	if c.Output != nil {
-		if b := r.structure(nil, c.Output); len(b) > len("{}") {
-			return b
-		}
-	}
-	if len(keys) == 0 {
-		return nil
-	}
 	var o object
-	o.begin("")
+	if c.Output != nil {
+		o.b = r.structure(nil, c.Output)
+	}
+	empty := len(o.b) <= len("{}")
+	switch {
+	case empty && len(keys) == 0:
+		return nil
+	case empty:
+		o.b = []byte("{")
+	case c.Operation.Name == "CreateGrant" && len(keys) > 0:
+		o.b = o.b[:len(o.b)-1] // reopen the object
+	default:
+		return o.b
+	}
 	o.text("keyId", keys[0].arn)
 	o.end()
 	return o.b

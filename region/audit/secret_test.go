@@ -126,6 +126,7 @@ func jsonOf(t *testing.T, v any) map[string]any {
 // explicitly withheld.
 func TestEveryFieldIsClassified(t *testing.T) {
 	list, seen := recordedMembers(), map[string]bool{}
+	seen["SourceKeyMaterialId"], seen["DestinationKeyMaterialId"] = true, true // in ReEncrypt's additionalEventData
 	withheld := withheldMembers()
 	var walk func(t reflect.Type)
 	done := map[reflect.Type]bool{}

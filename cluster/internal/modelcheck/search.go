@@ -182,7 +182,7 @@ func (x *search) expandCall(s state, index, i int) {
 }
 
 func (x *search) needsPrecheck(at *regions, c Call) bool {
-	return TargetField(c.Operation) != "" && at[x.model.index(c.Region)].call(c).response.Code == ""
+	return TargetField(c.Operation) != "" && c.Target != c.Region && at[x.model.index(c.Region)].call(c).response.Code == ""
 }
 
 // visit queues s, which was reached by e, unless a visited state equals s apart from having more

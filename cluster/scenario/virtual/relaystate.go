@@ -131,20 +131,27 @@ func (r relayNotifier) LevelRaised() { r.region.settingsChanged = true }
 // replica or the primary role. It fails open: if dst is unreachable or too slow, the request
 // proceeds.
 func (r relayNotifier) Precheck(ctx context.Context, dst string, pre replication.ConsentRequest) *kmsapi.Error {
+	_, fault := r.Consent(ctx, dst, pre)
+	return fault
+}
+
+// Consent is like Precheck, but also reports whether dst agreed.
+func (r relayNotifier) Consent(ctx context.Context, dst string, pre replication.ConsentRequest) (agreed bool, fault *kmsapi.Error) {
 	w, src := r.region.world, r.region.name
 	other := w.region(dst)
 	if other == nil || w.partitioned(src, dst) || w.settings.Pauses(src, dst) || w.latency(src, dst)+w.latency(dst, src) > precheckTimeout {
-		return nil
+		return false, nil
 	}
 	l := other.leader()
 	if l == nil || l.inactive() {
-		return nil
+		return false, nil
 	}
 	pre.From = src
-	if f := l.repl.Precheck(ctx, pre); f != nil && f.StatusCode() < 500 {
-		return f
+	f := l.repl.Precheck(ctx, pre)
+	if f != nil && f.StatusCode() < 500 {
+		return false, f
 	}
-	return nil
+	return f == nil, nil
 }
 
 // Lag returns the replication lag to each peer Region. It implements region.Relay.

@@ -60,25 +60,46 @@ type signer struct {
 	key primitive.Prepared[*secp256k1.PrivateKey]
 }
 
-// Sign implements primitive.Signer. The nonce is deterministic (RFC 6979), and a random bit selects
-// low or high s.
+// Sign implements primitive.Signer. Signatures are randomized, as at AWS. The library signs only
+// deterministically, so Sign derives the nonce itself, by RFC 6979 with random additional data
+// (section 3.6). A weak random source therefore cannot reveal the key.
 func (s signer) Sign(rand io.Reader, name, messageType string, message []byte) ([]byte, error) {
 	digest, err := digest(name, messageType, message)
 	if err != nil {
 		return nil, err
 	}
-	var coin [1]byte
-	if _, err := io.ReadFull(rand, coin[:]); err != nil {
+	var extra [32]byte
+	if _, err := io.ReadFull(rand, extra[:]); err != nil {
 		return nil, err
 	}
 	return primitive.With(s.key, func(key *secp256k1.PrivateKey) ([]byte, error) {
-		signature := ecdsa.Sign(key, digest) // always returns low s
-		r, s := signature.R(), signature.S()
-		if coin[0]&1 == 1 {
-			s.Negate()
+		scalar := key.Serialize()
+		defer clear(scalar)
+		for attempt := uint32(0); ; attempt++ {
+			nonce := secp256k1.NonceRFC6979(scalar, digest, extra[:], nil, attempt)
+			r, s := signWithNonce(key, nonce, digest)
+			nonce.Zero()
+			if !r.IsZero() && !s.IsZero() {
+				return encodeSignature(r.Bytes(), s.Bytes())
+			}
 		}
-		return encodeSignature(r.Bytes(), s.Bytes())
 	})
+}
+
+// signWithNonce computes r = (kG).x and s = (digest + r·key) / k modulo the curve order (SEC 1,
+// section 4.1.3).
+func signWithNonce(key *secp256k1.PrivateKey, k *secp256k1.ModNScalar, digest []byte) (r, s secp256k1.ModNScalar) {
+	var point secp256k1.JacobianPoint
+	secp256k1.ScalarBaseMultNonConst(k, &point)
+	point.ToAffine()
+	r.SetBytes(point.X.Bytes())
+
+	var e, inverse secp256k1.ModNScalar
+	e.SetByteSlice(digest)
+	inverse.InverseValNonConst(k)
+	defer inverse.Zero()
+	s.Mul2(&key.Key, &r).Add(&e).Mul(&inverse)
+	return r, s
 }
 
 // encodeSignature encodes r and s as DER. The library's encoder would normalize s to its low form.

@@ -5,7 +5,6 @@ import (
 	"encoding/asn1"
 	"encoding/hex"
 	"math/big"
-	"strings"
 	"testing"
 
 	"github.com/meridian-kms/meridian/keyengine/primitive"
@@ -59,15 +58,19 @@ func TestOtherCurvesAreRejected(t *testing.T) {
 	}
 }
 
-// The random source selects low or high s, and both forms must verify.
-func TestBothValuesOfS(t *testing.T) {
+// Signatures of one message all differ and verify, and have both low and high values of s.
+func TestSignaturesAreRandomized(t *testing.T) {
 	signer, err := secp256k1.Provider{}.Signer(generate(t))
 	if err != nil {
 		t.Fatal(err)
 	}
+	const count = 32
 	n := new(big.Int).SetBytes(unhex(t, order))
-	for random, greater := range map[string]bool{"\x00": false, "\x01": true} {
-		signature, err := signer.Sign(strings.NewReader(random), algorithm, primitive.Raw, nil)
+	random := primitivetest.Rand(1)
+	nonces := map[string]bool{}
+	high := 0
+	for range count {
+		signature, err := signer.Sign(random, algorithm, primitive.Raw, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,12 +78,38 @@ func TestBothValuesOfS(t *testing.T) {
 		if _, err := asn1.Unmarshal(signature, &rs); err != nil {
 			t.Fatal(err)
 		}
-		if got := new(big.Int).Lsh(rs.S, 1).Cmp(n) > 0; got != greater {
-			t.Errorf("high s = %t, want %t", got, greater)
+		nonces[rs.R.String()] = true
+		if new(big.Int).Lsh(rs.S, 1).Cmp(n) > 0 {
+			high++
 		}
 		if err := signer.Verify(algorithm, primitive.Raw, nil, signature); err != nil {
 			t.Error(err)
 		}
+	}
+	if len(nonces) != count || high == 0 || high == count {
+		t.Errorf("%d signatures have %d distinct nonces and %d high values of s", count, len(nonces), high)
+	}
+}
+
+// Two signatures with one nonce reveal the key, so a repeating random source must not cause that.
+func TestNonceDependsOnMessage(t *testing.T) {
+	signer, err := secp256k1.Provider{}.Signer(generate(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	nonceOf := func(message string) string {
+		signature, err := signer.Sign(primitivetest.Rand(1), algorithm, primitive.Raw, []byte(message))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var rs struct{ R, S *big.Int }
+		if _, err := asn1.Unmarshal(signature, &rs); err != nil {
+			t.Fatal(err)
+		}
+		return rs.R.String()
+	}
+	if nonceOf("one") == nonceOf("two") {
+		t.Error("two messages were signed with the same nonce")
 	}
 }
 

@@ -4,8 +4,6 @@ import (
 	"encoding/asn1"
 	"encoding/hex"
 	"math/big"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/meridian-kms/meridian/keyengine/primitive"
@@ -42,9 +40,8 @@ func TestSignatureVectors(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := encode(t, struct{ R, S *big.Int }{new(big.Int).SetBytes(unhex(t, v.r)), new(big.Int).SetBytes(unhex(t, v.s))})
-		got, err := signer.Sign(strings.NewReader("\x00"), algorithm, primitive.Raw, []byte(v.message))
-		if err != nil || !slices.Equal(got, want) {
-			t.Errorf("%.20s: %x, %v", v.message, got, err)
+		if err := signer.Verify(algorithm, primitive.Raw, []byte(v.message), want); err != nil {
+			t.Errorf("%.20s: %v", v.message, err)
 		}
 	}
 }

@@ -72,6 +72,9 @@ func (c *Client) send(ctx context.Context, method, path string, in any) (*http.R
 		r.Header.Set("Authorization", "Bearer "+c.AccessCode)
 	}
 	resp, err := cmp.Or(c.HTTP, http.DefaultClient).Do(r)
+	if err != nil && ctx.Err() != nil { // the server may have executed the request
+		return nil, fmt.Errorf("%w: %w", client.ErrUnknown, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("the control API does not respond: %w", err)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
@@ -310,12 +311,15 @@ func (s *Server) healNodes(r request, all bool) error {
 // restoreSettings resumes replication, and restores the lag profile, request quotas and eventual
 // consistency from startup. Only the gateway knows those values.
 func (s *Server) restoreSettings(ctx context.Context, c *cluster.Cluster) error {
-	err := c.PauseSync(ctx, "", false)
 	if s.door == nil {
-		return err
+		return c.PauseSync(ctx, "", false)
 	}
 	s.door.EventualConsistency().Reset()
-	return errors.Join(err, storeLag(ctx, c, s.startLag), c.SetThrottle(ctx, s.startThrottle))
+	// Change both at once: after a reset, either may name a Region that no longer exists.
+	err := c.UpdateReplicationSettings(ctx, func(settings *replication.Settings) {
+		settings.Lag, settings.Paused = s.startLag, nil
+	})
+	return errors.Join(err, c.SetThrottle(ctx, s.startThrottle))
 }
 
 // Forget removes the outages and logged calls, and restores the rules and settings from startup. A

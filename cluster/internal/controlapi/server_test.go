@@ -177,6 +177,20 @@ func TestRoutes(t *testing.T) {
 			{"POST /partitions", `{"regions": ["us-east-1"]}`, "two different"},
 			{"POST /partitions", `{"regions": ["us-east-1", "mars-1"]}`, "mars-1"},
 			{"DELETE /partitions?regions=", "", "two Regions"},
+			{"POST /faults", `{"kind": "melt", "a": "us-east-1", "b": "eu-west-1"}`, "unknown kind"},
+			{"POST /faults", `{"kind": "partition", "a": "us-east-1", "b": "us-east-1/2"}`, "no node"},
+			{"POST /faults", `{"kind": "partition", "a": "us-east-1", "b": "eu-west-1", "for": "0s"}`, "greater than zero"},
+			{"POST /faults", `{"kind": "partition", "a": "us-east-1", "b": "eu-west-1", "for": "-1s"}`, "positive duration"},
+			{"POST /faults", `{"kind": "partition", "a": "us-east-1", "b": "eu-west-1", "jitter": "1s"}`, "only to the kind delay"},
+			{"POST /faults", `{"kind": "partition", "a": "us-east-1", "b": "eu-west-1", "probability": 1}`, "drop and duplicate"},
+			{"POST /heal", `{"between": ["us-east-1"]}`, "two Regions"},
+			{"POST /heal", `{"between": ["", ""]}`, "no Region"},
+			{"POST /heal", `{"between": ["us-east-1", "eu-west-1"], "all": true}`, "with all"},
+			{"POST /nodes/kill", "", "at least one"},
+			{"POST /nodes/kill", `{"nodes": ["us-east-1", "mars-1"]}`, "mars-1"},
+			{"POST /nodes/pause", `{"nodes": ["us-east-1"]}`, "share one process"},
+			{"POST /replication/pause", `{"region": "mars-1"}`, "mars-1"},
+			{"POST /converge", `{"key": "orders"}`, "not a key ID"},
 			{"POST /regions/mars-1/stop", "", "mars-1"},
 			{"POST /regions/us-east-1/stop", `{"mode": "melt"}`, "mode must be"},
 			{"PUT /lag", `{"profile": "aws-like", "class": "creation"}`, "exactly one"},
@@ -194,7 +208,7 @@ func TestRoutes(t *testing.T) {
 		}
 		a.want("GET /heal", "", 405, "use POST")
 		a.want("GET /melt", "", 404, "openapi.json")
-		a.want("GET /rules", "", 200, `"rules":[]`)
+		a.want("GET /faults", "", 200, `"faults":[]`)
 	})
 	run("foreign pages", func(t *testing.T, a api) {
 		a.want("POST /rules", `{"effect": "error"}`, 201, "", "Origin", server.URL, "Sec-Fetch-Site", "same-origin")

@@ -2,7 +2,6 @@ package controlapi
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,7 +14,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
 	"github.com/meridian-kms/meridian/keyengine/duration"
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
@@ -53,10 +51,6 @@ func (s *Server) setLag(r request, l Lag) (Lag, error) {
 
 func (s *Server) restoreLag(r request, _ none) (Lag, error) {
 	return s.setLag(r, Lag{Definition: &s.startLag})
-}
-
-func storeLag(ctx context.Context, c *cluster.Cluster, p lagprofile.Profile) error {
-	return c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = p })
 }
 
 // change returns the function that applies l to the active lag profile.

@@ -43,7 +43,9 @@ export class CommandLine {
         if (node.state === "paused") repairs.push(`resume ${node.name}`);
       }
     }
-    for (const fault of status.faults ?? []) repairs.push(`heal ${fault.a} ${fault.b}`);
+    for (const fault of JSON.parse(await this.run(["faults", "-o", "json"]))) {
+      if (fault.b) repairs.push(`faults remove ${fault.id}`);
+    }
     for (const region of status.syncPaused ?? []) repairs.push(`sync resume ${region}`);
     return repairs;
   }

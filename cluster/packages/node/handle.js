@@ -64,7 +64,8 @@ export async function createHandle(server, account, owner) {
    */
   async function run(...command) {
     const [name, verb] = words(command);
-    if (["lag", "throttle"].includes(name) && verb === "set") await save(`/${name}`);
+    if (name === "throttle" || (name === "lag" && verb === "set")) await save(`/${name}`);
+    if (name === "eventual-consistency") await save("/consistency");
     if (name === "rule") {
       const known = (await listRules()).map((rule) => rule.id);
       const output = await cli.run(command);

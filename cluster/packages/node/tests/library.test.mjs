@@ -30,6 +30,9 @@ test("an attached handle ends its own faults and no others", async (t) => {
   await attached.partition("eu-west-1", "us-east-1");
   await attached.run("partition", "eu-west-1", "ap-southeast-2");
   await attached.run("lag", "set", "aws-like");
+  await attached.run("delay", "us-east-1", "eu-west-1", "--latency", "1ms");
+  await attached.run("throttle", "aws");
+  await attached.run("eventual-consistency", "1s");
   await attached.setThrottle({ profile: "aws" });
   await attached.setEventualConsistency("2s");
   await attached.run("sync", "pause", "eu-west-1");

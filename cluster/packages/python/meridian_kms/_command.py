@@ -43,11 +43,12 @@ class CommandLine:
         if not result.stdout:  # an unhealthy cluster has a nonzero exit code, but still a status
             raise CommandError(result.returncode, result.args, result.stdout, result.stderr)
         status = json.loads(result.stdout)
+        faults = json.loads(self.run(["faults", "-o", "json"]))
         verbs = {"stopped": "start", "paused": "resume"}
         nodes = [node for region in status["regions"] for node in region["nodes"]]
         return {
             *((verbs[node["state"]], node["name"]) for node in nodes if node["state"] in verbs),
-            *(("heal", fault["a"], fault["b"]) for fault in status["faults"] or ()),
+            *(("faults", "remove", fault["id"]) for fault in faults if fault["b"]),
             *(("sync", "resume", region) for region in status.get("syncPaused", ())),
         }
 

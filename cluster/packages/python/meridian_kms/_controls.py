@@ -186,8 +186,10 @@ class Controls:
         """Run a command, and record the faults that it sets by comparing the state around it."""
         cli = CommandLine(program, self.folder, self.account)
         name, verb, *_ = [*words(command), "", ""]
-        if name in ("lag", "throttle") and verb == "set":
+        if name == "throttle" or (name, verb) == ("lag", "set"):
             self._save(f"/{name}")
+        if name == "eventual-consistency":
+            self._save("/consistency")
         if name == "rule":
             known = {rule["id"] for rule in self._request("GET", "/rules")["rules"] or ()}
             output = cli.run(command)

@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/stale"
 )
 
@@ -24,11 +25,13 @@ const maxProbedStates = 64
 // serveStale injects a stale read: it serves a request from the earlier state that the gateway
 // (front door) selected with q. done is false if the request must be served normally. Log records
 // up to seen, the position in the request's session and grant tokens, stay visible.
-func (r *Region) serveStale(ctx context.Context, q stale.Query, want Consistency, seen uint64, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (out any, err error, done bool) {
+func (r *Region) serveStale(ctx context.Context, q inject.Directive, want Consistency, seen uint64, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (out any, err error, done bool) {
 	maxAge := stale.MaxAge
 	if q.Lag > 0 {
 		maxAge = min(maxAge, q.Lag, maxLag(want, call))
-	} else if r.tryCatchUp(ctx) != nil { // this node may not have applied the change to hide
+	}
+	// This node may not have applied the change to hide, or a destruction that must stay visible.
+	if maxAge == 0 || r.tryCatchUp(ctx) != nil {
 		return nil, nil, false
 	}
 	if e := r.Journal.Newest(); e == nil || e.Age(r.Wall(), r.Now()) >= maxAge || !r.mayBeStale(op, call, in) {
@@ -78,7 +81,7 @@ func (r *Region) mayBeStale(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.I
 // probe returns the responses that a request would have received at earlier log positions, newest
 // first, as a []stale.Alternative. It has no side effects.
 func (r *Region) probe(ctx context.Context, want Consistency, seen uint64, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) any {
-	if out, _, done := r.serveStale(ctx, stale.Query{Probe: true}, want, seen, op, call, in); done {
+	if out, _, done := r.serveStale(ctx, inject.Directive{Probe: true}, want, seen, op, call, in); done {
 		return out
 	}
 	return []stale.Alternative{}
@@ -136,7 +139,7 @@ func (w *rewinder) serve(ctx context.Context, before uint64) (out any, err error
 		past.out, past.err = w.run(ctx, w.live.Generator, w.op, w.call, w.in)
 	}
 	w.live.setSession(w.call, w.seq)
-	w.call.Injected = stale.Effect
+	w.call.Injected = inject.StaleRead
 	w.call.Set(stale.PositionHeader, strconv.FormatUint(w.seq, 10))
 	return past.out, past.err, true
 }
@@ -168,11 +171,11 @@ func (w *rewinder) alternatives(ctx context.Context) []stale.Alternative {
 // that record. It returns false if there is no such record or if a stale read may not hide it. Any
 // records undone in that case do not affect the request.
 func (w *rewinder) back() (change stale.Alternative, ok bool) {
-	affects := w.readSet()
+	affects, mayAffect := w.readSet()
 	for len(w.entries) > 0 {
 		e := w.entries[0]
 		age := e.Age(w.live.Wall(), w.live.Now())
-		if e.Seq <= w.floor || age >= w.maxAge {
+		if e.Seq <= w.floor || age >= w.maxAge || (e.Erased && e.Touches(mayAffect)) {
 			break
 		}
 		if !e.Touches(affects) {
@@ -180,7 +183,7 @@ func (w *rewinder) back() (change stale.Alternative, ok bool) {
 			continue
 		}
 		causes, settled := w.transitions(e)
-		if e.Erased || settled {
+		if settled {
 			break
 		}
 		w.undo()
@@ -189,18 +192,33 @@ func (w *rewinder) back() (change stale.Alternative, ok bool) {
 	return change, false
 }
 
-// readSet returns a predicate for the keys and aliases that the request depends on in the current
-// state of the rewinder.
-func (w *rewinder) readSet() func(keyengine.Subject) bool {
+// readSet returns predicates for the keys and aliases that the request depends on: now, in the
+// current state of the rewinder, and earlier, when an alias may have named any key of its account.
+func (w *rewinder) readSet() (now, earlier func(keyengine.Subject) bool) {
 	view, facts := keyengine.NewView(w.rows, w.live.Place), keyengine.Facts{Caller: w.call.Caller}
 	subjects, all := view.Subjects(facts, w.op.Name, w.in)
 	if id := kmsapi.Member[*string](w.in, "KeyId"); all && id != nil { // the key may be in another account
 		subjects, _ = view.Subjects(facts, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: id})
 	}
-	account, anyAccount := w.call.Caller.Account+"/", w.op.Name == "ListRetirableGrants"
-	return func(s keyengine.Subject) bool {
-		return slices.Contains(subjects, s) || all && (anyAccount || strings.HasPrefix(strings.TrimPrefix(string(s), "key/"), account))
+	anyAccount := w.op.Name == "ListRetirableGrants"
+	now = func(s keyengine.Subject) bool {
+		return slices.Contains(subjects, s) || (all && (anyAccount || accountOf(s) == w.call.Caller.Account))
 	}
+	earlier = func(s keyengine.Subject) bool {
+		return now(s) || slices.ContainsFunc(subjects, func(named keyengine.Subject) bool {
+			isAlias := !strings.HasPrefix(string(named), keySubjectPrefix)
+			return isAlias && accountOf(named) == accountOf(s)
+		})
+	}
+	return now, earlier
+}
+
+// keySubjectPrefix distinguishes the subject key/ACCOUNT/ID from the subject ACCOUNT/alias/NAME.
+const keySubjectPrefix = "key/"
+
+func accountOf(s keyengine.Subject) string {
+	account, _, _ := strings.Cut(strings.TrimPrefix(string(s), keySubjectPrefix), "/")
+	return account
 }
 
 // transitions returns the API operations that caused e, the next log record to undo. Replication
@@ -265,7 +283,9 @@ func (w *rewinder) try(ctx context.Context) (t trial) {
 
 // differs reports whether past is a stale response that the client may receive instead of current.
 // A write never takes effect on an earlier state, so it can only be rejected there, and only with
-// the errors that AWS documents for eventual consistency.
+// the errors that AWS documents for eventual consistency. InvalidCiphertextException is never a stale
+// response: applications treat it as corruption, and AWS encrypts with new key material only once
+// that material can decrypt everywhere.
 func (w *rewinder) differs(past, current trial) bool {
 	apiErr, rejected := errors.AsType[*kmsapi.Error](past.err)
 	switch {
@@ -274,7 +294,7 @@ func (w *rewinder) differs(past, current trial) bool {
 	case w.op.Mutating():
 		return isFault(past.err, kmsapi.NotFoundException) || isFault(past.err, kmsapi.KMSInvalidStateException) || isFault(past.err, kmsapi.DisabledException)
 	case rejected:
-		return apiErr.StatusCode() < 500
+		return apiErr.StatusCode() < 500 && apiErr.Code != kmsapi.InvalidCiphertextException
 	}
 	return past.err == nil || errors.Is(past.err, errNotExecuted)
 }

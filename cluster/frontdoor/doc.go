@@ -2,6 +2,7 @@
 // each request to a ready node of the Region that the request is for.
 //
 //	guard.go          strips internal headers and rejects cross-site requests
+//	exchange.go       parses a request and its outcome
 //	route.go          selects the Region
 //	pool.go           load balancing and readiness probes
 //	proxy.go          forwarding and safe retries

@@ -27,7 +27,6 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/node/metrics"
-	"github.com/meridian-kms/meridian/region/sigv4"
 	"github.com/meridian-kms/meridian/region/trust"
 	"github.com/meridian-kms/meridian/replication/trace"
 )
@@ -277,18 +276,19 @@ func (d *Door) serveAPI(w http.ResponseWriter, r *http.Request, region string) (
 	if apiErr != nil {
 		return "", errorResponse(w, id, apiErr) // the same error that a node would return
 	}
-	if resp, ok := d.startMissingRegions(w, r, region, id, body); !ok {
+	x := newExchange(w, r, id, body)
+	if resp, ok := d.startMissingRegions(x, region); !ok {
 		return "", resp
 	}
-	p, apiErr := d.route(r, region)
-	if apiErr != nil {
-		return "", errorResponse(w, id, apiErr)
+	if x.pool, apiErr = d.route(x, region); apiErr != nil {
+		return "", x.fail(apiErr)
 	}
-	resp := d.serveRouted(w, r, p, id, body)
-	if key := sigv4.ScopeAccessKey(r); resp.Status == http.StatusOK {
-		d.queue.SetAccount(key, key)
+	x.Region = x.pool.region
+	resp := d.serveRouted(x)
+	if resp.Status == http.StatusOK {
+		d.queue.SetAccount(x.AccessKey, x.AccessKey)
 	}
-	return p.region, resp
+	return x.Region, resp
 }
 
 // Overview is the front door's view of the cluster, served as JSON at /_meridian/.

@@ -6,20 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/awsjson"
-	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/sigv4"
 	"github.com/meridian-kms/meridian/region/stale"
-	"github.com/meridian-kms/meridian/region/sts"
 )
 
 // Rules returns the front door's fault rules.
@@ -47,79 +43,68 @@ func (d *Door) checkRule(r rules.Rule) error {
 	return nil
 }
 
-// exchange holds the state of a KMS request while the front door applies fault rules to it.
-type exchange struct {
-	rules.Request
-	w        http.ResponseWriter
-	r        *http.Request
-	pool     *pool
-	start    time.Time
-	injected rules.Effect // the fault that determined the outcome, if any
-	logged   bool
-}
-
 // serveRouted serves a request whose Region is known. Only KMS operations are subject to fault
 // rules, recorded and logged.
-func (d *Door) serveRouted(w http.ResponseWriter, r *http.Request, p *pool, id string, body []byte) response {
-	op, ok := kmsapi.Lookup(operation(r))
-	if !ok || sigv4.ScopeService(r) == sts.Service {
-		return d.proxy(w, r, p, id, body)
-	}
-	x := exchange{w: w, r: r, pool: p, start: time.Now(), Request: rules.Request{
-		Operation: op.Name, Region: p.region, RequestID: id, InvocationID: r.Header.Get(invocationHeader), Body: body,
-	}}
-	if d.intercept != nil {
+func (d *Door) serveRouted(x *exchange) response {
+	switch {
+	case x.op == nil:
+		return d.proxy(x.w, x, inject.Directive{})
+	case d.intercept != nil:
 		return d.serveIntercepted(x)
 	}
-	return d.serveKMS(&x)
+	return d.serveKMS(x)
 }
 
-// serveIntercepted takes x by value, so that x escapes to the heap only if there is an interceptor.
-func (d *Door) serveIntercepted(x exchange) (resp response) {
+func (d *Door) serveIntercepted(x *exchange) (resp response) {
 	httpserver.ReleaseSlot(x.r.Context()) // the interceptor may block
-	x.Alternatives = func() ([]stale.Alternative, error) { return d.probe(&x) }
+	x.Alternatives = func() ([]stale.Alternative, error) { return d.probe(x) }
 	d.intercept(x.r.Context(), &x.Request, func() rules.Response {
-		resp = d.serveKMS(&x)
-		if x.StopRetries && x.injected != "" && resp.Status >= http.StatusInternalServerError {
-			resp.Status = http.StatusBadRequest
+		resp = d.serveKMS(x)
+		if x.StopRetries && x.outcome.Injected != "" && resp.Status >= http.StatusInternalServerError {
+			resp.Status, x.outcome.Status = http.StatusBadRequest, http.StatusBadRequest
 		}
-		return rules.Response{Status: resp.Status, Body: resp.Body, Injected: x.injected}
+		return x.outcome
 	})
 	return resp
 }
 
 func (d *Door) serveKMS(x *exchange) (resp response) {
-	pending := d.recorder.begin(x.r, x.Region, x.Body)
+	pending := d.recorder.begin(x)
 	if d.rules.Empty() {
 		resp = d.forwardLagged(x)
 	} else {
-		faulty := *x // keeps x off the heap while there are no rules
-		resp = d.applyRules(&faulty)
-		*x = faulty
+		resp = d.applyRules(x)
 	}
-	d.recorder.end(pending, resp, x.injected) // a lost response is recorded as the node sent it
-	if x.injected == rules.LostResponse {
+	d.recorder.end(pending, resp, x.outcome.Injected) // a lost response is recorded as the node sent it
+	if x.outcome.Injected == rules.LostResponse {
 		resp = response{}
 	}
-	d.logCall(x, resp)
+	x.setOutcome(resp)
+	d.logCall(x)
 	return resp
 }
 
 // forward sends the request to a node, and notes the account that the node authenticated.
-func (d *Door) forward(x *exchange, directives ...string) response {
-	if x.injected != "" && len(directives) == 0 {
-		directives = []string{inject.Directive{Effect: string(x.injected)}.String()}
-	}
-	resp := d.proxy(x.w, x.r, x.pool, x.RequestID, x.Body, directives...)
+func (d *Door) forward(x *exchange, directive inject.Directive) response {
+	directive.Effect = string(x.outcome.Injected)
+	resp := d.proxy(x.w, x, directive)
 	x.Account = cmp.Or(resp.Header.Get(awsjson.AccountHeader), x.Account)
+	if resp.Header[stale.PositionHeader] != nil {
+		x.outcome.Injected = rules.StaleRead
+	}
 	return resp
 }
 
-func (d *Door) logCall(x *exchange, resp response) {
-	if !x.logged {
-		x.logged = true
-		d.calls.Append(&x.Request, rules.Response{Status: resp.Status, Body: resp.Body, Injected: x.injected}, x.start)
+func (d *Door) logCall(x *exchange) {
+	if x.logged {
+		return
 	}
+	x.logged = true
+	noNode := x.outcome.Status == 0 || x.outcome.Status >= http.StatusInternalServerError
+	if x.Account == "" && noNode { // the account's list of calls must include these too
+		x.Account = d.likelyAccount(x)
+	}
+	d.calls.Append(&x.Request, x.outcome, x.start)
 }
 
 // applyRules serves a request with the faults that the rules select.
@@ -127,8 +112,8 @@ func (d *Door) applyRules(x *exchange) response {
 	d.identify(x)
 	decision := d.rules.Decide(&x.Request)
 	for _, hit := range decision.Delays {
-		x.injected = rules.Latency
-		if !wait(x.r.Context(), time.After(hit.Delay), hit.Removed) {
+		x.outcome.Injected = rules.Latency
+		if !wait(x.r.Context(), time.After(hit.Delay), hit.Ended) {
 			return response{}
 		}
 	}
@@ -139,62 +124,56 @@ func (d *Door) applyRules(x *exchange) response {
 	if hit == nil {
 		return d.forwardLagged(x)
 	}
-	if x.injected = hit.Rule.Effect; x.injected == rules.LostResponse {
-		return d.forward(x)
+	effect := hit.Rule.Effect
+	x.outcome.Injected = effect
+	if effect == rules.LostResponse {
+		return d.forward(x, inject.Directive{})
 	}
 	if apiErr := hit.Rule.APIError(&x.Request); apiErr != nil {
-		if x.injected != rules.Outage { // an unavailable Region writes no audit records
-			d.dryRun(x, inject.Directive{Effect: string(x.injected), Code: apiErr.Code, Message: apiErr.Message})
+		if effect != rules.Outage { // an unavailable Region writes no audit records
+			audit := inject.Directive{DryRun: true, Effect: string(effect), Code: apiErr.Code, Message: apiErr.Message, Status: apiErr.Status}
+			d.ask(x, audit, d.timing.attemptTimeout, x.pool)
 		}
-		return errorResponse(x.w, x.RequestID, apiErr)
+		return x.fail(apiErr)
 	}
 	if hit.Rule.Mode == rules.ModeHang {
-		d.logCall(x, response{}) // now, so that a client that times out finds its request in the log
-		wait(x.r.Context(), nil, hit.Removed)
+		d.logCall(x) // now, so that a client that times out finds its request in the log
+		wait(x.r.Context(), nil, hit.Ended)
 	}
 	return response{}
 }
 
-// identify sets x.Account to the caller's account. Only nodes can resolve identity-file keys and
-// session credentials, so it queries a node, unless the access key's account is cached and no fault
-// rule needs an up-to-date account.
+// identify sets the caller's account and, if a rule needs it, its ARN. Only nodes can resolve
+// identity-file keys and session credentials, so it queries a node, unless the access key's account
+// is cached and no rule depends on the caller.
 func (d *Door) identify(x *exchange) {
-	key := sigv4.ScopeAccessKey(x.r)
-	x.Account = d.recorder.account(key)
-	if x.Account == "" || d.rules.NeedsAccount(&x.Request) {
-		x.Account = cmp.Or(d.dryRun(x, inject.Directive{}), x.Account)
+	x.Account = d.recorder.account(x.AccessKey)
+	if x.Account != "" && !d.rules.NeedsCaller(&x.Request) {
+		return
 	}
-	if account, ok := sigv4.DevelopmentAccountOf(key); ok && x.Account == "" { // no node is ready
-		x.Account = account
-	}
+	header := d.ask(x, inject.Directive{DryRun: true}, d.timing.attemptTimeout, x.pool).Header
+	x.Account = cmp.Or(header.Get(awsjson.AccountHeader), d.likelyAccount(x))
+	x.Caller = header.Get(inject.CallerHeader)
 }
 
-// dryRun has a node authenticate the request without executing it. If directive carries an injected
-// error, the node writes that error to its audit log. dryRun returns the caller's account, or "" if
-// the signature is invalid or no node responds. It does not wait for a node to become ready.
-func (d *Door) dryRun(x *exchange, directive inject.Directive) (account string) {
-	directive.DryRun = true
-	r := x.r.WithContext(x.r.Context())
-	r.URL = &url.URL{Path: inject.DryRunPath, RawQuery: r.URL.RawQuery}
-	extraHeader := http.Header{forward.RequestIDHeader: {x.RequestID, directive.String()}}
-	var tried []*backend
-	for b := x.pool.pick(nil, 0); b != nil; b = x.pool.pick(tried, 0) {
-		resp := forward.Response{Header: http.Header{}}
-		if _, err := b.conns.Exchange(r.Context(), d.timing.attemptTimeout, r, x.Body, extraHeader, &resp); err == nil {
-			return resp.Header.Get(awsjson.AccountHeader)
-		}
-		tried = append(tried, b)
+// likelyAccount returns the account of the request's access key without asking a node, or "".
+func (d *Door) likelyAccount(x *exchange) string {
+	if account := d.recorder.account(x.AccessKey); account != "" {
+		return account
+	}
+	if account, ok := sigv4.DevelopmentAccountOf(x.AccessKey); ok {
+		return account
 	}
 	return ""
 }
 
-// wait blocks until the timer fires or the rule is removed. It returns false if the client
+// wait blocks until the timer fires or the rule ends. It returns false if the client
 // disconnects first.
-func wait(ctx context.Context, timer <-chan time.Time, removed <-chan struct{}) bool {
+func wait(ctx context.Context, timer <-chan time.Time, ended <-chan struct{}) bool {
 	httpserver.ReleaseSlot(ctx)
 	select {
 	case <-timer:
-	case <-removed:
+	case <-ended:
 	case <-ctx.Done():
 		return false
 	}

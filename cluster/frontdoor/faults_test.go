@@ -159,7 +159,7 @@ func TestClientCannotSendDirective(t *testing.T) {
 		for _, u := range []kmstest.User{f.kms, f.At("us-east-1/1")} {
 			u.With(kms.WithAPIOptions(
 				smithyhttp.AddHeaderValue(forward.RequestIDHeader, "1234abcd-12ab-34cd-56ef-1234567890ab"),
-				smithyhttp.AddHeaderValue(forward.RequestIDHeader, inject.Directive{Effect: inject.LostResponse}.String()),
+				smithyhttp.AddHeaderValue(forward.RequestIDHeader, inject.Directive{Effect: inject.LostResponse}.Header("")[1]),
 			)).CreateKey(t.Context(), &kms.CreateKeyInput{})
 		}
 		// The front door replaces the header, which breaks the first request's signature.

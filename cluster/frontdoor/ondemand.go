@@ -2,17 +2,16 @@ package frontdoor
 
 import (
 	"context"
-	"encoding/json"
+	"maps"
 	"net/http"
 	"slices"
 
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
 // pool returns a Region's pool, or nil if the front door does not route to that Region.
@@ -74,17 +73,14 @@ func (d *Door) Reload(ctx context.Context) error {
 
 // missingRegions returns the AWS Regions that a request needs and that are not running: the one it
 // is signed for, and the target of ReplicateKey. port is the Region of the request's port, if any.
-func (d *Door) missingRegions(r *http.Request, port string, body []byte) []string {
-	signed := sigv4.ScopeRegion(r)
+func (d *Door) missingRegions(x *exchange, port string) []string {
+	signed := x.signedRegion
 	if port != "" && port != signed {
 		return nil // the port's Region rejects the request
 	}
 	names := []string{signed}
-	if operation(r) == "ReplicateKey" {
-		var in struct{ ReplicaRegion string }
-		if json.Unmarshal(body, &in) == nil && arn.PartitionOf(in.ReplicaRegion) == arn.PartitionOf(signed) {
-			names = append(names, in.ReplicaRegion)
-		}
+	if target := string(x.Fields.ReplicaRegion); x.Operation == "ReplicateKey" && arn.PartitionOf(target) == arn.PartitionOf(signed) {
+		names = append(names, target)
 	}
 	if d.pool(signed) == nil && !awsregion.Exists(signed) {
 		return nil // route rejects the request
@@ -96,28 +92,30 @@ func (d *Door) missingRegions(r *http.Request, port string, body []byte) []strin
 // response for the client.
 //
 // A Region costs memory, so a running node authenticates the request first. Any node can, because
-// all Regions share their credentials.
-func (d *Door) startMissingRegions(w http.ResponseWriter, r *http.Request, port, id string, body []byte) (resp response, ok bool) {
+// all Regions share their credentials. If none responds, the Regions start anyway, so that no Region
+// depends on another. They then authenticate later requests, which bounds what a client without
+// credentials can start.
+func (d *Door) startMissingRegions(x *exchange, port string) (resp response, ok bool) {
 	if d.startRegions == nil {
 		return resp, true
 	}
-	missing := d.missingRegions(r, port, body)
+	missing := d.missingRegions(x, port)
 	if len(missing) == 0 {
 		return resp, true
 	}
-	pools := d.pools()
-	ready := slices.IndexFunc(pools, func(p *pool) bool { return p.pick(nil, 0) != nil })
-	check := r.Clone(r.Context())
-	check.Header.Del("Connection") // it could name the next header as hop-by-hop
-	check.Header.Set(forward.AuthenticateHeader, "1")
-	if resp = d.proxy(w, check, pools[max(ready, 0)], id, body); resp.Status != http.StatusOK {
+	ctx := x.r.Context()
+	httpserver.ReleaseSlot(ctx)
+	resp = d.ask(x, inject.Directive{Authenticate: true}, d.timing.probeTimeout, d.pools()...)
+	switch {
+	case ctx.Err() != nil:
+		return response{}, false
+	case resp.Status != http.StatusOK && resp.Status != 0:
+		maps.Copy(x.w.Header(), resp.Header)
 		return resp, false
 	}
-	clear(w.Header())
-	httpserver.ReleaseSlot(r.Context())
-	if err := d.startRegions(r.Context(), missing...); err != nil {
+	if err := d.startRegions(ctx, missing...); err != nil {
 		d.log.Error("cannot start a Region on demand", "regions", missing, "err", err)
-		return errorResponse(w, id, kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s could not be started; see the server's log.", missing[0])), false
+		return x.fail(kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s could not be started; see the server's log.", missing[0])), false
 	}
 	return response{}, true
 }

@@ -51,7 +51,7 @@ func TestProbesFollowLoad(t *testing.T) {
 		time.Sleep(5500 * time.Millisecond)
 		probes.Store(0)
 		expect("idle", 10*time.Second, 10, 10)
-		d.proxy(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil), d.pool("us-east-1"), "id", nil)
+		d.serveAPI(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil), "us-east-1")
 		expect("at a request", 0, 1, 1)
 		expect("after a request", time.Second, 6, 7)
 		unready.Store(true)

@@ -2,12 +2,11 @@ package frontdoor
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"maps"
 	"math"
 	"net/http"
-	"strings"
+	"net/url"
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -15,14 +14,9 @@ import (
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/httpserver"
-	"github.com/meridian-kms/meridian/region/sigv4"
-	"github.com/meridian-kms/meridian/region/sts"
+	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/replication/trace"
 )
-
-// invocationHeader carries an ID that AWS SDKs keep constant across retries. Regions use it to
-// deduplicate requests.
-const invocationHeader = "Amz-Sdk-Invocation-Id"
 
 // response is a fully buffered response. Buffering lets the front door retry on another node if one
 // fails partway through its response. The headers are already set on the ResponseWriter. A zero
@@ -41,22 +35,19 @@ func (r response) write(w http.ResponseWriter) {
 // errorResponse builds a KMS error response that originates in the front door, with id as its
 // request ID.
 func errorResponse(w http.ResponseWriter, id string, apiErr *kmsapi.Error) response {
-	body, _ := json.Marshal(struct { // marshaling two strings cannot fail
-		Type    string `json:"__type"`
-		Message string `json:"message"`
-	}{apiErr.Code, apiErr.Message})
 	w.Header().Set("Content-Type", awsjson.ContentType)
 	w.Header().Set(awsjson.RequestIDHeader, id)
-	return response{Status: apiErr.StatusCode(), Header: w.Header(), Body: body}
+	return response{Status: apiErr.StatusCode(), Header: w.Header(), Body: apiErr.Body()}
 }
 
 // proxy forwards a request to a ready node, and fails over to another node when a retry is safe. If
-// no node is ready, it waits briefly for one. directives instruct the node to inject a fault; see
-// package inject.
-func (d *Door) proxy(w http.ResponseWriter, r *http.Request, p *pool, id string, body []byte, directives ...string) response {
+// no node is ready, it waits briefly for one. The response is built in w's header and buffer.
+func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Directive) response {
+	r, p := x.r, x.pool
 	p.requested.Broadcast()
 	start := time.Now()
-	extraHeader := http.Header{forward.RequestIDHeader: append([]string{id}, directives...)} // the ID lets the Region recognize a retry through another node
+	// The request ID lets the Region recognize a retry through another node.
+	extraHeader := http.Header{forward.RequestIDHeader: directive.Header(x.RequestID)}
 	sticky := d.timing.sticky
 	if d.rotateNodes.Load() || r.Header.Get(awsjson.ConsistencyHeader) != "" {
 		sticky = 0
@@ -79,14 +70,14 @@ func (d *Door) proxy(w http.ResponseWriter, r *http.Request, p *pool, id string,
 					maps.Copy(w.Header(), unready.Header)
 					return unready
 				}
-				return errorResponse(w, id, kmsapi.Errorf(kmsapi.KMSInternalException, "No node in %s is ready to serve requests.", p.region))
+				return errorResponse(w, x.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException, "No node in %s is ready to serve requests.", p.region))
 			case <-r.Context().Done():
 				return response{}
 			}
 		}
 		tried = append(tried, b)
 		resp := response{Header: w.Header(), Body: httpserver.ResponseBuffer(w)}
-		outcome, err := d.attempt(r, b, body, extraHeader, &resp)
+		outcome, err := d.attempt(x, b, extraHeader, &resp)
 		d.metrics.attempts.WithLabelValues(b.name, outcome).Inc()
 		if outcome == answered {
 			return resp
@@ -102,33 +93,18 @@ func (d *Door) proxy(w http.ResponseWriter, r *http.Request, p *pool, id string,
 		switch {
 		case outcome == unsent:
 			p.setReady(b, false) // until its next successful readiness probe
-		case !retryable(r):
-			return errorResponse(w, id, kmsapi.Errorf(kmsapi.KMSInternalException,
+		case !x.retryable():
+			return errorResponse(w, x.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException,
 				"Node %s did not respond; it is unknown whether the request was executed.", b.name))
 		}
 	}
 }
 
-// retryable reports whether a request may safely reach two nodes, because it is read-only or the
-// Region can deduplicate it.
-func retryable(r *http.Request) bool {
-	if r.Header.Get(invocationHeader) != "" || sigv4.ScopeService(r) == sts.Service { // a retried STS request at worst creates an unused session
-		return true
-	}
-	op, ok := kmsapi.Lookup(operation(r))
-	return ok && op.ReadOnly()
-}
-
-// operation returns the operation name from the X-Amz-Target header, or "".
-func operation(r *http.Request) string {
-	_, name, _ := strings.Cut(r.Header.Get("X-Amz-Target"), ".")
-	return name
-}
-
 // attempt forwards a request to one node and returns the outcome. The outcome is unsent only if no
 // byte was written, or if the node responded that it is not ready; in that case resp holds the
 // node's error.
-func (d *Door) attempt(r *http.Request, b *backend, body []byte, extraHeader http.Header, resp *response) (outcome string, err error) {
+func (d *Door) attempt(x *exchange, b *backend, extraHeader http.Header, resp *response) (outcome string, err error) {
+	r := x.r
 	ctx, span := trace.Start(r.Context(), "pass to node")
 	span.SetString("meridian.node", b.name)
 	defer func() { span.End(err) }()
@@ -138,14 +114,14 @@ func (d *Door) attempt(r *http.Request, b *backend, body []byte, extraHeader htt
 	if span.Recording() {
 		trace.Inject(ctx, extraHeader)
 	}
-	if op, ok := kmsapi.Lookup(operation(r)); !ok || !op.ReadOnly() {
+	if !x.readOnly() {
 		httpserver.ReleaseSlot(ctx)
 	}
 	limit := d.timing.attemptTimeout
-	if region.MayTakeLong(operation(r), body) {
+	if region.MayTakeLong(x.Operation, x.Body) {
 		limit = d.timing.keygenTimeout
 	}
-	sent, err := b.conns.Exchange(ctx, limit, r, body, extraHeader, (*forward.Response)(resp))
+	sent, err := b.conns.Exchange(ctx, limit, r, x.Body, extraHeader, (*forward.Response)(resp))
 	switch {
 	case !sent:
 		return unsent, err
@@ -155,4 +131,27 @@ func (d *Door) attempt(r *http.Request, b *backend, body []byte, extraHeader htt
 		return unsent, errors.New("the node has lost contact with its Region's leader")
 	}
 	return answered, nil
+}
+
+// ask sends the request to the ready nodes of pools, until one responds. The directive must prevent
+// the request's execution. ask does not wait for a node to become ready, and returns a zero Status if
+// none responds.
+func (d *Door) ask(x *exchange, directive inject.Directive, timeout time.Duration, pools ...*pool) response {
+	r := x.r
+	if directive.DryRun {
+		r = r.WithContext(r.Context())
+		r.URL = &url.URL{Path: inject.DryRunPath, RawQuery: r.URL.RawQuery}
+	}
+	extraHeader := http.Header{forward.RequestIDHeader: directive.Header(x.RequestID)}
+	for _, p := range pools {
+		var tried []*backend
+		for b := p.pick(nil, 0); b != nil; b = p.pick(tried, 0) {
+			resp := forward.Response{Header: http.Header{}}
+			if _, err := b.conns.Exchange(r.Context(), timeout, r, x.Body, extraHeader, &resp); err == nil {
+				return response(resp)
+			}
+			tried = append(tried, b)
+		}
+	}
+	return response{}
 }

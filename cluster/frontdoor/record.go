@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
 	"os"
 	"sync"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/region/awsjson"
-	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
 // Markers written to the history file when a recording ends.
@@ -78,7 +76,8 @@ func newRecorder(cluster string) *recorder {
 }
 
 // begin registers an in-flight KMS request.
-func (r *recorder) begin(req *http.Request, region string, body []byte) *pendingCall {
+func (r *recorder) begin(x *exchange) *pendingCall {
+	req := x.r
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	client := r.clients[req.RemoteAddr]
@@ -92,8 +91,8 @@ func (r *recorder) begin(req *http.Request, region string, body []byte) *pending
 		client = fmt.Sprintf("%s/%d", client, r.requestCount) // clients may share a connection, so treat each request as its own session
 	}
 	pending := &pendingCall{
-		arrived: time.Now(), invocation: req.Header.Get(invocationHeader), accessKey: sigv4.ScopeAccessKey(req),
-		call: history.Exchange{Client: client, Region: region, Operation: operation(req), Request: req.Header, Body: body},
+		arrived: x.start, invocation: x.InvocationID, accessKey: x.AccessKey,
+		call: history.Exchange{Client: client, Region: x.Region, Operation: x.Operation, Request: req.Header, Body: x.Body},
 	}
 	r.inflight[pending] = struct{}{}
 	return pending

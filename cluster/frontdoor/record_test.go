@@ -36,6 +36,12 @@ func record(t *testing.T, r *recorder, maxBytes int64) string {
 	return file
 }
 
+func routed(r *http.Request, region string, body []byte) *exchange {
+	x := newExchange(nil, r, "id", body)
+	x.Region = region
+	return x
+}
+
 func recorded(t *testing.T, file string) *history.History {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -54,16 +60,16 @@ func recorded(t *testing.T, file string) *history.History {
 func TestRecorderInFlightAndRetries(t *testing.T) {
 	r := newRecorder("cluster")
 	body := []byte(`{"KeyId":"k","Description":"d"}`)
-	before := r.begin(newRequest("a", "UpdateKeyDescription", "test"), "us-east-1", body)
+	before := r.begin(routed(newRequest("a", "UpdateKeyDescription", "test"), "us-east-1", body))
 	file := record(t, r, 1<<20)
 	r.end(before, response{200, http.Header{}, nil}, "")
-	first := r.begin(newRequest("a", "DisableKey", "test", invocationHeader, "i1"), "us-east-1", body)
+	first := r.begin(routed(newRequest("a", "DisableKey", "test", invocationHeader, "i1"), "us-east-1", body))
 	r.end(first, response{500, http.Header{}, []byte(`{"__type":"KMSInternalException"}`)}, "")
-	between := r.begin(newRequest("b", "DescribeKey", "test", "X-Meridian-Consistency", "session"), "us-east-1", body)
+	between := r.begin(routed(newRequest("b", "DescribeKey", "test", "X-Meridian-Consistency", "session"), "us-east-1", body))
 	r.end(between, response{200, http.Header{}, []byte(`{}`)}, "")
-	again := r.begin(newRequest("b", "DisableKey", "test", invocationHeader, "i1"), "us-east-1", body)
+	again := r.begin(routed(newRequest("b", "DisableKey", "test", invocationHeader, "i1"), "us-east-1", body))
 	r.end(again, response{200, http.Header{}, nil}, "")
-	open := r.begin(newRequest("c", "EnableKey", "AKIAOTHER", invocationHeader, "i2"), "eu-west-1", body)
+	open := r.begin(routed(newRequest("c", "EnableKey", "AKIAOTHER", invocationHeader, "i2"), "eu-west-1", body))
 	r.apply(recordConfig{})
 	r.end(open, response{200, http.Header{}, nil}, "")
 	if r.state().File != "" {
@@ -94,7 +100,7 @@ func TestRecorderInFlightAndRetries(t *testing.T) {
 // recording may also read.
 func TestPendingCallIsImmutable(t *testing.T) {
 	r := newRecorder("cluster")
-	f := r.begin(newRequest("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`))
+	f := r.begin(routed(newRequest("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`)))
 	before := *f
 	r.end(f, response{200, http.Header{}, []byte(`{}`)}, "")
 	if !reflect.DeepEqual(*f, before) {
@@ -108,7 +114,7 @@ func TestRecorderIsBounded(t *testing.T) {
 	r := newRecorder("cluster")
 	file := record(t, r, 4096)
 	for range 200 {
-		r.end(r.begin(newRequest("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`)), response{200, http.Header{}, []byte(`{}`)}, "")
+		r.end(r.begin(routed(newRequest("a", "DescribeKey", "test"), "us-east-1", []byte(`{"KeyId":"k"}`))), response{200, http.Header{}, []byte(`{}`)}, "")
 	}
 	s := r.state()
 	if !s.Full || s.Calls >= 200 || s.Bytes < 4096 || s.Bytes > 8192 {
@@ -135,9 +141,9 @@ func TestRecorderCachesAccounts(t *testing.T) {
 	r := newRecorder("cluster")
 	file := record(t, r, 1<<20)
 	answered := http.Header{awsjson.AccountHeader: {"111122223333"}}
-	r.end(r.begin(newRequest("a", "CreateAlias", "AKIAALICE"), "us-east-1", []byte(`{}`)), response{200, answered, nil}, "")
-	r.end(r.begin(newRequest("a", "DeleteAlias", "AKIAALICE"), "us-east-1", []byte(`{}`)), response{0, http.Header{}, nil}, "")
-	r.end(r.begin(newRequest("a", "CreateAlias", "test"), "us-east-1", []byte(`{}`)), response{200, http.Header{awsjson.AccountHeader: {"000000000000"}}, nil}, "")
+	r.end(r.begin(routed(newRequest("a", "CreateAlias", "AKIAALICE"), "us-east-1", []byte(`{}`))), response{200, answered, nil}, "")
+	r.end(r.begin(routed(newRequest("a", "DeleteAlias", "AKIAALICE"), "us-east-1", []byte(`{}`))), response{0, http.Header{}, nil}, "")
+	r.end(r.begin(routed(newRequest("a", "CreateAlias", "test"), "us-east-1", []byte(`{}`))), response{200, http.Header{awsjson.AccountHeader: {"000000000000"}}, nil}, "")
 	r.apply(recordConfig{})
 	h := recorded(t, file)
 	if h.Entries[0].Account != "111122223333" || h.Entries[1].Account != "111122223333" || h.Entries[2].Account != "" {

@@ -1,43 +1,46 @@
 package frontdoor
 
 import (
+	"cmp"
+	"context"
 	"net"
 	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/sigv4"
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
 // route selects a request's Region from, in order of precedence, the port, the SigV4 credential
 // scope and the host name. A request with a malformed signature goes to the first Region, whose
 // node returns the proper error.
-func (d *Door) route(r *http.Request, region string) (*pool, *kmsapi.Error) {
-	if region == "" {
-		region = sigv4.ScopeRegion(r)
-	}
+func (d *Door) route(x *exchange, port string) (*pool, *kmsapi.Error) {
+	r := x.r
+	region := cmp.Or(port, x.signedRegion)
 	if region == "" {
 		if host := hostRegion(r.Host); d.pool(host) != nil {
 			region = host
 		}
+	}
+	if region == "" && sts.Matches(r) { // AssumeRoleWithWebIdentity is unsigned
+		return d.anyReadyPool(r.Context(), d.unsignedRegion), nil
 	}
 	if region == "" && d.unsignedRegion != "" {
 		if region = d.unsignedRegion; !slices.Contains(d.file.Names(), region) {
 			region = d.file.Regions[0].Name
 		}
 	}
-	if region == "" && !hasSignature(r) && !sts.Matches(r) { // AssumeRoleWithWebIdentity is unsigned
+	if region == "" && !hasSignature(r) {
 		return nil, kmsapi.Errorf(kmsapi.MissingAuthenticationTokenException, "Missing Authentication Token")
 	}
 	if region == "" {
 		region = d.file.Regions[0].Name
 	}
 	p := d.pool(region)
-	if p == nil && sigv4.ScopeService(r) == sts.Service && region == sts.GlobalRegion {
+	if p == nil && x.forSTS && region == sts.GlobalRegion {
 		// Clients of the global STS endpoint sign for a fixed Region, which the cluster may lack.
-		p = d.pool(d.file.Regions[0].Name)
+		p = d.anyReadyPool(r.Context(), "")
 	}
 	if p == nil {
 		served := strings.Join(d.file.Names(), ", ")
@@ -48,6 +51,21 @@ func (d *Door) route(r *http.Request, region string) (*pool, *kmsapi.Error) {
 			"Credential should be scoped to a valid region, not %.64q: this cluster serves %s.", region, served)
 	}
 	return p, nil
+}
+
+// anyReadyPool selects a Region for a request that every Region can serve: preferred if it is ready,
+// or else the first that is. It probes the nodes, because one may have stopped since the last probe.
+func (d *Door) anyReadyPool(ctx context.Context, preferred string) *pool {
+	pools := d.pools()
+	if p := d.pool(preferred); p != nil {
+		pools = slices.Insert(pools, 0, p)
+	}
+	for _, p := range pools {
+		if slices.ContainsFunc(p.nodes(), func(b *backend) bool { return b.ready.Load() && d.isReady(ctx, b) }) {
+			return p
+		}
+	}
+	return pools[0]
 }
 
 // hasSignature reports whether the request carries a signature, valid or not.

@@ -1,7 +1,6 @@
 package frontdoor
 
 import (
-	"encoding/json"
 	"net/http"
 	"strings"
 
@@ -41,13 +40,11 @@ func isOwnRoute(mux *http.ServeMux, r *http.Request) bool {
 // writeFor sends the response to req. The front door builds its errors in KMS's JSON format, which
 // STS clients cannot parse, so for them it converts an error to XML.
 func (r response) writeFor(w http.ResponseWriter, req *http.Request) {
-	var apiErr struct {
-		Code    string `json:"__type"`
-		Message string `json:"message"`
+	if r.Status >= http.StatusBadRequest && sts.Matches(req) {
+		if apiErr := kmsapi.ParseError(r.Status, r.Body); apiErr != nil {
+			sts.WriteError(w, w.Header().Get(awsjson.RequestIDHeader), apiErr)
+			return
+		}
 	}
-	if r.Status < http.StatusBadRequest || !sts.Matches(req) || json.Unmarshal(r.Body, &apiErr) != nil {
-		r.write(w)
-		return
-	}
-	sts.WriteError(w, w.Header().Get(awsjson.RequestIDHeader), &kmsapi.Error{Code: apiErr.Code, Message: apiErr.Message, Status: r.Status})
+	r.write(w)
 }

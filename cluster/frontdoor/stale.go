@@ -8,6 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/stale"
 )
 
@@ -23,7 +24,7 @@ func (d *Door) forwardStale(x *exchange, matches []rules.Hit) response {
 			return (hit.Rule.After == "" || slices.Contains(a.Causes, hit.Rule.After)) && (hit.Rule.Error == "" || hit.Rule.Error == a.Error)
 		})
 		if i >= 0 && d.rules.Fire(hit, &x.Request) {
-			return d.forwardQuery(x, stale.Query{Before: alternatives[i].Before})
+			return d.forward(x, inject.Directive{Before: alternatives[i].Before})
 		}
 	}
 	return d.forwardLagged(x)
@@ -32,18 +33,7 @@ func (d *Door) forwardStale(x *exchange, matches []rules.Hit) response {
 // forwardLagged serves a request from a randomly lagging state if simulated eventual consistency is
 // on, and normally otherwise.
 func (d *Door) forwardLagged(x *exchange) response {
-	if lag := d.eventual.NextLag(); lag > 0 {
-		return d.forwardQuery(x, stale.Query{Lag: lag})
-	}
-	return d.forward(x)
-}
-
-func (d *Door) forwardQuery(x *exchange, q stale.Query) response {
-	resp := d.forward(x, q.Directive())
-	if resp.Header[stale.PositionHeader] != nil {
-		x.injected = rules.StaleRead
-	}
-	return resp
+	return d.forward(x, inject.Directive{Lag: d.eventual.NextLag()})
 }
 
 // probe asks a node which responses the request would have received at earlier log positions. It
@@ -52,7 +42,7 @@ func (d *Door) probe(x *exchange) (alternatives []stale.Alternative, err error) 
 	if !d.file.AllowsStaleReads() {
 		return nil, eventual.ErrNotAllowed
 	}
-	resp := d.proxy(scratchWriter{header: http.Header{}}, x.r, x.pool, x.RequestID, x.Body, stale.Query{Probe: true}.Directive())
+	resp := d.proxy(scratchWriter{header: http.Header{}}, x, inject.Directive{Probe: true})
 	if resp.Status != http.StatusOK {
 		return nil, fmt.Errorf("ask the node how earlier states would respond (simulated stale read): status %d: %.200s", resp.Status, resp.Body)
 	}

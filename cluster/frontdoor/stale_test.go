@@ -31,6 +31,7 @@ import (
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 	"github.com/meridian-kms/meridian/region/sigv4"
@@ -352,13 +353,13 @@ func TestClientsCannotSelectAPastState(t *testing.T) {
 		for _, n := range f.File.Regions[0].Nodes {
 			addrs = append(addrs, n.KMS)
 		}
-		for _, q := range []stale.Query{{Before: disabled}, {Lag: time.Millisecond}, {Probe: true}} {
+		for _, q := range []inject.Directive{{Before: disabled}, {Lag: time.Millisecond}, {Probe: true}} {
 			for _, header := range []http.Header{
-				{forward.RequestIDHeader: {q.Directive()}},
-				{forward.RequestIDHeader: {uuid.NewString(), q.Directive()}},
-				{strings.ToLower(forward.RequestIDHeader): {uuid.NewString(), q.Directive()}},
-				{forward.RequestIDHeader: {uuid.NewString(), q.Directive()}, "Connection": {forward.RequestIDHeader}},
-				{forward.RequestIDHeader: {uuid.NewString(), q.Directive()}, awsjson.ConsistencyHeader: {"strong"}}, // forwarded to the leader
+				{forward.RequestIDHeader: {q.Header("")[1]}},
+				{forward.RequestIDHeader: {uuid.NewString(), q.Header("")[1]}},
+				{strings.ToLower(forward.RequestIDHeader): {uuid.NewString(), q.Header("")[1]}},
+				{forward.RequestIDHeader: {uuid.NewString(), q.Header("")[1]}, "Connection": {forward.RequestIDHeader}},
+				{forward.RequestIDHeader: {uuid.NewString(), q.Header("")[1]}, awsjson.ConsistencyHeader: {"strong"}}, // forwarded to the leader
 				{stale.PositionHeader: {strconv.FormatUint(disabled-1, 10)}},
 				{awsjson.SessionHeader: {region.Session{Region: staleEast, Life: 1, Seq: disabled - 1}.String()}},
 			} {

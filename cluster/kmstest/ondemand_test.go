@@ -118,3 +118,24 @@ func TestSeedFileStartsRegions(t *testing.T) {
 		service.Reset()
 	}
 }
+
+// TestRegionsAreIndependent uses a Region for the first time right after others have stopped, while
+// the gateway may still believe that they are ready.
+func TestRegionsAreIndependent(t *testing.T) {
+	service := kmstest.Start(t)
+	service.StopRegion("us-east-1")
+	// An unsigned request names no Region, and any that is up can serve it.
+	_, err := sts.NewFromConfig(service.Config("eu-west-1")).AssumeRoleWithWebIdentity(t.Context(),
+		&sts.AssumeRoleWithWebIdentityInput{RoleArn: aws.String("role"), RoleSessionName: aws.String("a"), WebIdentityToken: aws.String("a")},
+		func(o *sts.Options) { o.RetryMaxAttempts = 1 })
+	kmstest.Refused(t, err, "InvalidIdentityToken")
+	_, err = service.In("us-west-1").As("test", "wrong").Describe("alias/orders")
+	kmstest.Refused(t, err, "InvalidSignatureException")
+	service.In("us-west-2").Trying(1).Make(false)
+
+	for _, region := range []string{"eu-west-1", "ap-southeast-2", "us-west-2"} {
+		service.StopRegion(region)
+	}
+	service.In("us-east-2").Trying(1).Make(false)
+	wantAdded(t, service, "us-west-2", "us-east-2")
+}

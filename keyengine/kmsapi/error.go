@@ -1,6 +1,11 @@
 package kmsapi
 
-import "fmt"
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+)
 
 // Error is a KMS API error that is returned to the client.
 type Error struct {
@@ -57,3 +62,33 @@ func (f *Error) StatusCode() int {
 
 // Retryable reports whether the service model marks the error code as a server error.
 func (f *Error) Retryable() bool { return isServerError(f.Code) }
+
+// errorBody is the JSON body of an error response.
+type errorBody struct {
+	Type    string `json:"__type"`
+	Message string `json:"message,omitempty"`
+	Capital string `json:"Message,omitempty"`
+}
+
+// Body encodes the error as AWS does: an empty message is omitted, <, > and & are not escaped, and
+// AccessDeniedException and SerializationException capitalize the "Message" key.
+func (f *Error) Body() []byte {
+	body := errorBody{Type: f.Code, Message: f.Message}
+	if f.Code == AccessDeniedException || f.Code == SerializationException {
+		body = errorBody{Type: f.Code, Capital: f.Message}
+	}
+	var text bytes.Buffer
+	e := json.NewEncoder(&text)
+	e.SetEscapeHTML(false)
+	_ = e.Encode(body) // strings always encode
+	return bytes.TrimSuffix(text.Bytes(), []byte("\n"))
+}
+
+// ParseError decodes an error response. It returns nil if the body has no error code.
+func ParseError(status int, body []byte) *Error {
+	var b errorBody
+	if json.Unmarshal(body, &b) != nil || b.Type == "" {
+		return nil
+	}
+	return &Error{Code: b.Type, Message: cmp.Or(b.Message, b.Capital), Status: status}
+}

@@ -199,15 +199,16 @@ func (h *Handler) decode(op *kmsapi.Operation, call *kmsapi.Call) (in kmsapi.Inp
 	return decoded, nil
 }
 
-// dryRun authenticates a request without executing it, so that the gateway (front door) can read
-// the caller's account from the response header. If d injects an error, that error is reported as
+// dryRun authenticates a request without executing it, so that the gateway can read the caller's
+// account and ARN from the response header. If d injects an error, that error is reported as
 // the request's outcome, which puts it in the audit log.
 func (h *Handler) dryRun(op *kmsapi.Operation, call *kmsapi.Call, d inject.Directive, header http.Header) Response {
 	in, _ := h.decode(op, call) // the injected error takes precedence over the request's own
 	if d.Code != "" {
-		apiErr := &kmsapi.Error{Code: d.Code, Message: d.Message}
+		apiErr := &kmsapi.Error{Code: d.Code, Message: d.Message, Status: d.Status}
 		h.finish(Outcome{Operation: op.Name, Code: d.Code, Status: apiErr.StatusCode(), Call: call, Input: in, Fault: apiErr}, slog.LevelDebug)
 	}
+	call.Set(inject.CallerHeader, call.Caller.ARN)
 	return Response{Status: http.StatusOK, Header: h.header(header, call)}
 }
 
@@ -261,25 +262,7 @@ func (h *Handler) errorResponse(call *kmsapi.Call, operation string, in kmsapi.I
 	h.finish(Outcome{
 		Operation: operation, Code: apiErr.Code, Status: status, Took: time.Since(start), Call: call, Input: in, Fault: apiErr,
 	}, level)
-	return status, errorBody(apiErr)
-}
-
-// errorBody encodes an API error as AWS does: an empty message is omitted, and
-// AccessDeniedException and SerializationException capitalize the "Message" key.
-func errorBody(apiErr *kmsapi.Error) []byte {
-	payload := struct {
-		Type    string `json:"__type"`
-		Message string `json:"message,omitempty"`
-		Capital string `json:"Message,omitempty"`
-	}{Type: apiErr.Code, Message: apiErr.Message}
-	if apiErr.Code == kmsapi.AccessDeniedException || apiErr.Code == kmsapi.SerializationException {
-		payload.Message, payload.Capital = "", apiErr.Message
-	}
-	body, err := encode(nil, payload)
-	if err != nil {
-		panic(err) // strings always encode
-	}
-	return body
+	return status, apiErr.Body()
 }
 
 func (h *Handler) logFailure(call *kmsapi.Call, operation string, err error) {

@@ -97,10 +97,7 @@ func (c *Client) Close() {
 // Forward sends call to the node at addr, preserving its signed headers and body. After an error,
 // the request may or may not have been executed.
 func (c *Client) Forward(ctx context.Context, addr string, call Call) (*Response, error) {
-	extra := http.Header{RequestIDHeader: {call.RequestID}}
-	if call.Injected != "" {
-		extra.Add(RequestIDHeader, inject.Directive{Effect: call.Injected}.String())
-	}
+	extra := http.Header{RequestIDHeader: inject.Directive{Effect: call.Injected}.Header(call.RequestID)}
 	trace.Inject(ctx, extra)
 	return c.roundTrip(ctx, addr, &http.Request{
 		Method: http.MethodPost, URL: &url.URL{Path: "/", RawQuery: call.Query}, Host: call.Host, Header: call.Header, RemoteAddr: call.Source,
@@ -166,8 +163,3 @@ func (c *Client) roundTrip(ctx context.Context, addr string, r *http.Request, bo
 	}
 	return a, nil
 }
-
-// AuthenticateHeader asks a node of a single-process cluster to verify a request's signature
-// without executing the request. The gateway (front door) uses it to authenticate a request before
-// starting a new Region for it.
-const AuthenticateHeader = "X-Meridian-Authenticate-Only"

@@ -51,3 +51,8 @@ func (n *LocalNodes) To(node string) *httpserver.Server {
 //
 // Deprecated: Use [ErrMuxUnsupported].
 var ErrNotShared = ErrMuxUnsupported
+
+// AuthenticateHeader is a request header that nodes ignore.
+//
+// Deprecated: The gateway sends an inject.Directive instead.
+const AuthenticateHeader = "X-Meridian-Authenticate-Only"

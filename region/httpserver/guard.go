@@ -1,13 +1,14 @@
 package httpserver
 
 import (
-	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // Guard rejects requests that a web page on another site could have sent. It checks the Host header
@@ -75,7 +76,7 @@ func isSameOrigin(origin []string, host string) bool {
 
 // writeError writes an error response in the AWS JSON format.
 func writeError(w http.ResponseWriter, status int, code, message string) {
-	body, _ := json.Marshal(map[string]string{"__type": code, "message": message}) // a string map always encodes
+	body := (&kmsapi.Error{Code: code, Message: message}).Body()
 	w.Header().Set("Content-Type", "application/x-amz-json-1.1")
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // fails only if the client has disconnected

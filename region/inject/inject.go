@@ -1,56 +1,113 @@
-// Package inject carries the front door's fault injection directives to a node.
+// Package inject carries the gateway's instructions for one request to a node: an injected fault, or
+// the earlier state from which to serve a stale read.
 //
-// A directive travels as the second value of the internal request ID header. Every release of the
-// front door overwrites that header, and a node reads it only on its authenticated internal port,
-// so a client cannot send a directive. Nodes of older releases ignore the second value.
+// A directive travels as additional values of the internal request ID header. Every release of the
+// gateway overwrites that header, and a node reads it only on its authenticated internal port, so a
+// client cannot send a directive. Otherwise any client could use a key that has been disabled.
 package inject
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"net/url"
+	"strconv"
+	"strings"
+	"time"
 )
 
 // DryRunPath is the URL path of a request with Directive.DryRun. It differs from the API's path so
 // that a node that does not know directives rejects the request instead of executing it.
 const DryRunPath = "/internal/dry-run"
 
-// LostResponse is the effect under which a node ignores the SDK invocation ID. The SDK's retry is
-// then a new request, as at AWS, while the request ID still deduplicates Meridian's own retries.
-const LostResponse = "lost-response"
+// CallerHeader holds the caller's ARN in the response to a dry run.
+const CallerHeader = "X-Meridian-Caller"
 
-// A Directive tells a node about the fault that is injected into a request.
+// Effects that a node knows.
+const (
+	// LostResponse makes a node ignore the SDK invocation ID. The SDK's retry is then a new request,
+	// as at AWS, while the request ID still deduplicates Meridian's own retries.
+	LostResponse = "lost-response"
+	// StaleRead marks a response from an earlier state.
+	StaleRead = "stale-read"
+)
+
+// A Directive tells a node how to treat a request. The zero value serves it normally.
 type Directive struct {
-	// Effect is the name of the fault for the audit record. It is empty for a dry run that only
-	// identifies the caller, which is not audited.
-	Effect string
-	// DryRun makes the node authenticate the request and fail it with Code and Message.
-	DryRun        bool
-	Code, Message string
+	// Effect is the name of the fault for the audit record.
+	Effect string `json:"-"`
+	// DryRun makes the node authenticate the request without executing it. If Code is set, the node
+	// audits the request as failed with that error.
+	DryRun        bool   `json:"-"`
+	Code, Message string `json:"-"`
+	Status        int    `json:"-"`
+	// Authenticate makes the node verify a KMS or STS signature for any Region that could be started
+	// on demand, and respond with an empty 200 or the error. Only a gateway in the node's own process
+	// may set it, because an older node would execute the request.
+	Authenticate bool `json:"-"`
+
+	// At most one of the remaining fields is set. If the selected state is out of reach or does not
+	// change the response, the node serves the request normally.
+
+	// Probe returns the request's possible stale responses, as a JSON array of stale.Alternative,
+	// instead of executing it.
+	Probe bool `json:"probe,omitempty"`
+	// Before selects the state just before the log record with this sequence number.
+	Before uint64 `json:"before,omitempty"`
+	// Lag selects the state as of this long ago, or else the oldest state that is within reach.
+	Lag time.Duration `json:"lag,omitempty"`
 }
 
-// String encodes d as a header value.
-func (d Directive) String() string {
-	v := url.Values{"effect": {d.Effect}}
-	if d.DryRun {
-		v["code"], v["message"] = []string{d.Code}, []string{d.Message}
+// stalePrefix starts the header value that holds Probe, Before and Lag.
+const stalePrefix = "stale-query="
+
+// Header returns the values of the request ID header. Their order and encoding are frozen, because
+// a gateway and a node can be of different releases: a node that did not recognize a probe would
+// execute the request.
+func (d Directive) Header(requestID string) []string {
+	values := []string{requestID}
+	if d.Effect != "" || d.DryRun || d.Authenticate {
+		v := url.Values{"effect": {d.Effect}}
+		if d.DryRun {
+			v.Set("code", d.Code)
+			v.Set("message", d.Message)
+		}
+		if d.Status != 0 {
+			v.Set("status", strconv.Itoa(d.Status))
+		}
+		if d.Authenticate {
+			v.Set("authenticate", "")
+		}
+		values = append(values, v.Encode())
 	}
-	return v.Encode()
+	if d.Probe || d.Before != 0 || d.Lag != 0 {
+		query, _ := json.Marshal(d) // numbers and Booleans always encode
+		values = append(values, stalePrefix+string(query))
+	}
+	return values
 }
 
 type contextKey struct{}
 
-// Accept returns r with the directive in its context, if values, the values of r's request ID
-// header, include one. Call it only for requests from the front door or another node.
-func Accept(r *http.Request, values []string) *http.Request {
-	if len(values) < 2 {
+// Accept returns r with the directive in its context, if header, the values of r's request ID
+// header, includes one. Call it only for requests from the gateway or another node.
+func Accept(r *http.Request, header []string) *http.Request {
+	if len(header) < 2 {
 		return r
 	}
-	v, err := url.ParseQuery(values[1])
-	if err != nil {
-		return r
+	var d Directive
+	for _, value := range header[1:] { // malformed parts are ignored, like those of a later release
+		if query, ok := strings.CutPrefix(value, stalePrefix); ok {
+			_ = json.Unmarshal([]byte(query), &d)
+			continue
+		}
+		v, _ := url.ParseQuery(value)
+		d.Effect = v.Get("effect")
+		d.DryRun = v.Has("code")
+		d.Code, d.Message = v.Get("code"), v.Get("message")
+		d.Status, _ = strconv.Atoi(v.Get("status"))
+		d.Authenticate = v.Has("authenticate")
 	}
-	d := Directive{Effect: v.Get("effect"), DryRun: v.Has("code"), Code: v.Get("code"), Message: v.Get("message")}
 	r = r.WithContext(context.WithValue(r.Context(), contextKey{}, d))
 	if d.DryRun && r.URL.Path == DryRunPath {
 		r.URL = &url.URL{Path: "/", RawQuery: r.URL.RawQuery}

@@ -4,11 +4,10 @@ import (
 	"bytes"
 	"io"
 	"net/http"
-	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/region/awsjson"
-	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/sigv4"
 	"github.com/meridian-kms/meridian/region/sts"
 )
@@ -19,17 +18,19 @@ func (n *Node) knownRegion(name string) bool {
 	return ok || n.config.Machine.Colocated && awsregion.Exists(name)
 }
 
-// withAuthenticateOnly wraps the handler for requests from the gateway (front door). For a request
-// with [forward.AuthenticateHeader], it verifies the signature, whichever Region it was signed for,
-// and responds with an empty 200 or the authentication error. It never executes such a request.
-func (n *Node) withAuthenticateOnly(next http.Handler, lookup credentialLookup, api *awsjson.Handler, tokens http.Handler) http.Handler {
-	if !n.config.Machine.Colocated {
-		return next
+// withAuthenticateOnly wraps the handler for requests from the gateway. For a request with
+// [inject.Directive.Authenticate], it verifies the signature like own, but for any known Region, and
+// responds with an empty 200 or the authentication error. It never executes such a request.
+func (n *Node) withAuthenticateOnly(next http.Handler, own *sigv4.Verifier, api *awsjson.Handler, tokens http.Handler) http.Handler {
+	verifierFor := func(service string) *sigv4.Verifier {
+		return &sigv4.Verifier{
+			Credentials: own.Credentials, Now: own.Now, UnsignedRegion: own.UnsignedRegion,
+			Regions: n.knownRegion, Service: service,
+		}
 	}
-	kmsVerifier := &sigv4.Verifier{Credentials: lookup, Now: time.Now, Regions: n.knownRegion}
-	stsVerifier := &sigv4.Verifier{Credentials: lookup, Now: time.Now, Regions: n.knownRegion, Service: sts.Service}
+	kmsVerifier, stsVerifier := verifierFor(own.Service), verifierFor(sts.Service)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header[forward.AuthenticateHeader] == nil {
+		if !inject.From(r.Context()).Authenticate {
 			next.ServeHTTP(w, r)
 			return
 		}

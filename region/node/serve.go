@@ -78,7 +78,8 @@ func (n *Node) serve() error {
 		}
 	}
 	n.startServer("forwarding", n.port.Calls(), forward.Handler(n.traced("leader", forwarded(api)), peer{n.region, n}))
-	front := n.startServer("front door listener", n.port.Front(), n.acceptStaleQueries(fromFront(n.withAuthenticateOnly(callers, lookup, api, tokens)), verifier))
+	directed := n.withProbes(n.withAuthenticateOnly(callers, verifier, api, tokens), verifier)
+	front := n.startServer("front door listener", n.port.Front(), fromFront(directed))
 	if c.Machine.Near != nil {
 		n.addCleanup(c.Machine.Near.Register(c.Node.Name, front))
 	}

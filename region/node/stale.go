@@ -2,11 +2,14 @@ package node
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/google/uuid"
 
+	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/region/awsjson"
-	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/stale"
 )
@@ -19,31 +22,25 @@ func (n *Node) journalChange(c keystore.Change) {
 	case c.All:
 		n.journal.Clear()
 	case c.Record != nil:
-		n.journal.Append(stale.Change{Seq: c.Seq, Record: c.Record, Keys: c.Keys, Before: c.Before, Erased: len(c.Erased) > 0}, n.config.Wall())
+		erased := len(c.Erased) > 0 || slices.ContainsFunc(c.Record.Events, func(e eventlog.Event) bool {
+			return codec.Name(e) == "KeyDeleted" // the key may have had no material
+		})
+		n.journal.Append(stale.Change{Seq: c.Seq, Record: c.Record, Keys: c.Keys, Before: c.Before, Erased: erased}, n.config.Wall())
 	}
 }
 
-// acceptStaleQueries wraps next so that the gateway (front door) can ask for a request to be served
-// from an earlier state. Use it only on the gateway's listener, because reading an earlier state
-// bypasses DisableKey and RevokeGrant.
-func (n *Node) acceptStaleQueries(next http.Handler, verifier awsjson.Verifier) http.Handler {
+// withProbes wraps the handler for requests from the gateway. A probe only lists the stale responses
+// that a request could receive. It is authenticated like a request, but is not throttled, audited or
+// counted.
+func (n *Node) withProbes(next http.Handler, verifier awsjson.Verifier) http.Handler {
 	if n.journal == nil {
 		return next
 	}
-	// A probe only lists the stale responses that a request could receive. It is authenticated like
-	// a request, but is not throttled, audited or counted.
-	probes := fromFront(awsjson.New(awsjson.Config{Dispatch: n.region.Dispatch, Verifier: verifier, RequestID: uuid.NewString, Node: n.config.Node.Name}))
+	probes := awsjson.New(awsjson.Config{Dispatch: n.region.Dispatch, Verifier: verifier, RequestID: uuid.NewString, Node: n.config.Node.Name})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		for _, directive := range r.Header[forward.RequestIDHeader] {
-			q, ok := stale.ParseDirective(directive)
-			if !ok {
-				continue
-			}
-			r = r.WithContext(stale.WithQuery(r.Context(), q))
-			if q.Probe {
-				probes.ServeHTTP(w, r)
-				return
-			}
+		if inject.From(r.Context()).Probe {
+			probes.ServeHTTP(w, r)
+			return
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -13,9 +13,6 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/rows"
 )
 
-// MaxAge is the maximum staleness of a read: a change older than this is always visible.
-const MaxAge = 5 * time.Minute
-
 // Size limits of a Journal. The oldest entries are dropped first.
 const (
 	maxEntries = 1024
@@ -26,7 +23,7 @@ const (
 type Entry struct {
 	Seq        uint64
 	Operations []string
-	Erased     bool // the record destroyed key material
+	Erased     bool // the record destroyed a key or key material
 
 	at      int64     // Region time of the record, in Unix milliseconds
 	applied time.Time // wall time at which this node applied it
@@ -92,7 +89,7 @@ type Change struct {
 	Record *eventlog.Record
 	Keys   [][]byte // changed rows, excluding key material
 	Before [][]byte // their previous values; nil for a new row
-	Erased bool     // the record destroyed key material
+	Erased bool     // the record destroyed a key or key material
 }
 
 // Append adds a record that was applied at wall time now. It retains the keys and values in c.

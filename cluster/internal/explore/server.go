@@ -158,7 +158,7 @@ func (s *server) intercept(ctx context.Context, req *rules.Request, next func() 
 	}
 	req.StopRetries = r != nil && !s.options.mustSurvive(r.fault) && r.faultedAttempts[req.InvocationID] >= maxSDKAttempts-1
 	resp := next()
-	call.describe(req.Body, resp)
+	call.describe(req, resp)
 	if call.mutating() && call.Error == "" {
 		if req.Account != "" {
 			s.accounts[strings.Clone(req.Account)] = true
@@ -174,22 +174,18 @@ func (s *server) intercept(ctx context.Context, req *rules.Request, next func() 
 }
 
 // describe fills in the key and the outcome.
-func (c *Call) describe(request []byte, resp rules.Response) {
-	var in struct{ KeyID, AliasName string }
-	_ = json.Unmarshal(request, &in) // a malformed request names no key
+func (c *Call) describe(req *rules.Request, resp rules.Response) {
 	var fields map[string]json.RawMessage
-	_ = json.Unmarshal(request, &fields)
+	_ = json.Unmarshal(req.Body, &fields) // a malformed request has no fields
 	c.fields = strings.Join(slices.Sorted(maps.Keys(fields)), ",")
-	c.Key, c.Status, c.Injected = fmt.Sprintf("%.320s", cmp.Or(in.AliasName, in.KeyID)), resp.Status, resp.Injected
-	if resp.Status == http.StatusOK || resp.Status == 0 {
-		return
+	c.Key = fmt.Sprintf("%.320s", cmp.Or(string(req.Fields.AliasName), string(req.Fields.KeyID)))
+	c.Status, c.Injected = resp.Status, resp.Injected
+	switch {
+	case resp.Error != nil:
+		c.Error, c.Message = resp.Error.Code, resp.Error.Message
+	case resp.Status != http.StatusOK && resp.Status != 0:
+		c.Error = http.StatusText(resp.Status)
 	}
-	var out struct {
-		Type    string `json:"__type"`
-		Message string
-	}
-	_ = json.Unmarshal(resp.Body, &out) // the status stands in for a missing code
-	c.Error, c.Message = cmp.Or(out.Type, http.StatusText(resp.Status)), out.Message
 }
 
 // add appends a call. hits is the hit count of the fault's rule after the call.

@@ -69,7 +69,7 @@ func defaultMessage(code string, req *Request) string {
 	}
 	partition, account := arn.PartitionOf(req.Region), cmp.Or(req.Account, "000000000000")
 	resource := "*"
-	if keys := namedKeys(req.Body); len(keys) > 0 {
+	if keys := req.Fields.keys(); len(keys) > 0 {
 		k := keys[0]
 		if !k.isAlias() {
 			k.name = "key/" + k.name

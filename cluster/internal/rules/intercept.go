@@ -1,12 +1,17 @@
 package rules
 
-import "context"
+import (
+	"context"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
 
 // A Response is the outcome of one attempt, as the client sees it.
 type Response struct {
 	Status   int // 0 if the connection closes without a response
 	Body     []byte
-	Injected Effect // empty if no rule changed the outcome
+	Error    *kmsapi.Error // of Body; nil if it has no error code
+	Injected Effect        // empty if no rule changed the outcome
 }
 
 // An Interceptor wraps every KMS request in the front door. It must call next exactly once; next

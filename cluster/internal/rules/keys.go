@@ -28,52 +28,82 @@ var keyName = regexp.MustCompile(`^(alias/[\w/:-]+|mrk-[0-9a-f]{32}|[0-9a-f]{8}(
 func (k keyRef) valid() bool   { return keyName.MatchString(k.name) }
 func (k keyRef) isAlias() bool { return strings.HasPrefix(k.name, "alias/") }
 
-// namedKeys returns the keys and aliases that a request body names, including the key in the header
-// of a symmetric ciphertext.
-func namedKeys(body []byte) (keys []keyRef) {
-	for _, name := range []string{"KeyId", "AliasName", "TargetKeyId", "SourceKeyId", "DestinationKeyId"} {
-		if v := stringField(body, name); len(v) > 0 && len(v) <= maxText {
-			keys = append(keys, parseKey(string(v)))
-		}
-	}
-	if raw, err := base64.StdEncoding.AppendDecode(nil, stringField(body, "CiphertextBlob")); err == nil {
-		if blob, err := ciphertext.Parse(raw); err == nil {
-			keys = append(keys, keyRef{name: blob.Key.KeyID, account: blob.Key.Account})
-		}
-	}
-	return keys
+// Fields holds the fields of a request body that the gateway uses. A field is nil if it is absent or
+// not a string. The values may point into the body.
+type Fields struct {
+	KeyID, AliasName, ReplicaRegion []byte
+
+	targetKeyID, sourceKeyID, destinationKeyID []byte
+	ciphertext                                 []byte // base64
 }
 
-// stringField returns the value of a top-level string field of a JSON object, or nil. Unlike
-// json.Unmarshal it allocates only for a value with escapes, because it runs for every request. It
+// ParseFields reads a JSON object in one pass. As in a node, the last of repeated fields wins. Unlike
+// json.Unmarshal it allocates only for a string with escapes, because it runs for every request. It
 // does not validate the object.
-func stringField(object []byte, name string) []byte {
-	depth, isValue, wanted := 0, false, false
+func ParseFields(object []byte) (f Fields) {
+	var name []byte // of the top-level field being read; nil between fields
+	depth := 0
 	for i := 0; i < len(object); i++ {
 		switch object[i] {
 		case '{', '[':
 			depth++
 		case '}', ']':
 			depth--
-		case ':':
-			isValue = true
 		case ',':
-			isValue, wanted = false, false
+			name = nil
 		case '"':
 			end := closingQuote(object, i)
 			switch {
 			case end < 0:
-				return nil
+				return f
 			case depth != 1:
-			case !isValue:
-				wanted = string(unquote(object[i:end+1])) == name
-			case wanted:
-				return unquote(object[i : end+1])
+			case name == nil:
+				name = unquote(object[i : end+1])
+			default:
+				if field := f.byName(name); field != nil {
+					*field = unquote(object[i : end+1])
+				}
 			}
 			i = end
 		}
 	}
+	return f
+}
+
+func (f *Fields) byName(name []byte) *[]byte {
+	switch string(name) {
+	case "KeyId":
+		return &f.KeyID
+	case "AliasName":
+		return &f.AliasName
+	case "ReplicaRegion":
+		return &f.ReplicaRegion
+	case "TargetKeyId":
+		return &f.targetKeyID
+	case "SourceKeyId":
+		return &f.sourceKeyID
+	case "DestinationKeyId":
+		return &f.destinationKeyID
+	case "CiphertextBlob":
+		return &f.ciphertext
+	}
 	return nil
+}
+
+// keys returns the keys and aliases that the request names, including the key in the header of a
+// symmetric ciphertext.
+func (f *Fields) keys() (keys []keyRef) {
+	for _, v := range [][]byte{f.KeyID, f.AliasName, f.targetKeyID, f.sourceKeyID, f.destinationKeyID} {
+		if len(v) > 0 && len(v) <= maxText {
+			keys = append(keys, parseKey(string(v)))
+		}
+	}
+	if raw, err := base64.StdEncoding.AppendDecode(nil, f.ciphertext); err == nil {
+		if blob, err := ciphertext.Parse(raw); err == nil {
+			keys = append(keys, keyRef{name: blob.Key.KeyID, account: blob.Key.Account})
+		}
+	}
+	return keys
 }
 
 // closingQuote returns the index of the quote that ends the JSON string at text[start], or -1.

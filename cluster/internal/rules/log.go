@@ -54,15 +54,16 @@ type slot struct {
 
 // Append logs an attempt that arrived at start and has just completed.
 func (l *Log) Append(req *Request, resp Response, start time.Time) {
-	key := stringField(req.Body, "KeyId")
+	key := req.Fields.KeyID
 	if key == nil {
-		key = stringField(req.Body, "AliasName")
+		key = req.Fields.AliasName
 	}
-	var code []byte
-	if resp.Status != http.StatusOK {
-		code = stringField(resp.Body, "__type")
-	} else if key == nil {
-		key = stringField(resp.Body, "KeyId")
+	if key == nil && resp.Status == http.StatusOK {
+		key = ParseFields(resp.Body).KeyID
+	}
+	var code string
+	if resp.Error != nil {
+		code = resp.Error.Code
 	}
 	call := Call{
 		Time: start, Region: req.Region, Operation: req.Operation, Status: resp.Status, Injected: resp.Injected,

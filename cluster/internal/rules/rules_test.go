@@ -30,7 +30,7 @@ func newSet(t *testing.T, list ...Rule) *Set {
 }
 
 func request(body string) *Request {
-	return &Request{Operation: "Decrypt", Region: "us-east-1", Account: account, Body: []byte(body)}
+	return &Request{Operation: "Decrypt", Region: "us-east-1", Account: account, Body: []byte(body), Fields: ParseFields([]byte(body))}
 }
 
 // pattern sends one request for each byte of invocations, and returns "x" for each hit and "." for
@@ -89,6 +89,11 @@ func TestMatching(t *testing.T) {
 		{Rule{Key: keyID}, `{"KeyId":"` + keyARN + `"}`, true},
 		{Rule{Key: keyARN}, `{"TargetKeyId":"` + keyID + `"}`, true},
 		{Rule{Key: keyARN}, decrypt, true},
+		{Rule{Key: keyID}, `{"SourceKeyId":"` + keyID + `","DestinationKeyId":"alias/app"}`, true},
+		{Rule{Key: keyID}, `{"SourceKeyId":"alias/app","DestinationKeyId":"` + keyID + `"}`, true},
+		{Rule{Key: "alias/app"}, `{"AliasName":"alias/app"}`, true},
+		{Rule{Key: keyID}, `{"KeyId":"alias/app","KeyId":"` + keyID + `"}`, true},
+		{Rule{Key: keyID}, `{"Tags":[{"a":"b"},"KeyId"],"Description":"` + keyID + `"}`, false},
 		{Rule{Key: strings.Replace(keyARN, "us-east-1", "eu-west-1", 1)}, decrypt, false},
 		{Rule{Key: "alias/app"}, `{"KeyId":"alias\/app"}`, true},
 		{Rule{Key: "alias/app"}, decrypt, false},
@@ -164,7 +169,7 @@ func TestEveryModelErrorCanBeInjected(t *testing.T) {
 
 func TestLogIsBounded(t *testing.T) {
 	var l Log
-	req, resp := request(`{"KeyId":"alias/app","Plaintext":"c2VjcmV0"}`), Response{Status: 400, Body: []byte(`{"__type":"NotFoundException"}`)}
+	req, resp := request(`{"KeyId":"alias/app","Plaintext":"c2VjcmV0"}`), Response{Status: 400, Error: &kmsapi.Error{Code: "NotFoundException"}}
 	appendOne := func() { l.Append(req, resp, time.Now()) }
 	for range LogSize + 5 {
 		appendOne()
@@ -185,20 +190,20 @@ func TestLogIsBounded(t *testing.T) {
 	}
 }
 
-// FuzzStringField compares stringField with encoding/json.
-func FuzzStringField(f *testing.F) {
+// FuzzParseFields compares ParseFields with encoding/json.
+func FuzzParseFields(f *testing.F) {
 	for _, seed := range []string{`{"KeyId":"a"}`, `{"a":{"KeyId":"x"},"b":["KeyId","\\"],"K\u0065yId" : "\"y"}`, `{"KeyId":{"a":"b"},"c":"KeyId"}`, `{"KeyId":"`} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		stringField([]byte(text), "KeyId") // must not panic on invalid JSON
+		ParseFields([]byte(text)) // must not panic on invalid JSON
 		var object map[string]any
 		if json.Unmarshal([]byte(text), &object) != nil {
 			return
 		}
 		canonical, _ := json.Marshal(object) // without duplicate fields and invalid UTF-8
 		want, _ := object["KeyId"].(string)
-		if got := string(stringField(canonical, "KeyId")); got != want {
+		if got := string(ParseFields(canonical).KeyID); got != want {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 	})
@@ -235,5 +240,15 @@ func TestAddWhile(t *testing.T) {
 		if active(&s) || !s.Empty() {
 			t.Errorf("%s: the rule outlived its condition", name)
 		}
+	}
+}
+
+// TestRemovedStaleRuleDoesNotFire removes a rule while the gateway probes a node for a request.
+func TestRemovedStaleRuleDoesNotFire(t *testing.T) {
+	s, req := newSet(t, Rule{Effect: StaleRead}), request("{}")
+	d := s.Decide(req)
+	s.Remove("r1")
+	if s.Fire(d.Stale[0], req) {
+		t.Error("the removed rule fired")
 	}
 }

@@ -27,9 +27,12 @@ type Request struct {
 	Operation    string
 	Region       string
 	Account      string // the caller's account; empty if unknown
+	Caller       string // the caller's ARN; set only if known and [Set.NeedsCaller]
+	AccessKey    string // unverified
 	RequestID    string
 	InvocationID string // shared by an SDK's retries; may be empty
 	Body         []byte
+	Fields       Fields // of Body
 	// Alternatives returns the different responses that the request would have received at earlier
 	// log positions, newest first, without side effects. It is set only for an Interceptor, which
 	// should call it before next.
@@ -163,8 +166,8 @@ func (s *Set) HasStaleReads() bool {
 // Empty reports whether the set has no rules. It takes no lock.
 func (s *Set) Empty() bool { return s.size.Load() == 0 }
 
-// NeedsAccount reports whether the decision for req can depend on req.Account.
-func (s *Set) NeedsAccount(req *Request) bool {
+// NeedsCaller reports whether the decision for req can depend on req.Account or req.Caller.
+func (s *Set) NeedsCaller(req *Request) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.active, func(a *activeRule) bool {
@@ -174,9 +177,9 @@ func (s *Set) NeedsAccount(req *Request) bool {
 
 // A Hit is the application of a rule to one request.
 type Hit struct {
-	Rule    Rule
-	Delay   time.Duration   // the sampled latency, for the effect Latency
-	Removed <-chan struct{} // closed when the rule is removed
+	Rule  Rule
+	Delay time.Duration   // the sampled latency, for the effect Latency
+	Ended <-chan struct{} // closed when the rule expires or is removed
 
 	source *activeRule
 }
@@ -193,7 +196,7 @@ type Decision struct {
 // Decide matches req against the rules and counts their hits. Once one rule has been selected as
 // Decision.Fault, later rules are ignored unless they only add latency.
 func (s *Set) Decide(req *Request) (d Decision) {
-	keys := sync.OnceValue(func() []keyRef { return namedKeys(req.Body) })
+	keys := sync.OnceValue(req.Fields.keys)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.removeLocked(func(a *activeRule) bool { return a.matchesTarget(req) && a.ended() })
@@ -229,7 +232,7 @@ func (s *Set) Fire(h Hit, req *Request) bool {
 }
 
 func (a *activeRule) ended() bool     { return a.while != nil && !a.while() }
-func (a *activeRule) hit() Hit        { return Hit{Rule: a.Rule, Removed: a.removed, source: a} }
+func (a *activeRule) hit() Hit        { return Hit{Rule: a.Rule, Ended: a.removed, source: a} }
 func (a *activeRule) exhausted() bool { return a.Count > 0 && a.Hits >= a.Count }
 
 // fire reports whether the rule hits a matching request, and updates the rule's counters.

@@ -2,6 +2,7 @@ package history
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -119,7 +120,8 @@ func (r *Recorder) Observe(s Exchange) Outcome {
 	case s.Status == 0:
 		e.Outcome = Unknown
 	default:
-		e.Outcome, e.Code = outcome(s.Operation, s.Status, parse(s.Answer).text("__type"))
+		apiErr := cmp.Or(kmsapi.ParseError(s.Status, s.Answer), new(kmsapi.Error))
+		e.Outcome, e.Code = outcome(s.Operation, s.Status, apiErr.Code)
 	}
 	r.write(e)
 	return e.Outcome

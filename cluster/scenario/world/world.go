@@ -16,6 +16,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
@@ -51,14 +52,11 @@ func ParseResponse(status int, body []byte) Response {
 	if status == http.StatusOK {
 		return Response{Output: body}
 	}
-	var apiErr struct {
-		Type    string `json:"__type"`
-		Message string `json:"message"`
-	}
-	if json.Unmarshal(body, &apiErr) != nil || apiErr.Type == "" {
+	apiErr := kmsapi.ParseError(status, body)
+	if apiErr == nil {
 		return Response{Code: Unavailable, Text: http.StatusText(status)}
 	}
-	return Response{Code: apiErr.Type, Text: apiErr.Message}
+	return Response{Code: apiErr.Code, Text: apiErr.Message}
 }
 
 // Unavailable is the error code for a request that timed out or failed with a server-side error.

@@ -39,6 +39,9 @@ var mutants = []struct {
 	{"NoTombstone", "pairs", simulation, [][3]string{ // a replayed record resurrects a deleted replica
 		{"receive.go", "!m.Gone && d.local.Inc.Less(m.Inc):", "!m.Gone && (d.local.Inc.Less(m.Inc) || !d.local.Live()):"},
 	}},
+	{"DenialForgotten", "denials", simulation, [][3]string{ // a later record creates a replica that its Region denied
+		{"receive.go", "!m.Gone && d.local.Inc.Less(m.Inc):", "!m.Gone && (d.local.Inc.Less(m.Inc) || !d.local.Live() && d.local.Reason != \"\"):"},
+	}},
 	{"PendDelIsGone", "pairs", simulation, [][3]string{ // a replica that is pending deletion counts as deleted
 		{"member.go", "m.Region != d.env.Region && !m.Gone })", "m.Region != d.env.Region && !m.Gone && (d.local.status(m.Region) == nil || d.local.status(m.Region).State != PendingDeletion) })"},
 	}},

@@ -13,7 +13,9 @@
 // may be lost.
 //
 // The network is a set: a message that was sent can arrive at any later time, repeatedly or never,
-// and a key record can arrive without its key material. Time stands still and timers are
+// and a key record can arrive without its key material. With [Config.Denials], a Region may deny
+// the replica or the promotion that a key record asks of it, at any arrival, as its policies would.
+// Time stands still and timers are
 // nondeterministic steps, so equal histories give equal states.
 //
 // Convergence is checked from every state: the network drops all its messages, one fair schedule
@@ -25,9 +27,13 @@
 // A search covers one key, [MaxRegions] Regions and [MaxCalls] requests. It leaves out:
 //
 //   - everything inside a Region, such as Raft, forwarding and stale reads;
-//   - authorization, quotas, signatures, automatic rotation and the expiry of imported material;
+//   - the reasons for a denial, such as policies and quotas, and a denial in the precheck, which
+//     changes no state;
+//   - Regions at different feature levels, and the key record fields that need a common level;
+//   - signatures, automatic rotation and the expiry of imported material;
 //   - the relay's queues, timers and acknowledgment cache. Every step uses a new Relay, as after a
-//     leader election. Package cluster/sim tests long-lived relays.
+//     leader election. The convergence check also assumes that anti-entropy finds every difference
+//     and that no Region denies anything. Package cluster/sim tests long-lived relays.
 //
 // Two reductions keep the search small: obsolete messages are dropped, and a state is skipped if it
 // differs from a visited one only in having fewer messages. With restores and forced promotions,

@@ -6,6 +6,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
@@ -46,8 +47,8 @@ func (m *message) String() string {
 
 // newRelay returns a cross-Region replicator in the state of a newly elected leader, connected only
 // to the given peer Region.
-func (r *region) newRelay(peer int) *relay.Relay {
-	return relay.New(r.name(), r.model.names[peer:peer+1], relayState{r}, 0)
+func (r *region) newRelay(peer int, state relay.State) *relay.Relay {
+	return relay.New(r.name(), r.model.names[peer:peer+1], state, 0)
 }
 
 // outboxKey is the cache key for a Region's outgoing messages: the peer, plus the peer's state if
@@ -78,7 +79,7 @@ func (r *region) outbox(peer int, compared *region) []*message {
 	}
 	// The relay sends one message per key at a time, so acknowledge each to obtain the next. A query
 	// comes last.
-	for leader := r.newRelay(peer); len(events) > 0; {
+	for leader := r.newRelay(peer, relayState{r}); len(events) > 0; {
 		work := leader.Step(0, events...)
 		events = nil
 		for _, m := range work.Messages {
@@ -116,13 +117,29 @@ func (r *region) families(yield func(keyengine.Ref, *family.MemberState) bool) {
 // the state. The message stays in the network, so a later delivery performs its remaining stages.
 func (r *region) deliver(m *message) *transition {
 	if r.deliveries[m] == nil {
-		r.deliveries[m] = r.receive(m)
+		r.deliveries[m] = r.receive(m, relayState{r})
 	}
 	return r.deliveries[m]
 }
 
-func (r *region) receive(m *message) *transition {
-	leader := r.newRelay(m.from)
+// deny is like deliver, but r denies the new replica or the promotion that m asks of it. It returns
+// nil if m asks for neither.
+func (r *region) deny(m *message) *transition {
+	record, ok := m.request.Body.(*family.ReceiveRecord)
+	if !ok || m.response != nil {
+		return nil
+	}
+	if _, asked := replication.ConsentNeeded(r.name(), r.key, &record.Record); !asked {
+		return nil
+	}
+	if r.denials[m] == nil {
+		r.denials[m] = r.receive(m, denyingState{relayState{r}})
+	}
+	return r.denials[m]
+}
+
+func (r *region) receive(m *message, state relay.State) *transition {
+	leader := r.newRelay(m.from, state)
 	events := []relay.Event{new(m.request)}
 	if m.response != nil {
 		leader.Track(m.request)

@@ -51,6 +51,7 @@ type region struct {
 	prechecks  map[string]*transition
 	timers     [timerCount]*transition
 	deliveries map[*message]*transition
+	denials    map[*message]*transition
 	outboxes   map[outboxKey][]*message
 }
 
@@ -105,7 +106,7 @@ func (m *model) intern(index int, store rows.Reader) *region {
 	r := &region{
 		model: m, index: index, rows: flat, view: keyengine.NewView(flat, m.place(index)), key: key, life: life, lives: lives,
 		calls: map[Call]*transition{}, prechecks: map[string]*transition{},
-		deliveries: map[*message]*transition{}, outboxes: map[outboxKey][]*message{},
+		deliveries: map[*message]*transition{}, denials: map[*message]*transition{}, outboxes: map[outboxKey][]*message{},
 	}
 	m.regions[id] = r
 	return r
@@ -194,3 +195,8 @@ func (s relayState) Life(name string) uint64 {
 	}
 	return s.life
 }
+
+// denyingState is a relayState whose Region denies whatever it is asked to authorize.
+type denyingState struct{ relayState }
+
+func (denyingState) Refusal(*family.Record) (reason string, later bool) { return "denied", false }

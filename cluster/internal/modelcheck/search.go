@@ -36,6 +36,7 @@ type Config struct {
 	Budget   int
 
 	Expiry    bool // waiting periods may end at any step
+	Denials   bool // a Region may deny a new replica or its promotion whenever the request arrives
 	MaxStates int  // 0 means the default for the number of Regions
 
 	model *model // if not nil, a cache of transitions that is shared with other searches
@@ -87,6 +88,7 @@ type edge struct {
 	message    *message
 	timer      timer
 	transition *transition // nil when a call starts its precheck
+	denied     bool        // the message's receiver denied what it asked for
 	prechecked bool        // the call's target rejected it
 }
 
@@ -150,6 +152,12 @@ func (x *search) expand(s *state, index int) {
 	}
 	for _, m := range s.network {
 		take(edge{parent: index, message: m, transition: s.regions[m.to].deliver(m)})
+		if !x.Denials {
+			continue
+		}
+		if t := s.regions[m.to].deny(m); t != nil {
+			take(edge{parent: index, message: m, transition: t, denied: true})
+		}
 	}
 	for _, r := range s.regions[:len(x.Regions)] {
 		for t := range timerCount {
@@ -253,6 +261,8 @@ func (x *search) describe(e edge) string {
 		return fmt.Sprintf("%v → %v, from the precheck in %s", e.call, t.response, e.call.Target)
 	case e.call != nil:
 		return fmt.Sprintf("%v → %v", e.call, t.response)
+	case e.denied:
+		return fmt.Sprintf("%s: denies %v from %s%s", t.to.name(), e.message, x.Regions[e.message.from], eventNames(t.events))
 	case e.message != nil:
 		return fmt.Sprintf("%s: receives %v from %s%s", t.to.name(), e.message, x.Regions[e.message.from], eventNames(t.events))
 	}

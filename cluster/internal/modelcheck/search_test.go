@@ -56,10 +56,46 @@ func check(t *testing.T, configs ...Config) {
 	}
 }
 
-// TestTwoRegions checks every pair and triple of calls on a primary and one replica.
+// withDenials lets the Regions of each search deny replicas and promotions.
+func withDenials(configs []Config) []Config {
+	for i := range configs {
+		configs[i].Denials = true
+	}
+	return configs
+}
+
+// TestTwoRegions checks every pair and triple of calls on a primary and one replica, and short
+// histories in which a Region denies a replica or its promotion.
 func TestTwoRegions(t *testing.T) {
 	t.Run("pairs", func(t *testing.T) { check(t, Suite(2, 2, false)...) })
 	t.Run("triples", func(t *testing.T) { check(t, Suite(3, 2, false)...) })
+	t.Run("denials", func(t *testing.T) {
+		creation := Config{
+			Regions: SuiteRegions()[:2], Setup: calls("A create"), Expiry: true, Budget: 3,
+			Alphabet: inBoth("replicate peer; update peer; schedule; rotate"),
+		}
+		check(t, withDenials(append(Suite(2, 2, false), creation))...)
+	})
+}
+
+// The searches with denials must reach both kinds of denial, or they would check nothing new.
+func TestDenialsAreReached(t *testing.T) {
+	for want, c := range map[string]Config{
+		"ReplicaRefused": {Setup: calls("A create"), Calls: calls("A replicate B")},
+		"HandoffRefused": {Setup: calls("A create; A replicate B"), Calls: calls("A update B")},
+	} {
+		c.Regions = SuiteRegions()[:2]
+		for _, c.Denials = range []bool{false, true} {
+			x := newSearch(c)
+			if err := x.run(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			reached := slices.ContainsFunc(x.edges[1:], func(e edge) bool { return strings.Contains(x.describe(e), want) })
+			if reached != c.Denials {
+				t.Errorf("with Denials %t, %s is reached: %t", c.Denials, want, reached)
+			}
+		}
+	}
 }
 
 // TestExhaustive runs the searches that are too slow for every test run. The mutant table in
@@ -100,6 +136,8 @@ func TestExhaustive(t *testing.T) {
 
 		{"restore-from-backup", []Config{sequences("A create; A replicate B; A backup; B backup", "restore; rotate; update peer; schedule", bounded)}},
 		{"restore-without-backup", []Config{sequences("A create; A replicate B; B backup", "restore; rotate; update peer; schedule", bounded)}},
+		{"denied-triples", withDenials(Suite(3, 2, false))},
+		{"denied-operator", withDenials([]Config{sequences("A create", "replicate peer; update peer; rotate; fence peer; promote", 0)})},
 		{"three-member-pairs", Suite(2, 3, false)},
 	} {
 		t.Run(test.name, func(t *testing.T) { check(t, test.configs...) })

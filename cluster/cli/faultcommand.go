@@ -2,10 +2,12 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/region/fault"
 )
@@ -32,7 +34,11 @@ A and B are Regions (us-east-1), nodes (us-east-1/2) or a Region's current leade
 					return missingArgs(cmd)
 				}
 			}
-			request := controlapi.NetworkFault{Kind: kind, A: args[0], B: args[1], OneWay: r.OneWay, Probability: r.P}
+			r.A, r.B = args[0], args[1]
+			if err := r.Validate(); err != nil {
+				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			}
+			request := controlapi.NetworkFault{Kind: kind, A: r.A, B: r.B, OneWay: r.OneWay, Probability: r.P}
 			if kind == fault.Delay {
 				request.Latency, request.Jitter = r.Latency.String(), r.Jitter.String()
 			}

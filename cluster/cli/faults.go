@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -51,6 +52,9 @@ profile, the quotas or eventual consistency turns it off, even if the server sta
   meridian faults remove throttle`,
 		Args: exactly(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if strings.Trim(args[0], "./") == "" { // not usable as a segment of a URL path
+				return missingArgs(cmd)
+			}
 			return a.preferGateway(cmd.Context(), func(api *controlapi.Client) error {
 				removed, err := api.RemoveFault(cmd.Context(), args[0])
 				if err != nil {

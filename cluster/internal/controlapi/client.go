@@ -87,6 +87,7 @@ func (c *Client) send(ctx context.Context, method, path string, in any) (*http.R
 		defer resp.Body.Close()
 		failure := &Error{Status: resp.StatusCode}
 		if json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(failure) != nil || failure.Message == "" {
+			failure.foreign = true
 			failure.Message = fmt.Sprintf("%s %s: status %s; is this a Meridian server with the control API?", method, r.URL.Redacted(), resp.Status)
 		}
 		return nil, failure

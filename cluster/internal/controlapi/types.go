@@ -16,13 +16,16 @@ type Error struct {
 	Status  int    `json:"-"`
 	Message string `json:"error"`
 	Clock   *Clock `json:"clock,omitempty"` // how far a failed advance of the clock got
+
+	foreign bool // the response did not come from a control API
 }
 
 func (e *Error) Error() string { return e.Message }
 
-// IsUnknownRoute reports whether the server lacks the route, as an earlier release may.
+// IsUnknownRoute reports whether the server lacks the route, or the whole API, as an
+// earlier release may.
 func (e *Error) IsUnknownRoute() bool {
-	return e.Status == http.StatusNotFound && strings.HasPrefix(e.Message, "unknown route")
+	return e.foreign || (e.Status == http.StatusNotFound && strings.HasPrefix(e.Message, "unknown route"))
 }
 
 // Rules lists the fault rules, oldest first.

@@ -69,7 +69,7 @@ func (c *Cluster) runClockSync(ctx context.Context) {
 // ParseSpan parses a positive duration in days, hours, minutes and whole seconds, such as 30d,
 // 1h30m or 7d12h.
 func ParseSpan(text string) (time.Duration, error) {
-	errInvalid := fmt.Errorf("%w: %q is not a duration such as 30d, 12h or 1h30m", ErrUsage, text)
+	errInvalid := fmt.Errorf("%w: %.80q is not a duration such as 30d, 12h or 1h30m", ErrUsage, text)
 	if strings.HasPrefix(text, "-") {
 		return 0, fmt.Errorf("%w: the duration must be positive, such as 30d, 12h or 1h30m", ErrUsage)
 	}
@@ -93,11 +93,11 @@ func ParseSpan(text string) (time.Duration, error) {
 	case text == "":
 		return 0, errInvalid
 	case d == 0:
-		return 0, fmt.Errorf("%w: the duration %s must be greater than zero", ErrUsage, text)
+		return 0, fmt.Errorf("%w: the duration %.80s must be greater than zero", ErrUsage, text)
 	case d%time.Second != 0:
-		return 0, fmt.Errorf("%w: the duration %s is not a whole number of seconds", ErrUsage, text)
+		return 0, fmt.Errorf("%w: the duration %.80s is not a whole number of seconds", ErrUsage, text)
 	case d > maxOffset*time.Second:
-		return 0, fmt.Errorf("%w: the duration %s exceeds the maximum of 100 years", ErrUsage, text)
+		return 0, fmt.Errorf("%w: the duration %.80s exceeds the maximum of 100 years", ErrUsage, text)
 	}
 	return d, nil
 }

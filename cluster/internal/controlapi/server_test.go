@@ -3,6 +3,7 @@ package controlapi_test
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -200,12 +201,18 @@ func TestRoutes(t *testing.T) {
 			{"PUT /lag", `{"latency": "1s", "to": "mars-1"}`, "mars-1"},
 			{"PUT /throttle", `{"rates": {"melt": 1}}`, "unknown quota"},
 			{"POST /clock/advance", `{"by": "soon"}`, "not a duration"},
+			{"POST /clock/advance", `{"by": "` + strings.Repeat("x", 1000) + `"}`, `"` + strings.Repeat("x", 80) + `\" is not`},
 			{"GET /calls?operation=decrypt", "", "unknown operation"},
 			{"GET /calls?acount=1", "", "acount"},
 			{"POST /reset?fixed-clock=soon", "", "Nothing was reset"},
 		} {
 			a.want(c[0], c[1], 400, c[2])
 		}
+		var rates []string
+		for i := range 1001 {
+			rates = append(rates, fmt.Sprintf(`"q%d": 1`, i))
+		}
+		a.want("PUT /throttle", `{"rates": {`+strings.Join(rates, ",")+`}}`, 400, "1001 entries")
 		a.want("GET /heal", "", 405, "use POST")
 		a.want("GET /melt", "", 404, "openapi.json")
 		a.want("GET /faults", "", 200, `"faults":[]`)

@@ -132,10 +132,15 @@ func getThrottle(r request, _ none) (Throttle, error) {
 	return ParseThrottle(text)
 }
 
+const maxRates = 1000
+
 func setThrottle(r request, t Throttle) (_ Throttle, err error) {
 	t.Profile = cmp.Or(t.Profile, "off")
 	if t.Profile != "aws" && t.Profile != "off" {
 		return t, invalid("profile %.40q must be aws or off", t.Profile)
+	}
+	if len(t.Rates) > maxRates { // encoding a huge map is slow
+		return t, invalid("rates has %d entries, but there are fewer than %d quotas", len(t.Rates), maxRates)
 	}
 	var text []byte
 	if !t.off() {

@@ -42,9 +42,9 @@ func (c *Cluster) Backup(ctx context.Context, region, file string) (BackupInfo, 
 }
 
 // BackupRing copies the key ring of a running Region to a directory, for [Restore]. It replaces an
-// older copy of the same ring. Rings from before a restore or recovery are retained for their
-// backups, and key material that has been deleted since is crypto-shredded in them. The copy's root
-// key is protected like those of the nodes.
+// older copy of the same ring. Rings from before a recovery are retained for their backups, and key
+// material that has been deleted since is crypto-shredded in them. Other clusters' rings are not
+// changed. The copy's root key is protected like those of the nodes.
 func (c *Cluster) BackupRing(region, dir string) error {
 	m, err := c.backups(region)
 	if err != nil {
@@ -61,6 +61,49 @@ func (c *Cluster) PackRing(region string) (packed []byte, err error) {
 		return nil, err
 	}
 	return m.PackRing()
+}
+
+// PrunedFile describes a change that [Cluster.PruneBackups] makes.
+type PrunedFile struct {
+	Action    string `json:"action"` // "delete backup", "delete key ring" or "shred key ring"
+	Path      string `json:"path"`
+	ClusterID string `json:"clusterId"` // of the cluster that wrote the file
+	Region    string `json:"region"`
+	// Keys are the IDs of the keys with material that the file stops recovering. A deletion lists only
+	// material that the running Region lacks. Material of an unknown key appears as "material:HEX".
+	Keys []string `json:"keys"`
+}
+
+// PruneBackups expires and crypto-shreds the inherited backups and key ring copies, which the cluster
+// never changes by itself: chiefly those of the clusters that it was restored from. With all, it
+// deletes them whatever their age. It first passes the list of changes to confirm, and makes them
+// only if that returns true.
+func (c *Cluster) PruneBackups(ctx context.Context, all bool, confirm func([]PrunedFile) (bool, error)) error {
+	var plans []*backup.PrunePlan
+	files := []PrunedFile{}
+	for _, region := range c.snapshot().Names() {
+		m, err := c.backups(region)
+		if err != nil {
+			return err
+		}
+		plan, err := m.PlanPrune(ctx, all)
+		if err != nil {
+			return asUsage(err)
+		}
+		plans = append(plans, plan)
+		for _, loss := range plan.Losses {
+			files = append(files, PrunedFile(loss))
+		}
+	}
+	if confirmed, err := confirm(files); err != nil || !confirmed {
+		return err
+	}
+	for _, plan := range plans {
+		if err := plan.Apply(ctx); err != nil {
+			return fmt.Errorf("only some of the changes were made, run the command again: %w", err)
+		}
+	}
+	return nil
 }
 
 // InspectBackup reads a backup to its end. The error for a damaged file gives the position.

@@ -218,6 +218,18 @@ func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
 	s.rings = backup.NewRings(ctx, r.from.Keys)
 	s.rings.Partial = r.from.Partial
 	chosen, _, err := backup.Select(ctx, r.from.Backup, r.region.Name, s.rings, accept, r.Note)
+	if err == nil && chosen[0].ClusterID != r.snapshot().ID {
+		// Another cluster that shares the directory can have newer backups than this one.
+		acceptOwn := func(b backup.Info) error {
+			if b.ClusterID != r.snapshot().ID {
+				return errors.New("another cluster wrote it")
+			}
+			return accept(b)
+		}
+		if own, _, err := backup.Select(ctx, r.from.Backup, r.region.Name, s.rings, acceptOwn, func(string, ...any) {}); err == nil {
+			chosen = own
+		}
+	}
 	if err != nil {
 		return s, err
 	}
@@ -343,6 +355,9 @@ func (r *recoverer) rebuild(best survivor, until keystore.RewriteOptions) error 
 	restored.Survey.Report(time.Duration(r.snapshot().ClockOffsetSeconds)*time.Second, r.Note)
 	next := r.region
 	next.RingLineage = restored.Lineage
+	if next.ShredsFromLife, err = restored.ShredsFromLife(r.region, file); err != nil {
+		return err
+	}
 	next.NewLife(restored.Life)
 	if public := restored.Ring.Public(); !bytes.Equal(public.Signing, next.SigningKey) {
 		next.FormerKeys = append([][]byte{next.SigningKey}, next.FormerKeys...)

@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -22,12 +21,12 @@ import (
 
 // This file holds the checks of backupSearch.
 
-func (s *backupSearch) restore(dir, backup string, beforeStep func(string) error) {
+func (s *backupSearch) restore(dir string, beforeStep func(string) error, backups ...string) {
 	s.t.Helper()
-	o := cluster.RestoreOptions{Backups: []string{backup}, Keys: []string{s.dir("rings")}, Nodes: 1}
+	o := cluster.RestoreOptions{Backups: backups, Keys: []string{s.dir("rings")}, Nodes: 1}
 	o.SetBeforeStep(beforeStep)
 	if _, _, err := cluster.Restore(s.t.Context(), dir, o, process.Program{Network: memnet.New().Host()}, s.t.Logf); err != nil {
-		s.t.Fatalf("restore %s: %v", backup, err)
+		s.t.Fatalf("restore %q: %v", backups, err)
 	}
 }
 
@@ -35,7 +34,7 @@ func (s *backupSearch) restore(dir, backup string, beforeStep func(string) error
 // key ring unwraps its keys.
 func (s *backupSearch) restoreOne(b *knownBackup) (dir string) {
 	dir = filepath.Join(nodetest.TempDir(s.t), "data")
-	s.restore(dir, b.file, nil)
+	s.restore(dir, nil, b.file)
 	must(s.t, s.checkUnwraps(b, findRings(s.t, dir)))
 	return dir
 }
@@ -50,7 +49,7 @@ func (s *backupSearch) checkRestores() {
 		}
 		if dir := s.restoreOne(b); !started {
 			started = true
-			must(s.t, s.decrypt(bubbletest.New(s.t, bubbletest.Options{Folder: dir}), s.keysOf(b)))
+			must(s.t, s.decrypt(bubbletest.New(s.t, bubbletest.Options{Folder: dir}), b.keys()))
 		}
 	}
 }
@@ -76,17 +75,42 @@ func (s *backupSearch) checkFiles() {
 	for _, b := range s.backups {
 		b.gone = b.gone || isMissing(b.file)
 	}
+	s.foreign = s.foreignFiles()
 }
 
-// fileViolation reports a guaranteed backup that has lost its file or its key ring, or a key ring
-// copy that unwraps destroyed material.
+// foreignFiles returns the contents of the backups and key rings of all but the running cluster, by
+// path.
+func (s *backupSearch) foreignFiles() map[string]string {
+	var paths []string
+	for _, b := range s.backups {
+		if b.from != s.searchCluster && !isMissing(b.file) {
+			paths = append(paths, b.file)
+		}
+	}
+	for _, ring := range findRings(s.t, s.store) {
+		if ring.ClusterID() != s.c.File.ID {
+			paths = append(paths, ring.path)
+		}
+	}
+	files := map[string]string{}
+	for _, path := range paths {
+		data, err := os.ReadFile(path)
+		must(s.t, err)
+		files[path] = string(data)
+	}
+	return files
+}
+
+// fileViolation reports a guaranteed backup that has lost its file or its key ring, a key ring copy
+// that unwraps destroyed material, or a change to another cluster's file.
 func (s *backupSearch) fileViolation() error {
 	rings := findRings(s.t, s.store)
 	for _, b := range s.backups {
 		switch {
 		case !b.guaranteed():
 		case !isMissing(b.file):
-			if err := s.checkUnwraps(b, rings); err != nil {
+			own := slices.DeleteFunc(slices.Clone(rings), func(r ringCopy) bool { return r.ClusterID() != b.clusterID })
+			if err := s.checkUnwraps(b, own); err != nil {
 				return err
 			}
 		case b.manual || time.Since(b.made) < searchKeep-time.Second: // file names have whole seconds
@@ -94,37 +118,48 @@ func (s *backupSearch) fileViolation() error {
 		}
 	}
 	for _, ring := range rings {
-		if i := slices.IndexFunc(s.shredded, ring.unwraps); i >= 0 {
-			return fmt.Errorf("%s unwraps the destroyed material of %v", ring.path, s.shredded[i].key)
+		generation := ring.Generation()
+		for _, gone := range s.shredded {
+			if gone.generation == generation && ring.unwraps(gone.material) {
+				return fmt.Errorf("%s unwraps the destroyed material of %v", ring.path, gone.material.key)
+			}
+		}
+	}
+	for path, want := range s.foreign {
+		if got, _ := os.ReadFile(path); string(got) != want {
+			return fmt.Errorf("cluster %s changed or removed %s, which another cluster wrote", s.c.File.ID, path)
 		}
 	}
 	return nil
 }
 
-// checkUnwraps requires that one of the rings unwraps all keys of b that have not been deleted.
+// checkUnwraps requires that one of the rings unwraps all keys of b that it must recover.
 func (s *backupSearch) checkUnwraps(b *knownBackup, rings []ringCopy) error {
+	needed := func(key regionKey) bool {
+		return !b.lost[key] && (slices.Contains(b.live, key) || slices.Contains(b.pending, key))
+	}
 	for _, ring := range rings {
-		if !slices.ContainsFunc(b.materials, func(m wrappedMaterial) bool { return !s.deleted[m.key] && !ring.unwraps(m) }) {
+		if !slices.ContainsFunc(b.materials, func(m wrappedMaterial) bool { return needed(m.key) && !ring.unwraps(m) }) {
 			return nil
 		}
 	}
 	return fmt.Errorf("no key ring unwraps the keys of %s", b.file)
 }
 
-// checkRetention requires that a scheduled backup, begun at the given time, has removed the expired
-// backups and the key ring copies that only those needed.
+// checkRetention requires that a scheduled backup, begun at the given time, has removed the cluster's
+// expired backups and the key ring copies that only those needed.
 func (s *backupSearch) checkRetention(began time.Time) {
 	expired := func(made time.Time) bool { return began.Sub(made) > searchKeep+time.Second }
 	for _, b := range s.backups {
-		if !b.manual && expired(b.made) && !isMissing(b.file) {
+		if b.from == s.searchCluster && !b.manual && expired(b.made) && !isMissing(b.file) {
 			s.t.Fatalf("%s is still there after %s", b.file, began.Sub(b.made))
 		}
 	}
 	for _, ring := range findRings(s.t, s.store) {
 		needed := slices.ContainsFunc(s.ringUses, func(u ringUse) bool {
-			return u.clusterID == ring.ClusterID() && bytes.Equal(u.signingKey, ring.Public().Signing) && (u.manual || !expired(u.at))
+			return u.generation == ring.Generation() && (u.manual || !expired(u.at))
 		})
-		if !needed {
+		if !needed && ring.ClusterID() == s.c.File.ID {
 			s.t.Fatalf("%s is still there although all of its backups have expired", ring.path)
 		}
 	}

@@ -64,7 +64,8 @@ func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err 
 
 // TestRecoverySearch checks that following the repair advice always recovers the cluster. It runs
 // seeded random histories of two kinds: "nodes" loses processes, disks and machines (see disaster),
-// and "backups" mixes backups with deletions, damage, crashes and restores (see backupSearch).
+// and "backups" mixes several clusters' backups with deletions, damage, crashes and restores (see
+// backupSearch).
 // MERIDIAN_LOSSES sets the number of seeds of each kind, and MERIDIAN_LOSS_SEED the first seed.
 func TestRecoverySearch(t *testing.T) {
 	first := clustertest.Setting(t, "MERIDIAN_LOSS_SEED", 4) // seeds 4 to 6 cover the three layouts of searchNodeLosses

@@ -29,7 +29,7 @@ func createImportedKey(t *testing.T, c *bubbletest.Cluster, region string) strin
 }
 
 // importMaterial imports a key's material, which is derived from the key's ID.
-func importMaterial(t *testing.T, c *bubbletest.Cluster, region, key string) {
+func importMaterial(t *testing.T, c *bubbletest.Cluster, region, key string, options ...func(*kms.ImportKeyMaterialInput)) {
 	t.Helper()
 	user := c.KMS(region).Trying(testkit.ElectionAttempts)
 	parameters, err := user.GetParametersForImport(t.Context(), &kms.GetParametersForImportInput{
@@ -41,10 +41,14 @@ func importMaterial(t *testing.T, c *bubbletest.Cluster, region, key string) {
 	material := sha256.Sum256([]byte(key))
 	wrapped, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, public.(*rsa.PublicKey), material[:], nil)
 	must(t, err)
-	must(t, second(user.ImportKeyMaterial(t.Context(), &kms.ImportKeyMaterialInput{
+	in := &kms.ImportKeyMaterialInput{
 		KeyId: &key, ImportToken: parameters.ImportToken, EncryptedKeyMaterial: wrapped,
 		ExpirationModel: types.ExpirationModelTypeKeyMaterialDoesNotExpire,
-	})))
+	}
+	for _, option := range options {
+		option(in)
+	}
+	must(t, second(user.ImportKeyMaterial(t.Context(), in)))
 }
 
 func TestImportRepairsRestoredKey(t *testing.T) {

@@ -36,9 +36,9 @@ func destroyKey(t *testing.T, c *bubbletest.Cluster, region, key string) {
 	time.Sleep(10 * time.Second)
 }
 
-// TestRestoredClusterShredsRetainedRing uses a ring directory as earlier releases wrote it, which has
-// no material index, so only the lineage can identify the deleted key.
-func TestRestoredClusterShredsRetainedRing(t *testing.T) {
+// TestPruneShredsRingWithoutIndex uses a ring directory as earlier releases wrote it, which has no
+// material index, so only the lineage can identify the deleted key.
+func TestPruneShredsRingWithoutIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, backups, rings := t.Context(), t.TempDir(), t.TempDir()
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{
@@ -61,6 +61,9 @@ func TestRestoredClusterShredsRetainedRing(t *testing.T) {
 		next.KMS(east).Make(false) // the new ring now destroys the leaf of the second backup's key
 		destroyKey(t, next, east, deleted)
 		backUp(next)
+		wantInherited(t, next, "2 backups and 1 saved key ring")
+		wantLost(t, rings, later, 0)
+		wantPrune(t, next, false, true, "shred key ring "+deleted)
 
 		again, result := restoreElsewhere(t, rings, later)
 		if len(result[0].Lost) != 1 {

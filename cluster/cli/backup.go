@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
@@ -26,7 +28,7 @@ from the standard AWS configuration. Set AWS_ENDPOINT_URL_S3 for storage other t
 Restoring a backup also requires the Region's key ring: the files keystore and root.key.
 --keyring copies them to a directory, which you should store separately from the backups. That
 directory also retains key rings from before a restore or recovery, because older backups need
-them. Refresh the copy after deleting keys; until then, it can still decrypt them.`,
+them. A cluster changes only the backups and key rings that it wrote itself.`,
 		Example: `  meridian backup us-east-1 us-east-1.backup
   meridian backup us-east-1 us-east-1.backup --keyring /safe/us-east-1
   meridian backup us-east-1 s3://backups/meridian/us-east-1.$(date +%F)`,
@@ -53,7 +55,62 @@ them. Refresh the copy after deleting keys; until then, it can still decrypt the
 		}),
 	}
 	cmd.Flags().StringVar(&keyring, "keyring", "", "also copy the Region's key ring to this directory")
+	cmd.AddCommand(a.pruneBackups())
 	return cmd
+}
+
+func (a *app) pruneBackups() *cobra.Command {
+	var all, accept bool
+	cmd := &cobra.Command{
+		Use:   "prune",
+		Short: "Expire and shred the backups and key rings that this cluster inherited",
+		Long: `A restored cluster never changes the backups and saved key rings of the clusters that it was
+restored from, so they do not expire and still recover keys that it deletes. The same holds for
+scheduled backups from earlier releases, and for some key rings from before a recovery.
+
+This command deletes those files that are older than --backup-keep, and crypto-shreds this
+cluster's deleted keys in the key rings that remain. It first lists each file with the keys that
+it would no longer recover, and changes nothing without --accept-data-loss.
+
+Deleting a key ring makes every backup that needs it useless, wherever that backup is stored. Do
+not prune in a restore drill: the files belong to the original cluster, which still needs them.`,
+		Example: `  meridian backup prune
+  meridian backup prune --accept-data-loss`,
+		Args: exactly(0),
+		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, _ []string) error {
+			planned := 0
+			err := c.PruneBackups(ctx, all, func(files []cluster.PrunedFile) (bool, error) {
+				planned = len(files)
+				return accept, a.show(files, prunedText(files))
+			})
+			switch {
+			case err != nil:
+			case planned == 0 && all:
+				a.note("nothing to prune")
+			case planned == 0:
+				a.note("nothing to prune now; --all also deletes the inherited files that have not expired")
+			case accept:
+				a.note("pruned %s", view.Count(planned, "file"))
+			default:
+				a.note("nothing was changed: confirm with --accept-data-loss")
+			}
+			return err
+		}),
+	}
+	cmd.Flags().BoolVar(&accept, "accept-data-loss", false, "make the listed changes, which cannot be undone")
+	cmd.Flags().BoolVar(&all, "all", false, "delete inherited files of any age, including key rings that manual backups need")
+	return cmd
+}
+
+func prunedText(files []cluster.PrunedFile) string {
+	var b strings.Builder
+	for _, f := range files {
+		escape.Fprintf(&b, "%s %s (%s of cluster %s)\n", f.Action, f.Path, f.Region, f.ClusterID)
+		for _, key := range f.Keys {
+			escape.Fprintf(&b, "  no longer recovers %s\n", key)
+		}
+	}
+	return b.String()
 }
 
 func (a *app) printBackups(list []cluster.BackupInfo) error {

@@ -29,6 +29,11 @@ func (c *Client) newestBackup(ctx context.Context, r view.RegionStatus, recorded
 	return &recorded, nil
 }
 
+// inheritedFiles counts the backups and key ring copies that only a prune expires or shreds.
+func (c *Client) inheritedFiles() (backups, rings int) {
+	return backup.Catalog{Dir: c.Dir}.Inherited(c.File)
+}
+
 // BackupDue reports whether any Region has no backup, or none newer than the given interval.
 func (c *Client) BackupDue(every time.Duration) bool {
 	file, err := c.Backups()

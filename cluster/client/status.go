@@ -78,6 +78,7 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 	if b := c.File.Backups; b != nil {
 		s.BackupsLate = c.BackupDue(2 * time.Duration(b.Every) * time.Millisecond)
 	}
+	s.InheritedBackups, s.InheritedKeyRings = c.inheritedFiles()
 	s.Diagnosis = s.Advice()
 	return s, nil
 }

@@ -9,6 +9,7 @@
 //	events.jsonl     the output of `meridian events -o json`
 //	run.jsonl        a request history from `meridian record`
 //	*.yaml, *.txt    configuration files, as documented for that release
+//	scheduled.tar.gz scheduled backups and their key ring directory (6fb8673d only; see scheduled.sh)
 //
 // Where a release's response was wrong, corrections_test.go states the right one and the reason.
 //

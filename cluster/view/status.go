@@ -47,6 +47,10 @@ type Status struct {
 	BackupsLate        bool                 `json:"backupsLate,omitempty"` // scheduled backups are overdue
 	DiskFull           bool                 `json:"diskFull,omitempty"`    // the disk that holds the cluster directory is full
 	Diagnosis          []Advice             `json:"diagnosis,omitempty"`   // the result of Status.Advice
+	// InheritedBackups and InheritedKeyRings count the files that only `meridian backup prune` expires
+	// or crypto-shreds.
+	InheritedBackups  int `json:"inheritedBackups,omitempty"`
+	InheritedKeyRings int `json:"inheritedKeyRings,omitempty"`
 	// Binary name to use in suggested commands; empty means "meridian".
 	Program string `json:"-"`
 	// OtherFaults describes the injected faults that no other field shows, such as fault rules.
@@ -164,6 +168,7 @@ func (s *Status) Text() string {
 	}
 	list("sealed", s.sealed())
 	list("deletion", s.undestroyed())
+	list("inherited", s.inherited())
 	list("identity", s.identities())
 	list("access key "+DevAccessKey, s.developmentKeys())
 	advice := s.Advice()
@@ -188,6 +193,22 @@ func (s *Status) Text() string {
 	}
 	list("next", next)
 	return b.String()
+}
+
+// inherited returns the notice about files that only the operator can expire or shred, if any.
+func (s *Status) inherited() []string {
+	var files []string
+	if s.InheritedBackups > 0 {
+		files = append(files, Count(s.InheritedBackups, "backup"))
+	}
+	if s.InheritedKeyRings > 0 {
+		files = append(files, Count(s.InheritedKeyRings, "saved key ring"))
+	}
+	if len(files) == 0 {
+		return nil
+	}
+	return []string{strings.Join(files, " and ") + " from before a restore, recovery or upgrade may still recover deleted keys; see `" +
+		s.program() + " backup prune`"}
 }
 
 // hostPort strips the scheme from an endpoint URL so that the table fits a terminal.

@@ -63,6 +63,15 @@ func Inspect(r io.Reader, visit func(key, value []byte)) (Meta, error) {
 	return in.header.Meta, nil
 }
 
+// InspectHeader returns a snapshot's metadata without reading or validating its rows.
+func InspectHeader(r io.Reader) (Meta, error) {
+	in, err := newStreamReader(r, stateMagic)
+	if err != nil {
+		return Meta{}, fmt.Errorf("read snapshot: %w", err)
+	}
+	return in.header.Meta, nil
+}
+
 // Rewrite replays a snapshot's event log up to the restore point in o and writes a new snapshot
 // under o's cluster ID and life (recovery epoch). Each replayed record must reproduce its stored
 // digest. The scratch directory must not exist, and is removed afterwards.

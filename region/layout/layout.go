@@ -190,6 +190,9 @@ type Region struct {
 	StandIn string `json:"standIn,omitempty"`
 	// RingLineage is nil unless the key ring was derived from another by a restore or recovery.
 	RingLineage *RingLineage `json:"ringLineage,omitempty"`
+	// ShredsFromLife is the earliest life whose saved key rings are crypto-shredded automatically.
+	// Zero means the current life.
+	ShredsFromLife uint64 `json:"shredsFromLife,omitempty"`
 }
 
 // RingLineage records which key rings a Region's ring descends from, so that deleted key material

@@ -98,13 +98,16 @@ func (c Catalog) AddOrigin(b Info, keyring string) error {
 	if _, at, ok := parseName(filepath.Base(file)); ok {
 		origin.Time = at.Format(time.RFC3339)
 	}
-	return c.update(func(f layout.BackupsFile) { f.Earlier[b.Region] = append(f.Earlier[b.Region], origin) })
+	return c.update(func(f layout.BackupsFile) {
+		f.Earlier[b.Region] = append(f.Earlier[b.Region], origin)
+		rememberKeyring(f, b.Region, keyring)
+	})
 }
 
 // NewestUsable returns the newest known backup of a Region that is intact and has a key ring, or
 // nil. It reads the files, unless it has done so recently. If none is usable, it returns the newest
 // that could not be checked, because its storage is unreachable or the location of its key ring is
-// unknown.
+// unknown. An ancestor that still runs can have newer backups, so the cluster's own come first.
 func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, region string) (*layout.Backup, error) {
 	known, ringDirs, err := c.known(ctx, cluster, region)
 	if err != nil {
@@ -116,7 +119,7 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 			rings[dir] = NewRings(ctx, []string{dir})
 		}
 	}
-	var unjudged *layout.Backup
+	var inherited, unjudged *layout.Backup
 	for _, b := range known {
 		info, err := checks.do(ctx, b.File, "", unusable, func() (Info, error) { return Inspect(ctx, b.File) })
 		if unusable(err) || err == nil && (info.Region != region || !BelongsTo(info, cluster)) {
@@ -126,17 +129,25 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 			unjudged = cmp.Or(unjudged, &b)
 			continue
 		}
-		for _, dir := range append([]string{b.Keyring}, ringDirs...) {
-			if r := rings[dir]; r != nil && c.decrypts(r, info) {
-				b.Keyring = dir
-				return &b, nil
+		own := info.ClusterID == cluster.ID
+		if !own && inherited != nil {
+			continue
+		}
+		dirs := append([]string{b.Keyring}, ringDirs...)
+		i := slices.IndexFunc(dirs, func(dir string) bool { return rings[dir] != nil && c.decrypts(rings[dir], info) })
+		if i < 0 {
+			if rings[b.Keyring] == nil {
+				unjudged = cmp.Or(unjudged, &b)
 			}
+			continue
 		}
-		if rings[b.Keyring] == nil {
-			unjudged = cmp.Or(unjudged, &b)
+		b.Keyring = dirs[i]
+		if own {
+			return &b, nil
 		}
+		inherited = &b
 	}
-	return unjudged, nil
+	return cmp.Or(inherited, unjudged), nil
 }
 
 // known returns a Region's backups, newest first: those in the catalog and those found at the

@@ -4,17 +4,23 @@
 // It maintains one guarantee: a backup that was reported successful and has not expired restores,
 // and decrypts every key that has not been deleted since, as long as its files are intact.
 //
+// One rule protects it: a cluster deletes, overwrites or shreds a file only if a record shows that
+// the same cluster wrote it, and expires only what its schedule wrote. A restored cluster has a new
+// ID, so it never changes its ancestors' files until the operator confirms a [PrunePlan]. The records
+// are a backup's header, the ledger of scheduled backups, and a key ring copy's manifest. All
+// destructive operations go through Manager.destroy, which checks them.
+//
 // A backup holds wrapped key material but no key ring. Every restore or recovery of a Region starts
 // a new life (recovery epoch) with a new generation of the ring, which cannot decrypt all backups
 // of earlier lives. A ring directory therefore keeps one copy per generation:
 //
-//	root.key, keystore, cluster.json           the current copy, where earlier releases expect it
+//	root.key, keystore, cluster.json           the current copy of the first cluster to write here
 //	generations/REGION.LIFE.GENERATION.VERSION the same files, manifest.json and materials
 //
 // A copy is written under a temporary name and committed by renaming its directory to the next
 // version. The files at the top are hard links that are re-created afterwards.
 //
-// Each new copy also crypto-shreds the retained ones, in two ways. A ring that shares its history
+// Each new copy also crypto-shreds the Region's older ones, in two ways. A ring that shares its history
 // with the live ring up to some leaf loses the leaves that the live ring has destroyed. Material
 // that the Region stored again under another leaf, such as a multi-Region key that a peer sent
 // back, is found by its ID in the copy's material index.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
+	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
@@ -27,17 +29,57 @@ type inventory struct {
 	nextLeaf  uint64
 	leaves    map[materialID]uint64 // of the stored materials
 	destroyed map[materialID]int64  // Region time of the last KeyMaterialDestroyed event in the log
+	wrapped   []indexEntry          // every material that the log has assigned a leaf
+	keys      map[materialID]string // key IDs of the materials in the state and in the log
+	// destructionScheduled means that a key is pending deletion or has material that expires.
+	destructionScheduled bool
+
+	seq    uint64    // of the last log record
+	chains [][8]byte // start of the hash chain value of each retained log record
+}
+
+func (v *inventory) holds(id materialID) bool {
+	_, ok := v.leaves[id]
+	return ok
+}
+
+// chainAt returns the start of the hash chain value of a log record, or "" if it was archived.
+func (v *inventory) chainAt(seq uint64) string {
+	age := v.seq - seq
+	if age >= uint64(len(v.chains)) {
+		return ""
+	}
+	return hex.EncodeToString(v.chains[len(v.chains)-1-int(age)][:])
+}
+
+// continues reports whether the log includes the record that seq and chain identify, as far as it
+// can tell.
+func (v *inventory) continues(seq uint64, chain string) bool {
+	if seq > v.seq {
+		return false
+	}
+	own := v.chainAt(seq)
+	return own == chain || own == "" || chain == ""
+}
+
+func readInventoryFile(path string) (*inventory, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return readInventory(f)
 }
 
 func readInventory(snapshot io.Reader) (*inventory, error) {
-	v := &inventory{leaves: map[materialID]uint64{}, destroyed: map[materialID]int64{}}
+	v := &inventory{leaves: map[materialID]uint64{}, destroyed: map[materialID]int64{}, keys: map[materialID]string{}}
 	var rowErr error
 	m, err := InspectState(snapshot, func(key, value []byte) {
 		if rowErr == nil {
 			rowErr = v.add(key, value)
 		}
 	})
-	v.life = m.Life
+	v.life, v.seq = m.Life, m.Seq
 	return v, cmp.Or(err, rowErr)
 }
 
@@ -54,6 +96,26 @@ func (v *inventory) add(key, value []byte) error {
 		v.nextLeaf = binary.BigEndian.Uint64(value)
 	case bytes.HasPrefix(key, []byte("e/")):
 		return v.addRecord(value)
+	case bytes.HasPrefix(key, []byte("f/")):
+		return v.addKey(key, value)
+	}
+	return nil
+}
+
+func (v *inventory) addKey(key, row []byte) error {
+	var member family.MemberState
+	if err := canonical.UnmarshalTrusted(row, &member); err != nil {
+		return fmt.Errorf("row %q: %w", key, err)
+	}
+	ref, _ := keyengine.FamilyOfRow(key)
+	for _, id := range member.Held {
+		v.keys[id] = ref.KeyID
+		if member.ImportOf(id).Expires {
+			v.destructionScheduled = true
+		}
+	}
+	if member.State == family.PendingDeletion || member.State == family.PendingReplicaDeletion {
+		v.destructionScheduled = true
 	}
 	return nil
 }
@@ -63,20 +125,29 @@ func (v *inventory) addRecord(row []byte) error {
 	if err := canonical.UnmarshalTrusted(row, &stored); err != nil {
 		return err
 	}
+	v.chains = append(v.chains, [8]byte(stored.Chain[:8]))
 	record, err := codec.DecodeRecord(stored.Record)
 	if err != nil {
 		return err
 	}
 	for _, encoded := range record.Events {
-		if codec.Name(encoded) != "KeyMaterialDestroyed" {
+		if name := codec.Name(encoded); name != "KeyMaterialDestroyed" && name != "MaterialsWrapped" {
 			continue
 		}
 		event, err := codec.Decode(encoded)
 		if err != nil {
 			return err
 		}
-		for _, id := range event.(keyengine.KeyMaterialDestroyed).Materials {
-			v.destroyed[id] = record.At
+		switch e := event.(type) {
+		case keyengine.KeyMaterialDestroyed:
+			for _, id := range e.Materials {
+				v.destroyed[id], v.keys[id] = record.At, e.KeyID
+			}
+		case keyengine.MaterialsWrapped:
+			for _, m := range e.Materials {
+				v.keys[m.ID] = e.KeyID
+				v.wrapped = append(v.wrapped, indexEntry{ID: m.ID, Leaf: m.Leaf})
+			}
 		}
 	}
 	return nil

@@ -3,7 +3,6 @@ package backup
 import (
 	"maps"
 	"math"
-	"os"
 
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -13,12 +12,7 @@ import (
 // during a restore or recovery. snapshot is the file that rebirth.Begin wrote. savedWith is the
 // cluster.json saved with parent, and may be nil.
 func Lineage(child, parent *keyring.Ring, savedWith *layout.Cluster, snapshot string) (*layout.RingLineage, error) {
-	f, err := os.Open(snapshot)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	state, err := readInventory(f)
+	state, err := readInventoryFile(snapshot)
 	if err != nil {
 		return nil, err
 	}

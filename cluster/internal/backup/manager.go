@@ -24,6 +24,11 @@ import (
 // SnapshotTimeout bounds how long one node may take to stream its state.
 const SnapshotTimeout = 30 * time.Minute
 
+// maxNameAttempts bounds how many names a scheduled backup tries.
+const maxNameAttempts = 10
+
+var errNameTaken = errors.New("already exists and was not changed")
+
 // Region is the interface through which backups read a running Region.
 type Region interface {
 	// Nodes returns the nodes that respond, the most up-to-date first.
@@ -47,6 +52,8 @@ type Manager struct {
 	// BeforeStep, if set, is called before each change to a file. Tests return an error to
 	// simulate a crash.
 	BeforeStep func(name string) error
+
+	pruning bool // see owner
 }
 
 func (m *Manager) step(name string) error {
@@ -77,14 +84,36 @@ func (m *Manager) Backup(ctx context.Context, file string) (Info, error) {
 	ring, err := m.Region.Ring()
 	if err == nil {
 		err = m.trial(ctx, info, ring)
-		if err != nil && !errors.As(err, new(*fs.PathError)) && !strings.Contains(err.Error(), syscall.ENOSPC.Error()) {
-			return Info{}, m.setAside(ctx, file, err)
+		if err != nil && !isStorageError(err) && !strings.Contains(err.Error(), syscall.ENOSPC.Error()) {
+			return Info{}, m.setAside(ctx, info, err)
 		}
 	}
 	if err != nil {
 		m.Logf("warning: %s was not verified by a trial restore: %v", file, err)
 	}
-	return info, m.record(file, ringDir)
+	if err := errors.Join(m.record(file, ringDir), m.markManual(ctx, info)); err != nil {
+		m.Logf("warning: %s was written, but `meridian status` may not know it: %v", file, err)
+	}
+	return info, nil
+}
+
+// markManual keeps a manual backup that is named like a scheduled one from being taken for one.
+func (m *Manager) markManual(ctx context.Context, b Info) error {
+	file, err := absolute(b.File)
+	if err != nil {
+		return err
+	}
+	dir, name := storage.Split(file)
+	if region, _, ok := parseName(name); !ok || region != m.Name {
+		return nil
+	}
+	place, err := storage.Open(ctx, dir)
+	if err != nil {
+		return err
+	}
+	return m.updateLedger(func(files map[string]ledgerEntry) {
+		files[storage.Join(place, name)] = ledgerEntry{origin: origin{ClusterID: b.ClusterID}, Manual: true}
+	})
 }
 
 // RunScheduled copies the key ring, writes and verifies a backup, and then removes expired backups
@@ -103,18 +132,59 @@ func (m *Manager) RunScheduled(ctx context.Context) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	file := strings.TrimSuffix(m.Schedule.To, "/") + "/" + m.Name + "." + at.Format(stampLayout)
-	info, err := m.write(ctx, file)
+	info, err := m.writeScheduled(ctx, at)
 	if err != nil {
 		return Info{}, err
 	}
 	if err := m.trial(ctx, info, ring); err != nil {
-		return Info{}, m.setAside(ctx, file, err)
+		return Info{}, m.setAside(ctx, info, err)
 	}
-	if err := m.record(file, ringDir); err != nil {
+	if err := m.record(info.File, ringDir); err != nil {
 		return Info{}, err
 	}
-	return info, m.expire(ctx, at)
+	return info, m.expire(ctx, m.cutoff(at))
+}
+
+// writeScheduled writes a backup that is named by the time at. Clusters can share a place, so if the
+// name is taken it tries those of the following seconds.
+func (m *Manager) writeScheduled(ctx context.Context, at time.Time) (info Info, err error) {
+	o, err := m.owner()
+	if err != nil {
+		return info, err
+	}
+	place, err := storage.Open(ctx, m.Schedule.To)
+	if err != nil {
+		return info, UsageError{err}
+	}
+	for range maxNameAttempts {
+		file := storage.Join(place, m.Name+"."+at.Format(stampLayout))
+		if err := m.step("claim backup name"); err != nil {
+			return info, err
+		}
+		// Record the file before writing it, so that it expires even after a crash.
+		claimed := false
+		err = m.updateLedger(func(files map[string]ledgerEntry) {
+			if files[file].ClusterID == "" {
+				files[file] = ledgerEntry{origin: origin{ClusterID: o.clusterID, Scheduled: true}}
+				claimed = true
+			}
+		})
+		if err != nil {
+			return info, err
+		}
+		info, err = m.write(ctx, file)
+		if !errors.Is(err, errNameTaken) {
+			return info, err
+		}
+		if claimed {
+			if err := m.updateLedger(func(files map[string]ledgerEntry) { delete(files, file) }); err != nil {
+				return info, err
+			}
+		}
+		at = at.Add(time.Second)
+		time.Sleep(time.Until(at)) // at most a second
+	}
+	return info, err
 }
 
 // now returns the current time in whole seconds, the precision used in backup file names.
@@ -142,12 +212,15 @@ func (m *Manager) CopyRing(ctx context.Context, dir string) error {
 	if err := m.step("record key ring"); err != nil {
 		return err
 	}
-	return Catalog{m.Dir}.setKeyring(m.Name, dir)
+	if err := (Catalog{m.Dir}).setKeyring(m.Name, dir); err != nil {
+		m.Logf("warning: the key ring was copied to %s, but keys that are deleted later are not shredded there until you copy it again: %v", dir, err)
+	}
+	return nil
 }
 
 func (m *Manager) copyRing(ctx context.Context, dir string, use manifest) (*keyring.Ring, error) {
 	var live snapshot
-	err := m.withRingDir(dir, func(d *ringDir) (err error) {
+	err := m.withRingDir(ctx, dir, func(d *ringDir) (err error) {
 		if live, err = m.snapshot(ctx); err != nil {
 			return err
 		}
@@ -276,7 +349,7 @@ func (m *Manager) write(ctx context.Context, file string) (info Info, err error)
 		case err == nil || errors.As(err, new(nodeError)):
 			return err
 		case errors.Is(err, fs.ErrExist):
-			return usagef("%s already exists and was not changed", file)
+			return usagef("%s %w", file, errNameTaken)
 		default:
 			return fmt.Errorf("backup of %s: %w: nothing was left there; make room, or name another place", m.Name, err)
 		}
@@ -303,7 +376,8 @@ func (m *Manager) trial(ctx context.Context, b Info, ring *keyring.Ring) error {
 
 // setAside renames a backup that failed its trial restore so that it is never selected, and returns
 // the error to report.
-func (m *Manager) setAside(ctx context.Context, file string, cause error) error {
+func (m *Manager) setAside(ctx context.Context, b Info, cause error) error {
+	file := b.File
 	rename := func() error {
 		if err := m.step("set backup aside"); err != nil {
 			return err
@@ -316,24 +390,12 @@ func (m *Manager) setAside(ctx context.Context, file string, cause error) error 
 		if err := withFile(ctx, file, func(in io.Reader) error { return place.Put(ctx, name+failedSuffix, in) }); err != nil {
 			return err
 		}
-		return m.delete(ctx, file)
+		return m.destroy(ctx, change{op: discardBackup, path: file, origin: origin{ClusterID: b.ClusterID}})
 	}
 	if err := rename(); err != nil {
 		return fmt.Errorf("backup %s failed its trial restore: %w; remove the file, which could not be set aside: %w", file, cause, err)
 	}
 	return fmt.Errorf("backup %s failed its trial restore and was renamed to %[1]s%s: %w", file, failedSuffix, cause)
-}
-
-func (m *Manager) delete(ctx context.Context, file string) error {
-	if err := m.step("delete backup"); err != nil {
-		return err
-	}
-	dir, name := storage.Split(file)
-	place, err := storage.Open(ctx, dir)
-	if err != nil {
-		return err
-	}
-	return place.Delete(ctx, name)
 }
 
 func (m *Manager) record(file, ringDir string) error {
@@ -347,31 +409,4 @@ func (m *Manager) record(file, ringDir string) error {
 	return Catalog{m.Dir}.add(m.Name, func(previous layout.Backup) layout.Backup {
 		return layout.Backup{File: file, Keyring: cmp.Or(ringDir, previous.Keyring), Time: now().Format(time.RFC3339)}
 	})
-}
-
-// expire deletes the scheduled backups that were past retention when the newest one was started,
-// and then the key rings that only those backups needed. It recognizes backups by name and leaves
-// other files alone.
-func (m *Manager) expire(ctx context.Context, newest time.Time) error {
-	entries, err := list(ctx, m.Schedule.To)
-	if err != nil {
-		return err
-	}
-	cutoff, oldest := newest.Add(-time.Duration(m.Schedule.Keep)*time.Millisecond), newest
-	for _, e := range entries {
-		switch {
-		case e.region != m.Name:
-		case e.time.Before(cutoff):
-			if err := m.delete(ctx, e.path); err != nil {
-				return fmt.Errorf("remove expired backup: %w", err)
-			}
-		case !e.failed && e.time.Before(oldest):
-			oldest = e.time
-		}
-	}
-	dir := m.scheduledRingDir()
-	if dir == "" {
-		return nil
-	}
-	return m.withRingDir(dir, func(d *ringDir) error { return d.expire(m.Name, m.Schedule.To, cutoff, oldest) })
 }

@@ -33,8 +33,9 @@ func must(t *testing.T, err error) {
 
 // fakeRegion is a Region without keys.
 type fakeRegion struct {
-	state []byte
-	ring  *keyring.Ring
+	clusterID string
+	state     []byte
+	ring      *keyring.Ring
 }
 
 func (*fakeRegion) Nodes(context.Context) []string { return []string{east + "/1"} }
@@ -48,24 +49,26 @@ func (r *fakeRegion) Snapshot(context.Context, string) (io.ReadCloser, error) {
 // replaceRing gives the Region an unrelated ring, as recover-region --empty does.
 func (r *fakeRegion) replaceRing(t *testing.T, region string) (generation string) {
 	var err error
-	r.ring, err = keyring.New("cluster", region, rand.Reader)
+	r.ring, err = keyring.New(r.clusterID, region, rand.Reader)
 	must(t, err)
 	return r.ring.Generation()
 }
 
-func newManager(t *testing.T) (*Manager, *fakeRegion) {
+func newManager(t *testing.T) (*Manager, *fakeRegion) { return newManagerOf(t, "cluster", east) }
+
+func newManagerOf(t *testing.T, clusterID, region string) (*Manager, *fakeRegion) {
 	var state bytes.Buffer
-	_, err := rebirth.Empty("cluster", east, filepath.Join(t.TempDir(), "scratch"), &state)
+	_, err := rebirth.Empty(clusterID, region, filepath.Join(t.TempDir(), "scratch"), &state)
 	must(t, err)
-	r := &fakeRegion{state: state.Bytes()}
-	r.replaceRing(t, east)
+	r := &fakeRegion{clusterID: clusterID, state: state.Bytes()}
+	r.replaceRing(t, region)
 	m := &Manager{
-		Dir: layout.Dir(t.TempDir()), Name: east, Region: r, Logf: t.Logf,
+		Dir: layout.Dir(t.TempDir()), Name: region, Region: r, Logf: t.Logf,
 		Schedule: &layout.Backups{To: t.TempDir(), Keyring: t.TempDir(), Keep: time.Hour.Milliseconds()},
 	}
-	node := layout.Node{Name: east + "/1", ID: "1", KMS: ":1", Internal: ":2", NATS: ":3"}
+	node := layout.Node{Name: region + "/1", ID: "1", KMS: ":1", Internal: ":2", NATS: ":3"}
 	must(t, layout.WriteCluster(m.Dir, &layout.Cluster{
-		Format: layout.Format, ID: "cluster", Host: "127.0.0.1", Port: 4566, Regions: []layout.Region{{Name: east, Nodes: []layout.Node{node}}},
+		Format: layout.Format, ID: clusterID, Host: "127.0.0.1", Port: 4566, Regions: []layout.Region{{Name: region, Nodes: []layout.Node{node}}},
 	}))
 	return m, r
 }
@@ -175,6 +178,7 @@ func TestRingThatCannotBeOpenedIsKept(t *testing.T) {
 	must(t, err)
 	dir, old := m.scheduledRingDir(), r.ring.Generation()
 	writeLegacyRing(t, dir, r.ring, lock)
+	must(t, os.Link(m.Dir.ClusterFile(), filepath.Join(dir, clusterFile))) // the only record of its owner
 	r.replaceRing(t, east)
 	must(t, m.CopyRing(t.Context(), dir))
 	copies, _, err := readCopies(dir)
@@ -281,7 +285,11 @@ func TestDocumentedS3Permissions(t *testing.T) {
 	m.Schedule.To = "s3://" + storagetest.Bucket + "/meridian"
 	place, err := storage.Open(t.Context(), m.Schedule.To)
 	must(t, err)
-	must(t, place.Put(t.Context(), east+".20200101T000000Z", strings.NewReader("expired")))
+	expired := east + ".20200101T000000Z"
+	must(t, place.Put(t.Context(), expired, strings.NewReader("expired")))
+	must(t, m.updateLedger(func(files map[string]ledgerEntry) {
+		files[storage.Join(place, expired)] = ledgerEntry{origin: origin{ClusterID: "cluster", Scheduled: true}}
+	}))
 	info := runScheduled(t, m)
 	if got := selectOne(t, m, m.Schedule.To); got != info.File || len(s3.Files()) != 1 {
 		t.Errorf("selected %s of %q", got, s3.Files())

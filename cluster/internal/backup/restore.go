@@ -21,6 +21,8 @@ type Restored struct {
 	Survey  Survey
 	Lineage *layout.RingLineage // of Begun.Ring
 	Keyring string              // the place that had the ring
+
+	ringOfOtherLife bool // than the backup's
 }
 
 // Find returns an error unless a key ring of the backup's cluster and Region can be opened.
@@ -102,7 +104,7 @@ func (r *Rings) restorePartially(b Info, to string, m mismatch, o keystore.Rewri
 
 // replay restores b with one key ring.
 func (r *Rings) replay(b Info, to string, s source, o keystore.RewriteOptions) (Restored, error) {
-	restored := Restored{Keyring: s.place}
+	restored := Restored{Keyring: s.place, ringOfOtherLife: max(s.Life, 1) != max(b.Life, 1)}
 	o.Look = func(state rows.Reader) { restored.Survey = SurveyState(state, b.Region) }
 	err := withFile(r.ctx, b.File, func(in io.Reader) (err error) {
 		restored.Begun, err = rebirth.BeginWithSavedRing(in, to, s.ring, o, s.cluster)

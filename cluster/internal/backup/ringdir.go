@@ -1,11 +1,10 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -26,7 +25,7 @@ import (
 // File names in a directory of key ring copies.
 const (
 	generationsDir = "generations"
-	tempDir        = ".tmp"
+	tempDir        = ".tmp" // followed by "-" and the ID of the cluster that uses it
 	rootFile       = "root.key"
 	keystoreFile   = "keystore"
 	clusterFile    = "cluster.json"
@@ -47,6 +46,13 @@ type manifest struct {
 	// Pinned means that the key ring copy never expires, because backups that the retention policy
 	// does not cover may need it.
 	Pinned bool `json:"pinned,omitempty"`
+	// Seq and Chain identify the Region's last log record at the time of the copy.
+	Seq   uint64 `json:"seq,omitempty"`
+	Chain string `json:"chain,omitempty"`
+}
+
+func (m manifest) origin() origin {
+	return origin{ClusterID: m.ClusterID, Scheduled: m.Place != "" && !m.Pinned, life: m.Life}
 }
 
 func (m manifest) name() string { return fmt.Sprintf("%s.%d.%s", m.Region, m.Life, m.Generation) }
@@ -55,32 +61,33 @@ func (m manifest) name() string { return fmt.Sprintf("%s.%d.%s", m.Region, m.Lif
 type ringCopy struct {
 	manifest // zero if it cannot be read
 	path     string
-	key      string // the directory's name without its version
+	key      string // the directory's name without its version; empty outside "generations"
 	version  int
 }
 
 func (c ringCopy) file(name string) string { return filepath.Join(c.path, name) }
 
-// readCopies returns the latest version of each key ring copy in dir, and the paths of older
-// versions and temporary directories.
-func readCopies(dir string) (copies []ringCopy, stale []string, err error) {
+// readCopies returns the latest version of each key ring copy in dir, and the older versions and
+// temporary directories.
+func readCopies(dir string) (copies, stale []ringCopy, err error) {
 	entries, err := os.ReadDir(filepath.Join(dir, generationsDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, err
 	}
 	for _, e := range entries {
 		c := ringCopy{path: filepath.Join(dir, generationsDir, e.Name())}
-		if e.Name() == tempDir {
-			stale = append(stale, c.path)
+		if layout.ReadFile(c.file(manifestFile), &c.manifest) != nil {
+			c.manifest = manifest{}
+		}
+		if user, ok := strings.CutPrefix(e.Name(), tempDir); ok {
+			c.ClusterID = cmp.Or(strings.TrimPrefix(user, "-"), c.ClusterID)
+			stale = append(stale, c)
 			continue
 		}
 		suffix := filepath.Ext(e.Name())
 		c.key = strings.TrimSuffix(e.Name(), suffix)
 		if c.version, err = strconv.Atoi(strings.TrimPrefix(suffix, ".")); err != nil || !e.IsDir() {
 			continue // not written by Meridian
-		}
-		if layout.ReadFile(c.file(manifestFile), &c.manifest) != nil {
-			c.manifest = manifest{}
 		}
 		i := slices.IndexFunc(copies, func(other ringCopy) bool { return other.key == c.key })
 		if i < 0 {
@@ -90,9 +97,14 @@ func readCopies(dir string) (copies []ringCopy, stale []string, err error) {
 		if c.version > copies[i].version {
 			c, copies[i] = copies[i], c
 		}
-		stale = append(stale, c.path)
+		c.ClusterID = cmp.Or(c.ClusterID, copies[i].ClusterID) // its removal may have been interrupted
+		stale = append(stale, c)
 	}
 	return copies, stale, nil
+}
+
+func containsGeneration(copies []ringCopy, generation string) bool {
+	return generation != "" && slices.ContainsFunc(copies, func(c ringCopy) bool { return c.Generation == generation })
 }
 
 // openRing opens the key ring in a directory, and also returns the lock that encrypts its root key.
@@ -150,57 +162,66 @@ func describe(ring *keyring.Ring, savedWith *layout.Cluster) manifest {
 
 // ringDir modifies a directory of key ring copies while holding that directory's lock.
 type ringDir struct {
+	m      *Manager
 	path   string
+	temp   string // this cluster's temporary directory
 	copies []ringCopy
-	step   func(name string) error
-	logf   Logf
 }
 
 // withRingDir locks a directory of key ring copies, cleans up after interrupted runs, and calls
 // change.
-func (m *Manager) withRingDir(path string, change func(*ringDir) error) error {
-	if err := os.MkdirAll(filepath.Join(path, generationsDir), 0o700); err != nil {
+func (m *Manager) withRingDir(ctx context.Context, path string, change func(*ringDir) error) error {
+	o, err := m.owner()
+	if err != nil {
 		return err
 	}
-	unlock, err := layout.Dir(filepath.Join(path, generationsDir)).Lock()
+	parent := filepath.Join(path, generationsDir)
+	if err := os.MkdirAll(parent, 0o700); err != nil {
+		return err
+	}
+	unlock, err := layout.Dir(parent).Lock()
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	d := &ringDir{path: path, step: m.step, logf: m.Logf}
-	if err := d.sweep(); err != nil {
+	d := &ringDir{m: m, path: path, temp: filepath.Join(parent, tempDir+"-"+o.clusterID)}
+	if err := d.sweep(ctx); err != nil {
 		return err
 	}
 	return change(d)
 }
 
-// do runs one file operation, at which a test may simulate a crash.
-func (d *ringDir) do(name string, op func() error) error {
-	if err := d.step(name); err != nil {
+// create runs one operation that only adds files, at which a test may simulate a crash.
+func (d *ringDir) create(name string, op func() error) error {
+	if err := d.m.step(name); err != nil {
 		return err
 	}
 	return op()
 }
 
 // sweep rereads the key ring copies in the directory and erases their outdated versions.
-func (d *ringDir) sweep() (err error) {
-	var stale []string
+func (d *ringDir) sweep(ctx context.Context) (err error) {
+	var stale []ringCopy
 	if d.copies, stale, err = readCopies(d.path); err != nil {
 		return err
 	}
-	for _, path := range stale {
-		if err := d.erase(path); err != nil {
+	for _, c := range stale {
+		if c.ClusterID == "" {
+			c.manifest = identify(ctx, c.path, c.path)
+		}
+		if err := unlessNotOwner(d.erase(ctx, c)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (d *ringDir) erase(path string) error {
-	if err := d.do("erase ring copy", layout.NodeDir(path).Ring().Erase); err != nil {
+// erase removes the directory of a key ring that is stored elsewhere too, or has expired.
+func (d *ringDir) erase(ctx context.Context, c ringCopy) error {
+	if err := d.m.destroy(ctx, change{op: eraseRing, path: c.path, origin: c.origin()}); err != nil {
 		return err
 	}
-	return d.do("remove ring directory", func() error { return os.RemoveAll(path) })
+	return d.m.destroy(ctx, change{op: removeRingDir, path: c.path, origin: c.origin()})
 }
 
 func (d *ringDir) find(key string) (ringCopy, bool) {
@@ -211,23 +232,25 @@ func (d *ringDir) find(key string) (ringCopy, bool) {
 	return d.copies[i], true
 }
 
-// commit calls fill to populate a temporary directory, then renames that directory to the next
+// commit calls fill to populate the temporary directory, then renames that directory to the next
 // version of the key ring copy that key identifies.
-func (d *ringDir) commit(key string, fill func(temp string) error) error {
-	parent := filepath.Join(d.path, generationsDir)
-	temp := filepath.Join(parent, tempDir)
-	if err := d.do("create temporary directory", func() error { return os.Mkdir(temp, 0o700) }); err != nil {
+func (d *ringDir) commit(ctx context.Context, key string, f origin, fill func() error) error {
+	if err := d.create("create temporary directory", func() error { return os.Mkdir(d.temp, 0o700) }); err != nil {
 		return err
 	}
-	if err := fill(temp); err != nil {
+	if err := fill(); err != nil {
 		return err
 	}
-	if err := syncDir(temp); err != nil {
+	if err := syncDir(d.temp); err != nil {
 		return err
 	}
-	old, _ := d.find(key)
+	parent, op := filepath.Dir(d.temp), addRing
+	old, ok := d.find(key)
+	if ok {
+		op = supersedeRing
+	}
 	path := filepath.Join(parent, fmt.Sprintf("%s.%d", key, old.version+1))
-	if err := d.do("commit ring copy", func() error { return os.Rename(temp, path) }); err != nil {
+	if err := d.m.destroy(ctx, change{op: op, source: d.temp, path: path, origin: f}); err != nil {
 		return err
 	}
 	for _, dir := range []string{parent, d.path} {
@@ -235,64 +258,27 @@ func (d *ringDir) commit(key string, fill func(temp string) error) error {
 			return err
 		}
 	}
-	return d.sweep()
+	return d.sweep(ctx)
 }
 
 // write stores ring and files as the next version of a copy.
-func (d *ringDir) write(m manifest, ring *keyring.Ring, lock *keyring.Lock, files layout.Files) error {
-	return d.commit(m.name(), func(temp string) error {
-		safe := layout.NodeDir(temp).Ring()
+func (d *ringDir) write(ctx context.Context, m manifest, ring *keyring.Ring, lock *keyring.Lock, files layout.Files) error {
+	text, err := json.MarshalIndent(m, "", "  ")
+	if err != nil {
+		return err
+	}
+	return d.commit(ctx, m.name(), m.origin(), func() error {
+		safe := layout.NodeDir(d.temp).Ring()
 		safe.Lock = lock
-		if err := d.do("write ring", func() error { return safe.Create(ring, rand.Reader) }); err != nil {
+		if err := d.create("write ring", func() error { return safe.Create(ring, rand.Reader) }); err != nil {
 			return err
 		}
 		if _, err := safe.Open(); err != nil {
 			return fmt.Errorf("cannot open the new key ring copy, so the old one is kept: %w", err)
 		}
-		if err := d.do("write settings", func() error { return layout.Dir(temp).Install(files) }); err != nil {
-			return err
-		}
-		return d.do("write manifest", func() error { return layout.WriteFile(filepath.Join(temp, manifestFile), m, 0o600) })
+		files[manifestFile] = append(text, '\n')
+		return d.create("write manifest and settings", func() error { return createFiles(d.temp, files) })
 	})
-}
-
-// adopt preserves a ring that an earlier release wrote to dir, before its files are replaced.
-func (d *ringDir) adopt(ctx context.Context, dir string) error {
-	pair, err := readFiles(dir, rootFile, keystoreFile)
-	defer clear(pair[rootFile])
-	if err != nil || len(pair) < 2 {
-		return err
-	}
-	for _, c := range d.copies {
-		same, err := readFiles(c.path, rootFile, keystoreFile)
-		known := bytes.Equal(same[rootFile], pair[rootFile]) && bytes.Equal(same[keystoreFile], pair[keystoreFile])
-		clear(same[rootFile])
-		if err == nil && known {
-			return nil
-		}
-	}
-	files, err := readFiles(d.path, settingsFiles()...)
-	if err != nil {
-		return err
-	}
-	ring, lock, err := openRing(ctx, dir)
-	if errors.Is(err, keyring.ErrKeystore) || errors.Is(err, keyring.ErrRoot) {
-		d.logf("warning: replacing the damaged key ring copy in %s: %v", dir, err)
-		return nil
-	}
-	if err != nil { // it may open with another passphrase or release
-		sum := sha256.Sum256(pair[keystoreFile])
-		maps.Copy(files, pair)
-		return d.commit(fmt.Sprintf("unknown-%x", sum[:8]), func(temp string) error {
-			return d.do("write ring", func() error { return layout.Dir(temp).Install(files) })
-		})
-	}
-	m := describe(ring, parseCluster(files))
-	if slices.ContainsFunc(d.copies, func(c ringCopy) bool { return c.Generation == m.Generation }) {
-		return nil
-	}
-	m.Pinned = true // nothing records which backups need it
-	return d.write(m, ring, lock, files)
 }
 
 // snapshot is a Region's key ring together with its state and settings at about the same time.
@@ -303,30 +289,40 @@ type snapshot struct {
 	settings layout.Files
 }
 
-// store saves the live Region's key ring as the current copy, and crypto-shreds deleted key
-// material in the older copies. It reads only use.Last, use.Place and use.Pinned. A zero use.Last
+// manifest describes a copy of the live key ring.
+func (live snapshot) manifest() manifest {
+	m := describe(live.ring, parseCluster(live.settings))
+	m.Life = max(m.Life, live.state.life)
+	m.Seq, m.Chain = live.state.seq, live.state.chainAt(live.state.seq)
+	return m
+}
+
+// store saves the live Region's key ring as its current copy, and crypto-shreds deleted key
+// material in its older copies. It reads only use.Last, use.Place and use.Pinned. A zero use.Last
 // means that no backup accompanies this copy, so storing it does not postpone its expiry.
 func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error {
-	// Earlier releases replaced a key ring copy by way of these two directories. After a crash, the
-	// second may hold the only matching root.key and keystore.
-	legacy := []string{filepath.Join(d.path, ".new"), filepath.Join(d.path, ".new-old")}
-	for _, dir := range []string{d.path, legacy[1]} {
-		if err := d.adopt(ctx, dir); err != nil {
+	m := live.manifest()
+	if old, ok := d.find(m.name()); ok && !live.state.continues(old.Seq, old.Chain) {
+		return fmt.Errorf("%s was saved at log record %d, which no responding node of %s has: start the missing nodes or, if this data directory is a copy or was rolled back, use another key ring directory",
+			old.path, old.Seq, m.Region)
+	}
+	topLevel := origin{ClusterID: m.ClusterID} // whoever fills an empty top level owns it
+	for _, c := range looseCopies(ctx, d.path, d.copies) {
+		var err error
+		if c.path == d.path { // publish replaces it
+			topLevel = c.origin()
+			err = d.adopt(ctx, c)
+		} else {
+			err = d.absorb(ctx, c)
+		}
+		if err := unlessNotOwner(err); err != nil {
 			return err
 		}
 	}
-	for _, dir := range legacy {
-		if _, err := os.Stat(dir); err == nil {
-			if err := d.erase(dir); err != nil {
-				return err
-			}
-		}
-	}
 
-	m := describe(live.ring, parseCluster(live.settings))
-	m.Life = max(m.Life, live.state.life)
 	at := cmp.Or(use.Last, now())
-	m.First, m.Last, m.Place, m.Pinned = at, at, use.Place, use.Pinned
+	m.First, m.Last = at, at
+	m.Place, m.Pinned = use.Place, use.Pinned
 	if old, ok := d.find(m.name()); ok {
 		m.Last = cmp.Or(use.Last, old.Last)
 		m.First, m.Place = old.First, cmp.Or(m.Place, old.Place)
@@ -339,7 +335,7 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 			return err
 		}
 		for _, e := range index {
-			if _, held := live.state.leaves[e.ID]; !held && !live.ring.HasLeaf(e.Leaf) {
+			if !live.state.holds(e.ID) && !live.ring.HasLeaf(e.Leaf) {
 				live.state.destroyed[e.ID] = math.MaxInt64
 			}
 		}
@@ -356,102 +352,75 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 	if files[indexFile], err = live.state.index(); err != nil {
 		return err
 	}
-	if err := d.write(m, live.ring, live.lock, files); err != nil {
+	if err := d.write(ctx, m, live.ring, live.lock, files); err != nil {
 		return err
 	}
 	current, _ := d.find(m.name())
-	return d.publish(current)
+	return unlessNotOwner(d.publish(ctx, current, topLevel))
 }
 
-// shred crypto-shreds an older key ring copy: it destroys the wrapping keys of all key material
-// that the live Region has destroyed.
+// shred crypto-shreds an older key ring copy, if the Region may: it destroys the wrapping keys of
+// all key material that the live Region has destroyed.
 func (d *ringDir) shred(ctx context.Context, c ringCopy, live snapshot) error {
-	ring, lock, err := openRing(ctx, c.path)
-	if err != nil {
-		d.logf("warning: cannot open the retained key ring %s, so it may still decrypt deleted keys; remove it once no backup needs it: %v", c.path, err)
-		return nil
-	}
-	if ring.Region() != live.ring.Region() {
-		return nil
-	}
-	files, err := readFiles(c.path, append(settingsFiles(), indexFile)...)
+	o, err := d.m.owner()
 	if err != nil {
 		return err
 	}
-	if err := live.destroyIn(ring, parseCluster(files), c.file(indexFile)); err != nil {
+	if c.Region != "" && !o.mayShred(c.origin()) {
+		return nil // opening the ring could need another cluster's passphrase
+	}
+	r, ok, err := d.m.openRetained(ctx, c, live)
+	if err != nil || !ok || !o.mayShred(r.origin()) {
 		return err
 	}
-	if ring.Changes() == 0 && (lock != nil || live.lock == nil) {
+	if err := live.destroyIn(r); err != nil {
+		return err
+	}
+	if r.ring.Changes() == 0 && (r.lock != nil || live.lock == nil) {
 		return nil
 	}
-	m := c.manifest
-	if m.Region == "" {
-		m = describe(ring, parseCluster(files))
-		m.Pinned = true
-	}
-	if err := d.write(m, ring, cmp.Or(live.lock, lock), files); err != nil || m.name() == c.key {
+	if err := d.write(ctx, r.manifest, r.ring, cmp.Or(live.lock, r.lock), r.files); err != nil || r.name() == c.key {
 		return err
 	}
-	return d.remove(c)
+	return d.erase(ctx, r.ringCopy)
 }
 
 // publish hard-links the files of the current key ring copy into the top level of the ring
-// directory.
-func (d *ringDir) publish(c ringCopy) error {
-	if err := d.do("erase top-level ring", layout.NodeDir(d.path).Ring().Erase); err != nil {
-		return err
-	}
-	err := d.do("write top-level cluster file", func() error {
-		text, err := os.ReadFile(c.file(clusterFile))
-		if err != nil {
-			return err
-		}
-		return layout.WriteText(filepath.Join(d.path, clusterFile), text, 0o644)
-	})
+// directory, in place of those that topLevel describes.
+func (d *ringDir) publish(ctx context.Context, c ringCopy, topLevel origin) error {
+	text, err := os.ReadFile(c.file(clusterFile))
 	if err != nil {
 		return err
 	}
+	if err := d.clearTopLevel(ctx, topLevel, text); err != nil {
+		return err
+	}
 	for _, name := range []string{rootFile, keystoreFile} {
-		if err := d.do("link "+name, func() error { return os.Link(c.file(name), filepath.Join(d.path, name)) }); err != nil {
+		if err := d.create("link "+name, func() error { return os.Link(c.file(name), filepath.Join(d.path, name)) }); err != nil {
 			return err
 		}
 	}
 	return syncDir(d.path)
 }
 
-// remove erases a key ring copy. It renames the copy first, so that a crash cannot leave a partial
-// one in use.
-func (d *ringDir) remove(c ringCopy) error {
-	temp := filepath.Join(d.path, generationsDir, tempDir)
-	if err := d.do("retire ring copy", func() error { return os.Rename(c.path, temp) }); err != nil {
+// clearTopLevel erases the key ring at the top level, and replaces or removes its cluster.json.
+func (d *ringDir) clearTopLevel(ctx context.Context, f origin, settings []byte) error {
+	if err := d.m.destroy(ctx, change{op: eraseRing, path: d.path, origin: f}); err != nil {
 		return err
 	}
-	return d.sweep()
+	return d.m.destroy(ctx, change{op: setSettings, path: d.path, origin: f, text: settings})
 }
 
-// expire erases the superseded copies of a Region's key ring that no backup needs any more. place
-// is the backup location, where scheduled backups older than cutoff have expired, and oldest is the
-// time of the oldest backup left. A missing backup file is not enough to expire a ring: the storage
-// may only be unmounted.
-func (d *ringDir) expire(region, place string, cutoff, oldest time.Time) error {
-	for _, c := range slices.Clone(d.copies) {
-		if c.Region != region || c.Pinned || c.Place != place || !c.Last.Before(cutoff) {
-			continue
-		}
-		// Keep this key ring copy while any remaining backup predates the first copy of the ring's
-		// next generation.
-		superseded := slices.ContainsFunc(d.copies, func(next ringCopy) bool {
-			return next.Region == region && next.key != c.key && !next.First.Before(c.Last) && !next.First.After(oldest)
-		})
-		if !superseded {
-			continue
-		}
-		if err := d.remove(c); err != nil {
-			return err
-		}
-		d.logf("erased the key ring %s: the last backup that needed it has expired", c.path)
+// remove expires a key ring copy. It renames the copy first, so that a crash cannot leave a partial
+// one in use.
+func (d *ringDir) remove(ctx context.Context, c ringCopy) error {
+	if c.ClusterID == "" {
+		c.manifest = identify(ctx, c.path, c.path)
 	}
-	return nil
+	if err := d.m.destroy(ctx, change{op: expireRing, source: c.path, path: d.temp, origin: c.origin()}); err != nil {
+		return err
+	}
+	return d.sweep(ctx)
 }
 
 func syncDir(path string) error {

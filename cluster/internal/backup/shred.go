@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -107,15 +106,10 @@ func (m *Manager) keystoreDigest(cluster *layout.Cluster) string {
 
 // ownRingDirs returns the known ring directories that hold a copy from this cluster. That excludes
 // directories that were removed or are not mounted, and those that the cluster was only restored
-// from: a deletion in a restore drill must not shred the original cluster's copies.
+// from.
 func (m *Manager) ownRingDirs(clusterID string) ([]string, error) {
-	f, err := Catalog{m.Dir}.Read()
-	dirs := append(f.Keyrings[m.Name], m.scheduledRingDir(), f.Newest[m.Name].Keyring)
-	slices.Sort(dirs)
-	dirs = slices.DeleteFunc(slices.Compact(dirs), func(dir string) bool {
-		if dir == "" {
-			return true
-		}
+	catalog, err := Catalog{m.Dir}.Read()
+	dirs := slices.DeleteFunc(m.knownRingDirs(catalog), func(dir string) bool {
 		copies, _, readErr := readCopies(dir)
 		err = errors.Join(err, readErr)
 		return !slices.ContainsFunc(copies, func(c ringCopy) bool { return c.ClusterID == clusterID && c.Region == m.Name })
@@ -152,12 +146,7 @@ func LostFiles(dir layout.Dir, ring *keyring.Ring, snapshot string) (layout.File
 	if err != nil || ring == nil {
 		return files, err
 	}
-	f, err := os.Open(snapshot)
-	if err != nil {
-		return files, err
-	}
-	defer f.Close()
-	state, err := readInventory(f)
+	state, err := readInventoryFile(snapshot)
 	if err != nil {
 		return files, err
 	}
@@ -165,39 +154,66 @@ func LostFiles(dir layout.Dir, ring *keyring.Ring, snapshot string) (layout.File
 	return files, err
 }
 
+// retainedRing is an open key ring copy other than the Region's current one.
+type retainedRing struct {
+	ringCopy
+	ring  *keyring.Ring
+	lock  *keyring.Lock
+	files layout.Files // saved with the ring
+	index []indexEntry // nil if none was saved
+}
+
+// openRetained opens a key ring copy or the ring of an old node directory. It reports false if the
+// ring belongs to another Region or, after a warning, if it does not open.
+func (m *Manager) openRetained(ctx context.Context, c ringCopy, live snapshot) (r retainedRing, ok bool, err error) {
+	r.ringCopy = c
+	if r.ring, r.lock, err = openRing(ctx, c.path); err != nil {
+		m.Logf("warning: cannot open the key ring in %s, so it may still decrypt deleted keys; remove the directory once no backup needs it: %v", c.path, err)
+		return r, false, nil
+	}
+	if r.files, err = readFiles(c.path, append(settingsFiles(), indexFile)...); err != nil {
+		return r, false, err
+	}
+	index := indexFile
+	if r.files[indexFile] == nil {
+		index = lostIndexFile(r.ring)
+	}
+	if r.index, err = readIndex(c.file(index)); err != nil {
+		return r, false, err
+	}
+	if c.Generation != r.ring.Generation() { // it has no manifest, or that of another ring
+		r.manifest = describe(r.ring, parseCluster(r.files))
+		r.Pinned = true
+		if r.Life == 0 && r.Generation == live.ring.Generation() {
+			r.Life = live.manifest().Life
+		}
+	}
+	return r, r.Region == m.Name, nil
+}
+
 // shredLost crypto-shreds deleted key material in the key ring of an old node directory. The ring
 // itself is never erased, because it may be the only one that decrypts keys that the recovery lost.
 func (m *Manager) shredLost(ctx context.Context, dir string, live snapshot) error {
-	ring, lock, err := openRing(ctx, dir)
-	if err != nil {
-		m.Logf("warning: cannot open the key ring in %s, so it may still decrypt deleted keys; remove the directory once you no longer need it: %v", dir, err)
-		return nil
-	}
-	files, err := readFiles(dir, clusterFile)
-	if err != nil {
+	r, ok, err := m.openRetained(ctx, ringCopy{path: dir}, live)
+	if err != nil || !ok {
 		return err
 	}
-	if err := live.destroyIn(ring, parseCluster(files), filepath.Join(dir, lostIndexFile(ring))); err != nil {
+	if err := live.destroyIn(r); err != nil {
 		return err
 	}
-	safe := layout.NodeDir(dir).Ring()
-	safe.Lock = lock
-	if err := safe.Sweep(); err != nil || ring.Changes() == 0 {
-		return err
-	}
-	return safe.Save(ring, rand.Reader)
+	return unlessNotOwner(m.destroy(ctx, change{op: shredRing, path: dir, origin: r.origin(), ring: r.ring, lock: r.lock}))
 }
 
-// destroyIn crypto-shreds an older key ring: it destroys the wrapping keys of all key material that
-// the live Region has destroyed. savedWith, the cluster.json saved with the ring, may be nil, and
-// the material index at indexPath may be missing.
-func (live snapshot) destroyIn(ring *keyring.Ring, savedWith *layout.Cluster, indexPath string) error {
-	index, err := readIndex(indexPath)
-	if err != nil {
-		return err
-	}
-	end := divergence(ancestors(ring, savedWith), ancestors(live.ring, parseCluster(live.settings)))
-	if err := ring.DestroyMissing(live.ring, end); err != nil {
+// divergence returns the first leaf at which r may differ from the live key ring.
+func (live snapshot) divergence(r retainedRing) uint64 {
+	return divergence(ancestors(r.ring, parseCluster(r.files)), ancestors(live.ring, parseCluster(live.settings)))
+}
+
+// destroyIn crypto-shreds an older key ring in memory: it destroys the wrapping keys of all key
+// material that the live Region has destroyed.
+func (live snapshot) destroyIn(r retainedRing) error {
+	ring, index := r.ring, r.index
+	if err := ring.DestroyMissing(live.ring, live.divergence(r)); err != nil {
 		return err
 	}
 	// The key ring of a node that stopped early may still contain the master key, which makes
@@ -214,7 +230,7 @@ func (live snapshot) destroyIn(ring *keyring.Ring, savedWith *layout.Cluster, in
 		}
 	}
 	for _, e := range index {
-		if _, held := live.state.leaves[e.ID]; !held && live.state.destroyed[e.ID] > e.Destroyed {
+		if !live.state.holds(e.ID) && live.state.destroyed[e.ID] > e.Destroyed {
 			ring.Destroy(e.Leaf, e.Leaf)
 		}
 	}

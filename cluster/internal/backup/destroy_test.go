@@ -1,0 +1,289 @@
+package backup
+
+import (
+	"crypto/rand"
+	"errors"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// TestOnlyDestroyChangesFiles fails if a function other than Manager.destroy refers to an operation
+// that can delete or overwrite a file.
+func TestOnlyDestroyChangesFiles(t *testing.T) {
+	harmless := map[string][]string{ // all else in these packages counts as destructive
+		"os": {
+			"Open", "ReadFile", "ReadDir", "Stat", "Lstat", "TempDir", "ErrNotExist",
+			"Mkdir", "MkdirAll", "Link", "O_CREATE", "O_EXCL", "O_WRONLY", // these never replace a file
+		},
+		"syscall": {"ENOSPC", "ENOTDIR"},
+		"exec":    nil,
+		"unix":    nil,
+	}
+	destructive := []string{"Delete", "Erase", "Save", "Sweep", "Install", "WriteFile", "WriteText", "WriteCluster"}
+	exceptions := map[string][]string{
+		"createFiles":  {"os.OpenFile"},            // with O_EXCL
+		"Restore":      {"os.Remove", "os.Rename"}, // its scratch files
+		"update":       {"layout.WriteFile"},       // the catalog
+		"updateLedger": {"layout.WriteFile"},
+	}
+	paths, err := filepath.Glob("*.go")
+	must(t, err)
+	inDestroy := 0
+	for _, path := range slices.DeleteFunc(paths, func(p string) bool { return strings.HasSuffix(p, "_test.go") }) {
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
+		must(t, err)
+		for _, decl := range file.Decls {
+			name := "a declaration"
+			if f, ok := decl.(*ast.FuncDecl); ok {
+				name = f.Name.Name
+			}
+			for node := range ast.Preorder(decl) {
+				selector, ok := node.(*ast.SelectorExpr)
+				if !ok {
+					continue
+				}
+				receiver, text := types.ExprString(selector.X), types.ExprString(selector)
+				allowed, restricted := harmless[receiver]
+				switch {
+				case receiver == "slices", slices.Contains(allowed, selector.Sel.Name), slices.Contains(exceptions[name], text):
+				case !restricted && !slices.Contains(destructive, selector.Sel.Name):
+				case name == "destroy":
+					inDestroy++
+				default:
+					t.Errorf("%s: %s uses %s; call Manager.destroy, which checks the owner", path, name, text)
+				}
+			}
+		}
+	}
+	if inDestroy == 0 {
+		t.Error("found no destructive operation in Manager.destroy")
+	}
+}
+
+func TestDestroyChecksTheOwner(t *testing.T) {
+	var (
+		replacing = []operation{discardBackup, addRing, eraseRing, removeRingDir, setSettings}
+		expiring  = []operation{expireBackup, expireRing}
+		shredding = []operation{supersedeRing, shredRing}
+		all       = slices.Concat(replacing, expiring, shredding)
+	)
+	m, _ := newManager(t)
+	editCluster(t, m, func(c *layout.Cluster) {
+		c.RestoredFrom = []string{"ancestor"}
+		c.Regions[0].Life, c.Regions[0].ShredsFromLife = 3, 2
+	})
+	errAllowed := errors.New("allowed")
+	m.BeforeStep = func(string) error { return errAllowed }
+	for _, tc := range []struct {
+		origin            origin
+		allowed, inAPrune []operation
+	}{
+		{origin{ClusterID: "cluster", Scheduled: true, life: 2}, all, all},
+		{origin{ClusterID: "cluster", life: 3}, slices.Concat(replacing, shredding), all},
+		{origin{ClusterID: "cluster", Scheduled: true, life: 1}, slices.Concat(replacing, expiring), all},
+		{origin{ClusterID: "cluster"}, replacing, all},
+		{origin{ClusterID: "ancestor", Scheduled: true, life: 3}, nil, all},
+		{origin{ClusterID: "unrelated", Scheduled: true, life: 3}, nil, nil},
+		{origin{Scheduled: true, life: 3}, nil, nil},
+	} {
+		for pruning, allowed := range map[bool][]operation{false: tc.allowed, true: tc.inAPrune} {
+			m.pruning = pruning
+			for _, op := range all {
+				want := errNotOwner
+				if slices.Contains(allowed, op) {
+					want = errAllowed
+				}
+				if err := m.destroy(t.Context(), change{op: op, origin: tc.origin}); !errors.Is(err, want) {
+					t.Errorf("%s of %+v, pruning %t: got %v, want %v", op, tc.origin, pruning, err, want)
+				}
+			}
+		}
+	}
+}
+
+func editCluster(t *testing.T, m *Manager, edit func(*layout.Cluster)) {
+	t.Helper()
+	c, err := layout.ReadCluster(m.Dir)
+	must(t, err)
+	edit(c)
+	must(t, layout.WriteCluster(m.Dir, c))
+}
+
+// storedFiles returns the contents of the files in the schedule's directories, by path.
+func storedFiles(t *testing.T, m *Manager) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	for _, dir := range []string{m.Schedule.To, m.Schedule.Keyring} {
+		must(t, filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+			if err != nil || e.IsDir() {
+				return err
+			}
+			text, err := os.ReadFile(path)
+			files[path] = string(text)
+			return err
+		}))
+	}
+	return files
+}
+
+func wantUnchanged(t *testing.T, files map[string]string) {
+	t.Helper()
+	for path, want := range files {
+		if got, err := os.ReadFile(path); err != nil || string(got) != want {
+			t.Errorf("%s was changed or removed (%v)", path, err)
+		}
+	}
+}
+
+// TestExpiryLeavesOthersAlone shares the schedule's directories with a writer whose files are old.
+func TestExpiryLeavesOthersAlone(t *testing.T) {
+	for name, tc := range map[string]struct{ clusterID, region string }{
+		"another Region":  {"cluster", "eu-west-1"},
+		"another cluster": {"other", east},
+		"ancestor":        {"ancestor", east},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m, _ := newManager(t)
+				editCluster(t, m, func(c *layout.Cluster) { c.RestoredFrom = []string{"ancestor"} })
+				other, r := newManagerOf(t, tc.clusterID, tc.region)
+				other.Schedule = m.Schedule
+				if tc.clusterID == "cluster" {
+					other.Dir = m.Dir
+				}
+				runScheduled(t, other)
+				r.replaceRing(t, tc.region)
+				time.Sleep(time.Second)
+				runScheduled(t, other)
+				theirs := storedFiles(t, m)
+
+				own := runScheduled(t, m) // in the same second, so the name may be taken
+				time.Sleep(2 * time.Hour)
+				runScheduled(t, m)
+				wantUnchanged(t, theirs)
+				if exists(own.File) {
+					t.Errorf("%s has not expired", own.File)
+				}
+			})
+		})
+	}
+}
+
+func TestExpiryNeedsTheSchedulesRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, _ := newManager(t)
+		other, _ := newManagerOf(t, "other", east)
+		copyFile := func(from, to string) {
+			text, err := os.ReadFile(from)
+			must(t, err)
+			must(t, os.WriteFile(to, text, 0o600))
+		}
+		replaced := runScheduled(t, m).File
+		copyFile(replaced, filepath.Join(m.Schedule.To, east+".19990101T000000Z"))
+		copyFile(runScheduled(t, other).File, replaced)
+		_, err := m.Backup(t.Context(), filepath.Join(m.Schedule.To, east+".19990102T000000Z"))
+		must(t, err)
+		kept := storedFiles(t, m)
+		maps.DeleteFunc(kept, func(path, _ string) bool { return strings.HasPrefix(path, m.Schedule.Keyring) })
+
+		damaged := runScheduled(t, m).File
+		must(t, os.Truncate(damaged, 3))
+		time.Sleep(2 * time.Hour)
+		runScheduled(t, m)
+		wantUnchanged(t, kept)
+		if exists(damaged) {
+			t.Error("the schedule's damaged backup has not expired")
+		}
+		cluster, err := layout.ReadCluster(m.Dir)
+		must(t, err)
+		if backups, _ := (Catalog{m.Dir}).Inherited(&layout.Cluster{ID: cluster.ID, Regions: cluster.Regions, Backups: m.Schedule}); backups != 1 {
+			t.Errorf("%d backups are left to a prune, want only the copied file", backups)
+		}
+	})
+}
+
+// TestLeftoversOfOthersAreKept crashes another cluster at every step, and checks that this one does not
+// clean up after it.
+func TestLeftoversOfOthersAreKept(t *testing.T) {
+	m, _ := newManager(t)
+	other, _ := newManagerOf(t, "other", east)
+	other.Schedule = m.Schedule
+	errCrash := errors.New("crash")
+	for crashAt := 1; ; crashAt++ {
+		m.Schedule.Keyring = t.TempDir()
+		dir, steps := m.scheduledRingDir(), 0
+		other.BeforeStep = nil
+		must(t, other.CopyRing(t.Context(), dir))
+		other.BeforeStep = func(string) error {
+			steps++
+			if steps == crashAt {
+				return errCrash
+			}
+			return nil
+		}
+		if err := other.CopyRing(t.Context(), dir); !errors.Is(err, errCrash) {
+			must(t, err)
+			return
+		}
+		theirs := storedFiles(t, m)
+		must(t, m.CopyRing(t.Context(), dir))
+		wantUnchanged(t, theirs)
+	}
+}
+
+func TestFlatRingOfUnknownOwnerIsKept(t *testing.T) {
+	lock, err := keyring.NewLock("another key provider", make([]byte, 32))
+	must(t, err)
+	foreign, err := keyring.New("other", east, rand.Reader)
+	must(t, err)
+	for name, prepare := range map[string]func(dir string, own *keyring.Ring){
+		"another cluster": func(dir string, _ *keyring.Ring) {
+			writeLegacyRing(t, dir, foreign, nil)
+			writeLegacyRing(t, filepath.Join(dir, ".new-old"), foreign, nil)
+			writeLegacyRing(t, filepath.Join(dir, generationsDir, tempDir), foreign, nil)
+		},
+		"cannot be opened": func(dir string, own *keyring.Ring) { writeLegacyRing(t, dir, own, lock) },
+		"a node's directory": func(dir string, own *keyring.Ring) {
+			writeLegacyRing(t, dir, own, nil)
+			must(t, os.WriteFile(layout.NodeDir(dir).NodeFile(), nil, 0o600))
+		},
+	} {
+		m, r := newManager(t)
+		prepare(m.scheduledRingDir(), r.ring)
+		before := storedFiles(t, m)
+		runScheduled(t, m)
+		wantUnchanged(t, before)
+		if !hasGeneration(t, m, r.ring.Generation()) {
+			t.Errorf("%s: the key ring was not saved", name)
+		}
+	}
+}
+
+func TestManualBackupSucceedsWithoutCatalog(t *testing.T) {
+	m, r := newManager(t)
+	must(t, os.Mkdir(m.Dir.BackupsFile(), 0o700)) // writing it fails, as on a full disk
+	m.Schedule.To, m.Schedule.Keyring = t.TempDir(), ""
+	warnings := 0
+	m.Logf = func(string, ...any) { warnings++ }
+	_, err := m.Backup(t.Context(), filepath.Join(m.Schedule.To, "manual"))
+	must(t, err)
+	m.Schedule.Keyring = t.TempDir()
+	must(t, m.CopyRing(t.Context(), m.Schedule.Keyring))
+	if warnings != 2 || !hasGeneration(t, m, r.ring.Generation()) {
+		t.Errorf("%d warnings, want 2 and a key ring copy", warnings)
+	}
+}

@@ -1,0 +1,75 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// cutoff returns the time before which backups have expired, if the newest was started at newest.
+func (m *Manager) cutoff(newest time.Time) time.Time {
+	return newest.Add(-time.Duration(m.Schedule.Keep) * time.Millisecond)
+}
+
+// expire deletes the schedule's own backups that are older than cutoff, and then the key ring copies
+// that only those backups needed.
+func (m *Manager) expire(ctx context.Context, cutoff time.Time) error {
+	o, err := m.owner()
+	if err != nil {
+		return err
+	}
+	backups, err := m.survey(ctx, cutoff)
+	if err != nil {
+		return err
+	}
+	var remaining []storedBackup
+	for _, b := range backups {
+		if !b.time.Before(cutoff) || !o.mayExpire(b.origin) {
+			remaining = append(remaining, b)
+			continue
+		}
+		if err := unlessNotOwner(m.expireBackup(ctx, b)); err != nil {
+			return fmt.Errorf("remove expired backup: %w", err)
+		}
+	}
+	dir := m.scheduledRingDir()
+	if dir == "" {
+		return nil
+	}
+	return m.withRingDir(ctx, dir, func(d *ringDir) error {
+		for _, c := range slices.Clone(d.copies) {
+			if !m.ringExpired(c, d.copies, remaining, cutoff) {
+				continue
+			}
+			err := d.remove(ctx, c)
+			if errors.Is(err, errNotOwner) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			m.Logf("erased the key ring %s: the last backup that needed it has expired", c.path)
+		}
+		return nil
+	})
+}
+
+// ringExpired reports whether no backup needs the key ring copy c any more. copies are all those in
+// its directory, and remaining are the backups left at the schedule's place. Missing backup files are
+// not enough: the storage may only be unmounted.
+func (m *Manager) ringExpired(c ringCopy, copies []ringCopy, remaining []storedBackup, cutoff time.Time) bool {
+	if c.Region != m.Name || c.Pinned || c.Place != m.Schedule.To || !c.Last.Before(cutoff) {
+		return false
+	}
+	// A backup needs the copy unless the same cluster copied a later generation before the backup.
+	return !slices.ContainsFunc(remaining, func(b storedBackup) bool {
+		supersedes := func(next ringCopy) bool {
+			sameRegion := next.ClusterID == c.ClusterID && next.Region == c.Region
+			return sameRegion && next.key != c.key && !next.First.Before(c.Last) && !next.First.After(b.time)
+		}
+		sameCluster := b.ClusterID == c.ClusterID || b.unreadable
+		return sameCluster && !b.failed && !slices.ContainsFunc(copies, supersedes)
+	})
+}

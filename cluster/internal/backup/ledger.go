@@ -1,0 +1,148 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/format"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// ledger records who wrote each of a Region's backups that is named like a scheduled one. It is
+// separate from the catalog, whose size is limited.
+type ledger struct {
+	Format int                    `json:"format"`
+	Files  map[string]ledgerEntry `json:"files"` // by path, without failedSuffix
+}
+
+// ledgerEntry is neither Scheduled nor Manual for a file that the cluster only found.
+type ledgerEntry struct {
+	origin
+	Manual bool `json:"manual,omitempty"`
+}
+
+func ledgerFile(dir layout.Dir, region string) string {
+	return filepath.Join(string(dir), "backups."+region+".json")
+}
+
+func readLedger(dir layout.Dir, region string) (ledger, error) {
+	l, path := ledger{Format: layout.Format}, ledgerFile(dir, region)
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(text, &l)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return l, fmt.Errorf("read %s: %w; if you remove it, the existing backups expire only through `meridian backup prune`", path, err)
+	}
+	if l.Files == nil {
+		l.Files = map[string]ledgerEntry{}
+	}
+	return l, format.Check(path, l.Format, layout.Format)
+}
+
+func (m *Manager) updateLedger(change func(files map[string]ledgerEntry)) error {
+	unlock, err := m.Dir.Lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	l, err := readLedger(m.Dir, m.Name)
+	if err != nil {
+		return err
+	}
+	change(l.Files)
+	return layout.WriteFile(ledgerFile(m.Dir, m.Name), l, 0o644)
+}
+
+// storedBackup is a file at the schedule's place that is named like a scheduled backup of the Region.
+type storedBackup struct {
+	entry
+	ledgerEntry
+	unreadable bool // for now, perhaps because another user wrote it, so its origin is unknown
+}
+
+func (b storedBackup) ledgerKey() string { return strings.TrimSuffix(b.path, failedSuffix) }
+
+// survey lists the Region's backups at the schedule's place, and brings the ledger up to date with
+// them. It reads the header of each file only the first time that it sees the file.
+func (m *Manager) survey(ctx context.Context, cutoff time.Time) ([]storedBackup, error) {
+	entries, err := list(ctx, m.Schedule.To)
+	if err != nil {
+		return nil, err
+	}
+	l, err := readLedger(m.Dir, m.Name)
+	if err != nil {
+		return nil, err
+	}
+	var backups []storedBackup
+	listed := map[string]ledgerEntry{}
+	for _, e := range entries {
+		if e.region != m.Name {
+			continue
+		}
+		b := storedBackup{entry: e}
+		b.ledgerEntry = l.Files[b.ledgerKey()]
+		if b.ClusterID == "" {
+			b.ClusterID, err = readClusterID(ctx, b.path)
+			b.unreadable = err != nil
+		}
+		backups = append(backups, b)
+		listed[b.ledgerKey()] = b.ledgerEntry
+	}
+	return backups, m.updateLedger(func(files map[string]ledgerEntry) {
+		maps.DeleteFunc(files, func(path string, e ledgerEntry) bool {
+			_, present := listed[path]
+			_, at, _ := parseName(filepath.Base(path))
+			// A recent backup that is not listed may be in progress, or on a disk that is not mounted.
+			recent := e.Scheduled && !at.Before(cutoff)
+			return !present && !recent
+		})
+		for path, e := range listed {
+			if files[path].ClusterID == "" {
+				files[path] = e
+			}
+		}
+	})
+}
+
+// readClusterID returns the cluster ID in a backup's header, or "" if the file has no valid header.
+func readClusterID(ctx context.Context, file string) (id string, err error) {
+	err = withFile(ctx, file, func(in io.Reader) error {
+		header, err := keystore.InspectHeader(in)
+		if isStorageError(err) || errors.Is(err, format.ErrNewer) {
+			return err
+		}
+		id = header.ClusterID
+		return nil
+	})
+	return id, err
+}
+
+// isStorageError reports whether err is a failure to read or write a file, not one of its contents.
+func isStorageError(err error) bool { return errors.As(err, new(*fs.PathError)) }
+
+// expireBackup deletes a backup. The file's header overrides the ledger, because another cluster
+// may have taken the name.
+func (m *Manager) expireBackup(ctx context.Context, b storedBackup) error {
+	id, err := readClusterID(ctx, b.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if id != "" && id != b.ClusterID {
+		b.origin = origin{ClusterID: id}
+	}
+	return m.destroy(ctx, change{op: expireBackup, path: b.path, origin: b.origin})
+}

@@ -1,0 +1,338 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"io"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// Values of Loss.Action.
+const (
+	actionDeleteBackup = "delete backup"
+	actionDeleteRing   = "delete key ring"
+	actionShredRing    = "shred key ring"
+)
+
+// Loss is a change to an inherited file. It converts to cluster.PrunedFile, which documents the
+// fields.
+type Loss struct {
+	Action    string
+	Path      string
+	ClusterID string
+	Region    string
+	Keys      []string
+}
+
+// PrunePlan lists the changes to a Region's inherited files: those that it may not expire or shred
+// automatically, although it or an ancestor wrote them.
+type PrunePlan struct {
+	Losses []Loss
+
+	m       *Manager // has the authority of a confirmed prune
+	owner   owner    // lacks it
+	all     bool
+	cutoff  time.Time
+	live    snapshot
+	keys    map[materialID]string // key IDs from the Region and from the inherited backups
+	backups []storedBackup        // that remain
+	steps   []func(context.Context) error
+}
+
+// PlanPrune plans to delete the inherited backups and key ring copies that are past the retention
+// period, or all of them, and to shred the Region's deleted key material in the other copies. It
+// changes none of those files.
+func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err error) {
+	pruner := *m
+	pruner.pruning = true
+	p = &PrunePlan{m: &pruner, all: all}
+	if p.live, err = m.snapshot(ctx); err != nil {
+		return nil, err
+	}
+	if p.owner, err = m.owner(); err != nil {
+		return nil, err
+	}
+	p.keys = maps.Clone(p.live.state.keys)
+	catalog, err := Catalog{m.Dir}.Read()
+	if err != nil {
+		return nil, err
+	}
+	if m.Schedule != nil {
+		p.cutoff = m.cutoff(now())
+		if err := p.planBackups(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, dir := range m.knownRingDirs(catalog) {
+		if err := p.planRingDir(ctx, dir); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.planLostDirs(ctx); err != nil {
+		return nil, err
+	}
+	deletes := slices.ContainsFunc(p.Losses, func(l Loss) bool { return l.Action != actionShredRing })
+	if deletes && catalog.Newest[m.Name].File == "" {
+		return nil, usagef("%s has no backup of its own, so the inherited ones are all it has: run `meridian backup` first", m.Name)
+	}
+	return p, nil
+}
+
+// Apply makes the planned changes, backups first, so that no backup outlives its key ring.
+func (p *PrunePlan) Apply(ctx context.Context) error {
+	for _, step := range p.steps {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	if p.m.Schedule == nil {
+		return nil
+	}
+	_, err := p.m.survey(ctx, p.cutoff) // removes the deleted backups from the ledger
+	return err
+}
+
+func (p *PrunePlan) add(action, path string, f origin, materials []materialID, step func(context.Context) error) {
+	keys := []string{}
+	for _, id := range materials {
+		keys = append(keys, cmp.Or(p.keys[id], "material:"+hex.EncodeToString(id[:])))
+	}
+	slices.Sort(keys)
+	p.Losses = append(p.Losses, Loss{action, path, f.ClusterID, p.m.Name, slices.Compact(keys)})
+	p.steps = append(p.steps, step)
+}
+
+// inheritedBackup reports whether a backup expires only through a prune.
+func (o owner) inheritedBackup(e ledgerEntry) bool {
+	return o.related(e.origin) && !o.mayExpire(e.origin) && !e.Manual
+}
+
+// inheritedRing reports whether a key ring copy is shredded only by a prune.
+func (o owner) inheritedRing(f origin) bool { return o.related(f) && !o.mayShred(f) }
+
+func (p *PrunePlan) planBackups(ctx context.Context) error {
+	backups, err := p.m.survey(ctx, p.cutoff)
+	if err != nil {
+		return err
+	}
+	for _, b := range backups {
+		due := p.all || b.time.Before(p.cutoff)
+		if !due || !p.owner.inheritedBackup(b.ledgerEntry) {
+			p.backups = append(p.backups, b)
+			continue
+		}
+		var state *inventory
+		err := withFile(ctx, b.path, func(in io.Reader) (err error) {
+			state, err = readInventory(in)
+			return err
+		})
+		if isStorageError(err) {
+			return err
+		}
+		var materials []materialID
+		if err == nil { // a damaged backup has no keys to lose
+			maps.Copy(p.keys, state.keys)
+			materials = slices.DeleteFunc(slices.Collect(maps.Keys(state.leaves)), p.live.state.holds)
+		}
+		p.add(actionDeleteBackup, b.path, b.origin, materials, func(ctx context.Context) error {
+			return p.m.expireBackup(ctx, b)
+		})
+	}
+	return nil
+}
+
+func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
+	copies, _, err := readCopies(dir)
+	if err != nil {
+		return err
+	}
+	for _, c := range slices.Concat(copies, looseCopies(ctx, dir, copies)) {
+		duplicate := c.key == "" && containsGeneration(copies, c.Generation)
+		if duplicate || !p.concerns(c) {
+			continue
+		}
+		if c.key == "" { // adopt gives it this name
+			c.key = c.name()
+			copies = append(copies, c)
+		}
+		r, ok, err := p.open(ctx, c)
+		if err != nil {
+			return err
+		}
+		if !ok {
+			continue
+		}
+		expired := p.m.Schedule != nil && p.m.ringExpired(c, copies, p.backups, p.cutoff)
+		if p.all || expired {
+			lost := slices.DeleteFunc(r.materials(), p.live.state.holds)
+			p.add(actionDeleteRing, c.path, r.origin(), lost, p.inRingDir(dir, c.key, r.Generation, (*ringDir).remove))
+			continue
+		}
+		err = p.planShred(r, p.inRingDir(dir, c.key, r.Generation, func(d *ringDir, ctx context.Context, c ringCopy) error {
+			return d.shred(ctx, c, p.live)
+		}))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// concerns reports whether a key ring copy may be an inherited one of the Region. Only opening a copy
+// without a manifest can tell.
+func (p *PrunePlan) concerns(c ringCopy) bool {
+	if c.Region == "" {
+		return c.key != ""
+	}
+	return c.Region == p.m.Name && p.owner.inheritedRing(c.origin())
+}
+
+// open opens a key ring copy, and reports whether it is an inherited one of the Region.
+func (p *PrunePlan) open(ctx context.Context, c ringCopy) (r retainedRing, ok bool, err error) {
+	r, ok, err = p.m.openRetained(ctx, c, p.live)
+	return r, ok && p.owner.inheritedRing(r.origin()), err
+}
+
+// inRingDir returns a step that locks a ring directory and changes the copy with the given key. It
+// first absorbs the loose rings of the same generation, which would otherwise keep decrypting what
+// the copy no longer does.
+func (p *PrunePlan) inRingDir(dir, key, generation string, change func(*ringDir, context.Context, ringCopy) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		return p.m.withRingDir(ctx, dir, func(d *ringDir) error {
+			for _, loose := range looseCopies(ctx, dir, d.copies) {
+				if loose.Generation != generation {
+					continue
+				}
+				if err := d.absorb(ctx, loose); err != nil {
+					return err
+				}
+			}
+			c, ok := d.find(key)
+			if !ok {
+				return nil
+			}
+			return change(d, ctx, c)
+		})
+	}
+}
+
+func (p *PrunePlan) planLostDirs(ctx context.Context) error {
+	dirs, err := p.m.lostDirs()
+	if err != nil {
+		return err
+	}
+	for _, dir := range dirs {
+		r, ok, err := p.open(ctx, ringCopy{path: dir})
+		if err == nil && ok {
+			err = p.planShred(r, func(ctx context.Context) error { return p.m.shredLost(ctx, dir, p.live) })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// planShred shreds r in memory, and adds step if that changes the ring.
+func (p *PrunePlan) planShred(r retainedRing, step func(context.Context) error) error {
+	// Copies from earlier releases have no index, but the log lists the material of the shared history.
+	entries, end := slices.Clone(r.index), p.live.divergence(r)
+	for _, e := range p.live.state.wrapped {
+		if e.Leaf < end {
+			entries = append(entries, e)
+		}
+	}
+	entries = slices.DeleteFunc(entries, func(e indexEntry) bool { return !r.ring.HasLeaf(e.Leaf) })
+	if err := p.live.destroyIn(r); err != nil || r.ring.Changes() == 0 {
+		return err
+	}
+	var lost []materialID
+	for _, e := range entries {
+		if !r.ring.HasLeaf(e.Leaf) {
+			lost = append(lost, e.ID)
+		}
+	}
+	p.add(actionShredRing, r.path, r.origin(), lost, step)
+	return nil
+}
+
+// knownRingDirs returns the existing ring directories that the Region has written or was restored
+// from.
+func (m *Manager) knownRingDirs(catalog layout.BackupsFile) (dirs []string) {
+	places := slices.Concat(catalog.Keyrings[m.Name], []string{m.scheduledRingDir(), catalog.Newest[m.Name].Keyring})
+	for _, b := range catalog.Earlier[m.Name] {
+		places = append(places, b.Keyring)
+	}
+	for _, place := range places {
+		if place != "" {
+			dirs = append(dirs, place, filepath.Join(place, m.Name))
+		}
+	}
+	slices.Sort(dirs)
+	return slices.DeleteFunc(slices.Compact(dirs), func(dir string) bool { return !hasRing(dir) })
+}
+
+// Inherited counts the backups and key ring copies that only a prune expires or shreds. It is cheap
+// enough for every status request: it reads local files only, opens no key ring, and skips what it
+// cannot read.
+func (c Catalog) Inherited(cluster *layout.Cluster) (backups, rings int) {
+	catalog, _ := c.Read()
+	for _, region := range cluster.Names() {
+		m, o := &Manager{Dir: c.Dir, Name: region, Schedule: cluster.Backups}, ownerOf(cluster, region)
+		if m.Schedule != nil {
+			l, _ := readLedger(c.Dir, region)
+			for _, e := range l.Files {
+				if o.inheritedBackup(e) {
+					backups++
+				}
+			}
+		}
+		lostDirs, _ := m.lostDirs()
+		for _, dir := range slices.Concat(m.knownRingDirs(catalog), lostDirs) {
+			for _, f := range recordedOrigins(dir, region, slices.Contains(lostDirs, dir)) {
+				if o.inheritedRing(f) {
+					rings++
+				}
+			}
+		}
+	}
+	return backups, rings
+}
+
+// recordedOrigins returns the origins of a Region's key rings in a ring directory or an old node
+// directory, according to the manifests or else to cluster.json.
+func recordedOrigins(dir, region string, lost bool) (origins []origin) {
+	copies, _, _ := readCopies(dir)
+	for _, c := range copies {
+		if c.Region == region {
+			origins = append(origins, c.origin())
+		}
+	}
+	files, _ := readFiles(dir, clusterFile)
+	savedWith := parseCluster(files)
+	if savedWith == nil || !exists(filepath.Join(dir, keystoreFile)) || (!lost && isDataDir(dir)) {
+		return origins
+	}
+	r, ok := savedWith.Region(region)
+	linked := slices.ContainsFunc(copies, func(c ringCopy) bool { return c.ClusterID == savedWith.ID })
+	if ok && !linked {
+		origins = append(origins, origin{ClusterID: savedWith.ID, life: r.Life})
+	}
+	return origins
+}
+
+// materials returns the indexed materials whose wrapping keys the ring still has.
+func (r retainedRing) materials() (ids []materialID) {
+	for _, e := range r.index {
+		if r.ring.HasLeaf(e.Leaf) {
+			ids = append(ids, e.ID)
+		}
+	}
+	return ids
+}

@@ -1,0 +1,119 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// This file handles the loose key rings of a ring directory: those outside "generations", which have
+// no manifest. One is at the top level. Earlier releases replaced it by way of the directories ".new"
+// and ".new-old", which may hold the only intact copy after a crash.
+
+// looseCopies returns the loose key rings in dir, and identifies them. It includes a top level that
+// has only part of a ring.
+func looseCopies(ctx context.Context, dir string, copies []ringCopy) (loose []ringCopy) {
+	if isDataDir(dir) {
+		return []ringCopy{{path: dir}} // these files are in use, so they have no owner
+	}
+	// The top level comes last, because its cluster.json describes all three.
+	for _, path := range []string{filepath.Join(dir, ".new-old"), filepath.Join(dir, ".new"), dir} {
+		c := ringCopy{path: path}
+		if !exists(c.file(rootFile)) && !exists(c.file(keystoreFile)) && !exists(c.file(clusterFile)) {
+			continue
+		}
+		// Comparing the files avoids opening the ring, which can be slow or need a former passphrase.
+		if i := slices.IndexFunc(copies, func(other ringCopy) bool { return other.ClusterID != "" && sameRing(c, other) }); i >= 0 {
+			c.manifest = copies[i].manifest
+		} else {
+			c.manifest = identify(ctx, c.path, dir)
+		}
+		loose = append(loose, c)
+	}
+	return loose
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// isDataDir reports whether dir is the directory of a cluster or of a node.
+func isDataDir(dir string) bool {
+	return exists(layout.NodeDir(dir).NodeFile()) || exists(layout.Dir(dir).SessionKey())
+}
+
+func sameRing(a, b ringCopy) bool {
+	x, _ := readFiles(a.path, rootFile, keystoreFile)
+	defer clear(x[rootFile])
+	y, _ := readFiles(b.path, rootFile, keystoreFile)
+	defer clear(y[rootFile])
+	return len(x) == 2 && maps.EqualFunc(x, y, bytes.Equal)
+}
+
+// identify derives a manifest for the key ring in dir, which was saved with the cluster.json in
+// settingsDir. If the ring does not open, only the cluster ID is set, and only if that file exists.
+func identify(ctx context.Context, dir, settingsDir string) manifest {
+	files, _ := readFiles(settingsDir, clusterFile)
+	savedWith := parseCluster(files)
+	if ring, _, err := openRing(ctx, dir); err == nil {
+		return describe(ring, savedWith)
+	}
+	if savedWith == nil {
+		return manifest{}
+	}
+	return manifest{ClusterID: savedWith.ID}
+}
+
+// adopt makes sure that "generations" has a copy of a loose key ring, so that the loose one can be
+// replaced.
+func (d *ringDir) adopt(ctx context.Context, c ringCopy) error {
+	o, err := d.m.owner()
+	if err != nil {
+		return err
+	}
+	if !o.mayReplace(c.origin()) {
+		return errNotOwner
+	}
+	pair, err := readFiles(c.path, rootFile, keystoreFile)
+	defer clear(pair[rootFile])
+	if err != nil || len(pair) < 2 {
+		return err
+	}
+	if containsGeneration(d.copies, c.Generation) || slices.ContainsFunc(d.copies, func(other ringCopy) bool { return sameRing(c, other) }) {
+		return nil
+	}
+	files, err := readFiles(d.path, settingsFiles()...)
+	if err != nil {
+		return err
+	}
+	ring, lock, err := openRing(ctx, c.path)
+	if err != nil { // it may open with another passphrase or release
+		sum := sha256.Sum256(pair[keystoreFile])
+		maps.Copy(files, pair)
+		return d.commit(ctx, fmt.Sprintf("unknown-%x", sum[:8]), c.origin(), func() error {
+			return d.create("write ring", func() error { return createFiles(d.temp, files) })
+		})
+	}
+	m := describe(ring, parseCluster(files))
+	m.Pinned = true // nothing records which backups need it
+	return d.write(ctx, m, ring, lock, files)
+}
+
+// absorb adopts a loose key ring and then erases it.
+func (d *ringDir) absorb(ctx context.Context, c ringCopy) error {
+	if err := d.adopt(ctx, c); err != nil {
+		return err
+	}
+	if c.path == d.path {
+		return d.clearTopLevel(ctx, c.origin(), nil)
+	}
+	return d.erase(ctx, c)
+}

@@ -1,0 +1,210 @@
+package cluster_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/internal/testkit"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+func backUpNow(t *testing.T, c *bubbletest.Cluster) (file string) {
+	t.Helper()
+	made, err := c.BackUpAll(t.Context())
+	must(t, err)
+	return made[0].File
+}
+
+// wantPrune requires that a prune lists the given changes, each an action followed by its keys.
+func wantPrune(t *testing.T, c *bubbletest.Cluster, all, confirm bool, want ...string) {
+	t.Helper()
+	var got []string
+	must(t, c.PruneBackups(t.Context(), all, func(files []cluster.PrunedFile) (bool, error) {
+		for _, f := range files {
+			got = append(got, strings.Join(append([]string{f.Action}, f.Keys...), " "))
+		}
+		return confirm, nil
+	}))
+	if !slices.Equal(got, want) {
+		t.Errorf("the prune lists %q, want %q", got, want)
+	}
+}
+
+func wantInherited(t *testing.T, c *bubbletest.Cluster, notice string) {
+	t.Helper()
+	s := status(t, c.Cluster.Cluster)
+	_, line, _ := strings.Cut(s.Text(), "inherited: ")
+	if got, _, _ := strings.Cut(line, " from before"); got != notice {
+		t.Errorf("status reports %q as inherited, want %q", got, notice)
+	}
+}
+
+// TestCancelledDeletionSurvivesOlderBackup goes back to a backup in which a key was pending deletion.
+// That deletes the key, which must stay intact in the newer backup until the operator prunes.
+func TestCancelledDeletionSurvivesOlderBackup(t *testing.T) {
+	for _, how := range []string{"restore", "recover-region"} {
+		t.Run(how, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, rings := t.Context(), t.TempDir()
+				c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{
+					Regions: []string{east}, Nodes: 1, Schedule: cluster.Schedule{BackupTo: t.TempDir(), BackupKeyring: rings},
+				}})
+				c.KMS(east).Make(false)
+				key := c.KMS(east).Make(false)
+				must(t, second(c.KMS(east).ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &key})))
+				older := backUpNow(t, c)
+				must(t, second(c.KMS(east).CancelKeyDeletion(ctx, &kms.CancelKeyDeletionInput{KeyId: &key})))
+				newer := backUpNow(t, c)
+				wantInherited(t, c, "")
+
+				var oldNodeDirs []string
+				changes := []string{"shred key ring " + key}
+				if how == "restore" {
+					restored, _ := restoreElsewhere(t, rings, older)
+					c = bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
+					wantInherited(t, c, "1 saved key ring")
+				} else {
+					must(t, c.Stop(ctx, east+"/1"))
+					result, err := c.RecoverRegion(ctx, east, cluster.RecoverOptions{Backup: older, Keys: []string{rings}, Force: true})
+					must(t, err)
+					oldNodeDirs, changes = result.Aside, append(changes, changes...)
+					wantInherited(t, c, "2 saved key rings")
+				}
+				startShredding(t, c)
+				must(t, c.AdvanceClock(ctx, 31*24*time.Hour, func(view.DueEvent) error { return nil }))
+				backUpNow(t, c)
+				time.Sleep(shredPoll)
+				for lost, confirm := range []bool{false, true} {
+					wantPrune(t, c, false, confirm, changes...)
+					for _, dir := range append(oldNodeDirs, rings) {
+						wantLost(t, dir, newer, lost)
+					}
+				}
+				wantPrune(t, c, false, true)
+			})
+		})
+	}
+}
+
+// TestRecoveryKeepsLaterExpiry is the same for imported material whose expiry was lifted.
+func TestRecoveryKeepsLaterExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, rings := t.Context(), t.TempDir()
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{
+			Regions: []string{east}, Nodes: 1, Schedule: cluster.Schedule{BackupTo: t.TempDir(), BackupKeyring: rings},
+		}})
+		key := createImportedKey(t, c, east)
+		importMaterial(t, c, east, key, func(in *kms.ImportKeyMaterialInput) {
+			in.ExpirationModel, in.ValidTo = "KEY_MATERIAL_EXPIRES", new(time.Now().Add(time.Hour))
+		})
+		older := backUpNow(t, c)
+		importMaterial(t, c, east, key)
+		newer := backUpNow(t, c)
+		loseDisk(t, c, east+"/1")
+		must(t, second(c.RecoverRegion(ctx, east, cluster.RecoverOptions{Backup: older, Keys: []string{rings}})))
+		must(t, c.AdvanceClock(ctx, 2*time.Hour, func(view.DueEvent) error { return nil }))
+		backUpNow(t, c)
+		wantLost(t, rings, newer, 0)
+	})
+}
+
+func TestPruneExpiresAncestorsFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rings := t.TempDir()
+		o := bubbletest.Options{Options: cluster.Options{
+			Regions: []string{east}, Nodes: 1,
+			Schedule: cluster.Schedule{BackupTo: t.TempDir(), BackupKeyring: rings, BackupEvery: "1m", BackupKeep: "1h"},
+		}}
+		original, unrelated := bubbletest.New(t, o), bubbletest.New(t, o)
+		original.KMS(east).Make(false)
+		first, others := backUpNow(t, original), backUpNow(t, unrelated)
+		must(t, unrelated.Close())
+		late := original.KMS(east).Make(false)
+		manual := filepath.Join(t.TempDir(), "manual")
+		must(t, second(original.Backup(t.Context(), east, manual)))
+		backUpNow(t, original)
+		must(t, original.Close())
+
+		restored, _ := restoreElsewhere(t, rings, first)
+		time.Sleep(2 * time.Hour)
+		c := bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
+		wantError(t, c.PruneBackups(t.Context(), false, nil), cluster.ErrUsage, "no backup of its own")
+		own := backUpNow(t, c)
+		wantInherited(t, c, "2 backups and 1 saved key ring")
+
+		wantPrune(t, c, false, true, "delete backup", "delete backup "+late)
+		wantInherited(t, c, "1 saved key ring")
+		wantLost(t, rings, manual, 0) // the manual backup keeps the key ring
+
+		must(t, c.PruneBackups(t.Context(), true, func(files []cluster.PrunedFile) (bool, error) {
+			if len(files) != 1 || files[0].Action != "delete key ring" || len(files[0].Keys) != 1 {
+				t.Errorf("the prune lists %+v, want the ancestor's key ring with one key", files)
+			}
+			return true, nil
+		}))
+		wantInherited(t, c, "")
+		if slices.ContainsFunc(findRings(t, rings), func(r ringCopy) bool { return r.ClusterID() == original.File.ID }) {
+			t.Error("a key ring of the ancestor is left")
+		}
+		wantLost(t, rings, own, 0)
+		wantLost(t, rings, others, 0)
+	})
+}
+
+// TestCopiedDataDirectoryKeepsLaterKeys starts an old copy of a data directory, which has the same
+// cluster ID. Its key ring must not replace the one that the original saved later.
+func TestCopiedDataDirectoryKeepsLaterKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rings := t.TempDir()
+		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{
+			Regions: []string{east}, Nodes: 1, Schedule: cluster.Schedule{BackupTo: t.TempDir(), BackupKeyring: rings},
+		}})
+		ctx, node := t.Context(), east+"/1"
+		key := c.KMS(east).Make(false)
+		must(t, c.Stop(ctx, node))
+		image := takeImage(t, string(c.Dir.Node(node)))
+		must(t, c.Start(ctx, node))
+		c.KMS(east).Trying(testkit.ElectionAttempts).Make(false)
+		later := backUpNow(t, c)
+
+		must(t, c.Stop(ctx, node))
+		image.writeBack(t)
+		must(t, c.Start(ctx, node))
+		wantError(t, second(c.BackUpAll(ctx)), nil, "rolled back")
+		destroyKey(t, c, east, key) // the log is now longer than the original's
+		wantError(t, second(c.BackUpAll(ctx)), nil, "rolled back")
+		wantLost(t, rings, later, 0)
+	})
+}
+
+// TestAdvicePrefersOwnBackup shares the backup directory with an ancestor that still makes backups.
+func TestAdvicePrefersOwnBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backups, rings := t.TempDir(), t.TempDir()
+		original := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{
+			Regions: []string{east}, Nodes: 1, Schedule: cluster.Schedule{BackupTo: backups, BackupKeyring: rings},
+		}})
+		restored, _ := restoreElsewhere(t, rings, backUpNow(t, original))
+		c := bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
+		own := backUpNow(t, c)
+		time.Sleep(time.Minute)
+		backUpNow(t, original)
+		must(t, os.RemoveAll(loseDisk(t, c, east+"/1")))
+		if got := status(t, c.Cluster.Cluster).Regions[0].Backup.File; got != own {
+			t.Errorf("status suggests %s, want %s", got, own)
+		}
+		result, err := c.RecoverRegion(t.Context(), east, cluster.RecoverOptions{Backup: backups, Keys: []string{rings}})
+		if must(t, err); result.Source != own {
+			t.Errorf("recovered from %s, want %s", result.Source, own)
+		}
+	})
+}

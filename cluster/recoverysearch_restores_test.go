@@ -1,0 +1,335 @@
+package cluster_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
+)
+
+// This file holds the steps of backupSearch that create, recover and restore clusters.
+
+// run makes next the running cluster.
+func (s *backupSearch) run(next *searchCluster) {
+	s.searchCluster = next
+	s.foreign = s.foreignFiles()
+}
+
+// suspend stops the running cluster, if there is one, until switchCluster picks it.
+func (s *backupSearch) suspend() {
+	if s.searchCluster != nil {
+		s.stopNodes()
+		s.stopped = append(s.stopped, s.searchCluster)
+	}
+}
+
+func newSearchCluster(c *bubbletest.Cluster) *searchCluster {
+	return &searchCluster{c: c, spared: map[string]bool{}, toShred: map[string][]shredding{}}
+}
+
+// createCluster starts a cluster that is unrelated to the others.
+func (s *backupSearch) createCluster() {
+	s.t.Log("create a cluster")
+	s.suspend()
+	s.run(newSearchCluster(bubbletest.New(s.t, bubbletest.Options{Options: cluster.Options{
+		Regions: []string{east, west}, Nodes: 1,
+		Schedule: cluster.Schedule{BackupTo: s.dir("backups"), BackupEvery: "1m", BackupKeep: searchKeep.String(), BackupKeyring: s.dir("rings")},
+	}})))
+	s.shared = s.createKey(east, true).id
+	s.c.KMS(east).Replicate(s.shared, s.c.KMS(west))
+	s.live = append(s.live, regionKey{west, s.shared})
+	s.imported = s.addKey(regionKey{east, createImportedKey(s.t, s.c, east)})
+	s.scheduledBackup()
+}
+
+// switchCluster resumes one of the stopped clusters.
+func (s *backupSearch) switchCluster() {
+	if len(s.stopped) == 0 {
+		return
+	}
+	i := s.IntN(len(s.stopped))
+	next := s.stopped[i]
+	s.t.Logf("switch to cluster %s", next.c.File.ID)
+	s.stopped = slices.Delete(s.stopped, i, i+1)
+	s.suspend()
+	s.run(next)
+	s.startNodes()
+	s.checkLiveKeys()
+	s.scheduledBackup()
+}
+
+// loseRegion destroys the disk of a Region.
+func (s *backupSearch) loseRegion(region string) {
+	s.t.Logf("%s loses its disk", region)
+	must(s.t, os.RemoveAll(loseDisk(s.t, s.c, layout.NodeName(region, 1))))
+	s.epoch++
+	s.live = slices.DeleteFunc(s.live, func(key regionKey) bool { return key.region == region })
+	delete(s.toShred, region)
+}
+
+// inherit adds the keys of a backup to the model of the cluster that was restored from it.
+func (s *backupSearch) inherit(b *knownBackup) {
+	s.live = append(s.live, b.keys()...)
+	s.pending = append(s.pending, b.pending...)
+	if replica := (regionKey{west, s.shared}); s.deleted[replica] { // the primary may know of its deletion
+		s.live = without(s.live, replica)
+	}
+	if b.lost[s.imported] && slices.Contains(b.live, s.imported) {
+		importMaterial(s.t, s.c, s.imported.region, s.imported.id)
+		s.live = append(s.live, s.imported)
+	}
+}
+
+// recovered checks a Region after recover-region. from is nil if the Region was recovered empty.
+func (s *backupSearch) recovered(region string, from *knownBackup) {
+	s.converge()
+	if from != nil {
+		s.inherit(from)
+	}
+	if len(s.pending) > 0 {
+		for _, generation := range s.ownGenerations(region) {
+			s.spared[generation] = true
+		}
+		s.finishDeletions()
+	}
+	// The other Region sends the multi-Region key again.
+	key := regionKey{region, s.shared}
+	if !s.deleted[regionKey{west, s.shared}] && !slices.Contains(s.live, key) &&
+		slices.ContainsFunc(s.live, func(k regionKey) bool { return k.id == s.shared }) {
+		s.live = append(s.live, key)
+	}
+	s.checkLiveKeys()
+	if advice := s.advice(region); advice != nil {
+		s.t.Fatalf("after its recovery, %s", advice.Text("meridian"))
+	}
+}
+
+func (s *backupSearch) advice(region string) *view.Advice {
+	for _, a := range status(s.t, s.c.Cluster.Cluster).Diagnosis {
+		if a.Concerns(region) {
+			return &a
+		}
+	}
+	return nil
+}
+
+// recoverEmpty ignores the backups, like an operator whose backup storage is unreachable.
+func (s *backupSearch) recoverEmpty() {
+	region := s.randomRegion()
+	s.loseRegion(region)
+	s.t.Logf("recover-region %s --empty", region)
+	must(s.t, second(s.c.RecoverRegion(s.t.Context(), region, cluster.RecoverOptions{Empty: true})))
+	s.recovered(region, nil)
+}
+
+// recoverAsAdvised loses a Region and runs the command that `meridian status` advises.
+func (s *backupSearch) recoverAsAdvised() {
+	region := s.randomRegion()
+	s.loseRegion(region)
+	advice := s.advice(region)
+	if advice == nil {
+		s.t.Fatalf("no advice for the lost Region %s", region)
+	}
+	s.t.Logf("advice: %s", advice.Next)
+	args := strings.Fields(advice.Next)
+	advised := slices.IndexFunc(s.backups, func(b *knownBackup) bool { return slices.Contains(args, b.file) })
+	// A newer backup whose command crashed may be advised too, provided that it works.
+	if want := s.newest(func(b *knownBackup) bool { return b.region == region && b.clusterID == s.c.File.ID }); advised < want {
+		s.t.Fatalf("the advice is %q, but the newest usable backup is %s", advice.Next, s.backups[want].file)
+	}
+	if s.IntN(3) == 0 {
+		s.crashRecovery(region, advice.Next)
+	} else {
+		must(s.t, runAdvice(s.t.Context(), s.c, advice.Next))
+	}
+	if advised < 0 {
+		s.recovered(region, nil)
+		return
+	}
+	s.recovered(region, s.backups[advised])
+}
+
+// crashRecovery stops a recover-region command at one of its steps, and follows the advice from
+// there. The crash is an injected error because a recovery that finishes starts the nodes.
+func (s *backupSearch) crashRecovery(region, command string) {
+	const recoverySteps = 3
+	errCrash, left := errors.New("injected crash"), s.IntN(recoverySteps)
+	s.c.SetBeforeStep(func(step string) error {
+		if left--; left >= 0 {
+			return nil
+		}
+		s.t.Logf("crash at step %q", step)
+		return errCrash
+	})
+	err := runAdvice(s.t.Context(), s.c, command)
+	s.c.SetBeforeStep(nil)
+	if !errors.Is(err, errCrash) {
+		s.t.Fatalf("%s: got %v, want the injected crash", command, err)
+	}
+	time.Sleep(time.Second) // old node directories are named by the time
+	var tried []string
+	for advice := s.advice(region); advice != nil; advice = s.advice(region) {
+		if slices.Contains(tried, advice.Next) {
+			s.t.Fatalf("the advice loops: %q after %q", advice.Next, tried)
+		}
+		tried = append(tried, advice.Next)
+		// A command may fail, as long as the advice then moves on.
+		s.t.Logf("advice: %s: %v", advice.Next, runAdvice(s.t.Context(), s.c, advice.Next))
+	}
+}
+
+// anyBackup returns a random guaranteed backup that matches, or nil. It prefers those with a pending
+// deletion, which are the most dangerous to restore.
+func (s *backupSearch) anyBackup(match func(*knownBackup) bool) *knownBackup {
+	var found []*knownBackup
+	for _, b := range s.backups {
+		if b.guaranteed() && match(b) {
+			found = append(found, slices.Repeat([]*knownBackup{b}, 1+10*len(b.pending))...)
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	return found[s.IntN(len(found))]
+}
+
+// recoverFromAnyBackup loses a Region and recovers it from any of its backups.
+func (s *backupSearch) recoverFromAnyBackup() {
+	b := s.anyBackup(func(b *knownBackup) bool { return b.from == s.searchCluster })
+	if b == nil {
+		return
+	}
+	s.loseRegion(b.region)
+	s.t.Logf("recover-region %s --backup %s", b.region, b.file)
+	must(s.t, second(s.c.RecoverRegion(s.t.Context(), b.region, cluster.RecoverOptions{Backup: b.file, Keys: []string{s.dir("rings")}})))
+	s.recovered(b.region, b)
+	s.scheduledBackup()
+}
+
+// restoreAnyBackup restores any cluster's backups into a new cluster. The original still exists.
+func (s *backupSearch) restoreAnyBackup() {
+	first := s.anyBackup(func(*knownBackup) bool { return true })
+	if first == nil {
+		return
+	}
+	other := s.anyBackup(func(b *knownBackup) bool {
+		return b.from == first.from && b.epoch == first.epoch && b.region != first.region
+	})
+	if other == nil {
+		return
+	}
+	s.suspend()
+	s.restoreCluster(first.file, other.file)
+	s.deleteKey()
+	s.scheduledBackup()
+}
+
+// restoreNewest destroys the cluster and restores it from the backup directory, as the manual
+// describes. That selects the cluster with the newest backups.
+func (s *backupSearch) restoreNewest() {
+	want := map[string]int{}
+	for _, region := range []string{east, west} {
+		want[region] = s.newest(func(b *knownBackup) bool { return !b.manual && b.region == region && b.from == s.searchCluster })
+	}
+	oldest := min(want[east], want[west])
+	if oldest < 0 || slices.ContainsFunc(s.backups[oldest:], func(b *knownBackup) bool { return b.from != s.searchCluster }) {
+		return
+	}
+	must(s.t, s.c.Close())
+	for _, b := range s.restoreCluster(s.dir("backups")) {
+		if slices.Index(s.backups, b) < want[b.region] {
+			s.t.Fatalf("restored %s, but the newest usable backup is %s", b.file, s.backups[want[b.region]].file)
+		}
+	}
+}
+
+// restoreCluster restores a cluster and runs it, and returns the backups that it used. The first
+// attempt may crash. The new cluster backs up to the same directories.
+func (s *backupSearch) restoreCluster(names ...string) (used []*knownBackup) {
+	s.t.Logf("restore %q", names)
+	schedule := s.c.File.Backups
+	parent := nodetest.TempDir(s.t)
+	dir := filepath.Join(parent, "data")
+	restore := func(beforeStep func(string) error) { s.restore(dir, beforeStep, names...) }
+	if s.IntN(2) == 0 {
+		s.crash(restore, parent)
+	}
+	restore(nil)
+	if rings := findRings(s.t, parent); len(rings) != 2 {
+		s.t.Fatalf("the restore left %d key rings, want one per node", len(rings))
+	}
+	s.run(newSearchCluster(bubbletest.New(s.t, bubbletest.Options{Folder: dir})))
+	if got := s.c.File.Names(); !slices.Equal(got, []string{east, west}) {
+		s.t.Fatalf("the restored cluster has the Regions %q", got)
+	}
+	if got := s.c.File.Backups; got == nil || *got != *schedule {
+		s.t.Fatalf("the restored cluster has the schedule %+v, want %+v", got, schedule)
+	}
+	s.converge()
+	catalog, err := s.c.Client().Backups()
+	must(s.t, err)
+	for _, region := range s.c.File.Names() {
+		b := s.backups[slices.IndexFunc(s.backups, func(b *knownBackup) bool { return b.file == catalog.Earlier[region][0].File })]
+		s.shared, s.imported = b.from.shared, b.from.imported
+		s.inherit(b)
+		used = append(used, b)
+	}
+	s.finishDeletions()
+	s.checkLiveKeys()
+	return used
+}
+
+// prune runs `meridian backup prune --accept-data-loss`. Only what it lists may be lost.
+func (s *backupSearch) prune() {
+	s.scheduledBackup()
+	s.checkFiles()
+	s.t.Log("prune")
+	must(s.t, s.c.PruneBackups(s.t.Context(), false, func(files []cluster.PrunedFile) (bool, error) {
+		s.checkFiles() // nothing has changed yet
+		for _, f := range files {
+			s.pruned(f)
+		}
+		return true, nil
+	}))
+	s.foreign = nil
+	must(s.t, s.c.PruneBackups(s.t.Context(), false, func(files []cluster.PrunedFile) (bool, error) {
+		if len(files) > 0 {
+			s.t.Fatalf("the prune left %+v", files)
+		}
+		return false, nil
+	}))
+}
+
+// pruned checks one change of a prune and applies it to the model.
+func (s *backupSearch) pruned(f cluster.PrunedFile) {
+	s.t.Logf("%+v", f)
+	if f.ClusterID != s.c.File.ID && !slices.Contains(s.c.File.RestoredFrom, f.ClusterID) {
+		s.t.Fatalf("the prune changes %s of an unrelated cluster", f.Path)
+	}
+	for _, b := range s.backups {
+		if b.file == f.Path {
+			if time.Since(b.made) < searchKeep-time.Second && !b.manual {
+				s.t.Fatalf("the prune deletes %s after %s", b.file, time.Since(b.made))
+			}
+			b.gone = true
+		}
+		if f.Action == "shred key ring" && strings.Contains(f.Path, b.generation) {
+			for _, id := range f.Keys {
+				b.lost[regionKey{f.Region, id}] = true
+			}
+		}
+	}
+	for _, id := range f.Keys {
+		if key := (regionKey{f.Region, id}); key != s.imported && slices.Contains(s.live, key) {
+			s.t.Fatalf("the prune lists the live key %v", key)
+		}
+	}
+}

@@ -171,7 +171,9 @@ func TestCopiedDataDirectoryKeepsLaterKeys(t *testing.T) {
 		ctx, node := t.Context(), east+"/1"
 		key := c.KMS(east).Make(false)
 		must(t, c.Stop(ctx, node))
-		image := takeImage(t, string(c.Dir.Node(node)))
+		dir, err := filepath.EvalSymlinks(string(c.Dir.Node(node)))
+		must(t, err)
+		image := takeImage(t, dir)
 		must(t, c.Start(ctx, node))
 		c.KMS(east).Trying(testkit.ElectionAttempts).Make(false)
 		later := backUpNow(t, c)

@@ -15,8 +15,7 @@
 // The network is a set: a message that was sent can arrive at any later time, repeatedly or never,
 // and a key record can arrive without its key material. With [Config.Denials], a Region may deny
 // the replica or the promotion that a key record asks of it, at any arrival, as its policies would.
-// Time stands still and timers are
-// nondeterministic steps, so equal histories give equal states.
+// Time stands still and timers are nondeterministic steps, so equal histories give equal states.
 //
 // Convergence is checked from every state: the network drops all its messages, one fair schedule
 // runs, and the checker's liveness properties must then hold. The search is breadth first, so a

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -129,8 +130,7 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 		source: c.Call.SourceIP, agent: clip(c.Call.UserAgent, maxAgent), requestID: c.Call.RequestID,
 		readOnly: c.Operation.ReadOnly(), affected: keys, kind: apiCall, injected: c.Call.Injected,
 	}
-	missing := c.Fault != nil && c.Fault.Code == kmsapi.NotFoundException && len(keys) == 0
-	if c.Input != nil && !missing { // CloudTrail omits the parameters of a request whose key it cannot identify
+	if c.Input != nil && !aliasNotFound(c, keys) {
 		r.params = r.structure(r.params[:0], withDefaults(c.Input))
 		e.parameters, e.affected = r.params, append(keys, r.aliasOf(c)...)
 	}
@@ -150,6 +150,16 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 		e.additional = r.materialsOf(c)
 	}
 	return e
+}
+
+// aliasNotFound reports whether a request failed because its KeyId is an alias that names no key.
+// CloudTrail omits the parameters of such a request.
+func aliasNotFound(c *Call, keys []resource) bool {
+	if c.Fault == nil || c.Fault.Code != kmsapi.NotFoundException || len(keys) > 0 {
+		return false
+	}
+	name, err := arn.Parse(textIn(c.Input, "KeyId"))
+	return err == nil && name.Form.IsAlias()
 }
 
 // materialsOf returns the additionalEventData that names the key material of a cryptographic

@@ -83,6 +83,31 @@ func session1() *identity.Caller {
 	}
 }
 
+// requestParameters has the defaults that CloudTrail shows, and is null for a missing alias.
+func TestRequestParameters(t *testing.T) {
+	notFound := kmsapi.Errorf(kmsapi.NotFoundException, "not found")
+	for _, c := range []struct {
+		operation string
+		input     kmsapi.Input
+		fault     *kmsapi.Error
+		want      string
+	}{
+		{"DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new("alias/missing")}, notFound, `null`},
+		{"DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new("alias/mine")}, notFound, `{"keyId":"alias/mine"}`},
+		{"DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new("alias/missing")}, kmsapi.Errorf(kmsapi.ThrottlingException, "slow"), `{"keyId":"alias/missing"}`},
+		{"Verify", &kmsapi.VerifyRequest{KeyId: new("k")}, nil, `{"keyId":"k","messageType":"RAW"}`},
+		{
+			"CreateKey", &kmsapi.CreateKeyRequest{CustomerMasterKeySpec: new(kmsapi.CustomerMasterKeySpec("RSA_4096"))}, nil,
+			`{"keyUsage":"ENCRYPT_DECRYPT","customerMasterKeySpec":"RSA_4096","keySpec":"RSA_4096","origin":"AWS_KMS","bypassPolicyLockoutSafetyCheck":false}`,
+		},
+	} {
+		line := testRecorder().appendCall(nil, &Call{Operation: operation(c.operation), Call: callOf(user()), Input: c.input, Fault: c.fault})
+		if !strings.Contains(string(line), `"requestParameters":`+c.want+",") {
+			t.Errorf("want requestParameters %s in %s", c.want, line)
+		}
+	}
+}
+
 // TestRecords compares complete audit records with a golden file.
 func TestRecords(t *testing.T) {
 	const at = 1_605_662_958_500 // 2020-11-18T01:29:18.5Z

@@ -57,7 +57,7 @@ func (t *target) authCheck(f Facts, op string) (*authCheck, error) {
 			EncryptionContext: a.encryptionContext(op),
 		},
 		policies: *a.Policies,
-		context:  conditionContext{f: f, op: op, view: t.view, target: t},
+		context:  conditionContext{f: f, op: op, view: t.view, target: t, account: t.ref.Account},
 	}
 	i.request.Context = &i.context
 	i.policies.Resource = cmp.Or(a.Instead, key.document)
@@ -110,17 +110,17 @@ func (v *View) AuthorizeResource(f Facts, op, resource string) error {
 	if a == nil {
 		return nil
 	}
-	q := v.resourceRequest(f, op, resource)
+	q := v.resourceRequest(f, op, policy.Resource{ARN: resource, Account: a.Who.Account})
 	p := *a.Policies
 	p.Alone = true
 	return a.enforce(&q, a.evaluate(&q, &p), "")
 }
 
-func (v *View) resourceRequest(f Facts, op, resource string) policy.Request {
+func (v *View) resourceRequest(f Facts, op string, r policy.Resource) policy.Request {
 	return policy.Request{
 		Principal: f.Asker.Who, Action: "kms:" + op, Region: v.place.Region, Now: f.Now,
-		Resource: policy.Resource{ARN: resource, Account: f.Asker.Who.Account},
-		Context:  &conditionContext{f: f, op: op, view: v},
+		Resource: r,
+		Context:  &conditionContext{f: f, op: op, view: v, account: r.Account},
 	}
 }
 
@@ -133,8 +133,7 @@ func (v *View) deniedMissing(f Facts, op string, r policy.Resource) error {
 		d := policy.Decision{Reason: policy.NoResource}
 		return apiError(kmsapi.AccessDeniedException, "%s", d.Message(&q))
 	}
-	q := v.resourceRequest(f, op, r.ARN)
-	q.Resource = r
+	q := v.resourceRequest(f, op, r)
 	p := *a.Policies
 	if r.Account == f.Caller.Account { // assume the default key policy, so that IAM denials read as for an existing key
 		p.Resource, _ = policy.Parse(policy.Default(v.place.Partition, r.Account))
@@ -184,4 +183,33 @@ func (v *View) authorizeCreate(f Facts, op string, tags []kmsapi.Tag) error {
 		return err
 	}
 	return v.AuthorizeResource(f, "TagResource", "*")
+}
+
+// authorizeKeyRole checks that the caller may create the service-linked role that a multi-Region
+// key needs, if the account lacks it. AWS creates the role with the first such key, so an account
+// that has had one in this Region has the role.
+func (v *View) authorizeKeyRole(f Facts) error {
+	account := f.Caller.Account
+	if f.Asker == nil || f.Asker.Accounts == nil || f.Asker.Accounts.HasMultiRegionKeyRole(account) {
+		return nil
+	}
+	if len(keysWith(v.rows, familyRow(Ref{Account: account, KeyID: "mrk-"}), 1)) > 0 {
+		return nil
+	}
+	const service = "mrk.kms.amazonaws.com"
+	role := "arn:" + v.place.Partition + ":iam::" + account + ":role/aws-service-role/" + service +
+		"/AWSServiceRoleForKeyManagementServiceMultiRegionKeys"
+	a := *f.Asker
+	a.Input = &kmsapi.CreateKeyRequest{} // the key's tags are not part of the request to IAM
+	a.Given = policy.Values{"iam:awsservicename": {service}}
+	a.ViaService = viaKMS
+	f.Asker = &a
+	q := v.resourceRequest(f, "CreateServiceLinkedRole", policy.Resource{ARN: role, Account: account})
+	q.Action = "iam:CreateServiceLinkedRole"
+	if v.place.Partition == "aws" {
+		q.Region = "us-east-1" // IAM's only endpoint
+	}
+	p := *a.Policies
+	p.Alone = true
+	return a.enforce(&q, a.evaluate(&q, &p), "")
 }

@@ -158,7 +158,7 @@ func TestAuthorize(t *testing.T) {
 
 		{"cross-account by key ARN", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"` + key + `$k3","Plaintext":"eA=="}`, ""},
 		{"cross-account by alias ARN", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"arn:aws:kms:us-east-1:111122223333:alias/three","Plaintext":"eA=="}`, ""},
-		{"cross-account needs an IAM policy", other, nil, "Encrypt", `{"KeyId":"` + key + `$k3","Plaintext":"eA=="}`, identity},
+		{"cross-account needs an IAM policy", other, nil, "Encrypt", `{"KeyId":"` + key + `$k3","Plaintext":"eA=="}`, "kms:Encrypt on this resource " + identity},
 		{"cross-account unsupported operation", other, []string{allow("kms:*", "*")}, "DisableKey", `{"KeyId":"` + key + `$k3"}`, hidden},
 		{"cross-account key policy omits the account", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"` + key + `$k1","Plaintext":"eA=="}`, hidden},
 		{"cross-account missing key", other, []string{allow("kms:*", "*")}, "Encrypt", `{"KeyId":"` + key + `00000000-0000-0000-0000-00000000dead","Plaintext":"eA=="}`, hidden},
@@ -191,8 +191,17 @@ func TestDeniedKeyLooksLikeMissingKey(t *testing.T) {
 	for _, f := range []keyengine.Facts{f, w.caller(t, policy.Root, "root", other, &kmsapi.DecryptRequest{})} {
 		_, denied := s.view().UseForCiphertext(f, "Decrypt", nil, ref)
 		_, absent := s.view().UseForCiphertext(f, "Decrypt", nil, nowhere)
-		if codeOf(denied) != kmsapi.AccessDeniedException || denied.Error() != absent.Error() {
+		if codeOf(denied) != kmsapi.AccessDeniedException || denied.Error() != strings.Replace(absent.Error(), nowhere.KeyID, ref.KeyID, 1) {
 			t.Errorf("errors for denied and missing keys differ:\n%v\n%v", denied, absent)
+		}
+	}
+	for caller, want := range map[string]string{
+		account: "kms:Decrypt on resource: " + keyPrefix + ref.KeyID + " because no identity-based policy",
+		other:   "kms:Decrypt on the resource associated with this ciphertext because the resource does not exist",
+	} {
+		f := w.caller(t, policy.User, "user/u", caller, &kmsapi.DecryptRequest{})
+		if _, err := s.view().UseForCiphertext(f, "Decrypt", nil, ref); !strings.Contains(message(err), want) {
+			t.Errorf("got %v, want %q", err, want)
 		}
 	}
 	f = w.caller(t, policy.User, "user/u", account, &kmsapi.DecryptRequest{}, allow("kms:Decrypt", "*"))
@@ -263,7 +272,10 @@ func TestRetiringPrincipal(t *testing.T) {
 	if err := w.try(t, s, w.caller(t, policy.User, "user/x", other, nil), "RetireGrant", strings.Replace(retire, "$g1", strings.Repeat("0", 64), 1)); codeOf(err) != kmsapi.AccessDeniedException {
 		t.Errorf("other account, nonexistent grant: %v", err)
 	}
-	if err := w.try(t, s, w.caller(t, policy.User, "user/r", other, nil), "RetireGrant", retire); err != nil {
+	if err := w.try(t, s, w.caller(t, policy.User, "user/r", other, nil), "RetireGrant", retire); codeOf(err) != kmsapi.AccessDeniedException {
+		t.Errorf("its retiring principal, without an IAM policy: %v", err)
+	}
+	if err := w.try(t, s, w.caller(t, policy.User, "user/r", other, nil, allow("kms:RetireGrant", "*")), "RetireGrant", retire); err != nil {
 		t.Errorf("its retiring principal: %v", err)
 	}
 }

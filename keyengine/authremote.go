@@ -23,6 +23,7 @@ func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) e
 		in.KeySpec, in.KeyUsage, in.Origin = new(kmsapi.KeySpec(kind.Spec)), new(kmsapi.KeyUsageType(kind.Usage)), new(kmsapi.OriginType(kind.Origin))
 	}
 	a.Given = policy.Values{"kms:multiregionkeytype": {"REPLICA"}}
+	a.ViaService = viaKMS
 	a.Input, f.Asker = in, &a
 	if err := v.authorizeCreate(f, "CreateKey", in.Tags); err != nil || init.Policy == "" {
 		return err
@@ -52,6 +53,7 @@ func (v *View) AuthorizePrimary(f Facts, ref Ref) error {
 		return nil
 	}
 	a := *f.Asker
+	a.ViaService = viaKMS
 	a.Input, f.Asker = &kmsapi.UpdatePrimaryRegionRequest{PrimaryRegion: new(v.place.Region)}, &a
 	t, err := v.find(ref)
 	if err != nil {

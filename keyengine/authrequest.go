@@ -36,6 +36,12 @@ type AuthRequest struct {
 	UnseenAlias func(account, name string, age int64) bool
 	// Shares provides the keys shared through AWS RAM. If nil, no key is shared.
 	Shares Shares
+	// Accounts provides what IAM knows about accounts. If nil, no account is in an organization,
+	// and no principal can be named by its unique ID.
+	Accounts Accounts
+	// ViaService is set if an AWS service makes the request with the caller's credentials. It is
+	// the first label of the service's host name, such as "s3".
+	ViaService string
 	// Instead, if not nil, is evaluated in place of the stored key policy.
 	Instead *policy.Document
 	// Soft enables audit-only mode, in which policy denials are reported but not enforced.
@@ -45,6 +51,18 @@ type AuthRequest struct {
 	Explain bool
 	// Decided, if not nil, is called with each authorization decision. It must not block.
 	Decided func(AuthDecision)
+}
+
+// Accounts provides facts from the identity file. *identity.Directory implements it.
+type Accounts interface {
+	// Organization returns the ID of an account's organization and the account's path in it, or
+	// empty strings.
+	Organization(account string) (id, path string)
+	// HasMultiRegionKeyRole reports whether an account has the service-linked role for multi-Region
+	// keys.
+	HasMultiRegionKeyRole(account string) bool
+	// ARNOf returns the ARN of the principal with the given unique ID, or "" if there is none.
+	ARNOf(partition, id string) string
 }
 
 // AuthDecision is the result of one authorization check.

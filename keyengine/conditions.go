@@ -17,10 +17,11 @@ import (
 // AWS's defaults applied, and from the KMS key's attributes. Package policy supplies the principal,
 // time and resource tag keys.
 type conditionContext struct {
-	f      Facts
-	op     string
-	view   *View
-	target *target // nil if the operation has no target key
+	f       Facts
+	op      string
+	view    *View
+	target  *target // nil if the operation has no target key
+	account string  // account that owns the resource
 }
 
 var _ policy.Context = (*conditionContext)(nil)
@@ -37,6 +38,12 @@ func (c *conditionContext) Lookup(key string) []string {
 		return values
 	}
 	if values, ok := c.requestValues(key); ok {
+		return values
+	}
+	if values, ok := c.viaValues(key); ok {
+		return values
+	}
+	if values, ok := c.organizationValues(key); ok {
 		return values
 	}
 	if key == "kms:resourcealiases" {
@@ -93,12 +100,6 @@ func (c *conditionContext) keyValues(key string) (values []string, ok bool) {
 			return one("PRIMARY"), true
 		}
 		return one("REPLICA"), true
-	case "kms:viaservice":
-		// No real AWS service forwards requests to Meridian, so a caller that uses an AWS managed
-		// key is treated as calling through that key's service.
-		if c.target != nil {
-			return one(c.target.service()), true
-		}
 	}
 	return nil, false
 }
@@ -122,14 +123,25 @@ func requestedKind(p Place, in kmsapi.Input) (family.Record, bool) {
 	return r, true
 }
 
-// service returns the kms:ViaService endpoint of an AWS managed key, or "" for other keys.
-func (t *target) service() string {
-	for _, row := range keysWith(t.view.rows, aliasOfKeyRow(t.ref, arn.AWSAliasPrefix), 1) {
-		if s, ok := managedBy(string(row[len(aliasOfKeyRow(t.ref, "")):])); ok {
-			return s.endpointIn(t.view.place)
-		}
+// organizationValues looks up the condition keys for the organization of the resource, and for that
+// of the resource on whose behalf an AWS service makes the request.
+func (c *conditionContext) organizationValues(key string) (values []string, ok bool) {
+	account := c.account
+	switch key {
+	case "aws:resourceorgid", "aws:resourceorgpaths":
+	case "aws:sourceorgid", "aws:sourceorgpaths":
+		account = cmp.Or(c.Lookup("aws:sourceaccount")...)
+	default:
+		return nil, false
 	}
-	return ""
+	if c.f.Asker.Accounts == nil {
+		return nil, true
+	}
+	id, path := c.f.Asker.Accounts.Organization(account)
+	if strings.HasSuffix(key, "paths") {
+		return one(path), true
+	}
+	return one(id), true
 }
 
 // parameterConditions maps condition keys to the request field that supplies the value and to AWS's
@@ -166,12 +178,6 @@ func (c *conditionContext) requestValues(key string) (values []string, ok bool) 
 		}
 		given, _ := kmsapi.Text(in, fieldFor(c.op, "EncryptionAlgorithm"))
 		return one(cmp.Or(given, keyspec.SymmetricDefault)), true
-	case "kms:grantisforawsresource":
-		switch c.op {
-		case "CreateGrant", "ListGrants", "RevokeGrant":
-			return one(strconv.FormatBool(c.f.Asker.Who.Kind == policy.Service)), true
-		}
-		return nil, true
 	case "kms:reencryptonsamekey":
 		return c.sameKey(), true
 	case "kms:policyname":
@@ -191,17 +197,19 @@ func (c *conditionContext) requestValues(key string) (values []string, ok bool) 
 		return one(cmp.Or(given, m.defaultValue)), true
 	}
 	if create, is := in.(*kmsapi.CreateGrantRequest); is {
-		return grantKey(create, key)
+		return c.grantValues(create, key)
 	}
 	return nil, false
 }
 
-func grantKey(in *kmsapi.CreateGrantRequest, key string) (values []string, ok bool) {
+// grantValues looks up the condition keys of a CreateGrant request. A principal that the request
+// names by unique ID appears as its ARN, so that the ID does not evade a condition on the ARN.
+func (c *conditionContext) grantValues(in *kmsapi.CreateGrantRequest, key string) (values []string, ok bool) {
 	switch key {
 	case "kms:granteeprincipal":
-		return one(val(in.GranteePrincipal)), true
+		return one(c.view.principalARN(c.f, val(in.GranteePrincipal))), true
 	case "kms:retiringprincipal":
-		return one(val(in.RetiringPrincipal)), true
+		return one(c.view.principalARN(c.f, val(in.RetiringPrincipal))), true
 	case "kms:granteeserviceprincipal":
 		return one(val(in.GranteeServicePrincipal)), true
 	case "kms:retiringserviceprincipal":

@@ -2,6 +2,7 @@ package keyengine
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
@@ -26,6 +27,9 @@ type Grant struct {
 	GranteeID  string   `cbor:"10,keyasint,omitempty"`
 	RetiringID string   `cbor:"11,keyasint,omitempty"`
 }
+
+// IssuedBy reports whether a principal of the given account created the grant.
+func (g *Grant) IssuedBy(account string) bool { return g.Issuer == account }
 
 // GrantRef identifies a grant within a Region.
 type GrantRef struct {
@@ -107,17 +111,23 @@ func (d *draft) newGrant(t *target, in *kmsapi.CreateGrantRequest) (Grant, error
 		g.SourceARN = val(in.Constraints.SourceArn)
 	}
 	spec, _ := keyspec.Lookup(t.local.Shared.Spec)
-	if g.Operations, err = grantOperations(in.Operations, spec, t.local.Shared.Usage); err != nil {
+	if g.Equals, g.Subset, err = grantConstraints(in.Constraints, spec); err != nil {
 		return Grant{}, err
 	}
-	g.Equals, g.Subset, err = grantConstraints(in.Constraints, spec)
+	g.Operations, err = grantOperations(in.Operations, spec, t.local.Shared.Usage)
 	return g, err
 }
 
 // checkPrincipal rejects a name that is not a valid principal ARN in this partition.
-func (v *View) checkPrincipal(name string) error {
-	if p, err := arn.ParsePrincipal(name); err != nil || p.Partition != v.place.Partition {
+func (v *View) checkPrincipal(f Facts, name string) error {
+	p, err := arn.ParsePrincipal(name)
+	if err != nil || p.Partition != v.place.Partition {
 		return invalidPrincipal(name)
+	}
+	// A session's ARN omits the path of its role.
+	hasPath := strings.HasPrefix(p.Resource, "assumed-role/") && strings.Count(p.Resource, "/") > 2
+	if hasPath && !f.Seeding {
+		return apiError(kmsapi.InvalidArnException, "ARN is not valid: %s", name)
 	}
 	return nil
 }
@@ -130,21 +140,34 @@ func invalidPrincipal(name string) error {
 func grantOperations(in []kmsapi.GrantOperation, spec keyspec.Spec, usage string) ([]string, error) {
 	var ops []string
 	for _, wanted := range in {
-		op := string(wanted)
-		if !grantable(op, spec.Class, usage) {
-			return nil, apiError(kmsapi.ValidationException, "Operation %s is not valid in a grant for a key with KeySpec %s and KeyUsage %s.", op, spec.Name, usage)
-		}
-		if !slices.Contains(ops, op) {
+		if op := string(wanted); !slices.Contains(ops, op) {
 			ops = append(ops, op)
 		}
 	}
+	valid := grantableOperations(spec.Class, usage)
+	invalid := slices.DeleteFunc(slices.Clone(ops), func(op string) bool { return slices.Contains(valid, op) })
 	switch {
+	case len(invalid) > 0:
+		kind := "a symmetric"
+		if spec.Class == keyspec.Asymmetric {
+			kind = "an asymmetric"
+		}
+		return nil, apiError(kmsapi.ValidationException,
+			"Operations [%s] are not supported when creating a grant for %s KMS key with key usage %s. Valid operations are [%s]",
+			strings.Join(invalid, ", "), kind, usage, strings.Join(valid, ", "))
 	case len(ops) == 0:
 		return nil, apiError(kmsapi.ValidationException, "A grant needs at least one operation.")
 	case len(ops) == 1 && ops[0] == "CreateGrant":
 		return nil, apiError(kmsapi.ValidationException, "Grants must not contain only the CreateGrant operation.")
 	}
 	return ops, nil
+}
+
+// grantableOperations returns the operations that a grant may include for a key of this class and
+// key usage.
+func grantableOperations(class keyspec.Class, usage string) []string {
+	all := grantOperationNames
+	return slices.DeleteFunc(all[:], func(op string) bool { return !grantable(op, class, usage) })
 }
 
 // grantable reports whether a grant may include op for a key of this class (symmetric, asymmetric

@@ -33,7 +33,7 @@ func grantConstraints(in *kmsapi.GrantConstraints, spec keyspec.Spec) (equals, s
 	case len(in.EncryptionContextEquals) > 0 && len(in.EncryptionContextSubset) > 0:
 		return nil, nil, apiError(kmsapi.ValidationException, "More than one constraint supplied")
 	case len(in.EncryptionContextEquals)+len(in.EncryptionContextSubset) > 0 && spec.Class != keyspec.Symmetric:
-		return nil, nil, apiError(kmsapi.ValidationException, "A grant for a key with KeySpec %s cannot be constrained by an encryption context.", spec.Name)
+		return nil, nil, apiError(kmsapi.ValidationException, "EncryptionContext is supported only when creating a grant for a symmetric encryption KMS key.")
 	}
 	if equals, err = constraintPairs(in.EncryptionContextEquals); err != nil {
 		return nil, nil, err

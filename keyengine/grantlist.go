@@ -44,7 +44,7 @@ func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGr
 	if err != nil {
 		return nil, err
 	}
-	grantee := cmp.Or(val(in.GranteePrincipal), val(in.GranteeServicePrincipal))
+	grantee := cmp.Or(v.principalARN(f, val(in.GranteePrincipal)), val(in.GranteeServicePrincipal))
 	prefix, start := grantRow(t.ref, ""), "" // row prefix before the grant ID, and optional GrantId filter
 	switch {
 	case in.GranteePrincipal != nil && in.GranteeServicePrincipal != nil:
@@ -53,6 +53,11 @@ func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGr
 		if err := f.requireService("GranteeServicePrincipal", grantee, false); err != nil {
 			return nil, err
 		}
+	case arn.IsUniqueID(grantee):
+		return nil, apiError(kmsapi.InvalidArnException, "Input does not refer to a valid principal")
+	}
+	if err := f.checkExists(grantee); err != nil {
+		return nil, err
 	}
 	switch {
 	case in.GrantId != nil:
@@ -83,11 +88,17 @@ func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGr
 // ListRetirableGrants returns a page of the grants in this Region that have the given retiring
 // principal.
 func (v *View) ListRetirableGrants(f Facts, in *kmsapi.ListRetirableGrantsRequest) (*kmsapi.ListGrantsResponse, error) {
-	name, err := v.onePrincipal("Retiring", in.RetiringPrincipal, in.RetiringServicePrincipal)
+	name, err := v.onePrincipal(f, "Retiring", in.RetiringPrincipal, in.RetiringServicePrincipal)
 	if err != nil {
 		return nil, err
 	}
+	if arn.IsUniqueID(name) {
+		return nil, apiError(kmsapi.NotFoundException, "Retiring principal %s could not be found", name)
+	}
 	if err := v.authorizeRetirable(f, name); err != nil {
+		return nil, err
+	}
+	if err := f.checkExists(name); err != nil {
 		return nil, err
 	}
 	prefix := retiringRow(name, GrantRef{})

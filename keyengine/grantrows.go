@@ -102,13 +102,19 @@ func (v *View) findNamedGrant(key Ref, g *Grant) (id string, ok bool) {
 	if g.Name == "" {
 		return "", false
 	}
-	b, ok := v.rows.Get(namedGrantRow(key, g))
-	if !ok && g.GranteeID+g.RetiringID != "" { // grants created before Level13 have no principal IDs
-		earlier := *g
-		earlier.GranteeID, earlier.RetiringID = "", ""
-		b, ok = v.rows.Get(namedGrantRow(key, &earlier))
+	// Grants from before Level16 lack the IDs of sessions, and those from before Level13 all IDs.
+	for _, ids := range [][2]string{
+		{g.GranteeID, g.RetiringID},
+		{exceptSession(g.GranteeID), exceptSession(g.RetiringID)},
+		{"", ""},
+	} {
+		stored := *g
+		stored.GranteeID, stored.RetiringID = ids[0], ids[1]
+		if b, ok := v.rows.Get(namedGrantRow(key, &stored)); ok {
+			return string(b), true
+		}
 	}
-	return string(b), ok
+	return "", false
 }
 
 // grantIndex returns a grant's rows in the grantee and retiring principal indexes.

@@ -3,6 +3,7 @@ package keyengine
 import (
 	"strings"
 
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
@@ -13,7 +14,7 @@ import (
 
 // isService reports whether a grant principal is a service name instead of an ARN.
 func isService(principal string) bool {
-	return !strings.HasPrefix(principal, "arn:") && strings.Contains(principal, ".")
+	return !strings.HasPrefix(principal, "arn:") && strings.Contains(principal, ".") && !arn.IsUniqueID(principal)
 }
 
 // isServiceName reports whether s is a host name in one of the domains of AWS service principals.
@@ -31,21 +32,24 @@ func (g *Grant) ServiceGrant() bool {
 // grantPrincipals validates and returns the grantee and the optional retiring principal of a
 // CreateGrant request. Either may be a service.
 func (d *draft) grantPrincipals(in *kmsapi.CreateGrantRequest) (grantee, retiring string, err error) {
-	if grantee, err = d.onePrincipal("Grantee", in.GranteePrincipal, in.GranteeServicePrincipal); err != nil {
+	if grantee, err = d.onePrincipal(d.facts, "Grantee", in.GranteePrincipal, in.GranteeServicePrincipal); err != nil {
 		return "", "", err
 	}
 	if in.RetiringPrincipal != nil || in.RetiringServicePrincipal != nil {
-		if retiring, err = d.onePrincipal("Retiring", in.RetiringPrincipal, in.RetiringServicePrincipal); err != nil {
+		if retiring, err = d.onePrincipal(d.facts, "Retiring", in.RetiringPrincipal, in.RetiringServicePrincipal); err != nil {
 			return "", "", err
 		}
 	}
 	for _, name := range []string{grantee, retiring} {
-		if d.facts.Identify == nil || d.facts.Seeding || !strings.HasPrefix(name, "arn:") {
-			continue
+		if err := d.facts.checkExists(name); err != nil {
+			return "", "", err
 		}
-		if _, exists := d.facts.Identify(name); !exists {
-			return "", "", invalidPrincipal(name)
-		}
+	}
+	switch {
+	case arn.IsUniqueID(grantee):
+		return "", "", apiError(kmsapi.InvalidArnException, "GranteePrincipal does not refer to a valid principal.")
+	case arn.IsUniqueID(retiring):
+		return "", "", apiError(kmsapi.InvalidArnException, "RetiringPrincipal does not refer to a valid principal.")
 	}
 	if in.GranteeServicePrincipal != nil && (retiring == "" || in.Constraints == nil || in.Constraints.SourceArn == nil) {
 		return "", "", apiError(kmsapi.ValidationException, "A grant with a GranteeServicePrincipal needs a SourceArn constraint and either a RetiringPrincipal or a RetiringServicePrincipal.")
@@ -54,8 +58,9 @@ func (d *draft) grantPrincipals(in *kmsapi.CreateGrantRequest) (grantee, retirin
 }
 
 // onePrincipal returns whichever of the mutually exclusive <role>Principal and
-// <role>ServicePrincipal parameters is set.
-func (v *View) onePrincipal(role string, principal, service *string) (string, error) {
+// <role>ServicePrincipal parameters is set. It replaces a unique ID with the principal's ARN, so
+// the result is a unique ID only if no principal has it.
+func (v *View) onePrincipal(f Facts, role string, principal, service *string) (string, error) {
 	switch {
 	case (principal == nil) == (service == nil):
 		return "", apiError(kmsapi.ValidationException, "Specify either %[1]sPrincipal or %[1]sServicePrincipal, not both.", role)
@@ -63,8 +68,10 @@ func (v *View) onePrincipal(role string, principal, service *string) (string, er
 		return *service, nil // already validated against the service model
 	case isServiceName(*principal): // undocumented, but Terraform's aws_kms_grant relies on it
 		return *principal, nil
+	case arn.IsUniqueID(*principal):
+		return v.principalARN(f, *principal), nil
 	}
-	return *principal, v.checkPrincipal(*principal)
+	return *principal, v.checkPrincipal(f, *principal)
 }
 
 // requireService returns an error that names the request parameter field unless the caller is an

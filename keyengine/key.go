@@ -57,6 +57,11 @@ func (c CreateKey) decide(d *draft) (any, error) {
 			return nil, err
 		}
 	}
+	if multi {
+		if err := d.authorizeKeyRole(d.facts); err != nil {
+			return nil, err
+		}
+	}
 	if err := d.checkKeyQuota(ref.Account); err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package keyengine
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
@@ -23,8 +22,8 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *
 	if err != nil {
 		return err
 	}
-	if err := checkConditionKeys(doc); err != nil && !f.Seeding {
-		return err
+	if err := doc.CheckConditions(); err != nil && !f.Seeding {
+		return asAPIError(err)
 	}
 	if needsLevel16(doc) && v.Level() < Level16 {
 		return apiError(kmsapi.KMSInternalException,
@@ -44,7 +43,7 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *
 	q := policy.Request{
 		Principal: a.Who, Action: "kms:PutKeyPolicy", Region: v.place.Region, Now: f.Now,
 		Resource: policy.Resource{ARN: v.place.keyARN(v.place.Region, ref), Account: ref.Account},
-		Context:  &conditionContext{f: f, op: "PutKeyPolicy", view: v, target: t},
+		Context:  &conditionContext{f: f, op: "PutKeyPolicy", view: v, target: t, account: ref.Account},
 	}
 	if t != nil {
 		key, err := t.parsed()
@@ -69,39 +68,4 @@ func needsLevel16(doc *policy.Document) bool {
 	return doc.Version == "" || slices.ContainsFunc(doc.Statements, func(s policy.Statement) bool {
 		return s.NotResources != nil || slices.ContainsFunc(s.Resources, isARN)
 	})
-}
-
-// checkConditionKeys rejects the conditions that AWS forbids in a new key policy. It is not part of
-// policy.Parse, because stored policies may have such conditions.
-func checkConditionKeys(doc *policy.Document) error {
-	for i := range doc.Statements {
-		for _, c := range doc.Statements[i].Conditions {
-			if err := checkConditionKey(c); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func checkConditionKey(c policy.Condition) error {
-	key := strings.ToLower(c.Key)
-	name, _, _ := strings.Cut(key, "/")
-	forAll := strings.HasPrefix(c.Operator, "ForAllValues:")
-	switch {
-	case name == "aws:resourcetag", name == "kms:resourcetag", name == "kms:resourcealiases":
-		return apiError(kmsapi.MalformedPolicyDocumentException,
-			"These condition keys are not permitted in a key policy: aws:ResourceTag, kms:ResourceTag, kms:ResourceAliases")
-	case forAll && strings.HasPrefix(key, "kms:encryptioncontext:"):
-		return overlyPermissive("encryption context")
-	case forAll && name == "aws:requesttag":
-		return overlyPermissive("tag")
-	}
-	return nil
-}
-
-func overlyPermissive(subject string) error {
-	return apiError(kmsapi.MalformedPolicyDocumentException,
-		"OverlyPermissiveCondition: Using the ForAllValues set operator with a single-valued condition key matches "+
-			"requests without the specified %[1]s or with an unspecified %[1]s. To fix, remove ForAllValues.", subject)
 }

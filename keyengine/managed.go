@@ -2,7 +2,6 @@ package keyengine
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -24,32 +23,30 @@ const managedPeriodDays = 365
 // managedService describes an AWS service that has an AWS managed key.
 type managedService struct {
 	name     string // alias name after "alias/aws/"
-	title    string // service name in the key policy's Sid
 	protects string // protected resources, for the key description
 	endpoint string // first label of the kms:ViaService host name
-	grants   bool   // whether the key policy allows kms:CreateGrant
 }
 
 // managedServices returns the services that have a predefined alias, sorted by name.
 func managedServices() []managedService {
 	return []managedService{
-		{"acm", "ACM", "ACM private keys", "acm", true},
-		{"backup", "Backup", "Backup data", "backup", true},
-		{"dynamodb", "DynamoDB", "DynamoDB data", "dynamodb", true},
-		{"ebs", "EBS", "EBS volumes", "ec2", true},
-		{"elasticfilesystem", "EFS", "EFS file systems", "elasticfilesystem", true},
-		{"es", "OpenSearch Service", "OpenSearch domains", "es", true},
-		{"glue", "Glue", "Glue data", "glue", false},
-		{"kinesis", "Kinesis", "Kinesis streams", "kinesis", false},
-		{"lambda", "Lambda", "Lambda functions", "lambda", true},
-		{"rds", "RDS", "RDS databases", "rds", true},
-		{"redshift", "Redshift", "Redshift clusters", "redshift", true},
-		{"s3", "S3", "S3 objects", "s3", false},
-		{"secretsmanager", "Secrets Manager", "Secrets Manager secrets", "secretsmanager", false},
-		{"sns", "SNS", "SNS messages", "sns", false},
-		{"sqs", "SQS", "SQS messages", "sqs", false},
-		{"ssm", "SSM", "SSM parameters", "ssm", false},
-		{"xray", "X-Ray", "X-Ray traces", "xray", false},
+		{"acm", "ACM private keys", "acm"},
+		{"backup", "Backup data", "backup"},
+		{"dynamodb", "DynamoDB data", "dynamodb"},
+		{"ebs", "EBS volumes", "ec2"},
+		{"elasticfilesystem", "EFS filesystems", "elasticfilesystem"},
+		{"es", "Amazon OpenSearch Service (successor to Amazon Elasticsearch Service) data", "es"},
+		{"glue", "Glue data", "glue"},
+		{"kinesis", "Kinesis streams", "kinesis"},
+		{"lambda", "Lambda functions", "lambda"},
+		{"rds", "RDS database volumes", "rds"},
+		{"redshift", "Redshift clusters", "redshift"},
+		{"s3", "S3 objects", "s3"},
+		{"secretsmanager", "Secrets Manager data", "secretsmanager"},
+		{"sns", "SNS data", "sns"},
+		{"sqs", "SQS messages", "sqs"},
+		{"ssm", "SSM parameters", "ssm"},
+		{"xray", "X-Ray traces", "xray"},
 	}
 }
 
@@ -59,40 +56,15 @@ func (s managedService) description() string {
 	return "Default key that protects my " + s.protects + " when no other key is defined"
 }
 
-// policy returns the AWS managed key's policy, which lets the account's principals use the key
-// through the service and read its metadata.
-func (s managedService) policy(p Place, account string) string {
-	grant := ""
-	if s.grants {
-		grant = `, "kms:CreateGrant"`
+// service returns the first label of the kms:ViaService host name of an AWS managed key, or "" for
+// other keys.
+func (t *target) service() string {
+	for _, row := range keysWith(t.view.rows, aliasOfKeyRow(t.ref, arn.AWSAliasPrefix), 1) {
+		if s, ok := managedBy(string(row[len(aliasOfKeyRow(t.ref, "")):])); ok {
+			return s.endpoint
+		}
 	}
-	return fmt.Sprintf(`{
-  "Version" : "2012-10-17",
-  "Id" : "auto-%s-1",
-  "Statement" : [ {
-    "Sid" : "Allow access through %s for all principals in the account that are authorized to use %[2]s",
-    "Effect" : "Allow",
-    "Principal" : { "AWS" : "*" },
-    "Action" : [ "kms:Encrypt", "kms:Decrypt", "kms:ReEncrypt*", "kms:GenerateDataKey*"%s, "kms:DescribeKey" ],
-    "Resource" : "*",
-    "Condition" : { "StringEquals" : { "kms:CallerAccount" : "%s", "kms:ViaService" : "%s" } }
-  }, {
-    "Sid" : "Allow direct access to key metadata to the account",
-    "Effect" : "Allow",
-    "Principal" : { "AWS" : "arn:%s:iam::%[4]s:root" },
-    "Action" : [ "kms:Describe*", "kms:Get*", "kms:List*", "kms:RevokeGrant" ],
-    "Resource" : "*"
-  } ]
-}`, s.name, s.title, grant, account, s.endpointIn(p), p.Partition)
-}
-
-// endpointIn returns the service's kms:ViaService value in the given Region.
-func (s managedService) endpointIn(p Place) string {
-	domain := "amazonaws.com"
-	if p.Partition == "aws-cn" {
-		domain = "amazonaws.com.cn"
-	}
-	return s.endpoint + "." + p.Region + "." + domain
+	return ""
 }
 
 func managedBy(alias string) (managedService, bool) {

@@ -52,8 +52,11 @@ func TestEveryPredefinedAlias(t *testing.T) {
 			t.Fatal(err)
 		}
 		doc, err := policy.Parse(*reply.(*kmsapi.GetKeyPolicyResponse).Policy)
-		if err != nil || len(doc.Statements) != 2 || ids[doc.ID] || !strings.Contains(doc.ID, strings.TrimPrefix(alias, "alias/aws/")) {
+		if err != nil || doc.CheckConditions() != nil || doc.UnsupportedKeys() != nil || ids[doc.ID] || !strings.Contains(doc.ID, strings.TrimPrefix(alias, "alias/aws/")) {
 			t.Errorf("%s: %+v, %v", alias, doc, err)
+		}
+		if err := w.try(t, at, w.caller(t, policy.Root, "root", account, nil), "DescribeKey", `{"KeyId":"`+alias+`"}`); err != nil {
+			t.Errorf("%s: %v", alias, err)
 		}
 		ids[doc.ID] = true
 	}
@@ -118,5 +121,33 @@ func TestMissingManagedKeys(t *testing.T) {
 	}
 	if got := v.MissingManagedKeys(f, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new("alias/aws/s3")}); len(got) > 0 {
 		t.Error("existing key is still reported as missing")
+	}
+}
+
+// TestManagedKeyPolicies checks operations on which the services' policies differ.
+func TestManagedKeyPolicies(t *testing.T) {
+	const grant = `,"GranteePrincipal":"arn:aws:iam::111122223333:root","Operations":["Decrypt"]`
+	for _, c := range []struct {
+		service, op, more string
+		allowed           bool
+	}{
+		{"sqs", "CreateGrant", grant, true},
+		{"s3", "CreateGrant", grant, false},
+		{"sns", "Encrypt", "", false},
+		{"sns", "GenerateDataKey", "", true},
+		{"secretsmanager", "GenerateDataKey", "", true},
+		{"dynamodb", "Encrypt", "", true},
+		{"ebs", "Encrypt", "", true},
+		{"acm", "Encrypt", "", false},
+	} {
+		w := newFixture("us-east-1")
+		at := w.byRegion["us-east-1"]
+		if _, err := w.makeManaged(at, "alias/aws/"+c.service); err != nil {
+			t.Fatal(err)
+		}
+		err := w.try(t, at, w.caller(t, policy.User, "user/u", account, nil), c.op, `{"KeyId":"$k1"`+c.more+`}`)
+		if (err == nil) != c.allowed {
+			t.Errorf("%s with the key of %s: %v", c.op, c.service, err)
+		}
 	}
 }

@@ -1,18 +1,20 @@
 package keyengine
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
 // Key policies and grants bind to the unique ID of an IAM user or role, as in AWS. A principal that
 // is deleted and re-created under the same name gets a new ID and does not inherit the old access.
 
-// Identify returns the unique ID of the IAM user or role with the given ARN. The ID is empty for
-// other kinds of principal and for unknown accounts. It returns false if the principal does not
-// exist.
+// Identify returns the unique ID of the IAM user, role or role session with the given ARN. The ID is
+// empty for other kinds of principal and for unknown accounts. It returns false if the principal
+// does not exist.
 type Identify func(principal string) (id string, ok bool)
 
 // Identified pairs the ARN of an IAM user or role with the unique ID it had when a key policy was
@@ -30,7 +32,39 @@ func (d *draft) idOf(principal string) string {
 		return ""
 	}
 	id, _ := d.facts.Identify(principal)
+	if d.Level() < Level16 {
+		return exceptSession(id)
+	}
 	return id
+}
+
+// exceptSession returns id, or "" if it is the unique ID of a role session. Those are stored only
+// from Level16 on, because older nodes would match them with no caller.
+func exceptSession(id string) string {
+	if strings.Contains(id, ":") {
+		return ""
+	}
+	return id
+}
+
+// principalARN returns the ARN of the existing principal whose unique ID is name. It returns any
+// other name unchanged.
+func (v *View) principalARN(f Facts, name string) string {
+	if f.Asker == nil || f.Asker.Accounts == nil || !arn.IsUniqueID(name) {
+		return name
+	}
+	return cmp.Or(f.Asker.Accounts.ARNOf(v.place.Partition, name), name)
+}
+
+// checkExists rejects the ARN of a principal that does not exist. It accepts service names.
+func (f *Facts) checkExists(name string) error {
+	if f.Identify == nil || f.Seeding || !strings.HasPrefix(name, "arn:") {
+		return nil
+	}
+	if _, exists := f.Identify(name); !exists {
+		return invalidPrincipal(name)
+	}
+	return nil
 }
 
 // principalIDs returns the unique IDs of the users and roles in a key policy, sorted by ARN and

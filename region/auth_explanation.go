@@ -2,6 +2,8 @@ package region
 
 import (
 	"encoding/json"
+	"fmt"
+	"strings"
 	"sync"
 
 	"github.com/meridian-kms/meridian/keyengine"
@@ -32,7 +34,7 @@ type Explanation struct {
 	Allowed   bool       `json:"allowed"`
 	Reason    string     `json:"reason"`            // such as key-policy, identity, root, grant or explicit-deny
 	By        string     `json:"by,omitempty"`      // location of the deciding statement or grant
-	Via       string     `json:"via,omitempty"`     // key policy statement that delegates to IAM
+	Via       string     `json:"via,omitempty"`     // key policy statement or grant that delegates to IAM
 	Message   string     `json:"message,omitempty"` // error message that a denied caller receives
 	Note      string     `json:"note,omitempty"`    // caveat, such as missing identity information
 	Wrong     []string   `json:"wrong,omitempty"`   // problems in the submitted policy, with line numbers
@@ -53,6 +55,7 @@ func NewExplanation(j keyengine.AuthDecision) Explanation {
 		Action: j.Action, Resource: j.Resource, Principal: j.Principal,
 		Allowed: j.Allowed, Reason: j.Reason.String(), Message: j.Message, Soft: j.Soft,
 	}
+	e.noteUnsupported(j.Unsupported)
 	if j.By.Layer != 0 {
 		e.By = j.By.String()
 	}
@@ -63,6 +66,20 @@ func NewExplanation(j keyengine.AuthDecision) Explanation {
 		e.Near = append(e.Near, NearMiss{Where: n.String(), Deny: n.Deny, Failed: n.Failed})
 	}
 	return e
+}
+
+// noteUnsupported adds a note about condition keys that a policy uses but Meridian never sets.
+func (e *Explanation) noteUnsupported(keys []string) {
+	if len(keys) > 0 {
+		e.addNote(fmt.Sprintf("unsupported condition keys, which Meridian treats as absent: %.1024s", strings.Join(keys, ", ")))
+	}
+}
+
+func (e *Explanation) addNote(note string) {
+	if e.Note != "" {
+		e.Note += "; "
+	}
+	e.Note += note
 }
 
 // decisionLog collects a request's authorization decisions. It needs a lock because the leader's

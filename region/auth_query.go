@@ -2,6 +2,7 @@ package region
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -51,6 +52,9 @@ func (r *Region) ExplainAccess(v *keyengine.View, now int64, q AccessQuery) (Exp
 	account := caller.Who.Account
 	a := r.authRequestFor(caller)
 	a.Given, a.EncryptionContext = splitContext(q.Context)
+	if hosts := a.Given["kms:viaservice"]; len(hosts) > 0 { // implies aws:ViaAWSService and its relatives
+		a.ViaService, _, _ = strings.Cut(hosts[0], ".")
+	}
 	if caller.IsService() {
 		account = v.Owner(q.Key)
 		addServiceDefaults(q.Principal, account, a)
@@ -74,7 +78,7 @@ func (r *Region) ExplainAccess(v *keyengine.View, now int64, q AccessQuery) (Exp
 	}
 	e := NewExplanation(*decision)
 	if status == identity.Unlisted && decision.Reason == policy.NoIdentity {
-		e.Note = "the result depends on the IAM policies of " + q.Principal + ", but no identity file has its account " + account
+		e.addNote("the result depends on the IAM policies of " + q.Principal + ", but no identity file has its account " + account)
 	}
 	return e, nil
 }
@@ -126,6 +130,10 @@ func (r *Region) validatePolicy(text string) (*policy.Document, Explanation) {
 	if err != nil {
 		return nil, Explanation{Reason: InvalidPolicy, Message: err.Error(), Wrong: []string{policy.Diagnose(text).Error()}}
 	}
+	if err := doc.CheckConditions(); err != nil {
+		apiErr, _ := errors.AsType[*kmsapi.Error](err)
+		return nil, Explanation{Reason: InvalidPolicy, Message: apiErr.Error(), Wrong: []string{err.Error()}}
+	}
 	var problems []string
 	for s, name := range doc.ARNs() {
 		if _, ok := r.identify(name); !ok {
@@ -137,7 +145,8 @@ func (r *Region) validatePolicy(text string) (*policy.Document, Explanation) {
 	}
 	e := Explanation{Allowed: true, Reason: ValidPolicy}
 	if r.directory() == nil {
-		e.Note = "principals were not checked, because no identity file is configured"
+		e.addNote("principals were not checked, because no identity file is configured")
 	}
+	e.noteUnsupported(doc.UnsupportedKeys())
 	return doc, e
 }

@@ -99,8 +99,6 @@ func (a remoteConditions) Lookup(key string) []string {
 		return nonEmpty(a.UserAgent)
 	case "aws:securetransport":
 		return nonEmpty("true")
-	case "aws:viaawsservice": // KMS is acting on the caller's behalf
-		return nonEmpty("true")
 	case "aws:sourceidentity":
 		return nonEmpty(a.SourceID)
 	case "sts:rolesessionname":

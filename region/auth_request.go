@@ -26,7 +26,9 @@ func (az *authorizer) newAuthRequest(call *kmsapi.Call, in kmsapi.Input, tokens 
 	auth := &authState{AuthRequest: az.baseAuth, requestConditions: requestConditions{az: az, call: call, caller: caller, in: in}}
 	a := &auth.AuthRequest
 	a.Who, a.Policies = &caller.Who, &caller.Policies
-	a.Input, a.Tokens, a.Shares = in, tokens, az.directory()
+	a.Input, a.Tokens = in, tokens
+	directory := az.directory()
+	a.Shares, a.Accounts = directory, directory
 	a.Context = &auth.requestConditions
 	if az.Explain && len(call.Raw.Header[headerExplainRequest]) > 0 {
 		a.Explain = true
@@ -46,7 +48,9 @@ func (az *authorizer) newAuthRequest(call *kmsapi.Call, in kmsapi.Input, tokens 
 // authRequestFor returns an AuthRequest with only the caller's principal and policies set.
 func (az *authorizer) authRequestFor(caller *identity.Caller) *keyengine.AuthRequest {
 	a := az.baseAuth
-	a.Who, a.Policies, a.Shares = &caller.Who, &caller.Policies, az.directory()
+	a.Who, a.Policies = &caller.Who, &caller.Policies
+	directory := az.directory()
+	a.Shares, a.Accounts = directory, directory
 	return &a
 }
 
@@ -119,7 +123,7 @@ type requestConditions struct {
 	caller     *identity.Caller
 	in         kmsapi.Input
 	verifyOnce sync.Once
-	pcrs       map[uint64][]byte // from the verified attestation document, by PCR index
+	document   *attestation.Document // nil unless the request has a trusted one
 }
 
 var _ policy.Context = (*requestConditions)(nil)
@@ -133,8 +137,6 @@ func (a *requestConditions) Lookup(key string) []string {
 		return nonEmpty(a.call.UserAgent)
 	case "aws:securetransport": // always true, because AWS KMS only accepts TLS
 		return nonEmpty("true")
-	case "aws:viaawsservice":
-		return nonEmpty("false")
 	case "aws:sourceidentity":
 		return nonEmpty(a.caller.SourceIdentity)
 	case "aws:sourcearn":
@@ -166,7 +168,7 @@ func nonEmpty(s string) []string {
 	return []string{s}
 }
 
-// attested returns a platform configuration register (PCR) from the request's enclave attestation
+// attested returns a platform configuration register (PCR) from the request's attestation
 // document in hex, or "" if the document is missing or untrusted. The document is verified at most
 // once per request.
 func (a *requestConditions) attested(register string) string {
@@ -176,11 +178,21 @@ func (a *requestConditions) attested(register string) string {
 			return
 		}
 		if d, err := attestation.Parse(in.AttestationDocument); err == nil && d.Verify(a.az.Attestation, a.az.Wall()) == nil {
-			a.pcrs = d.PCRs
+			a.document = d
 		}
 	})
-	for i, value := range a.pcrs {
-		if register == "pcr"+strconv.FormatUint(i, 10) || register == "imagesha384" && i == 0 {
+	if a.document == nil {
+		return ""
+	}
+	if register == "imagesha384" {
+		register = "pcr0"
+	}
+	prefix := "pcr"
+	if a.document.NitroTPM {
+		prefix = "nitrotpmpcr"
+	}
+	for i, value := range a.document.PCRs {
+		if register == prefix+strconv.FormatUint(i, 10) {
 			return hex.EncodeToString(value)
 		}
 	}

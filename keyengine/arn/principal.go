@@ -2,6 +2,7 @@ package arn
 
 import (
 	"errors"
+	"regexp"
 	"strings"
 )
 
@@ -28,6 +29,12 @@ func ParsePrincipal(s string) (Principal, error) {
 	}
 	return p, nil
 }
+
+var uniqueID = regexp.MustCompile(`^(AIDA[A-Za-z0-9]{12,124}|AROA[A-Za-z0-9]{12,124}(:[\w+=,.@-]{1,64})?)$`)
+
+// IsUniqueID reports whether s has the form of the unique ID of an IAM user (AIDA…), a role (AROA…)
+// or a role session (AROA…:NAME).
+func IsUniqueID(s string) bool { return uniqueID.MatchString(s) }
 
 // validResource reports whether resource is a valid principal for the service ("iam" or "sts").
 func validResource(service, resource string) bool {

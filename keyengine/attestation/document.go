@@ -28,6 +28,7 @@ type Document struct {
 	ModuleID  string
 	Timestamp time.Time
 	PCRs      map[uint64][]byte // platform configuration registers, by index
+	NitroTPM  bool              // the document is from NitroTPM, not from an enclave
 	PublicKey []byte            // DER SubjectPublicKeyInfo; nil if absent
 	UserData  []byte
 	Nonce     []byte
@@ -121,7 +122,8 @@ func parse(document []byte) (*Document, error) {
 	if err := decode.Unmarshal(s.Payload, &p); err != nil {
 		return nil, fmt.Errorf("payload: %w", err)
 	}
-	if p.PCRs == nil {
+	nitroTPM := p.PCRs == nil
+	if nitroTPM {
 		p.PCRs, p.NitroTPMPCRs = p.NitroTPMPCRs, nil
 	}
 	if err := p.check(); err != nil {
@@ -132,7 +134,7 @@ func parse(document []byte) (*Document, error) {
 		return nil, err
 	}
 	return &Document{
-		ModuleID: p.ModuleID, Timestamp: time.UnixMilli(int64(p.Timestamp)).UTC(), PCRs: p.PCRs,
+		ModuleID: p.ModuleID, Timestamp: time.UnixMilli(int64(p.Timestamp)).UTC(), PCRs: p.PCRs, NitroTPM: nitroTPM,
 		PublicKey: p.PublicKey, UserData: p.UserData, Nonce: p.Nonce,
 		certificate: p.Certificate, bundle: p.CABundle, toBeSigned: signed, signature: s.Signature,
 	}, nil

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -62,15 +63,30 @@ func (d *Directory) AssumeRole(m RequestContext, c *Caller, in AssumeRole) (*Ses
 	if apiErr := a.checkSessionPolicies(in.PolicyARNs); apiErr != nil {
 		return nil, apiErr
 	}
-	if apiErr := in.authorize(m, c, a, r); apiErr != nil {
+	if apiErr := in.authorize(d.roleConditions(m, a), m, c, a, r); apiErr != nil {
 		return nil, apiErr
 	}
 	return session, nil
 }
 
+// roleConditions returns the condition keys that every request to assume a role of account a has.
+func (d *Directory) roleConditions(m RequestContext, a *account) policy.Values {
+	values := policy.Values{}
+	for key, v := range m.Context {
+		values.Set(key, v...)
+	}
+	values.Set("aws:ViaAWSService", "false")
+	values.Set("aws:ViaAWSMCPService", "false")
+	if id, path := d.Organization(a.id); id != "" {
+		values.Set("aws:ResourceOrgID", id)
+		values.Set("aws:ResourceOrgPaths", path)
+	}
+	return values
+}
+
 // authorize evaluates the caller's policies together with the role's trust policy, which acts as
 // the resource-based policy.
-func (in *AssumeRole) authorize(m RequestContext, c *Caller, a *account, r *role) *kmsapi.Error {
+func (in *AssumeRole) authorize(values policy.Values, m RequestContext, c *Caller, a *account, r *role) *kmsapi.Error {
 	actions := []string{"sts:AssumeRole"}
 	if len(in.Tags) > 0 {
 		actions = append(actions, "sts:TagSession")
@@ -78,10 +94,7 @@ func (in *AssumeRole) authorize(m RequestContext, c *Caller, a *account, r *role
 	if in.SourceID != "" {
 		actions = append(actions, "sts:SetSourceIdentity")
 	}
-	values := in.context()
-	for key, v := range m.Context {
-		values.Set(key, v...)
-	}
+	maps.Copy(values, in.context())
 	if c.SourceIdentity != "" {
 		values.Set("aws:SourceIdentity", c.SourceIdentity)
 	}

@@ -36,17 +36,18 @@ type orgUnit struct {
 // account is an AWS account. Its maps are keyed by lowercase name, because IAM names are
 // case-insensitive.
 type account struct {
-	id, unit string
-	scps     []string
-	outside  bool     // the account is not in the organization
-	mirrored bool     // the account is a copy of another emulator's IAM; see [Directory.Mirrored]
-	revoked  []string // IDs of access keys that are known but must be rejected
-	line     int
-	rootKeys []accessKey
-	managed  map[string]*policy.Attached
-	groups   map[string]*group
-	users    map[string]*user
-	roles    map[string]*role
+	id, unit     string
+	scps         []string
+	outside      bool     // the account is not in the organization
+	mirrored     bool     // the account is a copy of another emulator's IAM; see [Directory.Mirrored]
+	revoked      []string // IDs of access keys that are known but must be rejected
+	lacksKeyRole bool     // the service-linked role for multi-Region keys has not been created
+	line         int
+	rootKeys     []accessKey
+	managed      map[string]*policy.Attached
+	groups       map[string]*group
+	users        map[string]*user
+	roles        map[string]*role
 }
 
 type group struct {
@@ -182,9 +183,28 @@ func (d *Directory) RootCaller(partition, id string) *Caller {
 // applyOrganization sets the caller's service control policies, organization ID and OU path.
 func (d *Directory) applyOrganization(c *Caller, a *account) {
 	c.Policies.Service = d.scpLevels(a)
-	if d.organization != "" && !a.outside {
-		c.Who.OrgID, c.Who.OrgPaths = d.organization, []string{d.orgPath(a)}
+	if id, path := d.Organization(a.id); id != "" {
+		c.Who.OrgID, c.Who.OrgPaths = id, []string{path}
 	}
+}
+
+// Organization returns the ID of an account's organization and the account's path in it. Both are
+// empty if the account is not in the organization.
+func (d *Directory) Organization(accountID string) (id, path string) {
+	if d == nil || d.organization == "" {
+		return "", ""
+	}
+	a := d.accounts[accountID]
+	if a == nil || a.outside {
+		return "", ""
+	}
+	return d.organization, d.orgPath(a)
+}
+
+// HasMultiRegionKeyRole reports whether an account has the service-linked role for multi-Region
+// keys. It has, unless the identity file says otherwise.
+func (d *Directory) HasMultiRegionKeyRole(accountID string) bool {
+	return d == nil || d.accounts[accountID] == nil || !d.accounts[accountID].lacksKeyRole
 }
 
 func (d *Directory) userCaller(partition string, a *account, u *user) *Caller {

@@ -352,3 +352,30 @@ func FuzzDecodeSession(f *testing.F) {
 		}
 	})
 }
+
+// A service control policy that confines principals to their organization's resources must not keep
+// them from its roles.
+func TestAssumeRoleHasOrganizationOfRole(t *testing.T) {
+	const role = `roles: [{name: r, trustPolicy: {Statement: {Effect: Allow, Principal: "*", Action: "sts:*"}}}]`
+	d, err := Parse([]byte(`
+organization:
+  id: o-example
+  managementAccount: "999988887777"
+  policies:
+    - name: perimeter
+      document: {Statement: {Effect: Deny, Action: "*", Resource: "*", Condition: {StringNotEquals: {"aws:ResourceOrgID": o-example}}}}
+accounts:
+  - {id: "999988887777", ` + role + `}
+  - {id: "444455556666", inOrganization: false, ` + role + `}
+  - {id: "111122223333", controlPolicies: [FullAWSAccess, perimeter], users: [{name: u, policies: [AdministratorAccess]}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	user, _ := d.Principal("aws", "arn:aws:iam::111122223333:user/u")
+	for account, allowed := range map[string]bool{"999988887777": true, "444455556666": false} {
+		in := AssumeRole{RoleARN: "arn:aws:iam::" + account + ":role/r", SessionName: "session"}
+		if _, err := d.AssumeRole(RequestContext{Partition: "aws"}, user, in); (err == nil) != allowed {
+			t.Errorf("role of %s: %v", account, err)
+		}
+	}
+}

@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -18,9 +17,6 @@ const (
 	Gone                            // the account is in the file, but the principal was deleted or never existed
 )
 
-// uniqueIDPattern matches the unique IDs of IAM users (AIDA…) and roles (AROA…).
-var uniqueIDPattern = regexp.MustCompile(`^A(IDA|ROA)[A-Z0-9]{12,124}$`)
-
 // LookupPrincipal resolves an ARN, unique ID or service name to a caller. Unlike
 // [Directory.Principal], it also accepts principals that are not in the identity file, because key
 // policies can name any principal. It returns false only if name is malformed or in another
@@ -29,7 +25,7 @@ func (d *Directory) LookupPrincipal(partition, name string) (*Caller, PrincipalS
 	if c, ok := d.service(name); ok {
 		return c, Listed, true
 	}
-	if uniqueIDPattern.MatchString(name) {
+	if arn.IsUniqueID(name) {
 		return d.byID(partition, name)
 	}
 	p, err := arn.ParsePrincipal(name)
@@ -64,23 +60,38 @@ func (d *Directory) LookupPrincipal(partition, name string) (*Caller, PrincipalS
 	return c, Gone, true
 }
 
-// byID finds an IAM user or role by its unique ID.
+// byID finds an IAM user, role or role session by its unique ID.
 func (d *Directory) byID(partition, id string) (*Caller, PrincipalStatus, bool) {
-	if d != nil {
-		for _, a := range d.accounts {
-			for _, u := range a.users {
-				if u.id == id {
-					return d.userCaller(partition, a, u), Listed, true
-				}
+	if c, ok := d.Principal(partition, d.ARNOf(partition, id)); ok {
+		return c, Listed, true
+	}
+	return nil, Gone, true
+}
+
+// ARNOf returns the ARN of the user, role or role session with the given unique ID, or "" if there
+// is none. It is the inverse of [Directory.Identify].
+func (d *Directory) ARNOf(partition, id string) string {
+	if d == nil {
+		return ""
+	}
+	roleID, session, isSession := strings.Cut(id, ":")
+	for _, a := range d.accounts {
+		for _, u := range a.users {
+			if u.id == id {
+				return iamARN(partition, a.id, "user"+u.path+u.name)
 			}
-			for _, r := range a.roles {
-				if r.id == id {
-					return d.roleCaller(partition, a, r, "session"), Listed, true
-				}
+		}
+		for _, r := range a.roles {
+			switch {
+			case r.id != roleID:
+			case isSession:
+				return stsARN(partition, a.id, r.name, session)
+			default:
+				return r.arn(partition, a)
 			}
 		}
 	}
-	return nil, Gone, true
+	return ""
 }
 
 // isServiceName reports whether name looks like an AWS service principal, such as

@@ -98,7 +98,7 @@ func (r *reader) account(n *yaml.Node) {
 	a := &account{
 		line: n.Line, managed: map[string]*policy.Attached{}, groups: map[string]*group{}, users: map[string]*user{}, roles: map[string]*role{},
 	}
-	inside := true
+	inside, hasKeyRole := true, true
 	var rest []func()
 	later := func(label string, read func(*account, *yaml.Node)) func(*yaml.Node) {
 		return func(n *yaml.Node) { // defer parsing until the account ID is known
@@ -107,16 +107,18 @@ func (r *reader) account(n *yaml.Node) {
 	}
 	r.Fields(n, "an account", strictyaml.Members{
 		"id": r.Text(&a.id), "name": func(*yaml.Node) {}, "unit": r.Text(&a.unit), "inOrganization": r.Bool(&inside),
-		"mirrored":          r.Bool(&a.mirrored),
-		"revokedAccessKeys": r.names("revokedAccessKeys", maxPerAccount, &a.revoked),
-		"controlPolicies":   r.names("controlPolicies", maxPolicies, &a.scps),
-		"root":              func(n *yaml.Node) { r.Fields(n, "root", strictyaml.Members{"accessKeys": r.accessKeys(&a.rootKeys)}) },
-		"policies":          later("policies", r.managedPolicy),
-		"groups":            later("groups", r.group),
-		"users":             later("users", r.user),
-		"roles":             later("roles", r.role),
+		"mirrored":           r.Bool(&a.mirrored),
+		"multiRegionKeyRole": r.Bool(&hasKeyRole),
+		"revokedAccessKeys":  r.names("revokedAccessKeys", maxPerAccount, &a.revoked),
+		"controlPolicies":    r.names("controlPolicies", maxPolicies, &a.scps),
+		"root":               func(n *yaml.Node) { r.Fields(n, "root", strictyaml.Members{"accessKeys": r.accessKeys(&a.rootKeys)}) },
+		"policies":           later("policies", r.managedPolicy),
+		"groups":             later("groups", r.group),
+		"users":              later("users", r.user),
+		"roles":              later("roles", r.role),
 	})
 	a.outside = !inside
+	a.lacksKeyRole = !hasKeyRole
 	if len(a.id) != 12 || strings.Trim(a.id, "0123456789") != "" {
 		r.Fail(n, "account ID %.20q must be 12 digits", a.id)
 	} else if first := r.d.accounts[a.id]; first != nil {

@@ -12,10 +12,10 @@ func (d *Directory) MayExist(partition, name string) bool {
 	return ok
 }
 
-// Identify returns the unique ID of the user or role with the given ARN, and whether that principal
-// may exist. A principal is assumed to exist if there is no identity file, if its account is not in
-// the file, or if its account was copied from another emulator (mirrored). The ID is empty for an
-// assumed principal and for a role session.
+// Identify returns the unique ID of the user, role or role session with the given ARN, and whether
+// that principal may exist. A session's ID is its role's ID, a colon and its name. A principal is
+// assumed to exist if there is no identity file, if its account is not in the file, or if its
+// account was copied from another emulator (mirrored). The ID of an assumed principal is empty.
 func (d *Directory) Identify(partition, name string) (id string, ok bool) {
 	if id, ok = d.identify(partition, name); ok {
 		return id, true
@@ -53,9 +53,12 @@ func (d *Directory) identify(partition, name string) (id string, ok bool) {
 		}
 		return r.id, true
 	case "assumed-role":
-		role, _, _ := strings.Cut(rest, "/")
+		role, session, _ := strings.Cut(rest, "/")
 		r := a.roles[strings.ToLower(role)]
-		return "", r != nil && r.name == role
+		if r == nil || r.name != role {
+			return "", false
+		}
+		return r.id + ":" + session, true
 	}
 	return "", true // root user or federated user
 }

@@ -119,12 +119,10 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 	if !ok || r == nil || r.arn(m.Partition, a) != in.RoleARN {
 		return nil, kmsapi.Errorf(AccessDenied, "Not authorized to perform %s: there is no role %s", action, shorten(in.RoleARN))
 	}
-	c, values := t.Caller(m.Partition, in.RoleARN), policy.Values{}
+	c, values := t.Caller(m.Partition, in.RoleARN), d.roleConditions(m, a)
 	t.addConditionKeys(values)
 	values.Set("sts:RoleSessionName", in.SessionName)
-	for key, v := range m.Context {
-		values.Set(key, v...)
-	}
+	values.Set("aws:FederatedProvider", c.Who.Provider)
 	q := policy.Request{
 		Principal: &c.Who, Action: action, Region: m.Region, Now: m.Now, Context: values,
 		Resource: policy.Resource{ARN: in.RoleARN, Account: a.id, Tags: r.tags},

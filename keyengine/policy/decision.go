@@ -12,11 +12,14 @@ type Decision struct {
 	// By locates the statement or grant that allowed or denied the request. For an implicit deny it
 	// names no statement.
 	By Where
-	// Via locates the key policy statement that delegates to IAM policies, or is zero if the
-	// decision did not depend on delegation.
+	// Via locates the key policy statement or grant that leaves the decision to the caller's own
+	// policies, or is zero if there is none.
 	Via Where
 	// Near lists the statements and grants that almost matched. Only Explain sets it.
 	Near []NearMiss
+	// Unsupported lists the condition keys that statements about this action test, but that
+	// Meridian never sets. Only Explain sets it.
+	Unsupported []string
 }
 
 // Reason is why a request was allowed or denied.
@@ -124,26 +127,27 @@ func (d *Decision) Message(r *Request) string {
 	case TooManySteps:
 		because = " because evaluating the policies' patterns against this request exceeded the work limit"
 	}
-	on := "resource: " + r.Resource.ARN
-	if r.Resource.Sealed {
-		on = "the resource associated with this ciphertext"
-	}
-	if d.hidesExistence(r) {
-		if !r.Resource.Sealed {
-			on = "this resource"
-		}
+	// The error must not reveal the key's existence to another account, or to a caller that has
+	// only a ciphertext.
+	crossAccount := r.fromOtherAccount() && strings.HasPrefix(r.Action, "kms:")
+	hideExistence := d.deniedByResource() && (crossAccount || r.Resource.Sealed)
+	if hideExistence {
 		because = " because the resource does not exist in this Region, no resource-based policies allow access, or a resource-based policy explicitly denies access"
+	}
+	on := "resource: " + r.Resource.ARN
+	switch {
+	case r.Resource.Sealed && (crossAccount || hideExistence):
+		on = "the resource associated with this ciphertext"
+	case crossAccount:
+		on = "this resource"
 	}
 	return fmt.Sprintf("User: %s is not authorized to perform: %s on %s%s", r.Principal.ARN, r.Action, on, because)
 }
 
-// hidesExistence reports whether the error must not reveal that the key exists. This applies if the
-// denial comes from the key's policy or the ban on cross-account use, and either the caller is in
-// another account or only a ciphertext identifies the key.
-func (d *Decision) hidesExistence(r *Request) bool {
-	crossAccount := r.Principal.Account != r.Resource.Account && r.Principal.Kind != Service && strings.HasPrefix(r.Action, "kms:")
-	deniedByResource := d.Reason == NoResource || d.Reason == NoCrossAccount || d.Reason == ExplicitDeny && d.By.Layer == LayerResource
-	return deniedByResource && (crossAccount || r.Resource.Sealed)
+// deniedByResource reports whether the denial comes from the key's policy or the ban on
+// cross-account use, as opposed to the caller's own policies.
+func (d *Decision) deniedByResource() bool {
+	return d.Reason == NoResource || d.Reason == NoCrossAccount || (d.Reason == ExplicitDeny && d.By.Layer == LayerResource)
 }
 
 func (d *Decision) missing(l Layer, r *Request) string {

@@ -21,7 +21,7 @@ import (
 //	because WORDS               source or rationale for the following cases; required
 //	key, iam or trust NAME      defines a policy, with indented statements:
 //	  allow WHO ACTIONS [on RESOURCES] [if OPERATOR KEY VALUES [and …]]      (iam omits WHO)
-//	grant NAME WHO OPERATIONS [equals K=V|…] [subset K=V|…]
+//	grant NAME WHO OPERATIONS [equals K=V|…] [subset K=V|…] [from ACCOUNT]
 //	given SETTINGS              defaults for the cases up to the next "given"
 //	  WHO OPERATION SETTINGS -> OUTCOME [BY]
 //	matrix OPERATION SETTINGS   a header row of key policies, then a row of outcomes per WHO
@@ -260,8 +260,12 @@ func caller(short string) *policy.Principal {
 
 func readGrant(words []string) *keyengine.Grant {
 	_, who := named(words[0])
-	g := &keyengine.Grant{Grantee: who, Operations: strings.Split(words[1], ",")}
+	g := &keyengine.Grant{Issuer: accountA, Grantee: who, Operations: strings.Split(words[1], ",")}
 	for i := 2; i+1 < len(words); i += 2 {
+		if words[i] == "from" {
+			g.Issuer = accounts(words[i+1])
+			continue
+		}
 		var pairs []keyengine.Pair
 		for p := range strings.SplitSeq(words[i+1], "|") {
 			name, value, _ := strings.Cut(p, "=")

@@ -257,14 +257,19 @@ type verdict struct {
 }
 
 func (v *verdict) decide() Decision {
-	p := v.e.Principal
 	switch {
 	case v.e.policies.Alone:
 		return v.identityOnly()
-	case p.Kind == Service || p.Kind == WebIdentity || p.Account == v.e.Resource.Account:
-		return v.sameAccount()
+	case v.e.fromOtherAccount():
+		return v.crossAccount()
 	}
-	return v.crossAccount()
+	return v.sameAccount()
+}
+
+// fromOtherAccount reports whether the caller belongs to an account other than the resource's.
+func (r *Request) fromOtherAccount() bool {
+	p := r.Principal
+	return p.Kind != Service && p.Kind != WebIdentity && p.Account != r.Resource.Account
 }
 
 // identityOnly authorizes a request that has no resource-based policy, such as ListKeys.
@@ -290,11 +295,11 @@ func (v *verdict) sameAccount() Decision {
 	if r.via.Statement > 0 && v.identity.allows() && v.capped == 0 {
 		return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow, Via: r.via}
 	}
-	d, capped := v.grant()
+	d := v.grant()
 	switch {
 	case d.Allowed:
 		return d
-	case v.capped != 0 && (capped || r.match == matchLimited || r.via.Statement > 0 && v.identity.allows()):
+	case v.capped != 0 && (d.Reason == v.capped || r.match == matchLimited || r.via.Statement > 0 && v.identity.allows()):
 		return Decision{Reason: v.capped}
 	case r.via.Statement > 0:
 		return Decision{Reason: NoIdentity, Via: r.via}
@@ -315,7 +320,7 @@ func (v *verdict) crossAccount() Decision {
 	if !SupportsCrossAccount(v.e.Action) {
 		return Decision{Reason: NoCrossAccount}
 	}
-	d, capped := v.grant()
+	d := v.grant()
 	if d.Allowed {
 		return d
 	}
@@ -325,10 +330,8 @@ func (v *verdict) crossAccount() Decision {
 		given = r.via
 	}
 	switch {
-	case given.Statement == 0 && capped:
-		return Decision{Reason: v.capped}
 	case given.Statement == 0:
-		return Decision{Reason: NoResource}
+		return d
 	case v.e.Principal.Kind == Root:
 		return Decision{Allowed: true, Reason: ByRoot, By: given}
 	case !v.identity.allows():
@@ -337,64 +340,6 @@ func (v *verdict) crossAccount() Decision {
 		return Decision{Reason: v.capped}
 	}
 	return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow, Via: given}
-}
-
-// grant looks for a grant that allows the request. capped reports that a grant matched but was
-// blocked by the permissions boundary or session policies.
-func (v *verdict) grant() (d Decision, capped bool) {
-	op, ok := strings.CutPrefix(v.e.Action, "kms:")
-	if !ok || v.e.policies.Grants == nil {
-		return Decision{}, false
-	}
-	for _, g := range v.e.Principal.grantees() {
-		id, found := v.e.findGrant(g.name, op)
-		switch {
-		case !found || g.match == matchDelegated && !v.identity.allows():
-			continue
-		case g.match != matchDirect && v.capped != 0:
-			capped = true
-			continue
-		}
-		return Decision{Allowed: true, Reason: ByGrant, By: Where{Layer: LayerGrant, Grant: id}}, false
-	}
-	return Decision{}, capped
-}
-
-// findGrant returns the ID of a grant that allows the operation. It is not a method of verdict,
-// because the range-over-func loop would make the verdict escape to the heap.
-func (e *evaluation) findGrant(grantee, op string) (id string, found bool) {
-	for id, g := range e.policies.Grants.Fitting(grantee, op, e.EncryptionContext) {
-		if g.Allows(op, e.EncryptionContext) {
-			return id, true
-		}
-	}
-	return "", false
-}
-
-// grantee is a grantee principal name that matches the caller.
-type grantee struct {
-	name  string
-	match principalMatch
-}
-
-// grantees returns the grantee names that match the caller. A grant to an account works like a key
-// policy that names the account: it allows the root user, and other principals also need an IAM
-// policy.
-func (p *Principal) grantees() []grantee {
-	root := "arn:" + partitionOf(p.ARN) + ":iam::" + p.Account + ":root"
-	switch p.Kind {
-	case Root:
-		return []grantee{{root, matchDirect}}
-	case User:
-		return []grantee{{p.ARN, matchDirect}, {root, matchDelegated}}
-	case RoleSession:
-		return []grantee{{p.ARN, matchDirect}, {p.Role, matchLimited}, {root, matchDelegated}}
-	case FederatedUser:
-		return []grantee{{p.ARN, matchDirect}, {p.User, matchLimited}, {root, matchDelegated}}
-	case Service:
-		return []grantee{{p.Service, matchDirect}}
-	}
-	return nil
 }
 
 // SupportsCrossAccount reports whether principals in other accounts can use the action.

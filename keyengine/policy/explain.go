@@ -26,13 +26,15 @@ func Explain(r *Request, p *Policies) Decision {
 	x.read(LayerSession, 0, p.Session)
 	x.grants()
 	d.Near = x.near
+	d.Unsupported = x.unsupported
 	return d
 }
 
 // explanation collects the statements and grants that almost matched a request.
 type explanation struct {
-	e    *evaluation
-	near []NearMiss
+	e           *evaluation
+	near        []NearMiss
+	unsupported []string // condition keys
 }
 
 func (x *explanation) add(n NearMiss) {
@@ -47,6 +49,7 @@ func (x *explanation) read(l Layer, level int, list []Attached) {
 			continue
 		}
 		for i := range a.rules {
+			x.noteUnsupported(&a.rules[i], &a.Statements[i])
 			parts, failed := a.rules[i].failures(x.e, &a.Statements[i])
 			if parts != 1 {
 				continue
@@ -54,6 +57,21 @@ func (x *explanation) read(l Layer, level int, list []Attached) {
 			w := a.where(l, a.Name, i)
 			w.Level = level
 			x.add(NearMiss{Where: w, Deny: a.rules[i].deny, Failed: failed})
+		}
+	}
+}
+
+// noteUnsupported records the unsupported condition keys of a statement about the request's action
+// and caller. It skips keys to which the request gives a value, as a simulated request can.
+func (x *explanation) noteUnsupported(r *rule, s *Statement) {
+	otherPrincipal := len(r.principals) > 0 && r.matchPrincipal(x.e.Principal) == matchNone
+	if otherPrincipal || !r.coversAction(x.e) {
+		return
+	}
+	var buf [1]string
+	for _, key := range s.unsupportedKeys() {
+		if len(x.e.lookup(strings.ToLower(key), &buf)) == 0 {
+			x.unsupported = appendKey(x.unsupported, key)
 		}
 	}
 }

@@ -41,12 +41,12 @@ type Principal struct {
 	TokenIssued int64 // issue time of temporary credentials in Unix milliseconds; 0 for long-term keys
 }
 
-// MatchesID reports whether p is the user with the given unique ID, or a session of the role with
-// that ID. It also returns true if either ID is empty, as for an account outside the identity file,
-// so that only the ARN decides.
+// MatchesID reports whether p is the user or role session with the given unique ID, or a session of
+// the role with that ID. It also returns true if either ID is empty, as for an account outside the
+// identity file, so that only the ARN decides.
 func (p *Principal) MatchesID(id string) bool {
 	own, _, _ := strings.Cut(p.UserID, ":")
-	return id == "" || own == "" || id == own || p.Kind == FederatedUser // a federated user's ID does not contain the issuing user's ID
+	return id == "" || own == "" || id == own || id == p.UserID || p.Kind == FederatedUser // a federated user's ID does not contain the issuing user's ID
 }
 
 // principalMatch is how a statement's principal matches the caller. Larger values are stronger.

@@ -85,7 +85,9 @@ type Grants interface {
 	Fitting(grantee, operation string, context map[string]string) iter.Seq2[string, Grant]
 }
 
-// Grant is a KMS grant. Operation names have no "kms:" prefix.
+// Grant is a KMS grant. Operation names have no "kms:" prefix. A Grant should also have the method
+// IssuedBy(account string) bool; without it, a grantee in another account always needs an IAM
+// policy.
 type Grant interface {
 	// Allows reports whether the grant covers an operation with this encryption context.
 	Allows(operation string, context map[string]string) bool

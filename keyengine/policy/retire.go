@@ -11,8 +11,9 @@ type Retirement struct {
 
 // EvaluateRetire authorizes a RetireGrant request. A grant can be retired by its retiring
 // principal, by the issuing account, and by its grantee if it includes RetireGrant. If one of these
-// is an account, its principals need an IAM policy that allows kms:RetireGrant. The key policy can
-// deny the request but cannot allow it.
+// is an account, its principals need an IAM policy that allows kms:RetireGrant. So does a caller
+// whose account neither owns the key nor issued the grant. The key policy can deny the request but
+// cannot allow it.
 func EvaluateRetire(r *Request, p *Policies, g *Retirement) Decision {
 	e := newEvaluation(r, p)
 	v, d := e.evaluateLayers()
@@ -23,35 +24,28 @@ func EvaluateRetire(r *Request, p *Policies, g *Retirement) Decision {
 	if g.ByGrantee {
 		names = append(names, g.Grantee)
 	}
-	capped, account := false, false
+	own := v.matchGrantPrincipal(g.Issuer) != matchNone
+	d = Decision{Reason: NoResource}
 	for _, name := range names {
-		if name == "" {
+		m := v.matchGrantPrincipal(name)
+		if m == matchNone {
 			continue
 		}
-		h := v.matchGrantPrincipal(name)
-		account = account || h == matchDelegated
-		switch {
-		case h == matchNone || h == matchDelegated && !v.identity.allows():
-			continue
-		case h != matchDirect && v.capped != 0:
-			capped = true
-			continue
+		d = v.withGrant(d, g.Grant, v.grantReason(m, own))
+		if d.Allowed {
+			break
 		}
-		return Decision{Allowed: true, Reason: ByGrant, By: Where{Layer: LayerGrant, Grant: g.Grant}}
 	}
-	switch {
-	case capped:
-		return Decision{Reason: v.capped}
-	case account:
-		return Decision{Reason: NoIdentity}
-	}
-	return Decision{Reason: NoResource}
+	return d
 }
 
 // matchGrantPrincipal returns how a principal named in a grant matches the caller. Services match
 // by exact name.
 func (v *verdict) matchGrantPrincipal(name string) principalMatch {
 	p := v.e.Principal
+	if name == "" {
+		return matchNone
+	}
 	if p.Kind == Service {
 		if name == p.Service {
 			return matchDirect

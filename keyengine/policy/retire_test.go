@@ -14,6 +14,8 @@ func TestRetire(t *testing.T) {
 	everyone := must(t)(policy.Parse(`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":"*","Action":"kms:*","Resource":"*"}}`))
 	const rootA, rootB = "arn:aws:iam::" + accountA + ":root", "arn:aws:iam::" + accountB + ":root"
 	alice, app := caller("A/user/alice").ARN, caller("A/role/app").ARN
+	foreignRole, foreignSession := caller("B/role/app").ARN, caller("B/session/app/one").ARN
+	limited := policy.Policies{Session: []policy.Attached{{Document: reads}}}
 	for _, c := range []struct {
 		name, who string
 		grant     policy.Retirement
@@ -31,6 +33,13 @@ func TestRetire(t *testing.T) {
 		{"a user whom the account does not allow", "A/user/carol", policy.Retirement{Issuer: rootA}, policy.Policies{}, policy.NoIdentity},
 		{"a user whom the retiring account allows", "B/user/eve", policy.Retirement{Retiring: rootB, Issuer: rootA}, policy.Policies{Identity: []policy.Attached{{Document: iam}}}, policy.ByGrant},
 		{"a user whom an unrelated account allows", "B/user/eve", policy.Retirement{Issuer: rootA}, policy.Policies{Identity: []policy.Attached{{Document: iam}}}, policy.NoResource},
+		// Recorded at AWS in September 2026.
+		{"a retiring session of another account", "B/session/app/one", policy.Retirement{Retiring: foreignSession, Issuer: rootA}, policy.Policies{}, policy.NoIdentity},
+		{"the same, with a session policy", "B/session/app/one", policy.Retirement{Retiring: foreignSession, Issuer: rootA}, limited, policy.NoIdentity},
+		{"a grantee role of another account", "B/session/app/one", policy.Retirement{Grantee: foreignRole, ByGrantee: true, Issuer: rootA}, policy.Policies{}, policy.NoIdentity},
+		{"the same, with a session policy", "B/session/app/one", policy.Retirement{Grantee: foreignRole, ByGrantee: true, Issuer: rootA}, limited, policy.NoSession},
+
+		{"a retiring role of the issuing account", "B/session/app/one", policy.Retirement{Retiring: foreignRole, Issuer: rootB}, policy.Policies{}, policy.ByGrant},
 		{"a user whom the key policy allows", "A/user/carol", policy.Retirement{Retiring: alice}, policy.Policies{Resource: everyone}, policy.NoResource},
 		{"a retiring principal whom a policy denies", "A/user/alice", policy.Retirement{Retiring: alice}, policy.Policies{Identity: []policy.Attached{{Document: denies}}}, policy.ExplicitDeny},
 	} {

@@ -14,6 +14,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/meridian-kms/meridian/keyengine/attestation"
+	"github.com/meridian-kms/meridian/keyengine/attestation/attestationtest"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -70,7 +72,7 @@ func TestAccessDeniedMessages(t *testing.T) {
 		}))(t)
 
 		_, err := clientAs(c, alice, east).Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: sealed})
-		denied(t, "Decrypt", err, "User: "+aliceARN+" is not authorized to perform: kms:Decrypt on the resource associated with this ciphertext because no identity-based policy allows the kms:Decrypt action")
+		denied(t, "Decrypt", err, "User: "+aliceARN+" is not authorized to perform: kms:Decrypt on resource: "+*key.Arn+" because no identity-based policy allows the kms:Decrypt action")
 		_, err = clientAs(c, alice, east).RetireGrant(t.Context(), &kms.RetireGrantInput{KeyId: key.Arn, GrantId: granted.GrantId})
 		denied(t, "RetireGrant", err, "User: "+aliceARN+" is not authorized to perform: kms:RetireGrant on resource: "+*key.Arn+" because no identity-based policy allows the kms:RetireGrant action")
 		denied(t, "Encrypt with an invalid grant token", encrypt(c, east, key.KeyId, "no token"), "kms:Encrypt on resource: "+*key.Arn+" because no identity-based policy allows the kms:Encrypt action")
@@ -106,6 +108,39 @@ func TestHeadersInConditions(t *testing.T) {
 			_, err := clientAs(c, call.caller, east).Encrypt(t.Context(), &kms.EncryptInput{KeyId: key.Arn, Plaintext: []byte("x")},
 				kms.WithAPIOptions(smithyhttp.SetHeaderValue(call.header, call.value)))
 			wantCode(t, call.what, err, call.code)
+		}
+	})
+}
+
+// TestAttestationInConditions checks that enclaves and NitroTPM have separate condition keys.
+func TestAttestationInConditions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		authority, enclave := attestationtest.NewAuthority(time.Now()), attestationtest.NewEnclave()
+		roots := must(attestation.ParseRoots(authority.Root()))(t)
+		c := withCallers(t, func(config *node.Config) { config.Attestation = roots }, 1, "us-east-1")
+		documents := map[string][]byte{
+			"enclave": authority.Document(enclave, time.Now()),
+			"TPM": authority.Document(enclave, time.Now(), func(p attestationtest.Payload) {
+				p["nitrotpm_pcrs"] = p["pcrs"]
+				delete(p, "pcrs")
+			}),
+		}
+		for register, allowed := range map[string]string{"ImageSha384": "enclave", "PCR1": "enclave", "NitroTPMPCR1": "TPM", "PCR8": ""} {
+			key := create(c, kms.CreateKeyInput{Policy: new(strings.Replace(accountPolicy, `"Statement" : [`, `"Statement" : [
+				{"Effect":"Allow","Principal":"*","Action":"kms:GenerateDataKey","Resource":"*",
+				 "Condition":{"StringEquals":{"kms:RecipientAttestation:`+register+`":"`+strings.Repeat("00", 48)+`"}}},`, 1))})
+			for kind, document := range documents {
+				_, err := clientAs(c, alice, east).GenerateDataKey(t.Context(), &kms.GenerateDataKeyInput{
+					KeyId:     key.KeyId,
+					KeySpec:   types.DataKeySpecAes256,
+					Recipient: &types.RecipientInfo{AttestationDocument: document, KeyEncryptionAlgorithm: types.KeyEncryptionMechanismRsaesOaepSha256},
+				})
+				want := "AccessDeniedException"
+				if kind == allowed {
+					want = ""
+				}
+				wantCode(t, register+" of the "+kind, err, want)
+			}
 		}
 	})
 }

@@ -69,6 +69,10 @@ func TestExplainCandidatePolicy(t *testing.T) {
 			{policy: statement(`"Principal":{"AWS":"arn:aws:iam::111122223333:role/deploy"},`), reason: "invalid-policy", message: invalid, wrong: "line 5: arn:aws:iam::111122223333:role/deploy: "},
 			{policy: statement(`"Principal":{"AWS":"AROAEXAMPLEOFADELETED"},`), reason: "invalid-policy", message: invalid, wrong: `line 5: statement 1: Invalid principal in policy: "AWS":"AROAEXAMPLEOFADELETED"`},
 			{policy: statement(""), reason: "invalid-policy", message: "Policy contains a statement with no principal.", wrong: "line 5: statement 1"},
+			{
+				policy: statement(`"Principal":"*","Condition":{"ForAllValues:StringEquals":{"aws:RequestTag/a":"b"}},`),
+				reason: "invalid-policy", message: "OverlyPermissiveCondition", wrong: "line 5: statement 1",
+			},
 			{policy: "no policy", reason: "invalid-policy", message: "MalformedPolicyDocumentException", wrong: "line 1"},
 		} {
 			q := control.Question{Policy: p.policy, Principal: p.principal}
@@ -78,6 +82,36 @@ func TestExplainCandidatePolicy(t *testing.T) {
 			got, err := must(c.Connect(east))(t).Explain(t.Context(), q)
 			if err != nil || got.Reason != p.reason || !strings.Contains(got.Message, p.message) || !strings.Contains(strings.Join(got.Wrong, "\n"), p.wrong) {
 				t.Errorf("%s\n%+v, %v; want %+v", p.policy, got.Explanation, err, p)
+			}
+		}
+	})
+}
+
+func TestExplainConditionKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := withCallers(t, func(*node.Config) {}, 1, "us-east-1")
+		text := strings.Replace(accountPolicy, `"Statement" : [`, `"Statement" : [
+			{"Effect":"Allow","Principal":"*","Action":"kms:Encrypt","Resource":"*","Condition":{"StringEquals":{"aws:SourceVpce":"vpce-1"}}},
+			{"Effect":"Allow","Principal":"*","Action":"kms:Decrypt","Resource":"*","Condition":{"StringEquals":{"aws:CalledViaLast":"s3.amazonaws.com"}}},`, 1)
+		key := *create(c, kms.CreateKeyInput{Policy: &text}).KeyId
+		const note = "unsupported condition keys, which Meridian treats as absent: aws:SourceVpce"
+		asAlice := func(action string, context map[string]string) control.Question {
+			return control.Question{Principal: aliceARN, Action: action, Key: key, Context: context}
+		}
+		for _, want := range []struct {
+			question control.Question
+			allowed  bool
+			note     string
+		}{
+			{control.Question{Policy: text}, true, note},
+			{asAlice("kms:Encrypt", nil), false, note},
+			{asAlice("kms:Encrypt", map[string]string{"aws:SourceVpce": "vpce-1"}), true, ""},
+			{asAlice("kms:Decrypt", nil), false, ""},
+			{asAlice("kms:Decrypt", map[string]string{"kms:ViaService": "s3.us-east-1.amazonaws.com"}), true, ""},
+		} {
+			got := must(must(c.Connect(east))(t).Explain(t.Context(), want.question))(t)
+			if got.Allowed != want.allowed || got.Note != want.note {
+				t.Errorf("got %+v, want %+v", got.Explanation, want)
 			}
 		}
 	})

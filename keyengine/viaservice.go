@@ -1,0 +1,54 @@
+package keyengine
+
+import (
+	"strconv"
+
+	"github.com/meridian-kms/meridian/keyengine/policy"
+)
+
+// viaKMS is the ViaService of a request that KMS makes for the caller: to the second Region of
+// ReplicateKey or UpdatePrimaryRegion, or to IAM.
+const viaKMS = "kms"
+
+// viaValues looks up the condition keys that tell whether an AWS service makes the request with the
+// caller's credentials, in what IAM calls a forward access session. All of them follow from
+// [AuthRequest.ViaService].
+func (c *conditionContext) viaValues(key string) (values []string, ok bool) {
+	via := c.f.Asker.ViaService
+	switch key {
+	case "aws:viaawsservice":
+		return one(strconv.FormatBool(via != "")), true
+	case "aws:viaawsmcpservice":
+		return one("false"), true
+	case "aws:calledvia", "aws:calledviafirst", "aws:calledvialast":
+		if via == "" {
+			return nil, true
+		}
+		return one(via + ".amazonaws.com"), true
+	case "kms:viaservice":
+		// At AWS, only its service can use an AWS managed key. So that tests can use the key too, a
+		// direct request counts as made through that service.
+		if via == "" && c.target != nil {
+			via = c.target.service()
+		}
+		if via == "" || via == viaKMS {
+			return nil, true
+		}
+		return one(c.view.place.serviceHost(via, c.view.place.Region)), true
+	case "kms:grantisforawsresource":
+		if c.op != "CreateGrant" && c.op != "ListGrants" && c.op != "RevokeGrant" {
+			return nil, true
+		}
+		return one(strconv.FormatBool(via != "" || c.f.Asker.Who.Kind == policy.Service)), true
+	}
+	return nil, false
+}
+
+// serviceHost returns the kms:ViaService value of a service in a Region of this partition.
+func (p Place) serviceHost(service, region string) string {
+	domain := "amazonaws.com"
+	if p.Partition == "aws-cn" {
+		domain = "amazonaws.com.cn"
+	}
+	return service + "." + region + "." + domain
+}

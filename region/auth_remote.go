@@ -8,7 +8,6 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/replication"
 )
 
@@ -32,9 +31,19 @@ func (az *authorizer) principal(call *kmsapi.Call) string {
 }
 
 // remoteCaller encodes the caller and request metadata for authorization in another Region.
-func (az *authorizer) remoteCaller(call *kmsapi.Call) ([]byte, error) {
-	t := az.callerOf(call).RemoteCaller()
-	t.RequestID, t.SourceIP, t.UserAgent = call.RequestID, call.SourceIP, call.UserAgent
+// authorized records that the other Region has already allowed the request, so that it does not decide
+// again when the key record arrives.
+func (w *writer) remoteCaller(call *kmsapi.Call, authorized bool) ([]byte, error) {
+	caller := w.callerOf(call)
+	t := caller.RemoteCaller()
+	t.RequestID = call.RequestID
+	t.SourceIP, t.UserAgent = call.SourceIP, call.UserAgent
+	if w.clusterLevel() >= keyengine.Level16 {
+		t.RequestTime, t.Authorized = w.Now(), authorized
+		if caller.IsService() {
+			t.SourceARN, t.SourceAccount = call.SourceARN, call.SourceAccount
+		}
+	}
 	b, err := t.Encode()
 	if err != nil {
 		return nil, kmsapi.Errorf(kmsapi.LimitExceededException, "%v.", err)
@@ -42,15 +51,26 @@ func (az *authorizer) remoteCaller(call *kmsapi.Call) ([]byte, error) {
 	return b, nil
 }
 
+// clusterLevel returns the highest feature level that every Region is known to support.
+func (w *writer) clusterLevel() uint32 {
+	if w.SameBinary {
+		return w.Level()
+	}
+	return w.view().SharedLevel(w.regions())
+}
+
 // setRemoteCaller handles a precheck, in which another Region asks whether this one would accept an
-// operation. It adds the original caller and that caller's IAM policies in this Region to facts. It
-// does nothing if the sender's release is too old to include a caller. A caller encoded in a newer
-// format yields KMSInternalException instead of a denial, so that the sender retries.
+// operation. It adds the original caller, that caller's IAM policies in this Region and the
+// request's context to facts. It does nothing if this Region has already authorized the request, or
+// if the sender's release is too old to include a caller. A caller encoded in a newer format yields
+// KMSInternalException instead of a denial, so that the sender retries.
 func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *keyengine.Facts) *kmsapi.Error {
-	caller, conditions := (*identity.Caller)(nil), policy.Context(nil)
+	var caller *identity.Caller
+	t := new(identity.RemoteCaller)
 	switch {
 	case len(pre.Init.Caller) > 0:
-		t, err := identity.DecodeRemoteCaller(pre.Init.Caller)
+		var err error
+		t, err = identity.DecodeRemoteCaller(pre.Init.Caller)
 		switch {
 		case errors.Is(err, format.ErrNewer):
 			return kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s cannot decode the caller identity sent by Region %s, which runs a newer release. Upgrade the older Region.", az.Place.Region, pre.From)
@@ -58,11 +78,12 @@ func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *key
 			return kmsapi.Errorf(kmsapi.AccessDeniedException, "Region %s cannot decode the caller identity sent by Region %s.", az.Place.Region, pre.From)
 		case t.ARN != pre.Init.By:
 			return kmsapi.Errorf(kmsapi.AccessDeniedException, "Region %s sent inconsistent caller identities.", pre.From)
+		case t.Authorized && pre.Arrived:
+			return nil
 		}
 		if caller, err = az.directory().RemoteCaller(az.Place.Partition, t); err != nil {
 			return az.unknownPrincipal(pre.Init.By)
 		}
-		conditions = remoteConditions{t, caller}
 	case pre.Init.By != "": // older releases send only the caller's ARN
 		var ok bool
 		if caller, ok = az.directory().Principal(az.Place.Partition, pre.Init.By); !ok {
@@ -71,38 +92,21 @@ func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *key
 	default:
 		return nil
 	}
-	a := az.authRequestFor(caller)
-	a.Context = conditions
-	facts.Asker, facts.Caller = a, kmsapi.Principal{Account: a.Who.Account, ARN: a.Who.ARN}
+	original := &kmsapi.Call{
+		RequestID:     t.RequestID,
+		Caller:        kmsapi.Principal{Account: caller.Who.Account, ARN: caller.Who.ARN},
+		Identity:      caller,
+		SourceIP:      t.SourceIP,
+		UserAgent:     t.UserAgent,
+		SourceARN:     t.SourceARN,
+		SourceAccount: t.SourceAccount,
+	}
+	facts.Asker = az.newAuthRequest(original, nil, nil)
+	facts.Caller = original.Caller
+	facts.Now = cmp.Or(t.RequestTime, facts.Now)
 	return nil
 }
 
 func (az *authorizer) unknownPrincipal(name string) *kmsapi.Error {
 	return kmsapi.Errorf(kmsapi.AccessDeniedException, "User: %.256s is not known in Region %s.", name, az.Place.Region)
-}
-
-// remoteConditions supplies the policy condition keys of a request that originated in another
-// Region.
-type remoteConditions struct {
-	*identity.RemoteCaller
-	caller *identity.Caller
-}
-
-var _ policy.Context = remoteConditions{}
-
-// Lookup returns the values of a policy condition key. It implements policy.Context.
-func (a remoteConditions) Lookup(key string) []string {
-	switch key {
-	case "aws:sourceip":
-		return nonEmpty(a.SourceIP)
-	case "aws:useragent":
-		return nonEmpty(a.UserAgent)
-	case "aws:securetransport":
-		return nonEmpty("true")
-	case "aws:sourceidentity":
-		return nonEmpty(a.SourceID)
-	case "sts:rolesessionname":
-		return nonEmpty(a.caller.SessionName)
-	}
-	return nil
 }

@@ -21,14 +21,18 @@ func (w *writer) replicateKey(ctx context.Context, call *kmsapi.Call, in *kmsapi
 	if err != nil {
 		return nil, err
 	}
-	remoteCaller, err := w.remoteCaller(call)
+	remoteCaller, err := w.remoteCaller(call, false)
 	if err != nil {
 		return nil, err
 	}
 	command := keyengine.ReplicateKey{Request: in, Caller: remoteCaller}
 	pre := replication.ConsentRequest{Operation: replication.PreReplicate, Init: replicaInit(call, in)}
 	pre.Init.Caller = remoteCaller
-	if _, err := w.precheckRemote(ctx, call, command, *in.KeyId, *in.ReplicaRegion, pre); err != nil {
+	agreed, err := w.precheckRemote(ctx, call, command, *in.KeyId, *in.ReplicaRegion, pre)
+	if err != nil {
+		return nil, err
+	}
+	if command.Caller, err = w.remoteCaller(call, agreed); err != nil {
 		return nil, err
 	}
 	return propose[kmsapi.ReplicateKeyResponse](ctx, w, p, call, command)
@@ -55,7 +59,7 @@ func (w *writer) updatePrimaryRegion(ctx context.Context, call *kmsapi.Call, in 
 	if err != nil {
 		return err
 	}
-	remoteCaller, err := w.remoteCaller(call)
+	remoteCaller, err := w.remoteCaller(call, false)
 	if err != nil {
 		return err
 	}
@@ -64,6 +68,9 @@ func (w *writer) updatePrimaryRegion(ctx context.Context, call *kmsapi.Call, in 
 	command.Agreed, err = w.precheckRemote(ctx, call, command, *in.KeyId, *in.PrimaryRegion, pre)
 	if err != nil {
 		return w.suggestForcePromote(call, *in.KeyId, err)
+	}
+	if command.Caller, err = w.remoteCaller(call, command.Agreed); err != nil {
+		return err
 	}
 	_, err = propose[struct{}](ctx, w, p, call, command)
 	return err
@@ -158,18 +165,20 @@ func (a relayAdapter) Propose(ctx context.Context, c keyengine.Command, secrets 
 // Precheck checks whether this Region would now create the requested replica or accept the primary
 // role. It implements replication.Region.
 func (a relayAdapter) Precheck(ctx context.Context, pre replication.ConsentRequest) (fault *kmsapi.Error) {
+	// The requesting Region treats the decision as final, so it must not come from the stale state
+	// of a deposed leader.
+	position, err := a.Position(ctx)
+	if err == nil {
+		err = a.Store.WaitApplied(ctx, position.Seq)
+	}
+	if err != nil {
+		return kmsapi.Errorf(kmsapi.DependencyTimeoutException, "Region %s cannot decide now: %v.", a.Place.Region, err)
+	}
 	ref := keyengine.Ref{Account: pre.Account, KeyID: pre.KeyID}
 	facts := a.systemFacts()
 	facts.Now = a.Now()
 	if fault = a.setRemoteCaller(pre, &facts); fault == nil {
 		a.snapshot(func(v *keyengine.View) { fault = evaluatePrecheck(v, facts, ref, pre) })
-	}
-	if fault != nil {
-		// The requesting Region treats a rejection as final, so first confirm leadership: a deposed
-		// leader's state may be stale.
-		if _, err := a.Position(ctx); err != nil {
-			return nil
-		}
 	}
 	return fault
 }

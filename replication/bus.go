@@ -30,6 +30,9 @@ var (
 	// ErrUnreachable means that no node of the destination Region was both reachable and its
 	// leader.
 	ErrUnreachable = errors.New("region unreachable")
+	// ErrNotReady accompanies ErrUnreachable if the Region is not down, but is still being
+	// connected to or has no leader that replicates yet, so that a prompt retry may succeed.
+	ErrNotReady = errors.New("region not ready")
 	// ErrNoResponse means that the request timed out. It may still have been delivered.
 	ErrNoResponse = errors.New("no response")
 )

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine"
@@ -14,30 +15,62 @@ import (
 // Region's approval.
 const consentTimeout = time.Second
 
-// requestConsent asks Region dst whether it would create a replica or become the primary. It
-// implements [Relay.Consent] while replication is running.
-func (s *session) requestConsent(ctx context.Context, dst string, p ConsentRequest) (agreed bool, fault *kmsapi.Error) {
-	p.From = s.config.Place.Region
-	body := ConsentBody{Nonce: newNonce(), Pre: p}
-	requestCtx, cancel := context.WithTimeout(ctx, consentTimeout)
+// consentRetryDelay is the pause between attempts to get a decision from a Region that is starting
+// or electing a leader.
+const consentRetryDelay = 20 * time.Millisecond
+
+// Consent asks Region dst in advance whether it would create the replica or accept the primary role
+// described by p. It returns an API error if dst denies or cannot decode the request. If dst is
+// down or does not decide within a second, there is neither agreement nor an error, and dst
+// decides when the key record arrives.
+func (r *Relay) Consent(ctx context.Context, dst string, p ConsentRequest) (agreed bool, fault *kmsapi.Error) {
+	ctx, cancel := context.WithTimeout(ctx, consentTimeout)
 	defer cancel()
-	a, _, err := s.request(requestCtx, dst, KindPre, canonical.Marshal(&body), nil)
-	if err != nil {
-		s.log.Info("consent request failed; the peer will check when the key record arrives", "from", dst, "operation", p.Operation, "key", p.KeyID, "err", err)
+	p.From = r.config.Place.Region
+	for {
+		fault, err := r.requestConsent(ctx, dst, p)
+		if err == nil {
+			return fault == nil, fault
+		}
+		if errors.Is(err, ErrNotReady) {
+			select {
+			case <-time.After(consentRetryDelay):
+				continue
+			case <-ctx.Done():
+			}
+		}
+		r.log.Info("consent request failed; the peer will check when the key record arrives", "from", dst, "operation", p.Operation, "key", p.KeyID, "err", err)
 		return false, nil
 	}
+}
+
+// requestConsent sends one consent request. It returns dst's denial, if any, or an error if dst did
+// not decide.
+func (r *Relay) requestConsent(ctx context.Context, dst string, p ConsentRequest) (*kmsapi.Error, error) {
+	s := r.currentSession()
+	if s == nil { // a new leader serves clients before replication has started
+		return nil, ErrNotReady
+	}
+	if r.peers()[dst] == nil {
+		return nil, ErrUnreachable
+	}
+	a, _, err := s.request(ctx, dst, KindPre, canonical.Marshal(&ConsentBody{Nonce: newNonce(), Pre: p}), nil)
 	switch {
+	case err != nil:
+		return nil, err
 	case a.Code == CodeRefused && len(p.Init.Caller) > 0 && s.level(dst) < keyengine.Level2:
 		p.Init.Caller = nil // an older Region authorizes by ARN only; retry without the full identity
-		return s.requestConsent(ctx, dst, p)
+		return r.requestConsent(ctx, dst, p)
 	// The peer cannot decode the request, perhaps because it is older, and would reject the key
 	// record too.
 	case a.Code == CodeRefused:
-		return false, kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s could not process the %s request: %s. Retry when both Regions run the same version.", dst, p.Operation, a.Reason)
-	case a.Code != CodeConsent || a.FaultCode == "":
-		return a.Code == CodeConsent, nil
+		return kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s could not process the %s request: %s. Retry when both Regions run the same version.", dst, p.Operation, a.Reason), nil
+	case a.Code != CodeConsent:
+		return nil, ErrNotReady
+	case a.FaultCode != "":
+		return &kmsapi.Error{Code: a.FaultCode, Message: a.Reason}, nil
 	}
-	return false, &kmsapi.Error{Code: a.FaultCode, Message: a.Reason}
+	return nil, nil
 }
 
 // serveConsent responds to a peer that asks whether this Region would create a replica or become
@@ -46,11 +79,14 @@ func (s *session) serveConsent(ctx context.Context, src string, b *ConsentBody) 
 	if b.Pre.From != src {
 		return rejection("consent request names a Region other than its sender")
 	}
-	a := &AnswerBody{Code: CodeConsent}
-	if f := s.config.Region.Precheck(ctx, b.Pre); f != nil {
-		a.FaultCode, a.Reason = f.Code, truncate(f.Message)
+	switch f := s.config.Region.Precheck(ctx, b.Pre); {
+	case f == nil:
+		return &AnswerBody{Code: CodeConsent}
+	case f.Code == kmsapi.DependencyTimeoutException:
+		return &AnswerBody{Code: CodeRetry}
+	default:
+		return &AnswerBody{Code: CodeConsent, FaultCode: f.Code, Reason: truncate(f.Message)}
 	}
-	return a
 }
 
 // ConsentNeeded reports whether received key record r asks region to create a replica or to become

@@ -21,7 +21,8 @@ type Region interface {
 	// keyring.Transit. The Region stores only those that the command adds to the key.
 	Propose(ctx context.Context, c keyengine.Command, secrets []eventlog.Secret) error
 	// Precheck checks whether this Region would now create the replica, or accept the primary role,
-	// that p asks for. It returns nil if so, and otherwise the API error for the client.
+	// that p asks for. It returns nil if so, and otherwise the API error for the client. The error
+	// is DependencyTimeoutException if this node cannot decide, because it may no longer lead.
 	Precheck(ctx context.Context, p ConsentRequest) *kmsapi.Error
 	// Now returns the time on the Region's adjustable clock, in Unix milliseconds.
 	Now() int64

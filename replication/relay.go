@@ -223,21 +223,8 @@ func (r *Relay) Lag() (all []relay.Lag) {
 	return all
 }
 
-// Precheck asks Region dst in advance whether it would create the replica or accept the primary
-// role described by p. It returns an API error only if dst denies or cannot decode the request.
-// After a one-second timeout or any other failure it returns nil, which is safe because dst checks
-// again when the key record arrives.
+// Precheck is like [Relay.Consent], but does not tell agreement from a missing response.
 func (r *Relay) Precheck(ctx context.Context, dst string, p ConsentRequest) *kmsapi.Error {
 	_, fault := r.Consent(ctx, dst, p)
 	return fault
-}
-
-// Consent is like [Relay.Precheck], but also reports whether dst agreed, as opposed to not
-// responding.
-func (r *Relay) Consent(ctx context.Context, dst string, p ConsentRequest) (agreed bool, fault *kmsapi.Error) {
-	s := r.currentSession()
-	if s == nil || r.peers()[dst] == nil {
-		return false, nil
-	}
-	return s.requestConsent(ctx, dst, p)
 }

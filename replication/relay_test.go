@@ -362,6 +362,37 @@ func TestConsent(t *testing.T) {
 	})
 }
 
+// TestConsentWaitsForElection checks that a Region is not skipped while either side is changing its
+// leader, and that a missing decision is not taken for agreement.
+func TestConsentWaitsForElection(t *testing.T) {
+	withFixture(t, reliable, func(fx *fixture) {
+		time.Sleep(time.Second)
+		pre := preOf(fx.create(east))
+		relay := fx.regions[east].relay
+		decide := func(err *kmsapi.Error) { fx.regions[west].set(func(s *fakeRegion) { s.precheckErr = err }) }
+		if agreed, fault := relay.Consent(context.Background(), west, pre); !agreed || fault != nil {
+			t.Errorf("a healthy Region: %t, %v", agreed, fault)
+		}
+
+		decide(&kmsapi.Error{Code: kmsapi.DependencyTimeoutException})
+		if agreed, fault := relay.Consent(context.Background(), west, pre); agreed || fault != nil {
+			t.Errorf("a Region that cannot decide: %t, %v", agreed, fault)
+		}
+
+		denial := &kmsapi.Error{Code: kmsapi.AccessDeniedException}
+		time.AfterFunc(500*time.Millisecond, func() { decide(denial) })
+		if agreed, fault := relay.Consent(context.Background(), west, pre); agreed || fault == nil || *fault != *denial {
+			t.Errorf("a Region that decides after half a second: %t, %v", agreed, fault)
+		}
+
+		relay.Stop()
+		time.AfterFunc(500*time.Millisecond, func() { _ = relay.Start(100) })
+		if agreed, fault := relay.Consent(context.Background(), west, pre); agreed || fault == nil || *fault != *denial {
+			t.Errorf("a relay that starts after half a second: %t, %v", agreed, fault)
+		}
+	})
+}
+
 // TestPanicInHandlerDropsOnlyThatMessage checks that a panic while applying a peer's message loses
 // nothing, because the peer resends it.
 func TestPanicInHandlerDropsOnlyThatMessage(t *testing.T) {

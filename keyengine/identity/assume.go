@@ -51,6 +51,9 @@ func (d *Directory) AssumeRole(m RequestContext, c *Caller, in AssumeRole) (*Ses
 	if c.Who.Kind == policy.Root {
 		return nil, kmsapi.Errorf(AccessDenied, "Roles may not be assumed by root accounts.")
 	}
+	if c.Who.Kind == policy.FederatedUser {
+		return nil, denied(c, "sts:AssumeRole", in.RoleARN, "federated users cannot assume roles")
+	}
 	id, name, ok := parseRole(in.RoleARN)
 	a, r := d.role(id, name)
 	if !ok || r == nil || r.arn(m.Partition, a) != in.RoleARN {
@@ -63,50 +66,49 @@ func (d *Directory) AssumeRole(m RequestContext, c *Caller, in AssumeRole) (*Ses
 	if apiErr := a.checkSessionPolicies(in.PolicyARNs); apiErr != nil {
 		return nil, apiErr
 	}
-	if apiErr := in.authorize(d.roleConditions(m, a), m, c, a, r); apiErr != nil {
+	policies := c.Policies
+	policies.Resource = r.trust.Document
+	resource := policy.Resource{ARN: in.RoleARN, Account: a.id, Tags: r.tags}
+	if apiErr := d.authorizeSession(m, c, &in, "sts:AssumeRole", resource, &policies); apiErr != nil {
 		return nil, apiErr
 	}
 	return session, nil
 }
 
-// roleConditions returns the condition keys that every request to assume a role of account a has.
-func (d *Directory) roleConditions(m RequestContext, a *account) policy.Values {
+// sessionConditions returns the condition keys that every request for a session in an account has.
+func (d *Directory) sessionConditions(m RequestContext, account string) policy.Values {
 	values := policy.Values{}
 	for key, v := range m.Context {
 		values.Set(key, v...)
 	}
 	values.Set("aws:ViaAWSService", "false")
 	values.Set("aws:ViaAWSMCPService", "false")
-	if id, path := d.Organization(a.id); id != "" {
+	if id, path := d.Organization(account); id != "" {
 		values.Set("aws:ResourceOrgID", id)
 		values.Set("aws:ResourceOrgPaths", path)
 	}
 	return values
 }
 
-// authorize evaluates the caller's policies together with the role's trust policy, which acts as
-// the resource-based policy.
-func (in *AssumeRole) authorize(values policy.Values, m RequestContext, c *Caller, a *account, r *role) *kmsapi.Error {
-	actions := []string{"sts:AssumeRole"}
+// authorizeSession authorizes the action that creates a session, and the further actions that the
+// session's tags and source identity need.
+func (d *Directory) authorizeSession(m RequestContext, c *Caller, in *AssumeRole, action string, resource policy.Resource, policies *policy.Policies) *kmsapi.Error {
+	actions := []string{action}
 	if len(in.Tags) > 0 {
 		actions = append(actions, "sts:TagSession")
 	}
 	if in.SourceID != "" {
 		actions = append(actions, "sts:SetSourceIdentity")
 	}
+	values := d.sessionConditions(m, resource.Account)
 	maps.Copy(values, in.context())
 	if c.SourceIdentity != "" {
 		values.Set("aws:SourceIdentity", c.SourceIdentity)
 	}
-	policies := c.Policies
-	policies.Resource = r.trust.Document
 	for _, action := range actions {
-		q := policy.Request{
-			Principal: &c.Who, Action: action, Region: m.Region, Now: m.Now, Context: values,
-			Resource: policy.Resource{ARN: in.RoleARN, Account: a.id, Tags: r.tags},
-		}
-		if d := policy.Evaluate(&q, &policies); !d.Allowed {
-			return kmsapi.Errorf(AccessDenied, "%s", d.Message(&q))
+		q := policy.Request{Principal: &c.Who, Action: action, Region: m.Region, Now: m.Now, Context: values, Resource: resource}
+		if decision := policy.Evaluate(&q, policies); !decision.Allowed {
+			return kmsapi.Errorf(AccessDenied, "%s", decision.Message(&q))
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -15,9 +16,10 @@ import (
 // session that fits in a session token.
 const MaxRemoteCallerBytes = 16 << 10
 
-// remoteCallerVersion is the first byte of an encoded RemoteCaller. It makes an older reader reject
-// a newer format instead of ignoring fields that restrict the caller.
-const remoteCallerVersion = 1
+// remoteCallerVersion is the newest format of an encoded RemoteCaller, whose first byte is the
+// oldest version that has all its fields. It makes an older reader reject a newer format instead of
+// ignoring fields that restrict the caller.
+const remoteCallerVersion = 2
 
 // maxRequestIDBytes limits the request ID, which only audit records use.
 const maxRequestIDBytes = 128
@@ -49,14 +51,30 @@ type RemoteCaller struct {
 	UserAgent   string   `cbor:"13,keyasint,omitempty"`
 	Role        string   `cbor:"14,keyasint,omitempty"` // role ARN, for role sessions
 	Account     string   `cbor:"15,keyasint,omitempty"` // needed for service principals, whose names contain no account ID
+
+	// The remaining fields were added in version 2, which Regions below feature level 16 reject.
+
+	SourceARN     string `cbor:"16,keyasint,omitempty"` // aws:SourceArn of a service principal
+	SourceAccount string `cbor:"17,keyasint,omitempty"` // aws:SourceAccount of a service principal
+	RequestTime   int64  `cbor:"18,keyasint,omitempty"` // Region time, in Unix milliseconds
+	Authorized    bool   `cbor:"19,keyasint,omitempty"` // the other Region has already allowed the request
+	Issuer        string `cbor:"20,keyasint,omitempty"` // ARN of the user that created a federated user's session
 }
 
-// RemoteCaller describes c for another Region. RequestID, SourceIP and UserAgent are left for the
-// calling code to fill in.
+func (rc *RemoteCaller) version() byte {
+	if rc.SourceARN == "" && rc.SourceAccount == "" && rc.RequestTime == 0 && !rc.Authorized && rc.Issuer == "" {
+		return 1
+	}
+	return remoteCallerVersion
+}
+
+// RemoteCaller describes c for another Region. The fields that describe the request are left for
+// the calling code to fill in.
 func (c *Caller) RemoteCaller() RemoteCaller {
 	return RemoteCaller{
 		ARN: c.Who.ARN, UserID: c.Who.UserID, AccessKeyID: c.AccessKeyID, Temporary: c.Temporary, TokenIssued: c.Who.TokenIssued,
 		Role: c.Who.Role, Account: c.Who.Account, MFA: c.Who.MFA, Tags: sortedTags(c.sessionTags), Policy: c.sessionPolicy, PolicyNames: c.sessionPolicies, SourceID: c.SourceIdentity,
+		Issuer: c.Who.User,
 	}
 }
 
@@ -65,7 +83,7 @@ func (c *Caller) RemoteCaller() RemoteCaller {
 // statement might then not match in the other Region.
 func (rc RemoteCaller) Encode() ([]byte, error) {
 	rc.RequestID = rc.RequestID[:min(len(rc.RequestID), maxRequestIDBytes)]
-	b := append([]byte{remoteCallerVersion}, canonical.Marshal(rc)...)
+	b := append([]byte{rc.version()}, canonical.Marshal(rc)...)
 	if len(b) > MaxRemoteCallerBytes {
 		return nil, fmt.Errorf("the caller's session and user agent are %d bytes, over the limit of %d for cross-Region requests", len(b), MaxRemoteCallerBytes)
 	}
@@ -94,7 +112,15 @@ func DecodeRemoteCaller(b []byte) (*RemoteCaller, error) {
 // identity file. It does not check session expiry, because the session was valid when the original
 // request was made.
 func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, error) {
-	known, ok := d.Principal(partition, rc.ARN)
+	known, ok := d.Principal(partition, cmp.Or(rc.Issuer, rc.ARN))
+	if ok && rc.Issuer != "" {
+		_, name, _ := strings.Cut(rc.UserID, ":")
+		var err error
+		known, err = d.federatedCaller(partition, *known, &Session{Name: name, Tags: rc.Tags, Policy: rc.Policy, PolicyNames: rc.PolicyNames})
+		if err != nil {
+			return nil, ErrRemoteCaller
+		}
+	}
 	if !ok || known.Who.ARN != rc.ARN || known.Who.UserID != rc.UserID || known.Who.Account != rc.Account {
 		return nil, ErrUnknownCaller
 	}
@@ -128,6 +154,8 @@ func (rc *RemoteCaller) AuditCaller() *Caller {
 		c.Who.Kind, c.Who.UserName = policy.User, rest[strings.LastIndexByte(rest, '/')+1:]
 	case kind == "assumed-role":
 		c.Who.Kind = policy.RoleSession
+	case kind == "federated-user":
+		c.Who.Kind = policy.FederatedUser
 	}
 	return c
 }

@@ -18,8 +18,12 @@ const sessionKeyPrefix = "ASIA"
 // with every request.
 const MaxSessionBytes = 12 << 10
 
-// sessionVersion is the version of the session encoding.
-const sessionVersion = 1
+// Versions of the session encoding. A federated user's session has its own, because an older node
+// would take it for an unrestricted session of its issuer.
+const (
+	sessionVersion   = 1
+	federatedVersion = 2
+)
 
 // ErrSession means that a session is malformed or that its access key or role no longer exists.
 var ErrSession = errors.New("session is invalid or revoked")
@@ -33,7 +37,7 @@ type Session struct {
 	IssuedAt    int64    `cbor:"4,keyasint"` // Unix seconds
 	Expires     int64    `cbor:"5,keyasint"`
 	Account     string   `cbor:"6,keyasint"`
-	Issuer      string   `cbor:"7,keyasint"` // access key ID that called GetSessionToken; empty for role sessions
+	Issuer      string   `cbor:"7,keyasint"` // access key ID that called GetSessionToken or GetFederationToken; empty for role sessions
 	Role        string   `cbor:"8,keyasint"`
 	RoleID      string   `cbor:"9,keyasint"`
 	Name        string   `cbor:"10,keyasint"`
@@ -45,9 +49,19 @@ type Session struct {
 	Chain       []string `cbor:"16,keyasint"` // roles assumed so far, ending with this session's role
 }
 
+// federated reports whether the session is from GetFederationToken.
+func (s *Session) federated() bool { return s.Issuer != "" && s.Name != "" }
+
+func (s *Session) version() uint64 {
+	if s.federated() {
+		return federatedVersion
+	}
+	return sessionVersion
+}
+
 // Encode sets s.Version and returns the plaintext of the session token, including the secret.
 func (s *Session) Encode() []byte {
-	s.Version = sessionVersion
+	s.Version = s.version()
 	return canonical.Marshal(wireSession(*s))
 }
 
@@ -60,7 +74,7 @@ func DecodeSession(b []byte) (*Session, error) {
 	if err := canonical.Unmarshal(b, &s); err != nil {
 		return nil, ErrSession
 	}
-	if s.Version != sessionVersion || len(s.Tags)%2 != 0 || len(s.Tags) > 2*maxTags {
+	if s.Version != (*Session)(&s).version() || len(s.Tags)%2 != 0 || len(s.Tags) > 2*maxTags {
 		return nil, ErrSession
 	}
 	out := Session(s)
@@ -80,6 +94,9 @@ func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKe
 		}
 		c := *issuer
 		c.AccessKeyID, c.Temporary, c.Who.TokenIssued, c.Who.MFA = s.AccessKeyID, true, 1000*s.IssuedAt, new(false)
+		if s.federated() {
+			return d.federatedCaller(partition, c, s)
+		}
 		return &c, nil
 	}
 	a, r := d.role(s.Account, s.Role)
@@ -95,7 +112,7 @@ func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKe
 	return c, nil
 }
 
-// applySession adds session tags and session policies to a role's caller.
+// applySession adds session tags and session policies to the caller of a role session or federated user.
 func (c *Caller) applySession(a *account, tags []string, text string, names []string) error {
 	c.sessionPolicy, c.sessionPolicies = text, names
 	c.sessionTags = map[string]string{}

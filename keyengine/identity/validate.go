@@ -9,7 +9,6 @@ import (
 // check validates the request parameters, using AWS's error messages, and returns a partially
 // filled session.
 func (in *AssumeRole) check() (*Session, *kmsapi.Error) {
-	s := &Session{Name: in.SessionName, Policy: in.Policy, PolicyNames: in.PolicyARNs, Transitive: in.Transitive, SourceID: in.SourceID}
 	switch {
 	case len(in.RoleARN) < 20 || len(in.RoleARN) > 2048:
 		return nil, invalid(in.RoleARN, "roleArn", "Member must have length between 20 and 2048")
@@ -21,6 +20,14 @@ func (in *AssumeRole) check() (*Session, *kmsapi.Error) {
 		return nil, invalid(in.SourceID, "sourceIdentity", "Member must satisfy regular expression pattern: [\\w+=,.@-]* and have length between 2 and 64")
 	case in.ExternalID != "" && (len(in.ExternalID) < 2 || len(in.ExternalID) > 1224):
 		return nil, invalid(in.ExternalID, "externalId", "Member must have length between 2 and 1224")
+	}
+	return in.checkSession()
+}
+
+// checkSession validates the session policies and tags, and returns the session that has them.
+func (in *AssumeRole) checkSession() (*Session, *kmsapi.Error) {
+	s := &Session{Name: in.SessionName, Policy: in.Policy, PolicyNames: in.PolicyARNs, Transitive: in.Transitive, SourceID: in.SourceID}
+	switch {
 	case len(in.PolicyARNs) > maxSessionPolicies:
 		return nil, kmsapi.Errorf(ValidationError, "1 validation error detected: Value at 'policyArns' failed to satisfy constraint: Member must have length less than or equal to 10")
 	case len(in.Tags) > maxTags:

@@ -119,7 +119,7 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 	if !ok || r == nil || r.arn(m.Partition, a) != in.RoleARN {
 		return nil, kmsapi.Errorf(AccessDenied, "Not authorized to perform %s: there is no role %s", action, shorten(in.RoleARN))
 	}
-	c, values := t.Caller(m.Partition, in.RoleARN), d.roleConditions(m, a)
+	c, values := t.Caller(m.Partition, in.RoleARN), d.sessionConditions(m, a.id)
 	t.addConditionKeys(values)
 	values.Set("sts:RoleSessionName", in.SessionName)
 	values.Set("aws:FederatedProvider", c.Who.Provider)

@@ -23,6 +23,8 @@ type Principal struct {
 	Role    string // for a RoleSession, the role's ARN including its path
 	User    string // for a FederatedUser, the ARN of the IAM user that created the session
 	Service string // for a Service, its name, such as logs.us-east-1.amazonaws.com
+	// IssuerID is the unique ID of a FederatedUser's IAM user.
+	IssuerID string
 	// Provider is the ARN or name of a WebIdentity's identity provider.
 	Provider string
 	// ServiceLinked marks a session of a service-linked role, which is exempt from service control
@@ -41,12 +43,15 @@ type Principal struct {
 	TokenIssued int64 // issue time of temporary credentials in Unix milliseconds; 0 for long-term keys
 }
 
-// MatchesID reports whether p is the user or role session with the given unique ID, or a session of
-// the role with that ID. It also returns true if either ID is empty, as for an account outside the
-// identity file, so that only the ARN decides.
+// MatchesID reports whether p is the user or role session with the given unique ID, a session of
+// the role with that ID, or a federated user of the user with that ID. It also returns true if
+// either ID is empty, as for an account outside the identity file, so that only the ARN decides.
 func (p *Principal) MatchesID(id string) bool {
 	own, _, _ := strings.Cut(p.UserID, ":")
-	return id == "" || own == "" || id == own || id == p.UserID || p.Kind == FederatedUser // a federated user's ID does not contain the issuing user's ID
+	if p.Kind == FederatedUser {
+		own = p.IssuerID
+	}
+	return id == "" || own == "" || id == own || id == p.UserID
 }
 
 // principalMatch is how a statement's principal matches the caller. Larger values are stronger.

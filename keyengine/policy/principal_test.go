@@ -45,3 +45,10 @@ func TestBindIDs(t *testing.T) {
 		}
 	}
 }
+
+func TestFederatedUserMatchesIDOfIssuer(t *testing.T) {
+	p := policy.Principal{Kind: policy.FederatedUser, UserID: accountA + ":bob", IssuerID: "AIDANEW"}
+	if !p.MatchesID("AIDANEW") || p.MatchesID("AIDAOLD") {
+		t.Error("a federated user must have the access of its issuer, but not that of a deleted namesake")
+	}
+}

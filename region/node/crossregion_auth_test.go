@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,10 +13,13 @@ import (
 	kmstypes "github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/aws-sdk-go-v2/service/sts/types"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
+	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // session holds the AssumeRole parameters for a session of the role "envoy".
@@ -152,5 +156,140 @@ func TestDeferredAuthorizationAfterPartition(t *testing.T) {
 		if len(want) > 0 {
 			t.Errorf("not recorded by eu-west-1: %v", want)
 		}
+	})
+}
+
+// withStatement returns the default key policy with one more statement.
+func withStatement(statement string) *string {
+	return new(strings.Replace(accountPolicy, `"Statement" : [`, `"Statement" : [`+statement+",", 1))
+}
+
+// replicatedWith returns a key whose replica in eu-west-1 has the given policy.
+func replicatedWith(c *nodetest.Cluster, primaryPolicy, replicaPolicy *string) kmstypes.KeyMetadata {
+	key := create(c, kms.CreateKeyInput{MultiRegion: new(true), Policy: primaryPolicy})
+	in := &kms.ReplicateKeyInput{KeyId: key.KeyId, ReplicaRegion: new("eu-west-1"), Policy: replicaPolicy}
+	must(c.Client(east).ReplicateKey(c.T.Context(), in))(c.T)
+	c.Eventually("the replica is enabled", func() bool { return describeKey(c, west, key.KeyId).KeyState == kmstypes.KeyStateEnabled })
+	c.AwaitReplication(east)
+	return *key
+}
+
+// TestSecondRegionSeesRequestContext checks the condition keys of a service's request in the second
+// Region.
+func TestSecondRegionSeesRequestContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := twoRegions(t)
+		const (
+			source = "arn:aws:logs:us-east-1:111122223333:log-group:orders"
+			allow  = `{"Effect":"Allow","Principal":{"Service":"logs.amazonaws.com"},"Action":"kms:*","Resource":"*"`
+		)
+		key := replicatedWith(c, withStatement(allow+"}"), withStatement(allow+`,"Condition":{"StringEquals":{
+			"aws:SourceArn":"`+source+`","aws:SourceAccount":"111122223333",
+			"aws:ViaAWSService":"true","aws:CalledViaLast":"kms.amazonaws.com"}}}`))
+		move := func(source string) error {
+			in := &kms.UpdatePrimaryRegionInput{KeyId: key.Arn, PrimaryRegion: new("eu-west-1")}
+			_, err := clientAs(c, logs, east).UpdatePrimaryRegion(t.Context(), in, kms.WithAPIOptions(
+				smithyhttp.SetHeaderValue("X-Amz-Source-Arn", source),
+				smithyhttp.SetHeaderValue("X-Amz-Source-Account", "111122223333"),
+			))
+			return err
+		}
+		denied(t, "another source", move(source+"-other"), "arn:aws:kms:eu-west-1:")
+		ok(t, move(source))
+	})
+}
+
+// TestDeferredAuthorizationUsesRequestTime checks that a permission does not lapse while the second
+// Region is unreachable.
+func TestDeferredAuthorizationUsesRequestTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := twoRegions(t)
+		key := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId
+		c.Faults(fault.Rule{Kind: fault.Partition, A: "us-east-1", B: "eu-west-1"})
+		brief := allowedSession
+		brief.policy = `{"Statement":{"Effect":"Allow","Action":"kms:*","Resource":"*","Condition":{"DateLessThan":{"aws:CurrentTime":"` +
+			time.Now().Add(time.Minute).UTC().Format(time.RFC3339) + `"}}}}`
+		ok(t, replicateToWest(t, sessionClient(c, brief), key))
+		time.Sleep(2 * time.Minute)
+		c.Faults()
+		c.Eventually("the replica is enabled", func() bool { return describeKey(c, west, key).KeyState == kmstypes.KeyStateEnabled })
+	})
+}
+
+// TestSecondRegionDecidesOnce checks that requests that both Regions allowed complete although the
+// caller is deleted while replication lags.
+func TestSecondRegionDecidesOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var file string
+		var settings []*replication.LiveSettings
+		c := withCallers(t, func(config *node.Config) {
+			file = config.Identity
+			settings = append(settings, config.Replication)
+		}, 1, "us-east-1", "eu-west-1")
+		c.AwaitFeatureLevel()
+		multi := kms.CreateKeyInput{MultiRegion: new(true)}
+		replica, moves := create(c, multi).KeyId, replicated(c, multi)
+		lag := lagprofile.Profile{Classes: map[lagprofile.Class]lagprofile.Dist{}}
+		for _, class := range []lagprofile.Class{lagprofile.Appearance, lagprofile.Primary} {
+			lag.Classes[class] = lagprofile.Fixed(3 * time.Second)
+		}
+		for _, s := range settings {
+			ok(t, s.Set(replication.Settings{Format: replication.SettingsFormat, Version: 1, Lag: lag}))
+		}
+		ok(t, replicateToWest(t, sessionClient(c, allowedSession), replica))
+		ok(t, movePrimaryToWest(t, sessionClient(c, allowedSession), moves))
+		ok(t, os.WriteFile(file, []byte(strings.Replace(identityFile, "name: envoy", "name: successor", 1)), 0o600))
+		must(must(c.Connect(west))(t).ReloadIdentity(t.Context()))(t)
+		if state := describeKey(c, west, replica).KeyState; state != gone {
+			t.Fatalf("the replica is already %s", state)
+		}
+		c.Eventually("both changes are applied", func() bool {
+			return describeKey(c, west, replica).KeyState == kmstypes.KeyStateEnabled && isPrimary(describeKey(c, west, moves))
+		})
+	})
+}
+
+// TestFederatedUser checks that a federated user has the permissions that both its issuer and its
+// session policy have, in both Regions, and that a grant to it needs neither.
+func TestFederatedUser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := twoRegions(t)
+		const bob = "arn:aws:sts::111122223333:federated-user/bob"
+		token := func(issuer aws.CredentialsProvider, policy *string) (aws.CredentialsProvider, error) {
+			out, err := sts.NewFromConfig(c.Config(east, issuer)).GetFederationToken(t.Context(), &sts.GetFederationTokenInput{Name: new("bob"), Policy: policy})
+			if err != nil {
+				return nil, err
+			}
+			if *out.FederatedUser.Arn != bob || *out.FederatedUser.FederatedUserId != "111122223333:bob" {
+				t.Errorf("got %s, %s", *out.FederatedUser.Arn, *out.FederatedUser.FederatedUserId)
+			}
+			return static(*out.Credentials.AccessKeyId, *out.Credentials.SecretAccessKey, *out.Credentials.SessionToken), nil
+		}
+		allow := func(region string) *string {
+			return new(`{"Statement":{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"StringLike":{"aws:RequestedRegion":"` + region + `"}}}}`)
+		}
+		_, err := token(alice, nil)
+		wantCode(t, "an issuer without permission", err, "AccessDenied", "sts:GetFederationToken on resource: "+bob)
+
+		key := create(c, kms.CreateKeyInput{MultiRegion: new(true)}).KeyId
+		denied(t, "limited to us-east-1", replicateToWest(t, clientAs(c, must(token(admin, allow("us-east-1")))(t), east), key), bob, "kms:CreateKey", "no session policy")
+		unlimited := must(token(admin, allow("*")))(t)
+		ok(t, replicateToWest(t, clientAs(c, unlimited, east), key))
+		_, err = token(unlimited, nil)
+		wantCode(t, "a federated issuer", err, "AccessDenied", "session credentials")
+		_, err = sts.NewFromConfig(c.Config(east, unlimited)).AssumeRole(t.Context(), &sts.AssumeRoleInput{
+			RoleArn: new("arn:aws:iam::111122223333:role/envoy"), RoleSessionName: new("tour"),
+		})
+		wantCode(t, "AssumeRole", err, "AccessDenied")
+
+		client := clientAs(c, must(token(admin, nil))(t), east)
+		in := &kms.EncryptInput{KeyId: key, Plaintext: []byte("x")}
+		_, err = client.Encrypt(t.Context(), in)
+		denied(t, "without a session policy", err, "no session policy")
+		grant := must(c.Client(east).CreateGrant(t.Context(), &kms.CreateGrantInput{
+			KeyId: key, GranteePrincipal: new(bob), RetiringPrincipal: new(bob), Operations: []kmstypes.GrantOperation{kmstypes.GrantOperationEncrypt},
+		}))(t)
+		must(client.Encrypt(t.Context(), in))(t)
+		must(client.RetireGrant(t.Context(), &kms.RetireGrantInput{GrantToken: grant.GrantToken}))(t)
 	})
 }

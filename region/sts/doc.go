@@ -1,5 +1,6 @@
 // Package sts serves the AWS Security Token Service (STS) operations GetCallerIdentity, AssumeRole,
-// AssumeRoleWithWebIdentity and GetSessionToken on the same endpoints as the KMS API.
+// AssumeRoleWithWebIdentity, GetSessionToken and GetFederationToken on the same endpoints as the KMS
+// API.
 //
 //	h := sts.New(sts.Config{Verifier: verifier, Sessions: store, Partition: "aws", …})
 //	if sts.Matches(r) { h.ServeHTTP(w, r) }

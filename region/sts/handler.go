@@ -138,6 +138,8 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 		out, apiErr = h.assumeRoleWithWebIdentity(p, outcome)
 	case "GetSessionToken":
 		out, apiErr = h.getSessionToken(caller, p, outcome)
+	case "GetFederationToken":
+		out, apiErr = h.getFederationToken(caller, p, outcome)
 	default:
 		apiErr = kmsapi.Errorf("InvalidAction", "Could not find operation %s for version %s", outcome.Operation, version)
 		outcome.Operation = ""
@@ -155,16 +157,12 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 		ExternalID: p.text("ExternalId"), SourceID: p.text("SourceIdentity"),
 		PolicyARNs: p.list("PolicyArns", "arn"), Transitive: p.list("TransitiveTagKeys", ""),
 	}
-	keys, values := p.list("Tags", "Key"), p.list("Tags", "Value")
 	var apiErr *kmsapi.Error
 	if in.Seconds, apiErr = p.seconds(); apiErr != nil {
 		return nil, apiErr
 	}
-	if len(keys) != len(values) {
-		return nil, kmsapi.Errorf(identity.ValidationError, "Each tag must have both a Key and a Value.")
-	}
-	for i := range keys {
-		in.Tags = append(in.Tags, identity.Tag{Key: keys[i], Value: values[i]})
+	if in.Tags, apiErr = p.tags(); apiErr != nil {
+		return nil, apiErr
 	}
 	if apiErr := p.rejectMFA(); apiErr != nil {
 		return nil, apiErr
@@ -185,11 +183,17 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 	outcome.Issued = &issued
 	out := &assumeRole{Credentials: revealCredentials(issued), SourceIdentity: session.SourceID}
 	out.AssumedRoleUser.ARN, out.AssumedRoleUser.ID = issued.Caller.Who.ARN, issued.Caller.Who.UserID
-	if session.Policy != "" || len(session.PolicyNames)+len(session.Tags) > 0 {
-		size := max(1, 100*len(issued.Token)/(4*identity.MaxSessionBytes/3))
-		out.PackedPolicySize = &size
-	}
+	out.PackedPolicySize = packedPolicySize(session, issued)
 	return out, nil
+}
+
+// packedPolicySize returns the token's size as a percentage of the limit, or nil if the session has
+// no policies or tags.
+func packedPolicySize(s *identity.Session, issued sessions.Issued) *int {
+	if s.Policy == "" && len(s.PolicyNames)+len(s.Tags) == 0 {
+		return nil
+	}
+	return new(max(1, 100*len(issued.Token)/(4*identity.MaxSessionBytes/3)))
 }
 
 // requestContext returns the context in which a trust policy is evaluated.
@@ -205,36 +209,74 @@ func (h *Handler) requestContext(now time.Time, sourceIP string) identity.Reques
 
 // getSessionToken exchanges the long-term key of an IAM or root user for temporary credentials.
 func (h *Handler) getSessionToken(caller *identity.Caller, p *parameters, outcome *Outcome) (result, *kmsapi.Error) {
-	seconds, apiErr := p.seconds()
-	if apiErr == nil {
-		apiErr = p.rejectMFA()
+	if apiErr := p.rejectMFA(); apiErr != nil {
+		return nil, apiErr
 	}
-	if apiErr == nil {
-		apiErr = p.rejectUnused()
-	}
+	defaultSeconds, apiErr := checkUserSession(caller, p, outcome)
 	if apiErr != nil {
 		return nil, apiErr
 	}
-	outcome.Seconds = seconds
-	defaultSeconds, maxSeconds := int32(43200), int32(129600)
-	switch {
-	case caller.Temporary:
-		return nil, kmsapi.Errorf(identity.AccessDenied, "Cannot call GetSessionToken with session credentials")
-	case caller.IsService():
-		return nil, kmsapi.Errorf(identity.AccessDenied, "Services cannot call GetSessionToken")
-	case caller.IsRoot():
-		defaultSeconds, maxSeconds = 3600, 3600
-	}
-	if seconds != 0 && (seconds < 900 || seconds > maxSeconds) {
-		return nil, kmsapi.Errorf(identity.ValidationError, "1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: Member must have value between 900 and %d", seconds, maxSeconds)
-	}
 	session := &identity.Session{Account: caller.Who.Account, Issuer: caller.AccessKeyID}
-	issued, apiErr := h.issue(session, h.config.Now(), seconds, defaultSeconds)
+	issued, apiErr := h.issue(session, h.config.Now(), outcome.Seconds, defaultSeconds)
 	if apiErr != nil {
 		return nil, apiErr
 	}
 	outcome.Issued = &issued
 	return &getSessionToken{Credentials: revealCredentials(issued)}, nil
+}
+
+// getFederationToken exchanges the long-term key of an IAM or root user for the credentials of a
+// federated user.
+func (h *Handler) getFederationToken(caller *identity.Caller, p *parameters, outcome *Outcome) (result, *kmsapi.Error) {
+	in := identity.AssumeRole{SessionName: p.text("Name"), Policy: p.text("Policy"), PolicyARNs: p.list("PolicyArns", "arn")}
+	var apiErr *kmsapi.Error
+	if in.Tags, apiErr = p.tags(); apiErr != nil {
+		return nil, apiErr
+	}
+	defaultSeconds, apiErr := checkUserSession(caller, p, outcome)
+	if apiErr != nil {
+		return nil, apiErr
+	}
+	now := h.config.Now()
+	session, apiErr := h.config.Sessions.Directory().GetFederationToken(h.requestContext(now, outcome.SourceIP), caller, in)
+	if apiErr != nil {
+		return nil, apiErr
+	}
+	issued, apiErr := h.issue(session, now, outcome.Seconds, defaultSeconds)
+	if apiErr != nil {
+		return nil, apiErr
+	}
+	outcome.Issued = &issued
+	out := &getFederationToken{Credentials: revealCredentials(issued), PackedPolicySize: packedPolicySize(session, issued)}
+	out.FederatedUser.ARN, out.FederatedUser.ID = issued.Caller.Who.ARN, issued.Caller.Who.UserID
+	return out, nil
+}
+
+// checkUserSession checks the caller and the duration of GetSessionToken or GetFederationToken,
+// whose other parameters must have been read. It stores the requested duration in outcome and
+// returns the default one.
+func checkUserSession(caller *identity.Caller, p *parameters, outcome *Outcome) (defaultSeconds int32, apiErr *kmsapi.Error) {
+	seconds, apiErr := p.seconds()
+	if apiErr == nil {
+		apiErr = p.rejectUnused()
+	}
+	if apiErr != nil {
+		return 0, apiErr
+	}
+	outcome.Seconds = seconds
+	defaultSeconds, maxSeconds := int32(43200), int32(129600)
+	switch {
+	case caller.Temporary:
+		return 0, kmsapi.Errorf(identity.AccessDenied, "Cannot call %s with session credentials", outcome.Operation)
+	case caller.IsService():
+		return 0, kmsapi.Errorf(identity.AccessDenied, "Services cannot call %s", outcome.Operation)
+	case caller.IsRoot():
+		defaultSeconds, maxSeconds = 3600, 3600
+	}
+	if seconds != 0 && (seconds < 900 || seconds > maxSeconds) {
+		return 0, kmsapi.Errorf(identity.ValidationError, "1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: Member must have value between 900 and %d", seconds, maxSeconds)
+	}
+	return defaultSeconds, nil
 }
 
 // issue creates session credentials valid for seconds, or for defaultSeconds if seconds is 0.

@@ -124,3 +124,16 @@ func (p *parameters) rejectUnused() *kmsapi.Error {
 
 // truncate limits the length of request data echoed in errors and logs.
 func truncate(s string) string { return s[:min(len(s), 128)] }
+
+// tags returns the session tags.
+func (p *parameters) tags() ([]identity.Tag, *kmsapi.Error) {
+	keys, values := p.list("Tags", "Key"), p.list("Tags", "Value")
+	if len(keys) != len(values) {
+		return nil, kmsapi.Errorf(identity.ValidationError, "Each tag must have both a Key and a Value.")
+	}
+	var tags []identity.Tag
+	for i := range keys {
+		tags = append(tags, identity.Tag{Key: keys[i], Value: values[i]})
+	}
+	return tags, nil
+}

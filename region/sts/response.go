@@ -45,6 +45,18 @@ type getSessionToken struct {
 
 func (x *getSessionToken) envelope(id string) any { return newResponse("GetSessionToken", id, x) }
 
+type getFederationToken struct {
+	XMLName       xml.Name `xml:"GetFederationTokenResult"`
+	Credentials   credentials
+	FederatedUser struct {
+		ARN string `xml:"Arn"`
+		ID  string `xml:"FederatedUserId"`
+	}
+	PackedPolicySize *int `xml:",omitempty"`
+}
+
+func (x *getFederationToken) envelope(id string) any { return newResponse("GetFederationToken", id, x) }
+
 type assumeRole struct {
 	XMLName         xml.Name `xml:"AssumeRoleResult"`
 	SourceIdentity  string   `xml:",omitempty"`

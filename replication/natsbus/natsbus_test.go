@@ -223,6 +223,41 @@ func TestIncomingRequestResetsBackoff(t *testing.T) {
 
 // TestSetNodes checks that requests reach a leader on an added node and stop going to a removed
 // one.
+func TestConsentRequestIgnoresBackoff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var away atomic.Bool
+		a, b := pair(t, memory(), 1, func(c *natsbus.Config) { c.Dial = cuttable(c.Dial, &away) })
+		ask := func() ([]byte, error) { return a.buses[0].Request(t.Context(), west, replication.KindPre, []byte("x")) }
+		away.Store(true)
+		if _, err := ask(); !errors.Is(err, replication.ErrUnreachable) || errors.Is(err, replication.ErrNotReady) {
+			t.Errorf("while the peer is down: %v", err)
+		}
+		away.Store(false)
+		if _, err := ask(); !errors.Is(err, replication.ErrUnreachable) || !errors.Is(err, replication.ErrNotReady) {
+			t.Errorf("while the peer has no leader: %v", err)
+		}
+		bustest.Serve(t, b.buses[0], respondWith("west"))
+		if got, err := ask(); err != nil || string(got) != "west" {
+			t.Errorf("once the peer has a leader: %q, %v", got, err)
+		}
+	})
+}
+
+func TestConsentRequestPassesSilentNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const leader = west + "/3"
+		a, b := pair(t, memory(), 3, func(c *natsbus.Config) {
+			c.Fate = func(node string) (drop, duplicate bool) { return node != leader, false }
+		})
+		bustest.Serve(t, b.buses[2], respondWith("west"))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if got, err := a.buses[0].Request(ctx, west, replication.KindPre, []byte("x")); err != nil || string(got) != "west" {
+			t.Errorf("got %q, %v", got, err)
+		}
+	})
+}
+
 func TestSetNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, memory(), 3, nil)

@@ -31,6 +31,10 @@ const (
 // next node. The wait grows with the recent round-trip time.
 const minHedgeDelay = 4 * time.Second
 
+// urgentHedgeDelay is short enough to reach every node of a Region within the timeout of a consent
+// request.
+const urgentHedgeDelay = 100 * time.Millisecond
+
 // route holds the connections to one peer Region's nodes and remembers which node responded last.
 type route struct {
 	bus *Bus
@@ -80,11 +84,15 @@ type outcome struct {
 
 // request tries the Region's nodes in turn until one responds or ctx is done. A failure moves on to
 // the next node immediately. A slow node is hedged: the request also goes to the next node, and the
-// first response wins.
-func (r *route) request(ctx context.Context, subject string, data []byte) ([]byte, error) {
+// first response wins. An urgent request ignores the redial backoff and hedges sooner.
+func (r *route) request(ctx context.Context, subject string, data []byte, urgent bool) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	nodes, first, hedgeDelay := r.snapshot()
+	if urgent {
+		r.resetBackoff()
+		hedgeDelay = urgentHedgeDelay
+	}
 	outcomes := make(chan outcome, len(nodes))
 	next := time.NewTimer(0)
 	defer next.Stop()
@@ -115,6 +123,9 @@ func (r *route) request(ctx context.Context, subject string, data []byte) ([]byt
 			next.Reset(0)
 		}
 	}
+	if errors.Is(failures, nats.ErrNoResponders) || errors.Is(failures, nats.ErrConnectionClosed) || errors.Is(failures, errDialing) {
+		return nil, fmt.Errorf("%w: %w: %w", replication.ErrUnreachable, replication.ErrNotReady, failures)
+	}
 	return nil, fmt.Errorf("%w: %w", replication.ErrUnreachable, failures)
 }
 
@@ -142,8 +153,8 @@ func (r *route) recordFailure(at, nodes int) {
 	}
 }
 
-// resetBackoff allows immediate redials to the Region's nodes. It is called when a request arrives
-// from that Region, which suggests that it is reachable again.
+// resetBackoff allows immediate redials to the Region's nodes. It is called for an urgent request,
+// and when a request arrives from that Region, which suggests that it is reachable again.
 func (r *route) resetBackoff() {
 	nodes, _, _ := r.snapshot()
 	for _, n := range nodes {

@@ -49,7 +49,7 @@ func (n *Node) ObserveRequest(operation, code string, took time.Duration, forwar
 // ObserveSTSRequest counts an STS request. An empty code means success.
 func (n *Node) ObserveSTSRequest(operation, code string) {
 	switch operation {
-	case "GetCallerIdentity", "AssumeRole", "AssumeRoleWithWebIdentity", "GetSessionToken":
+	case "GetCallerIdentity", "AssumeRole", "AssumeRoleWithWebIdentity", "GetSessionToken", "GetFederationToken":
 	default:
 		operation = other
 	}

@@ -16,23 +16,24 @@ func (a *app) calls() *cobra.Command {
 	var filter rules.Filter
 	cmd := &cobra.Command{
 		Use:   "calls",
-		Short: "List the KMS requests that the front door received",
-		Long: `Lists the latest 10,000 KMS requests, oldest first. Each retry of an SDK is a separate line. The
-log is kept in memory, and a reset or a restart of the front door clears it.`,
+		Short: "List the KMS requests that the gateway received",
+		Long: `Lists the latest 10,000 KMS requests, oldest first, and with --account also that account's older
+ones that the log still has. Each retry of an SDK is a separate line. The log is kept in memory, and
+a reset or a restart of the gateway clears it.`,
 		Example: `  meridian calls
   meridian calls --operation Decrypt -o json | jq '.calls | length'`,
 		Args: exactly(0),
 		RunE: a.withControl(func(ctx context.Context, api *controlapi.Client, _ []string) error {
 			log, err := api.Calls(ctx, filter)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.json:
-			case len(log.Calls) == 0:
+			}
+			if log.Dropped > 0 {
+				a.note("the list is incomplete: the log has dropped up to %s", view.Count(int(log.Dropped), "older request"))
+			}
+			if len(log.Calls) == 0 && !a.json {
 				a.note("no matching requests")
 				return nil
-			case log.Dropped > 0:
-				a.note("the log has dropped %s", view.Count(int(log.Dropped), "older request"))
 			}
 			return a.show(log, callTable(log.Calls))
 		}),

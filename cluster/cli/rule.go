@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -46,8 +47,8 @@ func (a *app) rule() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rule",
 		Short: "Inject faults into client requests",
-		Long: `Manages fault rules, which make the front door fail, delay or drop the KMS requests that they
-match. Rules last until they are removed, ` + "`meridian heal`" + ` runs or the front door restarts.
+		Long: `Manages fault rules, which make the gateway fail, delay or drop the KMS requests that they
+match. Rules last until they are removed, ` + "`meridian heal`" + ` runs or the gateway restarts.
 Without a subcommand, lists the rules.`,
 		Example: `  meridian rule add error --operation Decrypt --count 1
   meridian rule list
@@ -61,6 +62,7 @@ Without a subcommand, lists the rules.`,
 
 func (a *app) ruleAdd() *cobra.Command {
 	var r rules.Rule
+	var lifetime time.Duration
 	add := a.withControl(func(ctx context.Context, api *controlapi.Client, _ []string) error {
 		added, err := api.AddRule(ctx, r)
 		if err != nil {
@@ -80,7 +82,8 @@ func (a *app) ruleAdd() *cobra.Command {
   stale-read     respond from the state before a recent change
   outage         act as an unavailable Region, according to --mode`,
 		Example: `  meridian rule add error --operation Decrypt --count 1 --attempts all
-  meridian rule add throttle --probability 0.2 --seed 7
+  meridian rule add throttle --operation Encrypt,Decrypt --probability 0.2 --seed 7
+  meridian rule add error --error ServiceUnavailable --caller arn:aws:iam::111122223333:role/app --for 30s
   meridian rule add latency --latency '{lognormal: [20ms, 400ms], most: 2s}'
   meridian rule add lost-response --operation CreateKey --count 1
   meridian rule add stale-read --operation GetPublicKey --after CreateAlias --count 1
@@ -88,6 +91,9 @@ func (a *app) ruleAdd() *cobra.Command {
 		Args: exactly(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Effect = rules.Effect(args[0])
+			if cmd.Flags().Changed("for") {
+				r.For = lifetime.String()
+			}
 			if r.Probability == 0 {
 				return fmt.Errorf("%w: --probability must be above 0 and at most 1", cluster.ErrUsage)
 			}
@@ -101,12 +107,14 @@ func (a *app) ruleAdd() *cobra.Command {
 		cmd.ValidArgs = append(cmd.ValidArgs, string(effect))
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.Operation, "operation", "", "match only this operation, such as Decrypt")
-	f.StringVar(&r.Region, "region", "", "match only requests to this Region")
+	f.Var((*namesFlag)(&r.Operation), "operation", "match only these operations, such as Encrypt,Decrypt")
+	f.Var((*namesFlag)(&r.Region), "region", "match only requests to these Regions")
 	f.StringVar(&r.Account, "account", "", "match only callers from this account")
+	f.StringVar(&r.Caller, "caller", "", "match only this caller: the ARN of a user, role or session, or an access key ID")
 	f.StringVar(&r.Key, "key", "", "match only requests that name this key ID, ARN or alias")
 	f.IntVar(&r.Skip, "skip", 0, "let this many matching requests pass first")
 	f.IntVar(&r.Count, "count", 0, "stop after this many hits (default unlimited)")
+	f.DurationVar(&lifetime, "for", 0, "let the rule expire after this long; the command returns at once (default never)")
 	f.Float64Var((*float64)(&r.Probability), "probability", 1, "chance of hitting a matching request")
 	f.Uint64Var(&r.Seed, "seed", 0, "random seed for --probability and --latency")
 	f.StringVar(&r.Attempts, "attempts", "", "one: count each attempt separately (default); all: also hit the SDK's retries")
@@ -116,6 +124,20 @@ func (a *app) ruleAdd() *cobra.Command {
 	f.StringVar(&r.After, "after", "", "for stale-read: hide the latest change made by this operation")
 	f.StringVar(&r.Mode, "mode", "", "for outage: fail (default), refuse or hang")
 	return cmd
+}
+
+// namesFlag is a comma-separated list that a repeated flag extends.
+type namesFlag rules.Names
+
+func (n *namesFlag) String() string { return string(*n) }
+func (*namesFlag) Type() string     { return "string" }
+
+func (n *namesFlag) Set(text string) error {
+	if *n != "" {
+		*n += ","
+	}
+	*n += namesFlag(text)
+	return nil
 }
 
 func ruleTable(list ...rules.Rule) string {

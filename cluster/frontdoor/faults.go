@@ -3,10 +3,7 @@ package frontdoor
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
@@ -18,29 +15,18 @@ import (
 	"github.com/meridian-kms/meridian/region/stale"
 )
 
-// Rules returns the front door's fault rules.
+// Rules returns the gateway's fault rules.
 func (d *Door) Rules() *rules.Set { return d.rules }
 
-// Calls returns the front door's request log.
+// Calls returns the gateway's request log.
 func (d *Door) Calls() *rules.Log { return d.calls }
 
 func (d *Door) initFaults(c Config) {
-	d.rules, d.calls, d.intercept = cmp.Or(c.Rules, new(rules.Set)), cmp.Or(c.Calls, new(rules.Log)), c.Intercept
-	d.rules.Check, d.eventual = d.checkRule, eventual.New(c.File)
-}
-
-// checkRule rejects a rule that this cluster cannot apply.
-func (d *Door) checkRule(r rules.Rule) error {
-	if r.Effect == rules.StaleRead && !d.file.AllowsStaleReads() {
-		return eventual.ErrNotAllowed
-	}
-	if r.Region != "" && d.pool(r.Region) == nil {
-		return fmt.Errorf("unknown Region %.40q: this cluster serves %s", r.Region, strings.Join(d.file.Names(), ", "))
-	}
-	if r.Effect == rules.LostResponse && len(d.file.Authority) == 0 {
-		return errors.New("lost-response needs authenticated connections to the nodes, but this cluster has no certificate authority: create a new cluster")
-	}
-	return nil
+	d.rules = cmp.Or(c.Rules, new(rules.Set))
+	d.rules.Check = func(r rules.Rule) error { return r.CheckCluster(c.File, c.StartRegions != nil) }
+	d.calls = cmp.Or(c.Calls, new(rules.Log))
+	d.intercept = c.Intercept
+	d.eventual = eventual.New(c.File)
 }
 
 // serveRouted serves a request whose Region is known. Only KMS operations are subject to fault

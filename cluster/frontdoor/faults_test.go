@@ -230,6 +230,18 @@ accounts:
 			t.Errorf("the other account has %d keys, want 1: identifying a caller must not execute its request", n)
 		}
 		f.checkAudit("CreateKey", "ThrottlingException throttle", "ThrottlingException throttle", "")
+
+		for caller, u := range map[string]kmstest.User{"user/alice": alice, "role/auditor": auditor} {
+			f.rules.Clear()
+			rule := f.add(rules.Rule{Effect: rules.Error, Error: "ServiceUnavailable", Caller: "arn:aws:iam::111122223333:" + caller})
+			alice.ListAliases(t.Context(), nil)
+			auditor.ListAliases(t.Context(), nil)
+			_, err := u.ListAliases(t.Context(), nil)
+			kmstest.Refused(t, err, "ServiceUnavailable")
+			if rule, _ = f.rules.Get(rule.ID); rule.Hits != 2 {
+				t.Errorf("the rule for %s has %d hits, want 2", caller, rule.Hits)
+			}
+		}
 	})
 }
 
@@ -296,5 +308,15 @@ func TestInterceptorObservesAndHoldsRequests(t *testing.T) {
 		if !strings.Contains(outcome, key) || seen.Region != "us-east-1" || seen.Account != "000000000000" || seen.InvocationID == "" {
 			t.Errorf("observed %+v with the response %s", seen, outcome)
 		}
+	})
+}
+
+func TestCallsWithoutANodeHaveAnAccount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFaultFixture(t, cluster.Options{}, nil)
+		kmstest.OK(t, f.Stop(t.Context(), "us-east-1/1"))
+		_, err := f.kms.ListKeys(t.Context(), nil)
+		kmstest.Refused(t, err, "KMSInternalException")
+		f.checkLog("ListKeys", "500 KMSInternalException")
 	})
 }

@@ -36,6 +36,24 @@ func listKeys(t *testing.T, service *kmstest.KMS, region string) error {
 	return err
 }
 
+func TestRuleForCallerAndDuration(t *testing.T) {
+	service := kmstest.Start(t, kmstest.Regions(east, west))
+	const other = "111122223333"
+	rule := service.AddRule(kmstest.Rule{
+		Effect: kmstest.Throttle, Operation: "Sign,ListKeys", Region: east + "," + west,
+		Caller: "arn:aws:iam::" + other + ":root", For: time.Hour,
+	})
+	kmstest.OK(t, listKeys(t, service, west))
+	_, err := service.In(west).As(other, "test").Trying(1).ListKeys(t.Context(), nil)
+	kmstest.Refused(t, err, "ThrottlingException")
+	if rule.Hits() != 1 {
+		t.Errorf("%d hits, want 1", rule.Hits())
+	}
+	wantFailure(t, "positive duration", func(t testing.TB) {
+		service.For(t).AddRule(kmstest.Rule{Effect: kmstest.Throttle, For: -time.Second})
+	})
+}
+
 func TestFaultsEndWithTheTest(t *testing.T) {
 	service := kmstest.Start(t, kmstest.Regions(east, west))
 	t.Run("faults", func(t *testing.T) {

@@ -1,7 +1,6 @@
 package kmstest
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -26,21 +25,23 @@ const (
 // AllAccounts as Rule.Account matches the requests of every account.
 const AllAccounts = "*"
 
-// Rule injects a fault into client requests. Only Effect is required. An empty Operation, Region or
-// Key matches all requests.
+// Rule injects a fault into client requests. Only Effect is required. An empty Operation, Region,
+// Caller or Key matches all requests.
 type Rule struct {
 	Effect Effect
 
-	Operation string // such as "Decrypt"
-	Region    string
+	Operation string // such as "Decrypt", or a list such as "Encrypt,Decrypt"
+	Region    string // one Region, or a comma-separated list
 	Key       string // key ID, key ARN, alias name or alias ARN
-	Account   string // the caller's account; defaults to the test's, or all on a private server
+	Account   string // the caller's account; defaults to the test's, or all on a private server or with Caller
+	Caller    string // ARN of a user, role or session, or an access key ID
 
-	Skip        int     // number of matching requests to let pass first
-	Count       int     // maximum number of hits; 0 means unlimited
-	Probability float64 // chance of a hit; 0 means 1
-	Seed        uint64  // seeds Probability and Distribution
-	AllAttempts bool    // a hit also applies to the SDK's retries of that request
+	Skip        int           // number of matching requests to let pass first
+	Count       int           // maximum number of hits; 0 means unlimited
+	Probability float64       // chance of a hit; 0 means 1
+	Seed        uint64        // seeds Probability and Distribution
+	AllAttempts bool          // a hit also applies to the SDK's retries of that request
+	For         time.Duration // real time after which the rule expires; 0 means never
 
 	Error        string        // the error code for Error (default KMSInternalException), or the outcome for StaleRead
 	Message      string        // replaces the error's usual message
@@ -67,12 +68,18 @@ type ActiveRule struct {
 func (k *KMS) AddRule(r Rule) *ActiveRule {
 	k.t.Helper()
 	rule := rules.Rule{
-		Effect: rules.Effect(r.Effect), Operation: r.Operation, Region: r.Region, Key: r.Key,
+		Effect: rules.Effect(r.Effect), Operation: rules.Names(r.Operation), Region: rules.Names(r.Region), Caller: r.Caller, Key: r.Key,
 		Skip: r.Skip, Count: r.Count, Probability: rules.Probability(r.Probability), Seed: r.Seed,
 		Error: r.Error, Message: r.Message, Latency: rules.Delay(r.Distribution), After: r.After, Mode: string(r.Mode),
 	}
-	if r.Account != AllAccounts {
-		rule.Account = cmp.Or(r.Account, k.scope())
+	switch {
+	case r.Account == "" && r.Caller == "":
+		rule.Account = k.scope()
+	case r.Account != AllAccounts:
+		rule.Account = r.Account
+	}
+	if r.For != 0 {
+		rule.For = r.For.String()
 	}
 	if r.AllAttempts {
 		rule.Attempts = rules.AttemptsAll
@@ -164,7 +171,7 @@ func (k *KMS) Calls(f CallFilter) []Call {
 	log, err := k.api.Calls(context.WithoutCancel(k.t.Context()), rules.Filter{Account: k.scope(), Operation: f.Operation, Region: f.Region, After: k.after})
 	OK(k.t, err)
 	if log.Dropped > 0 {
-		k.t.Fatalf("the list of calls is incomplete: the server keeps the latest %d and has dropped %d", rules.LogSize, log.Dropped)
+		k.t.Fatalf("the list of calls is incomplete: the server's log is bounded and has dropped up to %d", log.Dropped)
 	}
 	calls := make([]Call, len(log.Calls))
 	for i, c := range log.Calls {

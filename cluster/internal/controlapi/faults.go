@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
@@ -125,6 +124,9 @@ func (s *Server) ruleFaults(request) (list []Fault, _ error) {
 	}
 	outages := slices.Collect(maps.Values(s.outages.all()))
 	for _, rule := range s.door.Rules().List() {
+		if rule.Expired {
+			continue
+		}
 		if slices.Contains(outages, rule.ID) {
 			continue // listed with its stopped Region
 		}
@@ -133,7 +135,7 @@ func (s *Server) ruleFaults(request) (list []Fault, _ error) {
 			Request: &rule,
 			ID:      rule.ID,
 			Text:    fmt.Sprintf("rule %s: %v (%s)", rule.ID, rule, view.Count(rule.Hits, "hit")),
-			Regions: strings.Fields(rule.Region),
+			Regions: rule.Region.List(),
 			Command: "meridian rule remove " + rule.ID,
 			remove: func(request) error {
 				s.door.Rules().Remove(rule.ID)

@@ -126,6 +126,8 @@ func (g generator) schema(t reflect.Type) object {
 		return object{"type": "string", "format": "date-time"}
 	case reflect.TypeFor[json.RawMessage](), reflect.TypeFor[none]():
 		return object{"type": "object"}
+	case reflect.TypeFor[rules.Names]():
+		return object{"oneOf": []object{{"type": "string"}, {"type": "array", "items": object{"type": "string"}}}}
 	case reflect.TypeFor[rules.Delay]():
 		return object{"oneOf": []object{{"type": "string"}, {"type": "object"}}}
 	}
@@ -180,7 +182,7 @@ func (g generator) structSchema(t reflect.Type) object {
 		switch {
 		case isRule && name == "effect":
 			s["enum"] = rules.Effects()
-		case isRule && (name == "id" || name == "hits"):
+		case isRule && (name == "id" || name == "hits" || name == "expired"):
 			s["readOnly"] = true
 		}
 		if properties[name] = s; options == "" {

@@ -11,7 +11,10 @@ import (
 )
 
 func (s *Server) addRule(r request, rule rules.Rule) (rules.Rule, error) {
-	if _, err := s.withRegions(r, rule.Region); err != nil {
+	if err := rule.Validate(); err != nil { // before it starts any Region
+		return rule, invalid("%v", err)
+	}
+	if _, err := s.withRegions(r, rule.Region.List()...); err != nil {
 		return rule, err
 	}
 	return s.storeRule(rule)

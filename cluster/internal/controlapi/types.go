@@ -37,7 +37,7 @@ type Rules struct {
 // attempt.
 type Calls struct {
 	Calls   []rules.Call `json:"calls"`
-	Dropped uint64       `json:"dropped"` // number of entries in the requested range that the bounded log has overwritten
+	Dropped uint64       `json:"dropped"` // 0 if the list is complete; otherwise the bounded log has lost at most this many entries of the requested range and account
 	Last    uint64       `json:"last"`    // seq of the latest call, whether or not it matches; pass it as after to skip earlier calls
 }
 

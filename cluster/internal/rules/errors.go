@@ -37,6 +37,34 @@ var messages = map[string]string{
 	kmsapi.ValidationException:                 "The input fails to satisfy the constraints specified by an AWS service.",
 }
 
+// commonErrors holds the errors that AWS lists as common to all services under names that Meridian
+// itself never returns. It is read-only.
+var commonErrors = map[string]struct {
+	status  int
+	message string
+}{
+	"IncompleteSignature":            {400, "The request signature is incomplete."},
+	"InternalFailure":                {500, "The request processing has failed because of an unknown error, exception or failure."},
+	"InvalidAction":                  {400, "The requested operation is invalid."},
+	"InvalidClientTokenId":           {403, "The security token included in the request is invalid."},
+	"InvalidParameterCombination":    {400, "The request has parameters that must not be used together."},
+	"InvalidParameterValue":          {400, "A parameter has an invalid value."},
+	"InvalidQueryParameter":          {400, "A query parameter is invalid."},
+	"MalformedHttpRequestException":  {400, "The HTTP request is malformed."},
+	"MalformedQueryString":           {404, "The query string is malformed."},
+	"MissingAction":                  {400, "The request names no operation."},
+	"MissingAuthenticationToken":     {403, "Missing Authentication Token"},
+	"MissingParameter":               {400, "A required parameter is missing."},
+	"NotAuthorized":                  {400, "You do not have permission to perform this action."},
+	"OptInRequired":                  {403, "The AWS access key ID needs a subscription for the service."},
+	"RequestAbortedException":        {400, "The request was aborted."},
+	"RequestEntityTooLargeException": {413, "The request is too large."},
+	"RequestExpired":                 {400, "Request has expired."},
+	"RequestTimeoutException":        {408, "Reading the request timed out."},
+	"ServiceUnavailable":             {503, "The request has failed due to a temporary failure of the server."},
+	"ValidationError":                {400, "The input fails to satisfy the constraints specified by an AWS service."},
+}
+
 // knownError reports whether code is a common error or an error of any operation.
 func knownError(code string) bool {
 	for op := range kmsapi.Operations() {
@@ -44,8 +72,9 @@ func knownError(code string) bool {
 			return true
 		}
 	}
-	_, ok := messages[code]
-	return ok
+	_, own := messages[code]
+	_, common := commonErrors[code]
+	return own || common
 }
 
 // APIError returns the error with which the rule responds to req, or nil if its effect is not an
@@ -58,6 +87,9 @@ func (r *Rule) APIError(req *Request) *kmsapi.Error {
 	case r.Effect == Error, r.Effect == Outage && cmp.Or(r.Mode, ModeFail) == ModeFail:
 	default:
 		return nil
+	}
+	if common, ok := commonErrors[code]; ok {
+		return &kmsapi.Error{Code: code, Message: cmp.Or(r.Message, common.message), Status: common.status}
 	}
 	return &kmsapi.Error{Code: code, Message: cmp.Or(r.Message, defaultMessage(code, req))}
 }

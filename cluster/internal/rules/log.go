@@ -6,8 +6,12 @@ import (
 	"time"
 )
 
-// LogSize is the number of requests that a Log retains.
+// LogSize is the number of latest requests that a Log retains.
 const LogSize = 10000
+
+// accountShare is the number of older requests that a Log retains for each account, so that a busy
+// account does not push out the requests of the others.
+const accountShare = 1000
 
 // maxLogged is the length limit of each logged value that a client chooses, in bytes. It fits the
 // longest alias ARN.
@@ -35,13 +39,64 @@ type Filter struct {
 	After                      uint64 // only entries with a greater Seq
 }
 
-// A Log is a ring buffer of the latest requests. It is safe for concurrent use. The zero value is
-// an empty log.
+// A Log holds the latest requests in a ring buffer. An entry that leaves the ring moves to a smaller
+// ring of its account. There can be any number of accounts, so those rings are kept in two
+// generations, and the older one is discarded when the newer one holds LogSize entries.
+//
+// A Log is safe for concurrent use. The zero value is an empty log.
 type Log struct {
 	mu      sync.Mutex
-	slots   []slot // the entry with Seq n is at (n-cleared-1) % LogSize
 	last    uint64 // Seq of the latest entry
 	cleared uint64 // value of last at the latest Clear
+	latest  ring
+
+	newer, older generation
+	discarded    uint64 // greatest Seq in a discarded generation
+}
+
+// A generation holds entries that have left Log.latest.
+type generation struct {
+	accounts map[string]*ring
+	size     int    // number of entries
+	last     uint64 // greatest Seq
+}
+
+// A ring is a bounded queue of entries.
+type ring struct {
+	slots       []slot
+	oldest      int    // index in slots
+	dropped     uint64 // number of overwritten entries
+	lastDropped uint64 // Seq of the latest one
+}
+
+// next returns the slot for a new entry. If the ring has limit entries, the slot still holds the
+// oldest one, and full is true.
+func (r *ring) next(limit int) (s *slot, full bool) {
+	if len(r.slots) < limit {
+		r.slots = append(r.slots, slot{text: make([]byte, 0, 128)})
+		return &r.slots[len(r.slots)-1], false
+	}
+	s = &r.slots[r.oldest]
+	r.oldest = (r.oldest + 1) % limit
+	r.dropped++
+	r.lastDropped = s.call.Seq
+	return s, true
+}
+
+// droppedAfter returns an upper bound on the overwritten entries with a greater Seq. It is 0 only if
+// there are none, and exact for Log.latest, whose entries are consecutive.
+func (r *ring) droppedAfter(seq uint64) uint64 {
+	return min(r.dropped, r.lastDropped-min(seq, r.lastDropped))
+}
+
+// appendCalls appends the entries that match f, oldest first.
+func (r *ring) appendCalls(calls []Call, f Filter) []Call {
+	for i := range r.slots {
+		if s := &r.slots[(r.oldest+i)%len(r.slots)]; s.matches(f) {
+			calls = append(calls, s.entry())
+		}
+	}
+	return calls
 }
 
 // slot stores an entry. Values that point into a request or response are copied to a buffer that
@@ -50,6 +105,25 @@ type slot struct {
 	call Call   // without Account, KeyID, Error and InvocationID
 	text []byte // those four values, concatenated
 	ends [3]int // where the first three end in text
+}
+
+func (s *slot) account() []byte { return s.text[:s.ends[0]] }
+
+func (s *slot) matches(f Filter) bool {
+	return s.call.Seq > f.After &&
+		(f.Operation == "" || f.Operation == s.call.Operation) &&
+		(f.Region == "" || f.Region == s.call.Region) &&
+		(f.Account == "" || f.Account == string(s.account()))
+}
+
+func (s *slot) entry() Call {
+	c, text := s.call, string(s.text)
+	c.Time = c.Time.UTC()
+	c.Account = text[:s.ends[0]]
+	c.KeyID = text[s.ends[0]:s.ends[1]]
+	c.Error = text[s.ends[1]:s.ends[2]]
+	c.InvocationID = text[s.ends[2]:]
+	return c
 }
 
 // Append logs an attempt that arrived at start and has just completed.
@@ -71,13 +145,12 @@ func (l *Log) Append(req *Request, resp Response, start time.Time) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	i := int((l.last - l.cleared) % LogSize)
-	if i == len(l.slots) {
-		l.slots = append(l.slots, slot{text: make([]byte, 0, 128)})
+	s, full := l.latest.next(LogSize)
+	if full {
+		l.retire(s)
 	}
 	l.last++
 	call.Seq = l.last
-	s := &l.slots[i]
 	s.call, s.text = call, appendBounded(s.text[:0], req.Account)
 	s.ends[0] = len(s.text)
 	s.text = appendBounded(s.text, key)
@@ -91,28 +164,48 @@ func appendBounded[T string | []byte](b []byte, value T) []byte {
 	return append(b, value[:min(len(value), maxLogged)]...)
 }
 
-// Calls returns the entries that match f, oldest first. dropped is the number of entries after
-// f.After that were overwritten, whether or not they would have matched.
+// retire moves the entry in s to the ring of its account, and leaves a reusable buffer in s.
+func (l *Log) retire(s *slot) {
+	if l.newer.size == LogSize {
+		l.discarded = l.older.last
+		l.older, l.newer = l.newer, generation{}
+	}
+	g := &l.newer
+	if g.accounts == nil {
+		g.accounts = map[string]*ring{}
+	}
+	r := g.accounts[string(s.account())]
+	if r == nil {
+		r = new(ring)
+		g.accounts[string(s.account())] = r
+	}
+	to, full := r.next(accountShare)
+	if !full {
+		g.size++
+	}
+	g.last = s.call.Seq
+	*to, *s = *s, *to
+}
+
+// Calls returns the entries that match f, oldest first. dropped is 0 if the list is complete.
+// Otherwise it is an upper bound on the missing entries: those after f.After that the log no longer
+// has, and that are or may be of f.Account.
 func (l *Log) Calls(f Filter) (calls []Call, dropped uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	after := min(max(f.After, l.cleared), l.last)
-	if l.last-after > LogSize {
-		dropped = l.last - after - LogSize
-	}
+	f.After = max(f.After, l.cleared)
 	calls = []Call{}
-	for n := after + dropped; n < l.last; n++ {
-		s := &l.slots[(n-l.cleared)%LogSize]
-		if f.Operation != "" && f.Operation != s.call.Operation || f.Region != "" && f.Region != s.call.Region ||
-			f.Account != "" && f.Account != string(s.text[:s.ends[0]]) {
-			continue
-		}
-		c, text := s.call, string(s.text)
-		c.Time = c.Time.UTC()
-		c.Account, c.KeyID, c.Error, c.InvocationID = text[:s.ends[0]], text[s.ends[0]:s.ends[1]], text[s.ends[1]:s.ends[2]], text[s.ends[2]:]
-		calls = append(calls, c)
+	if f.Account == "" {
+		return l.latest.appendCalls(calls, f), l.latest.droppedAfter(f.After)
 	}
-	return calls, dropped
+	dropped = l.discarded - min(f.After, l.discarded)
+	for _, g := range []*generation{&l.older, &l.newer} {
+		if r := g.accounts[f.Account]; r != nil {
+			calls = r.appendCalls(calls, f)
+			dropped += r.droppedAfter(f.After)
+		}
+	}
+	return l.latest.appendCalls(calls, f), dropped
 }
 
 // Clear removes all entries. Sequence numbers keep increasing.
@@ -120,6 +213,8 @@ func (l *Log) Clear() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.cleared = l.last
+	l.latest = ring{}
+	l.newer, l.older = generation{}, generation{}
 }
 
 // Last returns the Seq of the latest entry, or 0 if there never was one.

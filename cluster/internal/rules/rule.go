@@ -1,13 +1,15 @@
 // Package rules defines fault rules for client requests, and the log of requests received. The
-// front door asks a [Set] what to do with each KMS request, applies the [Decision] and appends the
+// gateway asks a [Set] what to do with each KMS request, applies the [Decision] and appends the
 // outcome to a [Log]. The package does no I/O.
 //
 //	rule.go       the Rule type and its validation
 //	errors.go     the errors that a rule can inject
+//	names.go      lists of operations and Regions, and callers
+//	file.go       the file of rules at start
 //	set.go        matching and hit counts
 //	keys.go       finds the keys that a request names
 //	log.go        the bounded request log
-//	intercept.go  the hook for observers in the front door's process
+//	intercept.go  the hook for observers in the gateway's process
 package rules
 
 import (
@@ -17,8 +19,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/duration"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -33,7 +37,7 @@ const (
 	Throttle     Effect = "throttle"          // respond with ThrottlingException
 	Latency      Effect = "latency"           // delay the request by Rule.Latency
 	LostResponse Effect = inject.LostResponse // execute the request, then close the connection
-	StaleRead    Effect = "stale-read"        // respond from an earlier state
+	StaleRead    Effect = inject.StaleRead    // respond from an earlier state
 	Outage       Effect = "outage"            // act as an unavailable Region; see Rule.Mode
 )
 
@@ -53,18 +57,19 @@ const (
 	AttemptsAll = "all" // a hit also applies to every retry with the same SDK invocation ID
 )
 
-// maxText is the length limit of a rule's key, message and latency, in bytes.
+// maxText is the length limit of each text field of a rule, in bytes.
 const maxText = 2048
 
-// A Rule injects a fault into the requests that it matches. An empty Operation, Region, Account or
-// Key matches every request.
+// A Rule injects a fault into the requests that it matches. An empty Operation, Region, Account,
+// Caller or Key matches every request.
 type Rule struct {
 	ID     string `json:"id,omitempty"` // assigned by Set.Add
 	Effect Effect `json:"effect"`
 
-	Operation string `json:"operation,omitempty"`
-	Region    string `json:"region,omitempty"`
+	Operation Names  `json:"operation,omitempty"`
+	Region    Names  `json:"region,omitempty"`
 	Account   string `json:"account,omitempty"` // the caller's account
+	Caller    string `json:"caller,omitempty"`  // ARN of a user, role or session, or an access key ID
 	Key       string `json:"key,omitempty"`     // key ID, key ARN, alias name or alias ARN
 
 	Skip        int         `json:"skip,omitempty"`        // number of matching requests to let pass first
@@ -72,6 +77,7 @@ type Rule struct {
 	Probability Probability `json:"probability,omitempty"` // 0 means 1
 	Seed        uint64      `json:"seed,omitempty"`        // seeds Probability and Latency
 	Attempts    string      `json:"attempts,omitempty"`    // empty means AttemptsOne
+	For         string      `json:"for,omitempty"`         // real time after which the rule expires, such as 30s; empty means never
 
 	Error   string `json:"error,omitempty"`   // error code; empty means KMSInternalException, or any response for StaleRead
 	Message string `json:"message,omitempty"` // empty means a message typical of the error
@@ -79,7 +85,8 @@ type Rule struct {
 	After   string `json:"after,omitempty"` // StaleRead: the operation whose latest change is hidden
 	Mode    string `json:"mode,omitempty"`  // Outage: empty means ModeFail
 
-	Hits int `json:"hits"` // maintained by the Set
+	Hits    int  `json:"hits"`              // maintained by the Set
+	Expired bool `json:"expired,omitempty"` // maintained by the Set: the time given in For has passed
 }
 
 // Probability is the chance that a rule hits a matching request. The zero value means unset.
@@ -120,22 +127,39 @@ func (d Delay) MarshalJSON() ([]byte, error) {
 	return json.Marshal(string(d))
 }
 
-// Validate returns an error if the rule is malformed. It does not check that Region exists.
+// Validate returns an error if the rule is malformed. It does not check that its Regions exist.
 func (r *Rule) Validate() error {
 	if !slices.Contains(Effects(), r.Effect) {
 		return fmt.Errorf("unknown effect %.40q: use error, throttle, latency, lost-response, stale-read or outage", r.Effect)
 	}
-	if max(len(r.Key), len(r.Message), len(r.Latency)) > maxText {
-		return fmt.Errorf("key, message and latency must each be at most %d bytes", maxText)
+	if max(len(r.Operation), len(r.Region), len(r.Caller), len(r.Key), len(r.For), len(r.Message), len(r.Latency)) > maxText {
+		return fmt.Errorf("each field must be at most %d bytes", maxText)
 	}
-	return cmp.Or(r.validateMatch(), r.validateEffect())
+	_, err := r.lifetime()
+	return cmp.Or(r.validateMatch(), r.validateCaller(), r.validateEffect(), err)
+}
+
+// lifetime returns the duration in For, or 0 if the rule does not expire.
+func (r *Rule) lifetime() (time.Duration, error) {
+	if r.For == "" {
+		return 0, nil
+	}
+	d, err := duration.Parse(r.For)
+	if err != nil || d <= 0 {
+		return 0, fmt.Errorf("for must be a positive duration such as 500ms, 30s or 1d, not %.40q", r.For)
+	}
+	return d, nil
 }
 
 func (r *Rule) validateMatch() error {
-	_, known := kmsapi.Lookup(r.Operation)
+	for _, name := range r.Operation.List() {
+		if _, known := kmsapi.Lookup(name); !known {
+			return fmt.Errorf("unknown operation %.60q: use the name of a KMS operation, such as Decrypt", name)
+		}
+	}
 	switch {
-	case r.Operation != "" && !known:
-		return fmt.Errorf("unknown operation %.60q: use the name of a KMS operation, such as Decrypt", r.Operation)
+	case slices.Contains(r.Region.List(), ""):
+		return fmt.Errorf("region must list Region names separated by commas, not %.60q", r.Region)
 	case r.Account != "" && !arn.ValidAccount(r.Account):
 		return fmt.Errorf("account must be 12 digits, not %.40q", r.Account)
 	case r.Key != "" && !parseKey(r.Key).valid():
@@ -168,7 +192,7 @@ func (r *Rule) validateEffect() error {
 	after, known := kmsapi.Lookup(r.After)
 	switch {
 	case r.Error != "" && !knownError(r.Error):
-		return fmt.Errorf("unknown error %.80q: use a KMS error code, such as KMSInternalException or NotFoundException", r.Error)
+		return fmt.Errorf("unknown error %.80q: use a KMS error code, such as KMSInternalException, NotFoundException or ServiceUnavailable", r.Error)
 	case r.After != "" && (!known || after.ReadOnly()):
 		return fmt.Errorf("after must be an operation that changes state, such as CreateAlias, not %.60q", r.After)
 	case !slices.Contains([]string{"", ModeFail, ModeRefuse, ModeHang}, r.Mode):
@@ -199,10 +223,13 @@ func (r Rule) String() string {
 	add(r.After != "", " after %s", r.After)
 	add(r.Region != "", " in %s", r.Region)
 	add(r.Account != "", ", account %s", r.Account)
+	add(r.Caller != "", ", caller %s", r.Caller)
 	add(r.Key != "", ", key %s", r.Key)
 	add(r.Skip > 0, ", skip %d", r.Skip)
 	add(r.Count > 0, ", count %d", r.Count)
 	add(r.Probability > 0 && r.Probability < 1, ", probability %v", r.Probability)
 	add(r.Attempts == AttemptsAll, ", %s attempts", r.Attempts)
+	add(r.For != "", ", for %s", r.For)
+	add(r.Expired, ", %s", "expired")
 	return b.String()
 }

@@ -3,9 +3,12 @@ package rules
 import (
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/ciphertext"
@@ -47,21 +50,31 @@ func pattern(s *Set, invocations string) (p string) {
 func TestInvalidRules(t *testing.T) {
 	for text, want := range map[string]string{
 		`{}`: "unknown effect",
-		`{"effect":"error","operation":"decrypt"}`:        "unknown operation",
-		`{"effect":"error","account":"test"}`:             "12 digits",
-		`{"effect":"error","key":"app"}`:                  "alias/app",
-		`{"effect":"error","count":-1}`:                   "negative",
-		`{"effect":"error","probability":0}`:              "probability",
-		`{"effect":"error","probability":1.5}`:            "probability",
-		`{"effect":"error","attempts":"two"}`:             "one or all",
-		`{"effect":"error","error":"Oops"}`:               "unknown error",
-		`{"effect":"throttle","latency":"1s"}`:            "does not apply",
-		`{"effect":"latency"}`:                            "needs a latency",
-		`{"effect":"latency","latency":5}`:                "200ms",
-		`{"effect":"latency","latency":"soon"}`:           "200ms",
-		`{"effect":"latency","latency":{"uniform":"1s"}}`: "takes 2",
-		`{"effect":"stale-read","after":"ListKeys"}`:      "changes state",
-		`{"effect":"outage","mode":"slow"}`:               "fail, refuse or hang",
+		`{"effect":"error","operation":"decrypt"}`:                                              "unknown operation",
+		`{"effect":"error","operation":["Sign","verify"]}`:                                      `unknown operation "verify"`,
+		`{"effect":"error","operation":[]}`:                                                     "at least one",
+		`{"effect":"error","operation":[""]}`:                                                   "at least one",
+		`{"effect":"error","operation":1}`:                                                      "list of names",
+		`{"effect":"error","region":"us-east-1,"}`:                                              "separated by commas",
+		`{"effect":"error","caller":"alice"}`:                                                   "caller must be",
+		`{"effect":"error","caller":"arn:aws:iam::111122223333:group/a"}`:                       "caller must be",
+		`{"effect":"error","caller":"arn:aws:iam::111122223333:root","account":"000000000000"}`: "not in account",
+		`{"effect":"error","for":"0s"}`:                                                         "positive duration",
+		`{"effect":"error","for":"soon"}`:                                                       "positive duration",
+		`{"effect":"error","account":"test"}`:                                                   "12 digits",
+		`{"effect":"error","key":"app"}`:                                                        "alias/app",
+		`{"effect":"error","count":-1}`:                                                         "negative",
+		`{"effect":"error","probability":0}`:                                                    "probability",
+		`{"effect":"error","probability":1.5}`:                                                  "probability",
+		`{"effect":"error","attempts":"two"}`:                                                   "one or all",
+		`{"effect":"error","error":"Oops"}`:                                                     "unknown error",
+		`{"effect":"throttle","latency":"1s"}`:                                                  "does not apply",
+		`{"effect":"latency"}`:                                                                  "needs a latency",
+		`{"effect":"latency","latency":5}`:                                                      "200ms",
+		`{"effect":"latency","latency":"soon"}`:                                                 "200ms",
+		`{"effect":"latency","latency":{"uniform":"1s"}}`:                                       "takes 2",
+		`{"effect":"stale-read","after":"ListKeys"}`:                                            "changes state",
+		`{"effect":"outage","mode":"slow"}`:                                                     "fail, refuse or hang",
 	} {
 		var r Rule
 		err := json.Unmarshal([]byte(text), &r)
@@ -85,6 +98,9 @@ func TestMatching(t *testing.T) {
 		{Rule{Operation: "Decrypt", Region: "us-east-1", Account: account}, `{}`, true},
 		{Rule{Operation: "Encrypt"}, `{}`, false},
 		{Rule{Region: "eu-west-1"}, `{}`, false},
+		{Rule{Operation: "Encrypt, Decrypt", Region: "us-east-1,eu-west-1"}, `{}`, true},
+		{Rule{Operation: "Encrypt,Sign"}, `{}`, false},
+		{Rule{Region: "us-east-10,eu-west-1"}, `{}`, false},
 		{Rule{Account: "000000000000"}, `{}`, false},
 		{Rule{Key: keyID}, `{"KeyId":"` + keyARN + `"}`, true},
 		{Rule{Key: keyARN}, `{"TargetKeyId":"` + keyID + `"}`, true},
@@ -174,9 +190,12 @@ func TestLogIsBounded(t *testing.T) {
 	for range LogSize + 5 {
 		appendOne()
 	}
-	calls, dropped := l.Calls(Filter{Account: account, After: 2})
+	calls, dropped := l.Calls(Filter{After: 2})
 	if len(calls) != LogSize || dropped != 3 || calls[0].Seq != 6 || calls[0].KeyID != "alias/app" || calls[0].Error != "NotFoundException" {
 		t.Errorf("got %d calls and %d dropped, starting with %+v", len(calls), dropped, calls[0])
+	}
+	for range accountShare {
+		appendOne()
 	}
 	if n := testing.AllocsPerRun(100, appendOne); n != 0 {
 		t.Errorf("Append allocates %v times", n)
@@ -250,5 +269,130 @@ func TestRemovedStaleRuleDoesNotFire(t *testing.T) {
 	s.Remove("r1")
 	if s.Fire(d.Stale[0], req) {
 		t.Error("the removed rule fired")
+	}
+}
+
+func TestCallers(t *testing.T) {
+	const iam, sts = "arn:aws:iam::" + account, "arn:aws:sts::" + account
+	for _, c := range []struct {
+		rule, caller string
+		want         bool
+	}{
+		{iam + ":root", iam + ":root", true},
+		{iam + ":root", iam + ":user/alice", false},
+		{iam + ":user/alice", iam + ":user/alice", true},
+		{iam + ":user/alice", "", false},
+		{iam + ":role/team/app", sts + ":assumed-role/app/session", true},
+		{iam + ":role/app", sts + ":assumed-role/app2/session", false},
+		{iam + ":user/app", sts + ":assumed-role/app/session", false},
+		{iam + ":role/app", "arn:aws:sts::000000000000:assumed-role/app/session", false},
+		{sts + ":assumed-role/app/a", sts + ":assumed-role/app/a", true},
+		{sts + ":assumed-role/app/a", sts + ":assumed-role/app/b", false},
+		{"AKIAALICEEXAMPLE0001", "", true},
+		{"AKIAALICEEXAMPLE0002", "", false},
+	} {
+		req := request("{}")
+		req.Caller, req.AccessKey = c.caller, "AKIAALICEEXAMPLE0001"
+		s := newSet(t, Rule{Effect: Error, Caller: c.rule})
+		if got := s.Decide(req).Fault != nil; got != c.want || !s.NeedsCaller(req) {
+			t.Errorf("rule for %s, request by %q: hit = %v", c.rule, c.caller, got)
+		}
+	}
+}
+
+func TestRuleExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, req := newSet(t, Rule{Effect: Outage, For: "1d", Count: 1}, Rule{Effect: StaleRead, For: "1d"}), request("{}")
+		start := time.Now()
+		time.Sleep(23 * time.Hour)
+		outage, stale := s.Decide(req).Fault, s.Decide(req).Stale[0]
+		<-outage.Ended
+		synctest.Wait()
+		if took := time.Since(start); took != 24*time.Hour {
+			t.Errorf("the rule ended after %v", took)
+		}
+		if s.Fire(stale, req) || s.Decide(req).Stale != nil || s.HasStaleReads() {
+			t.Error("an expired rule is active")
+		}
+		if r, _ := s.Remove("r1"); !r.Expired || r.Hits != 1 || !strings.HasSuffix(r.String(), "for 1d, expired") {
+			t.Errorf("the expired rule is %v with %d hits", r, r.Hits)
+		}
+	})
+}
+
+func TestResetRestoresTheRulesAtStart(t *testing.T) {
+	var s Set
+	if err := s.Start([]Rule{{Effect: Throttle}, {Effect: "other"}}); err == nil || !s.Empty() {
+		t.Errorf("an invalid list was accepted: %v", err)
+	}
+	if err := s.Start([]Rule{{Effect: Throttle, Count: 1}}); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if got := pattern(&s, "ab"); got != "x." {
+			t.Errorf("hits: %s", got)
+		}
+		if _, err := s.Add(Rule{Effect: Error}); err != nil {
+			t.Fatal(err)
+		}
+		s.Reset()
+	}
+}
+
+func TestCommonErrors(t *testing.T) {
+	for code, status := range map[string]int{"ServiceUnavailable": 503, "InternalFailure": 500, "RequestExpired": 400} {
+		r := Rule{Effect: Error, Error: code}
+		if got := r.APIError(request("{}")); r.Validate() != nil || got.Code != code || got.StatusCode() != status || got.Message == "" {
+			t.Errorf("%s: %+v, %v", code, got, r.Validate())
+		}
+	}
+}
+
+func TestBusyAccountKeepsOthersCalls(t *testing.T) {
+	var l Log
+	quiet, busy := request("{}"), &Request{Account: "222222222222"}
+	l.Append(quiet, Response{}, time.Time{})
+	for range 5 * LogSize {
+		l.Append(busy, Response{}, time.Time{})
+	}
+	if calls, dropped := l.Calls(Filter{Account: account}); len(calls) != 1 || dropped != 0 {
+		t.Errorf("the quiet account has %d calls and %d dropped", len(calls), dropped)
+	}
+	if calls, dropped := l.Calls(Filter{Account: busy.Account}); len(calls) != LogSize+accountShare || int(dropped)+len(calls) != 5*LogSize {
+		t.Errorf("the busy account has %d calls and %d dropped", len(calls), dropped)
+	}
+}
+
+// TestLogReportsEveryLoss compares a Log with a complete list, for few and for many accounts.
+func TestLogReportsEveryLoss(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	for _, accounts := range []int{3, 30, 30000} {
+		var l Log
+		var all []string // the account of each entry
+		for len(all) < 6*LogSize {
+			all = append(all, fmt.Sprint(random.IntN(1+random.IntN(accounts))))
+			l.Append(&Request{Account: all[len(all)-1]}, Response{}, time.Time{})
+			if len(all)%500 != 0 {
+				continue
+			}
+			f := Filter{Account: all[random.IntN(len(all))], After: random.Uint64N(uint64(len(all)))}
+			var got, want []uint64
+			for i := f.After; i < uint64(len(all)); i++ {
+				if all[i] == f.Account {
+					want = append(want, i+1)
+				}
+			}
+			calls, dropped := l.Calls(f)
+			for _, c := range calls {
+				got = append(got, c.Seq)
+			}
+			recent := len(all)-int(f.After) <= LogSize
+			if len(got)+int(dropped) < len(want) || (dropped == 0 && !slices.Equal(got, want)) || (recent && dropped != 0) {
+				t.Fatalf("%d accounts, %d entries, %+v: got %d of %d, and %d dropped", accounts, len(all), f, len(got), len(want), dropped)
+			}
+		}
+		if size := l.older.size + l.newer.size; size > 2*LogSize {
+			t.Errorf("%d accounts: the log keeps %d older entries", accounts, size)
+		}
 	}
 }

@@ -49,10 +49,11 @@ type Set struct {
 	// before the first call of Add.
 	Check func(Rule) error
 
-	size   atomic.Int32 // len(active), so that requests need no lock while there are no rules
-	mu     sync.Mutex
-	active []*activeRule
-	lastID int
+	size    atomic.Int32 // len(active), so that requests need no lock while there are no rules
+	mu      sync.Mutex
+	active  []*activeRule
+	lastID  int
+	initial []Rule // see Start
 }
 
 // activeRule is a rule with its matching state, which Set.mu guards.
@@ -62,9 +63,10 @@ type activeRule struct {
 	latency     lagprofile.Dist
 	random      *rand.Rand
 	skipped     int
-	invocations []string // of recent hits, oldest first; only for AttemptsAll
-	removed     chan struct{}
-	while       func() bool // see Set.AddWhile; may be nil
+	invocations []string      // of recent hits, oldest first; only for AttemptsAll
+	ended       chan struct{} // closed when the rule expires or is removed
+	expiry      *time.Timer   // nil if the rule does not expire
+	while       func() bool   // see Set.AddWhile; may be nil
 }
 
 // Add validates and activates a rule. It returns the rule with its new ID.
@@ -73,36 +75,74 @@ func (s *Set) Add(r Rule) (Rule, error) { return s.AddWhile(r, nil) }
 // AddWhile is like Add for a rule that is removed once while returns false. The Set calls while, with
 // its lock held, before it applies or lists the rule.
 func (s *Set) AddWhile(r Rule, while func() bool) (Rule, error) {
-	if err := r.Validate(); err != nil {
+	if err := s.check(r); err != nil {
 		return Rule{}, err
-	}
-	if s.Check != nil {
-		if err := s.Check(r); err != nil {
-			return Rule{}, err
-		}
-	}
-	a := &activeRule{Rule: r, key: parseKey(r.Key), random: rand.New(rand.NewPCG(r.Seed, 0)), removed: make(chan struct{})}
-	a.while = while
-	if r.Effect == Latency {
-		a.latency, _ = lagprofile.ParseDist(string(r.Latency)) // checked by Validate
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.active) >= MaxRules {
 		return Rule{}, fmt.Errorf("there are already %d rules: remove some first", MaxRules)
 	}
-	s.lastID++
-	a.ID, a.Hits = "r"+strconv.Itoa(s.lastID), 0
-	s.active = append(s.active, a)
-	s.size.Add(1)
-	return a.Rule, nil
+	return s.addLocked(r, while), nil
 }
 
-// List returns the rules, oldest first. A rule that has reached its count stays until it is removed.
+func (s *Set) check(r Rule) error {
+	if err := r.Validate(); err != nil || s.Check == nil {
+		return err
+	}
+	return s.Check(r)
+}
+
+// addLocked activates a valid rule.
+func (s *Set) addLocked(r Rule, while func() bool) Rule {
+	s.lastID++
+	r.ID = "r" + strconv.Itoa(s.lastID)
+	r.Hits, r.Expired = 0, false
+	a := &activeRule{
+		Rule:   r,
+		key:    parseKey(r.Key),
+		random: rand.New(rand.NewPCG(r.Seed, 0)),
+		ended:  make(chan struct{}),
+		while:  while,
+	}
+	if r.Effect == Latency {
+		a.latency, _ = lagprofile.ParseDist(string(r.Latency)) // checked by Validate
+	}
+	if lifetime, _ := r.lifetime(); lifetime > 0 {
+		a.expiry = time.AfterFunc(lifetime, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			a.Expired = true
+			a.end()
+		})
+	}
+	s.active = append(s.active, a)
+	s.size.Add(1)
+	return r
+}
+
+// Start adds the rules at start, which [Set.Reset] restores. It adds none if one is invalid.
+func (s *Set) Start(initial []Rule) error {
+	for i, r := range initial {
+		if err := s.check(r); err != nil {
+			return fmt.Errorf("rule %d: %w", i+1, err)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.initial = initial
+	for _, r := range initial {
+		s.addLocked(r, nil)
+	}
+	return nil
+}
+
+// List returns the rules, oldest first. A rule that has expired or reached its count stays until it
+// is removed, so that its hits can be read.
 func (s *Set) List() []Rule {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.removeLocked((*activeRule).ended)
+	s.removeLocked((*activeRule).obsolete)
 	list := make([]Rule, len(s.active))
 	for i, a := range s.active {
 		list[i] = a.Rule
@@ -131,8 +171,16 @@ func (s *Set) Remove(id string) (Rule, bool) {
 // Clear removes all rules and returns them. IDs are not reused.
 func (s *Set) Clear() []Rule { return s.removeIf(func(*activeRule) bool { return true }) }
 
-// Reset returns to the rules at start.
-func (s *Set) Reset() { s.Clear() }
+// Reset replaces all rules with new copies of the rules at start, whose counts and durations begin
+// again.
+func (s *Set) Reset() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.removeLocked(func(*activeRule) bool { return true })
+	for _, r := range s.initial {
+		s.addLocked(r, nil)
+	}
+}
 
 func (s *Set) removeIf(match func(*activeRule) bool) []Rule {
 	s.mu.Lock()
@@ -145,7 +193,7 @@ func (s *Set) removeLocked(match func(*activeRule) bool) (removed []Rule) {
 		if !match(a) {
 			return false
 		}
-		close(a.removed)
+		a.end()
 		removed = append(removed, a.Rule)
 		return true
 	})
@@ -160,7 +208,7 @@ func (s *Set) HasStaleReads() bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(s.active, func(a *activeRule) bool { return a.Effect == StaleRead })
+	return slices.ContainsFunc(s.active, func(a *activeRule) bool { return a.Effect == StaleRead && !a.Expired })
 }
 
 // Empty reports whether the set has no rules. It takes no lock.
@@ -171,7 +219,7 @@ func (s *Set) NeedsCaller(req *Request) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.active, func(a *activeRule) bool {
-		return (a.Account != "" || a.key.account != "") && a.matchesTarget(req)
+		return (a.Account != "" || a.Caller != "" || a.key.account != "") && a.matchesTarget(req)
 	})
 }
 
@@ -199,7 +247,7 @@ func (s *Set) Decide(req *Request) (d Decision) {
 	keys := sync.OnceValue(req.Fields.keys)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.removeLocked(func(a *activeRule) bool { return a.matchesTarget(req) && a.ended() })
+	s.removeLocked(func(a *activeRule) bool { return a.matchesTarget(req) && a.obsolete() })
 	for _, a := range s.active {
 		switch {
 		case a.Effect != Latency && d.Fault != nil, !a.matches(req, keys):
@@ -228,12 +276,24 @@ func (s *Set) Decide(req *Request) (d Decision) {
 func (s *Set) Fire(h Hit, req *Request) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Contains(s.active, h.source) && h.source.fire(req)
+	return slices.Contains(s.active, h.source) && !h.source.Expired && h.source.fire(req)
 }
 
-func (a *activeRule) ended() bool     { return a.while != nil && !a.while() }
-func (a *activeRule) hit() Hit        { return Hit{Rule: a.Rule, Ended: a.removed, source: a} }
+func (a *activeRule) obsolete() bool  { return a.while != nil && !a.while() }
+func (a *activeRule) hit() Hit        { return Hit{Rule: a.Rule, Ended: a.ended, source: a} }
 func (a *activeRule) exhausted() bool { return a.Count > 0 && a.Hits >= a.Count }
+
+// end releases the requests that the rule holds. It may be called again.
+func (a *activeRule) end() {
+	if a.expiry != nil {
+		a.expiry.Stop()
+	}
+	select {
+	case <-a.ended:
+	default:
+		close(a.ended)
+	}
+}
 
 // fire reports whether the rule hits a matching request, and updates the rule's counters.
 func (a *activeRule) fire(req *Request) bool {
@@ -254,11 +314,14 @@ func (a *activeRule) fire(req *Request) bool {
 }
 
 func (a *activeRule) matches(req *Request, keys func() []keyRef) bool {
-	return a.matchesTarget(req) && (a.Account == "" || a.Account == req.Account) && (a.Key == "" || a.matchesKey(req, keys()))
+	return a.matchesTarget(req) &&
+		(a.Account == "" || a.Account == req.Account) &&
+		(a.Caller == "" || matchesCaller(a.Caller, req)) &&
+		(a.Key == "" || a.matchesKey(req, keys()))
 }
 
 func (a *activeRule) matchesTarget(req *Request) bool {
-	return (a.Operation == "" || a.Operation == req.Operation) && (a.Region == "" || a.Region == req.Region)
+	return !a.Expired && a.Operation.matches(req.Operation) && a.Region.matches(req.Region)
 }
 
 // matchesKey reports whether one of keys is the rule's key. An ARN in the rule also restricts the

@@ -1,11 +1,11 @@
 // The methods of a Meridian handle. index.d.ts documents them.
 import { isDeepStrictEqual } from "node:util";
-import { checkOptions, duration, request } from "./api.js";
+import { ControlError, checkOptions, duration, request } from "./api.js";
 import { CommandLine, faultCommands, words } from "./command.js";
 import { Faults, Rule } from "./faults.js";
 
 const ruleOptions = [
-  "operation", "region", "account", "key", "skip", "count", "probability", "seed",
+  "operation", "region", "account", "caller", "key", "skip", "count", "duration", "probability", "seed",
   "error", "message", "attempts", "latency", "after", "mode", "optional",
 ];
 
@@ -32,7 +32,9 @@ export async function createHandle(server, account, owner) {
   async function listCalls(filter) {
     const query = new URLSearchParams({ account });
     for (const [name, value] of Object.entries(filter)) if (value) query.set(name, String(value));
-    return (await api("GET", `/calls?${query}`)).calls ?? [];
+    const { calls, dropped } = await api("GET", `/calls?${query}`);
+    if (dropped > 0) throw new ControlError(`the list of calls is incomplete: the server's log has dropped up to ${dropped}`, 200);
+    return calls ?? [];
   }
 
   /** @returns {Promise<{id: string, effect: string, region?: string, account?: string}[]>} */
@@ -90,7 +92,7 @@ export async function createHandle(server, account, owner) {
     }
   }
 
-  const after = owner ? 0 : (await listCalls({})).at(-1)?.seq;
+  const after = owner ? 0 : (await api("GET", `/calls?after=${Number.MAX_SAFE_INTEGER}`)).last;
   /** @type {Promise<void> | undefined} */
   let stopped;
   return {
@@ -103,8 +105,8 @@ export async function createHandle(server, account, owner) {
 
     async addRule(effect, options = {}) {
       checkOptions(options, ruleOptions);
-      const { optional = false, account: target = account, latency, ...fields } = options;
-      const body = { ...fields, effect, account: target === "*" ? undefined : target, latency: duration(latency) };
+      const { optional = false, account: target = options.caller ? "*" : account, latency, duration: lifetime, ...fields } = options;
+      const body = { ...fields, effect, account: target === "*" ? undefined : target, latency: duration(latency), for: duration(lifetime) };
       const rule = new Rule(url, await api("POST", "/rules", body), optional);
       faults.addRule(rule);
       return rule;

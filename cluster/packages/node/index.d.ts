@@ -19,15 +19,19 @@ export interface Options {
 }
 
 export interface RuleOptions {
-  operation?: string;
-  region?: string;
-  /** Default: the handle's account. "*" matches all accounts. */
+  operation?: string | string[];
+  region?: string | string[];
+  /** Default: the handle's account, unless `caller` is set. "*" matches all accounts. */
   account?: string;
+  /** The ARN of a user, role or session, or an access key ID. */
+  caller?: string;
   key?: string;
   /** The number of matching requests to let through first. */
   skip?: number;
   /** The number of requests to affect. Default: unlimited. */
   count?: number;
+  /** The real time after which the rule expires. Default: never. */
+  duration?: Duration;
   probability?: number;
   seed?: number;
   /** For "error": a name such as "KMSInternalException". */
@@ -118,7 +122,10 @@ export interface Meridian {
   advanceClock(by: Duration): Promise<Date>;
   /** Resolves when no replication is pending. The default timeout is 30 s. */
   waitConverged(timeout?: Duration): Promise<void>;
-  /** Resolves to the account's requests since this handle was created, oldest first. */
+  /**
+   * Resolves to the account's requests since this handle was created, oldest first. Rejects if the
+   * server's bounded log may have dropped any of them.
+   */
   calls(filter?: { operation?: string; region?: string }): Promise<Call[]>;
   /**
    * Stops the server if this handle started it, and otherwise ends the handle's faults. Rejects if

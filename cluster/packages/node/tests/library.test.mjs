@@ -69,6 +69,26 @@ test("mistakes are reported", async (t) => {
   await assert.rejects(meridian.run("describe", "alias/y"), /no alias alias\/y/);
 });
 
+test("a rule takes lists, a caller and a duration", async (t) => {
+  const [meridian, other] = [await forTest(t), await forTest(t)];
+  const rule = await meridian.addRule("error", {
+    error: "ServiceUnavailable",
+    operation: ["Sign", "ListKeys"],
+    region: ["us-east-1", "eu-west-1"],
+    caller: `arn:aws:iam::${other.account}:root`,
+    duration: 3_600_000,
+  });
+  await client(meridian).listKeys({});
+  await assert.rejects(client(other, "eu-west-1").listKeys({}), { name: "ServiceUnavailable" });
+  assert.match(String(rule), /"for":"3600000ms"/);
+});
+
+test("calls rejects an incomplete list", async (t) => {
+  const meridian = await forTest(t);
+  t.mock.method(globalThis, "fetch", async () => Response.json({ calls: [], dropped: 1, last: 20000 }), { times: 1 });
+  await assert.rejects(meridian.calls(), /incomplete/);
+});
+
 test("rules, calls and aliases are per account", async (t) => {
   const [meridian, other] = [await forTest(t), await forTest(t)];
   assert.equal(meridian.url, other.url);

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Literal
 from urllib.parse import quote, urlencode
 
-from ._api import Duration, request
+from ._api import ControlError, Duration, request
 from ._command import FAULT_COMMANDS, CommandLine, words
 from ._faults import Faults, Rule
 
@@ -48,12 +48,14 @@ class Controls:
         self,
         effect: Effect,
         *,
-        operation: str | None = None,
-        region: str | None = None,
+        operation: str | Sequence[str] | None = None,
+        region: str | Sequence[str] | None = None,
         account: str | None = None,
+        caller: str | None = None,
         key: str | None = None,
         skip: int | None = None,
         count: int | None = None,
+        duration: Duration | None = None,
         probability: float | None = None,
         seed: int | None = None,
         error: str | None = None,
@@ -64,18 +66,22 @@ class Controls:
         mode: OutageMode | None = None,
         optional: bool = False,
     ) -> Rule:
-        """Add a fault rule for this account, or with account="*" for all accounts.
+        """Add a fault rule for this account, for one caller, or with account="*" for all accounts.
 
-        The test fails if the rule matches no request, unless it is optional.
+        The rule expires after `duration`. The test fails if the rule matches no request, unless it is optional.
         """
+        if not account and not caller:
+            account = self.account
         fields = {
             "effect": effect,
             "operation": operation,
             "region": region,
-            "account": None if account == "*" else account or self.account,
+            "account": None if account == "*" else account,
+            "caller": caller,
             "key": key,
             "skip": skip,
             "count": count,
+            "for": duration,
             "probability": probability,
             "seed": seed,
             "error": error,
@@ -153,10 +159,18 @@ class Controls:
         self._request("POST", "/converge", {"timeout": timeout})
 
     def calls(self, operation: str | None = None, region: str | None = None) -> list[Call]:
-        """Return this account's requests since the test began, oldest first, one per attempt."""
+        """Return this account's requests since the test began, oldest first, one per attempt.
+
+        Raise ControlError if the server's bounded log may have dropped any of them.
+        """
         query = {"account": self.account, "operation": operation, "region": region, "after": self._faults.calls_after}
         response = self._request("GET", "/calls?" + urlencode({k: v for k, v in query.items() if v}))
+        if dropped := response["dropped"]:
+            raise ControlError(f"the list of calls is incomplete: the server's log has dropped up to {dropped}", 200)
         return [_parse_call(call) for call in response["calls"] or ()]
+
+    def _skip_earlier_calls(self) -> None:
+        self._faults.calls_after = self._request("GET", f"/calls?after={2**64 - 1}")["last"]
 
     def _request(self, method: str, route: str, body: Mapping[str, object] | None = None) -> Any:
         return request(self.url, method, "/v1" + route, body)

@@ -57,7 +57,7 @@ class Faults:
     """The rules of one test, and an undo action for each of its faults."""
 
     def __init__(self) -> None:
-        self.calls_after = 0  # sequence number of the account's last request before the test
+        self.calls_after = 0  # sequence number of the server's last request before the test
         self._rules: list[Rule] = []
         self._undo: dict[str, Callable[[], object]] = {}
 

@@ -72,8 +72,8 @@ def for_test(request: pytest.FixtureRequest, program: str | None, session: Merid
         faults = Faults()
         account = marked.get("account") or _new_account(test)
         meridian = dataclasses.replace(session, url=address.url, folder=address.folder, account=account, _faults=faults)
-        if marked.get("account"):
-            faults.calls_after = max((call.seq for call in meridian.calls()), default=0)
+        if not marked.get("private"):
+            meridian._skip_earlier_calls()
         _running[test] = faults
         stack.callback(_running.pop, test)
         yield meridian

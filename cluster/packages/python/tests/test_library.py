@@ -137,6 +137,28 @@ def test_rules_and_calls_are_per_account(meridian):
     assert len(meridian.calls(region="eu-west-1")) == 1
 
 
+def test_rule_with_lists_caller_and_duration(meridian):
+    rule = meridian.add_rule(
+        "error",
+        error="ServiceUnavailable",
+        operation=["Sign", "ListKeys"],
+        region=("us-east-1", "eu-west-1"),
+        caller="arn:aws:iam::111111111112:root",
+        duration=datetime.timedelta(hours=1),
+    )
+    client(meridian).list_keys()
+    with pytest.raises(ClientError, match="ServiceUnavailable"):
+        client(dataclasses.replace(meridian, account="111111111112"), "eu-west-1").list_keys()
+    assert '"for": "3600.000000s"' in repr(rule)
+
+
+def test_incomplete_calls_raise(meridian, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr("meridian_kms._controls.request", lambda *_: {"calls": [], "dropped": 1, "last": 20000})
+        with pytest.raises(ControlError, match="incomplete"):
+            meridian.calls()
+
+
 def test_run(meridian):
     kms = client(meridian)
     key = kms.create_key()["KeyMetadata"]["KeyId"]

@@ -38,7 +38,7 @@ func TestRuleCommands(t *testing.T) {
 	expect(`^\[\]\n$`, "rule", "list", "-o", "json")
 	listKeys("")
 
-	expect(`positive duration`, "rule", "add", "error", "--for", "0s")
+	expect(`greater than zero`, "rule", "add", "error", "--for", "0s")
 	expect(`on Sign,Verify,ListKeys in us-east-1, caller \S+:root, for 24h`, "rule", "add", "error", "--error", "RequestExpired",
 		"--operation", "Sign,Verify", "--operation", "ListKeys", "--region", "us-east-1", "--caller", "arn:aws:iam::000000000000:root", "--for", "1d")
 	listKeys("RequestExpired")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/wake"
 	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/duration"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -69,29 +70,13 @@ func (c *Cluster) runClockSync(ctx context.Context) {
 // ParseSpan parses a positive duration in days, hours, minutes and whole seconds, such as 30d,
 // 1h30m or 7d12h.
 func ParseSpan(text string) (time.Duration, error) {
-	errInvalid := fmt.Errorf("%w: %.80q is not a duration such as 30d, 12h or 1h30m", ErrUsage, text)
 	if strings.HasPrefix(text, "-") {
 		return 0, fmt.Errorf("%w: the duration must be positive, such as 30d, 12h or 1h30m", ErrUsage)
 	}
-	var days int64
-	rest := text
-	if before, after, ok := strings.Cut(text, "d"); ok {
-		if n, err := fmt.Sscanf(before+"!", "%d!", &days); n != 1 || err != nil || strings.TrimLeft(before, "0123456789") != "" || days > maxOffset {
-			return 0, errInvalid
-		}
-		rest = after
-	}
-	d := time.Duration(min(days, maxOffset/86400+1)) * 24 * time.Hour
-	if rest != "" {
-		more, err := time.ParseDuration(rest)
-		if err != nil || more < 0 || strings.ContainsAny(rest, "+-") {
-			return 0, errInvalid
-		}
-		d += more
-	}
+	d, err := duration.Parse(text)
 	switch {
-	case text == "":
-		return 0, errInvalid
+	case err != nil, strings.HasPrefix(text, "+"):
+		return 0, fmt.Errorf("%w: %.80q is not a duration such as 30d, 12h or 1h30m", ErrUsage, text)
 	case d == 0:
 		return 0, fmt.Errorf("%w: the duration %.80s must be greater than zero", ErrUsage, text)
 	case d%time.Second != 0:

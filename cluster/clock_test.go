@@ -16,14 +16,14 @@ func TestParseSpan(t *testing.T) {
 	day := 24 * time.Hour
 	for text, want := range map[string]time.Duration{
 		"30d": 30 * day, "1h30m": 90 * time.Minute, "7d12h": 7*day + 12*time.Hour, "45m": 45 * time.Minute, "1s": time.Second,
-		"0d1s": time.Second, "1.5h": 90 * time.Minute, "36600d": 36600 * day,
+		"0d1s": time.Second, "1.5h": 90 * time.Minute, "1.5d": 36 * time.Hour, "36600d": 36600 * day,
 	} {
 		if got, err := ParseSpan(text); err != nil || got != want {
 			t.Errorf("%s: %v, %v", text, got, err)
 		}
 	}
 	for _, text := range []string{
-		"", "30", "d", "0d", "0s", "-1d", "+1d", "1d-1h", "1d+1h", "1 d", "1w", "1d1d", "1.5d", "0x10d", "1e3d", "1.5s", "36601d",
+		"", "30", "d", "0d", "0s", "-1d", "+1d", "1d-1h", "1d+1h", "1 d", "1w", "1d1d", "0x10d", "1e3d", "1.5s", "36601d",
 		"36600d1s", "99999999999999999999d", "106751d", "9223372036s", strings.Repeat("9", 400) + "h",
 	} {
 		if got, err := ParseSpan(text); !errors.Is(err, ErrUsage) {

@@ -66,7 +66,14 @@ func Diagnose(ctx context.Context, dir string, env func(string) string) []Findin
 // DiagnoseServer is like [Diagnose] for the server at endpoint, of which only the status is known.
 func DiagnoseServer(endpoint string, status *view.Status, env func(string) string) []Finding {
 	server := Finding{Good, "server", fmt.Sprintf("%s serves cluster %s", endpoint, status.ClusterID)}
-	return slices.Concat(programs(), []Finding{server}, statusFindings(status), environmentFindings(hostPort(endpoint), env))
+	addr := hostPort(endpoint)
+	otherVariables := func(name string) string {
+		if name == "AWS_ENDPOINT_URL" && hostPort(env(name)) == addr {
+			return "" // the usual way to select a container
+		}
+		return env(name)
+	}
+	return slices.Concat(programs(), []Finding{server}, statusFindings(status), environmentFindings(addr, otherVariables))
 }
 
 // hostPort strips the scheme and a final slash from a URL.
@@ -143,7 +150,7 @@ func statusFindings(status *view.Status) (f []Finding) {
 // gateway at addr. An endpoint in the environment overrides the profiles of `meridian aws-config`.
 func environmentFindings(addr string, env func(string) string) (f []Finding) {
 	host := (&url.URL{Host: addr}).Hostname()
-	if v := env("AWS_ENDPOINT_URL"); v != "" && hostPort(v) != addr {
+	if v := env("AWS_ENDPOINT_URL"); v != "" {
 		f = append(f, Finding{Warning, "AWS_ENDPOINT_URL", fmt.Sprintf("is %s, which overrides the profiles of `meridian aws-config` for every service: unset it", v)})
 	}
 	if v := env("AWS_ENDPOINT_URL_KMS"); v != "" && hostPort(v) != addr {

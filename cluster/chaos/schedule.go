@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine/duration"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
@@ -77,8 +78,8 @@ func ParseSchedule(text string) (Schedule, error) {
 	return s, nil
 }
 
-func duration(word string) (time.Duration, error) {
-	d, err := time.ParseDuration(word)
+func parseDuration(word string) (time.Duration, error) {
+	d, err := duration.Parse(word)
 	if err != nil {
 		err = fmt.Errorf("invalid duration %.40q: use a value such as 2s or 1m30s", word)
 	}
@@ -90,7 +91,7 @@ func parseFault(words []string) (f Fault, err error) {
 	if len(words) < 2 {
 		return f, fmt.Errorf("invalid line %q: expected a start time, a fault and its targets", strings.Join(words, " "))
 	}
-	if f.At, err = duration(words[0]); err != nil {
+	if f.At, err = parseDuration(words[0]); err != nil {
 		return f, err
 	}
 	f.Kind = Kind(words[1])
@@ -108,13 +109,13 @@ func parseFault(words []string) (f Fault, err error) {
 		case len(words) == 1:
 			return f, fmt.Errorf("missing value after %q", words[0])
 		case words[0] == "for":
-			f.For, err = duration(words[1])
+			f.For, err = parseDuration(words[1])
 		case words[0] != shape.amount:
 			return f, fmt.Errorf("%s does not accept %q", f.Kind, words[0])
 		case words[0] == "p":
 			f.P, err = strconv.ParseFloat(words[1], 64)
 		default:
-			f.By, err = duration(words[1])
+			f.By, err = parseDuration(words[1])
 		}
 		if err != nil {
 			return f, err

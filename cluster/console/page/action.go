@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/keyengine/duration"
 )
 
 // actionTimeout limits one console action, such as killing a node.
@@ -62,7 +63,7 @@ func parseAction(in io.Reader) (a Action, err error) {
 	case a.Do == "call" && (!slices.Contains(allowedOperations(), a.Call) || len(a.Input) == 0):
 		return a, BadRequestError(fmt.Sprintf("operation %.40q is not allowed as a console action, or has no input", a.Call))
 	case a.Latency != "":
-		if a.latency, err = time.ParseDuration(a.Latency); err != nil {
+		if a.latency, err = duration.Parse(a.Latency); err != nil {
 			return a, BadRequestError(err.Error())
 		}
 	}

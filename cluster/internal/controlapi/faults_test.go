@@ -119,6 +119,7 @@ func TestRoutesStartRegionsOnDemand(t *testing.T) {
 		}
 		a.want("GET /regions", "", 200, region)
 	}
+	a.want("GET /faults", "", 200, `"id":"stopped:eu-west-3"`)
 	a.want("POST /reset", "", 204, "")
 	a.wantFaults()
 }

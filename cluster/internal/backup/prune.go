@@ -185,10 +185,10 @@ func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
 }
 
 // concerns reports whether a key ring copy may be an inherited one of the Region. Only opening a copy
-// without a manifest can tell.
+// without a manifest can tell, and the operator must learn if that fails.
 func (p *PrunePlan) concerns(c ringCopy) bool {
 	if c.Region == "" {
-		return c.key != ""
+		return c.key != "" || (p.owner.related(c.origin()) && exists(c.file(keystoreFile)))
 	}
 	return c.Region == p.m.Name && p.owner.inheritedRing(c.origin())
 }

@@ -82,6 +82,36 @@ func wantOnlyKey(t *testing.T, client *kms.Client, id string) {
 	}
 }
 
+// A report shows the values of variables, shortens long ones, and marks only a difference whose
+// verdict is the known one.
+func TestReportShowsValuesAndKnownDifferences(t *testing.T) {
+	service := kmstest.Start(t, kmstest.Regions("us-east-1"))
+	long := strings.Repeat("x", 200)
+	set, err := read("text long " + long + "\nsource measured 2026\nclaim a-b A sentence\n" +
+		"CreateKey Description=$run-$long\nexpect KeyMetadata.Arn = arn:$partition:kms:$region:none")
+	kmstest.OK(t, err)
+	var started []string
+	progress := func(_ int, next *compare.Claim) { started = append(started, next.ID) }
+	report, err := compare.Run(t.Context(), set.Claims, endpoint.Endpoint{URL: service.URL}, compare.Options{Progress: progress})
+	kmstest.OK(t, err)
+	if len(started) != 1 || !report.Meridian {
+		t.Errorf("got progress for %v, and Meridian = %t", started, report.Meridian)
+	}
+	result := report.Results[0]
+	if !strings.HasPrefix(result.Call, "CreateKey Description=meridian-compare-") || !strings.HasSuffix(result.Call, "-"+long[:120]+"…") {
+		t.Errorf("got the request %s", result.Call)
+	}
+	if want := "KeyMetadata.Arn = arn:aws:kms:us-east-1:none"; result.AWS != want {
+		t.Errorf("got the expectation %q, want %q", result.AWS, want)
+	}
+	for verdict, marked := range map[compare.Verdict]bool{compare.Otherwise: true, compare.OtherWords: false} {
+		text := report.TextWithKnown(report.Results, compare.Known{"a-b": {Verdict: verdict, Reason: "on purpose"}})
+		if strings.Contains(text, "known on purpose\n") != marked {
+			t.Errorf("known as %s:\n%s", verdict, text)
+		}
+	}
+}
+
 func TestRunFailsAtUnreachableEndpoint(t *testing.T) {
 	set, err := compare.Builtin()
 	if err != nil {

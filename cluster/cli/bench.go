@@ -116,7 +116,11 @@ func selectByName[T any](flag string, names []string, all []T, name func(T) stri
 // stops the baseline server if one was started.
 func (a *app) benchTargets(ctx context.Context, o *benchFlags) (servers []bench.Server, cleanup func() error, err error) {
 	cleanup = func() error { return nil }
-	own, err := a.clusterTarget(ctx, a.dataDir(), o.front)
+	dir, err := a.requireDataDir()
+	if err != nil {
+		return nil, nil, err
+	}
+	own, err := a.clusterTarget(ctx, dir, o.front)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -110,6 +110,17 @@ func TestFindTarget(t *testing.T) {
 		{"readable directory", kms(a), "aws-config", 0, "us-east-1"},
 		{"container", kms(container), "status", 0, idA},
 		{"container, doctor", kms(container), "doctor", 0, container + " serves cluster " + idA},
+		{
+			"container, doctor accepts the general variable",
+			env{"AWS_ENDPOINT_URL": container},
+			"doctor", 0,
+			"no variable directs AWS clients away",
+		},
+		{"container, bench", kms(container), "bench", 1, "needs the data directory"},
+		{
+			"container on the port", nil, "up --detach --data new --port " + container[strings.LastIndex(container, ":")+1:], 1,
+			"Stop it where it runs",
+		},
 		{"container, env", kms(container), "env", 0, "AWS_ENDPOINT_URL_KMS=" + container},
 		{"container, directory needed", kms(container), "logs", 1, "needs the data directory of the server at " + container},
 		{"not Meridian", kms(other.URL), "status", 1, "the server is not Meridian"},

@@ -2,6 +2,7 @@ package controlapi
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,7 +11,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
@@ -154,15 +154,15 @@ func (s *Server) listEvents(r request, _ none) (stream, error) {
 		return nil, err
 	}
 	q := control.EventQuery{Key: in.query.Get("key"), From: in.number("from"), Follow: in.flag("follow")}
-	return func(send func(StreamLine) error) error {
-		return Inspect(in.Client).Events(r.Context(), in.regions, q, func(e *timeline.Entry) error {
+	return s.streams.add(r.Context(), func(ctx context.Context, send func(StreamLine) error) error {
+		return Inspect(in.Client).Events(ctx, in.regions, q, func(e *timeline.Entry) error {
 			item, err := json.Marshal(e)
 			if err != nil {
 				return err
 			}
 			return send(StreamLine{Item: item})
 		})
-	}, in.err
+	}), in.err
 }
 
 func (s *Server) listAudit(r request, _ none) (stream, error) {
@@ -176,57 +176,12 @@ func (s *Server) listAudit(r request, _ none) (stream, error) {
 		Failed:  in.flag("failed"),
 		Follow:  in.flag("follow"),
 	}
-	return func(send func(StreamLine) error) error {
+	return s.streams.add(r.Context(), func(ctx context.Context, send func(StreamLine) error) error {
 		in.Note = func(format string, args ...any) {
 			_ = send(StreamLine{Warning: fmt.Sprintf(format, args...)}) // the next send reports a failure
 		}
-		return Inspect(in.Client).Audit(r.Context(), q, func(record *audit.Record) error {
+		return Inspect(in.Client).Audit(ctx, q, func(record *audit.Record) error {
 			return send(StreamLine{Item: json.RawMessage(record.Line)})
 		})
-	}, in.err
-}
-
-// StreamLine is one line of a JSON Lines response. The last line has end set, so that a client can
-// tell a complete response from a broken connection.
-type StreamLine struct {
-	Item    json.RawMessage `json:"item,omitempty"`
-	Warning string          `json:"warning,omitempty"`
-	End     bool            `json:"end,omitempty"`
-	Status  int             `json:"status,omitempty"` // with end, the HTTP status of the error that ended the stream
-	Error   string          `json:"error,omitempty"`
-}
-
-// stream is the result of a route that responds with JSON Lines.
-type stream func(send func(StreamLine) error) error
-
-// writeTo runs the stream. An error before the first line becomes an ordinary error response.
-func (s stream) writeTo(w http.ResponseWriter) {
-	controller := http.NewResponseController(w)
-	_ = controller.SetWriteDeadline(time.Time{}) // fails only if there is no deadline to remove
-	out := json.NewEncoder(w)
-	out.SetEscapeHTML(false) // keep audit records as they are stored
-	started := false
-	send := func(line StreamLine) error {
-		if !started {
-			started = true
-			w.Header().Set("Content-Type", "application/x-ndjson")
-			w.Header().Set("Cache-Control", "no-store")
-			w.Header().Set("X-Content-Type-Options", "nosniff")
-		}
-		if err := out.Encode(line); err != nil {
-			return err
-		}
-		return controller.Flush()
-	}
-	err := s(send)
-	if err != nil && !started {
-		writeError(w, err)
-		return
-	}
-	last := StreamLine{End: true}
-	if err != nil {
-		e := asError(err)
-		last.Status, last.Error = e.Status, e.Message
-	}
-	_ = send(last) // fails only if the client has disconnected
+	}), in.err
 }

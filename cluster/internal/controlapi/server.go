@@ -56,6 +56,7 @@ type Server struct {
 
 	owner   *lifecycle.Owner // serializes changes to the cluster
 	outages outageTable
+	streams streamSet
 }
 
 // NewDoor returns a front door that also serves the control API of the cluster in config.Dir. The

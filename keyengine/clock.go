@@ -70,6 +70,8 @@ func (v *View) describeWork(w Work) string {
 		return "deletion"
 	case l.Shared.Handoff != nil && l.HandoffAt+minHandoffTimeout == w.At:
 		return "end of the hand-off"
+	case l.Shared.RotateAt == w.At:
+		return "end of the on-demand rotation"
 	case l.Shared.Rotation.NextAt == w.At:
 		return "automatic rotation"
 	default:

@@ -106,7 +106,7 @@ func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 	if err := t.check(op); err != nil {
 		return nil, err
 	}
-	if op != "GetPublicKey" && t.importExpired(f.Now) { // expired, but RunDue has not erased the material yet
+	if t.importExpired(f.Now) { // expired, but RunDue has not erased the material yet
 		return nil, t.rejectionError(&family.Rejection{Cause: family.StatePendingImport})
 	}
 	r := &t.local.Shared
@@ -136,12 +136,8 @@ func (t *target) checkUsage(op string) error {
 
 // checkPublic rejects GetPublicKey for a key that is not asymmetric.
 func (t *target) checkPublic() error {
-	spec, _ := keyspec.Lookup(t.local.Shared.Spec)
-	switch {
-	case spec.Class == keyspec.Asymmetric:
+	if spec, _ := keyspec.Lookup(t.local.Shared.Spec); spec.Class == keyspec.Asymmetric {
 		return nil
-	case t.local.State == family.PendingImport: // AWS reports this state before the wrong key type
-		return t.rejectionError(&family.Rejection{Cause: family.StatePendingImport})
 	}
 	return apiError(kmsapi.UnsupportedOperationException, "")
 }

@@ -71,7 +71,10 @@ func (d *draft) emit(e Event) {
 // the key accepts are stored.
 func (d *draft) family(ref Ref, c family.Command, offered ...NewMaterial) error {
 	before := localOrNew(d.rows, ref)
-	env := family.Env{Region: d.place.Region, Now: d.facts.Now, HandoffTimeout: d.facts.HandoffTimeout, Life: d.Life(), Peers: d.facts.Regions}
+	env := family.Env{
+		Region: d.place.Region, Now: d.facts.Now, Life: d.Life(), Peers: d.facts.Regions,
+		HandoffTimeout: d.facts.HandoffTimeout, DeletionDelay: d.facts.DeletionDelay,
+	}
 	// Loading the peers' recovery epochs is a scan, so skip it when unused.
 	if _, creates := c.(family.Create); before.Suspended || len(offered) > 0 && !creates {
 		env.Lives = d.Lives()

@@ -44,7 +44,8 @@ func (c ScheduleKeyDeletion) decide(d *draft) (any, error) {
 	return out, nil
 }
 
-// CancelKeyDeletion is the command that cancels a scheduled deletion and leaves the key Disabled.
+// CancelKeyDeletion is the command that cancels a scheduled deletion and leaves the key Disabled,
+// or in PendingImport if it lacks imported key material.
 type CancelKeyDeletion struct {
 	Request *kmsapi.CancelKeyDeletionRequest
 }

@@ -37,6 +37,7 @@ type Facts struct {
 	RequestID      string
 	Caller         kmsapi.Principal
 	HandoffTimeout int64        // milliseconds until a stalled UpdatePrimaryRegion is aborted
+	DeletionDelay  int64        // milliseconds between the last replica's deletion and the primary's waiting period
 	Regions        []string     // cluster Regions; if empty, any ReplicaRegion is allowed
 	SameBinary     bool         // all Regions run this binary, so they support this Region's feature level
 	Asker          *AuthRequest // authorization inputs; nil for internal requests

@@ -113,6 +113,9 @@ func dueAt(p Place, l *family.MemberState) (at int64, ok bool) {
 	if t, expires := family.Expiry(l); expires {
 		consider(t)
 	}
+	if t, waiting := family.RotationEnd(p.Region, l); waiting {
+		consider(t)
+	}
 	if autoRotates(p, l) {
 		consider(l.Shared.Rotation.NextAt)
 	}

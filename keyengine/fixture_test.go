@@ -42,6 +42,10 @@ type fixture struct {
 	stores   int
 	names    map[string]string // placeholders such as "$k1" (key), "$m1" (material) and "$g1" (grant) to IDs
 	watch    func(*testRegion, keyengine.Command, keyengine.Facts)
+
+	sameBinary    bool
+	rotationTime  int64 // milliseconds
+	deletionDelay int64
 }
 
 // testRegion holds one Region's rows and event log.
@@ -65,7 +69,7 @@ func (s *testRegion) view() *keyengine.View { return keyengine.NewView(s.rows, s
 
 func (w *fixture) facts(acct string) keyengine.Facts {
 	return keyengine.Facts{
-		Now: w.now, RequestID: "r", HandoffTimeout: 30_000,
+		Now: w.now, RequestID: "r", HandoffTimeout: 30_000, DeletionDelay: w.deletionDelay, SameBinary: w.sameBinary,
 		Caller: kmsapi.Principal{Account: acct, ARN: "arn:aws:iam::" + acct + ":root", AccessKeyID: "test"},
 	}
 }
@@ -181,7 +185,7 @@ func (w *fixture) command(s *testRegion, op string, in kmsapi.Input) (keyengine.
 	case *kmsapi.DeleteCustomKeyStoreRequest:
 		return keyengine.DeleteCustomKeyStore{Request: in}, true
 	case *kmsapi.RotateKeyOnDemandRequest:
-		return keyengine.RotateKeyOnDemand{Request: in, Material: w.newMaterial(s)}, true
+		return keyengine.RotateKeyOnDemand{Request: in, Material: w.newMaterial(s), Duration: w.rotationTime}, true
 	case *kmsapi.ImportKeyMaterialRequest:
 		return w.importing(s, in), true
 	case *kmsapi.DeleteImportedKeyMaterialRequest:

@@ -3,6 +3,7 @@ package keyengine
 import (
 	"encoding/hex"
 	"slices"
+	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
@@ -15,6 +16,9 @@ const (
 
 	// maxImportValidity is how far in the future ValidTo may be, in milliseconds.
 	maxImportValidity = 365 * day
+	// expiredListing is how long ListKeyRotations still shows expired material as IMPORTED, in
+	// milliseconds.
+	expiredListing = 5 * 60 * 1000
 )
 
 // ImportKeyMaterial is the command that imports customer-supplied key material. The server decodes
@@ -47,13 +51,21 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 		return nil, wrongMaterialError(named)
 	}
 	settings.ID, t.other = c.Material.ID, c.Material.ID.String()
-	if c.Request.KeyMaterialDescription == nil {
+	share := t.local.Shared.Multi && isPrimary(d.place, t.local) && d.recordLevel(&t.local.Shared) >= Level16
+	switch {
+	case c.Request.KeyMaterialDescription != nil:
+		settings.Description = *c.Request.KeyMaterialDescription
+	case share:
+		settings.Description = t.materialDescription(settings.ID)
+	default:
 		settings.Description = t.local.ImportOf(settings.ID).Description
 	}
+	settings.Lazy = settings.Expires && d.Level() >= Level16
 	if d.Level() >= Level12 {
 		settings.Public = c.Public
 	}
-	if err := d.runFamily(t, family.ImportMaterial{Import: settings, New: t.importsNew(c.Request)}, c.Material); err != nil {
+	command := family.ImportMaterial{Import: settings, New: t.importsNew(c.Request), Share: share}
+	if err := d.runFamily(t, command, c.Material); err != nil {
 		return nil, err
 	}
 	return &kmsapi.ImportKeyMaterialResponse{KeyId: new(t.arn), KeyMaterialId: t.responseMaterialID(settings.ID)}, nil
@@ -69,34 +81,69 @@ func (v *View) importable(f Facts, op string, id *string) (*target, error) {
 	return t, t.checkOriginAllows(op)
 }
 
-// importSettings validates an ImportKeyMaterial request and returns the material's expiration and
-// description.
+// importSettings validates an ImportKeyMaterial request and returns the material's expiration.
 func (t *target) importSettings(now int64, in *kmsapi.ImportKeyMaterialRequest) (family.Import, error) {
-	symmetric := t.checkRotatable() == nil
-	switch {
-	case !symmetric && (in.ImportType != nil || in.KeyMaterialId != nil || in.KeyMaterialDescription != nil):
-		return family.Import{}, apiError(kmsapi.ValidationException, "ImportType, KeyMaterialId and KeyMaterialDescription are only valid for symmetric encryption keys.")
-	case in.KeyMaterialId != nil && string(val(in.ImportType)) == "NEW_KEY_MATERIAL":
-		return family.Import{}, apiError(kmsapi.ValidationException, "KeyMaterialId is not valid with ImportType NEW_KEY_MATERIAL.")
+	if err := t.checkImportParameters(in); err != nil {
+		return family.Import{}, err
 	}
-	settings := family.Import{Description: val(in.KeyMaterialDescription)}
 	if in.ExpirationModel != nil && *in.ExpirationModel == modelForever {
 		if in.ValidTo != nil {
-			return family.Import{}, apiError(kmsapi.ValidationException, "ValidTo is not valid with ExpirationModel %s.", modelForever)
+			return family.Import{}, apiError(kmsapi.ValidationException, "A validTo date cannot be set if the ExpirationModel is %s", modelForever)
 		}
-		return settings, nil
+		return family.Import{}, nil
 	}
 	if in.ValidTo == nil {
 		return family.Import{}, apiError(kmsapi.ValidationException, "A validTo date must be set if the ExpirationModel is %s", modelExpires)
 	}
-	settings.Expires, settings.ValidTo = true, int64(*in.ValidTo)
+	validTo := int64(*in.ValidTo)
 	switch {
-	case settings.ValidTo <= now:
+	case validTo <= now:
 		return family.Import{}, apiError(kmsapi.ValidationException, "ValidTo must be in the future")
-	case settings.ValidTo > now+maxImportValidity:
-		return family.Import{}, apiError(kmsapi.ValidationException, "ValidTo must be within 365 days.")
+	case validTo > now+maxImportValidity:
+		return family.Import{}, apiError(kmsapi.ValidationException, "ValidTo must be less than 365 days in the future")
 	}
-	return settings, nil
+	return family.Import{Expires: true, ValidTo: validTo - validTo%1000}, nil // AWS keeps whole seconds
+}
+
+// checkImportParameters rejects the parameters for rotation where the key's spec or role does not
+// allow them.
+func (t *target) checkImportParameters(in *kmsapi.ImportKeyMaterialRequest) error {
+	invalid := func(format string, args ...any) error { return apiError(kmsapi.ValidationException, format, args...) }
+	if t.checkRotatable() != nil {
+		const format = "Input parameter %s cannot be used with %s imported keys."
+		switch spec := t.local.Shared.Spec; {
+		case in.ImportType != nil:
+			return invalid(format, "importType", spec)
+		case in.KeyMaterialId != nil:
+			return invalid(format, "keyMaterialId", spec)
+		case in.KeyMaterialDescription != nil:
+			return invalid(format, "keyMaterialDescription", spec)
+		}
+	}
+	isNew := val(in.ImportType) == "NEW_KEY_MATERIAL"
+	needsPrimary := isNew || in.KeyMaterialDescription != nil
+	switch {
+	case isNew && in.KeyMaterialId != nil:
+		return invalid("Input parameter keyMaterialId cannot be used with NEW_KEY_MATERIAL importType.")
+	case !needsPrimary || isPrimary(t.view.place, t.local):
+		return nil
+	case t.local.Updating: // a primary handoff is in progress
+		return t.rejectionError(&family.Rejection{Cause: family.StateUpdating})
+	case isNew:
+		return invalid("Input parameter ImportType NEW_KEY_MATERIAL cannot be used on replica Multi-Region keys")
+	}
+	return invalid("Key material description can only be specified on primary Multi-Region keys")
+}
+
+// materialDescription returns the description of imported material id. The key record has it for a
+// multi-Region key, unless the material was imported below Level16.
+func (t *target) materialDescription(id family.MaterialID) string {
+	for _, m := range t.local.Shared.Materials {
+		if m.ID == id && m.Description != "" {
+			return m.Description
+		}
+	}
+	return t.local.ImportOf(id).Description
 }
 
 // importsNew reports whether the request's explicit or default ImportType is NEW_KEY_MATERIAL.
@@ -129,14 +176,11 @@ func (c DeleteImportedKeyMaterial) decide(d *draft) (any, error) {
 	id := t.local.Shared.Current
 	if named := c.Request.KeyMaterialId; named != nil {
 		if !t.hasMaterialID(*named) {
-			return nil, apiError(kmsapi.NotFoundException, "Key material %s of %s does not exist", *named, t.arn)
+			return nil, apiError(kmsapi.ValidationException, "Key material (id: %s) has never been imported into KMS key %s.", *named, t.arn)
 		}
 		_, _ = hex.Decode(id[:], []byte(*named)) // cannot fail: the string matched a known material ID
 	}
-	out := &kmsapi.DeleteImportedKeyMaterialResponse{KeyId: new(t.arn)}
-	if t.holds(id) { // report an ID only if material is actually deleted
-		out.KeyMaterialId = t.responseMaterialID(id)
-	}
+	out := &kmsapi.DeleteImportedKeyMaterialResponse{KeyId: new(t.arn), KeyMaterialId: t.responseMaterialID(id)}
 	return out, d.runFamily(t, family.DeleteMaterial{Material: id})
 }
 
@@ -163,26 +207,33 @@ func (v *View) GetParametersForImport(f Facts, in *kmsapi.GetParametersForImport
 // checkWrapping rejects a wrapping algorithm and wrapping key spec that are incompatible with each
 // other or with the key's spec.
 func (t *target) checkWrapping(algorithm, wrapper string) error {
-	const sm2, pkcs1 = "SM2", "RSAES_PKCS1_V1_5"
-	direct := algorithm == "RSAES_OAEP_SHA_1" || algorithm == "RSAES_OAEP_SHA_256"
-	spec := t.local.Shared.Spec
-	unsupported := func(format string, args ...any) error {
-		return apiError(kmsapi.UnsupportedOperationException, format, args...)
+	if w, _ := keyspec.Lookup(wrapper); !w.In(t.view.place.Partition) {
+		return apiError(kmsapi.UnsupportedOperationException, "WrappingKeySpec %s is not supported in this Region.", wrapper)
 	}
-	w, _ := keyspec.Lookup(wrapper)
-	switch {
-	case !w.In(t.view.place.Partition):
-		return unsupported("WrappingKeySpec %s is not supported in this Region.", wrapper)
-	case algorithm == pkcs1:
-		return unsupported("WrappingAlgorithm %s is not supported any more.", algorithm)
-	case (algorithm == "SM2PKE") != (wrapper == sm2):
-		return unsupported("WrappingAlgorithm %s is not valid with WrappingKeySpec %s.", algorithm, wrapper)
-	case direct && (spec == "RSA_2048" || spec == "RSA_3072" || spec == "RSA_4096"):
-		return unsupported("WrappingAlgorithm %s cannot wrap material of key spec %s.", algorithm, spec)
-	case direct && wrapper == "RSA_2048" && spec == "ECC_NIST_P521":
-		return unsupported("WrappingAlgorithm %s with WrappingKeySpec %s cannot wrap material of key spec %s.", algorithm, wrapper, spec)
+	if spec := t.local.Shared.Spec; !canWrap(algorithm, wrapper, spec) {
+		return apiError(kmsapi.ValidationException,
+			"Wrapping algorithm %s and wrapping key spec %s cannot be used to import a %s key.", algorithm, wrapper, spec)
 	}
 	return nil
+}
+
+// canWrap reports whether AWS imports material of the given key spec with a wrapping algorithm and
+// wrapping key spec.
+func canWrap(algorithm, wrapper, spec string) bool {
+	if wrapper == "SM2" {
+		return algorithm == "SM2PKE"
+	}
+	switch algorithm {
+	case "RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256":
+		if spec == "ECC_NIST_P521" || spec == "ECC_NIST_EDWARDS25519" {
+			return wrapper != "RSA_2048"
+		}
+		return !strings.HasPrefix(spec, "RSA_")
+	case "RSA_AES_KEY_WRAP_SHA_1", "RSA_AES_KEY_WRAP_SHA_256":
+		s, _ := keyspec.Lookup(spec)
+		return s.Class == keyspec.Asymmetric
+	}
+	return false
 }
 
 // ImportTarget returns the key and key spec of an ImportKeyMaterial request, which the caller needs
@@ -205,7 +256,7 @@ func (t *target) importExpired(now int64) bool {
 // describeImports sets ExpirationModel and ValidTo in the key's metadata from the earliest
 // expiration of its imported materials.
 func (t *target) describeImports(m *kmsapi.KeyMetadata) {
-	if !t.local.Shared.External() {
+	if !t.local.Shared.External() || t.local.State == family.PendingImport {
 		return
 	}
 	for _, id := range t.local.Held {
@@ -223,23 +274,24 @@ func (t *target) describeImports(m *kmsapi.KeyMetadata) {
 }
 
 // describeImport adds the fields specific to imported material to a ListKeyRotations entry.
-func (t *target) describeImport(e *kmsapi.RotationsListEntry, id family.MaterialID) {
-	r := &t.local.Shared
+func (t *target) describeImport(e *kmsapi.RotationsListEntry, m family.Material, now int64) {
+	r, id := &t.local.Shared, m.ID
 	if !r.External() {
 		return
 	}
 	if id == r.Pending {
 		e.KeyMaterialState = new(kmsapi.KeyMaterialState("PENDING_MULTI_REGION_IMPORT_AND_ROTATION"))
-		if !r.Multi || family.HeldByAllMembers(t.view.place.Region, t.local, id) {
+		if !r.Multi || r.Confirmed || family.HeldByAllMembers(t.view.place.Region, t.local, id) {
 			e.KeyMaterialState = new(kmsapi.KeyMaterialState("PENDING_ROTATION"))
 		}
 	}
-	imported := t.local.ImportOf(id)
-	if imported.Description != "" {
-		e.KeyMaterialDescription = new(imported.Description)
+	if description := t.materialDescription(id); description != "" {
+		e.KeyMaterialDescription = new(description)
 	}
+	imported := t.local.ImportOf(id)
+	justExpired := imported.Expires && now < max(imported.ValidTo, m.RotatedAt)+expiredListing
 	e.ImportState = new(kmsapi.ImportStatePendingImport)
-	if !t.holds(id) {
+	if !t.holds(id) && !justExpired {
 		return
 	}
 	e.ImportState, e.ExpirationModel = new(kmsapi.ImportStateImported), new(modelForever)

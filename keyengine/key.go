@@ -163,7 +163,7 @@ func checkOrigin(in *kmsapi.CreateKeyRequest, s keyspec.Spec) error {
 	case stored && !s.CustomStore:
 		return apiError(kmsapi.UnsupportedOperationException, "KeySpec %s is not supported in a custom key store.", s.Name)
 	case origin == family.OriginExternal && !s.Importable:
-		return apiError(kmsapi.UnsupportedOperationException, "KeySpec %s does not support Origin EXTERNAL.", s.Name)
+		return apiError(kmsapi.ValidationException, "KeySpec %s is not supported for Origin EXTERNAL", s.Name)
 	}
 	return nil
 }

@@ -1,6 +1,9 @@
 package keyengine
 
-import "github.com/meridian-kms/meridian/keyengine/kmsapi"
+import (
+	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
 
 // Released feature levels. A feature level gates stored and wire formats during rolling upgrades. A
 // Region starts at level 1.
@@ -107,4 +110,12 @@ func (d *draft) recordableCaller(caller []byte) []byte {
 		return nil
 	}
 	return caller
+}
+
+// recordLevel returns the feature level whose fields the key record r may use.
+func (d *draft) recordLevel(r *family.Record) uint32 {
+	if r.Multi {
+		return d.sharedLevel()
+	}
+	return d.Level()
 }

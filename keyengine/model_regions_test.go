@@ -74,21 +74,23 @@ func (m *model) due(region string, k *modelKey, material string) bool {
 	if k.updating() && m.now >= k.handoffAt+30_000 {
 		k.handoffTo, did = "", true
 	}
-	if !k.updating() {
-		k.mayLoseMaterial(func() {
-			for id, until := range k.held {
-				if until != 0 && until <= m.now {
-					delete(k.held, id)
-					did = true
-				}
-			}
-		})
+	if !k.updating() && k.expire(m.now) {
+		did = true
 	}
 	if k.primary == region && k.state == "Enabled" && !k.updating() && k.period > 0 && k.pending == "" && m.now >= k.next {
 		m.startRotation(k, region, material, "AUTOMATIC")
 		did = true
 	}
 	return did
+}
+
+// expire erases expired imported material and reports whether there was any.
+func (k *modelKey) expire(now int64) bool {
+	before := len(k.held)
+	k.mayLoseMaterial(func() {
+		maps.DeleteFunc(k.held, func(_ string, until int64) bool { return until != 0 && until <= now })
+	})
+	return len(k.held) < before
 }
 
 // deleteKey removes a key and its aliases from the model.

@@ -1,6 +1,7 @@
 package keyengine_test
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -349,6 +350,9 @@ func (m *model) changeState(k *modelKey, c *modelCall) string {
 		k.state = "Disabled"
 	case "CancelKeyDeletion":
 		k.state, k.deletion, k.window = "Disabled", 0, 0
+		if k.external && k.initialized && !k.usable() {
+			k.state = "PendingImport"
+		}
 	case "ScheduleKeyDeletion":
 		days := c.number("PendingWindowInDays", 30)
 		if days < 7 || days > 30 {
@@ -398,8 +402,9 @@ func (m *model) rotation(k *modelKey, c *modelCall) string {
 	}
 	switch c.op {
 	case "EnableKeyRotation":
-		days := c.number("RotationPeriodInDays", 365)
-		k.period, k.next = days, m.now+int64(days)*day
+		if days := c.number("RotationPeriodInDays", cmp.Or(k.period, 365)); days != k.period {
+			k.period, k.next = days, m.now+int64(days)*day
+		}
 		return ""
 	case "DisableKeyRotation":
 		k.period, k.next = 0, 0
@@ -409,6 +414,9 @@ func (m *model) rotation(k *modelKey, c *modelCall) string {
 	for _, mat := range k.materials {
 		if mat.how == "ON_DEMAND" {
 			rotations++
+		}
+		if mat.how == "ON_DEMAND" && mat.id == k.pending { // the request joins the rotation in progress
+			return ""
 		}
 	}
 	switch {
@@ -422,6 +430,7 @@ func (m *model) rotation(k *modelKey, c *modelCall) string {
 		return "KMSInvalidStateException"
 	case k.external:
 		k.activate(m.now)
+		k.expire(m.now)
 		return ""
 	}
 	m.startRotation(k, c.region, c.body["material"].(string), "ON_DEMAND")
@@ -534,10 +543,10 @@ func (m *model) importMaterial(k *modelKey, c *modelCall) string {
 		forever == dated,
 		dated && (until <= m.now || until > m.now+365*day):
 		return "ValidationException"
+	case k.primary != c.region && (kind == "NEW_KEY_MATERIAL" || c.has("KeyMaterialDescription")):
+		return "ValidationException"
 	case c.has("KeyMaterialId") && c.text("KeyMaterialId") != id, asNew == k.knows(id):
 		return "IncorrectKeyMaterialException"
-	case asNew && k.primary != c.region:
-		return "UnsupportedOperationException"
 	case asNew && k.pending != "":
 		return "KMSInvalidStateException"
 	}
@@ -553,7 +562,8 @@ func (m *model) importMaterial(k *modelKey, c *modelCall) string {
 	if c.has("KeyMaterialDescription") {
 		k.descriptions[id] = c.text("KeyMaterialDescription")
 	}
-	if k.state == "PendingImport" && k.usable() {
+	enables := k.state == "PendingImport" || k.state == "Disabled" && id != k.pending
+	if enables && k.usable() {
 		k.state = "Enabled"
 	}
 	return ""
@@ -568,7 +578,7 @@ func (m *model) deleteMaterial(k *modelKey, c *modelCall) string {
 	case !k.external:
 		return "UnsupportedOperationException"
 	case c.has("KeyMaterialId") && !k.knows(id):
-		return "NotFoundException"
+		return "ValidationException"
 	}
 	if id != "" && id == k.pending && k.primary == c.region {
 		k.materials = slices.DeleteFunc(slices.Clone(k.materials), func(mat modelMaterial) bool { return mat.id == id })

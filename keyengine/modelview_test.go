@@ -38,7 +38,7 @@ func (m *model) show(region string) string {
 			text = ""
 		}
 		fmt.Fprintf(&out, "  tags %v policy %q\n", k.tags, text)
-		k.showRotation(&out, region)
+		k.showRotation(&out, region, m.now)
 		for _, id := range slices.Sorted(maps.Keys(k.grants)) {
 			g := k.grants[id]
 			fmt.Fprintf(&out, "  grant %s to %s retired by %q named %q of %v under %s made %d\n", id, g.grantee, g.retiring, g.name, slices.Sorted(slices.Values(g.ops)), g.constraints, g.created)
@@ -66,7 +66,7 @@ func (k *modelKey) currentShown() string {
 func (k *modelKey) expiry() string {
 	earliest, any := int64(0), false
 	for id, until := range k.held {
-		if id == k.pending {
+		if id == k.pending || k.state == "PendingImport" {
 			continue
 		}
 		any = true
@@ -80,9 +80,9 @@ func (k *modelKey) expiry() string {
 	return fmt.Sprint(earliest)
 }
 
-func (k *modelKey) showRotation(out *strings.Builder, region string) {
+func (k *modelKey) showRotation(out *strings.Builder, region string, now int64) {
 	period, next, began := k.period, k.next, int64(0)
-	if strings.HasPrefix(k.state, "Pending") && k.state != "PendingImport" {
+	if k.state == "PendingDeletion" || k.managed && now < k.created+day {
 		period = 0
 	}
 	if period == 0 {
@@ -98,7 +98,7 @@ func (k *modelKey) showRotation(out *strings.Builder, region string) {
 	}
 	fmt.Fprintf(out, "  rotates %d next %d on demand since %d\n", period, next, began)
 	if k.spec != "SYMMETRIC_DEFAULT" {
-		fmt.Fprintf(out, "  materials UnsupportedOperationException\n")
+		fmt.Fprintf(out, "  materials ValidationException\n")
 		return
 	}
 	for _, mat := range k.materials {

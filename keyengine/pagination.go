@@ -46,7 +46,7 @@ func parseMarker(in *string, list, scope string) (string, error) {
 		err = canonical.Unmarshal(b, &m)
 	}
 	if err != nil || m.List != list || m.Scope != scope || m.Last == "" {
-		if strings.HasSuffix(list, "Grants") {
+		if strings.HasSuffix(list, "Grants") || list == "ListKeyRotations" { // AWS sends no message
 			return "", apiError(kmsapi.InvalidMarkerException, "")
 		}
 		return "", apiError(kmsapi.InvalidMarkerException, "Invalid NextMarker: %s", *in)

@@ -19,9 +19,12 @@ const (
 	// rotationBlackout is the period before an automatic rotation in which RotateKeyOnDemand is
 	// rejected.
 	rotationBlackout = 20 * 60 * 1000 // milliseconds
+	// managedRotationLag is how long a new AWS managed key reports rotation as disabled.
+	managedRotationLag = day
 )
 
-// EnableKeyRotation is the command that turns on automatic rotation or changes its period.
+// EnableKeyRotation is the command that turns on automatic rotation or changes its period. If
+// rotation is already on and the period is omitted or unchanged, the schedule stays as it is.
 type EnableKeyRotation struct {
 	Request *kmsapi.EnableKeyRotationRequest
 }
@@ -31,12 +34,19 @@ func (c EnableKeyRotation) decide(d *draft) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	current := t.local.Shared.Rotation
 	days := int32(defaultPeriodDays)
+	if current.Enabled {
+		days = int32(current.PeriodDays)
+	}
 	if c.Request.RotationPeriodInDays != nil {
 		days = *c.Request.RotationPeriodInDays
 	}
 	if days < minPeriodDays || days > maxPeriodDays {
 		return nil, apiError(kmsapi.ValidationException, "RotationPeriodInDays must be between %d and %d.", minPeriodDays, maxPeriodDays)
+	}
+	if current.Enabled && days == int32(current.PeriodDays) {
+		return nil, nil
 	}
 	return nil, d.runFamily(t, family.SetRotation{Rotation: rotationFrom(d.facts.Now, uint16(days))})
 }
@@ -59,12 +69,13 @@ func (c DisableKeyRotation) decide(d *draft) (any, error) {
 	return nil, d.runFamily(t, family.SetRotation{})
 }
 
-// RotateKeyOnDemand is the command that starts a rotation. The new key material becomes current
-// once every replica has it. Material is ignored for EXTERNAL keys, which rotate to previously
-// imported material.
+// RotateKeyOnDemand is the command that starts a rotation, or joins the on-demand rotation in
+// progress. The new key material becomes current once every replica has it and Duration has passed.
+// Material is ignored for EXTERNAL keys, which rotate to previously imported material.
 type RotateKeyOnDemand struct {
 	Request  *kmsapi.RotateKeyOnDemandRequest
 	Material NewMaterial
+	Duration int64 // milliseconds; ignored below Level16
 }
 
 func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
@@ -73,6 +84,10 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	r := &t.local.Shared
+	out := &kmsapi.RotateKeyOnDemandResponse{KeyId: new(t.arn)}
+	if r.RotatingOnDemand() {
+		return out, nil
+	}
 	if r.Origin == family.OriginAWS && !r.Pending.IsZero() {
 		return nil, t.rejectionError(&family.Rejection{Cause: family.RotationInProgress})
 	}
@@ -82,10 +97,14 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 	if onDemandRotations(r) >= MaxOnDemandRotations {
 		return nil, apiError(kmsapi.LimitExceededException, "The on-demand rotations limit has been reached for the given keyId. No more on-demand rotations can be performed for this key: %s", t.arn)
 	}
-	if err := d.runFamily(t, family.Rotate{Material: c.Material.ID, Type: family.OnDemand}, c.Material); err != nil {
+	rotate := family.Rotate{Material: c.Material.ID, Type: family.OnDemand}
+	if d.recordLevel(r) >= Level16 {
+		rotate.Duration = c.Duration
+	}
+	if err := d.runFamily(t, rotate, c.Material); err != nil {
 		return nil, err
 	}
-	return &kmsapi.RotateKeyOnDemandResponse{KeyId: new(t.arn)}, nil
+	return out, nil
 }
 
 func onDemandRotations(r *family.Record) (n int) {
@@ -138,15 +157,14 @@ func (v *View) GetKeyRotationStatus(f Facts, in *kmsapi.GetKeyRotationStatusRequ
 	}
 	out := &kmsapi.GetKeyRotationStatusResponse{KeyId: new(t.arn), KeyRotationEnabled: new(false)}
 	r := &t.local.Shared
-	if r.Rotation.Enabled && family.CauseOf(t.local.State) != family.StatePending {
+	newManaged := t.managed() && f.Now < t.key().CreatedAt+managedRotationLag
+	if r.Rotation.Enabled && t.local.State != family.PendingDeletion && !newManaged {
 		out.KeyRotationEnabled = new(true)
 		out.RotationPeriodInDays = new(int32(r.Rotation.PeriodDays))
 		out.NextRotationDate = timestamp(r.Rotation.NextAt)
 	}
-	for _, m := range r.Materials {
-		if m.ID == r.Pending && m.Type == family.OnDemand {
-			out.OnDemandRotationStartDate = timestamp(r.PendingAt)
-		}
+	if r.RotatingOnDemand() {
+		out.OnDemandRotationStartDate = timestamp(r.PendingAt)
 	}
 	return out, nil
 }
@@ -158,8 +176,8 @@ func (v *View) ListKeyRotations(f Facts, in *kmsapi.ListKeyRotationsRequest) (*k
 	if err != nil {
 		return nil, err
 	}
-	if err := t.checkRotatable(); err != nil && in.IncludeKeyMaterial != nil { // without IncludeKeyMaterial, return an empty list
-		return nil, err
+	if t.checkRotatable() != nil && in.IncludeKeyMaterial != nil { // without IncludeKeyMaterial, return an empty list
+		return nil, apiError(kmsapi.ValidationException, "Input parameter includeKeyMaterial can only be used with symmetric keys.")
 	}
 	all := string(val(in.IncludeKeyMaterial)) == "ALL_KEY_MATERIAL"
 	var listed []family.Material
@@ -175,12 +193,12 @@ func (v *View) ListKeyRotations(f Facts, in *kmsapi.ListKeyRotationsRequest) (*k
 	}
 	out := &kmsapi.ListKeyRotationsResponse{Rotations: []kmsapi.RotationsListEntry{}, Truncated: truncated, NextMarker: next}
 	for _, m := range shown {
-		out.Rotations = append(out.Rotations, t.rotation(m))
+		out.Rotations = append(out.Rotations, t.rotation(m, f.Now))
 	}
 	return out, nil
 }
 
-func (t *target) rotation(m family.Material) kmsapi.RotationsListEntry {
+func (t *target) rotation(m family.Material, now int64) kmsapi.RotationsListEntry {
 	e := kmsapi.RotationsListEntry{
 		KeyId: new(t.arn), KeyMaterialId: new(m.ID.String()),
 		KeyMaterialState: new(kmsapi.KeyMaterialState("NON_CURRENT")),
@@ -188,7 +206,7 @@ func (t *target) rotation(m family.Material) kmsapi.RotationsListEntry {
 	if m.ID == t.local.Shared.Current {
 		e.KeyMaterialState = new(kmsapi.KeyMaterialState("CURRENT"))
 	}
-	t.describeImport(&e, m.ID)
+	t.describeImport(&e, m, now)
 	switch m.Type {
 	case family.Automatic:
 		e.RotationType = new(kmsapi.RotationType("AUTOMATIC"))

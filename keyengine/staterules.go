@@ -76,7 +76,6 @@ var rejectionErrors = [family.StateSuspended + 1]struct{ code, format string }{
 	family.RotationInProgress: {kmsapi.ConflictException, "A rotation of %s is already in progress."},
 	family.MaterialUnknown:    {kmsapi.IncorrectKeyMaterialException, "The key material is not associated with %s."},
 	family.NothingToRotate:    {kmsapi.KMSInvalidStateException, "No available key material pending rotation for the key: %s."},
-	family.NotEverywhere:      {kmsapi.KMSInvalidStateException, "%s has key material that is pending import, here or in a replica."},
 }
 
 // rejectionError converts a rejection from the key's lifecycle state machine (package family) into
@@ -93,6 +92,9 @@ func (t *target) rejectionError(r *family.Rejection) error {
 	case cause == family.MaterialPending:
 		return apiError(kmsapi.KMSInvalidStateException, "New key material (id: %s) cannot be imported into KMS key %s, because another key material (id: %s) is pending rotation.",
 			t.other, key, t.local.Shared.Pending)
+	case cause == family.NotEverywhere:
+		return apiError(kmsapi.KMSInvalidStateException,
+			"Cannot perform key material rotation: Key material has not been imported for replicas of the Multi-Region key.")
 	case cause == family.MaterialKnown:
 		return apiError(kmsapi.IncorrectKeyMaterialException, "Key material (id: %s) being imported as NEW_KEY_MATERIAL is already associated with KMS key %s.", t.other, key)
 	case cause == family.MaterialUnknown && !t.local.Shared.Current.IsZero():

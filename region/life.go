@@ -39,5 +39,9 @@ func (r *Region) beginLifeAfter(ctx context.Context, remembered uint64) error {
 
 // systemFacts returns the engine inputs for commands that the Region issues itself.
 func (st *state) systemFacts() keyengine.Facts {
-	return keyengine.Facts{Caller: systemPrincipal, HandoffTimeout: st.handoffTimeout(), Regions: st.regions(), SameBinary: st.SameBinary, Identify: st.identifyFunc}
+	lag := st.Replication.Current().Lag
+	return keyengine.Facts{
+		Caller: systemPrincipal, Regions: st.regions(), SameBinary: st.SameBinary, Identify: st.identifyFunc,
+		HandoffTimeout: st.handoffTimeout(), DeletionDelay: lag.DeletionDelay(st.Place.Region).Milliseconds(),
+	}
 }

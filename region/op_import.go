@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
+	"github.com/meridian-kms/meridian/region/internal/ber"
 )
 
 // getParametersForImport is stateless: the private wrapping key is encrypted into the import token,
@@ -88,15 +89,24 @@ func (im *importer) openImport(ref keyengine.Ref, spec string, in *kmsapi.Import
 	if err != nil {
 		return eventlog.Secret{}, err
 	}
+	s, _ := keyspec.Lookup(spec)
+	if s.Class == keyspec.Asymmetric && spec != "ECC_NIST_EDWARDS25519" { // AWS requires DER only for Ed25519
+		der, ok := ber.ToDER(raw)
+		defer clear(der)
+		if !ok {
+			return eventlog.Secret{}, errWrapped
+		}
+		raw = der
+	}
 	material, err := im.Primitives.Import(spec, raw)
 	switch {
 	case errors.Is(err, primitive.ErrMaterial):
-		return eventlog.Secret{}, kmsapi.Errorf(kmsapi.IncorrectKeyMaterialException, "The key material is not valid for key spec %s.", spec)
+		return eventlog.Secret{}, errWrapped
 	case err != nil:
 		return eventlog.Secret{}, fmt.Errorf("import key material: %w", err)
 	}
 	defer material.Destroy()
-	if s, _ := keyspec.Lookup(spec); s.Class == keyspec.Asymmetric {
+	if s.Class == keyspec.Asymmetric {
 		if command.Public, err = im.Primitives.PublicKey(spec, material); err != nil {
 			return eventlog.Secret{}, fmt.Errorf("derive public key from imported key material: %w", err)
 		}

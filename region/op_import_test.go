@@ -8,10 +8,12 @@ import (
 	"crypto/sha1"
 	"crypto/sha256"
 	"crypto/x509"
+	"encoding/asn1"
 	"encoding/json"
 	"fmt"
 	"hash"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
@@ -91,8 +93,8 @@ func (k imported) importRequest(algorithm, wrapper string, material []byte, more
 	return input(members...)
 }
 
-// Every importable spec accepts generated material, and an asymmetric key keeps its public key
-// after the material is deleted.
+// Every importable spec accepts generated material, also in BER where AWS does. An asymmetric key
+// has a public key until the material is deleted.
 func TestImportEverySpec(t *testing.T) {
 	fx := newFixtureWith(t, fixtureConfig{
 		place: place, regions: []string{place.Region}, logger: slog.New(slog.DiscardHandler),
@@ -112,23 +114,37 @@ func TestImportEverySpec(t *testing.T) {
 		if spec.Class == keyspec.Asymmetric {
 			fx.wantError(kmsapi.KMSInvalidStateException, "GetPublicKey", input("KeyId", k.id))
 		}
-		fx.do(0, "ImportKeyMaterial", k.importRequest("RSA_AES_KEY_WRAP_SHA_256", "RSA_2048", material.Bytes()), nil)
+		algorithm := "RSAES_OAEP_SHA_256"
+		if spec.Class == keyspec.Asymmetric {
+			algorithm = "RSA_AES_KEY_WRAP_SHA_256"
+		}
+		fx.do(0, "ImportKeyMaterial", k.importRequest(algorithm, "RSA_2048", material.Bytes()), nil)
 		var described kmsapi.DescribeKeyResponse
 		fx.do(2, "DescribeKey", input("KeyId", k.id), &described)
 		if m := described.KeyMetadata; *m.KeyState != kmsapi.KeyStateEnabled || *m.ExpirationModel != "KEY_MATERIAL_DOES_NOT_EXPIRE" {
 			t.Errorf("%s is %s, %s", spec.Name, *m.KeyState, *m.ExpirationModel)
 		}
-		if spec.Class == keyspec.Asymmetric {
-			want, err := builtin.Set().PublicKey(spec.Name, material)
-			for _, then := range []string{"DeleteImportedKeyMaterial", "DescribeKey"} {
-				var public kmsapi.GetPublicKeyResponse
-				fx.do(2, "GetPublicKey", input("KeyId", k.id), &public)
-				if err != nil || !bytes.Equal(public.PublicKey, want) {
-					t.Errorf("%s: wrong public key before %s, %v", spec.Name, then, err)
-				}
-				fx.do(0, then, input("KeyId", k.id), nil)
-			}
+		if spec.Class != keyspec.Asymmetric {
+			continue
 		}
+		var outer asn1.RawValue
+		if _, err := asn1.Unmarshal(material.Bytes(), &outer); err != nil {
+			t.Fatal(err)
+		}
+		indefinite := k.importRequest(algorithm, "RSA_2048", slices.Concat([]byte{0x30, 0x80}, outer.Bytes, []byte{0, 0}))
+		if spec.Name == "ECC_NIST_EDWARDS25519" {
+			fx.wantError(kmsapi.InvalidCiphertextException, "ImportKeyMaterial", indefinite)
+		} else {
+			fx.do(0, "ImportKeyMaterial", indefinite, nil)
+		}
+		want, err := builtin.Set().PublicKey(spec.Name, material)
+		var public kmsapi.GetPublicKeyResponse
+		fx.do(2, "GetPublicKey", input("KeyId", k.id), &public)
+		if err != nil || !bytes.Equal(public.PublicKey, want) {
+			t.Errorf("%s: wrong public key, %v", spec.Name, err)
+		}
+		fx.do(0, "DeleteImportedKeyMaterial", input("KeyId", k.id), nil)
+		fx.wantError(kmsapi.KMSInvalidStateException, "GetPublicKey", input("KeyId", k.id))
 	}
 }
 
@@ -150,8 +166,12 @@ func TestLeaderGeneratesWrappingKeys(t *testing.T) {
 func TestImportWrappings(t *testing.T) {
 	fx := newFixture(t)
 	fx.lead(0)
-	k := fx.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
-	material := bytes.Repeat([]byte{7}, 32)
+	k := fx.external("ECC_NIST_P256", keyspec.SignVerify)
+	generated, err := builtin.Set().Generate("ECC_NIST_P256", rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	material := generated.Bytes()
 	for i, algorithm := range []string{"RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256", "RSA_AES_KEY_WRAP_SHA_1", "RSA_AES_KEY_WRAP_SHA_256"} {
 		wrapper := []string{"RSA_2048", "RSA_3072"}[i%2]
 		fx.do(0, "ImportKeyMaterial", k.importRequest(algorithm, wrapper, material), nil)
@@ -169,7 +189,7 @@ func TestImportWrappings(t *testing.T) {
 			}
 		}
 	}
-	fx.wantError(kmsapi.KMSInvalidStateException, "Encrypt", input("KeyId", k.id, "Plaintext", []byte{1}))
+	fx.wantError(kmsapi.KMSInvalidStateException, "GetPublicKey", input("KeyId", k.id))
 }
 
 // An import token must be authentic and belong to the key, and the material must match the key
@@ -189,7 +209,7 @@ func TestImportRejectsInvalidInput(t *testing.T) {
 	fx.wantError(kmsapi.InvalidImportTokenException, "ImportKeyMaterial", request([]byte("no token"), p.PublicKey, good))
 	fx.wantError(kmsapi.InvalidImportTokenException, "ImportKeyMaterial", request(p.ImportToken[:len(p.ImportToken)-1], p.PublicKey, good))
 	fx.wantError(kmsapi.InvalidCiphertextException, "ImportKeyMaterial", request(p.ImportToken, q.PublicKey, good))
-	fx.wantError(kmsapi.IncorrectKeyMaterialException, "ImportKeyMaterial", request(p.ImportToken, p.PublicKey, good[:31]))
+	fx.wantError(kmsapi.InvalidCiphertextException, "ImportKeyMaterial", request(p.ImportToken, p.PublicKey, good[:31]))
 	fx.do(0, "ImportKeyMaterial", request(p.ImportToken, p.PublicKey, good), nil)
 	fx.do(0, "ImportKeyMaterial", request(p.ImportToken, p.PublicKey, good), nil) // an import token can be reused until it expires
 	fx.wantError(kmsapi.IncorrectKeyMaterialException, "ImportKeyMaterial", request(p.ImportToken, p.PublicKey, bytes.Repeat([]byte{1}, 32)))
@@ -268,7 +288,7 @@ func TestConcurrentImportAndDelete(t *testing.T) {
 func FuzzImportToken(f *testing.F) {
 	fx := newFixture(f)
 	fx.lead(0)
-	k := fx.external(keyspec.SymmetricDefault, keyspec.EncryptDecrypt)
+	k := fx.external("ECC_NIST_P256", keyspec.SignVerify)
 	p := k.parameters(0, "RSA_AES_KEY_WRAP_SHA_256", "RSA_2048")
 	f.Add(p.ImportToken, wrap(f, "RSA_AES_KEY_WRAP_SHA_256", p.PublicKey, make([]byte, 32)))
 	f.Add([]byte{}, []byte{1})

@@ -17,17 +17,13 @@ const (
 	importTokenTTL     = 24 * time.Hour
 )
 
-// API errors for invalid ImportKeyMaterial input.
+// API errors for invalid ImportKeyMaterial input. AWS sends them without a message.
 var (
 	// errImportToken is returned for any import token that is invalid or belongs to another key.
-	errImportToken = &kmsapi.Error{
-		Code: kmsapi.InvalidImportTokenException, Message: "The import token is not valid or belongs to another KMS key.",
-	}
-	// errWrapped is returned for every failure to unwrap imported material, to avoid a padding
-	// oracle.
-	errWrapped = &kmsapi.Error{
-		Code: kmsapi.InvalidCiphertextException, Message: "The encrypted key material cannot be decrypted with this import token.",
-	}
+	errImportToken = &kmsapi.Error{Code: kmsapi.InvalidImportTokenException}
+	// errWrapped is returned for every failure to unwrap or parse imported material, to avoid a
+	// padding oracle.
+	errWrapped = &kmsapi.Error{Code: kmsapi.InvalidCiphertextException}
 )
 
 // importToken is the plaintext of an import token. The field order is the wire format.

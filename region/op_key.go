@@ -86,28 +86,3 @@ func (w *writer) needsMaterial(call *kmsapi.Call, c keyengine.CreateKey) (spec s
 	c.Material.ID[0] = 1 // nonzero placeholder for the trial decision
 	return spec, w.wouldAccept(call, c)
 }
-
-func (w *writer) rotateKeyOnDemand(ctx context.Context, call *kmsapi.Call, in *kmsapi.RotateKeyOnDemandRequest) (*kmsapi.RotateKeyOnDemandResponse, error) {
-	p, err := w.syncedProposer(ctx)
-	if err != nil {
-		return nil, err
-	}
-	command := keyengine.RotateKeyOnDemand{Request: in}
-	var secrets []eventlog.Secret
-	// Imported keys need no generated material. If the key lookup fails, the engine reports the
-	// error.
-	if ref, spec, err := w.view().Resolve(w.facts(call), command.Operation(), *in.KeyId); err == nil && w.hasGeneratedMaterial(ref) {
-		material, secret, err := w.newMaterial(ctx, ref, spec)
-		if err != nil {
-			return nil, err
-		}
-		command.Material, secrets = material, []eventlog.Secret{secret}
-	}
-	return propose[kmsapi.RotateKeyOnDemandResponse](ctx, w, p, call, command, secrets...)
-}
-
-// hasGeneratedMaterial reports whether the key exists and has origin AWS_KMS.
-func (w *writer) hasGeneratedMaterial(ref keyengine.Ref) bool {
-	l, ok := w.view().Family(ref)
-	return ok && l.Shared.Origin == family.OriginAWS
-}

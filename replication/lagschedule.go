@@ -54,12 +54,9 @@ func (c *LagSchedule) Dues(p *lagprofile.Profile, self string, ref keyengine.Ref
 		d.Record = after(c.changes.recordTime(ref, l, l.Shared.Version, now), class, "of "+l.Shared.Version.String())
 	}
 	d.Materials = d.Record
-	if isCreating(member, status) {
+	if isCreating(member, status) && !l.Shared.External() { // imported material is never sent
 		created := after(c.changes.recordTime(ref, l, member.Inc, now), lagprofile.Creation, "since "+member.Inc.String())
 		d.Materials = max(d.Record, created)
-	}
-	if isCreating(member, status) && l.Shared.Origin == originExternal { // with imported material, the record alone completes the replica
-		d.Record = d.Materials
 	}
 	d.Status = after(c.changes.firstStatusAfter(ref, l, confirmed, now), lagprofile.Status, fmt.Sprintf("%v %d", l.Inc, l.SV))
 	return d

@@ -17,9 +17,6 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// originExternal is the origin of keys with imported key material, which is never replicated.
-const originExternal = "EXTERNAL"
-
 // sealingKey is the HPKE public key that a peer announced for receiving key material. The step is
 // the key's version.
 type sealingKey struct {

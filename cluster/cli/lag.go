@@ -168,7 +168,10 @@ Classes of delay between Regions:
 
 Classes of delay within a Region:
   grants      until a new grant takes effect without its grant token
-  aliases     until a new or updated alias is visible`,
+  aliases     until a new or updated alias is visible
+  rotation    until an on-demand rotation ends; the classes mrk-rotation and
+              imported-mrk-rotation override it for multi-Region keys
+  deletion    from the last replica's deletion until the primary's waiting period starts`,
 		Example: `  meridian lag set aws-like
   meridian lag set ./mine.yaml
   meridian lag set --link us-east-1,eu-west-1 --class properties --latency 90s

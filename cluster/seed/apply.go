@@ -13,6 +13,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/policy"
 	"github.com/meridian-kms/meridian/keyengine/primitive/keywrap"
@@ -216,12 +217,16 @@ func (s seeder) create(ctx context.Context, k *Key) (created bool, err error) {
 	return resp.Made, err
 }
 
-// importMaterial imports the material of k in one Region. It wraps with RSA and AES, because RSA
-// alone cannot wrap material as long as an RSA or P-521 private key.
+// importMaterial imports the material of k in one Region. It wraps a private key with RSA and AES,
+// because RSA alone cannot wrap material as long as an RSA or P-521 key. Other keys allow only RSA.
 func (s seeder) importMaterial(ctx context.Context, k *Key, region string) error {
+	algorithm, wrap := kmsapi.AlgorithmSpec("RSAES_OAEP_SHA_256"), wrapWithRSA
+	if spec, _ := keyspec.Lookup(spec(k)); spec.Class == keyspec.Asymmetric {
+		algorithm, wrap = "RSA_AES_KEY_WRAP_SHA_256", wrapWithRSAAndAES
+	}
 	var params kmsapi.GetParametersForImportResponse
 	err := s.call(ctx, region, "GetParametersForImport", &kmsapi.GetParametersForImportRequest{
-		KeyId: new(k.ID), WrappingAlgorithm: new(kmsapi.AlgorithmSpec("RSA_AES_KEY_WRAP_SHA_256")), WrappingKeySpec: new(kmsapi.WrappingKeySpec("RSA_2048")),
+		KeyId: new(k.ID), WrappingAlgorithm: &algorithm, WrappingKeySpec: new(kmsapi.WrappingKeySpec("RSA_2048")),
 	}, &params)
 	if err != nil {
 		return err
@@ -234,21 +239,30 @@ func (s seeder) importMaterial(ctx context.Context, k *Key, region string) error
 	if !ok {
 		return fmt.Errorf("wrapping key has type %T, expected an RSA public key", parsed)
 	}
-	aesKey := make([]byte, 32)
-	defer clear(aesKey)
-	rand.Read(aesKey) // never fails
-	wrappedKey, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, public, aesKey, nil)
-	if err != nil {
-		return fmt.Errorf("wrap the AES key: %w", err)
-	}
-	wrappedMaterial, err := keywrap.Wrap(aesKey, k.Material)
+	wrapped, err := wrap(public, k.Material)
 	if err != nil {
 		return fmt.Errorf("wrap the material: %w", err)
 	}
 	return s.call(ctx, region, "ImportKeyMaterial", &kmsapi.ImportKeyMaterialRequest{
-		KeyId: new(k.ID), ImportToken: params.ImportToken, EncryptedKeyMaterial: append(wrappedKey, wrappedMaterial...),
+		KeyId: new(k.ID), ImportToken: params.ImportToken, EncryptedKeyMaterial: wrapped,
 		ExpirationModel: new(kmsapi.ExpirationModelType("KEY_MATERIAL_DOES_NOT_EXPIRE")),
 	}, nil)
+}
+
+func wrapWithRSA(public *rsa.PublicKey, material []byte) ([]byte, error) {
+	return rsa.EncryptOAEP(sha256.New(), rand.Reader, public, material, nil)
+}
+
+func wrapWithRSAAndAES(public *rsa.PublicKey, material []byte) ([]byte, error) {
+	aesKey := make([]byte, 32)
+	defer clear(aesKey)
+	rand.Read(aesKey) // never fails
+	wrappedKey, err := wrapWithRSA(public, aesKey)
+	if err != nil {
+		return nil, err
+	}
+	wrappedMaterial, err := keywrap.Wrap(aesKey, material)
+	return append(wrappedKey, wrappedMaterial...), err
 }
 
 // alias creates an alias unless it already points to keyID. An alias that points to another key is

@@ -33,6 +33,7 @@ func (w *simulation) importOf(id family.MaterialID) family.Import {
 	m := family.Import{ID: id}
 	if w.rng.IntN(4) == 0 {
 		m.Expires, m.ValidTo = true, w.now+int64(1+w.rng.IntN(40))*tickMillis
+		m.Lazy = w.materials%4 > 0 // otherwise as imported by an older release
 	}
 	return m
 }
@@ -47,7 +48,9 @@ func (w *simulation) importMissing(k int) {
 		}
 		for i := range l.Shared.Materials {
 			if id := l.Shared.Materials[i].ID; !slices.Contains(l.Held, id) {
-				w.submit(r, k, "Import (again)", family.ImportMaterial{Import: w.importOf(id)})
+				c := family.ImportMaterial{Import: w.importOf(id), Share: w.isPrimary(r, k)}
+				c.Import.Description = regionNames[r]
+				w.submit(r, k, "Import (again)", c)
 				break
 			}
 		}

@@ -138,7 +138,8 @@ func (w *simulation) command(r int) {
 	case x < 8:
 		w.submit(r, k, "UpdatePrimary", family.UpdatePrimary{To: to})
 	case x < 11:
-		w.submit(r, k, "Rotate", family.Rotate{Material: w.newMaterial(k), Type: family.OnDemand})
+		duration := int64(w.materials%3) * 2 * tickMillis // none, two or four ticks
+		w.submit(r, k, "Rotate", family.Rotate{Material: w.newMaterial(k), Type: family.OnDemand, Duration: duration})
 	case x < 12:
 		w.setRotation(r, k)
 	case x < 14:
@@ -254,10 +255,19 @@ func (w *simulation) tickKey(r, k int) {
 	if l.Shared.Version.IsZero() {
 		return
 	}
-	if at, expires := family.Expiry(l); l.State == family.PendingDeletion || expires && w.now >= at || l.Shared.Handoff != nil || l.Ready > 0 || family.CanResume(regionNames[r], l) {
-		_ = w.apply(r, k, family.Tick{})
+	at, expires := family.Expiry(l)
+	if l.State == family.PendingDeletion || (expires && w.now >= at) || w.rotationDue(r, k) || l.Shared.Handoff != nil || l.Ready > 0 || family.CanResume(regionNames[r], l) {
+		err := w.apply(r, k, family.Tick{})
+		if err == nil && w.rotationDue(r, k) {
+			w.fail(protocol.RotationCompletes, "%s key %d: the rotation outlasts its duration", regionNames[r], k)
+		}
 	}
 	if n := l.Shared.Rotation; n.Enabled && n.NextAt > 0 && w.now >= n.NextAt && w.isPrimary(r, k) && l.State == family.Enabled {
 		w.submit(r, k, "Rotate (automatic)", family.Rotate{Material: w.newMaterial(k), Type: family.Automatic})
 	}
+}
+
+func (w *simulation) rotationDue(r, k int) bool {
+	at, ok := family.RotationEnd(regionNames[r], w.local(r, k))
+	return ok && w.now >= at
 }

@@ -18,6 +18,7 @@ var requiredCoverage = []string{
 	"MaterialImported", "Frozen", "Thawed", "HandoffRefused", "KeyEnabled", "KeyDisabled",
 	"DeletionScheduled", "ReplicaDeletionAwaited", "DeletionCancelled", "KeyDeleted", "StatusAdvanced",
 	"MaterialAdded", "MaterialRemoved", "MaterialPlaced", "MaterialErased", "ImportAwaited", "external: RotationActivated",
+	"external: RotationStarted", "RotationAbandoned", "MaterialDescribed",
 	"MemberFenced", "PrimaryForced", "Returned", "MaterialSalvaged", "FamilyEnded",
 	"FamilySuspended", "PeerHeard", "FamilyResumed", "PrimaryResumed", "material lost with a history",
 	"fault: Region outage", "fault: broker wiped", "fault: dropped", "fault: one-way cut",

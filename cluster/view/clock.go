@@ -129,6 +129,8 @@ func DueEventOf(e control.Event) (DueEvent, bool) {
 		f.What = "automatic rotation started"
 	case "RotationActivated":
 		f.What = "new key material in use"
+	case "RotationAbandoned":
+		f.What = "on-demand rotation ended without new key material"
 	case "PrimaryTaken":
 		f.What = "became the primary"
 	case "HandoffAborted":

@@ -23,7 +23,7 @@ type revision struct {
 // is computed once because every encode and decode consults it.
 var revisions = func() map[uint16][]revision {
 	m := map[uint16][]revision{}
-	for _, r := range slices.Concat(level2(), level12(), level13(), level16Records(), next()) {
+	for _, r := range slices.Concat(level2(), level12(), level13(), level16Records(), level16Imports(), next()) {
 		m[r.number] = append(m[r.number], r)
 	}
 	return m
@@ -70,8 +70,13 @@ func level13() []revision {
 // level16Records returns the versions added at feature level 16 to every event that carries a key
 // record.
 func level16Records() (list []revision) {
+	const firstLevel16Type = 144
 	for _, k := range familyKinds() {
 		if _, holds := recordIn(k.example); !holds {
+			continue
+		}
+		if k.number >= firstLevel16Type {
+			list = append(list, revision{k.number, 1, keyengine.Level16, nil})
 			continue
 		}
 		version := k.version + 2 // after the version of level 2
@@ -89,7 +94,19 @@ func hasLevel16Fields(event any) bool {
 	if r.Handoff != nil && r.Handoff.Announced {
 		return true
 	}
+	if r.RotateAt != 0 || r.Confirmed || slices.ContainsFunc(r.Materials, func(m family.Material) bool { return m.Description != "" }) {
+		return true
+	}
 	return slices.ContainsFunc(r.Members, func(m family.Member) bool { return m.Init != nil && m.Init.CreatedAt != 0 })
+}
+
+// level16Imports returns the event versions added at feature level 16 for the expiry of imported key
+// material.
+func level16Imports() []revision {
+	return []revision{
+		{135, 3, keyengine.Level16, func(e any) bool { return e.(family.MaterialPlaced).Import.Lazy }},
+		{136, 2, keyengine.Level16, func(e any) bool { return e.(family.MaterialErased).Expired }},
+	}
 }
 
 // hasCallerIdentity reports whether event carries a multi-Region key's replicated state that

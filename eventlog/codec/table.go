@@ -94,6 +94,8 @@ func familyKinds() []kind {
 		{141, 2, family.PeerHeard{}},
 		{142, 1, family.FamilyResumed{}},
 		{143, 0, family.Returned{}},
+		{144, 0, family.RotationAbandoned{}},
+		{145, 0, family.MaterialDescribed{}},
 	}
 }
 

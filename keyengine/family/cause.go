@@ -21,7 +21,7 @@ const (
 	NoReplica                           // the target Region has no replica
 	TargetIsSelf                        // the target is the local Region
 	TargetNotEnabled                    // the target's replica is not Enabled; see Rejection.State
-	RotationInProgress                  // the previous rotation's key material is still pending
+	RotationInProgress                  // another rotation is in progress, and they are not both on demand
 	StateOrphan                         // the key was removed from its family and only holds material for salvage
 	StateHalted                         // an invariant violation halted the key; see MemberState.Halted
 	AlreadyPrimary                      // ForcePromote of a key that is already the primary

@@ -6,6 +6,7 @@ type Env struct {
 	Region         string
 	Now            int64    // Region time, in Unix milliseconds
 	HandoffTimeout int64    // milliseconds until the primary aborts a handoff (rule R6)
+	DeletionDelay  int64    // milliseconds between the last replica's deletion and the primary's waiting period
 	Life           uint64   // the local Region's life (recovery epoch); 0 means 1
 	Peers          []string // all Regions of the cluster
 	Lives          []Life   // the latest known life of each peer; absent means 1
@@ -48,11 +49,13 @@ type (
 		Caller    []byte
 		Announced bool // see Handoff.Announced
 	}
-	// Rotate adds new key material as pending. For origin EXTERNAL it instead makes the already
-	// imported pending material current, and ignores Material and Type.
+	// Rotate starts a rotation to new key material. For origin EXTERNAL it instead rotates to the
+	// pending imported material, and ignores Material and Type. An on-demand rotation joins one that
+	// is in progress.
 	Rotate struct {
 		Material MaterialID
 		Type     RotationType
+		Duration int64 // minimum duration of an on-demand rotation, in milliseconds
 	}
 	// SetRotation changes the key's automatic rotation settings.
 	SetRotation struct{ Rotation Rotation }
@@ -63,7 +66,8 @@ type (
 	// ScheduleDeletion starts the local key's waiting period. For a primary, the period starts only
 	// when all replicas are deleted.
 	ScheduleDeletion struct{ WindowDays uint16 }
-	// CancelDeletion cancels a scheduled deletion and leaves the key Disabled.
+	// CancelDeletion cancels a scheduled deletion and leaves the key Disabled, or in PendingImport
+	// if it lacks imported material.
 	CancelDeletion struct{}
 	// ImportMaterial imports key material into the local Region for a key of origin EXTERNAL. If
 	// New is false, the key record must already list the material. Only the primary accepts new
@@ -71,6 +75,7 @@ type (
 	ImportMaterial struct {
 		Import Import
 		New    bool
+		Share  bool // at the primary, store the description in the key record instead of locally
 	}
 	// DeleteMaterial erases imported key material in the local Region. A zero Material means the
 	// current one.
@@ -125,8 +130,8 @@ type (
 		Held    []MaterialID
 		Lacks   []MaterialID // key material that From's record lists but From does not have
 	}
-	// Tick runs whatever is due at [Env.Now]: key deletion, the handoff timeout and the expiry of
-	// imported key material.
+	// Tick runs whatever is due at [Env.Now]: key deletion, the handoff timeout, the end of a
+	// rotation and the expiry of imported key material.
 	Tick struct{}
 )
 

@@ -68,12 +68,18 @@ type (
 		Record      Record      `cbor:"1,keyasint"`
 		Certificate Certificate `cbor:"2,keyasint"`
 	}
-	// RotationStarted adds pending key material, which the primary already holds.
+	// RotationStarted starts a rotation to the pending key material, which the primary already
+	// holds. For origin AWS_KMS, it also adds that material.
 	RotationStarted struct {
 		Record Record `cbor:"1,keyasint"`
 	}
 	// RotationActivated makes the pending key material current, so that it is used to encrypt.
 	RotationActivated struct {
+		Record Record `cbor:"1,keyasint"`
+	}
+	// RotationAbandoned ends a rotation of imported key material without effect, because no material
+	// that every member has imported is pending.
+	RotationAbandoned struct {
 		Record Record `cbor:"1,keyasint"`
 	}
 	// RotationSet changes the key's automatic rotation settings.
@@ -89,6 +95,10 @@ type (
 	// MaterialAdded adds imported key material to the key record. A key's first material becomes
 	// current; any later one is pending until a rotation.
 	MaterialAdded struct {
+		Record Record `cbor:"1,keyasint"`
+	}
+	// MaterialDescribed changes the description of imported key material in the key record.
+	MaterialDescribed struct {
 		Record Record `cbor:"1,keyasint"`
 	}
 	// MaterialRemoved removes the pending imported key material from the key record.
@@ -213,7 +223,8 @@ type (
 	// MaterialErased erases imported key material in the local Region because a client deleted it,
 	// it expired, or the key record no longer lists it.
 	MaterialErased struct {
-		Materials []MaterialID `cbor:"1,keyasint"` // sorted
+		Materials []MaterialID `cbor:"1,keyasint"`           // sorted
+		Expired   bool         `cbor:"2,keyasint,omitempty"` // keep the materials' expiry times; see Import.Lazy
 	}
 	// ImportAwaited sets the local key's state to PendingImport.
 	ImportAwaited struct{}
@@ -254,6 +265,8 @@ func (e PrimaryTaken) written() (Record, bool)         { return e.Record, true }
 func (e PrimaryForced) written() (Record, bool)        { return e.Record, true }
 func (e RotationStarted) written() (Record, bool)      { return e.Record, true }
 func (e RotationActivated) written() (Record, bool)    { return e.Record, true }
+func (e RotationAbandoned) written() (Record, bool)    { return e.Record, true }
+func (e MaterialDescribed) written() (Record, bool)    { return e.Record, true }
 func (e RotationSet) written() (Record, bool)          { return e.Record, true }
 func (e MaterialSalvaged) written() (Record, bool)     { return e.Record, true }
 func (StatusReceived) written() (Record, bool)         { return Record{}, false }

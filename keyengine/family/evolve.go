@@ -48,7 +48,10 @@ func Evolve(region string, l *MemberState, e Event) {
 	case MaterialPlaced:
 		l.Held, l.Imports = union(l.Held, []MaterialID{e.Import.ID}), withImport(l.Imports, e.Import)
 	case MaterialErased:
-		l.Held, l.Imports = without(l.Held, e.Materials), erasedImports(l.Imports, e.Materials, &l.Shared)
+		l.Held = without(l.Held, e.Materials)
+		if !e.Expired {
+			l.Imports = erasedImports(l.Imports, e.Materials, &l.Shared)
+		}
 	case FamilySuspended:
 		l.Suspended, l.Awaits = true, e.Awaits
 	case PeerHeard:

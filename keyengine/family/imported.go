@@ -24,13 +24,18 @@ type Import struct {
 	Expires     bool       `cbor:"2,keyasint,omitempty"`
 	ValidTo     int64      `cbor:"3,keyasint,omitempty"` // expiry time in Unix milliseconds, if Expires is set
 	Description string     `cbor:"4,keyasint,omitempty"`
-	// Public is the DER-encoded public key of an asymmetric key, kept so that GetPublicKey works
-	// after the private key is erased. It is empty if an older release did the import.
+	// Public is the DER-encoded public key of an asymmetric key. It is empty if an older release did
+	// the import.
 	Public []byte `cbor:"5,keyasint,omitempty"`
+	// Lazy selects AWS's rules for expiry: the material does not expire while it is pending rotation,
+	// and ValidTo is kept after it has expired. It is unset if an older release did the import,
+	// because that release has already scheduled the expiry.
+	Lazy bool `cbor:"6,keyasint,omitempty"`
 }
 
 func (i Import) equal(o Import) bool {
-	return i.ID == o.ID && i.Expires == o.Expires && i.ValidTo == o.ValidTo && i.Description == o.Description && bytes.Equal(i.Public, o.Public)
+	return i.ID == o.ID && i.Expires == o.Expires && i.ValidTo == o.ValidTo && i.Lazy == o.Lazy &&
+		i.Description == o.Description && bytes.Equal(i.Public, o.Public)
 }
 
 // External reports whether the key's material is imported by clients.
@@ -67,11 +72,16 @@ func Expiry(l *MemberState) (at int64, ok bool) {
 		return 0, false
 	}
 	for i := range l.Imports {
-		if m := &l.Imports[i]; m.Expires && has(l.Held, m.ID) && (!ok || m.ValidTo < at) {
+		if m := &l.Imports[i]; l.canExpire(m) && (!ok || m.ValidTo < at) {
 			at, ok = m.ValidTo, true
 		}
 	}
 	return at, ok
+}
+
+func (l *MemberState) canExpire(m *Import) bool {
+	exempt := m.Lazy && m.ID == l.Shared.Pending
+	return m.Expires && !exempt && has(l.Held, m.ID)
 }
 
 // ImportOf returns the local import metadata of material id. Only the ID is set if there is none.
@@ -96,28 +106,47 @@ func (d *decision) importMaterial(c ImportMaterial) error {
 		return err
 	}
 	known := lists(d.local.Shared.Materials, c.Import.ID)
+	var shared string
+	if c.Share {
+		shared, c.Import.Description = c.Import.Description, ""
+	}
 	switch {
 	case !c.New && !known:
 		return reject(MaterialUnknown)
 	case c.New && known:
 		return reject(MaterialKnown)
 	case c.New:
-		if err := d.addMaterial(c.Import.ID); err != nil {
+		if err := d.addMaterial(c.Import.ID, shared); err != nil {
 			return err
 		}
+	case c.Share && d.isPrimary():
+		d.describeMaterial(c.Import.ID, shared)
 	}
 	if !has(d.local.Held, c.Import.ID) || !d.local.ImportOf(c.Import.ID).equal(c.Import) {
 		d.emit(MaterialPlaced{Import: c.Import})
 	}
-	if d.local.State == PendingImport && holdsPermanent(d.local.Held, &d.local.Shared) {
+	// As at AWS, an import also enables a disabled key, unless it only prepares a rotation.
+	enables := d.local.State == PendingImport || d.local.State == Disabled && d.local.Shared.Permanent(c.Import.ID)
+	if enables && d.local.Complete && holdsPermanent(d.local.Held, &d.local.Shared) {
 		d.emit(KeyEnabled{})
 	}
 	return nil
 }
 
+// describeMaterial sets the description of key material that the key record lists.
+func (d *decision) describeMaterial(id MaterialID, description string) {
+	if d.local.Shared.material(id).Description == description {
+		return
+	}
+	r := d.nextRecord()
+	r.Materials = slices.Clone(r.Materials)
+	r.material(id).Description = description
+	d.emit(MaterialDescribed{Record: r})
+}
+
 // addMaterial adds imported key material to the key record. A key's first material becomes current;
 // any later one is pending until a rotation.
-func (d *decision) addMaterial(id MaterialID) error {
+func (d *decision) addMaterial(id MaterialID, description string) error {
 	switch {
 	case !d.isPrimary():
 		return firstError(d.mustNotBeHandingOff(), reject(NotPrimary))
@@ -126,7 +155,7 @@ func (d *decision) addMaterial(id MaterialID) error {
 	}
 	r := d.nextRecord()
 	r.Materials = append(r.Materials[:len(r.Materials):len(r.Materials)],
-		Material{ID: id, Number: nextNumber(r.Materials), CreatedAt: d.env.Now})
+		Material{ID: id, Number: nextNumber(r.Materials), CreatedAt: d.env.Now, Description: description})
 	if r.Current.IsZero() {
 		r.Current = id
 	} else {
@@ -138,7 +167,7 @@ func (d *decision) addMaterial(id MaterialID) error {
 
 // deleteMaterial erases imported key material in the local Region. If the primary deletes the
 // material that is pending rotation, it also removes it from the key record, so every replica
-// erases it too.
+// erases it too. A rotation in progress continues.
 func (d *decision) deleteMaterial(id MaterialID) error {
 	if err := firstError(d.local.Allows("DeleteImportedKeyMaterial"), d.mustBeExternal()); err != nil {
 		return err
@@ -151,30 +180,27 @@ func (d *decision) deleteMaterial(id MaterialID) error {
 	if id == d.local.Shared.Pending && !id.IsZero() && d.isPrimary() {
 		r := d.nextRecord()
 		r.Materials = slices.DeleteFunc(slices.Clone(r.Materials), func(m Material) bool { return m.ID == id })
-		r.Pending = MaterialID{}
+		r.Pending, r.Confirmed = MaterialID{}, false
 		d.emit(MaterialRemoved{Record: r})
 		d.eraseUnlisted()
 		return nil
 	}
-	d.erase([]MaterialID{id})
+	if has(d.local.Held, id) {
+		d.erase(MaterialErased{Materials: []MaterialID{id}})
+	}
 	return nil
 }
 
-// erase erases those of the given materials that the local Region holds, and moves the key to
-// PendingImport if that makes it unusable.
-func (d *decision) erase(materials []MaterialID) {
-	materials = intersection(materials, d.local.Held)
-	if len(materials) == 0 {
-		return
-	}
+// erase erases key material that the local Region holds, and moves the key to PendingImport if that
+// makes it unusable.
+func (d *decision) erase(e MaterialErased) {
 	wasUsable := holdsPermanent(d.local.Held, &d.local.Shared)
-	d.emit(MaterialErased{Materials: materials})
+	d.emit(e)
 	d.awaitImportIfUnusable(wasUsable)
 }
 
 // awaitImportIfUnusable moves an Enabled or Disabled key to PendingImport if it has just lost
-// required key material. A key that already lacked material keeps its state, since cancelling a
-// deletion leaves even such a key Disabled.
+// required key material. A key that already lacked material keeps its state.
 func (d *decision) awaitImportIfUnusable(wasUsable bool) {
 	if wasUsable && (d.local.State == Enabled || d.local.State == Disabled) && !holdsPermanent(d.local.Held, &d.local.Shared) {
 		d.emit(ImportAwaited{})
@@ -186,13 +212,14 @@ func (d *decision) expire() {
 	if at, ok := Expiry(&d.local); !ok || at > d.env.Now {
 		return
 	}
-	var due []MaterialID
+	var e MaterialErased
 	for i := range d.local.Imports {
-		if m := &d.local.Imports[i]; m.Expires && m.ValidTo <= d.env.Now {
-			due = append(due, m.ID)
+		if m := &d.local.Imports[i]; d.local.canExpire(m) && m.ValidTo <= d.env.Now {
+			e.Materials = append(e.Materials, m.ID)
+			e.Expired = e.Expired || m.Lazy
 		}
 	}
-	d.erase(due)
+	d.erase(e)
 }
 
 // reconcileImports brings imported key material in line with a new key record. It erases material
@@ -219,19 +246,6 @@ func (d *decision) eraseUnlisted() {
 	if len(unlisted) > 0 {
 		d.emit(MaterialErased{Materials: unlisted})
 	}
-}
-
-// rotateImported makes the pending imported material current. Every replica must have reported
-// importing it, so that each can decrypt new ciphertexts.
-func (d *decision) rotateImported() error {
-	switch id := d.local.Shared.Pending; {
-	case id.IsZero():
-		return reject(NothingToRotate)
-	case !d.allHold(id):
-		return reject(NotEverywhere)
-	}
-	d.activate()
-	return nil
 }
 
 // intersection returns the IDs that are in both set and other, in the order of other.

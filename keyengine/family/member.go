@@ -25,7 +25,9 @@ func (d *decision) create(c *Create) error {
 	r.Version = Version{Epoch: 1}
 	r.Primary, r.Writer = d.env.Region, d.env.Region
 	r.Members = []Member{{Region: d.env.Region, Inc: r.Version}}
-	r.Materials, r.Current, r.Pending, r.PendingAt = nil, MaterialID{}, MaterialID{}, 0
+	r.Materials = nil
+	r.Current, r.Pending = MaterialID{}, MaterialID{}
+	r.clearRotation()
 	r.Handoff, r.Attempt = nil, 0
 	state := Enabled
 	switch {
@@ -46,7 +48,7 @@ func (d *decision) enable() error {
 	if !d.local.Complete { // deletion was scheduled during Creating, then cancelled
 		return &Rejection{Cause: StateCreating, State: d.local.State}
 	}
-	if d.local.Shared.External() && !holdsPermanent(d.local.Held, &d.local.Shared) { // Disabled by a cancelled deletion
+	if d.local.Shared.External() && !holdsPermanent(d.local.Held, &d.local.Shared) { // earlier releases left such a key Disabled
 		return &Rejection{Cause: StatePendingImport, State: d.local.State}
 	}
 	if d.local.State != Enabled {
@@ -88,11 +90,14 @@ func (d *decision) cancelDeletion() error {
 		return err
 	}
 	d.emit(DeletionCancelled{})
+	if d.local.Shared.External() {
+		d.awaitImportIfUnusable(d.local.Complete)
+	}
 	return nil
 }
 
 // tick deletes the key if its waiting period is over. Otherwise it aborts a handoff that has timed
-// out (rule R6) and erases expired imported key material (rule R15).
+// out (rule R6), ends a rotation (rule R7) and erases expired imported key material (rule R15).
 func (d *decision) tick() {
 	if d.local.State == PendingDeletion && d.env.Now >= d.local.DeletionAt {
 		if d.isPrimary() && len(d.local.Shared.Members) > 1 {
@@ -103,6 +108,9 @@ func (d *decision) tick() {
 	}
 	if d.isPrimary() && d.local.Shared.Handoff != nil && d.env.Now >= d.local.HandoffAt+d.env.HandoffTimeout {
 		d.abortHandoff("time-out")
+	}
+	if _, waiting := RotationEnd(d.env.Region, &d.local); waiting {
+		d.finishRotation()
 	}
 	d.expire()
 }

@@ -21,7 +21,7 @@ var mutants = []struct {
 	edits              [][3]string // file name, original text, replacement
 }{
 	{"ActivateEarly", "pairs", simulation, [][3]string{ // rotation does not wait for members to hold the material
-		{"primary.go", " && d.allHold(d.local.Shared.Pending)", ""},
+		{"rotation.go", "confirmed || d.allHold(r.Pending)", "confirmed || true"},
 	}},
 	{"NoVerCheck", "pairs", simulation, [][3]string{ // stale key records are accepted
 		{"receive.go", "if !d.local.Shared.Version.Less(r.Version) {", "if d.local.Shared.Version == r.Version {"},
@@ -67,7 +67,10 @@ var mutants = []struct {
 		{"recovery.go", "if d.env.Life <= 1 {", "if true {"},
 	}},
 	{"RotateUnheld", "imported", simulation, [][3]string{ // imported material becomes current before every member has it
-		{"imported.go", "case !d.allHold(id):", "case false:"},
+		{"rotation.go", "case !d.allHold(id):", "case false:"},
+	}},
+	{"ConfirmReplacement", "slow-rotation", "TestRotationChecksReplacement", [][3]string{ // replacement material inherits the members' reports
+		{"imported.go", "r.Pending, r.Confirmed = MaterialID{}, false", "r.Pending = MaterialID{}"},
 	}},
 	{"KeepUnlisted", "imported", simulation, [][3]string{ // a member keeps imported material that the record dropped
 		{"imported.go", "	d.eraseUnlisted()\n	d.awaitImportIfUnusable(wasUsable)", "	d.awaitImportIfUnusable(wasUsable)"},

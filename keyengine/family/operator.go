@@ -65,7 +65,7 @@ func (d *decision) promote() {
 	}
 	r.Members = withMember(r.Members, own)
 	r.Primary, r.Handoff, r.Ended = d.env.Region, nil, false
-	r.Materials, r.Current, r.Pending, r.PendingAt = d.survivingMaterials()
+	d.dropMissingMaterials(&r)
 	d.emit(PrimaryForced{Record: r, Certificate: newCertificate(r, d.env.Region)})
 	d.salvageOwn()
 	d.progress()

@@ -33,6 +33,7 @@ func (d *decision) replicate(c *Replicate) error {
 	r := d.nextRecord()
 	init := c.Init
 	r.Members = withMember(r.Members, Member{Region: c.To, Inc: r.Version, Init: &init, Life: encodeLife(c.Life)})
+	r.Confirmed = false // the new replica has not imported the pending material
 	d.emit(ReplicaAdded{Record: r, Region: c.To})
 	return nil
 }
@@ -111,28 +112,6 @@ func newCertificate(r Record, from string) Certificate {
 	return Certificate{Gen: v.Gen, GenBy: v.GenBy, Epoch: v.Epoch, From: from, To: r.Primary}
 }
 
-func (d *decision) rotate(c Rotate) error {
-	if err := firstError(d.local.Allows("RotateKeyOnDemand"), d.mustBePrimary()); err != nil {
-		return err
-	}
-	if d.local.Shared.External() {
-		return d.rotateImported()
-	}
-	if !d.local.Shared.Pending.IsZero() {
-		return reject(RotationInProgress)
-	}
-	r := d.nextRecord()
-	r.Materials = append(r.Materials[:len(r.Materials):len(r.Materials)],
-		Material{ID: c.Material, Number: nextNumber(r.Materials), CreatedAt: d.env.Now, Type: c.Type})
-	r.Pending, r.PendingAt = c.Material, d.env.Now
-	if c.Type == Automatic && r.Rotation.Enabled {
-		r.Rotation.NextAt = d.env.Now + int64(r.Rotation.PeriodDays)*day
-	}
-	d.emit(RotationStarted{Record: r})
-	d.progress()
-	return nil
-}
-
 func nextNumber(materials []Material) uint32 {
 	if len(materials) == 0 {
 		return 1
@@ -172,12 +151,12 @@ func (d *decision) progress() {
 	if !d.isPrimary() {
 		return
 	}
-	if !d.local.Shared.Pending.IsZero() && !d.local.Shared.External() && d.allHold(d.local.Shared.Pending) {
-		d.activate()
+	if !d.local.Shared.External() {
+		d.finishRotation()
 	}
 	if d.local.State == PendingReplicaDeletion && !d.othersLive() {
 		w := d.local.WindowDays
-		d.emit(DeletionScheduled{At: d.env.Now + int64(w)*day, WindowDays: w})
+		d.emit(DeletionScheduled{At: d.env.Now + d.env.DeletionDelay + int64(w)*day, WindowDays: w})
 	}
 	if h := d.local.Shared.Handoff; h != nil {
 		d.checkHandoffResponse(h)
@@ -203,21 +182,6 @@ func (d *decision) allHold(id MaterialID) bool {
 		}
 	}
 	return true
-}
-
-func (d *decision) activate() {
-	r := d.nextRecord()
-	r.Materials = append([]Material(nil), r.Materials...)
-	for i := range r.Materials {
-		if r.Materials[i].ID == r.Pending {
-			r.Materials[i].RotatedAt = d.env.Now
-			if r.External() { // imported material gets its rotation type on activation
-				r.Materials[i].Type = OnDemand
-			}
-		}
-	}
-	r.Current, r.Pending, r.PendingAt = r.Pending, MaterialID{}, 0
-	d.emit(RotationActivated{Record: r})
 }
 
 // checkHandoffResponse commits or aborts h, a proposed move of the primary role, according to the

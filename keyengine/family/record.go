@@ -92,6 +92,8 @@ type Material struct {
 	CreatedAt int64        `cbor:"3,keyasint"`           // the primary's Region time, in Unix milliseconds
 	Type      RotationType `cbor:"4,keyasint,omitempty"` // the kind of rotation that produced it
 	RotatedAt int64        `cbor:"5,keyasint,omitempty"` // when a rotation made it current, or 0
+	// Description is the KeyMaterialDescription of a multi-Region key's imported material.
+	Description string `cbor:"6,keyasint,omitempty"`
 }
 
 // Rotation holds a key's automatic rotation settings.
@@ -165,6 +167,12 @@ type Record struct {
 	Handoff   *Handoff   `cbor:"17,keyasint,omitempty"`
 	Attempt   uint32     `cbor:"18,keyasint,omitempty"` // number of handoffs ever started
 	Ended     bool       `cbor:"19,keyasint,omitempty"` // final record: the primary is deleted too
+	// RotateAt is the earliest end of the on-demand rotation in progress, in Unix milliseconds. It
+	// is 0 if the rotation waits only for the replicas, or if there is none.
+	RotateAt int64 `cbor:"20,keyasint,omitempty"`
+	// Confirmed is set during a rotation of imported material if every member has reported holding
+	// Pending. The rotation then completes even if a replica deletes its copy (rule R15).
+	Confirmed bool `cbor:"21,keyasint,omitempty"`
 }
 
 // Equal reports whether two key records have the same content. It compares fields by hand because
@@ -174,6 +182,7 @@ func (r *Record) Equal(o *Record) bool {
 		r.Primary == o.Primary && r.Writer == o.Writer && r.Multi == o.Multi && r.Spec == o.Spec && r.Usage == o.Usage && r.Origin == o.Origin &&
 		slices.EqualFunc(r.Members, o.Members, sameMember) && slices.Equal(r.Materials, o.Materials) &&
 		r.Current == o.Current && r.Pending == o.Pending && r.PendingAt == o.PendingAt && r.Rotation == o.Rotation &&
+		r.RotateAt == o.RotateAt && r.Confirmed == o.Confirmed &&
 		(r.Handoff == o.Handoff || reflect.DeepEqual(r.Handoff, o.Handoff)) && r.Attempt == o.Attempt && r.Ended == o.Ended
 }
 

@@ -318,7 +318,7 @@ func (d *decision) resumePrimary() {
 	r := d.nextRecord()
 	r.Handoff = nil
 	r.Version = d.nextGeneration(d.local.Shared.Version)
-	r.Materials, r.Current, r.Pending, r.PendingAt = d.survivingMaterials()
+	d.dropMissingMaterials(&r)
 	wasUsable := holdsPermanent(d.local.Held, &d.local.Shared)
 	d.emit(PrimaryResumed{Record: r, Certificate: newCertificate(r, d.env.Region)})
 	d.salvageOwn()
@@ -358,28 +358,29 @@ func generationOf(last uint32, life uint64) uint32 {
 	return (block+1)<<blockShift | uint32(max(life, 1)&(1<<blockShift-1))
 }
 
-// survivingMaterials returns the key record's material fields, restricted to the materials that the
-// local Region holds. Imported materials that are not pending stay listed, since clients can import
-// them again. If the current material is dropped, the newest remaining non-pending one replaces it.
-func (d *decision) survivingMaterials() (materials []Material, current, pending MaterialID, pendingAt int64) {
-	r := &d.local.Shared
-	current = r.Current
+// dropMissingMaterials restricts r to the key materials that the local Region holds. Imported
+// materials that are not pending stay listed, since clients can import them again. If the pending
+// material is dropped, its rotation ends. If the current material is dropped, the newest remaining
+// non-pending one replaces it.
+func (d *decision) dropMissingMaterials(r *Record) {
+	var kept []Material
 	for _, m := range r.Materials {
 		if has(d.local.Held, m.ID) || r.External() && m.ID != r.Pending {
-			materials = append(materials, m)
+			kept = append(kept, m)
 		}
 	}
-	if has(d.local.Held, r.Pending) {
-		pending, pendingAt = r.Pending, r.PendingAt
+	r.Materials = kept
+	if !has(d.local.Held, r.Pending) {
+		r.Pending = MaterialID{}
+		r.clearRotation()
 	}
-	if lists(materials, current) {
-		return materials, current, pending, pendingAt
+	if lists(kept, r.Current) {
+		return
 	}
-	current = MaterialID{}
-	for _, m := range materials {
-		if m.ID != pending {
-			current = m.ID
+	r.Current = MaterialID{}
+	for _, m := range kept {
+		if m.ID != r.Pending {
+			r.Current = m.ID
 		}
 	}
-	return materials, current, pending, pendingAt
 }

@@ -113,6 +113,7 @@ func (d *decision) readmit(s *Status) {
 		member.Life = m.Life
 	}
 	r.Members = withMember(r.Members, member)
+	r.Confirmed = false // the rotation in progress started without this member
 	d.emit(ReplicaReported{Record: r, Region: s.From})
 	if d.local.State == PendingDeletion { // a primary must outlive its replicas (rule R9)
 		d.emit(ReplicaDeletionAwaited{WindowDays: d.local.WindowDays})

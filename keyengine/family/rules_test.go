@@ -385,3 +385,43 @@ func TestRestoredBeforePromotion(t *testing.T) {
 		}
 	}
 }
+
+// slowImportedRotation starts a rotation to imported material m2, which A and its replica B hold.
+const slowImportedRotation = `A create external
+	A import m1 new
+	A replicate B
+	A import m2 new
+	A -> B record
+	B finish
+	B import m1
+	B import m2
+	B -> A status
+	A rotate-slowly m2`
+
+// TestRotationChecksReplacement checks that the members' reports count only for the material and
+// the members that a rotation of imported material started with.
+func TestRotationChecksReplacement(t *testing.T) {
+	for _, test := range []struct{ meanwhile, current string }{
+		{"B delete-material m2\nB -> A status", "m2"},
+		{"A delete-material m2\nA import m3 new", "m1"},
+		{"A delete-material m2\nA import m3 new\nA -> B record\nB import m3\nB -> A status", "m3"},
+		{"A replicate C", "m1"},
+		{"A fence B\nA -> B record\nB delete-material m2\nB -> A status", "m1"},
+	} {
+		s := newFixture(t)
+		s.run(slowImportedRotation + "\n" + test.meanwhile + "\nwait 1h\nA tick")
+		if r := s.local("A").Shared; r.Current != material(test.current) || r.RotatingOnDemand() {
+			t.Errorf("want an ended rotation with %s current after:\n%s\n%s", test.current, test.meanwhile, &s.out)
+		}
+	}
+}
+
+// TestPromotionEndsRotationWithoutMaterial checks that no rotation remains in progress when a forced
+// promotion drops the pending material.
+func TestPromotionEndsRotationWithoutMaterial(t *testing.T) {
+	s := newFixture(t)
+	s.run(slowImportedRotation + "\nA -> B record\nB delete-material m2\nB promote")
+	if r := s.local("B").Shared; r.Primary != "B" || r.RotatingOnDemand() || r.Confirmed {
+		t.Errorf("got key record %+v", r)
+	}
+}

@@ -17,6 +17,7 @@ import (
 //	A create m1            create a key in Region A; options: single, external
 //	A replicate B          client command; also update-primary B, rotate m2, set-rotation 90,
 //	                       enable, disable, schedule-deletion 7, cancel-deletion
+//	A rotate-slowly m2     start an on-demand rotation that takes one hour
 //	A import m1 new        import key material; a number sets the expiry in days
 //	A delete-material m1   delete imported key material
 //	A fence B              operator command; also promote
@@ -170,6 +171,8 @@ func (s *fixture) command(words []string) Command {
 		return UpdatePrimary{To: arg}
 	case "rotate":
 		return Rotate{Material: material(arg), Type: OnDemand}
+	case "rotate-slowly":
+		return Rotate{Material: material(arg), Type: OnDemand, Duration: hour}
 	case "rotate-automatically":
 		return Rotate{Material: material(arg), Type: Automatic}
 	case "set-rotation":

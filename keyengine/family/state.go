@@ -47,8 +47,8 @@ func rejectedIn(op string) stateSet {
 		"GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext", "Sign", "Verify", "GenerateMac", "VerifyMac",
 		"DeriveSharedSecret", "Encapsulate", "Decapsulate", "CreateGrant", "UpdatePrimaryRegion", "EnableKeyRotation", "DisableKeyRotation":
 		return onDisabled | onDeletion | onImport | onCreating
-	case "GetPublicKey": // needs no secret key material
-		return onDeletion | onCreating
+	case "GetPublicKey": // AWS's table allows PendingImport, but AWS rejects it
+		return onDeletion | onImport | onCreating
 	case "ReplicateKey", "RotateKeyOnDemand":
 		return onDisabled | onDeletion | onImport | onCreating | onUpdating
 	case "EnableKey", "DisableKey":

@@ -83,6 +83,9 @@ func (r *Record) validateMaterials() error {
 		if m.ID.IsZero() || m.Number > MaxCount {
 			return errors.New("key record has key material with a missing ID or an invalid number")
 		}
+		if len(m.Description) > MaxReason {
+			return errors.New("key record has key material with an overlong description")
+		}
 		if i > 0 && r.Materials[i-1].Number >= m.Number {
 			return errors.New("key record's materials are not sorted by number")
 		}

@@ -178,7 +178,7 @@ func (n *Node) auditEvent(command *eventlog.Command, fe keyengine.FamilyEvent, a
 		e.Name = "DeleteKey"
 	case family.MaterialErased:
 		e.Name = "DeleteExpiredKeyMaterial"
-		return e, command.Operation == keyengine.RunDue{}.Operation()
+		return e, event.Expired || command.Operation == keyengine.RunDue{}.Operation()
 	default:
 		return e, false
 	}

@@ -55,17 +55,19 @@ func Parse(text []byte) (Profile, error) {
 	if err != nil {
 		return p, err
 	}
-	r.Fields(root, "a lag profile", strictyaml.Members{
+	members := strictyaml.Members{
 		"name":    r.Text(&p.Name),
 		"about":   r.Text(new(string)),
 		"seed":    r.seed(&p.Seed),
 		"classes": r.classes(&p.Classes),
-		"grants":  r.dist(&p.Grants),
-		"aliases": r.dist(&p.Aliases),
 		"links": func(n *yaml.Node) {
 			r.List(n, "links", MaxLinks, func(n *yaml.Node) { p.Links = append(p.Links, r.rule(n)) })
 		},
-	})
+	}
+	for c, field := range p.local() {
+		members[string(c)] = r.dist(field)
+	}
+	r.Fields(root, "a lag profile", members)
 	if err := r.Err(); err != nil {
 		return Profile{}, err
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -32,9 +31,19 @@ const (
 	Aliases Class = "aliases" // a new or retargeted alias
 )
 
+// Durations of operations that a key's primary Region runs in the background.
+const (
+	rotation            Class = "rotation"
+	mrkRotation         Class = "mrk-rotation"
+	importedMRKRotation Class = "imported-mrk-rotation"
+	deletion            Class = "deletion"
+)
+
 // LocalClasses returns the categories of updates that are delayed within a Region instead of
 // between Regions.
-func LocalClasses() []Class { return []Class{Grants, Aliases} }
+func LocalClasses() []Class {
+	return []Class{Grants, Aliases, rotation, mrkRotation, importedMRKRotation, deletion}
+}
 
 // Classes returns all classes of cross-Region messages, in display order.
 func Classes() []Class {
@@ -62,6 +71,23 @@ type Profile struct {
 	Links   []Rule         `json:"links,omitempty"`   // per-link overrides; the last match wins
 	Grants  Dist           `json:"grants,omitzero"`
 	Aliases Dist           `json:"aliases,omitzero"`
+
+	Rotation            Dist `json:"rotation,omitzero"`            // duration of an on-demand rotation
+	MRKRotation         Dist `json:"mrkRotation,omitzero"`         // replaces Rotation for multi-Region keys, if set
+	ImportedMRKRotation Dist `json:"importedMrkRotation,omitzero"` // replaces MRKRotation for imported material, if set
+	Deletion            Dist `json:"deletion,omitzero"`            // from the last replica's deletion to the primary's waiting period
+}
+
+// local returns the fields for the classes in LocalClasses.
+func (p *Profile) local() map[Class]*Dist {
+	return map[Class]*Dist{
+		Grants:              &p.Grants,
+		Aliases:             &p.Aliases,
+		rotation:            &p.Rotation,
+		mrkRotation:         &p.MRKRotation,
+		importedMRKRotation: &p.ImportedMRKRotation,
+		deletion:            &p.Deletion,
+	}
 }
 
 // Rule overrides the delays of some categories of updates between the pairs of Regions that it
@@ -106,9 +132,35 @@ func (p *Profile) Delay(l Link, c Class, key, change string) time.Duration {
 
 // LocalDelays returns the nonzero delay distributions that apply within a Region.
 func (p *Profile) LocalDelays() map[Class]Dist {
-	late := map[Class]Dist{Grants: p.Grants, Aliases: p.Aliases}
-	maps.DeleteFunc(late, func(_ Class, d Dist) bool { return d.Longest() == 0 })
-	return late
+	delays := map[Class]Dist{}
+	for c, d := range p.local() {
+		if d.Longest() > 0 {
+			delays[c] = *d
+		}
+	}
+	return delays
+}
+
+// RotationDuration returns how long an on-demand rotation takes. The key ID and change identify the
+// rotation.
+func (p *Profile) RotationDuration(key, change string, multiRegion, imported bool) time.Duration {
+	d := p.Rotation
+	if multiRegion && p.MRKRotation.Shape != "" {
+		d = p.MRKRotation
+	}
+	if multiRegion && imported && p.ImportedMRKRotation.Shape != "" {
+		d = p.ImportedMRKRotation
+	}
+	return d.At(hashUniform(p.Seed, string(rotation), key, change))
+}
+
+// DeletionDelay returns how long after the deletion of its last replica the waiting period of a
+// primary key in region starts.
+func (p *Profile) DeletionDelay(region string) time.Duration {
+	if p.Deletion.Longest() == 0 {
+		return 0
+	}
+	return p.Deletion.At(hashUniform(p.Seed, region, string(deletion)))
 }
 
 // GrantDelay returns how long a new grant takes to become effective without its grant token.
@@ -151,7 +203,8 @@ func (p *Profile) HandoffTimeout(usual time.Duration) time.Duration { return max
 
 // With returns a copy of the profile in which class c has distribution d on link l, and on the
 // reverse link if both is set. An empty c means all cross-Region classes, and an empty Region name
-// means any Region. The link is ignored for Grants and Aliases.
+// means any Region. The link is ignored for [LocalClasses]. The class "rotation" applies to
+// every kind of key.
 func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 	classes := Classes()
 	if c != "" {
@@ -164,12 +217,11 @@ func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 	out := *p
 	base := cmp.Or(strings.TrimSuffix(p.Name, changedSuffix), "instant")
 	out.Name = strings.ToValidUTF8(base[:min(len(base), maxName-len(changedSuffix))], "") + changedSuffix
-	switch c {
-	case Grants:
-		out.Grants = d
-		return out
-	case Aliases:
-		out.Aliases = d
+	if c == rotation {
+		out.MRKRotation, out.ImportedMRKRotation = Dist{}, Dist{}
+	}
+	if field, ok := out.local()[c]; ok {
+		*field = d
 		return out
 	}
 	rule := Rule{From: orAny(l.From), To: orAny(l.To), Both: both, Classes: given}
@@ -209,7 +261,10 @@ func (p *Profile) Validate() error {
 	if len(p.Links) > MaxLinks {
 		return fmt.Errorf("profile has %d links; the limit is %d", len(p.Links), MaxLinks)
 	}
-	errs := []error{checkClasses(p.Classes), p.Grants.Validate(), p.Aliases.Validate()}
+	errs := []error{checkClasses(p.Classes)}
+	for _, c := range LocalClasses() {
+		errs = append(errs, p.local()[c].Validate())
+	}
 	for i := range p.Links {
 		r := &p.Links[i]
 		if r.From == "" || r.To == "" {

@@ -31,6 +31,11 @@ func TestPresets(t *testing.T) {
 			}
 		}
 		fmt.Fprintf(&b, "  %-10s p1 %-8v p50 %-8v p99 %v\n", "grants", p.Grants.At(0.01), p.Grants.At(0.5), p.Grants.At(0.99))
+		for _, c := range LocalClasses()[1:] {
+			if d, ok := p.LocalDelays()[c]; ok {
+				fmt.Fprintf(&b, "  %-10s %v\n", c, d)
+			}
+		}
 	}
 	file := filepath.Join("testdata", "presets.txt")
 	if *update {
@@ -44,6 +49,35 @@ func TestPresets(t *testing.T) {
 	}
 	if b.String() != string(want) {
 		t.Errorf("presets differ from %s; run with -update if that is meant:\n%s", file, b.String())
+	}
+}
+
+func TestRotationDuration(t *testing.T) {
+	const all = "rotation: 1s\nmrk-rotation: 2s\nimported-mrk-rotation: 3s"
+	for _, c := range []struct {
+		text string
+		set  Class            // changed to 9s after parsing, if not empty
+		want [4]time.Duration // in seconds: generated and imported, for one and then for several Regions
+	}{
+		{text: "name: none"},
+		{text: "rotation: 1s", want: [4]time.Duration{1, 1, 1, 1}},
+		{text: "rotation: 1s\nmrk-rotation: 0s", want: [4]time.Duration{1, 1, 0, 0}},
+		{text: all, want: [4]time.Duration{1, 1, 2, 3}},
+		{text: all, set: mrkRotation, want: [4]time.Duration{1, 1, 9, 3}},
+		{text: all, set: rotation, want: [4]time.Duration{9, 9, 9, 9}},
+	} {
+		p, err := Parse([]byte(c.text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.set != "" {
+			p = p.With(Link{}, false, c.set, Fixed(9*time.Second))
+		}
+		for i, want := range c.want {
+			if got := p.RotationDuration("key", "1.1", i >= 2, i%2 == 1); got != want*time.Second {
+				t.Errorf("%q, set %q: duration %d is %v, want %d s", c.text, c.set, i, got, want)
+			}
+		}
 	}
 }
 

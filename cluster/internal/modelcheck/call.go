@@ -29,6 +29,7 @@ const (
 	createExternal = "CreateExternalKey"
 	importMaterial = "ImportKeyMaterial"
 	deleteMaterial = "DeleteImportedKeyMaterial"
+	rotateSlowly   = "RotateSlowly" // RotateKeyOnDemand with a duration, which passes with the handoff timeout
 	fence          = "FenceLost"
 	promote        = "ForcePromote"
 	backUp         = "Backup"
@@ -130,6 +131,10 @@ func (r *region) command(c Call) keyengine.Command {
 		return keyengine.EnableKey{Request: &kmsapi.EnableKeyRequest{KeyId: id}}
 	case Rotate:
 		return keyengine.RotateKeyOnDemand{Request: &kmsapi.RotateKeyOnDemandRequest{KeyId: id}, Material: generated}
+	case rotateSlowly:
+		return keyengine.RotateKeyOnDemand{
+			Request: &kmsapi.RotateKeyOnDemandRequest{KeyId: id}, Material: generated, Duration: handoffTimeout.Milliseconds(),
+		}
 	case importMaterial:
 		request := &kmsapi.ImportKeyMaterialRequest{KeyId: id, ExpirationModel: new(kmsapi.ExpirationModelType("KEY_MATERIAL_DOES_NOT_EXPIRE"))}
 		if !slices.ContainsFunc(r.key.Shared.Materials, func(m family.Material) bool { return m.ID == imported }) {

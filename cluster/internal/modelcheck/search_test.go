@@ -16,6 +16,7 @@ func calls(text string) (all []Call) {
 		"create": Create, "create-external": createExternal, "replicate": Replicate, "update": Update,
 		"schedule": Schedule, "cancel": Cancel, "disable": Disable, "rotate": Rotate, "import": importMaterial,
 		"erase": deleteMaterial, "fence": fence, "promote": promote, "backup": backUp, "restore": restore, "isolate": isolate,
+		"rotate-slowly": rotateSlowly,
 	}
 	for one := range strings.SplitSeq(text, ";") {
 		words := strings.Fields(one)
@@ -115,6 +116,17 @@ func TestExhaustive(t *testing.T) {
 	}{
 		{"operator", []Config{sequences("A create; A replicate B", "replicate peer; update peer; schedule; rotate; fence peer; promote", 0)}},
 		{"imported", []Config{sequences("A create-external; A import 1; A replicate B; B import 1", "import 1; import 2; erase 1; erase 2; rotate; update peer; promote; fence peer", 0)}},
+		{"slow-rotation", []Config{
+			sequences("A create; A replicate B", "rotate-slowly; update peer; schedule; promote", 0),
+			{
+				Regions: two, Setup: calls("A create-external; A import 1; A replicate B; B import 1; A import 2; B import 2"),
+				Calls: calls("A rotate-slowly; B erase 2; A update B"),
+			},
+			{
+				Regions: two, Setup: calls("A create-external; A import 1; A replicate B; B import 1; A import 2; B import 2"),
+				Calls: calls("A rotate-slowly; A erase 2; A import 3; B import 3"), Ordered: true,
+			},
+		}},
 
 		// Schedules that need three Regions and a particular history.
 		{"recreated-replica", []Config{{

@@ -20,6 +20,9 @@ func (c *Checker) event(m *member, fromMessage bool, e family.Event) {
 		c.addRecord(m, record)
 	}
 	family.Evolve(m.region, l, e)
+	if _, wrote := family.WrittenRecord(e); wrote && l.Shared.Confirmed {
+		c.checkReported(m, l.Shared.Pending, &was.Shared)
+	}
 	if was.Updating && forbiddenWhileUpdating(m, e) {
 		c.fail(UpdatingIsFrozen, m, "event %s occurred while the key was Updating", family.EventName(e))
 	}
@@ -41,7 +44,7 @@ func (c *Checker) event(m *member, fromMessage bool, e family.Event) {
 	case family.MemberGone:
 		c.checkGone(m, e.Region)
 	case family.RotationActivated:
-		c.checkActivation(m)
+		c.checkReported(m, l.Shared.Current, &was.Shared)
 	case family.StatusReceived:
 		c.checkReceivedStatus(m, &e.Status)
 	case family.PeerHeard:
@@ -108,7 +111,7 @@ func forbiddenWhileUpdating(m *member, e family.Event) bool {
 	case family.KeyEnabled, family.KeyDisabled, family.DeletionScheduled, family.ReplicaDeletionAwaited,
 		family.DeletionCancelled, family.ReplicaAdded, family.RotationStarted, family.KeyDeleted:
 		return true
-	case family.RotationActivated: // client-initiated only for imported key material
+	case family.RotationActivated: // may make the handoff target unusable, if the material is imported
 		return m.local.Shared.External()
 	}
 	return false
@@ -166,27 +169,32 @@ func (c *Checker) checkGone(m *member, region string) {
 	}
 }
 
-// checkActivation checks that key material becomes current only after every remaining replica has
-// reported it and still holds it. Imported material need not still be held, because clients may
-// delete it.
-func (c *Checker) checkActivation(m *member) {
+// checkReported checks that key material id becomes current, or is confirmed for rotation, only after
+// every remaining replica has reported it and still holds it. Imported material need not still be
+// held, because clients may delete it. A replica is not checked again if the previous key record
+// listed it and had confirmed the same material.
+func (c *Checker) checkReported(m *member, id family.MaterialID, previous *family.Record) {
 	r := &m.local.Shared
-	if !m.holds(r.Current) {
-		c.fail(MaterialBeforeUse, m, "activated key material %s without holding it", short(r.Current))
+	confirmed := previous.Confirmed && previous.Pending == id
+	if !m.holds(id) && (id == r.Current || !confirmed) {
+		c.fail(MaterialBeforeUse, m, "activated key material %s without holding it", short(id))
 	}
 	for i := range r.Members {
 		listed := &r.Members[i]
 		if listed.Gone || listed.Region == m.region {
 			continue
 		}
+		if confirmed && previous.Lists(listed.Region, listed.Inc) {
+			continue
+		}
 		if !slices.ContainsFunc(m.local.View, func(s family.Status) bool {
-			return s.From == listed.Region && s.Inc == listed.Inc && slices.Contains(s.Held, r.Current)
+			return s.From == listed.Region && s.Inc == listed.Inc && slices.Contains(s.Held, id)
 		}) {
-			c.fail(MaterialBeforeUse, m, "activated key material %s before %s reported it", short(r.Current), listed.Region)
+			c.fail(MaterialBeforeUse, m, "activated key material %s before %s reported it", short(id), listed.Region)
 		}
 		o := c.member(listed.Region)
-		if o.local.Live() && o.local.Inc == listed.Inc && !o.local.Suspended && !m.local.Shared.External() && !c.hasLogGaps() && !o.holds(r.Current) {
-			c.fail(MaterialBeforeUse, m, "activated key material %s, which %s does not hold", short(r.Current), listed.Region)
+		if o.local.Live() && o.local.Inc == listed.Inc && !o.local.Suspended && !m.local.Shared.External() && !c.hasLogGaps() && !o.holds(id) {
+			c.fail(MaterialBeforeUse, m, "activated key material %s, which %s does not hold", short(id), listed.Region)
 		}
 	}
 }

@@ -36,7 +36,9 @@ func (c *Checker) LivenessViolations() []Finding {
 			c.fail(OrphansSalvaged, m, "the deleted replica still holds unsalvaged key material")
 		}
 	}
-	if !p.Shared.Pending.IsZero() && !p.Shared.External() {
+	rotating := p.Shared.RotateAt != 0 || (!p.Shared.Pending.IsZero() && !p.Shared.External())
+	_, scheduled := family.RotationEnd(primaries[0].region, p) // it waits only for the clock, like a deletion
+	if rotating && !scheduled {
 		c.fail(RotationCompletes, primaries[0], "rotation to key material %s is still pending", short(p.Shared.Pending))
 	}
 	return c.findings

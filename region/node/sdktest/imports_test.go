@@ -76,18 +76,26 @@ func oaepImportInput(t *testing.T, c *kms.Client, in kms.ImportKeyMaterialInput,
 // material.
 func imports(t *testing.T, fx *fixture) {
 	ctx, c := t.Context(), fx.east
+	private, err := fx.keys.Generate(ctx, "", "ECC_NIST_P256") // every wrapping algorithm accepts this spec
+	ok(t, err)
 	for _, wrapper := range types.WrappingKeySpec("").Values() {
 		for _, algorithm := range types.AlgorithmSpec("").Values() {
 			client, works := c, wrapper != types.WrappingKeySpecSm2 && algorithm != types.AlgorithmSpecSm2pke
 			if wrapper == types.WrappingKeySpecSm2 && algorithm == types.AlgorithmSpecSm2pke {
 				client, works = fx.china, true
 			}
-			key := create(t, client, kms.CreateKeyInput{Origin: types.OriginTypeExternal})
+			key := create(t, client, kms.CreateKeyInput{
+				Origin: types.OriginTypeExternal, KeySpec: types.KeySpecEccNistP256, KeyUsage: types.KeyUsageTypeSignVerify,
+			})
 			if !works || algorithm == types.AlgorithmSpecRsaesPkcs1V15 {
-				fails(t, client, "GetParametersForImport", "UnsupportedOperation", &kms.GetParametersForImportInput{KeyId: key.KeyId, WrappingAlgorithm: algorithm, WrappingKeySpec: wrapper})
+				code := "Validation"
+				if wrapper == types.WrappingKeySpecSm2 {
+					code = "UnsupportedOperation" // outside China
+				}
+				fails(t, client, "GetParametersForImport", code, &kms.GetParametersForImportInput{KeyId: key.KeyId, WrappingAlgorithm: algorithm, WrappingKeySpec: wrapper})
 				continue
 			}
-			must[kms.ImportKeyMaterialOutput](t)(client.ImportKeyMaterial(ctx, importInput(t, client, kms.ImportKeyMaterialInput{KeyId: key.KeyId}, algorithm, wrapper, make([]byte, 32))))
+			must[kms.ImportKeyMaterialOutput](t)(client.ImportKeyMaterial(ctx, importInput(t, client, kms.ImportKeyMaterialInput{KeyId: key.KeyId}, algorithm, wrapper, private.Bytes())))
 			equal(t, "the state", describe(t, client, key.KeyId).KeyState, types.KeyStateEnabled)
 		}
 	}
@@ -133,7 +141,7 @@ func imports(t *testing.T, fx *fixture) {
 	equal(t, "DeleteImportedKeyMaterial's KeyId", *deleted.KeyId, *key.Arn)
 	equal(t, "DeleteImportedKeyMaterial's KeyMaterialId", *deleted.KeyMaterialId, *imported.KeyMaterialId)
 	equal(t, "the state", describe(t, c, key.KeyId).KeyState, types.KeyStatePendingImport)
-	fails(t, c, "DeleteImportedKeyMaterial", "NotFound", &kms.DeleteImportedKeyMaterialInput{KeyId: key.KeyId, KeyMaterialId: new(strings.Repeat("0", 64))})
+	fails(t, c, "DeleteImportedKeyMaterial", "Validation", &kms.DeleteImportedKeyMaterialInput{KeyId: key.KeyId, KeyMaterialId: new(strings.Repeat("0", 64))})
 }
 
 // importOfEverySpec imports material for every importable key spec and checks the resulting key.
@@ -152,7 +160,11 @@ func importOfEverySpec(t *testing.T, fx *fixture) {
 		material := created.Bytes()
 		u := s.Usages[0]
 		key := create(t, client, kms.CreateKeyInput{KeySpec: types.KeySpec(s.Name), KeyUsage: types.KeyUsageType(u.Name), Origin: types.OriginTypeExternal})
-		in := importInput(t, client, kms.ImportKeyMaterialInput{KeyId: key.KeyId}, types.AlgorithmSpecRsaAesKeyWrapSha256, types.WrappingKeySpecRsa2048, material)
+		algorithm := types.AlgorithmSpecRsaesOaepSha256
+		if s.Class == keyspec.Asymmetric {
+			algorithm = types.AlgorithmSpecRsaAesKeyWrapSha256
+		}
+		in := importInput(t, client, kms.ImportKeyMaterialInput{KeyId: key.KeyId}, algorithm, types.WrappingKeySpecRsa2048, material)
 		imported := must[kms.ImportKeyMaterialOutput](t)(client.ImportKeyMaterial(t.Context(), in))
 		equal(t, "a KeyMaterialId of "+s.Name, imported.KeyMaterialId != nil, s.Rotates)
 		m := describe(t, client, key.KeyId)

@@ -279,7 +279,7 @@ func rotation(t *testing.T, fx *fixture) {
 		equal(t, "days until NextRotationDate", int32(s.NextRotationDate.Sub(*key.CreationDate).Hours()/24), days)
 	}
 	must[kms.EnableKeyRotationOutput](t)(c.EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: key.KeyId}))
-	equal(t, "RotationPeriodInDays without one", *status().RotationPeriodInDays, 365)
+	equal(t, "RotationPeriodInDays without one", *status().RotationPeriodInDays, 2560)
 	must[kms.DisableKeyRotationOutput](t)(c.DisableKeyRotation(ctx, &kms.DisableKeyRotationInput{KeyId: key.KeyId}))
 	off()
 

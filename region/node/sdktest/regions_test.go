@@ -101,7 +101,7 @@ func partitioned(t *testing.T, fx *fixture) {
 	must[kms.RotateKeyOnDemandOutput](t)(fx.east.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: rotates.KeyId}))
 	status := must[kms.GetKeyRotationStatusOutput](t)(fx.east.GetKeyRotationStatus(ctx, &kms.GetKeyRotationStatusInput{KeyId: rotates.KeyId}))
 	equal(t, "rotation in progress", status.OnDemandRotationStartDate != nil, true)
-	fails(t, fx.east, "RotateKeyOnDemand", "Conflict", &kms.RotateKeyOnDemandInput{KeyId: rotates.KeyId})
+	must[kms.RotateKeyOnDemandOutput](t)(fx.east.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: rotates.KeyId})) // joins the first
 	equal(t, "the material is used already", *describe(t, fx.east, rotates.KeyId).CurrentKeyMaterialId != *rotates.CurrentKeyMaterialId, false)
 
 	must[kms.UpdatePrimaryRegionOutput](t)(fx.east.UpdatePrimaryRegion(ctx, &kms.UpdatePrimaryRegionInput{KeyId: imported.KeyId, PrimaryRegion: new(west)}))

@@ -116,6 +116,8 @@ func (k *storeTester) wantError(code string, in any) {
 		operation = "GenerateRandom"
 	case *kms.GetKeyRotationStatusInput:
 		operation = "GetKeyRotationStatus"
+	case *kms.ListKeyRotationsInput:
+		operation = "ListKeyRotations"
 	case *kms.EncryptInput:
 		operation = "Encrypt"
 	}
@@ -290,6 +292,7 @@ func (k *storeTester) hsms(t *testing.T, dir string) {
 	decrypted := must[kms.DecryptOutput](t)(k.client.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: encrypted.CiphertextBlob}))
 	equal(t, "the plaintext", string(decrypted.Plaintext), "hsm")
 	k.wantError("UnsupportedOperation", &kms.GetKeyRotationStatusInput{KeyId: created.KeyId})
+	k.wantError("UnsupportedOperation", &kms.ListKeyRotationsInput{KeyId: created.KeyId})
 	k.disconnect(store)
 	equal(t, "its key", describe(t, k.client, created.KeyId).KeyState, types.KeyStateUnavailable)
 	k.wantError("KMSInvalidState", &kms.EncryptInput{KeyId: created.KeyId, Plaintext: []byte("hsm")})

@@ -1,13 +1,17 @@
 name: aws-like
 about: >
-  Delays of seconds. A new replica is Creating, and both keys in a primary handoff are Updating, for
-  a few seconds. Other shared properties usually propagate within seconds.
+  The durations that were recorded at AWS. A new replica is Creating, and both keys in a primary
+  handoff are Updating, for a few seconds. An on-demand rotation takes minutes.
 seed: 1
 classes:
   appearance: {uniform: [50ms, 300ms]}
-  creation: {lognormal: [4s, 12s], most: 30s}
-  properties: {lognormal: [1s, 6s], most: 30s}
-  primary: {lognormal: [2s, 8s], most: 20s}
-  material: {lognormal: [3s, 15s], most: 60s}
-  status: {uniform: [100ms, 800ms]}
+  creation: {uniform: [2s, 3s]}
+  properties: {uniform: [100ms, 600ms]}
+  primary: {uniform: [2500ms, 4500ms]}
+  material: {uniform: [100ms, 600ms]}
+  status: {uniform: [100ms, 500ms]}
 grants: {lognormal: [2s, 20s], most: 5m}
+rotation: {uniform: [100s, 165s]}
+mrk-rotation: 460s
+imported-mrk-rotation: {uniform: [17s, 48s]}
+deletion: 48h

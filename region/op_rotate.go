@@ -1,0 +1,63 @@
+package region
+
+import (
+	"context"
+	"time"
+
+	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// rotationWait limits how long RotateKeyOnDemand waits for the replicas to acknowledge new key
+// material.
+const rotationWait = 500 * time.Millisecond
+
+// rotateKeyOnDemand implements RotateKeyOnDemand. The lag profile sets the rotation's duration.
+// Without delays, the response waits briefly for the rotation to end, so that a client's next
+// request sees the new material and does not join this rotation.
+func (w *writer) rotateKeyOnDemand(ctx context.Context, call *kmsapi.Call, in *kmsapi.RotateKeyOnDemandRequest) (*kmsapi.RotateKeyOnDemandResponse, error) {
+	p, err := w.syncedProposer(ctx)
+	if err != nil {
+		return nil, err
+	}
+	command := keyengine.RotateKeyOnDemand{Request: in}
+	view := w.view()
+	ref, spec, err := view.Resolve(w.facts(call), command.Operation(), *in.KeyId)
+	l, found := view.Family(ref)
+	if err != nil || !found { // the engine reports the error
+		return propose[kmsapi.RotateKeyOnDemandResponse](ctx, w, p, call, command)
+	}
+	r, lag := &l.Shared, w.Replication.Current().Lag
+	command.Duration = lag.RotationDuration(ref.KeyID, r.Version.String(), r.Multi, r.External()).Milliseconds()
+	var secrets []eventlog.Secret
+	if r.Origin == family.OriginAWS {
+		material, secret, err := w.newMaterial(ctx, ref, spec)
+		if err != nil {
+			return nil, err
+		}
+		command.Material, secrets = material, []eventlog.Secret{secret}
+	}
+	out, err := propose[kmsapi.RotateKeyOnDemandResponse](ctx, w, p, call, command, secrets...)
+	if err == nil && lag.Instant() && w.relay != nil && !w.manual && !w.past {
+		w.awaitRotation(ctx, ref)
+	}
+	return out, err
+}
+
+// awaitRotation waits up to rotationWait while a key's on-demand rotation waits only for replicas.
+func (w *writer) awaitRotation(ctx context.Context, ref keyengine.Ref) {
+	ctx, cancel := context.WithTimeout(ctx, rotationWait)
+	defer cancel()
+	for {
+		seq := w.Store.Applied().Seq
+		l, found := w.view().Family(ref)
+		if !found || !l.Shared.RotatingOnDemand() || l.Shared.RotateAt != 0 {
+			return
+		}
+		if err := w.Store.WaitApplied(ctx, seq+1); err != nil {
+			return
+		}
+	}
+}

@@ -67,7 +67,12 @@ func TestInjectedAnomalies(t *testing.T) {
 		{"write of unknown outcome appears and disappears", []history.Entry{make1, lost, describe(5, two), describe(7, one)}, true},
 		{"an acknowledged write that is lost", []history.Entry{make1, do("DisableKey", 3), describe(5, one)}, true},
 		{"encryption under a disabled key", []history.Entry{make1, do("DisableKey", 3), dataKey(5, "m1")}, true},
-		{"data key under retired material", []history.Entry{make1, do("RotateKeyOnDemand", 3), dataKey(5, "m1")}, true},
+		{"a rotation in progress", []history.Entry{make1, do("RotateKeyOnDemand", 3), dataKey(5, "m1"), dataKey(7, "m2")}, false},
+		{"one request that rotates twice", []history.Entry{make1, do("RotateKeyOnDemand", 3), dataKey(5, "m2"), dataKey(7, "m3")}, true},
+		{"data key under retired material", []history.Entry{
+			make1, do("RotateKeyOnDemand", 3), do("RotateKeyOnDemand", 5), dataKey(7, "m2"), dataKey(9, "m1"),
+		}, true},
+		{"an import that enables a key", []history.Entry{make1, do("DisableKey", 3), do("ImportKeyMaterial", 5), dataKey(7, "m1")}, false},
 		{"a rotation that is undone", []history.Entry{make1, do("RotateKeyOnDemand", 3), dataKey(5, "m2"), dataKey(7, "m1")}, true},
 		{"alias created twice", []history.Entry{alias("CreateAlias", 3), alias("CreateAlias", 5)}, true},
 		{"alias created, deleted and re-created", []history.Entry{alias("CreateAlias", 3), alias("DeleteAlias", 5), alias("CreateAlias", 7)}, false},

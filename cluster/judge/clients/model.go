@@ -33,6 +33,8 @@ type state struct {
 	multi     bool   // multi-Region key, whose state and material change asynchronously
 	deleting  bool   // multi-Region key pending deletion, which may vanish and be re-created
 	rotates   bool   // automatic rotation is on, so the material may change at any time
+	rotations int    // on-demand rotations that were requested but not yet seen to end
+	imported  bool   // imported material, whose import, deletion and expiry change the key state
 }
 
 // next is the model's transition function. It returns the state after a request, and false if the

@@ -32,7 +32,7 @@ func ruleOf(op string) rule {
 		return rule{live, pendingDeletion}
 	case "CancelKeyDeletion":
 		return rule{[]string{pendingDeletion}, disabled}
-	case "UpdateKeyDescription":
+	case "UpdateKeyDescription", "ImportKeyMaterial", "DeleteImportedKeyMaterial":
 		return rule{live, ""}
 	}
 	return rule{[]string{enabled}, ""} // rotation and cryptographic operations
@@ -43,11 +43,12 @@ func ruleOf(op string) rule {
 func nextKey(s state, st step) (state, bool) {
 	e := st.entry
 	s.multi = s.multi || strings.HasPrefix(st.object.ID, "mrk-")
+	s.imported = s.imported || showsImport(e)
 	switch {
 	case e.Operation == "CreateKey":
 		ok := s.is == absent
 		a := e.Answer
-		return state{is: present, key: a.State, text: e.Ask.Description, textKnown: true, material: a.Material, multi: a.MultiRegion}, ok
+		return state{is: present, key: a.State, text: e.Ask.Description, textKnown: true, material: a.Material, multi: a.MultiRegion, imported: s.imported}, ok
 	case e.Outcome == history.Fault:
 		return nextKeyOnError(s, e)
 	case e.Outcome == history.OK && !s.expect(present):
@@ -56,7 +57,7 @@ func nextKey(s state, st step) (state, bool) {
 		return observeMetadata(s, e)
 	}
 	r := ruleOf(e.Operation)
-	fits := s.multi || s.key == "" || !tracked(s.key) || slices.Contains(r.in, s.key)
+	fits := !s.keyStateKnown() || slices.Contains(r.in, s.key)
 	if e.Outcome == history.Unknown {
 		if !fits || s.is == absent {
 			return s, true // the request would have been rejected, so it had no effect
@@ -70,6 +71,15 @@ func nextKey(s state, st step) (state, bool) {
 // tracked reports whether the model tracks transitions out of the given key state. Other states can
 // change without a client request.
 func tracked(key string) bool { return key == enabled || key == disabled || key == pendingDeletion }
+
+// keyStateKnown reports whether the model knows the key's KeyState.
+func (s state) keyStateKnown() bool { return !s.multi && !s.imported && tracked(s.key) }
+
+// showsImport reports whether a request shows that its key has imported material.
+func showsImport(e *history.Entry) bool {
+	changesMaterial := e.Operation == "ImportKeyMaterial" || e.Operation == "DeleteImportedKeyMaterial"
+	return (changesMaterial && e.Outcome != history.Fault) || e.Answer.State == string(kmsapi.KeyStatePendingImport)
+}
 
 // nextKeyOnError handles a rejected request, checking that its error code is consistent with the
 // key's state.
@@ -93,7 +103,7 @@ func nextKeyOnError(s state, e *history.Entry) (state, bool) {
 			return s, false
 		}
 		r := ruleOf(e.Operation)
-		return s, s.multi || s.key == "" || !tracked(s.key) || !slices.Contains(r.in, s.key)
+		return s, !s.keyStateKnown() || !slices.Contains(r.in, s.key)
 	}
 	return s, true
 }
@@ -113,7 +123,7 @@ func (s state) observeState(key string) (state, bool) {
 	if s.multi || s.key == key {
 		return s, true
 	}
-	if s.key != "" && tracked(s.key) && tracked(key) {
+	if s.keyStateKnown() && tracked(key) {
 		return s, false
 	}
 	s.key = key
@@ -139,16 +149,20 @@ func observeMetadata(s state, e *history.Entry) (state, bool) {
 }
 
 // observeMaterial applies a read of the key's current material ID and reports whether that is
-// consistent with s.
+// consistent with s. A rotation may end at any time after its request.
 func (s state) observeMaterial(material string) (state, bool) {
 	switch {
-	case s.multi || s.rotates || material == "":
+	case s.multi || s.rotates || material == "" || material == s.material:
 		return s, true
-	case s.material != "":
-		return s, s.material == material
+	case s.material == "":
+		s.material = material
+		return s, true
+	case s.rotations == 0 || material == s.retired:
+		return s, false
 	}
-	s.material = material
-	return s, material != s.retired
+	s.retired, s.material = s.material, material
+	s.rotations--
+	return s, true
 }
 
 // applyEffect returns the key's state after a request that succeeded or may have succeeded.
@@ -168,10 +182,7 @@ func applyEffect(s state, e *history.Entry, r rule) (state, bool) {
 	case "EnableKeyRotation":
 		s.rotates = true
 	case "RotateKeyOnDemand":
-		if s.material != "" {
-			s.retired = s.material
-		}
-		s.material = ""
+		s.rotations++
 	case "GenerateDataKey", "GenerateDataKeyWithoutPlaintext":
 		return s.observeMaterial(e.Answer.Material)
 	}

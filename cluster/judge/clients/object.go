@@ -95,7 +95,8 @@ func touched(e *history.Entry) []object {
 	case "CreateKey":
 		return name(e.Region, "key", e.Answer.Key)
 	case "EnableKey", "DisableKey", "ScheduleKeyDeletion", "CancelKeyDeletion", "UpdateKeyDescription",
-		"RotateKeyOnDemand", "EnableKeyRotation", "DescribeKey", "Encrypt", "Decrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext":
+		"RotateKeyOnDemand", "EnableKeyRotation", "ImportKeyMaterial", "DeleteImportedKeyMaterial",
+		"DescribeKey", "Encrypt", "Decrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext":
 	default:
 		return nil
 	}

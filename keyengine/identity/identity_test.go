@@ -379,3 +379,34 @@ accounts:
 		}
 	}
 }
+
+func TestAccountWithoutOrganizationHasNoPath(t *testing.T) {
+	d, err := Parse([]byte(`accounts: [{id: "111122223333"}]`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if id, path := d.Organization("111122223333"); id != "" || path != "" {
+		t.Errorf("got %q, %q", id, path)
+	}
+}
+
+func TestTrustPolicySeesSourceAddress(t *testing.T) {
+	d, err := Parse([]byte(`
+accounts:
+  - id: "111122223333"
+    users: [{name: u}]
+    roles:
+      - name: r
+        trustPolicy: {Statement: {Effect: Allow, Principal: "*", Action: "sts:*", Condition: {IpAddress: {"aws:SourceIp": 10.0.0.0/8}}}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	user, _ := d.Principal("aws", "arn:aws:iam::111122223333:user/u")
+	in := AssumeRole{RoleARN: "arn:aws:iam::111122223333:role/r", SessionName: "session"}
+	for address, allowed := range map[string]bool{"10.1.2.3": true, "192.0.2.1": false} {
+		m := RequestContext{Partition: "aws", Context: map[string][]string{"aws:SourceIp": {address}}}
+		if _, err := d.AssumeRole(m, user, in); (err == nil) != allowed {
+			t.Errorf("from %s: %v", address, err)
+		}
+	}
+}

@@ -65,7 +65,6 @@ func impossibleErrors() rules {
 		{codes: []string{"LimitExceeded"}, operations: []string{"TagResource"}, why: "AWS returns TagException for too many tags"},
 		{codes: []string{"InvalidArn"}, operations: []string{"DescribeKey", "GetPublicKey"}, why: "AWS returns NotFoundException for a malformed ARN"},
 		{codes: []string{"LimitExceeded"}, operations: []string{"CreateGrant"}, why: "the quota is 50,000 grants; the key engine's tests cover it"},
-		{codes: []string{"NotFound"}, operations: []string{"ListRetirableGrants"}, why: "the request names no key, and a principal without grants gets an empty list"},
 		{codes: []string{"Disabled"}, operations: []string{"GetPublicKey"}, why: "the operation succeeds on a disabled key"},
 		{codes: []string{"InvalidKeyUsage"}, operations: []string{"GetPublicKey"}, why: "a key without a public key causes UnsupportedOperationException, whatever its usage"},
 		{codes: []string{"UnsupportedOperation"}, operations: []string{"PutKeyPolicy"}, why: "an invalid policy name causes ValidationException"},

@@ -17,12 +17,12 @@ func createAuthority(d layout.Dir, c *layout.Cluster) (err error) {
 // ensureAuthority adds a certificate authority to a cluster that an earlier release created without
 // one. It does nothing while any process runs, because that process could not talk to peers that
 // use TLS.
-func (c *Cluster) ensureAuthority() error {
+func (c *Cluster) ensureAuthority(running func() bool) error {
 	if len(c.snapshot().Authority) > 0 {
 		return nil
 	}
 	return c.update(func(file *layout.Cluster) error {
-		if c.anyRunning() || len(file.Authority) > 0 {
+		if running() || len(file.Authority) > 0 {
 			return nil
 		}
 		c.Note("creating a certificate authority: the cluster's processes now communicate over TLS")

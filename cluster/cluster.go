@@ -27,28 +27,26 @@ type Cluster struct {
 	Program process.Program
 	Note    func(format string, args ...any) // reports progress to the operator
 
+	fileMu sync.RWMutex // held only to load or store the File pointer
+
 	// beforeStep, if set, is called before each file change of a backup or recovery. Tests return an
 	// error to simulate a crash.
 	beforeStep func(name string) error
 }
 
-// fileMu guards the File pointer of every Cluster. It is not a field, because callers copy Cluster
-// values. It is held only to load or store the pointer.
-var fileMu sync.RWMutex
-
 // snapshot returns the most recently loaded cluster.json, which must not be modified. Successive
 // calls may return different versions.
 func (c *Cluster) snapshot() *layout.Cluster {
-	fileMu.RLock()
-	defer fileMu.RUnlock()
+	c.fileMu.RLock()
+	defer c.fileMu.RUnlock()
 	return c.File
 }
 
 // setSnapshot replaces File. The caller must hold the directory lock, so that an older version of
 // cluster.json never replaces a newer one.
 func (c *Cluster) setSnapshot(file *layout.Cluster) {
-	fileMu.Lock()
-	defer fileMu.Unlock()
+	c.fileMu.Lock()
+	defer c.fileMu.Unlock()
 	c.File = file
 }
 

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -68,6 +67,9 @@ type Options struct {
 	// cluster is running.
 	StaleReads layout.StaleReads
 	Fleeting   bool // ephemeral: a new cluster stops with this process
+	// Exclusive takes the directory for a single-process cluster: Prepare fails if the cluster is
+	// running, and otherwise registers this process as its supervisor.
+	Exclusive bool
 	// AttestationRoots holds the PEM root certificates for verifying attestation documents.
 	AttestationRoots []byte
 	// Identity replaces the cluster's identity file. Nil keeps the stored file, if any.
@@ -88,7 +90,7 @@ func (o *Options) check(regions []string) error {
 }
 
 // Prepare creates a cluster in dir, or opens the existing one and applies o to it, adding any new
-// Regions. It validates options and ports before it creates anything.
+// Regions. It validates options and ports before it creates or changes anything.
 func Prepare(dir string, o Options, p process.Program, note func(string, ...any)) (*Cluster, error) {
 	d, err := client.CanonicalDir(dir)
 	if err != nil {
@@ -102,7 +104,11 @@ func Prepare(dir string, o Options, p process.Program, note func(string, ...any)
 	c := &Cluster{Dir: d, Program: p, Note: note}
 	c.File, err = layout.ReadCluster(d)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = c.create(o); err == nil {
+		err = c.create(o)
+		if err == nil && o.Exclusive {
+			return c, c.claimExclusive()
+		}
+		if err == nil {
 			return c, nil
 		}
 		if errors.Is(err, datadir.ErrExists) { // another process won the race
@@ -270,67 +276,29 @@ func writeRegion(d layout.Dir, c *layout.Cluster, r *layout.Region, lock *keyrin
 	return nil
 }
 
-// applyOptions applies o to an existing cluster and adds new Regions. It rejects changes to the
-// node count and the removal of Regions.
-func (c *Cluster) applyOptions(o Options) error {
-	if have := len(c.snapshot().Regions[0].Nodes); o.Nodes != 0 && !slices.ContainsFunc(c.snapshot().Regions, func(r layout.Region) bool { return len(r.Nodes) == o.Nodes }) {
-		return fmt.Errorf("%w: the cluster in %s has %s per Region, not %d: resize it with `meridian add` or `meridian remove`, or create a new cluster in another directory with --data", ErrUsage, c.Dir, view.Count(have, "node"), o.Nodes)
+// planRegions appends the named Regions to the layout f. If onDemand is set, it skips on-demand
+// Regions that exist.
+func planRegions(f *layout.Cluster, names []string, hosts map[string]string, onDemand bool) error {
+	nodes := len(f.Regions[0].Voters())
+	if onDemand {
+		nodes = 1
 	}
-	c.warnIgnoredHosts(o.Hosts)
-	c.NoteUpgrade(context.Background())
-	added := slices.DeleteFunc(slices.Clone(o.Regions), func(name string) bool {
-		_, ok := c.snapshot().Region(name)
-		return ok
-	})
-	if err := o.check(append(c.snapshot().Names(), added...)); err != nil {
-		return err
-	}
-	for _, change := range []func() error{
-		func() error {
-			return c.changeStopped("--consistency", func(f *layout.Cluster) error { f.Consistency = cmp.Or(o.Consistency, f.Consistency); return nil })
-		},
-		func() error { return c.changeStopped("--log-format or --log-level", o.Logging.apply) },
-		func() error { return c.changeStaleReads(o.StaleReads) },
-		func() error { return c.movePorts(o.Port) },
-		func() error { return c.changeAccess(o.Access) },
-		func() error { return c.changeStopped("--keep-events or --event-archive", o.Retention.apply) },
-		func() error { return c.changeSchedule(o.Schedule) },
-		func() error { return c.changeRootKey(o.RootKey) },
-		func() error { return c.changeStopped("--authorization, --explain or --grant-delay", o.Decisions.apply) },
-		func() error { return c.changeFile(c.Dir.AttestationRoots(), o.AttestationRoots, "attestation roots") },
-		func() error { return c.changeFile(c.Dir.ThrottleFile(), o.Throttle, "request quotas") },
-		func() error { return c.changeIdentity(o.Identity) },
-		c.ensureAuthority,
-	} {
-		if err := change(); err != nil {
-			return err
+	f.Regions = slices.Clone(f.Regions) // shallow copies of f share the slice
+	for _, name := range names {
+		if r, ok := f.Region(name); ok && onDemand && r.OnDemand {
+			continue
 		}
+		r := planRegion(f, name, freePort(f), nodes, hosts)
+		r.OnDemand = onDemand
+		f.Regions = append(f.Regions, r)
 	}
-	if len(o.Regions) == 0 {
-		return nil
+	if err := f.Validate(); err != nil {
+		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
-	for _, name := range c.snapshot().Names() {
-		if r, _ := c.snapshot().Region(name); !r.OnDemand && !slices.Contains(o.Regions, name) {
-			return fmt.Errorf("%w: the cluster in %s has the Region %s, which --regions leaves out; Regions can be added, not removed", ErrUsage, c.Dir, name)
-		}
-	}
-	return c.addRegions(added, o.Hosts)
+	return nil
 }
 
-// addRegions adds Regions to a stopped cluster. A running cluster is rejected because nodes
-// discover Regions only at startup.
-func (c *Cluster) addRegions(names []string, hosts map[string]string) error {
-	if len(names) == 0 {
-		return nil
-	}
-	if c.anyRunning() {
-		return fmt.Errorf("%w: cannot add Regions (%s) to a running cluster: stop it with `meridian down`, then try again", ErrUsage, strings.Join(names, ", "))
-	}
-	return c.writeRegions(names, hosts, false)
-}
-
-// writeRegions creates the directories of the named Regions and adds them to cluster.json. If
-// onDemand is set, it skips on-demand Regions that exist.
+// writeRegions creates the directories of the named Regions and adds them to cluster.json.
 func (c *Cluster) writeRegions(names []string, hosts map[string]string, onDemand bool) error {
 	unlock, err := c.Dir.Lock()
 	if err != nil {
@@ -341,25 +309,9 @@ func (c *Cluster) writeRegions(names []string, hosts map[string]string, onDemand
 	if err != nil {
 		return err
 	}
-	existing, nodes := len(next.Regions), len(next.Regions[0].Voters())
-	if onDemand {
-		nodes = 1
-	}
-	for _, name := range names {
-		if r, ok := next.Region(name); ok && onDemand && r.OnDemand {
-			continue
-		}
-		r := planRegion(next, name, freePort(next), nodes, hosts)
-		r.OnDemand = onDemand
-		next.Regions = append(next.Regions, r)
-	}
-	if err := next.Validate(); err != nil {
-		return fmt.Errorf("%w: %w", ErrUsage, err)
-	}
-	if !onDemand { // an on-demand Region binds no port
-		if err := c.checkPorts(allPorts(next)); err != nil {
-			return err
-		}
+	existing := len(next.Regions)
+	if err := planRegions(next, names, hosts, onDemand); err != nil {
+		return err
 	}
 	temp := filepath.Join(string(c.Dir), ".new-regions")
 	if err := datadir.Erase(temp); err != nil { // left over from a killed command

@@ -87,6 +87,9 @@ func Purge(dir string) error {
 			return fmt.Errorf("process %d is still using %s: not removed", p.PID, d)
 		}
 	}
+	if err := datadir.CheckUnlocked(d); err != nil {
+		return err
+	}
 	// Delete cluster.json last, so that an interrupted Purge can be retried.
 	entries, err := os.ReadDir(string(d))
 	if err != nil {

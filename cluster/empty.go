@@ -3,15 +3,19 @@ package cluster
 import (
 	"os"
 
+	"github.com/meridian-kms/meridian/cluster/internal/datadir"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // Empty resets a cluster's keys, audit logs, injected faults and clock offset, and removes the
 // Regions that were started on demand. It keeps addresses, settings and identities, except that the
-// fixed argument replaces the deterministic clock and ID settings. All nodes must be stopped, and
-// the root keys must be stored in plain files.
+// fixed argument replaces the deterministic clock and ID settings. All nodes must be stopped.
 func (c *Cluster) Empty(fixed layout.Fixed) error {
 	return c.update(func(file *layout.Cluster) error {
+		lock, err := datadir.RootLock(file)
+		if err != nil {
+			return err
+		}
 		if err := c.dropOnDemand(file); err != nil {
 			return err
 		}
@@ -36,7 +40,7 @@ func (c *Cluster) Empty(fixed layout.Fixed) error {
 					return err
 				}
 			}
-			if err := writeRegion(c.Dir, file, r, nil); err != nil {
+			if err := writeRegion(c.Dir, file, r, lock); err != nil {
 				return err
 			}
 		}

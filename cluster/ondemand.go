@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/node"
 )
 
 // StartOnDemand adds the named Regions to a running single-process cluster and returns when they
@@ -22,9 +21,7 @@ func (c *Cluster) StartOnDemand(ctx context.Context, names ...string) error {
 		return err
 	}
 	// The existing Regions must learn of a new Region before it can replicate to them.
-	if err := node.ReloadColocated(c.Dir); err != nil {
-		return err
-	}
+	c.pushLayout(ctx)
 	var nodes []string
 	for _, name := range names {
 		r, _ := c.snapshot().Region(name) // written above

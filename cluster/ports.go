@@ -86,7 +86,7 @@ func (c *Cluster) checkPorts(ports []port) error {
 		what += fmt.Sprintf(" and %d more", n)
 	}
 	free := max(c.snapshot().Port, firstUnprivilegedPort) + suggestedPortOffset
-	elsewhere := fmt.Sprintf("`meridian up --port %d`, or `meridian serve --listen %s:%[1]d`", free, DefaultHost)
+	elsewhere := fmt.Sprintf("`meridian up --port %d`, or `meridian serve --port %[1]d`", free)
 	err := c.tryListen(held[0])
 	if err != nil && !errors.Is(err, syscall.EADDRINUSE) {
 		below := ""
@@ -122,38 +122,30 @@ func howToStopServerAt(nw network.Network, addr string) string {
 	return fmt.Sprintf("with `meridian down --data %s`", view.Quoted(o.Folder))
 }
 
-// movePorts shifts all ports of a stopped cluster so that the gateway gets the given port; 0 is
-// a no-op. It rejects a cluster that other machines can join, because they store its addresses.
-func (c *Cluster) movePorts(to int) error {
-	if to == 0 || to == c.snapshot().Port {
+// movePorts shifts all ports in f so that the gateway gets the given port; 0 is a no-op. It rejects
+// a cluster that other machines can join, because they store its addresses.
+func (c *Cluster) movePorts(f *layout.Cluster, to int) error {
+	if to == 0 || to == f.Port {
 		return nil
 	}
-	if c.snapshot().ListenPeers != "" || len(c.snapshot().LocalNodes()) < len(c.snapshot().Nodes()) {
-		return fmt.Errorf("%w: cannot change the ports of the cluster in %s, because other machines depend on them; keep port %d", ErrUsage, c.Dir, c.snapshot().Port)
+	if !nodenet.Supports(f) {
+		return fmt.Errorf("%w: cannot change the ports of the cluster in %s, because other machines depend on them; keep port %d", ErrUsage, c.Dir, f.Port)
 	}
-	move := func(f *layout.Cluster) error {
-		by := to - f.Port
-		f.Port = to
-		moveNodes(f, func(n *layout.Node) {
-			for _, addr := range []*string{&n.KMS, &n.Internal, &n.NATS} {
-				host, port, _ := net.SplitHostPort(*addr) // addresses were validated on load
-				number, _ := strconv.Atoi(port)
-				*addr = net.JoinHostPort(host, strconv.Itoa(number+by))
-			}
-		})
-		for i := range f.Regions {
-			f.Regions[i].Port += by
+	by := to - f.Port
+	f.Port = to
+	moveNodes(f, func(n *layout.Node) {
+		for _, addr := range []*string{&n.KMS, &n.Internal, &n.NATS} {
+			host, port, _ := net.SplitHostPort(*addr) // addresses were validated on load
+			number, _ := strconv.Atoi(port)
+			*addr = net.JoinHostPort(host, strconv.Itoa(number+by))
 		}
-		if err := f.Validate(); err != nil {
-			return fmt.Errorf("%w: %w", ErrUsage, err)
-		}
-		return c.checkPorts(allPorts(f))
+	})
+	for i := range f.Regions {
+		f.Regions[i].Port += by
 	}
-	from := c.snapshot().Port
-	if err := c.changeStopped("--port", move); err != nil {
-		return err
+	if err := f.Validate(); err != nil {
+		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
-	c.Note("moving the cluster from port %d to %d, and shifting its other ports to match", from, to)
 	return nil
 }
 

@@ -38,9 +38,9 @@ func applyRootKey(provider string) func(*layout.Cluster) error {
 }
 
 // changeRootKey re-encrypts the local root keys of a stopped cluster with another provider.
-func (c *Cluster) changeRootKey(provider string) error {
+func (c *Cluster) changeRootKey(provider string, running func() bool) error {
 	before := c.snapshot().RootKey
-	if err := c.changeStopped("--root-key", applyRootKey(provider)); err != nil || c.snapshot().RootKey == before {
+	if err := c.change(running, change{"--root-key", applyRootKey(provider)}); err != nil || c.snapshot().RootKey == before {
 		return err
 	}
 	lock, err := datadir.RootLock(c.snapshot())

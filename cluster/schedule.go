@@ -84,15 +84,6 @@ func (s Schedule) apply(f *layout.Cluster) error {
 	return nil
 }
 
-// changeSchedule updates the backup schedule. No restart is needed, because the supervisor rereads
-// the schedule at every poll.
-func (c *Cluster) changeSchedule(s Schedule) error {
-	if s == (Schedule{}) {
-		return nil
-	}
-	return c.update(s.apply)
-}
-
 // BackUpAll runs the backup schedule once for every Region: it copies the key ring, writes a backup,
 // verifies it with a trial restore, and removes expired backups and rings. A Region whose backup
 // fails keeps its old ones, and does not stop the other Regions.

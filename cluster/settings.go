@@ -1,18 +1,17 @@
 package cluster
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
 	"os"
-	"reflect"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/escape"
 	"github.com/meridian-kms/meridian/cluster/internal/membership"
+	"github.com/meridian-kms/meridian/keyengine/duration"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -106,18 +105,6 @@ func (a Access) apply(f *layout.Cluster) error {
 	return nil
 }
 
-// changeAccess updates the access settings of a stopped cluster, checking ports if the peer address
-// changes.
-func (c *Cluster) changeAccess(a Access) error {
-	return c.changeStopped("--listen, --listen-peers, --tls-certificate or --public-credentials", func(f *layout.Cluster) error {
-		before := membership.PeersHost(f)
-		if err := a.apply(f); err != nil || membership.PeersHost(f) == before {
-			return err
-		}
-		return c.checkPorts(allPorts(f))
-	})
-}
-
 // MaxGrantDelay is the upper limit for Decisions.GrantDelay.
 const MaxGrantDelay = time.Hour
 
@@ -157,51 +144,13 @@ func (d Decisions) apply(f *layout.Cluster) error {
 	case GrantDelayLag:
 		f.GrantDelayMillis = nil
 	default:
-		delay, err := time.ParseDuration(d.GrantDelay)
+		delay, err := duration.Parse(d.GrantDelay)
 		if err != nil || delay < 0 || delay > MaxGrantDelay {
 			return fmt.Errorf("%w: --grant-delay %.40q is neither a duration from 0s to %v nor %s", ErrUsage, d.GrantDelay, MaxGrantDelay, GrantDelayLag)
 		}
 		f.GrantDelayMillis = new(delay.Milliseconds())
 	}
 	return nil
-}
-
-// changeStaleReads stores the stale read settings for this start. They do not carry over from an
-// earlier start, because they weaken DisableKey and RevokeGrant.
-func (c *Cluster) changeStaleReads(s layout.StaleReads) error {
-	if s == (layout.StaleReads{}) && (c.snapshot().StaleReads == s || c.anyRunning()) {
-		return nil
-	}
-	return c.changeStopped("--allow-stale-reads or --eventual-consistency", func(f *layout.Cluster) error { f.StaleReads = s; return nil })
-}
-
-// changeStopped applies a settings change to cluster.json. If the change has any effect, the
-// cluster must be stopped; flags names the settings in that error.
-func (c *Cluster) changeStopped(flags string, apply func(*layout.Cluster) error) error {
-	next := *c.snapshot()
-	if err := apply(&next); err != nil || reflect.DeepEqual(&next, c.snapshot()) {
-		return err
-	}
-	if c.anyRunning() {
-		return fmt.Errorf("%w: the cluster is running; stop it with `meridian down` to change %s", ErrUsage, flags)
-	}
-	return c.update(apply)
-}
-
-// changeFile replaces a configuration file, which requires a stopped cluster if the contents
-// differ. A nil text is a no-op.
-func (c *Cluster) changeFile(path string, text []byte, what string) error {
-	have, err := os.ReadFile(path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if text == nil || bytes.Equal(have, text) {
-		return nil
-	}
-	if c.anyRunning() {
-		return fmt.Errorf("%w: the cluster is running with different %s; stop it with `meridian down` to change them", ErrUsage, what)
-	}
-	return writeText(path, text)
 }
 
 // writeText replaces a file atomically, or removes it if text is empty.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/eventlog/wake"
+	"github.com/meridian-kms/meridian/region/nodenet"
 )
 
 // The supervisor checks the front door every watchInterval, and restarts it at most once per
@@ -35,16 +36,27 @@ func (c *Cluster) Supervise(ctx context.Context) error {
 	defer cancel()
 	s := &supervisor{c: c}
 	s.startNodes()
-	s.children.Go(func() { c.runClockSync(ctx) })
-	s.children.Go(func() { c.runRemoteSync(ctx) })
-	s.children.Go(func() { c.runAdmission(ctx) })
-	s.children.Go(func() { c.runBackups(ctx) })
-	s.children.Go(func() { c.runShredder(ctx) })
+	s.children.Go(func() { c.Maintain(ctx) })
 	s.runFrontDoor(ctx)
 	c.Note("stopping the cluster")
 	stopped := c.stopAll()
 	s.children.Wait()
 	return cmp.Or(process.Removed(ctx), stopped)
+}
+
+// Maintain runs the background tasks of a running cluster, such as scheduled backups and
+// crypto-shredding, until ctx is canceled. Only the cluster's supervisor may call it.
+func (c *Cluster) Maintain(ctx context.Context) {
+	var tasks sync.WaitGroup
+	tasks.Go(func() { c.runBackups(ctx) })
+	tasks.Go(func() { c.runShredder(ctx) })
+	// The others poll for nodes that started without a command of this process.
+	if c.Program.Keeper == nil || !nodenet.Supports(c.snapshot()) {
+		tasks.Go(func() { c.runClockSync(ctx) })
+		tasks.Go(func() { c.runRemoteSync(ctx) })
+		tasks.Go(func() { c.runAdmission(ctx) })
+	}
+	tasks.Wait()
 }
 
 // ErrSupervised means that another process already supervises the cluster.

@@ -40,6 +40,9 @@ type Config struct {
 	// level even before it has announced its own.
 	SameBinary bool
 	Lazy       bool // see [relay.Relay.Lazy]; requires SameBinary
+	// Running reports whether a peer has a running node. [Relay.Lag] needs it with Lazy, because
+	// no probe finds out that the peer of a dormant link has stopped. It may be nil.
+	Running func(region string) bool
 }
 
 // Relay sends a Region's multi-Region key changes to its peers and applies theirs, while its node
@@ -219,6 +222,11 @@ func (r *Relay) Lag() (all []relay.Lag) {
 	if s := r.currentSession(); s != nil {
 		s.flush() // an unsent status is counted only once the state machine has seen the change
 		s.withMachine(func() { all = s.machine.Lag() })
+	}
+	for i := range all {
+		if r.config.Running != nil && !r.config.Running(all[i].To) {
+			all[i].LinkUp = false
+		}
 	}
 	return all
 }

@@ -220,7 +220,8 @@ func (c *Cluster) CutPower(ctx context.Context, kept int, r *rand.Rand, names ..
 
 // KMS returns a KMS client for a Region that connects through the front door.
 func (c *Cluster) KMS(region string) kmstest.User {
-	return kmstest.At(c.t, c.HTTP, region, c.File.Addr(c.File.Port))
+	file := c.Client().File
+	return kmstest.At(c.t, c.HTTP, region, file.Addr(file.Port))
 }
 
 // At returns a KMS client that connects directly to the named node and does not retry.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -103,7 +104,7 @@ func (o *chaosFlags) validate(cmd *cobra.Command) error {
 		return fmt.Errorf("--for %s is too short: the minimum is 1s", o.For)
 	}
 	if o.lag != "" {
-		p, err := readProfile(o.lag)
+		p, err := clusterflags.ReadProfile(o.lag)
 		if err != nil {
 			return err
 		}

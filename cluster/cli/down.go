@@ -4,7 +4,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 func (a *app) down() *cobra.Command {
@@ -12,12 +14,20 @@ func (a *app) down() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "down",
 		Short: "Stop the cluster",
-		Long:  "Stops every process of the cluster. The data is kept unless you add --purge.",
+		Long: `Stops every process of the cluster. The data is kept unless you add --purge.
+
+If the default data directory holds no cluster and --data is not given, stops the ` + "`meridian serve`" + ` that
+` + "`meridian status`" + ` would show. An in-memory server's keys are then gone. --purge deletes only --data.`,
 		Example: `  meridian down
   meridian down --purge`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ran, err := cluster.Down(cmd.Context(), a.data, a.note)
+			dir, found := a.data, a.dataDir()
+			server, _ := process.Supervisor(layout.Dir(found)).Find()
+			if server.Shared && !cmd.Flags().Changed("data") {
+				dir = found
+			}
+			ran, err := cluster.Down(cmd.Context(), dir, a.note)
 			if err == nil && purge {
 				err = cluster.Purge(a.data)
 			}
@@ -25,12 +35,14 @@ func (a *app) down() *cobra.Command {
 				return err
 			}
 			switch {
+			case dir != a.data:
+				a.note("stopped the server in %s", dir)
 			case purge:
 				a.note("deleted %s", a.data)
 			case !ran:
 				a.note("the cluster was not running")
-				if other := a.dataDir(); other != a.data {
-					a.note("another cluster is running in %s: stop it with `meridian down --data %s`", other, view.Quoted(other))
+				if found != a.data {
+					a.note("another cluster is running in %s: stop it with `meridian down --data %s`", found, view.Quoted(found))
 				}
 			}
 			return a.show(map[string]bool{"ran": ran, "purged": purge}, "")

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -8,14 +9,14 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/dropin"
-	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 )
@@ -25,18 +26,25 @@ import (
 const shutdownHookTimeout = 5 * time.Second
 
 // applyEmulatorEnv fills unset flags from the environment variables of LocalStack and local-kms.
-func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *clusterFlags) error {
+func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 	s := dropin.FromEnvironment(a.env)
-	o.DropInAccount, o.DropInHost, o.seedRegion = s.Account, s.Host, s.SeedRegion
-	var regions string
-	if s.Region != "" && !slices.Contains(cluster.DefaultRegions(), s.Region) {
-		regions = strings.Join(append(cluster.DefaultRegions(), s.Region), ",")
+	flags := cmd.Flags()
+	a.noteUnprefixedVariables(s, flags)
+	o.DropInAccount = s.Account
+	o.DropInHost = s.Host
+	o.SeedRegion = s.SeedRegion
+	if !flags.Changed("regions") && s.Region != "" && !slices.Contains(cluster.DefaultRegions(), s.Region) {
+		o.Regions = append(cluster.DefaultRegions(), s.Region)
+		o.OnDemand = true
 	}
-	for _, f := range [][2]string{{"listen", s.Listen}, {"data", s.Data}, {"log-level", s.LogLevel}, {"seed-file", s.SeedFile}, {"regions", regions}} {
-		if f[1] == "" || cmd.Flags().Changed(f[0]) {
+	if host, _, err := net.SplitHostPort(s.Listen); err == nil && flags.Changed("port") {
+		s.Listen = cmp.Or(host, "0.0.0.0")
+	}
+	for _, f := range [][2]string{{"listen", s.Listen}, {"data", s.Data}, {"log-level", s.LogLevel}, {"seed-file", s.SeedFile}} {
+		if f[1] == "" || flags.Changed(f[0]) {
 			continue
 		}
-		if err := cmd.Flags().Set(f[0], f[1]); err != nil {
+		if err := flags.Set(f[0], f[1]); err != nil {
 			return err
 		}
 	}
@@ -46,22 +54,25 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *clusterFlags) error {
 	return nil
 }
 
-// setSeedRegion assigns region to the seed file keys that specify none, if the cluster has that
-// Region.
-func setSeedRegion(keys *seed.File, region string, regions []string) {
-	for i := range keys.Keys {
-		if k := &keys.Keys[i]; k.Region == "" && slices.Contains(regions, region) {
-			k.Region = region
+// noteUnprefixedVariables names the variables of local-kms that take effect without their KMS_
+// prefix. CI jobs often set these for other purposes.
+func (a *app) noteUnprefixedVariables(s dropin.Settings, flags *pflag.FlagSet) {
+	for _, v := range []struct {
+		name, effect string
+		flag         string // overrides the variable; may be empty
+	}{
+		{"ACCOUNT_ID", "seeded keys and callers without a known access key belong to this account", ""},
+		{"REGION", "this is the Region of unsigned requests, and of seeded keys that name none", ""},
+		{"SEED_PATH", "the keys in this file are created", "seed-file"},
+		{"DATA_PATH", "keys are stored under this directory, so they survive a restart and reset is refused", "data"},
+	} {
+		prefixed := "KMS_" + v.name
+		overridden := a.env(prefixed) != "" && !slices.Contains(s.Ignored, prefixed)
+		if a.env(v.name) == "" || slices.Contains(s.Ignored, v.name) || overridden || flags.Changed(v.flag) {
+			continue
 		}
-	}
-}
-
-// setSeedAccount moves the keys of the default account to account, unless it is empty.
-func setSeedAccount(keys *seed.File, account string) {
-	for i := range keys.Keys {
-		if k := &keys.Keys[i]; k.Account == seed.DefaultAccount && account != "" {
-			k.Account = account
-		}
+		a.note("obeying the environment variable %s=%q: %s. If it is meant for another program, unset it or set %s",
+			v.name, a.env(v.name), v.effect, prefixed)
 	}
 }
 
@@ -76,13 +87,13 @@ func (a *app) initScriptEnv(endpoint, region string) [][2]string {
 
 // checkDropInHealth returns an error unless the LocalStack-compatible server at the listen address
 // has run its init scripts. It is the container image's health check.
-func checkDropInHealth(ctx context.Context, listen string) error {
-	host, port, err := splitListen(listen)
-	if err != nil {
+func checkDropInHealth(ctx context.Context, o *clusterflags.Flags) error {
+	if err := o.LoadAddress(); err != nil {
 		return err
 	}
-	if net.ParseIP(host).IsUnspecified() {
-		host = cluster.DefaultHost
+	host, port := cluster.DefaultHost, cmp.Or(o.Port, cluster.DefaultPort)
+	if o.Listen != nil && *o.Listen != "" && !net.ParseIP(*o.Listen).IsUnspecified() {
+		host = *o.Listen
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(host, strconv.Itoa(port))+"/_localstack/init/ready", nil)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -28,7 +27,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/node"
 )
 
 const (
@@ -357,9 +355,6 @@ func hostileFixture(t *testing.T) (data string, values map[string]string) {
 func serveInProcess(t *testing.T, flags ...string) string {
 	r, w := io.Pipe()
 	a := &app{out: w, err: t.Output(), env: func(string) string { return "" }}
-	a.runNode = func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
-		return node.Run(ctx, dir, name, node.Options{Logger: log, Near: a.near, Network: a.network, Colocated: a.network != nil})
-	}
 	root := a.root()
 	root.SetArgs(append([]string{"serve", "--listen", "127.0.0.1:0", "-o", "json"}, flags...))
 	done := make(chan struct{})

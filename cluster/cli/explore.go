@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/internal/explore"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/keyengine/awsregion"
@@ -57,7 +58,7 @@ even without faults, or the search was interrupted.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			seeds, err := readSeeds(o.seedFile)
+			seeds, err := clusterflags.ReadSeeds(o.seedFile)
 			if err != nil {
 				return err
 			}

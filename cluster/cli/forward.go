@@ -16,7 +16,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/embedded"
 	"github.com/meridian-kms/meridian/cluster/internal/stack"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -41,34 +41,29 @@ func (f *forwarding) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.url, "forward-to", "", "URL of an emulator, such as moto, that serves all services except KMS and STS and whose IAM is mirrored (default $"+stack.EnvVar+")")
 }
 
-// prepareFunc creates or opens the cluster in a data directory.
-type prepareFunc = func(dir string) (*cluster.Cluster, error)
-
-// attach adds the --forward-to proxy to the front door, and wraps prepare so that it copies the
-// upstream emulator's IAM entities into the identity file before the nodes start. It changes
-// nothing if forwarding is not configured.
-func (f *forwarding) attach(ctx context.Context, a *app, door *frontdoor.Config, prepare prepareFunc) (prepareFunc, error) {
+// attach adds the --forward-to proxy to the gateway, and copies the upstream emulator's IAM entities
+// into the identity file before the nodes start. It changes nothing if forwarding is not configured.
+func (f *forwarding) attach(a *app, server *embedded.Config) error {
 	if f.url = cmp.Or(f.url, a.env(stack.EnvVar)); f.url == "" {
-		return prepare, nil
+		return nil
 	}
 	proxy, err := stack.NewProxy(f.url, f, slog.New(slog.NewTextHandler(a.err, nil)))
 	if err != nil {
-		return nil, fmt.Errorf("%w: invalid --forward-to or %s: %w", cluster.ErrUsage, stack.EnvVar, err)
+		return fmt.Errorf("%w: invalid --forward-to or %s: %w", cluster.ErrUsage, stack.EnvVar, err)
 	}
-	door.OtherServices = proxy
-	return func(dir string) (_ *cluster.Cluster, err error) {
-		if f.cluster, err = prepare(dir); err != nil {
-			return nil, err
-		}
+	server.Door.OtherServices = proxy
+	server.Prepared = func(ctx context.Context, c *cluster.Cluster) error {
+		f.cluster = c
 		if err := f.CheckDevelopmentKeys(); err != nil {
-			return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 		}
 		if err := f.firstSync(ctx, a, proxy); err != nil {
-			return nil, fmt.Errorf("--forward-to: %w", err)
+			return fmt.Errorf("--forward-to: %w", err)
 		}
 		a.note("Forwarding all services except KMS and STS to %s. To assume roles, use the access key %s with the secret %s.", f.url, stack.AdminAccessKey, stack.AdminSecret)
-		return f.cluster, nil
-	}, nil
+		return nil
+	}
+	return nil
 }
 
 // firstSync copies the upstream emulator's IAM entities into the cluster, waiting up to

@@ -4,15 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/internal/escape"
 	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/keyengine/identity"
-	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
 func (a *app) identityCommand() *cobra.Command {
@@ -39,7 +37,7 @@ Exits with code 1 if the file is invalid.`,
 		Example: `  meridian identity check identity.yaml`,
 		Args:    exactly(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			d, _, err := parseIdentity(args[0])
+			d, _, err := clusterflags.ParseIdentity(args[0])
 			if err != nil {
 				return err
 			}
@@ -72,7 +70,7 @@ Nodes also reload identity.yaml in the data directory within a second of any cha
 			if path == "" {
 				return fmt.Errorf("%w: the cluster has no identity file yet: pass one as FILE", cluster.ErrUsage)
 			}
-			_, text, err := parseIdentity(path)
+			_, text, err := clusterflags.ParseIdentity(path)
 			if err != nil {
 				return err
 			}
@@ -87,16 +85,4 @@ Nodes also reload identity.yaml in the data directory within a second of any cha
 			})))
 		}),
 	}
-}
-
-func parseIdentity(path string) (*identity.Directory, []byte, error) {
-	text, err := textfile.ReadFile(os.Open, path, identity.MaxBytes)
-	if err != nil {
-		return nil, nil, err
-	}
-	d, err := identity.Parse(text)
-	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return d, text, nil
 }

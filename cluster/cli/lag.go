@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -16,10 +15,9 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/keyengine/textfile"
-	"github.com/meridian-kms/meridian/keyengine/typo"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -214,7 +212,7 @@ func (a *app) changeLag(ctx context.Context, args []string, change lagChange) er
 		request.From, request.To = change.link[0], change.link[1]
 	}
 	if len(args) == 1 {
-		p, err := readProfile(args[0])
+		p, err := clusterflags.ReadProfile(args[0])
 		if err != nil {
 			return err
 		}
@@ -260,28 +258,4 @@ func (a *app) printProfile(ctx context.Context, method string, request any) erro
 		return err
 	}
 	return a.show(active.Definition, view.Profile(active.Definition))
-}
-
-// readProfile returns the built-in lag profile with the given name, or else parses the file at that
-// path.
-func readProfile(name string) (lagprofile.Profile, error) {
-	if slices.Contains(lagprofile.Presets(), name) {
-		return lagprofile.Preset(name)
-	}
-	text, err := textfile.ReadFile(os.Open, name, lagprofile.MaxBytes)
-	if errors.Is(err, textfile.ErrTooLarge) {
-		return lagprofile.Profile{}, fmt.Errorf("%w: lag profile: %w", cluster.ErrUsage, err)
-	}
-	if err != nil {
-		return lagprofile.Profile{}, fmt.Errorf("%w: lag profile %q is neither a built-in profile (%s) nor a readable file%s",
-			cluster.ErrUsage, name, strings.Join(lagprofile.Presets(), ", "), typo.Hint(name, lagprofile.Presets()))
-	}
-	p, err := lagprofile.Parse(text)
-	if err != nil {
-		return p, fmt.Errorf("%w: lag profile %s: %w", cluster.ErrUsage, name, err)
-	}
-	if p.Name == "" {
-		p.Name = "without a name"
-	}
-	return p, nil
 }

@@ -26,9 +26,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/replication/trace"
 )
@@ -42,10 +40,18 @@ func Main(
 ) int {
 	version = linkedVersion
 	a := &app{out: os.Stdout, err: os.Stderr, env: os.Getenv, newTracer: newTracer}
-	a.runNode = func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
+	a.runNode = func(ctx context.Context, dir layout.Dir, name string, on node.Machine, log *slog.Logger) error {
 		tracer, shutdown := a.tracer(ctx, name, layout.RegionOf(name), log)
 		defer shutdown()
-		return node.Run(ctx, dir, name, node.Options{Version: buildVersion(), Tracer: tracer, Logger: log, Hold: process.Node(dir, name).Hold, Near: a.near, Network: a.network, Colocated: a.network != nil})
+		return node.Run(ctx, dir, name, node.Options{
+			Version:   buildVersion(),
+			Tracer:    tracer,
+			Logger:    log,
+			Hold:      process.Node(dir, name).Hold,
+			Near:      on.Near,
+			Network:   on.Network,
+			Colocated: on.Colocated,
+		})
 	}
 	return a.main(os.Args[1:])
 }
@@ -56,13 +62,10 @@ type app struct {
 	out, err io.Writer // stdout and stderr, with control characters escaped
 	rawOut   io.Writer // stdout without escaping, for binary data and terminal control
 	env      func(string) string
-	runNode  func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error
+	runNode  func(ctx context.Context, dir layout.Dir, name string, on node.Machine, log *slog.Logger) error
 
 	// newTracer is the argument of Main. If it is nil, tracing is disabled.
 	newTracer func(ctx context.Context, instance, region, version string, log *slog.Logger) (*trace.Tracer, func())
-
-	near    *forward.LocalNodes // in-process transport to the nodes; nil except under `serve`
-	network network.Network     // keeps the nodes' ports in memory; nil except under `serve`
 
 	data     string // --data
 	endpoint string // --endpoint
@@ -91,6 +94,9 @@ func (a *app) main(args []string) int {
 	cmd, err := a.execute(ctx, root, args)
 	if err == nil {
 		return 0
+	}
+	if status, ok := errors.AsType[childStatus](err); ok {
+		return int(status)
 	}
 	switch {
 	case errors.Is(err, errReported) && !a.aborted():

@@ -15,7 +15,9 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/meridian-kms/meridian/cluster/clustertest"
+	"github.com/meridian-kms/meridian/cluster/internal/embedded"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node"
 )
 
 var update = flag.Bool("update", false, "rewrite the transcripts' expected output and docs/cli.md")
@@ -25,7 +27,10 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"list-keys-once": listKeysOnce, "meridian": func() {
 		a := &app{
 			out: os.Stdout, err: os.Stderr, env: os.Getenv,
-			runNode: func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
+			runNode: func(ctx context.Context, dir layout.Dir, name string, on node.Machine, log *slog.Logger) error {
+				if on.Colocated { // the fake has no network in memory
+					return embedded.RunNode(func(*node.Config) {})(ctx, dir, name, on, log)
+				}
 				return clustertest.Node(ctx, dir, name, log)
 			},
 		}

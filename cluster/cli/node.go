@@ -10,6 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/node"
 )
 
 func (a *app) node() *cobra.Command {
@@ -38,7 +39,7 @@ the nodes for you.`,
 			defer closeLog()
 			ctx, cancel := process.Node(c.Dir, name).WatchDir(ctx)
 			defer cancel()
-			return errors.Join(a.runNode(ctx, c.Dir, name, cluster.Logger(c.File, out)), process.Removed(ctx))
+			return errors.Join(a.runNode(ctx, c.Dir, name, node.Machine{}, cluster.Logger(c.File, out)), process.Removed(ctx))
 		}),
 	}
 	cmd.Flags().StringVar(&name, "name", "", "name of the node, such as us-east-1/1 (required)")

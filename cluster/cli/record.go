@@ -5,7 +5,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/escape"
@@ -84,14 +83,4 @@ func (a *app) printRecording(r frontdoor.Recording, label string, err error) err
 		suffix = ", full"
 	}
 	return a.show(r, escape.Sprintf("%s %s: %s, %d bytes%s\n", label, r.File, view.Count(int(r.Calls), "call"), r.Bytes, suffix))
-}
-
-// noteRecording waits for the front door to start a recording requested by --record, and prints the
-// file's name.
-func (a *app) noteRecording(ctx context.Context, c *cluster.Cluster) error {
-	r, err := frontdoor.AwaitRecording(ctx, c.Client())
-	if err == nil && r.File != "" {
-		a.note("recording into %s; stop with `meridian record stop`", r.File)
-	}
-	return err
 }

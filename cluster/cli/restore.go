@@ -7,6 +7,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/backup"
+	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
@@ -73,7 +74,7 @@ restore, which gives the same warnings about keys.`,
 	f.StringSliceVar(&o.Keys, "keyring", nil, "key ring source: a node or cluster directory, a directory written by backup --keyring, or a file written by the keyring command (repeatable)")
 	a.addRenamedFlag(cmd, "keys", "keyring")
 	f.StringSliceVar(&o.Until, "until", nil, "restore up to a time (RFC 3339), or up to and including a log record given as REGION=SEQ (repeat for each Region)")
-	f.StringVar(&o.RootKey, "root-key", "", rootKeyUsage())
+	f.StringVar(&o.RootKey, "root-key", "", clusterflags.RootKeyUsage)
 	f.StringVar(&o.Archive, "event-archive", "", "location of the event archive, which --until needs for archived log records")
 	f.IntVar(&o.Nodes, "nodes", 0, "number of nodes per Region (default: same as the original cluster)")
 	f.IntVar(&o.Port, "port", 0, "port of the front door gateway (default: same as the original cluster)")

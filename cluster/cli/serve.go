@@ -6,38 +6,39 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"slices"
-	"strconv"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console"
 	"github.com/meridian-kms/meridian/cluster/dropin"
-	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
+	"github.com/meridian-kms/meridian/cluster/internal/embedded"
 	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/region/forward"
-	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/nodenet"
 )
+
+// serveFlags holds the flags of `serve`. Those of the embedded configuration describe the server, and
+// the others concern its process.
+type serveFlags struct {
+	embedded.Config
+	upstream    forwarding
+	dropIn      bool
+	healthCheck bool
+	detach      bool
+	readyFD     int // see detachServe; 0 unless this is the detached process
+}
 
 // serve builds `meridian serve`, which runs a whole cluster in one process.
 func (a *app) serve() *cobra.Command {
-	var o clusterFlags
-	var dropIn bool
-	var upstream forwarding
-	var clock, ids string
-	listen := net.JoinHostPort(cluster.DefaultHost, strconv.Itoa(cluster.DefaultPort))
-	var healthCheck bool
+	var o serveFlags
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run all Regions in one process, in memory by default",
-		Long: `Runs all Regions, with one node each, and the front door gateway in this process until
-interrupted. Prints "Ready." when every Region is serving. Use this for tests and containers;
-use ` + "`meridian up`" + ` to run nodes as separate processes.
+		Long: `Runs all Regions, with one node each, and the gateway in this process until interrupted. Prints
+"Ready." when every Region is serving. With --detach it then returns, and ` + "`meridian down`" + ` stops the
+server. Use this for tests and containers; use ` + "`meridian up`" + ` to run nodes as separate processes.
 
 Without --regions, three Regions start at once and any other AWS Region starts when it is first used.
 
@@ -57,100 +58,76 @@ and IDs.
   - /_localstack/health is served
   - variables such as PERSISTENCE and DEBUG provide defaults for unset flags`,
 		Example: `  meridian serve
+  meridian serve --detach --port 4600
   meridian serve --listen 0.0.0.0:4566 --public-credentials --data /data --seed-file keys.yaml
   meridian serve --listen 127.0.0.1:0 --regions us-east-1 -o json
   meridian serve --fixed-clock 2026-01-31 --fixed-ids orders`,
 		Args: exactly(0),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.onDemand = !cmd.Flags().Changed("regions") // before the environment can set the flag
-			var stages *dropin.Stages
-			if dropIn || healthCheck {
-				if err := a.applyEmulatorEnv(cmd, &o); err != nil {
-					return err
-				}
-				if healthCheck {
-					return checkDropInHealth(cmd.Context(), listen)
-				}
-				o.DropIn = &dropIn
-				stages = dropin.NewStages(dropin.InitDir, slog.New(slog.NewTextHandler(a.err, nil)))
-				stages.Output = a.err
-				stages.Run(cmd.Context(), dropin.Boot, nil)
-				stages.Run(cmd.Context(), dropin.Start, nil)
-			}
-			host, port, err := splitListen(listen)
-			if err != nil {
-				return err
-			}
-			if o.Fixed, err = cluster.ParseFixed(clock, ids); err != nil {
-				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
-			}
-			o.Fleeting = !cmd.Flags().Changed("data")
-			if !o.Fleeting && o.Fixed != (layout.Fixed{}) {
-				return fmt.Errorf("%w: --%s and --%s require an in-memory cluster and cannot be used with --data",
-					cluster.ErrUsage, inprocess.FixedClock, inprocess.FixedIDs)
-			}
-			o.Nodes, o.Port, o.AnyPort, o.Listen = 1, port, port == 0, &host
-			a.near = new(forward.LocalNodes)
-			opts := inprocess.Options{
-				Console: console.New, OnDemand: o.onDemand, FillRegions: func() []string { return o.keys.Regions() },
-				Run: a.runNode, Door: frontdoor.Config{Version: buildVersion(), Near: a.near},
-				Log:  func(file *layout.Cluster) *slog.Logger { return cluster.Logger(withQuietLogs(*file), a.err) },
-				Fill: func(ctx context.Context, c *cluster.Cluster) error { return a.seed(ctx, c, o.keys) },
-			}
-			if dropIn {
-				opts.Door.Also = dropin.Routes(stages, buildVersion(), inprocess.ResetPath)
-				opts.Door.UnsignedRegion = cmp.Or(dropin.FromEnvironment(a.env).Region, cluster.DefaultRegions()[0])
-			}
-			if !o.Fleeting {
-				opts.Folder = a.data
-			}
-			prepare, err := upstream.attach(cmd.Context(), a, &opts.Door, func(dir string) (*cluster.Cluster, error) { return a.prepareInMemory(cmd, dir, &o) })
-			if err != nil {
-				return err
-			}
-			c, err := inprocess.Start(cmd.Context(), prepare, opts)
-			if err != nil {
-				return err
-			}
-			return errors.Join(a.serveUntilDone(cmd.Context(), c, stages), c.Close())
-		},
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.runServe(cmd, &o) },
 	}
-	o.register(cmd)
-	upstream.register(cmd)
-	cmd.Flags().BoolVar(&dropIn, "drop-in", false, "enable compatibility with LocalStack and local-kms")
-	cmd.Flags().StringVar(&clock, inprocess.FixedClock, "", "start Region time at this date or time, and freeze it except for clock advance")
-	cmd.Flags().StringVar(&ids, inprocess.FixedIDs, "", "seed string that makes the IDs of keys, key material, grants and requests reproducible")
-	cmd.Flags().StringVar(&listen, "listen", listen, "address to listen on; port 0 picks a free port")
-	cmd.Flags().BoolVar(&healthCheck, "health-check", false, "do not serve, but exit with 0 if a --drop-in server with the same settings is ready")
+	f := cmd.Flags()
+	o.Register(f)
+	o.upstream.register(cmd)
+	f.BoolVar(&o.dropIn, "drop-in", false, "enable compatibility with LocalStack and local-kms")
+	f.BoolVar(&o.healthCheck, "health-check", false, "do not serve, but exit with 0 if a --drop-in server with the same settings is ready")
+	f.BoolVar(&o.detach, "detach", false, "run the server in the background and return when it is ready")
+	f.IntVar(&o.readyFD, readyFlag, 0, "")
+	f.Lookup(readyFlag).Hidden = true
 	return cmd
 }
 
-// prepareInMemory is like prepare, but connects the nodes over an in-memory network instead of TCP
-// ports, unless other machines need to reach them.
-func (a *app) prepareInMemory(cmd *cobra.Command, dir string, o *clusterFlags) (*cluster.Cluster, error) {
-	canonical, err := client.CanonicalDir(dir)
+func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
+	ctx := cmd.Context()
+	if o.detach && o.readyFD == 0 && !o.healthCheck {
+		return a.detachServe(cmd, o)
+	}
+	if o.readyFD != 0 {
+		syscall.CloseOnExec(o.readyFD) // an init script's child could keep it open
+	}
+	if o.dropIn || o.healthCheck {
+		if err := a.applyEmulatorEnv(cmd, o); err != nil {
+			return err
+		}
+	}
+	if o.healthCheck {
+		return checkDropInHealth(ctx, &o.Flags)
+	}
+	if cmd.Flags().Changed("data") {
+		o.Dir = a.data
+	}
+	if err := a.ensurePassphrase(o.Dir, o.RootKey); err != nil {
+		return err
+	}
+	o.DefaultPort = cluster.DefaultPort
+	o.Output = a.err
+	o.Note = a.note
+	o.Console = console.New
+	o.RunNode = a.runNode
+	o.Door.Version = buildVersion()
+	var stages *dropin.Stages
+	if o.dropIn {
+		stages = dropin.NewStages(dropin.InitDir, slog.New(slog.NewTextHandler(a.err, nil)))
+		stages.Output = a.err
+		stages.Run(ctx, dropin.Boot, nil)
+		stages.Run(ctx, dropin.Start, nil)
+		o.DropIn = &o.dropIn
+		o.Door.Also = dropin.Routes(stages, buildVersion(), inprocess.ResetPath)
+		o.Door.UnsignedRegion = cmp.Or(dropin.FromEnvironment(a.env).Region, cluster.DefaultRegions()[0])
+	}
+	if err := o.upstream.attach(a, &o.Config); err != nil {
+		return err
+	}
+	c, err := embedded.Start(ctx, &o.Config)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if file, err := layout.ReadCluster(canonical); err != nil || nodenet.Supports(file) { // prepare reports the error
-		a.network = nodenet.NewServer(canonical)
-	} else {
-		o.onDemand = false
-	}
-	return a.prepare(cmd, dir, o)
-}
-
-// withQuietLogs returns a copy of the configuration whose log level defaults to warn. Users of
-// `serve` are testing their own application and do not need the nodes' info logs.
-func withQuietLogs(file layout.Cluster) *layout.Cluster {
-	file.LogLevel = cmp.Or(file.LogLevel, "warn")
-	return &file
+	return errors.Join(a.serveUntilDone(ctx, c, stages, o.readyFD), c.Close())
 }
 
 // serveUntilDone prints the endpoints and "Ready.", then blocks until ctx is canceled. In drop-in
 // (LocalStack-compatible) mode it runs the ready scripts before "Ready.", and the shutdown scripts
 // at the end.
-func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, stages *dropin.Stages) error {
+func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, stages *dropin.Stages, readyFD int) error {
 	if dir := string(c.Dir); a.dataDir() != dir { // other commands would not find this cluster without --data
 		a.data = dir
 	}
@@ -179,7 +156,7 @@ func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, stages *
 	}
 	if stages == nil {
 		a.note("Ready.")
-		return c.Wait(ctx)
+		return awaitShutdown(ctx, c, readyFD)
 	}
 	env := a.initScriptEnv(frontURL, region)
 	if stages.Run(ctx, dropin.Ready, env); ctx.Err() == nil {
@@ -188,21 +165,9 @@ func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, stages *
 		}
 		a.note("Ready.")
 	}
-	err := c.Wait(ctx)
+	err := awaitShutdown(ctx, c, readyFD)
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownHookTimeout)
 	defer cancel()
 	stages.Run(last, dropin.Shutdown, env)
 	return err
-}
-
-// splitListen parses the HOST:PORT value of --listen. An empty host means all interfaces.
-func splitListen(address string) (host string, port int, err error) {
-	host, text, err := net.SplitHostPort(address)
-	if err == nil {
-		port, err = strconv.Atoi(text)
-	}
-	if err != nil {
-		return "", 0, fmt.Errorf("%w: invalid --listen %.80q: must be HOST:PORT, such as %s:%d", cluster.ErrUsage, address, cluster.DefaultHost, cluster.DefaultPort)
-	}
-	return cmp.Or(host, "0.0.0.0"), port, nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 )
 
@@ -40,7 +41,7 @@ func setThrottle(ctx context.Context, api *controlapi.Client, value string) erro
 	if value == "" {
 		return fmt.Errorf("%w: the quotas must be aws, off or a file", cluster.ErrUsage)
 	}
-	text, err := readThrottle(value)
+	text, err := clusterflags.ReadThrottle(value)
 	if err != nil {
 		return err
 	}

@@ -5,22 +5,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 func (a *app) up() *cobra.Command {
-	var o clusterFlags
+	var o clusterflags.Flags
 	var detach bool
 	var timeout time.Duration
-	var listen string
 	cmd := &cobra.Command{
 		Use:   "up",
 		Short: "Start a cluster and wait until every Region is ready",
@@ -62,47 +61,72 @@ Exit codes:
   meridian up --detach --identity identity.yaml`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if cmd.Flags().Changed("listen") {
-				if _, _, err := net.SplitHostPort(listen); err == nil {
-					return fmt.Errorf("%w: --listen %s must not include a port: use --port", cluster.ErrUsage, listen)
-				}
-				o.Listen = &listen
-			}
-			c, err := a.prepare(cmd, a.data, &o)
+			c, err := a.prepare(cmd.Context(), &o)
 			if err != nil {
 				return err
 			}
 			if !detach {
 				if err := c.ClaimSupervision(); err == nil {
-					return a.upForeground(cmd.Context(), c, timeout, o.keys)
+					return a.upForeground(cmd.Context(), c, timeout, &o)
 				} else if !errors.Is(err, cluster.ErrSupervised) {
 					return err
 				}
 			}
-			return a.upDetached(cmd.Context(), c, timeout, o.keys)
+			return a.upDetached(cmd.Context(), c, timeout, &o)
 		},
 	}
-	o.register(cmd)
+	o.Register(cmd.Flags())
 	f := cmd.Flags()
-	f.StringVar(&listen, "listen", "", "address on which to serve clients, such as 0.0.0.0; also makes nodes on other machines serve clients (default "+cluster.DefaultHost+")")
 	f.StringVar(&o.ListenPeers, "listen-peers", "", "host name or IP address at which nodes on other machines reach this one; see invite and join (default "+cluster.DefaultHost+")")
 	f.StringToStringVar(&o.Hosts, "host", nil, "place a node of a new Region on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
 	f.IntVar(&o.Nodes, "nodes", 0, fmt.Sprintf("number of nodes per Region (default %d)", cluster.DefaultNodes))
-	f.IntVar(&o.Port, "port", 0, fmt.Sprintf("port of the front door gateway; Regions and nodes use higher ports (default %d)", cluster.DefaultPort))
 	a.addIgnoredFlag(cmd, "transport", "string", "Regions always communicate over NATS")
 	f.BoolVar(&detach, "detach", false, "run the cluster in the background and return when it is ready")
 	f.DurationVar(&timeout, "timeout", time.Minute, "how long to wait for the cluster to become ready; without --detach, it keeps running after the timeout")
 	return cmd
 }
 
+// prepare creates or opens the cluster in --data and applies the flags to it. It does not start the
+// cluster.
+func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*cluster.Cluster, error) {
+	if err := o.Load(); err != nil {
+		return nil, err
+	}
+	if o.AnyPort {
+		return nil, fmt.Errorf("%w: --port 0 is not a valid port: omit the flag to use %d", cluster.ErrUsage, cluster.DefaultPort)
+	}
+	p, err := process.ThisProgram()
+	if err != nil {
+		return nil, err
+	}
+	if s, _ := process.Supervisor(layout.Dir(a.data)).Find(); s.Shared { // `serve` must start its own nodes
+		c, err := a.open()
+		if err != nil {
+			return nil, err
+		}
+		p = c.Program
+	}
+	if err := a.ensurePassphrase(a.data, o.RootKey); err != nil {
+		return nil, err
+	}
+	c, err := cluster.Prepare(a.data, o.Options, p, a.note)
+	if err != nil {
+		return nil, err
+	}
+	for _, text := range o.Warnings(c.File) {
+		a.note("warning: %s", text)
+	}
+	return c, o.Apply(ctx, c)
+}
+
 // upDetached starts the cluster under a background supervisor and waits until it is ready. On
 // failure it leaves the processes running for inspection.
-func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.Duration, keys *seed.File) error {
+func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := c.Detach(ctx)
 	if err == nil {
-		err = a.finishStartup(ctx, c, keys)
+		err = a.finishStartup(ctx, c, o)
 	}
 	if err != nil {
 		if n := process.CountAlive(c.Dir); n > 0 {
@@ -116,7 +140,7 @@ func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.D
 // upForeground supervises the cluster in this process until ctx is canceled. The caller must have
 // called ClaimSupervision. A cluster that is only partly up, or not ready within timeout, keeps
 // running; any other startup error stops it.
-func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time.Duration, keys *seed.File) error {
+func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags) error {
 	a.data = string(c.Dir) // an absolute path keeps printed commands valid in any directory
 	screen := a.screen()
 	if screen != nil {
@@ -125,13 +149,12 @@ func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	supervised := make(chan error, 1)
-	own := *c // copy, because finishStartup modifies c.File concurrently
 	go func() {
-		supervised <- own.Supervise(ctx)
+		supervised <- c.Supervise(ctx)
 		cancel()
 	}()
 	started := make(chan error, 1)
-	go func() { started <- a.finishStartup(ctx, c, keys) }()
+	go func() { started <- a.finishStartup(ctx, c, o) }()
 	var err error
 	select {
 	case err = <-started:
@@ -166,14 +189,11 @@ var errAllReady = errors.New("the cluster is now ready")
 
 // finishStartup waits until the cluster is ready and any requested recording has started, then
 // creates the seed file's keys.
-func (a *app) finishStartup(ctx context.Context, c *cluster.Cluster, keys *seed.File) error {
+func (a *app) finishStartup(ctx context.Context, c *cluster.Cluster, o *clusterflags.Flags) error {
 	if err := c.AwaitReady(ctx); err != nil {
 		return err
 	}
-	if err := a.noteRecording(ctx, c); err != nil {
-		return err
-	}
-	return a.seed(ctx, c, keys)
+	return o.Finish(ctx, c)
 }
 
 // followStatus displays the cluster's status until ctx is canceled: full-screen if screen is not

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/meridian-kms/meridian/cluster/process"
 )
 
 // maxLine is the maximum length of a log line in bytes. Longer lines are split.
@@ -32,9 +34,8 @@ func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool
 		c.Note("%v", err) // continue with the lines that were downloaded earlier
 	}
 	var lines []Line
-	readers := make([]*logReader, 0, len(names))
-	for _, name := range names {
-		r := &logReader{node: name, path: c.Dir.Node(name).Log()}
+	readers := c.logReaders(names)
+	for _, r := range readers {
 		defer r.close()
 		got, err := r.read()
 		if err != nil {
@@ -44,7 +45,6 @@ func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool
 			got = got[len(got)-last:]
 		}
 		lines = append(lines, got...)
-		readers = append(readers, r)
 	}
 	slices.SortStableFunc(lines, func(a, b Line) int { return strings.Compare(a.time, b.time) })
 	for {
@@ -66,6 +66,18 @@ func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool
 			lines = append(lines, got...)
 		}
 	}
+}
+
+// logReaders returns a reader for each node's log, or for the one log of a single-process cluster.
+func (c *Client) logReaders(names []string) (readers []*logReader) {
+	if p, _ := process.Supervisor(c.Dir).Find(); p.Shared {
+		c.Note("all nodes share the log of `meridian serve`, which is its standard error unless it has --detach")
+		return []*logReader{{node: "serve", path: c.Dir.SupervisorLog()}}
+	}
+	for _, name := range names {
+		readers = append(readers, &logReader{node: name, path: c.Dir.Node(name).Log()})
+	}
+	return readers
 }
 
 // logReader tails one node's log file.

@@ -74,7 +74,7 @@ func TestCIGuide(t *testing.T) {
 		"\nAWS_ENDPOINT_URL_KMS=http://" + addr + " exec " + program + ` "$@"` + "\n"
 	ok(t, os.WriteFile(filepath.Join(workDir, "meridian"), []byte(wrapper), 0o700))
 	// The initial endpoint keeps the AWS CLI on loopback if `meridian env` prints nothing.
-	prelude := "export AWS_ENDPOINT_URL=http://" + addr + "\ntrap 'kill $!; wait' EXIT\n"
+	prelude := "export AWS_ENDPOINT_URL=http://" + addr + "\ntrap 'meridian down' EXIT\n"
 	runBash(t, workDir, prelude+script, []string{`"KeyState": "Enabled"`})
 }
 

@@ -16,7 +16,5 @@ jobs:
       - uses: actions/setup-go@v7
         with: { go-version-file: meridian/go.mod, cache-dependency-path: meridian/go.sum }
       - run: make -C meridian build
-      - run: |
-          meridian/bin/meridian serve 2>meridian.log &
-          timeout 30 sh -c 'until grep -qx Ready. meridian.log; do sleep 0.1; done'
+      - run: meridian/bin/meridian serve --detach
       - run: aws kms create-key # your tests

@@ -37,7 +37,6 @@ import (
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/nodenet"
-	"github.com/meridian-kms/meridian/replication"
 )
 
 // Options configures an in-process cluster.
@@ -62,22 +61,27 @@ type Options struct {
 	OnDemand bool
 	// FillRegions, if not nil, returns the Regions to start on demand before Fill.
 	FillRegions func() []string
+	// Maintain runs [cluster.Cluster.Maintain], as a supervisor does.
+	Maintain bool
+	// Prepared, if not nil, is called when the data directory is taken, before any node starts.
+	Prepared func(ctx context.Context, c *cluster.Cluster) error
 }
 
 // Cluster is a cluster that runs in the current process.
 type Cluster struct {
 	*cluster.Cluster
-	options    Options
-	door       *frontdoor.Door
-	unexpose   func() error // closes the socket for commands, if any
-	log        *slog.Logger
-	removeTemp func() error    // removes the temporary data directory, if any
-	runCtx     context.Context // canceled with the error of the first component to fail
-	fail       context.CancelCauseFunc
-	settings   replication.Settings // replication settings at startup, restored by Reset
-	fixed      layout.Fixed         // fixed clock and ID seed at startup
-	owner      *lifecycle.Owner     // serializes everything that starts or stops nodes
-	api        *controlapi.Server   // nil until the front door starts
+	options         Options
+	door            *frontdoor.Door
+	unexpose        func() error // closes the socket for commands, if any
+	stopMaintenance func()       // stops the tasks of Options.Maintain, if any, and waits for them
+	close           func() error // calls shutDown once
+	log             *slog.Logger
+	removeTemp      func() error    // removes the temporary data directory, if any
+	runCtx          context.Context // canceled with the error of the first component to fail
+	fail            context.CancelCauseFunc
+	fixed           layout.Fixed       // fixed clock and ID seed at startup
+	owner           *lifecycle.Owner   // serializes everything that starts or stops nodes
+	api             *controlapi.Server // nil until the front door starts
 
 	requestIDs atomic.Pointer[func(string, []byte)] // seeded request ID generator; nil for random IDs
 
@@ -114,12 +118,14 @@ func Start(ctx context.Context, prepare func(dataDir string) (*cluster.Cluster, 
 func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, error), o Options) (*Cluster, error) {
 	nothing := func() error { return nil }
 	c := &Cluster{
-		options:    o,
-		owner:      lifecycle.New(),
-		removeTemp: nothing,
-		unexpose:   nothing,
-		components: make(map[string]*component),
+		options:         o,
+		owner:           lifecycle.New(),
+		removeTemp:      nothing,
+		unexpose:        nothing,
+		components:      make(map[string]*component),
+		stopMaintenance: func() {},
 	}
+	c.close = sync.OnceValue(c.shutDown)
 	dataDir := o.Folder
 	if dataDir == "" {
 		m, err := newTempDir()
@@ -132,7 +138,7 @@ func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, erro
 	if c.Cluster, err = prepare(dataDir); err != nil {
 		return nil, errors.Join(err, c.removeTemp())
 	}
-	if c.settings, err = c.Client().ReplicationSettings(); err != nil {
+	if err := claim(c.Dir); err != nil {
 		return nil, errors.Join(err, c.removeTemp())
 	}
 	c.Program.Keeper = c
@@ -147,9 +153,21 @@ func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, erro
 	return c, nil
 }
 
-func (c *Cluster) start(ctx context.Context) error {
-	if err := process.Supervisor(c.Dir).Share(); err != nil {
+// claim makes this process the supervisor of the cluster in dir, unless another process is.
+func claim(dir layout.Dir) error {
+	unlock, err := dir.Lock()
+	if err != nil {
 		return err
+	}
+	defer unlock()
+	return process.Supervisor(dir).Share()
+}
+
+func (c *Cluster) start(ctx context.Context) error {
+	if c.options.Prepared != nil {
+		if err := c.options.Prepared(ctx, c.Cluster); err != nil {
+			return err
+		}
 	}
 	if nodes, ok := c.Program.Network.(*nodenet.Server); ok {
 		stop, err := nodes.Expose()
@@ -176,7 +194,21 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.startDoor(door); err != nil {
 		return err
 	}
+	c.startMaintenance()
 	return c.fill(ctx)
+}
+
+func (c *Cluster) startMaintenance() {
+	if !c.options.Maintain {
+		return
+	}
+	ctx, cancel := context.WithCancel(c.runCtx)
+	var tasks sync.WaitGroup
+	tasks.Go(func() { c.Maintain(ctx) })
+	c.stopMaintenance = func() {
+		cancel()
+		tasks.Wait()
+	}
 }
 
 // startDoor starts the front door with its control API and console. The console stops with it.
@@ -242,6 +274,8 @@ func (c *Cluster) Reset(ctx context.Context, fixed layout.Fixed) error {
 }
 
 func (c *Cluster) reset(ctx context.Context, fixed layout.Fixed) error {
+	c.stopMaintenance() // a backup must not combine the old log with the new key ring
+	defer c.startMaintenance()
 	if err := c.stopNodes(); err != nil {
 		return err
 	}
@@ -255,10 +289,6 @@ func (c *Cluster) reset(ctx context.Context, fixed layout.Fixed) error {
 		return err
 	}
 	c.seedRequestIDs(fixed)
-	err := c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag, d.Paused = c.settings.Lag, c.settings.Paused })
-	if err != nil {
-		return err
-	}
 	if err := c.startNodes(ctx, c.File.LocalNodes()); err != nil {
 		return err
 	}
@@ -466,8 +496,12 @@ func (c *Cluster) stopNodes() error {
 }
 
 // Close gracefully shuts down the cluster and removes its data directory if that is temporary.
-func (c *Cluster) Close() error {
+// Later calls do nothing.
+func (c *Cluster) Close() error { return c.close() }
+
+func (c *Cluster) shutDown() error {
 	c.fail(net.ErrClosed) // also aborts an operation that ignores its caller's cancellation
 	c.owner.Close()
+	c.stopMaintenance()
 	return errors.Join(c.stopNodes(), c.stop(frontDoor), c.unexpose(), process.Supervisor(c.Dir).Release(), c.removeTemp())
 }

@@ -142,7 +142,7 @@ func TestEventualConsistency(t *testing.T) {
 }
 
 func TestFlags(t *testing.T) {
-	service := kmstest.Start(t, kmstest.Regions(east), kmstest.Flags("--fixed-clock", "2030-01-31", "--lag=aws-like"))
+	service := kmstest.Start(t, kmstest.Regions(east), kmstest.Flags("--fixed-clock", "2030-01-31", "-lag=aws-like"))
 	for range 2 {
 		out, err := service.Client(east).CreateKey(t.Context(), &kms.CreateKeyInput{})
 		kmstest.OK(t, err)
@@ -157,7 +157,7 @@ func TestFlags(t *testing.T) {
 		service.Reset()
 	}
 	for want, options := range map[string][]kmstest.Option{
-		"the supported flags are": {kmstest.Flags("--listen", ":0")},
+		"the supported flags are": {kmstest.Flags("--data", "d")},
 		"unexpected argument":     {kmstest.Flags("lag")},
 		"aws-like":                {kmstest.Flags("--lag", "slow")},
 		"cannot be used together": {kmstest.Private(), kmstest.Shared()},

@@ -3,18 +3,12 @@ package kmstest
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"log/slog"
-	"os"
 	"sync"
 
 	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/embedded"
-	"github.com/meridian-kms/meridian/cluster/seed"
-	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
-	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
 // server is a cluster that runs in this process.
@@ -38,14 +32,8 @@ func startServer(o *options, output io.Writer) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys, err := o.seeds()
-	if err != nil {
-		return nil, err
-	}
-	c, err := embedded.Start(context.Background(), embedded.Config{
-		Cluster: config.Options, Lag: config.lag, Seeds: keys,
-		Log: slog.New(slog.NewTextHandler(output, &slog.HandlerOptions{Level: config.logLevel})),
-	})
+	config.Output = output
+	c, err := embedded.Start(context.Background(), config)
 	if err != nil {
 		return nil, err
 	}
@@ -73,20 +61,4 @@ func (o *testOutput) detach() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.w = io.Discard
-}
-
-// seeds parses the seed file. It returns an empty seed.File if none was configured.
-func (o *options) seeds() (*seed.File, error) {
-	if o.seedFile == "" {
-		return new(seed.File), nil
-	}
-	text, err := textfile.ReadFile(os.Open, o.seedFile, seed.MaxFileBytes)
-	if err != nil {
-		return nil, err
-	}
-	f, err := seed.Parse(text, builtin.Set())
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", o.seedFile, err)
-	}
-	return f, nil
 }

@@ -15,6 +15,7 @@ import (
 	"os"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -38,6 +39,9 @@ const MaxShared = 16 << 20
 type Client struct {
 	http        *http.Client
 	addr, token string
+	version     [sha256.Size]byte // hash of cluster.json, to avoid parsing the file for each request
+	// network is that of the latest Connect. A server that this process starts again has a new one.
+	network atomic.Pointer[network.Network]
 }
 
 // Connect returns a client for the named node of the cluster in d. A nil network means TCP, or the
@@ -45,9 +49,13 @@ type Client struct {
 // running.
 func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 	text, _ := os.ReadFile(d.ClusterFile()) // ReadCluster reports any error below
-	to := target{d, name, sha256.Sum256(text)}
-	if c, ok := clientCache.Load(to); ok {
-		return c.(*Client), nil
+	to, version := target{d, name}, sha256.Sum256(text)
+	cached, _ := clientCache.Load(to)
+	if c, ok := cached.(*Client); ok && c.version == version {
+		if over != nil {
+			c.network.Store(&over)
+		}
+		return c, nil
 	}
 	file, err := layout.ReadCluster(d)
 	if err != nil {
@@ -67,14 +75,16 @@ func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 	if over == nil {
 		over = nodenet.NewClient(d, net.Dialer{Timeout: dialTimeout})
 	}
-	dial := self.Dialer(over.DialContext, func(string) string { return node.ID })
-	c := &Client{addr: node.Internal, http: &http.Client{Transport: &http.Transport{
+	c := &Client{addr: node.Internal, version: version}
+	c.network.Store(&over)
+	c.http = &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			dial := self.Dialer((*c.network.Load()).DialContext, func(string) string { return node.ID })
 			return forward.DialAdmin(ctx, dial, file.ID, *node)
 		},
 		IdleConnTimeout:     idleTimeout,
 		MaxIdleConnsPerHost: 64, // seeding sends this many requests at once, and each new connection costs a TLS handshake
-	}}}
+	}}
 	clientCache.Store(to, c)
 	return c, nil
 }
@@ -91,9 +101,8 @@ const idleTimeout = time.Second
 const dialTimeout = 1500 * time.Millisecond
 
 type target struct {
-	dir     layout.Dir
-	node    string
-	cluster [sha256.Size]byte // hash of cluster.json, to avoid parsing the file for each request
+	dir  layout.Dir
+	node string
 }
 
 // connectPlain returns a client for the loopback admin socket used by clusters without a CA.

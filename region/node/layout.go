@@ -40,20 +40,22 @@ func (n *Node) signingKeys(region string) [][]byte {
 	return r.SigningKeys()
 }
 
+// regionRuns reports whether a Region has a running node. Only a node of a single-process cluster can
+// tell; others assume so.
+func (n *Node) regionRuns(name string) bool {
+	near := n.config.Machine.Near
+	r, ok := n.currentLayout().Region(name)
+	if near == nil || !n.config.Machine.Colocated || !ok {
+		return true
+	}
+	return slices.ContainsFunc(r.Nodes, func(other layout.Node) bool { return near.Lookup(other.Name) != nil })
+}
+
 // openLayout applies the initial cluster.json and starts watching the file for changes.
 func (n *Node) openLayout() error {
 	n.applyLayout(&n.config.Cluster)
 	if n.config.Layout == "" {
 		return nil
-	}
-	if n.config.Machine.Colocated {
-		colocated.Store(n, nil)
-		n.addCleanup(func() {
-			colocated.Delete(n)
-			n.reloadLock <- struct{}{} // wait for a concurrent ReloadColocated
-			defer func() { <-n.reloadLock }()
-			n.closed = true
-		})
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -95,10 +97,7 @@ func (n *Node) reloadLayout() error {
 	}
 	n.reloadLock <- struct{}{}
 	defer func() { <-n.reloadLock }()
-	if n.closed {
-		return nil
-	}
-	next, err := readSharedLayout(n.config.Layout)
+	next, err := layout.ReadCluster(n.config.Layout)
 	if err != nil {
 		return err
 	}

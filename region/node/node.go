@@ -66,7 +66,6 @@ type Node struct {
 	// reloadLock serializes reloads. It is a channel because a mutex held while the bus blocks
 	// would stall virtual time under testing/synctest.
 	reloadLock chan struct{}
-	closed     bool // no more reloads; guarded by reloadLock
 	members    *members
 	heads      *logHeads
 	joining    atomic.Bool   // node.json does not yet record Raft membership
@@ -276,7 +275,7 @@ func (n *Node) openRegion() error {
 		NewRelay: func(of replication.Region) region.Relay {
 			return n.newRelay(replication.Config{
 				Place: n.place(), ClusterID: c.Cluster.ID, Peers: peers, Keys: n.signingKeys, Region: of, Ring: c.Ring, Bus: n.bus, Settings: c.Replication, Head: n.heads.local, Heard: n.heads.receive, Tracer: c.Tracer, Logger: c.Logger,
-				SameBinary: c.Machine.Colocated, Lazy: c.Machine.Colocated && c.Cluster.Ephemeral,
+				SameBinary: c.Machine.Colocated, Lazy: c.Machine.Colocated && c.Cluster.Ephemeral, Running: n.regionRuns,
 			})
 		},
 		Journal: n.journal,

@@ -1,7 +1,7 @@
 // Package nodenet keeps the ports of a single-process cluster's nodes in memory.
 //
-// The nodes keep the addresses in cluster.json, but no operating system port is bound for them. The
-// process that runs them uses a [Server] as its network. Other processes, such as CLI commands, use
+// The nodes keep the addresses in cluster.json, but no operating system port is bound for them unless
+// [Server.OpenPorts] asks for it. The process that runs them uses a [Server] as its network. Other processes, such as CLI commands, use
 // a [Client], which reaches the nodes through a Unix socket in the data directory. Both use TCP for
 // all other addresses, such as those of the front door and of external key stores.
 //
@@ -13,6 +13,7 @@ import (
 	"context"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/meridian-kms/meridian/region/layout"
@@ -66,10 +67,23 @@ func (a *addresses) lookup(addr string) (string, bool) {
 	return advertised, ok
 }
 
+// onDemand reports whether an advertised address belongs to an on-demand Region.
+func (a *addresses) onDemand(advertised string) bool {
+	file, err := layout.ReadCluster(a.dir)
+	if err != nil {
+		return false
+	}
+	owns := func(n layout.Node) bool { return slices.Contains([]string{n.KMS, n.Internal, n.NATS}, advertised) }
+	return slices.ContainsFunc(file.Regions, func(r layout.Region) bool {
+		return r.OnDemand && slices.ContainsFunc(r.Nodes, owns)
+	})
+}
+
 // Server is the network of the process that runs the nodes.
 type Server struct {
 	nodes  addresses
 	memory *memnet.Host
+	busy   func(addr string, err error) // nil unless the nodes also listen on TCP
 }
 
 // NewServer returns the network for the cluster in dir, which need not exist yet.
@@ -79,11 +93,26 @@ func NewServer(dir layout.Dir) *Server {
 
 // Listen implements network.Network.
 func (s *Server) Listen(addr string) (net.Listener, error) {
-	if node, ok := s.nodes.lookup(addr); ok {
-		return s.memory.Listen(node)
+	node, ok := s.nodes.lookup(addr)
+	if !ok {
+		return net.Listen("tcp", addr)
 	}
-	return net.Listen("tcp", addr)
+	inMemory, err := s.memory.Listen(node)
+	if err != nil || s.busy == nil || s.nodes.onDemand(node) {
+		return inMemory, err
+	}
+	tcp, err := net.Listen("tcp", addr)
+	if err != nil {
+		s.busy(addr, err)
+		return inMemory, nil
+	}
+	return merge(inMemory, tcp), nil
 }
+
+// OpenPorts makes the nodes listen on their TCP ports too, for other programs. The server itself does
+// not need the ports, so it only calls busy for one that it cannot bind. Nodes of on-demand Regions
+// have no ports. Call OpenPorts before Listen.
+func (s *Server) OpenPorts(busy func(addr string, err error)) { s.busy = busy }
 
 // DialContext implements network.Network.
 func (s *Server) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -1,96 +1,228 @@
-// Package embedded runs a temporary cluster inside the current process. As with `meridian serve`,
-// the front door listens on free ports of 127.0.0.1, the nodes communicate in memory, and CLI
-// commands reach the nodes through a socket in the data directory.
+// Package embedded assembles the single-process server. `meridian serve`, the Go test library,
+// `explore`, scenarios and virtual-time tests all start it here, so they run the same configuration.
+//
+// The gateway listens on TCP ports, the nodes communicate in memory, and CLI commands reach the nodes
+// through a socket in the data directory.
 package embedded
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"io"
 	"log/slog"
+	"net/http"
+	"strings"
+
+	"github.com/spf13/pflag"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
+	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/nodenet"
-	"github.com/meridian-kms/meridian/replication"
-	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// Config configures an embedded cluster.
+// Config configures a server. The zero value is an in-memory server on free ports, with one node
+// in each default Region, which starts any other AWS Region when it is first used.
 type Config struct {
-	Cluster cluster.Options     // Start sets its Nodes, Fleeting, AnyPort and Check fields
-	Door    frontdoor.Config    // Start sets its Near field
-	Lag     *lagprofile.Profile // nil for no lag
-	Seeds   *seed.File          // applied at startup and after each reset; must not be nil
-	Log     *slog.Logger
+	clusterflags.Flags
+	Dir         string // data directory; empty keeps the cluster in memory
+	DefaultPort int    // the gateway's port if no flag sets one; 0 picks a free port
+
+	Output io.Writer            // receives logs and warnings; nil discards them
+	Log    *slog.Logger         // if not nil, replaces the logger that the flags describe
+	Note   func(string, ...any) // receives progress messages; may be nil
+
+	Door    frontdoor.Config                                                                // Start sets its Near field, and those that inprocess.Start sets
+	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler // may be nil
+	// Prepared, if not nil, is called when the data directory is taken, before any node starts.
+	Prepared func(context.Context, *cluster.Cluster) error
+
+	// RunNode runs a node until ctx is canceled. Nil means [RunNode].
+	RunNode func(ctx context.Context, dir layout.Dir, name string, on node.Machine, log *slog.Logger) error
+	// Network, if not nil, replaces TCP and the socket for commands. Virtual-time tests set it.
+	Network network.Network
+
+	clock, ids string
+	nodePorts  bool
 }
 
-// Start returns a cluster with one node per Region when all Regions are ready. If config names no
-// Regions, the default ones start at once and any other AWS Region starts when it is first used.
-func Start(ctx context.Context, config Config) (*inprocess.Cluster, error) {
-	var nodes *nodenet.Server // of the latest attempt to start
-	near, quiet := new(forward.LocalNodes), func(string, ...any) {}
-	config.Door.Near = near
-	onDemand, check := len(config.Cluster.Regions) == 0, config.Seeds.AssignRegions
-	if onDemand {
-		check = config.Seeds.AssignAnyRegion
+// Register adds the server's flags to f.
+func (c *Config) Register(f *pflag.FlagSet) {
+	c.Flags.Register(f)
+	f.StringVar(&c.clock, inprocess.FixedClock, "",
+		"start Region time at this date or time, and freeze it except for clock advance")
+	f.StringVar(&c.ids, inprocess.FixedIDs, "",
+		"seed string that makes the IDs of keys, key material, grants and requests reproducible")
+	f.BoolVar(&c.nodePorts, "node-ports", false, "also open each node's own TCP ports; implied by --data")
+}
+
+// Parse sets the flags in args, for a caller that has no command line of its own.
+func (c *Config) Parse(args []string) error {
+	f := pflag.NewFlagSet("", pflag.ContinueOnError)
+	f.SetOutput(io.Discard)
+	c.Register(f)
+	if err := f.Parse(args); err != nil {
+		var names []string
+		f.VisitAll(func(f *pflag.Flag) { names = append(names, "--"+f.Name) })
+		return fmt.Errorf("%w; the supported flags are %s", err, strings.Join(names, ", "))
 	}
+	if f.NArg() > 0 {
+		return fmt.Errorf("unexpected argument %q", f.Arg(0))
+	}
+	return nil
+}
+
+// load validates the configuration and fills in its defaults.
+func (c *Config) load() (err error) {
+	c.OnDemand = c.OnDemand || len(c.Regions) == 0
+	if err := c.Load(); err != nil {
+		return err
+	}
+	c.Fixed, err = cluster.ParseFixed(c.clock, c.ids)
+	if err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	if c.Dir != "" && c.Fixed != (layout.Fixed{}) {
+		return fmt.Errorf("%w: --%s and --%s require an in-memory cluster and cannot be used with --data",
+			cluster.ErrUsage, inprocess.FixedClock, inprocess.FixedIDs)
+	}
+	c.Nodes = max(c.Nodes, 1)
+	c.Fleeting = c.Dir == ""
+	c.Exclusive = true
+	if !c.AnyPort {
+		c.Port = cmp.Or(c.Port, c.DefaultPort)
+	}
+	c.AnyPort = c.Port == 0
+	c.Listen = cmp.Or(c.Listen, new(cluster.DefaultHost))
+	c.Door.Near = new(forward.LocalNodes)
+	if c.Output == nil {
+		c.Output = io.Discard
+	}
+	if c.Note == nil {
+		c.Note = func(string, ...any) {}
+	}
+	if c.RunNode == nil {
+		c.RunNode = RunNode(func(*node.Config) {})
+	}
+	return nil
+}
+
+// Start starts a server and returns when all Regions are ready. It modifies c, which must not be
+// used for another server.
+func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
+	if err := c.load(); err != nil {
+		return nil, err
+	}
+	var on node.Machine // of the latest attempt to start
 	prepare := func(dataDir string) (*cluster.Cluster, error) {
 		dir, err := client.CanonicalDir(dataDir)
 		if err != nil {
 			return nil, err
 		}
-		nodes = nodenet.NewServer(dir)
-		o := config.Cluster
-		o.Nodes, o.Fleeting, o.AnyPort, o.Check = 1, true, true, check
-		c, err := cluster.Prepare(dataDir, o, process.Program{Network: nodes}, quiet)
-		if err == nil && config.Lag != nil {
-			err = c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = *config.Lag })
-		}
-		return c, err
+		on = c.machine(dir)
+		return cluster.Prepare(dataDir, c.Options, process.Program{Network: on.Network}, c.Note)
 	}
-	return inprocess.Start(ctx, prepare, inprocess.Options{
+	o := inprocess.Options{
+		Folder:   c.Dir,
+		Door:     c.Door,
+		Console:  c.Console,
+		OnDemand: c.OnDemand,
+		Maintain: true,
+		Log:      c.logger,
+		Prepared: c.prepared,
+		Fill:     c.Finish,
 		Run: func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
-			return runNode(ctx, dir, name, node.Machine{Network: nodes, Near: near, Colocated: true}, log)
+			return c.RunNode(ctx, dir, name, on, log)
 		},
-		OnDemand: onDemand, FillRegions: config.Seeds.Regions,
-		Door: config.Door,
-		Log:  func(*layout.Cluster) *slog.Logger { return config.Log },
-		Fill: func(ctx context.Context, c *cluster.Cluster) error {
-			_, err := config.Seeds.Apply(ctx, c.Client())
-			return err
-		},
-	})
+	}
+	if c.Seeds != nil {
+		o.FillRegions = c.Seeds.Regions
+	}
+	return inprocess.Start(ctx, prepare, o)
 }
 
-// runNode runs a node until ctx is canceled or the node reports a fatal error.
-func runNode(ctx context.Context, dir layout.Dir, name string, on node.Machine, log *slog.Logger) error {
-	c, err := node.Load(dir, name, on, log)
-	if err != nil {
+// machine returns the network of the cluster in dir, which need not exist yet.
+func (c *Config) machine(dir layout.Dir) node.Machine {
+	on := node.Machine{Network: c.Network, Near: c.Door.Near}
+	file, err := layout.ReadCluster(dir)       // Prepare reports the error
+	if err == nil && !nodenet.Supports(file) { // other machines connect to the nodes
+		c.OnDemand = false
+		return on
+	}
+	on.Colocated = true
+	if c.Network != nil {
+		return on
+	}
+	nodes := nodenet.NewServer(dir)
+	if c.nodePorts || c.Dir != "" {
+		nodes.OpenPorts(func(addr string, err error) {
+			c.warn(fmt.Sprintf("the node port %s stays closed, which does not affect the gateway: %v", addr, err))
+		})
+	}
+	on.Network = nodes
+	return on
+}
+
+func (c *Config) prepared(ctx context.Context, cl *cluster.Cluster) error {
+	if err := c.Apply(ctx, cl); err != nil {
 		return err
 	}
-	failed := make(chan error, 1)
-	c.Fatal = func(err error) {
-		select {
-		case failed <- err:
-		default: // keep only the first error
+	for _, text := range c.Warnings(cl.File) {
+		c.warn(text)
+	}
+	if c.Prepared != nil {
+		return c.Prepared(ctx, cl)
+	}
+	return nil
+}
+
+func (c *Config) warn(text string) { fmt.Fprintln(c.Output, "warning:", text) }
+
+// logger returns the server's logger. Its level defaults to warn, because the users of this server
+// test their own application and do not need the nodes' info logs.
+func (c *Config) logger(file *layout.Cluster) *slog.Logger {
+	if c.Log != nil {
+		return c.Log
+	}
+	settings := &layout.Cluster{LogFormat: file.LogFormat, LogLevel: cmp.Or(c.LogLevel, file.LogLevel, "warn")}
+	return cluster.Logger(settings, c.Output)
+}
+
+// RunNode returns a value for Config.RunNode that leaves the process's settings alone and returns a
+// node's fatal error instead of exiting. change may edit each node's configuration.
+func RunNode(change func(*node.Config)) func(context.Context, layout.Dir, string, node.Machine, *slog.Logger) error {
+	return func(ctx context.Context, dir layout.Dir, name string, on node.Machine, log *slog.Logger) error {
+		c, err := node.Load(dir, name, on, log)
+		if err != nil {
+			return err
 		}
-	}
-	n, err := node.Start(c)
-	if err != nil {
-		return err
-	}
-	defer n.Close()
-	select {
-	case <-ctx.Done():
-		return nil
-	case err := <-failed:
-		log.Error("node stopped on a fatal error", "node", name, "err", err)
-		return err
+		failed := make(chan error, 1)
+		c.Fatal = func(err error) {
+			select {
+			case failed <- err:
+			default: // keep only the first error
+			}
+		}
+		change(&c)
+		n, err := node.Start(c)
+		if err != nil {
+			return err
+		}
+		defer n.Close()
+		select {
+		case <-ctx.Done():
+			return nil
+		case err := <-failed:
+			log.Error("node stopped on a fatal error", "node", name, "err", err)
+			return err
+		}
 	}
 }

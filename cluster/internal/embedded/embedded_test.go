@@ -1,21 +1,18 @@
 package embedded
 
 import (
-	"log/slog"
+	"net"
+	"path/filepath"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // TestCommandsReachTheNodes opens the cluster by its data directory, as a CLI command does.
 func TestCommandsReachTheNodes(t *testing.T) {
 	const region = "us-east-1"
-	c, err := Start(t.Context(), Config{
-		Cluster: cluster.Options{Regions: []string{region}}, Seeds: new(seed.File), Log: slog.New(slog.DiscardHandler),
-	})
+	c, err := Start(t.Context(), new(Config))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,4 +27,22 @@ func TestCommandsReachTheNodes(t *testing.T) {
 	if err := command.Call(t.Context(), region, "000000000000", "ListKeys", &kmsapi.ListKeysRequest{}, nil); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestNodePorts(t *testing.T) {
+	inMemory := startServer(t, new(Config), "--regions", east)
+	inMemory.want(!inMemory.nodePortOpen(), "no node port in memory")
+
+	dir := filepath.Join(t.TempDir(), "data")
+	s := startServer(t, &Config{Dir: dir}, "--regions", east)
+	s.want(s.nodePortOpen(), "an open node port with a data directory")
+	s.must(s.Close())
+
+	addr := s.File.Regions[0].Nodes[0].KMS
+	other, err := net.Listen("tcp", addr)
+	s.must(err)
+	defer other.Close()
+	s = startServer(t, &Config{Dir: dir})
+	s.wantOutput("warning: the node port " + addr)
+	s.want(len(s.keys("000000000000")) == 0, "a working server")
 }

@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/internal/embedded"
@@ -86,10 +85,12 @@ type recording struct {
 
 func startServer(ctx context.Context, o *Options) (s *server, err error) {
 	s = &server{options: o, accounts: map[string]bool{}}
-	s.cluster, err = embedded.Start(ctx, embedded.Config{
-		Cluster: cluster.Options{Regions: o.Regions}, Seeds: o.Seeds, Log: o.Log,
+	config := &embedded.Config{
+		Log:  o.Log,
 		Door: frontdoor.Config{Version: o.Version, Rules: &s.rules, Intercept: s.intercept},
-	})
+	}
+	config.Regions, config.Seeds = o.Regions, o.Seeds
+	s.cluster, err = embedded.Start(ctx, config)
 	if err != nil {
 		return nil, fmt.Errorf("start the server: %w", err)
 	}

@@ -1,0 +1,246 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/internal/datadir"
+	"github.com/meridian-kms/meridian/cluster/internal/membership"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// applyOptions applies o to an existing cluster and adds new Regions. It checks everything before
+// it writes anything, so a command that cannot start the cluster leaves the directory as it was.
+func (c *Cluster) applyOptions(o Options) error {
+	if o.Exclusive {
+		if err := c.checkStopped(); err != nil {
+			return err
+		}
+	}
+	c.warnIgnoredHosts(o.Hosts)
+	if err := c.checkOptions(o); err != nil {
+		return err
+	}
+	c.NoteUpgrade(context.Background())
+	if !o.Exclusive {
+		return c.writeOptions(o, c.anyRunning)
+	}
+	if err := c.claimExclusive(); err != nil {
+		return err
+	}
+	if err := c.writeOptions(o, func() bool { return false }); err != nil {
+		return errors.Join(err, process.Supervisor(c.Dir).Release())
+	}
+	return nil
+}
+
+// checkStopped returns an error if any process of the cluster runs.
+func (c *Cluster) checkStopped() error {
+	for _, r := range append([]process.Role{process.Supervisor(c.Dir)}, process.ChildRoles(c.Dir)...) {
+		if p, ok := r.Find(); ok {
+			return fmt.Errorf("the cluster in %s is already running as process %d; nothing was changed. "+
+				"Stop it with `meridian down`, or choose another directory with --data", c.Dir, p.PID)
+		}
+	}
+	return nil
+}
+
+// claimExclusive registers this process as the only one of a stopped cluster.
+func (c *Cluster) claimExclusive() error {
+	unlock, err := c.Dir.Lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := c.checkStopped(); err != nil {
+		return err
+	}
+	return process.Supervisor(c.Dir).Share()
+}
+
+// checkOptions returns the error that applying o and then starting the cluster would cause.
+func (c *Cluster) checkOptions(o Options) error {
+	file, running := c.snapshot(), c.anyRunning()
+	hasNodes := func(r layout.Region) bool { return len(r.Nodes) == o.Nodes }
+	if o.Nodes != 0 && !slices.ContainsFunc(file.Regions, hasNodes) {
+		return fmt.Errorf("%w: the cluster in %s has %s per Region, not %d: resize it with `meridian add` or "+
+			"`meridian remove`, or create a new cluster in another directory with --data",
+			ErrUsage, c.Dir, view.Count(len(file.Regions[0].Nodes), "node"), o.Nodes)
+	}
+	added := o.newRegions(file)
+	if err := o.check(append(file.Names(), added...)); err != nil {
+		return err
+	}
+	next := *file
+	rootKey := change{"--root-key", applyRootKey(o.RootKey)}
+	if err := applyChanges(&next, append(c.changes(o, running), rootKey), running); err != nil {
+		return err
+	}
+	for _, f := range c.settingsFiles(o) {
+		changed, err := f.changed()
+		if err != nil {
+			return err
+		}
+		if changed && running {
+			return fmt.Errorf("%w: the cluster is running with different %s; stop it with `meridian down` to change them",
+				ErrUsage, f.what)
+		}
+	}
+	for _, r := range file.Regions {
+		if len(o.Regions) > 0 && !r.OnDemand && !slices.Contains(o.Regions, r.Name) {
+			return fmt.Errorf("%w: the cluster in %s has the Region %s, which --regions leaves out; "+
+				"Regions can be added, not removed", ErrUsage, c.Dir, r.Name)
+		}
+	}
+	if running && len(added) > 0 { // nodes discover Regions only at startup
+		return fmt.Errorf("%w: cannot add Regions (%s) to a running cluster: stop it with `meridian down`, then try again",
+			ErrUsage, strings.Join(added, ", "))
+	}
+	if running {
+		return nil
+	}
+	if err := planRegions(&next, added, o.Hosts, false); err != nil {
+		return err
+	}
+	planned := &Cluster{Dir: c.Dir, File: &next, Program: c.Program, Note: c.Note}
+	var err error
+	if len(added) > 0 || next.Port != file.Port || membership.PeersHost(&next) != membership.PeersHost(file) {
+		err = planned.checkPorts(allPorts(&next))
+	} else {
+		err = planned.checkStartPorts()
+	}
+	if err != nil {
+		return err
+	}
+	return datadir.CheckUnlocked(c.Dir)
+}
+
+// writeOptions stores options that checkOptions has accepted. running reports whether another
+// command has started the cluster since.
+func (c *Cluster) writeOptions(o Options, running func() bool) error {
+	before := c.snapshot()
+	if err := c.changeRootKey(o.RootKey, running); err != nil { // first, because a wrong secret shows only here
+		return err
+	}
+	if err := c.change(running, c.changes(o, running())...); err != nil {
+		return err
+	}
+	if port := c.snapshot().Port; port != before.Port {
+		c.Note("moving the cluster from port %d to %d, and shifting its other ports to match", before.Port, port)
+	}
+	for _, f := range c.settingsFiles(o) {
+		changed, err := f.changed()
+		if changed {
+			err = writeText(f.path, f.text)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := c.changeIdentity(o.Identity); err != nil {
+		return err
+	}
+	if err := c.ensureAuthority(running); err != nil {
+		return err
+	}
+	if added := o.newRegions(before); len(added) > 0 {
+		return c.writeRegions(added, o.Hosts, false)
+	}
+	return nil
+}
+
+// newRegions returns those of o.Regions that the cluster does not have.
+func (o *Options) newRegions(file *layout.Cluster) []string {
+	return slices.DeleteFunc(slices.Clone(o.Regions), func(name string) bool {
+		_, ok := file.Region(name)
+		return ok
+	})
+}
+
+// change is the effect of some flags on cluster.json.
+type change struct {
+	// flags names the flags, if nodes read these settings only at startup. It is empty for a change
+	// that a running cluster follows.
+	flags string
+	// apply gets a shallow copy, so it must replace slices and pointers rather than write through them.
+	apply func(*layout.Cluster) error
+}
+
+// changes returns the changes that o makes to cluster.json alone.
+func (c *Cluster) changes(o Options, running bool) []change {
+	return []change{
+		{"--consistency", func(f *layout.Cluster) error {
+			f.Consistency = cmp.Or(o.Consistency, f.Consistency)
+			return nil
+		}},
+		{"--log-format or --log-level", o.Logging.apply},
+		{"--allow-stale-reads or --eventual-consistency", func(f *layout.Cluster) error {
+			// These do not carry over from an earlier start, because they weaken DisableKey and
+			// RevokeGrant.
+			if !running || o.StaleReads != (layout.StaleReads{}) {
+				f.StaleReads = o.StaleReads
+			}
+			return nil
+		}},
+		{"--port", func(f *layout.Cluster) error { return c.movePorts(f, o.Port) }},
+		{"--listen, --listen-peers, --tls-certificate or --public-credentials", o.Access.apply},
+		{"--keep-events or --event-archive", o.Retention.apply},
+		{"--authorization, --explain or --grant-delay", o.Decisions.apply},
+		{"", o.Schedule.apply},
+	}
+}
+
+// applyChanges applies changes to f. If the cluster is running, it rejects those that need a restart.
+func applyChanges(f *layout.Cluster, changes []change, running bool) error {
+	for _, ch := range changes {
+		before := *f
+		if err := ch.apply(f); err != nil {
+			return err
+		}
+		if running && ch.flags != "" && !reflect.DeepEqual(&before, f) {
+			return fmt.Errorf("%w: the cluster is running; stop it with `meridian down` to change %s", ErrUsage, ch.flags)
+		}
+	}
+	return nil
+}
+
+// change applies changes to cluster.json. It does not write the file if they have no effect.
+func (c *Cluster) change(running func() bool, changes ...change) error {
+	next := *c.snapshot()
+	if err := applyChanges(&next, changes, false); err != nil || reflect.DeepEqual(&next, c.snapshot()) {
+		return err
+	}
+	return c.update(func(f *layout.Cluster) error { return applyChanges(f, changes, running()) })
+}
+
+// settingsFile is a file in the data directory that nodes read at startup.
+type settingsFile struct {
+	what string // for messages
+	path string
+	text []byte // the new contents; nil keeps the file, and empty removes it
+}
+
+func (c *Cluster) settingsFiles(o Options) []settingsFile {
+	return []settingsFile{
+		{"attestation roots", c.Dir.AttestationRoots(), o.AttestationRoots},
+		{"request quotas", c.Dir.ThrottleFile(), o.Throttle},
+	}
+}
+
+func (f settingsFile) changed() (bool, error) {
+	have, err := os.ReadFile(f.path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	return f.text != nil && !bytes.Equal(have, f.text), nil
+}

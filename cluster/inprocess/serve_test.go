@@ -1,0 +1,104 @@
+package inprocess_test
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
+	"github.com/meridian-kms/meridian/replication/relay"
+)
+
+const (
+	east     = "us-east-1"
+	west     = "eu-west-1"
+	onDemand = "us-west-2"
+)
+
+func controlAPI(c *bubbletest.Cluster) *controlapi.Client {
+	file := c.Client().File
+	return &controlapi.Client{URL: "http://" + file.Addr(file.Port), HTTP: c.HTTP}
+}
+
+func TestResetOverlapsStartsAndStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.Serve(t, bubbletest.Options{})
+		api := controlAPI(c)
+		routes := []string{"/reset", "/regions/" + east + "/start", "/regions/" + onDemand + "/start", "/regions/" + west + "/stop", "/heal"}
+		for round := range len(routes) {
+			var requests sync.WaitGroup
+			for i, route := range routes {
+				requests.Go(func() {
+					time.Sleep(time.Duration((i+round)%len(routes)/3) * time.Millisecond)
+					if err := api.Do(t.Context(), http.MethodPost, route, nil, nil); err != nil {
+						t.Errorf("round %d: %s: %v", round, route, err)
+					}
+				})
+			}
+			requests.Wait()
+		}
+		kmstest.OK(t, api.Do(t.Context(), http.MethodPost, "/heal", nil, nil))
+		c.KMS(onDemand).Replicate(c.KMS(onDemand).Make(true), c.KMS(west))
+		c.Verify()
+	})
+}
+
+// A caller that looked up a node before a reset or shutdown must not start it afterwards.
+func TestLateStartIsRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.Serve(t, bubbletest.Options{})
+		kmstest.OK(t, c.StartRegions(t.Context(), onDemand))
+		kmstest.OK(t, c.Reset(t.Context(), layout.Fixed{}))
+		if err := c.StartNode(t.Context(), onDemand+"/1"); !errors.Is(err, cluster.ErrUsage) {
+			t.Errorf("start of a node that the reset removed: %v", err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		kmstest.OK(t, c.Wait(ctx))
+		kmstest.OK(t, c.Close())
+		if err := c.StartNode(t.Context(), east+"/1"); err == nil {
+			t.Error("a node started after Close")
+		}
+	})
+}
+
+func TestUnusedLinkFollowsItsRegion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.Serve(t, bubbletest.Options{}, "--regions", east+","+west)
+		linkUp := func() bool {
+			links, _ := c.Client().Lag(t.Context())
+			return slices.ContainsFunc(links, func(l relay.Lag) bool { return l.From == east && l.LinkUp })
+		}
+		kmstest.OK(t, c.Kill(t.Context(), west+"/1"))
+		if linkUp() {
+			t.Error("the link to a killed Region is up")
+		}
+		kmstest.OK(t, c.Start(t.Context(), west+"/1"))
+		if !linkUp() {
+			t.Error("the link to a restarted Region is down")
+		}
+	})
+}
+
+func TestOnDemandRegionSurvivesRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := bubbletest.Options{Folder: nodetest.TempDir(t)}
+		c := bubbletest.Serve(t, o)
+		key := c.KMS(onDemand).Make(false)
+		kmstest.OK(t, c.Close())
+		c = bubbletest.Serve(t, o)
+		_, err := c.KMS(onDemand).Describe(key)
+		kmstest.OK(t, err)
+		c.Verify()
+	})
+}

@@ -1,0 +1,135 @@
+package clusterflags
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+// Apply stores the settings that [cluster.Prepare] does not know. Call it before the nodes start.
+func (o *Flags) Apply(ctx context.Context, c *cluster.Cluster) error {
+	if err := checkUsableCredentials(c); err != nil {
+		return err
+	}
+	for host, route := range o.routes {
+		if err := route.Save(c.Dir.XKSRoutes(), host); err != nil {
+			return err
+		}
+	}
+	if err := setLag(ctx, c, o.profile); err != nil {
+		return err
+	}
+	if o.record != "" {
+		return frontdoor.RequestRecording(c.Client(), o.record, frontdoor.DefaultRecordBytes)
+	}
+	return nil
+}
+
+// Warnings explains the flags that cannot have their effect on the prepared cluster, and names the
+// alternatives.
+func (o *Flags) Warnings(file *layout.Cluster) (warnings []string) {
+	hasFollowers := slices.ContainsFunc(file.Regions, func(r layout.Region) bool { return len(r.Nodes) > 1 })
+	if !hasFollowers && !slices.Contains([]string{"", "default", "strong"}, o.Consistency) {
+		warnings = append(warnings, "--consistency "+o.Consistency+" has no effect, because a Region's only node "+
+			"is never behind: use --eventual-consistency for stale reads, or `meridian up --nodes 3`")
+	}
+	if o.Archive != "" && (file.History == nil || file.History.Millis == 0 && file.History.Bytes == 0) {
+		warnings = append(warnings, "--event-archive has no effect until --keep-events limits the event log")
+	}
+	if file.Ephemeral && file.Backups != nil && file.Backups.Keyring == "" {
+		warnings = append(warnings, "the backups cannot be restored after this server exits, because their key "+
+			"rings are in memory: add --backup-keyring or --data")
+	}
+	return warnings
+}
+
+// Finish completes the start of a ready cluster. It waits until a requested recording has started,
+// and creates the keys of the seed file.
+func (o *Flags) Finish(ctx context.Context, c *cluster.Cluster) error {
+	if _, err := os.Stat(c.Dir.RecordFile()); err == nil {
+		r, err := frontdoor.AwaitRecording(ctx, c.Client())
+		if err != nil {
+			return err
+		}
+		if r.File != "" {
+			c.Note("recording into %s; stop with `meridian record stop`", r.File)
+		}
+	}
+	return createSeeds(ctx, c, o.Seeds)
+}
+
+// createSeeds creates the keys listed in a seed file. It does nothing if keys is nil.
+func createSeeds(ctx context.Context, c *cluster.Cluster, keys *seed.File) error {
+	if keys == nil {
+		return nil
+	}
+	for _, n := range keys.Notes {
+		c.Note("seed: %s", n)
+	}
+	setSeedAccount(keys, c.Client().File.DropInAccount)
+	s, err := keys.Apply(ctx, c.Client())
+	if err != nil {
+		return fmt.Errorf("seed: %w", err)
+	}
+	c.Note("seed: created %s, %d already existed", view.Count(s.Made, "key"), s.Left)
+	return nil
+}
+
+// checkUsableCredentials rejects a cluster that is exposed to other machines but would accept no
+// access key, because it has no identity file and development keys are disabled.
+func checkUsableCredentials(c *cluster.Cluster) error {
+	keys, err := c.Client().DevelopmentKeys()
+	if _, statErr := os.Stat(c.Dir.IdentityFile()); err != nil || keys.Work || statErr == nil || !c.File.Open() {
+		return err
+	}
+	return fmt.Errorf("%w: the cluster would reject every client, because the access key %s is disabled: %s. Alternatively, define access keys with --identity", cluster.ErrUsage, view.DevAccessKey, keys.Why)
+}
+
+// setLag applies the --lag profile if p is not nil, then warns if replication is delayed or paused.
+func setLag(ctx context.Context, c *cluster.Cluster, p *lagprofile.Profile) error {
+	if p != nil {
+		if err := c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag = *p }); err != nil {
+			return err
+		}
+	}
+	d, err := c.Client().ReplicationSettings()
+	if err != nil {
+		return err
+	}
+	if !d.Lag.Instant() {
+		c.Note("lag profile %s: messages between Regions are delayed by up to %v", d.Lag.Name, d.Lag.Longest())
+	}
+	if len(d.Paused) > 0 {
+		c.Note("replication is paused for %s; resume it with `meridian sync resume`", strings.Join(d.Paused, ", "))
+	}
+	return nil
+}
+
+// setSeedRegion assigns region to the seed file keys that specify none, if the cluster has that
+// Region.
+func setSeedRegion(keys *seed.File, region string, regions []string) {
+	for i := range keys.Keys {
+		if k := &keys.Keys[i]; k.Region == "" && slices.Contains(regions, region) {
+			k.Region = region
+		}
+	}
+}
+
+// setSeedAccount moves the keys of the default account to account, unless it is empty.
+func setSeedAccount(keys *seed.File, account string) {
+	for i := range keys.Keys {
+		if k := &keys.Keys[i]; k.Account == seed.DefaultAccount && account != "" {
+			k.Account = account
+		}
+	}
+}

@@ -287,3 +287,55 @@ func TestManualBackupSucceedsWithoutCatalog(t *testing.T) {
 		t.Errorf("%d warnings, want 2 and a key ring copy", warnings)
 	}
 }
+
+// A backup that the ledger lacks, as after an upgrade, does not expire, so its key ring must stay too.
+func TestRingStaysWithUnrecordedBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, r := newManager(t)
+		old, backup := r.ring.Generation(), runScheduled(t, m)
+		must(t, os.Remove(ledgerFile(m.Dir, east)))
+		r.replaceRing(t, east)
+		time.Sleep(2 * time.Hour)
+		runScheduled(t, m)
+		if !exists(backup.File) || !hasGeneration(t, m, old) {
+			t.Errorf("backup kept: %t, its key ring kept: %t", exists(backup.File), hasGeneration(t, m, old))
+		}
+	})
+}
+
+// Two unrelated generations hold the same material, as after an empty recovery. Its deletion must
+// reach the older one even if the event has been archived.
+func TestShredsAfterDeletionEventIsArchived(t *testing.T) {
+	const leaf = keyring.FirstLeaf
+	m, r := newManager(t)
+	store := func(leaves map[materialID]uint64) {
+		state := &inventory{life: 1, leaves: leaves, destroyed: map[materialID]int64{}}
+		must(t, r.ring.DestroyExcept(state.usedLeaves(), leaf+1))
+		settings, err := readFiles(string(m.Dir), clusterFile)
+		must(t, err)
+		must(t, m.withRingDir(t.Context(), m.scheduledRingDir(), func(d *ringDir) error {
+			return d.store(t.Context(), snapshot{ring: r.ring, state: state, settings: settings}, manifest{})
+		}))
+	}
+	holders := func() (count int) {
+		copies, _, err := readCopies(m.scheduledRingDir())
+		must(t, err)
+		for _, c := range copies {
+			ring, _, err := openRing(t.Context(), c.path)
+			must(t, err)
+			if ring.HasLeaf(leaf) {
+				count++
+			}
+		}
+		return count
+	}
+	held := map[materialID]uint64{{1}: leaf}
+	store(held)
+	r.replaceRing(t, east)
+	store(held)
+	before := holders()
+	store(nil)
+	if after := holders(); before != 2 || after != 0 {
+		t.Errorf("%d copies had the wrapping key before the deletion and %d after, want 2 and 0", before, after)
+	}
+}

@@ -14,7 +14,9 @@ export RAPID_SEED ?= 1
 
 GO      ?= go
 TOOL    := $(GO) tool -modfile=scripts/tools/go.mod
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+VERSION ?= $(shell scripts/version.sh)
+# `make build` appends the commit, unless VERSION is given.
+BUILD_VERSION = $(if $(filter file,$(origin VERSION)),$(shell scripts/version.sh --commit),$(VERSION))
 
 # Durations and sizes of the long-running targets.
 SIM_SECONDS   ?= 60
@@ -54,7 +56,7 @@ E2E          := ./cluster/e2e
 .PHONY: build
 build: ## compile all packages and build bin/meridian
 	$(GO) build ./...
-	$(GO) build -ldflags '-X main.version=$(VERSION)' -o bin/ ./cmd/meridian
+	$(GO) build -ldflags '-X main.version=$(BUILD_VERSION)' -o bin/ ./cmd/meridian
 
 # -count=1 disables the test cache, which cannot detect a change to the binary that the end-to-end
 # tests build.

@@ -16,7 +16,7 @@ stale() {
 
 if stale; then
     echo "building bin/meridian" >&2
-    version=$(git -C "$here" describe --tags --always --dirty 2>/dev/null || echo unknown)
+    version=$("$here/scripts/version.sh" --commit)
     (cd "$here" && CGO_ENABLED=0 GOFLAGS=${GOFLAGS--trimpath} go build -ldflags "-X main.version=$version" -o bin/meridian ./cmd/meridian) || exit 1
     touch "$program" # go build keeps the modification time of an unchanged binary
 fi

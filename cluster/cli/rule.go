@@ -127,7 +127,7 @@ func (a *app) ruleAdd() *cobra.Command {
 }
 
 // namesFlag is a comma-separated list that a repeated flag extends.
-type namesFlag rules.Names
+type namesFlag string
 
 func (n *namesFlag) String() string { return string(*n) }
 func (*namesFlag) Type() string     { return "string" }

@@ -139,6 +139,9 @@ func (d *Door) Run(ctx context.Context) (err error) {
 	if d.trust, err = trust.Load(d.dir, d.file, trust.Name{Role: trust.Front}); err != nil {
 		return fmt.Errorf("the front door cannot load its certificate: %w", err)
 	}
+	if err := d.startRules(); err != nil {
+		return fmt.Errorf("the gateway cannot load %s: %w", rules.FilePath(d.dir), err)
+	}
 	var given *trust.ExternalCert
 	if c := d.file.Certificate; c != nil {
 		given = &trust.ExternalCert{Certificate: c.File, Key: c.Key, Log: d.log}

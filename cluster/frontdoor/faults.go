@@ -3,11 +3,15 @@ package frontdoor
 import (
 	"cmp"
 	"context"
+	"errors"
+	"io/fs"
 	"net/http"
+	"os"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/httpserver"
 	"github.com/meridian-kms/meridian/region/inject"
@@ -27,6 +31,25 @@ func (d *Door) initFaults(c Config) {
 	d.calls = cmp.Or(c.Calls, new(rules.Log))
 	d.intercept = c.Intercept
 	d.eventual = eventual.New(c.File)
+}
+
+// startRules activates the rules at start, if the cluster has a file of them.
+func (d *Door) startRules() error {
+	if d.dir == "" {
+		return nil
+	}
+	text, err := textfile.ReadFile(os.Open, rules.FilePath(d.dir), rules.MaxFileBytes)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	initial, err := rules.ParseFile(text)
+	if err != nil {
+		return err
+	}
+	return d.rules.Start(initial)
 }
 
 // serveRouted serves a request whose Region is known. Only KMS operations are subject to fault
@@ -99,7 +122,7 @@ func (d *Door) applyRules(x *exchange) response {
 	decision := d.rules.Decide(&x.Request)
 	for _, hit := range decision.Delays {
 		x.outcome.Injected = rules.Latency
-		if !wait(x.r.Context(), time.After(hit.Delay), hit.Ended) {
+		if !wait(x.r.Context(), time.After(hit.Delay), hit.Removed) {
 			return response{}
 		}
 	}
@@ -124,7 +147,7 @@ func (d *Door) applyRules(x *exchange) response {
 	}
 	if hit.Rule.Mode == rules.ModeHang {
 		d.logCall(x) // now, so that a client that times out finds its request in the log
-		wait(x.r.Context(), nil, hit.Ended)
+		wait(x.r.Context(), nil, hit.Removed)
 	}
 	return response{}
 }
@@ -134,7 +157,7 @@ func (d *Door) applyRules(x *exchange) response {
 // is cached and no rule depends on the caller.
 func (d *Door) identify(x *exchange) {
 	x.Account = d.recorder.account(x.AccessKey)
-	if x.Account != "" && !d.rules.NeedsCaller(&x.Request) {
+	if x.Account != "" && !d.rules.NeedsAccount(&x.Request) {
 		return
 	}
 	header := d.ask(x, inject.Directive{DryRun: true}, d.timing.attemptTimeout, x.pool).Header

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -186,13 +187,19 @@ func TestLatencyAndOutageModes(t *testing.T) {
 		f.add(rules.Rule{Effect: rules.Latency, Latency: "{uniform: [2900ms, 3100ms]}"})
 		check("two delays", 5*time.Second, false)
 		f.add(rules.Rule{Effect: rules.Outage, Mode: rules.ModeRefuse})
+		_, err := f.kms.ListKeys(t.Context(), nil) // the error that docs/faults.md names
+		if !errors.As(err, new(*smithyhttp.RequestSendError)) || !errors.Is(err, io.EOF) {
+			t.Errorf("refuse: %v", err)
+		}
 		check("refuse", 0, true)
 		f.add(rules.Rule{Effect: rules.Outage, Mode: rules.ModeHang})
 		check("hang", 20*time.Second, true)
 		hang := f.add(rules.Rule{Effect: rules.Outage, Mode: rules.ModeHang})
 		time.AfterFunc(7*time.Second, func() { f.rules.Remove(hang.ID) })
 		check("hang until removed", 7*time.Second, true)
-		f.checkLog("DescribeKey", "200 latency", "0 outage", "0 outage", "0 outage")
+		f.add(rules.Rule{Effect: rules.Outage, Mode: rules.ModeHang, For: "4s"})
+		check("hang until expired", 4*time.Second, true)
+		f.checkLog("DescribeKey", "200 latency", "0 outage", "0 outage", "0 outage", "0 outage")
 		check("healed", 0, false)
 	})
 }
@@ -314,8 +321,10 @@ func TestInterceptorObservesAndHoldsRequests(t *testing.T) {
 func TestCallsWithoutANodeHaveAnAccount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFaultFixture(t, cluster.Options{}, nil)
+		_, err := f.kms.As("test", "wrong").ListKeys(t.Context(), nil) // not the account's request
+		kmstest.Refused(t, err, "InvalidSignatureException")
 		kmstest.OK(t, f.Stop(t.Context(), "us-east-1/1"))
-		_, err := f.kms.ListKeys(t.Context(), nil)
+		_, err = f.kms.ListKeys(t.Context(), nil)
 		kmstest.Refused(t, err, "KMSInternalException")
 		f.checkLog("ListKeys", "500 KMSInternalException")
 	})

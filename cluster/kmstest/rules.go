@@ -68,7 +68,7 @@ type ActiveRule struct {
 func (k *KMS) AddRule(r Rule) *ActiveRule {
 	k.t.Helper()
 	rule := rules.Rule{
-		Effect: rules.Effect(r.Effect), Operation: rules.Names(r.Operation), Region: rules.Names(r.Region), Caller: r.Caller, Key: r.Key,
+		Effect: rules.Effect(r.Effect), Operation: r.Operation, Region: r.Region, Caller: r.Caller, Key: r.Key,
 		Skip: r.Skip, Count: r.Count, Probability: rules.Probability(r.Probability), Seed: r.Seed,
 		Error: r.Error, Message: r.Message, Latency: rules.Delay(r.Distribution), After: r.After, Mode: string(r.Mode),
 	}

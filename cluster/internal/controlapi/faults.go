@@ -133,9 +133,10 @@ func (s *Server) ruleFaults(request) (list []Fault, _ error) {
 		list = append(list, Fault{
 			Rule:    fault.Rule{Kind: KindRequest},
 			Request: &rule,
+			AtStart: rule.AtStart,
 			ID:      rule.ID,
 			Text:    fmt.Sprintf("rule %s: %v (%s)", rule.ID, rule, view.Count(rule.Hits, "hit")),
-			Regions: rule.Region.List(),
+			Regions: rule.Regions(),
 			Command: "meridian rule remove " + rule.ID,
 			remove: func(request) error {
 				s.door.Rules().Remove(rule.ID)

@@ -147,7 +147,7 @@ func (s *Server) stopRegion(r request, o Outage) (none, error) {
 		return none{}, err
 	}
 	next := &outage{dir: s.dir, nodes: region.LocalNodes()}
-	rule, err := s.door.Rules().AddWhile(rules.Rule{Effect: rules.Outage, Region: rules.Names(region.Name), Mode: o.Mode}, next.lasts)
+	rule, err := s.door.Rules().AddWhile(rules.Rule{Effect: rules.Outage, Region: region.Name, Mode: o.Mode}, next.lasts)
 	if err != nil {
 		return none{}, invalid("%v", err)
 	}

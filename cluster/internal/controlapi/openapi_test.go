@@ -126,8 +126,8 @@ func (g generator) schema(t reflect.Type) object {
 		return object{"type": "string", "format": "date-time"}
 	case reflect.TypeFor[json.RawMessage](), reflect.TypeFor[none]():
 		return object{"type": "object"}
-	case reflect.TypeFor[rules.Names]():
-		return object{"oneOf": []object{{"type": "string"}, {"type": "array", "items": object{"type": "string"}}}}
+	case reflect.TypeFor[newRule]():
+		return g.schema(reflect.TypeFor[rules.Rule]())
 	case reflect.TypeFor[rules.Delay]():
 		return object{"oneOf": []object{{"type": "string"}, {"type": "object"}}}
 	}
@@ -180,9 +180,12 @@ func (g generator) structSchema(t reflect.Type) object {
 		}
 		isRule := t == reflect.TypeFor[rules.Rule]()
 		switch {
+		case isRule && (name == "operation" || name == "region"): // see newRule
+			delete(s, "type")
+			s["oneOf"] = []object{{"type": "string"}, {"type": "array", "items": object{"type": "string"}}}
 		case isRule && name == "effect":
 			s["enum"] = rules.Effects()
-		case isRule && (name == "id" || name == "hits" || name == "expired"):
+		case isRule && (name == "id" || name == "hits" || name == "expired" || name == "atStart"):
 			s["readOnly"] = true
 		}
 		if properties[name] = s; options == "" {

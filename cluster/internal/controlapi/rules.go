@@ -10,11 +10,20 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-func (s *Server) addRule(r request, rule rules.Rule) (rules.Rule, error) {
+// newRule is a rule whose operations and Regions may be arrays.
+type newRule struct {
+	rules.Rule
+	Operation rules.Names `json:"operation"`
+	Region    rules.Names `json:"region"`
+}
+
+func (s *Server) addRule(r request, in newRule) (rules.Rule, error) {
+	rule := in.Rule
+	rule.Operation, rule.Region = string(in.Operation), string(in.Region)
 	if err := rule.Validate(); err != nil { // before it starts any Region
 		return rule, invalid("%v", err)
 	}
-	if _, err := s.withRegions(r, rule.Region.List()...); err != nil {
+	if _, err := s.withRegions(r, rule.Regions()...); err != nil {
 		return rule, err
 	}
 	return s.storeRule(rule)

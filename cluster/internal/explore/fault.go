@@ -106,7 +106,7 @@ func parseFault(id string) (f Fault, err error) {
 
 // rule returns the fault rule that injects f. The server ends the rule of a repeated stale read.
 func (f Fault) rule() rules.Rule {
-	r := rules.Rule{Operation: rules.Names(f.Operation), Region: rules.Names(f.Region), After: f.After, Error: f.Error, Skip: f.Skip, Count: 1}
+	r := rules.Rule{Operation: f.Operation, Region: f.Region, After: f.After, Error: f.Error, Skip: f.Skip, Count: 1}
 	switch f.Kind {
 	case StaleRead:
 		r.Effect = rules.StaleRead

@@ -80,7 +80,7 @@ func readRule(r *strictyaml.Reader, n *yaml.Node) (rule Rule) {
 				r.Text((*string)(&rule.Latency))(n)
 			}
 		},
-		"id": ignore, "hits": ignore, "expired": ignore,
+		"id": ignore, "hits": ignore, "expired": ignore, "atStart": ignore,
 	})
 	rule.Skip, rule.Count = int(skip), int(count)
 	if err := rule.Validate(); err != nil {
@@ -89,17 +89,17 @@ func readRule(r *strictyaml.Reader, n *yaml.Node) (rule Rule) {
 	return rule
 }
 
-func readNames(r *strictyaml.Reader, into *Names) func(*yaml.Node) {
+func readNames(r *strictyaml.Reader, into *string) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		if n.Kind != yaml.SequenceNode {
-			r.Text((*string)(into))(n)
+			r.Text(into)(n)
 			return
 		}
 		names := make([]string, len(n.Content))
 		for i, item := range n.Content {
 			r.Text(&names[i])(strictyaml.Resolve(item))
 		}
-		*into = joinNames(names)
+		*into = strings.Join(names, ",")
 		if *into == "" {
 			r.Fail(n, "%v", errNoNames)
 		}
@@ -109,7 +109,7 @@ func readNames(r *strictyaml.Reader, into *Names) func(*yaml.Node) {
 // CheckCluster returns an error if a cluster cannot apply a valid rule. onDemand is true if the
 // cluster starts any AWS Region that is needed.
 func (r *Rule) CheckCluster(file *layout.Cluster, onDemand bool) error {
-	for _, name := range r.Region.List() {
+	for _, name := range r.Regions() {
 		switch {
 		case slices.Contains(file.Names(), name):
 		case !onDemand:

@@ -60,7 +60,7 @@ func TestInvalidFiles(t *testing.T) {
 func TestCheckCluster(t *testing.T) {
 	file := &layout.Cluster{Regions: []layout.Region{{Name: "us-east-1"}}}
 	for _, c := range []struct {
-		regions      Names
+		regions      string
 		onDemand, ok bool
 	}{
 		{"us-east-1", false, true},

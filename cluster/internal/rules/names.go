@@ -9,10 +9,8 @@ import (
 	"strings"
 )
 
-// Names is a comma-separated list of operations or Regions. In JSON, it may also be an array.
+// Names decodes Rule.Operation or Rule.Region from JSON, where a list may also be an array.
 type Names string
-
-func joinNames(names []string) Names { return Names(strings.Join(names, ",")) }
 
 // errNoNames rejects a list that would otherwise match everything.
 var errNoNames = errors.New("a list of operations or Regions needs at least one name: omit the field to match all")
@@ -26,27 +24,29 @@ func (n *Names) UnmarshalJSON(text []byte) error {
 	if json.Unmarshal(text, &list) != nil {
 		return fmt.Errorf("operation and region must each be a name or a list of names, not %.20s", text)
 	}
-	*n = joinNames(list)
+	*n = Names(strings.Join(list, ","))
 	if *n == "" {
 		return errNoNames
 	}
 	return nil
 }
 
-// List returns the names, or nil if there are none.
-func (n Names) List() (list []string) {
-	if n == "" {
+// Regions returns the Regions that the rule is restricted to, or nil if it matches all.
+func (r *Rule) Regions() []string { return splitNames(r.Region) }
+
+func splitNames(names string) (list []string) {
+	if names == "" {
 		return nil
 	}
-	for name := range strings.SplitSeq(string(n), ",") {
+	for name := range strings.SplitSeq(names, ",") {
 		list = append(list, strings.TrimSpace(name))
 	}
 	return list
 }
 
-// matches reports whether the list is empty or contains name.
-func (n Names) matches(name string) bool {
-	return n == "" || string(n) == name || (strings.Contains(string(n), name) && slices.Contains(n.List(), name))
+// matchesName reports whether a comma-separated list is empty or contains name.
+func matchesName(names, name string) bool {
+	return names == "" || names == name || (strings.Contains(names, name) && slices.Contains(splitNames(names), name))
 }
 
 var (

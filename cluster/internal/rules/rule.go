@@ -66,11 +66,11 @@ type Rule struct {
 	ID     string `json:"id,omitempty"` // assigned by Set.Add
 	Effect Effect `json:"effect"`
 
-	Operation Names  `json:"operation,omitempty"`
-	Region    Names  `json:"region,omitempty"`
-	Account   string `json:"account,omitempty"` // the caller's account
-	Caller    string `json:"caller,omitempty"`  // ARN of a user, role or session, or an access key ID
-	Key       string `json:"key,omitempty"`     // key ID, key ARN, alias name or alias ARN
+	Operation string `json:"operation,omitempty"` // one name, or several separated by commas
+	Region    string `json:"region,omitempty"`    // one name, or several separated by commas
+	Account   string `json:"account,omitempty"`   // the caller's account
+	Caller    string `json:"caller,omitempty"`    // ARN of a user, role or session, or an access key ID
+	Key       string `json:"key,omitempty"`       // key ID, key ARN, alias name or alias ARN
 
 	Skip        int         `json:"skip,omitempty"`        // number of matching requests to let pass first
 	Count       int         `json:"count,omitempty"`       // maximum number of hits; 0 means unlimited
@@ -86,6 +86,7 @@ type Rule struct {
 	Mode    string `json:"mode,omitempty"`  // Outage: empty means ModeFail
 
 	Hits    int  `json:"hits"`              // maintained by the Set
+	AtStart bool `json:"atStart,omitempty"` // maintained by the Set: the rule is from the file given at start
 	Expired bool `json:"expired,omitempty"` // maintained by the Set: the time given in For has passed
 }
 
@@ -152,13 +153,13 @@ func (r *Rule) lifetime() (time.Duration, error) {
 }
 
 func (r *Rule) validateMatch() error {
-	for _, name := range r.Operation.List() {
+	for _, name := range splitNames(r.Operation) {
 		if _, known := kmsapi.Lookup(name); !known {
 			return fmt.Errorf("unknown operation %.60q: use the name of a KMS operation, such as Decrypt", name)
 		}
 	}
 	switch {
-	case slices.Contains(r.Region.List(), ""):
+	case slices.Contains(r.Regions(), ""):
 		return fmt.Errorf("region must list Region names separated by commas, not %.60q", r.Region)
 	case r.Account != "" && !arn.ValidAccount(r.Account):
 		return fmt.Errorf("account must be 12 digits, not %.40q", r.Account)

@@ -51,10 +51,7 @@ func TestInvalidRules(t *testing.T) {
 	for text, want := range map[string]string{
 		`{}`: "unknown effect",
 		`{"effect":"error","operation":"decrypt"}`:                                              "unknown operation",
-		`{"effect":"error","operation":["Sign","verify"]}`:                                      `unknown operation "verify"`,
-		`{"effect":"error","operation":[]}`:                                                     "at least one",
-		`{"effect":"error","operation":[""]}`:                                                   "at least one",
-		`{"effect":"error","operation":1}`:                                                      "list of names",
+		`{"effect":"error","operation":"Sign,verify"}`:                                          `unknown operation "verify"`,
 		`{"effect":"error","region":"us-east-1,"}`:                                              "separated by commas",
 		`{"effect":"error","caller":"alice"}`:                                                   "caller must be",
 		`{"effect":"error","caller":"arn:aws:iam::111122223333:group/a"}`:                       "caller must be",
@@ -191,7 +188,7 @@ func TestLogIsBounded(t *testing.T) {
 		appendOne()
 	}
 	calls, dropped := l.Calls(Filter{After: 2})
-	if len(calls) != LogSize || dropped != 3 || calls[0].Seq != 6 || calls[0].KeyID != "alias/app" || calls[0].Error != "NotFoundException" {
+	if len(calls) != LogSize || dropped != 3 || calls[0].Seq != 6 || calls[0].KeyID != "alias/app" || calls[0].Error != "NotFoundException" || calls[0].Time.Location() != time.UTC {
 		t.Errorf("got %d calls and %d dropped, starting with %+v", len(calls), dropped, calls[0])
 	}
 	for range accountShare {
@@ -272,6 +269,15 @@ func TestRemovedStaleRuleDoesNotFire(t *testing.T) {
 	}
 }
 
+func TestNamesFromJSON(t *testing.T) {
+	for text, want := range map[string]Names{`"A,B"`: "A,B", `["A","B"]`: "A,B", `[]`: "", `[""]`: "", `1`: ""} {
+		var got Names
+		if err := json.Unmarshal([]byte(text), &got); got != want || (err != nil) != (want == "") {
+			t.Errorf("%s: got %q, %v", text, got, err)
+		}
+	}
+}
+
 func TestCallers(t *testing.T) {
 	const iam, sts = "arn:aws:iam::" + account, "arn:aws:sts::" + account
 	for _, c := range []struct {
@@ -294,7 +300,7 @@ func TestCallers(t *testing.T) {
 		req := request("{}")
 		req.Caller, req.AccessKey = c.caller, "AKIAALICEEXAMPLE0001"
 		s := newSet(t, Rule{Effect: Error, Caller: c.rule})
-		if got := s.Decide(req).Fault != nil; got != c.want || !s.NeedsCaller(req) {
+		if got := s.Decide(req).Fault != nil; got != c.want || !s.NeedsAccount(req) {
 			t.Errorf("rule for %s, request by %q: hit = %v", c.rule, c.caller, got)
 		}
 	}
@@ -306,7 +312,7 @@ func TestRuleExpires(t *testing.T) {
 		start := time.Now()
 		time.Sleep(23 * time.Hour)
 		outage, stale := s.Decide(req).Fault, s.Decide(req).Stale[0]
-		<-outage.Ended
+		<-outage.Removed
 		synctest.Wait()
 		if took := time.Since(start); took != 24*time.Hour {
 			t.Errorf("the rule ended after %v", took)
@@ -332,8 +338,8 @@ func TestResetRestoresTheRulesAtStart(t *testing.T) {
 		if got := pattern(&s, "ab"); got != "x." {
 			t.Errorf("hits: %s", got)
 		}
-		if _, err := s.Add(Rule{Effect: Error}); err != nil {
-			t.Fatal(err)
+		if added, err := s.Add(Rule{Effect: Error, AtStart: true}); err != nil || added.AtStart || !s.List()[0].AtStart {
+			t.Fatalf("rules %+v, error %v", s.List(), err)
 		}
 		s.Reset()
 	}

@@ -27,7 +27,7 @@ type Request struct {
 	Operation    string
 	Region       string
 	Account      string // the caller's account; empty if unknown
-	Caller       string // the caller's ARN; set only if known and [Set.NeedsCaller]
+	Caller       string // the caller's ARN; set only if known and [Set.NeedsAccount]
 	AccessKey    string // unverified
 	RequestID    string
 	InvocationID string // shared by an SDK's retries; may be empty
@@ -83,6 +83,7 @@ func (s *Set) AddWhile(r Rule, while func() bool) (Rule, error) {
 	if len(s.active) >= MaxRules {
 		return Rule{}, fmt.Errorf("there are already %d rules: remove some first", MaxRules)
 	}
+	r.AtStart = false
 	return s.addLocked(r, while), nil
 }
 
@@ -131,9 +132,7 @@ func (s *Set) Start(initial []Rule) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.initial = initial
-	for _, r := range initial {
-		s.addLocked(r, nil)
-	}
+	s.addInitialLocked()
 	return nil
 }
 
@@ -177,7 +176,12 @@ func (s *Set) Reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.removeLocked(func(*activeRule) bool { return true })
+	s.addInitialLocked()
+}
+
+func (s *Set) addInitialLocked() {
 	for _, r := range s.initial {
+		r.AtStart = true
 		s.addLocked(r, nil)
 	}
 }
@@ -214,8 +218,8 @@ func (s *Set) HasStaleReads() bool {
 // Empty reports whether the set has no rules. It takes no lock.
 func (s *Set) Empty() bool { return s.size.Load() == 0 }
 
-// NeedsCaller reports whether the decision for req can depend on req.Account or req.Caller.
-func (s *Set) NeedsCaller(req *Request) bool {
+// NeedsAccount reports whether the decision for req can depend on req.Account or req.Caller.
+func (s *Set) NeedsAccount(req *Request) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.active, func(a *activeRule) bool {
@@ -225,9 +229,9 @@ func (s *Set) NeedsCaller(req *Request) bool {
 
 // A Hit is the application of a rule to one request.
 type Hit struct {
-	Rule  Rule
-	Delay time.Duration   // the sampled latency, for the effect Latency
-	Ended <-chan struct{} // closed when the rule expires or is removed
+	Rule    Rule
+	Delay   time.Duration   // the sampled latency, for the effect Latency
+	Removed <-chan struct{} // closed when the rule expires or is removed
 
 	source *activeRule
 }
@@ -280,7 +284,7 @@ func (s *Set) Fire(h Hit, req *Request) bool {
 }
 
 func (a *activeRule) obsolete() bool  { return a.while != nil && !a.while() }
-func (a *activeRule) hit() Hit        { return Hit{Rule: a.Rule, Ended: a.ended, source: a} }
+func (a *activeRule) hit() Hit        { return Hit{Rule: a.Rule, Removed: a.ended, source: a} }
 func (a *activeRule) exhausted() bool { return a.Count > 0 && a.Hits >= a.Count }
 
 // end releases the requests that the rule holds. It may be called again.
@@ -321,7 +325,7 @@ func (a *activeRule) matches(req *Request, keys func() []keyRef) bool {
 }
 
 func (a *activeRule) matchesTarget(req *Request) bool {
-	return !a.Expired && a.Operation.matches(req.Operation) && a.Region.matches(req.Region)
+	return !a.Expired && matchesName(a.Operation, req.Operation) && matchesName(a.Region, req.Region)
 }
 
 // matchesKey reports whether one of keys is the rule's key. An ARN in the rule also restricts the

@@ -98,6 +98,9 @@ func TestRoutes(t *testing.T) {
 		a.want("DELETE /rules/r1", "", 200, `"hits":1`)
 		a.want("GET /rules/r1", "", 404, "no rule")
 		a.want("GET /calls?operation=ListKeys&account=000000000000", "", 200, `"injected":"throttle"`)
+		a.want("POST /rules", `{"effect": "error", "operation": ["Sign", "Verify"], "region": ["us-east-1"], "for": "1h"}`, 201,
+			`"operation":"Sign,Verify","region":"us-east-1","for":"1h"`)
+		a.want("DELETE /rules/r2", "", 200, "")
 		a.want("GET /calls?after=2", "", 200, `"calls":[]`)
 		a.want("GET /calls?region="+west, "", 200, `"calls":[]`)
 	})

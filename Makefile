@@ -190,7 +190,7 @@ MOTO         := $(CURDIR)/bin/moto-$(MOTO_VERSION)
 .PHONY: stack
 stack: ## test serve --forward-to against moto, which micromamba installs from conda-forge
 	@if [ -x "$(MOTO)/bin/moto_server" ] || micromamba create -q -y -p "$(MOTO)" --override-channels -c conda-forge python=3.11 moto=$(MOTO_VERSION) flask=3.1.3 flask-cors=6.0.2; then \
-		MERIDIAN_MOTO="$(MOTO)/bin/moto_server" $(GO) test -count=1 -v -run '^TestStack$$' $(E2E); \
+		MERIDIAN_MOTO="$(MOTO)/bin/moto_server" $(GO) test -count=1 -v -run '^TestStack' $(E2E); \
 	else echo "stack: skipped, because micromamba is missing or cannot install moto"; fi
 
 .PHONY: terraform

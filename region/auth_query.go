@@ -54,6 +54,9 @@ func (r *Region) ExplainAccess(v *keyengine.View, now int64, q AccessQuery) (Exp
 	a.Given, a.EncryptionContext = splitContext(q.Context)
 	if hosts := a.Given["kms:viaservice"]; len(hosts) > 0 { // implies aws:ViaAWSService and its relatives
 		a.ViaService, _, _ = strings.Cut(hosts[0], ".")
+		if a.ViaService == hosts[0] { // only the service's name, so use its host name in this Region
+			delete(a.Given, "kms:viaservice")
+		}
 	}
 	if caller.IsService() {
 		account = v.Owner(q.Key)

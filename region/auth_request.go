@@ -27,6 +27,7 @@ func (az *authorizer) newAuthRequest(call *kmsapi.Call, in kmsapi.Input, tokens 
 	a := &auth.AuthRequest
 	a.Who, a.Policies = &caller.Who, &caller.Policies
 	a.Input, a.Tokens = in, tokens
+	a.ViaService = call.ViaService
 	directory := az.directory()
 	a.Shares, a.Accounts = directory, directory
 	a.Context = &auth.requestConditions

@@ -49,6 +49,9 @@ func (cr *cryptographer) decrypt(ctx context.Context, call *kmsapi.Call, in *kms
 	}
 	if dryRun(in.DryRun) {
 		clear(plaintext)
+		if call.ViaService != "" { // a forwarded service stores no ciphertexts, so this is its real Decrypt
+			return &kmsapi.DecryptResponse{KeyId: new(dec.key.ARN), EncryptionAlgorithm: dec.algorithmName()}, nil
+		}
 		return nil, errDryRun
 	}
 	out := &kmsapi.DecryptResponse{KeyId: new(dec.key.ARN), KeyOrigin: dec.key.KeyOrigin(), EncryptionAlgorithm: dec.algorithmName()}

@@ -19,6 +19,7 @@ func (a *app) explain() *cobra.Command {
 	var q control.Question
 	var region, asOf, file string
 	var context []string
+	var via string
 	cmd := &cobra.Command{
 		Use:   "explain --principal ARN --action kms:ACTION [--key KEY] | explain --policy FILE",
 		Short: "Explain why a request would be allowed or denied",
@@ -63,6 +64,9 @@ Exit codes: 0 allowed; 1 denied.`,
 				q.Seq, q.AtMillis = at.Seq, at.AtMillis
 			}
 			q.Context = map[string]string{}
+			if via != "" {
+				q.Context["kms:ViaService"] = via
+			}
 			for _, pair := range context {
 				name, value, ok := strings.Cut(pair, "=")
 				if !ok || name == "" {
@@ -99,6 +103,7 @@ Exit codes: 0 allowed; 1 denied.`,
 	f.StringVar(&q.Principal, "principal", "", "caller to evaluate: an ARN, a unique ID or a service name")
 	f.StringVar(&q.Action, "action", "", "action to evaluate, such as kms:Decrypt")
 	f.StringVar(&q.Key, "key", "", "key ID, alias or ARN")
+	f.StringVar(&via, "via-service", "", "evaluate the request as made for the principal by this service, such as s3")
 	f.StringArrayVar(&context, "context", nil, "condition key or encryption context entry, as NAME=VALUE (repeatable)")
 	f.StringArrayVar(&q.Tokens, "grant-token", nil, "grant token to include in the request (repeatable)")
 	f.StringVar(&file, "policy", "", "key policy file to validate and to use instead of the key's stored policy")

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"strconv"
 	"sync"
 	"time"
 
@@ -31,6 +32,7 @@ const nodeWait = 15 * time.Second
 // forwarding implements `serve --forward-to` and adapts the cluster to [stack.Cluster].
 type forwarding struct {
 	url     string
+	enforce bool
 	cluster *cluster.Cluster
 
 	mu      sync.Mutex
@@ -39,18 +41,32 @@ type forwarding struct {
 
 func (f *forwarding) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.url, "forward-to", "", "URL of an emulator, such as moto, that serves all services except KMS and STS and whose IAM is mirrored (default $"+stack.EnvVar+")")
+	cmd.Flags().BoolVar(&f.enforce, "enforce-keys", false,
+		"with --forward-to, make S3, Secrets Manager, SSM and log groups obey their KMS keys (default $"+stack.EnforceEnvVar+")")
 }
 
 // attach adds the --forward-to proxy to the gateway, and copies the upstream emulator's IAM entities
 // into the identity file before the nodes start. It changes nothing if forwarding is not configured.
 func (f *forwarding) attach(a *app, server *embedded.Config) error {
-	if f.url = cmp.Or(f.url, a.env(stack.EnvVar)); f.url == "" {
+	f.url = cmp.Or(f.url, a.env(stack.EnvVar))
+	if text := a.env(stack.EnforceEnvVar); text != "" && !f.enforce {
+		enforce, err := strconv.ParseBool(text)
+		if err != nil {
+			return fmt.Errorf("%w: %s must be 1 or 0, not %.20q", cluster.ErrUsage, stack.EnforceEnvVar, text)
+		}
+		f.enforce = enforce
+	}
+	if f.url == "" {
+		if f.enforce {
+			a.note("warning: --enforce-keys has no effect without --forward-to")
+		}
 		return nil
 	}
 	proxy, err := stack.NewProxy(f.url, f, slog.New(slog.NewTextHandler(a.err, nil)))
 	if err != nil {
 		return fmt.Errorf("%w: invalid --forward-to or %s: %w", cluster.ErrUsage, stack.EnvVar, err)
 	}
+	proxy.EnforceKeys = f.enforce
 	server.Door.OtherServices = proxy
 	server.Prepared = func(ctx context.Context, c *cluster.Cluster) error {
 		f.cluster = c

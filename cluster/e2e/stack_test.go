@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -33,7 +34,12 @@ import (
 
 // startComposeStack runs the services of cluster/examples/compose.yaml as plain processes, and
 // returns the AWS configuration of its app service.
-func startComposeStack(t *testing.T, motoServer string) (*server, aws.Config) {
+func startComposeStack(t *testing.T, flags ...string) (*server, aws.Config) {
+	skipIfShort(t)
+	motoServer := os.Getenv("MERIDIAN_MOTO")
+	if motoServer == "" {
+		t.Skip("needs moto; run `make stack`")
+	}
 	var compose struct {
 		Services map[string]struct{ Environment map[string]string }
 	}
@@ -56,7 +62,7 @@ func startComposeStack(t *testing.T, motoServer string) (*server, aws.Config) {
 	if upstream != "http://moto:5000" || app["AWS_ENDPOINT_URL"] != "http://meridian:4566" {
 		t.Fatalf("compose.yaml must point app at meridian and meridian at moto: %+v", compose)
 	}
-	s := serve(t, "--drop-in", "--forward-to", "http://"+motoAddress, "--data", t.TempDir()) // waits for moto
+	s := serve(t, append(flags, "--drop-in", "--forward-to", "http://"+motoAddress)...) // waits for moto
 	return s, aws.Config{
 		BaseEndpoint: new("http://" + s.door()), Region: app["AWS_REGION"], RetryMaxAttempts: 1,
 		Credentials: credentials.NewStaticCredentialsProvider(app["AWS_ACCESS_KEY_ID"], app["AWS_SECRET_ACCESS_KEY"], ""),
@@ -90,12 +96,7 @@ func callIAM(t *testing.T, c aws.Config, action string, parameters ...string) st
 
 // TestStack runs the Compose example against real moto.
 func TestStack(t *testing.T) {
-	skipIfShort(t)
-	motoServer := os.Getenv("MERIDIAN_MOTO")
-	if motoServer == "" {
-		t.Skip("needs moto; run `make stack`")
-	}
-	s, config := startComposeStack(t, motoServer)
+	s, config := startComposeStack(t, "--data", t.TempDir())
 	key, err := kms.NewFromConfig(config).CreateKey(t.Context(), nil)
 	ok(t, err)
 	wantError := func(what string, err error, want string) {
@@ -167,5 +168,31 @@ func TestStack(t *testing.T) {
 	defer object.Body.Close()
 	if got, err := io.ReadAll(object.Body); err != nil || string(got) != content {
 		t.Errorf("read %d bytes of %d: %v", len(got), len(content), err)
+	}
+}
+
+// TestStackEnforcesKeys runs boto3 against real moto, with the Python that moto is installed in.
+func TestStackEnforcesKeys(t *testing.T) {
+	_, config := startComposeStack(t, "--enforce-keys")
+	run := func(script string) string {
+		t.Helper()
+		python := exec.CommandContext(t.Context(), filepath.Join(filepath.Dir(os.Getenv("MERIDIAN_MOTO")), "python"), script)
+		python.Env = append(
+			cleanEnv(),
+			"AWS_ENDPOINT_URL="+*config.BaseEndpoint,
+			"AWS_ACCESS_KEY_ID="+stack.AdminAccessKey,
+			"AWS_SECRET_ACCESS_KEY="+stack.AdminSecret,
+			"PATH="+filepath.Dir(program)+string(filepath.ListSeparator)+os.Getenv("PATH"),
+		)
+		out, err := python.CombinedOutput()
+		if err != nil {
+			t.Errorf("%s: %v\n%s", script, err, out)
+		}
+		return string(out)
+	}
+	t.Log(run("testdata/test_services.py"))
+	const want = "hunter2 from us-east-1\nus-east-1 failed: InternalServiceError\nhunter2 from eu-west-1\n"
+	if got := run("../examples/replicated_secret.py"); got != want {
+		t.Errorf("the recipe printed %q, want %q", got, want)
 	}
 }

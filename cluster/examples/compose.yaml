@@ -13,6 +13,8 @@ services:
 
   moto:
     image: motoserver/moto:5.1.22
+    environment:
+      MOTO_IAM_LOAD_MANAGED_POLICIES: "true" # lets roles attach AWS managed policies
 
   app:
     image: amazon/aws-cli

@@ -20,6 +20,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/internal/stack"
 	"github.com/meridian-kms/meridian/eventlog/seldom"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/forward"
@@ -117,6 +118,9 @@ func New(c Config) *Door {
 		},
 	}
 	d.initFaults(c)
+	if proxy, ok := c.OtherServices.(*stack.Proxy); ok {
+		proxy.SetKMS(serviceCalls{d})
+	}
 	if c.OtherServices != nil {
 		d.otherServices = d.rejectCrossSite(c.OtherServices.ServeHTTP)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/inject"
 	"github.com/meridian-kms/meridian/region/sigv4"
 	"github.com/meridian-kms/meridian/region/sts"
 )
@@ -26,6 +27,7 @@ type exchange struct {
 	forSTS       bool              // the request is signed for STS
 	signedRegion string            // unverified; empty if the request is not signed
 	pool         *pool             // nil until the request is routed
+	via          inject.Via        // set if a forwarded service makes the request
 
 	outcome rules.Response
 	logged  bool

@@ -46,6 +46,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 	r, p := x.r, x.pool
 	p.requested.Broadcast()
 	start := time.Now()
+	directive.Via = x.via
 	// The request ID lets the Region recognize a retry through another node.
 	extraHeader := http.Header{forward.RequestIDHeader: directive.Header(x.RequestID)}
 	sticky := d.timing.sticky
@@ -138,6 +139,7 @@ func (d *Door) attempt(x *exchange, b *backend, extraHeader http.Header, resp *r
 // none responds.
 func (d *Door) ask(x *exchange, directive inject.Directive, timeout time.Duration, pools ...*pool) response {
 	r := x.r
+	directive.Via = x.via
 	if directive.DryRun {
 		r = r.WithContext(r.Context())
 		r.URL = &url.URL{Path: inject.DryRunPath, RawQuery: r.URL.RawQuery}

@@ -2,6 +2,7 @@ package frontdoor
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/stack"
@@ -30,11 +31,27 @@ func (d *Door) routeByService(mux *http.ServeMux) http.Handler {
 // isOwnRoute reports whether a request that names no service is meant for the front door rather
 // than, for example, for a public S3 object.
 func isOwnRoute(mux *http.ServeMux, r *http.Request) bool {
-	if r.URL.Path == "/" || strings.HasPrefix(r.URL.Path, "/_meridian") {
+	switch path := r.URL.Path; {
+	case strings.HasPrefix(path, "/_meridian"):
 		return true
+	case path == "/" || path == "/metrics":
+		isAPIRequest := r.Header.Get("X-Amz-Target") != "" || sts.Matches(r)
+		return isAPIRequest || !namesBucket(r.Host)
 	}
 	_, pattern := mux.Handler(r)
 	return pattern != "/"
+}
+
+// namesBucket reports whether host is certainly a virtual-hosted S3 address, such as
+// orders.s3.localhost.localstack.cloud or orders.localhost. Other dotted names may be the gateway's own.
+func namesBucket(host string) bool {
+	bucket := stack.HostBucket(host)
+	if bucket == "" {
+		return false
+	}
+	domain, _, _ := strings.Cut(strings.ToLower(host)[len(bucket):], ":")
+	isS3Domain := strings.HasPrefix(domain, ".s3.") || strings.HasPrefix(domain, ".s3-")
+	return isS3Domain || (domain == ".localhost" && !slices.Contains([]string{"kms", "sts", "meridian"}, bucket))
 }
 
 // writeFor sends the response to req. The front door builds its errors in KMS's JSON format, which

@@ -36,3 +36,19 @@ func TestRouteByService(t *testing.T) {
 		}
 	}
 }
+
+func TestVirtualHostedRoot(t *testing.T) {
+	for target, want := range map[string]bool{
+		"http://orders.s3.localhost.localstack.cloud:4566/": true,
+		"http://orders.localhost:4566/metrics":              true,
+		"http://orders.localhost:4566/_meridian/health":     false,
+		"http://orders.localhost:4566/?Action=AssumeRole":   false,
+		"http://kms.localhost:4566/metrics":                 false,
+		"http://kms.example.com/metrics":                    false,
+		"http://localhost:4566/":                            false,
+	} {
+		if got := !isOwnRoute(http.NewServeMux(), httptest.NewRequest(http.MethodGet, target, nil)); got != want {
+			t.Errorf("%s: forwarded %t, want %t", target, got, want)
+		}
+	}
+}

@@ -45,6 +45,7 @@ type account struct {
 	line         int
 	rootKeys     []accessKey
 	managed      map[string]*policy.Attached
+	awsManaged   map[string]*policy.Attached // by name in lower case, like managed
 	groups       map[string]*group
 	users        map[string]*user
 	roles        map[string]*role
@@ -243,15 +244,22 @@ func (a *account) documents(p policies) []policy.Attached {
 	return append(out, p.inline...)
 }
 
-// policy finds a customer managed or built-in policy by name or ARN. It returns nil if none exists.
+// policy finds a managed policy by name or ARN. It returns nil if none exists.
+//
+// An identity file may stand in for an AWS managed policy with a customer managed policy of the same
+// name. A mirrored account may not, because there any user can create one.
 func (a *account) policy(name string) *policy.Attached {
 	if name == "" {
 		return nil
 	}
+	ownedByAWS := strings.HasPrefix(name, "arn:") && strings.Contains(name, ":iam::aws:policy/")
 	if _, after, ok := strings.Cut(name, ":policy/"); ok && strings.HasPrefix(name, "arn:") {
 		name = after[strings.LastIndexByte(after, '/')+1:]
 	}
-	if p, ok := a.managed[strings.ToLower(name)]; ok {
+	if p, ok := a.awsManaged[strings.ToLower(name)]; ok && ownedByAWS {
+		return p
+	}
+	if p, ok := a.managed[strings.ToLower(name)]; ok && (!ownedByAWS || !a.mirrored) {
 		return p
 	}
 	if name == administrator {

@@ -96,7 +96,8 @@ func (r *reader) unit(n *yaml.Node) {
 // account parses an account with its policies, groups, users and roles.
 func (r *reader) account(n *yaml.Node) {
 	a := &account{
-		line: n.Line, managed: map[string]*policy.Attached{}, groups: map[string]*group{}, users: map[string]*user{}, roles: map[string]*role{},
+		line: n.Line, managed: map[string]*policy.Attached{}, awsManaged: map[string]*policy.Attached{},
+		groups: map[string]*group{}, users: map[string]*user{}, roles: map[string]*role{},
 	}
 	inside, hasKeyRole := true, true
 	var rest []func()
@@ -113,6 +114,7 @@ func (r *reader) account(n *yaml.Node) {
 		"controlPolicies":    r.names("controlPolicies", maxPolicies, &a.scps),
 		"root":               func(n *yaml.Node) { r.Fields(n, "root", strictyaml.Members{"accessKeys": r.accessKeys(&a.rootKeys)}) },
 		"policies":           later("policies", r.managedPolicy),
+		"awsManagedPolicies": later("awsManagedPolicies", r.awsManagedPolicy),
 		"groups":             later("groups", r.group),
 		"users":              later("users", r.user),
 		"roles":              later("roles", r.role),
@@ -136,6 +138,14 @@ func (r *reader) managedPolicy(a *account, n *yaml.Node) {
 		r.Fail(n, "duplicate policy %s in account %s", name, a.id)
 	}
 	a.managed[strings.ToLower(name)] = doc
+}
+
+func (r *reader) awsManagedPolicy(a *account, n *yaml.Node) {
+	doc, name := r.named(n, "arn:aws:iam::aws:policy/", awsManagedPolicy)
+	if a.awsManaged[strings.ToLower(name)] != nil {
+		r.Fail(n, "duplicate AWS managed policy %s in account %s", name, a.id)
+	}
+	a.awsManaged[strings.ToLower(name)] = doc
 }
 
 func (r *reader) group(a *account, n *yaml.Node) {

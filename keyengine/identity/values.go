@@ -21,13 +21,14 @@ type policyKind struct {
 }
 
 var (
-	managedPolicy = policyKind{"identity policy", 6144}
-	userPolicy    = policyKind{"identity policy", 2048}
-	groupPolicy   = policyKind{"identity policy", 5120}
-	rolePolicy    = policyKind{"identity policy", 10240}
-	trustPolicy   = policyKind{"trust policy", 4096}
-	controlPolicy = policyKind{"service control policy", 10240}
-	sessionPolicy = policyKind{"session policy", 2048}
+	managedPolicy    = policyKind{"identity policy", 6144}
+	awsManagedPolicy = policyKind{"identity policy", policy.MaxIAMChars}
+	userPolicy       = policyKind{"identity policy", 2048}
+	groupPolicy      = policyKind{"identity policy", 5120}
+	rolePolicy       = policyKind{"identity policy", 10240}
+	trustPolicy      = policyKind{"trust policy", 4096}
+	controlPolicy    = policyKind{"service control policy", 10240}
+	sessionPolicy    = policyKind{"session policy", 2048}
 )
 
 // document returns a callback that parses a policy document of the given kind.

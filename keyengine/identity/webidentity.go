@@ -85,11 +85,13 @@ func (t *WebToken) addConditionKeys(values policy.Values) {
 		names = append(names, "actor", "actor_id", "enterprise_id", "environment", "job_workflow_ref", "ref",
 			"repository", "repository_id", "repository_owner_id", "workflow")
 	}
-	for _, name := range names {
-		values.Set(t.Issuer+":"+name, t.claim(name)...)
+	for _, prefix := range []string{t.Issuer + ":", t.Issuer + "/:"} { // providers differ on the final slash
+		for _, name := range names {
+			values.Set(prefix+name, t.claim(name)...)
+		}
+		values.Set(prefix+"aud", t.audiences()...)
+		values.Set(prefix+"oaud", t.claim("aud")...)
 	}
-	values.Set(t.Issuer+":aud", t.audiences()...)
-	values.Set(t.Issuer+":oaud", t.claim("aud")...)
 }
 
 // Caller returns the token's subject as a caller in the account of the role that it wants to

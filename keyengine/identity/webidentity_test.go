@@ -24,6 +24,13 @@ accounts:
               Principal: {Federated: "arn:aws:iam::111122223333:oidc-provider/token.actions.githubusercontent.com"}
               Action: sts:AssumeRoleWithWebIdentity
               Condition: {StringLike: {"token.actions.githubusercontent.com:sub": "repo:shop/*"}}
+      - name: slash
+        trustPolicy:
+          Statement:
+            - Effect: Allow
+              Principal: {Federated: "arn:aws:iam::111122223333:oidc-provider/oidc.eks.test/id/AB12/"}
+              Action: sts:AssumeRoleWithWebIdentity
+              Condition: {StringEquals: {"oidc.eks.test/id/AB12/:aud": sts.amazonaws.com}}
       - name: staff
         trustPolicy: {Statement: [{Effect: Allow, Principal: {AWS: "111122223333"}, Action: "sts:*"}]}
 `
@@ -49,6 +56,9 @@ func TestAssumeRoleWithWebIdentity(t *testing.T) {
 	}{
 		{"IRSA", "pod", jwt(pod), 0, ""},
 		{"GitHub", "deploy", jwt(github), 0, ""},
+		{"slash in the issuer and the policy", "slash", jwt(strings.Replace(pod, "AB12", "AB12/", 1)), 0, ""},
+		{"slash in the issuer only", "pod", jwt(strings.Replace(pod, "AB12", "AB12/", 1)), 0, ""},
+		{"slash in the policy only", "slash", jwt(pod), 0, ""},
 		{"other service account", "pod", jwt(strings.Replace(pod, "orders", "cart", 1)), 0, AccessDenied},
 		{"other audience", "pod", jwt(strings.Replace(pod, "sts.amazonaws.com", "vault", 1)), 0, AccessDenied},
 		{"azp replaces aud", "pod", jwt(pod + `,"azp":"vault"`), 0, AccessDenied},

@@ -51,6 +51,9 @@ type Call struct {
 	// UserAgent, SourceARN and SourceAccount hold the User-Agent, X-Amz-Source-Arn and
 	// X-Amz-Source-Account headers, if present.
 	UserAgent, SourceARN, SourceAccount string
+	// ViaService is the first label of the host name of the AWS service that makes the request with the
+	// caller's credentials, such as "s3". It is empty for a direct request.
+	ViaService string
 	// Forwarded is set if another node forwarded the request.
 	Forwarded bool
 	// Injected names the fault that a fault-injection rule applies to this request, if any.

@@ -25,7 +25,7 @@ type Principal struct {
 	Service string // for a Service, its name, such as logs.us-east-1.amazonaws.com
 	// IssuerID is the unique ID of a FederatedUser's IAM user.
 	IssuerID string
-	// Provider is the ARN or name of a WebIdentity's identity provider.
+	// Provider is the ARN or name of a WebIdentity's identity provider, without a final slash.
 	Provider string
 	// ServiceLinked marks a session of a service-linked role, which is exempt from service control
 	// policies.
@@ -91,7 +91,7 @@ func compilePrincipal(p PrincipalRef) principalPattern {
 	case p.Type == "Service":
 		return principalPattern{form: formService, name: p.Name}
 	case p.Type == "Federated":
-		return principalPattern{form: formProvider, name: p.Name}
+		return principalPattern{form: formProvider, name: strings.TrimSuffix(p.Name, "/")} // as in Principal.Provider
 	case p.Type != "AWS":
 		return principalPattern{}
 	}

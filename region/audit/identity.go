@@ -12,7 +12,11 @@ import (
 // callerIdentity encodes the caller's CloudTrail userIdentity into the empty buffer buf.
 func callerIdentity(buf []byte, c *kmsapi.Call) []byte {
 	if caller := identity.Of(c); caller != nil {
-		return identityOf(buf, caller, "")
+		invokedBy := ""
+		if c.ViaService != "" {
+			invokedBy = c.ViaService + ".amazonaws.com"
+		}
+		return identityOf(buf, caller, invokedBy)
 	}
 	o := object{buf} // a caller without an IAM identity acts as the account root
 	o.begin("")

@@ -130,6 +130,9 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 		source: c.Call.SourceIP, agent: clip(c.Call.UserAgent, maxAgent), requestID: c.Call.RequestID,
 		readOnly: c.Operation.ReadOnly(), affected: keys, kind: apiCall, injected: c.Call.Injected,
 	}
+	if c.Call.ViaService != "" {
+		e.source = c.Call.ViaService + ".amazonaws.com"
+	}
 	if c.Input != nil && !aliasNotFound(c, keys) {
 		r.params = r.structure(r.params[:0], withDefaults(c.Input))
 		e.parameters, e.affected = r.params, append(keys, r.aliasOf(c)...)

@@ -26,6 +26,11 @@ type Verifier interface {
 	VerifyCall(kmsapi.Raw) (sigv4.Signed, *kmsapi.Error)
 }
 
+// A viaVerifier is a Verifier that also accepts requests that an AWS service makes for a caller.
+type viaVerifier interface {
+	VerifyVia(kmsapi.Raw, inject.Via) (sigv4.Signed, *kmsapi.Error)
+}
+
 // Config configures a Handler.
 type Config struct {
 	Verifier Verifier
@@ -163,7 +168,7 @@ func (h *Handler) execute(ctx context.Context, op *kmsapi.Operation, call *kmsap
 			out, err = nil, &panicError{panics.Details(p)}
 		}
 	}()
-	if in, err = h.decode(op, call); err != nil {
+	if in, err = h.decode(op, call, inject.From(ctx).Via); err != nil {
 		return in, nil, nil, err
 	}
 	if h.config.Admit != nil {
@@ -179,8 +184,8 @@ func (h *Handler) execute(ctx context.Context, op *kmsapi.Operation, call *kmsap
 
 // decode authenticates, decodes and validates a request, in the same order as AWS. It returns the
 // decoded input even if a later check fails.
-func (h *Handler) decode(op *kmsapi.Operation, call *kmsapi.Call) (in kmsapi.Input, err error) {
-	signed, apiErr := h.config.Verifier.VerifyCall(call.Raw)
+func (h *Handler) decode(op *kmsapi.Operation, call *kmsapi.Call, via inject.Via) (in kmsapi.Input, err error) {
+	signed, apiErr := h.authenticate(call, via)
 	if apiErr != nil {
 		return nil, apiErr
 	}
@@ -199,11 +204,23 @@ func (h *Handler) decode(op *kmsapi.Operation, call *kmsapi.Call) (in kmsapi.Inp
 	return decoded, nil
 }
 
+func (h *Handler) authenticate(call *kmsapi.Call, via inject.Via) (sigv4.Signed, *kmsapi.Error) {
+	verifier, ok := h.config.Verifier.(viaVerifier)
+	if !ok || via.Service == "" {
+		return h.config.Verifier.VerifyCall(call.Raw)
+	}
+	call.SourceIP = "" // the request comes from the service, so aws:SourceIp does not match the client
+	if !via.AsService {
+		call.ViaService = via.Service
+	}
+	return verifier.VerifyVia(call.Raw, via)
+}
+
 // dryRun authenticates a request without executing it, so that the gateway can read the caller's
 // account and ARN from the response header. If d injects an error, that error is reported as
 // the request's outcome, which puts it in the audit log.
 func (h *Handler) dryRun(op *kmsapi.Operation, call *kmsapi.Call, d inject.Directive, header http.Header) Response {
-	in, _ := h.decode(op, call) // the injected error takes precedence over the request's own
+	in, _ := h.decode(op, call, d.Via) // the injected error takes precedence over the request's own
 	if d.Code != "" {
 		apiErr := &kmsapi.Error{Code: d.Code, Message: d.Message, Status: d.Status}
 		h.finish(Outcome{Operation: op.Name, Code: d.Code, Status: apiErr.StatusCode(), Call: call, Input: in, Fault: apiErr}, slog.LevelDebug)

@@ -97,7 +97,8 @@ func (c *Client) Close() {
 // Forward sends call to the node at addr, preserving its signed headers and body. After an error,
 // the request may or may not have been executed.
 func (c *Client) Forward(ctx context.Context, addr string, call Call) (*Response, error) {
-	extra := http.Header{RequestIDHeader: inject.Directive{Effect: call.Injected}.Header(call.RequestID)}
+	directive := inject.Directive{Effect: call.Injected, Via: inject.From(ctx).Via}
+	extra := http.Header{RequestIDHeader: directive.Header(call.RequestID)}
 	trace.Inject(ctx, extra)
 	return c.roundTrip(ctx, addr, &http.Request{
 		Method: http.MethodPost, URL: &url.URL{Path: "/", RawQuery: call.Query}, Host: call.Host, Header: call.Header, RemoteAddr: call.Source,

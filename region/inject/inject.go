@@ -1,5 +1,5 @@
-// Package inject carries the gateway's instructions for one request to a node: an injected fault, or
-// the earlier state from which to serve a stale read.
+// Package inject carries the gateway's instructions for one request to a node: an injected fault, the
+// earlier state from which to serve a stale read, or the AWS service that makes the request.
 //
 // A directive travels as additional values of the internal request ID header. Every release of the
 // gateway overwrites that header, and a node reads it only on its authenticated internal port, so a
@@ -32,6 +32,13 @@ const (
 	StaleRead = "stale-read"
 )
 
+// Via identifies the AWS service that makes a request for a caller. A node does not check the signature
+// of such a request.
+type Via struct {
+	Service   string // the first label of the service's host name, such as "s3"; empty for a client
+	AsService bool   // the service acts as its own principal, in the caller's account
+}
+
 // A Directive tells a node how to treat a request. The zero value serves it normally.
 type Directive struct {
 	// Effect is the name of the fault for the audit record.
@@ -45,6 +52,7 @@ type Directive struct {
 	// on demand, and respond with an empty 200 or the error. Only a gateway in the node's own process
 	// may set it, because an older node would execute the request.
 	Authenticate bool `json:"-"`
+	Via          Via  `json:"-"`
 
 	// At most one of the remaining fields is set. If the selected state is out of reach or does not
 	// change the response, the node serves the request normally.
@@ -66,7 +74,7 @@ const stalePrefix = "stale-query="
 // execute the request.
 func (d Directive) Header(requestID string) []string {
 	values := []string{requestID}
-	if d.Effect != "" || d.DryRun || d.Authenticate {
+	if d.Effect != "" || d.DryRun || d.Authenticate || d.Via.Service != "" {
 		v := url.Values{"effect": {d.Effect}}
 		if d.DryRun {
 			v.Set("code", d.Code)
@@ -77,6 +85,10 @@ func (d Directive) Header(requestID string) []string {
 		}
 		if d.Authenticate {
 			v.Set("authenticate", "")
+		}
+		if d.Via.Service != "" {
+			v.Set("via", d.Via.Service)
+			v.Set("as-service", strconv.FormatBool(d.Via.AsService))
 		}
 		values = append(values, v.Encode())
 	}
@@ -107,6 +119,7 @@ func Accept(r *http.Request, header []string) *http.Request {
 		d.Code, d.Message = v.Get("code"), v.Get("message")
 		d.Status, _ = strconv.Atoi(v.Get("status"))
 		d.Authenticate = v.Has("authenticate")
+		d.Via = Via{Service: v.Get("via"), AsService: v.Get("as-service") == "true"}
 	}
 	r = r.WithContext(context.WithValue(r.Context(), contextKey{}, d))
 	if d.DryRun && r.URL.Path == DryRunPath {

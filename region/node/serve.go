@@ -42,8 +42,9 @@ func (n *Node) serve() error {
 		Sessions: n.identities, Partition: n.place().Partition, Region: c.Region.Name,
 		RequestID: uuid.NewString, Now: time.Now, Logger: c.Logger, Observe: n.observeSTSRequest,
 	})
+	kmsVerifier := requestVerifier{Verifier: verifier, region: c.Region.Name}
 	api := awsjson.New(awsjson.Config{
-		Dispatch: n.region.Dispatch, Verifier: verifier,
+		Dispatch: n.region.Dispatch, Verifier: kmsVerifier,
 		RequestID: uuid.NewString, Node: c.Node.Name, Log: c.Logger, Admit: n.beforeDispatch, Observe: n.observeRequest,
 	})
 	mux := http.NewServeMux()
@@ -78,7 +79,7 @@ func (n *Node) serve() error {
 		}
 	}
 	n.startServer("forwarding", n.port.Calls(), forward.Handler(n.traced("leader", forwarded(api)), peer{n.region, n}))
-	directed := n.withProbes(n.withAuthenticateOnly(callers, verifier, api, tokens), verifier)
+	directed := n.withProbes(n.withAuthenticateOnly(callers, verifier, api, tokens), kmsVerifier)
 	front := n.startServer("front door listener", n.port.Front(), fromFront(directed))
 	if c.Machine.Near != nil {
 		n.addCleanup(c.Machine.Near.Register(c.Node.Name, front))

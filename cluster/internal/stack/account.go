@@ -15,13 +15,14 @@ import (
 // account holds the IAM entities mirrored from the upstream emulator, in the format of the identity
 // file.
 type account struct {
-	ID       string   `yaml:"id"`
-	Mirrored bool     `yaml:"mirrored"`
-	Revoked  []string `yaml:"revokedAccessKeys,omitempty"`
-	Policies []entity `yaml:"policies,omitempty"`
-	Groups   []entity `yaml:"groups,omitempty"`
-	Users    []entity `yaml:"users,omitempty"`
-	Roles    []entity `yaml:"roles,omitempty"`
+	ID         string   `yaml:"id"`
+	Mirrored   bool     `yaml:"mirrored"`
+	Revoked    []string `yaml:"revokedAccessKeys,omitempty"`
+	AWSManaged []entity `yaml:"awsManagedPolicies,omitempty"`
+	Policies   []entity `yaml:"policies,omitempty"`
+	Groups     []entity `yaml:"groups,omitempty"`
+	Users      []entity `yaml:"users,omitempty"`
+	Roles      []entity `yaml:"roles,omitempty"`
 }
 
 // entity is a policy, group, user or role. Only the fields of its kind are set.
@@ -57,9 +58,28 @@ func (a account) validate() error {
 	return err
 }
 
-// replaceAccount replaces the mirrored account in an identity file with the result of update, and
+var errDefinedByUser = errors.New("remove it from the file, and create its users and roles through IAM")
+
+// mirroredAccounts returns the IDs of the mirrored accounts in an identity file.
+func mirroredAccounts(text []byte) (ids []string) {
+	var file struct {
+		Accounts []struct {
+			ID       string
+			Mirrored bool
+		}
+	}
+	_ = yaml.Unmarshal(text, &file) // a file with mirrored accounts was written by replaceAccount
+	for _, a := range file.Accounts {
+		if a.Mirrored {
+			ids = append(ids, a.ID)
+		}
+	}
+	return ids
+}
+
+// replaceAccount replaces a mirrored account in an identity file with the result of update, and
 // keeps the rest of the file. text may be empty.
-func replaceAccount(text []byte, update func(previous account) (account, error)) ([]byte, error) {
+func replaceAccount(text []byte, accountID string, update func(previous account) (account, error)) ([]byte, error) {
 	decoded, err := strictyaml.Decode(text)
 	if err != nil {
 		return nil, err
@@ -84,12 +104,12 @@ func replaceAccount(text []byte, update func(previous account) (account, error))
 	var previous account
 	at := slices.IndexFunc(accounts.Content, func(n *yaml.Node) bool {
 		id := field(n, "id")
-		return id != nil && id.Value == sigv4.DevelopmentAccount
+		return id != nil && id.Value == accountID
 	})
 	if at < 0 {
 		at, accounts.Content = len(accounts.Content), append(accounts.Content, new(yaml.Node))
 	} else if accounts.Content[at].Decode(&previous) != nil || !previous.Mirrored {
-		return nil, fmt.Errorf("the identity file defines account %s, which would be overwritten: remove it from the file, and create its users and roles through IAM", sigv4.DevelopmentAccount)
+		return nil, fmt.Errorf("the identity file defines account %s, which would be overwritten: %w", accountID, errDefinedByUser)
 	}
 	next, err := update(previous)
 	if err != nil {

@@ -21,12 +21,11 @@ const (
 )
 
 const (
-	// administratorAccess is the only AWS managed policy whose text Meridian has.
-	administratorAccess = "AdministratorAccess"
-	// denyAllName names the deny-all policy that replaces a policy that Meridian cannot use. Simply
-	// omitting such a policy could drop a Deny statement.
-	denyAllName = "meridian-deny-all"
-	denyAll     = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"*","Resource":"*"}]}`
+	// The AWS managed policies that need no lookup. denyAllARN replaces a policy that Meridian cannot
+	// use, because simply omitting that policy could drop a Deny statement.
+	administratorARN = "arn:aws:iam::aws:policy/AdministratorAccess"
+	denyAllARN       = "arn:aws:iam::aws:policy/AWSDenyAll"
+	denyAll          = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"*","Resource":"*"}]}`
 	// Limits of the identity file.
 	maxAttached, maxGroups, maxRevoked = 20, 10, 5000
 )
@@ -35,62 +34,96 @@ const (
 // and the identity file reject, so it validates each entity alone: one bad entity must not
 // invalidate the rest.
 type converter struct {
-	policies map[string]string // names of the usable managed policies, by ARN
+	account    string
+	keys       map[string][]accessKey // by user ID
+	secrets    map[string]string      // by access key ID
+	awsManaged map[string]string      // policy documents, by ARN
+
+	out      account
+	policies map[string]string // how entities refer to each managed policy, by ARN; empty if it is unusable
 	names    map[string]bool   // "kind name" in lower case, because IAM names are case-insensitive
-	warnings []string
+	warnings []string          // what could not be represented
 }
 
-// convert builds the mirrored account and describes what it could not represent. keys holds the
-// access keys by user ID, and secrets the secrets by access key ID. Every known key that is not
-// usable is listed as revoked.
-func convert(in iamPage, keys map[string][]accessKey, secrets map[string]string) (account, []string, error) {
-	out := account{
-		ID: sigv4.DevelopmentAccount, Mirrored: true,
-		Policies: []entity{{Name: denyAllName, Document: denyAll}},
-		Users:    []entity{{Name: AdminUser, Policies: []string{administratorAccess}, Keys: []accessKey{{ID: AdminAccessKey, Secret: AdminSecret}}}},
-	}
+// convert builds the mirrored account.
+func (c *converter) convert(in iamPage) (account, error) {
 	for _, e := range slices.Concat(in.Users, in.Groups, in.Roles) {
-		if !strings.Contains(e.ARN, ":iam::"+out.ID+":") {
-			return out, nil, fmt.Errorf("%.200s is not in account %s: configure the emulator to use that account (for moto, unset MOTO_ACCOUNT_ID)", e.ARN, out.ID)
+		if !strings.Contains(e.ARN, ":iam::"+c.account+":") {
+			return account{}, fmt.Errorf("%.200s is not in account %s: configure the emulator to use that account (for moto, unset MOTO_ACCOUNT_ID)", e.ARN, c.account)
 		}
 	}
-	c := converter{policies: map[string]string{}, names: map[string]bool{"policy " + denyAllName: true, "user " + AdminUser: true}}
-	for _, p := range slices.SortedFunc(slices.Values(in.Policies), func(a, b iamPolicy) int { return cmp.Compare(a.ARN, b.ARN) }) {
+	c.out = account{ID: c.account, Mirrored: true, AWSManaged: []entity{{Name: "AWSDenyAll", Document: denyAll}}}
+	c.policies, c.names = map[string]string{}, map[string]bool{}
+	if c.account == sigv4.DevelopmentAccount {
+		c.names["user "+AdminUser] = true
+		c.out.Users = []entity{{
+			Name:     AdminUser,
+			Policies: []string{administratorARN},
+			Keys:     []accessKey{{ID: AdminAccessKey, Secret: AdminSecret}},
+		}}
+	}
+	c.convertPolicies(in.Policies)
+	groups := map[string]bool{}
+	for _, g := range in.Groups {
+		e := baseEntity(g)
+		e.Path = ""
+		if c.accept("group", e, account{Groups: []entity{e}}) {
+			c.out.Groups = append(c.out.Groups, c.attach(e, g))
+			groups[e.Name] = true
+		}
+	}
+	for _, r := range in.Roles {
+		e := baseEntity(r)
+		e.ID = uniqueID("AROA", r.RoleID)
+		e.TrustPolicy = decodeDocument(r.TrustPolicy)
+		e.MaxSeconds = r.MaxSessionDuration
+		if c.accept("role", e, account{Roles: []entity{e}}) {
+			c.out.Roles = append(c.out.Roles, c.attach(e, r))
+		}
+	}
+	c.convertUsers(in.Users, groups)
+	return c.out, nil
+}
+
+// convertPolicies converts the customer managed policies. Unlike IAM, moto allows two policies whose
+// names differ only in path or case. The later one gets a suffix, so that it cannot displace the other.
+func (c *converter) convertPolicies(policies []iamPolicy) {
+	slices.SortFunc(policies, func(a, b iamPolicy) int {
+		return cmp.Or(cmp.Compare(a.CreateDate, b.CreateDate), cmp.Compare(a.ARN, b.ARN))
+	})
+	for _, p := range policies {
 		if isAWSManaged(p.ARN) {
 			continue
 		}
 		var e entity
 		e.Path, e.Name = splitARN(p.ARN)
+		for n := 2; c.names["policy "+strings.ToLower(e.Name)]; n++ {
+			_, name := splitARN(p.ARN)
+			e.Name = fmt.Sprintf("%.120s.%d", name, n)
+		}
 		for _, v := range p.Versions {
 			if v.IsDefaultVersion {
 				e.Document = decodeDocument(v.Document)
 			}
 		}
 		if c.accept("policy", e, account{Policies: []entity{e}}) {
-			out.Policies, c.policies[p.ARN] = append(out.Policies, e), e.Name
+			c.out.Policies = append(c.out.Policies, e)
+			c.policies[p.ARN] = e.Name
 		}
 	}
-	groups := map[string]bool{}
-	for _, g := range in.Groups {
-		e := baseEntity(g)
-		if e.Path = ""; c.accept("group", e, account{Groups: []entity{e}}) {
-			out.Groups, groups[e.Name] = append(out.Groups, c.attach(e, g)), true
-		}
-	}
-	for _, r := range in.Roles {
-		e := baseEntity(r)
-		e.ID, e.TrustPolicy, e.MaxSeconds = uniqueID("AROA", r.RoleID), decodeDocument(r.TrustPolicy), r.MaxSessionDuration
-		if c.accept("role", e, account{Roles: []entity{e}}) {
-			out.Roles = append(out.Roles, c.attach(e, r))
-		}
-	}
-	revoked := maps.Clone(secrets)
-	for _, u := range in.Users {
+}
+
+// convertUsers converts the users, and lists every known access key that is not usable as revoked.
+// groups holds the names of the converted groups.
+func (c *converter) convertUsers(users []iamEntity, groups map[string]bool) {
+	revoked := maps.Clone(c.secrets)
+	for _, u := range users {
 		e := baseEntity(u)
 		e.ID = uniqueID("AIDA", u.UserID)
-		for _, k := range keys[u.UserID] {
+		for _, k := range c.keys[u.UserID] {
 			revoked[k.ID] = ""
-			if k.Secret = secrets[k.ID]; k.Secret == "" {
+			k.Secret = c.secrets[k.ID]
+			if k.Secret == "" {
 				c.warn("access key %s of user %s is rejected, because it was not created through Meridian's endpoint and its secret is unknown", k.ID, e.Name)
 			} else if k.Status == "Active" {
 				e.Keys = append(e.Keys, k)
@@ -100,20 +133,20 @@ func convert(in iamPage, keys map[string][]accessKey, secrets map[string]string)
 			continue
 		}
 		e = c.attach(e, u)
-		if e.Groups = u.Groups; len(e.Groups) > maxGroups || slices.ContainsFunc(e.Groups, func(g string) bool { return !groups[g] }) {
+		e.Groups = u.Groups
+		if len(e.Groups) > maxGroups || slices.ContainsFunc(e.Groups, func(g string) bool { return !groups[g] }) {
 			c.warn("user %s is denied everything, because it is in a skipped group or in more than %d groups", e.Name, maxGroups)
-			e.Groups, e.Policies = nil, []string{denyAllName}
+			e.Groups, e.Policies = nil, []string{denyAllARN}
 		}
-		out.Users = append(out.Users, e)
+		c.out.Users = append(c.out.Users, e)
 	}
-	for _, u := range out.Users {
+	for _, u := range c.out.Users {
 		for _, k := range u.Keys {
 			delete(revoked, k.ID)
 		}
 	}
-	out.Revoked = slices.Sorted(maps.Keys(revoked))
-	out.Revoked = out.Revoked[:min(len(out.Revoked), maxRevoked)]
-	return out, c.warnings, nil
+	c.out.Revoked = slices.Sorted(maps.Keys(revoked))
+	c.out.Revoked = c.out.Revoked[:min(len(c.out.Revoked), maxRevoked)]
 }
 
 func (c *converter) warn(format string, args ...any) {
@@ -142,35 +175,42 @@ func (c *converter) accept(kind string, e entity, alone account) bool {
 // attach returns e with the managed policies and permissions boundary of the upstream entity in.
 func (c *converter) attach(e entity, in iamEntity) entity {
 	for _, arn := range in.Attached {
-		switch name := c.policyName(arn); {
-		case name != "":
-			e.Policies = append(e.Policies, name)
-		case isAWSManaged(arn):
-			c.warn("%s is ignored for %s, because Meridian has the text of no AWS managed policy except %s", arn, e.Name, administratorAccess)
-		default:
-			c.warn("%s is denied everything, because its policy %s was skipped", e.Name, arn)
-			e.Policies = append(e.Policies, denyAllName)
+		reference := c.policyReference(arn)
+		if reference == "" {
+			c.warn("%s is denied everything, because its policy %s is unavailable or was skipped", e.Name, arn)
+			reference = denyAllARN
 		}
+		e.Policies = append(e.Policies, reference)
 	}
 	if len(e.Policies) > maxAttached {
 		c.warn("%s is denied everything, because it has more than %d managed policies", e.Name, maxAttached)
-		e.Policies = []string{denyAllName}
+		e.Policies = []string{denyAllARN}
 	}
 	if in.Boundary != "" {
-		if e.Boundary = c.policyName(in.Boundary); e.Boundary == "" {
+		e.Boundary = c.policyReference(in.Boundary)
+		if e.Boundary == "" {
 			c.warn("%s is denied everything, because the text of its permissions boundary %s is unavailable", e.Name, in.Boundary)
-			e.Boundary = denyAllName
+			e.Boundary = denyAllARN
 		}
 	}
 	return e
 }
 
-// policyName returns the identity file's name for a managed policy, or "" if the policy's document
-// is not available.
-func (c *converter) policyName(arn string) string {
-	// A customer managed policy of the same name hides the built-in one.
-	if strings.HasSuffix(arn, ":iam::aws:policy/"+administratorAccess) && !c.names["policy "+strings.ToLower(administratorAccess)] {
-		return administratorAccess
+// policyReference returns how the identity file refers to a managed policy, or "" if the policy is
+// unusable. It adds an AWS managed policy to the account on first use. Those have a namespace of their
+// own and are referred to by ARN, so no name that a user chooses can hide one.
+func (c *converter) policyReference(arn string) string {
+	if isBuiltIn(arn) {
+		return arn
+	}
+	if _, seen := c.policies[arn]; !seen && c.awsManaged[arn] != "" {
+		c.policies[arn] = ""
+		e := entity{Document: c.awsManaged[arn]}
+		e.Path, e.Name = splitARN(arn)
+		if c.accept("AWS managed policy", e, account{AWSManaged: []entity{e}}) {
+			c.out.AWSManaged = append(c.out.AWSManaged, e)
+			c.policies[arn] = arn
+		}
 	}
 	return c.policies[arn]
 }
@@ -192,6 +232,11 @@ func baseEntity(in iamEntity) entity {
 }
 
 func isAWSManaged(arn string) bool { return strings.Contains(arn, ":iam::aws:policy/") }
+
+// isBuiltIn reports whether arn names an AWS managed policy that every mirrored account has.
+func isBuiltIn(arn string) bool {
+	return strings.HasSuffix(arn, ":iam::aws:policy/AdministratorAccess") || strings.HasSuffix(arn, ":iam::aws:policy/AWSDenyAll")
+}
 
 // splitARN returns the path and name in the ARN of an IAM entity.
 func splitARN(arn string) (path, name string) {

@@ -2,31 +2,20 @@ package stack
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/xml"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
-	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
-
-	"github.com/meridian-kms/meridian/region/sigv4"
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
-// ErrUnreachable means that the upstream emulator did not respond.
-var ErrUnreachable = errors.New("no response")
-
-// iamClient calls the three IAM operations that mirroring needs. The SDK's IAM client would add
-// megabytes to the binary.
+// iamClient calls the few IAM operations that mirroring needs, in one account. The SDK's IAM client
+// would add megabytes to the binary.
 type iamClient struct {
-	endpoint  string
-	transport http.RoundTripper
+	backend backend
+	account string
 }
 
 // iamPage is one page of results from any of the IAM operations that iamClient calls.
@@ -39,6 +28,8 @@ type iamPage struct {
 	Policies    []iamPolicy `xml:"Policies>member"`
 	ListedRoles []iamEntity `xml:"Roles>member"`
 	Keys        []accessKey `xml:"AccessKeyMetadata>member"`
+	Version     string      `xml:"Policy>DefaultVersionId"`
+	Document    string      `xml:"PolicyVersion>Document"`
 }
 
 // iamEntity is a user, group or role. Only the fields of its kind are set.
@@ -61,8 +52,9 @@ type iamInlinePolicy struct{ PolicyName, PolicyDocument string }
 
 // iamPolicy is a customer managed policy. moto omits its name, so names are taken from ARNs.
 type iamPolicy struct {
-	ARN      string `xml:"Arn"`
-	Versions []struct {
+	ARN        string `xml:"Arn"`
+	CreateDate string
+	Versions   []struct {
 		Document         string
 		IsDefaultVersion bool
 	} `xml:"PolicyVersionList>member"`
@@ -96,22 +88,36 @@ func (c iamClient) accessKeys(ctx context.Context, user string) ([]accessKey, er
 	return all.Keys, err
 }
 
+// managedPolicy returns the document of a managed policy, or "" if the backend does not have it.
+func (c iamClient) managedPolicy(ctx context.Context, arn string) (string, error) {
+	page, err := c.call(ctx, "GetPolicy", url.Values{"PolicyArn": {arn}})
+	if err == nil {
+		page, err = c.call(ctx, "GetPolicyVersion", url.Values{"PolicyArn": {arn}, "VersionId": {page.Version}})
+	}
+	if errors.Is(err, errNoSuchEntity) {
+		return "", nil
+	}
+	return trimPolicy(decodeDocument(page.Document)), err
+}
+
 // list concatenates all pages of an operation.
 func (c iamClient) list(ctx context.Context, action string, form url.Values) (all iamPage, err error) {
-	form.Set("Action", action)
-	form.Set("Version", "2010-05-08")
 	for {
-		page, err := c.call(ctx, form)
+		page, err := c.call(ctx, action, form)
 		if err != nil {
-			return all, fmt.Errorf("iam:%s at %s: %w", action, c.endpoint, err)
+			return all, err
 		}
-		all.Users, all.Groups, all.Roles = append(all.Users, page.Users...), append(all.Groups, page.Groups...), append(all.Roles, page.Roles...)
-		all.Policies, all.ListedRoles, all.Keys = append(all.Policies, page.Policies...), append(all.ListedRoles, page.ListedRoles...), append(all.Keys, page.Keys...)
+		all.Users = append(all.Users, page.Users...)
+		all.Groups = append(all.Groups, page.Groups...)
+		all.Roles = append(all.Roles, page.Roles...)
+		all.Policies = append(all.Policies, page.Policies...)
+		all.ListedRoles = append(all.ListedRoles, page.ListedRoles...)
+		all.Keys = append(all.Keys, page.Keys...)
 		if !page.IsTruncated {
 			return all, nil
 		}
 		if page.Marker == form.Get("Marker") {
-			return all, fmt.Errorf("iam:%s at %s: a truncated response has no new marker for the next page", action, c.endpoint)
+			return all, fmt.Errorf("iam:%s at %s: a truncated response has no new marker for the next page", action, c.backend.url)
 		}
 		form.Set("Marker", page.Marker)
 	}
@@ -119,28 +125,24 @@ func (c iamClient) list(ctx context.Context, action string, form url.Values) (al
 
 var errNoSuchEntity = errors.New("no such entity")
 
-// call sends one request, signed with the development key.
-func (c iamClient) call(ctx context.Context, form url.Values) (iamPage, error) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	text := form.Encode()
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.endpoint+"/", strings.NewReader(text))
-	if err != nil {
-		return iamPage{}, err
-	}
-	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	r.Header.Set(accountHeader, sigv4.DevelopmentAccount)
-	sum := sha256.Sum256([]byte(text))
-	key := aws.Credentials{AccessKeyID: sigv4.DevelopmentAccessKeyID, SecretAccessKey: sigv4.DevelopmentSecret}
-	if err := v4.NewSigner().SignHTTP(ctx, key, r, hex.EncodeToString(sum[:]), "iam", sts.GlobalRegion, time.Now()); err != nil {
-		return iamPage{}, err
-	}
-	resp, err := c.transport.RoundTrip(r)
-	if err != nil {
-		return iamPage{}, fmt.Errorf("%w: %w", ErrUnreachable, err)
-	}
-	defer resp.Body.Close()
-	body, err := readControlBody(resp.Body)
+// call sends one request.
+func (c iamClient) call(ctx context.Context, action string, form url.Values) (_ iamPage, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("iam:%s at %s: %w", action, c.backend.url, err)
+		}
+	}()
+	form.Set("Action", action)
+	form.Set("Version", "2010-05-08")
+	resp, body, err := c.backend.do(ctx, lookup{
+		service: "iam",
+		region:  sts.GlobalRegion,
+		account: c.account,
+		method:  http.MethodPost,
+		target:  "/",
+		header:  http.Header{"Content-Type": {"application/x-www-form-urlencoded"}},
+		body:    []byte(form.Encode()),
+	})
 	if err != nil {
 		return iamPage{}, err
 	}
@@ -154,7 +156,7 @@ func (c iamClient) call(ctx context.Context, form url.Values) (iamPage, error) {
 	switch {
 	case out.ErrorCode == "NoSuchEntity":
 		return iamPage{}, errNoSuchEntity
-	case err != nil || resp.StatusCode != http.StatusOK || out.XMLName.Local != form.Get("Action")+"Response":
+	case err != nil || resp.StatusCode != http.StatusOK || out.XMLName.Local != action+"Response":
 		return iamPage{}, fmt.Errorf("the emulator must provide IAM, but responded with status %d and %.200q", resp.StatusCode, body)
 	}
 	return out.Result, nil

@@ -1,74 +1,234 @@
 package stack
 
 import (
+	"bytes"
 	"context"
+	"encoding/xml"
+	"errors"
 	"log/slog"
+	"net/http"
 	"slices"
+	"strings"
 	"sync"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
-// mirror copies the upstream's IAM into the identity file.
+// changeTimeout limits an IAM or CloudFormation change, including the mirroring that follows.
+const changeTimeout = 5 * time.Minute
+
+// mirrorIAM arranges for the backend's IAM to be mirrored before the client gets its response, if c may
+// change IAM or reports a change. The caller must call release after the response.
+func (c *call) mirrorIAM() (release func(), err error) {
+	release = func() {}
+	isReset := c.r.Method == http.MethodPost && c.r.URL.Path == "/moto-api/reset"
+	if !isReset && c.service != "iam" && c.service != "cloudformation" {
+		return release, nil
+	}
+	if err := c.readForm(); err != nil {
+		return release, err
+	}
+	isRead := slices.ContainsFunc([]string{"Get", "List", "Describe"}, func(prefix string) bool {
+		return strings.HasPrefix(c.operation, prefix)
+	})
+	if isRead {
+		if c.service == "cloudformation" {
+			c.onResponse(c.mirrorFinishedStack)
+		}
+		return release, nil
+	}
+	// A client that disconnects must not leave a change unmirrored.
+	httpserver.ReleaseSlot(c.r.Context())
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.r.Context()), changeTimeout)
+	c.r = c.r.WithContext(ctx)
+	if isReset {
+		c.onResponse(func(*http.Response) error { return mirrorFailed(c.mirror.syncAll(ctx)) })
+	} else {
+		c.onResponse(c.mirrorChange)
+		c.onResponse(c.explainStackAlias)
+	}
+	c.mirror.mu.Lock()
+	return func() {
+		c.mirror.mu.Unlock()
+		cancel()
+	}, nil
+}
+
+// mirrorChange mirrors IAM after an IAM or CloudFormation change. The caller holds c.mirror.mu.
+func (c *call) mirrorChange(resp *http.Response) error {
+	body, err := peek(&resp.Body)
+	if err != nil {
+		return err
+	}
+	failed := resp.StatusCode >= http.StatusMultipleChoices
+	if failed && c.service == "iam" { // a failed stack, by contrast, may have created some roles
+		return nil
+	}
+	m := c.mirror.of(c.account)
+	if c.operation == "CreateAccessKey" { // the only response that contains the secret
+		var created struct {
+			Key accessKey `xml:"CreateAccessKeyResult>AccessKey"`
+		}
+		if err := xml.Unmarshal(body, &created); err != nil {
+			return mirrorFailed(err)
+		}
+		m.secrets[created.Key.ID] = created.Key.Secret
+	}
+	err = m.sync(c.r.Context(), c.service != "iam" || strings.Contains(c.operation, "AccessKey"))
+	if failed {
+		return nil
+	}
+	return mirrorFailed(err)
+}
+
+// mirrorFinishedStack mirrors IAM before a client learns that a stack operation has ended. A backend
+// may create a stack's resources after it has responded to the change.
+func (c *call) mirrorFinishedStack(resp *http.Response) error {
+	body, err := peek(&resp.Body)
+	finished := bytes.Contains(body, []byte("_COMPLETE<")) || bytes.Contains(body, []byte("_FAILED<")) ||
+		bytes.Contains(body, []byte("does not exist")) // the response for a deleted stack
+	if err != nil || !finished {
+		return err
+	}
+	c.mirror.mu.Lock()
+	defer c.mirror.mu.Unlock()
+	return mirrorFailed(c.mirror.of(c.account).sync(c.r.Context(), true))
+}
+
+// mirrorFailed returns an error that clients do not retry, since a retry would repeat a change that has
+// succeeded. It returns nil if err is nil.
+func mirrorFailed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &serviceError{
+		http.StatusBadRequest, "IAMMirrorFailed",
+		"the emulator behind --forward-to applied the request, but Meridian could not mirror its IAM: " + err.Error(),
+	}
+}
+
+// mirror copies the backend's IAM into the identity file.
 type mirror struct {
-	iam     iamClient
+	backend backend
 	cluster Cluster
 	log     *slog.Logger
 
-	// mu is held from reading the upstream until the nodes have reloaded, so that an older copy
-	// cannot overwrite a newer one.
-	mu       sync.Mutex
+	// mu is held from forwarding a change until the nodes have reloaded its result. An older copy
+	// therefore cannot overwrite a newer one, and no change runs while the backend lists its entities,
+	// which makes moto fail.
+	mu         sync.Mutex
+	accounts   map[string]*accountMirror
+	awsManaged map[string]string // documents of the AWS managed policies that were needed so far, by ARN
+}
+
+// accountMirror copies the IAM of one account.
+type accountMirror struct {
+	*mirror
+	iam      iamClient
 	keys     map[string][]accessKey // by user ID, as last listed; nil after a failed sync
 	secrets  map[string]string      // by access key ID; empty if the secret is unknown
 	warnings []string               // logged by the last sync
 }
 
-func newMirror(iam iamClient, c Cluster, log *slog.Logger) *mirror {
-	return &mirror{iam: iam, cluster: c, log: log, secrets: map[string]string{}}
+func newMirror(b backend, c Cluster, log *slog.Logger) *mirror {
+	return &mirror{backend: b, cluster: c, log: log, accounts: map[string]*accountMirror{}, awsManaged: map[string]string{}}
 }
 
-// sync replaces the mirrored account with the upstream's current state. Listing access keys costs a
-// request per user, so they are listed only for new users unless relistKeys is set. created is an
-// access key that was just created, or zero.
-func (m *mirror) sync(ctx context.Context, relistKeys bool, created accessKey) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if created.ID != "" {
-		m.secrets[created.ID] = created.Secret
+func (m *mirror) of(account string) *accountMirror {
+	if m.accounts[account] == nil {
+		m.accounts[account] = &accountMirror{mirror: m, iam: iamClient{m.backend, account}, secrets: map[string]string{}}
 	}
+	return m.accounts[account]
+}
+
+// syncAll mirrors the development account, and every other account that has been mirrored before.
+func (m *mirror) syncAll(ctx context.Context) error {
+	development := m.of(sigv4.DevelopmentAccount)
+	var others []string
+	err := development.syncAndRead(ctx, true, func(file []byte) { others = mirroredAccounts(file) })
+	for _, account := range others {
+		if err == nil && account != sigv4.DevelopmentAccount {
+			err = m.of(account).sync(ctx, true)
+		}
+	}
+	return err
+}
+
+// sync replaces the mirrored account with the backend's current state. Listing access keys costs a
+// request per user, so they are listed only for new users unless relistKeys is set.
+func (m *accountMirror) sync(ctx context.Context, relistKeys bool) error {
+	return m.syncAndRead(ctx, relistKeys, func([]byte) {})
+}
+
+// syncAndRead is like sync, and also passes the identity file to read.
+func (m *accountMirror) syncAndRead(ctx context.Context, relistKeys bool, read func(file []byte)) error {
+	details, err := m.fetch(ctx, relistKeys)
+	if err != nil {
+		return err
+	}
+	err = m.cluster.EditIdentity(ctx, func(text []byte) ([]byte, error) {
+		read(text)
+		return replaceAccount(text, m.iam.account, func(previous account) (account, error) {
+			m.remember(previous)
+			c := converter{account: m.iam.account, keys: m.keys, secrets: m.secrets, awsManaged: m.awsManaged}
+			next, err := c.convert(details)
+			m.warn(c.warnings)
+			return next, err
+		})
+	})
+	if errors.Is(err, errDefinedByUser) && m.iam.account != sigv4.DevelopmentAccount {
+		m.warn([]string{"the identity file defines account " + m.iam.account + ", so changes to its IAM in the other emulator do not apply to KMS"})
+		return nil
+	}
+	return err
+}
+
+// fetch reads the account's IAM from the backend, and updates m.keys and m.awsManaged.
+func (m *accountMirror) fetch(ctx context.Context, relistKeys bool) (iamPage, error) {
 	cached, keys := m.keys, map[string][]accessKey{}
 	m.keys = nil
 	details, err := m.iam.authorizationDetails(ctx)
 	if err != nil {
-		return err
+		return details, err
 	}
 	for _, u := range details.Users {
 		list, ok := cached[u.UserID]
 		if !ok || relistKeys {
 			_, name := splitARN(u.ARN)
 			if list, err = m.iam.accessKeys(ctx, name); err != nil {
-				return err
+				return details, err
 			}
 		}
 		keys[u.UserID] = list
 	}
-	m.keys = keys
-	return m.cluster.EditIdentity(ctx, func(text []byte) ([]byte, error) {
-		return replaceAccount(text, func(previous account) (account, error) {
-			m.remember(previous)
-			next, warnings, err := convert(details, keys, m.secrets)
-			for _, w := range warnings {
-				if !slices.Contains(m.warnings, w) {
-					m.log.Warn("IAM mirror: " + w)
+	for _, e := range slices.Concat(details.Users, details.Groups, details.Roles) {
+		for _, arn := range append(slices.Clip(e.Attached), e.Boundary) {
+			if isAWSManaged(arn) && !isBuiltIn(arn) && m.awsManaged[arn] == "" {
+				if m.awsManaged[arn], err = m.iam.managedPolicy(ctx, arn); err != nil {
+					return details, err
 				}
 			}
-			m.warnings = warnings
-			return next, err
-		})
-	})
+		}
+	}
+	m.keys = keys
+	return details, nil
+}
+
+// warn logs the warnings that the previous sync did not have.
+func (m *accountMirror) warn(warnings []string) {
+	for _, w := range warnings {
+		if !slices.Contains(m.warnings, w) {
+			m.log.Warn("IAM mirror: " + w)
+		}
+	}
+	m.warnings = warnings
 }
 
 // remember adds the access keys of the stored account to m.secrets, so that they survive a restart.
 // IAM returns a secret only once.
-func (m *mirror) remember(stored account) {
+func (m *accountMirror) remember(stored account) {
 	for _, id := range stored.Revoked {
 		if _, ok := m.secrets[id]; !ok {
 			m.secrets[id] = ""

@@ -44,14 +44,20 @@ func Reject(w http.ResponseWriter, r *http.Request) {
 		sts.Service, Service(r), EnvVar))
 }
 
-// reject discards the request body and writes an error with status 400. A client that is cut off
-// during an upload would report a connection error and retry.
+// reject writes an error with status 400.
 func reject(w http.ResponseWriter, r *http.Request, code, message string) {
+	discardBody(r, httpserver.Stream(w, r))
+	writeError(w, r, http.StatusBadRequest, code, message)
+}
+
+// discardBody reads the body of a request that is about to fail, unless the client waits for
+// permission to send it. A client that is cut off during an upload would report a connection error and
+// retry.
+func discardBody(r *http.Request, body io.Reader) {
 	if r.Header.Get("Expect") == "" {
 		const maxDiscard = 64 << 20
-		_, _ = io.CopyN(io.Discard, httpserver.Stream(w, r), maxDiscard) // the response is the same after a read error
+		_, _ = io.CopyN(io.Discard, body, maxDiscard) // the response is the same after a read error
 	}
-	writeError(w, r, http.StatusBadRequest, code, message)
 }
 
 // writeError writes an error in the wire protocol of the service that r addresses.

@@ -25,6 +25,9 @@ const (
 	keyID    = "AKIAFAKE000000000001"
 )
 
+// largePolicy exceeds the size limit of customer managed policies, as AWS managed policies may.
+var largePolicy = strings.Replace(allowKMS, `"kms:*"`, `[`+strings.Repeat(`"s3:GetObject",`, 1000)+`"kms:Encrypt"]`, 1)
+
 // fixture is a fake cluster and a fake upstream whose IAM state is literal XML.
 type fixture struct {
 	t *testing.T
@@ -49,7 +52,13 @@ func newFixture(t *testing.T) *fixture {
 			"GetAccountAuthorizationDetails": f.details,
 			"ListAccessKeys":                 "<AccessKeyMetadata>" + f.keys + "</AccessKeyMetadata>",
 			"ListRoles":                      "<Roles><member><Arn>" + prefix + "role/app</Arn><MaxSessionDuration>7200</MaxSessionDuration></member></Roles>",
+			"GetPolicy":                      "<Policy><DefaultVersionId>v7</DefaultVersionId></Policy>",
+			"GetPolicyVersion":               "<PolicyVersion><Document>" + url.PathEscape(largePolicy) + "</Document></PolicyVersion>",
 		}[action]
+		if strings.HasSuffix(r.FormValue("PolicyArn"), "Missing") || (action == "GetPolicyVersion" && r.FormValue("VersionId") != "v7") {
+			http.Error(w, "<ErrorResponse><Error><Code>NoSuchEntity</Code></Error></ErrorResponse>", http.StatusNotFound)
+			return
+		}
 		if !ok {
 			f.other(w, r)
 			return
@@ -78,6 +87,7 @@ func (f *fixture) proxy() *Proxy {
 	if err != nil {
 		f.t.Fatal(err)
 	}
+	p.SetKMS(new(fakeKMS))
 	return p
 }
 
@@ -120,9 +130,12 @@ func TestMirrorConvertsEntities(t *testing.T) {
 	f := newFixture(t)
 	f.file = []byte("# mine\naccounts: [{id: \"111122223333\", users: [{name: alice}]}]\n")
 	f.details = managedPolicy("team/keys", allowKMS) + managedPolicy("broken", "{}") +
+		managedPolicy("zone/KEYS", allowKMS) + managedPolicy("AdministratorAccess", denyAll) + managedPolicy("AWSDenyAll", allowKMS) +
+		managedPolicy("ReadOnlyAccess", denyAll) + role("twin", "", prefix+"policy/zone/KEYS") +
+		role("mimic", "", prefix+"policy/AdministratorAccess") + role("unknown", "", "arn:aws:iam::aws:policy/Missing") +
 		role("app", "", prefix+"policy/team/keys", "arn:aws:iam::aws:policy/ReadOnlyAccess") + role("APP", "") + role("bad name", "") +
 		role("admin", "", "arn:aws:iam::aws:policy/AdministratorAccess") + role("unlucky", "", prefix+"policy/broken") +
-		role("bounded", "<PermissionsBoundary><PermissionsBoundaryArn>arn:aws:iam::aws:policy/PowerUserAccess</PermissionsBoundaryArn></PermissionsBoundary>") +
+		role("bounded", "<PermissionsBoundary><PermissionsBoundaryArn>arn:aws:iam::aws:policy/Missing</PermissionsBoundaryArn></PermissionsBoundary>") +
 		"<GroupDetailList><member><Arn>" + prefix + "group/dev</Arn><GroupPolicyList><member><PolicyName>p</PolicyName><PolicyDocument>" + allowKMS + "</PolicyDocument></member></GroupPolicyList></member></GroupDetailList>" +
 		"<UserDetailList><member><Arn>" + prefix + "user/staff/bob</Arn><UserId>hwleec7lba0kdpz334c6</UserId><GroupList><member>dev</member></GroupList></member></UserDetailList>"
 	p := f.proxy()
@@ -133,10 +146,14 @@ func TestMirrorConvertsEntities(t *testing.T) {
 	}
 	d := f.directory()
 	for arn, want := range map[string]string{
-		prefix + "role/app":                    prefix + "policy/team/keys",
+		prefix + "role/app":                    prefix + "policy/team/keys" + "arn:aws:iam::aws:policy/ReadOnlyAccess",
+		prefix + "role/twin":                   prefix + "policy/zone/KEYS.2",
+		prefix + "role/mimic":                  prefix + "policy/AdministratorAccess",
+		prefix + "role/unknown":                denyAllARN,
+		prefix + "user/" + AdminUser:           administratorARN,
 		prefix + "role/admin":                  "arn:aws:iam::aws:policy/AdministratorAccess",
-		prefix + "role/unlucky":                prefix + "policy/" + denyAllName,
-		prefix + "role/bounded":                "within " + prefix + "policy/" + denyAllName,
+		prefix + "role/unlucky":                denyAllARN,
+		prefix + "role/bounded":                "within " + denyAllARN,
 		prefix + "user/staff/bob":              "inline policy p of group dev",
 		"arn:aws:iam::111122223333:user/alice": "",
 	} {
@@ -155,7 +172,7 @@ func TestMirrorConvertsEntities(t *testing.T) {
 			t.Errorf("%s has policies %q, want %q", arn, got.String(), want)
 		}
 	}
-	for _, want := range []string{"ReadOnlyAccess is ignored for app", "role APP is skipped", "role bad name is skipped", "policy broken is skipped"} {
+	for _, want := range []string{"unknown is denied everything", "role APP is skipped", "role bad name is skipped", "policy broken is skipped"} {
 		if n := strings.Count(f.log.String(), want); n != 1 {
 			t.Errorf("%q was logged %d times:\n%s", want, n, &f.log)
 		}
@@ -203,6 +220,86 @@ func TestAccessKeyLifecycle(t *testing.T) {
 			t.Fatalf("%s: %d %s", step.action, w.Code, w.Body)
 		}
 		check(step.action, step.works)
+	}
+}
+
+// TestChangesWaitForTheMirror checks that the backend never serves a change while another one is being
+// mirrored, which would make moto's listing fail.
+func TestChangesWaitForTheMirror(t *testing.T) {
+	f := newFixture(t)
+	p := f.proxy()
+	f.other = func(http.ResponseWriter, *http.Request) {
+		if p.mirror.mu.TryLock() {
+			p.mirror.mu.Unlock()
+			t.Error("a change was forwarded without the mirror's lock")
+		}
+	}
+	var clients sync.WaitGroup
+	for range 10 {
+		clients.Go(func() {
+			if w := callIAM(p, "CreateRole"); w.Code != http.StatusOK {
+				t.Errorf("got %d %s", w.Code, w.Body)
+			}
+		})
+	}
+	clients.Wait()
+}
+
+func sendQuery(p *Proxy, service, accessKey, form string) *httptest.ResponseRecorder {
+	r, w := sign(httptest.NewRequest(http.MethodPost, "/", strings.NewReader(form)), service), httptest.NewRecorder()
+	r.Header.Set("Authorization", strings.Replace(r.Header.Get("Authorization"), "test", accessKey, 1))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	p.ServeHTTP(w, r)
+	return w
+}
+
+func TestFinishedStackIsMirrored(t *testing.T) {
+	for status, want := range map[string]bool{"CREATE_IN_PROGRESS": false, "CREATE_COMPLETE": true, "UPDATE_FAILED": true} {
+		f := newFixture(t)
+		f.details = role("app", "")
+		f.other = func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, "<StackStatus>%s</StackStatus>", status) }
+		sendQuery(f.proxy(), "cloudformation", "test", "Action=DescribeStacks")
+		if got := bytes.Contains(f.file, []byte("name: app")); got != want {
+			t.Errorf("%s: mirrored %t, want %t", status, got, want)
+		}
+	}
+}
+
+func TestStackAliasErrorNamesTheCause(t *testing.T) {
+	f := newFixture(t)
+	f.other = func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "crash", http.StatusInternalServerError) }
+	for template, want := range map[string]string{
+		"AWS::KMS::Alias": "kms:CreateAlias", "AWS::KMS::Alias,AWS::KMS::Key": "crash", "AWS::S3::Bucket": "crash",
+	} {
+		w := sendQuery(f.proxy(), "cloudformation", "test", "Action=CreateStack&TemplateBody="+template)
+		if !strings.Contains(w.Body.String(), want) {
+			t.Errorf("%s: got %s, want %s", template, w.Body, want)
+		}
+	}
+}
+
+func TestOtherAccountsAreMirrored(t *testing.T) {
+	const other, defined = "444455556666", "111122223333"
+	f := newFixture(t)
+	f.file = []byte(`accounts: [{id: "` + defined + `"}]`)
+	f.other = func(_ http.ResponseWriter, r *http.Request) {
+		f.details = strings.ReplaceAll(role("app", ""), "000000000000", r.Header.Get(accountHeader))
+	}
+	hasRole := func(account string) bool {
+		_, ok := f.directory().Principal("aws", "arn:aws:iam::"+account+":role/app")
+		return ok
+	}
+	for account, want := range map[string]bool{other: true, defined: false} {
+		if w := sendQuery(f.proxy(), "iam", account, "Action=CreateRole"); w.Code != http.StatusOK || hasRole(account) != want {
+			t.Errorf("account %s: %d %s; want mirrored %t:\n%s", account, w.Code, w.Body, want, f.file)
+		}
+	}
+	if !strings.Contains(f.log.String(), "defines account "+defined) {
+		t.Errorf("no warning about account %s:\n%s", defined, &f.log)
+	}
+	f.details = ""
+	if err := f.proxy().Sync(t.Context()); err != nil || hasRole(other) {
+		t.Errorf("after a restart with an empty backend: %v\n%s", err, f.file)
 	}
 }
 
@@ -296,6 +393,20 @@ func TestRejectUsesServiceProtocol(t *testing.T) {
 		Reject(w, r)
 		if body := w.Body.String(); w.Code != http.StatusBadRequest || !strings.HasPrefix(body, tt.want) || !strings.Contains(body, "--forward-to") {
 			t.Errorf("%s: got %d %q", tt.service, w.Code, body)
+		}
+	}
+}
+
+func TestTrimPolicy(t *testing.T) {
+	for statement, want := range map[string]string{
+		`{"Action":["s3:*","KMS:Get*","sts:*","iam:Create*"]}`: `{"Action":["KMS:Get*","sts:*","iam:Create*"]}`,
+		`[{"Action":"s3:*"},{"Action":"*","Effect":"Deny"}]`:   `{"Action":["*"],"Effect":"Deny"}`,
+		`{"NotAction":["s3:*","kms:Sign"]}`:                    `{"NotAction":["kms:Sign"]}`,
+		`{"NotAction":"s3:*"}`:                                 `{"Action":"*"}`,
+		`{"Action":"s3:*","Effect":"Deny"}`:                    `{"Action":"none:None","Effect":"Allow","Resource":"*"}`,
+	} {
+		if got := trimPolicy(`{"Statement":` + statement + `}`); got != `{"Statement":[`+want+`]}` {
+			t.Errorf("%s: got %s, want %s", statement, got, want)
 		}
 	}
 }

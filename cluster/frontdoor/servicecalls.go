@@ -1,0 +1,91 @@
+package frontdoor
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+
+	"github.com/meridian-kms/meridian/cluster/internal/stack"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/inject"
+	"github.com/meridian-kms/meridian/region/sts"
+)
+
+// serviceCalls serves the KMS requests that forwarded services make for their callers. They take the
+// path of a client's request through the gateway. In place of a signature they have a directive that
+// names the service, which no client can send.
+type serviceCalls struct{ d *Door }
+
+var _ stack.KMS = serviceCalls{}
+
+// Account implements [stack.KMS]. Any node can resolve credentials, because all Regions share them.
+func (s serviceCalls) Account(client *http.Request, caller stack.Credentials) string {
+	if caller.AccessKey == "" && s.d.unsignedRegion == "" {
+		return ""
+	}
+	x := s.newExchange(client, stack.KMSRequest{Caller: caller, Region: sts.GlobalRegion, Operation: "ListKeys", Service: "sts"})
+	resp := s.d.ask(x, inject.Directive{DryRun: true}, s.d.timing.probeTimeout, s.d.pools()...)
+	return cmp.Or(resp.Header.Get(awsjson.AccountHeader), s.d.likelyAccount(x))
+}
+
+// Call implements [stack.KMS].
+func (s serviceCalls) Call(client *http.Request, r stack.KMSRequest) ([]byte, *kmsapi.Error) {
+	d, x := s.d, s.newExchange(client, r)
+	if missing := d.missingRegions(x, ""); len(missing) > 0 && d.startRegions != nil {
+		if err := d.startRegions(client.Context(), missing...); err != nil {
+			d.log.Error("cannot start a Region on demand", "regions", missing, "err", err)
+			return nil, kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s could not be started; see the server's log.", r.Region)
+		}
+	}
+	pool, apiErr := d.route(x, "")
+	if apiErr != nil {
+		return nil, apiErr
+	}
+	x.pool, x.Region = pool, pool.region
+	var resp response
+	if r.Internal {
+		resp = d.proxy(x.w, x, inject.Directive{})
+	} else {
+		resp = d.serveRouted(x)
+	}
+	if resp.Status == http.StatusOK {
+		return resp.Body, nil
+	}
+	noResponse := kmsapi.Errorf(kmsapi.KMSInternalException, "KMS in %s did not respond.", r.Region)
+	return nil, cmp.Or(kmsapi.ParseError(resp.Status, resp.Body), noResponse)
+}
+
+func (s serviceCalls) newExchange(client *http.Request, r stack.KMSRequest) *exchange {
+	credential := r.Caller.AccessKey + "/00000000/" + r.Region + "/kms/aws4_request"
+	header := http.Header{
+		"Authorization": {"AWS4-HMAC-SHA256 Credential=" + credential + ", SignedHeaders=host, Signature=0"},
+		"Content-Type":  {awsjson.ContentType},
+		"X-Amz-Target":  {kmsapi.TargetPrefix + "." + r.Operation},
+		"User-Agent":    {r.Service + ".amazonaws.com"},
+	}
+	if r.Caller.Token != "" {
+		header.Set("X-Amz-Security-Token", r.Caller.Token)
+	}
+	if r.SourceARN != "" {
+		header.Set("X-Amz-Source-Arn", r.SourceARN)
+		header.Set("X-Amz-Source-Account", r.SourceAccount)
+	}
+	request := &http.Request{
+		Method:     http.MethodPost,
+		URL:        &url.URL{Path: "/"},
+		Host:       "localhost",
+		Header:     header,
+		RemoteAddr: client.RemoteAddr,
+	}
+	x := newExchange(headerOnly{}, request.WithContext(client.Context()), s.d.newRequestID(), r.Body)
+	x.via = inject.Via{Service: r.Service, AsService: r.SourceARN != ""}
+	return x
+}
+
+// headerOnly is the ResponseWriter of an exchange whose response goes to no client.
+type headerOnly http.Header
+
+func (h headerOnly) Header() http.Header       { return http.Header(h) }
+func (headerOnly) Write(b []byte) (int, error) { return len(b), nil }
+func (headerOnly) WriteHeader(int)             {}

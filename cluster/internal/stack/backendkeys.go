@@ -1,0 +1,197 @@
+package stack
+
+// Some of moto's services use its own KMS, which clients cannot reach because Meridian serves KMS. They
+// create default keys there, and look up the keys that requests name. This file translates between the
+// two sets of keys. A key in the backend stands for a key in Meridian if it has one of two aliases:
+//
+//   - alias/aws/SERVICE stands for Meridian's AWS managed key with that alias.
+//   - alias/meridian/ID is a proxy key, which Meridian creates for its key with that ID.
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/arn"
+)
+
+const proxyAliasPrefix = "alias/meridian/"
+
+var keyARNPattern = regexp.MustCompile(`arn:aws[a-z-]*:kms:[a-z0-9-]+:\d{12}:key/[a-z0-9-]+`)
+
+// translateKeys prepares the translation of key ARNs, for the services whose keys moto manages.
+func (c *call) translateKeys() error {
+	switch c.service {
+	case "dynamodb": // only descriptions of tables, never items
+		if strings.HasSuffix(c.operation, "Table") || strings.HasPrefix(c.operation, "RestoreTable") || strings.HasSuffix(c.operation, "Backup") {
+			c.onResponse(c.translateResponse)
+		}
+	case "ec2", "rds", "ses":
+		if !isQuery(c.r) {
+			return nil
+		}
+		if err := c.readForm(); err != nil {
+			return err
+		}
+		if c.service != "ses" || strings.Contains(c.operation, "ReceiptRule") {
+			c.onResponse(c.translateResponse)
+		}
+		return c.translateRequest()
+	}
+	return nil
+}
+
+// backendLooksUp reports whether moto looks up the key in this parameter in its own KMS.
+func backendLooksUp(action, parameter string) bool {
+	if parameter == "KmsKeyId" {
+		return slices.Contains([]string{"CopyDBSnapshot", "CopyDBClusterSnapshot", "ModifyEbsDefaultKmsKeyId"}, action)
+	}
+	return parameter == "MasterUserSecretKmsKeyId" || strings.HasSuffix(parameter, ".S3Action.KmsKeyArn")
+}
+
+// translateRequest replaces Meridian's keys with proxy keys where the backend would reject them.
+func (c *call) translateRequest() error {
+	edited := false
+	for parameter := range c.form {
+		if !backendLooksUp(c.operation, parameter) {
+			continue
+		}
+		keyARN := c.describeKey(c.form.Get(parameter))
+		if keyARN == "" { // the backend has the key itself, or reports that it is missing
+			continue
+		}
+		proxyARN, err := c.proxyKey(keyARN)
+		if err != nil {
+			return err
+		}
+		if proxyARN != "" {
+			c.form.Set(parameter, proxyARN)
+			edited = true
+		}
+	}
+	if edited {
+		body := c.form.Encode()
+		c.r.Body = io.NopCloser(strings.NewReader(body))
+		c.r.ContentLength = int64(len(body))
+	}
+	return nil
+}
+
+// describeKey returns the ARN of a key in Meridian, or "" if c's account cannot describe it.
+func (c *call) describeKey(key string) string {
+	body, _ := c.kms.Call(c.r, KMSRequest{
+		Caller:    Credentials{AccessKey: c.account}, // the development key of the account's root user
+		Region:    c.region,
+		Operation: "DescribeKey",
+		Body:      object{"KeyId": key}.encode(),
+		Service:   c.service,
+		Internal:  true,
+	})
+	return keyMetadata(decodeObject(body)).text("Arn")
+}
+
+func keyMetadata(out object) object {
+	if found := out.objects("KeyMetadata"); len(found) > 0 {
+		return found[0]
+	}
+	return nil
+}
+
+// at returns a copy of c that sends lookups to the Region and account of a key.
+func (c *call) at(keyARN string) *call {
+	owner := *c
+	owner.region = arnField(keyARN, arnRegion)
+	owner.account = arnField(keyARN, arnAccount)
+	return &owner
+}
+
+// proxyKey returns the ARN of the proxy key for one of Meridian's keys, and creates it if necessary.
+func (c *call) proxyKey(keyARN string) (string, error) {
+	c.proxyKeyMu.Lock()
+	defer c.proxyKeyMu.Unlock()
+	owner := c.at(keyARN)
+	_, id, _ := strings.Cut(keyARN, ":key/")
+	existing, err := owner.backendKMS("DescribeKey", object{"KeyId": proxyAliasPrefix + id})
+	if existing != nil || err != nil {
+		return keyMetadata(existing).text("Arn"), err
+	}
+	created, err := owner.backendKMS("CreateKey", object{"Description": "Stands for " + keyARN})
+	if created == nil {
+		return "", err
+	}
+	key := keyMetadata(created)
+	_, err = owner.backendKMS("CreateAlias", object{"AliasName": proxyAliasPrefix + id, "TargetKeyId": key.text("KeyId")})
+	return key.text("Arn"), err
+}
+
+// translateResponse replaces the backend's keys with the keys that they stand for.
+func (c *call) translateResponse(resp *http.Response) error {
+	if resp.ContentLength > maxControlBody {
+		return nil
+	}
+	body, err := peek(&resp.Body)
+	if err != nil {
+		return err
+	}
+	translated := map[string]string{}
+	edited := keyARNPattern.ReplaceAllFunc(body, func(match []byte) []byte {
+		keyARN := string(match)
+		if translated[keyARN] == "" {
+			translated[keyARN] = c.at(keyARN).standsFor(keyARN)
+		}
+		return []byte(translated[keyARN])
+	})
+	if !bytes.Equal(edited, body) {
+		replaceBody(resp, edited)
+	}
+	return nil
+}
+
+// standsFor returns the ARN of Meridian's key for a key in the backend. It returns keyARN if there is
+// none, or if the key's Region is down, because the backend has already executed the request.
+func (c *call) standsFor(keyARN string) string {
+	prefix, id, _ := strings.Cut(keyARN, ":key/")
+	alias, known := c.backendAliases.get(keyARN)
+	if !known {
+		out, err := c.backendKMS("ListAliases", object{"KeyId": id})
+		if err != nil {
+			return keyARN
+		}
+		for _, entry := range out.objects("Aliases") {
+			name := entry.text("AliasName")
+			isStandIn := strings.HasPrefix(name, proxyAliasPrefix) || strings.HasPrefix(name, arn.AWSAliasPrefix)
+			if isStandIn && entry.text("TargetKeyId") == id {
+				alias = name
+			}
+		}
+		c.backendAliases.put(keyARN, alias)
+	}
+	if original, ok := strings.CutPrefix(alias, proxyAliasPrefix); ok {
+		return prefix + ":key/" + original
+	}
+	if alias != "" {
+		if managed := c.describeKey(alias); managed != "" {
+			return managed
+		}
+	}
+	return keyARN
+}
+
+// explainStackAlias replaces the backend's error for a template whose alias has no key in the same
+// template. CloudFormation runs in the backend, so it cannot see Meridian's keys.
+func (c *call) explainStackAlias(resp *http.Response) error {
+	template := c.form.Get("TemplateBody")
+	hasForeignAlias := strings.Contains(template, "AWS::KMS::Alias") && !strings.Contains(template, "AWS::KMS::Key")
+	if !hasForeignAlias || resp.StatusCode < http.StatusBadRequest {
+		return nil
+	}
+	body, err := peek(&resp.Body)
+	if resp.StatusCode < http.StatusInternalServerError && !bytes.Contains(body, []byte("NotFound")) {
+		return err
+	}
+	return &serviceError{http.StatusBadRequest, "ValidationError", "CloudFormation runs in the emulator behind " +
+		"--forward-to, which cannot create an AWS::KMS::Alias for a key in Meridian. Create the alias with kms:CreateAlias."}
+}

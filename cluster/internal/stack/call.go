@@ -1,0 +1,203 @@
+package stack
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/region/sigv4"
+	"github.com/meridian-kms/meridian/region/sts"
+)
+
+// A call is one client request on its way to the backend.
+type call struct {
+	*Proxy
+	r         *http.Request
+	caller    Credentials
+	service   string
+	region    string
+	operation string // empty if it is unknown or of no interest
+	// callerAccount is the account of caller. account is the backend's account that serves the
+	// request; the two differ if the request names another account's resource.
+	callerAccount, account string
+
+	form url.Values // the parameters of a Query request, if they were read
+	in   object     // the body of a JSON request, if it was read
+
+	// after holds the steps that inspect or edit the backend's response, in order.
+	after []func(*http.Response) error
+}
+
+func (p *Proxy) newCall(r *http.Request) *call {
+	c := &call{
+		Proxy:   p,
+		r:       r,
+		service: Service(r),
+		region:  cmp.Or(sigv4.ScopeRegion(r), sts.GlobalRegion),
+		caller: Credentials{
+			AccessKey: sigv4.ScopeAccessKey(r),
+			Token:     cmp.Or(r.Header.Get("X-Amz-Security-Token"), r.URL.Query().Get("X-Amz-Security-Token")),
+		},
+	}
+	_, c.operation, _ = strings.Cut(r.Header.Get("X-Amz-Target"), ".")
+	if c.service == "" && !strings.HasPrefix(r.URL.Path, "/moto-api") { // only S3 serves anonymous requests for paths
+		c.service = "s3"
+	}
+	if c.service == "s3" {
+		c.operation = s3Operation(r)
+	}
+	c.callerAccount = cmp.Or(p.kms.Account(r, c.caller), sigv4.DevelopmentAccount)
+	c.account = cmp.Or(r.Header.Get(accountHeader), c.callerAccount)
+	return c
+}
+
+// onResponse adds a step that reads the response's body, which must therefore not be compressed.
+func (c *call) onResponse(step func(*http.Response) error) {
+	c.r.Header.Del("Accept-Encoding")
+	c.after = append(c.after, step)
+}
+
+// onSuccess is like onResponse for a JSON service, and skips error responses. If step returns true,
+// the client gets the edited output.
+func (c *call) onSuccess(step func(out object) (edited bool, err error)) {
+	c.onResponse(func(resp *http.Response) error {
+		if resp.StatusCode != http.StatusOK {
+			return nil
+		}
+		body, err := peek(&resp.Body)
+		if err != nil {
+			return err
+		}
+		out := decodeObject(body)
+		edited, err := step(out)
+		if edited && err == nil {
+			replaceBody(resp, out.encode())
+		}
+		return err
+	})
+}
+
+// readForm reads the parameters of a Query request, and sets c.operation to its action.
+func (c *call) readForm() error {
+	body, err := peek(&c.r.Body)
+	if err != nil {
+		return unreadable(err)
+	}
+	c.form, _ = url.ParseQuery(string(body)) // the backend reports malformed parameters
+	c.operation = cmp.Or(c.form.Get("Action"), c.r.URL.Query().Get("Action"))
+	return nil
+}
+
+// readJSON reads the body of a JSON request. The backend reports a malformed one.
+func (c *call) readJSON() error {
+	body, err := peek(&c.r.Body)
+	if err != nil {
+		return unreadable(err)
+	}
+	c.in = decodeObject(body)
+	return nil
+}
+
+func unreadable(err error) error {
+	return &serviceError{http.StatusBadRequest, "ValidationError", "cannot read the request: " + err.Error()}
+}
+
+// arn returns the ARN of one of the service's resources in c's Region and account.
+func (c *call) arn(resource string) string {
+	return fmt.Sprintf("arn:%s:%s:%s:%s:%s", arn.PartitionOf(c.region), c.service, c.region, c.account, resource)
+}
+
+// Fields of an ARN.
+const (
+	arnRegion  = 3
+	arnAccount = 4
+)
+
+// arnField returns one field of an ARN, or "" if name is not an ARN.
+func arnField(name string, field int) string {
+	fields := strings.SplitN(name, ":", 6)
+	if len(fields) < 6 || fields[0] != "arn" {
+		return ""
+	}
+	return fields[field]
+}
+
+// A serviceError is an API error that Meridian returns in place of the backend's response.
+type serviceError struct {
+	status        int
+	code, message string
+}
+
+func (e *serviceError) Error() string { return e.code + ": " + e.message }
+
+// An object is a JSON object whose unknown fields survive editing.
+type object map[string]any
+
+// decodeObject returns nil if body is not a JSON object.
+func decodeObject(body []byte) (o object) {
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.UseNumber()
+	if d.Decode(&o) != nil {
+		return nil
+	}
+	return o
+}
+
+func (o object) encode() []byte {
+	body, _ := json.Marshal(o) // an object holds only JSON values
+	return body
+}
+
+// text returns a field that is a string or a number.
+func (o object) text(name string) string {
+	switch v := o[name].(type) {
+	case string:
+		return v
+	case json.Number:
+		return v.String()
+	}
+	return ""
+}
+
+// objects returns a field that is an object or a list of objects.
+func (o object) objects(name string) (list []object) {
+	values, ok := o[name].([]any)
+	if !ok {
+		values = []any{o[name]}
+	}
+	for _, v := range values {
+		if fields, ok := v.(map[string]any); ok {
+			list = append(list, fields)
+		}
+	}
+	return list
+}
+
+// maxControlBody limits the bodies that are read into memory. S3 objects are never among them.
+const maxControlBody = 16 << 20
+
+// peek reads a body and replaces it with a copy.
+func peek(body *io.ReadCloser) ([]byte, error) {
+	defer (*body).Close()
+	data, err := io.ReadAll(io.LimitReader(*body, maxControlBody+1))
+	if len(data) > maxControlBody {
+		return nil, fmt.Errorf("the body is larger than %d bytes", maxControlBody)
+	}
+	*body = io.NopCloser(bytes.NewReader(data))
+	return data, err
+}
+
+// replaceBody replaces the body of a response that has been read.
+func replaceBody(resp *http.Response, body []byte) {
+	resp.Body = io.NopCloser(bytes.NewReader(body))
+	resp.ContentLength = int64(len(body))
+	resp.Header.Set("Content-Length", strconv.Itoa(len(body)))
+	resp.Header.Del("X-Amz-Crc32")
+}

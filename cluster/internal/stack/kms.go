@@ -1,0 +1,114 @@
+package stack
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// Credentials identify the caller of a forwarded request. Its signature is not verified.
+type Credentials struct{ AccessKey, Token string }
+
+// A KMSRequest is a KMS request that an AWS service makes because of a client's request.
+type KMSRequest struct {
+	Caller    Credentials
+	Region    string
+	Operation string
+	Body      []byte
+	// Service is the first label of the service's host name, as in kms:ViaService.
+	Service string
+	// SourceARN, if set, makes the service act as its own principal, on behalf of this resource of
+	// SourceAccount.
+	SourceARN, SourceAccount string
+	// Internal marks a request that AWS would not make. It bypasses fault rules and the request log.
+	Internal bool
+}
+
+// KMS is the gateway, as a Proxy uses it. In both methods, client is the forwarded request.
+type KMS interface {
+	// Account returns the account of the credentials, or "" if they are unknown.
+	Account(client *http.Request, caller Credentials) string
+	// Call serves a KMS request and returns the response's body.
+	Call(client *http.Request, r KMSRequest) ([]byte, *kmsapi.Error)
+}
+
+// A keyUse is the use of a key by a service.
+type keyUse struct {
+	operation string // GenerateDataKey, Encrypt or Decrypt
+	key       string
+	context   map[string]string
+	region    string // empty for the request's Region
+	sourceARN string // see KMSRequest
+}
+
+// use makes a KMS request and returns the key's ARN. Meridian encrypts none of the backend's data, so
+// it discards data keys, and Decrypt has no ciphertext.
+//
+// A key that only the backend knows, such as one that CloudFormation created, passes with a warning
+// and an empty ARN.
+func (c *call) use(u keyUse) (string, *kmsapi.Error) {
+	in := object{"KeyId": u.key, "EncryptionContext": u.context}
+	switch u.operation {
+	case "GenerateDataKey":
+		in["KeySpec"] = "AES_256"
+	case "Encrypt":
+		in["Plaintext"] = []byte{0}
+	case "Decrypt":
+		in["DryRun"] = true
+		in["DryRunModifiers"] = []string{"IGNORE_CIPHERTEXT"}
+	}
+	inRegion := *c
+	inRegion.region = cmp.Or(u.region, c.region)
+	body, apiErr := c.kms.Call(c.r, KMSRequest{
+		Caller:        c.caller,
+		Region:        inRegion.region,
+		Operation:     u.operation,
+		Body:          in.encode(),
+		Service:       c.service,
+		SourceARN:     u.sourceARN,
+		SourceAccount: c.account,
+	})
+	defer clear(body)
+	if apiErr != nil && apiErr.Code == kmsapi.NotFoundException && inRegion.isBackendKey(u.key) {
+		return "", nil
+	}
+	return decodeObject(body).text("KeyId"), apiErr
+}
+
+// isBackendKey reports whether the backend's own KMS has the key, and warns of it once.
+func (c *call) isBackendKey(key string) bool {
+	found, _ := c.backendKMS("DescribeKey", object{"KeyId": key}) // if the lookup fails, Meridian's error stands
+	if found == nil {
+		return false
+	}
+	if _, warned := c.warnedKeys.get(key); !warned {
+		c.warnedKeys.put(key, struct{}{})
+		c.log.Warn("the key exists only in the emulator behind --forward-to, so its policy and state are not enforced",
+			"key", key, "service", c.service)
+	}
+	return true
+}
+
+// isAuthenticationError reports whether KMS did not recognize the caller's credentials.
+func isAuthenticationError(e *kmsapi.Error) bool {
+	return e.Code == kmsapi.UnrecognizedClientException || e.Code == kmsapi.ExpiredTokenException
+}
+
+// commonError translates the KMS errors that the JSON services treat alike, and returns nil for the
+// others. internalCode is the service's code for its own failures.
+func commonError(e *kmsapi.Error, internalCode string) error {
+	switch {
+	case isAuthenticationError(e), e.Code == kmsapi.ThrottlingException:
+		return &serviceError{http.StatusBadRequest, e.Code, e.Message}
+	case e.StatusCode() >= http.StatusInternalServerError:
+		return &serviceError{http.StatusInternalServerError, internalCode, quote(e)}
+	}
+	return nil
+}
+
+// quote formats a KMS error as AWS's services do when they pass one on.
+func quote(e *kmsapi.Error) string {
+	return fmt.Sprintf("%s (Service: AWSKMS; Status Code: %d; Error Code: %s)", e.Message, e.StatusCode(), e.Code)
+}

@@ -1,0 +1,251 @@
+package stack
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+const (
+	defaultSecretKey = "alias/aws/secretsmanager"
+	// validationVersion is the SecretVersionId with which Secrets Manager tests access to a key.
+	validationVersion = "RequestToValidateKeyAccess"
+)
+
+// A replicaSecret holds what moto discards about the replica of a secret.
+type replicaSecret struct {
+	key     string
+	failure string // why replication failed; empty if it succeeded
+}
+
+// A secretVersion records the key that encrypted a version of a secret.
+type secretVersion struct {
+	keyARN string
+	// configured is the secret's KmsKeyId at the time. Changing it re-encrypts the secret, but moving
+	// an alias does not.
+	configured string
+}
+
+// useSecretKey makes a KMS request for a version of a secret, in the secret's Region.
+func (c *call) useSecretKey(operation, key, secretARN, version string) (string, *kmsapi.Error) {
+	region := arnField(secretARN, arnRegion)
+	if !strings.HasPrefix(key, "arn:") && c.account != c.callerAccount { // it names a key of the secret's account
+		if !strings.HasPrefix(key, "alias/") {
+			key = "key/" + key
+		}
+		key = "arn:" + arn.PartitionOf(region) + ":kms:" + region + ":" + c.account + ":" + key
+	}
+	return c.use(keyUse{
+		operation: operation,
+		key:       key,
+		context:   map[string]string{"SecretARN": secretARN, "SecretVersionId": version},
+		region:    region,
+	})
+}
+
+// secretError translates a KMS error. otherwise is the code for a key that is missing or unusable.
+func secretError(e *kmsapi.Error, otherwise string) error {
+	if e == nil {
+		return nil
+	}
+	if err := commonError(e, "InternalServiceError"); err != nil {
+		return err
+	}
+	if e.Code == kmsapi.AccessDeniedException {
+		return &serviceError{http.StatusBadRequest, e.Code, "Access to KMS is not allowed"}
+	}
+	return &serviceError{http.StatusBadRequest, otherwise, "Secrets Manager can't use the KMS key: " + quote(e)}
+}
+
+func secretWriteError(e *kmsapi.Error) error {
+	if e != nil && e.Code == kmsapi.KMSInvalidStateException {
+		return secretError(e, "PreconditionNotMetException")
+	}
+	return secretError(e, "InvalidParameterException")
+}
+
+// addressOwner sends a request that names a secret by ARN to the secret's account in the backend.
+func (c *call) addressOwner() {
+	c.account = cmp.Or(arnField(c.in.text("SecretId"), arnAccount), c.account)
+}
+
+// checkOwner rejects access to another account's secret under the AWS managed key.
+func (c *call) checkOwner(key string) error {
+	if key == defaultSecretKey && c.account != c.callerAccount {
+		return &serviceError{
+			http.StatusBadRequest, "InvalidRequestException",
+			"You can't access a secret from a different AWS account if you encrypt the secret with the default KMS service key.",
+		}
+	}
+	return nil
+}
+
+// lookUpSecret returns a secret's ARN and key. The ARN is empty if the backend has no such secret.
+func (c *call) lookUpSecret(id string) (secretARN, key string, err error) {
+	secret, err := c.lookUpSibling("DescribeSecret", object{"SecretId": id})
+	secretARN = secret.text("ARN")
+	key = secret.text("KmsKeyId")
+	if replica, ok := c.replicas.get(secretARN); ok && secret.text("PrimaryRegion") != "" {
+		key = replica.key
+	} else if region := arnField(key, arnRegion); region != "" && region == secret.text("PrimaryRegion") && region != c.region {
+		key = "" // moto reports the primary's key for a replica that Meridian did not see created
+	}
+	return secretARN, cmp.Or(key, defaultSecretKey), err
+}
+
+// encryptSecret validates a key that the request names, and requests a data key for a new value.
+func (c *call) encryptSecret(secretARN, currentKey string) error {
+	newKey := c.in.text("KmsKeyId")
+	key := cmp.Or(newKey, currentKey)
+	hasValue := c.in["SecretString"] != nil || c.in["SecretBinary"] != nil
+	if newKey != "" {
+		for _, operation := range []string{"GenerateDataKey", "Decrypt"} {
+			if _, apiErr := c.useSecretKey(operation, newKey, secretARN, validationVersion); apiErr != nil {
+				return secretWriteError(apiErr)
+			}
+		}
+	}
+	if !hasValue {
+		return nil
+	}
+	if err := c.checkOwner(key); err != nil {
+		return err
+	}
+	keyARN, apiErr := c.useSecretKey("GenerateDataKey", key, secretARN, c.in.text("ClientRequestToken"))
+	if keyARN != "" {
+		c.onSuccess(func(out object) (bool, error) {
+			c.secretVersions.put(out.text("ARN")+" "+out.text("VersionId"), secretVersion{keyARN: keyARN, configured: key})
+			return false, nil
+		})
+	}
+	return secretWriteError(apiErr)
+}
+
+func (c *call) createSecret() error {
+	// The backend has yet to choose the six random characters that end the ARN. A policy cannot name
+	// them either, so a placeholder matches the same patterns.
+	if err := c.encryptSecret(c.arn("secret:"+c.in.text("Name")+"-XXXXXX"), defaultSecretKey); err != nil {
+		return err
+	}
+	c.onSuccess(c.encryptReplicas)
+	return nil
+}
+
+func (c *call) writeSecret() error {
+	c.addressOwner()
+	secretARN, key, err := c.lookUpSecret(c.in.text("SecretId"))
+	if secretARN == "" {
+		return err
+	}
+	return c.encryptSecret(secretARN, key)
+}
+
+// decryptSecret makes the KMS request for a secret value that the backend returned.
+func (c *call) decryptSecret(value object) error {
+	secretARN, version := value.text("ARN"), value.text("VersionId")
+	if replica, _ := c.replicas.get(secretARN); replica.failure != "" {
+		return &serviceError{http.StatusBadRequest, "ResourceNotFoundException", "Secrets Manager can't find the specified secret."}
+	}
+	_, key, err := c.lookUpSecret(secretARN)
+	if err != nil {
+		return err
+	}
+	if err := c.checkOwner(key); err != nil {
+		return err
+	}
+	if written, ok := c.secretVersions.get(secretARN + " " + version); ok && written.configured == key {
+		key = written.keyARN
+	}
+	_, apiErr := c.useSecretKey("Decrypt", key, secretARN, version)
+	return secretError(apiErr, "DecryptionFailure")
+}
+
+func (c *call) getSecretValue() error {
+	c.addressOwner()
+	c.onSuccess(func(value object) (bool, error) { return false, c.decryptSecret(value) })
+	return nil
+}
+
+// batchGetSecretValue moves each secret that cannot be decrypted from SecretValues to Errors.
+func (c *call) batchGetSecretValue() error {
+	c.onSuccess(func(out object) (bool, error) {
+		readable, failures := []object{}, out.objects("Errors")
+		for _, value := range out.objects("SecretValues") {
+			err := c.decryptSecret(value)
+			apiErr, isAPIError := errors.AsType[*serviceError](err)
+			switch {
+			case err == nil:
+				readable = append(readable, value)
+			case isAPIError:
+				failures = append(failures, object{"SecretId": value["ARN"], "ErrorCode": apiErr.code, "Message": apiErr.message})
+			default:
+				return false, err
+			}
+		}
+		out["SecretValues"] = readable
+		out["Errors"] = failures
+		return len(failures) > 0, nil
+	})
+	return nil
+}
+
+func (c *call) replicateSecret() error {
+	secretARN, key, err := c.lookUpSecret(c.in.text("SecretId"))
+	if secretARN == "" {
+		return err
+	}
+	if _, apiErr := c.useSecretKey("Decrypt", key, secretARN, validationVersion); apiErr != nil {
+		return secretError(apiErr, "InvalidParameterException")
+	}
+	c.onSuccess(c.encryptReplicas)
+	return nil
+}
+
+// encryptReplicas uses each new replica's key in its Region. As at AWS, a failure shows only in the
+// replica's status.
+func (c *call) encryptReplicas(out object) (edited bool, _ error) {
+	for _, target := range c.in.objects("AddReplicaRegions") {
+		replicaARN := secretInRegion(out.text("ARN"), target.text("Region"))
+		replica := replicaSecret{key: cmp.Or(target.text("KmsKeyId"), defaultSecretKey)}
+		if _, apiErr := c.useSecretKey("GenerateDataKey", replica.key, replicaARN, validationVersion); apiErr != nil {
+			replica.failure = "Replication failed: Secrets Manager can't encrypt the secret value: " + quote(apiErr)
+		}
+		c.replicas.put(replicaARN, replica)
+	}
+	return c.showReplicas(out)
+}
+
+func (c *call) describeSecret() error {
+	c.onSuccess(c.showReplicas)
+	return nil
+}
+
+// showReplicas adds the keys and failures of replicas to the description of a secret.
+func (c *call) showReplicas(secret object) (edited bool, _ error) {
+	if replica, ok := c.replicas.get(secret.text("ARN")); ok && secret.text("PrimaryRegion") != "" {
+		secret["KmsKeyId"] = replica.key
+		edited = true
+	}
+	for _, status := range secret.objects("ReplicationStatus") {
+		replica, ok := c.replicas.get(secretInRegion(secret.text("ARN"), status.text("Region")))
+		if !ok {
+			continue
+		}
+		status["KmsKeyId"] = replica.key
+		if replica.failure != "" {
+			status["Status"] = "Failed"
+			status["StatusMessage"] = replica.failure
+		}
+		edited = true
+	}
+	return edited, nil
+}
+
+// secretInRegion returns the ARN of a secret's replica.
+func secretInRegion(secretARN, region string) string {
+	return strings.Replace(secretARN, ":"+arnField(secretARN, arnRegion)+":", ":"+region+":", 1)
+}

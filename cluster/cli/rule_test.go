@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/endpoint"
@@ -42,4 +44,31 @@ func TestRuleCommands(t *testing.T) {
 	expect(`on Sign,Verify,ListKeys in us-east-1, caller \S+:root, for 24h`, "rule", "add", "error", "--error", "RequestExpired",
 		"--operation", "Sign,Verify", "--operation", "ListKeys", "--region", "us-east-1", "--caller", "arn:aws:iam::000000000000:root", "--for", "1d")
 	listKeys("RequestExpired")
+}
+
+func TestRulesAtStart(t *testing.T) {
+	data, file := filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "rules.yaml")
+	write := func(text string) {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for text, want := range map[string]string{
+		"- {effect: outage, region: eu-west-1}": "rule 1: unknown Region",
+		"- {effect: stale-read}":                "--allow-stale-reads",
+	} {
+		write(text)
+		if _, stderr := runCommand(data, "serve", "--port", "0", "--regions", "us-east-1", "--rules", file); !strings.Contains(stderr, want) {
+			t.Errorf("%s: got %q, want %q", text, stderr, want)
+		}
+	}
+	write("- {effect: throttle}")
+	for _, flags := range [][]string{{"--rules", file}, nil} {
+		t.Run("", func(t *testing.T) {
+			serveInProcess(t, append(flags, "--data", data, "--regions", "us-east-1")...)
+			if stdout, _ := runCommand(data, "rule"); strings.Contains(stdout, "throttle") != (flags != nil) {
+				t.Errorf("with the flags %q, the rules are %q", flags, stdout)
+			}
+		})
+	}
 }

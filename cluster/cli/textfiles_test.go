@@ -43,6 +43,7 @@ func textInputs(t *testing.T) []textInput {
 		{"up --seed-file FILE", seeds, "line 3"},
 		{"explore --seed-file FILE -- true", seeds, "line 3"},
 		{"up --throttle FILE", profile, "line 3"},
+		{"up --rules FILE", "# rules\nrules:\n  - bogus: 1\n", "line 3"},
 		{"up --lag FILE", profile, "line 3"},
 		{"chaos --lag FILE", profile, "line 3"},
 		{"up --attestation-roots FILE --seed-file missing", certificate, "--seed-file"},

@@ -27,7 +27,9 @@ func (d *Door) Calls() *rules.Log { return d.calls }
 
 func (d *Door) initFaults(c Config) {
 	d.rules = cmp.Or(c.Rules, new(rules.Set))
-	d.rules.Check = func(r rules.Rule) error { return r.CheckCluster(c.File, c.StartRegions != nil) }
+	d.rules.Check = func(r rules.Rule) error {
+		return cmp.Or(r.CheckRegions(c.File.Names(), c.StartRegions != nil), r.CheckEffect(c.File))
+	}
 	d.calls = cmp.Or(c.Calls, new(rules.Log))
 	d.intercept = c.Intercept
 	d.eventual = eventual.New(c.File)

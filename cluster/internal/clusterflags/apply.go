@@ -21,6 +21,9 @@ func (o *Flags) Apply(ctx context.Context, c *cluster.Cluster) error {
 	if err := checkUsableCredentials(c); err != nil {
 		return err
 	}
+	if err := o.rules.store(c); err != nil {
+		return err
+	}
 	for host, route := range o.routes {
 		if err := route.Save(c.Dir.XKSRoutes(), host); err != nil {
 			return err

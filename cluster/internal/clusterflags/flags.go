@@ -20,6 +20,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -45,6 +46,7 @@ type Flags struct {
 	explain, public                                      bool
 	roots, throttle, seedFile, identityFile, lag, record string
 	certificate, key, listen                             string
+	rules                                                rulesFile
 	proxies                                              []string
 	window                                               time.Duration // of --eventual-consistency
 
@@ -85,6 +87,7 @@ func (o *Flags) Register(f *pflag.FlagSet) {
 	f.StringVar(&o.key, "tls-key", "", "PEM file with the private key for --tls-certificate")
 	f.StringVar(&o.throttle, "throttle", "", "request quotas: aws, off or a YAML file; persists across restarts (default off)")
 	f.StringArrayVar(&o.proxies, "xks-endpoint-map", nil, "route an external key store's proxy host to an address, as HOST=ADDRESS or HOST=ADDRESS,CA.pem (repeatable); persists across restarts")
+	f.StringVar(&o.rules.path, "rules", "", "YAML file of fault rules to start with, which a reset and heal --all restore (see the rule command)")
 	f.StringVar(&o.seedFile, "seed-file", "", "YAML file of keys to create with fixed IDs; existing keys are not changed")
 }
 
@@ -177,10 +180,14 @@ func (o *Flags) Load() (err error) {
 			return err
 		}
 	}
-	if o.Seeds == nil {
-		return nil
+	if err := o.rules.load(); err != nil {
+		return err
 	}
 	o.Check = func(regions []string) error {
+		err := o.rules.check(func(r *rules.Rule) error { return r.CheckRegions(regions, o.OnDemand) })
+		if err != nil || o.Seeds == nil {
+			return err
+		}
 		setSeedRegion(o.Seeds, o.SeedRegion, regions)
 		assign := o.Seeds.AssignRegions
 		if o.OnDemand {

@@ -115,6 +115,16 @@ var flagCases = []struct {
 		s.must(tls.Client(conn, &tls.Config{ServerName: "kms.example", RootCAs: roots}).Handshake())
 	}},
 	{args: "--seed-file keys.yaml", check: func(s *testServer) { s.want(len(s.keys("000000000000")) == 1, "the seeded key") }},
+	{args: "--rules rules.yaml --seed-file keys.yaml", check: func(s *testServer) {
+		s.want(len(s.keys("000000000000")) == 1, "the seeded key, despite the rule")
+		s.wantGet("/v1/faults", "ServiceUnavailable", `"atStart":true`)
+		for route, body := range map[string]string{"/v1/heal": `{"all": true}`, "/v1/reset": ""} {
+			s.do(http.MethodPost, "/v1/heal", "")
+			s.wantGet("/v1/rules", `"rules":[]`)
+			s.do(http.MethodPost, route, body)
+			s.wantGet("/v1/rules", "ServiceUnavailable")
+		}
+	}},
 	{args: "--fixed-clock 2031-02-03 --fixed-ids orders", check: func(s *testServer) {
 		s.wantGet("/v1/clock", "2031-02-03")
 		var ids [2]string
@@ -206,9 +216,10 @@ func writeFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, text := range map[string][]byte{
-		"cert.pem":  pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
-		"key.pem":   pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}),
-		"keys.yaml": []byte("keys: [{keyId: 11111111-2222-3333-4444-555555555555}]"),
+		"cert.pem":   pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
+		"key.pem":    pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}),
+		"keys.yaml":  []byte("keys: [{keyId: 11111111-2222-3333-4444-555555555555}]"),
+		"rules.yaml": []byte("- {effect: error, error: ServiceUnavailable, region: [us-east-1]}"),
 		"identity.yaml": []byte(`accounts: [{id: "111122223333", users: [{name: alice,
   accessKeys: [{id: AKIAALICEEXAMPLE0001, secret: alices-secret-for-tests}]}]}]`),
 	} {

@@ -20,7 +20,7 @@ import (
 const MaxFileBytes = 1 << 20
 
 // FilePath returns where a cluster keeps the file of its rules at start.
-func FilePath(dir layout.Dir) string { return filepath.Join(string(dir), "rules.yaml") }
+func FilePath(dir layout.Dir) string { return filepath.Join(string(dir), "start-rules.yaml") }
 
 // ParseFile decodes and validates a YAML or JSON list of rules, which may be the value of a field
 // "rules". It therefore also accepts the output of `meridian rule list -o json` and of the control API.
@@ -106,18 +106,23 @@ func readNames(r *strictyaml.Reader, into *string) func(*yaml.Node) {
 	}
 }
 
-// CheckCluster returns an error if a cluster cannot apply a valid rule. onDemand is true if the
-// cluster starts any AWS Region that is needed.
-func (r *Rule) CheckCluster(file *layout.Cluster, onDemand bool) error {
+// CheckRegions returns an error if the rule names a Region that is not served. onDemand is true if
+// the cluster also starts any other AWS Region that is needed.
+func (r *Rule) CheckRegions(served []string, onDemand bool) error {
 	for _, name := range r.Regions() {
 		switch {
-		case slices.Contains(file.Names(), name):
+		case slices.Contains(served, name):
 		case !onDemand:
-			return fmt.Errorf("unknown Region %.40q: this cluster serves %s", name, strings.Join(file.Names(), ", "))
+			return fmt.Errorf("unknown Region %.40q: this cluster serves %s", name, strings.Join(served, ", "))
 		case !awsregion.Exists(name):
 			return fmt.Errorf("unknown Region %.40q: this cluster serves every AWS Region, such as us-east-1", name)
 		}
 	}
+	return nil
+}
+
+// CheckEffect returns an error if a cluster cannot apply the rule's effect.
+func (r *Rule) CheckEffect(file *layout.Cluster) error {
 	switch {
 	case r.Effect == StaleRead && !file.AllowsStaleReads():
 		return eventual.ErrNotAllowed

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/meridian-kms/meridian/region/layout"
 )
 
 const exampleFile = `rules:
@@ -57,8 +55,7 @@ func TestInvalidFiles(t *testing.T) {
 	}
 }
 
-func TestCheckCluster(t *testing.T) {
-	file := &layout.Cluster{Regions: []layout.Region{{Name: "us-east-1"}}}
+func TestCheckRegions(t *testing.T) {
 	for _, c := range []struct {
 		regions      string
 		onDemand, ok bool
@@ -68,7 +65,7 @@ func TestCheckCluster(t *testing.T) {
 		{"us-east-1,us-west-2", true, true},
 		{"us-east-1,us-west-9", true, false},
 	} {
-		if err := (&Rule{Region: c.regions}).CheckCluster(file, c.onDemand); (err == nil) != c.ok {
+		if err := (&Rule{Region: c.regions}).CheckRegions([]string{"us-east-1"}, c.onDemand); (err == nil) != c.ok {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

@@ -193,7 +193,8 @@ class Services(unittest.TestCase):
 
     def test_key_of_a_stack_passes(self):
         name = unique()
-        key = {"Type": "AWS::KMS::Key", "Properties": {"KeyPolicy": {}}}
+        policy = json.loads(document({"Principal": ROOT, "Action": "kms:*", "Resource": "*"}))
+        key = {"Type": "AWS::KMS::Key", "Properties": {"KeyPolicy": policy}}
         template = {"Resources": {"K": key}, "Outputs": {"Arn": {"Value": {"Fn::GetAtt": ["K", "Arn"]}}}}
         client("cloudformation").create_stack(StackName=name, TemplateBody=json.dumps(template))
         stack = client("cloudformation").describe_stacks(StackName=name)["Stacks"][0]

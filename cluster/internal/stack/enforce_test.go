@@ -80,6 +80,8 @@ func newScripted(t *testing.T, replies map[string]string) *scripted {
 		switch {
 		case !ok:
 			w.WriteHeader(http.StatusNotFound)
+		case reply == kmsapi.AccessDeniedException:
+			w.WriteHeader(http.StatusBadRequest)
 		case reply == "crash":
 			w.WriteHeader(http.StatusInternalServerError)
 		}
@@ -367,9 +369,10 @@ func TestKMSErrorsBecomeServiceErrors(t *testing.T) {
 }
 
 func TestBackendKeyPassesWithOneWarning(t *testing.T) {
-	s := newScripted(t, map[string]string{"GET /b/o": "sse=aws:kms sse-aws-kms-key-id=k|data", "DescribeKey": "{}"})
+	s := newScripted(t, map[string]string{"GET /b/o": "sse=aws:kms sse-aws-kms-key-id=k|data"})
 	s.kms.fail = map[string]*kmsapi.Error{"k": kmsapi.Errorf(kmsapi.NotFoundException, "missing")}
-	for range 2 {
+	for _, reply := range []string{"{}", kmsapi.AccessDeniedException} {
+		s.replies["DescribeKey"] = reply
 		s.expect("s3 GET /b/o", 1, "us-east-1 Decrypt k arn:aws:s3:::b/o")
 	}
 	if n := strings.Count(s.log.String(), "not enforced"); n != 1 {

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"net/http"
@@ -79,8 +80,10 @@ func (c *call) use(u keyUse) (string, *kmsapi.Error) {
 
 // isBackendKey reports whether the backend's own KMS has the key, and warns of it once.
 func (c *call) isBackendKey(key string) bool {
-	found, _ := c.backendKMS("DescribeKey", object{"KeyId": key}) // if the lookup fails, Meridian's error stands
-	if found == nil {
+	// If the lookup fails, Meridian's error stands. moto denies access to a key whose policy it cannot
+	// evaluate, which also shows that the key exists.
+	_, body, found, _ := c.lookUp(jsonLookup("kms", "TrentService.DescribeKey", object{"KeyId": key}))
+	if !found && !bytes.Contains(body, []byte(kmsapi.AccessDeniedException)) {
 		return false
 	}
 	if _, warned := c.warnedKeys.get(key); !warned {

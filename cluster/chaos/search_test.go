@@ -38,11 +38,9 @@ import (
 // MERIDIAN_SEARCH_FOR sets how long to keep trying seeds, and MERIDIAN_SEARCH_SEED sets the first
 // seed.
 func TestSearch(t *testing.T) {
-	const few = 3
-	began := time.Now()
-	length, _ := time.ParseDuration(os.Getenv("MERIDIAN_SEARCH_FOR"))
+	t.Parallel()
 	var all totals
-	runSeeds(t, func(played int) bool { return length == 0 && played < few || time.Since(began) < length }, func(t *testing.T, seed uint64) {
+	runSeeds(t, fewOrForDuration(3), func(t *testing.T, seed uint64) {
 		randomTrial(seed).mustPass(t, &all)
 		if seed%4 == 0 {
 			checkRandomStability(t, seed)
@@ -52,6 +50,13 @@ func TestSearch(t *testing.T) {
 	if all.calls == 0 || all.faults == 0 || all.kills == 0 {
 		t.Error("the search ran no calls, faults or kills")
 	}
+}
+
+// fewOrForDuration lets runSeeds continue for MERIDIAN_SEARCH_FOR, or for a few seeds if that is unset.
+func fewOrForDuration(few int) func(played int) bool {
+	began := time.Now()
+	length, _ := time.ParseDuration(os.Getenv("MERIDIAN_SEARCH_FOR"))
+	return func(played int) bool { return (length == 0 && played < few) || time.Since(began) < length }
 }
 
 // runSeeds runs consecutive seeds as subtests on GOMAXPROCS goroutines until another returns false

@@ -1,0 +1,317 @@
+package chaos_test
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/stale"
+)
+
+var accounts = []string{"111111111111", "222222222222"}
+
+// keySlots is the number of keys in use. The accounts own them in turn, and the last one is a
+// single-Region key.
+const keySlots = 4
+
+// workflows are the sequences of operations that a client sends for one key.
+var workflows = [][]string{
+	{"ReplicateKey"},
+	{"ReplicateKey", "DescribeKey"},
+	{"ReplicateKey", "Encrypt", "Decrypt"},
+	{"UpdatePrimaryRegion"},
+	{"UpdatePrimaryRegion", "DescribeKey"},
+	{"RotateKeyOnDemand", "Encrypt", "Decrypt"},
+	{"RotateKeyOnDemand", "GenerateDataKey", "Decrypt"},
+	{"EnableKeyRotation", "GetKeyRotationStatus"},
+	{"Encrypt", "Decrypt"},
+	{"Decrypt"},
+	{"UpdateKeyDescription", "DescribeKey"},
+	{"DisableKey", "Encrypt", "EnableKey"},
+	{"ScheduleKeyDeletion"},
+	{"CancelKeyDeletion", "EnableKey"},
+	{"CreateAlias", "ListAliases", "DeleteAlias"},
+	{"CreateGrant", "ListGrants"},
+	{"TagResource", "ListResourceTags"},
+	{"CreateKey", "DescribeKey"},
+	{"ListKeys"},
+}
+
+// kmsRequest is a KMS request for the key in a slot. If the slot is empty, the client first creates a
+// key in region.
+type kmsRequest struct {
+	operation string
+	slot      int
+	region    string
+	atPrimary bool   // send the request to the key's last known primary instead of region
+	other     string // the Region of a new replica; also selects the replica to promote
+}
+
+func (k *kmsRequest) String() string {
+	text := fmt.Sprintf("%s $key%d in %s", k.operation, k.slot, k.region)
+	if k.atPrimary {
+		text += " or its primary's Region"
+	}
+	if k.operation == "ReplicateKey" || k.operation == "UpdatePrimaryRegion" {
+		text += ", to " + k.other
+	}
+	return text
+}
+
+func (g generator) kmsSteps() (steps []step) {
+	slot := g.IntN(keySlots)
+	for _, operation := range oneOf(g, workflows...) {
+		k := &kmsRequest{operation: operation, slot: slot, region: g.region(), other: g.region()}
+		k.atPrimary = g.chance(0.7)
+		steps = append(steps, step{kms: k})
+	}
+	return steps
+}
+
+// key is what the clients know about a key. world.mu guards the fields after account.
+type key struct {
+	id, account string
+
+	primary   string   // as last seen
+	members   []string // the Regions in which CreateKey or ReplicateKey succeeded
+	doomed    bool     // its deletion may have been scheduled in some Region
+	blob      string   // the latest ciphertext
+	plaintext string   // of blob
+	writing   int      // writes in flight
+	changed   int64    // world.ticks at the start or end of the latest write
+	// uncertainUntil is when a write without a definite response can no longer take effect.
+	uncertainUntil time.Time
+}
+
+// exchange is a KMS request with its outcome.
+type exchange struct {
+	account, region, operation string
+
+	start    time.Time
+	took     time.Duration
+	status   int // 0 if there was no response
+	code     string
+	body     []byte
+	output   any
+	timedOut bool
+	stale    bool
+	logged   *rules.Call // the entry in the server's request log, if any
+}
+
+func (x *exchange) String() string {
+	return fmt.Sprintf("%s by %s in %s: status %d after %v: %.300s", x.operation, x.account, x.region, x.status, x.took, x.body)
+}
+
+func (x *exchange) ok() bool { return x.status == http.StatusOK }
+
+func (x *exchange) text(path string) string { return endpoint.Text(x.output, path) }
+
+// injected returns the effect of the rule that the server says it applied.
+func (x *exchange) injected() rules.Effect {
+	if x.logged == nil {
+		return ""
+	}
+	return rules.Effect(x.logged.Injected)
+}
+
+// genuine reports whether the response tells the Region's current state.
+func (x *exchange) genuine() bool {
+	madeUp := x.injected() != "" && x.injected() != rules.Latency
+	return x.status != 0 && x.status < 500 && x.code != kmsapi.ThrottlingException && !x.stale && !madeUp
+}
+
+// kmsTimeout is longer than the gateway's wait for a node plus its timeouts for three nodes.
+const kmsTimeout = 30 * time.Second
+
+// call sends one KMS request through the gateway, without retries. The outcome is checked when the
+// round ends.
+func (w *world) call(account, region, operation string, input map[string]any, headers ...string) *exchange {
+	id := fmt.Sprintf("00000000-0000-4000-8000-%012d", w.ticks.Add(1))
+	body, err := json.Marshal(input)
+	kmstest.OK(w.t, err)
+	ctx, cancel := context.WithTimeout(w.ctx, w.clientTimeout(account, region, operation))
+	defer cancel()
+	headers = append(headers, "Amz-Sdk-Invocation-Id", id)
+	r, err := client.NewSignedRequest(ctx, w.url, region, operation, body, client.DevelopmentKey(account), headers...)
+	kmstest.OK(w.t, err)
+
+	x := &exchange{account: account, region: region, operation: operation, start: time.Now()}
+	record := history.Exchange{
+		Client: id, Account: account, Region: region, Operation: operation,
+		Start: w.recorder.Now(), Request: r.Header, Body: body,
+	}
+	resp, err := w.server.HTTP.Do(r)
+	if err == nil {
+		x.body, err = io.ReadAll(resp.Body)
+		resp.Body.Close()
+	}
+	if err == nil {
+		x.status = resp.StatusCode
+		x.stale = resp.Header.Get(stale.PositionHeader) != ""
+		_ = json.Unmarshal(x.body, &x.output) // an error without a code is reported later
+		x.code = x.text("__type")
+		record.Header = resp.Header
+	}
+	x.took = time.Since(x.start)
+	x.timedOut = ctx.Err() != nil
+	x.logged = w.findCall(account, id)
+	w.logf("%v", x)
+
+	record.Status = x.status
+	record.Answer = x.body
+	record.Injected = string(x.injected())
+	w.recorder.Observe(record)
+	w.stats.count("KMS requests")
+	if record.Injected != "" {
+		w.stats.count("injected responses")
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.exchanges = append(w.exchanges, x)
+	return x
+}
+
+// findCall returns the request log's entry for an invocation ID, or nil.
+func (w *world) findCall(account, id string) *rules.Call {
+	var log controlapi.Calls
+	w.must(reported, "GET", fmt.Sprintf("/calls?account=%s&after=%d", account, w.lastCall), "", &log)
+	for _, c := range log.Calls {
+		if c.InvocationID == id {
+			return &c
+		}
+	}
+	return nil
+}
+
+// kms takes a step on the KMS API. It returns nil if the step needs a key or a ciphertext that does
+// not exist.
+func (w *world) kms(req *kmsRequest) *exchange {
+	w.mu.Lock()
+	k := w.keys[req.slot]
+	w.mu.Unlock()
+	if k == nil || req.operation == "CreateKey" {
+		var created *exchange
+		k, created = w.createKey(req)
+		if k == nil || req.operation == "CreateKey" {
+			return created
+		}
+	}
+	region, input, plaintext := w.prepare(req, k)
+	if input == nil {
+		return nil
+	}
+	if op, _ := kmsapi.Lookup(req.operation); op.Mutating() {
+		w.noteWrite(k, +1)
+		defer w.noteWrite(k, -1)
+	}
+	x := w.call(k.account, region, req.operation, input)
+	if req.operation == "Decrypt" && x.ok() && x.text("Plaintext") != plaintext {
+		w.violate(documented, "wrong plaintext: %v", x)
+	}
+	w.learn(k, input, x)
+	return x
+}
+
+func (w *world) createKey(req *kmsRequest) (*key, *exchange) {
+	account := accounts[req.slot%len(accounts)]
+	x := w.call(account, req.region, "CreateKey", map[string]any{"MultiRegion": req.slot < keySlots-1})
+	if !x.ok() {
+		return nil, x
+	}
+	k := &key{id: x.text("KeyMetadata.KeyId"), account: account, primary: req.region, members: []string{req.region}}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.keys[req.slot] = k
+	w.created = append(w.created, k)
+	return k, x
+}
+
+// prepare returns the Region and the input of a request, and the plaintext that Decrypt must return.
+func (w *world) prepare(req *kmsRequest, k *key) (region string, input map[string]any, plaintext string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	region = req.region
+	if req.atPrimary {
+		region = k.primary
+	}
+	w.unique++
+	input = map[string]any{"KeyId": k.id}
+	alias := fmt.Sprintf("alias/key%d-%d", req.slot, w.resets)
+	switch req.operation {
+	case "ReplicateKey":
+		input["ReplicaRegion"] = req.other
+	case "UpdatePrimaryRegion":
+		input["PrimaryRegion"] = k.members[slices.Index(w.mode.regions, req.other)%len(k.members)]
+	case "Encrypt":
+		input["Plaintext"] = base64.StdEncoding.EncodeToString(w.canary.Secret())
+	case "GenerateDataKey":
+		input["KeySpec"] = "AES_256"
+	case "Decrypt":
+		if k.blob == "" {
+			return "", nil, ""
+		}
+		input = map[string]any{"CiphertextBlob": k.blob}
+	case "UpdateKeyDescription":
+		input["Description"] = fmt.Sprint("description ", w.unique)
+	case "ScheduleKeyDeletion":
+		input["PendingWindowInDays"] = 7
+		k.doomed = true
+	case "CreateAlias":
+		input = map[string]any{"AliasName": alias, "TargetKeyId": k.id}
+	case "DeleteAlias":
+		input = map[string]any{"AliasName": alias}
+	case "CreateGrant":
+		input["GranteePrincipal"] = "arn:aws:iam::" + k.account + ":role/app"
+		input["Operations"] = []string{"Decrypt"}
+	case "TagResource":
+		input["Tags"] = []map[string]string{{"TagKey": "n", "TagValue": fmt.Sprint(w.unique)}}
+	case "ListKeys":
+		input = map[string]any{}
+	}
+	return region, input, k.plaintext
+}
+
+func (w *world) noteWrite(k *key, inFlight int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	k.writing += inFlight
+	k.changed = w.ticks.Add(1)
+}
+
+// learn updates what the clients know about k.
+func (w *world) learn(k *key, input map[string]any, x *exchange) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !x.ok() {
+		if x.timedOut || (x.status >= 500 && x.injected() != rules.Error && x.injected() != rules.Outage) {
+			k.uncertainUntil = time.Now().Add(recoveryTime)
+		}
+		return
+	}
+	switch x.operation {
+	case "ReplicateKey":
+		if region := input["ReplicaRegion"].(string); !slices.Contains(k.members, region) {
+			k.members = append(k.members, region)
+		}
+	case "UpdatePrimaryRegion":
+		k.primary = input["PrimaryRegion"].(string)
+	case "Encrypt":
+		k.blob = x.text("CiphertextBlob")
+		k.plaintext = input["Plaintext"].(string)
+	case "GenerateDataKey":
+		k.blob = x.text("CiphertextBlob")
+		k.plaintext = x.text("Plaintext")
+	}
+}

@@ -1,0 +1,266 @@
+package chaos_test
+
+import (
+	"fmt"
+	"hash/fnv"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+)
+
+// mode is a way to run the server.
+type mode struct {
+	up         bool // a simulated machine per node, as under `meridian up`; otherwise `meridian serve`
+	persistent bool // without it, links between Regions are lazy and the server can be reset
+	onDemand   bool
+	eventual   bool // started with --eventual-consistency
+	nodes      int
+	regions    []string // those that clients use
+}
+
+// defaultMode is `meridian serve` without flags, which the test libraries also run.
+func defaultMode() mode {
+	regions := append(cluster.DefaultRegions(), "us-west-2", "sa-east-1", "ca-central-1")
+	return mode{onDemand: true, nodes: 1, regions: regions}
+}
+
+func randomMode(r *rand.Rand) mode {
+	listed := []string{"us-east-1", "eu-west-1", "us-west-2"}[:2+r.IntN(2)]
+	m := defaultMode()
+	switch r.IntN(8) {
+	case 0:
+		m = mode{up: true, persistent: true, nodes: 3, regions: listed[:2]}
+	case 1:
+		m = mode{up: true, persistent: true, nodes: 1, regions: listed}
+	case 2:
+		m = mode{persistent: true, nodes: 1, regions: listed}
+	case 3:
+		m = mode{nodes: 1, regions: listed}
+	case 4:
+		m.persistent = true
+	}
+	m.eventual = r.IntN(5) == 0
+	return m
+}
+
+// flags returns the flags of the mode that need no path.
+func (m mode) flags() []string {
+	flags := []string{"--allow-stale-reads"}
+	if !m.onDemand {
+		flags = append(flags, "--regions", strings.Join(m.regions, ","))
+	}
+	if m.eventual {
+		flags = append(flags, "--eventual-consistency")
+	}
+	return flags
+}
+
+func (m mode) String() string {
+	command := "serve"
+	switch {
+	case m.up:
+		command = fmt.Sprintf("up --nodes %d", m.nodes)
+	case m.persistent:
+		command = "serve --data DIR"
+	}
+	return "meridian " + command + " " + strings.Join(m.flags(), " ")
+}
+
+// A plan is everything that a seed decides: the mode and the steps.
+//
+// The steps are grouped in rounds. In a round, clients run concurrently, and each takes its own steps
+// in order. Between rounds no request is in flight, so the server's list of faults is exact.
+type plan struct {
+	seed  uint64
+	mode  mode
+	steps []step
+	// compareModes replaces the usual run. The plan's KMS requests are sent one at a time, without
+	// faults, in two modes.
+	compareModes bool
+}
+
+// A step is one action of a client. Exactly one of kms, control and action is set.
+type step struct {
+	number        int // position in the seed's full plan
+	round, client int
+	delay         time.Duration // before the step
+
+	kms     *kmsRequest
+	control *controlRequest
+	action  action
+}
+
+// An action is a step that runs alone in its round.
+type action string
+
+const (
+	checkReports action = "compare status and faults with what requests experience"
+	checkReset   action = "reset, and compare with a new server"
+	checkHeal    action = "heal --all, and check convergence"
+	restart      action = "restart the server"
+)
+
+func (s step) String() string {
+	text := string(s.action)
+	switch {
+	case s.kms != nil:
+		text = s.kms.String()
+	case s.control != nil:
+		text = s.control.String()
+	}
+	if s.delay > 0 {
+		text = fmt.Sprintf("after %v, %s", s.delay, text)
+	}
+	return fmt.Sprintf("%3d  round %d, client %d: %s", s.number, s.round, s.client, text)
+}
+
+func (p plan) String() string {
+	lines := []string{p.mode.String()}
+	for _, s := range p.steps {
+		lines = append(lines, s.String())
+	}
+	return strings.Join(lines, "\n")
+}
+
+// rounds returns the steps by round.
+func (p plan) rounds() (rounds [][]step) {
+	for i, s := range p.steps {
+		if i == 0 || s.round != p.steps[i-1].round {
+			rounds = append(rounds, nil)
+		}
+		last := len(rounds) - 1
+		rounds[last] = append(rounds[last], s)
+	}
+	return rounds
+}
+
+const roundsPerPlan = 24
+
+// newPlan derives a plan from seed.
+func newPlan(seed uint64, routes []route) plan {
+	r := rand.New(rand.NewPCG(seed, 0))
+	p := plan{seed: seed, mode: randomMode(r), compareModes: seed%8 == 0}
+	for round := 1; round <= roundsPerPlan; round++ {
+		if a := randomAction(r, p.mode); a != "" {
+			p.steps = append(p.steps, step{round: round, client: 1, action: a})
+			continue
+		}
+		for i := range 1 + r.IntN(4) {
+			g := generator{Rand: rand.New(rand.NewPCG(seed, r.Uint64())), seed: seed, mode: p.mode, routes: routes}
+			for _, s := range g.clientSteps() {
+				s.round = round
+				s.client = i + 1
+				p.steps = append(p.steps, s)
+			}
+		}
+	}
+	for i := range p.steps {
+		p.steps[i].number = i + 1
+	}
+	if p.compareModes {
+		p.mode.eventual = false
+		p.steps = slices.DeleteFunc(p.steps, func(s step) bool { return s.kms == nil })
+	}
+	return p
+}
+
+// randomAction returns the action of a round, or "" for a round of concurrent clients.
+func randomAction(r *rand.Rand, m mode) action {
+	switch n := r.IntN(24); {
+	case n < 4:
+		return checkReports
+	case n == 4:
+		return checkHeal
+	case n == 5 && !m.persistent:
+		return checkReset
+	case n == 5 && !m.up:
+		return restart
+	}
+	return ""
+}
+
+// generator generates the steps of one client in one round.
+type generator struct {
+	*rand.Rand
+	seed   uint64
+	mode   mode
+	routes []route
+}
+
+func oneOf[T any](g generator, values ...T) T { return values[g.IntN(len(values))] }
+
+func (g generator) chance(p float64) bool { return g.Float64() < p }
+
+// region prefers the first Regions, so that faults and requests often meet.
+func (g generator) region() string {
+	n := len(g.mode.regions)
+	return g.mode.regions[min(g.IntN(n), g.IntN(n+1))]
+}
+
+func (g generator) clientSteps() (steps []step) {
+	for range 1 + g.IntN(3) {
+		first := len(steps)
+		if g.chance(0.5) {
+			steps = append(steps, g.kmsSteps()...)
+		} else {
+			steps = append(steps, step{control: g.controlRequest(g.route())})
+		}
+		if g.chance(0.3) {
+			steps[first].delay = oneOf(g, time.Millisecond, 10*time.Millisecond, 100*time.Millisecond, time.Second)
+		}
+	}
+	if g.chance(0.2) { // as a test does before it asserts
+		steps = append(steps, step{control: g.controlRequest(findRoute(g.routes, "waitConverged"))})
+	}
+	return steps
+}
+
+// route chooses a route. Each seed favors a few routes that change something, because a defect
+// usually needs the same two or three to meet (swarm testing).
+//
+// The choice uses weighted rendezvous hashing. A route that is added to the API then replaces only
+// the steps that it wins, and a seed that is kept as a regression test otherwise keeps its plan.
+func (g generator) route() (chosen route) {
+	draw := g.Uint64()
+	best := math.Inf(1)
+	for _, rt := range g.routes {
+		weight := 1.0
+		if rt.method != "GET" {
+			weight = 2
+			if uniformHash(g.seed, rt.ID) < 0.25 {
+				weight = 16
+			}
+		}
+		if score := -math.Log(uniformHash(draw, rt.ID)) / weight; score < best {
+			chosen, best = rt, score
+		}
+	}
+	return chosen
+}
+
+// uniformHash maps its arguments to a number in [0, 1).
+func uniformHash(n uint64, name string) float64 {
+	h := fnv.New64a()
+	h.Write([]byte(name))
+	return rand.New(rand.NewPCG(n, h.Sum64())).Float64()
+}
+
+// shorten removes steps from p as long as fails reports that the rest still fails. It removes ever
+// smaller chunks (delta debugging), and calls fails at most budget times.
+func shorten(p plan, budget int, fails func(plan) bool) plan {
+	for size := (len(p.steps) + 1) / 2; size > 0; size /= 2 {
+		for end := len(p.steps); end > 0 && budget > 0; end -= size {
+			budget--
+			shorter := p
+			shorter.steps = slices.Delete(slices.Clone(p.steps), max(end-size, 0), end)
+			if fails(shorter) {
+				p = shorter
+			}
+		}
+	}
+	return p
+}

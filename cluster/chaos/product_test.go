@@ -1,0 +1,363 @@
+package chaos_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/clustertest"
+	"github.com/meridian-kms/meridian/cluster/internal/eventual"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/leak"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
+)
+
+// A property is something that users rely on.
+type property string
+
+const (
+	alive      property = "the server keeps running and every request ends"
+	reported   property = "requests experience what the server reports"
+	converges  property = "the Regions converge"
+	resets     property = "a reset gives a new server"
+	isolated   property = "a fault affects only what it names"
+	documented property = "every response is a documented one"
+	sameInAll  property = "every mode gives the same responses"
+	checkers   property = "the checkers of chaos tests pass"
+)
+
+// TestProductSearch uses the whole server from the outside, in virtual time. A seed chooses how the
+// server is started, and what concurrent clients send to the KMS API and to every route of the control
+// API; see [plan]. The test checks each [property].
+//
+// MERIDIAN_SEARCH_FOR and MERIDIAN_SEARCH_SEED work as for TestSearch. A failure is shortened in at
+// most MERIDIAN_SEARCH_SHORTEN runs, and prints the value of MERIDIAN_SEARCH_STEPS that runs only the
+// remaining steps. A seed does not fix goroutine scheduling, so a race may need -count.
+func TestProductSearch(t *testing.T) {
+	t.Parallel()
+	few := 8
+	only := os.Getenv("MERIDIAN_SEARCH_STEPS")
+	if only != "" {
+		few = 1
+	}
+	s := &productSearch{routes: loadRoutes(t), stats: &counters{n: map[string]int{}}}
+	runSeeds(t, fewOrForDuration(few), func(t *testing.T, seed uint64) {
+		p := newPlan(seed, s.routes)
+		if only != "" {
+			p.steps = slices.DeleteFunc(p.steps, func(s step) bool {
+				return !slices.Contains(strings.Split(only, ","), strconv.Itoa(s.number))
+			})
+		}
+		s.stats.count("seeds")
+		if found := s.run(t, p); found != nil {
+			s.report(t, p, found)
+		}
+	})
+	t.Log(s.stats)
+}
+
+type productSearch struct {
+	routes []route
+	stats  *counters
+}
+
+// violation is the first failed check of a run.
+type violation struct {
+	property property
+	text     string
+	round    int
+	log      []string // the requests and the server's log before it
+}
+
+// report shortens a plan that failed, and fails the test.
+func (s *productSearch) report(t *testing.T, p plan, found *violation) {
+	t.Errorf("seed %d VIOLATED %q: %s", p.seed, found.property, found.text)
+	p.steps = slices.DeleteFunc(p.steps, func(s step) bool { return s.round > found.round })
+	p = shorten(p, clustertest.Setting(t, "MERIDIAN_SEARCH_SHORTEN", 100), func(shorter plan) bool {
+		again := s.run(t, shorter)
+		if again == nil || again.property != found.property {
+			return false
+		}
+		found = again
+		return true
+	})
+	numbers := []string{"0"} // no step has this number, but the variable must not be empty
+	for _, s := range p.steps {
+		numbers = append(numbers, strconv.Itoa(s.number))
+	}
+	const logLines = 40
+	t.Logf("the shortened run ended with:\n%s", strings.Join(found.log[max(len(found.log)-logLines, 0):], "\n"))
+	t.Logf("these steps reproduce it:\n%v\n%s\nMERIDIAN_SEARCH_SEED=%d MERIDIAN_SEARCH_STEPS=%s go test -run '^TestProductSearch$' ./cluster/chaos",
+		p, found.text, p.seed, strings.Join(numbers, ","))
+}
+
+// run executes a plan and returns its first violation, or nil.
+func (s *productSearch) run(t *testing.T, p plan) *violation {
+	if !p.compareModes {
+		return s.inWorld(t, p.mode, func(w *world) { w.play(p) })
+	}
+	other := defaultMode()
+	if p.mode.String() == other.String() {
+		other = mode{up: true, persistent: true, nodes: 1, regions: p.mode.regions}
+	}
+	var want []string
+	if found := s.inWorld(t, other, func(w *world) { want = w.transcript(p) }); found != nil {
+		return found
+	}
+	return s.inWorld(t, p.mode, func(w *world) {
+		for i, got := range w.transcript(p) {
+			s.stats.count("responses compared across modes")
+			if got != want[i] {
+				w.violate(sameInAll, "step %d gets\n%s\nbut under `%v` it gets\n%s", p.steps[i].number, got, other, want[i])
+			}
+		}
+	})
+}
+
+// stallTimeout is the real time after which a run counts as stuck. Virtual time stands still while a
+// goroutine spins or waits for a mutex, so no deadline in the bubble would expire.
+const stallTimeout = 15 * time.Minute
+
+// inWorld starts a server in a new bubble, calls use, and returns the first violation or nil.
+func (s *productSearch) inWorld(t *testing.T, m mode, use func(*world)) *violation {
+	watchdog := time.AfterFunc(stallTimeout, func() { panic(t.Name() + " is stuck; SIGQUIT shows where") })
+	defer watchdog.Stop()
+	w := &world{productSearch: s, mode: m, canary: leak.New(), recovered: map[string]time.Time{}}
+	w.round.number = roundsPerPlan
+	synctest.Test(t, func(t *testing.T) {
+		w.t = &serverT{T: t, w: w}
+		w.ctx = t.Context()
+		if m.persistent {
+			w.dir = nodetest.TempDir(t)
+		}
+		w.start()
+		w.newHistory()
+		w.endRound()
+		use(w)
+	})
+	return w.violation
+}
+
+// world is a running server with what its clients know.
+type world struct {
+	*productSearch
+	t      testing.TB
+	ctx    context.Context
+	mode   mode
+	dir    string // empty in memory
+	server *bubbletest.Cluster
+	url    string
+	canary leak.Canary
+	ticks  atomic.Int64 // orders events that happen at the same virtual time
+
+	// These fields change only between rounds.
+	round     roundInfo
+	whenNew   map[string]string    // the result of describeServer at the start
+	listed    faultList            // before this round
+	lastCall  uint64               // the end of the request log before this round
+	recovered map[string]time.Time // when each Region must have a leader again
+	resets    int
+	history   *bytes.Buffer
+	recorder  *history.Recorder // writes to history
+
+	mu        sync.Mutex
+	keys      [keySlots]*key
+	created   []*key // since the last reset
+	unique    int    // makes descriptions and tags distinct
+	added     faultList
+	exchanges []*exchange // of this round
+
+	logMu     sync.Mutex
+	log       []string
+	violation *violation
+}
+
+// roundInfo says what the steps of a round may do.
+type roundInfo struct {
+	number        int
+	changesFaults bool
+	resets        bool
+	advancesClock bool
+}
+
+func (w *world) start() {
+	o := bubbletest.Options{Folder: w.dir}
+	if w.mode.up {
+		o.Options = cluster.Options{Regions: w.mode.regions, Nodes: w.mode.nodes}
+		o.StaleReads.Allow = true
+		if w.mode.eventual {
+			o.StaleReads.WindowMillis = eventual.DefaultWindow.Milliseconds()
+		}
+		w.server = bubbletest.New(w.t, o)
+	} else {
+		w.server = bubbletest.Serve(w.t, o, w.mode.flags()...)
+	}
+	w.url = "http://" + w.server.File.Addr(w.server.File.Port)
+}
+
+// play runs the rounds of p, heals the server and runs the checkers. It stops at a violation.
+func (w *world) play(p plan) {
+	if !w.mode.persistent {
+		w.whenNew = w.describeServer()
+	}
+	for _, steps := range append(p.rounds(), []step{{round: roundsPerPlan + 1, action: checkHeal}}) {
+		w.playRound(steps)
+		if w.violated() {
+			return
+		}
+	}
+	w.runCheckers()
+}
+
+func (w *world) playRound(steps []step) {
+	w.round = roundInfo{number: steps[0].round, resets: steps[0].action == checkReset}
+	byClient := map[int][]step{}
+	controllers := map[int]bool{} // the clients that may change faults
+	for _, s := range steps {
+		byClient[s.client] = append(byClient[s.client], s)
+		if c := s.control; c != nil && c.method != "GET" && c.ID != "waitConverged" {
+			controllers[s.client] = true
+			w.round.changesFaults = true
+			w.round.resets = w.round.resets || (c.ID == "reset" && !w.mode.persistent)
+			w.round.advancesClock = w.round.advancesClock || c.ID == "advanceClock"
+		}
+	}
+	if w.round.resets {
+		w.checkHistory()
+		defer w.forgetKeys()
+	}
+	var clients []func()
+	for _, own := range byClient {
+		clients = append(clients, func() {
+			for _, s := range own {
+				time.Sleep(s.delay)
+				w.take(s, len(controllers) == 1 && controllers[s.client])
+			}
+		})
+	}
+	w.logf("round %d", w.round.number)
+	concurrently(clients)
+	w.endRound()
+}
+
+// take takes one step. alone means that no other client changes the faults in this round.
+func (w *world) take(s step, alone bool) {
+	switch {
+	case w.violated():
+	case s.kms != nil:
+		w.kms(s.kms)
+	case s.control != nil:
+		w.control(s.control, alone)
+	case s.action == checkReports:
+		w.checkReports()
+	case s.action == checkHeal:
+		w.checkHeal()
+	case s.action == checkReset:
+		w.checkReset()
+	case s.action == restart:
+		if err := w.server.Close(); err != nil {
+			w.violate(alive, "shutdown: %v", err)
+		}
+		w.start()
+	}
+}
+
+// checkAlive reports whether the server still runs.
+func (w *world) checkAlive() bool {
+	now, cancel := context.WithCancel(w.ctx)
+	cancel()
+	err := w.server.Wait(now)
+	if err != nil {
+		w.violate(alive, "the server exited: %v", err)
+	}
+	return err == nil
+}
+
+// violate records a failed check. Only the first one counts, because it may cause the others.
+func (w *world) violate(p property, format string, args ...any) {
+	w.logMu.Lock()
+	defer w.logMu.Unlock()
+	if w.violation == nil {
+		w.violation = &violation{property: p, text: fmt.Sprintf(format, args...), round: w.round.number, log: w.log}
+	}
+}
+
+func (w *world) violated() bool {
+	w.logMu.Lock()
+	defer w.logMu.Unlock()
+	return w.violation != nil
+}
+
+func (w *world) logf(format string, args ...any) {
+	w.logMu.Lock()
+	defer w.logMu.Unlock()
+	w.log = append(w.log, time.Now().Format("04:05.000 ")+strings.TrimSpace(fmt.Sprintf(format, args...)))
+}
+
+// serverT passes the server's log and errors to the world, so that a failing run can be repeated while
+// it is shortened.
+type serverT struct {
+	*testing.T
+	w *world
+}
+
+func (t *serverT) Log(args ...any)                   { t.Logf("%s", fmt.Sprint(args...)) }
+func (t *serverT) Error(args ...any)                 { t.Errorf("%s", fmt.Sprint(args...)) }
+func (t *serverT) Errorf(format string, args ...any) { t.w.violate(alive, format, args...) }
+
+func (t *serverT) Logf(format string, args ...any) {
+	if line := fmt.Sprintf(format, args...); !strings.Contains(line, "level=INFO") {
+		t.w.logf("server: %s", line)
+	}
+}
+
+func concurrently(tasks []func()) {
+	var running sync.WaitGroup
+	for _, task := range tasks {
+		running.Go(task)
+	}
+	running.Wait()
+}
+
+// counters counts what a search did, including the successful requests to each route.
+type counters struct {
+	mu sync.Mutex
+	n  map[string]int
+}
+
+func (c *counters) count(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.n[name]++
+}
+
+func (c *counters) String() string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(c.n)) {
+		parts = append(parts, fmt.Sprintf("%s: %d", name, c.n[name]))
+	}
+	return strings.Join(parts, ", ")
+}
+
+func TestShortenKeepsOnlyNeededSteps(t *testing.T) {
+	p := newPlan(1, loadRoutes(t))
+	needed := []step{p.steps[3], p.steps[4], p.steps[len(p.steps)-2]}
+	short := shorten(p, 100, func(p plan) bool {
+		return !slices.ContainsFunc(needed, func(s step) bool { return !slices.Contains(p.steps, s) })
+	})
+	if !slices.Equal(short.steps, needed) {
+		t.Errorf("got %v, want the steps %v", short, needed)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/errkind"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -37,7 +38,7 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 	s := c.newClockStepper()
 	s.each(ctx, readInitialState)
 	if len(s.unreachable()) == len(s.regions) {
-		return fmt.Errorf("no Region responds, so the clock was not advanced: %w", s.regions[0].err)
+		return errkind.Conflict.Errorf("no Region responds, so the clock was not advanced: %w", s.regions[0].err)
 	}
 	base := c.snapshot().ClockOffsetSeconds * 1000
 	for _, k := range s.clocks() {

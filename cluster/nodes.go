@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/errkind"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -392,7 +393,7 @@ func (c *Cluster) Pause(ctx context.Context, names ...string) error {
 		r := c.node(name)
 		p, ok := r.Find()
 		if !ok {
-			return fmt.Errorf("cannot pause node %s: it is not running", name)
+			return errkind.Conflict.Errorf("cannot pause node %s: it is not running", name)
 		}
 		if p.Shared {
 			return fmt.Errorf("%w: cannot pause %s, because all nodes share one process: use `meridian kill` or `meridian partition`, or run one process per node with `meridian up`",
@@ -421,7 +422,7 @@ func (c *Cluster) Resume(ctx context.Context, names ...string) error {
 		r := c.node(name)
 		p, ok := r.Find()
 		if !ok {
-			return fmt.Errorf("node %s is not running: start it with `meridian start %s`", name, name)
+			return errkind.Conflict.Errorf("node %s is not running: start it with `meridian start %s`", name, name)
 		}
 		if err := r.Signal(p, syscall.SIGCONT); err != nil {
 			return fmt.Errorf("resume node %s: %w", name, err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/errkind"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -94,7 +95,7 @@ func (c *Client) oneKey(ctx context.Context, key KeyName) (known []control.KeySt
 	switch {
 	case err != nil:
 	case len(known) == 0 && len(silent) == 0:
-		err = fmt.Errorf("key %s was not found in any Region", key.ID)
+		err = errkind.NotFound.Errorf("key %s was not found in any Region", key.ID)
 	case len(known) > 0 && !known[0].Shared.MultiRegion:
 		err = fmt.Errorf("%w: key %s is a single-Region key, so it has no replication lag", ErrUsage, key.ID)
 	}

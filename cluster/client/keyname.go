@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/errkind"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -90,7 +91,7 @@ func (c *Client) findKeyIn(ctx context.Context, account, text string, regions []
 	case len(where) == 0 && lookupErr != nil:
 		return KeyName{}, fmt.Errorf("%w: cannot resolve %s in any Region: %w", ErrUnknown, text, lookupErr)
 	case len(where) == 0:
-		return KeyName{}, fmt.Errorf("%w %s in %s", errNoAlias, text, strings.Join(regions, ", "))
+		return KeyName{}, errkind.NotFound.Errorf("%w %s in %s", errNoAlias, text, strings.Join(regions, ", "))
 	case lookupErr != nil:
 		c.Note("%s was resolved only in %s, because another Region failed: %v", text, strings.Join(where, ", "), lookupErr)
 	}

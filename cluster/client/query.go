@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/meridian-kms/meridian/cluster/internal/errkind"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -29,7 +30,7 @@ func (c *Client) ResolveLeader(ctx context.Context, name string) (string, error)
 		if r, ok := c.File.Region(region); ok {
 			leader, _ := LeaderOf(c.Statuses(ctx, r))
 			if leader == "" {
-				return "", fmt.Errorf("%s currently has no leader", region)
+				return "", errkind.Conflict.Errorf("%s currently has no leader", region)
 			}
 			return leader, nil
 		}
@@ -86,7 +87,7 @@ func (c *Client) Statuses(ctx context.Context, r *layout.Region) map[string]cont
 // running.
 func (c *Client) NodeStatus(ctx context.Context, name string) (control.Status, error) {
 	if n, ok := c.File.Node(name); (!ok || !n.Remote) && !process.Node(c.Dir, name).Running() {
-		return control.Status{}, fmt.Errorf("node %s is not running", name)
+		return control.Status{}, errkind.Conflict.Errorf("node %s is not running", name)
 	}
 	node, err := control.Connect(c.Network, c.Dir, name)
 	if err != nil {
@@ -105,7 +106,7 @@ func (c *Client) NodeStatus(ctx context.Context, name string) (control.Status, e
 func (c *Client) Leader(ctx context.Context, r *layout.Region) (*control.Client, error) {
 	leader, _ := LeaderOf(c.Statuses(ctx, r))
 	if leader == "" {
-		return nil, fmt.Errorf("%s has no leader", r.Name)
+		return nil, errkind.Conflict.Errorf("%s has no leader", r.Name)
 	}
 	return control.Connect(c.Network, c.Dir, leader)
 }
@@ -124,7 +125,7 @@ func (c *Client) anyNode(ctx context.Context, r *layout.Region) (*control.Client
 		}
 	}
 	if name == "" {
-		return nil, fmt.Errorf("no node of %s is responding: start one with `meridian start %s`", r.Name, r.Nodes[0].Name)
+		return nil, errkind.Conflict.Errorf("no node of %s is responding: start one with `meridian start %s`", r.Name, r.Nodes[0].Name)
 	}
 	return control.Connect(c.Network, c.Dir, name)
 }

@@ -151,3 +151,19 @@ func TestNoRouteRevealsTheAccessCode(t *testing.T) {
 		}
 	}
 }
+
+// Status 500 is for malfunctions, not for a stopped node or an unknown key.
+func TestStatusOfImpossibleRequests(t *testing.T) {
+	a := api{t, kmstest.Start(t, kmstest.Regions(east)).URL}
+	const unknown = "mrk-00000000000000000000000000000000"
+	a.want("POST /converge", `{"key": "`+unknown+`"}`, 404, "was not found in any Region")
+	a.want("GET /replication/keys?key=alias/none", "", 404, "there is no alias")
+	a.want("GET /keys/resolve?name=alias/none", "", 404, "there is no alias")
+
+	a.want("POST /nodes/kill", `{"nodes": ["us-east-1"]}`, 200, "")
+	a.want("POST /nodes/pause", `{"nodes": ["us-east-1"]}`, 409, "not running")
+	a.want("POST /nodes/resume", `{"nodes": ["us-east-1"]}`, 409, "not running")
+	a.want("POST /nodes/start", `{"nodes": ["us-east-1/leader"]}`, 409, "no leader")
+	a.want("POST /explain", `{"action": "kms:CreateKey", "principal": "arn:aws:iam::000000000000:root"}`, 409, "no node")
+	a.want("POST /clock/advance", `{"by": "1h"}`, 409, "no Region responds")
+}

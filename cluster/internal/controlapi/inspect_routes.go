@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
-	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -116,9 +114,6 @@ func (s *Server) resolveKey(r request, _ none) (ResolvedKey, error) {
 		return ResolvedKey{}, err
 	}
 	key, err := Inspect(in.Client).FindKey(r.Context(), in.query.Get("account"), in.query.Get("name"), in.regions)
-	if err != nil && !errors.Is(err, client.ErrUsage) && !errors.Is(err, client.ErrUnknown) {
-		return ResolvedKey{}, errorf(http.StatusNotFound, "%v", err) // no Region has the alias
-	}
 	return ResolvedKey{ID: key.ID, Account: key.Account, Region: key.Region}, err
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/accesscode"
+	"github.com/meridian-kms/meridian/cluster/internal/errkind"
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
@@ -317,6 +318,12 @@ func asError(err error) *Error {
 		return &Error{Status: http.StatusServiceUnavailable, Message: err.Error()}
 	case errors.Is(err, cluster.ErrUnknown):
 		return &Error{Status: http.StatusGatewayTimeout, Message: err.Error()}
+	case errors.Is(err, errkind.NotFound):
+		return &Error{Status: http.StatusNotFound, Message: err.Error()}
+	case errors.Is(err, errkind.Conflict):
+		return &Error{Status: http.StatusConflict, Message: err.Error()}
+	case errors.As(err, new(*url.Error)): // a node stopped while it served the request
+		return &Error{Status: http.StatusGatewayTimeout, Message: "a node did not respond: " + err.Error()}
 	}
 	return &Error{Status: http.StatusInternalServerError, Message: err.Error()}
 }

@@ -235,12 +235,12 @@ slowlink: ## hand off a primary over a link with 12 s of latency, on real proces
 	MERIDIAN_SCENARIOS=a-hand-off-over-a-slow-link $(GO) test -count=1 -v -run '^TestScenarios$$' $(E2E)
 
 # $(call in_virtual_time,TEST) runs a whole-cluster test in virtual time. Node logs go to bin/nodes.log.
-in_virtual_time = MERIDIAN_SEARCH_SEED=$(SEARCH_SEED) $(GO) test -count=1 -v -timeout 0 -run '^$(1)$$' ./cluster/chaos \
+in_virtual_time = MERIDIAN_SEARCH_SEED=$(SEARCH_SEED) $(GO) test -count=1 -v -timeout 0 -parallel 2 -run '^$(1)$$' ./cluster/chaos \
 	| { mkdir -p bin; tee bin/nodes.log; } | grep -v '^=== \| nodetest.go:'
 
 .PHONY: search
-search: ## run random clusters and faults in virtual time for SEARCH_TIME, from SEARCH_SEED
-	MERIDIAN_SEARCH_FOR=$(SEARCH_TIME) $(call in_virtual_time,TestSearch)
+search: ## run random clusters, requests and faults in virtual time for SEARCH_TIME, from SEARCH_SEED
+	MERIDIAN_SEARCH_FOR=$(SEARCH_TIME) $(call in_virtual_time,Test(Product)?Search)
 
 .PHONY: linear
 linear: ## check LINEAR_CALLS requests under faults for linearizability, in virtual time

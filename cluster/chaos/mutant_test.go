@@ -1,6 +1,7 @@
 package chaos_test
 
 import (
+	"fmt"
 	"regexp"
 	"testing"
 
@@ -25,6 +26,65 @@ func TestMutants(t *testing.T) {
 	}} {
 		t.Run(planted.defect, func(t *testing.T) {
 			mutanttest.Finds(t, planted.test, [][3]string{{planted.file, planted.text, planted.instead}}, found, "MERIDIAN_SEARCH_FOR=5m", "MERIDIAN_FRESH_CHANGES=2000")
+		})
+	}
+}
+
+// productMutants are defects that a release had, each with a seed for which TestProductSearch finds it.
+var productMutants = []struct {
+	defect   string
+	seed     int
+	property property
+	edits    [][3]string
+}{{
+	"a reset races with a start", 1, alive, [][3]string{
+		{"../internal/controlapi/routes.go", "exclusively(s, s.startRegion)", "s.startRegion"},
+		{"../internal/controlapi/routes.go", "exclusively(s, s.heal)", "s.heal"},
+		{
+			"../inprocess/inprocess.go", "c.owner.Do(ctx, func(context.Context) error {\n\t\t// The caller may have read",
+			"lifecycle.New().Do(ctx, func(context.Context) error {\n\t\t// The caller may have read",
+		},
+		{"../internal/controlapi/nodes.go", "r, err := s.withRegions(r, r.PathValue(\"region\"))", "var err error"},
+	},
+}, {
+	"a Region stays down after start", 1, reported, [][3]string{
+		{"../internal/controlapi/outage.go", "o.ended.Store(true)", ""},
+		{"../internal/controlapi/nodes.go", "	for _, name := range names {\n		s.setOutage(layout.RegionOf(name), nil)\n	}\n", ""},
+		{"../internal/controlapi/nodes.go", "return none{}, s.startNodes(r, region.Names())", "defer s.setOutage(region.Name, nil)\nreturn none{}, s.startNodes(r, region.Names())"},
+		{"../internal/controlapi/faults.go", "	return s.startNodes(r, nodes) // also resumes", "for region := range outages {\ndefer s.setOutage(region, nil)\n}\nreturn s.startNodes(r, nodes)"},
+	},
+}, {
+	"the link to a killed Region is up", 1, reported, [][3]string{
+		{"../../replication/relay.go", "all[i].LinkUp = false", ""},
+	},
+}, {
+	"a stale Decrypt hides a rotation", 1, documented, [][3]string{
+		{"../../region/read_stale.go", " && apiErr.Code != kmsapi.InvalidCiphertextException", ""},
+	},
+}, {
+	"an on-demand Region depends on a stopped one", 1, isolated, [][3]string{{
+		"../frontdoor/ondemand.go", "resp = d.ask(x, inject.Directive{Authenticate: true}, d.timing.probeTimeout, d.pools()...)",
+		`x.pool = d.pools()[max(slices.IndexFunc(d.pools(), func(p *pool) bool { return p.pick(nil, 0) != nil }), 0)]
+		resp = d.proxy(x.w, x, inject.Directive{Authenticate: true})
+		if resp.Status == http.StatusOK {
+			clear(x.w.Header())
+		}`,
+	}},
+}}
+
+// TestProductMutants checks that TestProductSearch finds each of productMutants. The search continues
+// after the recorded seed, because a seed fixes neither scheduling nor the routes of a later API.
+func TestProductMutants(t *testing.T) {
+	edits := map[string][][3]string{}
+	for _, m := range productMutants {
+		edits[m.defect] = m.edits
+	}
+	suite := mutanttest.Build(t, edits, ".")
+	for _, m := range productMutants {
+		t.Run(m.defect, func(t *testing.T) {
+			found := regexp.MustCompile(fmt.Sprintf(`seed \d+ VIOLATED %q.*`, m.property))
+			t.Log(suite.Kills(t, m.defect, ".", "^TestProductSearch$", found,
+				fmt.Sprint("MERIDIAN_SEARCH_SEED=", m.seed), "MERIDIAN_SEARCH_FOR=5m", "MERIDIAN_SEARCH_SHORTEN=1"))
 		})
 	}
 }

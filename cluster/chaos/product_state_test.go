@@ -169,7 +169,8 @@ func (w *world) forgetKeys() {
 // positions in logs.
 var volatile = regexp.MustCompile(
 	`"(now|time|clusterId|id|digest|seq|term|last|featureLevel|linkUp|[a-zA-Z]*Date|` +
-		`CiphertextBlob|Plaintext|GrantId|GrantToken|[a-zA-Z]*KeyMaterialId)":("[^"]*"|[^,}\]]*)`)
+		`CiphertextBlob|Plaintext|GrantId|GrantToken|[a-zA-Z]*KeyMaterialId)":("[^"]*"|[^,}\]]*)`,
+)
 
 func withoutVolatile(text []byte) string { return string(volatile.ReplaceAll(text, []byte(`"$1":_`))) }
 

@@ -20,17 +20,16 @@ import (
 // one. It needs one compilation in total, where [Finds] needs one for each mutant.
 type Suite struct{ binaries string }
 
-// Build compiles the tests in the given directories with all mutants of the package in the current
-// directory. The edits are as for [Finds], but may change only function bodies. Like Finds, Build
-// skips the test unless MERIDIAN_MUTANTS is set.
+// Build compiles the tests in the given directories with all mutants, which may be in any package.
+// The edits are as for [Finds], but may change only function bodies. Like Finds, Build skips the test
+// unless MERIDIAN_MUTANTS is set.
 func Build(t *testing.T, mutants map[string][][3]string, dirs ...string) *Suite {
 	t.Helper()
 	variants := map[string]map[int]string{} // source file → offset of a function body → code to insert
-	var pkg string
 	for _, name := range slices.Sorted(maps.Keys(mutants)) {
 		for path, edited := range applyEdits(t, mutants[name]) {
 			original, mutated := parse(t, path), parse(t, edited)
-			if pkg = original.pkg; variants[path] == nil {
+			if variants[path] == nil {
 				variants[path] = map[int]string{}
 			}
 			for i, f := range original.funcs {
@@ -45,15 +44,16 @@ func Build(t *testing.T, mutants map[string][][3]string, dirs ...string) *Suite 
 	}
 	dir, replace := t.TempDir(), map[string]string{}
 	write := func(name, content string) string {
-		path := filepath.Join(dir, name)
+		path := filepath.Join(t.TempDir(), name)
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		return path
 	}
-	selector := write("activemutant.go", "package "+pkg+"\nimport \"os\"\nvar activeMutant = os.Getenv(\"MERIDIAN_MUTANT\")\n")
 	for path, inserts := range variants {
-		source := parse(t, path).source
+		file := parse(t, path)
+		selector := write("activemutant.go", "package "+file.pkg+"\nimport \"os\"\nvar activeMutant = os.Getenv(\"MERIDIAN_MUTANT\")\n")
+		source := file.source
 		for _, offset := range slices.Backward(slices.Sorted(maps.Keys(inserts))) {
 			source = source[:offset] + inserts[offset] + source[offset:]
 		}

@@ -66,13 +66,13 @@ func (l faultList) disturbs(region string) bool {
 
 // rulesFor returns the rules that may match a request.
 func (l faultList) rulesFor(account, region, operation string) (matching []*rules.Rule) {
-	admits := func(names rules.Names, name string) bool { return names == "" || slices.Contains(names.List(), name) }
+	admits := func(list, name string) bool { return list == "" || slices.Contains(strings.Split(list, ","), name) }
 	for _, f := range l {
 		r := f.Request
 		if r == nil || !admits(r.Region, region) || !admits(r.Operation, operation) {
 			continue
 		}
-		if admits(rules.Names(r.Account), account) && (r.Caller == "" || strings.Contains(r.Caller, account)) {
+		if admits(r.Account, account) && (r.Caller == "" || strings.Contains(r.Caller, account)) {
 			matching = append(matching, r)
 		}
 	}
@@ -124,7 +124,7 @@ func (w *world) noteFaults(c *controlRequest, status int, response []byte) {
 			if c.ID == "stopRegion" {
 				var outage controlapi.Outage
 				_ = json.Unmarshal([]byte(c.json), &outage) // the server has accepted it
-				f.Request = &rules.Rule{Effect: rules.Outage, Region: rules.Names(region), Mode: outage.Mode}
+				f.Request = &rules.Rule{Effect: rules.Outage, Region: region, Mode: outage.Mode}
 			}
 			added = append(added, f)
 		}
@@ -176,7 +176,7 @@ func (w *world) checkExchange(x *exchange, possible faultList) {
 	}
 
 	effect := x.injected()
-	eventual := possible.has(controlapi.KindConsistency) || w.mode.eventual
+	eventual := possible.has(controlapi.KindConsistency)
 	disturbed := possible.disturbs(x.region) || x.start.Before(w.recovered[x.region])
 	involvesPeer := x.operation == "ReplicateKey" || x.operation == "UpdatePrimaryRegion"
 	var problem string
@@ -338,6 +338,9 @@ func (w *world) endRound() {
 	if w.checkAlive() {
 		after := w.listFaults()
 		possible := slices.Concat(w.listed, w.added, after)
+		if w.round.changesFaults { // several routes restore the settings at start
+			possible = append(possible, w.atStart...)
+		}
 		for _, x := range w.exchanges {
 			w.checkExchange(x, possible)
 		}

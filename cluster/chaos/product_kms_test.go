@@ -50,7 +50,7 @@ var workflows = [][]string{
 }
 
 // kmsRequest is a KMS request for the key in a slot. If the slot is empty, the client first creates a
-// key in region.
+// key in region and replicates it to other.
 type kmsRequest struct {
 	operation string
 	slot      int
@@ -64,16 +64,16 @@ func (k *kmsRequest) String() string {
 	if k.atPrimary {
 		text += " or its primary's Region"
 	}
-	if k.operation == "ReplicateKey" || k.operation == "UpdatePrimaryRegion" {
-		text += ", to " + k.other
-	}
-	return text
+	return text + " (other Region: " + k.other + ")"
 }
 
 func (g generator) kmsSteps() (steps []step) {
 	slot := g.IntN(keySlots)
 	for _, operation := range oneOf(g, workflows...) {
 		k := &kmsRequest{operation: operation, slot: slot, region: g.region(), other: g.region()}
+		if k.other == k.region {
+			k.other = g.region()
+		}
 		k.atPrimary = g.chance(0.7)
 		steps = append(steps, step{kms: k})
 	}
@@ -206,6 +206,9 @@ func (w *world) kms(req *kmsRequest) *exchange {
 		k, created = w.createKey(req)
 		if k == nil || req.operation == "CreateKey" {
 			return created
+		}
+		if req.operation != "ReplicateKey" && req.slot < keySlots-1 {
+			w.kms(&kmsRequest{operation: "ReplicateKey", slot: req.slot, atPrimary: true, other: req.other})
 		}
 	}
 	region, input, plaintext := w.prepare(req, k)

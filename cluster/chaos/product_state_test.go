@@ -112,6 +112,9 @@ func (w *world) checkHeal() {
 	if left := w.listFaults(); slices.ContainsFunc(left, func(f controlapi.Fault) bool { return !f.AtStart }) {
 		w.violate(converges, "heal --all left the faults %v", left)
 	}
+	if w.atStart.has(controlapi.KindLag) { // a restart made it the setting at start, which heal restores
+		w.must(converges, "DELETE", "/faults/lag", "", nil)
+	}
 	w.endRound() // the healed faults excuse no later request
 	wait := w.beginWait()
 	if w.must(converges, "POST", "/converge", `{"timeout": "2m"}`, nil) {

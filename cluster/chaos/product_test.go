@@ -166,6 +166,7 @@ type world struct {
 	round     roundInfo
 	whenNew   map[string]string    // the result of describeServer at the start
 	listed    faultList            // before this round
+	atStart   faultList            // the settings when the server last started
 	lastCall  uint64               // the end of the request log before this round
 	recovered map[string]time.Time // when each Region must have a leader again
 	resets    int
@@ -205,6 +206,7 @@ func (w *world) start() {
 		w.server = bubbletest.Serve(w.t, o, w.mode.flags()...)
 	}
 	w.url = "http://" + w.server.File.Addr(w.server.File.Port)
+	w.atStart = w.listFaults()
 }
 
 // play runs the rounds of p, heals the server and runs the checkers. It stops at a violation.

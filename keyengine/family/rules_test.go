@@ -425,3 +425,17 @@ func TestPromotionEndsRotationWithoutMaterial(t *testing.T) {
 		t.Errorf("got key record %+v", r)
 	}
 }
+
+// TestExpiryErasesOnlyDueMaterial checks that each imported material has its own expiry.
+func TestExpiryErasesOnlyDueMaterial(t *testing.T) {
+	s := newFixture(t)
+	s.run(`A create external
+		A import m1 new 1
+		A import m2 new 2
+		A rotate m2
+		wait 1d
+		A tick`)
+	if held := s.local("A").Held; len(held) != 1 || held[0] != material("m2") {
+		t.Errorf("A holds %v, want only m2", held)
+	}
+}

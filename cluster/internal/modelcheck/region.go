@@ -116,7 +116,7 @@ func (m *model) intern(index int, store rows.Reader) *region {
 func (r *region) decide(c keyengine.Command, after time.Duration) *transition {
 	d, err := keyengine.Decide(r.view, keyengine.Facts{
 		Now: now + after.Milliseconds(), Caller: kmsapi.Principal{Account: account},
-		HandoffTimeout: handoffTimeout.Milliseconds(), Regions: r.model.names,
+		HandoffTimeout: handoffTimeout.Milliseconds(), Regions: r.model.names, SameBinary: true,
 	}, c)
 	t := &transition{operation: c.Operation()}
 	if apiErr, ok := errors.AsType[*kmsapi.Error](err); ok {

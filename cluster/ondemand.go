@@ -21,7 +21,11 @@ func (c *Cluster) StartOnDemand(ctx context.Context, names ...string) error {
 		return err
 	}
 	// The existing Regions must learn of a new Region before it can replicate to them.
-	c.pushLayout(ctx)
+	if near := c.Program.Near; near != nil {
+		near.SetLayout(c.snapshot())
+	} else {
+		c.pushLayout(ctx)
+	}
 	var nodes []string
 	for _, name := range names {
 		r, _ := c.snapshot().Region(name) // written above

@@ -18,8 +18,8 @@ import (
 // a process: links between Regions are lazy, Regions start on demand, backups follow their schedule,
 // and a killed node shuts down gracefully.
 //
-// The server is in memory unless o.Folder is set. Of the other options, only Change and Door apply,
-// and of Machines only Net. To restart a server, close it and call Serve with the same Folder.
+// The server is in memory unless o.Folder is set. Of the other options, only Nodes, Change and Door
+// apply, and of Machines only Net. To restart a server, close it and call Serve with the same Folder.
 func Serve(t testing.TB, o Options, flags ...string) *Cluster {
 	t.Helper()
 	nodetest.PrepareBubble(t)
@@ -41,6 +41,7 @@ func Serve(t testing.TB, o Options, flags ...string) *Cluster {
 			}
 		}),
 	}
+	config.Nodes = o.Nodes
 	err := config.Parse(flags)
 	if err == nil {
 		c.Cluster, err = embedded.Start(context.Background(), config)

@@ -68,11 +68,11 @@ func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool
 	}
 }
 
-// logReaders returns a reader for each node's log, or for the one log of a single-process cluster.
+// logReaders returns a reader for each node's log, and for the shared log of a single-process cluster.
 func (c *Client) logReaders(names []string) (readers []*logReader) {
 	if p, _ := process.Supervisor(c.Dir).Find(); p.Shared {
 		c.Note("all nodes share the log of `meridian serve`, which is its standard error unless it has --detach")
-		return []*logReader{{node: "serve", path: c.Dir.SupervisorLog()}}
+		readers = append(readers, &logReader{node: "serve", path: c.Dir.SupervisorLog()})
 	}
 	for _, name := range names {
 		readers = append(readers, &logReader{node: name, path: c.Dir.Node(name).Log()})

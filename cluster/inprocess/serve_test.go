@@ -90,6 +90,18 @@ func TestUnusedLinkFollowsItsRegion(t *testing.T) {
 	})
 }
 
+// The first request for a new Region must not have to wait until the others poll cluster.json.
+func TestRegionsLearnOfANewOneAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.Serve(t, bubbletest.Options{})
+		kmstest.OK(t, c.StartRegions(t.Context(), onDemand))
+		links, _ := c.Client().Lag(t.Context())
+		if !slices.ContainsFunc(links, func(l relay.Lag) bool { return l.From == east && l.To == onDemand }) {
+			t.Errorf("%s has no link to %s: %+v", east, onDemand, links)
+		}
+	})
+}
+
 func TestOnDemandRegionSurvivesRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := bubbletest.Options{Folder: nodetest.TempDir(t)}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/wake"
+	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
 )
@@ -39,6 +40,8 @@ type Program struct {
 	Keeper Keeper
 	// Network is used to connect to the cluster's processes. Nil means TCP.
 	Network network.Network
+	// Near lists the nodes that run in this process. It may be nil.
+	Near *forward.LocalNodes
 }
 
 // Keeper is a node runner: it starts and stops individual nodes that share one process.

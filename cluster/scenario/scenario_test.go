@@ -208,6 +208,24 @@ func TestOnRealNodes(t *testing.T) {
 	}
 }
 
+// TestOnSingleProcessServer is like TestOnRealNodes with the configuration of `serve` and --world
+// inprocess, whose links between Regions are lazy.
+func TestOnSingleProcessServer(t *testing.T) {
+	for _, s := range library(t) {
+		t.Run(s.Name, func(t *testing.T) {
+			t.Parallel()
+			var report scenario.Report
+			var out bytes.Buffer
+			synctest.Test(t, func(t *testing.T) {
+				o := bubbletest.Options{Options: cluster.Options{Nodes: s.Nodes}}
+				c := bubbletest.Serve(t, o, "--regions", strings.Join(s.Regions, ","))
+				report = runAndClose(t, s, live.Running(c.Cluster.Cluster, true), &out)
+			})
+			checkPassed(t, report, &out)
+		})
+	}
+}
+
 // TestInThisProcess runs one scenario on the backend behind --world inprocess, or all scenarios
 // with MERIDIAN_SCENARIOS=all.
 func TestInThisProcess(t *testing.T) {

@@ -11,12 +11,31 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // LocalNodes is a registry of nodes that run in the same process as the gateway (front door). The
 // gateway calls them directly for small requests, which saves 10% of CPU time, or 25% at low
 // concurrency. The zero value is an empty registry.
-type LocalNodes struct{ servers sync.Map } // node name to *httpserver.Server
+type LocalNodes struct {
+	servers     sync.Map // node name to *httpserver.Server
+	subscribers sync.Map // keys are *func(*layout.Cluster)
+}
+
+// Subscribe makes [LocalNodes.SetLayout] call apply. A call may still be running when unsubscribe
+// returns.
+func (n *LocalNodes) Subscribe(apply func(*layout.Cluster)) (unsubscribe func()) {
+	n.subscribers.Store(&apply, nil)
+	return func() { n.subscribers.Delete(&apply) }
+}
+
+// SetLayout passes a new cluster.json, which nobody may modify, to all nodes and waits for them.
+// Unlike the admin API, it costs no TLS handshake per node.
+func (n *LocalNodes) SetLayout(file *layout.Cluster) {
+	for apply := range n.subscribers.Range {
+		(*apply.(*func(*layout.Cluster)))(file)
+	}
+}
 
 // Register adds a node's server to the registry and returns a function that removes it.
 func (n *LocalNodes) Register(node string, s *httpserver.Server) (unregister func()) {

@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/wake"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/natsbus"
@@ -57,6 +58,9 @@ func (n *Node) openLayout() error {
 	if n.config.Layout == "" {
 		return nil
 	}
+	if near := n.config.Machine.Near; near != nil {
+		n.subscribeToLayout(near)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -65,6 +69,25 @@ func (n *Node) openLayout() error {
 	}()
 	n.addCleanup(func() { cancel(); <-done })
 	return nil
+}
+
+// subscribeToLayout applies the versions of cluster.json that this process announces, until the node
+// closes.
+func (n *Node) subscribeToLayout(near *forward.LocalNodes) {
+	closed := false // guarded by reloadLock
+	unsubscribe := near.Subscribe(func(next *layout.Cluster) {
+		n.reloadLock <- struct{}{}
+		defer func() { <-n.reloadLock }()
+		if !closed && checkLayout(next, &n.config) == nil { // watchLayout logs the error
+			n.applyLayout(next)
+		}
+	})
+	n.addCleanup(func() {
+		unsubscribe()
+		n.reloadLock <- struct{}{}
+		defer func() { <-n.reloadLock }()
+		closed = true
+	})
 }
 
 // watchLayout reloads cluster.json whenever the file is replaced or modified. It also switches the

@@ -128,7 +128,7 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 			return nil, err
 		}
 		on = c.machine(dir)
-		return cluster.Prepare(dataDir, c.Options, process.Program{Network: on.Network}, c.Note)
+		return cluster.Prepare(dataDir, c.Options, process.Program{Network: on.Network, Near: on.Near}, c.Note)
 	}
 	o := inprocess.Options{
 		Folder:   c.Dir,

@@ -25,7 +25,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/scenario/language"
+	"github.com/meridian-kms/meridian/cluster/internal/jsonpath"
 	"github.com/meridian-kms/meridian/region/awsjson"
 )
 
@@ -177,7 +177,7 @@ func (e Endpoint) AvailableRegions(ctx context.Context, names []string, limit in
 	}
 	for _, name := range names {
 		a, failed := e.Call(ctx, name, "ListKeys", map[string]any{"Limit": 1})
-		switch _, lists := language.At(a.Output, "Keys"); {
+		switch _, lists := jsonpath.At(a.Output, "Keys"); {
 		case failed != nil:
 			return nil, failed
 		case a.Code != "":
@@ -220,7 +220,7 @@ func (e Endpoint) List(ctx context.Context, region, operation string, input map[
 		if err != nil || a.Missing() {
 			return err
 		}
-		items, _ := language.At(a.Output, field)
+		items, _ := jsonpath.At(a.Output, field)
 		list, ok := items.([]any)
 		if a.Code != "" {
 			return &APIError{operation, region, a}
@@ -244,7 +244,7 @@ func (e Endpoint) List(ctx context.Context, region, operation string, input map[
 
 // Text returns the string at a dotted path in a decoded response, or "" if there is none.
 func Text(v any, path string) string {
-	found, _ := language.At(v, path)
+	found, _ := jsonpath.At(v, path)
 	text, _ := found.(string)
 	return text
 }

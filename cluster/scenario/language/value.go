@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/internal/jsonpath"
 )
 
 // Text is the prefix of a literal that is base64-encoded for a blob field, as in
@@ -112,36 +114,7 @@ func Variables(v any) (names []string) {
 
 // At returns the value at a dotted path in decoded JSON, such as Tags.0.TagKey. The path element
 // "#" yields the length of a list, or the size in bytes of a base64 blob.
-func At(v any, path string) (any, bool) {
-	for part := range strings.SplitSeq(path, ".") {
-		switch x := v.(type) {
-		case map[string]any:
-			var ok bool
-			if v, ok = x[part]; !ok {
-				return nil, false
-			}
-		case []any:
-			if part == "#" {
-				v = float64(len(x))
-				continue
-			}
-			i, err := strconv.Atoi(part)
-			if err != nil || i < 0 || i >= len(x) {
-				return nil, false
-			}
-			v = x[i]
-		case string:
-			blob, err := base64.StdEncoding.DecodeString(x)
-			if part != "#" || err != nil {
-				return nil, false
-			}
-			v = float64(len(blob))
-		default:
-			return nil, false
-		}
-	}
-	return v, true
-}
+func At(v any, path string) (any, bool) { return jsonpath.At(v, path) }
 
 // Paths returns the dotted path of every object field in v, with prefix prepended. It does not
 // descend into lists.

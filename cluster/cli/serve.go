@@ -27,6 +27,7 @@ type serveFlags struct {
 	dropIn      bool
 	healthCheck bool
 	detach      bool
+	exitWith    int32
 	readyFD     int // see detachServe; 0 unless this is the detached process
 }
 
@@ -71,13 +72,18 @@ and IDs.
 	f.BoolVar(&o.dropIn, "drop-in", false, "enable compatibility with LocalStack and local-kms")
 	f.BoolVar(&o.healthCheck, "health-check", false, "do not serve, but exit with 0 if a --drop-in server with the same settings is ready")
 	f.BoolVar(&o.detach, "detach", false, "run the server in the background and return when it is ready")
+	f.Int32Var(&o.exitWith, "exit-with", 0, "stop when the process with this `PID` ends, even if it is killed")
 	f.IntVar(&o.readyFD, readyFlag, 0, "")
 	f.Lookup(readyFlag).Hidden = true
 	return cmd
 }
 
 func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
-	ctx := cmd.Context()
+	ctx, stopWatching, err := exitWith(cmd.Context(), o.exitWith)
+	if err != nil {
+		return err
+	}
+	defer stopWatching()
 	if o.detach && o.readyFD == 0 && !o.healthCheck {
 		return a.detachServe(cmd, o)
 	}

@@ -32,7 +32,7 @@ func exitWith(ctx context.Context, pid int32) (context.Context, context.CancelFu
 		}
 		return !errors.Is(syscall.Kill(owner, 0), syscall.ESRCH)
 	}
-	if owner < 0 || !running() {
+	if !running() {
 		return nil, nil, fmt.Errorf("%w: invalid --exit-with: no running process has the ID %d", cluster.ErrUsage, pid)
 	}
 

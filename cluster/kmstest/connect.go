@@ -171,11 +171,15 @@ func (k *KMS) Account() string { return k.account }
 // Config returns an AWS SDK configuration for KMS and STS clients in a Region. The credentials are
 // those of the root user of the test's account.
 func (k *KMS) Config(region string) aws.Config {
-	accessKey := k.account
-	if accessKey == defaultAccount {
-		accessKey = view.DevAccessKey
+	keys := credentials.NewStaticCredentialsProvider(k.accessKey(), view.DevSecretKey, "")
+	return aws.Config{Region: region, BaseEndpoint: &k.URL, Credentials: keys}
+}
+
+func (k *KMS) accessKey() string {
+	if k.account == defaultAccount {
+		return view.DevAccessKey
 	}
-	return aws.Config{Region: region, BaseEndpoint: &k.URL, Credentials: credentials.NewStaticCredentialsProvider(accessKey, view.DevSecretKey, "")}
+	return k.account
 }
 
 // Client returns an AWS SDK client for a Region, configured with [KMS.Config] and then optFns.

@@ -8,8 +8,9 @@
 //	}
 //
 // Give the code under test [KMS.Config] or [KMS.Client], or [KMS.URL] if it has an endpoint setting.
-// The methods of [User] are shortcuts for the test itself. The directory cluster/examples/gotest has
-// complete recipes.
+// For code that loads the SDK's default configuration itself, call [KMS.Setenv] first; otherwise it
+// would reach AWS. The methods of [User] are shortcuts for the test itself. The directory
+// cluster/examples/gotest has complete recipes.
 //
 // # Faults
 //

@@ -19,13 +19,28 @@ func Example() {
 	t := inTest() // in a real test, use its *testing.T
 	defer t.end()
 
-	kms := kmstest.Start(t)
-	home, away := kms.In("us-east-1"), kms.In("eu-west-1")
-	key := home.Make(true) // true creates a multi-Region key
-	home.Replicate(key, away)
-	away.Opens(home.Seal(key, "a book"), "a book")
-	fmt.Println("eu-west-1 decrypts what us-east-1 encrypted")
-	// Output: eu-west-1 decrypts what us-east-1 encrypted
+	meridian := kmstest.Start(t)
+	primary := kms.NewFromConfig(meridian.Config("us-east-1"))
+	replica := kms.NewFromConfig(meridian.Config("eu-west-1"))
+	ctx := t.Context()
+
+	created, err := primary.CreateKey(ctx, &kms.CreateKeyInput{MultiRegion: aws.Bool(true)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := created.KeyMetadata.KeyId
+	_, err = primary.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: key, ReplicaRegion: aws.String("eu-west-1")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	meridian.WaitConverged() // as at AWS, a new replica is not usable at once
+
+	described, err := replica.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: key})
+	if err != nil {
+		t.Fatal(err)
+	}
+	fmt.Println(described.KeyMetadata.MultiRegionConfiguration.MultiRegionKeyType, described.KeyMetadata.KeyState)
+	// Output: REPLICA Enabled
 }
 
 func ExampleKMS_Config() {

@@ -4,6 +4,8 @@ package gotest
 import (
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
@@ -11,18 +13,36 @@ import (
 
 func TestAnotherRegionReadsTheOrder(t *testing.T) {
 	meridian := kmstest.Start(t)
-	home, away := meridian.In("us-east-1"), meridian.In("eu-west-1") // AWS SDK clients with test helpers
-	key := home.Make(true)
-	home.Replicate(key, away)
-	sealed, err := home.Encrypt(t.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: []byte("a book")})
+	meridian.Setenv("us-east-1") // from here on, the SDK's default configuration points at Meridian
+	ctx := t.Context()
+
+	cfg, err := config.LoadDefaultConfig(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	opened, err := away.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: sealed.CiphertextBlob})
+	primary := kms.NewFromConfig(cfg)
+	replica := kms.NewFromConfig(cfg, func(o *kms.Options) { o.Region = "eu-west-1" })
+
+	created, err := primary.CreateKey(ctx, &kms.CreateKeyInput{MultiRegion: aws.Bool(true)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := string(opened.Plaintext); got != "a book" {
-		t.Errorf("the other Region reads %q", got)
+	key := created.KeyMetadata.KeyId
+	_, err = primary.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: key, ReplicaRegion: aws.String("eu-west-1")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	meridian.WaitConverged() // as at AWS, a new replica is not usable at once
+
+	encrypted, err := primary.Encrypt(ctx, &kms.EncryptInput{KeyId: key, Plaintext: []byte("a book")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	decrypted, err := replica.Decrypt(ctx, &kms.DecryptInput{CiphertextBlob: encrypted.CiphertextBlob})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := string(decrypted.Plaintext); got != "a book" {
+		t.Errorf("the replica decrypted %q", got)
 	}
 }

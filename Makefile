@@ -313,12 +313,11 @@ stores: ## measure Encrypt with external keys, and with ordinary keys while the 
 
 ##@ Distribution
 
-# Flags for reproducible builds of distributed binaries.
-DIST_FLAGS := -trimpath -buildvcs=false -ldflags '-s -w -buildid= -X main.version=$(VERSION)'
+# $(call for_system,SYSTEM) sets Go's variables for a system such as linux-amd64.
+for_system = GO=$(GO) GOOS=$(word 1,$(subst -, ,$(1))) GOARCH=$(word 2,$(subst -, ,$(1)))
 
-# $(call distributable,SYSTEM,DIR) builds DIR/meridian for a system such as linux-amd64, with its licence notices.
-distributable = GOOS=$(word 1,$(subst -, ,$(1))) GOARCH=$(word 2,$(subst -, ,$(1))) $(GO) build $(DIST_FLAGS) -o $(2)/meridian ./cmd/meridian \
-	&& $(GO) run ./scripts/notices -system $(1) -o $(2) ./cmd/meridian
+# $(call distributable,SYSTEM,DIR) builds DIR/meridian, with its licence notices.
+distributable = $(call for_system,$(1)) scripts/dist.sh $(2) $(VERSION)
 
 # IMAGE_ARCH lists the image's architectures, such as "amd64 arm64". The first gets the plain tag.
 IMAGE      ?= meridian:latest
@@ -345,11 +344,9 @@ release: build ## build archives for the systems in RELEASE, with checksums, an 
 PACKAGES ?= $(shell $(GO) env GOOS)-$(shell $(GO) env GOARCH)
 
 .PHONY: packages
-packages: ## build the Python wheel and the npm package in bin/packages
+packages: ## build the Python wheel and the npm tarball in bin/packages (needs pip and npm)
 	rm -rf bin/packages
-	$(call distributable,$(PACKAGES),bin/packages/build)
-	$(GO) run ./scripts/packages -version $(VERSION) -system $(PACKAGES) -program bin/packages/build/meridian
-	rm -r bin/packages/build
+	$(call for_system,$(PACKAGES)) scripts/packages.sh bin/packages
 
 SITE := bin/site
 # Disabling inlining makes the WebAssembly binary an eighth smaller.

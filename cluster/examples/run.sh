@@ -1,13 +1,18 @@
 #!/usr/bin/env bash
-# Runs the examples as a user would: from a clean directory, with the packages in bin/packages.
-# Also runs the README's pytest example and the packages' own tests. A part whose tools cannot be
-# installed is reported as skipped.
+# Runs the examples as a user would, in empty directories: with the packages installed from a Git URL,
+# and from the files in bin/packages. Also runs the README's pytest example and the packages' own
+# tests. A part whose tools cannot be installed is reported as skipped.
 set -euo pipefail
 cd "$(dirname "$0")"
-packages=$PWD/../../bin/packages
-install=$PWD/../../scripts/tools/install.sh
-readme=$PWD/../../README.md
+examples=$PWD
+root=$(cd ../.. && pwd)
 unset MERIDIAN_ENDPOINT
+export AWS_ENDPOINT_URL=http://127.0.0.1:1 # an example that fails to redirect its clients must not reach AWS
+
+fail() {
+  echo "--- FAIL: $1"
+  exit 1
+}
 
 skipped=0
 skip() {
@@ -21,14 +26,63 @@ go test -count=1 ./gotest
 
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
-cp -r python node "$dir"
-cp -r ../packages/python/tests "$dir/python"
-cp -r ../packages/node/tests "$dir/node"
 
 if wc -l python/recipes/*.py node/recipes/*.mjs | awk '$1 > 20 && $2 != "total"' | grep .; then
-  echo "--- FAIL: a recipe is longer than 20 lines"
-  exit 1
+  fail "a recipe is longer than 20 lines"
 fi
+
+# snapshot commits the working tree to a new repository and prints its URL. The URL of the checkout
+# itself would leave out uncommitted changes.
+snapshot() {
+  git init --quiet "$dir/repository"
+  git -C "$root" ls-files -z --cached --others --exclude-standard |
+    tar -C "$root" --null --ignore-failed-read -T - -c | tar -C "$dir/repository" -x
+  git -C "$dir/repository" add --all
+  git -C "$dir/repository" -c user.name=test -c user.email=test@example.com commit --quiet --no-gpg-sign --no-verify -m snapshot
+  echo "git+file://$dir/repository"
+}
+
+# without_go COMMAND... runs a command for which the go command fails.
+without_go() {
+  mkdir -p "$dir/no-go"
+  printf '#!/bin/sh\necho "a prebuilt package must not need Go" >&2\nexit 1\n' >"$dir/no-go/go"
+  chmod +x "$dir/no-go/go"
+  PATH=$dir/no-go:$PATH "$@"
+}
+
+# check_installed BINARY DIR checks an installed binary's version, that DIR has its licences, and that
+# the build is reproducible: all installations must have the same binary.
+check_installed() {
+  [ "$("$1" version)" = "meridian $("$root/scripts/version.sh")" ] || fail "$1 has the wrong version"
+  [ -e "$dir/first-binary" ] || cp "$1" "$dir/first-binary"
+  cmp "$1" "$dir/first-binary"
+  cmp "$2/LICENSE" "$root/LICENSE"
+  grep -q 'Go standard library' "$2/THIRD_PARTY_NOTICES"
+}
+
+# pip_install NAME SOURCE installs the package in a virtual environment and runs the first example.
+# The environment inherits pip, hatchling, pytest and boto3 from $python, so pip needs no index.
+pip_install() {
+  echo "==> pip install $2"
+  mkdir "$dir/$1" && cd "$dir/$1"
+  "$python" -m venv --without-pip --system-site-packages venv
+  venv/bin/python -m pip install --quiet --no-index --no-build-isolation "$2"
+  check_installed venv/bin/meridian venv/lib/*/site-packages/meridian_kms-*.dist-info/licenses
+  cp "$examples/python/test_orders.py" .
+  venv/bin/python -m pytest -q test_orders.py
+}
+
+# npm_install NAME SOURCE installs the package and runs the first example. Node.js finds the AWS SDK
+# in $dir/npm/node_modules.
+npm_install() {
+  echo "==> npm install $2"
+  mkdir "$dir/npm/$1" && cd "$dir/npm/$1"
+  echo '{"private": true}' >package.json
+  npm install --no-audit --no-fund --loglevel error "$2"
+  check_installed node_modules/.bin/meridian node_modules/meridian-kms/bin/npm
+  cp "$examples/node/orders.test.mjs" .
+  node --test --test-reporter=spec orders.test.mjs
+}
 
 # fails_without_handling FILE ERROR COMMAND... replaces the line of a recipe that has the comment
 # "without handling: CODE" with CODE, and requires the test to fail with a message matching ERROR.
@@ -37,36 +91,45 @@ fails_without_handling() {
   mkdir -p unhandled
   sed -E 's,^( *).*(#|//) without handling: (.*),\1\3,' "$1" >"$file"
   if output=$("${@:3}" "$file" 2>&1) || ! grep -Eq "$2" <<<"$output"; then
-    printf '%s\n--- FAIL: without its handling, %s must fail with %s\n' "$output" "$1" "$2"
-    exit 1
+    echo "$output"
+    fail "without its handling, $1 must fail with $2"
   fi
   echo "ok: $1 fails without its handling"
 }
 replica_error='NotFoundException|KMSInvalidStateException'
 
-if python=$("$install" python boto3 pytest pip); then
-  cd "$dir/python"
-  "$python" -m pip install --quiet --no-deps --no-index --target site "$packages"/*.whl
-  pytest=(env PYTHONPATH="$PWD/site" "$python" -m pytest -q --tb=line)
-  sed -n '/^```python$/,/^```$/{/^```/!p}' "$readme" >test_readme.py
+git_url=$(snapshot)
+
+if python=$("$root/scripts/tools/install.sh" python boto3 pytest pip hatchling); then
+  pip_install pip-git "$git_url#subdirectory=cluster/packages/python"
+  without_go pip_install pip-file "$root"/bin/packages/*.whl
+  cp -r "$examples/python/recipes" "$root/cluster/packages/python/tests" .
+
+  "$python" -m venv --without-pip bare # has neither pytest nor boto3
+  "$python" -m pip --python bare/bin/python install --quiet --no-index "$root"/bin/packages/*.whl
+  bare/bin/python -m unittest discover --start-directory tests --pattern test_standalone.py
+
+  pytest=(venv/bin/python -m pytest -q --tb=line)
+  sed -n '/^```python$/,/^```$/{/^```/!p}' "$root/README.md" >test_readme.py
   "${pytest[@]}" test_readme.py # alone, so that pytest fails if the README has no test
-  "${pytest[@]}" --tb=short test_orders.py recipes tests
+  "${pytest[@]}" --tb=short recipes tests --ignore tests/test_standalone.py
   fails_without_handling recipes/test_region_outage.py KMSInternalException "${pytest[@]}"
   fails_without_handling recipes/test_throttling.py ThrottlingException "${pytest[@]}"
   fails_without_handling recipes/test_lost_response.py 'AssertionError: the retry created a second key' "${pytest[@]}"
   fails_without_handling recipes/test_wait_for_replica.py "$replica_error" "${pytest[@]}"
 else
-  skip "the Python examples need micromamba, or pip, pytest and boto3"
+  skip "the Python examples need micromamba, or pip, hatchling, pytest and boto3"
 fi
 
-if modules=$("$install" node); then
-  # Node.js finds the AWS SDK in the parent directory, and the package under test in its own.
-  ln -s "$modules" "$dir/node_modules"
-  npm install --prefix "$dir/node/unpacked" --no-audit --no-fund --silent "$packages"/*.tgz
-  cd "$dir/node"
-  mv unpacked/node_modules .
+if modules=$("$root/scripts/tools/install.sh" node); then
+  mkdir "$dir/npm"
+  ln -s "$modules" "$dir/npm/node_modules"
+  npm_install git "$git_url"
+  without_go npm_install file "$root"/bin/packages/*.tgz
+  cp -r "$examples/node/recipes" "$root/cluster/packages/node/tests" .
+
   node=(node --test --test-reporter=spec)
-  "${node[@]}" orders.test.mjs recipes/*.mjs tests/*.mjs
+  "${node[@]}" recipes/*.mjs tests/*.mjs
   fails_without_handling recipes/region-outage.test.mjs KMSInternalException "${node[@]}"
   fails_without_handling recipes/throttling.test.mjs ThrottlingException "${node[@]}"
   fails_without_handling recipes/lost-response.test.mjs 'the retry created a second key' "${node[@]}"

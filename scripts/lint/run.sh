@@ -26,12 +26,12 @@ typecheck() {
 }
 
 mapfile -t files < <(list '*.py' '*.pyi')
-if python=$(scripts/tools/install.sh python mypy pytest) && ruff=$(PATH=$(dirname "$python"):$PATH command -v ruff); then
+if python=$(scripts/tools/install.sh python mypy pytest hatchling) && ruff=$(PATH=$(dirname "$python"):$PATH command -v ruff); then
   check "ruff check" "$ruff" check --quiet --no-cache --config "$config/ruff.toml" "${files[@]}"
   mapfile -t files < <(sources '*.py' '*.pyi')
   check mypy "$python" -m mypy --strict --cache-dir bin/tools/mypy-cache "${files[@]}"
 else
-  echo "--- SKIP: ruff and mypy: install them and pytest, or micromamba"
+  echo "--- SKIP: ruff and mypy: install them, pytest and hatchling, or micromamba"
 fi
 
 if modules=$(scripts/tools/install.sh node); then

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Provides the Python and Node.js tools of `make examples` and `make lint-scripts`, in bin/tools.
+# Provides the Python and Node.js tools of `make packages`, `make examples` and `make lint-scripts`, in bin/tools.
 #
 #   install.sh python MODULE...   prints a Python interpreter that can import the modules
 #   install.sh node               prints a node_modules directory with the packages below

@@ -45,3 +45,20 @@ func TestRecipesAreShort(t *testing.T) {
 		}
 	}
 }
+
+func TestManualShowsCurrentRecipes(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/recipes.md")
+	kmstest.OK(t, err)
+	recipes, err := filepath.Glob("../python/recipes/*.py")
+	kmstest.OK(t, err)
+	if len(recipes) == 0 {
+		t.Fatal("found no Python recipes")
+	}
+	for _, name := range recipes {
+		recipe, err := os.ReadFile(name)
+		kmstest.OK(t, err)
+		if !strings.Contains(string(page), string(recipe)) {
+			t.Errorf("docs/recipes.md does not show the current text of %s", name)
+		}
+	}
+}

@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-export const program = fileURLToPath(new URL("meridian", import.meta.url));
+export const program = fileURLToPath(new URL("../../../bin/npm/meridian", import.meta.url));
 
 /** Commands whose effect `meridian status` shows and another command reverses. */
 export const faultCommands = ["kill", "stop", "pause", "partition", "delay", "drop", "duplicate", "sync"];

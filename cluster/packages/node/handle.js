@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { ControlError, checkOptions, duration, request } from "./api.js";
 import { CommandLine, faultCommands, words } from "./command.js";
+import { redirect } from "./environment.js";
 import { Faults, Rule } from "./faults.js";
 
 const ruleOptions = [
@@ -20,6 +21,8 @@ export async function createHandle(server, account, owner) {
   const { url } = server;
   const cli = new CommandLine(server.folder, account);
   const faults = new Faults();
+  /** @type {(() => void)[]} */
+  const restoreEnv = [];
   /** @type {(method: string, route: string, body?: object) => Promise<any>} */
   const api = (method, route, body) => request(url, method, `/v1${route}`, body);
   /** @type {(region: string, action: string) => string} */
@@ -85,6 +88,7 @@ export async function createHandle(server, account, owner) {
   }
 
   async function stop() {
+    for (const restore of restoreEnv) restore();
     try {
       await faults.check();
     } finally {
@@ -102,6 +106,12 @@ export async function createHandle(server, account, owner) {
     run,
     stop: () => (stopped ??= stop()),
     heal: () => faults.undo(),
+
+    setEnv(region = server.region) {
+      if (typeof region !== "string") throw new TypeError(`region is ${JSON.stringify(region)}: want a string`);
+      if (stopped) throw new Error("setEnv was called after stop, so nothing would restore the environment");
+      restoreEnv.push(redirect(url, account, region));
+    },
 
     async addRule(effect, options = {}) {
       checkOptions(options, ruleOptions);

@@ -99,6 +99,11 @@ export interface Meridian {
   readonly account: string;
   /** Returns the configuration for an AWS SDK client. */
   config(region?: string, account?: string): ClientConfig;
+  /**
+   * Points the AWS clients that are created from now on, also in child processes, at this server and
+   * account. The default Region is the server's first. `stop` restores the environment.
+   */
+  setEnv(region?: string): void;
   /** Runs a meridian command and resolves to its standard output. */
   run(...command: string[]): Promise<string>;
   addRule(effect: Effect, options?: RuleOptions): Promise<Rule>;
@@ -128,8 +133,8 @@ export interface Meridian {
    */
   calls(filter?: { operation?: string; region?: string }): Promise<Call[]>;
   /**
-   * Stops the server if this handle started it, and otherwise ends the handle's faults. Rejects if
-   * a required rule matched no request.
+   * Restores the environment. Stops the server if this handle started it, and otherwise ends the
+   * handle's faults. Rejects if a required rule matched no request.
    */
   stop(): Promise<void>;
 }

@@ -1,14 +1,16 @@
 // Starts `meridian serve`, or attaches to the server in MERIDIAN_ENDPOINT.
 import { spawn } from "node:child_process";
+import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { accessCodes, request } from "./api.js";
 import { CommandLine, program } from "./command.js";
 
 /**
  * @typedef {import("./index.js").Options} Options
- * @typedef {{url: string, folder: string, stop: () => Promise<void>}} Server
+ * @typedef {{url: string, folder: string, region: string, stop: () => Promise<void>}} Server region is the first Region
  */
 
+// --exit-with covers the end of the process, but not that of a worker thread.
 /** @type {Set<import("node:child_process").ChildProcess>} */
 const children = new Set();
 process.on("exit", () => children.forEach((child) => child.kill()));
@@ -38,17 +40,21 @@ export async function attach(options) {
   /** @type {{folder?: string, regions: {region: string}[]}} */
   const { folder = "", regions } = await request(url, "GET", "/");
   if (options.regions?.some((name) => !regions.some(({ region }) => region === name))) return undefined;
-  return { url, folder, stop: async () => {} };
+  return { url, folder, region: regions[0].region, stop: async () => {} };
 }
 
 /**
- * Starts a server on a free port. It ends with stop(), or when this process exits.
+ * Starts a server on a free port. It ends with stop(), or when this process ends.
  * @param {Options} options
  * @param {boolean} background whether this process may exit while the server runs
  * @returns {Promise<Server>}
  */
 export async function serve(options, background) {
-  const child = spawn(program, ["serve", "--listen", "127.0.0.1:0", ...serveFlags(options), "-o", "json"], { stdio: ["ignore", "pipe", "pipe"] });
+  if (!existsSync(program)) {
+    throw new Error(`${program} is missing: an installation from Git builds it, unless npm is told to ignore scripts`);
+  }
+  const args = ["serve", "--listen", "127.0.0.1:0", `--exit-with=${process.pid}`, ...serveFlags(options), "-o", "json"];
+  const child = spawn(program, args, { stdio: ["ignore", "pipe", "pipe"] });
   children.add(child);
   const closed = new Promise((done) => child.once("close", (code, signal) => done(code ?? signal)));
   closed.then(() => children.delete(child));
@@ -60,7 +66,7 @@ export async function serve(options, background) {
   });
 
   // The server prints an indented JSON object when it is ready.
-  const { endpoint, folder } = JSON.parse(await new Promise((ready, fail) => {
+  const { endpoint, folder, regions } = JSON.parse(await new Promise((ready, fail) => {
     let output = "";
     child.stdout.setEncoding("utf8").on("data", (text) => {
       output += text;
@@ -85,6 +91,7 @@ export async function serve(options, background) {
   return {
     url: endpoint,
     folder,
+    region: regions[0].region,
     async stop() {
       child.kill();
       await closed;

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import json
 import os
+import pathlib
+import shutil
 import subprocess
 import sys
+import sysconfig
 from collections.abc import Sequence
 
 # Commands whose effect `meridian status` shows and another command reverses.
@@ -22,8 +25,8 @@ class CommandError(subprocess.CalledProcessError):
 class CommandLine:
     """The meridian binary, bound to a cluster and an account."""
 
-    def __init__(self, program: str | None, folder: str, account: str) -> None:
-        self._prefix = [require(program), "--data", folder]
+    def __init__(self, folder: str, account: str) -> None:
+        self._prefix = [program(), "--data", folder]
         self._account = account
 
     def run(self, command: Sequence[str]) -> str:
@@ -62,10 +65,23 @@ class CommandLine:
         return subprocess.run([*self._prefix, *command], capture_output=True, text=True, env=env, check=False)
 
 
-def require(program: str | None) -> str:
-    if program is None:
-        raise FileNotFoundError("the meridian binary is not installed: reinstall the wheel, or add it to PATH")
-    return program
+def find_program() -> str | None:
+    """Look where pip installs scripts, also with --target or --user, and then in PATH."""
+    places = [
+        sysconfig.get_path("scripts"),
+        str(pathlib.Path(__file__).parent.with_name("bin")),
+        sysconfig.get_path("scripts", "posix_user"),
+        os.environ.get("PATH", ""),
+    ]
+    return shutil.which("meridian", path=os.pathsep.join(places))
+
+
+def program() -> str:
+    from . import PROGRAM  # imported at each use, because callers may assign it
+
+    if PROGRAM is None:
+        raise FileNotFoundError("the meridian binary is not installed: reinstall the package, or add it to PATH")
+    return PROGRAM
 
 
 def words(command: Sequence[str]) -> list[str]:

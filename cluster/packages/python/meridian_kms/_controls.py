@@ -1,7 +1,8 @@
-"""The methods of `Meridian` that set faults, move the clock and list requests."""
+"""The methods of `Meridian` that set faults, move the clock, list requests and run commands."""
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import datetime
 import functools
@@ -43,6 +44,7 @@ class Controls:
     folder: str
     account: str
     _faults: Faults
+    _cleanup: contextlib.ExitStack
 
     def add_rule(
         self,
@@ -169,7 +171,34 @@ class Controls:
             raise ControlError(f"the list of calls is incomplete: the server's log has dropped up to {dropped}", 200)
         return [_parse_call(call) for call in response["calls"] or ()]
 
-    def _skip_earlier_calls(self) -> None:
+    def run(self, *command: str) -> str:
+        """Run a meridian command, such as run("clock", "advance", "30d"), and return its standard output."""
+        # The faults that the command sets are found by comparing the state around it.
+        cli = CommandLine(self.folder, self.account)
+        name, verb, *_ = [*words(command), "", ""]
+        if name == "throttle" or (name, verb) == ("lag", "set"):
+            self._save(f"/{name}")
+        if name == "eventual-consistency":
+            self._save("/consistency")
+        if name == "rule":
+            known = {rule["id"] for rule in self._request("GET", "/rules")["rules"] or ()}
+            output = cli.run(command)
+            for rule in self._request("GET", "/rules")["rules"] or ():
+                if rule["id"] not in known:
+                    self._faults.add_rule(Rule(self.url, rule, optional=True))
+            return output
+        if name not in FAULT_COMMANDS:
+            return cli.run(command)
+        before = cli.repairs()
+        try:
+            return cli.run(command)
+        finally:  # a command that fails may have done part of its work
+            for repair in sorted(cli.repairs() - before):
+                self._faults.add(" ".join(repair), functools.partial(cli.repair, repair))
+
+    def _join(self) -> None:
+        """Prepare to share the server: hide its earlier requests, and end this handle's faults at cleanup."""
+        self._cleanup.callback(self.heal)
         self._faults.calls_after = self._request("GET", f"/calls?after={2**64 - 1}")["last"]
 
     def _request(self, method: str, route: str, body: Mapping[str, object] | None = None) -> Any:
@@ -195,30 +224,6 @@ class Controls:
                 self._request("PUT", route, before)
 
         self._faults.add(route, restore)
-
-    def _run(self, program: str | None, command: Sequence[str]) -> str:
-        """Run a command, and record the faults that it sets by comparing the state around it."""
-        cli = CommandLine(program, self.folder, self.account)
-        name, verb, *_ = [*words(command), "", ""]
-        if name == "throttle" or (name, verb) == ("lag", "set"):
-            self._save(f"/{name}")
-        if name == "eventual-consistency":
-            self._save("/consistency")
-        if name == "rule":
-            known = {rule["id"] for rule in self._request("GET", "/rules")["rules"] or ()}
-            output = cli.run(command)
-            for rule in self._request("GET", "/rules")["rules"] or ():
-                if rule["id"] not in known:
-                    self._faults.add_rule(Rule(self.url, rule, optional=True))
-            return output
-        if name not in FAULT_COMMANDS:
-            return cli.run(command)
-        before = cli.repairs()
-        try:
-            return cli.run(command)
-        finally:  # a command that fails may have done part of its work
-            for repair in sorted(cli.repairs() - before):
-                self._faults.add(" ".join(repair), functools.partial(cli.repair, repair))
 
 
 def _parse_time(text: str) -> datetime.datetime:

@@ -75,6 +75,13 @@ class Faults:
     def forget(self, name: str) -> None:
         self._undo.pop(name, None)
 
+    def clear(self) -> None:
+        """Forget all faults, because their server is stopping."""
+        for rule in self._rules:
+            rule._removed = True
+        self._rules.clear()
+        self._undo.clear()
+
     def undo(self) -> None:
         """End all faults, newest first. A failure does not prevent the remaining actions."""
         with contextlib.ExitStack() as stack:

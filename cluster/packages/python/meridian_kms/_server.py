@@ -12,7 +12,7 @@ import threading
 from collections.abc import Iterable, Iterator
 
 from ._api import access_codes, request
-from ._command import CommandLine, require
+from ._command import CommandLine, program
 
 
 class StartError(Exception):
@@ -53,9 +53,9 @@ def attach(options: ServerOptions) -> Address | None:
 
 
 @contextlib.contextmanager
-def serve(program: str | None, options: ServerOptions) -> Iterator[Address]:
-    """Run a server on a free port for the duration of the context."""
-    command = [require(program), "serve", "--listen", "127.0.0.1:0", *options.arguments(), "-o", "json"]
+def serve(options: ServerOptions) -> Iterator[Address]:
+    """Run a server on a free port, until the context or this process ends."""
+    command = [program(), "serve", "--listen", "127.0.0.1:0", f"--exit-with={os.getpid()}", *options.arguments(), "-o", "json"]
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         assert process.stdout is not None
         log: collections.deque[bytes] = collections.deque(maxlen=20)
@@ -69,7 +69,7 @@ def serve(program: str | None, options: ServerOptions) -> Iterator[Address]:
                 text = b"".join(log).decode(errors="replace").strip()
                 raise StartError(f"meridian serve exited with code {code} before it was ready:\n{text}")
             if options.identity_file or options.flags:  # an identity file can close the control API
-                access_codes[address.url] = CommandLine(program, address.folder, "").access_code()
+                access_codes[address.url] = CommandLine(address.folder, "").access_code()
             yield address
         finally:
             process.terminate()

@@ -95,6 +95,23 @@ def test_mistakes_fail_the_test(attached):
     )
 
 
+def test_accounts_differ_although_tests_seed_random(attached):
+    attached("""
+        import random
+        import pytest
+
+        seen = set()
+
+        @pytest.fixture(autouse=True)
+        def seed_random():
+            random.seed(0)
+
+        def test_new(meridian):
+            assert meridian.account not in seen
+            seen.add(meridian.account)
+    """, "--keep-duplicates", "test_inner.py", "test_inner.py").assert_outcomes(passed=2)
+
+
 def test_account_seed_repeats_accounts(attached, monkeypatch, pytester):
     monkeypatch.setenv("MERIDIAN_ACCOUNT_SEED", "1")
     for _ in range(2):

@@ -1,0 +1,115 @@
+"""The entry points that need no pytest, which pair a server with an account."""
+
+from __future__ import annotations
+
+import atexit
+import contextlib
+import hashlib
+import os
+import re
+import secrets
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from ._meridian import DEFAULT_ACCOUNT, Meridian
+from ._server import Address, ServerOptions, attach, serve
+
+if TYPE_CHECKING:
+    import unittest
+
+LIST_OPTIONS = ("regions", "flags")
+OPTIONS = ("regions", "seed_file", "identity_file", "flags", "private", "account")
+
+_shared: dict[tuple[str | None, ServerOptions], Address] = {}  # by MERIDIAN_ENDPOINT and options
+_shared_cleanup = contextlib.ExitStack()
+atexit.register(_shared_cleanup.close)
+
+
+def start(
+    *,
+    regions: Sequence[str] = (),
+    seed_file: str | os.PathLike[str] | None = None,
+    identity_file: str | os.PathLike[str] | None = None,
+    flags: Sequence[str] = (),
+    private: bool = False,
+    account: str = DEFAULT_ACCOUNT,
+) -> Meridian:
+    """Start a server, or attach to MERIDIAN_ENDPOINT, and return when every Region is ready.
+
+    The server runs until `stop` is called or this process ends.
+    """
+    given = {"regions": regions, "seed_file": seed_file, "identity_file": identity_file, "flags": flags, "account": account}
+    check_options(given)
+    options = server_options(os.getcwd(), given)
+    attached = None if private else attach(options)
+    if attached:
+        return _share(attached, account)
+    cleanup = contextlib.ExitStack()
+    address = cleanup.enter_context(serve(options))
+    atexit.register(cleanup.close)  # this also keeps the server running if the caller drops the handle
+    cleanup.callback(atexit.unregister, cleanup.close)
+    meridian = Meridian(address.url, address.folder, account, _cleanup=cleanup)
+    cleanup.callback(meridian._faults.clear)
+    return meridian
+
+
+def for_test(test: unittest.TestCase, **options: Any) -> Meridian:
+    """Give a unittest test a new account on a shared server, until the test ends. The options are those of `start`."""
+    if not hasattr(test, "addCleanup"):
+        raise TypeError("the first argument of for_test must be a unittest.TestCase")
+    check_options(options)
+    options.setdefault("account", new_account(test.id()))
+    if options.get("private"):
+        meridian = start(**options)
+    else:
+        address = shared_server(server_options(os.getcwd(), options), _shared_cleanup)
+        meridian = _share(address, options["account"])
+    test.addCleanup(meridian.stop)
+    return meridian
+
+
+def _share(address: Address, account: str) -> Meridian:
+    """Return a handle to a server that outlives it."""
+    meridian = Meridian(address.url, address.folder, account)
+    meridian._join()
+    return meridian
+
+
+def shared_server(options: ServerOptions, cleanup: contextlib.ExitStack) -> Address:
+    """Return the server for these options. If it has to be started, `cleanup` stops it."""
+    key = (os.environ.get("MERIDIAN_ENDPOINT"), options)
+    if key not in _shared:
+        _shared[key] = attach(options) or cleanup.enter_context(serve(options))
+        cleanup.callback(_shared.pop, key)
+    return _shared[key]
+
+
+def new_account(test: str) -> str:
+    # secrets, unlike random, is unaffected by tests that seed the global generator.
+    seed = os.environ.get("MERIDIAN_ACCOUNT_SEED") or secrets.token_hex()
+    digest = hashlib.sha256(f"{seed}\n{test}".encode()).digest()
+    return f"{int.from_bytes(digest[:8], 'big') % 10**12:012}"
+
+
+def check_options(options: Mapping[str, Any]) -> None:
+    for name, value in options.items():
+        if name not in OPTIONS:
+            raise TypeError(f"unknown meridian option {name!r}: want one of {', '.join(OPTIONS)}")
+        if name in LIST_OPTIONS and not isinstance(value, (list, tuple)):
+            raise TypeError(f"meridian option {name} is {value!r}: want a list of strings")
+        if name == "account" and not (isinstance(value, str) and re.fullmatch("[0-9]{12}", value)):
+            raise TypeError(f"meridian option account is {value!r}: want a string of 12 digits")
+
+
+def server_options(directory: str | os.PathLike[str], options: Mapping[str, Any]) -> ServerOptions:
+    """Select the options that configure the server. Paths are relative to `directory`."""
+
+    def path(name: str) -> str:
+        return os.path.join(directory, options[name]) if options.get(name) else ""
+
+    return ServerOptions(
+        regions=tuple(options.get("regions", ())),
+        seed_file=path("seed_file"),
+        identity_file=path("identity_file"),
+        flags=tuple(map(str, options.get("flags", ()))),
+    )

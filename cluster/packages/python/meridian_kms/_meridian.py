@@ -1,0 +1,62 @@
+"""The handle through which a test uses a server."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+from typing import Any
+
+from . import _environment
+from ._api import request
+from ._controls import Controls
+from ._faults import Faults
+
+DEFAULT_ACCOUNT = "000000000000"
+
+
+@dataclasses.dataclass(frozen=True)
+class Meridian(Controls):
+    """A server, as one account sees it. As a context manager, it calls `stop` at the end."""
+
+    url: str  # the endpoint of every Region
+    folder: str  # the server's data directory
+    account: str = DEFAULT_ACCOUNT
+    _faults: Faults = dataclasses.field(default_factory=Faults, repr=False, compare=False)
+    # Restores the environment, and then stops the server or ends the faults.
+    _cleanup: contextlib.ExitStack = dataclasses.field(default_factory=contextlib.ExitStack, repr=False, compare=False)
+
+    def config(self, region: str = "us-east-1") -> dict[str, Any]:
+        """Return the keyword arguments of boto3.client, for "kms" or "sts"."""
+        return {
+            "endpoint_url": self.url,
+            "region_name": region,
+            "aws_access_key_id": self.account,
+            "aws_secret_access_key": "test",
+        }
+
+    def set_env(self, region: str | None = None) -> None:
+        """Point the AWS clients that are created from now on, also in child processes, at this server and account.
+
+        The default Region is the server's first. The environment is restored when the test ends, or by `stop`.
+        """
+        region = region or request(self.url, "GET", "/")["regions"][0]["region"]
+        self._cleanup.callback(_environment.redirect(self.url, self.account, region))
+
+    def stop(self) -> None:
+        """Restore the environment. Stop the server if this handle started it, and otherwise end the handle's faults.
+
+        Raise UnmatchedRuleError if a required rule matched no request.
+        """
+        __tracebackhide__ = True
+        with self._cleanup:
+            self._faults.check()
+
+    def __enter__(self) -> Meridian:
+        return self
+
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        __tracebackhide__ = True
+        if error_type is None:
+            self.stop()
+        else:  # an unmatched rule would hide the error that caused it
+            self._cleanup.close()

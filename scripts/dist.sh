@@ -1,0 +1,21 @@
+#!/bin/sh
+# Builds DIR/meridian reproducibly for distribution, with its licence notices, and prints its system,
+# such as linux-amd64. GOOS and GOARCH select the system. make, pip and npm all build with this script.
+#
+#   dist.sh DIR [VERSION]
+set -eu
+go=${GO:-go}
+if ! command -v "$go" >/dev/null; then
+  echo "building Meridian needs Go: install it, or use a prebuilt package" >&2
+  exit 1
+fi
+mkdir -p "$1"
+dir=$(cd "$1" && pwd)
+cd "$(dirname "$0")/.."
+version=${2:-$(scripts/version.sh)}
+system=$("$go" env GOOS)-$("$go" env GOARCH)
+
+export CGO_ENABLED=0 GOWORK=off
+"$go" build -trimpath -buildvcs=false -ldflags "-s -w -buildid= -X main.version=$version" -o "$dir/meridian" ./cmd/meridian
+GOOS='' GOARCH='' "$go" run ./scripts/notices -system "$system" -o "$dir" ./cmd/meridian
+echo "$system"

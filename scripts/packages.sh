@@ -1,0 +1,30 @@
+#!/usr/bin/env bash
+# Builds the wheel and the npm tarball in DIR, for the system in GOOS and GOARCH. Both contain the
+# binary, so they install without Go. There is no source distribution: it would lack the Go code.
+#
+#   packages.sh DIR
+set -euo pipefail
+mkdir -p "$1"
+out=$(cd "$1" && pwd)
+cd "$(dirname "$0")/.."
+
+if python=$(scripts/tools/install.sh python pip hatchling); then
+  pip_wheel=("$python" -m pip wheel --no-build-isolation)
+else
+  pip_wheel=(python3 -m pip wheel) # downloads hatchling
+fi
+"${pip_wheel[@]}" --quiet --no-deps --wheel-dir "$out" ./cluster/packages/python
+
+# The tarball is packed from a copy whose package.json names one platform and has no build script.
+stage=$(mktemp -d)
+trap 'rm -rf "$stage"' EXIT
+mkdir -p "$stage/cluster/packages"
+cp -r cluster/packages/node "$stage/cluster/packages"
+cp package.json LICENSE cluster/packages/node/README.md "$stage"
+system=$(scripts/dist.sh "$stage/bin/npm")
+arch=${system#*-}
+cd "$stage"
+npm pkg delete scripts
+npm pkg set --json os="[\"${system%-*}\"]" cpu="[\"${arch/amd64/x64}\"]"
+tarball=$(npm pack --silent)
+mv "$tarball" "$out/${tarball%.tgz}-$system.tgz"

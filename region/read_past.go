@@ -10,7 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/rows"
-	"github.com/meridian-kms/meridian/region/stale"
+	"github.com/meridian-kms/meridian/region/internal/journal"
 )
 
 // errNotExecuted means that a trial run of a request against an earlier state would have succeeded,
@@ -22,8 +22,8 @@ var errNotExecuted = errors.New("stale read simulation: the request would be acc
 type pastState struct {
 	live    *Region
 	rows    *rows.Overlay
-	seq     uint64         // last log record that rows reflects
-	entries []*stale.Entry // records that can still be undone, newest first
+	seq     uint64           // last log record that rows reflects
+	entries []*journal.Entry // records that can still be undone, newest first
 }
 
 // withPast calls f with a rewindable copy of the state, starting at the last applied log record. It

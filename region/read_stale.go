@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region/inject"
+	"github.com/meridian-kms/meridian/region/internal/journal"
 	"github.com/meridian-kms/meridian/region/stale"
 )
 
@@ -224,7 +225,7 @@ func accountOf(s keyengine.Subject) string {
 // transitions returns the API operations that caused e, the next log record to undo. Replication
 // messages that create a replica or move a primary count as ReplicateKey or UpdatePrimaryRegion.
 // settled is true if DescribeKey has already reported such an operation as complete.
-func (w *rewinder) transitions(e *stale.Entry) (causes []string, settled bool) {
+func (w *rewinder) transitions(e *journal.Entry) (causes []string, settled bool) {
 	causes = slices.Clone(e.Operations)
 	for _, key := range e.MultiRegionKeys() {
 		earlier := rows.NewOverlay(w.rows)

@@ -21,11 +21,11 @@ import (
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/internal/journal"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/metrics"
 	"github.com/meridian-kms/meridian/region/sessions"
-	"github.com/meridian-kms/meridian/region/stale"
 	"github.com/meridian-kms/meridian/region/throttle"
 	"github.com/meridian-kms/meridian/region/trust"
 	"github.com/meridian-kms/meridian/replication"
@@ -42,7 +42,7 @@ type Node struct {
 	started time.Time
 
 	store      *keystore.Store
-	journal    *stale.Journal // nil unless stale reads are allowed
+	journal    *journal.Journal // nil unless stale reads are allowed
 	port       *forward.Port
 	peers      *forward.Client
 	log        *raftlog.Log
@@ -138,7 +138,7 @@ func (n *Node) openStore() (err error) {
 	c := &n.config
 	disk, dir := c.Machine.state(c.Dir)
 	if c.Cluster.AllowsStaleReads() {
-		n.journal = new(stale.Journal)
+		n.journal = new(journal.Journal)
 	}
 	n.store, err = keystore.Open(keystore.Config{
 		FS: disk, Dir: dir, ClusterID: c.Cluster.ID, Region: c.Region.Name,

@@ -10,8 +10,8 @@ import (
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/inject"
+	"github.com/meridian-kms/meridian/region/internal/journal"
 	"github.com/meridian-kms/meridian/region/keystore"
-	"github.com/meridian-kms/meridian/region/stale"
 )
 
 // journalChange adds an applied log record to the undo log that rebuilds earlier states. It does
@@ -25,7 +25,7 @@ func (n *Node) journalChange(c keystore.Change) {
 		erased := len(c.Erased) > 0 || slices.ContainsFunc(c.Record.Events, func(e eventlog.Event) bool {
 			return codec.Name(e) == "KeyDeleted" // the key may have had no material
 		})
-		n.journal.Append(stale.Change{Seq: c.Seq, Record: c.Record, Keys: c.Keys, Before: c.Before, Erased: erased}, n.config.Wall())
+		n.journal.Append(journal.Change{Seq: c.Seq, Record: c.Record, Keys: c.Keys, Before: c.Before, Erased: erased}, n.config.Wall())
 	}
 }
 

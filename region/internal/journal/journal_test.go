@@ -1,10 +1,11 @@
-package stale
+package journal
 
 import (
 	"testing"
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/region/stale"
 )
 
 func TestJournalIsBounded(t *testing.T) {
@@ -17,7 +18,7 @@ func TestJournalIsBounded(t *testing.T) {
 		{"entries", 1, 0, maxEntries},
 		{"bytes", maxBytes / 4, 0, 3},
 		{"oversized record", maxBytes, 0, 0},
-		{"age", 1, MaxAge / 10, 10},
+		{"age", 1, stale.MaxAge / 10, 10},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			const records = 2 * maxEntries

@@ -1,4 +1,7 @@
-package stale
+// Package journal implements a bounded undo log of a node's latest log records, from which the node
+// serves injected stale reads. Undoing records on top of a snapshot reconstructs an earlier state at a
+// cost that is independent of the log's length.
+package journal
 
 import (
 	"bytes"
@@ -11,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/region/stale"
 )
 
 // Size limits of a Journal. The oldest entries are dropped first.
@@ -114,7 +118,7 @@ func (j *Journal) Append(c Change, now time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.entries, j.size = append(j.entries, e), j.size+e.size
-	for len(j.entries) > maxEntries || j.size > maxBytes || len(j.entries) > 0 && j.entries[0].Age(now, e.at) >= MaxAge {
+	for len(j.entries) > maxEntries || j.size > maxBytes || len(j.entries) > 0 && j.entries[0].Age(now, e.at) >= stale.MaxAge {
 		j.size -= j.entries[0].size
 		j.entries[0], j.entries = nil, j.entries[1:]
 	}

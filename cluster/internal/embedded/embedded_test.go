@@ -1,12 +1,17 @@
 package embedded
 
 import (
+	"context"
 	"net"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
+	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
 // TestCommandsReachTheNodes opens the cluster by its data directory, as a CLI command does.
@@ -45,4 +50,22 @@ func TestNodePorts(t *testing.T) {
 	s = startServer(t, &Config{Dir: dir})
 	s.wantOutput("warning: the node port " + addr)
 	s.want(len(s.keys("000000000000")) == 0, "a working server")
+}
+
+func TestDefaults(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodetest.PrepareBubble(t)
+		prepared := false
+		s := startServer(t, &Config{
+			Network:     memnet.New().Host(),
+			DefaultPort: 5200,
+			Prepared: func(context.Context, *cluster.Cluster) error {
+				prepared = true
+				return nil
+			},
+		})
+		s.want(prepared, "a call of Prepared")
+		s.must(s.StartRegions(t.Context(), "us-west-2"))
+		s.wantGet("/", `"http://127.0.0.1:5200"`, "us-west-2")
+	})
 }

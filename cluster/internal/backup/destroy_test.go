@@ -339,3 +339,20 @@ func TestShredsAfterDeletionEventIsArchived(t *testing.T) {
 		t.Errorf("%d copies had the wrapping key before the deletion and %d after, want 2 and 0", before, after)
 	}
 }
+
+func TestManualBackupKeepsOnlyItsOwnRing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, r := newManager(t)
+		old := r.ring.Generation()
+		runScheduled(t, m)
+		needed := r.replaceRing(t, east)
+		_, err := m.Backup(t.Context(), filepath.Join(m.Schedule.To, east+".19990101T000000Z"))
+		must(t, err)
+		r.replaceRing(t, east)
+		time.Sleep(2 * time.Hour)
+		runScheduled(t, m)
+		if hasGeneration(t, m, old) || !hasGeneration(t, m, needed) {
+			t.Errorf("older ring kept: %t, the backup's ring kept: %t", hasGeneration(t, m, old), hasGeneration(t, m, needed))
+		}
+	})
+}

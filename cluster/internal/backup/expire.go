@@ -70,6 +70,7 @@ func (m *Manager) ringExpired(c ringCopy, copies []ringCopy, remaining []storedB
 			return sameRegion && next.key != c.key && !next.First.Before(c.Last) && !next.First.After(b.time)
 		}
 		sameCluster := b.ClusterID == c.ClusterID || b.unreadable
-		return sameCluster && !b.failed && !slices.ContainsFunc(copies, supersedes)
+		// A manual backup pins its own generation, and its name need not be its time.
+		return sameCluster && !b.failed && !b.Manual && !slices.ContainsFunc(copies, supersedes)
 	})
 }

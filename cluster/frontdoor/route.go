@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/keyengine/awsregion"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/sts"
 )
@@ -41,6 +42,10 @@ func (d *Door) route(x *exchange, port string) (*pool, *kmsapi.Error) {
 	if p == nil && x.forSTS && region == sts.GlobalRegion {
 		// Clients of the global STS endpoint sign for a fixed Region, which the cluster may lack.
 		p = d.anyReadyPool(r.Context(), "")
+	}
+	if p == nil && d.startRegions != nil && awsregion.Exists(region) {
+		// The client's signature is fine, and its retry starts the Region again.
+		return nil, kmsapi.Errorf(kmsapi.KMSInternalException, "A reset removed Region %s. The request can be retried.", region)
 	}
 	if p == nil {
 		served := strings.Join(d.file.Names(), ", ")

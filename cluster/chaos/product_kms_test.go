@@ -56,7 +56,8 @@ type kmsRequest struct {
 	slot      int
 	region    string
 	atPrimary bool   // send the request to the key's last known primary instead of region
-	other     string // the Region of a new replica; also selects the replica to promote
+	other     string // the Region of a new replica
+	pick      int    // selects the replica to promote
 }
 
 func (k *kmsRequest) String() string {
@@ -70,7 +71,7 @@ func (k *kmsRequest) String() string {
 func (g generator) kmsSteps() (steps []step) {
 	slot := g.IntN(keySlots)
 	for _, operation := range oneOf(g, workflows...) {
-		k := &kmsRequest{operation: operation, slot: slot, region: g.region(), other: g.region()}
+		k := &kmsRequest{operation: operation, slot: slot, region: g.region(), other: g.region(), pick: g.IntN(6)}
 		if k.other == k.region {
 			k.other = g.region()
 		}
@@ -198,18 +199,13 @@ func (w *world) findCall(account, id string) *rules.Call {
 // kms takes a step on the KMS API. It returns nil if the step needs a key or a ciphertext that does
 // not exist.
 func (w *world) kms(req *kmsRequest) *exchange {
-	w.mu.Lock()
-	k := w.keys[req.slot]
-	w.mu.Unlock()
-	if k == nil || req.operation == "CreateKey" {
-		var created *exchange
-		k, created = w.createKey(req)
-		if k == nil || req.operation == "CreateKey" {
-			return created
-		}
-		if req.operation != "ReplicateKey" && req.slot < keySlots-1 {
-			w.kms(&kmsRequest{operation: "ReplicateKey", slot: req.slot, atPrimary: true, other: req.other})
-		}
+	if req.operation == "CreateKey" {
+		_, x := w.createKey(req)
+		return x
+	}
+	k := w.keyFor(req)
+	if k == nil {
+		return nil
 	}
 	region, input, plaintext := w.prepare(req, k)
 	if input == nil {
@@ -225,6 +221,21 @@ func (w *world) kms(req *kmsRequest) *exchange {
 	}
 	w.learn(k, input, x)
 	return x
+}
+
+// keyFor returns the key in the request's slot, and tries to fill the slot if it is empty.
+func (w *world) keyFor(req *kmsRequest) *key {
+	w.mu.Lock()
+	k := w.keys[req.slot]
+	w.mu.Unlock()
+	if k != nil {
+		return k
+	}
+	k, _ = w.createKey(req)
+	if k != nil && req.operation != "ReplicateKey" && req.slot < keySlots-1 {
+		w.kms(&kmsRequest{operation: "ReplicateKey", slot: req.slot, atPrimary: true, other: req.other})
+	}
+	return k
 }
 
 func (w *world) createKey(req *kmsRequest) (*key, *exchange) {
@@ -256,7 +267,7 @@ func (w *world) prepare(req *kmsRequest, k *key) (region string, input map[strin
 	case "ReplicateKey":
 		input["ReplicaRegion"] = req.other
 	case "UpdatePrimaryRegion":
-		input["PrimaryRegion"] = k.members[slices.Index(w.mode.regions, req.other)%len(k.members)]
+		input["PrimaryRegion"] = k.members[req.pick%len(k.members)]
 	case "Encrypt":
 		input["Plaintext"] = base64.StdEncoding.EncodeToString(w.canary.Secret())
 	case "GenerateDataKey":

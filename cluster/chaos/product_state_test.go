@@ -216,6 +216,8 @@ func (w *world) transcript(p plan) (responses []string) {
 	begin := time.Now()
 	for i, s := range p.steps {
 		time.Sleep(time.Until(begin.Add(time.Duration(i) * interval)))
+		w.keyFor(s.kms)
+		w.must(converges, "POST", "/converge", "", nil)
 		text := ""
 		if x := w.kms(s.kms); x != nil {
 			text = fmt.Sprint(x.status, " ", withoutVolatile(x.body))

@@ -10,11 +10,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
@@ -68,6 +71,36 @@ func TestLateStartIsRejected(t *testing.T) {
 		kmstest.OK(t, c.Close())
 		if err := c.StartNode(t.Context(), east+"/1"); err == nil {
 			t.Error("a node started after Close")
+		}
+	})
+}
+
+// A reset can remove an on-demand Region after the gateway has started it for a request.
+func TestRequestToRemovedRegionIsRetryable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := bubbletest.Options{Options: cluster.Options{Regions: []string{east}, Nodes: 1}}
+		o.Door.StartRegions = func(context.Context, ...string) error { return nil }
+		o.Change = func(c *node.Config) { c.Machine.Colocated = true }
+		c := bubbletest.New(t, o)
+		_, err := c.KMS(onDemand).Trying(1).ListKeys(t.Context(), nil)
+		if !errors.As(err, new(*types.KMSInternalException)) {
+			t.Errorf("got %v, want KMSInternalException", err)
+		}
+	})
+}
+
+func TestFixedIDsContinueAfterRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.Serve(t, bubbletest.Options{}, "--fixed-ids", "orders")
+		for _, region := range []string{east, onDemand} {
+			user := c.KMS(region).Trying(1)
+			want := []string{user.Make(false), user.Make(false)}
+			kmstest.OK(t, c.Reset(t.Context(), layout.Fixed{IDs: "orders"}))
+			first := user.Make(false)
+			kmstest.OK(t, c.Restart(t.Context(), region+"/1"))
+			if got := []string{first, user.Make(false)}; !slices.Equal(got, want) {
+				t.Errorf("with a restart, %s created the keys %v, want %v", region, got, want)
+			}
 		}
 	})
 }

@@ -154,7 +154,8 @@ func load(dir layout.Dir, name string, machine Machine, safe keyring.Store, log 
 	if at := c.Cluster.Fixed.Clock; at != nil {
 		c.RegionTime = func() time.Time { return *at }
 	}
-	if seed := c.Cluster.Fixed.IDs; seed != "" {
+	c.DrawID = c.Machine.DrawID
+	if seed := c.Cluster.Fixed.IDs; seed != "" && c.DrawID == nil {
 		c.DrawID = region.SeededIDs(c.Region.Name + "/" + seed)
 	}
 	c.Token = rand.Text()

@@ -16,6 +16,8 @@ type Machine struct {
 	// Colocated means that all nodes of the cluster run in this process. Regions can then be added
 	// while the node runs.
 	Colocated bool
+	// DrawID, if set, replaces the node's own sequence of fixed IDs with one that survives a restart.
+	DrawID func(account string, b []byte)
 	// Folder is the node directory. If empty, the default path inside the cluster directory is
 	// used.
 	Folder layout.NodeDir

@@ -130,6 +130,7 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 		on = c.machine(dir)
 		return cluster.Prepare(dataDir, c.Options, process.Program{Network: on.Network, Near: on.Near}, c.Note)
 	}
+	var ids idSources
 	o := inprocess.Options{
 		Folder:   c.Dir,
 		Door:     c.Door,
@@ -140,7 +141,13 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 		Prepared: c.prepared,
 		Fill:     c.Finish,
 		Run: func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
-			return c.RunNode(ctx, dir, name, on, log)
+			drawID, err := ids.forNode(dir, name)
+			if err != nil {
+				return err
+			}
+			machine := on
+			machine.DrawID = drawID
+			return c.RunNode(ctx, dir, name, machine, log)
 		},
 	}
 	if c.Seeds != nil {

@@ -98,6 +98,9 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 		return nil, apiError(kmsapi.LimitExceededException, "The on-demand rotations limit has been reached for the given keyId. No more on-demand rotations can be performed for this key: %s", t.arn)
 	}
 	rotate := family.Rotate{Material: c.Material.ID, Type: family.OnDemand}
+	if d.facts.Seeding { // a seed file's earlier rotations do not count against the on-demand limit
+		rotate.Type = family.Automatic
+	}
 	if d.recordLevel(r) >= Level16 {
 		rotate.Duration = c.Duration
 	}

@@ -127,6 +127,8 @@ type decryption struct {
 	cipherKey
 	blob *ciphertext.Blob // parsed ciphertext, for a symmetric key
 	raw  []byte           // raw ciphertext, for an asymmetric key; both are nil with IGNORE_CIPHERTEXT
+
+	material family.MaterialID // set by open
 }
 
 // prepareDecrypt resolves the key and authorizes the caller. If keyID is nil, the key comes from
@@ -188,27 +190,42 @@ func (cr *cryptographer) prepareDryRunDecrypt(call *kmsapi.Call, op string, keyI
 	return &decryption{cipherKey: c}, err
 }
 
+// materialName names the key material that decrypted the blob.
 func (dec *decryption) materialName() *string {
 	if dec.blob == nil {
 		return nil
 	}
-	return dec.cipherKey.materialName(dec.materialID())
+	return dec.cipherKey.materialName(dec.material)
 }
 
-// materialID returns the key material to decrypt the blob with, normally the one named in the
-// blob's header. If the key has no such material, it returns the key's first one. This supports
-// keys that are re-created with the same chosen ID and material, as after a restart of an in-memory
-// cluster, because their material ID changes each time. A wrong guess is harmless: the header is
-// authenticated, so decryption fails.
-func (dec *decryption) materialID() family.MaterialID {
-	id := dec.blob.Key.Material
-	if dec.key.Origin != family.OriginAWS || dec.key.Holds(id) {
-		return id
+// open decrypts the blob with the key material that its header names. If the key has no such
+// material, it tries each one that the key has. This supports keys that are re-created with the same
+// chosen ID and material, as after a restart of an in-memory cluster, because their material IDs
+// change each time. A wrong guess is harmless: the header is authenticated, so decryption fails.
+func (dec *decryption) open(encryptionContext map[string]string) (plaintext []byte, err error) {
+	try := func(id family.MaterialID) error {
+		dec.material = id
+		return withMaterial(dec.cr, dec.key, id, primitive.Set.Encrypter, func(e primitive.Encrypter) (err error) {
+			plaintext, err = e.Open(dec.blob, encryptionContext)
+			return err
+		})
 	}
-	if l, ok := dec.cr.view().Family(dec.key.Ref); ok && len(l.Shared.Materials) > 0 {
-		return l.Shared.Materials[0].ID
+	named := dec.blob.Key.Material
+	if dec.key.Origin != family.OriginAWS || dec.key.Holds(named) {
+		err = try(named)
+		return plaintext, err
 	}
-	return id
+	l, ok := dec.cr.view().Family(dec.key.Ref)
+	if !ok {
+		return nil, errNoMaterial
+	}
+	for _, m := range l.Shared.Materials {
+		err = try(m.ID)
+		if !errors.Is(err, primitive.ErrOpen) && !errors.Is(err, errNoMaterial) {
+			return plaintext, err
+		}
+	}
+	return nil, errNoMaterial
 }
 
 func (dec *decryption) decrypt(ctx context.Context, encryptionContext map[string]string) (plaintext []byte, err error) {
@@ -225,10 +242,7 @@ func (dec *decryption) decrypt(ctx context.Context, encryptionContext map[string
 			return err
 		})
 	case dec.blob != nil:
-		err = withMaterial(dec.cr, dec.key, dec.materialID(), primitive.Set.Encrypter, func(e primitive.Encrypter) error {
-			plaintext, err = e.Open(dec.blob, encryptionContext)
-			return err
-		})
+		plaintext, err = dec.open(encryptionContext)
 	}
 	if errors.Is(err, primitive.ErrOpen) || errors.Is(err, errNoMaterial) {
 		return nil, errCiphertext

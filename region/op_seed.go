@@ -10,6 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
@@ -19,12 +20,18 @@ type SeedKey struct {
 	Request  *kmsapi.CreateKeyRequest
 	KeyID    string
 	Material []byte // in the ImportKeyMaterial format; generated if empty
+	// Rotation, if positive, rotates the existing key to Material instead of creating it. The first
+	// rotation is number 1.
+	Rotation int
 }
 
 // Seed creates a key with a chosen ID and reports whether it did. It does nothing if the ID belongs
 // to an existing or deleted key. It returns eventlog.ErrNotLeader on a follower and a *kmsapi.Error
 // for invalid input.
 func (w *writer) Seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (created bool, err error) {
+	if s.Rotation > 0 {
+		return false, w.seedRotation(ctx, call, s)
+	}
 	out, err := w.seed(ctx, call, s)
 	op, _ := kmsapi.Lookup("CreateKey")
 	switch created = out != nil; {
@@ -74,6 +81,26 @@ func (w *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsap
 		command.Material, secrets = material, []eventlog.Secret{secret}
 	}
 	return propose[kmsapi.CreateKeyResponse](ctx, w, p, call, command, secrets...)
+}
+
+// seedRotation rotates a key to s.Material. It does nothing if the key has already had s.Rotation
+// rotations, so that an interrupted seed can resume.
+func (w *writer) seedRotation(ctx context.Context, call *kmsapi.Call, s SeedKey) error {
+	p, err := w.syncedProposer(ctx)
+	if err != nil {
+		return err
+	}
+	ref := keyengine.Ref{Account: call.Caller.Account, KeyID: s.KeyID}
+	if l, ok := w.view().Family(ref); ok && len(l.Shared.Materials) > s.Rotation {
+		return nil
+	}
+	material, secret, err := w.seedMaterial(ctx, ref, keyspec.SymmetricDefault, s.Material)
+	if err != nil {
+		return err
+	}
+	command := keyengine.RotateKeyOnDemand{Request: &kmsapi.RotateKeyOnDemandRequest{KeyId: &s.KeyID}, Material: material}
+	_, err = propose[kmsapi.RotateKeyOnDemandResponse](ctx, w, p, call, command, secret)
+	return err
 }
 
 // seedMaterial validates and wraps the key material in raw, or generates material if raw is empty.

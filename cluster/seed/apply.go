@@ -85,6 +85,9 @@ func (s seeder) configure(ctx context.Context, k *Key, unfinished, staged bool) 
 		if err := s.activate(ctx, k, primary, staged); err != nil {
 			return err
 		}
+		if err := s.rotate(ctx, k); err != nil {
+			return err
+		}
 	}
 	if unfinished && k.RotationDays != 0 {
 		in := &kmsapi.EnableKeyRotationRequest{KeyId: &k.ID, RotationPeriodInDays: &k.RotationDays}
@@ -206,9 +209,24 @@ func (s seeder) create(ctx context.Context, k *Key) (created bool, err error) {
 	if !k.External() {
 		seedRequest.Material = k.Material
 	}
+	return s.send(ctx, k.Region, seedRequest)
+}
+
+// rotate gives k its later materials.
+func (s seeder) rotate(ctx context.Context, k *Key) error {
+	for i, material := range k.rotations {
+		request := control.SeedKey{Account: s.account, KeyID: k.ID, Material: material, Rotation: i + 1}
+		if _, err := s.send(ctx, k.Region, request); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s seeder) send(ctx context.Context, region string, request control.SeedKey) (created bool, err error) {
 	var resp control.Seeded
-	err = s.leaders.do(ctx, k.Region, func(leader *control.Client) (err error) {
-		resp, err = leader.SeedKey(ctx, seedRequest)
+	err = s.leaders.do(ctx, region, func(leader *control.Client) (err error) {
+		resp, err = leader.SeedKey(ctx, request)
 		return err
 	})
 	if err == nil && resp.Fault != nil {

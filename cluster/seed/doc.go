@@ -28,8 +28,8 @@
 //	    privateKeyPem: |                              # PKCS #8, SEC 1 or PKCS #1; implies keySpec for RSA and ECC
 //	      -----BEGIN PRIVATE KEY-----
 //
-// The second format is that of the local-kms emulator, with the fields Keys and Aliases. Only the
-// last of a key's BackingKeys is used. NextKeyRotation enables rotation, but its date is ignored.
+// The second format is that of the local-kms emulator, with the fields Keys and Aliases. An AES key
+// is rotated through its BackingKeys. NextKeyRotation enables rotation, but its date is ignored.
 // As in local-kms, unknown fields, repeated keys and aliases, and aliases without a key are skipped.
 // File.Notes warns about all of these.
 //

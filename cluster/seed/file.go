@@ -46,6 +46,8 @@ type Key struct {
 	Replicas     []Replica
 	// PendingImport deletes the imported material from the primary once the key is set up.
 	PendingImport bool
+
+	rotations [][]byte // the materials that follow Material, oldest first
 }
 
 // External reports whether the key's origin is EXTERNAL, which means imported key material.

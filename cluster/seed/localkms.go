@@ -2,18 +2,23 @@ package seed
 
 import (
 	"cmp"
+	"encoding/hex"
 	"fmt"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/customkey"
+	"github.com/meridian-kms/meridian/keyengine/keyspec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/strictyaml"
 )
 
 // maxBackingKeys limits the BackingKeys (key material versions) of one local-kms key.
 const maxBackingKeys = 1000
+
+const aesKeyBytes = 32
 
 // localKMS parses a seed file in the format of the local-kms emulator.
 func (r *reader) localKMS(n *yaml.Node) {
@@ -98,10 +103,10 @@ func (r *reader) metadata(k *Key) func(*yaml.Node) {
 	}
 }
 
-func (r *reader) localAES(n *yaml.Node) { r.addLocal(r.localSymmetric(n)) }
+func (r *reader) localAES(n *yaml.Node) { r.addLocal(r.localSymmetric(n, true)) }
 
 func (r *reader) localHMAC(n *yaml.Node) {
-	k := r.localSymmetric(n)
+	k := r.localSymmetric(n, false)
 	k.Create.KeySpec = cmp.Or(k.Create.KeySpec, new(kmsapi.KeySpec("HMAC_256")))
 	k.Create.KeyUsage = cmp.Or(k.Create.KeyUsage, new(kmsapi.KeyUsageType("GENERATE_VERIFY_MAC")))
 	k.RotationDays = 0 // HMAC keys cannot rotate
@@ -112,28 +117,49 @@ func (r *reader) localHMAC(n *yaml.Node) {
 }
 
 // localSymmetric parses a key whose material is in BackingKeys.
-func (r *reader) localSymmetric(n *yaml.Node) Key {
+func (r *reader) localSymmetric(n *yaml.Node, isAES bool) Key {
 	k := Key{Line: n.Line, Account: DefaultAccount, Create: new(kmsapi.CreateKeyRequest)}
 	var next string
-	var last *yaml.Node
-	backing := 0
+	var backing []*yaml.Node
 	r.localFields(n, "a key", strictyaml.Members{
 		"Metadata": r.metadata(&k), "NextKeyRotation": r.Text(&next),
 		"BackingKeys": func(n *yaml.Node) {
-			r.List(n, "BackingKeys", maxBackingKeys, func(n *yaml.Node) { last, backing = n, backing+1 })
+			r.List(n, "BackingKeys", maxBackingKeys, func(n *yaml.Node) { backing = append(backing, n) })
 		},
 	})
-	if last != nil {
-		r.hex(last, &k)
+	if len(backing) > 0 {
+		r.hex(backing[len(backing)-1], &k)
 	}
-	if backing > 1 {
-		r.note(k.Line, "key %s: only the last of %d BackingKeys is used; Meridian cannot decrypt local-kms ciphertexts", k.ID, backing)
+	canRotate := isAES && spec(&k) == keyspec.SymmetricDefault && !k.External()
+	switch {
+	case len(backing) > 1 && !canRotate:
+		r.note(k.Line, "key %s: only the last of %d BackingKeys is used, because this kind of key is not rotated",
+			k.ID, len(backing))
+	case len(backing) > 1 && len(k.Material) == aesKeyBytes: // add rejects any other length
+		r.prependMaterials(&k, backing[:len(backing)-1])
 	}
 	if next != "" {
 		k.RotationDays = 365
 		r.note(k.Line, "key %s: NextKeyRotation enables rotation, but the first rotation is a year from now, not on %s", k.ID, next)
 	}
 	return k
+}
+
+// prependMaterials makes k start with the earlier BackingKeys, and rotate through them to its current
+// material.
+func (r *reader) prependMaterials(k *Key, earlier []*yaml.Node) {
+	var materials [][]byte
+	for _, n := range earlier {
+		material, err := hex.DecodeString(strings.TrimSpace(n.Value))
+		if err != nil || len(material) != aesKeyBytes {
+			r.note(n.Line, "key %s: skipping an entry of BackingKeys that is not 64 hexadecimal digits", k.ID)
+			continue
+		}
+		materials = append(materials, material)
+	}
+	materials = append(materials, k.Material)
+	k.Material = materials[0]
+	k.rotations = materials[1:]
 }
 
 func (r *reader) localPair(n *yaml.Node) {

@@ -22,7 +22,7 @@ const (
   "Effect": "Allow", "Principal": {"AWS": "arn:%s:iam::%s:root"}, "Resource": "*",
   "Action": ["kms:CreateAlias", "kms:CreateGrant", "kms:DeleteImportedKeyMaterial", "kms:DescribeKey", "kms:DisableKey",
     "kms:EnableKey", "kms:EnableKeyRotation", "kms:GetKeyPolicy", "kms:GetParametersForImport", "kms:ImportKeyMaterial",
-    "kms:ListGrants", "kms:PutKeyPolicy", "kms:ReplicateKey"]}]}`
+    "kms:ListGrants", "kms:PutKeyPolicy", "kms:ReplicateKey", "kms:RotateKeyOnDemand"]}]}`
 )
 
 func (s seeder) setupPolicy(region string) *string {
@@ -33,7 +33,8 @@ func (s seeder) setupPolicy(region string) *string {
 // own policy might deny a later step, or to mark it as unfinished. Aliases and replicas need no
 // mark, because every run adds those that are missing.
 func (k *Key) needsSetupPolicy() bool {
-	mark := len(k.Grants) > 0 || k.Disabled || k.RotationDays != 0 || k.External() && k.Material != nil
+	rotates := k.RotationDays != 0 || len(k.rotations) > 0
+	mark := len(k.Grants) > 0 || k.Disabled || rotates || (k.External() && k.Material != nil)
 	if k.Create.Policy == nil {
 		return mark
 	}

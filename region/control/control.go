@@ -190,8 +190,10 @@ type File struct {
 type SeedKey struct {
 	Account  string          `json:"account"`
 	KeyID    string          `json:"keyId"`
-	Request  json.RawMessage `json:"request"`            // CreateKey input
+	Request  json.RawMessage `json:"request,omitempty"`  // CreateKey input
 	Material []byte          `json:"material,omitempty"` // in the import format of the key spec
+	// Rotation, if positive, rotates the existing key to Material, unless it has had that many rotations.
+	Rotation int `json:"rotation,omitempty"`
 }
 
 // Seeded is the response to SeedKey. If Made is false and Fault is nil, the key already exists or

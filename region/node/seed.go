@@ -33,7 +33,8 @@ func (n *Node) seedKey(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		call.Seeding = true
 		defer n.journal.Clear() // stale reads must not hide seeded data
-		seeded.Made, err = n.region.Seed(r.Context(), call, region.SeedKey{Request: in, KeyID: req.KeyID, Material: req.Material})
+		key := region.SeedKey{Request: in, KeyID: req.KeyID, Material: req.Material, Rotation: req.Rotation}
+		seeded.Made, err = n.region.Seed(r.Context(), call, key)
 	}
 	if seeded.Fault, err = splitAPIError(err); err != nil {
 		n.writeOperatorError(w, err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"slices"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/dropin"
+	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -25,10 +27,25 @@ import (
 // (LocalStack-compatible) mode.
 const shutdownHookTimeout = 5 * time.Second
 
+const (
+	// ignoreScriptErrorsVar keeps a --full-drop-in server running when an init script fails.
+	ignoreScriptErrorsVar = "MERIDIAN_IGNORE_SCRIPT_ERRORS"
+	// inImageVar is set by both container images. It makes commands look for the server on the port that
+	// --drop-in takes from the environment; elsewhere, a variable such as PORT belongs to another program.
+	inImageVar = "MERIDIAN_IN_IMAGE"
+)
+
 // applyEmulatorEnv fills unset flags from the environment variables of LocalStack and local-kms.
 func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 	s := dropin.FromEnvironment(a.env)
+	if o.fullDropIn {
+		s = dropin.FullFromEnvironment(a.env)
+	}
+	o.emulator = s
 	flags := cmd.Flags()
+	if !flags.Changed("listen") && !flags.Changed("port") {
+		o.Door.ExtraPort = s.ExtraPort
+	}
 	a.noteUnprefixedVariables(s, flags)
 	o.DropInAccount = s.Account
 	o.DropInHost = s.Host
@@ -76,9 +93,109 @@ func (a *app) noteUnprefixedVariables(s dropin.Settings, flags *pflag.FlagSet) {
 	}
 }
 
+// startDropIn configures the server for --drop-in, and runs the init scripts that precede its start.
+func (a *app) startDropIn(ctx context.Context, o *serveFlags) (*dropin.Stages, error) {
+	stages := dropin.NewStages(dropin.InitDir, slog.New(slog.NewTextHandler(a.err, nil)))
+	stages.Output = a.err
+	if o.fullDropIn {
+		ignore, err := a.boolVar(ignoreScriptErrorsVar)
+		if err != nil {
+			return nil, err
+		}
+		stages.StopOnError = !ignore
+		stages.DelayHealth = true
+	}
+	if o.Door.OtherServices != nil {
+		stages.ListForwarded(a.env("SERVICES"))
+	}
+	o.DropIn = new(true)
+	o.Door.Also = dropin.Routes(stages, buildVersion(), inprocess.ResetPath)
+	o.Door.UnsignedRegion = cmp.Or(o.emulator.Region, cluster.DefaultRegions()[0])
+	stages.Run(ctx, dropin.Boot, nil)
+	stages.Run(ctx, dropin.Start, nil)
+	return stages, scriptError(stages)
+}
+
+func scriptError(stages *dropin.Stages) error {
+	if err := stages.Err(); err != nil {
+		return fmt.Errorf("%w\nTo keep running despite a failed script, set %s=1", err, ignoreScriptErrorsVar)
+	}
+	return nil
+}
+
+// serveDropIn is serveUntilDone for --drop-in. It runs the ready scripts before "Ready.", and the
+// shutdown scripts at the end.
+func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFlags, stages *dropin.Stages) error {
+	file := c.Client().File
+	endpoint, region := "http://"+file.Addr(file.Port), file.Regions[0].Name
+	if slices.Contains(file.Names(), o.emulator.Region) {
+		region = o.emulator.Region
+	}
+	if account := o.emulator.Account; account != "" && account != file.DropInAccount {
+		a.note("ignoring the account %s from the environment: the data directory was created with another one", account)
+	}
+	if err := a.printDropInEndpoint(c, endpoint, region); err != nil {
+		return err
+	}
+	env := a.initScriptEnv(o, endpoint, region)
+	stages.Run(ctx, dropin.Ready, env)
+	if err := scriptError(stages); err != nil {
+		return err
+	}
+	if ctx.Err() == nil {
+		if _, terminal := a.terminal(); !terminal && !a.json {
+			fmt.Fprintln(a.out, "Ready.") // for `docker logs | grep`, which sees only standard output
+		}
+		a.note("Ready.")
+	}
+	err := awaitShutdown(ctx, c, o.readyFD)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownHookTimeout)
+	defer cancel()
+	stages.Run(last, dropin.Shutdown, env)
+	return err
+}
+
+// printDropInEndpoint tells the user how to reach a server that usually runs in a container. The user's
+// shell then cannot see the data directory, and may not have the meridian binary.
+func (a *app) printDropInEndpoint(c *inprocess.Cluster, endpoint, region string) error {
+	next := "meridian env --endpoint " + endpoint
+	if a.env(inImageVar) != "" && !a.json { // the Regions' own ports are rarely published
+		fmt.Fprintf(a.out, "gateway  %s  (all Regions; on the host, use the published port)\n\n", endpoint)
+		fmt.Fprintf(a.out, "next: eval \"$(%s)\"\n", next)
+	} else if err := a.printEndpoints(c.Cluster, next); err != nil || a.json {
+		return err
+	}
+	_, err := fmt.Fprintf(a.out, `      or, if meridian is not installed there:
+export AWS_ENDPOINT_URL_KMS=%s
+export AWS_REGION=%[2]s AWS_DEFAULT_REGION=%[2]s
+export AWS_ACCESS_KEY_ID=%s
+export AWS_SECRET_ACCESS_KEY=%s
+`, endpoint, region, view.DevAccessKey, view.DevSecretKey)
+	return err
+}
+
+// imageEndpoint returns the URL of the server in this container.
+func (a *app) imageEndpoint() string {
+	host, port, err := net.SplitHostPort(dropin.FromEnvironment(a.env).Listen)
+	if err != nil {
+		port = strconv.Itoa(cluster.DefaultPort)
+	}
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		host = cluster.DefaultHost
+	}
+	return "http://" + net.JoinHostPort(host, port)
+}
+
 // initScriptEnv returns the variables that point the AWS clients in init scripts at the cluster.
-func (a *app) initScriptEnv(endpoint, region string) [][2]string {
+func (a *app) initScriptEnv(o *serveFlags, endpoint, region string) [][2]string {
 	env := append(view.Env(endpoint, region, ""), [2]string{"AWS_ENDPOINT_URL", endpoint})
+	if o.fullDropIn {
+		// Scripts for LocalStack choose their Region with AWS_DEFAULT_REGION or `aws configure`, which
+		// these variables would override.
+		env = slices.DeleteFunc(env, func(v [2]string) bool {
+			return v[0] == "AWS_REGION" || (v[0] == "AWS_DEFAULT_REGION" && o.emulator.Region == "")
+		})
+	}
 	if key := a.env("AWS_ACCESS_KEY_ID"); arn.ValidAccount(key) { // selects an account; other keys might be real ones
 		env = append(env, [2]string{"AWS_ACCESS_KEY_ID", key})
 	}

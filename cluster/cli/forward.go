@@ -9,7 +9,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"strconv"
+	"os/exec"
 	"sync"
 	"time"
 
@@ -34,6 +34,7 @@ type forwarding struct {
 	url     string
 	enforce bool
 	cluster *cluster.Cluster
+	proxy   *stack.Proxy // nil without forwarding
 
 	mu      sync.Mutex
 	checked fs.FileInfo // the identity file when the development keys last worked; may be nil
@@ -46,15 +47,20 @@ func (f *forwarding) register(cmd *cobra.Command) {
 }
 
 // attach adds the --forward-to proxy to the gateway, and copies the upstream emulator's IAM entities
-// into the identity file before the nodes start. It changes nothing if forwarding is not configured.
-func (f *forwarding) attach(a *app, server *embedded.Config) error {
+// into the identity file before the nodes start. Without --forward-to, it uses moto if startMoto is
+// set and moto is installed, and otherwise changes nothing. The caller must call close.
+func (f *forwarding) attach(a *app, server *embedded.Config, startMoto bool) error {
 	f.url = cmp.Or(f.url, a.env(stack.EnvVar))
-	if text := a.env(stack.EnforceEnvVar); text != "" && !f.enforce {
-		enforce, err := strconv.ParseBool(text)
-		if err != nil {
-			return fmt.Errorf("%w: %s must be 1 or 0, not %.20q", cluster.ErrUsage, stack.EnforceEnvVar, text)
+	enforce, err := a.boolVar(stack.EnforceEnvVar)
+	if err != nil {
+		return err
+	}
+	f.enforce = f.enforce || enforce
+	if f.url == "" && startMoto {
+		if program, err := exec.LookPath("moto_server"); err == nil {
+			f.attachMoto(a, server, program)
+			return nil
 		}
-		f.enforce = enforce
 	}
 	if f.url == "" {
 		if f.enforce {
@@ -66,8 +72,7 @@ func (f *forwarding) attach(a *app, server *embedded.Config) error {
 	if err != nil {
 		return fmt.Errorf("%w: invalid --forward-to or %s: %w", cluster.ErrUsage, stack.EnvVar, err)
 	}
-	proxy.EnforceKeys = f.enforce
-	server.Door.OtherServices = proxy
+	f.use(proxy, server)
 	server.Prepared = func(ctx context.Context, c *cluster.Cluster) error {
 		f.cluster = c
 		if err := f.CheckDevelopmentKeys(); err != nil {
@@ -80,6 +85,36 @@ func (f *forwarding) attach(a *app, server *embedded.Config) error {
 		return nil
 	}
 	return nil
+}
+
+// attachMoto forwards to a moto that starts on first use. The user did not ask for it, so an identity
+// file that rules forwarding out does not keep KMS from starting.
+func (f *forwarding) attachMoto(a *app, server *embedded.Config, program string) {
+	f.use(stack.NewMotoProxy(program, f, slog.New(slog.NewTextHandler(a.err, nil))), server)
+	server.Prepared = func(ctx context.Context, c *cluster.Cluster) error {
+		f.cluster = c
+		if err := f.CheckDevelopmentKeys(); err != nil {
+			a.note("Only KMS and STS are available: %v", err)
+			return nil
+		}
+		if err := f.proxy.Sync(ctx); err != nil {
+			a.note("warning: changes to moto's IAM will fail: %v", err)
+		}
+		a.note("Forwarding all services except KMS and STS to moto, which starts when it is first needed.")
+		return nil
+	}
+}
+
+func (f *forwarding) use(proxy *stack.Proxy, server *embedded.Config) {
+	proxy.EnforceKeys = f.enforce
+	server.Door.OtherServices = proxy
+	f.proxy = proxy
+}
+
+func (f *forwarding) close() {
+	if f.proxy != nil {
+		f.proxy.Close()
+	}
 }
 
 // firstSync copies the upstream emulator's IAM entities into the cluster, waiting up to

@@ -5,8 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"slices"
+	"strconv"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -16,7 +15,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster/dropin"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/internal/embedded"
-	"github.com/meridian-kms/meridian/cluster/view"
 )
 
 // serveFlags holds the flags of `serve`. Those of the embedded configuration describe the server, and
@@ -25,6 +23,8 @@ type serveFlags struct {
 	embedded.Config
 	upstream    forwarding
 	dropIn      bool
+	fullDropIn  bool
+	emulator    dropin.Settings // from the environment, with --drop-in
 	healthCheck bool
 	detach      bool
 	exitWith    int32
@@ -57,7 +57,15 @@ and IDs.
   - the CreateKey tags _custom_id_ and _custom_key_material_ set a key's ID and material
   - scripts in ` + dropin.InitDir + `/ready.d run before "Ready."
   - /_localstack/health is served
-  - variables such as PERSISTENCE and DEBUG provide defaults for unset flags`,
+  - variables such as PERSISTENCE and DEBUG provide defaults for unset flags
+
+--full-drop-in, which the full container image sets, adds the conventions that change ports, ARNs,
+storage and exit codes:
+  - unless a port is set, it listens on ports 4566 and 8080 of all interfaces
+  - a local-kms set-up gets local-kms's Region, account and data directory
+  - a failed init script ends the server, unless ` + ignoreScriptErrorsVar + `=1
+  - /_localstack/health fails for other machines until the scripts have run
+  - without --forward-to, moto_server is started for other services, if it is installed`,
 		Example: `  meridian serve
   meridian serve --detach --port 4600
   meridian serve --listen 0.0.0.0:4566 --public-credentials --data /data --seed-file keys.yaml
@@ -70,6 +78,7 @@ and IDs.
 	o.Register(f)
 	o.upstream.register(cmd)
 	f.BoolVar(&o.dropIn, "drop-in", false, "enable compatibility with LocalStack and local-kms")
+	f.BoolVar(&o.fullDropIn, "full-drop-in", false, "like --drop-in, and also follow the defaults of those emulators' container images")
 	f.BoolVar(&o.healthCheck, "health-check", false, "do not serve, but exit with 0 if a --drop-in server with the same settings is ready")
 	f.BoolVar(&o.detach, "detach", false, "run the server in the background and return when it is ready")
 	f.Int32Var(&o.exitWith, "exit-with", 0, "stop when the process with this `PID` ends, even if it is killed")
@@ -90,6 +99,7 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 	if o.readyFD != 0 {
 		syscall.CloseOnExec(o.readyFD) // an init script's child could keep it open
 	}
+	o.dropIn = o.dropIn || o.fullDropIn
 	if o.dropIn || o.healthCheck {
 		if err := a.applyEmulatorEnv(cmd, o); err != nil {
 			return err
@@ -104,76 +114,56 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 	if err := a.ensurePassphrase(o.Dir, o.RootKey); err != nil {
 		return err
 	}
+	wait, err := a.boolVar(embedded.WaitForReplicasVar)
+	if err != nil {
+		return err
+	}
+	o.WaitForReplicas = o.WaitForReplicas || wait
 	o.DefaultPort = cluster.DefaultPort
 	o.Output = a.err
 	o.Note = a.note
 	o.Console = console.New
 	o.RunNode = a.runNode
 	o.Door.Version = buildVersion()
+	if err := o.upstream.attach(a, &o.Config, o.fullDropIn); err != nil {
+		return err
+	}
+	defer o.upstream.close()
 	var stages *dropin.Stages
 	if o.dropIn {
-		stages = dropin.NewStages(dropin.InitDir, slog.New(slog.NewTextHandler(a.err, nil)))
-		stages.Output = a.err
-		stages.Run(ctx, dropin.Boot, nil)
-		stages.Run(ctx, dropin.Start, nil)
-		o.DropIn = &o.dropIn
-		o.Door.Also = dropin.Routes(stages, buildVersion(), inprocess.ResetPath)
-		o.Door.UnsignedRegion = cmp.Or(dropin.FromEnvironment(a.env).Region, cluster.DefaultRegions()[0])
-	}
-	if err := o.upstream.attach(a, &o.Config); err != nil {
-		return err
+		stages, err = a.startDropIn(ctx, o)
+		if err != nil {
+			return err
+		}
 	}
 	c, err := embedded.Start(ctx, &o.Config)
 	if err != nil {
 		return err
 	}
-	return errors.Join(a.serveUntilDone(ctx, c, stages, o.readyFD), c.Close())
-}
-
-// serveUntilDone prints the endpoints and "Ready.", then blocks until ctx is canceled. In drop-in
-// (LocalStack-compatible) mode it runs the ready scripts before "Ready.", and the shutdown scripts
-// at the end.
-func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, stages *dropin.Stages, readyFD int) error {
 	if dir := string(c.Dir); a.dataDir() != dir { // other commands would not find this cluster without --data
 		a.data = dir
 	}
-	file := c.Client().File
-	frontURL, region := "http://"+file.Addr(file.Port), file.Regions[0].Name
-	next := a.commandPrefix() + " env"
-	// Drop-in (LocalStack-compatible) mode usually runs in a container, so the user's shell cannot
-	// see the data directory and may not have the meridian binary.
-	if stages != nil {
-		next = "meridian env --endpoint " + frontURL
-		s := dropin.FromEnvironment(a.env)
-		if slices.Contains(c.File.Names(), s.Region) {
-			region = s.Region
-		}
-		if s.Account != "" && s.Account != c.File.DropInAccount {
-			a.note("ignoring the account %s from the environment: the data directory was created with another one", s.Account)
-		}
+	if o.dropIn {
+		return errors.Join(a.serveDropIn(ctx, c, o, stages), c.Close())
 	}
-	if err := a.printEndpoints(c.Cluster, next); err != nil {
+	return errors.Join(a.serveUntilDone(ctx, c, o.readyFD), c.Close())
+}
+
+// boolVar returns the value of a Boolean environment variable, which is false if it is not set.
+func (a *app) boolVar(name string) (bool, error) {
+	text := cmp.Or(a.env(name), "0")
+	value, err := strconv.ParseBool(text)
+	if err != nil {
+		return false, fmt.Errorf("%w: %s must be 1 or 0, not %.20q", cluster.ErrUsage, name, text)
+	}
+	return value, nil
+}
+
+// serveUntilDone prints the endpoints and "Ready.", then blocks until ctx is canceled.
+func (a *app) serveUntilDone(ctx context.Context, c *inprocess.Cluster, readyFD int) error {
+	if err := a.printEndpoints(c.Cluster, a.commandPrefix()+" env"); err != nil {
 		return err
 	}
-	if stages != nil && !a.json {
-		fmt.Fprintf(a.out, "      or, if meridian is not installed there:\n"+
-			"export AWS_ENDPOINT_URL_KMS=%s\nexport AWS_REGION=%[2]s AWS_DEFAULT_REGION=%[2]s\nexport AWS_ACCESS_KEY_ID=%s\nexport AWS_SECRET_ACCESS_KEY=%s\n",
-			frontURL, region, view.DevAccessKey, view.DevSecretKey)
-	}
-	if stages == nil {
-		a.note("Ready.")
-		return awaitShutdown(ctx, c, readyFD)
-	}
-	env := a.initScriptEnv(frontURL, region)
-	if stages.Run(ctx, dropin.Ready, env); ctx.Err() == nil {
-		if _, terminal := a.terminal(); !terminal && !a.json {
-			fmt.Fprintln(a.out, "Ready.") // for `docker logs | grep`, which sees only standard output
-		}
-		a.note("Ready.")
-	}
-	err := awaitShutdown(ctx, c, readyFD)
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownHookTimeout)
-	defer cancel()
-	stages.Run(last, dropin.Shutdown, env)
-	return err
+	a.note("Ready.")
+	return awaitShutdown(ctx, c, readyFD)
 }

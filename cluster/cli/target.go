@@ -155,6 +155,9 @@ func (a *app) endpointSources() []endpointSource {
 	if u := a.env("AWS_ENDPOINT_URL_KMS"); u != "" {
 		return []endpointSource{{"AWS_ENDPOINT_URL_KMS", u}}
 	}
+	if a.env(inImageVar) != "" {
+		return []endpointSource{{url: a.imageEndpoint()}}
+	}
 	var sources []endpointSource
 	for _, variable := range []string{"MERIDIAN_ENDPOINT", "AWS_ENDPOINT_URL"} {
 		if u := a.env(variable); u != "" {

@@ -26,27 +26,12 @@ import (
 // Routes returns a function that registers LocalStack's health, init status and state reset
 // endpoints. State reset requests are forwarded to the path reset.
 func Routes(s *Stages, version, reset string) func(*http.ServeMux) {
-	type states = map[string]string
-	health := func(w http.ResponseWriter, _ *http.Request) {
-		scripts := "initializing"
-		if s.done(Ready) {
-			scripts = "initialized"
-		}
-		writeJSON(w, struct {
-			Services states `json:"services"`
-			// LocalStack reports a service as "available" until its first request and as "running"
-			// after it. Users' readiness checks grep for either word, so the response has both.
-			Supported states `json:"supported"`
-			Features  states `json:"features"`
-			Edition   string `json:"edition"`
-			Version   string `json:"version"`
-		}{states{"kms": "running", "sts": "running"}, states{"kms": "available", "sts": "available"}, states{"initScripts": scripts}, "meridian", version})
-	}
+	health := func(w http.ResponseWriter, r *http.Request) { s.serveHealth(w, r, version) }
 	return func(mux *http.ServeMux) {
 		mux.HandleFunc("GET /_localstack/health", health)
 		mux.HandleFunc("GET /health", health) // the path before LocalStack 1.3
 		mux.HandleFunc("GET /_localstack/info", func(w http.ResponseWriter, _ *http.Request) {
-			writeJSON(w, map[string]any{"version": version, "edition": "meridian", "is_license_activated": false})
+			writeJSON(w, http.StatusOK, map[string]any{"version": version, "edition": "meridian", "is_license_activated": false})
 		})
 		mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.RawQuery == "" && r.Header.Get("Authorization") == "" {
@@ -77,6 +62,8 @@ type Settings struct {
 	Account    string   // account of seeded keys and of callers without a known access key
 	Host       string   // host name by which clients reach the server
 	Ignored    []string // variables that are unsupported or have an unusable value
+	// ExtraPort is a second port on which to serve all Regions, or 0.
+	ExtraPort int
 }
 
 // Default paths in the container images of LocalStack (data) and local-kms (seed file).

@@ -1,8 +1,6 @@
 package dropin
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,16 +10,17 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 )
 
 // InitDir is LocalStack's init script directory, with one subdirectory per stage, such as ready.d.
 const InitDir = "/etc/localstack/init"
+
+// oldInitDir is the directory that LocalStack used for ready.d before version 2.
+const oldInitDir = "/docker-entrypoint-initaws.d"
 
 // Stage is a point in the server's lifecycle at which init scripts run.
 type Stage string
@@ -54,40 +53,90 @@ type Script struct {
 	State State  `json:"state"`
 }
 
-// Stages runs users' init scripts and reports their status over HTTP.
+// Stages runs users' init scripts and reports their status over HTTP. Set its fields before Run and
+// before it serves a request.
 type Stages struct {
 	// Output receives the scripts' output unchanged, because users' readiness checks search it for
 	// specific lines. Nil means standard error.
 	Output io.Writer
+	// StopOnError makes a failed script end its stage, which then never completes; see [Stages.Err].
+	// Shutdown scripts still all run.
+	StopOnError bool
+	// DelayHealth makes the health endpoint fail until the Ready stage has completed, except for
+	// requests from inside the container, such as those of a script that polls it.
+	DelayHealth bool
 
-	dir   string
-	log   *slog.Logger
-	paths []string // file of each entry in scripts
+	dir      string
+	oldDir   string
+	log      *slog.Logger
+	paths    []string // file of each entry in scripts
+	services []string // listed in the health response
 
 	mu        sync.Mutex
 	completed map[Stage]bool
 	scripts   []Script
+	err       error
 }
 
-// NewStages discovers the init scripts under dir. A missing directory has no scripts.
+// NewStages discovers the init scripts under dir. A missing directory has no scripts. If dir is
+// [InitDir], LocalStack's older directory /docker-entrypoint-initaws.d stands in for an empty ready.d.
 func NewStages(dir string, log *slog.Logger) *Stages {
-	s := &Stages{dir: dir, log: log, completed: map[Stage]bool{}, scripts: []Script{}}
+	if dir == InitDir {
+		return newStages(dir, oldInitDir, log)
+	}
+	return newStages(dir, "", log)
+}
+
+func newStages(dir, oldDir string, log *slog.Logger) *Stages {
+	s := &Stages{
+		dir:       dir,
+		oldDir:    oldDir,
+		log:       log,
+		services:  []string{"kms", "sts"},
+		completed: map[Stage]bool{},
+		scripts:   []Script{},
+	}
 	for _, stage := range stages() {
 		s.completed[stage] = false
+		before := len(s.scripts)
 		s.discover(stage, s.path(stage))
+		// Set-ups that support several LocalStack versions mount the same scripts in both places.
+		if stage == Ready && oldDir != "" && len(s.scripts) == before {
+			s.discoverOld()
+		}
 	}
 	return s
+}
+
+// discoverOld adds the scripts of the older directory, which are only its own .sh files.
+func (s *Stages) discoverOld() {
+	for _, entry := range s.list(s.oldDir) {
+		if name := entry.Name(); filepath.Ext(name) == ".sh" && !entry.IsDir() {
+			s.add(Ready, filepath.Join(s.oldDir, name))
+		}
+	}
+}
+
+func (s *Stages) list(dir string) []fs.DirEntry {
+	entries, err := os.ReadDir(dir)
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		return entries
+	}
+	s.log.Error("cannot list init scripts", "err", err)
+	s.setErr(fmt.Errorf("list init scripts: %w", err))
+	return entries
+}
+
+func (s *Stages) add(stage Stage, path string) {
+	s.scripts = append(s.scripts, Script{stage, filepath.Base(path), Unknown})
+	s.paths = append(s.paths, path)
 }
 
 // discover adds the scripts in dir in LocalStack's order: files by name, then subdirectories by
 // name. A script is a .sh file, a .py file or any other executable file.
 func (s *Stages) discover(stage Stage, dir string) {
-	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.log.Error("cannot list init scripts", "err", err)
-	}
 	var subdirs []string
-	for _, entry := range entries {
+	for _, entry := range s.list(dir) {
 		name, path := entry.Name(), filepath.Join(dir, entry.Name())
 		info, err := os.Stat(path)
 		switch ext := filepath.Ext(name); {
@@ -95,7 +144,7 @@ func (s *Stages) discover(stage Stage, dir string) {
 		case entry.IsDir():
 			subdirs = append(subdirs, path)
 		case err == nil && info.Mode().IsRegular() && (ext == ".sh" || ext == ".py" || info.Mode()&0o111 != 0):
-			s.scripts, s.paths = append(s.scripts, Script{stage, name, Unknown}), append(s.paths, path)
+			s.add(stage, path)
 		}
 	}
 	for _, path := range subdirs {
@@ -113,9 +162,13 @@ func (s *Stages) path(stage Stage) string {
 	return filepath.Join(s.dir, strings.ToLower(string(stage))+".d")
 }
 
-// Run runs a stage's init scripts in name order, with env added to the process environment. A
-// failing script is logged and does not stop the others.
+// Run runs a stage's init scripts in name order, with env added to the process environment. Unless
+// StopOnError is set, a failing script is logged and does not stop the others.
 func (s *Stages) Run(ctx context.Context, stage Stage, env [][2]string) {
+	stopOnError := s.StopOnError && stage != Shutdown
+	if stopOnError && s.Err() != nil {
+		return
+	}
 	s.mu.Lock()
 	todo := slices.Clone(s.scripts)
 	s.mu.Unlock()
@@ -124,68 +177,43 @@ func (s *Stages) Run(ctx context.Context, stage Stage, env [][2]string) {
 			continue
 		}
 		s.setState(i, Running)
-		if err := s.run(ctx, s.paths[i], env); err != nil {
-			s.log.Error("script failed", "stage", stage, "script", script.Name, "err", err)
-			s.setState(i, Failed)
+		err := s.run(ctx, s.paths[i], env)
+		if err == nil {
+			s.setState(i, Successful)
 			continue
 		}
-		s.setState(i, Successful)
+		s.setState(i, Failed)
+		if stopOnError && ctx.Err() == nil {
+			s.setErr(fmt.Errorf("init script %s failed: %w", s.paths[i], err))
+			return
+		}
+		s.log.Error("script failed", "stage", stage, "script", script.Name, "err", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.completed[stage] = true
 }
 
+// Err returns the reason why StopOnError stopped the scripts, or nil.
+func (s *Stages) Err() error {
+	if !s.StopOnError {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.err
+}
+
+func (s *Stages) setErr(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.err = err
+}
+
 func (s *Stages) setState(i int, state State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.scripts[i].State = state
-}
-
-// awslocal stands in for LocalStack's wrapper of the AWS CLI.
-const awslocal = "#!/bin/sh\nexec aws --endpoint-url \"$AWS_ENDPOINT_URL\" \"$@\"\n"
-
-// run runs one init script.
-func (s *Stages) run(ctx context.Context, path string, env [][2]string) error {
-	cmd := exec.CommandContext(ctx, path)
-	if filepath.Ext(path) == ".py" && !hasInterpreter(path) {
-		cmd = exec.CommandContext(ctx, "python3", path)
-	}
-	cmd.Env = os.Environ()
-	for _, v := range env {
-		cmd.Env = append(cmd.Env, v[0]+"="+v[1])
-	}
-	if _, err := exec.LookPath("awslocal"); err != nil {
-		if bin, err := os.MkdirTemp("", "meridian-init"); err == nil { // fails on a read-only file system
-			defer os.RemoveAll(bin)
-			if err := os.WriteFile(filepath.Join(bin, "awslocal"), []byte(awslocal), 0o700); err != nil {
-				return err
-			}
-			cmd.Env = append(cmd.Env, "PATH="+os.Getenv("PATH")+string(os.PathListSeparator)+bin)
-		}
-	}
-	cmd.Stdout = cmp.Or[io.Writer](s.Output, os.Stderr)
-	cmd.Stderr = cmd.Stdout
-	cmd.WaitDelay = time.Second // a background process may keep the output open
-	switch err := cmd.Run(); {
-	case errors.Is(err, exec.ErrWaitDelay):
-		return nil
-	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%w: the interpreter named in the script's #! line is not installed", err)
-	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("%w: make the script executable with chmod +x", err)
-	default:
-		return err
-	}
-}
-
-// hasInterpreter reports whether the file is executable and starts with a #! line.
-func hasInterpreter(path string) bool {
-	if _, err := exec.LookPath(path); err != nil {
-		return false
-	}
-	text, err := os.ReadFile(path)
-	return err == nil && bytes.HasPrefix(text, []byte("#!"))
 }
 
 // report is the JSON response of the init status endpoints.
@@ -210,13 +238,14 @@ func (s *Stages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		others := func(x Script) bool { return x.Stage != stage }
 		resp = report{completed, slices.DeleteFunc(slices.Clone(s.scripts), others)}
 	}
-	writeJSON(w, resp)
+	writeJSON(w, http.StatusOK, resp)
 }
 
 // writeJSON writes v as Python does, on one line with a space after each colon and comma, because
 // users' readiness checks grep for exact text such as "kms": "running".
-func writeJSON(w http.ResponseWriter, v any) {
+func writeJSON(w http.ResponseWriter, status int, v any) {
 	text, _ := json.MarshalIndent(v, "", "") // v holds only strings and Booleans
 	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
 	fmt.Fprintln(w, strings.NewReplacer(",\n", ", ", "\n", "").Replace(string(text)))
 }

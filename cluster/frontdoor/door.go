@@ -41,6 +41,8 @@ type Config struct {
 	Also    func(*http.ServeMux) // registers extra routes on every port; may be nil
 	Version string               // binary version, exported as a metric
 	Tracer  *trace.Tracer        // nil disables tracing
+	// ExtraPort, if not 0, is a second port that serves all Regions. If it is taken, it stays closed.
+	ExtraPort int
 	// UnsignedRegion receives requests that have no signature. If it is empty, they are rejected.
 	UnsignedRegion string
 	// StartRegions starts AWS Regions that an authenticated request needs, and calls [Door.Reload].
@@ -90,6 +92,7 @@ type Door struct {
 	otherServices http.Handler // nil rejects services other than KMS and STS
 
 	unsignedRegion string // empty rejects unsigned requests
+	extraPort      int
 }
 
 // timing holds the front door's intervals and timeouts.
@@ -125,6 +128,7 @@ func New(c Config) *Door {
 		d.otherServices = d.rejectCrossSite(c.OtherServices.ServeHTTP)
 	}
 	d.unsignedRegion = c.UnsignedRegion
+	d.extraPort = c.ExtraPort
 	if d.newRequestID == nil {
 		d.newRequestID = uuid.NewString
 	}
@@ -177,6 +181,11 @@ func (d *Door) Run(ctx context.Context) (err error) {
 			l.Close()
 		}
 		return err
+	}
+	if d.extraPort != 0 {
+		if err := open(d.extraPort, ""); err != nil {
+			d.log.Warn("the gateway's second port stays closed", "port", d.extraPort, "err", err)
+		}
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { d.Watch(ctx); return nil })

@@ -294,6 +294,7 @@ func (n *Node) openIdentity() (err error) {
 	n.identities, err = sessions.Open(sessions.Config{
 		File: c.Identity, Partition: n.place().Partition, Seal: c.Sessions, Random: c.Random,
 		Cluster: &c.Cluster, Logger: c.Logger,
+		NoKeyWarning: c.Machine.Colocated, // the server warns once for all its nodes
 	})
 	if err != nil {
 		return err

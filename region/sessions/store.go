@@ -39,6 +39,8 @@ type Config struct {
 	Random    io.Reader
 	Cluster   *layout.Cluster // passed to DevelopmentKeys
 	Logger    *slog.Logger
+	// NoKeyWarning omits the warning that the development keys work where they are a risk.
+	NoKeyWarning bool
 }
 
 // A Store resolves access keys to credentials. Create one with Open.
@@ -152,7 +154,8 @@ func (k *Store) saveLastValid(text []byte) error {
 // activate makes next the current identity snapshot.
 func (k *Store) activate(next *snapshot) {
 	dev := DevelopmentKeys(k.config.Cluster, next.directory)
-	if next.development = dev.Work; dev.Work && dev.Why != "" {
+	next.development = dev.Work
+	if dev.Work && dev.Why != "" && !k.config.NoKeyWarning {
 		k.config.Logger.Warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + dev.Why)
 	}
 	if !dev.Work { // anyone who could reach the endpoint was able to create a mirrored key

@@ -27,6 +27,7 @@ import (
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/nodenet"
+	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
 // Config configures a server. The zero value is an in-memory server on free ports, with one node
@@ -35,6 +36,8 @@ type Config struct {
 	clusterflags.Flags
 	Dir         string // data directory; empty keeps the cluster in memory
 	DefaultPort int    // the gateway's port if no flag sets one; 0 picks a free port
+	// WaitForReplicas delays ReplicateKey's response until the replica is usable. It replaces Door.Intercept.
+	WaitForReplicas bool
 
 	Output io.Writer            // receives logs and warnings; nil discards them
 	Log    *slog.Logger         // if not nil, replaces the logger that the flags describe
@@ -52,6 +55,7 @@ type Config struct {
 
 	clock, ids string
 	nodePorts  bool
+	cluster    *cluster.Cluster // set before the gateway starts
 }
 
 // Register adds the server's flags to f.
@@ -62,6 +66,8 @@ func (c *Config) Register(f *pflag.FlagSet) {
 	f.StringVar(&c.ids, inprocess.FixedIDs, "",
 		"seed string that makes the IDs of keys, key material, grants and requests reproducible")
 	f.BoolVar(&c.nodePorts, "node-ports", false, "also open each node's own TCP ports; implied by --data")
+	f.BoolVar(&c.WaitForReplicas, "wait-for-replicas", false, "unlike AWS, respond to ReplicateKey only when the replica "+
+		"is usable, or after "+replicaWait.String()+" (default $"+WaitForReplicasVar+")")
 }
 
 // Parse sets the flags in args, for a caller that has no command line of its own.
@@ -103,6 +109,9 @@ func (c *Config) load() (err error) {
 	c.AnyPort = c.Port == 0
 	c.Listen = cmp.Or(c.Listen, new(cluster.DefaultHost))
 	c.Door.Near = new(forward.LocalNodes)
+	if c.WaitForReplicas {
+		c.Door.Intercept = c.waitForReplicas
+	}
 	if c.Output == nil {
 		c.Output = io.Discard
 	}
@@ -179,11 +188,16 @@ func (c *Config) machine(dir layout.Dir) node.Machine {
 }
 
 func (c *Config) prepared(ctx context.Context, cl *cluster.Cluster) error {
+	c.cluster = cl
 	if err := c.Apply(ctx, cl); err != nil {
 		return err
 	}
 	for _, text := range c.Warnings(cl.File) {
 		c.warn(text)
+	}
+	keys, err := cl.Client().DevelopmentKeys()
+	if err == nil && keys.Work && keys.Why != "" && nodenet.Supports(cl.File) { // otherwise the nodes report it
+		c.warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + keys.Why)
 	}
 	if c.Prepared != nil {
 		return c.Prepared(ctx, cl)

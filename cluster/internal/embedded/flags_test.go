@@ -43,7 +43,13 @@ var flagCases = []struct {
 }{
 	{args: "--listen 127.0.0.1:5000", check: func(s *testServer) { s.wantGet("/", `"http://127.0.0.1:5000"`) }},
 	{args: "--listen 127.0.0.1 --port 5100", check: func(s *testServer) { s.wantGet("/", `"http://127.0.0.1:5100"`) }},
-	{args: "--listen 0.0.0.0 --public-credentials", check: func(s *testServer) { s.wantGet("/v1/clock", "now") }},
+	{args: "--listen 0.0.0.0 --public-credentials", check: func(s *testServer) {
+		s.wantGet("/v1/clock", "now")
+		s.want(strings.Count(s.output(), "the access key test works") == 1, "one warning for all Regions")
+	}},
+	{args: "--wait-for-replicas", check: func(s *testServer) { // TestWaitForReplicas in inprocess tests the wait
+		s.want(s.config.Door.Intercept != nil, "an interceptor in the gateway")
+	}},
 	{args: "--regions eu-west-1", check: func(s *testServer) {
 		s.must(s.StartRegions(s.t.Context(), "us-west-2"))
 		s.want(strings.Join(s.Client().File.Names(), ",") == "eu-west-1", "only the listed Region")
@@ -232,8 +238,9 @@ func writeFiles(t *testing.T) {
 // testServer is a server with assertions.
 type testServer struct {
 	*inprocess.Cluster
-	t    *testing.T
-	work string // the working directory
+	t      *testing.T
+	config *Config
+	work   string // the working directory
 
 	mu   sync.Mutex
 	text strings.Builder // the server's output
@@ -241,7 +248,7 @@ type testServer struct {
 }
 
 func startServer(t *testing.T, c *Config, args ...string) *testServer {
-	s := &testServer{t: t}
+	s := &testServer{t: t, config: c}
 	c.Output = s
 	c.RunNode = RunNode(func(config *node.Config) {
 		s.mu.Lock()

@@ -31,6 +31,7 @@ const (
 type backend struct {
 	url       *url.URL
 	transport http.RoundTripper
+	moto      *moto // nil unless the proxy runs the backend
 }
 
 // A lookup is a request that Meridian itself sends to the backend.

@@ -187,6 +187,9 @@ func (m *accountMirror) syncAndRead(ctx context.Context, relistKeys bool, read f
 
 // fetch reads the account's IAM from the backend, and updates m.keys and m.awsManaged.
 func (m *accountMirror) fetch(ctx context.Context, relistKeys bool) (iamPage, error) {
+	if m.backend.isUnused() {
+		return iamPage{}, nil
+	}
 	cached, keys := m.keys, map[string][]accessKey{}
 	m.keys = nil
 	details, err := m.iam.authorizationDetails(ctx)

@@ -58,16 +58,17 @@ func NewProxy(backendURL string, c Cluster, log *slog.Logger) (*Proxy, error) {
 	if err != nil || !isOrigin(u) {
 		return nil, errors.New("must be an http or https URL without a path or credentials, such as http://127.0.0.1:5000")
 	}
-	b := backend{
-		url: &url.URL{Scheme: u.Scheme, Host: u.Host},
-		transport: &http.Transport{
-			DialContext:         (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
-			DisableCompression:  true, // an object stored with Content-Encoding: gzip must arrive unchanged
-			IdleConnTimeout:     time.Minute,
-			MaxIdleConnsPerHost: 32,
-		},
-	}
+	b := backend{url: &url.URL{Scheme: u.Scheme, Host: u.Host}, transport: newTransport()}
 	return &Proxy{backend: b, cluster: c, log: log, mirror: newMirror(b, c, log)}, nil
+}
+
+func newTransport() *http.Transport {
+	return &http.Transport{
+		DialContext:         (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
+		DisableCompression:  true, // an object stored with Content-Encoding: gzip must arrive unchanged
+		IdleConnTimeout:     time.Minute,
+		MaxIdleConnsPerHost: 32,
+	}
 }
 
 func isOrigin(u *url.URL) bool {
@@ -95,6 +96,11 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r = r.Clone(r.Context()) // the server still uses the original Body and Header
 	r.Body = httpserver.Stream(w, r)
 	c := p.newCall(r)
+	if err := p.backend.start(); err != nil {
+		discardBody(r, c.r.Body)
+		c.fail(w, err)
+		return
+	}
 	release, err := c.mirrorIAM()
 	defer release()
 	if err == nil {

@@ -1,0 +1,64 @@
+package dropin
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+)
+
+// The defaults of local-kms's container image, and LocalStack's port.
+const (
+	localKMSPort    = 8080
+	localKMSRegion  = "eu-west-2"
+	localKMSAccount = "111122223333"
+	localKMSData    = "/data"
+	localStackPort  = 4566
+)
+
+// FullFromEnvironment is like [FromEnvironment], but also applies the defaults of the other emulators'
+// container images. These change ports, ARNs and storage.
+func FullFromEnvironment(env func(string) string) Settings { return fullSettings(env, "/") }
+
+// fullSettings implements FullFromEnvironment for the file system at root.
+func fullSettings(env func(string) string, root string) Settings {
+	s := FromEnvironment(env)
+	port, extra := localStackPort, localKMSPort
+	if isLocalKMS(env, root) {
+		port, extra = extra, port
+		s.SeedRegion = cmp.Or(s.SeedRegion, localKMSRegion)
+		s.Region = s.SeedRegion
+		s.Account = cmp.Or(s.Account, localKMSAccount)
+		if data := filepath.Join(root, localKMSData); s.Data == "" && exists(data) {
+			s.Data = filepath.Join(data, "meridian")
+		}
+	}
+	if s.Listen == "" {
+		s.Listen = "0.0.0.0:" + strconv.Itoa(port)
+		s.ExtraPort = extra
+	}
+	return s
+}
+
+// ownSeedFormat matches a seed file in Meridian's format. local-kms's field is "Keys".
+var ownSeedFormat = regexp.MustCompile(`(?m)^keys:`)
+
+// isLocalKMS reports whether the container was set up for local-kms.
+func isLocalKMS(env func(string) string, root string) bool {
+	anySet := func(names ...string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return env(name) != "" })
+	}
+	if anySet("KMS_REGION", "KMS_ACCOUNT_ID", "KMS_SEED_PATH", "KMS_DATA_PATH") {
+		return true
+	}
+	seed, err := os.ReadFile(cmp.Or(env("SEED_PATH"), filepath.Join(root, seedFile)))
+	if err == nil && !ownSeedFormat.Match(seed) {
+		return true
+	}
+	// LocalStack set-ups also mount /data, for state or for files that their scripts upload.
+	isLocalStack := anySet("SERVICES", "DATA_DIR", "PERSISTENCE", "GATEWAY_LISTEN", "EDGE_PORT", "LOCALSTACK_HOST") ||
+		exists(filepath.Join(root, InitDir)) || exists(filepath.Join(root, oldInitDir))
+	return !isLocalStack && exists(filepath.Join(root, localKMSData))
+}

@@ -198,8 +198,8 @@ terraform: ## run the key lifecycle under Terraform (set PLUGINS)
 	MERIDIAN_TERRAFORM_PLUGINS=$(PLUGINS) $(GO) test -count=1 -v -run '^TestTerraform' -timeout 40m $(E2E)
 
 .PHONY: container
-container: ## kill and restart the image under podman (needs root and runc)
-	MERIDIAN_CONTAINER=1 $(GO) test -count=1 -v -run '^TestContainer$$' ./scripts/image
+container: image ## build both container images and test them under Podman (needs root; installs its tools)
+	scripts/image/container.sh
 
 .PHONY: hosts
 hosts: ## test three Regions in nine network namespaces (needs root, iproute2, iptables)
@@ -324,7 +324,7 @@ IMAGE      ?= meridian:latest
 IMAGE_ARCH ?= $(shell $(GO) env GOARCH)
 
 .PHONY: image
-image: ## build the container image bin/image/meridian.tar (needs no container engine)
+image: ## build the minimal container image bin/image/meridian.tar (needs no container engine)
 	$(foreach arch,$(IMAGE_ARCH),$(call distributable,linux-$(arch),bin/image/$(arch)) &&) true
 	$(GO) run ./scripts/image -o bin/image/meridian.tar -tag $(IMAGE) $(foreach arch,$(IMAGE_ARCH),$(arch)=bin/image/$(arch)/meridian)
 

@@ -11,6 +11,7 @@ package meridian
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -29,13 +30,13 @@ type Container struct {
 	*testcontainers.DockerContainer
 }
 
-// Run starts a container from img, an image built by `make image`, and returns when every Region is
-// ready. The Container may be non-nil even on error, so always pass it to
-// testcontainers.CleanupContainer.
+// Run starts a container from img, the minimal or the full image, and returns when every Region is
+// ready, the seed file is loaded and the init scripts have run. The Container may be non-nil even on
+// error, so always pass it to testcontainers.CleanupContainer.
 func Run(ctx context.Context, img string, opts ...testcontainers.ContainerCustomizer) (*Container, error) {
 	defaults := []testcontainers.ContainerCustomizer{
 		testcontainers.WithExposedPorts(port),
-		testcontainers.WithWaitStrategy(wait.ForHTTP("/_meridian/ready").WithPort(port)),
+		testcontainers.WithWaitStrategy(wait.ForHTTP("/_localstack/init/ready").WithPort(port).WithResponseMatcher(isCompleted)),
 	}
 	c, err := testcontainers.Run(ctx, img, append(defaults, opts...)...)
 	if err != nil {
@@ -45,6 +46,11 @@ func Run(ctx context.Context, img string, opts ...testcontainers.ContainerCustom
 		return nil, err
 	}
 	return &Container{c}, err
+}
+
+func isCompleted(body io.Reader) bool {
+	var stage struct{ Completed bool }
+	return json.NewDecoder(body).Decode(&stage) == nil && stage.Completed
 }
 
 // WithRegions sets the Regions to run. The default is us-east-1, eu-west-1 and ap-southeast-2.

@@ -16,7 +16,7 @@ func topLevel() []string {
 		"cmd", "region", "replication", "keyengine", "eventlog", "cluster", "docs", "scripts",
 		"go.mod", "go.sum", "Makefile", "README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE",
 		"package.json", // npm installs from a Git URL only if it is in the root
-		".ci", ".github", ".editorconfig", ".gitattributes", ".gitignore",
+		".ci", ".github", ".editorconfig", ".gitattributes", ".gitignore", "Dockerfile", ".dockerignore",
 	}
 }
 

@@ -1,5 +1,6 @@
-// Command image builds a multi-architecture container image without a container engine. The output
-// is a tar archive for `docker load`, `podman load` and registry tools.
+// Command image builds the minimal container image, for several architectures and without a container
+// engine. The output is a tar archive for `docker load`, `podman load` and registry tools. The
+// directory full holds the scripts of the full image, which the Dockerfile builds.
 //
 //	go run ./scripts/image -o meridian.tar -tag meridian:latest amd64=bin/amd64/meridian arm64=bin/arm64/meridian
 //
@@ -94,7 +95,7 @@ func runtimeConfig() map[string]any {
 	return map[string]any{
 		"User":         fmt.Sprintf("%d:%d", user, user),
 		"ExposedPorts": map[string]any{"4566/tcp": struct{}{}},
-		"Env":          []string{"PATH=/bin", "PORT=4566", "AWS_ENDPOINT_URL_KMS=http://127.0.0.1:4566"}, // unlike --listen, PORT lets users override it
+		"Env":          []string{"PATH=/bin", "PORT=4566", "MERIDIAN_IN_IMAGE=1"}, // unlike --listen, PORT lets users override it
 		"Entrypoint":   []string{"/bin/meridian", "serve", "--drop-in", "--public-credentials"},
 		"WorkingDir":   "/",
 		"StopSignal":   "SIGTERM",

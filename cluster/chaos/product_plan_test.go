@@ -149,9 +149,13 @@ func newPlan(seed uint64, routes []route) plan {
 			p.steps = append(p.steps, step{round: round, client: 1, action: a})
 			continue
 		}
-		for i := range 1 + r.IntN(4) {
+		clients, generate := 1+r.IntN(4), generator.clientSteps
+		if r.IntN(10) == 0 {
+			clients, generate = 5, generator.collidingStep
+		}
+		for i := range clients {
 			g := generator{Rand: rand.New(rand.NewPCG(seed, r.Uint64())), seed: seed, mode: p.mode, routes: routes}
-			for _, s := range g.clientSteps() {
+			for _, s := range generate(g) {
 				s.round = round
 				s.client = i + 1
 				p.steps = append(p.steps, s)
@@ -189,6 +193,7 @@ type generator struct {
 	seed   uint64
 	mode   mode
 	routes []route
+	focus  string // if set, the Region that the next requests usually name
 }
 
 func oneOf[T any](g generator, values ...T) T { return values[g.IntN(len(values))] }
@@ -197,6 +202,9 @@ func (g generator) chance(p float64) bool { return g.Float64() < p }
 
 // region prefers the first Regions, so that faults and requests often meet.
 func (g generator) region() string {
+	if g.focus != "" && g.chance(0.7) {
+		return g.focus
+	}
 	n := len(g.mode.regions)
 	return g.mode.regions[min(g.IntN(n), g.IntN(n+1))]
 }
@@ -207,7 +215,7 @@ func (g generator) clientSteps() (steps []step) {
 		if g.chance(0.5) {
 			steps = append(steps, g.kmsSteps()...)
 		} else {
-			steps = append(steps, step{control: g.controlRequest(g.route())})
+			steps = append(steps, g.controlSteps()...)
 		}
 		if g.chance(0.3) {
 			steps[first].delay = oneOf(g, time.Millisecond, 10*time.Millisecond, 100*time.Millisecond, time.Second)
@@ -217,6 +225,42 @@ func (g generator) clientSteps() (steps []step) {
 		steps = append(steps, step{control: g.controlRequest(findRoute(g.routes, "waitConverged"))})
 	}
 	return steps
+}
+
+// collidingStep returns a request that starts or stops nodes. All clients of its round send one at the
+// same instant, which is when such requests can race.
+func (g generator) collidingStep() []step {
+	id := oneOf(g, "reset", "reset", "startRegion", "startRegion", "startNodes", "restartNodes", "stopRegion", "heal")
+	return []step{{control: g.controlRequest(findRoute(g.routes, id))}}
+}
+
+// followUps lists, by route, the routes that a user is likely to call next for the same Region.
+var followUps = map[string][]string{
+	"stopRegion":   {"startRegion", "startNodes", "heal"},
+	"killNodes":    {"startRegion", "startNodes"},
+	"stopNodes":    {"startRegion", "startNodes"},
+	"startRegion":  {"waitConverged"},
+	"startNodes":   {"waitConverged"},
+	"restartNodes": {"waitConverged"},
+	"heal":         {"waitConverged"},
+}
+
+// controlSteps returns a request to any route, and sometimes its follow-ups.
+func (g generator) controlSteps() (steps []step) {
+	rt := g.route()
+	if followUps[rt.ID] != nil {
+		g.focus = g.region()
+	}
+	for {
+		steps = append(steps, step{control: g.controlRequest(rt)})
+		if followUps[rt.ID] == nil || g.chance(0.4) {
+			return steps
+		}
+		if g.chance(0.5) { // writes that must replicate later
+			steps = append(steps, g.kmsSteps()...)
+		}
+		rt = findRoute(g.routes, oneOf(g, followUps[rt.ID]...))
+	}
 }
 
 // route chooses a route. Each seed favors a few routes that change something, because a defect

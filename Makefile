@@ -128,8 +128,9 @@ e2e: ## run only the end-to-end tests: real processes on loopback
 	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) $(E2E)
 
 .PHONY: mutants
-mutants: ## check that the tests detect every injected protocol defect
+mutants: ## check that the tests detect every injected defect of the protocol and the server
 	MERIDIAN_MUTANTS=1 $(GO) test -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/lease
+	MERIDIAN_MUTANTS=1 $(GO) test -count=1 -v -run '^TestProductMutants$$' -timeout 60m ./cluster/chaos
 
 .PHONY: modelcheck
 modelcheck: ## model check the replication protocol in three Regions and with restores

@@ -32,12 +32,12 @@ func TestMutants(t *testing.T) {
 
 // productMutants are defects that a release had, each with a seed for which TestProductSearch finds it.
 var productMutants = []struct {
-	defect   string
-	seed     int
-	property property
-	edits    [][3]string
+	defect  string
+	seed    int
+	symptom string // a regular expression
+	edits   [][3]string
 }{{
-	"a reset races with a start", 1, alive, [][3]string{
+	"a reset races with a start", 1, "reset failed|server exited", [][3]string{
 		{"../internal/controlapi/routes.go", "exclusively(s, s.startRegion)", "s.startRegion"},
 		{"../internal/controlapi/routes.go", "exclusively(s, s.heal)", "s.heal"},
 		{
@@ -47,22 +47,22 @@ var productMutants = []struct {
 		{"../internal/controlapi/nodes.go", "r, err := s.withRegions(r, r.PathValue(\"region\"))", "var err error"},
 	},
 }, {
-	"a Region stays down after start", 1, reported, [][3]string{
+	"a Region stays down after start", 1, "but the faults are .*is stopped", [][3]string{
 		{"../internal/controlapi/outage.go", "o.ended.Store(true)", ""},
 		{"../internal/controlapi/nodes.go", "	for _, name := range names {\n		s.setOutage(layout.RegionOf(name), nil)\n	}\n", ""},
 		{"../internal/controlapi/nodes.go", "return none{}, s.startNodes(r, region.Names())", "defer s.setOutage(region.Name, nil)\nreturn none{}, s.startNodes(r, region.Names())"},
 		{"../internal/controlapi/faults.go", "	return s.startNodes(r, nodes) // also resumes", "for region := range outages {\ndefer s.setOutage(region, nil)\n}\nreturn s.startNodes(r, nodes)"},
 	},
 }, {
-	"the link to a killed Region is up", 1, reported, [][3]string{
+	"the link to a killed Region is up", 1, "shown as up", [][3]string{
 		{"../../replication/relay.go", "all[i].LinkUp = false", ""},
 	},
 }, {
-	"a stale Decrypt hides a rotation", 1, documented, [][3]string{
+	"a stale Decrypt hides a rotation", 7, "called invalid", [][3]string{
 		{"../../region/read_stale.go", " && apiErr.Code != kmsapi.InvalidCiphertextException", ""},
 	},
 }, {
-	"an on-demand Region depends on a stopped one", 1, isolated, [][3]string{{
+	"an on-demand Region depends on a stopped one", 17, "No node in|explains a delay", [][3]string{{
 		"../frontdoor/ondemand.go", "resp = d.ask(x, inject.Directive{Authenticate: true}, d.timing.probeTimeout, d.pools()...)",
 		`x.pool = d.pools()[max(slices.IndexFunc(d.pools(), func(p *pool) bool { return p.pick(nil, 0) != nil }), 0)]
 		resp = d.proxy(x.w, x, inject.Directive{Authenticate: true})
@@ -82,7 +82,7 @@ func TestProductMutants(t *testing.T) {
 	suite := mutanttest.Build(t, edits, ".")
 	for _, m := range productMutants {
 		t.Run(m.defect, func(t *testing.T) {
-			found := regexp.MustCompile(fmt.Sprintf(`seed \d+ VIOLATED %q.*`, m.property))
+			found := regexp.MustCompile(`seed \d+ VIOLATED.*(` + m.symptom + `)`)
 			t.Log(suite.Kills(t, m.defect, ".", "^TestProductSearch$", found,
 				fmt.Sprint("MERIDIAN_SEARCH_SEED=", m.seed), "MERIDIAN_SEARCH_FOR=5m", "MERIDIAN_SEARCH_SHORTEN=1"))
 		})

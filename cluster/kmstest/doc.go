@@ -21,7 +21,8 @@
 //   - [KMS.SetThrottle] enforces request quotas.
 //
 // Faults end with the test that set them; a subtest uses [KMS.For]. A rule that never matched fails
-// the test. [KMS.Calls] lists the requests that the server received.
+// the test. [KMS.Calls] lists the requests that the server received. [KMS.Setup] keeps the faults of
+// `meridian explore` out of set-up code.
 //
 // # Private, shared and attached servers
 //

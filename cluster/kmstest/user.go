@@ -61,6 +61,7 @@ func (u User) With(change func(*kms.Options)) User {
 // Make creates a symmetric key and returns its ID.
 func (u User) Make(multiRegion bool) string {
 	u.T.Helper()
+	defer u.beginSetup()()
 	out, err := u.CreateKey(u.T.Context(), &kms.CreateKeyInput{MultiRegion: &multiRegion, Description: aws.String(testkit.Unique(u.T.Name()))})
 	OK(u.T, err)
 	return *out.KeyMetadata.KeyId
@@ -68,6 +69,7 @@ func (u User) Make(multiRegion bool) string {
 
 // Describe calls DescribeKey for a key ID, ARN or alias.
 func (u User) Describe(key string) (*types.KeyMetadata, error) {
+	defer u.beginSetup()()
 	out, err := u.DescribeKey(u.T.Context(), &kms.DescribeKeyInput{KeyId: &key})
 	if err != nil {
 		return nil, err
@@ -91,6 +93,7 @@ func (u User) Await(key string, want types.KeyState) (m *types.KeyMetadata) {
 // the replica is enabled.
 func (u User) Replicate(key string, to User) {
 	u.T.Helper()
+	defer u.beginSetup()()
 	out, err := u.ReplicateKey(u.T.Context(), &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: aws.String(to.Options().Region)})
 	OK(u.T, err)
 	if s := out.ReplicaKeyMetadata.KeyState; s != types.KeyStateCreating {
@@ -103,6 +106,7 @@ func (u User) Replicate(key string, to User) {
 // Regions report the new primary.
 func (u User) Promote(key string, to User) {
 	u.T.Helper()
+	defer u.beginSetup()()
 	region := to.Options().Region
 	Eventually(u.T, u.Options().Region+" accepts UpdatePrimaryRegion", func() error { // retry until the primary learns that the replica is enabled
 		_, err := u.UpdatePrimaryRegion(u.T.Context(), &kms.UpdatePrimaryRegionInput{KeyId: &key, PrimaryRegion: &region})
@@ -125,6 +129,7 @@ func (u User) Promote(key string, to User) {
 // Seal encrypts text under a key and returns the ciphertext.
 func (u User) Seal(key, text string) []byte {
 	u.T.Helper()
+	defer u.beginSetup()()
 	out, err := u.Encrypt(u.T.Context(), &kms.EncryptInput{KeyId: &key, Plaintext: []byte(text)})
 	OK(u.T, err)
 	return out.CiphertextBlob
@@ -133,6 +138,7 @@ func (u User) Seal(key, text string) []byte {
 // Opens fails the test unless the ciphertext blob decrypts to text.
 func (u User) Opens(blob []byte, text string) {
 	u.T.Helper()
+	defer u.beginSetup()()
 	out, err := u.Decrypt(u.T.Context(), &kms.DecryptInput{CiphertextBlob: blob})
 	if err != nil {
 		u.T.Fatalf("decrypt in %s: %v", u.Options().Region, err)
@@ -145,6 +151,7 @@ func (u User) Opens(blob []byte, text string) {
 // Keys returns the description of every key in the account and Region, by key ID.
 func (u User) Keys() map[string]string {
 	u.T.Helper()
+	defer u.beginSetup()()
 	return testkit.Keys(u)
 }
 

@@ -27,10 +27,38 @@ export class ControlError extends Error {
  * @returns {Promise<any>}
  */
 export async function request(url, method, route, body) {
-  const target = `${url}/_meridian${route}`;
   const code = accessCodes.get(url) ?? process.env.MERIDIAN_ACCESS_CODE;
   const headers = { "Content-Type": "application/json", ...(code && { Authorization: `Bearer ${code}` }) };
-  const response = await fetch(target, { method, headers, body: JSON.stringify(body) }).catch((error) => {
+  return send(method, `${url}/_meridian${route}`, { headers, body: JSON.stringify(body) });
+}
+
+/**
+ * Runs a callback, and tells `meridian explore`, if it runs this process, that the account's requests
+ * meanwhile come from set-up code.
+ * @template T
+ * @param {string} account
+ * @param {() => T | Promise<T>} callback
+ * @returns {Promise<T>}
+ */
+export async function markSetup(account, callback) {
+  const explore = process.env.MERIDIAN_EXPLORE_URL;
+  if (!explore) return callback();
+  await send("POST", `${explore}/setup/begin?account=${account}`);
+  try {
+    return await callback();
+  } finally {
+    await send("POST", `${explore}/setup/end?account=${account}`);
+  }
+}
+
+/**
+ * @param {string} method
+ * @param {string} target
+ * @param {RequestInit} [init]
+ * @returns {Promise<any>}
+ */
+async function send(method, target, init) {
+  const response = await fetch(target, { method, ...init }).catch((error) => {
     throw new ControlError(`${method} ${target}: no response from a Meridian server: ${error.cause ?? error}`, 0);
   });
   const text = await response.text();

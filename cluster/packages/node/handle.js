@@ -1,6 +1,6 @@
 // The methods of a Meridian handle. index.d.ts documents them.
 import { isDeepStrictEqual } from "node:util";
-import { ControlError, checkOptions, duration, request } from "./api.js";
+import { ControlError, checkOptions, duration, markSetup, request } from "./api.js";
 import { CommandLine, faultCommands, words } from "./command.js";
 import { redirect } from "./environment.js";
 import { Faults, Rule } from "./faults.js";
@@ -105,6 +105,7 @@ export async function createHandle(server, account, owner) {
     config: (region = "us-east-1", accessKeyId = account) => ({ endpoint: url, region, credentials: { accessKeyId, secretAccessKey: "test" } }),
     run,
     stop: () => (stopped ??= stop()),
+    setup: (callback) => markSetup(account, callback),
     heal: () => faults.undo(),
 
     setEnv(region = server.region) {

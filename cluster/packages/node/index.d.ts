@@ -104,6 +104,11 @@ export interface Meridian {
    * account. The default Region is the server's first. `stop` restores the environment.
    */
   setEnv(region?: string): void;
+  /**
+   * Runs set-up code and resolves to its result. Meanwhile `meridian explore` injects no faults into
+   * this account's requests.
+   */
+  setup<T>(callback: () => T | Promise<T>): Promise<T>;
   /** Runs a meridian command and resolves to its standard output. */
   run(...command: string[]): Promise<string>;
   addRule(effect: Effect, options?: RuleOptions): Promise<Rule>;

@@ -1,7 +1,9 @@
 // Tests of the installed package. `make examples` runs them.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -127,4 +129,29 @@ test("MERIDIAN_ACCOUNT_SEED repeats accounts", async (t) => {
   const first = accounts();
   assert.notEqual(first[0], first[1]);
   assert.deepEqual(accounts(), first);
+});
+
+test("setup marks its callback", async (t) => {
+  const meridian = await forTest(t);
+  assert.equal(await meridian.setup(() => "not explored"), "not explored");
+
+  const events = [];
+  const explore = createServer((request, response) => {
+    events.push(`${request.method} ${request.url}`);
+    response.writeHead(204, { Connection: "close" }).end();
+  });
+  await once(explore.listen(0, "127.0.0.1"), "listening");
+  process.env.MERIDIAN_EXPLORE_URL = `http://127.0.0.1:${explore.address().port}`;
+  t.after(() => {
+    delete process.env.MERIDIAN_EXPLORE_URL;
+    explore.close();
+  });
+  const failing = meridian.setup(async () => {
+    await meridian.now();
+    events.push("explored");
+    throw new Error("set-up failed");
+  });
+  await assert.rejects(failing, /set-up failed/);
+  const query = `?account=${meridian.account}`;
+  assert.deepEqual(events, [`POST /setup/begin${query}`, "explored", `POST /setup/end${query}`]);
 });

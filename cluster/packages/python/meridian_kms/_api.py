@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import datetime
 import json
 import os
 import urllib.error
 import urllib.request
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, Union
 
 Duration = Union[str, datetime.timedelta]
@@ -35,7 +36,24 @@ def request(url: str, method: str, route: str, body: Mapping[str, object] | None
     data = None
     if body is not None:
         data = json.dumps({k: v for k, v in body.items() if v is not None}, default=_encode).encode()
-    target = f"{url}/_meridian{route}"
+    return _send(method, f"{url}/_meridian{route}", data, headers)
+
+
+@contextlib.contextmanager
+def mark_setup(account: str) -> Iterator[None]:
+    """Tell `meridian explore`, if it runs this process, that the account's requests come from set-up code."""
+    explore = os.environ.get("MERIDIAN_EXPLORE_URL")
+    if not explore:
+        yield
+        return
+    _send("POST", f"{explore}/setup/begin?account={account}", None, {})
+    try:
+        yield
+    finally:
+        _send("POST", f"{explore}/setup/end?account={account}", None, {})
+
+
+def _send(method: str, target: str, data: bytes | None, headers: dict[str, str]) -> Any:
     try:
         with _OPENER.open(urllib.request.Request(target, data, headers, method=method)) as response:
             text = response.read()

@@ -57,7 +57,7 @@ def redirect(url: str, account: str, region: str) -> Callable[[], None]:
 
 
 def _variables(url: str, account: str, region: str) -> dict[str, str]:
-    no_proxy = os.environ.get("no_proxy") or os.environ.get("NO_PROXY", "")  # noqa: SIM112
+    no_proxy = os.environ.get("no_proxy") or os.environ.get("NO_PROXY", "")
     if no_proxy != "*":
         no_proxy = f"{no_proxy},{urlsplit(url).hostname}".lstrip(",")
     return {

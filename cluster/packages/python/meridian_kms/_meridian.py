@@ -7,7 +7,7 @@ import dataclasses
 from typing import Any
 
 from . import _environment
-from ._api import request
+from ._api import mark_setup, request
 from ._controls import Controls
 from ._faults import Faults
 
@@ -41,6 +41,10 @@ class Meridian(Controls):
         """
         region = region or request(self.url, "GET", "/")["regions"][0]["region"]
         self._cleanup.callback(_environment.redirect(self.url, self.account, region))
+
+    def setup(self) -> contextlib.AbstractContextManager[None]:
+        """Mark a `with` block as set-up code: `meridian explore` injects no faults into this account's requests in it."""
+        return mark_setup(self.account)
 
     def stop(self) -> None:
         """Restore the environment. Stop the server if this handle started it, and otherwise end the handle's faults.

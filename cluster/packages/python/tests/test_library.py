@@ -2,7 +2,9 @@
 
 import dataclasses
 import datetime
+import http.server
 import subprocess
+import threading
 
 import boto3
 import pytest
@@ -191,3 +193,25 @@ def test_clock_and_errors(meridian):
     assert meridian.advance_clock(datetime.timedelta(days=30)) - before >= datetime.timedelta(days=30)
     with pytest.raises(ControlError, match="mars-east-1"):
         meridian.stop_region("mars-east-1")
+
+
+def test_setup_marks_its_block(meridian, monkeypatch):
+    events = []
+
+    class Explore(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            events.append(self.path)
+            self.send_response(204)
+            self.end_headers()
+
+    with meridian.setup():
+        events.append("not explored")
+    with http.server.HTTPServer(("127.0.0.1", 0), Explore) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        monkeypatch.setenv("MERIDIAN_EXPLORE_URL", f"http://127.0.0.1:{server.server_port}")
+        with pytest.raises(KeyError), meridian.setup():
+            events.append("explored")
+            raise KeyError
+        server.shutdown()
+    query = f"?account={meridian.account}"
+    assert events == ["not explored", f"/setup/begin{query}", "explored", f"/setup/end{query}"]

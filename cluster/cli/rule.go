@@ -80,7 +80,8 @@ func (a *app) ruleAdd() *cobra.Command {
   latency        delay the request by --latency
   lost-response  execute the request, then close the connection; a retry is a new request
   stale-read     respond from the state before a recent change
-  outage         act as an unavailable Region, according to --mode`,
+  outage         act as an unavailable Region, according to --mode
+  short-page     respond to the first request of a listing with no items and a marker`,
 		Example: `  meridian rule add error --operation Decrypt --count 1 --attempts all
   meridian rule add throttle --operation Encrypt,Decrypt --probability 0.2 --seed 7
   meridian rule add error --error ServiceUnavailable --caller arn:aws:iam::111122223333:role/app --for 30s

@@ -2,7 +2,6 @@ package frontdoor
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"io/fs"
 	"net/http"
@@ -68,6 +67,7 @@ func (d *Door) serveRouted(x *exchange) response {
 
 func (d *Door) serveIntercepted(x *exchange) (resp response) {
 	httpserver.ReleaseSlot(x.r.Context()) // the interceptor may block
+	d.identify(x)
 	x.Alternatives = func() ([]stale.Alternative, error) { return d.probe(x) }
 	d.intercept(x.r.Context(), &x.Request, func() rules.Response {
 		resp = d.serveKMS(x)
@@ -81,7 +81,7 @@ func (d *Door) serveIntercepted(x *exchange) (resp response) {
 
 func (d *Door) serveKMS(x *exchange) (resp response) {
 	pending := d.recorder.begin(x)
-	if d.rules.Empty() {
+	if d.rules.Empty() && x.Rules == nil {
 		resp = d.forwardLagged(x)
 	} else {
 		resp = d.applyRules(x)
@@ -124,7 +124,7 @@ func (d *Door) applyRules(x *exchange) response {
 	decision := d.rules.Decide(&x.Request)
 	for _, hit := range decision.Delays {
 		x.outcome.Injected = rules.Latency
-		if !wait(x.r.Context(), time.After(hit.Delay), hit.Removed) {
+		if !x.wait(time.After(hit.Delay), hit.Removed) {
 			return response{}
 		}
 	}
@@ -137,8 +137,11 @@ func (d *Door) applyRules(x *exchange) response {
 	}
 	effect := hit.Rule.Effect
 	x.outcome.Injected = effect
-	if effect == rules.LostResponse {
+	switch effect {
+	case rules.LostResponse:
 		return d.forward(x, inject.Directive{})
+	case rules.ShortPage:
+		return d.forwardShortPage(x)
 	}
 	if apiErr := hit.Rule.APIError(&x.Request); apiErr != nil {
 		if effect != rules.Outage { // an unavailable Region writes no audit records
@@ -149,7 +152,7 @@ func (d *Door) applyRules(x *exchange) response {
 	}
 	if hit.Rule.Mode == rules.ModeHang {
 		d.logCall(x) // now, so that a client that times out finds its request in the log
-		wait(x.r.Context(), nil, hit.Removed)
+		x.wait(nil, hit.Removed)
 	}
 	return response{}
 }
@@ -180,8 +183,13 @@ func (d *Door) likelyAccount(x *exchange) string {
 
 // wait blocks until the timer fires or the rule ends. It returns false if the client
 // disconnects first.
-func wait(ctx context.Context, timer <-chan time.Time, ended <-chan struct{}) bool {
+func (x *exchange) wait(timer <-chan time.Time, ended <-chan struct{}) bool {
+	ctx := x.r.Context()
 	httpserver.ReleaseSlot(ctx)
+	if x.Waiting != nil {
+		resume := x.Waiting()
+		defer resume()
+	}
 	select {
 	case <-timer:
 	case <-ended:

@@ -20,6 +20,7 @@ const (
 	LostResponse Effect = "lost-response" // execute the request, then close the connection
 	StaleRead    Effect = "stale-read"    // respond from the state before a recent change
 	Outage       Effect = "outage"        // act as an unavailable Region; see Rule.Mode
+	ShortPage    Effect = "short-page"    // respond to the first request of a listing with no items and a marker
 )
 
 // AllAccounts as Rule.Account matches the requests of every account.

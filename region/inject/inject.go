@@ -23,6 +23,10 @@ const DryRunPath = "/internal/dry-run"
 // CallerHeader holds the caller's ARN in the response to a dry run.
 const CallerHeader = "X-Meridian-Caller"
 
+// StartMarker is a pagination marker that selects the start of any list. The gateway returns it with
+// an injected empty first page. It cannot remove the marker from the next request, which is signed.
+const StartMarker = "meridian-start-of-list"
+
 // Effects that a node knows.
 const (
 	// LostResponse makes a node ignore the SDK invocation ID. The SDK's retry is then a new request,

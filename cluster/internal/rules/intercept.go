@@ -15,9 +15,8 @@ type Response struct {
 }
 
 // An Interceptor wraps every KMS request in the front door. It must call next exactly once; next
-// applies the rules, serves the request and fills in req.Account. An Interceptor holds a request by
-// blocking before next, and its response by blocking afterwards. ctx is done when the client
-// disconnects.
+// applies the rules and serves the request. An Interceptor holds a request by blocking before next,
+// and its response by blocking afterwards. ctx is done when the client disconnects.
 //
 // Bodies contain plaintext, and their memory is reused after the Interceptor returns.
 type Interceptor func(ctx context.Context, req *Request, next func() Response)

@@ -35,6 +35,7 @@ type Fields struct {
 
 	targetKeyID, sourceKeyID, destinationKeyID []byte
 	ciphertext                                 []byte // base64
+	marker                                     []byte
 }
 
 // ParseFields reads a JSON object in one pass. As in a node, the last of repeated fields wins. Unlike
@@ -84,6 +85,8 @@ func (f *Fields) byName(name []byte) *[]byte {
 		return &f.sourceKeyID
 	case "DestinationKeyId":
 		return &f.destinationKeyID
+	case "Marker":
+		return &f.marker
 	case "CiphertextBlob":
 		return &f.ciphertext
 	}

@@ -39,10 +39,13 @@ const (
 	LostResponse Effect = inject.LostResponse // execute the request, then close the connection
 	StaleRead    Effect = inject.StaleRead    // respond from an earlier state
 	Outage       Effect = "outage"            // act as an unavailable Region; see Rule.Mode
+	ShortPage    Effect = "short-page"        // respond to the first request of a listing with no items and a marker
 )
 
 // Effects returns all effects.
-func Effects() []Effect { return []Effect{Error, Throttle, Latency, LostResponse, StaleRead, Outage} }
+func Effects() []Effect {
+	return []Effect{Error, Throttle, Latency, LostResponse, StaleRead, Outage, ShortPage}
+}
 
 // Values of Rule.Mode.
 const (
@@ -131,7 +134,8 @@ func (d Delay) MarshalJSON() ([]byte, error) {
 // Validate returns an error if the rule is malformed. It does not check that its Regions exist.
 func (r *Rule) Validate() error {
 	if !slices.Contains(Effects(), r.Effect) {
-		return fmt.Errorf("unknown effect %.40q: use error, throttle, latency, lost-response, stale-read or outage", r.Effect)
+		return fmt.Errorf("unknown effect %.40q: use error, throttle, latency, lost-response, stale-read, outage or short-page",
+			r.Effect)
 	}
 	if max(len(r.Operation), len(r.Region), len(r.Caller), len(r.Key), len(r.For), len(r.Message), len(r.Latency)) > maxText {
 		return fmt.Errorf("each field must be at most %d bytes", maxText)
@@ -154,8 +158,12 @@ func (r *Rule) lifetime() (time.Duration, error) {
 
 func (r *Rule) validateMatch() error {
 	for _, name := range splitNames(r.Operation) {
-		if _, known := kmsapi.Lookup(name); !known {
+		op, known := kmsapi.Lookup(name)
+		if !known {
 			return fmt.Errorf("unknown operation %.60q: use the name of a KMS operation, such as Decrypt", name)
+		}
+		if r.Effect == ShortPage && op.Page == "" {
+			return fmt.Errorf("%s has no pages: short-page needs an operation such as ListKeys or ListAliases", name)
 		}
 	}
 	switch {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/stale"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -40,6 +41,12 @@ type Request struct {
 	// StopRetries makes an injected server error use HTTP status 400, which SDKs do not retry. An
 	// Interceptor may set it before next.
 	StopRetries bool
+	// Rules holds rules that apply to this request before the gateway's, and that the control API can
+	// neither list nor remove. An Interceptor may set it before next.
+	Rules *Set
+	// Waiting, if an Interceptor sets it before next, is called when a rule starts to delay or hold
+	// the request. The function that it returns is called when the wait ends.
+	Waiting func() (resume func())
 }
 
 // A Set holds the active rules, oldest first. It is safe for concurrent use. The zero value is an
@@ -59,6 +66,7 @@ type Set struct {
 // activeRule is a rule with its matching state, which Set.mu guards.
 type activeRule struct {
 	Rule
+	set         *Set
 	key         keyRef
 	latency     lagprofile.Dist
 	random      *rand.Rand
@@ -101,6 +109,7 @@ func (s *Set) addLocked(r Rule, while func() bool) Rule {
 	r.Hits, r.Expired = 0, false
 	a := &activeRule{
 		Rule:   r,
+		set:    s,
 		key:    parseKey(r.Key),
 		random: rand.New(rand.NewPCG(r.Seed, 0)),
 		ended:  make(chan struct{}),
@@ -239,15 +248,26 @@ type Hit struct {
 // A Decision lists the faults to inject into one request.
 type Decision struct {
 	Delays []Hit // latency rules, which add up and come first
-	Fault  *Hit  // the oldest error, throttle, outage or lost-response rule that hit, or nil
+	Fault  *Hit  // the oldest error, throttle, outage, lost-response or short-page rule that hit, or nil
 	// Stale lists the stale-read rules that match, unless Fault is set. They are not yet counted,
 	// because such a rule counts only requests whose response it would change; see [Set.Fire].
 	Stale []Hit
 }
 
-// Decide matches req against the rules and counts their hits. Once one rule has been selected as
-// Decision.Fault, later rules are ignored unless they only add latency.
+// Decide matches req against req.Rules and the rules of s, and counts their hits. Once one rule has
+// been selected as Decision.Fault, later rules are ignored unless they only add latency.
 func (s *Set) Decide(req *Request) (d Decision) {
+	if req.Rules != nil {
+		req.Rules.decide(req, &d)
+	}
+	s.decide(req, &d)
+	if d.Fault != nil {
+		d.Stale = nil
+	}
+	return d
+}
+
+func (s *Set) decide(req *Request, d *Decision) {
 	keys := sync.OnceValue(req.Fields.keys)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -269,18 +289,15 @@ func (s *Set) Decide(req *Request) (d Decision) {
 			d.Fault = &hit
 		}
 	}
-	if d.Fault != nil {
-		d.Stale = nil
-	}
-	return d
 }
 
 // Fire decides whether a stale-read rule from Decision.Stale affects req, according to the rule's
 // skip, count and probability. If so, it counts the hit and returns true.
 func (s *Set) Fire(h Hit, req *Request) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Contains(s.active, h.source) && !h.source.Expired && h.source.fire(req)
+	owner := h.source.set // s or req.Rules
+	owner.mu.Lock()
+	defer owner.mu.Unlock()
+	return slices.Contains(owner.active, h.source) && !h.source.Expired && h.source.fire(req)
 }
 
 func (a *activeRule) obsolete() bool  { return a.while != nil && !a.while() }
@@ -325,7 +342,16 @@ func (a *activeRule) matches(req *Request, keys func() []keyRef) bool {
 }
 
 func (a *activeRule) matchesTarget(req *Request) bool {
+	if a.Effect == ShortPage && !req.startsListing() {
+		return false
+	}
 	return !a.Expired && matchesName(a.Operation, req.Operation) && matchesName(a.Region, req.Region)
+}
+
+// startsListing reports whether the request is for the first page of a list.
+func (req *Request) startsListing() bool {
+	op, ok := kmsapi.Lookup(req.Operation)
+	return ok && op.Page != "" && req.Fields.marker == nil
 }
 
 // matchesKey reports whether one of keys is the rule's key. An ARN in the rule also restricts the

@@ -1,6 +1,6 @@
 /** A string such as "250ms" or "30d", or a number of milliseconds. */
 export type Duration = string | number;
-export type Effect = "error" | "throttle" | "latency" | "lost-response" | "stale-read" | "outage";
+export type Effect = "error" | "throttle" | "latency" | "lost-response" | "stale-read" | "outage" | "short-page";
 export type OutageMode = "fail" | "refuse" | "hang";
 
 export interface Options {

@@ -51,7 +51,7 @@ function faultRules(rules, { regions, run }) {
       Actions: (r) => button('Remove', () => remove(r), { 'aria-label': `Remove rule ${r.id}` }),
     }),
     el('details', null, el('summary', null, 'Add a rule'), form('rule', 'Add rule', add,
-      select('Effect', 'effect', ['throttle', 'error', 'latency', 'lost-response', 'stale-read', 'outage']),
+      select('Effect', 'effect', ['throttle', 'error', 'latency', 'lost-response', 'stale-read', 'outage', 'short-page']),
       input('Operation', 'operation', '', { placeholder: 'any' }), select('Region', 'region', ['', ...regions]), input('Key', 'key', '', { placeholder: 'any' }),
       input('Count', 'count', '', { type: 'number', min: 1, placeholder: 'unlimited' }),
       input('Error code (for error)', 'error', '', { placeholder: 'KMSInternalException' }), input('Delay (for latency)', 'latency', '', { placeholder: '200ms' }),

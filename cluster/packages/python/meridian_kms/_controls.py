@@ -15,7 +15,7 @@ from ._api import ControlError, Duration, request
 from ._command import FAULT_COMMANDS, CommandLine, words
 from ._faults import Faults, Rule
 
-Effect = Literal["error", "throttle", "latency", "lost-response", "stale-read", "outage"]
+Effect = Literal["error", "throttle", "latency", "lost-response", "stale-read", "outage", "short-page"]
 OutageMode = Literal["fail", "refuse", "hang"]
 
 

@@ -5,17 +5,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/internal/embedded"
 	"github.com/meridian-kms/meridian/cluster/internal/explore"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/keyengine/awsregion"
@@ -25,7 +29,9 @@ import (
 // exploreFlags holds the flags of `meridian explore`.
 type exploreFlags struct {
 	explore.Options
-	faults                             []string
+	faults, only, exclude              []string
+	forwardTo                          string
+	enforceKeys                        bool
 	seedFile, knownFile, junit, report string
 	update                             bool
 	known                              explore.Known
@@ -35,21 +41,33 @@ func (a *app) explore() *cobra.Command {
 	var o exploreFlags
 	cmd := &cobra.Command{
 		Use:   "explore [flags] -- COMMAND [ARG...]",
-		Short: "Find the KMS bugs in a program by rerunning it with each possible fault",
+		Short: "Find bugs in how a program handles KMS failures, by rerunning it with faults",
 		Long: `Runs COMMAND against a private in-memory server and records its KMS calls. Then reruns it once
-for each fault that AWS could produce at those calls: stale reads, lost responses, transient and
-lasting errors, and Region outages. Reports failures, hangs, wrong final states, leaked keys and
-grants, and failures that persist in a rerun.
+for each fault that AWS or an operator could cause at those calls. Reports failures, hangs, wrong
+final states, leaked keys and grants, and failures that persist in a rerun. The kinds of fault are:
+
+  stale-read       a response misses a recent change
+  lost-response    a write takes effect, but the connection closes
+  transient-error  one attempt is throttled or fails
+  lasting-error    every attempt of one call fails
+  outage           a Region fails
+  hang             a Region named in --survive-outage never responds
+  short-page       the first page of a list is empty
+  lag              replication or an on-demand rotation takes 12 seconds
+  alias-moved      an operator points an existing alias to a new key
+  primary-moved    an operator has promoted a replica
+  two-instances    two copies of the command create the same alias
 
 The command runs many times in the current directory, with its AWS endpoint, credential and
 profile settings replaced. Its files are not restored between runs: reset them with --setup, or
 keep them in $MERIDIAN_EXPLORE_DIR, which is empty at the start of each run.
 
 Exit codes: 0 no findings; 1 findings; 2 usage error; 3 the command fails or makes no KMS call
-even without faults, or the search was interrupted.`,
+even without faults, a fault could not be injected, or the search was interrupted.`,
 		Example: `  meridian explore -- cosign generate-key-pair --kms awskms:///alias/release
   meridian explore --seed-file keys.yaml --report explore.html -- pytest -k signing
   meridian explore --known accepted.txt --junit explore.xml -- go test -count=1 ./...
+  meridian explore --exclude alias-moved,primary-moved --check ./verify.sh -- ./rotate.sh
   meridian explore --fault lost-response:CreateAlias -- ./provision.sh`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -74,6 +92,12 @@ even without faults, or the search was interrupted.`,
 	f.StringVar(&o.seedFile, "seed-file", "", "YAML file of keys that exist before each run")
 	f.StringSliceVar(&o.Regions, "regions", nil, "Regions of the server; the first is the command's default (default: us-east-1, and any other on demand)")
 	f.StringVar(&o.Setup, "setup", "", "shell command to run before each run, without faults")
+	f.StringVar(&o.Check, "check", "", "shell command that must succeed after each success of the command; it gets no faults")
+	f.StringVar(&o.forwardTo, "forward-to", "", "URL of a moto server for other AWS services; all its data is deleted before each run")
+	f.BoolVar(&o.enforceKeys, "enforce-keys", false, "with --forward-to, make S3, Secrets Manager, SSM and log groups obey their KMS keys")
+	f.StringSliceVar(&o.only, "only", nil, "try only these kinds of fault")
+	f.StringSliceVar(&o.exclude, "exclude", nil, "do not try these kinds of fault")
+	f.DurationVar(&o.HangLimit, "hang-limit", explore.DefaultHangLimit, "total time that the command may wait for a Region that never responds")
 	f.StringSliceVar(&o.SurviveOutage, "survive-outage", nil, "Regions whose outage the command must survive")
 	f.StringArrayVar(&o.faults, "fault", nil, "try only this fault, as printed in a finding; may be repeated")
 	f.BoolVar(&o.All, "all", false, "try every fault at every call, including equivalent calls such as those of a loop")
@@ -98,6 +122,18 @@ func (o *exploreFlags) validate(cmd *cobra.Command) error {
 		return errors.New("--update requires --known")
 	case len(o.faults) > 0 && (o.update || o.All):
 		return errors.New("--fault cannot be used with --update or --all")
+	case len(o.only)+len(o.exclude) > 0 && len(o.faults) > 0:
+		return errors.New("--fault cannot be used with --only or --exclude")
+	case o.HangLimit <= 0:
+		return errors.New("--hang-limit must be positive")
+	case o.enforceKeys && o.forwardTo == "":
+		return errors.New("--enforce-keys requires --forward-to")
+	}
+	var onlyErr, excludeErr error
+	o.Only, onlyErr = parseKinds(o.only)
+	o.Exclude, excludeErr = parseKinds(o.exclude)
+	if err := cmp.Or(onlyErr, excludeErr); err != nil {
+		return err
 	}
 	served := o.Regions
 	if len(served) == 0 {
@@ -127,6 +163,57 @@ func (o *exploreFlags) validate(cmd *cobra.Command) error {
 	return o.Seeds.AssignRegions(served)
 }
 
+func parseKinds(names []string) (kinds []explore.Kind, err error) {
+	for _, name := range names {
+		kind, err := explore.ParseKind(name)
+		if err != nil {
+			return nil, err
+		}
+		kinds = append(kinds, kind)
+	}
+	return kinds, nil
+}
+
+// forwardRuns returns the function that connects each run's server to the emulator at --forward-to,
+// and empties that emulator. It ignores the variables that serve reads, so that only an explicit
+// flag deletes data.
+func (a *app) forwardRuns(o *exploreFlags) func(context.Context, *embedded.Config) error {
+	quiet := &app{err: io.Discard, env: func(string) string { return "" }}
+	warn := sync.OnceFunc(func() {
+		a.note("warning: the emulator at --forward-to has no %s, so its data outlasts each run; reset it with --setup", motoResetPath)
+	})
+	return func(ctx context.Context, server *embedded.Config) error {
+		f := &forwarding{url: o.forwardTo, enforce: o.enforceKeys}
+		if err := f.attach(quiet, server, false); err != nil { // starts no process, so f needs no close
+			return err
+		}
+		reset, err := resetMoto(ctx, o.forwardTo)
+		if err != nil {
+			return fmt.Errorf("cannot reset the emulator at --forward-to; check that it is running: %w", err)
+		}
+		if !reset {
+			warn()
+		}
+		return nil
+	}
+}
+
+const motoResetPath = "/moto-api/reset"
+
+// resetMoto deletes all data of the moto server at origin. It returns false for another emulator.
+func resetMoto(ctx context.Context, origin string) (reset bool, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimRight(origin, "/")+motoResetPath, nil)
+	if err != nil {
+		return false, err
+	}
+	direct := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: upstreamWait}
+	resp, err := direct.Do(req)
+	if err != nil {
+		return false, err
+	}
+	return resp.StatusCode == http.StatusOK, resp.Body.Close()
+}
+
 func (o *exploreFlags) readKnown() error {
 	if o.knownFile == "" {
 		return nil
@@ -148,7 +235,7 @@ func (o *exploreFlags) readKnown() error {
 
 // reproductionFlags returns the flags that were set and can affect a verdict.
 func reproductionFlags(cmd *cobra.Command) (words []string) {
-	for _, name := range []string{"seed-file", "regions", "setup", "survive-outage", "timeout"} {
+	for _, name := range []string{"seed-file", "regions", "setup", "check", "survive-outage", "timeout", "hang-limit", "forward-to"} {
 		if f := cmd.Flags().Lookup(name); f.Changed {
 			value := f.Value.String()
 			if list, err := cmd.Flags().GetStringSlice(name); err == nil {
@@ -157,6 +244,9 @@ func reproductionFlags(cmd *cobra.Command) (words []string) {
 			words = append(words, "--"+name, value)
 		}
 	}
+	if enforce, _ := cmd.Flags().GetBool("enforce-keys"); enforce {
+		words = append(words, "--enforce-keys")
+	}
 	return words
 }
 
@@ -164,7 +254,12 @@ func (a *app) runExplore(ctx context.Context, o *exploreFlags) error {
 	for _, n := range o.Seeds.Notes {
 		a.note("seed: %s", n)
 	}
-	o.Env, o.MinStale, o.Version, o.Progress = os.Environ(), explore.DefaultMinStale, buildVersion(), a.note
+	o.Env, o.Version = os.Environ(), buildVersion()
+	o.MinStale, o.Lag = explore.DefaultMinStale, explore.DefaultLag
+	o.Progress = a.note
+	if o.forwardTo != "" {
+		o.Configure = a.forwardRuns(o)
+	}
 	o.Log = slog.New(slog.NewTextHandler(a.err, &slog.HandlerOptions{Level: slog.LevelError}))
 	report, err := explore.Explore(ctx, o.Options)
 	if errors.Is(err, cluster.ErrUsage) {
@@ -172,7 +267,7 @@ func (a *app) runExplore(ctx context.Context, o *exploreFlags) error {
 	} else if err != nil { // exit code 1 would claim a finding
 		return fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
 	}
-	if o.update && report.Problem == "" {
+	if o.update && report.Finished() {
 		text := o.known.Updated(report)
 		if err = os.WriteFile(o.knownFile, []byte(text), 0o666); err == nil {
 			o.known, err = explore.ParseKnown(text)

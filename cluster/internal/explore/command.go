@@ -52,6 +52,7 @@ func environment(inherited []string, url, region, dir string) []string {
 		// A new value gives each test an empty account, and keeps `go test` from using cached results.
 		"MERIDIAN_ACCOUNT_SEED="+rand.Text(),
 		"MERIDIAN_EXPLORE_DIR="+dir,
+		"MERIDIAN_EXPLORE_URL="+url+explorePath,
 	)
 }
 

@@ -2,6 +2,7 @@ package explore
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/stale"
@@ -10,7 +11,7 @@ import (
 // A candidate is a fault that AWS could produce at one call of the baseline.
 type candidate struct {
 	Fault
-	call int // index of the call
+	call int // index of the call, or -1
 	site callSite
 }
 
@@ -23,12 +24,13 @@ type callSite struct {
 	lastWrite string // the operation of the latest successful write
 }
 
-// derive returns every fault that AWS could produce at the calls, in call order.
-func derive(calls []Call) (all []candidate) {
+// derive returns every fault that is possible at the calls, in call order. The outage of a Region in
+// surviveOutage is possible even if no call goes there.
+func derive(calls []Call, surviveOutage []string) (all []candidate) {
 	matched := map[Fault]int{} // number of requests that each fault's rule has matched so far
 	lastWrite := ""
 	for i, c := range calls {
-		site := callSite{c.Operation, c.fields, lastWrite}
+		site := callSite{c.Operation, strings.Join(c.fields, ","), lastWrite}
 		if c.mutating() && c.Error == "" {
 			lastWrite = c.Operation
 		}
@@ -38,6 +40,11 @@ func derive(calls []Call) (all []candidate) {
 			matched[key]++
 			if possible && c.Injected == "" { // the command's own fault rules are left alone
 				all = append(all, candidate{f, i, site})
+			}
+		}
+		offerOnce := func(possible bool, f Fault) {
+			if possible && c.Injected == "" && matched[f] == 0 {
+				offer(true, f)
 			}
 		}
 		at := func(kind Kind, code string) Fault {
@@ -62,8 +69,44 @@ func derive(calls []Call) (all []candidate) {
 		offer(true, at(TransientError, kmsapi.KMSInternalException))
 		offer(true, at(LastingError, ""))
 		offer(true, Fault{Kind: Outage, Region: c.Region})
+		offerOnce(slices.Contains(surviveOutage, c.Region), Fault{Kind: SilentRegion, Region: c.Region})
+
+		succeeded := c.Error == ""
+		if c.aliases != nil {
+			offer(succeeded && aliasMoveMatters(calls, i), Fault{Kind: AliasMoved, Operation: c.Operation})
+		}
+		offerOnce(succeeded && c.startsLongList(), Fault{Kind: ShortPage, Operation: c.Operation})
+		offerOnce(succeeded && c.canLag, Fault{Kind: Lag})
+		offerOnce(c.seesRole, Fault{Kind: PrimaryMoved})
+		createsAlias := succeeded && c.Operation == "CreateAlias"
+		offerOnce(createsAlias && slices.ContainsFunc(calls[:i], createsKey), Fault{Kind: TwoInstances})
+	}
+	for _, region := range slices.Compact(slices.Sorted(slices.Values(surviveOutage))) {
+		if f := (Fault{Kind: Outage, Region: region}); matched[f] == 0 {
+			all = append(all, candidate{Fault: f, call: -1})
+		}
 	}
 	return all
+}
+
+func createsKey(c Call) bool { return c.Operation == "CreateKey" && c.Error == "" }
+
+// aliasMoveMatters reports whether the command could notice that an alias moved just before call i.
+// That takes something from the old key: a ciphertext or signature, or the result of an earlier call.
+func aliasMoveMatters(calls []Call, i int) bool {
+	c := calls[i]
+	usesAlias := func(x Call) bool {
+		return slices.ContainsFunc(x.aliases, func(alias ref) bool { return slices.Contains(c.aliases, alias) })
+	}
+	if slices.Contains([]string{"Decrypt", "ReEncrypt", "Verify", "VerifyMac"}, c.Operation) {
+		return true
+	}
+	if slices.ContainsFunc(calls[:i], usesAlias) {
+		return true
+	}
+	// An earlier call may have used the key by its ID. A repetition of this call tests that too.
+	repeats := func(x Call) bool { return x.Operation == c.Operation && usesAlias(x) }
+	return i > 0 && !slices.ContainsFunc(calls[i+1:], repeats)
 }
 
 // causes returns the KMS operations whose change an alternative hides. A change that arrived from
@@ -100,13 +143,15 @@ func firstOfEach(all []candidate, ignore func(*candidate)) []candidate {
 }
 
 // prune drops the faults that are likely to exercise the same code as an earlier one. Lost responses,
-// lasting errors and outages that must be survived are tried once per call site.
+// throttling, lasting errors and outages that must be survived are tried once per call site.
 func prune(all []candidate, surviveOutage []string) []candidate {
 	return firstOfEach(all, func(c *candidate) {
 		switch {
-		case c.Kind == TransientError: // an SDK retries all operations alike
+		case c.Kind == TransientError && c.Error != kmsapi.ThrottlingException:
+			// Throttling shows whether each call site's client retries, and an SDK retries both errors alike.
 			c.Operation, c.Region, c.site = "", "", callSite{}
 		case c.Kind == StaleRead, // the hidden change already separates the calls
+			c.Kind == AliasMoved,
 			c.Kind == Outage && !slices.Contains(surviveOutage, c.Region):
 			c.site = callSite{}
 		}
@@ -116,7 +161,8 @@ func prune(all []candidate, surviveOutage []string) []candidate {
 // followUps returns the faults that the run of c makes worth trying. If the command polled its way
 // past a stale read, it may still give up too early. If it repeated a call after a lasting error,
 // it may never give up, which an outage from that call on reveals. If the SDK did not retry a
-// transient error, the command handles errors itself, and may do so differently at each call site.
+// transient error, the command handles errors itself, and may do so differently for each error and
+// call site.
 func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []candidate {
 	first := slices.IndexFunc(calls, func(x Call) bool { return x.Faulted })
 	if first < 0 {
@@ -139,7 +185,9 @@ func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []c
 	case c.Kind == LastingError && r.Verdict == Passed && count(calls) > count(baseline):
 		return slices.DeleteFunc(slices.Clone(all), func(x candidate) bool { return x.Kind != Outage || x.call != c.call })
 	case c.Kind == TransientError && !retriedBySDK:
-		return slices.DeleteFunc(firstOfEach(all, func(*candidate) {}), func(x candidate) bool { return x.Kind != TransientError || x.Error != c.Error })
+		return slices.DeleteFunc(firstOfEach(all, func(*candidate) {}), func(x candidate) bool {
+			return x.Kind != TransientError || (x.Error != c.Error && x.call != c.call)
+		})
 	}
 	return nil
 }

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"runtime"
 	"slices"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/embedded"
 	"github.com/meridian-kms/meridian/cluster/internal/report"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -17,25 +17,41 @@ import (
 
 // Defaults of [Options].
 const (
-	DefaultTimeout  = 10 * time.Minute
-	DefaultMinStale = 2 * time.Second
+	DefaultTimeout   = 10 * time.Minute
+	DefaultMinStale  = 2 * time.Second
+	DefaultHangLimit = 15 * time.Second
+	DefaultLag       = 12 * time.Second
+)
+
+// Limits on the runs of a fault that no request matches. A command whose calls vary, such as one that
+// picks a Region at random, gets more.
+const (
+	maxTriesSteady  = 3
+	maxTriesVarying = 10
 )
 
 // retryLoopGrace is a common deadline of retry loops, such as those of Terraform's AWS provider.
 const retryLoopGrace = 2 * time.Minute
 
-// Options configures a search. Only Setup, Regions, SurviveOutage, Faults and All may be left unset.
+// Options configures a search. Seeds, Log, Progress and the durations must be set.
 type Options struct {
 	Command       []string
 	Env           []string // the environment that the command inherits, before AWS settings are replaced
 	Setup         string   // shell command that runs before each run, without faults
+	Check         string   // shell command that must succeed after each success of the command, without faults
 	Regions       []string // the first is the command's default; if empty, any Region starts on demand
 	Seeds         *seed.File
 	SurviveOutage []string      // Regions whose outage must not make the command fail
 	Faults        []Fault       // the faults to try instead of derived ones
+	Only, Exclude []Kind        // the kinds of faults to derive; an empty Only means all
 	All           bool          // do not prune equivalent faults
 	Timeout       time.Duration // limit of one execution
 	MinStale      time.Duration // minimum duration of a repeated stale read
+	HangLimit     time.Duration // total time that the command may wait for a silent Region
+	Lag           time.Duration // duration of replication lag
+
+	// Configure, if not nil, may change the configuration of each run's server before it starts.
+	Configure func(context.Context, *embedded.Config) error
 
 	Flags    []string // the flags that a reproduction command needs, other than --fault
 	Version  string
@@ -45,7 +61,7 @@ type Options struct {
 
 // mustSurvive reports whether the command is expected to succeed in spite of f.
 func (o *Options) mustSurvive(f Fault) bool {
-	return !f.Kind.lasting() || f.Kind == Outage && slices.Contains(o.SurviveOutage, f.Region)
+	return !f.Kind.lasting() || (f.Kind.regional() && slices.Contains(o.SurviveOutage, f.Region))
 }
 
 // A search is the state of one call of Explore.
@@ -53,7 +69,9 @@ type search struct {
 	*Options
 	report  *Report
 	want    *expectation
+	usual   time.Duration // of one execution without faults
 	timeout time.Duration // limit of one execution in a run with a fault
+	varies  bool          // the command's calls differ between runs without faults
 }
 
 // Explore runs the search. If the command fails or makes no KMS call without faults, or if ctx is
@@ -89,18 +107,14 @@ func (s *search) recordBaseline(ctx context.Context) error {
 	var runs [2]*observation
 	for i := range runs {
 		s.Progress("running the command without faults (%d of %d)", i+1, len(runs))
-		o, err := s.run(ctx, Fault{}, func(ctx context.Context, o *observation, srv *server, rerun func() error) (err error) {
-			if o.state, err = srv.readState(ctx); err != nil || i == 0 || !o.exit.ok() || len(o.calls) == 0 {
+		o, err := s.run(ctx, Fault{}, func(t *trial) error {
+			if !t.exit.ok() || len(t.calls) == 0 {
+				return nil
+			}
+			if err := t.inspect(ctx); err != nil || i == 0 {
 				return err
 			}
-			s.want = newExpectation(o.state, runs[0].state)
-			s.want.initial = o.initial
-			if err := rerun(); err != nil || !o.rerun.ok() {
-				return err
-			}
-			again, err := srv.readState(ctx)
-			s.report.Idempotent = s.want.compare(again).empty()
-			return err
+			return s.learnExpectation(ctx, t, runs[0].state)
 		})
 		switch {
 		case err != nil:
@@ -110,24 +124,61 @@ func (s *search) recordBaseline(ctx context.Context) error {
 		case !o.exit.ok():
 			return &inconclusive{fmt.Sprintf("the command %s without faults", o.exit), o.exit.Output}
 		case len(o.calls) == 0:
-			return &inconclusive{"the command made no KMS call; it must use the endpoint in AWS_ENDPOINT_URL or MERIDIAN_ENDPOINT", o.exit.Output}
+			return &inconclusive{"the command made no KMS call outside set-up code; it must use the endpoint in AWS_ENDPOINT_URL or MERIDIAN_ENDPOINT", o.exit.Output}
+		case o.check != nil && !o.check.ok():
+			return &inconclusive{fmt.Sprintf("the check %s without faults", o.check), o.check.Output}
 		}
 		runs[i] = o
 	}
 	// The second run starts with the files that an earlier run left, as all later runs do.
 	s.report.Calls = runs[1].calls
-	usual := time.Duration(max(runs[0].exit.Seconds, runs[1].exit.Seconds) * float64(time.Second))
-	s.timeout = min(s.Timeout, 3*usual+time.Minute)
+	s.varies = !sameRequests(runs[0].calls, runs[1].calls)
+	s.usual = time.Duration(max(runs[0].exit.Seconds, runs[1].exit.Seconds) * float64(time.Second))
+	s.timeout = min(s.Timeout, 3*s.usual+time.Minute)
 	return nil
 }
 
-// limit returns the time limit of the execution with the fault f. An outage that starts at a later
-// call tests a retry loop of the command, which gets time to reach its own deadline.
-func (s *search) limit(f Fault) time.Duration {
-	if f.Kind == Outage && f.Skip > 0 && !s.mustSurvive(f) {
-		return min(s.Timeout, s.timeout+retryLoopGrace)
+// learnExpectation evaluates the second run of the baseline. first is the final state of the other.
+func (s *search) learnExpectation(ctx context.Context, t *trial, first state) error {
+	existing := t.server.existingKeys()
+	s.want = newExpectation(t.state, first)
+	s.want.initial = existing.state
+	s.report.stateNotes = finalStateNotes(existing.keys, t.keys)
+	if err := t.runAgain(ctx); err != nil || !t.rerun.ok() {
+		return err
 	}
-	return s.timeout
+	again, err := t.server.readSnapshot(ctx)
+	s.report.Idempotent = s.want.compare(again.state).empty()
+	return err
+}
+
+func sameRequests(a, b []Call) bool {
+	return slices.EqualFunc(a, b, func(x, y Call) bool { return x.Operation == y.Operation && x.Region == y.Region })
+}
+
+// limit returns the time limit of the execution with the fault f.
+func (s *search) limit(f Fault) time.Duration {
+	limit := s.timeout
+	switch {
+	case f.Kind == Outage && f.Skip > 0 && !s.mustSurvive(f):
+		// This tests a retry loop of the command, which gets time to reach its own deadline.
+		limit += retryLoopGrace
+	case f.Kind == SilentRegion:
+		limit += s.HangLimit
+	case f.Kind == Lag: // several operations may lag, and backoff overshoots
+		limit += retryLoopGrace
+	case f.Kind == TwoInstances:
+		limit *= 2
+	}
+	return min(s.Timeout, limit)
+}
+
+// wanted reports whether faults of a kind are to be derived.
+func (s *search) wanted(k Kind) bool {
+	if k == TwoInstances && !s.report.Idempotent { // it is not meant to run twice, let alone at once
+		return false
+	}
+	return (len(s.Only) == 0 || slices.Contains(s.Only, k)) && !slices.Contains(s.Exclude, k)
 }
 
 // plan returns the faults to try first, out of all that are possible.
@@ -148,21 +199,16 @@ func (s *search) plan(all []candidate) (queue []candidate) {
 }
 
 func (s *search) tryFaults(ctx context.Context) error {
-	all := derive(s.report.Calls)
+	all := slices.DeleteFunc(derive(s.report.Calls, s.SurviveOutage), func(c candidate) bool { return !s.wanted(c.Kind) })
 	queue := s.plan(all)
 	s.report.PossibleFaults = len(all)
 	s.Progress("%s, %s, %d to try", view.Count(len(s.report.Calls), "call"), view.Count(len(all), "possible fault"), len(queue))
+	if len(queue) == 0 {
+		return &inconclusive{reason: "no fault of the selected kinds is possible at the command's calls"}
+	}
 	for i := 0; i < len(queue); i++ {
 		c := queue[i]
-		o, err := s.run(ctx, c.Fault, func(ctx context.Context, o *observation, srv *server, rerun func() error) (err error) {
-			if s.report.Idempotent && o.hits > 0 && !o.exit.ok() && !o.exit.TimedOut {
-				err = rerun()
-			}
-			if err == nil {
-				o.state, err = srv.readState(ctx)
-			}
-			return err
-		})
+		o, err := s.tryFault(ctx, c.Fault)
 		if err != nil {
 			return err
 		}
@@ -178,9 +224,32 @@ func (s *search) tryFaults(ctx context.Context) error {
 	return nil
 }
 
+// tryFault runs the command with a fault, and repeats that a few times while no request matches it.
+func (s *search) tryFault(ctx context.Context, f Fault) (*observation, error) {
+	for tries := 1; ; tries++ {
+		o, err := s.run(ctx, f, func(t *trial) error {
+			failed := t.hits > 0 && !t.exit.ok() && !t.exit.TimedOut
+			if failed && s.report.Idempotent && !f.Kind.byOperator() {
+				if err := t.runAgain(ctx); err != nil {
+					return err
+				}
+			}
+			return t.inspect(ctx)
+		})
+		if err != nil || o.hits > 0 || o.ruledOut != "" || o.obstacle != nil {
+			return o, err
+		}
+		s.varies = s.varies || !sameRequests(o.calls, s.report.Calls)
+		if tries >= maxTriesVarying || (tries >= maxTriesSteady && !s.varies) || o.exit.TimedOut {
+			return o, nil
+		}
+	}
+}
+
 func (s *search) newRun(c candidate, o *observation) *Run {
-	r := &Run{Fault: c.Fault, Kind: c.Kind, Call: c.call, Exit: o.exit, Rerun: o.rerun}
+	r := &Run{Fault: c.Fault, Kind: c.Kind, Call: c.call, Exit: o.exit, Rerun: o.rerun, Check: o.check}
 	r.Verdict, r.Detail = classify(o, s.want, s.mustSurvive(c.Fault))
+	r.abandonedKey = r.Verdict == Note && o.leftKeyBehind()
 	if c.Kind == LastingError && !(Call{Operation: c.Operation}).mutating() {
 		r.readAfter = c.site.lastWrite
 	}
@@ -189,56 +258,4 @@ func (s *search) newRun(c candidate, o *observation) *Run {
 		r.Calls, r.StaleSeconds, r.AlreadySeen = o.calls, o.lag.Round(time.Millisecond).Seconds(), o.seen
 	}
 	return r
-}
-
-// An epilogue inspects the server after the command has ended. It may call rerun to execute the
-// command again without faults, which sets o.rerun.
-type epilogue func(ctx context.Context, o *observation, srv *server, rerun func() error) error
-
-// run executes the setup and the command against a new server, with the fault f unless that is zero.
-func (s *search) run(ctx context.Context, f Fault, after epilogue) (_ *observation, err error) {
-	dir, err := os.MkdirTemp("", "meridian-explore-")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(dir)
-	srv, err := startServer(ctx, s.Options)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, srv.cluster.Close()) }()
-	env := func(extra ...string) []string {
-		return append(environment(s.Env, srv.url(), srv.regions()[0], dir), extra...)
-	}
-	if s.Setup != "" {
-		exit, err := execute(ctx, []string{"/bin/sh", "-c", s.Setup}, env(), s.Timeout)
-		if err != nil {
-			return nil, err
-		}
-		if !exit.ok() {
-			return nil, &inconclusive{"the setup command " + exit.String(), exit.Output}
-		}
-	}
-	o := new(observation)
-	if f.Kind == "" {
-		if o.initial, err = srv.readState(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if err := srv.begin(ctx, f); err != nil {
-		return nil, err
-	}
-	var noRetries []string
-	if f.Kind.lasting() { // the SDK's backoff would only cost time
-		noRetries = []string{"AWS_MAX_ATTEMPTS=1"}
-	}
-	o.exit, err = execute(ctx, s.Command, env(noRetries...), s.limit(f))
-	if o.recording = srv.end(); err != nil {
-		return nil, &inconclusive{reason: "the command cannot start: " + err.Error()}
-	}
-	return o, after(ctx, o, srv, func() error {
-		exit, err := execute(ctx, s.Command, env(), s.timeout)
-		o.rerun = &exit
-		return err
-	})
 }

@@ -33,6 +33,7 @@ func testOptions(t testing.TB, command []string, faults ...string) Options {
 	must(t, err)
 	o := Options{
 		Command: command, Regions: []string{"us-east-1"}, Seeds: seeds, Timeout: DefaultTimeout,
+		HangLimit: DefaultHangLimit, Lag: time.Hour,
 		Env: append(os.Environ(), "GORACE=atexit_sleep_ms=0"), Log: slog.New(slog.DiscardHandler), Progress: t.Logf,
 	}
 	for _, id := range faults {
@@ -54,7 +55,7 @@ func wantVerdicts(t *testing.T, o Options, want map[string]Verdict) *Report {
 			got[run.Fault.String()] = run.Verdict
 		}
 	}
-	if r.Problem != "" || !maps.Equal(got, want) {
+	if !r.Finished() || !maps.Equal(got, want) {
 		t.Fatalf("got %v\nwant %v\n%s", got, want, r)
 	}
 	return r
@@ -69,10 +70,11 @@ func TestFindsProvisioningBugs(t *testing.T) {
 		"lost-response:CreateAlias,region=us-east-1": Failure,
 		"lasting-error:CreateAlias,region=us-east-1": Leak,
 		"lost-response:CreateKey,region=us-east-1":   Note,
+		"two-instances": Failure,
 	})
 	for _, want := range []string{
 		"Encrypt alias/release in us-east-1: NotFoundException  <- fault", "AWS would have to lag by",
-		"programming-eventual-consistency.html", "meridian explore --fault " + staleAlias + " -- ", "4 findings in ",
+		"programming-eventual-consistency.html", "meridian explore --fault " + staleAlias + " -- ", "5 findings in ",
 	} {
 		if !strings.Contains(r.String(), want) {
 			t.Errorf("the report lacks %q:\n%s", want, r)
@@ -108,6 +110,7 @@ func TestSetupIsExemptAndOutageMustBeSurvived(t *testing.T) {
 	t.Parallel()
 	o := testOptions(t, program("describe", "alias/release"))
 	o.Setup, o.SurviveOutage = report.CommandLine(program("provision")...), o.Regions
+	o.Exclude = []Kind{SilentRegion}
 	wantVerdicts(t, o, map[string]Verdict{"outage:us-east-1": Failure})
 }
 
@@ -234,12 +237,9 @@ func TestTimeLimit(t *testing.T) {
 func BenchmarkRunOverhead(b *testing.B) {
 	o := testOptions(b, []string{"true"})
 	o.Regions = nil
-	s := &search{Options: &o, timeout: o.Timeout}
+	s := &search{Options: &o, timeout: o.Timeout, report: new(Report)}
 	for b.Loop() {
-		_, err := s.run(b.Context(), Fault{Kind: LostResponse, Operation: "CreateKey"}, func(ctx context.Context, o *observation, srv *server, _ func() error) (err error) {
-			o.state, err = srv.readState(ctx)
-			return err
-		})
+		_, err := s.run(b.Context(), Fault{Kind: LostResponse, Operation: "CreateKey"}, func(t *trial) error { return t.inspect(b.Context()) })
 		must(b, err)
 	}
 }

@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -48,19 +49,23 @@ func (f *Finding) details(open bool) report.Details {
 			facts = append(facts, report.Fact{Name: field.Label, Value: strings.Join(field.Lines, " ")})
 		}
 	}
+	status := report.Warn
+	if f.Verdict.isFinding() {
+		status = report.Fail
+	}
 	return report.Details{
-		Summary: fmt.Sprintf("%s: %s", f.Verdict, f.Title), Status: f.Runs[0].status(), Open: open,
+		Summary: fmt.Sprintf("%s: %s", f.Verdict, f.Title), Status: status, Open: open,
 		Blocks: append([]report.Block{facts}, listings...),
 	}
 }
 
 func (r *Run) status() report.Status {
 	switch {
-	case r.Accepted || r.Verdict == Note:
+	case r.Accepted || r.Verdict == Note || r.Verdict == NotReached:
 		return report.Warn
 	case r.Verdict.isFinding():
 		return report.Fail
-	case r.Verdict == NotReached:
+	case r.Verdict == GaveUp: // allowed, but not a success
 		return ""
 	}
 	return report.Pass
@@ -69,12 +74,15 @@ func (r *Run) status() report.Status {
 // matrix returns a table with the calls of the baseline as rows and the kinds of faults as columns.
 func (r *Report) matrix() report.Table {
 	t := report.Table{Caption: "Worst verdict by call and kind of fault", Columns: []string{"Call"}}
-	for _, kind := range kinds() {
+	tried := slices.DeleteFunc(kinds(), func(kind Kind) bool {
+		return !slices.ContainsFunc(r.Runs, func(run *Run) bool { return run.Kind == kind })
+	})
+	for _, kind := range tried {
 		t.Columns = append(t.Columns, string(kind))
 	}
 	addRow := func(call int, header report.Cell) {
 		row := []report.Cell{header}
-		for _, kind := range kinds() {
+		for _, kind := range tried {
 			row = append(row, cell(slices.DeleteFunc(slices.Clone(r.Runs), func(run *Run) bool { return run.Call != call || run.Kind != kind })))
 		}
 		t.Rows = append(t.Rows, row)
@@ -83,7 +91,7 @@ func (r *Report) matrix() report.Table {
 		addRow(i, report.Cell{Text: fmt.Sprintf("%d. %s", i+1, c.Operation), Note: strings.TrimPrefix(c.String(), c.Operation+" ")})
 	}
 	if slices.ContainsFunc(r.Runs, func(run *Run) bool { return run.Call < 0 }) {
-		addRow(-1, report.Cell{Text: "Faults given with --fault"})
+		addRow(-1, report.Cell{Text: "Other faults"})
 	}
 	return t
 }
@@ -101,7 +109,7 @@ func cell(runs []*Run) report.Cell {
 		}
 	}
 	add(worst.Accepted, "accepted")
-	add(worst.Call < 0 && worst.Kind != Outage, worst.Fault.Operation)
+	add(worst.Call < 0 && !worst.Kind.global(), cmp.Or(worst.Fault.Operation, worst.Fault.Region))
 	add(worst.Fault.After != "", "after "+worst.Fault.After)
 	add(worst.Fault.Repeat, "repeated")
 	add(len(runs) > 1, fmt.Sprintf("%d runs", len(runs)))

@@ -53,8 +53,13 @@ func (r *Report) WriteJUnit(w io.Writer) error {
 			suite.Failures++
 		case run.Verdict == Note:
 			c.Output = f.text()
+		case run.Verdict == GaveUp:
+			c.Output = "gave-up: " + escape.Line(run.Detail)
 		}
 		suite.Cases = append(suite.Cases, c)
+	}
+	for _, note := range r.stateNotes {
+		suite.Cases = append(suite.Cases, junitCase{Class: "explore.note", Name: note.Title, Output: note.text()})
 	}
 	if r.Problem != "" {
 		problem := &junitMessage{Message: escape.Line(r.Problem), Text: escape.Text(r.Output)}

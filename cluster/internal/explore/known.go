@@ -11,7 +11,7 @@ import (
 // reason. Blank lines and lines that start with # are ignored.
 type Known map[Fault]Acceptance
 
-// An Acceptance allows a fault to have a verdict, or any milder one.
+// An Acceptance allows a fault to have a verdict, or any milder finding.
 type Acceptance struct {
 	Verdict Verdict
 	Reason  string
@@ -33,8 +33,8 @@ func ParseKnown(text string) (Known, error) {
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", i+1, err)
 		}
-		if len(fields) < 2 || !Verdict(fields[1]).isFinding() {
-			return nil, fmt.Errorf("line %d: the fault must be followed by rerun-fails, wrong-state, hang, failure or leak", i+1)
+		if len(fields) < 2 || (!Verdict(fields[1]).isFinding() && Verdict(fields[1]) != NotReached) {
+			return nil, fmt.Errorf("line %d: the fault must be followed by rerun-fails, wrong-state, hang, failure, leak or not-reached", i+1)
 		}
 		known[f] = Acceptance{Verdict(fields[1]), strings.Join(fields[2:], " ")}
 	}
@@ -43,17 +43,25 @@ func ParseKnown(text string) (Known, error) {
 
 func (k Known) accepts(r *Run) bool {
 	a, ok := k[r.Fault]
+	if r.Verdict == NotReached {
+		return a.Verdict == NotReached
+	}
 	return ok && r.Verdict.isFinding() && r.Verdict.rank() >= a.Verdict.rank()
 }
 
-// Updated returns the text of a file that accepts exactly the findings of r, with the reasons in k.
+// Updated returns the text of a file that accepts exactly the findings of r, with the reasons in k. It
+// keeps the line of a fault that was not reached, since nothing new is known about it.
 func (k Known) Updated(r *Report) string {
 	var b strings.Builder
 	b.WriteString("# Accepted findings of `meridian explore`: fault, verdict, reason.\n")
 	for _, run := range r.Runs {
+		a := k[run.Fault]
 		if run.Verdict.isFinding() {
-			fmt.Fprintln(&b, strings.TrimSpace(fmt.Sprintf("%s %s %s", run.Fault, run.Verdict, k[run.Fault].Reason)))
+			a.Verdict = run.Verdict
+		} else if run.Verdict != NotReached || a.Verdict == "" {
+			continue
 		}
+		fmt.Fprintln(&b, strings.TrimSpace(fmt.Sprintf("%s %s %s", run.Fault, a.Verdict, a.Reason)))
 	}
 	return b.String()
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -49,6 +50,9 @@ func isError[T error](err error) bool {
 
 func runProgram(ctx context.Context, name string, args []string) error {
 	east, west := newClient("us-east-1", "test"), newClient("eu-west-1", "test")
+	if run, ok := pairs[name]; ok {
+		return pair{ctx, east, west, slices.Contains(args, "fixed")}.run(run)
+	}
 	switch name {
 	case "provision":
 		return provision(ctx, east, false)
@@ -124,8 +128,16 @@ func provision(ctx context.Context, c *kms.Client, careful bool) error {
 		return err
 	})
 	switch {
-	case err == nil, careful && isError[*types.AlreadyExistsException](err):
+	case err == nil:
 		return untilFound(func() error { return use(alias) })
+	case careful && isError[*types.AlreadyExistsException](err):
+		return untilFound(func() error {
+			winner, err := c.DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: alias})
+			if err == nil && *winner.KeyMetadata.KeyId != *key {
+				_, err = c.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: key})
+			}
+			return err
+		})
 	case careful:
 		_, _ = c.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: key})
 	}

@@ -30,26 +30,38 @@ type Report struct {
 	Idempotent     bool   `json:"idempotent"` // running the command again succeeds and changes nothing
 	PossibleFaults int    `json:"possibleFaults"`
 	Runs           []*Run `json:"runs"`
+
+	stateNotes []*Finding // on the final state of the baseline
+	unreached  bool       // Problem is only that some faults were not injected
 }
 
 // A Run is the outcome of one fault.
 type Run struct {
 	Fault     Fault   `json:"fault"`
 	Kind      Kind    `json:"kind"`
-	Call      int     `json:"call"` // index in Report.Calls; -1 for a given fault that was not derived
+	Call      int     `json:"call"` // index in Report.Calls; -1 if the fault belongs to no call
 	Verdict   Verdict `json:"verdict"`
 	Accepted  bool    `json:"accepted,omitempty"`
 	Detail    string  `json:"detail,omitempty"`
 	Reproduce string  `json:"reproduce"`
 	Exit      Exit    `json:"exit"`
 	Rerun     *Exit   `json:"rerun,omitempty"`
+	Check     *Exit   `json:"check,omitempty"`
 
 	// The remaining fields are set only for findings and notes.
 	Calls        []Call  `json:"calls,omitempty"`
 	StaleSeconds float64 `json:"staleSeconds,omitempty"` // how far AWS would have to lag
 	AlreadySeen  bool    `json:"alreadySeen,omitempty"`  // an earlier response reflected the hidden change
 
-	readAfter string // for a lasting error at a read, the preceding write operation
+	readAfter    string // for a lasting error at a read, the preceding write operation
+	abandonedKey bool   // the verdict is a note about a key that the failed command left behind
+}
+
+func (r *Run) cause() Cause {
+	if r.abandonedKey {
+		return abandonedKey
+	}
+	return causeOf(r.Fault)
 }
 
 // sameStep reports whether two runs went wrong alike while reading back the same change. A program
@@ -62,15 +74,20 @@ func (r *Run) sameStep(other *Run) bool {
 type Finding struct {
 	Verdict Verdict `json:"verdict"` // the worst of the runs
 	Cause
-	Runs []*Run `json:"runs"` // worst first
+	Runs    []*Run   `json:"runs"`              // worst first; empty for a note on the final state without faults
+	Details []string `json:"details,omitempty"` // set instead of Runs
 }
+
+// Finished reports whether the search tried all of its faults, even if some were not reached.
+func (r *Report) Finished() bool { return r.Problem == "" || r.unreached }
 
 // Accept marks the runs that known accepts, and recomputes the findings and the summary.
 func (r *Report) Accept(known Known) {
-	r.Findings, r.Notes, r.Obsolete = []*Finding{}, []*Finding{}, nil
+	r.Findings, r.Obsolete = []*Finding{}, nil
+	r.Notes = append([]*Finding{}, r.stateNotes...)
 	runs := slices.Clone(r.Runs)
 	slices.SortStableFunc(runs, func(a, b *Run) int { return cmp.Compare(a.Verdict.rank(), b.Verdict.rank()) })
-	accepted := 0
+	accepted, unreached := 0, 0
 	for _, run := range runs {
 		_, listed := known[run.Fault]
 		switch run.Accepted = known.accepts(run); {
@@ -80,10 +97,18 @@ func (r *Report) Accept(known Known) {
 			r.Findings = group(r.Findings, run)
 		case run.Verdict == Note:
 			r.Notes = group(r.Notes, run)
+		case run.Verdict == NotReached:
+			unreached++
 		}
-		if listed && !run.Verdict.isFinding() {
+		if listed && !run.Verdict.isFinding() && run.Verdict != NotReached {
 			r.Obsolete = append(r.Obsolete, run.Fault.String())
 		}
+	}
+	if r.Finished() {
+		r.Problem, r.unreached = "", unreached > 0
+	}
+	if r.unreached {
+		r.Problem = view.Count(unreached, "fault") + " could not be injected"
 	}
 	r.Summary = "No findings"
 	if len(r.Findings) > 0 {
@@ -96,23 +121,25 @@ func (r *Report) Accept(known Known) {
 	switch {
 	case r.Problem != "" && len(r.Runs) == 0:
 		r.Summary = "Inconclusive: " + r.Problem
+	case r.unreached && len(r.Findings) == 0:
+		r.Summary = fmt.Sprintf("Inconclusive: %s, out of %d", r.Problem, len(r.Runs))
 	case r.Problem != "":
 		r.Summary += ", but " + r.Problem
 	}
 }
 
 func group(findings []*Finding, run *Run) []*Finding {
-	cause := causeOf(run.Fault)
+	cause := run.cause()
 	for _, f := range findings {
 		if f.Cause == cause || slices.ContainsFunc(f.Runs, run.sameStep) {
 			f.Runs = append(f.Runs, run)
 			return findings
 		}
 	}
-	return append(findings, &Finding{run.Verdict, cause, []*Run{run}})
+	return append(findings, &Finding{Verdict: run.Verdict, Cause: cause, Runs: []*Run{run}})
 }
 
-// overview returns the number of runs with each verdict, and a warning if reruns were skipped.
+// overview returns the number of runs with each verdict, and the limits of what they show.
 func (r *Report) overview() string {
 	counts := map[Verdict]int{}
 	for _, run := range r.Runs {
@@ -125,6 +152,9 @@ func (r *Report) overview() string {
 		}
 	}
 	text := "Runs: " + strings.Join(parts, ", ") + "."
+	if counts[GaveUp] > 0 {
+		text += " Where it gave up, the command failed, which a lasting error or an outage allows."
+	}
 	if !r.Idempotent {
 		text += " The command is not idempotent, so it was not rerun after failures."
 	}
@@ -139,6 +169,11 @@ func (r *Report) String() string {
 	}
 	if len(r.Runs) > 0 {
 		b.WriteString("\n")
+	}
+	for _, run := range r.Runs {
+		if run.Verdict == NotReached && !run.Accepted {
+			escape.Fprintf(&b, "%s: %s: %s\n", run.Verdict, run.Fault, run.Detail)
+		}
 	}
 	for _, id := range r.Obsolete {
 		fmt.Fprintf(&b, "No longer a finding, so remove it from the --known file: %s\n", id)
@@ -162,14 +197,20 @@ type field struct {
 
 // fields describes the finding by its worst run, and lists the others.
 func (f *Finding) fields() []field {
-	run := f.Runs[0]
-	var message, lag, output, rerun, others []string
-	for _, c := range run.Calls {
-		if c.Error != "" && (c.Faulted || message != nil) {
-			message = []string{strings.TrimSuffix(c.Error+": "+c.Message, ": ")}
-		} else if c.Faulted {
-			message = []string{}
+	if len(f.Runs) == 0 {
+		return []field{
+			{"Result", append([]string{"After a run without faults:"}, f.Details...), false},
+			{"AWS", []string{f.Documentation}, false},
+			{"Fix", []string{f.Fix}, false},
 		}
+	}
+	run := f.Runs[0]
+	var lag, output, rerun, check, operator, others []string
+	if f.OperatorAction != "" {
+		operator = []string{f.OperatorAction}
+	}
+	if run.Check != nil && !run.Check.ok() {
+		check = lastLines(run.Check.Output, 4)
 	}
 	if run.Kind == StaleRead {
 		lag = []string{fmt.Sprintf("AWS would have to lag by %.3f s. It documents a few seconds, at times minutes.", run.StaleSeconds)}
@@ -189,15 +230,29 @@ func (f *Finding) fields() []field {
 	return slices.DeleteFunc([]field{
 		{"Result", []string{run.Detail}, false},
 		{"Calls", callSequence(run.Calls), true},
-		{"Error", message, false},
+		{"Error", firstError(run.Calls), false},
 		{"Output", output, true},
 		{"Rerun", rerun, true},
+		{"Check", check, true},
 		{"Lag", lag, false},
+		{"Operator", operator, false},
 		{"AWS", []string{f.Documentation}, false},
 		{"Fix", []string{f.Fix}, false},
 		{"Reproduce", []string{run.Reproduce}, true},
 		{"Also", others, true},
 	}, func(f field) bool { return len(f.Lines) == 0 })
+}
+
+// firstError returns the first API error from the fault on, if any. Later ones may be expected.
+func firstError(calls []Call) []string {
+	faulted := false
+	for _, c := range calls {
+		faulted = faulted || c.Faulted
+		if faulted && c.Error != "" {
+			return []string{strings.TrimSuffix(c.Error+": "+c.Message, ": ")}
+		}
+	}
+	return nil
 }
 
 func (f *Finding) text() string {
@@ -230,15 +285,6 @@ func callSequence(calls []Call) (lines []string) {
 		lines = append(lines, "("+view.Count(len(calls)-to, "later call")+")")
 	}
 	return lines
-}
-
-// String returns the request and its outcome on one line.
-func (c Call) String() string {
-	outcome := cmp.Or(c.Error, "ok")
-	if c.Status == 0 {
-		outcome = "no response"
-	}
-	return fmt.Sprintf("%s in %s: %s", strings.TrimSpace(c.Operation+" "+c.Key), c.Region, outcome)
 }
 
 // lastLines returns the last n lines of output that are not blank.

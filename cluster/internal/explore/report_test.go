@@ -29,7 +29,7 @@ func TestFindingsAreGroupedWorstFirst(t *testing.T) {
 func TestFailedReadsAfterOneWriteAreOneFinding(t *testing.T) {
 	s := &search{Options: new(Options)}
 	r := new(Report)
-	for _, c := range derive([]Call{{Operation: "ListKeys"}, {Operation: "ReplicateKey"}, {Operation: "DescribeKey"}, {Operation: "GetKeyPolicy"}, {Operation: "CreateAlias"}}) {
+	for _, c := range derive([]Call{{Operation: "ListKeys"}, {Operation: "ReplicateKey"}, {Operation: "DescribeKey"}, {Operation: "GetKeyPolicy"}, {Operation: "CreateAlias"}}, nil) {
 		if c.Kind == LastingError {
 			r.Runs = append(r.Runs, s.newRun(c, &observation{recording: &recording{hits: 1}, exit: Exit{Code: 1}, rerun: &Exit{Code: 1}}))
 		}
@@ -56,7 +56,10 @@ lost-response:EnableKey,skip=3 leak`)
 	if r.Accept(known); len(r.Findings)+len(r.Obsolete) > 0 || !strings.Contains(text, "CreateGrant leak a reason\n") {
 		t.Errorf("after the update to\n%s: %s", text, r)
 	}
-	for _, bad := range []string{"lost-response:CreateKey", "lost-response:CreateKey passed", "lose:CreateKey leak", "outage:us-east-1,repeat hang", "stale-read:Nothing hang"} {
+	for _, bad := range []string{
+		"lost-response:CreateKey", "lost-response:CreateKey passed", "lose:CreateKey leak", "outage:us-east-1,repeat hang", "stale-read:Nothing hang",
+		"lag:ReplicateKey hang", "hang hang", "short-page:Encrypt hang", "alias-moved:Nothing hang", "alias-moved:Sign,error=X hang",
+	} {
 		if _, err := ParseKnown("\n" + bad); err == nil || !strings.HasPrefix(err.Error(), "line 2: ") {
 			t.Errorf("%s: got %v", bad, err)
 		}
@@ -84,6 +87,7 @@ func TestFormatsEscapeUserText(t *testing.T) {
 
 func FuzzParseKnown(f *testing.F) {
 	f.Add("stale-read:DescribeKey,region=eu-west-1,after=ReplicateKey,error=NotFoundException,skip=2,repeat failure why\noutage:us-east-1,skip=1 hang")
+	f.Add("lag failure\nhang:us-east-1 hang\nalias-moved:Decrypt,region=us-east-1,skip=1 failure\nshort-page:ListKeys not-reached")
 	f.Fuzz(func(t *testing.T, text string) {
 		known, _ := ParseKnown(text)
 		for fault := range known {
@@ -92,4 +96,37 @@ func FuzzParseKnown(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestUnreachedFaultIsInconclusive(t *testing.T) {
+	f := Fault{Kind: Outage, Region: "eu-west-1"}
+	r := &Report{Runs: []*Run{{Fault: f, Verdict: NotReached, Detail: "Why."}, {Verdict: Passed}}}
+	r.Accept(Known{f: {Verdict: Failure}})
+	if !strings.Contains(r.String(), "not-reached: outage:eu-west-1: Why.\nInconclusive: 1 fault could not") || r.Obsolete != nil {
+		t.Errorf("got %s", r)
+	}
+	known, err := ParseKnown("outage:eu-west-1 not-reached rarely used")
+	must(t, err)
+	if r.Accept(known); r.Problem != "" || !strings.HasSuffix(known.Updated(r), "\noutage:eu-west-1 not-reached rarely used\n") {
+		t.Errorf("got %s and %s", r, known.Updated(r))
+	}
+	if known.accepts(&Run{Fault: f, Verdict: Leak}) {
+		t.Error("accepting not-reached also accepts a finding")
+	}
+}
+
+func TestGaveUpDoesNotLookLikePassed(t *testing.T) {
+	r := &Report{Runs: []*Run{{Verdict: GaveUp}}}
+	var junit strings.Builder
+	must(t, r.WriteJUnit(&junit))
+	if r.Runs[0].status() == (&Run{Verdict: Passed}).status() || !strings.Contains(junit.String(), "gave-up") {
+		t.Errorf("got the status %q and %s", r.Runs[0].status(), &junit)
+	}
+}
+
+func TestErrorLineShowsTheFaultsError(t *testing.T) {
+	calls := []Call{{Error: "Earlier"}, {Faulted: true}, {Error: "Retry", Message: "why"}, {Error: "Expected"}}
+	if got := firstError(calls); len(got) != 1 || got[0] != "Retry: why" {
+		t.Errorf("got %q", got)
+	}
 }

@@ -2,104 +2,66 @@ package explore
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"maps"
 	"net/http"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/embedded"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region/stale"
 	"github.com/meridian-kms/meridian/replication"
 )
 
 const (
-	// minStalePolls is the minimum number of stale responses of a repeated stale read.
-	minStalePolls = 5
 	// convergeTimeout bounds the wait for replication after a change of a multi-Region key.
 	convergeTimeout = 30 * time.Second
-	// maxSDKAttempts is the attempt at which a lasting fault ends an SDK's retries. It exceeds the
-	// usual default of 3. Terraform's 25 attempts would take hours and look like a hang.
-	maxSDKAttempts = 4
 	// maxCalls bounds the calls recorded in one run, in case the command retries in a tight loop.
 	maxCalls = 100_000
 )
 
-// A Call is one attempt of a KMS request. It holds no plaintext or key material.
-type Call struct {
-	Operation string       `json:"operation"`
-	Region    string       `json:"region"`
-	Key       string       `json:"key,omitempty"`   // the key or alias that the request names
-	Status    int          `json:"status"`          // 0 if the client got no response
-	Error     string       `json:"error,omitempty"` // error code
-	Message   string       `json:"message,omitempty"`
-	Injected  rules.Effect `json:"injected,omitempty"` // by any rule, including the command's own
-	Faulted   bool         `json:"faulted,omitempty"`  // the run's fault hit this attempt
-
-	invocationID string
-	fields       string // names of the request's fields, sorted
-	alternatives []stale.Alternative
-}
-
-func (c Call) mutating() bool {
-	op, ok := kmsapi.Lookup(c.Operation)
-	return ok && op.Mutating()
-}
-
 // A server is the private cluster of one run.
 type server struct {
 	cluster  *inprocess.Cluster
+	api      *controlapi.Client
 	options  *Options
-	rules    rules.Set
+	rules    rules.Set            // the command's own
 	settings replication.Settings // at startup
 
-	// mu is held for the whole of each request. Serving one at a time gives each log record a single
-	// cause, and makes runs repeatable.
-	mu       sync.Mutex
-	accounts map[string]bool // accounts that may own keys
-	active   *recording      // nil during setup and reruns
-}
-
-// A recording is what the server observed during one execution of the command.
-type recording struct {
-	fault    Fault // the zero value in the baseline
-	ruleID   string
-	calls    []Call
-	hits     int
-	firstHit time.Time
-	lag      time.Duration // age of the hidden change at the last stale response
-	seen     bool          // an earlier response had already reflected the hidden change
-
-	faultedAttempts map[string]int // by SDK invocation ID
+	// mu is held for the whole of each request, except while a rule makes it wait. Serving one at a
+	// time gives each log record a single cause, and makes runs repeatable.
+	mu     sync.Mutex
+	setup  setup
+	active *recording // nil during --setup, reruns and --check
 }
 
 func startServer(ctx context.Context, o *Options) (s *server, err error) {
-	s = &server{options: o, accounts: map[string]bool{}}
+	s = &server{options: o, setup: newSetup()}
 	config := &embedded.Config{
 		Log:  o.Log,
-		Door: frontdoor.Config{Version: o.Version, Rules: &s.rules, Intercept: s.intercept},
+		Door: frontdoor.Config{Version: o.Version, Rules: &s.rules, Intercept: s.intercept, Also: s.addRoutes},
 	}
 	config.Regions, config.Seeds = o.Regions, o.Seeds
-	s.cluster, err = embedded.Start(ctx, config)
+	if o.Configure != nil {
+		if err := o.Configure(ctx, config); err != nil {
+			return nil, err
+		}
+	}
+	started, err := embedded.Start(ctx, config)
 	if err != nil {
 		return nil, fmt.Errorf("start the server: %w", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.cluster, s.api = started, controlapi.Direct(started.Cluster)
 	s.settings, _ = s.cluster.Client().ReplicationSettings() // Start has just read them
-	for _, k := range o.Seeds.Keys {
-		s.accounts[k.Account] = true
-	}
 	return s, nil
 }
 
@@ -108,122 +70,117 @@ func (s *server) url() string {
 	return "http://" + file.Addr(file.Port)
 }
 
-// regions returns the running Regions, including those started on demand.
+// regions returns the cluster's Regions, including those started on demand.
 func (s *server) regions() []string { return s.cluster.Client().File.Names() }
 
-// begin starts to record calls and to inject f, unless f is the zero value. Earlier changes are out
-// of the reach of stale reads from now on.
-func (s *server) begin(ctx context.Context, f Fault) error {
-	if err := s.cluster.StartRegions(ctx, f.Region); err != nil { // a rule needs a running Region
-		return err
-	}
-	for _, region := range s.regions() {
-		// An operator's DescribeKey clears the undo log for stale reads, as it does after seeding.
-		err := s.cluster.Client().Call(ctx, region, "000000000000", "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new("alias/meridian-explore")}, nil)
-		if ignoreAPIError(err) != nil {
-			return err
+// stoppedRegions returns the Regions that the command has stopped.
+func (s *server) stoppedRegions() (names []string) {
+	alive := func(node string) bool { return process.Node(s.cluster.Dir, node).Alive() }
+	for _, region := range s.cluster.Client().File.Regions {
+		if !slices.ContainsFunc(region.Names(), alive) {
+			names = append(names, region.Name)
 		}
+	}
+	return names
+}
+
+// begin ends the --setup phase, and starts to record calls in r and to inject its fault.
+func (s *server) begin(ctx context.Context, r *recording) error {
+	if err := s.cluster.StartRegions(ctx, r.fault.Region); err != nil {
+		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.active = &recording{fault: f, faultedAttempts: map[string]int{}}
-	if f.Kind == "" {
-		return nil
+	if err := s.endInitialSetup(ctx); err != nil {
+		return err
 	}
-	rule, err := s.rules.Add(f.rule())
-	s.active.ruleID = rule.ID
-	return err
+	if err := s.startFault(ctx, r); err != nil {
+		return err
+	}
+	s.active = r
+	return nil
 }
 
-// end removes all fault rules and returns the recording.
-func (s *server) end() *recording {
-	s.rules.Clear() // first, because a rule of the command may be holding a request
+// end stops the recording, and undoes the fault and the command's own rules and outages.
+func (s *server) end(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.active
 	s.active = nil
-	return r
+	clear(s.setup.open) // the command may have died in set-up code
+	if err := s.endFault(ctx, r); err != nil {
+		return err
+	}
+	return s.restore(ctx)
 }
 
-// intercept is the front door's [rules.Interceptor].
+// restore removes the command's own rules, and starts the Regions that it has stopped.
+func (s *server) restore(ctx context.Context) error {
+	s.rules.Clear()
+	stopped := s.stoppedRegions()
+	for _, region := range stopped {
+		if err := s.api.StartRegion(ctx, region); err != nil {
+			return err
+		}
+	}
+	if len(stopped) > 0 {
+		s.awaitReplication(ctx)
+	}
+	return nil
+}
+
+// intercept is the gateway's [rules.Interceptor].
 func (s *server) intercept(ctx context.Context, req *rules.Request, next func() rules.Response) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := s.active
-	call := Call{Operation: req.Operation, Region: req.Region, invocationID: strings.Clone(req.InvocationID)}
-	if r != nil && (r.fault.Kind == "" || r.fault.Kind == StaleRead) {
-		call.alternatives, _ = req.Alternatives() // an invalid request has none
-		if r.fault.Repeat && r.hits >= minStalePolls && time.Since(r.firstHit) >= s.options.MinStale {
-			s.rules.Remove(r.ruleID)
-		}
+	ctx = context.WithoutCancel(ctx) // a client's timeout must not leave a fault half injected
+	call := newCall(req)
+	isSetup := s.setup.covers(req.Account)
+	var resp rules.Response
+	if s.active == nil || isSetup {
+		req.Waiting = s.unlockWhileWaiting
+		resp = next()
+	} else {
+		resp = s.serveRecorded(ctx, s.active, req, call, next)
 	}
-	req.StopRetries = r != nil && !s.options.mustSurvive(r.fault) && r.faultedAttempts[req.InvocationID] >= maxSDKAttempts-1
-	resp := next()
-	call.describe(req, resp)
-	if call.mutating() && call.Error == "" {
-		if req.Account != "" {
-			s.accounts[strings.Clone(req.Account)] = true
-		}
-		if bytes.Contains(req.Body, []byte("mrk-")) {
-			s.awaitReplication(ctx)
-		}
+	if !call.mutating() || resp.Error != nil {
+		return
 	}
-	if r != nil && len(r.calls) < maxCalls {
-		rule, _ := s.rules.Get(r.ruleID)
-		r.add(call, rule.Hits)
+	if isSetup && req.Operation == "CreateKey" && resp.Status == http.StatusOK {
+		s.setup.labelCreatedKey(req.Region, resp.Body)
+	}
+	if bytes.Contains(req.Body, []byte("mrk-")) {
+		s.awaitReplication(ctx)
 	}
 }
 
-// describe fills in the key and the outcome.
-func (c *Call) describe(req *rules.Request, resp rules.Response) {
-	var fields map[string]json.RawMessage
-	_ = json.Unmarshal(req.Body, &fields) // a malformed request has no fields
-	c.fields = strings.Join(slices.Sorted(maps.Keys(fields)), ",")
-	c.Key = fmt.Sprintf("%.320s", cmp.Or(string(req.Fields.AliasName), string(req.Fields.KeyID)))
-	c.Status, c.Injected = resp.Status, resp.Injected
-	switch {
-	case resp.Error != nil:
-		c.Error, c.Message = resp.Error.Code, resp.Error.Message
-	case resp.Status != http.StatusOK && resp.Status != 0:
-		c.Error = http.StatusText(resp.Status)
-	}
+// unlockWhileWaiting lets other requests be served until resume is called.
+func (s *server) unlockWhileWaiting() (resume func()) {
+	s.mu.Unlock()
+	return s.mu.Lock
 }
 
-// add appends a call. hits is the hit count of the fault's rule after the call.
-func (r *recording) add(c Call, hits int) {
-	switch {
-	case hits > r.hits:
-		if r.hits == 0 {
-			r.firstHit = time.Now()
-		}
-		c.Faulted, r.hits = true, hits
-	case r.fault.Kind == LastingError && c.Injected != "": // a rule does not count the SDK's retries
-		c.Faulted = r.faultedAttempts[c.invocationID] > 0
-	}
-	if c.Faulted && c.invocationID != "" {
-		r.faultedAttempts[c.invocationID]++
-	}
-	if i := r.fault.selects(c.alternatives); c.Faulted && i >= 0 {
-		hidden := c.alternatives[i]
-		r.lag = hidden.Age
-		r.seen = r.seen || slices.ContainsFunc(r.calls, func(x Call) bool {
-			return !x.Faulted && x.Region == c.Region && slices.ContainsFunc(x.alternatives, func(a stale.Alternative) bool { return a.Before == hidden.Before })
-		})
-	}
-	r.calls = append(r.calls, c)
+// disturbed reports whether the command or the fault has slowed or cut replication.
+func (s *server) disturbed() bool {
+	faults, _ := s.cluster.Client().Faults() // if the files are unreadable, a wait is bounded anyway
+	settings, _ := s.cluster.Client().ReplicationSettings()
+	lagging := !reflect.DeepEqual(settings.Lag, s.settings.Lag)
+	return lagging || len(faults) > 0 || len(settings.Paused) > 0 || len(s.stoppedRegions()) > 0
 }
 
 // awaitReplication waits until all Regions have a change, so that only the injected fault can make
-// a response stale. It does not wait if the command itself has slowed or cut replication.
+// a response stale. It does not wait if replication is disturbed.
 func (s *server) awaitReplication(ctx context.Context) {
-	faults, _ := s.cluster.Client().Faults() // if the files are unreadable, the wait is bounded anyway
-	settings, _ := s.cluster.Client().ReplicationSettings()
-	if len(faults) > 0 || len(settings.Paused) > 0 || !reflect.DeepEqual(settings.Lag, s.settings.Lag) {
+	if s.disturbed() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), convergeTimeout)
-	defer cancel()
-	if _, err := s.cluster.Client().AwaitConverged(ctx); err != nil {
+	if err := s.api.WaitConverged(ctx, convergeTimeout); err != nil {
 		s.options.Log.Warn("continuing before the Regions have converged", "err", err)
 	}
+}
+
+// operate sends a request as the root user of account. It bypasses the gateway, so it gets no fault
+// and is not recorded.
+func (s *server) operate(ctx context.Context, region, account, operation string, in kmsapi.Input, out any) error {
+	return s.cluster.Client().Call(ctx, region, account, operation, in, out)
 }

@@ -1,28 +1,31 @@
 package explore
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/meridian-kms/meridian/cluster/seed"
-	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // A fact is one element of a final state, such as a key or one of its aliases. Its text has no
 // generated IDs, account numbers or dates, because these differ between runs.
-type fact struct{ kind, text string }
+type fact struct {
+	kind, text string
+	owner      string // the key's label and Region; unlike text, it never contains random names
+}
 
 // Kinds of facts that the verdict depends on.
 const (
 	keyFact   = "key"
 	grantFact = "grant"
+	roleFact  = "role"
 )
 
 // A state is the multiset of facts about all keys that are not pending deletion.
@@ -33,116 +36,96 @@ var generated = regexp.MustCompile(`(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12
 
 func scrub(text string) string { return generated.ReplaceAllString(text, "*") }
 
-// ignoreAPIError returns nil if the server rejected a request, and otherwise err.
-func ignoreAPIError(err error) error {
-	if _, rejected := errors.AsType[*control.Fault](err); rejected {
-		return nil
-	}
-	return err
+// A snapshot is the state of the server's keys at one time.
+type snapshot struct {
+	keys      inventory
+	state     state
+	unaliased []string // describes the new keys that no alias names
 }
 
-// A listing holds the fields that a state needs from the responses of several read operations.
-type listing struct {
-	NextMarker  string
-	Keys        []struct{ KeyID string }
-	Aliases     []struct{ AliasName, TargetKeyID string }
-	Tags        []struct{ TagKey, TagValue string }
-	Rotations   []struct{}
-	KeyMetadata struct {
-		KeyManager, KeySpec, KeyState, Description string
-		MultiRegionConfiguration                   struct{ MultiRegionKeyType string }
-	}
-	Grants []struct {
-		GranteePrincipal string
-		Operations       []string
-	}
-	Policy               string
-	KeyRotationEnabled   bool
-	RotationPeriodInDays int
-}
-
-// A stateReader reads the keys of one account in one Region.
-type stateReader struct {
-	*server
-	region, account string
-	state           state
-	err             error // the first failure other than an API error
-}
-
-// readState returns the current state of all accounts that may own keys.
-func (s *server) readState(ctx context.Context) (state, error) {
+// readSnapshot reads the keys of all accounts.
+func (s *server) readSnapshot(ctx context.Context) (snapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := state{}
-	for account := range s.accounts {
-		for _, region := range s.regions() {
-			r := stateReader{server: s, region: region, account: account, state: all}
-			if r.readKeys(ctx); r.err != nil {
-				return nil, fmt.Errorf("read the final state: %w", r.err)
-			}
-		}
+	if err := s.restore(ctx); err != nil {
+		return snapshot{}, err
 	}
-	return all, nil
+	keys, err := s.readInventory(ctx, anyAccount)
+	return newSnapshot(keys, s.setup.labels), err
 }
 
-// read returns all pages of an operation's response. It returns an empty listing if the key's type
-// or policy does not allow the operation.
-func (r *stateReader) read(ctx context.Context, operation, keyID string) (all listing) {
-	in := map[string]string{}
-	if keyID != "" {
-		in["KeyId"] = keyID
-	}
-	for r.err == nil {
-		var page listing
-		r.err = ignoreAPIError(r.cluster.Client().Call(ctx, r.region, r.account, operation, in, &page))
-		page.Keys, page.Aliases, page.Tags = append(all.Keys, page.Keys...), append(all.Aliases, page.Aliases...), append(all.Tags, page.Tags...)
-		page.Grants, page.Rotations = append(all.Grants, page.Grants...), append(all.Rotations, page.Rotations...)
-		if all, in["Marker"] = page, page.NextMarker; page.NextMarker == "" {
-			break
-		}
-	}
-	return all
+// existingKeys returns the keys as set-up code has left them.
+func (s *server) existingKeys() snapshot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return newSnapshot(slices.Clone(s.setup.existing), s.setup.labels)
 }
 
-func (r *stateReader) readKeys(ctx context.Context) {
-	keys := r.read(ctx, "ListKeys", "").Keys
-	if len(keys) == 0 {
-		return
-	}
-	aliases := r.read(ctx, "ListAliases", "").Aliases
-	for _, k := range keys {
-		m := r.read(ctx, "DescribeKey", k.KeyID).KeyMetadata
-		if m.KeyManager == "AWS" || m.KeyState == "PendingDeletion" || m.KeyState == "PendingReplicaDeletion" {
+func newSnapshot(keys inventory, labels map[ref]string) snapshot {
+	snap := snapshot{keys: keys, state: state{}}
+	for _, m := range keys {
+		if m.deleting() {
 			continue
 		}
-		name := fmt.Sprintf("%s key %q in %s", m.KeySpec, scrub(m.Description), r.region)
-		if slices.ContainsFunc(r.options.Seeds.Keys, func(s seed.Key) bool { return s.ID == k.KeyID }) {
-			name = fmt.Sprintf("key %s %q in %s", k.KeyID, scrub(m.Description), r.region)
+		label := cmp.Or(labels[m.key()], "new key")
+		name := fmt.Sprintf("%s (%s, %q) in %s", label, m.Shared.Spec, scrub(m.Own.Description), m.Region)
+		owner := label + " in " + m.Region
+		snap.state[fact{keyFact, name, owner}]++
+		for _, f := range m.facts() {
+			snap.state[fact{f.kind, scrub(f.text) + " of " + name, owner}]++
 		}
-		add := func(kind, format string, args ...any) {
-			r.state[fact{kind, scrub(fmt.Sprintf(format, args...)) + " of " + name}]++
-		}
-		r.state[fact{keyFact, name}]++
-		add("state", "state %s", strings.TrimSpace(m.KeyState+" "+m.MultiRegionConfiguration.MultiRegionKeyType))
-		for _, a := range aliases {
-			if a.TargetKeyID == k.KeyID {
-				add("alias", "%s", a.AliasName)
-			}
-		}
-		for _, g := range r.read(ctx, "ListGrants", k.KeyID).Grants {
-			add(grantFact, "grant %v to %s", slices.Sorted(slices.Values(g.Operations)), g.GranteePrincipal)
-		}
-		for _, t := range r.read(ctx, "ListResourceTags", k.KeyID).Tags {
-			add("tag", "tag %s=%s", t.TagKey, t.TagValue)
-		}
-		add("policy", "policy %s", policyDigest(r.read(ctx, "GetKeyPolicy", k.KeyID).Policy))
-		if status := r.read(ctx, "GetKeyRotationStatus", k.KeyID); status.KeyRotationEnabled {
-			add("rotation period", "rotation every %d days", status.RotationPeriodInDays)
-		}
-		for range r.read(ctx, "ListKeyRotations", k.KeyID).Rotations {
-			add("rotation", "a rotation")
+		hasAlias := func(m member) bool { return len(m.Own.Aliases) > 0 }
+		if labels[m.key()] == "" && !slices.ContainsFunc(keys.family(m.key()), hasAlias) {
+			snap.unaliased = append(snap.unaliased, name)
 		}
 	}
+	return snap
+}
+
+// facts returns the properties of a member, without naming it.
+func (m member) facts() (facts []fact) {
+	add := func(kind, format string, args ...any) {
+		facts = append(facts, fact{kind: kind, text: fmt.Sprintf(format, args...)})
+	}
+	add("state", "state %s", m.Own.State)
+	add("type", "usage %s and origin %s", m.Shared.Usage, m.Shared.Origin)
+	add("policy", "policy %s", policyDigest(m.Own.Policy))
+	if m.Shared.MultiRegion {
+		add(roleFact, "role %s", m.Own.Role)
+	}
+	for _, alias := range m.Own.Aliases {
+		add("alias", "%s", alias)
+	}
+	for _, tag := range m.Own.Tags {
+		add("tag", "tag %s", tag)
+	}
+	for i := range int(m.Own.Grants) {
+		if len(m.Own.GrantList) < int(m.Own.Grants) { // the list is a sample by random ID
+			add(grantFact, "one of many grants")
+		} else {
+			add(grantFact, "%s", describeGrant(m.Own.GrantList[i]))
+		}
+	}
+	if m.Shared.Rotation != nil {
+		add("rotation period", "rotation every %d days", m.Shared.Rotation.PeriodDays)
+	}
+	for range len(m.Shared.Materials) - 1 {
+		add("rotation", "a rotation")
+	}
+	return facts
+}
+
+func describeGrant(g kmsapi.GrantListEntry) string {
+	grantee := cmp.Or(g.GranteePrincipal, g.GranteeServicePrincipal, new(""))
+	text := fmt.Sprintf("grant %v to %s", slices.Sorted(slices.Values(g.Operations)), *grantee)
+	if retiring := cmp.Or(g.RetiringPrincipal, g.RetiringServicePrincipal); retiring != nil {
+		text += ", retired by " + *retiring
+	}
+	if g.Constraints != nil {
+		constraints, _ := json.Marshal(g.Constraints) // API types always encode
+		text += ", with " + string(constraints)
+	}
+	return text
 }
 
 // policyDigest identifies a policy regardless of its formatting and generated values.
@@ -157,7 +140,7 @@ func policyDigest(policy string) string {
 // An expectation is the final state of the baseline, as far as two runs without faults agree on it.
 type expectation struct {
 	state     state
-	initial   state           // after the setup, before the command
+	initial   state           // of the existing keys, as set-up code has left them
 	countOnly map[string]bool // kinds whose texts vary, as with random names
 	ignored   map[string]bool // kinds whose number varies
 }
@@ -173,6 +156,13 @@ func newExpectation(a, b state) *expectation {
 	return e
 }
 
+// ignoring returns an expectation that does not compare the facts of a kind.
+func (e expectation) ignoring(kind string) *expectation {
+	e.ignored = maps.Clone(e.ignored)
+	e.ignored[kind] = true
+	return &e
+}
+
 // A difference lists the facts that a state lacks or has in excess, sorted by text.
 type difference struct{ missing, extra []fact }
 
@@ -183,7 +173,7 @@ func (e *expectation) compare(got state) (d difference) {
 	for sign, s := range map[int]state{1: got, -1: e.state} {
 		for f, n := range s {
 			if e.countOnly[f.kind] {
-				f.text = "one " + f.kind
+				f.text = "one " + f.kind + " of " + f.owner
 			}
 			if !e.ignored[f.kind] {
 				surplus[f] += sign * n

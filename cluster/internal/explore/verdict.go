@@ -3,6 +3,7 @@ package explore
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // Verdict classifies the outcome of a run.
@@ -11,14 +12,14 @@ type Verdict string
 // Verdicts, worst first. The first five are findings.
 const (
 	RerunFails Verdict = "rerun-fails" // the command failed, and failed again without the fault
-	WrongState Verdict = "wrong-state" // the command succeeded, but the final state is wrong
+	WrongState Verdict = "wrong-state" // the command succeeded, but the final state is wrong or the check failed
 	Hang       Verdict = "hang"        // the command exceeded its time limit
 	Failure    Verdict = "failure"     // the command failed at a fault that it must survive
 	Leak       Verdict = "leak"        // an extra key or grant remains
-	Note       Verdict = "note"        // something extra remains, which the command can hardly prevent
+	Note       Verdict = "note"        // something extra remains, which is not certainly a bug
 	GaveUp     Verdict = "gave-up"     // the command failed at a lasting fault and did no harm
 	Passed     Verdict = "passed"
-	NotReached Verdict = "not-reached" // no request matched the fault
+	NotReached Verdict = "not-reached" // the fault could not be injected
 )
 
 func verdicts() []Verdict {
@@ -33,21 +34,34 @@ func (v Verdict) isFinding() bool { return v.rank() >= 0 && v.rank() < Note.rank
 // An observation is everything that one run produced.
 type observation struct {
 	*recording
-	exit  Exit
-	rerun *Exit // nil if the command was not run again
-	state state // after the last execution
+	snapshot // after the last execution of the command
 
-	initial state // before the first execution; set only in the baseline
+	exit   Exit
+	rerun  *Exit         // nil if the command was not run again
+	check  *Exit         // of Options.Check; nil if it did not run
+	waited time.Duration // set if the command was stopped for waiting this long for a silent Region
+}
+
+// leftKeyBehind reports whether the command failed and left a new key that no alias names, and was
+// not rerun. A rerun would show whether the command finds the key again.
+func (o *observation) leftKeyBehind() bool {
+	return !o.exit.ok() && o.rerun == nil && len(o.unaliased) > 0 && !o.fault.Kind.byOperator()
 }
 
 // classify returns the verdict of a run with a fault, and a sentence that justifies it.
 func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, string) {
 	ended := "The command " + o.exit.String()
 	switch {
+	case o.obstacle != nil:
+		return NotReached, fmt.Sprintf("The fault could not be injected: %v", o.obstacle)
 	case o.hits == 0 && !o.exit.ok():
 		return NotReached, ended + " before any request matched the fault."
+	case o.hits == 0 && o.ruledOut != "":
+		return Passed, o.ruledOut
 	case o.hits == 0:
 		return NotReached, "No request matched the fault."
+	case o.waited > 0:
+		return Hang, fmt.Sprintf("The command was still waiting for %s after %v in total.", o.fault.Region, o.waited)
 	case o.exit.TimedOut:
 		return Hang, ended + "."
 	case o.rerun != nil && !o.rerun.ok():
@@ -62,6 +76,8 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 		return Passed, ""
 	case o.exit.ok():
 		return verdict, fmt.Sprintf("The command succeeded, but %s.", problem)
+	case o.leftKeyBehind():
+		verdict, ended = Note, fmt.Sprintf("%s, and left a %s without an alias.", ended, o.unaliased[0])
 	case verdict == Passed:
 		verdict, ended = GaveUp, ended+"."
 	default:
@@ -75,7 +91,17 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 
 // classifyState judges the final state of a command that has reported success.
 func classifyState(o *observation, want *expectation) (Verdict, string) {
-	f, d := o.fault, want.compare(o.state)
+	if o.check != nil && !o.check.ok() {
+		return WrongState, "the check " + o.check.String()
+	}
+	f := o.fault
+	switch f.Kind {
+	case AliasMoved: // the command may rightly have worked on either key
+		return Passed, ""
+	case PrimaryMoved:
+		want = want.ignoring(roleFact)
+	}
+	d := want.compare(o.state)
 	if d.empty() {
 		return Passed, ""
 	}
@@ -94,7 +120,7 @@ func classifyState(o *observation, want *expectation) (Verdict, string) {
 		return WrongState, "the final state still has " + extra.text
 	}
 	noIdempotencyToken := f.Kind == LostResponse && (f.Operation == "CreateKey" || f.Operation == "RotateKeyOnDemand")
-	cleanupBlocked := f.Kind == Outage ||
+	cleanupBlocked := f.Kind.regional() ||
 		f.Kind == LastingError && slices.Contains([]string{"ScheduleKeyDeletion", "RevokeGrant", "RetireGrant"}, f.Operation)
 	if noIdempotencyToken || cleanupBlocked && verdict == Leak {
 		verdict = Note

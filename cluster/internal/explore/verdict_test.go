@@ -9,7 +9,7 @@ import (
 )
 
 func TestClassify(t *testing.T) {
-	key, alias, tag := fact{keyFact, "key"}, fact{"alias", "alias"}, fact{"tag", "tag"}
+	key, alias, tag := fact{kind: keyFact}, fact{kind: "alias"}, fact{kind: "tag"}
 	good, leaked, lacking, tagged := state{key: 1, alias: 1}, state{key: 2, alias: 1}, state{key: 1}, state{key: 1, alias: 1, tag: 1}
 	ok, failed := Exit{}, Exit{Code: 1}
 	for _, c := range []struct {
@@ -38,7 +38,7 @@ func TestClassify(t *testing.T) {
 	} {
 		f, err := ParseFault(c.fault)
 		must(t, err)
-		o := &observation{recording: &recording{fault: f, hits: 1}, exit: c.exit, rerun: c.rerun, state: c.state}
+		o := &observation{recording: &recording{fault: f, hits: 1}, exit: c.exit, rerun: c.rerun, snapshot: snapshot{state: c.state}}
 		if got, detail := classify(o, newExpectation(good, good), !f.Kind.lasting()); got != c.want {
 			t.Errorf("%+v: got %s: %s", c, got, detail)
 		}
@@ -59,7 +59,7 @@ func TestDeriveCountsTheRequestsThatARuleMatches(t *testing.T) {
 		{Operation: "DescribeKey"},
 		{Operation: "DescribeKey", alternatives: []stale.Alternative{missing}},
 		{Operation: "DescribeKey", alternatives: []stale.Alternative{older, missing}},
-	})
+	}, nil)
 	got := ids(slices.DeleteFunc(all, func(c candidate) bool { return c.Kind != StaleRead }))
 	want := []string{
 		"stale-read:DescribeKey,after=CreateKey,error=NotFoundException",
@@ -72,8 +72,8 @@ func TestDeriveCountsTheRequestsThatARuleMatches(t *testing.T) {
 }
 
 func TestPruneKeepsOneCallPerSite(t *testing.T) {
-	first, next, tag := Call{Operation: "ListKeys"}, Call{Operation: "ListKeys", fields: "Marker"}, Call{Operation: "TagResource"}
-	kept := prune(derive([]Call{first, next, next, tag, tag, tag, first}), nil)
+	first, next, tag := Call{Operation: "ListKeys"}, Call{Operation: "ListKeys", fields: []string{"Marker"}}, Call{Operation: "TagResource"}
+	kept := prune(derive([]Call{first, next, next, tag, tag, tag, first}, nil), nil)
 	got := ids(slices.DeleteFunc(kept, func(c candidate) bool { return c.Kind != LastingError }))
 	want := []string{
 		"lasting-error:ListKeys", "lasting-error:ListKeys,skip=1",
@@ -109,14 +109,43 @@ func TestFollowUps(t *testing.T) {
 		{"lasting-error:Encrypt", "2", []string{"outage:us-east-1"}},
 		{"transient-error:Encrypt,error=ThrottlingException", "1", nil},
 		{"transient-error:Encrypt,error=ThrottlingException", "2", []string{
-			"transient-error:Encrypt,region=us-east-1,error=ThrottlingException", "transient-error:Decrypt,region=us-east-1,error=ThrottlingException",
+			"transient-error:Encrypt,region=us-east-1,error=ThrottlingException",
+			"transient-error:Encrypt,region=us-east-1,error=KMSInternalException",
+			"transient-error:Decrypt,region=us-east-1,error=ThrottlingException",
 		}},
 	} {
 		f, err := ParseFault(c.fault)
 		must(t, err)
 		calls := []Call{{Operation: "Encrypt", Region: region, Faulted: true, invocationID: "1"}, {Operation: "Encrypt", Region: region, invocationID: c.retryID}}
-		if got := ids(followUps(candidate{Fault: f}, &Run{Verdict: Passed}, calls, baseline, derive(baseline))); !slices.Equal(got, c.want) {
+		if got := ids(followUps(candidate{Fault: f}, &Run{Verdict: Passed}, calls, baseline, derive(baseline, nil))); !slices.Equal(got, c.want) {
 			t.Errorf("%+v: got %q", c, got)
 		}
+	}
+}
+
+func TestAliasMovesOnlyWhereItCanBeNoticed(t *testing.T) {
+	byAlias := func(operation string) Call { return Call{Operation: operation, aliases: []ref{{name: "alias/a"}}} }
+	encrypt, decrypt, other := byAlias("Encrypt"), byAlias("Decrypt"), Call{Operation: "Sign"}
+	for _, c := range []struct {
+		calls []Call
+		want  []string
+	}{
+		{[]Call{encrypt}, nil},
+		{[]Call{decrypt}, []string{"alias-moved:Decrypt"}},
+		{[]Call{other, encrypt}, []string{"alias-moved:Encrypt"}},
+		{[]Call{other, encrypt, decrypt, encrypt, decrypt}, []string{"alias-moved:Decrypt", "alias-moved:Encrypt,skip=1"}},
+	} {
+		kept := prune(derive(c.calls, nil), nil)
+		if got := ids(slices.DeleteFunc(kept, func(c candidate) bool { return c.Kind != AliasMoved })); !slices.Equal(got, c.want) {
+			t.Errorf("%v: got %q, want %q", c.calls, got, c.want)
+		}
+	}
+}
+
+func TestRandomNamesStillCompareByKey(t *testing.T) {
+	alias := func(name, owner string) state { return state{{"alias", name, owner}: 1} }
+	want := newExpectation(alias("a", "new key"), alias("b", "new key"))
+	if !want.compare(alias("c", "new key")).empty() || want.compare(alias("c", "existing key")).empty() {
+		t.Error("a random alias must match exactly if it names the same key")
 	}
 }

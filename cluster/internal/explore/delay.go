@@ -1,0 +1,105 @@
+package explore
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+// A stopwatch measures the time during which a silent Region holds at least one request. Unlike the
+// command's running time, this does not grow with the machine's load.
+type stopwatch struct {
+	left   time.Duration // until expire is called
+	expire func()
+
+	held  map[*int]bool
+	since time.Time
+	timer *time.Timer
+}
+
+// start notes a held request. stop may be called after stopAll.
+func (w *stopwatch) start() (stop func()) {
+	if len(w.held) == 0 {
+		w.held = map[*int]bool{}
+		w.since = time.Now()
+		w.timer = time.AfterFunc(w.left, w.expire)
+	}
+	request := new(int)
+	w.held[request] = true
+	return func() {
+		if w.held[request] && len(w.held) == 1 {
+			w.stopAll()
+		}
+		delete(w.held, request)
+	}
+}
+
+// stopAll stops counting the requests that are held now.
+func (w *stopwatch) stopAll() {
+	if len(w.held) > 0 {
+		w.timer.Stop()
+		w.left -= time.Since(w.since)
+		clear(w.held)
+	}
+}
+
+// A slowdown is the state of a Lag fault.
+type slowdown struct {
+	operations []string    // those that have been delayed
+	timer      *time.Timer // ends the lag; nil while there is none
+}
+
+// startLag delays the change of the first call of each asynchronous operation by Options.Lag.
+func (s *server) startLag(ctx context.Context, r *recording, call *Call) error {
+	if !call.canLag || slices.Contains(r.slowdown.operations, call.Operation) {
+		return nil
+	}
+	delay := lagprofile.Fixed(s.options.Lag)
+	profile := lagprofile.Profile{Name: "explore", Classes: map[lagprofile.Class]lagprofile.Dist{}, Rotation: delay}
+	for _, class := range lagprofile.Classes() {
+		profile.Classes[class] = delay
+	}
+	if err := s.setLag(ctx, profile); err != nil {
+		return err
+	}
+	r.hit(call)
+	r.slowdown.operations = append(r.slowdown.operations, call.Operation)
+	if r.slowdown.timer != nil {
+		r.slowdown.timer.Stop()
+	}
+	// A change can take several messages, each of which the profile delays. The timer bounds their sum.
+	var timer *time.Timer
+	timer = time.AfterFunc(s.options.Lag, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if r.slowdown.timer == timer {
+			r.obstacle = s.endLag(ctx, r)
+		}
+	})
+	r.slowdown.timer = timer
+	return nil
+}
+
+// endLag completes the delayed changes, if there are any.
+func (s *server) endLag(ctx context.Context, r *recording) error {
+	if r.slowdown.timer == nil {
+		return nil
+	}
+	r.slowdown.timer.Stop()
+	r.slowdown.timer = nil
+	if err := s.setLag(ctx, s.settings.Lag); err != nil {
+		return err
+	}
+	if _, err := s.api.AdvanceClock(ctx, s.options.Lag); err != nil {
+		return err
+	}
+	s.awaitReplication(ctx)
+	return nil
+}
+
+func (s *server) setLag(ctx context.Context, p lagprofile.Profile) error {
+	return s.cluster.UpdateReplicationSettings(ctx, func(settings *replication.Settings) { settings.Lag = p })
+}

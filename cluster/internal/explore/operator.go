@@ -1,0 +1,199 @@
+package explore
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// An operator is the state of the faults that change existing keys, as their owner may do at any time.
+type operator struct {
+	skipped      int            // calls that matched an AliasMoved fault and were let pass
+	moved        []ref          // aliases
+	replacements map[ref]string // IDs of the keys to which aliases move, by the key that they replace
+	equipped     []ref          // replaced keys whose grants and policies have been copied
+	promoted     []ref          // keys whose primary has moved
+}
+
+// handoff returns the Region of a key's primary and of a replica that could take over its role.
+func (v inventory) handoff(key ref) (from, to string, ok bool) {
+	for _, m := range v.family(key) {
+		switch {
+		case !m.enabled():
+		case m.Own.Role == "PRIMARY":
+			from = m.Region
+		case m.Own.Role == "REPLICA" && to == "":
+			to = m.Region
+		}
+	}
+	return from, to, from != "" && to != ""
+}
+
+// movePrimaries promotes a replica of each existing key, once.
+func (s *server) movePrimaries(ctx context.Context, r *recording) error {
+	for _, m := range s.setup.existing {
+		if m.Own.Role != "PRIMARY" || slices.Contains(r.operator.promoted, m.key()) {
+			continue
+		}
+		from, to, ok := s.setup.existing.handoff(m.key())
+		if !ok || r.obstacle != nil || s.disturbed() {
+			continue
+		}
+		in := &kmsapi.UpdatePrimaryRegionRequest{KeyId: &m.KeyID, PrimaryRegion: &to}
+		if err := s.operate(ctx, from, m.Shared.Account, "UpdatePrimaryRegion", in, nil); err != nil {
+			return err
+		}
+		r.operator.promoted = append(r.operator.promoted, m.key())
+		s.awaitReplication(ctx)
+	}
+	return nil
+}
+
+// prepareReplacements creates the keys that the aliases of the baseline will move to. Creating them
+// while a request waits could exceed its client's timeout.
+func (s *server) prepareReplacements(ctx context.Context, r *recording) error {
+	for _, m := range s.setup.existing {
+		used := func(c Call) bool { return r.fault.matches(c) && slices.ContainsFunc(c.aliases, m.hasAlias) }
+		if slices.ContainsFunc(r.baseline, used) {
+			if _, err := s.replacement(ctx, r, m.key()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// replacement returns the ID of a new key of the same kind as old, in the same Regions.
+func (s *server) replacement(ctx context.Context, r *recording, old ref) (string, error) {
+	if id, ok := r.operator.replacements[old]; ok {
+		return id, nil
+	}
+	family := s.setup.existing.family(old)
+	home := family[max(0, slices.IndexFunc(family, func(m member) bool { return m.Own.Role == "PRIMARY" }))]
+	var created kmsapi.CreateKeyResponse
+	err := s.operate(ctx, home.Region, old.account, "CreateKey", &kmsapi.CreateKeyRequest{
+		KeySpec:     new(kmsapi.KeySpec(home.Shared.Spec)),
+		KeyUsage:    new(kmsapi.KeyUsageType(home.Shared.Usage)),
+		MultiRegion: &home.Shared.MultiRegion,
+		Description: &home.Own.Description,
+		Tags:        home.tags(),
+	}, &created)
+	if err != nil {
+		return "", err
+	}
+	id := created.KeyMetadata.KeyId
+	for _, m := range family {
+		if m.Region == home.Region {
+			continue
+		}
+		in := &kmsapi.ReplicateKeyRequest{KeyId: id, ReplicaRegion: &m.Region, Description: &m.Own.Description, Tags: m.tags()}
+		if err := s.operate(ctx, home.Region, old.account, "ReplicateKey", in, nil); err != nil {
+			return "", err
+		}
+	}
+	if len(family) > 1 {
+		s.awaitReplication(ctx)
+	}
+	if r.operator.replacements == nil {
+		r.operator.replacements = map[ref]string{}
+	}
+	r.operator.replacements[old] = *id
+	return *id, nil
+}
+
+func (m member) tags() (tags []kmsapi.Tag) {
+	for _, text := range m.Own.Tags {
+		key, value, _ := strings.Cut(text, "=")
+		tags = append(tags, kmsapi.Tag{TagKey: &key, TagValue: &value})
+	}
+	return tags
+}
+
+// moveAliases moves each existing alias just before the first matching call that uses it.
+func (s *server) moveAliases(ctx context.Context, r *recording, call *Call) error {
+	if !r.fault.matches(*call) || call.aliases == nil || r.obstacle != nil {
+		return nil
+	}
+	if r.operator.skipped < r.fault.Skip {
+		r.operator.skipped++
+		return nil
+	}
+	for _, alias := range call.aliases {
+		if slices.Contains(r.operator.moved, alias) {
+			continue
+		}
+		if err := s.moveAlias(ctx, r, alias); err != nil {
+			return err
+		}
+		r.operator.moved = append(r.operator.moved, alias)
+		r.hit(call)
+	}
+	return nil
+}
+
+// moveAlias rotates a key manually: it points the alias to a new key in every Region that has the
+// alias. The new key gets the old one's grants and policy, and the old one stays enabled.
+func (s *server) moveAlias(ctx context.Context, r *recording, alias ref) error {
+	current, err := s.readInventory(ctx, alias.account)
+	if err != nil {
+		return err
+	}
+	for _, m := range s.setup.existing {
+		if !m.hasAlias(alias) {
+			continue
+		}
+		id, err := s.replacement(ctx, r, m.key())
+		if err != nil {
+			return err
+		}
+		if !slices.Contains(r.operator.equipped, m.key()) {
+			r.operator.equipped = append(r.operator.equipped, m.key())
+			if err := s.copyPermissions(ctx, current.family(m.key()), id); err != nil {
+				return err
+			}
+		}
+		in := &kmsapi.UpdateAliasRequest{AliasName: &alias.name, TargetKeyId: &id}
+		if err := s.operate(ctx, m.Region, alias.account, "UpdateAlias", in, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyPermissions gives the key id the grants and policies of a family, in the Regions that it has.
+func (s *server) copyPermissions(ctx context.Context, family inventory, id string) error {
+	for _, m := range family {
+		replicated := slices.ContainsFunc(s.setup.existing, func(old member) bool {
+			return old.key() == m.key() && old.Region == m.Region
+		})
+		if !replicated {
+			continue
+		}
+		for _, g := range m.Own.GrantList {
+			in := &kmsapi.CreateGrantRequest{
+				KeyId:             &id,
+				Name:              g.Name,
+				GranteePrincipal:  g.GranteePrincipal,
+				RetiringPrincipal: g.RetiringPrincipal,
+				Operations:        g.Operations,
+				Constraints:       g.Constraints,
+			}
+			if g.GranteePrincipal == nil { // no client can act as a service principal
+				continue
+			}
+			if in.Name != nil && *in.Name == "" { // as listed for a grant without a name
+				in.Name = nil
+			}
+			if err := s.operate(ctx, m.Region, m.Shared.Account, "CreateGrant", in, nil); err != nil {
+				return err
+			}
+		}
+		in := &kmsapi.PutKeyPolicyRequest{KeyId: &id, Policy: &m.Own.Policy, BypassPolicyLockoutSafetyCheck: new(true)}
+		if err := s.operate(ctx, m.Region, m.Shared.Account, "PutKeyPolicy", in, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}

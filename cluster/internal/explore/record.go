@@ -1,0 +1,247 @@
+package explore
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/region/stale"
+)
+
+const (
+	// minStalePolls is the minimum number of stale responses of a repeated stale read.
+	minStalePolls = 5
+	// maxSDKAttempts is the attempt at which a lasting fault ends an SDK's retries. It exceeds the
+	// usual default of 3. Terraform's 25 attempts would take hours and look like a hang.
+	maxSDKAttempts = 4
+)
+
+// A recording is what the server observed during one execution of the command, and the state of its
+// fault. The server's lock guards it.
+type recording struct {
+	fault    Fault  // the zero value in the baseline
+	baseline []Call // nil in the baseline
+	calls    []Call
+	hits     int
+	ruledOut string // why the command's own precautions made the fault impossible; may be empty
+	obstacle error  // why the fault could not be injected; may be nil
+
+	rules           rules.Set // holds the fault's rule, out of the command's reach
+	ruleID          string
+	faultedAttempts map[string]int // by SDK invocation ID
+	writtenAliases  map[ref]bool   // aliases that the command manages itself
+
+	firstHit time.Time
+	lag      time.Duration // age of the hidden change at the last stale response
+	seen     bool          // an earlier response had already reflected the hidden change
+
+	cut      bool // the replication of the fault's Region is paused
+	waiting  stopwatch
+	slowdown slowdown
+	operator operator
+}
+
+func newRecording(f Fault, baseline []Call) *recording {
+	return &recording{fault: f, baseline: baseline, faultedAttempts: map[string]int{}, writtenAliases: map[ref]bool{}}
+}
+
+// startFault injects the part of a fault that precedes the command.
+func (s *server) startFault(ctx context.Context, r *recording) error {
+	if rule, ok := r.fault.rule(); ok {
+		added, err := r.rules.Add(rule)
+		if err != nil {
+			return err
+		}
+		r.ruleID = added.ID
+	}
+	switch r.fault.Kind {
+	case Outage:
+		if r.fault.Skip == 0 {
+			return s.cutReplication(ctx, r)
+		}
+	case AliasMoved:
+		r.obstacle = s.prepareReplacements(ctx, r)
+	case PrimaryMoved:
+		r.obstacle = s.movePrimaries(ctx, r)
+	}
+	return nil
+}
+
+// endFault releases the requests that the fault holds, and lets replication catch up.
+func (s *server) endFault(ctx context.Context, r *recording) error {
+	r.rules.Clear()
+	r.waiting.stopAll()
+	if r.cut {
+		if err := s.cluster.PauseSync(ctx, r.fault.Region, false); err != nil {
+			return err
+		}
+		s.awaitReplication(ctx)
+	}
+	return s.endLag(ctx, r)
+}
+
+// cutReplication completes an outage that the command must survive: the command may depend on the
+// Region without calling it, as when it waits for a rotation.
+func (s *server) cutReplication(ctx context.Context, r *recording) error {
+	if r.cut || !s.options.mustSurvive(r.fault) {
+		return nil
+	}
+	r.cut = true
+	return s.cluster.PauseSync(ctx, r.fault.Region, true)
+}
+
+// serveRecorded serves one of the command's requests, with the fault if it applies.
+func (s *server) serveRecorded(
+	ctx context.Context, r *recording, req *rules.Request, call Call, next func() rules.Response,
+) rules.Response {
+	s.survey(r, req, &call)
+	if err := s.inject(ctx, r, req, &call); err != nil {
+		r.obstacle = err
+	}
+	index := len(r.calls) // reserved now, because a rule may hold the request past later ones
+	if index < maxCalls {
+		r.calls = append(r.calls, call)
+	}
+	update := func() {
+		r.claimHit(&call)
+		if index < maxCalls {
+			r.calls[index] = call
+		}
+	}
+	req.Waiting = func() func() {
+		update()
+		stop := func() {}
+		if call.Faulted && r.fault.Kind == SilentRegion {
+			stop = r.waiting.start()
+		}
+		resume := s.unlockWhileWaiting()
+		return func() {
+			resume()
+			stop()
+		}
+	}
+	resp := next()
+	if s.active != r { // the command ended during the wait
+		return resp
+	}
+	call.setOutcome(resp)
+	r.claimHit(&call)
+	r.noteOutcome(&call)
+	update()
+	if call.Faulted && r.fault.Kind == Outage {
+		r.obstacle = s.cutReplication(ctx, r)
+	}
+	return resp
+}
+
+// survey notes which faults are possible at a call.
+func (s *server) survey(r *recording, req *rules.Request, call *Call) {
+	if r.fault.Kind == "" || r.fault.Kind == StaleRead {
+		all, _ := req.Alternatives() // an invalid request has none
+		call.alternatives = s.setup.hideable(all, req.Account, req.Region)
+		if r.fault.matches(*call) && r.fault.selects(all) >= 0 && r.fault.selects(call.alternatives) < 0 {
+			r.ruledOut = "The command waited for convergence or made the change in set-up code, which rules the fault out."
+		}
+	}
+	if name := req.Fields.AliasName; name != nil && call.mutating() {
+		r.writtenAliases[ref{strings.Clone(req.Account), string(name)}] = true
+	}
+	for _, name := range call.names {
+		for _, m := range s.setup.existing {
+			isAlias := m.Region == call.Region && m.hasAlias(name)
+			if isAlias && !r.writtenAliases[name] {
+				call.aliases = append(call.aliases, name)
+			}
+			if (isAlias || m.key() == name) && !call.cryptographic() {
+				_, _, movable := s.setup.existing.handoff(m.key())
+				call.seesRole = call.seesRole || movable
+			}
+		}
+	}
+	call.canLag = call.asynchronous()
+	needsReplication := call.canLag || call.seesRole || call.aliases != nil
+	if needsReplication && r.slowdown.timer == nil && s.disturbed() { // the command's own faults are left alone
+		call.canLag = false
+		call.seesRole = false
+		call.aliases = nil
+	}
+}
+
+// inject acts before a request is served, or attaches the fault's rule to it.
+func (s *server) inject(ctx context.Context, r *recording, req *rules.Request, call *Call) error {
+	switch r.fault.Kind {
+	case AliasMoved:
+		return s.moveAliases(ctx, r, call)
+	case PrimaryMoved:
+		err := s.movePrimaries(ctx, r) // those of set-up code that the command has marked
+		if call.seesRole && len(r.operator.promoted) > 0 && r.hits == 0 {
+			r.hit(call)
+		}
+		return err
+	case Lag:
+		return s.startLag(ctx, r, call)
+	case StaleRead:
+		outlasted := r.fault.Repeat && r.hits >= minStalePolls && time.Since(r.firstHit) >= s.options.MinStale
+		if outlasted || r.fault.selects(call.alternatives) < 0 {
+			return nil
+		}
+	case ShortPage:
+		if !call.startsLongList() {
+			return nil
+		}
+	}
+	if r.ruleID != "" {
+		req.Rules = &r.rules
+		req.StopRetries = !s.options.mustSurvive(r.fault) && r.faultedAttempts[req.InvocationID] >= maxSDKAttempts-1
+	}
+	return nil
+}
+
+// matches reports whether a call has the fault's operation and Region.
+func (f Fault) matches(c Call) bool {
+	return f.Operation == c.Operation && (f.Region == "" || f.Region == c.Region)
+}
+
+// hit counts a call that the fault has affected.
+func (r *recording) hit(c *Call) {
+	if r.hits == 0 {
+		r.firstHit = time.Now()
+	}
+	r.hits++
+	c.Faulted = true
+}
+
+// claimHit attributes a new hit of the fault's rule to c, the request that holds the server's lock.
+func (r *recording) claimHit(c *Call) {
+	if rule, _ := r.rules.Get(r.ruleID); rule.Hits > r.hits {
+		r.hit(c)
+	}
+}
+
+// noteOutcome updates the fault's state after a response.
+func (r *recording) noteOutcome(c *Call) {
+	switch r.fault.Kind {
+	case LastingError: // a rule does not count the SDK's retries
+		c.Faulted = c.Faulted || (c.Injected != "" && r.faultedAttempts[c.invocationID] > 0)
+	case SilentRegion:
+		if c.Status == http.StatusOK { // the command is at work, so it does not wait for the held requests
+			r.waiting.stopAll()
+		}
+	case TwoInstances:
+		c.Faulted = c.Operation == "CreateAlias" && c.Error != ""
+	}
+	if c.Faulted && c.invocationID != "" {
+		r.faultedAttempts[c.invocationID]++
+	}
+	if i := r.fault.selects(c.alternatives); c.Faulted && i >= 0 {
+		hidden := c.alternatives[i]
+		isHidden := func(a stale.Alternative) bool { return a.Before == hidden.Before }
+		r.lag = hidden.Age
+		r.seen = r.seen || slices.ContainsFunc(r.calls, func(x Call) bool {
+			return x.Status != 0 && !x.Faulted && x.Region == c.Region && slices.ContainsFunc(x.alternatives, isHidden)
+		})
+	}
+}

@@ -1,0 +1,121 @@
+package explore
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"time"
+)
+
+// minTurnTimeout is the least time for which one of two instances waits for the other's request.
+const minTurnTimeout = 20 * time.Second
+
+// A trial is a run in progress: a new server and scratch directory, and what has happened there.
+type trial struct {
+	observation
+	search *search
+	server *server
+	dir    string
+}
+
+// run executes the setup and the command against a new server, with the fault f unless that is zero.
+// It then calls after, while the server is still running.
+func (s *search) run(ctx context.Context, f Fault, after func(*trial) error) (_ *observation, err error) {
+	t := &trial{search: s}
+	t.dir, err = os.MkdirTemp("", "meridian-explore-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(t.dir)
+	t.server, err = startServer(ctx, s.Options)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, t.server.cluster.Close()) }()
+	if s.Setup != "" {
+		exit, err := t.shell(ctx, s.Setup)
+		if err != nil {
+			return nil, err
+		}
+		if !exit.ok() {
+			return nil, &inconclusive{"the setup command " + exit.String(), exit.Output}
+		}
+	}
+	if err := t.record(ctx, f); err != nil {
+		return nil, err
+	}
+	err = after(t)
+	return &t.observation, err
+}
+
+// record executes the command with the fault f.
+func (t *trial) record(ctx context.Context, f Fault) error {
+	s := t.search
+	commandCtx, stopCommand := context.WithCancel(ctx)
+	defer stopCommand()
+	t.recording = newRecording(f, s.report.Calls)
+	t.waiting = stopwatch{left: s.HangLimit, expire: stopCommand}
+	if err := t.server.begin(ctx, t.recording); err != nil {
+		return err
+	}
+	command := func(endpoint string) (Exit, error) {
+		env := t.environment(endpoint)
+		if f.Kind == LastingError || f.Kind == Outage { // the SDK's backoff would only cost time
+			env = append(env, "AWS_MAX_ATTEMPTS=1")
+		}
+		return execute(commandCtx, s.Command, env, s.limit(f))
+	}
+	var raced bool
+	var startErr error
+	if f.Kind == TwoInstances {
+		t.exit, raced, startErr = executeTwice(t.server.url(), max(minTurnTimeout, 2*s.usual), command)
+	} else {
+		t.exit, startErr = command(t.server.url())
+	}
+	if err := t.server.end(ctx); err != nil {
+		return err
+	}
+	calledRegion := slices.ContainsFunc(s.report.Calls, func(c Call) bool { return c.Region == f.Region })
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case errors.Is(startErr, context.Canceled):
+		t.waited = s.HangLimit
+	case startErr != nil:
+		return &inconclusive{reason: "the command cannot start: " + startErr.Error()}
+	case raced, t.cut && !calledRegion: // these faults need no matching request
+		t.hits++
+	case f.Kind == TwoInstances:
+		t.ruledOut = "Only one of the instances called KMS."
+	}
+	return nil
+}
+
+func (t *trial) environment(endpoint string) []string {
+	return environment(t.search.Env, endpoint, t.server.regions()[0], t.dir)
+}
+
+// shell executes a shell command without faults.
+func (t *trial) shell(ctx context.Context, command string) (Exit, error) {
+	return execute(ctx, []string{"/bin/sh", "-c", command}, t.environment(t.server.url()), t.search.Timeout)
+}
+
+// runAgain executes the command again without faults.
+func (t *trial) runAgain(ctx context.Context) error {
+	exit, err := execute(ctx, t.search.Command, t.environment(t.server.url()), t.search.timeout)
+	t.rerun = &exit
+	return err
+}
+
+// inspect reads the final state, and runs the check if the last execution succeeded.
+func (t *trial) inspect(ctx context.Context) (err error) {
+	t.snapshot, err = t.server.readSnapshot(ctx)
+	succeeded := t.exit.ok() || (t.rerun != nil && t.rerun.ok())
+	if err != nil || t.search.Check == "" || !succeeded {
+		return err
+	}
+	exit, err := t.shell(ctx, t.search.Check)
+	t.check = &exit
+	return err
+}

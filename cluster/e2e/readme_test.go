@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -60,14 +61,19 @@ func TestTutorial(t *testing.T) {
 	runDocumentedScript(t, strings.Join(commands, "\n"), want)
 }
 
-// TestCIGuide runs the script in docs/ci.md that starts `meridian serve` in the background.
+// TestCIGuide runs the script in docs/testing.md that starts `meridian serve` in the background.
 func TestCIGuide(t *testing.T) {
 	skipIfShort(t)
 	if _, err := exec.LookPath("aws"); err != nil {
 		t.Skip("the AWS CLI is not installed")
 	}
 	t.Parallel()
-	script := strings.Join(codeBlocks(t, "../../docs/ci.md", "sh"), "")
+	blocks := codeBlocks(t, "../../docs/testing.md", "sh")
+	i := slices.IndexFunc(blocks, func(block string) bool { return strings.HasPrefix(block, "meridian serve --detach") })
+	if i < 0 {
+		t.Fatal("docs/testing.md has no script for CI")
+	}
+	script := blocks[i]
 	// The wrapper moves the server from port 4566 to a free port.
 	addr, workDir := address(clustertest.FreePort(t, len(regions()), 1)), t.TempDir()
 	wrapper := "#!/bin/sh\n[ $1 != serve ] || exec " + program + ` "$@" --listen ` + addr +

@@ -16,10 +16,13 @@ COPY . .
 RUN scripts/dist.sh /out
 
 FROM ${BASE_IMAGE} AS tools
+# The last two lines of packages are optional for moto, but services such as CloudFormation need them.
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
       awscli ca-certificates curl jq netcat-openbsd openssl python-is-python3 unzip wget zip \
       python3-boto3 python3-flask python3-flask-cors python3-moto \
+      python3-aws-xray-sdk python3-graphql-core python3-joserfc python3-jsondiff python3-jsonpath-ng \
+      python3-multipart python3-openapi-spec-validator python3-pkg-resources python3-pyparsing python3-yaml \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/cache/apt/archives/*.deb
 # These defaults are in a file, so that a script can override them with variables or `aws configure`.
 # LocalStack has version 1 of the AWS CLI, which takes binary arguments as they are, not in base64.

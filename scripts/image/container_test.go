@@ -174,6 +174,17 @@ print(sts.assume_role(RoleArn=role, RoleSessionName="test")["AssumedRoleUser"]["
 	wantText(t, c.exec("awslocal", "s3", "ls"), "orders")
 }
 
+// Debian's moto only recommends the libraries that some of its services import.
+func TestContainerHasAllOfMoto(t *testing.T) {
+	podman(t, "run", "--rm", imageName(t, fullImage), "python", "-c", `
+import importlib, pathlib, moto
+services = [urls.parent.name for urls in pathlib.Path(moto.__file__).parent.glob("*/urls.py")]
+assert "cloudformation" in services
+for service in services:
+    importlib.import_module(f"moto.{service}.urls")
+`)
+}
+
 // These are the steps of LocalStackContainer in Testcontainers for Java.
 func TestContainerWithReplacedEntryPoint(t *testing.T) {
 	starter := mount(t, "/starter", map[string]string{"start.sh": "#!/bin/bash\n/usr/local/bin/docker-entrypoint.sh\n"})

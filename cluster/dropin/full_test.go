@@ -95,7 +95,7 @@ func TestStopOnError(t *testing.T) {
 		for _, stage := range stages() {
 			s.Run(t.Context(), stage, nil)
 		}
-		if err := s.Err(); err == nil || !strings.Contains(err.Error(), failing+"/1.sh failed: exit status 3") {
+		if err := s.Err(); err == nil || !strings.HasSuffix(err.Error(), failing+"/1.sh failed: exit status 3") {
 			t.Errorf("%s: error %v", failing, err)
 		}
 		if s.done(Ready) || out.String() != "shutdown\n" {
@@ -146,6 +146,14 @@ func TestPythonScriptWithCRLF(t *testing.T) {
 		t.Skip("needs python3")
 	}
 	s, out := strictStages(t, map[string]string{"ready.d/a.py": "#!/usr/bin/env python3\r\nprint('ran')\r\n"})
+	s.Run(t.Context(), Ready, nil)
+	if out.String() != "ran\n" {
+		t.Errorf("output %q, error %v", out, s.Err())
+	}
+}
+
+func TestPythonScriptKeepsItsInterpreter(t *testing.T) {
+	s, out := strictStages(t, map[string]string{"ready.d/a.py": "#!/bin/sh\necho ran"})
 	s.Run(t.Context(), Ready, nil)
 	if out.String() != "ran\n" {
 		t.Errorf("output %q, error %v", out, s.Err())

@@ -86,10 +86,18 @@ func TestPendingWork(t *testing.T) {
 		return relay.Lag{From: from, To: to, LinkUp: up, PendingKeys: 2}
 	}
 	at := func(name string, overdue bool, away error, lags ...relay.Lag) *regionClock {
-		p := &regionClock{region: &layout.Region{Name: name}, err: away, lags: lags}
-		p.clock.Overdue = overdue
-		return p
+		report := &relay.Backlog{PendingAll: true, Links: append(lags, relay.Lag{To: "sa-east-1"})}
+		if overdue {
+			report.Pending = append(report.Pending, relay.PendingKey{})
+		}
+		for _, l := range lags {
+			for i := range l.PendingKeys {
+				report.Pending = append(report.Pending, relay.PendingKey{To: l.To, Idle: i < l.DelayedKeys})
+			}
+		}
+		return &regionClock{region: &layout.Region{Name: name}, err: away, report: report}
 	}
+	delayed := relay.Lag{To: "eu-west-1", LinkUp: true, PendingKeys: 1, DelayedKeys: 1}
 	away := errors.New("no leader")
 	for _, tc := range []struct {
 		name   string
@@ -97,6 +105,8 @@ func TestPendingWork(t *testing.T) {
 		want   string
 	}{
 		{"all is done", []*regionClock{at("us-east-1", false, nil, relay.Lag{LinkUp: true})}, ""},
+		{"no report", []*regionClock{{region: &layout.Region{Name: "us-east-1"}}}, "us-east-1 has not reported"},
+		{"a delayed update", []*regionClock{at("us-east-1", false, nil, delayed)}, ""},
 		{"due work", []*regionClock{at("us-east-1", true, nil)}, "us-east-1 has overdue scheduled work"},
 		{"a link that is up", []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", true))}, "us-east-1 has 2 keys waiting to replicate to eu-west-1"},
 		{"a link that is down", []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", false))}, ""},
@@ -107,11 +117,12 @@ func TestPendingWork(t *testing.T) {
 			"",
 		},
 	} {
-		if got := (&clockStepper{regions: tc.places, started: true}).pending(); got != tc.want {
+		if got := describePending((&clockStepper{regions: tc.places, started: true}).round()); got != tc.want {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
 	}
-	if (&clockStepper{regions: []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", false))}}).pending() == "" {
+	starting := &clockStepper{regions: []*regionClock{at("us-east-1", false, nil, owes("us-east-1", "eu-west-1", false))}}
+	if describePending(starting.round()) == "" {
 		t.Error("a link that is still starting up was not waited for")
 	}
 }

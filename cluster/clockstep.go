@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/converge"
 	"github.com/meridian-kms/meridian/cluster/internal/errkind"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
@@ -112,8 +115,8 @@ type regionClock struct {
 	leader  *control.Client // cached; nil if unknown
 	err     error           // non-nil once the Region is unreachable
 	clock   control.Clock   // most recent reading
-	lags    []relay.Lag
-	lastSeq uint64 // sequence number of the last log record read
+	report  *relay.Backlog  // most recent; nil if the leader did not report
+	lastSeq uint64          // sequence number of the last log record read
 	events  []control.Event
 }
 
@@ -149,12 +152,12 @@ func (rc *regionClock) try(ctx context.Context, op leaderOp) (err error) {
 func (rc *regionClock) retry(ctx context.Context, op leaderOp) error {
 	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
 	defer cancel()
-	for {
+	for backoff := client.NewBackoff(); ; {
 		err := rc.try(ctx, op)
 		if err == nil || !rc.c.hasQuorum(rc.region.Name) {
 			return err
 		}
-		if client.Wait(ctx, 50*time.Millisecond) != nil {
+		if backoff.Wait(ctx) != nil {
 			return fmt.Errorf("%w: %s does not respond: %w", ErrUnknown, rc.region.Name, err)
 		}
 	}
@@ -207,12 +210,20 @@ func readInitialState(ctx context.Context, rc *regionClock) error {
 	return readClock(ctx, rc)
 }
 
-// readClock reads the Region's clock and replication lag.
+// readClock reads the Region's clock.
 func readClock(ctx context.Context, rc *regionClock) (err error) {
-	if rc.clock, err = rc.leader.Clock(ctx); err != nil {
-		return err
+	rc.clock, err = rc.leader.Clock(ctx)
+	return err
+}
+
+// readReport fetches the Region's report for a wait for convergence. A leader that responds but
+// cannot report yet leaves the Region pending, not unreachable.
+func readReport(ctx context.Context, rc *regionClock) (err error) {
+	rc.report, err = converge.Fetch(ctx, rc.leader, rc.report)
+	if _, responded := errors.AsType[*control.ResponseError](err); responded {
+		rc.leader = nil // leadership may have moved
+		return nil
 	}
-	rc.lags, err = rc.leader.Lag(ctx)
 	return err
 }
 
@@ -240,44 +251,75 @@ func approach(offset int64) leaderOp {
 }
 
 // awaitIdle waits until scheduled work and replication are done, and describes whatever is still
-// pending after stepTimeout. It requires two idle polls in a row, because an update in flight
-// between Regions can be missed by one.
+// pending after stepTimeout. It then reads the clocks, for the next scheduled work.
 func (s *clockStepper) awaitIdle(ctx context.Context) (pending string) {
-	deadline := time.After(stepTimeout)
-	for idlePolls := 0; idlePolls < 2; {
-		s.each(ctx, readClock)
-		if pending = s.pending(); pending == "" {
-			idlePolls++
-		} else {
-			idlePolls = 0
-		}
-		select {
-		case <-ctx.Done():
-			return pending
-		case <-deadline:
-			return pending
-		case <-time.After(20 * time.Millisecond):
-		}
+	limited, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	err := converge.Wait(limited, func(context.Context, converge.Round) (converge.Round, bool, error) {
+		s.each(ctx, readReport)
+		return s.round(), true, nil
+	})
+	s.each(ctx, readClock)
+	if err != nil {
+		return cmp.Or(describePending(s.round()), "updates are still moving between Regions")
 	}
 	return ""
 }
 
-// pending describes overdue work and unreplicated updates. It is empty if all Regions are idle.
-func (s *clockStepper) pending() string {
-	var parts []string
-	unreachable := s.unreachable()
+// round returns the latest reports of the reachable Regions, without the work that cannot make
+// progress before the clock moves on or a fault ends.
+func (s *clockStepper) round() converge.Round {
+	round := converge.Round{}
 	for _, rc := range s.regions {
-		if rc.err != nil {
+		if rc.err == nil {
+			round[rc.region.Name] = s.withoutBlocked(rc.report)
+		}
+	}
+	return round
+}
+
+func (s *clockStepper) withoutBlocked(all *relay.Backlog) *relay.Backlog {
+	if all == nil {
+		return nil
+	}
+	blocked := s.unreachable()
+	sendable := 0
+	for _, l := range all.Links {
+		starting := !s.started && !l.Paused && l.OldestMillis < linkStartupGrace.Milliseconds()
+		if !l.LinkUp && !starting {
+			blocked = append(blocked, l.To)
+		}
+		if !slices.Contains(blocked, l.To) {
+			sendable += l.PendingKeys - l.DelayedKeys - l.SaidKeys
+		}
+	}
+	report := *all
+	report.Pending = slices.DeleteFunc(slices.Clone(all.Pending), func(key relay.PendingKey) bool {
+		return key.Idle || slices.Contains(blocked, key.To)
+	})
+	report.PendingAll = all.PendingAll || sendable == 0 // the keys beyond the list's limit are blocked too
+	return &report
+}
+
+// describePending describes the overdue work and the unreplicated updates in a round.
+func describePending(round converge.Round) string {
+	var parts []string
+	for _, region := range round.Silent() {
+		parts = append(parts, region+" has not reported")
+	}
+	for _, region := range slices.Sorted(maps.Keys(round)) {
+		if round[region] == nil {
 			continue
 		}
-		if rc.clock.Overdue {
-			parts = append(parts, rc.region.Name+" has overdue scheduled work")
+		keys := map[string]int{} // by peer
+		for _, key := range round[region].Pending {
+			keys[key.To]++
 		}
-		for _, l := range rc.lags {
-			keys := l.PendingKeys - l.DelayedKeys - l.SaidKeys // exclude updates that the lag profile delays
-			linkUsable := l.LinkUp || !s.started && !l.Paused && l.OldestMillis < linkStartupGrace.Milliseconds()
-			if keys > 0 && linkUsable && !slices.Contains(unreachable, l.To) {
-				parts = append(parts, view.PendingText(l.From, l.To, keys))
+		for _, peer := range slices.Sorted(maps.Keys(keys)) {
+			if peer == "" {
+				parts = append(parts, region+" has overdue scheduled work")
+			} else {
+				parts = append(parts, view.PendingText(region, peer, keys[peer]))
 			}
 		}
 	}

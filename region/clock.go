@@ -80,10 +80,7 @@ func (r *Region) AdvanceClock(ctx context.Context, offset int64) error {
 			return err
 		}
 	}
-	select {
-	case r.dueNow <- struct{}{}:
-	default: // a wakeup is already pending
-	}
+	r.wakeScheduler()
 	if r.relay != nil {
 		r.relay.TimeMoved()
 	}

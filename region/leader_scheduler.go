@@ -34,10 +34,32 @@ func (r *Region) runScheduler(ctx context.Context) {
 	}
 }
 
-func (r *Region) dueRound(ctx context.Context) {
-	now := r.Now()
-	var due []keyengine.Ref
-	view := r.view()
+// OverdueKeys returns the keys with scheduled work that is due, or an error if they are too many.
+// It is also a read barrier: when it returns, the relay has been notified of every write that was
+// acknowledged before the call, and of all scheduled work that is no longer due.
+func (r *Region) OverdueKeys(ctx context.Context) (due []keyengine.Ref, err error) {
+	if err := r.catchUp(ctx); err != nil {
+		return nil, err
+	}
+	r.snapshot(func(v *keyengine.View) { due = r.dueKeys(v, r.Now()) })
+	if len(due) > 0 {
+		r.wakeScheduler() // the caller is waiting for this work
+	}
+	if len(due) == maxDuePerRound {
+		return nil, errors.New("too many keys have overdue scheduled work to list them")
+	}
+	return due, r.Store.WaitApplied(ctx, r.Store.Seq()) // rows are readable before OnApply is called
+}
+
+func (r *Region) wakeScheduler() {
+	select {
+	case r.dueNow <- struct{}{}:
+	default: // a wakeup is already pending
+	}
+}
+
+// dueKeys returns the first maxDuePerRound keys with scheduled work that is due.
+func (r *Region) dueKeys(view *keyengine.View, now int64) (due []keyengine.Ref) {
 	for ref := range view.Due(now) {
 		if _, waits := view.HandoffDeadline(ref, now, r.handoffTimeout()); waits {
 			continue
@@ -46,7 +68,12 @@ func (r *Region) dueRound(ctx context.Context) {
 			break
 		}
 	}
-	for _, ref := range due {
+	return due
+}
+
+func (r *Region) dueRound(ctx context.Context) {
+	now := r.Now()
+	for _, ref := range r.dueKeys(r.view(), now) {
 		err := r.runDue(ctx, ref, now)
 		if ctx.Err() != nil || errors.Is(err, eventlog.ErrNotLeader) {
 			return

@@ -223,12 +223,17 @@ func (r *Relay) Lag() (all []relay.Lag) {
 		s.flush() // an unsent status is counted only once the state machine has seen the change
 		s.withMachine(func() { all = s.machine.Lag() })
 	}
-	for i := range all {
-		if r.config.Running != nil && !r.config.Running(all[i].To) {
-			all[i].LinkUp = false
+	r.markStoppedPeers(all)
+	return all
+}
+
+// markStoppedPeers marks the links to peers without a running node as down.
+func (r *Relay) markStoppedPeers(links []relay.Lag) {
+	for i := range links {
+		if r.config.Running != nil && !r.config.Running(links[i].To) {
+			links[i].LinkUp = false
 		}
 	}
-	return all
 }
 
 // Precheck is like [Relay.Consent], but does not tell agreement from a missing response.

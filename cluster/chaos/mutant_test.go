@@ -55,7 +55,7 @@ var productMutants = []struct {
 	},
 }, {
 	"the link to a killed Region is up", 1, "shown as up", [][3]string{
-		{"../../replication/relay.go", "all[i].LinkUp = false", ""},
+		{"../../replication/relay.go", "links[i].LinkUp = false", ""},
 	},
 }, {
 	"a stale Decrypt hides a rotation", 7, "called invalid", [][3]string{

@@ -38,7 +38,7 @@ the lag profile.
 status reports and key materials that are still pending, and their age in Region time. --keys
 shows the same for every multi-Region key with pending replication.
 
---wait-converged blocks until no replication is pending and prints "converged". On timeout, it
+--wait-converged blocks until all earlier writes have replicated and prints "converged". On timeout, it
 shows what is pending and exits with code 3.`,
 		Example: `  meridian lag
   meridian lag --wait-converged --timeout 30s
@@ -83,7 +83,7 @@ shows what is pending and exits with code 3.`,
 	cmd.Flags().StringVar(&key, "key", "", "show the lag of one key, given by ID, alias or ARN")
 	cmd.Flags().BoolVar(&keys, "keys", false, "list every multi-Region key with pending replication")
 	cmd.Flags().IntVar(&limit, "limit", limit, "maximum number of rows for --keys, or 0 for no limit")
-	cmd.Flags().BoolVar(&wait, "wait-converged", false, "wait until no replication is pending")
+	cmd.Flags().BoolVar(&wait, "wait-converged", false, "wait until all earlier writes have replicated")
 	cmd.Flags().DurationVar(&timeout, "timeout", 30*time.Second, "time limit for --wait-converged")
 	return cmd
 }

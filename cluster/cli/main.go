@@ -51,6 +51,7 @@ func Main(
 			Near:      on.Near,
 			Network:   on.Network,
 			Colocated: on.Colocated,
+			Generator: on.Generator,
 		})
 	}
 	return a.main(os.Args[1:])

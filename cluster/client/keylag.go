@@ -1,14 +1,18 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/converge"
 	"github.com/meridian-kms/meridian/cluster/internal/errkind"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/replication/relay"
 )
 
 // KeyLags returns the replication lag of one key, or of all multi-Region keys if key is nil, for
@@ -102,14 +106,26 @@ func (c *Client) oneKey(ctx context.Context, key KeyName) (known []control.KeySt
 	return known, silent, err
 }
 
-// AwaitKeyConverged waits until the key has no pending replication between any two Regions. It
-// returns ErrUnknown if ctx is done first.
-func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (view.KeyLags, error) {
-	lags, missing, err := await(ctx, func(ctx context.Context) (view.KeyLags, string, error) {
-		lags, silent, err := c.reloaded().keyLags(ctx, &key)
-		return lags, lags.Missing(silent), err
+// AwaitKeyConverged waits until every earlier write to the key has taken effect in every Region.
+// Unlike [Client.AwaitConverged], it needs only the links that the key's updates take. It returns
+// ErrUnknown if ctx is done first.
+func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (lags view.KeyLags, err error) {
+	var silent []string
+	reports := reporter{client: c}
+	err = converge.Wait(ctx, func(ctx context.Context, previous converge.Round) (converge.Round, bool, error) {
+		round := reports.poll(ctx, previous)
+		seen, unreachable, err := c.reloaded().keyLags(ctx, &key)
+		if ctx.Err() == nil {
+			lags, silent = seen, round.Silent()
+		}
+		for region, report := range round {
+			if report != nil {
+				narrowToKey(report, region, key, seen)
+			}
+		}
+		return round, len(unreachable) == 0, err
 	})
-	if err != nil || missing == "" {
+	if err == nil || ctx.Err() == nil {
 		return lags, err
 	}
 	// Query once more with a fresh timeout, so that the result includes exact counts and durations.
@@ -118,5 +134,29 @@ func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (view.KeyLa
 	if counted, _, err := c.KeyLags(ctx, &key); err == nil {
 		lags = counted
 	}
-	return lags, fmt.Errorf("%w: key %s has not converged: %s", ErrUnknown, key.ID, missing)
+	return lags, fmt.Errorf("%w: key %s has not converged: %s", ErrUnknown, key.ID, cmp.Or(lags.Missing(silent), unconfirmed))
+}
+
+// narrowToKey removes the other keys from a Region's report. It adds the updates that the key's
+// states show to be missing, because a new leader learns of an unsent status report only from
+// anti-entropy, which this wait does not require.
+func narrowToKey(report *relay.Backlog, region string, key KeyName, lags view.KeyLags) {
+	isOther := func(ref keyengine.Ref) bool {
+		return ref.KeyID != key.ID || (key.Account != "" && ref.Account != key.Account)
+	}
+	ref := keyengine.Ref{KeyID: key.ID} // key may lack the account
+	report.Received = slices.DeleteFunc(report.Received, isOther)
+	for i := range report.Received {
+		report.Received[i] = ref
+	}
+	report.Pending = slices.DeleteFunc(report.Pending, func(p relay.PendingKey) bool { return isOther(p.Ref) })
+	for i := range report.Pending {
+		report.Pending[i].Ref = ref
+	}
+	for _, l := range lags.Behind() {
+		listed := slices.ContainsFunc(report.Pending, func(p relay.PendingKey) bool { return p.To == l.To })
+		if l.From == region && !listed {
+			report.Pending = append(report.Pending, relay.PendingKey{Ref: ref, To: l.To})
+		}
+	}
 }

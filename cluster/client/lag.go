@@ -5,11 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"time"
+	"sync"
 
+	"github.com/meridian-kms/meridian/cluster/internal/converge"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/replication/relay"
 )
 
 // Lag fetches each Region's outgoing replication lag from its leader. Regions that do not respond
@@ -21,46 +26,92 @@ func (c *Client) Lag(ctx context.Context) (lags view.Lags, silent []string) {
 	return append(view.Lags{}, slices.Concat(responses...)...), silent
 }
 
-// AwaitConverged waits until all replication links are up and no Region has pending replication. It
-// returns ErrUnknown if ctx is done first.
+// AwaitConverged waits until all replication links are up and every earlier write has taken effect
+// in every Region. It does not wait for later writes, so the lags that it returns need not be zero.
+// It returns ErrUnknown if ctx is done first.
 func (c *Client) AwaitConverged(ctx context.Context) (view.Lags, error) {
-	lags, missing, _ := await(ctx, func(ctx context.Context) (view.Lags, string, error) {
-		lags, silent := c.Lag(ctx)
-		return lags, lags.Missing(silent), nil
+	var round converge.Round
+	reports := reporter{client: c}
+	err := converge.Wait(ctx, func(ctx context.Context, previous converge.Round) (converge.Round, bool, error) {
+		round = reports.poll(ctx, previous)
+		return round, linksReady(round), nil
 	})
-	if missing != "" {
-		return lags, fmt.Errorf("%w: not converged: %s", ErrUnknown, missing)
+	if err == nil {
+		return linksOf(round), nil
 	}
-	return lags, nil
+	if errors.Is(err, context.DeadlineExceeded) { // the last round may have been cut short
+		round = (&reporter{client: c}).poll(context.WithoutCancel(ctx), nil)
+	}
+	lags := linksOf(round)
+	return lags, fmt.Errorf("%w: not converged: %s", ErrUnknown, cmp.Or(lags.Missing(round.Silent()), unconfirmed))
 }
 
-// await calls poll until it reports nothing missing twice in a row. One clean result is not enough,
-// because an update can move between Regions while their leaders are being queried. After ctx's
-// deadline, await polls once more with a fresh timeout so that it never returns a partial result.
-func await[T any](ctx context.Context, poll func(context.Context) (T, string, error)) (seen T, missing string, err error) {
-	for clean := 0; clean < 2; {
-		last := ctx.Err() != nil
-		reqCtx, cancel := ctx, context.CancelFunc(func() {})
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			reqCtx, cancel = context.WithTimeout(context.WithoutCancel(ctx), adminTimeout)
-		}
-		start := time.Now()
-		seen, missing, err = poll(reqCtx)
-		cancel()
-		if ctx.Err() != nil && !last {
-			continue
-		}
-		if clean++; missing != "" {
-			clean = 0
-		}
-		switch {
-		case err != nil:
-			return seen, missing, err
-		case last && clean < 2:
-			return seen, cmp.Or(missing, "the timeout expired before convergence could be confirmed"), nil
-		case clean < 2: // back off after a slow poll: a leader cannot replicate while it counts its backlog
-			_ = Wait(ctx, min(max(100*time.Millisecond, 10*time.Since(start)), time.Second))
+// unconfirmed explains a timeout after which nothing is pending.
+const unconfirmed = "the timeout expired before convergence could be confirmed"
+
+// linksReady reports whether every link is up, and has been checked by anti-entropy.
+func linksReady(round converge.Round) bool {
+	for _, report := range round {
+		if report != nil && len(report.Uncompared) > 0 {
+			return false
 		}
 	}
-	return seen, "", nil
+	return !slices.ContainsFunc(linksOf(round), func(l relay.Lag) bool { return !l.LinkUp })
+}
+
+// linksOf returns the links of the Regions that reported, in order.
+func linksOf(round converge.Round) view.Lags {
+	lags := view.Lags{}
+	for _, region := range slices.Sorted(maps.Keys(round)) {
+		if report := round[region]; report != nil {
+			lags = append(lags, report.Links...)
+		}
+	}
+	return lags
+}
+
+// reporter fetches the reports for one wait for convergence.
+type reporter struct {
+	client  *Client
+	leaders sync.Map // *control.Client by Region, for as long as that node reports
+}
+
+// poll fetches a round of reports from all Regions.
+func (r *reporter) poll(ctx context.Context, previous converge.Round) converge.Round {
+	c := r.client.reloaded() // membership can change during the wait
+	reports := make([]*relay.Backlog, len(c.File.Regions))
+	var fetches sync.WaitGroup
+	for i := range reports {
+		region := &c.File.Regions[i]
+		fetches.Go(func() { reports[i] = r.fetch(ctx, c, region, previous[region.Name]) })
+	}
+	fetches.Wait()
+	round := converge.Round{}
+	for i, report := range reports {
+		round[c.File.Regions[i].Name] = report
+	}
+	return round
+}
+
+// fetch returns a Region's report, or nil if it does not report.
+func (r *reporter) fetch(ctx context.Context, c *Client, region *layout.Region, previous *relay.Backlog) *relay.Backlog {
+	cached, _ := r.leaders.LoadAndDelete(region.Name)
+	leader, ok := cached.(*control.Client)
+	if !ok {
+		var err error
+		if leader, err = c.Leader(ctx, region); err != nil {
+			return nil
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	report, err := converge.Fetch(ctx, leader, previous)
+	if err != nil {
+		return nil
+	}
+	r.leaders.Store(region.Name, leader)
+	report.Pending = slices.DeleteFunc(report.Pending, func(p relay.PendingKey) bool {
+		return !arn.IsMultiRegion(p.Ref.KeyID) // its scheduled work concerns no other Region
+	})
+	return report
 }

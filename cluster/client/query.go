@@ -215,16 +215,16 @@ func Wait(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Backoff is an exponential backoff for polling loops. The delay doubles from 2 ms to at most 50
-// ms.
+// Backoff is an exponential backoff for polling loops. The delay grows from 0.5 ms to at most 50 ms
+// by a quarter at a time, so a loop overshoots its condition by about a quarter of its wait at most.
 type Backoff struct{ next time.Duration }
 
 // NewBackoff returns a Backoff at its initial delay.
-func NewBackoff() *Backoff { return &Backoff{next: 2 * time.Millisecond} }
+func NewBackoff() *Backoff { return &Backoff{next: 500 * time.Microsecond} }
 
-// Wait sleeps for the current delay and doubles it, or returns ctx's error if ctx is done first.
+// Wait sleeps for the current delay and increases it, or returns ctx's error if ctx is done first.
 func (p *Backoff) Wait(ctx context.Context) error {
 	now := p.next
-	p.next = min(2*now, 50*time.Millisecond)
+	p.next = min(now+now/4, 50*time.Millisecond)
 	return Wait(ctx, now)
 }

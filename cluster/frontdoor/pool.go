@@ -26,6 +26,7 @@ type pool struct {
 
 	nodeReady wake.Signal // broadcast when a node becomes ready
 	requested wake.Signal // broadcast for each client request
+	starved   wake.Signal // broadcast when a request finds no ready node
 }
 
 // backend holds the connections to one node and its readiness.
@@ -178,6 +179,8 @@ func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 	defer d.metrics.ready.DeleteLabelValues(b.name)
 	requested, lastRequest := p.requested.Wait(), time.Now()
 	for wait := minProbeInterval; ; wait = min(2*wait, d.timing.probeInterval) {
+		starved := p.starved.Wait() // before the probe, to avoid a lost wakeup
+		probed := time.Now()
 		ready := d.isReady(ctx, b)
 		if ctx.Err() != nil {
 			return
@@ -205,6 +208,9 @@ func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 			return
 		case <-next:
 		case <-resume:
+		case <-starved:
+			// Probe at once, but not once per request of a flood that arrives during an outage.
+			<-time.After(minProbeInterval - time.Since(probed))
 		}
 	}
 }

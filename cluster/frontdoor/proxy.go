@@ -56,12 +56,17 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		sticky = math.MaxInt64
 	}
 	var tried []*backend
+	var askedForProbe bool
 	var unready response // the last "not ready" response, returned if no other node succeeds
 	for {
 		changed := p.nodeReady.Wait() // before pick, to avoid a lost wakeup
 		b := p.pick(tried, sticky)
 		if b == nil {
 			httpserver.ReleaseSlot(r.Context())
+			if !askedForProbe { // once, because a node can pass its probe and still reject requests
+				askedForProbe = true
+				p.starved.Broadcast()
+			}
 			select {
 			case <-changed:
 				tried = nil // a node that failed earlier may have recovered

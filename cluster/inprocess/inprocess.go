@@ -35,6 +35,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/nodenet"
 )
@@ -65,6 +66,9 @@ type Options struct {
 	Maintain bool
 	// Prepared, if not nil, is called when the data directory is taken, before any node starts.
 	Prepared func(ctx context.Context, c *cluster.Cluster) error
+	// Closed, if not nil, is called at the end of Close, to release what the nodes shared. It is not
+	// called if Start fails.
+	Closed func()
 }
 
 // Cluster is a cluster that runs in the current process.
@@ -149,6 +153,12 @@ func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, erro
 	c.runCtx, c.fail = context.WithCancelCause(context.WithoutCancel(ctx))
 	if err := c.owner.Do(ctx, c.start); err != nil {
 		return nil, errors.Join(err, c.Close())
+	}
+	if o.Closed != nil {
+		c.close = sync.OnceValue(func() error {
+			defer o.Closed()
+			return c.shutDown()
+		})
 	}
 	return c, nil
 }
@@ -503,5 +513,6 @@ func (c *Cluster) shutDown() error {
 	c.fail(net.ErrClosed) // also aborts an operation that ignores its caller's cancellation
 	c.owner.Close()
 	c.stopMaintenance()
+	defer control.Disconnect(c.Dir)
 	return errors.Join(c.stopNodes(), c.stop(frontDoor), c.unexpose(), process.Supervisor(c.Dir).Release(), c.removeTemp())
 }

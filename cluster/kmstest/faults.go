@@ -152,7 +152,7 @@ func (k *KMS) AdvanceClock(d time.Duration) time.Time {
 // convergeTimeout bounds WaitConverged. It is long enough that only a hung test reaches it.
 const convergeTimeout = 5 * time.Minute
 
-// WaitConverged waits until all pending cross-Region replication has finished, so that new replicas
+// WaitConverged waits until every earlier write has taken effect in every Region, so that new replicas
 // are usable and every Region knows the current primary. It blocks during a partition or an outage.
 func (k *KMS) WaitConverged() {
 	k.t.Helper()

@@ -39,7 +39,6 @@ const MaxShared = 16 << 20
 type Client struct {
 	http        *http.Client
 	addr, token string
-	version     [sha256.Size]byte // hash of cluster.json, to avoid parsing the file for each request
 	// network is that of the latest Connect. A server that this process starts again has a new one.
 	network atomic.Pointer[network.Network]
 }
@@ -50,12 +49,10 @@ type Client struct {
 func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 	text, _ := os.ReadFile(d.ClusterFile()) // ReadCluster reports any error below
 	to, version := target{d, name}, sha256.Sum256(text)
-	cached, _ := clientCache.Load(to)
-	if c, ok := cached.(*Client); ok && c.version == version {
-		if over != nil {
-			c.network.Store(&over)
-		}
-		return c, nil
+	entry, _ := clientCache.Load(to)
+	cached, _ := entry.(cachedClient)
+	if cached.version == version {
+		return cached.client.over(over), nil
 	}
 	file, err := layout.ReadCluster(d)
 	if err != nil {
@@ -68,6 +65,11 @@ func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 	if len(file.Authority) == 0 {
 		return connectPlain(d.Node(name))
 	}
+	peer := peerIdentity{file.ID, string(file.Authority), *node}
+	if cached.peer == peer { // a reset or a clock advance, for example, does not concern the connections
+		clientCache.Store(to, cachedClient{cached.client, version, peer})
+		return cached.client.over(over), nil
+	}
 	self, err := trust.Load(d, file, trust.Name{Role: trust.Operator})
 	if err != nil {
 		return nil, err
@@ -75,7 +77,7 @@ func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 	if over == nil {
 		over = nodenet.NewClient(d, net.Dialer{Timeout: dialTimeout})
 	}
-	c := &Client{addr: node.Internal, version: version}
+	c := &Client{addr: node.Internal}
 	c.network.Store(&over)
 	c.http = &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -85,13 +87,46 @@ func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 		IdleConnTimeout:     idleTimeout,
 		MaxIdleConnsPerHost: 64, // seeding sends this many requests at once, and each new connection costs a TLS handshake
 	}}
-	clientCache.Store(to, c)
+	if replaced, ok := clientCache.Swap(to, cachedClient{c, version, peer}); ok {
+		replaced.(cachedClient).client.http.CloseIdleConnections()
+	}
 	return c, nil
 }
 
-// clientCache maps targets to Clients. Some commands poll every node many times per second, and a
-// TLS handshake takes longer than most requests.
+// over makes c dial over n from now on, unless n is nil, and returns c.
+func (c *Client) over(n network.Network) *Client {
+	if n != nil {
+		c.network.Store(&n)
+	}
+	return c
+}
+
+// Disconnect closes the idle connections to the nodes of the cluster in d, and releases the clients
+// that [Connect] keeps for them.
+func Disconnect(d layout.Dir) {
+	for to, entry := range clientCache.Range {
+		if to.(target).dir == d {
+			clientCache.Delete(to)
+			entry.(cachedClient).client.http.CloseIdleConnections()
+		}
+	}
+}
+
+// clientCache maps targets to cachedClients. Some commands poll every node many times per second, and
+// a TLS handshake takes longer than most requests.
 var clientCache sync.Map
+
+type cachedClient struct {
+	client  *Client
+	version [sha256.Size]byte // hash of cluster.json, to avoid parsing the file for each request
+	peer    peerIdentity
+}
+
+// peerIdentity is the part of cluster.json that a Client depends on.
+type peerIdentity struct {
+	cluster, authority string
+	node               layout.Node
+}
 
 // idleTimeout is how long an idle admin connection stays open.
 const idleTimeout = time.Second
@@ -125,6 +160,12 @@ func (c *Client) Status(ctx context.Context) (s Status, err error) {
 // Lag returns the replication lag to each of the other Regions.
 func (c *Client) Lag(ctx context.Context) (l []relay.Lag, err error) {
 	return l, c.call(ctx, http.MethodGet, "/v1/lag", nil, &l)
+}
+
+// Backlog returns the leader's report for a wait for convergence. since is the mark of the previous
+// report, or 0.
+func (c *Client) Backlog(ctx context.Context, since uint64) (b relay.Backlog, err error) {
+	return b, c.call(ctx, http.MethodGet, "/v1/backlog?since="+strconv.FormatUint(since, 10), nil, &b)
 }
 
 // Attempts returns the latest replication messages that the node sent while it was the leader.

@@ -7,6 +7,7 @@
 //
 //	GET  /v1/status            Status
 //	GET  /v1/lag               []Lag
+//	GET  /v1/backlog           Backlog; query: since (mark); leader only; earlier releases respond 404
 //	GET  /v1/attempts          []Attempt: the latest replication messages that this node sent
 //	GET  /v1/clock             Clock
 //	POST /v1/clock             ClockOffset -> Clock, once applied; leader only

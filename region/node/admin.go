@@ -38,6 +38,7 @@ func (n *Node) adminHandler() http.Handler {
 	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.Status()) })
 	mux.HandleFunc("GET /v1/serves", n.serves)
 	mux.HandleFunc("GET /v1/lag", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.lag()) })
+	mux.HandleFunc("GET /v1/backlog", n.getBacklog)
 	mux.HandleFunc("GET /v1/attempts", n.getAttempts)
 	mux.HandleFunc("GET /v1/clock", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.clock()) })
 	mux.HandleFunc("POST /v1/clock", n.advanceClock)

@@ -2,11 +2,13 @@ package node
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"io"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
+	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/keyengine/primitive/rsa"
 )
 
@@ -31,6 +33,15 @@ func newGenerator(set primitive.Set, random io.Reader) *generator {
 		pool: rsa.NewPool(rsa.Config{Rand: random, Ready: rsaPoolSize, Waiting: rsaMaxWaiters}),
 		set:  set, random: random,
 	}
+}
+
+// ShareKeyPool makes the nodes that start on m, or on a copy of it, take RSA keys from one pool.
+// Stopping a node then neither waits for a key that is being generated nor discards the spare keys.
+// Call release after the last node has stopped.
+func (m *Machine) ShareKeyPool() (release func()) {
+	keys := newGenerator(builtin.Set(), rand.Reader)
+	m.Generator = keys
+	return keys.Close
 }
 
 // Generate creates key material for a key spec. It implements region.Generator.

@@ -3,6 +3,7 @@ package node
 import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network"
@@ -18,6 +19,8 @@ type Machine struct {
 	Colocated bool
 	// DrawID, if set, replaces the node's own sequence of fixed IDs with one that survives a restart.
 	DrawID func(account string, b []byte)
+	// Generator is the default for Config.Generator; see [Machine.ShareKeyPool].
+	Generator region.Generator
 	// Folder is the node directory. If empty, the default path inside the cluster directory is
 	// used.
 	Folder layout.NodeDir
@@ -45,3 +48,21 @@ func (m *Machine) state(dir layout.NodeDir) (vfs.FS, string) {
 	}
 	return vfs.Default, dir.State()
 }
+
+// unreservedFS does not preallocate files. Pebble reserves over 4 MiB for its write-ahead log to speed
+// up fsync. An in-memory cluster gains nothing from that, and pays for it at every start and reset.
+type unreservedFS struct{ vfs.FS }
+
+// Create implements vfs.FS.
+func (fs unreservedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := fs.FS.Create(name, category)
+	if err != nil {
+		return nil, err
+	}
+	return unreservedFile{f}, nil
+}
+
+type unreservedFile struct{ vfs.File }
+
+// Preallocate implements vfs.File.
+func (unreservedFile) Preallocate(_, _ int64) error { return nil }

@@ -137,6 +137,9 @@ func (n *Node) place() keyengine.Place {
 func (n *Node) openStore() (err error) {
 	c := &n.config
 	disk, dir := c.Machine.state(c.Dir)
+	if c.Cluster.Ephemeral {
+		disk = unreservedFS{disk}
+	}
 	if c.Cluster.AllowsStaleReads() {
 		n.journal = new(journal.Journal)
 	}
@@ -260,6 +263,9 @@ func (n *Node) openRegion() error {
 		peers = append(peers, replication.Peer{Region: r.Name, SigningKey: r.SigningKey})
 	}
 	primitives := builtin.Set()
+	if c.Generator == nil {
+		c.Generator = c.Machine.Generator
+	}
 	if c.Generator == nil {
 		keys := newGenerator(primitives, c.Random)
 		n.addCleanup(keys.Close)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -47,6 +48,7 @@ type Options struct {
 	Near      *forward.LocalNodes       // see Machine.Near
 	Network   network.Network           // see Machine.Network
 	Colocated bool                      // see Machine.Colocated
+	Generator region.Generator          // see Machine.Generator
 }
 
 // Run runs the named node of the cluster in dir until ctx is done or the admin API requests a
@@ -59,7 +61,8 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	if err != nil {
 		return fmt.Errorf("node %s: %w", name, err)
 	}
-	c, err := load(dir, name, Machine{Near: o.Near, Network: o.Network, Colocated: o.Colocated}, safe, o.Logger)
+	on := Machine{Near: o.Near, Network: o.Network, Colocated: o.Colocated, Generator: o.Generator}
+	c, err := load(dir, name, on, safe, o.Logger)
 	if err != nil {
 		return err
 	}

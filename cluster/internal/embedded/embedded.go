@@ -130,13 +130,16 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 	if err := c.load(); err != nil {
 		return nil, err
 	}
-	var on node.Machine // of the latest attempt to start
+	var shared node.Machine
+	releaseKeys := shared.ShareKeyPool() // outlives resets and outages
+	var on node.Machine                  // of the latest attempt to start
 	prepare := func(dataDir string) (*cluster.Cluster, error) {
 		dir, err := client.CanonicalDir(dataDir)
 		if err != nil {
 			return nil, err
 		}
 		on = c.machine(dir)
+		on.Generator = shared.Generator
 		return cluster.Prepare(dataDir, c.Options, process.Program{Network: on.Network, Near: on.Near}, c.Note)
 	}
 	var ids idSources
@@ -149,6 +152,7 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 		Log:      c.logger,
 		Prepared: c.prepared,
 		Fill:     c.Finish,
+		Closed:   releaseKeys,
 		Run: func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
 			drawID, err := ids.forNode(dir, name)
 			if err != nil {
@@ -162,7 +166,11 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 	if c.Seeds != nil {
 		o.FillRegions = c.Seeds.Regions
 	}
-	return inprocess.Start(ctx, prepare, o)
+	server, err := inprocess.Start(ctx, prepare, o)
+	if err != nil {
+		releaseKeys()
+	}
+	return server, err
 }
 
 // machine returns the network of the cluster in dir, which need not exist yet.

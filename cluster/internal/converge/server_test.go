@@ -1,0 +1,231 @@
+package converge_test
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+const east, west, south = "us-east-1", "eu-west-1", "ap-southeast-2"
+
+// server is the server of `meridian serve` in virtual time, where only pauses and injected latency
+// take time.
+type server struct {
+	*bubbletest.Cluster
+	t *testing.T
+}
+
+func withServer(t *testing.T, test func(*testing.T, server)) {
+	synctest.Test(t, func(t *testing.T) { test(t, server{bubbletest.Serve(t, bubbletest.Options{}), t}) })
+}
+
+func (s server) must(_ any, err error) {
+	s.t.Helper()
+	kmstest.OK(s.t, err)
+}
+
+func (s server) converge() {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+	defer cancel()
+	s.must(s.Client().AwaitConverged(ctx))
+}
+
+func (s server) replicate(key, region string) {
+	s.t.Helper()
+	s.must(s.KMS(east).ReplicateKey(s.t.Context(), &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: &region}))
+}
+
+func (s server) move(key string) {
+	s.t.Helper()
+	s.must(s.KMS(east).UpdatePrimaryRegion(s.t.Context(), &kms.UpdatePrimaryRegionInput{KeyId: &key, PrimaryRegion: new(west)}))
+}
+
+// wantReady checks with one request per Region that the key is enabled and has the given primary.
+func (s server) wantReady(key, primary string, regions ...string) {
+	s.t.Helper()
+	for _, region := range regions {
+		m, err := s.KMS(region).Describe(key)
+		kmstest.OK(s.t, err)
+		if got := *m.MultiRegionConfiguration.PrimaryKey.Region; m.KeyState != types.KeyStateEnabled || got != primary {
+			s.t.Errorf("the key is %s in %s with the primary %s, want Enabled with %s", m.KeyState, region, got, primary)
+		}
+	}
+}
+
+func (s server) within(limit time.Duration, what string, f func()) {
+	s.t.Helper()
+	began := time.Now()
+	f()
+	if took := time.Since(began); took > limit {
+		s.t.Errorf("%s took %v of virtual time, want at most %v", what, took, limit)
+	}
+}
+
+// keepWriting calls write at the given interval until stop is called.
+func keepWriting(interval time.Duration, write func()) (stop func()) {
+	done := make(chan struct{})
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(interval):
+				write()
+			}
+		}
+	})
+	return func() {
+		close(done)
+		writer.Wait()
+	}
+}
+
+func TestWaitsDoNotPause(t *testing.T) {
+	withServer(t, func(t *testing.T, s server) {
+		const limit = 5 * time.Millisecond
+		ctx, key := t.Context(), s.KMS(east).Make(true)
+		s.within(0, "a wait at rest", s.converge)
+		s.within(limit, "the first replica", func() {
+			s.replicate(key, west)
+			s.converge()
+		})
+		s.wantReady(key, east, east, west)
+
+		kmstest.OK(t, s.AddFault(ctx, fault.Rule{Kind: fault.Partition, A: east, B: west}))
+		s.must(s.KMS(east).EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: &key}))
+		time.Sleep(100 * time.Millisecond)
+		s.within(limit, "healing", func() {
+			kmstest.OK(t, s.Heal(ctx, "", ""))
+			s.converge()
+		})
+		s.within(limit, "moving the primary", func() {
+			s.move(key)
+			s.must(s.Client().AwaitKeyConverged(ctx, client.KeyName{ID: key}))
+		})
+		s.wantReady(key, west, east, west)
+		s.within(limit, "advancing the clock", func() {
+			kmstest.OK(t, s.AdvanceClock(ctx, time.Hour, func(view.DueEvent) error { return nil }))
+		})
+
+		kmstest.OK(t, s.Kill(ctx, east+"/1"))
+		time.Sleep(333 * time.Millisecond)
+		s.within(2*limit, "ending an outage", func() {
+			kmstest.OK(t, s.Start(ctx, east+"/1"))
+			s.KMS(east).Make(false)
+		})
+		s.within(2*limit, "a reset", func() {
+			kmstest.OK(t, s.Reset(ctx, layout.Fixed{}))
+			s.KMS(east).Make(false)
+		})
+	})
+}
+
+func TestRegionWithoutReportIsPending(t *testing.T) {
+	withServer(t, func(t *testing.T, s server) {
+		key := s.KMS(east).Make(true)
+		s.KMS(east).Replicate(key, s.KMS(west))
+		kmstest.OK(t, s.Kill(t.Context(), east+"/1"))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := s.Client().AwaitKeyConverged(ctx, client.KeyName{ID: key}); err == nil || !strings.Contains(err.Error(), east) {
+			t.Errorf("AwaitKeyConverged returned %v, want an error that names %s", err, east)
+		}
+		if _, err := s.Client().AwaitConverged(ctx); err == nil || !strings.Contains(err.Error(), east+" has no reachable leader") {
+			t.Errorf("AwaitConverged returned %v, want an error that names %s", err, east)
+		}
+	})
+}
+
+// TestStatusLostInRestart checks that a wait covers a status report that the previous leader of the
+// replica's Region did not send. Unlike other updates, it is not recorded in the Region's state.
+func TestStatusLostInRestart(t *testing.T) {
+	withServer(t, func(t *testing.T, s server) {
+		ctx, key := t.Context(), s.KMS(east).Make(true)
+		s.replicate(key, west)
+		s.converge()
+		kmstest.OK(t, s.PauseSync(ctx, west, true))
+		s.must(s.KMS(west).DisableKey(ctx, &kms.DisableKeyInput{KeyId: &key}))
+		kmstest.OK(t, s.Kill(ctx, east+"/1", west+"/1"))
+		kmstest.OK(t, s.Start(ctx, east+"/1", west+"/1"))
+		kmstest.OK(t, s.PauseSync(ctx, west, false))
+		s.converge()
+		lags, _, err := s.Client().KeyLags(ctx, &client.KeyName{ID: key})
+		if err != nil || len(lags.Behind()) > 0 {
+			t.Errorf("after convergence: %v\n%s", err, lags.Text(0))
+		}
+	})
+}
+
+// TestKeyWaitIgnoresOtherWork checks that a paused Region holds up only the keys that it lacks.
+func TestKeyWaitIgnoresOtherWork(t *testing.T) {
+	withServer(t, func(t *testing.T, s server) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		key, other := s.KMS(east).Make(true), s.KMS(east).Make(true)
+		s.replicate(key, west)
+		s.replicate(key, south)
+		s.replicate(other, south)
+		s.converge()
+		kmstest.OK(t, s.PauseSync(ctx, south, true))
+		s.must(s.KMS(east).EnableKeyRotation(ctx, &kms.EnableKeyRotationInput{KeyId: &other}))
+		s.must(s.KMS(west).DisableKey(ctx, &kms.DisableKeyInput{KeyId: &key}))
+		s.must(s.Client().AwaitKeyConverged(ctx, client.KeyName{ID: key}))
+		if _, err := s.Client().AwaitKeyConverged(ctx, client.KeyName{ID: other}); err == nil {
+			t.Error("the key that a paused Region lacks has converged")
+		}
+	})
+}
+
+// TestLaterWritesDoNotProlongAWait runs waits while the Regions are never at rest, because writes
+// come faster than they cross the links.
+func TestLaterWritesDoNotProlongAWait(t *testing.T) {
+	const latency = 20 * time.Millisecond
+	for name, c := range map[string]struct {
+		write func(s server, hot string, n int)
+		limit time.Duration
+	}{
+		"new keys": {func(s server, _ string, _ int) { s.replicate(s.KMS(east).Make(true), west) }, 12 * latency},
+		"one key": {func(s server, hot string, n int) {
+			in := &kms.EnableKeyRotationInput{KeyId: &hot, RotationPeriodInDays: new(int32(90 + n))}
+			s.must(s.KMS(east).EnableKeyRotation(s.t.Context(), in))
+		}, 100 * latency},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withServer(t, func(t *testing.T, s server) {
+				key, hot := s.KMS(east).Make(true), s.KMS(east).Make(true)
+				s.replicate(key, west)
+				s.replicate(key, south)
+				s.replicate(hot, west)
+				s.converge()
+				kmstest.OK(t, s.AddFault(t.Context(), fault.Rule{Kind: fault.Delay, A: east, B: west, Latency: latency}))
+				writes := 0
+				defer keepWriting(latency, func() {
+					writes++
+					c.write(s, hot, writes)
+				})()
+				time.Sleep(5 * latency)
+				s.move(key)
+				s.within(c.limit, "the wait", s.converge)
+				s.wantReady(key, west, east, west, south)
+				s.within(2*c.limit, "advancing the clock", func() {
+					kmstest.OK(t, s.AdvanceClock(t.Context(), time.Hour, func(view.DueEvent) error { return nil }))
+				})
+			})
+		})
+	}
+}

@@ -1,0 +1,135 @@
+package converge
+
+import (
+	"maps"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/replication/relay"
+)
+
+// maxSteps bounds the chain of messages and scheduled tasks that earlier writes to a key can cause.
+// A single write causes at most four: the key record, the replicas' status reports, the record that
+// the primary writes in response, and the reports on that one. The longest chain combines three such
+// exchanges, when a rotation waits for a handoff that waits for a new replica.
+const maxSteps = 12
+
+// Round holds one report per Region. A Region that has not reported is present, with a nil report.
+type Round map[string]*relay.Backlog
+
+// tracker decides from successive rounds which keys are settled. The zero value is ready to use.
+type tracker struct {
+	previous Round // nil unless the previous round counted
+	// unsettled is nil until two successive rounds have counted. Until then it stands for all keys.
+	unsettled map[keyengine.Ref]*waves
+}
+
+// task is one Region's work for a key: an update for a peer, or local work if to is empty.
+type task struct{ from, to string }
+
+// waves is the progress of one unsettled key.
+type waves struct {
+	done int
+	open map[task]uint64 // the rest of the current wave, with the marks of the reports that began it
+}
+
+// counts reports whether every Region has reported all of its pending work.
+func (round Round) counts() bool {
+	if len(round.Silent()) > 0 {
+		return false
+	}
+	for _, report := range round {
+		if !report.PendingAll {
+			return false
+		}
+	}
+	return true
+}
+
+// tasks returns each key's pending work, with the value of [relay.PendingKey.Delivered].
+func (round Round) tasks() map[keyengine.Ref]map[task]uint64 {
+	all := map[keyengine.Ref]map[task]uint64{}
+	for region, report := range round {
+		for _, key := range report.Pending {
+			if all[key.Ref] == nil {
+				all[key.Ref] = map[task]uint64{}
+			}
+			all[key.Ref][task{region, key.To}] = key.Delivered
+		}
+	}
+	return all
+}
+
+// skip notes a round that does not count.
+func (t *tracker) skip() { t.previous = nil }
+
+// observe takes in a round that counts.
+func (t *tracker) observe(round Round) {
+	previous := t.previous
+	t.previous = round
+	if !follows(round, previous) {
+		for _, w := range t.unsettled {
+			w.open = nil // marks of different leaders are not comparable, so repeat the wave
+		}
+		return
+	}
+	active := map[keyengine.Ref]*waves{}
+	for ref := range previous.tasks() {
+		active[ref] = new(waves)
+	}
+	for _, report := range round {
+		for _, ref := range report.Received {
+			active[ref] = new(waves)
+		}
+	}
+	if t.unsettled == nil {
+		t.unsettled = active
+	}
+	tasks := round.tasks()
+	for ref, w := range t.unsettled {
+		w.advance(round, tasks[ref])
+		if active[ref] == nil || w.done == maxSteps {
+			delete(t.unsettled, ref)
+		}
+	}
+}
+
+// follows reports whether round lists every key that was received since previous.
+func follows(round, previous Round) bool {
+	for region, report := range round {
+		if previous[region] == nil || !report.ReceivedAll {
+			return false
+		}
+	}
+	return true
+}
+
+// advance starts a wave or continues the current one, given the key's pending work in round.
+func (w *waves) advance(round Round, pending map[task]uint64) {
+	if len(w.open) == 0 {
+		w.open = map[task]uint64{}
+		for work := range pending {
+			w.open[work] = round[work.from].Mark
+		}
+	}
+	maps.DeleteFunc(w.open, func(work task, mark uint64) bool {
+		delivered, isPending := pending[work]
+		return !isPending || delivered > mark
+	})
+	if len(w.open) == 0 {
+		w.done++
+	}
+}
+
+// settled reports whether all keys are settled.
+func (t *tracker) settled() bool { return t.unsettled != nil && len(t.unsettled) == 0 }
+
+// waitsForRegions reports whether the Regions have work to do before more keys can settle. If not,
+// the next round can follow at once.
+func (t *tracker) waitsForRegions() bool {
+	for _, w := range t.unsettled {
+		if len(w.open) > 0 {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,120 @@
+package converge
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/replication/relay"
+)
+
+// Poll fetches a round of reports, given the previous round, which is nil at first. It leaves out
+// the pending keys that the wait is not for. If ready is false, the wait has another condition that
+// does not hold yet, and the round does not count.
+type Poll func(ctx context.Context, previous Round) (round Round, ready bool, err error)
+
+// Wait polls until the earlier writes have taken effect in every Region. It returns poll's error,
+// or ctx's if ctx is done first.
+func Wait(ctx context.Context, poll Poll) error {
+	var t tracker
+	var previous Round
+	lastProgress := time.Now()
+	for first := true; ; first = false {
+		start := time.Now()
+		round, ready, err := poll(ctx, previous)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err != nil {
+			return err
+		}
+		counts := ready && round.counts()
+		if counts {
+			t.observe(round)
+		} else {
+			t.skip()
+		}
+		if t.settled() {
+			return nil
+		}
+		// Few rounds follow without a pause: after the first, each one settles a key or ends a wave.
+		progressed := counts && (first || follows(round, previous)) && !t.waitsForRegions()
+		previous = round
+		if progressed {
+			lastProgress = time.Now()
+		} else {
+			pause(ctx, time.Since(lastProgress), time.Since(start))
+		}
+	}
+}
+
+// pause spaces the rounds. It affects only how soon the wait notices convergence. Most waits are
+// short, so the pause grows with the time waited without progress. A long wait also backs off after a
+// slow round, because a leader cannot replicate while it lists its backlog.
+func pause(ctx context.Context, waited, roundTime time.Duration) {
+	longest := min(max(100*time.Millisecond, 10*roundTime), time.Second)
+	select {
+	case <-ctx.Done():
+	case <-time.After(min(waited/8+100*time.Microsecond, longest)):
+	}
+}
+
+// Fetch returns a leader's report. previous is the Region's report in the previous round, or nil.
+func Fetch(ctx context.Context, leader *control.Client, previous *relay.Backlog) (*relay.Backlog, error) {
+	var since uint64
+	if previous != nil {
+		since = previous.Mark
+	}
+	report, err := leader.Backlog(ctx, since)
+	if rejection, ok := errors.AsType[*control.ResponseError](err); ok && rejection.Status == http.StatusNotFound {
+		return fetchUnlisted(ctx, leader, since)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &report, nil
+}
+
+// fetchUnlisted builds the report of a leader whose release does not list keys. The lists are known
+// only if they are empty: nothing is pending, and the log has not grown. Such a leader reports no
+// links until its relay has started, which [Silent] detects.
+func fetchUnlisted(ctx context.Context, leader *control.Client, since uint64) (*relay.Backlog, error) {
+	status, err := leader.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var overdue []relay.PendingKey
+	if clock, err := leader.Clock(ctx); err == nil && clock.Overdue { // Lag fails too if the node is gone
+		overdue = make([]relay.PendingKey, 1) // stands for all overdue keys
+	}
+	links, err := leader.Lag(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if status.Role != control.Leader {
+		return nil, errors.New("the node is no longer the leader")
+	}
+	mark := status.Term<<40 + status.Seq
+	return &relay.Backlog{
+		Mark:        mark,
+		ReceivedAll: mark == since,
+		Pending:     overdue,
+		PendingAll:  !slices.ContainsFunc(links, func(l relay.Lag) bool { return l.PendingKeys > 0 }),
+		Links:       links,
+	}, nil
+}
+
+// Silent returns the Regions that have not reported, in order. That includes a Region that has
+// peers but reports no links.
+func (round Round) Silent() (regions []string) {
+	for region, report := range round {
+		if report == nil || (len(report.Links) == 0 && len(round) > 1) {
+			regions = append(regions, region)
+		}
+	}
+	slices.Sort(regions)
+	return regions
+}

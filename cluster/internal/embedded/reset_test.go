@@ -1,0 +1,39 @@
+package embedded
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"github.com/meridian-kms/meridian/keyengine/primitive/rsa"
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
+)
+
+// TestResetWastesNothing checks that the admin clients and the RSA pool last as long as the server.
+func TestResetWastesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodetest.PrepareBubble(t)
+		config := &Config{Network: memnet.New().Host(), DefaultPort: 5200}
+		s := startServer(t, config, "--regions", east+",eu-west-1")
+		connect := func() *control.Client {
+			c, err := control.Connect(config.Network, s.Dir, east+"/1")
+			s.must(err)
+			return c
+		}
+		before, keys := connect(), s.node.Machine.Generator
+		s.must(s.Reset(t.Context(), layout.Fixed{IDs: "changes cluster.json"}))
+		s.want(connect() == before, "the same admin client after a reset")
+		_, err := before.Status(t.Context())
+		s.must(err)
+		control.Disconnect(s.Dir)
+		s.want(connect() != before, "a new admin client after Disconnect")
+
+		s.want(keys != nil && s.node.Machine.Generator == keys, "the same RSA pool after a reset")
+		s.must(s.Close())
+		_, err = keys.Generate(t.Context(), "", "RSA_2048")
+		s.want(errors.Is(err, rsa.ErrClosed), "the RSA pool to close with the server")
+	})
+}

@@ -1,0 +1,33 @@
+package relay
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine"
+)
+
+// TestReceivedIsCompleteOrSaysSo checks every earlier report against a Relay that has forgotten
+// some receipts.
+func TestReceivedIsCompleteOrSaysSo(t *testing.T) {
+	const total, step = maxListed + maxListed/4, 128
+	r := &Relay{lastID: 7 << 32, receiptsFrom: 7<<32 + 1}
+	marks := map[int]uint64{} // by the number of receipts before the report
+	for i := range total {
+		if i%step == 0 {
+			marks[i] = r.BeginBacklog(0).Mark
+		}
+		r.noteReceipt(keyengine.Ref{KeyID: strconv.Itoa(i)})
+	}
+	for before, mark := range marks {
+		b := r.BeginBacklog(mark)
+		if want := before >= maxListed/2; b.ReceivedAll != want || (want && len(b.Received) != total-before) {
+			t.Errorf("since receipt %d: %d keys, complete: %v", before, len(b.Received), b.ReceivedAll)
+		}
+	}
+	for _, foreign := range []uint64{0, 6<<32 + 1, 8<<32 + 1} {
+		if r.BeginBacklog(foreign).ReceivedAll {
+			t.Errorf("the list since another leader's mark %#x is complete", foreign)
+		}
+	}
+}

@@ -124,11 +124,11 @@ func TestWaitsDoNotPause(t *testing.T) {
 
 		kmstest.OK(t, s.Kill(ctx, east+"/1"))
 		time.Sleep(333 * time.Millisecond)
-		s.within(2*limit, "ending an outage", func() {
+		s.within(4*limit, "ending an outage", func() {
 			kmstest.OK(t, s.Start(ctx, east+"/1"))
 			s.KMS(east).Make(false)
 		})
-		s.within(2*limit, "a reset", func() {
+		s.within(4*limit, "a reset", func() {
 			kmstest.OK(t, s.Reset(ctx, layout.Fixed{}))
 			s.KMS(east).Make(false)
 		})

@@ -20,17 +20,11 @@ var shellBlock = regexp.MustCompile("(?ms)^```(sh|console)\n(.*?)^```")
 func TestREADME(t *testing.T) {
 	page, err := os.ReadFile("../../README.md")
 	ok(t, err)
+	_, section, _ := strings.Cut(string(page), "## Study multi-Region keys\n")
+	section, _, _ = strings.Cut(section, "\n## ")
 	var script strings.Builder
-	for _, heading := range []string{"## Create a multi-Region key", "## Inject failures"} {
-		_, section, _ := strings.Cut(string(page), heading+"\n")
-		section, _, _ = strings.Cut(section, "\n## ")
-		blocks := shellBlock.FindAllStringSubmatch(section, -1)
-		if len(blocks) == 0 {
-			t.Fatalf("README.md has no commands in %q", heading)
-		}
-		for _, block := range blocks {
-			script.WriteString(block[2])
-		}
+	for _, block := range shellBlock.FindAllStringSubmatch(section, -1) {
+		script.WriteString(block[2])
 	}
 	runDocumentedScript(t, script.String(), []string{
 		"hello\n", "injected: partition", `"Creating"`, "NotFoundException", "\u2260", "healed", `"Enabled"`,

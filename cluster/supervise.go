@@ -125,12 +125,12 @@ func (s *supervisor) runFrontDoor(ctx context.Context) {
 		var exited chan struct{}
 		if !r.Alive() && time.Since(last) >= restartInterval {
 			if !last.IsZero() {
-				s.c.Note("the front door exited; restarting it")
+				s.c.Note("the gateway exited; restarting it")
 			}
 			last = time.Now()
 			cmd, err := r.Start(s.c.Program)
 			if err != nil {
-				s.c.Note("cannot start the front door: %v", err)
+				s.c.Note("cannot start the gateway: %v", err)
 			} else {
 				next, exited = nil, make(chan struct{})
 				s.children.Go(func() {

@@ -110,7 +110,7 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 			c.Note("waiting for %s", now)
 		}
 		if lastMessage != "" && c.Dir.DiskFull() && !process.Front(c.Dir).Alive() { // the front door cannot write its PID file
-			return fmt.Errorf("%w: the front door cannot start%s", ErrIncomplete, c.diskHint())
+			return fmt.Errorf("%w: the gateway cannot start%s", ErrIncomplete, c.diskHint())
 		}
 		if pace.Wait(ctx) != nil {
 			return fmt.Errorf("%w: still waiting for %s%s; see `meridian logs`", ErrUnknown, strings.Join(missing, ", "), c.diskHint())
@@ -211,7 +211,7 @@ func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing,
 		missing = append(missing, c.unreadyOf(ctx, r, lost)...)
 	}
 	if len(missing) == 0 && !c.probe(ctx, c.snapshot().Addr(c.snapshot().Port), ready) {
-		missing = append(missing, "the front door"+c.portConflictHint())
+		missing = append(missing, "the gateway"+c.portConflictHint())
 	}
 	return missing, noQuorum, nil
 }

@@ -85,7 +85,7 @@ run was interrupted.`,
 	a.addRenamedFlag(cmd, "history", "record")
 	f.StringSliceVar(&o.place.Regions, "regions", nil, "Regions of the temporary cluster")
 	f.IntVar(&o.place.Nodes, "nodes", 0, fmt.Sprintf("number of nodes per Region in the temporary cluster (default %d)", cluster.DefaultNodes))
-	f.IntVar(&o.place.Port, "port", 0, "port of the temporary cluster's front door gateway (default: any free port)")
+	f.IntVar(&o.place.Port, "port", 0, "port of the temporary cluster's gateway (default: any free port)")
 	f.BoolVar(&o.running, "running", false, "test the running cluster in --data instead of a temporary one")
 	f.BoolVar(&o.Plant, "plant", false, "inject a fake lost write to test the checkers")
 	f.BoolVar(&o.print, "print", false, "print the fault schedule without running it")

@@ -17,8 +17,8 @@ import (
 func (a *app) front() *cobra.Command {
 	return &cobra.Command{
 		Use:   "front",
-		Short: "Run a cluster's front door (API gateway)",
-		Long: `Runs the front door, the gateway that routes each request to its Region, in the foreground until
+		Short: "Run a cluster's gateway",
+		Long: `Runs the gateway, which routes each request to its Region, in the foreground until
 interrupted. ` + "`meridian up`" + ` normally starts it for you.`,
 		Example: `  meridian front --data .meridian`,
 		Args:    exactly(0),

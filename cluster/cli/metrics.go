@@ -15,7 +15,7 @@ func (a *app) metrics() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "metrics",
 		Short: "Print configuration for Prometheus and Grafana",
-		Long: `Every node and the front door gateway serve Prometheus metrics at /metrics. The subcommands
+		Long: `Every node and the gateway serve Prometheus metrics at /metrics. The subcommands
 print a scrape configuration, alerting rules and a Grafana dashboard.`,
 		Example: `  meridian metrics scrape-config > prometheus.yml && prometheus --config.file prometheus.yml
   meridian metrics alerts > alerts.yaml       # for rule_files in prometheus.yml

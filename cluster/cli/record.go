@@ -15,12 +15,12 @@ func (a *app) record() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "record",
 		Short: "Record API requests for consistency checking",
-		Long: `Records API requests to a file for ` + "`meridian check`" + `. This covers the front door gateway and the
+		Long: `Records API requests to a file for ` + "`meridian check`" + `. This covers the gateway and the
 Regions' endpoints, but not requests sent directly to a node. Without a subcommand, shows the
 status of the current recording.
 
 The file contains key IDs, aliases and descriptions. Plaintexts, ciphertexts and tokens appear
-only as keyed hashes, and the hash key is discarded. If the front door restarts, recording
+only as keyed hashes, and the hash key is discarded. If the gateway restarts, recording
 continues in a new file with a numeric suffix.`,
 		Example: `  meridian record start run.jsonl
   meridian record

@@ -77,7 +77,7 @@ restore, which gives the same warnings about keys.`,
 	f.StringVar(&o.RootKey, "root-key", "", clusterflags.RootKeyUsage)
 	f.StringVar(&o.Archive, "event-archive", "", "location of the event archive, which --until needs for archived log records")
 	f.IntVar(&o.Nodes, "nodes", 0, "number of nodes per Region (default: same as the original cluster)")
-	f.IntVar(&o.Port, "port", 0, "port of the front door gateway (default: same as the original cluster)")
+	f.IntVar(&o.Port, "port", 0, "port of the gateway (default: same as the original cluster)")
 	f.StringVar(&o.ListenPeers, "listen-peers", "", "host name or IP address at which nodes on other machines reach this one")
 	f.StringToStringVar(&o.Hosts, "host", nil, "place a node on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
 	f.BoolVar(&o.Partial, "partial", false, "leave out Regions without a usable backup, and key material that the key ring cannot decrypt")

@@ -13,7 +13,7 @@ func (a *app) supervise() *cobra.Command {
 	return &cobra.Command{
 		Use:   "supervise",
 		Short: "Run a cluster's process supervisor",
-		Long: `Starts any cluster processes that are not running, and restarts the front door gateway if it
+		Long: `Starts any cluster processes that are not running, and restarts the gateway if it
 exits. Stops the whole cluster when interrupted. ` + "`meridian up --detach`" + ` runs this in the
 background.`,
 		Example: `  meridian supervise --data .meridian`,

@@ -21,7 +21,7 @@ func (c *console) live(w http.ResponseWriter, r *http.Request) {
 		updates := c.page.Next(r.Context(), marks)
 		switch {
 		case updates == nil && !streams:
-			writeError(w, http.StatusServiceUnavailable, "The front door is shutting down.")
+			writeError(w, http.StatusServiceUnavailable, "The gateway is shutting down.")
 			return
 		case !streams:
 			writeJSON(w, http.StatusOK, updates)

@@ -145,7 +145,7 @@ func New(c Config) *Door {
 // Run listens on all ports and serves until ctx is done, then shuts down gracefully.
 func (d *Door) Run(ctx context.Context) (err error) {
 	if d.trust, err = trust.Load(d.dir, d.file, trust.Name{Role: trust.Front}); err != nil {
-		return fmt.Errorf("the front door cannot load its certificate: %w", err)
+		return fmt.Errorf("the gateway cannot load its certificate: %w", err)
 	}
 	if err := d.startRules(); err != nil {
 		return fmt.Errorf("the gateway cannot load %s: %w", rules.FilePath(d.dir), err)
@@ -160,7 +160,7 @@ func (d *Door) Run(ctx context.Context) (err error) {
 	open := func(port int, region string) error {
 		l, err := d.network.Listen(net.JoinHostPort(host, strconv.Itoa(port)))
 		if err != nil {
-			return fmt.Errorf("the front door cannot listen: %w", err)
+			return fmt.Errorf("the gateway cannot listen: %w", err)
 		}
 		l = d.trust.Callers(l, given)
 		listeners = append(listeners, l)
@@ -206,7 +206,7 @@ func (d *Door) Run(ctx context.Context) (err error) {
 			return nil
 		})
 	}
-	d.log.Info("front door listening", "addr", net.JoinHostPort(host, strconv.Itoa(d.file.Port)))
+	d.log.Info("gateway listening", "addr", net.JoinHostPort(host, strconv.Itoa(d.file.Port)))
 	return g.Wait()
 }
 

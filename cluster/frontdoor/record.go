@@ -179,7 +179,7 @@ func (r *recorder) open() (err error) {
 	if err != nil {
 		return err
 	}
-	r.rec, err = history.NewRecorder(r.file, history.Header{Cluster: r.cluster, About: "recorded at the front door"})
+	r.rec, err = history.NewRecorder(r.file, history.Header{Cluster: r.cluster, About: "recorded at the gateway"})
 	return err
 }
 

@@ -80,7 +80,7 @@ func fetchOverview(ctx context.Context, nw network.Network, url string) (cfg Ove
 	transport.DisableKeepAlives = true
 	resp, err := (&http.Client{Transport: transport}).Do(req)
 	if err != nil {
-		return cfg, fmt.Errorf("the front door is not responding: %w", err)
+		return cfg, fmt.Errorf("the gateway is not responding: %w", err)
 	}
 	defer resp.Body.Close()
 	return cfg, json.NewDecoder(io.LimitReader(resp.Body, forward.MaxResponse)).Decode(&cfg)
@@ -132,7 +132,7 @@ func AwaitRecording(ctx context.Context, c *client.Client) (Recording, error) {
 	}
 	now, err := await(ctx, c, func(r Recording) bool { return r.Error != "" || strings.HasPrefix(r.File, cfg.File) })
 	if err == nil && now.Error != "" {
-		err = errors.Join(fmt.Errorf("the front door cannot record: %s", now.Error), os.Remove(c.Dir.RecordFile()))
+		err = errors.Join(fmt.Errorf("the gateway cannot record: %s", now.Error), os.Remove(c.Dir.RecordFile()))
 	}
 	return now, err
 }
@@ -148,7 +148,7 @@ func CurrentRecording(ctx context.Context, c *client.Client) (Recording, error) 
 	}
 	now, err := FetchOverview(ctx, c)
 	if err != nil || now.Recording.File == "" {
-		return Recording{File: cfg.File, Error: "the front door is not responding"}, nil
+		return Recording{File: cfg.File, Error: "the gateway is not responding"}, nil
 	}
 	return now.Recording, nil
 }
@@ -185,7 +185,7 @@ func await(ctx context.Context, c *client.Client, done func(Recording) bool) (Re
 		}
 		select {
 		case <-ctx.Done():
-			return Recording{}, fmt.Errorf("%w: the front door did not apply the recording change within %v", client.ErrUnknown, controlTimeout)
+			return Recording{}, fmt.Errorf("%w: the gateway did not apply the recording change within %v", client.ErrUnknown, controlTimeout)
 		case <-time.After(controlPollInterval):
 		}
 	}

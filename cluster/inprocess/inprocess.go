@@ -102,7 +102,7 @@ type component struct {
 	removed chan struct{} // closed when the component is removed from Cluster.components
 }
 
-const frontDoor = "the front door"
+const frontDoor = "the gateway"
 
 // maxStartAttempts limits how often Start tries to create a temporary cluster. Another process may
 // bind a port between the check that it is free and its use.

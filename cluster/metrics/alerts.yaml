@@ -10,14 +10,14 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The front door finds no ready node in {{ $labels.region }}."
+          summary: "The gateway finds no ready node in {{ $labels.region }}."
           description: "`meridian status` shows which nodes are down and how to recover."
       - alert: MeridianFrontDoorDown
         expr: up{job="meridian-front"} == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The front door at {{ $labels.instance }} is down."
+          summary: "The gateway at {{ $labels.instance }} is down."
           description: "Requests through it fail, and MeridianRegionDown cannot fire. Run `meridian status`."
       - alert: MeridianMetricsAbsent
         expr: absent(meridian_raft_role) and absent(meridian_front_node_ready)

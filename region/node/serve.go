@@ -80,7 +80,7 @@ func (n *Node) serve() error {
 	}
 	n.startServer("forwarding", n.port.Calls(), forward.Handler(n.traced("leader", forwarded(api)), peer{n.region, n}))
 	directed := n.withProbes(n.withAuthenticateOnly(callers, verifier, api, tokens), kmsVerifier)
-	front := n.startServer("front door listener", n.port.Front(), fromFront(directed))
+	front := n.startServer("gateway listener", n.port.Front(), fromFront(directed))
 	if c.Machine.Near != nil {
 		n.addCleanup(c.Machine.Near.Register(c.Node.Name, front))
 	}

@@ -1,4 +1,4 @@
-# The coordinator (`home`) holds the cluster's data directory and runs the front door, the gateway to all Regions.
+# The coordinator (`home`) holds the cluster's data directory and runs the gateway, the gateway to all Regions.
 # While it is down, each Region keeps serving requests through its own Service.
 apiVersion: apps/v1
 kind: StatefulSet
@@ -43,7 +43,7 @@ spec:
             - { name: MERIDIAN_JOIN_TOKEN, valueFrom: { secretKeyRef: { name: meridian, key: token } } }
           envFrom: [{ secretRef: { name: backups, optional: true } }] # AWS credentials and settings for `meridian backup`
           ports: [{ name: kms, containerPort: 4566 }, { name: join, containerPort: 5566 }]
-          # No readiness probe: the front door must keep serving the other Regions when one is down.
+          # No readiness probe: the gateway must keep serving the other Regions when one is down.
           startupProbe: { httpGet: { path: /_meridian/health, port: kms }, periodSeconds: 5, failureThreshold: 120 }
           livenessProbe: { httpGet: { path: /_meridian/health, port: kms }, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
           resources: { requests: { cpu: 100m, memory: 128Mi }, limits: { memory: 1Gi } }

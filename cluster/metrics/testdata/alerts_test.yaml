@@ -25,7 +25,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="MeridianRegionWithoutLeader",severity="critical",region="us-east-1"}', value: 1 }
 
-  - name: every node of one Region is down, and no request reaches the front door
+  - name: every node of one Region is down, and no request reaches the gateway
     interval: 1m
     input_series:
       - { series: 'meridian_raft_role{region="us-east-1",node="us-east-1/1",role="leader"}', values: 1 stale }
@@ -40,7 +40,7 @@ tests:
           - { labels: '{alertname="MeridianRegionDown",severity="critical",region="us-east-1"}', value: 1 }
           - { labels: '{alertname="MeridianProcessDown",severity="warning"}', value: 1 }
 
-  - name: the front door is down
+  - name: the gateway is down
     interval: 1m
     input_series:
       - { series: 'meridian_raft_role{region="us-east-1",node="us-east-1/1",role="leader"}', values: 1x11 }

@@ -70,6 +70,11 @@ var productMutants = []struct {
 			clear(x.w.Header())
 		}`,
 	}},
+}, {
+	"a Region that has not reported counts as converged", 10, "a wait for convergence returned", [][3]string{
+		{"../client/lag.go", "round[c.File.Regions[i].Name] = report", "if report != nil {\nround[c.File.Regions[i].Name] = report\n}"},
+		{"../internal/converge/wait.go", " || (len(report.Links) == 0 && len(round) > 1)", ""},
+	},
 }}
 
 // TestProductMutants checks that TestProductSearch finds each of productMutants. The search continues

@@ -153,6 +153,7 @@ func (w *world) checkEffect(c *controlRequest, body string, response []byte) {
 		ok = !list.hasID(out.ID)
 	case "stopRegion", "killNodes", "stopNodes":
 		ok = !slices.ContainsFunc(out.Nodes, func(name string) bool { return !list.stops(name) })
+		w.checkNoConvergence(list)
 	case "startRegion", "startNodes", "restartNodes":
 		ok = !slices.ContainsFunc(out.Nodes, list.stops)
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -49,6 +50,17 @@ func (w *world) checkVisible(wait waitStart, only string, headers ...string) {
 		}
 	}
 	concurrently(checks)
+}
+
+// checkNoConvergence checks that a wait for convergence fails if a Region has just stopped. That Region
+// may hold writes that its peers do not know of, and they may not have noticed yet that it is gone.
+func (w *world) checkNoConvergence(faults faultList) {
+	if !slices.ContainsFunc(w.mode.regions, faults.stops) {
+		return
+	}
+	if status, _ := w.api("POST", "/converge", `{"timeout": "10ms"}`); status == http.StatusNoContent {
+		w.violate(converges, "a wait for convergence returned despite the faults %v", faults)
+	}
 }
 
 func (w *world) checkKeyVisible(k *key, wait waitStart, headers []string) {

@@ -52,6 +52,7 @@ func Main(
 			Network:   on.Network,
 			Colocated: on.Colocated,
 			Generator: on.Generator,
+			DrawID:    on.DrawID,
 		})
 	}
 	return a.main(os.Args[1:])

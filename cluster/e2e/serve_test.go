@@ -178,6 +178,15 @@ func TestServeIsDeterministic(t *testing.T) {
 	if again := record(); again != first {
 		t.Errorf("after a reset\n%s, want\n%s", again, first)
 	}
+	restart := strings.NewReader(`{"nodes": ["` + east + `"]}`)
+	resp, err := http.Post("http://"+s.door()+"/_meridian/v1/nodes/restart", "application/json", restart)
+	ok(t, err)
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		t.Fatalf("restart: %s", resp.Status)
+	}
+	_, err = s.client(east).Trying(1).CreateKey(t.Context(), &kms.CreateKeyInput{}, as("111122223333"))
+	ok(t, err) // the sequence of IDs continues, so the ID is not in use
 	s.reset(t, "?clock=2026-01-31", http.StatusBadRequest)
 	s.reset(t, "?fixed-clock=2027-01-31&fixed-ids=", http.StatusNoContent)
 	if other := record(); !strings.HasPrefix(other, "2027-01-31 00:00:00 ") || other[len("2027"):] == first[len("2026"):] {

@@ -49,6 +49,7 @@ type Options struct {
 	Network   network.Network           // see Machine.Network
 	Colocated bool                      // see Machine.Colocated
 	Generator region.Generator          // see Machine.Generator
+	DrawID    func(string, []byte)      // see Machine.DrawID
 }
 
 // Run runs the named node of the cluster in dir until ctx is done or the admin API requests a
@@ -61,7 +62,7 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	if err != nil {
 		return fmt.Errorf("node %s: %w", name, err)
 	}
-	on := Machine{Near: o.Near, Network: o.Network, Colocated: o.Colocated, Generator: o.Generator}
+	on := Machine{Near: o.Near, Network: o.Network, Colocated: o.Colocated, Generator: o.Generator, DrawID: o.DrawID}
 	c, err := load(dir, name, on, safe, o.Logger)
 	if err != nil {
 		return err

@@ -78,6 +78,9 @@ func (p *setup) hideable(alternatives []stale.Alternative, account, region strin
 func (s *server) endInitialSetup(ctx context.Context) (err error) {
 	s.setup.begun = true
 	clear(s.setup.open)
+	if len(s.options.Seeds.Keys) > 0 { // a primary may not know yet that its seeded replica is ready
+		s.awaitReplication(ctx)
+	}
 	for _, region := range s.runningRegions() {
 		// An operator's DescribeKey clears the undo log for stale reads, as it does after seeding.
 		in := &kmsapi.DescribeKeyRequest{KeyId: new("alias/meridian-explore")}

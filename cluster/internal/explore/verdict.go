@@ -99,6 +99,9 @@ func classifyState(o *observation, want *expectation) (Verdict, string) {
 	case AliasMoved: // the command may rightly have worked on either key
 		return Passed, ""
 	case PrimaryMoved:
+		if slices.Equal(writes(o.calls), writes(o.baseline)) { // perhaps in other Regions, to follow the primary
+			return Passed, ""
+		}
 		want = want.ignoring(roleFact)
 	}
 	d := want.compare(o.state)
@@ -126,4 +129,15 @@ func classifyState(o *observation, want *expectation) (Verdict, string) {
 		verdict = Note
 	}
 	return verdict, "the final state has a surplus: " + extra.text
+}
+
+// writes returns the operations of the successful writes, sorted.
+func writes(calls []Call) (operations []string) {
+	for _, c := range calls {
+		if c.mutating() && c.Error == "" {
+			operations = append(operations, c.Operation)
+		}
+	}
+	slices.Sort(operations)
+	return operations
 }

@@ -149,3 +149,23 @@ func TestRandomNamesStillCompareByKey(t *testing.T) {
 		t.Error("a random alias must match exactly if it names the same key")
 	}
 }
+
+func TestCommandMayFollowAMovedPrimary(t *testing.T) {
+	tag := func(region string) state { return state{{kind: "tag", text: region}: 1} }
+	tagged := Call{Operation: "TagResource"}
+	for _, c := range []struct {
+		call  Call
+		state state
+		want  Verdict
+	}{
+		{tagged, tag("eu-west-1"), Passed},
+		{Call{Operation: "TagResource", Error: "Ignored"}, state{}, WrongState},
+		{Call{Operation: "DescribeKey"}, state{{kind: "tag", text: "us-east-1"}: 1, {kind: roleFact}: 1}, Passed},
+	} {
+		o := &observation{recording: newRecording(Fault{Kind: PrimaryMoved}, []Call{tagged}), snapshot: snapshot{state: c.state}}
+		o.calls, o.hits = []Call{c.call}, 1
+		if got, detail := classify(o, newExpectation(tag("us-east-1"), tag("us-east-1")), true); got != c.want {
+			t.Errorf("%+v: got %s: %s", c, got, detail)
+		}
+	}
+}

@@ -368,6 +368,16 @@ func TestProxyStreams(t *testing.T) {
 	}
 }
 
+func TestHostNamedKMSIsReplaced(t *testing.T) {
+	f := newFixture(t)
+	f.other = func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Host) }
+	w := httptest.NewRecorder()
+	f.proxy().ServeHTTP(w, sign(httptest.NewRequest(http.MethodGet, "http://kms:4566/", nil), "sqs"))
+	if got := "http://" + w.Body.String(); got != f.upstream.URL {
+		t.Errorf("the backend was addressed as %s, want %s", got, f.upstream.URL)
+	}
+}
+
 func TestS3MetadataStaysLowerCase(t *testing.T) {
 	f, w := newFixture(t), httptest.NewRecorder()
 	f.other = func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("X-Amz-Meta-Owner", "Bob") }
@@ -391,6 +401,9 @@ func TestRejectUsesServiceProtocol(t *testing.T) {
 		r, w := sign(httptest.NewRequest(http.MethodPost, "/", nil), tt.service), httptest.NewRecorder()
 		r.Header.Set(tt.header, tt.value)
 		Reject(w, r)
+		if w.Header().Get("X-Amzn-Requestid") == "" {
+			t.Errorf("%s: no request ID", tt.service)
+		}
 		if body := w.Body.String(); w.Code != http.StatusBadRequest || !strings.HasPrefix(body, tt.want) || !strings.Contains(body, "--forward-to") {
 			t.Errorf("%s: got %d %q", tt.service, w.Code, body)
 		}

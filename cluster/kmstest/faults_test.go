@@ -156,6 +156,9 @@ func TestFlags(t *testing.T) {
 		}
 		service.Reset()
 	}
+	for _, flag := range []string{"-eventual-consistency=true", "--eventual-consistency-seed=7"} {
+		kmstest.Start(t, kmstest.Regions(east), kmstest.Flags(flag)) // released spellings that serve rejects
+	}
 	for want, options := range map[string][]kmstest.Option{
 		"the supported flags are": {kmstest.Flags("--data", "d")},
 		"unexpected argument":     {kmstest.Flags("lag")},

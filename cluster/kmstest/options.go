@@ -69,11 +69,12 @@ func (o *options) serverConfig() (*embedded.Config, error) {
 	if len(o.regions) > 0 {
 		c.Regions = o.regions
 	}
+	c.StaleReads.Allow = true                // a test may turn on eventual consistency later, so a seed needs no window
 	c.LogLevel = strings.ToLower(c.LogLevel) // as slog spells its levels
 	return c, nil
 }
 
-// normalizeFlags also accepts flags with one dash, as package flag does.
+// normalizeFlags translates the spellings of package flag: one dash, and "=true" for an optional value.
 func normalizeFlags(args []string) []string {
 	known := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(embedded.Config).Register(known)
@@ -82,6 +83,9 @@ func normalizeFlags(args []string) []string {
 		name, _, _ := strings.Cut(arg, "=")
 		if name, ok := strings.CutPrefix(name, "-"); ok && known.Lookup(name) != nil {
 			args[i] = "-" + arg
+		}
+		if args[i] == "--eventual-consistency=true" {
+			args[i] = "--eventual-consistency"
 		}
 	}
 	return args

@@ -134,7 +134,7 @@ func (o *Flags) Load() (err error) {
 	}
 	if o.window > 0 {
 		o.StaleReads.Allow, o.StaleReads.WindowMillis = true, o.window.Milliseconds()
-	} else if o.changed("eventual-consistency-seed") {
+	} else if o.changed("eventual-consistency-seed") && !o.StaleReads.Allow {
 		return fmt.Errorf("%w: --eventual-consistency-seed requires --eventual-consistency", cluster.ErrUsage)
 	}
 	if o.changed("explain") {

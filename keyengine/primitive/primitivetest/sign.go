@@ -62,12 +62,17 @@ func testSigning(t *testing.T, p primitive.Provider, s primitive.Signs) {
 		victim := must(p.Import(material(p, 1).Bytes()))
 		signer := must(s.Signer(victim))
 		a := algorithms(t, p, keyspec.SignVerify)[0]
-		signature := must(signer.Sign(Rand(1), a.Name, primitive.Raw, []byte("m")))
+		kind := primitive.Raw
+		if a.MaxBytes == 0 {
+			kind = primitive.Digest
+		}
+		message := messageTypes(a)[kind]
+		signature := must(signer.Sign(Rand(1), a.Name, kind, message))
 		victim.Destroy()
-		if got, err := signer.Sign(Rand(1), a.Name, primitive.Raw, []byte("m")); err != primitive.ErrDestroyed || got != nil {
+		if got, err := signer.Sign(Rand(1), a.Name, kind, message); err != primitive.ErrDestroyed || got != nil {
 			t.Errorf("signing under destroyed material: %v", err)
 		}
-		if err := signer.Verify(a.Name, primitive.Raw, []byte("m"), signature); err != primitive.ErrDestroyed {
+		if err := signer.Verify(a.Name, kind, message, signature); err != primitive.ErrDestroyed {
 			t.Errorf("verifying under destroyed material: %v", err)
 		}
 	})

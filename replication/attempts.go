@@ -63,6 +63,10 @@ func (r *Relay) Attempts() []Attempt {
 
 // noteAttempt remembers the result of sending m, if m is a key record or a status report.
 func (r *Relay) noteAttempt(m *relay.Message, sentMillis int64, batched bool, resp *relay.Answer, err error) {
+	// Nothing was sent. This is routine for a new leader, which must first learn the peer's sealing key.
+	if errors.Is(err, errNoKey) {
+		return
+	}
 	a := Attempt{SentMillis: sentMillis, To: m.To, KeyID: m.Ref.KeyID, Result: AttemptAcknowledged}
 	switch body := m.Body.(type) {
 	case *family.ReceiveRecord:

@@ -10,6 +10,7 @@ import (
 
 func TestAttemptsRecordLossAndAcknowledgment(t *testing.T) {
 	withFixture(t, reliable, func(fx *fixture) {
+		time.Sleep(10 * time.Second) // the Regions exchange their sealing keys
 		fx.network.SetLoss(1)
 		ref := fx.create(east)
 		fx.replicate(east, ref, west)
@@ -26,6 +27,21 @@ func TestAttemptsRecordLossAndAcknowledgment(t *testing.T) {
 		want := []replication.AttemptResult{replication.AttemptNoResponse, replication.AttemptAcknowledged}
 		if !slices.Equal(slices.Compact(results), want) {
 			t.Errorf("results %v, want %v", results, want)
+		}
+	})
+}
+
+// A new leader cannot send key material until the peer has announced its sealing key.
+func TestWaitingForSealingKeyIsNotAnAttempt(t *testing.T) {
+	withFixture(t, reliable, func(fx *fixture) {
+		fx.network.SetLoss(1)
+		sender := fx.regions[east]
+		sender.relay.Stop()
+		fx.lead(sender)
+		fx.replicate(east, fx.create(east), west)
+		time.Sleep(10 * time.Second)
+		if attempts := sender.relay.Attempts(); len(attempts) > 0 {
+			t.Errorf("nothing could be sent, but the attempts are %+v", attempts)
 		}
 	})
 }

@@ -32,19 +32,29 @@ func (r *Report) WriteHTML(w io.Writer) error {
 		{Name: "Lag profile", Value: r.Lag},
 	}
 
+	// When every checker passed, the verdict says enough, and the timeline comes first.
+	var checkers []report.Section
+	if p.Status == report.Pass {
+		checkers, p.Sections = p.Sections, nil
+	}
 	p.Add("Requests and faults", append([]report.Block{report.Text(
-		"Time is measured from the start of the load. The bars above each plot and the shading behind it show when faults were active. " +
+		"Time is measured from the start of the load. The bars and the shading show when faults were active. " +
 			"A rejected request returned an API error and had no effect; the random workload causes some even without faults. " +
 			"A request with an unknown outcome may have taken effect.",
 	)}, r.plots...)...)
-	p.Add("Replication lag",
+	for _, section := range checkers {
+		p.AddCollapsed(section.Title, section.Blocks...)
+	}
+	p.AddCollapsed("Replication lag",
 		report.Text("A line has a gap where its link could not be sampled."),
-		r.lagPlot("Keys with pending replication, by link", "Keys", func(l relay.Lag) float64 { return float64(l.PendingKeys) }),
-		r.lagPlot("Oldest pending update, by link", "Age (s)", func(l relay.Lag) float64 { return float64(l.OldestMillis) / 1000 }))
-	p.Add("Faults", r.faultBlocks()...)
-	p.Add("Availability", r.availabilityBlocks()...)
-	p.Add("Request counts", r.countBlocks()...)
-	p.Add("Rerun",
+		report.Stack{Title: "Pending replication, by link", X: r.window().Axis(), Lanes: r.lanes(), Plots: []report.Plot{
+			r.lagPlot("Keys with pending replication", func(l relay.Lag) float64 { return float64(l.PendingKeys) }),
+			r.lagPlot("Oldest pending update (s)", func(l relay.Lag) float64 { return float64(l.OldestMillis) / 1000 }),
+		}})
+	p.AddCollapsed("Faults", r.faultBlocks()...)
+	p.AddCollapsed("Availability", r.availabilityBlocks()...)
+	p.AddCollapsed("Request counts", r.countBlocks()...)
+	p.AddCollapsed("Rerun",
 		report.Text("The seed fixes the faults and the sequence of requests, but the number of requests depends on the machine's speed."),
 		report.Code(r.rerunCommand()),
 		report.Details{Summary: "Fault schedule, for --schedule FILE", Blocks: []report.Block{report.Code(r.Schedule)}})
@@ -85,7 +95,7 @@ func (r *Report) lanes() []report.Lane {
 	return lanes
 }
 
-func (r *Report) lagPlot(title, axis string, value func(relay.Lag) float64) report.Plot {
+func (r *Report) lagPlot(axis string, value func(relay.Lag) float64) report.Plot {
 	w, links := r.window(), map[string][]report.Point{}
 	for _, s := range r.Samples {
 		if s.At < r.LoadBegin || s.At > r.End {
@@ -101,7 +111,7 @@ func (r *Report) lagPlot(title, axis string, value func(relay.Lag) float64) repo
 			}
 		}
 	}
-	plot := report.Plot{Title: title, X: w.Axis(), Y: report.Axis{Title: axis}, Lanes: r.lanes()}
+	plot := report.Plot{Y: report.Axis{Title: axis}}
 	for _, link := range slices.Sorted(maps.Keys(links)) {
 		plot.Series = append(plot.Series, report.Series{Name: link, Points: links[link]})
 	}

@@ -53,7 +53,7 @@ func (w Window) FaultLanes(faults []Fault) []report.Lane {
 }
 
 // Plots returns plots of the latency, errors and throughput of the requests that start in the
-// window, each below the given lanes.
+// window, on one time axis with the given lanes.
 func (w Window) Plots(entries []history.Entry, lanes []report.Lane) []report.Block {
 	dots := map[history.Outcome][]report.Point{}
 	var succeeded, failed []*history.Entry
@@ -69,25 +69,27 @@ func (w Window) Plots(entries []history.Entry, lanes []report.Lane) []report.Blo
 			failed = append(failed, e)
 		}
 	}
-	plot := func(title string, y report.Axis, series []report.Series) report.Plot {
-		return report.Plot{Title: title, X: w.Axis(), Y: y, Series: series, Lanes: lanes}
+	stack := report.Stack{Title: "Latency, errors and throughput over time", X: w.Axis(), Lanes: lanes}
+	plot := func(y report.Axis, series []report.Series) {
+		stack.Plots = append(stack.Plots, report.Plot{Y: y, Series: series})
 	}
 	var latency []report.Series
 	for _, o := range []history.Outcome{history.OK, history.Fault, history.Unknown} {
 		name := fmt.Sprintf("%s (%d)", outcomes[o].Text, len(dots[o]))
 		latency = append(latency, report.Series{Name: name, Status: outcomes[o].Status, Dots: true, Points: dots[o]})
 	}
-	blocks := []report.Block{plot("Latency of each request, by start time", report.Axis{Title: "Latency (ms, log scale)", Log: true}, latency)}
-	if len(failed) == 0 {
-		blocks = append(blocks, report.Text("No request failed."))
-	} else {
-		blocks = append(blocks, plot("Errors, by code", report.Axis{Title: "Errors per second"}, w.rates(failed, errorName)))
+	plot(report.Axis{Title: "Latency of each request (ms, log scale)", Log: true}, latency)
+	if len(failed) > 0 {
+		plot(report.Axis{Title: "Errors per second, by code"}, w.rates(failed, errorName))
 	}
 	if len(succeeded) > 0 {
 		byRegion := w.rates(succeeded, func(e *history.Entry) string { return e.Region })
-		blocks = append(blocks, plot("Throughput, by Region", report.Axis{Title: "Successful requests per second"}, byRegion))
+		plot(report.Axis{Title: "Successful requests per second, by Region"}, byRegion)
 	}
-	return blocks
+	if len(failed) == 0 {
+		return []report.Block{stack, report.Text("No request failed.")}
+	}
+	return []report.Block{stack}
 }
 
 var outcomes = map[history.Outcome]report.Cell{

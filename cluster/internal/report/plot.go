@@ -17,6 +17,15 @@ type Plot struct {
 	Lanes  []Lane
 }
 
+// A Stack draws lanes and several plots above one x axis. It ignores the Title, X and Lanes of the
+// plots, so their Y titles must say what they show.
+type Stack struct {
+	Title string
+	X     Axis
+	Lanes []Lane
+	Plots []Plot
+}
+
 // An Axis spans its data. A linear axis also includes zero.
 type Axis struct {
 	Title string  // with the unit, such as "Latency (ms)"
@@ -60,9 +69,10 @@ type Interval struct {
 // Series are drawn on a grid that the browser stretches to the width of the page. Text is placed
 // in percent instead, so that it keeps its size on a small screen.
 const (
-	gridWidth  = 1000
-	gridHeight = 200 // pixels
-	lineStyles = 6   // classes s0 to s5
+	gridWidth   = 1000
+	gridHeight  = 200 // also the height in pixels of a plot on its own
+	panelHeight = 110 // pixels, of a plot in a Stack
+	lineStyles  = 6   // classes s0 to s5
 )
 
 // A lane's name has its own line above the bars. The width of the text relative to the x axis
@@ -134,7 +144,9 @@ func (s scale) at(v float64) float64 {
 // plotView is a Plot in screen coordinates.
 type plotView struct {
 	Plot
-	Top, Bottom, Height int // of the series area, and of the whole picture, in pixels
+	Top, Bottom, Height int  // of the series area, and of the whole picture, in pixels
+	Area                int  // Bottom - Top
+	ShowAxis            bool // label the x axis
 	XTicks, YTicks      []shape
 	Labels, Bars, Bands []shape
 	Paths               []shape
@@ -167,8 +179,53 @@ func (p Plot) scales() (x, y scale) {
 }
 
 func (p Plot) view() (string, any) {
+	return "figure", figureView{p.Title, []plotView{p.layOut(gridHeight, true)}}
+}
+
+// figureView is a titled group of plots.
+type figureView struct {
+	Title  string
+	Panels []plotView
+}
+
+func (s Stack) view() (string, any) {
+	var panels []Plot
+	if len(s.Lanes) > 0 {
+		panels = append(panels, Plot{Lanes: s.Lanes})
+	}
+	for _, p := range s.Plots {
+		panels = append(panels, Plot{Y: p.Y, Series: p.Series})
+	}
+	axis := s.X
+	for _, p := range panels {
+		p.X = axis
+		x, _ := p.scales()
+		axis.Max = x.high
+	}
+	figure := figureView{Title: s.Title}
+	for i, p := range panels {
+		p.Title, p.X = cmp.Or(p.Y.Title, s.Title), axis
+		v := p.layOut(panelHeight, i == len(panels)-1)
+		if len(p.Series) > 0 {
+			v.Bands = figure.bands()
+		}
+		figure.Panels = append(figure.Panels, v)
+	}
+	return "figure", figure
+}
+
+// bands returns the shaded intervals of the first panel.
+func (f figureView) bands() []shape {
+	if len(f.Panels) == 0 {
+		return nil
+	}
+	return f.Panels[0].Bands
+}
+
+// layOut converts p to screen coordinates, with a series area of the given height.
+func (p Plot) layOut(height int, showAxis bool) plotView {
 	x, y := p.scales()
-	v := plotView{Plot: p}
+	v := plotView{Plot: p, ShowAxis: showAxis}
 	for _, lane := range p.Lanes {
 		v.Labels = append(v.Labels, shape{Y: v.Top, Text: lane.Name})
 		for _, in := range lane.Intervals {
@@ -184,12 +241,16 @@ func (p Plot) view() (string, any) {
 	v.Bottom = v.Top
 	if len(p.Series) > 0 {
 		v.Top += 28 // room for the title of the y axis
-		v.Bottom = v.Top + gridHeight
+		v.Area = height
+		v.Bottom = v.Top + height
 		for _, t := range y.ticks {
-			v.YTicks = append(v.YTicks, shape{Y: v.Bottom - int(math.Round(gridHeight*y.at(t.Value))), Text: t.Label})
+			v.YTicks = append(v.YTicks, shape{Y: v.Bottom - int(math.Round(float64(height)*y.at(t.Value))), Text: t.Label})
 		}
 	}
-	v.Height = v.Bottom + 40
+	v.Height = v.Bottom + 6
+	if showAxis {
+		v.Height = v.Bottom + 40
+	}
 	for _, t := range x.ticks {
 		v.XTicks = append(v.XTicks, shape{X: percent(x.at(t.Value)), Text: t.Label})
 	}
@@ -200,7 +261,7 @@ func (p Plot) view() (string, any) {
 		}
 		v.Paths = append(v.Paths, shape{Text: s.Name, Class: class, Path: s.path(x, y)})
 	}
-	return "plot", v
+	return v
 }
 
 // path returns the SVG path data of the series. Dots that overlap are drawn once, which bounds the

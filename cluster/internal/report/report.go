@@ -47,16 +47,22 @@ type Page struct {
 
 // A Section is a heading followed by blocks.
 type Section struct {
-	Title  string
-	Blocks []Block
+	Title     string
+	Blocks    []Block
+	Collapsed bool // show only the heading until the reader expands it
 }
 
 // Add appends a section to the page.
 func (p *Page) Add(title string, blocks ...Block) {
-	p.Sections = append(p.Sections, Section{title, blocks})
+	p.Sections = append(p.Sections, Section{Title: title, Blocks: blocks})
 }
 
-// A Block is one of [Text], [Code], [Facts], [Table], [Details] and [Plot].
+// AddCollapsed appends a section that the reader can expand.
+func (p *Page) AddCollapsed(title string, blocks ...Block) {
+	p.Sections = append(p.Sections, Section{Title: title, Blocks: blocks, Collapsed: true})
+}
+
+// A Block is one of [Text], [Code], [Facts], [Table], [Details], [Plot] and [Stack].
 type Block interface {
 	// view returns the name of the block's template and its data.
 	view() (name string, data any)
@@ -159,7 +165,8 @@ func (p *Page) Write(w io.Writer) error {
 
 	t := template.New("page")
 	t.Funcs(template.FuncMap{
-		"line": escape.Line,
+		"line":  escape.Line,
+		"prose": prose,
 		"render": func(b Block) (template.HTML, error) {
 			var html strings.Builder
 			name, data := b.view()
@@ -175,6 +182,14 @@ func (p *Page) Write(w io.Writer) error {
 		return err
 	}
 	return buffered.Flush()
+}
+
+var regionName = regexp.MustCompile(`\b[a-z]{2,4}(-[a-z]{2,12}){1,2}-\d\b(/\d+)?`)
+
+// prose escapes text, and keeps Region and node names from wrapping at their hyphens.
+func prose(text string) template.HTML {
+	escaped := template.HTMLEscapeString(escape.Line(text))
+	return template.HTML(regionName.ReplaceAllString(escaped, `<span class="whole">$0</span>`))
 }
 
 var shellSafe = regexp.MustCompile(`^[\w@%+=:,./-]+$`)

@@ -118,3 +118,33 @@ func TestLaneNamesDoNotOverlapBars(t *testing.T) {
 		}
 	}
 }
+
+func TestStackSharesOneAxis(t *testing.T) {
+	plot := func(x float64) Plot { return Plot{Series: []Series{{Points: []Point{{x, 1}}}}} }
+	var p Page
+	p.Add("Timeline", Stack{
+		X:     Axis{Title: "Time (s)"},
+		Lanes: []Lane{{Name: "fault", Shade: true, Intervals: []Interval{{From: 1, To: 2}}}},
+		Plots: []Plot{plot(10), plot(5)},
+	})
+	page := render(t, p)
+	for text, want := range map[string]int{
+		">Time (s)<":                      1,
+		">fault<":                         1,
+		`d="M1000 0h0"`:                   1,
+		`d="M500 0h0"`:                    1,
+		`<rect x="10.00%" width="10.00%"`: 3, // the shading of each panel
+	} {
+		if got := strings.Count(page, text); got != want {
+			t.Errorf("the page has %s %d times, want %d", text, got, want)
+		}
+	}
+}
+
+func TestRegionNamesDoNotWrap(t *testing.T) {
+	got := prose("<us-east-1/2> and us-gov-west-1, not read-only")
+	const want = `&lt;<span class="whole">us-east-1/2</span>&gt; and <span class="whole">us-gov-west-1</span>, not read-only`
+	if got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -368,6 +368,10 @@ screenshot: build ## regenerate docs/console.png (needs Chromium and curl)
 	$(GO) build -o bin/ ./scripts/screenshot
 	scripts/screenshot/run.sh bin/meridian bin/screenshot docs/console.png
 
+.PHONY: diagrams
+diagrams: build ## regenerate the sequence diagrams in docs (needs Chromium)
+	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_DIAGRAMS=$(CURDIR)/docs $(GO) test -count=1 -tags browser -run '^TestDiagrams$$' ./cluster/console/browser
+
 .PHONY: released
 released: api ## record the data, responses and CLI of the binary BEFORE as release NAME, and the Go API
 	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GO) test -count=1 -v -run '^TestKeep$$' ./cluster/released

@@ -88,7 +88,7 @@ func TestReport(t *testing.T) {
 	page := renderHTML(t, r)
 	for _, want := range []string{
 		"<title>Chaos test, seed 7: No violations</title>", "v &lt;1&gt;", "cut us-east-1 eu-west-1 for 2s", "us-east-1 → eu-west-1",
-		"kill us-east-1/leader for 2s (us-east-1/2)</text>", "Latency (ms, log scale)", "succeeded (3)",
+		"kill us-east-1/leader for 2s (us-east-1/2)</text>", "Latency of each request (ms, log scale)", "succeeded (3)",
 		"prefers-color-scheme: dark", `role="img"`, "no leader: us-east-1",
 		"Each client gets read-your-writes and monotonic reads.", "<dt>cut</dt><dd>partitions two nodes or Regions</dd>", "--lag adversarial</pre>",
 	} {

@@ -33,9 +33,7 @@ func New(ctx context.Context, dir layout.Dir, program process.Program) http.Hand
 	c.page = page.New(ctx, noopLocker{}, c.open)
 	mux := http.NewServeMux()
 	mux.Handle("GET "+Path, http.StripPrefix(Path, http.FileServerFS(page.Files)))
-	mux.HandleFunc("GET /_meridian/{$}", func(w http.ResponseWriter, r *http.Request) {
-		http.ServeFileFS(w, r, page.Files, "index.html")
-	})
+	mux.HandleFunc("GET /_meridian/{$}", servePage)
 	mux.HandleFunc("GET "+Path+"live", c.authorize(c.live))
 	for _, route := range []string{
 		"GET key", "GET moment", "GET calls", "GET lessons", "POST act", "POST try", "POST why", "POST play", "POST next", "POST help", "POST leave",
@@ -53,6 +51,10 @@ func New(ctx context.Context, dir layout.Dir, program process.Program) http.Hand
 	}
 	c.handleInspector(mux)
 	return withSecurityHeaders(mux)
+}
+
+func servePage(w http.ResponseWriter, r *http.Request) {
+	http.ServeFileFS(w, r, page.Files, "index.html")
 }
 
 // noopLocker is a sync.Locker that does nothing, because a real cluster is safe for concurrent use.

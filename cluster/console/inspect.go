@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// inspectPath is the URL of the inspector page. Its assets are below it, and its API is below
-	// inspectPath + "/api".
+	// inspectPath is an alternative URL of the page. The scripts of the views that need a real
+	// cluster are below it, and their API is below inspectPath + "/api".
 	inspectPath = Path + "inspect"
 	// pageSize is the number of rows in one page of any list.
 	pageSize = 50
@@ -52,23 +52,25 @@ type inspectRequest struct {
 func (c *console) handleInspector(mux *http.ServeMux) {
 	files, _ := fs.Sub(inspectFiles, "page") // fails only for an invalid directory name
 	mux.Handle("GET "+inspectPath+"/", http.StripPrefix(Path, http.FileServerFS(files)))
-	mux.HandleFunc("GET "+inspectPath, func(w http.ResponseWriter, r *http.Request) {
-		http.ServeFileFS(w, r, files, "inspect/index.html")
-	})
+	mux.HandleFunc("GET "+inspectPath, servePage)
+	mux.HandleFunc("GET "+inspectPath+"/{$}", servePage)
 	events := &eventCache{}
 	for route, serve := range map[string]func(inspectRequest) (any, error){
-		"GET regions":       listRegions,
-		"GET nodes":         listNodes,
-		"GET events":        events.listEvents,
-		"GET record":        events.getRecord,
-		"GET messages":      events.listMessages,
-		"GET keys":          c.keys.listKeys,
-		"GET key":           getKey,
-		"GET requests":      listRequests,
-		"GET audit":         getAudit,
-		"GET rules":         forwardRules,
-		"POST rules":        forwardRules,
-		"DELETE rules/{id}": forwardRules,
+		"GET regions":        listRegions,
+		"GET nodes":          listNodes,
+		"GET events":         events.listEvents,
+		"GET record":         events.getRecord,
+		"GET messages":       events.listMessages,
+		"GET keys":           c.keys.listKeys,
+		"GET key":            getKey,
+		"GET requests":       listRequests,
+		"GET audit":          getAudit,
+		"GET state":          getState,
+		"GET rules":          forwardTo("/rules"),
+		"POST rules":         forwardTo("/rules"),
+		"DELETE rules/{id}":  forwardTo("/rules"),
+		"GET faults":         forwardTo("/faults"),
+		"DELETE faults/{id}": forwardTo("/faults"),
 	} {
 		method, name, _ := strings.Cut(route, " ")
 		mux.HandleFunc(method+" "+inspectPath+"/api/"+name, c.authorize(func(w http.ResponseWriter, r *http.Request) {
@@ -289,4 +291,39 @@ func getKey(r inspectRequest) (any, error) {
 		}
 	}
 	return map[string]any{"states": append([]control.KeyState{}, states...), "silent": append([]string{}, silent...)}, err
+}
+
+// keyBand is what a sequence diagram shows of a key in one Region. It is zero if the Region has no
+// such key.
+type keyBand struct {
+	State string `json:"state"`
+	Role  string `json:"role"`
+}
+
+// getState returns a key's state in one Region as of the record "seq", or else at the Region time
+// "at" in Unix milliseconds.
+func getState(r inspectRequest) (any, error) {
+	name, err := client.ParseKey(r.query.Get("key"))
+	if err != nil {
+		return nil, err
+	}
+	name.Account = cmp.Or(name.Account, r.query.Get("account"))
+	var point control.Point
+	if r.query.Has("seq") {
+		if point.Seq, err = r.seq(); err != nil {
+			return nil, err
+		}
+	} else if point.AtMillis, err = strconv.ParseInt(r.query.Get("at"), 10, 64); err != nil {
+		return nil, page.BadRequestError("a key's state is selected by seq, or by at in Unix milliseconds")
+	}
+	states, _, err := r.cluster.KeyStates(r.Context(), []string{r.query.Get("region")}, name, point)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(states) == 0:
+		return nil, nil // no node is responding
+	case states[0].Own == nil:
+		return keyBand{}, nil
+	}
+	return keyBand{State: states[0].Own.State, Role: states[0].Own.Role}, nil
 }

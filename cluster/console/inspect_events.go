@@ -172,12 +172,23 @@ func (s *linkStates) resolve(m message) *message {
 		m.State, m.Reason = messageSuperseded, "no longer queued, and changed nothing in "+m.To
 	case s.Links[i].Paused:
 		m.Reason = "replication is paused"
+	case s.partitioned(m.From, m.To):
+		m.Reason = "the Regions are partitioned; the sender retries"
 	case !s.Links[i].LinkUp:
 		m.Reason = "the link is down; the sender retries"
 	case s.Links[i].DelayedKeys > 0:
 		m.Reason = "the lag profile delays this link"
 	}
 	return &m
+}
+
+// partitioned reports whether an injected partition blocks all messages from one Region to another.
+func (s *linkStates) partitioned(from, to string) bool {
+	return slices.ContainsFunc(s.Faults, func(f fault.Rule) bool {
+		forward := f.A == from && f.B == to
+		backward := f.A == to && f.B == from && !f.OneWay
+		return f.Kind == fault.Partition && (forward || backward)
+	})
 }
 
 // snapshot calls read with the current index, under the cache's lock. Responses must copy messages
@@ -223,6 +234,10 @@ func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	var attempts []control.Attempt
+	if cause != "" {
+		attempts = queryNodes(r.Context(), r.cluster, false, (*control.Client).Attempts)
+	}
 	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
 		list, effects, order := newListPage[*indexedEvent](r.page), timeline.NewConsequences(cause), slices.Backward(x.events)
 		if cause != "" {
@@ -235,6 +250,9 @@ func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 		}
 		for i, e := range list.Rows {
 			list.Rows[i] = links.resolveEvent(e)
+			for _, m := range list.Rows[i].Sends {
+				m.Failures = countDropped(m, attempts)
+			}
 		}
 		return struct {
 			listPage[*indexedEvent]

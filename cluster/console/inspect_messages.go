@@ -45,6 +45,17 @@ var dropReasons = map[replication.AttemptResult]string{
 	replication.AttemptRejected:    "the receiver rejected it",
 }
 
+// countDropped returns the number of dropped attempts to send m.
+func countDropped(m *message, attempts []control.Attempt) (n int) {
+	for _, a := range attempts {
+		same := a.From == m.From && a.To == m.To && a.KeyID == m.Key && a.Name == m.Name
+		if same && dropReasons[a.Result] != "" {
+			n++
+		}
+	}
+	return n
+}
+
 // withAttempts lists the messages newest first, with the NATS subject that each was last sent on,
 // and with a dropped message for each attempt that failed. The messages are oldest first.
 func withAttempts(messages []*message, attempts []control.Attempt, links *linkStates) []*message {

@@ -20,24 +20,30 @@ func (r inspectRequest) control(method, path string, in, out any) error {
 	return r.console.control(r.Context(), r.cluster.Note, method, path, in, out)
 }
 
-// forwardRules lists, adds or removes fault rules.
-func forwardRules(r inspectRequest) (any, error) {
-	path := "/rules"
-	if id := r.PathValue("id"); id != "" {
-		path += "/" + url.PathEscape(id)
-	}
-	rule := json.RawMessage("{}")
-	if r.Method == http.MethodPost {
-		if err := json.NewDecoder(r.Body).Decode(&rule); err != nil {
-			return nil, page.BadRequestError(fmt.Sprintf("invalid request body: %v", err))
+// forwardTo returns a handler that passes requests on to a collection of the control API, or to its
+// element "id".
+func forwardTo(collection string) func(inspectRequest) (any, error) {
+	return func(r inspectRequest) (any, error) {
+		path := collection
+		if id := r.PathValue("id"); id != "" {
+			path += "/" + url.PathEscape(id)
 		}
+		body := json.RawMessage("{}")
+		if r.Method == http.MethodPost {
+			if err := json.NewDecoder(r.Body).Decode(&body); err != nil {
+				return nil, page.BadRequestError(fmt.Sprintf("invalid request body: %v", err))
+			}
+		}
+		if r.Method != http.MethodGet {
+			defer r.console.page.Expire()
+		}
+		var result json.RawMessage
+		err := r.control(r.Method, path, body, &result)
+		return result, err
 	}
-	var result json.RawMessage
-	err := r.control(r.Method, path, rule, &result)
-	return result, err
 }
 
-// listRequests lists the KMS requests that the front door received, newest first.
+// listRequests lists the KMS requests that the gateway received, newest first.
 func listRequests(r inspectRequest) (any, error) {
 	filter := url.Values{"operation": {strings.TrimSpace(r.query.Get("operation"))}, "region": {r.query.Get("region")}}
 	var log controlapi.Calls

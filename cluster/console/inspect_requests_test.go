@@ -61,6 +61,9 @@ func TestRequestFilters(t *testing.T) {
 		var got []string
 		for _, call := range list.Rows {
 			got = append(got, call.Operation)
+			if want := map[string]string{"ListAliases": "r1", "GenerateRandom": "r2"}[call.Operation]; call.Rule != want {
+				t.Errorf("%s names the rule %q, want %q", call.Operation, call.Rule, want)
+			}
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("requests?%s lists %v, want %v", query, got, want)

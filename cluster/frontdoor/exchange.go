@@ -29,8 +29,9 @@ type exchange struct {
 	pool         *pool             // nil until the request is routed
 	via          inject.Via        // set if a forwarded service makes the request
 
-	outcome rules.Response
-	logged  bool
+	outcome   rules.Response
+	staleRule string // ID of the stale-read rule that fired, if any
+	logged    bool
 }
 
 func newExchange(w http.ResponseWriter, r *http.Request, id string, body []byte) *exchange {

@@ -101,7 +101,7 @@ func (d *Door) forward(x *exchange, directive inject.Directive) response {
 	resp := d.proxy(x.w, x, directive)
 	x.Account = cmp.Or(resp.Header.Get(awsjson.AccountHeader), x.Account)
 	if resp.Header[stale.PositionHeader] != nil {
-		x.outcome.Injected = rules.StaleRead
+		x.outcome.Injected, x.outcome.Rule = rules.StaleRead, x.staleRule
 	}
 	return resp
 }
@@ -123,7 +123,7 @@ func (d *Door) applyRules(x *exchange) response {
 	d.identify(x)
 	decision := d.rules.Decide(&x.Request)
 	for _, hit := range decision.Delays {
-		x.outcome.Injected = rules.Latency
+		x.outcome.Injected, x.outcome.Rule = rules.Latency, hit.Rule.ID
 		if !x.wait(time.After(hit.Delay), hit.Removed) {
 			return response{}
 		}
@@ -136,7 +136,7 @@ func (d *Door) applyRules(x *exchange) response {
 		return d.forwardLagged(x)
 	}
 	effect := hit.Rule.Effect
-	x.outcome.Injected = effect
+	x.outcome.Injected, x.outcome.Rule = effect, hit.Rule.ID
 	switch effect {
 	case rules.LostResponse:
 		return d.forward(x, inject.Directive{})

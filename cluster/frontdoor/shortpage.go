@@ -13,7 +13,7 @@ import (
 func (d *Door) forwardShortPage(x *exchange) response {
 	resp := d.forward(x, inject.Directive{})
 	if resp.Status != http.StatusOK {
-		x.outcome.Injected = ""
+		x.outcome.Injected, x.outcome.Rule = "", ""
 		return resp
 	}
 	page := map[string]any{x.op.Page: []any{}, "Truncated": true, "NextMarker": inject.StartMarker}

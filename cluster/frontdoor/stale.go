@@ -24,6 +24,7 @@ func (d *Door) forwardStale(x *exchange, matches []rules.Hit) response {
 			return (hit.Rule.After == "" || slices.Contains(a.Causes, hit.Rule.After)) && (hit.Rule.Error == "" || hit.Rule.Error == a.Error)
 		})
 		if i >= 0 && d.rules.Fire(hit, &x.Request) {
+			x.staleRule = hit.Rule.ID
 			return d.forward(x, inject.Directive{Before: alternatives[i].Before})
 		}
 	}

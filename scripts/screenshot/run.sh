@@ -35,4 +35,4 @@ curl -fsS --noproxy '*' -o /dev/null --aws-sigv4 aws:amz:us-east-1:kms --user te
     -H 'Content-Type: application/x-amz-json-1.1' -H 'X-Amz-Target: TrentService.ReplicateKey' \
     -d "{\"KeyId\": \"$id\", \"ReplicaRegion\": \"ap-southeast-2\"}"
 
-"$capture" "$AWS_ENDPOINT_URL_KMS/_meridian/" orders "$output"
+"$capture" "$AWS_ENDPOINT_URL_KMS/_meridian/#/overview" orders "$output"

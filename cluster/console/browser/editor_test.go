@@ -27,8 +27,11 @@ func testEditor(t *testing.T, address string, width int) {
 	p.click(`#run`)
 	p.waitText(`#steps caption`, "5 outcomes")
 	p.waitText(`#steps tbody`, "KMSInvalidStateException")
-	p.audit("outcomes")
 	p.click(`details:has(.reproduce) summary`)
+	p.waitText(`details[open] .diagram`, "DeletionScheduled")
+	p.waitText(`details[open] .diagram`, "PendingDeletion replica: not usable")
+	p.waitText(`#steps details:last-of-type .diagram`, "Updating primary")
+	p.audit("outcomes")
 	p.click(`details[open] .reproduce`)
 	p.click(`#run`)
 	p.until("the outcome is reproduced", `document.getElementById('result').textContent.startsWith('Passed') && !document.querySelector('#steps table')`)
@@ -42,6 +45,6 @@ func testEditor(t *testing.T, address string, width int) {
 	p.until("the line is selected", fmt.Sprintf(`(({ value, selectionStart, selectionEnd }) => value.slice(selectionStart, selectionEnd))(document.activeElement) === %q`, typo))
 	p.audit("errors")
 
-	p.click(`header a[href="#"]`)
+	p.click(`nav a[href="#/overview"]`)
 	p.waitText(`.regions`, east)
 }

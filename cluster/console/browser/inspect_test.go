@@ -45,7 +45,7 @@ func openInspector(t *testing.T, nodes int, regions ...string) inspector {
 	t.Helper()
 	w, _ := startCluster(t, nodes, regions...)
 	p := inspector{open(t, w.Address()+"/_meridian/", 1440, 900)}
-	p.click(`header a[href$="/inspect"]`)
+	p.click(`nav a[href="#/requests"]`)
 	p.do("open the inspector", chromedp.WaitVisible(`#inspect #view`, chromedp.ByQuery))
 	return p
 }
@@ -192,16 +192,43 @@ func (p inspector) pendingMessages(key string) {
 
 func (p inspector) faultRulesAndDenial(key string) {
 	p.follow("nav", "Requests", "Requests")
-	p.submit(`#rules summary`)
+	p.submit(`#add-rule summary`)
+	const fields = `[...document.querySelectorAll('#rule :is([name=error], [name=latency], [name=mode])')].map((e) => e.name).join()`
+	p.fill(`#rule [name=effect]`, "latency")
+	p.until("only the delay is asked for", fields+` === 'latency'`)
+	p.fill(`#rule [name=effect]`, "throttle")
+	p.until("no other effect's field is shown", fields+` === ''`)
 	p.fill(`#rule [name=operation]`, "Encrypt")
 	p.submit(`#rule button`)
-	p.waitText("#rules table", "operation: Encrypt")
+	p.waitText("#injected-faults", "throttle on Encrypt")
 	encrypt := map[string]any{"KeyId": key, "Plaintext": "c2VjcmV0IHRleHQ="}
 	p.kms("Encrypt", encrypt, nil)
 	p.waitText(`[aria-label=requests] tbody tr [data-label="Injected fault"]`, "throttle")
 	p.check("requests", "ThrottlingException")
-	p.submit(`#rules table button`)
-	p.waitText("#rules", "No fault rules.")
+	p.follow(`[aria-label=requests]`, "ThrottlingException", "Request ")
+	p.waitText("#cause", "Fault rule r1 (throttle) throttled the request")
+	p.check("throttled", "operation: Encrypt")
+	p.submit(`#cause button`)
+	p.waitText("#cause", "The rule has since been removed.")
+
+	p.follow("nav", "Requests", "Requests")
+	p.submit(`[aria-label=requests] tbody tr .again`)
+	p.waitText("#injected-faults", "throttle on Encrypt in us-east-1")
+	p.kms("Encrypt", encrypt, nil)
+	p.waitText(`[aria-label=requests] tbody tr`, "throttle (rule r2)")
+
+	p.kms("DisableKey", map[string]any{"KeyId": key}, nil)
+	p.kms("Encrypt", encrypt, nil)
+	p.follow(`[aria-label=requests]`, "DisabledException", "Request ")
+	p.waitText("#cause", "was Disabled in us-east-1")
+	p.kms("EnableKey", map[string]any{"KeyId": key}, nil)
+
+	p.post("inspect/api/rules", map[string]any{"effect": "stale-read", "after": "EnableKey", "count": 1})
+	p.kms("Encrypt", encrypt, nil)
+	p.follow("nav", "Requests", "Requests")
+	p.follow(`[aria-label=requests] tbody tr:first-child`, "DisabledException", "Request ")
+	p.waitText("#cause", "Fault rule r3 (stale-read) served the request from an earlier state")
+	p.follow("nav", "Requests", "Requests")
 
 	p.kms("PutKeyPolicy", map[string]any{"KeyId": key, "Policy": `{"Version": "2012-10-17", "Statement": [
 		{"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::000000000000:root"}, "Action": "kms:*", "Resource": "*"},

@@ -65,7 +65,7 @@ func TestLessonsOnACluster(t *testing.T) {
 				return a
 			}
 			alias("CreateAlias", `{"AliasName":"alias/orders","TargetKeyId":%q}`)
-			lessons(t, v, w.Address()+"/_meridian/")
+			lessons(t, v, w.Address()+"/_meridian/#/lessons")
 			var is struct {
 				KeyMetadata struct{ KeyId, KeyState string }
 			}

@@ -78,6 +78,12 @@ func launch(t *testing.T, address string, width, height int) *page {
 	return p
 }
 
+// load opens address as a new document, even if only its fragment differs from the current one.
+func (p *page) load(address string) {
+	p.Helper()
+	p.do("open "+address, chromedp.Navigate("about:blank"), chromedp.Navigate(address))
+}
+
 // chromium returns the browser's path from MERIDIAN_CHROMIUM or PATH, or skips the test.
 func chromium(t *testing.T) string {
 	t.Helper()
@@ -126,7 +132,7 @@ func (p *page) do(what string, actions ...chromedp.Action) {
 	if err := chromedp.Run(ctx, actions...); err != nil {
 		p.screenshot("failed")
 		var says string
-		_ = chromedp.Run(p.ctx, chromedp.Evaluate(`const { deed, step, back, over, lesson: { at, waits, playing, steps } } = state; (document.getElementById('tell') ?? document.body).innerText + JSON.stringify({ deed, step, back, over, at, waits, playing, last: steps?.at(-1), focus: document.activeElement.outerHTML.slice(0, 200) })`, &says))
+		_ = chromedp.Run(p.ctx, chromedp.Evaluate(`const { deed, step, back, over, lesson: { at, waits, playing, steps } = {} } = globalThis.state ?? {}; (document.getElementById('tell') ?? document.body).innerText + JSON.stringify({ deed, step, back, over, at, waits, playing, last: steps?.at(-1), focus: document.activeElement.outerHTML.slice(0, 200) })`, &says))
 		p.Fatalf("%s: %v\nThe page says:\n%s", what, err, says)
 	}
 }
@@ -204,8 +210,22 @@ func (p *page) screenshot(name string) {
 	}
 }
 
-// audit checks the page at phone and desktop width for horizontal scrolling and axe-core findings,
-// and then restores the viewport.
+// brokenNames evaluates to the texts in which a Region's name wraps, except in preformatted text.
+const brokenNames = `(() => {
+	const broken = [], nodes = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT), range = new Range();
+	for (let node; node = nodes.nextNode();) {
+		if (node.parentElement.closest('pre, svg')) continue;
+		for (const name of node.data.matchAll(/\b(us-east|eu-west|ap-southeast)-\d/g)) {
+			range.setStart(node, name.index);
+			range.setEnd(node, name.index + name[0].length);
+			if (new Set([...range.getClientRects()].map((r) => r.top)).size > 1) broken.push(node.data);
+		}
+	}
+	return broken;
+})()`
+
+// audit checks the page at phone and desktop width for horizontal scrolling, Region names that wrap
+// and axe-core findings, and then restores the viewport.
 func (p *page) audit(name string) {
 	p.Helper()
 	resize := func(width, height int64) {
@@ -220,6 +240,9 @@ func (p *page) audit(name string) {
 		p.accessible(at)
 		if got := value[int64](p, "document.documentElement.scrollWidth"); got > width {
 			p.Errorf("%s: the page is %d pixels wide", at, got)
+		}
+		if broken := value[[]string](p, brokenNames); len(broken) > 0 {
+			p.Errorf("%s: Region names break across lines in %q", at, broken)
 		}
 		p.screenshot(at)
 	}

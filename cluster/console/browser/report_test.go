@@ -45,6 +45,7 @@ func TestReports(t *testing.T) {
 		p := &page{T: t, ctx: tab.ctx}
 		p.do("open the report", chromedp.Navigate("file://"+file))
 		p.waitText("h1 + .verdict + dl", "meridian "+command)
+		p.screenshot("collapsed")
 		p.until("expand all details", `(document.querySelectorAll('details').forEach((d) => { d.open = true; }), true)`)
 		p.audit("light")
 		p.dark(true)

@@ -48,7 +48,7 @@ func TestManyKeys(t *testing.T) {
 	}
 	w, _ := startCluster(t, 1, east, west)
 	ids := createKeys(t, w, n)
-	p := inspector{open(t, w.Address()+"/_meridian/", 1440, 900)}
+	p := inspector{open(t, w.Address()+"/_meridian/#/overview", 1440, 900)}
 	bounded := func(view string) {
 		t.Helper()
 		size := value[int](p.page, `Math.max(globalThis.state ? JSON.stringify(state.keys).length : 0,

@@ -40,7 +40,7 @@ func TestSpeed(t *testing.T) {
 	}
 	w, _ := startCluster(t, 1)
 	ids := createKeys(t, w, keys)
-	p := open(t, w.Address()+"/_meridian/", 1440, 900)
+	p := open(t, w.Address()+"/_meridian/#/overview", 1440, 900)
 	p.until("it knows all keys", fmt.Sprintf(`state.keys.rows.length + (state.keys.omitted ?? 0) === %d`, keys))
 	t.Logf("%d keys, nothing happens: %+v", keys, value[frames](p, measure))
 

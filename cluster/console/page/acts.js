@@ -8,7 +8,7 @@ const { b, button, code, p } = tags;
 const given = location.hash.match(/^#code=(\w+)$/)?.[1];
 if (given) {
   sessionStorage.setItem('code', given);
-  history.replaceState(null, '', '#');
+  history.replaceState(null, '', location.pathname + location.search);
 }
 const headers = () => ({ 'Meridian-Console': sessionStorage.getItem('code') ?? '1' });
 
@@ -37,14 +37,14 @@ export async function* listen(path) {
 }
 
 // ask asks the console. The header keeps pages of other origins out. A page without a server has a world of its own.
-export async function ask(path, body) {
+export async function ask(path, body, method = body ? 'POST' : 'GET') {
   if (globalThis.world) {
     const { status, text } = await globalThis.world(path, Object.keys(body ?? {}).length ? JSON.stringify(body) : '');
     const value = JSON.parse(text);
     if (status !== 200) throw new Error(value.error);
     return value;
   }
-  const answer = await fetch(`/_meridian/console/${path}`, { method: body ? 'POST' : 'GET', body: body && JSON.stringify(body), headers: headers() });
+  const answer = await fetch(`/_meridian/console/${path}`, { method, body: body && JSON.stringify(body), headers: headers() });
   const value = await answer.json();
   if (!answer.ok) throw refusal(value, answer.status);
   return value;

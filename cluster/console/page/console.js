@@ -2,13 +2,15 @@
 import { ask, copies, listen, menu, perform } from './acts.js';
 import { scenario } from './copy.js';
 import { editing, editor } from './editor.js';
+import { banner, faultList, followFaults } from './injected.js';
 import { keyPage, learn as learnKey } from './key.js';
+import { inspecting, inspection, learning, navigation, startNavigation } from './navigation.js';
 import { stage } from './stage.js';
 import { at, beat, chosen, draw, go, show, span, state, tags } from './state.js';
-import { guess, lastCommands, leave, learn as learnLesson, onward, part, play, shelf, tell } from './tell.js';
+import { guess, headline, lastCommands, leave, learn as learnLesson, onward, part, play, shelf, tell } from './tell.js';
 import { happened, learn as learnHistory, present, step } from './time.js';
 
-const { a, aside, button, div, header, i: mark, li, p, path, span: text, svg, ul } = tags;
+const { aside, button, div, header, i: mark, li, p, path, span: text, svg, ul } = tags;
 const patience = 1500; // ms without an answer after which the page says so
 
 // take has what to do with each part of the news.
@@ -76,30 +78,28 @@ function theme(wish) {
 }
 dark.addEventListener('change', () => theme());
 
-show(() => {
+const page = () => {
   const now = document.documentElement.dataset.theme;
   return [
     header(svg({ viewBox: '0 0 22 22', 'aria-hidden': true }, path({ d: 'M1.5 11a9.5 9.5 0 1 0 19 0a9.5 9.5 0 1 0 -19 0M7 11a4 9.5 0 1 0 8 0a4 9.5 0 1 0 -8 0M1.5 11h19' })),
       p(tags.b('Meridian'), ' ', text('practice for AWS KMS, not by AWS')),
-      editing() ? a({ href: '#' }, 'Regions') : a({ href: '#editor' }, 'Editor'),
-      globalThis.world ? a({ href: 'gallery.html' }, 'Compare') : null,
-      globalThis.world ? null : a({ href: '/_meridian/console/inspect' }, 'Inspect'),
+      navigation(Boolean(part() || state.over), leave),
       button({ type: 'button', class: 'plain', onClick: () => theme(now === 'dark' ? 'light' : 'dark') }, now === 'dark' ? 'Light' : 'Dark'),
       state.loading < 1 ? tags.progress({ value: state.loading, 'aria-label': 'The engine is loading' }) : null, menu()),
-    editing() && !state.lost?.[2] ? editor() : div({ id: 'app', class: `${at() ? 'past' : ''} ${part() ? 'lesson' : ''}` },
+    editing() && !state.lost?.[2] ? editor() : inspecting() && !state.lost?.[2] ? inspection(banner(headline())) : div({ id: 'app', class: `${at() ? 'past' : ''} ${part() ? 'lesson' : ''}` },
       tell(present()),
       state.lost?.[2] ? null : stage(chosen() ? keyPage() : null, happened()),
-      aside(shelf(),
+      aside(part() && !at() ? faultList() : null, learning() ? shelf() : null,
         state.deeds.length && !part() ? p({ class: 'deeds' }, 'Your actions: ', copies(lastCommands, 'Copy as commands'), ' ', copies(scenario, 'Copy as a scenario')) : null,
         ul({ class: 'legend', 'aria-label': 'Legend' }, li(mark({ class: 'hatch' }), 'injected fault'), li(mark({ class: 'wait' }), 'replication pending'), li(mark({ class: 'fail' }), 'request failed')),
         p({ class: 'soft' }, 'The manual is in the repository: start with docs/console.md.'),
         p({ class: 'soft' }, 'Meridian is not affiliated with Amazon Web Services.'))),
   ];
-});
+};
 
 addEventListener('hashchange', travel);
 addEventListener('keydown', (e) => {
-  if (editing() || e.target.matches('input, select, textarea') || e.ctrlKey || e.metaKey || e.altKey || e.target.closest('#menu')) return;
+  if (editing() || inspecting() || e.target.matches('input, select, textarea') || e.ctrlKey || e.metaKey || e.altKey || e.target.closest('#menu')) return;
   const does = {
     '[': () => step(-1), ']': () => step(1), n: () => go(0), h: () => perform({ do: 'heal', at: [] }), '/': () => document.getElementById('find')?.focus(),
     ...(part() || state.over ? { ArrowRight: () => document.getElementById('next')?.click(), ArrowLeft: () => onward(-1), Escape: leave, 1: () => guess(0), 2: () => guess(1), 3: () => guess(2) } : {}),
@@ -113,3 +113,5 @@ document.addEventListener('loading', ({ detail }) => draw(detail > 0 ? { loading
 theme();
 travel();
 follow();
+followFaults();
+startNavigation().then(() => { show(page); draw(); });

@@ -1,6 +1,8 @@
 // The scenario editor at #editor. The server, or the static site's WebAssembly engine, runs each
 // scenario in a new simulation, so a run never affects the cluster that the console shows.
 import { ask, copies } from './acts.js';
+import { diagram } from './diagram.js';
+import { outcomeSequence } from './outcome.js';
 import { commandOutput, elements, meridianOnly } from './output.js';
 import { count, draw, state } from './state.js';
 
@@ -15,8 +17,10 @@ const { button, caption, code, details, div, h1, h2, li, main, ol, p, pre, secti
  * @property {Array<{state: string, role?: string, rotations?: number}>} keys Parallel to Race.regions.
  * @property {boolean} timeout Whether a handoff of the primary times out.
  * @property {string[]} trace
+ * @property {import('./outcome.js').Step[]} steps
  * @property {string} [scenario] A scenario that reproduces the outcome.
- * @typedef {{calls: Array<{region: string, operation: string}>, regions: string[], states: number, outcomes: Outcome[]}} Race
+ * @typedef {{calls: Array<{region: string, operation: string}>, regions: string[], states: number,
+ *   initial: import('./outcome.js').Key[], outcomes: Outcome[]}} Race
  * @typedef {object} Step
  * @property {number} line
  * @property {string} text
@@ -107,9 +111,10 @@ const outcomeRow = (outcome, index) => tr(
   outcome.responses.map((r) => td({ class: r.code ? 'fail' : '' }, r.code ?? ['OK', r.keyState].filter(Boolean).join(', '))),
   outcome.keys.map((k) => td([k.state, k.role, k.rotations && count(k.rotations, 'rotation')].filter(Boolean).join(' '))));
 
-/** @type {(outcome: Outcome, index: number) => VNode} */
-const outcomeTrace = (outcome, index) => details(
-  summary(`Trace of outcome ${index + 1}${outcome.timeout ? ' (the handoff times out)' : ''}`),
+/** @type {(race: Race, outcome: Outcome, index: number) => VNode} */
+const outcomeTrace = (race, outcome, index) => details(
+  summary(`Diagram and trace of outcome ${index + 1}${outcome.timeout ? ' (the handoff times out)' : ''}`),
+  diagram(outcomeSequence(race, outcome, index)),
   pre({ tabindex: 0 }, outcome.trace.join('\n')),
   outcome.scenario ? button({ type: 'button', class: 'plain reproduce', onClick: () => load(outcome.scenario ?? '') }, 'Open as a scenario') : null);
 
@@ -119,7 +124,7 @@ const outcomes = (race, line) => [
     caption(`${count(race.outcomes.length, 'outcome')} in ${count(race.states, 'state')}`),
     thead(tr(['No.', ...race.calls.map((c) => `${c.operation}\nin ${c.region}`), ...race.regions.map((r) => `Key in\n${r}`)].map((name) => th({ scope: 'col' }, name)))),
     tbody(race.outcomes.map(outcomeRow)))),
-  ...race.outcomes.map(outcomeTrace),
+  ...race.outcomes.map((outcome, index) => outcomeTrace(race, outcome, index)),
 ];
 
 /** @type {(step: Step) => VNode} */
@@ -163,10 +168,3 @@ export function editor() {
       errors.length ? ul({ id: 'problems' }, errors.map((e) => li(e.line ? [lineLink(e.line), ': '] : null, e.message))) : null,
       report?.steps.length ? ol({ id: 'steps', class: 'typed' }, report.steps.map(stepResult)) : null));
 }
-
-// Following the skip link would replace the URL fragment and so close the editor.
-document.querySelector('.skip')?.addEventListener('click', (e) => {
-  if (!editing()) return;
-  e.preventDefault();
-  source()?.focus();
-});

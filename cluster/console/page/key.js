@@ -106,7 +106,7 @@ export function keyPage() {
   return section({ id: 'key', 'aria-labelledby': 'key-name' },
     p(a({ href: address(), id: 'all-keys' }, 'All keys')), h2({ id: 'key-name' }, nameOf(id)), code(id),
     p({ id: 'key-says' }, key.error ?? (!key.rows ? 'Loading the key.' : says.length ? `${says.join('. ')}.` : 'Its shared properties are in sync in all its Regions.')),
-    globalThis.world ? null : p(a({ id: 'inspect-key', href: `/_meridian/console/inspect#/key?${new URLSearchParams({ key: id, account: held[0]?.shared.account ?? '' })}` }, 'Policy, grants, deletion and other operations')),
+    globalThis.world ? null : p(a({ id: 'inspect-key', href: `#/key?${new URLSearchParams({ key: id, account: held[0]?.shared.account ?? '' })}` }, 'Policy, grants, deletion and other operations')),
     use ? form({ id: 'try', key: id, 'aria-label': 'Try it', onSubmit: tryIt(held, use) },
       p(label('Text ', input({ name: 'text', defaultValue: 'hello', maxlength: 4000, autocomplete: 'off' })), label(`${use.does[0]} in `, choice('there', regions, 0)), label(`${use.does[1]} in `, choice('here', regions, 1)), button('Try it')),
       unfold('Use other credentials', p(label('Access key ID ', input({ name: 'access', placeholder: '111122223333', autocomplete: 'off', spellcheck: false })), label('Secret access key ', input({ name: 'secret', type: 'password', placeholder: 'test', autocomplete: 'off' })),

@@ -1,5 +1,6 @@
 // The stage: links between the Regions, the Regions, and what each has of the keys. A Region is a line from its links down to its keys.
 import { advised, choose, commandLine, perform } from './acts.js';
+import { faultMarks } from './injected.js';
 import { breakable } from './output.js';
 import { first, part, yours } from './tell.js';
 import { address, at, chosen, count, draw, nameOf, place, places, span, state, tags, view } from './state.js';
@@ -17,7 +18,7 @@ export const linksOf = (status) => status.regions.flatMap((x, i) => status.regio
 // faultText says in a few words what a fault does.
 export function faultText(f) {
   const way = f.oneWay ? ` towards ${place(f.b)}` : '';
-  return { partition: 'partition', delay: `${span(f.latencyNanos / 1e6)} delay`, drop: `${Math.round(f.p * 100)}% loss` }[f.kind] + way;
+  return { partition: 'partition', delay: `${span(f.latencyNanos / 1e6)} delay`, drop: `${Math.round(f.p * 100)}% loss`, duplicate: `${Math.round(f.p * 100)}% duplicates` }[f.kind] + way;
 }
 
 const linkChoices = (ends) => [
@@ -109,6 +110,7 @@ function region(r, i, status) {
     state.status.places[r.region] === r.region ? null : code(state.status.places[r.region]),
     r.leader ? null : p({ class: 'fail' }, 'unavailable'),
     down.length && r.leader ? p(`${count(down.length, 'node')} down`) : null,
+    at() ? null : faultMarks(r.region),
     mine ? button({ type: 'button', ref: now && seen, class: now ? 'main' : '', onClick: () => perform(start) }, `Start ${now || !r.leader ? place(r.region) : 'it'}`) : null,
     bubble ? p({ key: bubble.text, class: `bubble ${bubble.refused ? 'no' : ''}` }, bubble.refused ? breakable(bubble.text.split(':')[0]) : '200 OK') : null);
 }
@@ -163,7 +165,7 @@ function keyRows(keys) {
       button({ type: 'button', class: 'plain', onClick: choose('Create a multi-Region key', keys.regions.map((r) => [`In ${place(r)}`, { do: 'call', call: 'CreateKey', at: [r], account: '000000000000', input: { MultiRegion: true } }])) }, 'Create key'),
       rows.length > most && !state.allKeys ? button({ type: 'button', class: 'plain', onClick: () => draw({ allKeys: true }) }, `${count(Math.min(rows.length, 200) - most, 'more key')}`) : null,
       keys.rows.length > few ? label('Find ', input({ id: 'find', type: 'search', autocomplete: 'off', value: state.find ?? '', onInput: (e) => draw({ find: e.target.value }) })) : null,
-      keys.omitted ? a({ id: 'every-key', href: `/_meridian/console/inspect#/keys?${new URLSearchParams({ key: state.find ?? '' })}` }, `Search all ${count(keys.rows.length + keys.omitted, 'key')}`) : null));
+      keys.omitted ? a({ id: 'every-key', href: `#/keys?${new URLSearchParams({ key: state.find ?? '' })}` }, `Search all ${count(keys.rows.length + keys.omitted, 'key')}`) : null));
 }
 
 // light slides white paper below what one is to look at.

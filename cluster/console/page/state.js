@@ -1,6 +1,7 @@
 // What the page knows, and what it shows: a key or all of them, now or at a time of the past. What it shows stands in the address,
 // #KEY@TIME, so that each moment has a link.
-import { h, isValidElement, render } from './preact.js';
+import { element } from './element.js';
+import { isValidElement, render } from './preact.js';
 
 export const state = {
   status: null, keys: { regions: [], silent: [], rows: [] }, beats: [], stories: [],
@@ -13,7 +14,7 @@ export const state = {
 
 // The elements of the page, as functions: p({ class: 'soft' }, 'text'). What comes from the cluster becomes text, never markup.
 export const tags = new Proxy({}, {
-  get: (_, tag) => (props, ...children) => (props?.constructor === Object && !isValidElement(props) ? h(tag, props, ...children) : h(tag, null, props, ...children)),
+  get: (_, tag) => (props, ...children) => (props?.constructor === Object && !isValidElement(props) ? element(tag, props, ...children) : element(tag, null, props, ...children)),
 });
 
 let page;
@@ -23,17 +24,17 @@ export const show = (what) => { page = what; };
 // draw notes changes, and draws the page with the next frame.
 export function draw(changes) {
   Object.assign(state, changes);
-  asked ||= requestAnimationFrame(() => { asked = 0; render(page(), document.getElementById('page')); });
+  asked ||= requestAnimationFrame(() => { asked = 0; render(page?.(), document.getElementById('page')); });
 }
 
-const parts = () => decodeURIComponent(location.hash.slice(1)).match(/^([\w-]{8,})?(?:@(.+))?$/) ?? [];
+const parts = () => decodeURIComponent(location.hash.slice(1).replace(/^\/.*/, '')).match(/^([\w-]{8,})?(?:@(.+))?$/) ?? [];
 export const chosen = () => parts()[1] ?? ''; // id of the key whose page is open
 export const at = () => Date.parse(parts()[2] ?? '') || 0; // the time that the page shows, in ms; 0: now
 export const address = (key = '', time = at()) => `#${key}${time ? `@${new Date(time).toISOString()}` : ''}`;
 
 // go shows another time. The way there is no history of its own: the browser's Back leads to the page before.
 export function go(time, key = chosen()) {
-  if (address(key, time) === (location.hash || '#')) return;
+  if (address(key, time) === (location.hash.replace(/^#\/(overview|lessons)$/, '') || '#')) return;
   history.replaceState(null, '', address(key, time));
   dispatchEvent(new HashChangeEvent('hashchange'));
 }

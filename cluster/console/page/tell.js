@@ -1,5 +1,7 @@
 // The one place that speaks: what to know now, and the one black button.
 import { advised, ask, commandLine, copies, perform } from './acts.js';
+import { faultHeadline, faultList, outageHeadline } from './injected.js';
+import { learning } from './navigation.js';
 import { commandOutput, meridianOnly } from './output.js';
 import { faultText, linksOf } from './stage.js';
 import { at, chosen, clock, count, draw, go, nameOf, now, place, places, said, span, state, tags } from './state.js';
@@ -210,16 +212,25 @@ const moment = (line) => ({
   acts: [main('Back to now', () => { draw({ back: null }); go(0); })],
 });
 
-function free() {
+// headline is the cluster's worst problem; null: it is healthy, and nothing is injected.
+export function headline() {
+  if (state.lost) return { says: state.lost[0], kind: 'fail' };
+  if (!state.status) return null;
   const problem = judge(state.status);
-  const lesson = nextLesson();
+  return problem?.kind === 'fail' ? problem : outageHeadline() ?? problem ?? faultHeadline();
+}
+
+function free() {
+  const problem = headline();
+  const lesson = learning() && nextLesson();
   const { deed } = state;
-  const words = problem ? [problem.says, problem.why] : first()
+  const words = problem ? [problem.says, problem.why] : first() && learning()
     ? ['What happens to your keys when Regions are partitioned?', 'Try it on three simulated AWS Regions. They run in this page, and nothing you do reaches AWS.']
+    : state.status.waiting.length ? ['Replication is in progress.', 'Updates are in flight between the Regions.']
     : [state.status.regions.length > 1 ? 'All Regions are in sync.' : 'The Region is healthy.', 'No replication is pending. Inject a fault to see what changes.'];
   return {
-    words: [big(words[0], problem?.kind), p(words[1])], more: [byHand(state.status).map(advice), deed ? typed([[deed.line, deed.answer, deed.error, deed.output]]) : null],
-    acts: [problem?.fix ? main(problem.fix.name, () => perform(problem.fix.act)) : !problem && lesson && main(done.size ? lesson.title : 'Show me what happens', () => play(lesson.name), done.size > 0 && 'Lesson')],
+    words: [big(words[0], problem?.kind), p(words[1])], after: faultList(), more: [byHand(state.status).map(advice), deed ? typed([[deed.line, deed.answer, deed.error, deed.output]]) : null],
+    acts: [problem?.fix ? main(problem.fix.name, () => perform(problem.fix.act)) : lesson && main(done.size ? lesson.title : 'Show me what happens', () => play(lesson.name), done.size > 0 && 'Lesson')],
   };
 }
 

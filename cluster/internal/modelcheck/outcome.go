@@ -12,6 +12,7 @@ import (
 type Race struct {
 	Calls    []Call     `json:"calls"`
 	Regions  []string   `json:"regions"`
+	Initial  []Key      `json:"initial"`  // the key before the calls, in the order of Regions
 	States   int        `json:"states"`   // number of states searched
 	Outcomes []*Outcome `json:"outcomes"` // sorted by Text
 }
@@ -23,6 +24,7 @@ type Outcome struct {
 	Keys      []Key      `json:"keys"`      // in the order of Race.Regions
 	Timeout   bool       `json:"timeout"`   // a handoff times out in Trace
 	Trace     []string   `json:"trace"`
+	Steps     []Step     `json:"steps"` // the schedule of Trace, in more detail
 	// Scenario is the text of a scenario that reproduces the outcome on any backend. It is empty if
 	// scenario steps cannot force the schedule, as when a request must be suspended halfway.
 	Scenario string `json:"scenario,omitempty"`
@@ -57,7 +59,7 @@ func Outcomes(ctx context.Context, c Config) (*Race, error) {
 	if err := x.findReplays(ctx); err != nil {
 		return nil, err
 	}
-	race := &Race{Calls: c.Calls, Regions: c.Regions, States: len(x.edges)}
+	race := &Race{Calls: c.Calls, Regions: c.Regions, Initial: x.keys(&x.initial.regions), States: len(x.edges)}
 	for _, text := range slices.Sorted(maps.Keys(x.outcomes)) {
 		race.Outcomes = append(race.Outcomes, x.outcomes[text])
 	}
@@ -73,6 +75,7 @@ func (x *search) recordOutcome(s *state, last edge) {
 	}
 	o := &Outcome{Text: text, Keys: keys, Responses: make([]Response, len(x.Calls)), Trace: x.describePath(last)}
 	for _, e := range x.path(last) {
+		o.Steps = append(o.Steps, x.step(e))
 		o.Timeout = o.Timeout || e.timer == handoffTimesOut
 		for i := range x.Calls {
 			if e.call == &x.Calls[i] && e.transition != nil {
@@ -85,16 +88,22 @@ func (x *search) recordOutcome(s *state, last edge) {
 
 func (x *search) keys(at *regions) (keys []Key) {
 	for _, r := range at[:len(x.Regions)] {
-		k := Key{Region: r.name(), State: Missing}
-		if r.key.Live() {
-			k.State, k.Role, k.Rotations = r.key.State.String(), "REPLICA", max(len(r.key.Shared.Materials)-1, 0)
-			if r.key.Shared.Primary == r.name() {
-				k.Role = "PRIMARY"
-			}
-		}
-		keys = append(keys, k)
+		keys = append(keys, r.describeKey())
 	}
 	return keys
+}
+
+func (r *region) describeKey() Key {
+	k := Key{Region: r.name(), State: Missing}
+	if !r.key.Live() {
+		return k
+	}
+	k.State, k.Role = r.key.State.String(), "REPLICA"
+	k.Rotations = max(len(r.key.Shared.Materials)-1, 0)
+	if r.key.Shared.Primary == r.name() {
+		k.Role = "PRIMARY"
+	}
+	return k
 }
 
 func (x *search) outcomeText(calls [MaxCalls]progress, keys []Key) string {

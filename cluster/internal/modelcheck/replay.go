@@ -51,6 +51,7 @@ type replay struct {
 	responses [MaxCalls]Response
 	timeout   bool
 	trace     string   // description of the last step
+	edges     []edge   // the transitions of the last step
 	lines     []string // the last step in the scenario language
 }
 
@@ -137,10 +138,11 @@ func (x *search) replayCall(p *replay, i int) []*replay {
 			next.regions[t.to.index] = t.to
 		}
 		next.calls[i], next.responses[i], next.trace = progress(t.response.String()), t.response, x.describe(e)
+		next.edges = []edge{e}
 		next.lines = append(next.lines, requestLines(c, t.response)...)
 		return next
 	}
-	local := edge{call: &c, transition: p.regions[x.model.index(c.Region)].call(c)}
+	local := edge{call: &x.Calls[i], transition: p.regions[x.model.index(c.Region)].call(c)}
 	var rejection *transition
 	if p.mode != paused && x.needsPrecheck(&p.regions, c) {
 		rejection = p.regions[x.model.index(c.Target)].precheck(c)
@@ -155,7 +157,7 @@ func (x *search) replayCall(p *replay, i int) []*replay {
 	silent.emit("sync pause %s", c.Target)
 	finish(silent, local).emit("sync resume %s", c.Target)
 	silent.trace += ", with no response to the precheck"
-	return []*replay{finish(next, edge{call: &c, transition: rejection, prechecked: true}), silent}
+	return []*replay{finish(next, edge{call: &x.Calls[i], transition: rejection, prechecked: true}), silent}
 }
 
 // replayLink opens one direction of a link until the receiver has caught up.
@@ -167,6 +169,7 @@ func (x *search) replayLink(p *replay, from, to int) *replay {
 		for _, m := range p.regions[from].outbox(to, nil) {
 			if t := next.regions[to].deliver(m); t.to != nil {
 				next.regions[to], events, changed = t.to, append(events, t.events...), true
+				next.edges = append(next.edges, edge{message: m, transition: t})
 				break
 			}
 		}
@@ -195,6 +198,7 @@ func (x *search) replayAppearance(p *replay, from, to int) *replay {
 	}
 	next, sender, receiver := p.next(costStep+1), x.Regions[from], x.Regions[to]
 	next.regions[to] = t.to
+	next.edges = []edge{{message: outbox[0], transition: t}}
 	next.trace = fmt.Sprintf("%s: receives the key record from %s, but no key material%s", receiver, sender, eventNames(t.events))
 	next.emit("lag appearance 0s %s -> %s", sender, receiver)
 	next.emit("wait until %s $key is Creating", receiver)
@@ -209,8 +213,14 @@ func (x *search) replayConverge(p *replay) *replay {
 	}
 	next := p.next(costConverge)
 	var events []family.Event
-	for t := x.nextDelivery(&next.regions, -1); t != nil; t = x.nextDelivery(&next.regions, -1) {
+	for {
+		delivery := x.nextDeliveryEdge(&next.regions, -1)
+		t := delivery.transition
+		if t == nil {
+			break
+		}
 		next.regions[t.to.index] = t.to
+		next.edges = append(next.edges, delivery)
 		for _, e := range t.events {
 			switch e.(type) {
 			case family.RecordAccepted, family.StatusReceived: // too frequent to be informative
@@ -235,7 +245,9 @@ func (x *search) fireAll(p *replay, which timer) (fired bool) {
 			p.trace += "; "
 		}
 		p.regions[t.to.index], fired = t.to, true
-		p.trace += x.describe(edge{timer: which, transition: t})
+		e := edge{timer: which, transition: t}
+		p.edges = append(p.edges, e)
+		p.trace += x.describe(e)
 	}
 	return fired
 }
@@ -303,7 +315,11 @@ func (x *search) export(o *Outcome, last *replay) {
 		lines = append(append(lines, requestLines(c, Response{})...), "wait until converged")
 	}
 	o.Responses, o.Timeout, o.Trace = last.responses[:len(x.Calls)], last.timeout, nil
+	o.Steps = nil
 	for _, p := range slices.Backward(steps) {
+		for _, e := range p.edges {
+			o.Steps = append(o.Steps, x.step(e))
+		}
 		o.Trace = append(o.Trace, p.trace)
 		lines = append(append(lines, "", "# "+p.trace), p.lines...)
 	}

@@ -202,6 +202,21 @@ func TestOutcomes(t *testing.T) {
 	var got []string
 	for _, o := range race.Outcomes {
 		got = append(got, fmt.Sprint(o.Text, " timeout=", o.Timeout))
+		keys, responses := slices.Clone(race.Initial), make([]Response, len(race.Calls))
+		for _, s := range o.Steps {
+			if s.Key != nil {
+				keys[slices.Index(race.Regions, s.Region)] = *s.Key
+			}
+			if s.Response != nil {
+				responses[s.Call-1] = *s.Response
+			}
+		}
+		if timer := slices.ContainsFunc(o.Steps, func(s Step) bool { return s.Timer == handoffTimesOut.String() }); timer != o.Timeout {
+			t.Errorf("%s: a timeout in the steps is %t, but in the trace %t", o.Text, timer, o.Timeout)
+		}
+		if !slices.Equal(keys, o.Keys) || !slices.Equal(responses, o.Responses) {
+			t.Errorf("%s: the steps lead to %v => %v", o.Text, responses, keys)
+		}
 	}
 	want := []string{
 		"KMSInvalidStateException, ok PendingDeletion => Enabled PRIMARY, PendingDeletion REPLICA timeout=false",

@@ -180,12 +180,17 @@ const livelock = "Livelock: the Regions never stop changing"
 // nextDelivery returns the next step of a fair schedule on a reliable network without timeouts, or
 // nil if there is none. Messages to the Region with index skip are not delivered.
 func (x *search) nextDelivery(at *regions, skip int) *transition {
+	return x.nextDeliveryEdge(at, skip).transition
+}
+
+// nextDeliveryEdge is like nextDelivery, but also returns the step's cause.
+func (x *search) nextDeliveryEdge(at *regions, skip int) edge {
 	for _, m := range x.send(at, nil) {
 		if t := at[m.to].deliver(m); t.to != nil && m.to != skip {
-			return t
+			return edge{message: m, transition: t}
 		}
 	}
-	return x.nextTimer(at, finishReplica)
+	return edge{timer: finishReplica, transition: x.nextTimer(at, finishReplica)}
 }
 
 func (x *search) nextTimer(at *regions, which timer) *transition {

@@ -12,6 +12,7 @@ type Response struct {
 	Body     []byte
 	Error    *kmsapi.Error // of Body; nil if it has no error code
 	Injected Effect        // empty if no rule changed the outcome
+	Rule     string        // ID of the rule behind Injected, if any
 }
 
 // An Interceptor wraps every KMS request in the front door. It must call next exactly once; next

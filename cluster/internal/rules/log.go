@@ -24,10 +24,11 @@ type Call struct {
 	Region       string    `json:"region"`
 	Account      string    `json:"account"` // empty if the caller is unknown
 	Operation    string    `json:"operation"`
-	KeyID        string    `json:"keyId"`    // as sent, or else as in the response; may be empty
-	Status       int       `json:"status"`   // 0 if the client got no response
-	Error        string    `json:"error"`    // error code; empty on success
-	Injected     Effect    `json:"injected"` // empty if no rule changed the outcome
+	KeyID        string    `json:"keyId"`          // as sent, or else as in the response; may be empty
+	Status       int       `json:"status"`         // 0 if the client got no response
+	Error        string    `json:"error"`          // error code; empty on success
+	Injected     Effect    `json:"injected"`       // empty if no rule changed the outcome
+	Rule         string    `json:"rule,omitempty"` // ID of the fault rule that changed the outcome
 	RequestID    string    `json:"requestId"`
 	InvocationID string    `json:"invocationId"`
 	LatencyMs    float64   `json:"latencyMs"`
@@ -141,7 +142,7 @@ func (l *Log) Append(req *Request, resp Response, start time.Time) {
 	}
 	call := Call{
 		Time: start, Region: req.Region, Operation: req.Operation, Status: resp.Status, Injected: resp.Injected,
-		RequestID: req.RequestID, LatencyMs: float64(time.Since(start).Microseconds()) / 1000,
+		Rule: resp.Rule, RequestID: req.RequestID, LatencyMs: float64(time.Since(start).Microseconds()) / 1000,
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

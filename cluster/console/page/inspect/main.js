@@ -1,18 +1,17 @@
 // The inspector's router and polling loop. A view's URL is #/ROUTE?PARAMS.
-import { render } from '../preact.js';
+import { inspecting } from '../navigation.js';
+import { draw } from '../state.js';
 import { get } from './api.js';
 import { events, record } from './events.js';
 import { key, keys } from './keys.js';
 import { messages } from './messages.js';
 import { nodes } from './nodes.js';
 import { request, requests } from './requests.js';
-import { button, el, href, note } from './ui.js';
+import { button, el, note } from './ui.js';
 
 /** @type {Map<string, import('./ui.js').View<any>>} */
 const views = new Map(Object.entries({ nodes, events, record, messages, keys, key, requests, request }));
-const tabs = { requests: 'Requests', nodes: 'Raft', events: 'Event log', messages: 'Replication', keys: 'Keys' };
 const minPollMillis = 700;
-const root = /** @type {HTMLElement} */ (document.getElementById('inspect'));
 
 /** Parses the URL into the state of a view that has not loaded yet. */
 function route() {
@@ -51,25 +50,30 @@ async function run(label, action) {
   await load();
 }
 
-function draw() {
+/** @returns {string} The navigation tab of the current view. */
+export const tab = () => current.view.tab;
+
+/**
+ * Renders the current view.
+ * @param {unknown} banner The state of the cluster, if there is something to report.
+ * @returns {object}
+ */
+export function page(banner) {
   const { url, view, params, data, error } = current;
   const context = { params, regions, run };
   document.title = `${view.title(params)} · Meridian`;
-  render([
-    el('header', null,
-      el('p', null, el('a', { href: '/_meridian/' }, el('b', null, 'Meridian')), ' ', el('span', null, 'inspector')),
-      el('label', null, el('input', { type: 'checkbox', checked: live, onChange: () => { live = !live; load(); } }), ' Live updates')),
-    el('nav', { 'aria-label': 'Views' }, el('ul', null, Object.entries(tabs).map(([name, label]) => (
-      el('li', null, el('a', { href: href(name), 'aria-current': name === view.tab ? 'page' : undefined }, label)))))),
-    el('main', null,
-      el('h1', { tabIndex: -1 }, view.title(params)),
+  return el('div', { id: 'inspect', key: 'inspect' },
+    el('main', { id: 'stage', tabIndex: -1 },
+      banner,
+      el('div', { class: 'title' },
+        el('h1', { tabIndex: -1 }, view.title(params)),
+        el('label', null, el('input', { type: 'checkbox', checked: live, onChange: () => { live = !live; load(); } }), ' Live updates')),
       el('div', { key: url }, // a new URL resets the forms
         regions.length ? view.controls?.(context) : null,
         error ? el('p', { class: 'fail', role: 'alert' }, error, data ? ' (The data below is out of date.)' : '') : null,
         data ? el('div', { id: 'view' }, view.render(data, context)) : !error && note('Loading…')),
       el('div', { id: 'notice', role: 'status', class: notice.failed ? 'fail' : '' },
-        notice.text ? [notice.text, button('Dismiss', () => report(''), { class: 'plain' })] : null)),
-  ], root);
+        notice.text ? [notice.text, button('Dismiss', () => report(''), { class: 'plain' })] : null)));
 }
 
 /** Loads the current view and schedules the next load, later if the cluster is slow to respond. */
@@ -80,6 +84,7 @@ async function load() {
   let { data } = current;
   let error = '';
   clearTimeout(timer);
+  if (!inspecting()) return;
   try {
     regions = await get('regions'); // `meridian serve` can start Regions on demand
     data = await view.load(params, data);
@@ -92,21 +97,14 @@ async function load() {
   if (live && !document.hidden) timer = window.setTimeout(load, Math.max(minPollMillis, 2 * (performance.now() - start)));
 }
 
-const code = location.hash.match(/^#code=(\w+)$/)?.[1];
-if (code) {
-  sessionStorage.setItem('code', code);
-  history.replaceState(null, '', href('requests'));
-}
-const theme = localStorage.getItem('theme');
-if (theme) document.documentElement.dataset.theme = theme;
-
-addEventListener('hashchange', () => {
+/** Shows the view that the URL selects, or stops polling if it is not one of the inspector's. */
+export function open() {
   current = route();
   report('');
-  scrollTo(0, 0);
-  root.querySelector('h1')?.focus({ preventScroll: true });
   load();
-});
+  if (!inspecting()) return;
+  scrollTo(0, 0);
+  /** @type {HTMLElement | null} */ (document.querySelector('#inspect h1'))?.focus({ preventScroll: true });
+}
+
 document.addEventListener('visibilitychange', () => { if (live && !document.hidden) load(); });
-draw();
-load();

@@ -1,18 +1,23 @@
-// The request list with its fault rules, and the view of one request.
+// The request list, and the view of one request.
+import { diagram } from '../diagram.js';
 import { get, send } from './api.js';
+import { cause } from './cause.js';
 import { eventTable } from './events.js';
-import { button, clock, el, fields, filters, form, input, json, keyLink, link, note, pager, select, table } from './ui.js';
+import { failAgainButton, ruleForm } from './rules.js';
+import { loadSequence } from './sequence.js';
+import { clock, el, fields, filters, input, json, keyLink, link, note, pager, select, table } from './ui.js';
 
 /**
  * @typedef {{ seq: number, time: string, region: string, account: string, operation: string, keyId: string, status: number,
- *   error: string, injected: string, requestId: string, latencyMs: number }} Call
- * @typedef {{ id: string, effect: string, hits: number } & Record<string, unknown>} Rule
+ *   error: string, injected: string, rule?: string, requestId: string, latencyMs: number }} Call
  * @typedef {{ allowed: boolean, reason: string, principal: string, action: string, resource: string, by?: string, via?: string,
  *   note?: string, near?: { where: string, failed: string[] }[] }} Explanation
  * @typedef {{ eventName: string, awsRegion: string, errorCode?: string, errorMessage?: string, userAgent?: string,
  *   userIdentity: { arn?: string }, resources?: { ARN: string }[], meridian?: { node: string, timeMillis: number },
  *   requestParameters?: { keyId?: string, encryptionContext?: Record<string, string> } }} AuditRecord
  * @typedef {{ record?: AuditRecord, explanation?: Explanation | string }} Audit explanation is a string if it failed
+ * @typedef {{ call?: Call, audit: Audit, effects: import('./api.js').Page<import('./api.js').LogEvent>,
+ *   rules: import('./rules.js').Rule[], sequence: import('../diagram.js').Sequence }} RequestData
  */
 
 /**
@@ -26,46 +31,17 @@ export const responses = new Map();
 const result = (c) => (c.status === 200 ? 'OK' : el('span', { class: 'fail' }, c.error || (c.status ? `HTTP ${c.status}` : 'no response')));
 
 /** @param {Call} c */
+const injectedFault = (c) => (c.rule ? `${c.injected} (rule ${c.rule})` : c.injected);
+
+/** @param {Call} c */
 const latency = (c) => `${c.latencyMs.toFixed(1)} ms`;
 
-/**
- * @param {Rule[]} rules
- * @param {import('./ui.js').Context} context
- */
-function faultRules(rules, { regions, run }) {
-  /** @param {import('./ui.js').Params} values */
-  const add = (values) => run('Add rule', async () => {
-    const rule = Object.entries(values).filter(([, v]) => v).map(([name, v]) => [name, name === 'count' ? Number(v) : v]);
-    return (await send('POST', 'inspect/api/rules', Object.fromEntries(rule))).id;
-  });
-  /** @param {Rule} rule */
-  const remove = ({ id }) => run(`Remove rule ${id}`, async () => { await send('DELETE', `inspect/api/rules/${encodeURIComponent(id)}`); });
-  return el('section', { id: 'rules' },
-    el('h2', null, 'Fault rules (Meridian only)'),
-    table('fault rules', rules, (r) => r.id, {
-      Rule: (r) => r.id,
-      Effect: (r) => el('b', null, r.effect),
-      Settings: (r) => Object.entries(r).filter(([name]) => !['id', 'effect', 'hits'].includes(name))
-        .map(([name, v]) => `${name}: ${typeof v === 'string' ? v : JSON.stringify(v)}`).join(', ') || 'all requests',
-      Hits: (r) => r.hits,
-      Actions: (r) => button('Remove', () => remove(r), { 'aria-label': `Remove rule ${r.id}` }),
-    }),
-    el('details', null, el('summary', null, 'Add a rule'), form('rule', 'Add rule', add,
-      select('Effect', 'effect', ['throttle', 'error', 'latency', 'lost-response', 'stale-read', 'outage', 'short-page']),
-      input('Operation', 'operation', '', { placeholder: 'any' }), select('Region', 'region', ['', ...regions]), input('Key', 'key', '', { placeholder: 'any' }),
-      input('Count', 'count', '', { type: 'number', min: 1, placeholder: 'unlimited' }),
-      input('Error code (for error)', 'error', '', { placeholder: 'KMSInternalException' }), input('Delay (for latency)', 'latency', '', { placeholder: '200ms' }),
-      input('Hidden operation (for stale-read)', 'after', '', { placeholder: 'CreateGrant' }))));
-}
-
-/** @type {import('./ui.js').View<[import('./api.js').Page<Call>, { rules: Rule[] | null }]>} */
+/** @type {import('./ui.js').View<import('./api.js').Page<Call>>} */
 export const requests = {
   tab: 'requests',
   title: () => 'Requests',
-  load: (params) => Promise.all([get('requests', params), get('rules')]),
-  render: ([list, { rules }], context) => [
-    faultRules(rules ?? [], context),
-    el('h2', null, 'Latest requests'),
+  load: (params) => get('requests', params),
+  render: (list, context) => [
     table('requests', list.rows, (c) => String(c.seq), {
       'Time (UTC)': (c) => clock(c.time),
       Operation: (c) => (c.requestId ? link(el('b', null, c.operation || 'unknown'), 'request', { id: c.requestId }) : c.operation),
@@ -73,13 +49,15 @@ export const requests = {
       Caller: (c) => c.account,
       Key: (c) => keyLink(c.keyId),
       Latency: latency,
-      Result: result,
-      'Injected fault': (c) => c.injected,
+      Result: (c) => (c.requestId && c.status !== 200 ? link(result(c), 'request', { id: c.requestId }) : result(c)),
+      'Injected fault': injectedFault,
+      Actions: (c) => failAgainButton(context.run, c),
     }),
     pager(list, 'requests', context.params),
   ],
-  controls: ({ params, regions }) => [
-    note('The latest 10,000 KMS requests that reached the front door. Open one to see its caller, its authorization and the events that it caused.'),
+  controls: ({ params, regions, run }) => [
+    note('The latest 10,000 KMS requests. Open one to see why it failed, or what it did in each Region.'),
+    ruleForm({ params, regions, run }),
     filters('requests', input('Operation', 'operation', params.operation), input('Key, as sent', 'key', params.key),
       select('Region', 'region', ['', ...regions], params.region), select('Result', 'result', ['', 'failed', 'injected'], params.result)),
   ],
@@ -114,7 +92,7 @@ function authorization(x) {
   ]);
 }
 
-/** @type {import('./ui.js').View<{ call?: Call, audit: Audit, effects: import('./api.js').Page<import('./api.js').LogEvent> }>} */
+/** @type {import('./ui.js').View<RequestData>} */
 export const request = {
   tab: 'requests',
   title: ({ id = '' }) => `Request ${id.slice(0, 8)}`,
@@ -123,9 +101,25 @@ export const request = {
     const [{ rows: [call] }, effects] = await Promise.all([get('requests', { id }), get('events', { cause: id, page })]);
     // Nodes write audit records asynchronously, so keep looking until the record appears.
     const audit = previous?.audit.record ? previous.audit : await loadAudit(id, call?.region ?? effects.rows[0]?.region ?? '');
-    return { call, audit, effects };
+    const rules = call?.rule ? (await get('rules')).rules ?? [] : [];
+    const first = page ? await get('events', { cause: id }) : effects;
+    return { call, audit, effects, rules, sequence: await loadSequence(id, call, audit.record, first, previous?.sequence) };
   },
-  render: ({ call, audit: { record, explanation }, effects }, { params }) => [
+  render: (data, context) => [
+    cause(data, context.run),
+    data.audit.explanation ? authorization(data.audit.explanation) : null,
+    data.sequence.rows.length ? diagram(data.sequence) : null,
+    requestDetails(data, context),
+  ],
+};
+
+/**
+ * @param {RequestData} data
+ * @param {import('./ui.js').Context} context
+ */
+function requestDetails({ call, audit: { record }, effects }, { params, run }) {
+  return [
+    el('h2', null, 'Details'),
     fields([
       ['Operation', el('b', null, call?.operation ?? record?.eventName ?? 'unknown')],
       ['Request ID', el('code', null, params.id)],
@@ -136,13 +130,13 @@ export const request = {
       ['Latency', call && latency(call)],
       ['Result', call ? result(call) : record && (record.errorCode ?? 'OK')],
       ['Message', record?.errorMessage],
-      ['Injected fault', call?.injected],
+      ['Injected fault', call && injectedFault(call)],
     ]),
+    call ? el('div', { class: 'toolbar' }, failAgainButton(run, call)) : null,
     responses.has(params.id) ? el('details', { id: 'response', open: !effects.total }, el('summary', null, 'Response'), json(responses.get(params.id))) : null,
     record ? el('details', null, el('summary', null, 'Audit record'), json(record)) : note('No audit record was found. A request that never reaches a node has none.'),
-    explanation ? authorization(explanation) : null,
     el('h2', null, 'Events caused, in all Regions'),
     eventTable(effects.rows),
     pager(effects, 'request', params),
-  ],
-};
+  ];
+}

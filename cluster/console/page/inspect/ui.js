@@ -1,5 +1,5 @@
 // Components shared by the inspector's views. All cluster data is rendered as text nodes.
-import { h } from '../preact.js';
+import { element } from '../element.js';
 
 /** @typedef {Record<string, string>} Params the query of the URL fragment */
 /**
@@ -18,8 +18,7 @@ import { h } from '../preact.js';
  * @property {(data: T, context: Context) => unknown} render
  */
 
-/** @type {(tag: string, props?: object | null, ...children: unknown[]) => unknown} */
-export const el = /** @type {any} */ (h);
+export const el = element;
 
 /**
  * Returns the URL of a view, without empty parameters.

@@ -1,0 +1,222 @@
+// Draws a sequence diagram in SVG: a lane for the client and one for each Region, with time running down.
+import { elements } from './output.js';
+
+const { button, div, g, path, rect, svg, text, title: svgTitle } = elements;
+
+/**
+ * @typedef {import('./output.js').VNode} VNode
+ * @typedef {{state: string, role?: string}} KeyState The state is empty if the Region has no such key.
+ * @typedef {object} Row
+ * @property {'request' | 'response' | 'message' | 'commit'} kind
+ * @property {string} region The Region that serves the request, receives the message or commits.
+ * @property {string} label
+ * @property {string} [from] The Region that sends the message.
+ * @property {'delivered' | 'delayed' | 'pending' | 'lost' | 'failed'} [fate] Of an arrow; delivered by default.
+ * @property {string} [note] Follows an arrow's label.
+ * @property {string[]} [events] Of a commit.
+ * @property {KeyState} [state] After a commit.
+ * @property {string} [time] Of a commit, since the request.
+ * @typedef {object} Sequence
+ * @property {string} title
+ * @property {string[]} summary Sentences that state the result.
+ * @property {string[]} regions
+ * @property {Record<string, KeyState | undefined>} initial By Region; undefined if unknown.
+ * @property {Row[]} rows
+ */
+
+// Dimensions in pixels. Text is wrapped by its number of characters, so these leave room for a fallback font.
+const margin = 20;
+const clientX = 96;
+const firstLaneX = 316;
+const laneWidth = 272;
+const bandWidth = 12;
+const boxWidth = 232;
+const boxColumns = 34;
+const lineHeight = 16;
+
+/** @type {(key: KeyState) => boolean} Whether the key can encrypt and decrypt. */
+export const usable = ({ state }) => state === 'Enabled' || state === 'Updating';
+
+/** @type {(key: KeyState) => string} */
+export function stateName({ state, role }) {
+  if (!state || state === 'None' || state === 'Deleted') return 'no key';
+  return role === 'PRIMARY' || role === 'REPLICA' ? `${state} ${role.toLowerCase()}` : state;
+}
+
+/** @type {(key: KeyState) => string} The class that colors a state's band. */
+function tone(key) {
+  if (stateName(key) === 'no key') return 'absent';
+  if (key.state === 'Enabled') return 'usable';
+  return key.state === 'Creating' || key.state === 'Updating' ? 'wait' : 'fail';
+}
+
+/**
+ * Breaks text into lines at spaces, and within words that are longer than a line.
+ * @param {string} content
+ * @param {number} columns
+ * @returns {string[]}
+ */
+const wrap = (content, columns) => content.match(new RegExp(`\\S.{0,${columns - 1}}(?=\\s|$)|\\S{${columns}}`, 'gu')) ?? [];
+
+/** Draws the rows of a sequence from top to bottom. */
+class Drawing {
+  /** @param {Sequence} sequence */
+  constructor({ title, summary, regions, initial }) {
+    this.regions = regions;
+    this.width = firstLaneX + regions.length * laneWidth;
+    this.y = margin;
+    /** @type {VNode[]} Behind the shapes. */
+    this.bands = [];
+    /** @type {VNode[]} */
+    this.shapes = [];
+    /** @type {Map<string, {top: number, key: KeyState}>} The band that is open in each Region. */
+    this.open = new Map();
+
+    for (const line of wrap(title, Math.floor(this.width / 11))) this.line(line, 'heading', 24);
+    for (const line of summary.flatMap((s) => wrap(s, Math.floor(this.width / 7.8)))) this.line(line, 'summary', 21);
+    this.y += 36;
+    this.shapes.push(text({ x: clientX, y: this.y, class: 'lane', 'text-anchor': 'middle' }, 'Client'));
+    this.shapes.push(regions.map((region) => text({ x: this.x(region) - bandWidth / 2, y: this.y, class: 'lane' }, region)));
+    this.y += 10;
+    this.top = this.y;
+    for (const region of regions) this.changeState(region, initial[region]);
+    this.y += 26;
+  }
+
+  /** @type {(region: string) => number} */
+  x(region) { return firstLaneX + this.regions.indexOf(region) * laneWidth; }
+
+  /** @type {(content: string, style: string, height: number) => void} Adds a line of text across the drawing. */
+  line(content, style, height) {
+    this.y += height;
+    this.shapes.push(text({ x: margin, y: this.y - 6, class: style }, content));
+  }
+
+  /** @param {string} region */
+  closeBand(region) {
+    const band = this.open.get(region);
+    if (!band || tone(band.key) === 'absent') return;
+    const box = { x: this.x(region) - bandWidth / 2, y: band.top, height: this.y - band.top };
+    this.bands.push(g({ class: tone(band.key) }, rect({ ...box, width: laneWidth - 12, class: 'tint' }), rect({ ...box, width: bandWidth })));
+  }
+
+  /**
+   * Starts a new band if the key's state differs from the open one.
+   * @param {string} region
+   * @param {KeyState | undefined} key
+   * @returns {boolean} Whether it did.
+   */
+  changeState(region, key) {
+    const before = this.open.get(region)?.key;
+    if (!key || (before && stateName(before) === stateName(key))) return false;
+    this.closeBand(region);
+    this.open.set(region, { top: this.y, key });
+    const label = tone(key) === 'absent' ? stateName(key) : `${stateName(key)}: ${usable(key) ? 'usable' : 'not usable'}`;
+    const fit = label.length > boxColumns ? { textLength: boxWidth, lengthAdjust: 'spacingAndGlyphs' } : {};
+    this.shapes.push(text({ x: this.x(region) + 16, y: this.y + 18, class: `state ${tone(key)}`, ...fit }, label));
+    return true;
+  }
+
+  /** @param {Row} row */
+  commit({ region, label, events = [], state, time }) {
+    const x = this.x(region) + 14;
+    const heading = wrap(label, boxColumns);
+    const lines = [...heading, ...events.flatMap((event) => wrap(event, boxColumns))];
+    const height = lines.length * lineHeight + 10;
+    this.shapes.push(g({ class: 'commit' },
+      time ? text({ x: margin, y: this.y + 17, class: 'soft' }, `+${time}`) : null,
+      rect({ x, y: this.y, width: boxWidth, height, rx: 7 }),
+      lines.map((line, i) => text({ x: x + 9, y: this.y + 17 + i * lineHeight, class: i < heading.length ? 'soft' : '' }, line))));
+    this.y += height + 6;
+    if (this.changeState(region, state)) this.y += 26;
+  }
+
+  /** @param {Row} row */
+  arrow({ kind, region, from = '', label, note, fate = 'delivered' }) {
+    const other = kind === 'message' ? this.x(from) : clientX;
+    const [start, end] = kind === 'response' ? [this.x(region), other] : [other, this.x(region)];
+    const way = Math.sign(end - start);
+    const arrives = fate !== 'lost' && fate !== 'pending';
+    const tip = end - way * (arrives ? bandWidth / 2 + 1 : 56);
+    const columns = kind === 'message' ? boxColumns + 3 : 30;
+    const joined = note ? `${label}, ${note}` : label;
+    const lines = joined.length <= columns ? [joined] : [label, note ?? ''].flatMap((part) => wrap(part, columns));
+    const y = this.y + lines.length * lineHeight + 9;
+    const x = Math.min(start, end) + (kind === 'message' ? 16 : 10);
+    const head = fate === 'lost' ? `M${tip - 6} ${y - 6}l12 12m0 -12l-12 12` : `M${tip - way * 9} ${y - 5}L${tip} ${y}l${-way * 9} 5`;
+    this.shapes.push(g({ class: `arrow ${kind} ${fate}` },
+      lines.map((line, i) => text({ x, y: this.y + 15 + i * lineHeight }, line)),
+      path({ class: 'shaft', d: `M${start + way * (kind === 'request' ? 0 : bandWidth / 2)} ${y}H${tip}` }),
+      path({ d: head })));
+    this.y = y + 10;
+  }
+
+  /** @returns {VNode[]} All shapes, after which y is the height of the drawing. */
+  finish() {
+    this.y += 8;
+    for (const region of this.regions) this.closeBand(region);
+    const lifelines = [clientX, ...this.regions.map((r) => this.x(r))].map((x) => path({ class: 'lifeline', d: `M${x} ${this.top}V${this.y}` }));
+    this.y += 10;
+    const legend = "Time runs down, counted from the first commit. Bands show the key's state. Arrows between Regions are NATS messages.";
+    for (const line of wrap(legend, Math.floor(this.width / 6.8))) this.line(line, 'soft', 18);
+    this.y += 10;
+    return [rect({ class: 'paper', width: this.width, height: this.y, rx: 12 }), ...lifelines, ...this.bands, ...this.shapes];
+  }
+}
+
+/** The CSS properties that console.css sets in a diagram, by element. */
+const styled = new Map([
+  ['text', ['fill', 'font-size', 'font-weight']],
+  ['rect', ['fill', 'fill-opacity', 'stroke']],
+  ['path', ['fill', 'stroke', 'stroke-width', 'stroke-dasharray']],
+]);
+
+/**
+ * Serializes a diagram as an SVG file that needs no style sheet, in the page's current colors.
+ * @param {Element} drawn
+ * @returns {string}
+ */
+export function toFile(drawn) {
+  const copy = /** @type {Element} */ (drawn.cloneNode(true));
+  const originals = drawn.querySelectorAll('*');
+  copy.querySelectorAll('*').forEach((element, i) => {
+    const style = getComputedStyle(originals[i]);
+    for (const name of styled.get(element.localName) ?? []) element.setAttribute(name, style.getPropertyValue(name));
+    element.removeAttribute('class');
+  });
+  copy.setAttribute('font-family', 'Helvetica, Arial, sans-serif');
+  return `${new XMLSerializer().serializeToString(copy).replace(/<(g|text|rect|path)\b/g, '\n$&')}\n`;
+}
+
+/** @type {(drawn: Element | null | undefined, title: string) => void} */
+function save(drawn, title) {
+  if (!drawn) return;
+  const link = document.createElement('a');
+  link.href = URL.createObjectURL(new Blob([toFile(drawn)], { type: 'image/svg+xml' }));
+  link.download = `${title.replace(/[^\w-]+/g, '-')}.svg`;
+  link.click();
+  setTimeout(() => URL.revokeObjectURL(link.href), 60000); // the download starts asynchronously
+}
+
+/**
+ * Renders a diagram with a button that saves it. Show a table or text beside it as the accessible form.
+ * @param {Sequence} sequence
+ * @returns {VNode}
+ */
+export function diagram(sequence) {
+  const drawing = new Drawing(sequence);
+  for (const row of sequence.rows) {
+    if (row.kind === 'commit') drawing.commit(row);
+    else drawing.arrow(row);
+  }
+  const shapes = drawing.finish();
+  const { width, y: height } = drawing;
+  const description = [`Sequence diagram: ${sequence.title}.`, ...sequence.summary].join(' ');
+  const onClick = (/** @type {Event} */ event) => {
+    save(/** @type {Element} */ (event.currentTarget).parentElement?.querySelector('svg'), sequence.title);
+  };
+  return div({ class: 'diagram' },
+    div({ class: 'wide', tabindex: 0, role: 'group', 'aria-label': sequence.title },
+      svg({ width, height, viewBox: `0 0 ${width} ${height}`, role: 'img' }, svgTitle(description), shapes)),
+    button({ type: 'button', class: 'plain save', onClick }, 'Save as SVG'));
+}

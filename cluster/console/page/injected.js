@@ -1,0 +1,187 @@
+// Everything that is injected into the cluster: as a list with buttons, as marks on the map, and as a headline.
+import { ask, perform } from './acts.js';
+import { onSite } from './navigation.js';
+import { elements } from './output.js';
+import { draw, state } from './state.js';
+
+const { a, button, code, div, h2, i: swatch, li, p, section, span, ul } = elements;
+
+/**
+ * @typedef {import('./output.js').VNode} VNode
+ * @typedef {object} Fault An entry of the control API's GET /faults.
+ * @property {string} id
+ * @property {string} kind
+ * @property {string} text
+ * @property {string} [a]
+ * @property {string} [b]
+ * @property {string[]} [regions] Absent if all Regions are affected.
+ * @property {{effect: string} & Record<string, unknown>} [rule]
+ * @property {string} command The command that removes the fault.
+ * @property {{do: string, at: string[]}} [undo] On the static site, the action that removes the fault.
+ * @typedef {{says: string, why: string, kind?: string}} Headline
+ */
+
+const pollMillis = 700;
+
+/** @type {Headline} Shown until the list has loaded. */
+const checking = { says: 'Checking for injected faults.', why: '' };
+
+/** @type {Fault[] | undefined} The server's list; undefined until it has loaded. */
+let listed;
+let listError = '';
+let removalError = '';
+let generation = 0; // identifies the latest query, so that an older response is discarded
+/** @type {Set<string>} The IDs of the faults that are being removed. */
+const removing = new Set();
+
+/** @type {(name: string) => string} */
+const regionOf = (name) => name.split('/')[0];
+
+/** @returns {Fault[]} The static site's faults. It has only network faults and stopped nodes. */
+function simulatedFaults() {
+  /** @type {{faults: Array<{kind: string, a: string, b: string}>, regions: Array<{nodes: Array<{name: string, state: string}>}>}} */
+  const status = state.status ?? { faults: [], regions: [] };
+  /** @type {(kind: string, text: string, verb: string, at: string[]) => Fault} */
+  const fault = (kind, text, verb, at) => ({
+    id: text, kind, text, a: at[0], b: at[1], regions: [...new Set(at.map(regionOf))],
+    command: `meridian ${verb} ${at.join(' ')}`, undo: { do: verb, at },
+  });
+  const down = status.regions.flatMap((r) => r.nodes).filter((n) => n.state !== 'running');
+  return [
+    ...status.faults.map((f) => fault(f.kind, `${f.kind} ${f.a} ${f.b}`, 'heal', [f.a, f.b])),
+    ...down.map((n) => fault(n.state, `${n.name} is ${n.state}`, n.state === 'paused' ? 'resume' : 'start', [n.name])),
+  ];
+}
+
+const faults = () => (onSite() ? simulatedFaults() : listed ?? []);
+
+async function refresh() {
+  const id = ++generation;
+  const result = await ask('inspect/api/faults').catch((error) => ({ error: error.message }));
+  if (id !== generation) return;
+  const before = JSON.stringify([listed, listError]);
+  listed = result.faults ?? listed;
+  listError = result.error ?? '';
+  if (JSON.stringify([listed, listError]) !== before) draw();
+}
+
+/** Keeps the list current while the page is visible and connected. */
+export async function followFaults() {
+  while (!onSite()) {
+    if (!document.hidden && !state.lost) await refresh();
+    await new Promise((resolve) => { setTimeout(resolve, pollMillis); });
+  }
+}
+
+/** @param {Fault} fault */
+async function remove(fault) {
+  if (fault.undo) {
+    await perform(fault.undo);
+    return;
+  }
+  removing.add(fault.id);
+  removalError = '';
+  draw();
+  try {
+    await ask(`inspect/api/faults/${encodeURIComponent(fault.id)}`, undefined, 'DELETE');
+  } catch (error) {
+    removalError = `Could not remove “${fault.text}”: ${error instanceof Error ? error.message : error}`;
+  }
+  await refresh();
+  removing.delete(fault.id);
+  draw();
+}
+
+/** @type {Record<string, string>} The button's label, for the kinds that have their own verb. */
+const verbs = { stopped: 'Start', paused: 'Resume', 'sync-paused': 'Resume' };
+
+/**
+ * Renders a fault with the button that removes it.
+ * @param {Fault} fault
+ * @returns {VNode}
+ */
+function faultItem(fault) {
+  const verb = verbs[fault.kind] ?? 'Remove';
+  return li({ key: fault.id, 'data-kind': fault.kind },
+    swatch({ class: 'hatch' }),
+    div(span(fault.text), code(fault.command)),
+    button({
+      type: 'button', class: 'strong', disabled: removing.has(fault.id), 'aria-label': `${verb}: ${fault.text}`, onClick: () => remove(fault),
+    }, verb));
+}
+
+/** @returns {VNode | null} The list of faults, unless it is empty. */
+export function faultList() {
+  if (!faults().length && !removalError) return null;
+  return section({ id: 'injected-faults', 'aria-label': 'Injected faults' },
+    h2(`Injected faults (${faults().length})`),
+    ul(faults().map(faultItem)),
+    removalError ? p({ class: 'fail', role: 'alert' }, removalError) : null);
+}
+
+/**
+ * Renders the state of the cluster above a view that has no map.
+ * @param {Headline | null} headline
+ * @returns {VNode | null}
+ */
+export function banner(headline) {
+  const list = faultList();
+  if (headline === checking || (!headline && !list)) return null;
+  return div({ id: 'banner' },
+    headline ? p({ role: 'status' }, a({ href: '#/overview', class: headline.kind }, headline.says)) : null,
+    list);
+}
+
+/** @type {Record<string, string>} */
+const markLabels = { 'sync-paused': 'replication paused', lag: 'lag profile', throttle: 'quotas', consistency: 'stale reads' };
+
+/** @type {(fault: Fault) => string} */
+function markLabel({ kind, rule, a: place = '' }) {
+  if (kind === 'request') return `${rule?.effect} rule`;
+  return markLabels[kind] ?? (place.includes('/') ? `node ${place.split('/')[1]} ${kind}` : kind);
+}
+
+/**
+ * Renders the faults of one Region on the map. Faults between Regions are drawn on their link instead.
+ * @param {string} region
+ * @returns {VNode[]}
+ */
+export function faultMarks(region) {
+  const onLink = (/** @type {Fault} */ f) => f.b && regionOf(f.a ?? '') !== regionOf(f.b);
+  const here = faults().filter((f) => !onLink(f) && (f.regions?.includes(region) ?? true));
+  return [...new Set(here.map(markLabel))].map((label) => p({ key: label, class: 'mark' }, swatch({ class: 'hatch' }), label));
+}
+
+/** @returns {Headline | null} The headline for an outage rule that fails every request to its Regions. */
+export function outageHeadline() {
+  const limits = ['operation', 'account', 'caller', 'key', 'skip', 'count', 'probability'];
+  const total = faults().filter(({ kind, rule }) => kind === 'request' && rule?.effect === 'outage' && !limits.some((name) => rule[name]));
+  if (!total.length) return null;
+  const regions = total.every((f) => f.regions) ? [...new Set(total.flatMap((f) => f.regions))].join(' and ') : 'every Region';
+  return { says: `Requests to ${regions} are failing.`, why: 'An outage rule is active. It does not affect replication.', kind: 'fail' };
+}
+
+/** @type {(fault: Fault) => string} */
+function ruleSentence({ rule, regions }) {
+  if (rule?.count && Number(rule.hits) >= Number(rule.count)) return `A fault rule (${rule.effect}) has reached its count.`;
+  return `A fault rule (${rule?.effect}) applies to requests in ${regions?.join(' and ') ?? 'every Region'}.`;
+}
+
+/** @type {Record<string, (fault: Fault) => string>} */
+const sentences = {
+  request: ruleSentence,
+  'sync-paused': (f) => `Replication is paused in ${f.a}.`,
+  lag: () => 'A lag profile is active.',
+  throttle: () => 'Request quotas are enforced.',
+  consistency: () => 'Reads may return stale state.',
+};
+
+/** @returns {Headline | null} The headline for a cluster whose status looks healthy, or null if nothing is injected. */
+export function faultHeadline() {
+  if (listError) return { says: 'The list of injected faults is unavailable.', why: listError, kind: 'fail' };
+  if (!onSite() && !listed) return checking;
+  const all = faults();
+  if (!all.length) return null;
+  const says = all.length > 1 ? `${all.length} faults are injected.` : sentences[all[0].kind]?.(all[0]) ?? 'A fault is injected.';
+  return { says, why: 'Each fault stays in effect until it expires or you remove it.' };
+}

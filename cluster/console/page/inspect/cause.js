@@ -1,0 +1,67 @@
+// Explains why a request failed, or how a fault changed it.
+import { ruleTable } from './rules.js';
+import { el, keyLink, link } from './ui.js';
+
+/** @typedef {import('./requests.js').Call} Call */
+
+/** @type {Record<string, string>} What each effect did to the request. */
+const effects = {
+  error: 'failed the request, which was not executed',
+  throttle: 'throttled the request, which was not executed',
+  latency: 'delayed the request',
+  'lost-response': 'closed the connection after the request was executed',
+  'stale-read': 'served the request from an earlier state, which hid the latest change',
+  outage: 'made the Region unavailable, so the request was not executed',
+  'short-page': 'returned an empty page with a marker',
+};
+
+/** @type {(...content: unknown[]) => unknown} */
+const paragraph = (...content) => el('p', null, ...content);
+
+/**
+ * @param {Call} call
+ * @param {import('./rules.js').Rule[]} rules
+ * @param {import('./ui.js').Context['run']} run
+ */
+function injectedCause({ injected, rule: id, region }, rules, run) {
+  const rule = rules.find((r) => r.id === id);
+  return [
+    paragraph(el('b', null, id ? `Fault rule ${id} (${injected})` : 'Simulated eventual consistency'), ` ${effects[injected]}.`,
+      id && !rule ? ' The rule has since been removed.' : null,
+      injected === 'stale-read' ? [' See the ', link(`latest changes in ${region}`, 'events', { region }), '.'] : null),
+    rule ? ruleTable([rule], run) : null,
+  ];
+}
+
+/**
+ * Explains a failure that no rule injected.
+ * @param {Call} call
+ * @param {import('./requests.js').AuditRecord | undefined} record
+ * @param {import('../diagram.js').KeyState | undefined} key The key's state in the Region at the time.
+ */
+function naturalCause({ status, error, region, keyId }, record, key) {
+  if (!record && (!status || status >= 500)) {
+    return paragraph(el('b', null, `No node of ${region} served the request.`),
+      ' The Region was stopped or had no leader, or the client gave up. See its ', link('Raft nodes', 'nodes', { region }), '.');
+  }
+  const aboutState = ['DisabledException', 'KMSInvalidStateException', 'NotFoundException'].includes(error);
+  return [
+    paragraph(el('b', null, error), record?.errorMessage ? `: ${record.errorMessage}` : null),
+    aboutState && key ? paragraph('At that time, ', keyLink(record?.resources?.[0]?.ARN ?? keyId),
+      key.state ? ` was ${key.state}` : ' did not exist', ` in ${region}.`) : null,
+    error === 'ThrottlingException' ? paragraph('The request exceeded a quota. No fault rule throttled it.') : null,
+  ];
+}
+
+/**
+ * Renders the cause, or nothing for a request that succeeded without a fault.
+ * @param {import('./requests.js').RequestData} request
+ * @param {import('./ui.js').Context['run']} run
+ */
+export function cause({ call, audit, rules, sequence }, run) {
+  if (!call || (call.status === 200 && !call.injected)) return null;
+  const failedByItself = call.status !== 200 && ['', 'latency'].includes(call.injected);
+  return el('section', { id: 'cause' }, el('h2', null, 'Cause'),
+    call.injected ? injectedCause(call, rules, run) : null,
+    failedByItself ? naturalCause(call, audit.record, sequence.initial[call.region]) : null);
+}

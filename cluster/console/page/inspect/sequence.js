@@ -1,0 +1,177 @@
+// Builds the sequence diagram of a request from the events that it caused.
+import { stateName, usable } from '../diagram.js';
+import { span } from '../state.js';
+import { get } from './api.js';
+
+/**
+ * @typedef {import('../diagram.js').KeyState} KeyState
+ * @typedef {import('../diagram.js').Row} Row
+ * @typedef {import('./api.js').LogEvent} LogEvent
+ * @typedef {import('./api.js').Message} Message
+ * @typedef {import('./requests.js').Call} Call
+ * @typedef {import('../diagram.js').Sequence & { states?: Map<string, KeyState> }} CachedSequence
+ */
+
+/** A message that takes at least this long is drawn as delayed. */
+const delayedMillis = 1000;
+/** In a cluster with more Regions, only those that the request involves get a lane. */
+const maxIdleLanes = 4;
+
+/** @type {(millis: number) => string} */
+const duration = (millis) => (millis >= 1000 && millis < 10000 ? `${(millis / 1000).toFixed(1)} s` : span(Math.max(0, millis)));
+
+/** @type {(name: string) => string} Tells a key record from a log record. */
+const messageName = (name) => name.replace(/^record/, 'key record');
+
+/**
+ * Groups events by log record. Each record is one Raft commit.
+ * @param {LogEvent[]} events In causal order.
+ * @returns {LogEvent[][]}
+ */
+function commitsOf(events) {
+  /** @type {Map<string, LogEvent[]>} */
+  const records = new Map();
+  for (const e of events) records.set(`${e.region}/${e.seq}`, [...records.get(`${e.region}/${e.seq}`) ?? [], e]);
+  return [...records.values()];
+}
+
+/**
+ * Returns the arrows for a message at its sender: its lost attempts, and the message itself unless it arrived.
+ * @param {Message} m
+ * @returns {Row[]}
+ */
+function undelivered(m) {
+  const arrow = { kind: /** @type {const} */ ('message'), from: m.from, region: m.to, label: messageName(m.name) };
+  /** @type {Row[]} */
+  const rows = [];
+  if (m.failures) rows.push({ ...arrow, fate: 'lost', note: m.failures === 1 ? 'lost' : `lost ${m.failures} times` });
+  if (m.state === 'pending') rows.push({ ...arrow, fate: 'pending', note: 'has not arrived' });
+  // A superseded status report is routine: the replica sends only its latest one.
+  if (m.state === 'superseded' && m.name.startsWith('record')) rows.push({ ...arrow, fate: 'pending', note: 'superseded' });
+  return rows;
+}
+
+/**
+ * Returns the arrow for the message that caused an event, if one did.
+ * @param {LogEvent} e
+ * @param {Message[]} messages
+ * @returns {Row[]}
+ */
+function arrival(e, messages) {
+  if (!e.from) return [];
+  const sent = messages.find(({ received: at }) => at?.region === e.region && at.seq === e.seq)?.sent;
+  const millis = sent ? Date.parse(e.time) - Date.parse(sent.time) : 0;
+  const fate = millis >= delayedMillis ? 'delayed' : 'delivered';
+  const note = fate === 'delayed' ? `delayed ${duration(millis)}` : '';
+  return [{ kind: 'message', from: e.from.region, region: e.region, label: messageName(e.from.message), fate, note }];
+}
+
+/** @type {(region: string, call: Call | undefined, record: import('./requests.js').AuditRecord | undefined) => Row} */
+function response(region, call, record) {
+  if (call && !call.status) return { kind: 'response', region, label: 'no response', fate: 'lost', note: call.injected };
+  const error = call ? call.status !== 200 && (call.error || `HTTP ${call.status}`) : record?.errorCode;
+  const note = [call && `after ${duration(call.latencyMs)}`, call?.rule && `rule ${call.rule}`].filter(Boolean).join(', ');
+  return { kind: 'response', region, label: error || 'OK', fate: error ? 'failed' : 'delivered', note };
+}
+
+/** @type {(before: KeyState, now: KeyState) => string} */
+function change(before, now) {
+  if (stateName(now) === 'no key') return 'was deleted';
+  if (usable(now) && !usable(before)) return 'became usable';
+  if (before.role && before.role !== now.role) return `became ${now.role === 'PRIMARY' ? 'the primary' : 'a replica'} (${now.state})`;
+  return `became ${now.state}`;
+}
+
+/**
+ * Says in words what became of the key in each Region.
+ * @param {Row[]} rows
+ * @param {Record<string, KeyState | undefined>} initial
+ * @param {Message[]} messages
+ * @returns {string[]}
+ */
+function conclusions(rows, initial, messages) {
+  const sentences = [];
+  for (const [region, before] of Object.entries(initial)) {
+    const commits = rows.filter((row) => row.region === region && row.state);
+    const now = commits.at(-1)?.state ?? before;
+    const waiting = messages.findLast((m) => m.to === region && m.state === 'pending');
+    if (waiting) {
+      const subject = now && !usable(now) ? `The replica in ${region} is not usable` : `${region} is behind`;
+      sentences.push(`${subject}: ${messageName(waiting.name)} has not arrived${waiting.reason ? ` (${waiting.reason})` : ''}.`);
+    }
+    if (!now || !before || stateName(now) === stateName(before)) continue;
+    const since = commits.findLastIndex((row) => stateName(/** @type {KeyState} */ (row.state)) !== stateName(now)) + 1;
+    const when = commits[since].time === '0 ms' ? 'at once' : `after ${commits[since].time}`;
+    const subject = `The ${now.role === 'REPLICA' && !usable(before) ? 'replica' : 'key'} in ${region}`;
+    const always = usable(before) && commits.every((row) => row.state && usable(row.state));
+    sentences.push(`${subject} ${change(before, now)} ${when}.${always ? ' It was usable throughout.' : ''}`);
+  }
+  return sentences;
+}
+
+/**
+ * @param {string} id The request ID.
+ * @param {Call | undefined} call Absent if the request has left the gateway's log.
+ * @param {import('./requests.js').AuditRecord | undefined} record
+ * @param {import('./api.js').Page<LogEvent>} effects The first page of the events that the request caused.
+ * @param {CachedSequence} [previous] Its key states are reused, because reading one replays a Region's log.
+ * @returns {Promise<CachedSequence>}
+ */
+export async function loadSequence(id, call, record, effects, previous) {
+  const events = effects.rows;
+  const region = call?.region ?? record?.awsRegion ?? events[0]?.region;
+  if (!region) return { title: '', summary: [], regions: [], initial: {}, rows: [] };
+  const operation = call?.operation || record?.eventName || 'Request';
+  const start = events.length ? Date.parse(events[0].time) : record?.meridian?.timeMillis;
+  const named = record?.resources?.[0]?.ARN ?? call?.keyId;
+  const key = events.find((e) => e.key)?.key ?? named?.match(/(?:^|:key\/)(mrk-[0-9a-f]{32}|[0-9a-f-]{36})$/)?.[1];
+  const account = named?.match(/^arn:(?:[^:]*:){3}(\d{12}):/)?.[1] ?? call?.account ?? '';
+  const messages = events.flatMap((e) => e.sends ?? []);
+  const commits = commitsOf(events);
+
+  const states = previous?.states ?? new Map();
+  /** @type {(where: string, point: Record<string, string>) => Promise<KeyState | undefined>} undefined if unknown */
+  const stateAt = async (where, point) => {
+    const name = JSON.stringify([where, point]);
+    if (key && !states.get(name)) {
+      // If a Region cannot read its earlier state, its lane has no band.
+      states.set(name, await get('state', { key, account, region: where, ...point }).catch(() => undefined));
+    }
+    return states.get(name) ?? undefined;
+  };
+
+  /** @type {string[]} */
+  const all = await get('regions');
+  const involved = [region, ...events.map((e) => e.region), ...messages.map((m) => m.to)];
+  const regions = [...new Set([...involved, ...all.length <= maxIdleLanes ? all : []])];
+  /** @type {Record<string, KeyState | undefined>} */
+  const initial = {};
+  for (const where of regions) {
+    const seq = events.find((e) => e.region === where)?.seq;
+    if (seq === 1) initial[where] = { state: '' };
+    else if (seq) initial[where] = await stateAt(where, { seq: String(seq - 1) });
+    else if (start) initial[where] = await stateAt(where, { at: String(start) });
+  }
+
+  /** @type {Row[]} */
+  const rows = [{ kind: 'request', region, label: operation }];
+  const own = commits.findLast((commit) => commit.some((e) => e.region === region && e.requestId === id && !e.from));
+  if (!own) rows.push(response(region, call, record));
+  for (const commit of commits) {
+    const [first] = commit;
+    rows.push(...commit.flatMap((e) => arrival(e, messages)), {
+      kind: 'commit',
+      region: first.region,
+      label: first.index ? `Raft commit ${first.index}` : `Log record ${first.seq}`,
+      events: commit.map((e) => e.text),
+      time: duration(Date.parse(first.time) - (start ?? 0)),
+      state: await stateAt(first.region, { seq: String(first.seq) }),
+    });
+    if (commit === own) rows.push(response(region, call, record));
+    rows.push(...commit.flatMap((e) => e.sends ?? []).flatMap(undelivered));
+  }
+  const summary = effects.total > events.length
+    ? [`Only the first ${events.length} of ${effects.total} events are drawn.`]
+    : conclusions(rows, initial, messages);
+  return { title: `${operation} in ${region}`, summary, regions, initial, rows, states };
+}

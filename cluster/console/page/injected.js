@@ -95,6 +95,16 @@ async function remove(fault) {
 /** @type {Record<string, string>} The button's label, for the kinds that have their own verb. */
 const verbs = { stopped: 'Start', paused: 'Resume', 'sync-paused': 'Resume' };
 
+/** @type {(fault: Fault) => boolean} Whether it is a stopped node or Region that cannot start, because its files are lost. */
+function lostFiles({ kind, a: place = '' }) {
+  /** @type {{diagnosis?: Array<{next?: string}>}} */
+  const { diagnosis = [] } = state.status ?? {};
+  return kind === 'stopped' && diagnosis.some(({ next = '' }) => {
+    const [verb, target] = next.split(' ');
+    return (verb === 'replace' && target === place) || (verb === 'recover-region' && target === regionOf(place));
+  });
+}
+
 /**
  * Renders a fault with the button that removes it.
  * @param {Fault} fault
@@ -102,6 +112,7 @@ const verbs = { stopped: 'Start', paused: 'Resume', 'sync-paused': 'Resume' };
  */
 function faultItem(fault) {
   const verb = verbs[fault.kind] ?? 'Remove';
+  if (lostFiles(fault)) return li({ key: fault.id }, swatch({ class: 'hatch' }), span(`${fault.text} and needs recovery`));
   return li({ key: fault.id, 'data-kind': fault.kind },
     swatch({ class: 'hatch' }),
     div(span(fault.text), code(fault.command)),

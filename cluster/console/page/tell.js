@@ -137,7 +137,7 @@ function judge(status) {
 }
 
 // byHand is the advice that the page has no button for: it loses something, or needs a file or another machine. An election needs nothing.
-const byHand = ({ diagnosis = [] }) => diagnosis.filter((x) => (x.next ? !/^(start|resume|heal)\b/.test(x.next) : !x.else?.startsWith('restart')));
+const byHand = ({ diagnosis = [] }) => diagnosis.filter((x) => (x.next ? !/^(start|resume|heal|sync resume)\b/.test(x.next) : !x.else?.startsWith('restart')));
 
 // advice says the same as `meridian status`.
 function advice(x) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 
@@ -37,12 +36,12 @@ func (c *Client) AwaitConverged(ctx context.Context) (view.Lags, error) {
 		return round, linksReady(round), nil
 	})
 	if err == nil {
-		return linksOf(round), nil
+		return c.linksOf(round), nil
 	}
 	if errors.Is(err, context.DeadlineExceeded) { // the last round may have been cut short
 		round = (&reporter{client: c}).poll(context.WithoutCancel(ctx), nil)
 	}
-	lags := linksOf(round)
+	lags := c.linksOf(round)
 	return lags, fmt.Errorf("%w: not converged: %s", ErrUnknown, cmp.Or(lags.Missing(round.Silent()), unconfirmed))
 }
 
@@ -51,18 +50,19 @@ const unconfirmed = "the timeout expired before convergence could be confirmed"
 
 // linksReady reports whether every link is up, and has been checked by anti-entropy.
 func linksReady(round converge.Round) bool {
+	isDown := func(l relay.Lag) bool { return !l.LinkUp }
 	for _, report := range round {
-		if report != nil && len(report.Uncompared) > 0 {
+		if report != nil && (len(report.Uncompared) > 0 || slices.ContainsFunc(report.Links, isDown)) {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(linksOf(round), func(l relay.Lag) bool { return !l.LinkUp })
+	return true
 }
 
-// linksOf returns the links of the Regions that reported, in order.
-func linksOf(round converge.Round) view.Lags {
+// linksOf returns the links of the Regions that reported, in the order of [Client.Lag].
+func (c *Client) linksOf(round converge.Round) view.Lags {
 	lags := view.Lags{}
-	for _, region := range slices.Sorted(maps.Keys(round)) {
+	for _, region := range c.reloaded().File.Names() {
 		if report := round[region]; report != nil {
 			lags = append(lags, report.Links...)
 		}

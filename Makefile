@@ -33,10 +33,11 @@ KEYS          ?= 1000000
 PLUGINS ?=
 # The binary of an earlier release, for upgrade tests and as a benchmark baseline.
 BEFORE ?=
-# For `make footprint`: a local-kms binary to compare with (it listens on all interfaces), the row
-# groups to measure, the number of rounds, and the length of an idle period.
+# For `make footprint`: a local-kms binary to compare with (it listens on all interfaces), a
+# moto_server, the row groups to measure, the number of rounds, and the length of an idle period.
 LOCAL_KMS    ?=
-ROWS         ?= start,serve,named,unnamed,up,seed,replica,writes
+MOTO_SERVER  ?=
+ROWS         ?= waits,start,serve,named,unnamed,up,seed,replica,writes,resets
 ROUNDS       ?= 3
 IDLE_SECONDS ?= 5
 # The duration, HTML report and extra flags (such as --seed 7) of `make chaos`.
@@ -296,9 +297,10 @@ replicas: ## measure lag, messages and CPU for REPLICAS replicated keys (and for
 	MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestReplicasKeepUp$$' -timeout 0 $(E2E)
 
 .PHONY: footprint
-footprint: ## measure start-up, idle and seeding costs, compared with BEFORE and LOCAL_KMS if set (Linux)
+footprint: ## measure what one client waits for, start-up and idle costs, beside BEFORE, LOCAL_KMS and MOTO_SERVER if set (Linux)
 	MERIDIAN_FOOTPRINT=$(ROWS) MERIDIAN_ROUNDS=$(ROUNDS) MERIDIAN_IDLE_SECONDS=$(IDLE_SECONDS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) \
-		MERIDIAN_LOCAL_KMS=$(abspath $(LOCAL_KMS)) $(GO) test -count=1 -v -run '^TestFootprint$$' -timeout 0 $(E2E) | grep -v '^=== \|--- PASS'
+		MERIDIAN_LOCAL_KMS=$(abspath $(LOCAL_KMS)) MERIDIAN_MOTO=$(abspath $(MOTO_SERVER)) \
+		$(GO) test -count=1 -v -run '^TestFootprint$$' -timeout 0 $(E2E) | grep -v '^=== \|--- PASS'
 
 .PHONY: keys
 keys: ## measure a Region with KEYS keys: restart, lists, memory, disk (KEYS_IN keeps the data)

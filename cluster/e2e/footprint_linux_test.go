@@ -29,8 +29,9 @@ import (
 )
 
 // TestFootprint implements `make footprint`. It measures the row groups in MERIDIAN_FOOTPRINT for
-// the current binary, the earlier release in MERIDIAN_BEFORE and the local-kms binary in
-// MERIDIAN_LOCAL_KMS, and prints a Markdown table. It does not assert on the results.
+// the current binary, the earlier release in MERIDIAN_BEFORE, the local-kms binary in
+// MERIDIAN_LOCAL_KMS and the moto_server in MERIDIAN_MOTO, and prints a Markdown table. It does not
+// assert on the results.
 func TestFootprint(t *testing.T) {
 	skipIfShort(t)
 	selected := os.Getenv("MERIDIAN_FOOTPRINT")
@@ -51,7 +52,13 @@ func TestFootprint(t *testing.T) {
 			f.meridians = append(f.meridians, s)
 		}
 	}
+	withMoto := f.all
+	if path := os.Getenv("MERIDIAN_MOTO"); path != "" {
+		withMoto = append([]subject{{moto, path}}, f.all...)
+	}
 	groups := map[string]func(*testing.T){
+		"waits":   interleave(withMoto, f.rounds, f.measureWaits),
+		"resets":  interleave(f.meridians, 1, f.measureResetMemory),
 		"start":   interleave(f.all, 5*f.rounds, f.measureStart), // starts are quick and vary widely
 		"serve":   interleave(f.all, f.rounds, f.measureServe),
 		"named":   interleave(f.meridians, f.rounds, f.measureNamedRegions),
@@ -99,7 +106,7 @@ func interleave(subjects []subject, rounds int, measure func(*testing.T, subject
 	}
 }
 
-// measuredServer is a running `meridian serve` or local-kms.
+// measuredServer is a running `meridian serve`, local-kms or moto.
 type measuredServer struct {
 	t       *testing.T
 	pid     int
@@ -110,8 +117,8 @@ type measuredServer struct {
 // start starts a server on free ports and waits until it is ready. args are flags of
 // `meridian serve`. The server stops when the test ends.
 func (s subject) start(t *testing.T, args ...string) *measuredServer {
-	if s.name == localKMS {
-		return s.startLocalKMS(t)
+	if s.name == localKMS || s.name == moto {
+		return s.startEmulator(t)
 	}
 	cmd := exec.Command(s.path, append([]string{"serve", "--listen", "127.0.0.1:0", "-o", "json"}, args...)...)
 	cmd.Env = cleanEnv()
@@ -134,9 +141,12 @@ func (s subject) start(t *testing.T, args ...string) *measuredServer {
 	return nil
 }
 
-func (s subject) startLocalKMS(t *testing.T) *measuredServer {
+func (s subject) startEmulator(t *testing.T) *measuredServer {
 	port, dir := clustertest.FreePort(t, 0, 0), t.TempDir()
 	cmd := exec.Command(s.path)
+	if s.name == moto {
+		cmd.Args = append(cmd.Args, "--host", "127.0.0.1", "--port", strconv.Itoa(port))
+	}
 	cmd.Env = append(cleanEnv(), "PORT="+strconv.Itoa(port), "KMS_REGION="+east, "KMS_DATA_PATH="+dir, "KMS_SEED_PATH="+filepath.Join(dir, "none.yaml"))
 	server := launch(t, cmd)
 	server.addr = address(port)
@@ -147,7 +157,7 @@ func (s subject) startLocalKMS(t *testing.T) *measuredServer {
 			return server
 		}
 		if time.Since(server.started) > 30*time.Second {
-			t.Fatalf("%s does not listen on $PORT: %v", s.path, err)
+			t.Fatalf("%s does not listen on port %d: %v", s.path, port, err)
 		}
 	}
 }

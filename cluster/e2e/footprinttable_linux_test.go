@@ -14,6 +14,7 @@ import (
 // The programs that TestFootprint compares, which are also the columns of its table.
 const (
 	localKMS = "local-kms"
+	moto     = "moto"
 	earlier  = "earlier"
 	current  = "current"
 )
@@ -39,7 +40,7 @@ func (f *footprintTable) add(row, program string, value float64) {
 // machine's load affects both sides.
 func (f *footprintTable) markdown() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "| Median (range) | %s | %s | %s | %[3]s / %[2]s |\n|---|---|---|---|---|\n", localKMS, earlier, current)
+	fmt.Fprintf(&b, "| Median (range) | %s | %s | %s | %s | %[4]s / %[3]s |\n|---|---|---|---|---|---|\n", localKMS, moto, earlier, current)
 	for _, row := range f.rows {
 		before, after := f.samples[[2]string{row, earlier}], f.samples[[2]string{row, current}]
 		var ratios []float64
@@ -48,7 +49,11 @@ func (f *footprintTable) markdown() string {
 				ratios = append(ratios, after[i]/before[i])
 			}
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", row, summarize(f.samples[[2]string{row, localKMS}]), summarize(before), summarize(after), summarize(ratios))
+		fmt.Fprintf(&b, "| %s |", row)
+		for _, program := range []string{localKMS, moto, earlier, current} {
+			fmt.Fprintf(&b, " %s |", summarize(f.samples[[2]string{row, program}]))
+		}
+		fmt.Fprintf(&b, " %s |\n", summarize(ratios))
 	}
 	return b.String()
 }
@@ -81,11 +86,11 @@ func TestFootprintTable(t *testing.T) {
 	f.add("idle", earlier, 0)
 	f.add("idle", current, 0.012345)
 	// The median ratio of "start" is 0.25, whereas the ratio of its medians is 0.225.
-	const want = `| Median (range) | local-kms | earlier | current | current / earlier |
-|---|---|---|---|---|
-| start |  | 400 (100–2000) | 90 (40–500) | 0.25 (0.1–0.9) |
-| ports | 1 |  |  |  |
-| idle |  | 0 | 0.0123 |  |
+	const want = `| Median (range) | local-kms | moto | earlier | current | current / earlier |
+|---|---|---|---|---|---|
+| start |  |  | 400 (100–2000) | 90 (40–500) | 0.25 (0.1–0.9) |
+| ports | 1 |  |  |  |  |
+| idle |  |  | 0 | 0.0123 |  |
 `
 	if got := f.markdown(); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)

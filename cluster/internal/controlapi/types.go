@@ -33,7 +33,7 @@ type Rules struct {
 	Rules []rules.Rule `json:"rules"`
 }
 
-// Calls lists the KMS requests that the front door received, oldest first, with one entry per SDK
+// Calls lists the KMS requests that the gateway received, oldest first, with one entry per SDK
 // attempt.
 type Calls struct {
 	Calls   []rules.Call `json:"calls"`

@@ -16,6 +16,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -98,6 +99,7 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 	}
 	l := &listener{host: h, addr: addr, pending: make(chan *conn, backlog), closed: make(chan struct{})}
 	n.ports[addr] = l
+	h.ports = slices.DeleteFunc(h.ports, func(closed *listener) bool { return closed.addr == addr })
 	h.ports = append(h.ports, l)
 	previous := n.poweredOff[addr] // non-nil if this host replaces one that lost power
 	var lost []*conn

@@ -58,7 +58,7 @@ var productMutants = []struct {
 		{"../../replication/relay.go", "links[i].LinkUp = false", ""},
 	},
 }, {
-	"a stale Decrypt hides a rotation", 7, "called invalid", [][3]string{
+	"a stale Decrypt hides a rotation", 11, "called invalid", [][3]string{
 		{"../../region/read_stale.go", " && apiErr.Code != kmsapi.InvalidCiphertextException", ""},
 	},
 }, {

@@ -212,7 +212,7 @@ func (w *world) checkFaultsApply(x *exchange) {
 	for _, r := range w.listed.rulesFor(x.account, x.region, x.operation) {
 		always := r.Skip == 0 && r.Count == 0 && r.Probability == 0 && r.Key+r.Caller+r.For == ""
 		switch {
-		case !always || r.Effect == rules.StaleRead:
+		case !always || r.Effect == rules.StaleRead || r.Effect == rules.ShortPage:
 		case r.Effect == rules.Latency && x.took > 0:
 		case r.Effect == rules.Latency || x.ok():
 			w.violate(reported, "the rule %q did not affect %v", r, x)
@@ -284,6 +284,28 @@ func (w *world) checkReports() {
 	}
 	concurrently(probes)
 	w.checkReplicationBlocked(running)
+	if w.listed.has(controlapi.KindConsistency) && len(running) > 0 {
+		w.decryptAfterRotation(running[0])
+	}
+}
+
+// decryptAfterRotation lets stale reads meet a ciphertext whose key material is newer than its key.
+func (w *world) decryptAfterRotation(region string) {
+	k, _ := w.createKey(&kmsRequest{region: region})
+	if k == nil {
+		return
+	}
+	time.Sleep(2 * time.Second)
+	strong := []string{"X-Meridian-Consistency", "strong"}
+	w.call(k.account, region, "RotateKeyOnDemand", map[string]any{"KeyId": k.id}, strong...)
+	time.Sleep(10 * time.Millisecond) // a rotation may end after its response
+	x := w.call(k.account, region, "GenerateDataKey", map[string]any{"KeyId": k.id, "KeySpec": "AES_256"}, strong...)
+	if !x.ok() {
+		return
+	}
+	for range 4 {
+		w.call(k.account, region, "Decrypt", map[string]any{"CiphertextBlob": x.text("CiphertextBlob")})
+	}
 }
 
 // checkLinks checks that every link to a stopped Region is reported as down.

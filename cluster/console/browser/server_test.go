@@ -32,7 +32,11 @@ func startServer(t *testing.T, command string) string {
 		}
 	}
 	t.Cleanup(func() { meridian("down") })
-	meridian(command, "--detach", "--port", port, "--regions", east+","+west, "--nodes", "1", "--allow-stale-reads")
+	args := []string{command, "--detach", "--port", port, "--regions", east + "," + west, "--allow-stale-reads"}
+	if command == "up" {
+		args = append(args, "--nodes", "1")
+	}
+	meridian(args...)
 	return "http://127.0.0.1:" + port
 }
 

@@ -192,7 +192,7 @@ func sourceOf(text string) (Source, error) {
 	rank, rest, _ := strings.Cut(text, " ")
 	s := Source{Rank: Rank(rank)}
 	var where []string
-	for _, word := range strings.Fields(rest) {
+	for word := range strings.FieldsSeq(rest) {
 		switch name, value, _ := strings.Cut(word, "="); name {
 		case "date":
 			s.Date = value

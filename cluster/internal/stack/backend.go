@@ -90,21 +90,17 @@ func (c *call) lookUp(l lookup) (header http.Header, body []byte, found bool, er
 // lookUpJSON calls an operation of a JSON service in the backend. It returns nil if the backend
 // rejects the request.
 func (c *call) lookUpJSON(service, target string, in object) (object, error) {
-	_, body, found, err := c.lookUp(jsonLookup(service, target, in))
-	if !found {
-		return nil, err
-	}
-	return decodeObject(body), nil
-}
-
-func jsonLookup(service, target string, in object) lookup {
-	return lookup{
+	_, body, found, err := c.lookUp(lookup{
 		service: service,
 		method:  http.MethodPost,
 		target:  "/",
 		header:  http.Header{"X-Amz-Target": {target}, "Content-Type": {"application/x-amz-json-1.1"}},
 		body:    in.encode(),
+	})
+	if !found {
+		return nil, err
 	}
+	return decodeObject(body), nil
 }
 
 // lookUpSibling calls another operation of the JSON service that c addresses.

@@ -80,8 +80,6 @@ func newScripted(t *testing.T, replies map[string]string) *scripted {
 		switch {
 		case !ok:
 			w.WriteHeader(http.StatusNotFound)
-		case reply == kmsapi.AccessDeniedException:
-			w.WriteHeader(http.StatusBadRequest)
 		case reply == "crash":
 			w.WriteHeader(http.StatusInternalServerError)
 		}
@@ -369,14 +367,26 @@ func TestKMSErrorsBecomeServiceErrors(t *testing.T) {
 }
 
 func TestBackendKeyPassesWithOneWarning(t *testing.T) {
-	s := newScripted(t, map[string]string{"GET /b/o": "sse=aws:kms sse-aws-kms-key-id=k|data"})
+	s := newScripted(t, map[string]string{"GET /b/o": "sse=aws:kms sse-aws-kms-key-id=k|data", "ListResourceTags": "{}"})
 	s.kms.fail = map[string]*kmsapi.Error{"k": kmsapi.Errorf(kmsapi.NotFoundException, "missing")}
-	for _, reply := range []string{"{}", kmsapi.AccessDeniedException} {
-		s.replies["DescribeKey"] = reply
+	for range 2 {
 		s.expect("s3 GET /b/o", 1, "us-east-1 Decrypt k arn:aws:s3:::b/o")
 	}
 	if n := strings.Count(s.log.String(), "not enforced"); n != 1 {
 		t.Errorf("%d warnings:\n%s", n, &s.log)
+	}
+}
+
+func TestBackendAliasPasses(t *testing.T) {
+	s := newScripted(t, map[string]string{
+		"PutParameter": "{}",
+		"ListAliases":  `{"Aliases":[{"AliasName":"alias/stack","AliasArn":"arn:alias/stack"}]}`,
+	})
+	for key, want := range map[string]int{"alias/stack": 200, "arn:alias/stack": 200, "alias/other": 400} {
+		s.kms.fail = map[string]*kmsapi.Error{key: kmsapi.Errorf(kmsapi.NotFoundException, "missing")}
+		if w := s.send(`ssm PutParameter {"Name":"p","Type":"SecureString","KeyId":"` + key + `"}`); w.Code != want {
+			t.Errorf("%s: got %d %s, want %d", key, w.Code, w.Body, want)
+		}
 	}
 }
 

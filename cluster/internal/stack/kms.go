@@ -1,10 +1,11 @@
 package stack
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -80,10 +81,7 @@ func (c *call) use(u keyUse) (string, *kmsapi.Error) {
 
 // isBackendKey reports whether the backend's own KMS has the key, and warns of it once.
 func (c *call) isBackendKey(key string) bool {
-	// If the lookup fails, Meridian's error stands. moto denies access to a key whose policy it cannot
-	// evaluate, which also shows that the key exists.
-	_, body, found, _ := c.lookUp(jsonLookup("kms", "TrentService.DescribeKey", object{"KeyId": key}))
-	if !found && !bytes.Contains(body, []byte(kmsapi.AccessDeniedException)) {
+	if !c.backendHasKey(key) {
 		return false
 	}
 	if _, warned := c.warnedKeys.get(key); !warned {
@@ -92,6 +90,19 @@ func (c *call) isBackendKey(key string) bool {
 			"key", key, "service", c.service)
 	}
 	return true
+}
+
+// backendHasKey looks up a key or alias in the backend's KMS. It avoids DescribeKey, which moto fails
+// for the keys of CloudFormation stacks. If the lookup fails, it returns false, so Meridian's error stands.
+func (c *call) backendHasKey(key string) bool {
+	if !strings.Contains(key, "alias/") {
+		tags, _ := c.backendKMS("ListResourceTags", object{"KeyId": key})
+		return tags != nil
+	}
+	out, _ := c.backendKMS("ListAliases", object{})
+	return slices.ContainsFunc(out.objects("Aliases"), func(entry object) bool {
+		return entry.text("AliasArn") == key || entry.text("AliasName") == key
+	})
 }
 
 // isAuthenticationError reports whether KMS did not recognize the caller's credentials.

@@ -124,6 +124,7 @@ func TestWait(t *testing.T) {
 		return b
 	}
 	noLinks := &relay.Backlog{ReceivedAll: true, PendingAll: true}
+	incomplete := &relay.Backlog{ReceivedAll: true, Links: make([]relay.Lag, 1)}
 	for name, c := range map[string]struct {
 		reports []*relay.Backlog // of Region b; the last one repeats
 		rounds  int              // 0 means that the wait must time out
@@ -132,6 +133,7 @@ func TestWait(t *testing.T) {
 		"at rest":             {[]*relay.Backlog{report()}, 2, false},
 		"no report":           {[]*relay.Backlog{nil}, 0, true},
 		"no links":            {[]*relay.Backlog{noLinks}, 0, true},
+		"an incomplete list":  {[]*relay.Backlog{incomplete}, 0, true},
 		"a late report":       {[]*relay.Backlog{nil, report()}, 3, true},
 		"a gap":               {[]*relay.Backlog{report(), nil, report()}, 4, true},
 		"an earlier write":    {[]*relay.Backlog{report("k")}, 0, true},
@@ -153,5 +155,23 @@ func TestWait(t *testing.T) {
 				t.Errorf("%s: %v after %d rounds and %v, want %d rounds", name, err, rounds, time.Since(began), c.rounds)
 			}
 		})
+	}
+}
+
+// A new leader counts its deliveries from another origin, so they must not end the old leader's wave.
+func TestWaveRestartsAfterGap(t *testing.T) {
+	ref := keyengine.Ref{KeyID: "k"}
+	round := func(mark, delivered uint64) Round {
+		pending := []relay.PendingKey{{Ref: ref, To: "b", Delivered: delivered}}
+		return Round{"a": {ReceivedAll: true, PendingAll: true, Mark: mark, Pending: pending}}
+	}
+	var tr tracker
+	tr.observe(round(5, 0))
+	tr.observe(round(5, 0))
+	tr.skip()
+	tr.observe(round(100, 50))
+	tr.observe(round(100, 50))
+	if done := tr.unsettled[ref].done; done != 0 {
+		t.Errorf("%d waves ended without a delivery", done)
 	}
 }

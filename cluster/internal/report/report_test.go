@@ -148,3 +148,17 @@ func TestRegionNamesDoNotWrap(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestPlotHasRoomForItsSeries(t *testing.T) {
+	var p Page
+	p.Add("Latency", Plot{Series: []Series{{Points: []Point{{1, 1}}}}})
+	gridLine := regexp.MustCompile(`<line x1="[^"]*" x2="[^"]*" y1="(\d+)" y2="(\d+)"`).FindStringSubmatch(render(t, p))
+	if gridLine == nil {
+		t.Fatal("the plot has no vertical grid line")
+	}
+	top, _ := strconv.Atoi(gridLine[1])
+	bottom, _ := strconv.Atoi(gridLine[2])
+	if bottom <= top {
+		t.Errorf("the series area runs from %d to %d", top, bottom)
+	}
+}

@@ -185,7 +185,7 @@ type world struct {
 	violation *violation
 }
 
-// roundInfo says what the steps of a round may do.
+// roundInfo holds the constraints on the steps of one round.
 type roundInfo struct {
 	number        int
 	changesFaults bool

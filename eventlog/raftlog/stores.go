@@ -108,7 +108,12 @@ func removePartialSnapshots(snapshots string) error {
 
 func newStores(cfg *Config, s Stores, bolt *raftboltdb.BoltStore) *stores {
 	g := &guard{logs: s.Log, stable: s.Stable, fatal: cfg.Fatal, wrote: cfg.Wrote, onWrite: cfg.OnWrite, needSnapshot: make(chan struct{})}
-	return &stores{guard: g, log: &logCache{guard: g}, snapshots: snapshotStore{s.Snapshots, cfg.StateMachine, g, new(applyProgress), make(chan struct{}, 1)}, bolt: bolt}
+	return &stores{
+		guard:     g,
+		log:       &logCache{guard: g},
+		snapshots: snapshotStore{s.Snapshots, cfg.StateMachine, g, new(applyProgress), make(chan struct{}, 1)},
+		bolt:      bolt,
+	}
 }
 
 // close closes the log store. Raft does not wait for some of its goroutines, such as the metrics

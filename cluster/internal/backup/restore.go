@@ -113,8 +113,8 @@ func (r *Rings) replay(b Info, to string, s source, o keystore.RewriteOptions) (
 	return restored, err
 }
 
-// Try restores what [Select] chooses from name into temporary files, and logs what a real restore
-// would lose.
+// Try runs a trial restore of the backups that [Select] chooses from name, and logs their lost keys
+// and due deletions.
 func (r *Rings) Try(name string, logf Logf) error {
 	chosen, skipped, err := Select(r.ctx, name, "", r, func(Info) error { return nil }, logf)
 	if err != nil {

@@ -196,7 +196,7 @@ func (s relayState) Life(name string) uint64 {
 	return s.life
 }
 
-// denyingState is a relayState whose Region denies whatever it is asked to authorize.
+// denyingState is a relayState whose Region denies every replica and promotion.
 type denyingState struct{ relayState }
 
 func (denyingState) Refusal(*family.Record) (reason string, later bool) { return "denied", false }

@@ -88,7 +88,7 @@ type edge struct {
 	message    *message
 	timer      timer
 	transition *transition // nil when a call starts its precheck
-	denied     bool        // the message's receiver denied what it asked for
+	denied     bool        // the receiver denied the replica or promotion
 	prechecked bool        // the call's target rejected it
 }
 

@@ -26,7 +26,8 @@ var keyARNPattern = regexp.MustCompile(`arn:aws[a-z-]*:kms:[a-z0-9-]+:\d{12}:key
 func (c *call) translateKeys() error {
 	switch c.service {
 	case "dynamodb": // only descriptions of tables, never items
-		if strings.HasSuffix(c.operation, "Table") || strings.HasPrefix(c.operation, "RestoreTable") || strings.HasSuffix(c.operation, "Backup") {
+		describesTable := strings.HasSuffix(c.operation, "Table") || strings.HasPrefix(c.operation, "RestoreTable")
+		if describesTable || strings.HasSuffix(c.operation, "Backup") {
 			c.onResponse(c.translateResponse)
 		}
 	case "ec2", "rds", "ses":

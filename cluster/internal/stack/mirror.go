@@ -145,31 +145,36 @@ func (m *mirror) of(account string) *accountMirror {
 
 // syncAll mirrors the development account, and every other account that has been mirrored before.
 func (m *mirror) syncAll(ctx context.Context) error {
-	development := m.of(sigv4.DevelopmentAccount)
-	var others []string
-	err := development.syncAndRead(ctx, true, func(file []byte) { others = mirroredAccounts(file) })
-	for _, account := range others {
-		if err == nil && account != sigv4.DevelopmentAccount {
-			err = m.of(account).sync(ctx, true)
+	if err := m.of(sigv4.DevelopmentAccount).sync(ctx, true); err != nil {
+		return err
+	}
+	var stored []string
+	err := m.cluster.EditIdentity(ctx, func(text []byte) ([]byte, error) {
+		stored = mirroredAccounts(text)
+		return text, nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, account := range stored {
+		if account == sigv4.DevelopmentAccount {
+			continue
+		}
+		if err := m.of(account).sync(ctx, true); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // sync replaces the mirrored account with the backend's current state. Listing access keys costs a
 // request per user, so they are listed only for new users unless relistKeys is set.
 func (m *accountMirror) sync(ctx context.Context, relistKeys bool) error {
-	return m.syncAndRead(ctx, relistKeys, func([]byte) {})
-}
-
-// syncAndRead is like sync, and also passes the identity file to read.
-func (m *accountMirror) syncAndRead(ctx context.Context, relistKeys bool, read func(file []byte)) error {
 	details, err := m.fetch(ctx, relistKeys)
 	if err != nil {
 		return err
 	}
 	err = m.cluster.EditIdentity(ctx, func(text []byte) ([]byte, error) {
-		read(text)
 		return replaceAccount(text, m.iam.account, func(previous account) (account, error) {
 			m.remember(previous)
 			c := converter{account: m.iam.account, keys: m.keys, secrets: m.secrets, awsManaged: m.awsManaged}
@@ -179,7 +184,9 @@ func (m *accountMirror) syncAndRead(ctx context.Context, relistKeys bool, read f
 		})
 	})
 	if errors.Is(err, errDefinedByUser) && m.iam.account != sigv4.DevelopmentAccount {
-		m.warn([]string{"the identity file defines account " + m.iam.account + ", so changes to its IAM in the other emulator do not apply to KMS"})
+		m.warn([]string{
+			"the identity file defines account " + m.iam.account + ", so its IAM in the other emulator does not apply to KMS",
+		})
 		return nil
 	}
 	return err

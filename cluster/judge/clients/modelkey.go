@@ -48,7 +48,15 @@ func nextKey(s state, st step) (state, bool) {
 	case e.Operation == "CreateKey":
 		ok := s.is == absent
 		a := e.Answer
-		return state{is: present, key: a.State, text: e.Ask.Description, textKnown: true, material: a.Material, multi: a.MultiRegion, imported: s.imported}, ok
+		return state{
+			is:        present,
+			key:       a.State,
+			text:      e.Ask.Description,
+			textKnown: true,
+			material:  a.Material,
+			multi:     a.MultiRegion,
+			imported:  s.imported,
+		}, ok
 	case e.Outcome == history.Fault:
 		return nextKeyOnError(s, e)
 	case e.Outcome == history.OK && !s.expect(present):

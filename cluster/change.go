@@ -107,9 +107,12 @@ func (c *Cluster) checkOptions(o Options) error {
 			ErrUsage, strings.Join(added, ", "))
 	}
 	if running {
-		return nil
+		return o.checkPlan(c, next, running)
 	}
 	if err := planRegions(&next, added, o.Hosts, false); err != nil {
+		return err
+	}
+	if err := o.checkPlan(c, next, running); err != nil {
 		return err
 	}
 	planned := &Cluster{Dir: c.Dir, File: &next, Program: c.Program, Note: c.Note}

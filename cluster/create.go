@@ -77,6 +77,20 @@ type Options struct {
 	template *layout.Cluster // supplies default ports and node counts in a restore; may be nil
 	// Check, if set, validates the resulting list of Regions before anything is written.
 	Check func(regions []string) error
+	// CheckPlan, if set, validates the cluster as Prepare would leave it, before anything is written.
+	// Its directory may not exist yet, and its keys and certificates may be placeholders.
+	CheckPlan func(planned *Cluster) error
+}
+
+// checkPlan calls o.CheckPlan for the layout that c would get.
+func (o *Options) checkPlan(c *Cluster, planned layout.Cluster, running bool) error {
+	if o.CheckPlan == nil {
+		return nil
+	}
+	if !running && len(planned.Authority) == 0 { // see ensureAuthority
+		planned.Authority = []byte("placeholder")
+	}
+	return o.CheckPlan(&Cluster{Dir: c.Dir, File: &planned, Program: c.Program, Note: c.Note})
 }
 
 func (o *Options) check(regions []string) error {
@@ -135,6 +149,9 @@ func (c *Cluster) create(o Options) (err error) {
 		}
 	}
 	if err := o.check(c.File.Names()); err != nil {
+		return err
+	}
+	if err := o.checkPlan(c, *c.File, false); err != nil {
 		return err
 	}
 	err = datadir.Create(c.Dir, func(staged layout.Dir) error {

@@ -96,18 +96,26 @@ func RequestRecording(c *client.Client, file string, maxBytes int64) error {
 	if maxBytes < 1<<10 {
 		return fmt.Errorf("%w: the recording size limit of %d bytes is too small: use at least 1024", client.ErrUsage, maxBytes)
 	}
-	if _, err := os.Lstat(file); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(fmt.Errorf("%w: %s already exists: a recording needs a new file", client.ErrUsage, file), err)
-	}
 	unlock, err := c.Dir.Lock()
 	if err != nil {
 		return err
 	}
 	defer unlock()
+	if err := CheckRecording(c, file); err != nil {
+		return err
+	}
+	return layout.WriteFile(c.Dir.RecordFile(), recordConfig{recordConfigFormat, file, maxBytes}, 0o644)
+}
+
+// CheckRecording returns an error if file exists or another recording is active. It changes nothing.
+func CheckRecording(c *client.Client, file string) error {
+	if _, err := os.Lstat(file); !errors.Is(err, fs.ErrNotExist) {
+		return errors.Join(fmt.Errorf("%w: %s already exists: a recording needs a new file", client.ErrUsage, file), err)
+	}
 	if cfg, err := loadRecordConfig(c.Dir); err == nil && cfg.File != "" {
 		return fmt.Errorf("%w: requests are already being recorded to %s: run `meridian record stop` first", client.ErrUsage, cfg.File)
 	}
-	return layout.WriteFile(c.Dir.RecordFile(), recordConfig{recordConfigFormat, file, maxBytes}, 0o644)
+	return nil
 }
 
 // StartRecording is like [RequestRecording], but requires a running front door and waits until

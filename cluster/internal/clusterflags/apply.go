@@ -16,11 +16,43 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// Apply stores the settings that [cluster.Prepare] does not know. Call it before the nodes start.
-func (o *Flags) Apply(ctx context.Context, c *cluster.Cluster) error {
-	if err := checkUsableCredentials(c); err != nil {
+// checkPlan rejects the flags that do not fit the planned cluster. It runs before anything is stored,
+// so that bad input changes nothing.
+func (o *Flags) checkPlan(planned *cluster.Cluster) error {
+	if o.Identity == nil {
+		if err := checkUsableCredentials(planned); err != nil {
+			return err
+		}
+	}
+	if err := o.rules.checkPlan(planned); err != nil {
 		return err
 	}
+	if o.profile != nil {
+		if err := checkLinks(o.profile, planned.File.Names()); err != nil {
+			return err
+		}
+	}
+	if o.record != "" {
+		return frontdoor.CheckRecording(planned.Client(), o.record)
+	}
+	return nil
+}
+
+// checkLinks rejects a lag profile with a link rule for a Region that is not in regions.
+func checkLinks(p *lagprofile.Profile, regions []string) error {
+	for _, link := range p.Links {
+		for _, name := range []string{link.From, link.To} {
+			if name != lagprofile.Any && !slices.Contains(regions, name) {
+				return fmt.Errorf("%w: the lag profile names the Region %q, which the cluster does not have: %s",
+					cluster.ErrUsage, name, strings.Join(regions, ", "))
+			}
+		}
+	}
+	return nil
+}
+
+// Apply stores the settings that [cluster.Prepare] does not know. Call it before the nodes start.
+func (o *Flags) Apply(ctx context.Context, c *cluster.Cluster) error {
 	if err := o.rules.store(c); err != nil {
 		return err
 	}
@@ -46,7 +78,8 @@ func (o *Flags) Warnings(file *layout.Cluster) (warnings []string) {
 		warnings = append(warnings, "--consistency "+o.Consistency+" has no effect, because a Region's only node "+
 			"is never behind: use --eventual-consistency for stale reads, or `meridian up --nodes 3`")
 	}
-	if o.Archive != "" && (file.History == nil || file.History.Millis == 0 && file.History.Bytes == 0) {
+	keepsAllEvents := file.History == nil || (file.History.Millis == 0 && file.History.Bytes == 0)
+	if o.Archive != "" && keepsAllEvents {
 		warnings = append(warnings, "--event-archive has no effect until --keep-events limits the event log")
 	}
 	if file.Ephemeral && file.Backups != nil && file.Backups.Keyring == "" {
@@ -59,14 +92,12 @@ func (o *Flags) Warnings(file *layout.Cluster) (warnings []string) {
 // Finish completes the start of a ready cluster. It waits until a requested recording has started,
 // and creates the keys of the seed file.
 func (o *Flags) Finish(ctx context.Context, c *cluster.Cluster) error {
-	if _, err := os.Stat(c.Dir.RecordFile()); err == nil {
-		r, err := frontdoor.AwaitRecording(ctx, c.Client())
-		if err != nil {
-			return err
-		}
-		if r.File != "" {
-			c.Note("recording into %s; stop with `meridian record stop`", r.File)
-		}
+	r, err := frontdoor.AwaitRecording(ctx, c.Client())
+	if err != nil {
+		return err
+	}
+	if r.File != "" {
+		c.Note("recording into %s; stop with `meridian record stop`", r.File)
 	}
 	return createSeeds(ctx, c, o.Seeds)
 }
@@ -92,10 +123,14 @@ func createSeeds(ctx context.Context, c *cluster.Cluster, keys *seed.File) error
 // access key, because it has no identity file and development keys are disabled.
 func checkUsableCredentials(c *cluster.Cluster) error {
 	keys, err := c.Client().DevelopmentKeys()
-	if _, statErr := os.Stat(c.Dir.IdentityFile()); err != nil || keys.Work || statErr == nil || !c.File.Open() {
+	if err != nil || keys.Work {
 		return err
 	}
-	return fmt.Errorf("%w: the cluster would reject every client, because the access key %s is disabled: %s. Alternatively, define access keys with --identity", cluster.ErrUsage, view.DevAccessKey, keys.Why)
+	if _, err := os.Stat(c.Dir.IdentityFile()); err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: the cluster would reject every client, because the access key %s is disabled: %s. "+
+		"Alternatively, define access keys with --identity", cluster.ErrUsage, view.DevAccessKey, keys.Why)
 }
 
 // setLag applies the --lag profile if p is not nil, then warns if replication is delayed or paused.

@@ -88,12 +88,13 @@ func ReadThrottle(value string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: --throttle must be aws, off or a readable file: %w", cluster.ErrUsage, err)
 	}
+	if len(text) == 0 {
+		return nil, fmt.Errorf("%w: --throttle file %s is empty: use --throttle off to disable quotas",
+			cluster.ErrUsage, value)
+	}
 	// The Region affects only the rates, not the file's validity, so parse without one.
 	if _, err := throttle.Parse(text, ""); err != nil {
 		return nil, fmt.Errorf("%w: --throttle %s: %w", cluster.ErrUsage, value, err)
-	}
-	if len(text) == 0 {
-		return nil, fmt.Errorf("%w: --throttle file %s is empty: use --throttle off to disable quotas", cluster.ErrUsage, value)
 	}
 	return text, nil
 }

@@ -58,37 +58,74 @@ type Flags struct {
 // Register adds the flags to f.
 func (o *Flags) Register(f *pflag.FlagSet) {
 	o.set = f
-	f.StringVar(&o.listen, "listen", "", "address on which to serve clients, as HOST or HOST:PORT; 0.0.0.0 admits other machines (default "+cluster.DefaultHost+")")
-	f.IntVar(&o.Port, "port", 0, fmt.Sprintf("port of the gateway; Regions and nodes use higher ports; for serve, 0 picks a free one (default %d)", cluster.DefaultPort))
-	f.StringSliceVar(&o.Regions, "regions", nil, "Regions to run, in port order (default "+strings.Join(cluster.DefaultRegions(), ",")+")")
-	f.StringVar(&o.Consistency, "consistency", "", "consistency level for reads that do not specify one, with several nodes per Region: default, eventual, session, bounded=<ms>, strong, flapping[=<seed>]")
-	f.DurationVar(&o.window, "eventual-consistency", 0, "as at AWS, let requests see the earlier state for up to this long after a change; write the value with =, as in --eventual-consistency=5s")
+	f.StringVar(&o.listen, "listen", "",
+		"address on which to serve clients, as HOST or HOST:PORT; "+
+			"0.0.0.0 admits other machines (default "+cluster.DefaultHost+")")
+	f.IntVar(&o.Port, "port", 0,
+		fmt.Sprintf("port of the gateway; Regions and nodes use higher ports; "+
+			"for serve, 0 picks a free one (default %d)", cluster.DefaultPort))
+	f.StringSliceVar(&o.Regions, "regions", nil,
+		"Regions to run, in port order (default "+strings.Join(cluster.DefaultRegions(), ",")+")")
+	f.StringVar(&o.Consistency, "consistency", "",
+		"consistency level for reads that do not specify one, with several nodes per Region: "+
+			"default, eventual, session, bounded=<ms>, strong, flapping[=<seed>]")
+	f.DurationVar(&o.window, "eventual-consistency", 0,
+		"as at AWS, let requests see the earlier state for up to this long after a change; "+
+			"write the value with =, as in --eventual-consistency=5s")
 	f.Lookup("eventual-consistency").NoOptDefVal = eventual.DefaultWindow.String()
-	f.Uint64Var(&o.StaleReads.Seed, "eventual-consistency-seed", 0, "seed for the lag of each request under --eventual-consistency")
-	f.BoolVar(&o.StaleReads.Allow, "allow-stale-reads", false, "allow stale-read rules and eventual consistency on a persistent cluster until it is next started; implied by --eventual-consistency")
-	f.StringVar(&o.record, "record", "", "record every request through the gateway to this new file (see the record command)")
-	f.StringVar(&o.lag, "lag", "", "lag profile that delays cross-Region replication: "+strings.Join(lagprofile.Presets(), ", ")+", or a file; persists across restarts")
-	f.StringVar(&o.Authorization, "authorization", "", "authorization mode: enforce, or soft to log policy denials but allow the requests (default enforce)")
-	f.BoolVar(&o.explain, "explain", false, "include authorization reasons in responses to requests with the header x-meridian-explain: 1")
-	f.StringVar(&o.GrantDelay, "grant-delay", "", "delay, in Region time, before a new grant takes effect without its grant token; lag uses the lag profile (default lag)")
+	f.Uint64Var(&o.StaleReads.Seed, "eventual-consistency-seed", 0,
+		"seed for the lag of each request under --eventual-consistency")
+	f.BoolVar(&o.StaleReads.Allow, "allow-stale-reads", false,
+		"allow stale-read rules and eventual consistency on a persistent cluster until it is next started; "+
+			"implied by --eventual-consistency")
+	f.StringVar(&o.record, "record", "",
+		"record every request through the gateway to this new file (see the record command)")
+	f.StringVar(&o.lag, "lag", "",
+		"lag profile that delays cross-Region replication: "+strings.Join(lagprofile.Presets(), ", ")+
+			", or a file; persists across restarts")
+	f.StringVar(&o.Authorization, "authorization", "",
+		"authorization mode: enforce, or soft to log policy denials but allow the requests (default enforce)")
+	f.BoolVar(&o.explain, "explain", false,
+		"include authorization reasons in responses to requests with the header x-meridian-explain: 1")
+	f.StringVar(&o.GrantDelay, "grant-delay", "",
+		"delay, in Region time, before a new grant takes effect without its grant token; "+
+			"lag uses the lag profile (default lag)")
 	f.StringVar(&o.LogFormat, "log-format", "", "log format: text or json (default text)")
-	f.StringVar(&o.LogLevel, "log-level", "", "log level: debug (logs every request), info, warn or error (default info for up, warn for serve)")
-	f.StringVar(&o.KeepEvents, "keep-events", "", "event log retention by age, size or both, such as 90d, 10GiB or 90d,10GiB; older records move to the archive (default forever)")
-	f.StringVar(&o.Archive, "event-archive", "", "location of archived event log records: a directory or s3://BUCKET/PREFIX (default: archive in the data directory)")
-	f.StringVar(&o.BackupTo, "backup-to", "", "enable scheduled, verified backups of all Regions to a directory or s3://BUCKET/PREFIX; "+cluster.NoBackups+" disables them")
+	f.StringVar(&o.LogLevel, "log-level", "",
+		"log level: debug (logs every request), info, warn or error (default info for up, warn for serve)")
+	f.StringVar(&o.KeepEvents, "keep-events", "",
+		"event log retention by age, size or both, such as 90d, 10GiB or 90d,10GiB; "+
+			"older records move to the archive (default forever)")
+	f.StringVar(&o.Archive, "event-archive", "",
+		"location of archived event log records: a directory or s3://BUCKET/PREFIX "+
+			"(default: archive in the data directory)")
+	f.StringVar(&o.BackupTo, "backup-to", "",
+		"enable scheduled, verified backups of all Regions to a directory or s3://BUCKET/PREFIX; "+
+			cluster.NoBackups+" disables them")
 	f.StringVar(&o.BackupEvery, "backup-every", "", "interval between scheduled backups, such as 12h (default 1d)")
 	f.StringVar(&o.BackupKeep, "backup-keep", "", "retention period of scheduled backups, such as 90d (default 30d)")
-	f.StringVar(&o.BackupKeyring, "backup-keyring", "", "directory to copy the key rings to with each scheduled backup; keep it separate from the backups")
+	f.StringVar(&o.BackupKeyring, "backup-keyring", "",
+		"directory to copy the key rings to with each scheduled backup; keep it separate from the backups")
 	f.StringVar(&o.RootKey, "root-key", "", RootKeyUsage)
-	f.StringVar(&o.roots, "attestation-roots", "", "PEM file of root certificates trusted for enclave attestation documents; copied to the data directory")
-	f.StringVar(&o.identityFile, "identity", "", "YAML file of accounts, users, roles, access keys and policies; copied to the data directory")
-	f.BoolVar(&o.public, "public-credentials", false, "accept the access key \"test\" even when exposed to other machines; anyone who can connect gets root access to every account")
-	f.StringVar(&o.certificate, "tls-certificate", "", "PEM file with the TLS server certificate and its chain; the path persists across restarts, and \"\" clears it")
+	f.StringVar(&o.roots, "attestation-roots", "",
+		"PEM file of root certificates trusted for enclave attestation documents; copied to the data directory")
+	f.StringVar(&o.identityFile, "identity", "",
+		"YAML file of accounts, users, roles, access keys and policies; copied to the data directory")
+	f.BoolVar(&o.public, "public-credentials", false,
+		"accept the access key \"test\" even when exposed to other machines; "+
+			"anyone who can connect gets root access to every account")
+	f.StringVar(&o.certificate, "tls-certificate", "",
+		"PEM file with the TLS server certificate and its chain; the path persists across restarts, and \"\" clears it")
 	f.StringVar(&o.key, "tls-key", "", "PEM file with the private key for --tls-certificate")
-	f.StringVar(&o.throttle, "throttle", "", "request quotas: aws, off or a YAML file; persists across restarts (default off)")
-	f.StringArrayVar(&o.proxies, "xks-endpoint-map", nil, "route an external key store's proxy host to an address, as HOST=ADDRESS or HOST=ADDRESS,CA.pem (repeatable); persists across restarts")
-	f.StringVar(&o.rules.path, "rules", "", "YAML file of fault rules to start with, which a reset and heal --all restore (see the rule command)")
-	f.StringVar(&o.seedFile, "seed-file", "", "YAML file of keys to create with fixed IDs; existing keys are not changed")
+	f.StringVar(&o.throttle, "throttle", "",
+		"request quotas: aws, off or a YAML file; persists across restarts (default off)")
+	f.StringArrayVar(&o.proxies, "xks-endpoint-map", nil,
+		"route an external key store's proxy host to an address, "+
+			"as HOST=ADDRESS or HOST=ADDRESS,CA.pem (repeatable); persists across restarts")
+	f.StringVar(&o.rules.path, "rules", "",
+		"YAML file of fault rules to start with, which a reset and heal --all restore (see the rule command)")
+	f.StringVar(&o.seedFile, "seed-file", "",
+		"YAML file of keys to create with fixed IDs; existing keys are not changed")
 }
 
 func (o *Flags) changed(name string) bool { return o.set != nil && o.set.Changed(name) }
@@ -183,20 +220,25 @@ func (o *Flags) Load() (err error) {
 	if err := o.rules.load(); err != nil {
 		return err
 	}
-	o.Check = func(regions []string) error {
-		err := o.rules.check(func(r *rules.Rule) error { return r.CheckRegions(regions, o.OnDemand) })
-		if err != nil || o.Seeds == nil {
-			return err
-		}
-		setSeedRegion(o.Seeds, o.SeedRegion, regions)
-		assign := o.Seeds.AssignRegions
-		if o.OnDemand {
-			assign = o.Seeds.AssignAnyRegion
-		}
-		if err := assign(regions); err != nil {
-			return fmt.Errorf("%s: %w", strings.TrimSpace("--seed-file "+o.seedFile), err)
-		}
-		return nil
+	o.Check = o.checkRegions
+	o.CheckPlan = o.checkPlan
+	return nil
+}
+
+// checkRegions rejects rules and seeded keys that need a Region other than regions, and assigns a Region
+// to each seeded key that has none.
+func (o *Flags) checkRegions(regions []string) error {
+	err := o.rules.check(func(r *rules.Rule) error { return r.CheckRegions(regions, o.OnDemand) })
+	if err != nil || o.Seeds == nil {
+		return err
+	}
+	setSeedRegion(o.Seeds, o.SeedRegion, regions)
+	assign := o.Seeds.AssignRegions
+	if o.OnDemand {
+		assign = o.Seeds.AssignAnyRegion
+	}
+	if err := assign(regions); err != nil {
+		return fmt.Errorf("%s: %w", strings.TrimSpace("--seed-file "+o.seedFile), err)
 	}
 	return nil
 }

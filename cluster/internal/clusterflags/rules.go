@@ -44,26 +44,39 @@ func (f *rulesFile) check(valid func(*rules.Rule) error) error {
 	return nil
 }
 
+// checkPlan rejects rules that the planned cluster cannot apply, or that its running gateway would not read.
+func (f *rulesFile) checkPlan(planned *cluster.Cluster) error {
+	if err := f.check(func(r *rules.Rule) error { return r.CheckEffect(planned.File) }); err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	if f.path == "" || !gatewayRuns(planned) {
+		return nil
+	}
+	stored, _ := textfile.ReadFile(os.Open, rules.FilePath(planned.Dir), rules.MaxFileBytes) // missing without --rules
+	if !bytes.Equal(stored, f.text) {
+		return fmt.Errorf("%w: the cluster is running with different rules at start: "+
+			"use `meridian rule add`, or stop it with `meridian down` to change them", cluster.ErrUsage)
+	}
+	return nil
+}
+
 // store puts the file where the gateway reads it when it starts. Without the flag, it removes the
 // file of an earlier start, so that nobody is surprised by old faults.
 func (f *rulesFile) store(c *cluster.Cluster) error {
-	if err := f.check(func(r *rules.Rule) error { return r.CheckEffect(c.File) }); err != nil {
-		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	if gatewayRuns(c) {
+		return nil
 	}
 	path := rules.FilePath(c.Dir)
-	stored, err := textfile.ReadFile(os.Open, path, rules.MaxFileBytes)
-	if errors.Is(err, fs.ErrNotExist) && f.path == "" {
-		return nil
+	if f.path != "" {
+		return layout.WriteText(path, f.text, 0o644)
 	}
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+func gatewayRuns(c *cluster.Cluster) bool {
 	_, running := process.Front(c.Dir).Find()
-	switch {
-	case running && (f.path == "" || bytes.Equal(stored, f.text)):
-		return nil
-	case running:
-		return fmt.Errorf("%w: the cluster is running with different rules at start: "+
-			"use `meridian rule add`, or stop it with `meridian down` to change them", cluster.ErrUsage)
-	case f.path == "":
-		return os.Remove(path)
-	}
-	return layout.WriteText(path, f.text, 0o644)
+	return running
 }

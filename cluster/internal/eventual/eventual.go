@@ -1,5 +1,5 @@
 // Package eventual implements the switch for AWS-like eventual consistency inside a Region. While
-// the switch is on, the front door serves each request from a state that lags by a seeded, random
+// the switch is on, the gateway serves each request from a state that lags by a seeded, random
 // duration shorter than the window.
 package eventual
 
@@ -23,7 +23,8 @@ const DefaultWindow = 2 * time.Second
 const freshOneIn = 5
 
 // ErrNotAllowed means that the cluster is persistent and was not started with stale reads allowed.
-var ErrNotAllowed = errors.New("stale reads are not allowed on this persistent cluster, because they let clients use a key that was just disabled: restart it with --allow-stale-reads")
+var ErrNotAllowed = errors.New("stale reads are not allowed on this persistent cluster, " +
+	"because they let clients use a key that was just disabled: restart it with --allow-stale-reads")
 
 // Settings configures a Switch.
 type Settings struct {
@@ -34,7 +35,8 @@ type Settings struct {
 // Validate checks that the window is in range.
 func (s Settings) Validate() error {
 	if s.Window != 0 && (s.Window < time.Millisecond || s.Window > stale.MaxAge) {
-		return fmt.Errorf("the eventual consistency window %v is out of range: use 1ms to %v, or 0s to turn it off", s.Window, stale.MaxAge)
+		return fmt.Errorf("the eventual consistency window %v is out of range: use 1ms to %v, or 0s to turn it off",
+			s.Window, stale.MaxAge)
 	}
 	return nil
 }
@@ -55,7 +57,8 @@ type Switch struct {
 func New(file *layout.Cluster) *Switch {
 	s := &Switch{allowed: file.AllowsStaleReads()}
 	if s.allowed {
-		s.initial = Settings{Window: time.Duration(file.StaleReads.WindowMillis) * time.Millisecond, Seed: file.StaleReads.Seed}
+		window := time.Duration(file.StaleReads.WindowMillis) * time.Millisecond
+		s.initial = Settings{Window: window, Seed: file.StaleReads.Seed}
 	}
 	s.Reset()
 	return s

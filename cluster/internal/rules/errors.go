@@ -13,16 +13,18 @@ import (
 // and for AWS's "common errors", which the KMS service model does not list. {key} is a placeholder
 // for the key's ARN.
 var messages = map[string]string{
-	kmsapi.AccessDeniedException:               "User: arn:{partition}:iam::{account}:root is not authorized to perform: kms:{operation} on resource: {key} because no resource-based policy allows the kms:{operation} action",
-	kmsapi.AlreadyExistsException:              "{key} already exists",
-	kmsapi.DependencyTimeoutException:          "The system timed out while trying to fulfill the request. You can retry the request.",
-	kmsapi.DisabledException:                   "{key} is disabled.",
-	kmsapi.DryRunOperationException:            "The request would have succeeded, but the DryRun option is set.",
-	kmsapi.ExpiredTokenException:               "The security token included in the request is expired",
-	kmsapi.IncompleteSignatureException:        "The request signature does not conform to AWS standards.",
-	kmsapi.IncorrectKeyException:               "The key ID in the request does not identify a CMK that can perform this operation.",
-	kmsapi.InvalidCiphertextException:          "", // AWS sends no message
-	kmsapi.InvalidSignatureException:           "The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and signing method. Consult the service documentation for details.",
+	kmsapi.AccessDeniedException: "User: arn:{partition}:iam::{account}:root is not authorized to perform: kms:{operation} on resource: {key} " +
+		"because no resource-based policy allows the kms:{operation} action",
+	kmsapi.AlreadyExistsException:       "{key} already exists",
+	kmsapi.DependencyTimeoutException:   "The system timed out while trying to fulfill the request. You can retry the request.",
+	kmsapi.DisabledException:            "{key} is disabled.",
+	kmsapi.DryRunOperationException:     "The request would have succeeded, but the DryRun option is set.",
+	kmsapi.ExpiredTokenException:        "The security token included in the request is expired",
+	kmsapi.IncompleteSignatureException: "The request signature does not conform to AWS standards.",
+	kmsapi.IncorrectKeyException:        "The key ID in the request does not identify a CMK that can perform this operation.",
+	kmsapi.InvalidCiphertextException:   "", // AWS sends no message
+	kmsapi.InvalidSignatureException: "The request signature we calculated does not match the signature you provided. " +
+		"Check your AWS Secret Access Key and signing method. Consult the service documentation for details.",
 	kmsapi.KMSInternalException:                "The request was rejected because of an internal failure. The request can be retried.",
 	kmsapi.KMSInvalidStateException:            "{key} is pending deletion.",
 	kmsapi.KeyUnavailableException:             "The request was rejected because the specified KMS key was not available. You can retry the request.",
@@ -110,5 +112,7 @@ func defaultMessage(code string, req *Request) string {
 		}
 		resource = strings.Join([]string{"arn", partition, "kms", cmp.Or(k.region, req.Region), cmp.Or(k.account, account), k.name}, ":")
 	}
-	return strings.NewReplacer("{key}", resource, "{partition}", partition, "{account}", account, "{operation}", req.Operation).Replace(message)
+	return strings.NewReplacer(
+		"{key}", resource, "{partition}", partition, "{account}", account, "{operation}", req.Operation,
+	).Replace(message)
 }

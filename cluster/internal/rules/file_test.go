@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 const exampleFile = `rules:
@@ -67,6 +69,24 @@ func TestCheckRegions(t *testing.T) {
 	} {
 		if err := (&Rule{Region: c.regions}).CheckRegions([]string{"us-east-1"}, c.onDemand); (err == nil) != c.ok {
 			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestCheckEffect(t *testing.T) {
+	authority := []byte("certificate")
+	for _, c := range []struct {
+		file     layout.Cluster
+		rejected []Effect
+	}{
+		{layout.Cluster{Authority: authority, Ephemeral: true}, nil},
+		{layout.Cluster{Authority: authority}, []Effect{StaleRead}},
+		{layout.Cluster{}, []Effect{StaleRead, LostResponse}},
+	} {
+		for _, effect := range Effects() {
+			if err := (&Rule{Effect: effect}).CheckEffect(&c.file); (err != nil) != slices.Contains(c.rejected, effect) {
+				t.Errorf("%s on %+v: %v", effect, c.file, err)
+			}
 		}
 	}
 }

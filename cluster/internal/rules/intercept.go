@@ -15,7 +15,7 @@ type Response struct {
 	Rule     string        // ID of the rule behind Injected, if any
 }
 
-// An Interceptor wraps every KMS request in the front door. It must call next exactly once; next
+// An Interceptor wraps every KMS request in the gateway. It must call next exactly once; next
 // applies the rules and serves the request. An Interceptor holds a request by blocking before next,
 // and its response by blocking afterwards. ctx is done when the client disconnects.
 //

@@ -51,7 +51,8 @@ func matchesName(names, name string) bool {
 
 var (
 	// callerARN captures the partition, the account and, for a role, its name without the path.
-	callerARN   = regexp.MustCompile(`^arn:([a-z-]+):(?:iam|sts)::(\d{12}):(?:root|user/\S+|role/(?:\S+/)?([^\s/]+)|assumed-role/\S+/\S+)$`)
+	callerARN = regexp.MustCompile(`^arn:([a-z-]+):(?:iam|sts)::(\d{12}):` +
+		`(?:root|user/\S+|role/(?:\S+/)?([^\s/]+)|assumed-role/\S+/\S+)$`)
 	accessKeyID = regexp.MustCompile(`^\w{16,128}$`)
 )
 

@@ -195,13 +195,15 @@ func (r *Rule) validateEffect() error {
 		{"mode", r.Mode, []Effect{Outage}},
 	} {
 		if field.value != "" && !slices.Contains(field.effects, r.Effect) {
-			return fmt.Errorf("%s does not apply to the effect %s: remove it, or use the effect %s", field.name, r.Effect, field.effects[0])
+			return fmt.Errorf("%s does not apply to the effect %s: remove it, or use the effect %s",
+				field.name, r.Effect, field.effects[0])
 		}
 	}
 	after, known := kmsapi.Lookup(r.After)
 	switch {
 	case r.Error != "" && !knownError(r.Error):
-		return fmt.Errorf("unknown error %.80q: use a KMS error code, such as KMSInternalException, NotFoundException or ServiceUnavailable", r.Error)
+		return fmt.Errorf("unknown error %.80q: use a KMS error code, "+
+			"such as KMSInternalException, NotFoundException or ServiceUnavailable", r.Error)
 	case r.After != "" && (!known || after.ReadOnly()):
 		return fmt.Errorf("after must be an operation that changes state, such as CreateAlias, not %.60q", r.After)
 	case !slices.Contains([]string{"", ModeFail, ModeRefuse, ModeHang}, r.Mode):

@@ -71,6 +71,7 @@ func TestInvalidRules(t *testing.T) {
 		`{"effect":"latency","latency":"soon"}`:                                                 "200ms",
 		`{"effect":"latency","latency":{"uniform":"1s"}}`:                                       "takes 2",
 		`{"effect":"stale-read","after":"ListKeys"}`:                                            "changes state",
+		`{"effect":"short-page","operation":"Decrypt"}`:                                         "has no pages",
 		`{"effect":"outage","mode":"slow"}`:                                                     "fail, refuse or hang",
 	} {
 		var r Rule
@@ -110,6 +111,7 @@ func TestMatching(t *testing.T) {
 		{Rule{Key: strings.Replace(keyARN, "us-east-1", "eu-west-1", 1)}, decrypt, false},
 		{Rule{Key: "alias/app"}, `{"KeyId":"alias\/app"}`, true},
 		{Rule{Key: "alias/app"}, decrypt, false},
+		{Rule{Key: "alias/a:b:c:d:e:f"}, `{"KeyId":"alias/a:b:c:d:e:f"}`, true},
 		{Rule{Key: "arn:aws:kms:us-east-1:000000000000:alias/app"}, `{"KeyId":"alias/app"}`, false},
 		{Rule{Key: keyID}, `{"EncryptionContext":{"KeyId":"` + keyID + `"}}`, false},
 	} {

@@ -3,7 +3,6 @@
 package checkreport
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -66,7 +65,7 @@ func NewPage(title string, verdicts []clients.Verdict) *report.Page {
 }
 
 func resultOf(v clients.Verdict) report.Cell {
-	checked := fmt.Sprintf("%d %s", v.Checked, cmp.Or(v.Unit, "requests"))
+	checked := fmt.Sprintf("%d %s", v.Checked, v.Unit)
 	if v.Unit == "" {
 		checked = view.Count(v.Checked, "request")
 	}

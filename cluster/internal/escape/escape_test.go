@@ -33,6 +33,15 @@ func TestSprintf(t *testing.T) {
 	}
 }
 
+func TestFprintfKeepsEachValueOnOneLine(t *testing.T) {
+	var b strings.Builder
+	Fprintf(&b, "%s\n", "a\nb")
+	Fprintf(&b, "%s\n", "c")
+	if want := "a\\nb\nc\n"; b.String() != want {
+		t.Errorf("got %q, want %q", &b, want)
+	}
+}
+
 // FuzzEscape checks that escaping leaves no controls, is idempotent, and preserves JSON values.
 func FuzzEscape(f *testing.F) {
 	f.Add("plain")

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func render(t *testing.T, p Page, args ...string) string {
@@ -65,6 +67,7 @@ func TestTicks(t *testing.T) {
 		{Axis{Max: 60}, []float64{3}, "0 10 20 30 40 50 60"},
 		{Axis{Log: true}, []float64{0, 0.3, 250}, "0.1 1 10 100 1000"},
 		{Axis{Log: true}, []float64{0}, "1 10"},
+		{Axis{Ticks: []Tick{{1, "p50"}, {2, "p99"}}}, []float64{3}, "p50 p99"},
 	} {
 		var got []string
 		for _, tick := range newScale(c.axis, c.values).ticks {
@@ -160,5 +163,62 @@ func TestPlotHasRoomForItsSeries(t *testing.T) {
 	bottom, _ := strconv.Atoi(gridLine[2])
 	if bottom <= top {
 		t.Errorf("the series area runs from %d to %d", top, bottom)
+	}
+}
+
+func wantParts(t *testing.T, page string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(page, part) {
+			_, body, _ := strings.Cut(page, "<main>")
+			t.Errorf("the page lacks %s:%s", part, body)
+		}
+	}
+}
+
+func TestDateDefaultsToNow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		wantParts(t, render(t, Page{}), "2000-01-01 00:00:00 UTC")
+		date := time.Date(2030, 5, 6, 7, 8, 9, 0, time.FixedZone("", 3600))
+		wantParts(t, render(t, Page{Date: date}), "2030-05-06 06:08:09 UTC")
+	})
+}
+
+func TestNumericColumnsAreAlignedRight(t *testing.T) {
+	table := Table{Columns: []string{"Name", "Count", "Optional"}}
+	table.Add("keys", 7)
+	var p Page
+	p.AddCollapsed("More", table)
+	wantParts(t, render(t, p),
+		`<details class="section"><summary><h2>More</h2></summary>`,
+		`<th scope="col">Name</th><th scope="col" class="n">Count</th><th scope="col">Optional</th>`,
+		`<tr><th scope="row" class="">keys</th><td class=" n">7</td></tr>`)
+}
+
+func TestScatterPlotOnLogAxis(t *testing.T) {
+	dots := Series{Dots: true, Status: Pass, Points: []Point{{0, 1}, {1, 10}, {2, 100}}}
+	var p Page
+	p.Add("Latency", Stack{Plots: []Plot{{Y: Axis{Log: true}, Series: []Series{dots}}}})
+	wantParts(t, render(t, p), `<path class="pass dots" d="M0 200h0M500 100h0M1000 0h0">`, `text-anchor="end">10</text>`)
+}
+
+// TestPlotPartsDoNotOverlap checks the room for the parts that the template draws, from top to bottom.
+func TestPlotPartsDoNotOverlap(t *testing.T) {
+	const barHeight, textHeight = 10, 15
+	lane := Lane{Intervals: []Interval{{To: 1}}}
+	plot := Plot{Lanes: []Lane{lane, lane}}
+	if v := plot.layOut(100, false); v.Labels[1].Y < v.Bars[0].Y+barHeight || v.Bottom < v.Bars[1].Y+barHeight {
+		t.Errorf("the lanes overlap or end below the grid: %+v", v)
+	}
+	plot.Series = []Series{{Points: []Point{{1, 1}}}}
+	v := plot.layOut(100, false)
+	if v.Top < v.Bars[1].Y+barHeight+textHeight {
+		t.Errorf("the title of the y axis has no room: %+v", v)
+	}
+	if v.Area != 100 || v.YTicks[0].Y != v.Bottom || v.YTicks[len(v.YTicks)-1].Y != v.Top || v.Height < v.Bottom {
+		t.Errorf("the y axis does not span the series: %+v", v)
+	}
+	if v := plot.layOut(100, true); v.Height < v.Bottom+2*textHeight {
+		t.Errorf("the ticks and title of the x axis have no room: %+v", v)
 	}
 }

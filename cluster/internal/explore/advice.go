@@ -135,15 +135,18 @@ func staleCause(after string) Cause {
 	}
 	switch after {
 	case "CreateKey":
-		c.Fix = "Retry NotFoundException with backoff in every call that uses the new key. One success does not prove that the next call finds it."
+		c.Fix = "Retry NotFoundException with backoff in every call that uses the new key. " +
+			"One success does not prove that the next call finds it."
 	case "CreateAlias", "UpdateAlias":
 		c.Fix = "Use the key ID instead of the alias, or retry with backoff until the alias resolves to the key."
 	case "CreateGrant":
 		c.Documentation = developerGuide + "using-grant-token.html"
-		c.Fix = "Pass the GrantToken from CreateGrant in the requests that depend on the grant, or retry with backoff. To delete a new grant, pass its token to RetireGrant."
+		c.Fix = "Pass the GrantToken from CreateGrant in the requests that depend on the grant, or retry with backoff. " +
+			"To delete a new grant, pass its token to RetireGrant."
 	case "ReplicateKey", "UpdatePrimaryRegion":
 		c.Documentation = operationPage(after)
-		c.Fix = "Poll DescribeKey with backoff, for minutes if necessary, until the key is Enabled. Or retry NotFoundException and KMSInvalidStateException."
+		c.Fix = "Poll DescribeKey with backoff, for minutes if necessary, until the key is Enabled. " +
+			"Or retry NotFoundException and KMSInvalidStateException."
 	}
 	return c
 }

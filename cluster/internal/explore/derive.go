@@ -177,7 +177,8 @@ func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []c
 		}
 		return n
 	}
-	retriedBySDK := hit.invocationID != "" && slices.ContainsFunc(calls[first+1:], func(x Call) bool { return x.invocationID == hit.invocationID })
+	isRetry := func(x Call) bool { return x.invocationID == hit.invocationID }
+	retriedBySDK := hit.invocationID != "" && slices.ContainsFunc(calls[first+1:], isRetry)
 	switch {
 	case c.Kind == StaleRead && !c.Repeat && r.Verdict == Passed && count(calls) > count(baseline):
 		c.Repeat = true

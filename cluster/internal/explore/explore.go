@@ -120,11 +120,15 @@ func (s *search) recordBaseline(ctx context.Context) error {
 		case err != nil:
 			return err
 		case !o.exit.ok() && i > 0:
-			return &inconclusive{fmt.Sprintf("the command passed once, but then %s without faults; if it keeps state in files, remove them with --setup", o.exit), o.exit.Output}
+			reason := fmt.Sprintf("the command passed once, but then %s without faults; "+
+				"if it keeps state in files, remove them with --setup", o.exit)
+			return &inconclusive{reason, o.exit.Output}
 		case !o.exit.ok():
 			return &inconclusive{fmt.Sprintf("the command %s without faults", o.exit), o.exit.Output}
 		case len(o.calls) == 0:
-			return &inconclusive{"the command made no KMS call outside set-up code; it must use the endpoint in AWS_ENDPOINT_URL or MERIDIAN_ENDPOINT", o.exit.Output}
+			reason := "the command made no KMS call outside set-up code; " +
+				"it must use the endpoint in AWS_ENDPOINT_URL or MERIDIAN_ENDPOINT"
+			return &inconclusive{reason, o.exit.Output}
 		case o.check != nil && !o.check.ok():
 			return &inconclusive{fmt.Sprintf("the check %s without faults", o.check), o.check.Output}
 		}
@@ -253,7 +257,8 @@ func (s *search) newRun(c candidate, o *observation) *Run {
 	if c.Kind == LastingError && !(Call{Operation: c.Operation}).mutating() {
 		r.readAfter = c.site.lastWrite
 	}
-	r.Reproduce = report.CommandLine(slices.Concat([]string{"meridian", "explore"}, s.Flags, []string{"--fault", c.String(), "--"}, s.Command)...)
+	argv := slices.Concat([]string{"meridian", "explore"}, s.Flags, []string{"--fault", c.String(), "--"}, s.Command)
+	r.Reproduce = report.CommandLine(argv...)
 	if r.Verdict.rank() <= Note.rank() {
 		r.Calls, r.StaleSeconds, r.AlreadySeen = o.calls, o.lag.Round(time.Millisecond).Seconds(), o.seen
 	}

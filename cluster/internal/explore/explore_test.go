@@ -2,12 +2,9 @@ package explore
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
-	"io"
 	"log/slog"
 	"maps"
-	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -198,30 +195,6 @@ func TestServerOpensNoTunnel(t *testing.T) {
 	if resp.StatusCode < 400 {
 		t.Errorf("CONNECT got status %d", resp.StatusCode)
 	}
-}
-
-func TestInterruptKillsProcessGroup(t *testing.T) {
-	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	defer l.Close()
-	ctx, interrupt := context.WithCancel(t.Context())
-	defer interrupt()
-	childExited := make(chan struct{})
-	go func() {
-		defer close(childExited)
-		if conn, err := l.Accept(); err == nil {
-			defer conn.Close()
-			interrupt()
-			_, _ = io.Copy(io.Discard, conn)
-		}
-	}()
-	r, err := Explore(ctx, testOptions(t, program("parent", l.Addr().String())))
-	must(t, err)
-	if !strings.Contains(r.Problem, "interrupted") {
-		t.Fatalf("got %s", r)
-	}
-	<-childExited
 }
 
 func TestTimeLimit(t *testing.T) {

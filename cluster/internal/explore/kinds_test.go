@@ -26,13 +26,7 @@ func pairOptions(t *testing.T, name, version string, only ...Kind) Options {
 }
 
 func withFault(id string) func(*Options) {
-	return func(o *Options) {
-		f, err := ParseFault(id)
-		if err != nil {
-			panic(err)
-		}
-		o.Faults = []Fault{f}
-	}
+	return func(o *Options) { o.Faults = []Fault{fault(id)} }
 }
 
 func TestPairs(t *testing.T) {

@@ -4,14 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"os"
-	"os/exec"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -86,16 +81,8 @@ func runProgram(ctx context.Context, name string, args []string) error {
 			}
 		}
 		return errors.New("the replica is not ready")
-	case "parent": // of a child that connects to the test
-		signal.Ignore(syscall.SIGTERM)
-		argv := program("child", args[0])
-		return exec.Command(argv[0], argv[1:]...).Run()
-	case "child":
-		conn, err := net.Dial("tcp", args[0])
-		if err == nil {
-			_, err = io.Copy(io.Discard, conn)
-		}
-		return err
+	case "leave-echo":
+		return leaveEcho(args[0], args[1])
 	}
 	return fmt.Errorf("unknown program %s", strings.Join(append([]string{name}, args...), " "))
 }

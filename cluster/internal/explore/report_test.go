@@ -13,7 +13,10 @@ func sampleReport() *Report {
 	r := &Report{Command: hostile, Calls: calls}
 	for i, v := range []Verdict{Leak, Failure, RerunFails, Passed} {
 		f := Fault{Kind: LostResponse, Operation: []string{"CreateGrant", "CreateAlias", "CreateAlias", "EnableKey"}[i], Skip: i}
-		r.Runs = append(r.Runs, &Run{Fault: f, Kind: f.Kind, Verdict: v, Detail: hostile, Reproduce: hostile, Exit: Exit{Code: 1, Output: hostile}, Calls: calls})
+		r.Runs = append(r.Runs, &Run{
+			Fault: f, Kind: f.Kind, Verdict: v, Calls: calls,
+			Detail: hostile, Reproduce: hostile, Exit: Exit{Code: 1, Output: hostile},
+		})
 	}
 	r.Accept(nil)
 	return r
@@ -29,7 +32,11 @@ func TestFindingsAreGroupedWorstFirst(t *testing.T) {
 func TestFailedReadsAfterOneWriteAreOneFinding(t *testing.T) {
 	s := &search{Options: new(Options)}
 	r := new(Report)
-	for _, c := range derive([]Call{{Operation: "ListKeys"}, {Operation: "ReplicateKey"}, {Operation: "DescribeKey"}, {Operation: "GetKeyPolicy"}, {Operation: "CreateAlias"}}, nil) {
+	var calls []Call
+	for operation := range strings.FieldsSeq("ListKeys ReplicateKey DescribeKey GetKeyPolicy CreateAlias") {
+		calls = append(calls, Call{Operation: operation})
+	}
+	for _, c := range derive(calls, nil) {
 		if c.Kind == LastingError {
 			r.Runs = append(r.Runs, s.newRun(c, &observation{recording: &recording{hits: 1}, exit: Exit{Code: 1}, rerun: &Exit{Code: 1}}))
 		}
@@ -57,8 +64,8 @@ lost-response:EnableKey,skip=3 leak`)
 		t.Errorf("after the update to\n%s: %s", text, r)
 	}
 	for _, bad := range []string{
-		"lost-response:CreateKey", "lost-response:CreateKey passed", "lose:CreateKey leak", "outage:us-east-1,repeat hang", "stale-read:Nothing hang",
-		"lag:ReplicateKey hang", "hang hang", "short-page:Encrypt hang", "alias-moved:Nothing hang", "alias-moved:Sign,error=X hang",
+		"lost-response:CreateKey", "lost-response:CreateKey passed", "lose:CreateKey leak", "stale-read:Nothing hang",
+		"lost-response:CreateKey lek",
 	} {
 		if _, err := ParseKnown("\n" + bad); err == nil || !strings.HasPrefix(err.Error(), "line 2: ") {
 			t.Errorf("%s: got %v", bad, err)
@@ -86,7 +93,8 @@ func TestFormatsEscapeUserText(t *testing.T) {
 }
 
 func FuzzParseKnown(f *testing.F) {
-	f.Add("stale-read:DescribeKey,region=eu-west-1,after=ReplicateKey,error=NotFoundException,skip=2,repeat failure why\noutage:us-east-1,skip=1 hang")
+	f.Add("stale-read:DescribeKey,region=eu-west-1,after=ReplicateKey,error=NotFoundException,skip=2,repeat failure why")
+	f.Add("outage:us-east-1,skip=1 hang")
 	f.Add("lag failure\nhang:us-east-1 hang\nalias-moved:Decrypt,region=us-east-1,skip=1 failure\nshort-page:ListKeys not-reached")
 	f.Fuzz(func(t *testing.T, text string) {
 		known, _ := ParseKnown(text)

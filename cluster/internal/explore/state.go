@@ -131,9 +131,9 @@ func describeGrant(g kmsapi.GrantListEntry) string {
 // policyDigest identifies a policy regardless of its formatting and generated values.
 func policyDigest(policy string) string {
 	var document any
-	_ = json.Unmarshal([]byte(scrub(policy)), &document) // an unreadable policy is null
+	_ = json.Unmarshal([]byte(policy), &document) // an unreadable policy is null
 	canonical, _ := json.Marshal(document)
-	digest := sha256.Sum256(canonical)
+	digest := sha256.Sum256([]byte(scrub(string(canonical)))) // scrubbed numbers are not valid JSON
 	return fmt.Sprintf("#%x", digest[:3])
 }
 

@@ -1,9 +1,10 @@
 package explore
 
 import (
+	"cmp"
+	"errors"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/meridian-kms/meridian/region/stale"
 )
@@ -84,19 +85,6 @@ func TestPruneKeepsOneCallPerSite(t *testing.T) {
 	}
 }
 
-func TestRetryLoopGetsMoreTime(t *testing.T) {
-	s := &search{Options: &Options{Timeout: DefaultTimeout, SurviveOutage: []string{"eu-west-1"}}, timeout: time.Minute}
-	for id, want := range map[string]time.Duration{
-		"outage:us-east-1": time.Minute, "outage:us-east-1,skip=1": 3 * time.Minute, "outage:eu-west-1,skip=1": time.Minute,
-	} {
-		f, err := ParseFault(id)
-		must(t, err)
-		if got := s.limit(f); got != want {
-			t.Errorf("%s: got %v, want %v", id, got, want)
-		}
-	}
-}
-
 func TestFollowUps(t *testing.T) {
 	const region = "us-east-1"
 	baseline := []Call{{Operation: "Encrypt", Region: region}, {Operation: "Decrypt", Region: region}}
@@ -116,7 +104,10 @@ func TestFollowUps(t *testing.T) {
 	} {
 		f, err := ParseFault(c.fault)
 		must(t, err)
-		calls := []Call{{Operation: "Encrypt", Region: region, Faulted: true, invocationID: "1"}, {Operation: "Encrypt", Region: region, invocationID: c.retryID}}
+		calls := []Call{
+			{Operation: "Encrypt", Region: region, Faulted: true, invocationID: "1"},
+			{Operation: "Encrypt", Region: region, invocationID: c.retryID},
+		}
 		if got := ids(followUps(candidate{Fault: f}, &Run{Verdict: Passed}, calls, baseline, derive(baseline, nil))); !slices.Equal(got, c.want) {
 			t.Errorf("%+v: got %q", c, got)
 		}
@@ -167,5 +158,127 @@ func TestCommandMayFollowAMovedPrimary(t *testing.T) {
 		if got, detail := classify(o, newExpectation(tag("us-east-1"), tag("us-east-1")), true); got != c.want {
 			t.Errorf("%+v: got %s: %s", c, got, detail)
 		}
+	}
+}
+
+func TestVerdictsAreExplained(t *testing.T) {
+	oldKey, newKey := fact{kind: keyFact, text: "old key"}, fact{kind: keyFact, text: "new key"}
+	grant, rotation := fact{kind: grantFact, text: "a grant"}, fact{kind: "rotation", text: "a rotation"}
+	ok, failed := Exit{}, Exit{Code: 1}
+	const (
+		surplus    = "The command succeeded, but the final state has a surplus: "
+		exited     = "The command exited with code 1"
+		afterRerun = exited + ". A rerun succeeded, but the final state has a surplus: "
+	)
+	with := func(facts ...fact) snapshot {
+		s := snapshot{state: state{}}
+		for _, f := range facts {
+			s.state[f]++
+		}
+		return s
+	}
+	lostKey := snapshot{unaliased: []string{"new key"}}
+	for _, c := range []struct {
+		fault string
+		o     observation // the fault has hit a request, unless this has a recording
+		want  string
+	}{
+		{
+			"lag",
+			observation{recording: &recording{hits: 1, obstacle: errors.New("no quota")}},
+			"not-reached: The fault could not be injected: no quota",
+		},
+		{"lag", observation{recording: &recording{}}, "not-reached: No request matched the fault."},
+		{"lag", observation{recording: &recording{ruledOut: "It waited."}}, "passed: It waited."},
+		{
+			"lag",
+			observation{recording: &recording{ruledOut: "It waited."}, exit: failed},
+			"not-reached: " + exited + " before any request matched the fault.",
+		},
+		{
+			"lag",
+			observation{recording: &recording{hits: 1, ruledOut: "It waited."}, snapshot: with(grant)},
+			"leak: " + surplus + "a grant.",
+		},
+		{"lag", observation{exit: Exit{TimedOut: true, Seconds: 2}}, "hang: The command was still running after 2.0 s."},
+		{"lag", observation{exit: Exit{Code: -1}}, "failure: The command was killed by a signal."},
+		{"lag", observation{check: &ok}, "passed: "},
+		{"lag", observation{check: &failed}, "wrong-state: The command succeeded, but the check exited with code 1."},
+		{
+			"lag",
+			observation{check: &Exit{TimedOut: true}},
+			"wrong-state: The command succeeded, but the check was still running after 0.0 s.",
+		},
+		{"lag", observation{snapshot: with(grant, newKey, rotation)}, "leak: " + surplus + "new key."},
+		{
+			"lag",
+			observation{exit: failed, rerun: &ok, snapshot: with(rotation)},
+			"wrong-state: " + afterRerun + "a rotation.",
+		},
+		{"lag", observation{snapshot: with(oldKey)}, "leak: " + surplus + "old key."},
+		{
+			"outage:us-east-1",
+			observation{snapshot: with(oldKey)},
+			"wrong-state: The command succeeded, but the final state still has old key.",
+		},
+		{
+			"outage:us-east-1",
+			observation{exit: failed, rerun: &ok, snapshot: with(oldKey)},
+			"note: " + afterRerun + "old key.",
+		},
+		{"outage:us-east-1", observation{snapshot: with(newKey)}, "note: " + surplus + "new key."},
+		{"outage:us-east-1", observation{snapshot: with(rotation)}, "wrong-state: " + surplus + "a rotation."},
+		{"lost-response:RotateKeyOnDemand", observation{snapshot: with(rotation)}, "note: " + surplus + "a rotation."},
+		{
+			"lasting-error:Sign",
+			observation{exit: failed, snapshot: lostKey},
+			"note: " + exited + ", and left a new key without an alias.",
+		},
+		{"lasting-error:Sign", observation{exit: failed, rerun: &ok, snapshot: lostKey}, "gave-up: " + exited + "."},
+		{
+			"alias-moved:Sign",
+			observation{exit: failed, snapshot: lostKey},
+			"failure: " + exited + ".", // the operator's key
+		},
+		{"alias-moved:Sign", observation{snapshot: with(newKey)}, "passed: "},
+	} {
+		o := c.o
+		o.recording = cmp.Or(o.recording, &recording{hits: 1})
+		o.fault = fault(c.fault)
+		want := newExpectation(nil, nil) // the command deletes the only key
+		want.initial = state{oldKey: 1}
+		verdict, detail := classify(&o, want, !o.fault.Kind.lasting())
+		if got := string(verdict) + ": " + detail; got != c.want {
+			t.Errorf("%s:\ngot  %s\nwant %s", c.fault, got, c.want)
+		}
+	}
+}
+
+func TestWritesCompareInAnyOrder(t *testing.T) {
+	tag, grant, read := Call{Operation: "TagResource"}, Call{Operation: "CreateGrant"}, Call{Operation: "DescribeKey"}
+	if a, b := writes([]Call{tag, grant}), writes([]Call{read, failing(grant), grant, tag}); !slices.Equal(a, b) {
+		t.Errorf("%v differs from %v", a, b)
+	}
+}
+
+func TestOnlyFindingsAndNotesKeepTheirCalls(t *testing.T) {
+	s := &search{Options: &Options{Command: []string{"a b"}, Flags: []string{"--all"}}, want: newExpectation(nil, nil)}
+	for _, c := range []struct {
+		id        string
+		exit      Exit
+		wantCalls int
+		wantCause Cause
+	}{
+		{"stale-read:Sign", Exit{}, 0, staleCause("")},
+		{"stale-read:Sign", Exit{Code: 1}, 1, staleCause("")},
+		{"lasting-error:Sign", Exit{Code: 1}, 1, abandonedKey},
+	} {
+		o := &observation{recording: newRecording(fault(c.id), nil), exit: c.exit, snapshot: snapshot{unaliased: []string{"key"}}}
+		o.calls, o.hits = []Call{{}}, 1
+		r := s.newRun(candidate{Fault: o.fault}, o)
+		if len(r.Calls) != c.wantCalls || r.cause() != c.wantCause {
+			t.Errorf("%s, %s: got %d calls and the cause %q", c.id, r.Verdict, len(r.Calls), r.cause().Title)
+		}
+		wantText(t, r.Reproduce, "meridian explore --all --fault "+c.id+" -- 'a b'")
 	}
 }

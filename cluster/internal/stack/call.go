@@ -76,6 +76,9 @@ func (c *call) onSuccess(step func(out object) (edited bool, err error)) {
 			return err
 		}
 		out := decodeObject(body)
+		if out == nil { // a step may set fields
+			out = object{}
+		}
 		edited, err := step(out)
 		if edited && err == nil {
 			replaceBody(resp, out.encode())

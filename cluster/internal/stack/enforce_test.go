@@ -276,8 +276,10 @@ func TestReplicaSecret(t *testing.T) {
 	replica := strings.Replace(secretARN, "us-east-1", "eu-west-1", 1)
 	described := `{"ARN":"` + secretARN + `","KmsKeyId":"p","ReplicationStatus":[{"Region":"eu-west-1","Status":"InSync"}]}`
 	s := newScripted(t, map[string]string{
-		"DescribeSecret": described, "ReplicateSecretToRegions": described,
+		"DescribeSecret": described,
 		"GetSecretValue": `{"ARN":"` + replica + `","VersionId":"v1"}`,
+		// moto returns the request's SecretId in place of the ARN.
+		"ReplicateSecretToRegions": strings.Replace(described, secretARN, "db", 1),
 	})
 	replicate := func() string {
 		s.replies["DescribeSecret"] = described

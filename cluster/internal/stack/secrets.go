@@ -201,7 +201,10 @@ func (c *call) replicateSecret() error {
 	if _, apiErr := c.useSecretKey("Decrypt", key, secretARN, validationVersion); apiErr != nil {
 		return secretError(apiErr, "InvalidParameterException")
 	}
-	c.onSuccess(c.encryptReplicas)
+	c.onSuccess(func(out object) (bool, error) {
+		out["ARN"] = secretARN // moto returns the request's SecretId, which may be a name
+		return c.encryptReplicas(out)
+	})
 	return nil
 }
 

@@ -14,6 +14,7 @@ package bubbletest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"net/http"
@@ -56,6 +57,7 @@ type Cluster struct {
 	HTTP     *http.Client       // client on the simulated network
 
 	t       testing.TB
+	log     *slog.Logger
 	options Options
 	keys    rsatest.Generator
 	closing sync.WaitGroup // tracks the shutdown of killed nodes
@@ -70,7 +72,7 @@ func New(t testing.TB, o Options) *Cluster {
 		dir = nodetest.TempDir(t)
 	}
 	nodetest.PrepareBubble(t)
-	c := &Cluster{Machines: nodetest.NewMachines(layout.Dir(dir), o.Crashable), t: t, options: o}
+	c := &Cluster{Machines: nodetest.NewMachines(layout.Dir(dir), o.Crashable), t: t, log: nodetest.Log(t), options: o}
 	callers := c.Machines.Net.Host()
 	c.HTTP = &http.Client{Transport: network.HTTP(callers)}
 	t.Cleanup(c.HTTP.CloseIdleConnections)
@@ -82,7 +84,7 @@ func New(t testing.TB, o Options) *Cluster {
 	}
 	var err error
 	c.Cluster, err = inprocess.Start(context.Background(), prepare, inprocess.Options{
-		Folder: dir, Door: o.Door, Run: c.run, Kill: c.kill, Ended: c.recordStartFailure, Log: func(*layout.Cluster) *slog.Logger { return nodetest.Log(t) },
+		Folder: dir, Door: o.Door, Run: c.run, Kill: c.kill, Ended: c.recordStartFailure, Log: func(*layout.Cluster) *slog.Logger { return c.log },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -97,9 +99,7 @@ func New(t testing.TB, o Options) *Cluster {
 }
 
 func (c *Cluster) logf(format string, args ...any) {
-	if testing.Verbose() {
-		c.t.Logf(format, args...)
-	}
+	c.log.Info(fmt.Sprintf(format, args...))
 }
 
 // run supervises a node until ctx is done, restarting it after a fatal error or injected crash.

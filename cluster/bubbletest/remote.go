@@ -71,7 +71,7 @@ func (g *Guest) serve(ctx context.Context, s *service) {
 		d, name, err := cluster.JoinWithRetry(ctx, s.dir, g.token, req, g.coordinator.logf)
 		if err == nil {
 			nodeCtx, stop := context.WithCancel(ctx)
-			_, err = g.coordinator.runOnce(nodeCtx, s.machines, d, name, nodetest.Log(g.coordinator.t), func(config *node.Config) {
+			_, err = g.coordinator.runOnce(nodeCtx, s.machines, d, name, g.coordinator.log, func(config *node.Config) {
 				config.Stop = stop
 				s.setNode(name)
 			})

@@ -24,14 +24,14 @@ func Serve(t testing.TB, o Options, flags ...string) *Cluster {
 	t.Helper()
 	nodetest.PrepareBubble(t)
 	machines := nodetest.NewMachines(layout.Dir(o.Folder), false)
-	c := &Cluster{Machines: machines, t: t, options: o}
+	c := &Cluster{Machines: machines, t: t, log: nodetest.Log(t), options: o}
 	c.HTTP = &http.Client{Transport: network.HTTP(machines.Net.Host())}
 	t.Cleanup(c.HTTP.CloseIdleConnections)
 	config := &embedded.Config{
 		Dir:         o.Folder,
 		DefaultPort: cluster.DefaultPort,
 		Door:        o.Door,
-		Log:         nodetest.Log(t),
+		Log:         c.log,
 		Note:        c.logf,
 		Network:     machines.Net.Host(),
 		RunNode: embedded.RunNode(func(config *node.Config) {

@@ -23,6 +23,7 @@ package nodetest
 import (
 	"bytes"
 	crand "crypto/rand"
+	"flag"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -392,18 +393,37 @@ func reservePort(t testing.TB) net.Listener {
 }
 
 // Log returns a logger that writes warnings and errors to t.Log, and also info messages with -v.
+// The flag -json alone adds no messages.
 func Log(t testing.TB) *slog.Logger {
 	level := slog.LevelWarn
-	if testing.Verbose() {
+	if verbose := flag.Lookup("test.v"); verbose != nil && verbose.Value.String() == "true" {
 		level = slog.LevelInfo
 	}
-	return slog.New(slog.NewTextHandler(writer{t}, &slog.HandlerOptions{Level: level}))
+	w := &writer{t: t}
+	t.Cleanup(w.close)
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: level}))
 }
 
-// writer is an io.Writer that writes to t.Log.
-type writer struct{ t testing.TB }
+// writer is an io.Writer that writes to t.Log until it is closed. Raft's transport does not wait
+// for its connection handlers, so they can log after the test has ended, when t.Log would panic.
+type writer struct {
+	t testing.TB
 
-func (w writer) Write(b []byte) (int, error) {
-	w.t.Log(string(bytes.TrimSuffix(b, []byte("\n"))))
+	mu     sync.Mutex
+	closed bool
+}
+
+func (w *writer) Write(b []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.closed {
+		w.t.Log(string(bytes.TrimSuffix(b, []byte("\n"))))
+	}
 	return len(b), nil
+}
+
+func (w *writer) close() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.closed = true
 }

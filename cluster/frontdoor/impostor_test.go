@@ -1,33 +1,37 @@
 package frontdoor_test
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
 // TestAttackNodeImpostor runs a fake server on the ports of a stopped node. The server claims to be
 // ready but must receive no requests, since it could read plaintexts and return forged data keys.
-func TestAttackNodeImpostor(t *testing.T) {
+func TestAttackNodeImpostor(t *testing.T) { synctest.Test(t, testAttackNodeImpostor) }
+
+func testAttackNodeImpostor(t *testing.T) {
 	c := nodetest.New(t, 2, "us-east-1")
 	c.Ready()
 	url := "http://" + startDoor(t, c)
-	client := kms.New(kms.Options{Region: "us-east-1", BaseEndpoint: &url, Credentials: credentials.NewStaticCredentialsProvider("test", "test", "")})
+	admin := &client.Client{File: &c.File, Network: c.Network}
+	client := kms.New(kms.Options{Region: "us-east-1", BaseEndpoint: &url, HTTPClient: c.HTTP, Credentials: c.Caller})
 	ready := func(want int) bool {
-		o, err := frontdoor.FetchOverviewAt(t.Context(), url)
+		o, err := frontdoor.FetchOverview(t.Context(), admin)
 		return err == nil && len(o.Regions[0].Ready) == want
 	}
 	c.Eventually("the front door knows both nodes", func() bool { return ready(2) })
@@ -55,7 +59,7 @@ func TestAttackNodeImpostor(t *testing.T) {
 	}
 	t.Cleanup(func() { impostor.Close() })
 	for _, addr := range []string{n.KMS, n.Internal} {
-		l, err := net.Listen("tcp", addr)
+		l, err := c.Network.Listen(addr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -79,13 +83,15 @@ func TestAttackNodeImpostor(t *testing.T) {
 
 // TestHTTPAndHTTPSOnOnePort checks that the front door accepts both TLS and plaintext on the same
 // port.
-func TestHTTPAndHTTPSOnOnePort(t *testing.T) {
+func TestHTTPAndHTTPSOnOnePort(t *testing.T) { synctest.Test(t, testHTTPAndHTTPSOnOnePort) }
+
+func testHTTPAndHTTPSOnOnePort(t *testing.T) {
 	c := nodetest.New(t, 1, "us-east-1")
 	c.Ready()
 	addr := startDoor(t, c)
 	var bundle []byte
 	c.Eventually("the front door serves the CA certificate", func() bool {
-		resp, err := http.Get("http://" + addr + "/_meridian/authority.pem")
+		resp, err := c.HTTP.Get("http://" + addr + "/_meridian/authority.pem")
 		if err != nil {
 			return false
 		}
@@ -97,11 +103,14 @@ func TestHTTPAndHTTPSOnOnePort(t *testing.T) {
 	if !roots.AppendCertsFromPEM(bundle) {
 		t.Fatalf("not a PEM certificate: %s", bundle)
 	}
-	web := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return c.Network.DialContext(ctx, "tcp", addr)
+	}
+	web := &http.Client{Transport: &http.Transport{DialContext: dial, TLSClientConfig: &tls.Config{RootCAs: roots}}}
 	defer web.CloseIdleConnections()
 	_, port, _ := net.SplitHostPort(addr)
 	for _, url := range []string{"https://" + addr, "https://localhost:" + port, "http://" + addr} {
-		client := kms.New(kms.Options{Region: "us-east-1", BaseEndpoint: &url, HTTPClient: web, Credentials: credentials.NewStaticCredentialsProvider("test", "test", "")})
+		client := kms.New(kms.Options{Region: "us-east-1", BaseEndpoint: &url, HTTPClient: web, Credentials: c.Caller})
 		created, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{})
 		if err != nil {
 			t.Errorf("%s: %v", url, err)
@@ -117,8 +126,12 @@ func TestHTTPAndHTTPSOnOnePort(t *testing.T) {
 		}
 	}
 	awsConfig := &tls.Config{RootCAs: roots, ServerName: "kms.us-east-1.amazonaws.com"}
-	if conn, err := tls.Dial("tcp", addr, awsConfig); err == nil {
-		conn.Close()
+	conn, err := c.Network.DialContext(t.Context(), "tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if err := tls.Client(conn, awsConfig).Handshake(); err == nil {
 		t.Error("the front door's certificate is valid for an AWS host name")
 	}
 }
@@ -127,8 +140,7 @@ func TestHTTPAndHTTPSOnOnePort(t *testing.T) {
 func startDoor(t *testing.T, c *nodetest.Cluster) string {
 	t.Helper()
 	file := c.File
-	file.Port, file.Regions[0].Port = freePort(t), freePort(t)
-	door := frontdoor.New(frontdoor.Config{File: &file, Dir: c.Dir, Log: slog.New(slog.DiscardHandler)})
+	door := frontdoor.New(frontdoor.Config{File: &file, Dir: c.Dir, Network: c.Network, Log: slog.New(slog.DiscardHandler)})
 	ended := make(chan error, 1)
 	go func() { ended <- door.Run(t.Context()) }()
 	t.Cleanup(func() {
@@ -137,17 +149,4 @@ func startDoor(t *testing.T, c *nodetest.Cluster) string {
 		}
 	})
 	return file.Addr(file.Port)
-}
-
-// freePort returns a loopback TCP port that is currently unused.
-func freePort(t *testing.T) int {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	_, port, _ := net.SplitHostPort(l.Addr().String())
-	n, _ := strconv.Atoi(port)
-	return n
 }

@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net/http/httptest"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
@@ -23,13 +23,13 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// traced is a test cluster with tracing enabled: two Regions of two nodes, a front door and a KMS
-// client.
+// traced is a test cluster with tracing enabled: two Regions of two nodes, a gateway and a KMS client.
+// It needs virtual time. In real time, a slow machine causes an election, after which a request can
+// reach the leader directly and the span of a forwarded request never appears.
 type traced struct {
 	*nodetest.Cluster
-	spans    *tracetest.InMemoryExporter
-	client   *kms.Client
-	follower string // the only node that the front door forwards to
+	spans  *tracetest.InMemoryExporter
+	client *kms.Client
 }
 
 func newTraced(t *testing.T) *traced {
@@ -44,9 +44,8 @@ func newTraced(t *testing.T) *traced {
 	east.Nodes = slices.DeleteFunc(slices.Clone(east.Nodes), func(n layout.Node) bool {
 		return w.Nodes[n.Name].Status().Role == control.Leader
 	})
-	w.follower = east.Nodes[0].Name
 	file.Regions = []layout.Region{east}
-	front := frontdoor.New(frontdoor.Config{File: &file, Tracer: tracer, Log: slog.New(slog.DiscardHandler)})
+	front := frontdoor.New(frontdoor.Config{File: &file, Network: w.Network, Tracer: tracer, Log: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(t.Context())
 	polled := make(chan struct{})
 	go func() {
@@ -54,10 +53,18 @@ func newTraced(t *testing.T) *traced {
 		front.Watch(ctx)
 	}()
 	t.Cleanup(func() { cancel(); <-polled })
-	door := httptest.NewServer(front.Handler(""))
-	t.Cleanup(door.Close)
+	l, err := w.Network.Listen(file.Addr(file.Port))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &http.Server{Handler: front.Handler("")}
+	go server.Serve(l)
+	t.Cleanup(func() { server.Close() })
 	w.client = kms.New(kms.Options{
-		Region: "us-east-1", BaseEndpoint: aws.String(door.URL), Credentials: credentials.NewStaticCredentialsProvider("test", "test", ""),
+		Region:       "us-east-1",
+		BaseEndpoint: aws.String("http://" + file.Addr(file.Port)),
+		HTTPClient:   w.HTTP,
+		Credentials:  w.Caller,
 	})
 	return w
 }
@@ -86,7 +93,9 @@ func (w *traced) traceOf(name string) (spans tracetest.SpanStubs, edges map[stri
 
 // TestOneTraceOfReplicateKey checks that one trace covers a ReplicateKey request through the front
 // door, a follower, the leader, both Regions' logs and the status sent back.
-func TestOneTraceOfReplicateKey(t *testing.T) {
+func TestOneTraceOfReplicateKey(t *testing.T) { synctest.Test(t, testOneTraceOfReplicateKey) }
+
+func testOneTraceOfReplicateKey(t *testing.T) {
 	w := newTraced(t)
 	created, err := w.client.CreateKey(t.Context(), &kms.CreateKeyInput{MultiRegion: aws.Bool(true)})
 	if err != nil {
@@ -144,7 +153,9 @@ func TestOneTraceOfReplicateKey(t *testing.T) {
 
 // TestSpansContainNoSecrets checks that spans contain no plaintext, description, encryption context
 // or credentials.
-func TestSpansContainNoSecrets(t *testing.T) {
+func TestSpansContainNoSecrets(t *testing.T) { synctest.Test(t, testSpansContainNoSecrets) }
+
+func testSpansContainNoSecrets(t *testing.T) {
 	w := newTraced(t)
 	created, err := w.client.CreateKey(t.Context(), &kms.CreateKeyInput{Policy: nil, Description: aws.String("words-of-a-description")})
 	if err != nil {

@@ -230,10 +230,10 @@ func TestOnSingleProcessServer(t *testing.T) {
 // with MERIDIAN_SCENARIOS=all.
 func TestInThisProcess(t *testing.T) {
 	for _, s := range library(t) {
-		if s.Name != "promote-during-a-partition" && os.Getenv("MERIDIAN_SCENARIOS") != "all" {
-			continue
-		}
 		t.Run(s.Name, func(t *testing.T) {
+			if s.Name != "promote-during-a-partition" && os.Getenv("MERIDIAN_SCENARIOS") != "all" {
+				t.Skip("slow in real time; run `make scenarios`")
+			}
 			w, err := live.InProcess(t.Context(), live.Options{Regions: s.Regions, Nodes: s.Nodes})
 			if err != nil {
 				t.Fatal(err)

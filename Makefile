@@ -13,6 +13,9 @@ export GOFLAGS ?= -trimpath
 export RAPID_SEED ?= 1
 
 GO      ?= go
+# CI replaces GOTEST with scripts/testlog, which records the skipped tests.
+GOTEST  ?= $(GO) test
+INSTALL := scripts/tools/install.sh
 TOOL    := $(GO) tool -modfile=scripts/tools/go.mod
 VERSION ?= $(shell scripts/version.sh)
 # `make build` appends the commit, unless VERSION is given.
@@ -29,7 +32,7 @@ FRESH_CHANGES ?= 10000
 FAILOVERS     ?= 50
 REPLICAS      ?= 10000
 KEYS          ?= 1000000
-# A Terraform filesystem mirror that contains hashicorp/aws.
+# A Terraform filesystem mirror that contains hashicorp/aws, to test another version than the pinned one.
 PLUGINS ?=
 # The binary of an earlier release, for upgrade tests and as a benchmark baseline.
 BEFORE ?=
@@ -63,7 +66,7 @@ build: ## compile all packages and build bin/meridian
 # tests build.
 .PHONY: test
 test: ## run the unit, integration and end-to-end tests
-	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) ./...
+	$(GOTEST) -count=1 -timeout $(TEST_TIMEOUT) ./...
 
 .PHONY: format
 format: ## format all Go files
@@ -76,14 +79,14 @@ lint: ## run gofumpt, vet, staticcheck, go fix and the architecture rules, and c
 	$(GO) -C scripts/apicheck vet ./...
 	$(TOOL) staticcheck ./...
 	$(GO) fix -diff ./...
-	$(GO) test -count=1 ./scripts/archtest
+	$(GOTEST) -count=1 ./scripts/archtest
 	GOOS=js GOARCH=wasm $(GO) build $(SMALL) -o /dev/null ./cmd/playground
 
-# TESTED=1 skips `make test`. FUZZ_TIME=0 skips fuzzing; the tests still run the seed corpora.
+# FUZZ_TIME=0 skips fuzzing; the tests still run the seed corpora.
 .PHONY: check
 check: lint lint-scripts tidy api ## run everything that must pass before a change is merged
-	scripts/unchanged.sh $(MAKE) --no-print-directory generate
-	$(if $(TESTED),,$(MAKE) --no-print-directory test)
+	$(MAKE) --no-print-directory generated
+	$(MAKE) --no-print-directory test
 	$(MAKE) --no-print-directory modelcheck
 	$(MAKE) --no-print-directory mutants
 	$(MAKE) --no-print-directory levels
@@ -124,45 +127,52 @@ api: ## check that the exported Go API is compatible with the last release
 generate: ## regenerate the generated files
 	$(GO) generate ./...
 
+.PHONY: generated
+generated: ## check that the generated files are up to date
+	scripts/unchanged.sh $(MAKE) --no-print-directory generate
+
 .PHONY: e2e
 e2e: ## run only the end-to-end tests: real processes on loopback
-	$(GO) test -count=1 -timeout $(TEST_TIMEOUT) $(E2E)
+	$(GOTEST) -count=1 -timeout $(TEST_TIMEOUT) $(E2E)
 
 .PHONY: mutants
 mutants: ## check that the tests detect every injected defect of the protocol and the server
-	MERIDIAN_MUTANTS=1 $(GO) test -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/lease
-	MERIDIAN_MUTANTS=1 $(GO) test -count=1 -v -run '^TestProductMutants$$' -timeout 60m ./cluster/chaos
+	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./keyengine/family ./replication/relay ./region/lease
+	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestProductMutants$$' -timeout 60m ./cluster/chaos
 
 .PHONY: modelcheck
 modelcheck: ## model check the replication protocol in three Regions and with restores
-	MERIDIAN_MODELCHECK=1 $(GO) test -count=1 -v -run '^TestExhaustive$$' -timeout $(TEST_TIMEOUT) ./cluster/internal/modelcheck
+	MERIDIAN_MODELCHECK=1 $(GOTEST) -count=1 -v -run '^TestExhaustive$$' -timeout $(TEST_TIMEOUT) ./cluster/internal/modelcheck
 
 .PHONY: levels
 levels: ## run the feature level tests with a build that supports one more level
-	$(GO) test -tags nextlevel -run 'Level' ./eventlog/codec ./replication ./region
+	$(GOTEST) -tags nextlevel -run 'Level' ./eventlog/codec ./replication ./region
 
 .PHONY: drills
 drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed nodes
-	MERIDIAN_DRILLS=1 $(GO) test -count=1 -run '^Test(Drill|MixedVersions|Chaos|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
+	MERIDIAN_DRILLS=1 $(GOTEST) -count=1 -run '^Test(Drill|MixedVersions|Chaos|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
-# The concurrent packages whose tests are quick under the race detector. `make race` also covers the slow
-# ones, such as eventlog/raftlog, region and cluster/frontdoor.
-RACE_PACKAGES := ./eventlog/memlog ./eventlog/seldom ./replication/membus ./region/audit ./region/fault \
-	./region/forward ./region/httpserver ./region/mux ./region/network/memnet ./cluster/internal/rules \
-	./cluster/inprocess ./cluster/kmstest
+# The most concurrent packages, slowest first. `make race` covers all packages.
+RACE_PACKAGES := ./eventlog/raftlog ./cluster/frontdoor ./cluster/internal/controlapi ./cluster/inprocess \
+	./cluster/kmstest ./cluster/internal/rules ./region/httpserver ./region/audit ./region/fault ./region/forward \
+	./region/mux ./region/network/memnet ./replication/membus ./eventlog/memlog ./eventlog/seldom
 
 # With more than one processor, Go 1.26's race detector can crash under testing/synctest. See
 # golang/go#78156 for a similar report.
 .PHONY: race-core
 race-core: ## run the tests of the concurrent packages under the race detector (needs a C compiler)
-	CGO_ENABLED=1 $(GO) test -race -cpu 1 -count=1 -timeout 20m $(RACE_PACKAGES)
-	CGO_ENABLED=1 $(GO) test -race -cpu 1 -count=1 -run Concurrent ./cluster
+	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -count=1 -timeout 20m $(RACE_PACKAGES)
+	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -count=1 -run Concurrent ./cluster
 
 .PHONY: fuzz
 fuzz: ## run every fuzz target for FUZZ_TIME
 	scripts/fuzz.sh $(FUZZ_TIME)
 
 ##@ Tests that need other tools
+
+.PHONY: tools
+tools: ## install Chromium, SoftHSM, strace and the other Debian packages that tests use (needs root)
+	$(INSTALL) debian
 
 .PHONY: examples
 examples: packages ## run the examples, recipes and library tests against the built packages
@@ -173,31 +183,48 @@ AXE := bin/axe/node_modules/axe-core/axe.min.js
 
 .PHONY: browser
 browser: build site ## test the console, the site and the HTML reports in Chromium, with axe-core
-	@[ -e $(AXE) ] || npm install --prefix bin/axe --no-audit --no-fund --silent axe-core@4.14.1 || echo "skipped: accessibility checks, because npm cannot install axe-core"
-	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GO) test -count=1 -v -parallel 4 -timeout 40m -tags browser ./cluster/console/browser | grep -v '^=== '
+	@[ -e $(AXE) ] || npm install --prefix bin/axe --no-audit --no-fund --silent axe-core@4.14.1 \
+		|| scripts/skip.sh "accessibility checks" "npm cannot install axe-core"
+	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_SITE=$(CURDIR)/$(SITE) MERIDIAN_AXE=$$(realpath -qe $(AXE)) $(GOTEST) -count=1 -v -parallel 4 -timeout 40m -tags browser ./cluster/console/browser | grep -v '^=== '
 
 .PHONY: lessons
 lessons: ## run every lesson in the browser at three widths, and with the AWS CLI
 	MERIDIAN_LESSONS=all $(MAKE) --no-print-directory browser
-	MERIDIAN_LESSONS=all $(GO) test -count=1 -run '^TestLessonsTyped$$' -timeout 30m $(E2E)
+	MERIDIAN_LESSONS=all $(GOTEST) -count=1 -run '^TestLessonsTyped$$' -timeout 30m $(E2E)
 
 .PHONY: softhsm
 softhsm: ## test CloudHSM key stores and PKCS #11 root keys with SoftHSM 2
-	@if command -v softhsm2-util && command -v cc; then CGO_ENABLED=1 $(GO) test -tags softhsm,pkcs11 ./region/hsm ./region/rootlock; \
-	else echo "softhsm: skipped, because SoftHSM 2 or a C compiler is not installed"; fi
+	@if command -v softhsm2-util && command -v cc; then CGO_ENABLED=1 $(GOTEST) -tags softhsm,pkcs11 ./region/hsm ./region/rootlock; \
+	else scripts/skip.sh "make softhsm" "needs SoftHSM 2 and a C compiler"; fi
 
-MOTO_VERSION := 5.1.22
-MOTO         := $(CURDIR)/bin/moto-$(MOTO_VERSION)
-
+# The next three targets install their tools from conda-forge. If that fails, their tests report a skip.
 .PHONY: stack
-stack: ## test serve --forward-to against moto, which micromamba installs from conda-forge
-	@if [ -x "$(MOTO)/bin/moto_server" ] || micromamba create -q -y -p "$(MOTO)" --override-channels -c conda-forge python=3.11 moto=$(MOTO_VERSION) flask=3.1.3 flask-cors=6.0.2; then \
-		MERIDIAN_MOTO="$(MOTO)/bin/moto_server" $(GO) test -count=1 -v -run '^TestStack' $(E2E); \
-	else echo "stack: skipped, because micromamba is missing or cannot install moto"; fi
+stack: ## test serve --forward-to against moto (needs micromamba)
+	prefix=$$($(INSTALL) conda moto || true); \
+	MERIDIAN_MOTO=$${prefix:+$$prefix/bin/moto_server} $(GOTEST) -count=1 -v -run '^TestStack' $(E2E)
 
 .PHONY: terraform
-terraform: ## run the key lifecycle under Terraform (set PLUGINS)
-	MERIDIAN_TERRAFORM_PLUGINS=$(PLUGINS) $(GO) test -count=1 -v -run '^TestTerraform' -timeout 40m $(E2E)
+terraform: ## run the key lifecycle under Terraform (needs micromamba, or terraform and PLUGINS)
+	prefix=$$($(INSTALL) conda terraform || true); \
+	PATH=$${prefix:+$$prefix/bin:}$$PATH MERIDIAN_TERRAFORM_PLUGINS=$(or $(abspath $(PLUGINS)),$${prefix:+$$prefix/plugins}) \
+		$(GOTEST) -count=1 -v -parallel 4 -run '^TestTerraform' -timeout 20m $(E2E)
+
+.PHONY: kubernetes
+kubernetes: ## validate the manifests in cluster/deploy against kube-apiserver (needs micromamba)
+	MERIDIAN_KUBERNETES=$$($(INSTALL) conda kubernetes || true) $(GOTEST) -count=1 -v -run '^TestKubernetes' $(E2E)
+
+# The commit of the newest release in cluster/released/testdata. It is empty in a shallow clone.
+LAST_RELEASE := $(firstword $(shell git rev-list --no-walk --ignore-missing $(notdir $(wildcard cluster/released/testdata/*)) -- 2>/dev/null))
+UPGRADE_FROM := $(or $(BEFORE),$(LAST_RELEASE:%=bin/released/%/meridian))
+
+bin/released/%/meridian:
+	source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
+	git archive $* | tar -x -C "$$source"; \
+	$(GO) -C "$$source" build -ldflags '-s -w' -o $(abspath $@) ./cmd/meridian
+
+.PHONY: upgrade
+upgrade: $(UPGRADE_FROM) ## upgrade a cluster under load from the last release, or the binary BEFORE; no request may fail
+	MERIDIAN_BEFORE=$(abspath $(UPGRADE_FROM)) $(GOTEST) -count=1 -v -run '^TestUpgrade$$' $(E2E)
 
 .PHONY: container
 container: image ## build both container images and test them under Podman (needs root; installs its tools)
@@ -205,11 +232,11 @@ container: image ## build both container images and test them under Podman (need
 
 .PHONY: hosts
 hosts: ## test three Regions in nine network namespaces (needs root, iproute2, iptables)
-	MERIDIAN_HOSTS=9 MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestNineMachines$$' $(E2E)
+	MERIDIAN_HOSTS=9 MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GOTEST) -count=1 -v -run '^TestNineMachines$$' $(E2E)
 
 .PHONY: powerloss-real
 powerloss-real: ## simulate 50 power losses of a node on a real file system (needs root)
-	MERIDIAN_POWER_LOSSES=50 $(GO) test -count=1 -v -run '^TestRealPowerLoss$$' -timeout 0 $(E2E)
+	MERIDIAN_POWER_LOSSES=50 $(GOTEST) -count=1 -v -run '^TestRealPowerLoss$$' -timeout 0 $(E2E)
 
 .PHONY: vuln
 vuln: ## scan for known vulnerabilities (needs access to the Go vulnerability database)
@@ -219,7 +246,7 @@ vuln: ## scan for known vulnerabilities (needs access to the Go vulnerability da
 
 .PHONY: race
 race: ## run all tests under the race detector (needs a C compiler)
-	CGO_ENABLED=1 $(GO) test -race -cpu 1 -timeout 30m ./...
+	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -timeout 30m ./...
 
 .PHONY: sim
 sim: build ## simulate the replication protocol with fresh seeds for SIM_SECONDS
@@ -229,15 +256,15 @@ sim: build ## simulate the replication protocol with fresh seeds for SIM_SECONDS
 
 .PHONY: scenarios
 scenarios: ## run every scenario of the library on all three backends
-	MERIDIAN_SCENARIOS=all $(GO) test -count=1 -v -run '^(TestLibraryInTheSimulation|TestInThisProcess)$$' -timeout 20m ./cluster/scenario
-	MERIDIAN_SCENARIOS=all $(GO) test -count=1 -v -run '^TestScenarios$$' -timeout 20m $(E2E)
+	MERIDIAN_SCENARIOS=all $(GOTEST) -count=1 -v -run '^(TestLibraryInTheSimulation|TestInThisProcess)$$' -timeout 20m ./cluster/scenario
+	MERIDIAN_SCENARIOS=all $(GOTEST) -count=1 -v -run '^TestScenarios$$' -timeout 20m $(E2E)
 
 .PHONY: slowlink
 slowlink: ## hand off a primary over a link with 12 s of latency, on real processes
-	MERIDIAN_SCENARIOS=a-hand-off-over-a-slow-link $(GO) test -count=1 -v -run '^TestScenarios$$' $(E2E)
+	MERIDIAN_SCENARIOS=a-hand-off-over-a-slow-link $(GOTEST) -count=1 -v -run '^TestScenarios$$' $(E2E)
 
 # $(call in_virtual_time,TEST) runs a whole-cluster test in virtual time. Node logs go to bin/nodes.log.
-in_virtual_time = MERIDIAN_SEARCH_SEED=$(SEARCH_SEED) $(GO) test -count=1 -v -timeout 0 -parallel 2 -run '^$(1)$$' ./cluster/chaos \
+in_virtual_time = MERIDIAN_SEARCH_SEED=$(SEARCH_SEED) $(GOTEST) -count=1 -v -timeout 0 -parallel 2 -run '^$(1)$$' ./cluster/chaos \
 	| { mkdir -p bin; tee bin/nodes.log; } | grep -v '^=== \| nodetest.go:'
 
 .PHONY: search
@@ -254,7 +281,7 @@ fresh: ## check read-your-writes at every node for FRESH_CHANGES changes of each
 
 .PHONY: hostile
 hostile: ## send random malformed requests to a Region for HOSTILE_TIME
-	MERIDIAN_HOSTILE=$(HOSTILE_TIME) $(GO) test -count=1 -v -timeout 0 -run '^TestHostileMixtures$$' ./region
+	MERIDIAN_HOSTILE=$(HOSTILE_TIME) $(GOTEST) -count=1 -v -timeout 0 -run '^TestHostileMixtures$$' ./region
 
 .PHONY: chaos
 chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write CHAOS_REPORT
@@ -262,17 +289,13 @@ chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write
 
 .PHONY: powerloss
 powerloss: ## simulate 1,000 power-loss histories and 900 damaged files (about 35 minutes)
-	MERIDIAN_CRASH_SEEDS=500 $(GO) test -count=1 -v -run '^TestPowerLoss' -timeout 0 ./eventlog/raftlog
-	MERIDIAN_CRASH_SEEDS=900 $(GO) test -count=1 -v -run '^TestDamage$$' -timeout 0 ./eventlog/raftlog
-
-.PHONY: upgrade
-upgrade: ## upgrade a cluster under load from the binary BEFORE; no request may fail
-	MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestUpgrade$$' $(E2E)
+	MERIDIAN_CRASH_SEEDS=500 $(GOTEST) -count=1 -v -run '^TestPowerLoss' -timeout 0 ./eventlog/raftlog
+	MERIDIAN_CRASH_SEEDS=900 $(GOTEST) -count=1 -v -run '^TestDamage$$' -timeout 0 ./eventlog/raftlog
 
 .PHONY: cover
 cover: ## write statement coverage to coverage/index.html
 	mkdir -p coverage
-	$(GO) test -coverpkg=./... -coverprofile=coverage/all.out $$($(GO) list ./... | grep -v '/cluster/e2e$$')
+	$(GOTEST) -coverpkg=./... -coverprofile=coverage/all.out $$($(GO) list ./... | grep -v '/cluster/e2e$$')
 	$(GO) tool cover -html=coverage/all.out -o coverage/index.html
 	$(GO) tool cover -func=coverage/all.out | tail -n 1
 
@@ -286,33 +309,33 @@ bench: build ## benchmark a new cluster against a minimal baseline server and wr
 
 .PHONY: microbench
 microbench: ## run the package benchmarks six times, for benchstat
-	$(GO) test -run '^$$' -bench . -benchmem -count 6 ./...
+	$(GOTEST) -run '^$$' -bench . -benchmem -count 6 ./...
 
 .PHONY: failover
 failover: ## measure the leaderless and write-unavailable time over FAILOVERS leader kills
-	MERIDIAN_FAILOVERS=$(FAILOVERS) $(GO) test -count=1 -v -run '^TestFailover$$' -timeout 0 $(E2E)
+	MERIDIAN_FAILOVERS=$(FAILOVERS) $(GOTEST) -count=1 -v -run '^TestFailover$$' -timeout 0 $(E2E)
 
 .PHONY: replicas
 replicas: ## measure lag, messages and CPU for REPLICAS replicated keys (and for BEFORE, if set)
-	MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GO) test -count=1 -v -run '^TestReplicasKeepUp$$' -timeout 0 $(E2E)
+	MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GOTEST) -count=1 -v -run '^TestReplicasKeepUp$$' -timeout 0 $(E2E)
 
 .PHONY: footprint
 footprint: ## measure what one client waits for, start-up and idle costs, beside BEFORE, LOCAL_KMS and MOTO_SERVER if set (Linux)
 	MERIDIAN_FOOTPRINT=$(ROWS) MERIDIAN_ROUNDS=$(ROUNDS) MERIDIAN_IDLE_SECONDS=$(IDLE_SECONDS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) \
 		MERIDIAN_LOCAL_KMS=$(abspath $(LOCAL_KMS)) MERIDIAN_MOTO=$(abspath $(MOTO_SERVER)) \
-		$(GO) test -count=1 -v -run '^TestFootprint$$' -timeout 0 $(E2E) | grep -v '^=== \|--- PASS'
+		$(GOTEST) -count=1 -v -run '^TestFootprint$$' -timeout 0 $(E2E) | grep -v '^=== \|--- PASS'
 
 .PHONY: keys
 keys: ## measure a Region with KEYS keys: restart, lists, memory, disk (KEYS_IN keeps the data)
-	MERIDIAN_KEYS=$(KEYS) MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_KEYS_IN=$(abspath $(KEYS_IN)) $(GO) test -count=1 -v -run '^TestManyKeys$$' -timeout 0 $(E2E)
+	MERIDIAN_KEYS=$(KEYS) MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_KEYS_IN=$(abspath $(KEYS_IN)) $(GOTEST) -count=1 -v -run '^TestManyKeys$$' -timeout 0 $(E2E)
 
 .PHONY: snapshots
 snapshots: ## measure snapshots of 10^4 to 10^6 keys (ten minutes, 10 GB of disk)
-	MERIDIAN_SNAPSHOT_KEYS=10000,100000,1000000 $(GO) test -count=1 -v -run '^TestSizes$$' -timeout 0 ./region
+	MERIDIAN_SNAPSHOT_KEYS=10000,100000,1000000 $(GOTEST) -count=1 -v -run '^TestSizes$$' -timeout 0 ./region
 
 .PHONY: stores
 stores: ## measure Encrypt with external keys, and with ordinary keys while the proxy hangs
-	MERIDIAN_STORE_TURN=3s $(GO) test -count=1 -v -run '^TestKeyStoreSpeed$$' $(E2E)
+	MERIDIAN_STORE_TURN=3s $(GOTEST) -count=1 -v -run '^TestKeyStoreSpeed$$' $(E2E)
 
 ##@ Distribution
 
@@ -372,10 +395,10 @@ screenshot: build ## regenerate docs/console.png (needs Chromium and curl)
 
 .PHONY: diagrams
 diagrams: build ## regenerate the sequence diagrams in docs (needs Chromium)
-	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_DIAGRAMS=$(CURDIR)/docs $(GO) test -count=1 -tags browser -run '^TestDiagrams$$' ./cluster/console/browser
+	MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_DIAGRAMS=$(CURDIR)/docs $(GOTEST) -count=1 -tags browser -run '^TestDiagrams$$' ./cluster/console/browser
 
 .PHONY: released
 released: api ## record the data, responses and CLI of the binary BEFORE as release NAME, and the Go API
-	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GO) test -count=1 -v -run '^TestKeep$$' ./cluster/released
-	$(GO) test -count=1 -run '^TestReleasedInterfaceIsPreserved$$' ./cluster/cli -release $(NAME)
+	MERIDIAN_BEFORE=$(abspath $(BEFORE)) MERIDIAN_RELEASE=$(NAME) $(GOTEST) -count=1 -v -run '^TestKeep$$' ./cluster/released
+	$(GOTEST) -count=1 -run '^TestReleasedInterfaceIsPreserved$$' ./cluster/cli -release $(NAME)
 	$(call apicheck,-write)

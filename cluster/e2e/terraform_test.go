@@ -28,8 +28,12 @@ import (
 func TestTerraform(t *testing.T) {
 	skipIfShort(t)
 	plugins := terraformPlugins(t)
+	t.Parallel() // the provider mostly sleeps between its checks for eventual consistency
 	for _, lag := range []string{"instant", "aws-like"} {
-		t.Run(lag, func(t *testing.T) { terraformLifecycle(t, plugins, lag) })
+		t.Run(lag, func(t *testing.T) {
+			t.Parallel()
+			terraformLifecycle(t, plugins, lag)
+		})
 	}
 }
 
@@ -37,6 +41,7 @@ func TestTerraform(t *testing.T) {
 func TestTerraformGuide(t *testing.T) {
 	skipIfShort(t)
 	plugins := terraformPlugins(t)
+	t.Parallel()
 	modules := codeBlocks(t, "../../docs/terraform.md", "hcl")
 	if len(modules) != 2 {
 		t.Fatalf("docs/terraform.md has %d configurations, want 2", len(modules))
@@ -76,7 +81,7 @@ func terraformPlugins(t *testing.T) string {
 	t.Helper()
 	plugins := os.Getenv("MERIDIAN_TERRAFORM_PLUGINS")
 	if plugins == "" {
-		t.Skip("set MERIDIAN_TERRAFORM_PLUGINS to a provider mirror containing hashicorp/aws")
+		t.Skip("needs Terraform and its AWS provider, which `make terraform` installs with micromamba")
 	}
 	return plugins
 }
@@ -86,6 +91,7 @@ func terraformPlugins(t *testing.T) string {
 func TestTerraformKeyStores(t *testing.T) {
 	skipIfShort(t)
 	plugins := terraformPlugins(t)
+	t.Parallel()
 	const host, password = "terraform.example.com", "a password of kmsuser"
 	c := startWithIdentity(t, "testdata/terraform/identity.yaml", "instant")
 	c.startProxy(t, host)
@@ -177,8 +183,11 @@ func newTerraformModule(t *testing.T, c *cluster, plugins string, main []byte) *
 	ok(t, os.WriteFile(filepath.Join(tf.dir, "main.tf"), main, 0o600))
 	config := filepath.Join(tf.dir, "config.tfrc")
 	ok(t, os.WriteFile(config, []byte("provider_installation {\n  filesystem_mirror {\n    path = "+strconv.Quote(plugins)+"\n  }\n}\n"), 0o600))
-	tf.env = append(cleanEnv(), "TF_CLI_CONFIG_FILE="+config, "TF_VAR_endpoint=http://"+c.door(), "TF_INPUT=0", "NO_COLOR=1", "TF_CLI_ARGS=-no-color", "CHECKPOINT_DISABLE=1",
-		"AWS_EC2_METADATA_DISABLED=true", "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null")
+	tf.env = append(cleanEnv(), "TF_CLI_CONFIG_FILE="+config, "TF_VAR_endpoint=http://"+c.door(),
+		"TF_INPUT=0", "NO_COLOR=1", "TF_CLI_ARGS=-no-color", "CHECKPOINT_DISABLE=1",
+		"AWS_EC2_METADATA_DISABLED=true", "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null",
+		// Only requests to loopback bypass this closed proxy, so a module that omits an endpoint cannot reach AWS.
+		"HTTPS_PROXY=http://127.0.0.1:1", "HTTP_PROXY=http://127.0.0.1:1", "NO_PROXY=localhost")
 	return tf
 }
 

@@ -30,7 +30,7 @@ func previousBinary() string { return os.Getenv("MERIDIAN_BEFORE") }
 func TestUpgrade(t *testing.T) {
 	skipIfShort(t)
 	if previousBinary() == "" {
-		t.Skip("set MERIDIAN_BEFORE to an earlier release's binary to run this test")
+		t.Skip("needs the last release, which `make upgrade` builds from the Git history; a shallow clone lacks it")
 	}
 	c := newCluster(t, 2, nodes)
 	c.binary = previousBinary()

@@ -14,15 +14,9 @@ fail() {
   exit 1
 }
 
-skipped=0
-skip() {
-  echo "--- SKIP: $1"
-  skipped=$((skipped + 1))
-}
-
-go test -count=1 ./gotest
-(cd ../testcontainers && go test -count=1 ./...) # only compiles unless MERIDIAN_IMAGE is set
-[ -n "${MERIDIAN_IMAGE:-}" ] || skip "the Testcontainers example needs MERIDIAN_IMAGE"
+read -ra go_test <<<"${GOTEST:-go test}"
+"${go_test[@]}" -count=1 ./gotest
+(cd ../testcontainers && "${go_test[@]}" -count=1 ./...) # only compiles here; `make container` runs its tests
 
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
@@ -118,7 +112,7 @@ if python=$("$root/scripts/tools/install.sh" python boto3 pytest pip hatchling);
   fails_without_handling recipes/test_lost_response.py 'AssertionError: the retry created a second key' "${pytest[@]}"
   fails_without_handling recipes/test_wait_for_replica.py "$replica_error" "${pytest[@]}"
 else
-  skip "the Python examples need micromamba, or pip, hatchling, pytest and boto3"
+  "$root/scripts/skip.sh" "the Python examples" "needs micromamba, or pip, hatchling, pytest and boto3"
 fi
 
 if modules=$("$root/scripts/tools/install.sh" node); then
@@ -135,7 +129,5 @@ if modules=$("$root/scripts/tools/install.sh" node); then
   fails_without_handling recipes/lost-response.test.mjs 'the retry created a second key' "${node[@]}"
   fails_without_handling recipes/wait-for-replica.test.mjs "$replica_error" "${node[@]}"
 else
-  skip "the Node.js examples need npm, and the AWS SDK from its registry"
+  "$root/scripts/skip.sh" "the Node.js examples" "needs npm, and the AWS SDK from its registry"
 fi
-
-echo "examples: $((4 - skipped)) passed, $skipped skipped"

@@ -13,7 +13,7 @@ export CGO_ENABLED=0 # a test binary runs in the minimal image, which has no lib
 export MERIDIAN_CONTAINER=1 MERIDIAN_IMAGE=localhost/meridian:latest MERIDIAN_FULL_IMAGE=localhost/meridian-full:latest
 
 skip() {
-  echo "--- SKIP: container: $1"
+  scripts/skip.sh "make container" "$1"
   exit 0
 }
 
@@ -54,5 +54,6 @@ go -C cluster/testcontainers mod download
 if npm install --prefix bin/testcontainers --no-audit --no-fund --silent @testcontainers/localstack@11.14.0; then
   export NODE_PATH=$PWD/bin/testcontainers/node_modules
 fi
-$podman --isolated go test -count=1 -v -timeout 20m -run '^TestContainer' "$@" ./scripts/image
-$podman --isolated go -C cluster/testcontainers test -count=1 -v "$@"
+read -ra go_test <<<"${GOTEST:-go test}"
+$podman --isolated "${go_test[@]}" -count=1 -v -timeout 20m -run '^TestContainer' "$@" ./scripts/image
+$podman --isolated env -C cluster/testcontainers "${go_test[@]}" -count=1 -v "$@"

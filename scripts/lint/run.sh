@@ -31,7 +31,7 @@ if python=$(scripts/tools/install.sh python mypy pytest hatchling) && ruff=$(PAT
   mapfile -t files < <(sources '*.py' '*.pyi')
   check mypy "$python" -m mypy --strict --cache-dir bin/tools/mypy-cache "${files[@]}"
 else
-  echo "--- SKIP: ruff and mypy: install them, pytest and hatchling, or micromamba"
+  scripts/skip.sh "ruff and mypy" "needs micromamba, or ruff, mypy, pytest and hatchling"
 fi
 
 if modules=$(scripts/tools/install.sh node); then
@@ -40,6 +40,6 @@ if modules=$(scripts/tools/install.sh node); then
   mapfile -t files < <(sources '*.js' '*.mjs' '*.cjs' '*.ts')
   check tsc typecheck "${files[@]}"
 else
-  echo "--- SKIP: eslint and tsc: npm is missing or cannot install them"
+  scripts/skip.sh "eslint and tsc" "npm is missing or cannot install them"
 fi
 exit $status

@@ -1,15 +1,17 @@
 #!/usr/bin/env bash
-# Provides the Python and Node.js tools of `make packages`, `make examples` and `make lint-scripts`, in bin/tools.
+# Provides the tools that tests, linters and packaging need. All but Debian's packages go in bin/tools.
 #
 #   install.sh python MODULE...   prints a Python interpreter that can import the modules
 #   install.sh node               prints a node_modules directory with the packages below
+#   install.sh conda NAME         prints the prefix of kubernetes, moto, prometheus or terraform
+#   install.sh debian             installs the missing programs that tests look up in PATH (needs root)
 #
 # It exits with 1 if the tools are unavailable, so that the caller can report a skip.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 tools=$PWD/bin/tools
 
-conda_packages=(python=3.11 pip=26.2.1 pytest=9.1.1 boto3=1.43.107 hatchling=1.32.4 ruff=0.16.9 mypy=2.3.0)
+python_packages=(python=3.11 pip=26.2.1 pytest=9.1.1 boto3=1.43.107 hatchling=1.32.4 ruff=0.16.9 mypy=2.3.0)
 npm_packages=(@aws-sdk/client-kms@3.1164.0 eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2 @types/node@20.19.43)
 
 # ensure DIR PINS COMMAND... runs an installer unless DIR already holds the pinned versions.
@@ -21,11 +23,37 @@ ensure() {
   rm -rf "$dir" && mkdir -p "$tools" && "$@" >&2 && echo "$pins" >"$dir/.pins"
 }
 
+# ensure_conda NAME PACKAGE... installs packages from conda-forge in bin/tools/NAME.
+ensure_conda() {
+  ensure "$tools/$1" "${*:2}" \
+    micromamba create --quiet --yes --prefix "$tools/$1" --override-channels --channel conda-forge "${@:2}"
+}
+
+have() { command -v "$@" >/dev/null; } # succeeds if any of the programs is in PATH
+
+missing_debian_packages() {
+  have aws || echo awscli
+  have cc || echo gcc libc6-dev
+  have chromium chromium-browser google-chrome || echo chromium
+  have curl || echo curl
+  have ip || echo iproute2
+  have npm || echo npm
+  have openssl || echo openssl
+  have softhsm2-util || echo softhsm2
+  have strace || echo strace
+  have xz || echo xz-utils
+  python3 -c 'import botocore' 2>/dev/null || echo python3-botocore
+}
+
+usage() {
+  echo "usage: install.sh python MODULE... | node | conda NAME | debian" >&2
+  exit 2
+}
+
 case ${1:-} in
 python)
   shift
-  ensure "$tools/python" "${conda_packages[*]}" \
-    micromamba create --quiet --yes --prefix "$tools/python" --override-channels --channel conda-forge "${conda_packages[@]}" || true
+  ensure_conda python "${python_packages[@]}" || true
   for python in "$tools/python/bin/python" python3 /usr/bin/python3; do
     if "$python" -c 'import sys; [__import__(name) for name in sys.argv[1:]]' "$@" 2>/dev/null; then
       command -v "$python"
@@ -41,8 +69,29 @@ node)
   find "$tools/node" -name '*.go' -delete
   echo "$tools/node/node_modules"
   ;;
-*)
-  echo "usage: install.sh python MODULE... | node" >&2
-  exit 2
+conda)
+  case ${2:-} in
+  kubernetes) ensure_conda "$2" kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16 ;;
+  moto) ensure_conda "$2" python=3.11 moto=5.1.22 flask=3.1.3 flask-cors=6.0.2 ;;
+  prometheus) ensure_conda "$2" prometheus=2.34.0 ;;
+  terraform) ensure_conda "$2" terraform=1.15.5 terraform-provider-aws=6.46.0 ;;
+  *) usage ;;
+  esac
+  echo "$tools/$2"
   ;;
+debian)
+  read -ra packages <<<"$(missing_debian_packages | xargs)"
+  [ ${#packages[@]} != 0 ] || exit 0
+  if [ "$(id -u)" != 0 ] || ! have apt-get; then
+    echo "install.sh: needs root and apt-get to install ${packages[*]}" >&2
+    exit 1
+  fi
+  apt-get update -qq || true # one unreachable source need not prevent the installation
+  status=0
+  for package in "${packages[@]}"; do # separately, so that an unavailable package affects only its own tests
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$package" >/dev/null || status=1
+  done
+  exit $status
+  ;;
+*) usage ;;
 esac

@@ -1,0 +1,42 @@
+package archtest
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestCINamesEveryTestTarget checks that .ci/run either runs each make target that tests something, or
+// lists it as skipped.
+func TestCINamesEveryTestTarget(t *testing.T) {
+	makefile, err := os.ReadFile("../../Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	script, err := os.ReadFile("../../.ci/run")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// These targets test nothing, or only what other targets test.
+	named := []string{"build", "format", "check", "help", "clean", "generate", "e2e", "tools"}
+	lists := regexp.MustCompile(`(?m)^steps=\(([^)]+)\)|^ +skip_targets ".+" (.+)$`)
+	for _, list := range lists.FindAllStringSubmatch(string(script), -1) {
+		named = append(named, strings.Fields(list[1]+list[2])...)
+	}
+
+	testSections, _, _ := strings.Cut(string(makefile), "##@ Distribution")
+	var targets []string
+	for _, rule := range regexp.MustCompile(`(?m)^([a-z][a-z0-9-]*):.*## `).FindAllStringSubmatch(testSections, -1) {
+		targets = append(targets, rule[1])
+		if !slices.Contains(named, rule[1]) {
+			t.Errorf(".ci/run neither runs nor skips `make %s`", rule[1])
+		}
+	}
+	for _, name := range named {
+		if !slices.Contains(targets, name) {
+			t.Errorf("the Makefile has no test target %s", name)
+		}
+	}
+}

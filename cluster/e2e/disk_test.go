@@ -88,3 +88,20 @@ func injectSyscallFault(t *testing.T, pid int, calls, inject string) (detach fun
 	t.Cleanup(func() { _ = cmd.Process.Kill() })
 	return detach
 }
+
+// TestFailedStartIsDiagnosed checks that status gives the exit code of a node that `meridian start`
+// could not start. That node is no child of the supervisor, so it must record the code itself.
+func TestFailedStartIsDiagnosed(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := start(t, []string{east}, 1)
+	name := east + "/1"
+	c.do(t, "stop", name)
+	ok(t, os.Remove(layout.Dir(c.data).Node(name).Keystore()))
+	if out, err := c.run("start", name); err == nil {
+		t.Fatalf("%s started without its key ring: %s", name, out)
+	}
+	if n := c.nodeOf(t, name); n.ExitCode == nil || *n.ExitCode != 6 || n.ExitReason != "lost" {
+		t.Errorf("got status %+v, want exit code 6 and the reason lost", n)
+	}
+}

@@ -65,6 +65,7 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	on := Machine{Near: o.Near, Network: o.Network, Colocated: o.Colocated, Generator: o.Generator, DrawID: o.DrawID}
 	c, err := load(dir, name, on, safe, o.Logger)
 	if err != nil {
+		recordFailedStart(dir.Node(name), err)
 		return err
 	}
 	stopRequested := make(chan struct{})
@@ -75,7 +76,7 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 		exit(os.Exit, code, func() {
 			o.Logger.Error("node is exiting: "+reason, "node", name, "err", err)
 			fmt.Fprintf(os.Stderr, "meridian: node %s is exiting: %v; %s\n", name, err, advice)
-			c.writeExitFile(code)
+			writeExitFile(c.Dir, code)
 		})
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -86,10 +87,8 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 		go TuneGC(ctx)
 	}
 	n, err := Start(c)
-	if layout.IsDiskFull(err) {
-		c.writeExitFile(ExitFatal)
-	}
 	if err != nil {
+		recordFailedStart(c.Dir, err)
 		return err
 	}
 	o.Logger.Info("node started", "node", name, "kms", c.Node.KMS, "internal", c.Node.Internal, "nats", c.Node.NATS)
@@ -146,12 +145,23 @@ func exit(osExit func(code int), code int, report func()) {
 	osExit(code)
 }
 
+// recordFailedStart saves the exit code of a startup error that restarting the node cannot fix, so
+// that `meridian status` suggests the right repair.
+func recordFailedStart(d layout.NodeDir, err error) {
+	switch {
+	case layout.IsDiskFull(err):
+		writeExitFile(d, ExitFatal)
+	case errors.As(err, new(Unusable)):
+		writeExitFile(d, ExitUnusable)
+	}
+}
+
 // writeExitFile saves the exit code for later commands, because the node's parent process may be
 // long gone. On a full disk only an empty file can be created, which readers treat as ExitFatal.
-func (c *Config) writeExitFile(code int) {
-	f := layout.ExitFile{Format: layout.Format, PID: os.Getpid(), Code: code, At: c.Wall().UTC().Format(time.RFC3339)}
-	if layout.WriteFile(c.Dir.Exit(), f, 0o644) != nil { // the disk may be failing: retry without fsync
+func writeExitFile(d layout.NodeDir, code int) {
+	f := layout.ExitFile{Format: layout.Format, PID: os.Getpid(), Code: code, At: time.Now().UTC().Format(time.RFC3339)}
+	if layout.WriteFile(d.Exit(), f, 0o644) != nil { // the disk may be failing: retry without fsync
 		text, _ := json.Marshal(f) // cannot fail for numbers and a string
-		_ = os.WriteFile(c.Dir.Exit(), text, 0o644)
+		_ = os.WriteFile(d.Exit(), text, 0o644)
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestManualListsEveryEvent checks that docs/events.md has exactly one table row per event type.
+// TestManualListsEveryEvent checks that docs/observe.md has exactly one table row per event type.
 func TestManualListsEveryEvent(t *testing.T) {
-	page, err := os.ReadFile("../../docs/events.md")
+	page, err := os.ReadFile("../../docs/observe.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,10 +23,10 @@ func TestManualListsEveryEvent(t *testing.T) {
 		if i := slices.Index(listed, k.name()); i >= 0 {
 			listed = slices.Delete(listed, i, i+1)
 		} else {
-			t.Errorf("docs/events.md has no row for event %s", k.name())
+			t.Errorf("docs/observe.md has no row for event %s", k.name())
 		}
 	}
 	for _, name := range listed {
-		t.Errorf("docs/events.md has a duplicate or unknown event %s", name)
+		t.Errorf("docs/observe.md has a duplicate or unknown event %s", name)
 	}
 }

@@ -1,4 +1,4 @@
-# The coordinator (`home`) holds the cluster's data directory and runs the gateway, the gateway to all Regions.
+# The coordinator (`home`) holds the cluster's data directory and runs the gateway to all Regions.
 # While it is down, each Region keeps serving requests through its own Service.
 apiVersion: apps/v1
 kind: StatefulSet

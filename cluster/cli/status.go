@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 func (a *app) status() *cobra.Command {
@@ -99,15 +100,14 @@ func (a *app) watch(ctx context.Context, source statusSource, show func(*view.St
 		return err
 	}
 	dir, _ := client.CanonicalDir(t.dir) // fetchStatus reports the error
-	_, err = os.Stat(dir.ClusterFile())
-	existed := t.remote == nil && err == nil
+	existed := t.remote == nil && checkNotRemoved(dir) == nil
 	for {
 		s, err := a.fetchStatus(ctx, source)
 		if ctx.Err() != nil { // canceled during the poll, so the status is incomplete
 			return nil
 		}
-		if _, statErr := os.Stat(dir.ClusterFile()); existed && errors.Is(statErr, fs.ErrNotExist) {
-			return fmt.Errorf("the data directory %s was deleted", dir)
+		if removed := checkNotRemoved(dir); existed && removed != nil {
+			return removed
 		}
 		if err != nil {
 			return err
@@ -117,6 +117,14 @@ func (a *app) watch(ctx context.Context, source statusSource, show func(*view.St
 			return nil
 		}
 	}
+}
+
+// checkNotRemoved returns an error if the data directory of a running cluster no longer exists.
+func checkNotRemoved(dir layout.Dir) error {
+	if _, err := os.Stat(dir.ClusterFile()); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s was removed while the cluster ran", dir)
+	}
+	return nil
 }
 
 // fetchStatus returns the cluster's status, with the command prefix to use in suggested next steps.

@@ -178,7 +178,12 @@ func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time
 	}
 	canceled := ctx.Err() != nil
 	cancel()
-	if superviseErr := <-supervised; superviseErr != nil || canceled {
+	superviseErr := <-supervised
+	// Any step above can fail on a removed directory before the supervisor notices the removal.
+	if removed := checkNotRemoved(c.Dir); removed != nil {
+		return removed
+	}
+	if superviseErr != nil || canceled {
 		return superviseErr // the supervisor's error is the root cause of any other
 	}
 	return err

@@ -2,6 +2,7 @@ package controlapi_test
 
 import (
 	"encoding/json"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -36,7 +37,7 @@ func (a api) wantFaults(want ...string) {
 
 func TestHeal(t *testing.T) {
 	flags := kmstest.Flags("--lag", "aws-like", "--throttle", "aws", "--eventual-consistency")
-	a := api{t, kmstest.Start(t, kmstest.Regions(east, west), flags).URL}
+	a := api{t, kmstest.Start(t, kmstest.Regions(east, west), flags).URL, http.DefaultClient}
 	atStart := []string{"lag*", "throttle*", "consistency*"}
 	a.wantFaults(atStart...)
 
@@ -70,7 +71,7 @@ func TestHeal(t *testing.T) {
 }
 
 func TestOverlappingFaultsEndSeparately(t *testing.T) {
-	a := api{t, kmstest.Start(t, kmstest.Regions(east, west)).URL}
+	a := api{t, kmstest.Start(t, kmstest.Regions(east, west)).URL, http.DefaultClient}
 	const delay, drop = "delay:eu-west-1/1,us-east-1:one-way", "drop:eu-west-1,us-east-1"
 	a.want("POST /faults", `{"kind": "delay", "a": "eu-west-1/leader", "b": "us-east-1", "oneWay": true, "latency": "5ms"}`, 201, delay)
 	a.want("POST /faults", `{"kind": "drop", "a": "us-east-1", "b": "eu-west-1", "probability": 0.5, "for": "1d"}`, 201, `"until"`)
@@ -97,7 +98,7 @@ func TestOverlappingFaultsEndSeparately(t *testing.T) {
 }
 
 func TestRoutesStartRegionsOnDemand(t *testing.T) {
-	a := api{t, kmstest.Start(t).URL}
+	a := api{t, kmstest.Start(t).URL, http.DefaultClient}
 	a.want("POST /faults", `{"kind": "delay", "a": "us-east-1", "b": "us-west-1"}`, 400, "latency")
 	for region, c := range map[string][2]string{
 		"us-west-1":      {"POST /faults", `{"kind": "partition", "a": "us-east-1", "b": "REGION/1"}`},
@@ -138,11 +139,12 @@ func TestNoRouteRevealsTheAccessCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := api{t, server.URL}
+	a := api{t, server.URL, http.DefaultClient}
 	for _, request := range a.requests("Authorization", "Bearer "+code) {
 		if text := a.want(request, "", 401, "access code"); strings.Contains(text, code) {
 			t.Errorf("%s reveals the code to a stranger", request)
 		}
+		a.want(request, "", 401, "access code", "Authorization", "Bearer x"+code)
 		if !strings.HasPrefix(request, "GET") {
 			continue
 		}
@@ -154,7 +156,7 @@ func TestNoRouteRevealsTheAccessCode(t *testing.T) {
 
 // Status 500 is for malfunctions, not for a stopped node or an unknown key.
 func TestStatusOfImpossibleRequests(t *testing.T) {
-	a := api{t, kmstest.Start(t, kmstest.Regions(east)).URL}
+	a := api{t, kmstest.Start(t, kmstest.Regions(east)).URL, http.DefaultClient}
 	const unknown = "mrk-00000000000000000000000000000000"
 	a.want("POST /converge", `{"key": "`+unknown+`"}`, 404, "was not found in any Region")
 	a.want("GET /replication/keys?key=alias/none", "", 404, "there is no alias")

@@ -19,8 +19,9 @@ const east, west = "us-east-1", "eu-west-1"
 
 // api sends raw requests to the control API of a server started by the test.
 type api struct {
-	t   *testing.T
-	url string
+	t    *testing.T
+	url  string
+	http *http.Client
 }
 
 // send sends a request such as "GET /rules" with headers given as name, value pairs.
@@ -37,7 +38,7 @@ func (a api) send(request, body string, headers ...string) (*http.Response, stri
 		r.Header.Set(headers[i], headers[i+1])
 	}
 	r.Host = cmp.Or(r.Header.Get("Host"), r.Host)
-	resp, err := http.DefaultClient.Do(r)
+	resp, err := a.http.Do(r)
 	if err != nil {
 		a.t.Fatal(err)
 	}
@@ -87,7 +88,7 @@ func listKeys(t *testing.T, server *kmstest.KMS, region, code string) {
 func TestRoutes(t *testing.T) {
 	server := kmstest.Start(t, kmstest.Regions(east, west))
 	run := func(name string, test func(*testing.T, api)) {
-		t.Run(name, func(t *testing.T) { test(t, api{t, server.URL}) })
+		t.Run(name, func(t *testing.T) { test(t, api{t, server.URL, http.DefaultClient}) })
 	}
 	run("rules and calls", func(t *testing.T, a api) {
 		a.want("POST /rules", `{"effect": "throttle", "operation": "ListKeys", "count": 1}`, 201, `"id":"r1"`)
@@ -179,7 +180,9 @@ func TestRoutes(t *testing.T) {
 			{"POST /rules", `{"effect": "error"} {}`, "after the JSON"},
 			{"POST /rules", `{"effect": "melt"}`, "unknown effect"},
 			{"POST /partitions", `{"regions": ["us-east-1"]}`, "two different"},
+			{"POST /partitions", `{"regions": ["us-east-1", "us-east-1"]}`, "two different"},
 			{"POST /partitions", `{"regions": ["us-east-1", "mars-1"]}`, "mars-1"},
+			{"DELETE /partitions?regions=us-east-1,", "", "two Regions"},
 			{"DELETE /partitions?regions=", "", "two Regions"},
 			{"POST /faults", `{"kind": "melt", "a": "us-east-1", "b": "eu-west-1"}`, "unknown kind"},
 			{"POST /faults", `{"kind": "partition", "a": "us-east-1", "b": "us-east-1/2"}`, "no node"},
@@ -198,7 +201,13 @@ func TestRoutes(t *testing.T) {
 			{"POST /regions/mars-1/stop", "", "mars-1"},
 			{"POST /regions/us-east-1/stop", `{"mode": "melt"}`, "mode must be"},
 			{"PUT /lag", `{"profile": "aws-like", "class": "creation"}`, "exactly one"},
+			{"PUT /lag", `{"profile": "aws-like", "latency": "1s"}`, "exactly one"},
+			{"PUT /lag", `{"definition": {}, "latency": "1s"}`, "exactly one"},
+			{"PUT /lag", `{"latency": "1s", "class": "aliases", "to": "eu-west-1"}`, "applies within a Region"},
 			{"PUT /lag", `{"profile": "slow"}`, "slow"},
+			{"PUT /throttle", `{"profile": "none"}`, "must be aws or off"},
+			{"GET /calls?account=1", "", "12 digits"},
+			{"GET /calls?after=x", "", "seq of a call"},
 			{"PUT /lag", `{"latency": "-1s"}`, "must be a duration"},
 			{"PUT /lag", `{"latency": "1s", "class": "melt"}`, "melt"},
 			{"PUT /lag", `{"latency": "1s", "to": "mars-1"}`, "mars-1"},

@@ -2,6 +2,7 @@ package controlapi_test
 
 import (
 	"context"
+	"net/http"
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
@@ -11,9 +12,11 @@ import (
 )
 
 func TestInspectionRejectsBadQueries(t *testing.T) {
-	a := api{t, kmstest.Start(t, kmstest.Private(), kmstest.Regions(east)).URL}
+	a := api{t, kmstest.Start(t, kmstest.Private(), kmstest.Regions(east)).URL, http.DefaultClient}
 	const key = "1234abcd-12ab-34cd-56ef-1234567890ab"
 	a.want("GET /events?from=x", "", 400, `from \"x\" must be a whole number`)
+	a.want("GET /events?from=x&follow=y", "", 400, "from")
+	a.want("GET /keys/state?seq=x&at=y&id="+key, "", 400, "seq")
 	a.want("GET /events?regions=nowhere", "", 400, "nowhere")
 	a.want("GET /audit?failed=maybe", "", 400, "must be true or false")
 	a.want("GET /keys/state", "", 400, "neither a key ID nor a key ARN")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -68,4 +69,23 @@ func TestDefaults(t *testing.T) {
 		s.must(s.StartRegions(t.Context(), "us-west-2"))
 		s.wantGet("/", `"http://127.0.0.1:5200"`, "us-west-2")
 	})
+}
+
+func TestRejectedArguments(t *testing.T) {
+	for args, want := range map[string]string{
+		"--melt":                   "the supported flags are --",
+		"us-east-1":                `unexpected argument "us-east-1"`,
+		"--fixed-ids orders":       "cannot be used with --data",
+		"--fixed-clock 2031-02-03": "cannot be used with --data",
+		"--fixed-clock soon":       "soon",
+	} {
+		c := &Config{Dir: filepath.Join(t.TempDir(), "data")}
+		err := c.Parse(strings.Fields(args))
+		if err == nil {
+			_, err = Start(t.Context(), c)
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want an error with %q", args, err, want)
+		}
+	}
 }

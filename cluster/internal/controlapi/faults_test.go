@@ -140,6 +140,9 @@ func TestNoRouteRevealsTheAccessCode(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := api{t, server.URL, http.DefaultClient}
+	if resp, _ := a.send("GET /clock", ""); resp.Header.Get("WWW-Authenticate") != "Bearer" {
+		t.Errorf("the response %s does not name the authentication scheme", resp.Status)
+	}
 	for _, request := range a.requests("Authorization", "Bearer "+code) {
 		if text := a.want(request, "", 401, "access code"); strings.Contains(text, code) {
 			t.Errorf("%s reveals the code to a stranger", request)

@@ -197,6 +197,7 @@ func TestRoutes(t *testing.T) {
 			{"POST /nodes/kill", `{"nodes": ["us-east-1", "mars-1"]}`, "mars-1"},
 			{"POST /nodes/pause", `{"nodes": ["us-east-1"]}`, "share one process"},
 			{"POST /replication/pause", `{"region": "mars-1"}`, "mars-1"},
+			{"POST /converge", `{"timeout": "11m"}`, "from 0s to 10m0s"},
 			{"POST /converge", `{"key": "orders"}`, "not a key ID"},
 			{"POST /regions/mars-1/stop", "", "mars-1"},
 			{"POST /regions/us-east-1/stop", `{"mode": "melt"}`, "mode must be"},

@@ -228,3 +228,18 @@ func TestAdvanceReportsWorkAndAbsentRegions(t *testing.T) {
 		a.want("POST /clock/advance", `{"by": "1h"}`, 409, `"clock":{`)
 	})
 }
+
+func TestAliasOfAnotherAccount(t *testing.T) {
+	withServe(t, bubbletest.Options{}, func(t *testing.T, c *bubbletest.Cluster, a api) {
+		const account = "111122223333"
+		var created struct{ KeyMetadata struct{ KeyID string } }
+		input := map[string]any{"MultiRegion": true}
+		kmstest.OK(t, c.Client().Call(t.Context(), east, account, "CreateKey", input, &created))
+		input = map[string]any{"AliasName": "alias/orders", "TargetKeyId": created.KeyMetadata.KeyID}
+		kmstest.OK(t, c.Client().Call(t.Context(), east, account, "CreateAlias", input, nil))
+
+		a.want("GET /keys/resolve?name=alias/orders", "", 404, "no alias")
+		a.want("GET /keys/resolve?name=alias/orders&account="+account, "", 200, created.KeyMetadata.KeyID)
+		a.want("POST /converge", `{"key": "alias/orders", "account": "`+account+`"}`, 204, "")
+	})
+}

@@ -119,8 +119,9 @@ func (c *call) arn(resource string) string {
 
 // Fields of an ARN.
 const (
-	arnRegion  = 3
-	arnAccount = 4
+	arnRegion   = 3
+	arnAccount  = 4
+	arnResource = 5
 )
 
 // arnField returns one field of an ARN, or "" if name is not an ARN.

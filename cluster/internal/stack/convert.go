@@ -48,8 +48,9 @@ type converter struct {
 // convert builds the mirrored account.
 func (c *converter) convert(in iamPage) (account, error) {
 	for _, e := range slices.Concat(in.Users, in.Groups, in.Roles) {
-		if !strings.Contains(e.ARN, ":iam::"+c.account+":") {
-			return account{}, fmt.Errorf("%.200s is not in account %s: configure the emulator to use that account (for moto, unset MOTO_ACCOUNT_ID)", e.ARN, c.account)
+		if arnField(e.ARN, arnAccount) != c.account {
+			return account{}, fmt.Errorf("%.200s is not in account %s: configure the emulator to use that account "+
+				"(for moto, unset MOTO_ACCOUNT_ID)", e.ARN, c.account)
 		}
 	}
 	c.out = account{ID: c.account, Mirrored: true, AWSManaged: []entity{{Name: "AWSDenyAll", Document: denyAll}}}
@@ -124,7 +125,8 @@ func (c *converter) convertUsers(users []iamEntity, groups map[string]bool) {
 			revoked[k.ID] = ""
 			k.Secret = c.secrets[k.ID]
 			if k.Secret == "" {
-				c.warn("access key %s of user %s is rejected, because it was not created through Meridian's endpoint and its secret is unknown", k.ID, e.Name)
+				c.warn("access key %s of user %s is rejected, because it was not created through Meridian's endpoint "+
+					"and its secret is unknown", k.ID, e.Name)
 			} else if k.Status == "Active" {
 				e.Keys = append(e.Keys, k)
 			}
@@ -231,11 +233,12 @@ func baseEntity(in iamEntity) entity {
 	return e
 }
 
-func isAWSManaged(arn string) bool { return strings.Contains(arn, ":iam::aws:policy/") }
+func isAWSManaged(arn string) bool { return arnField(arn, arnAccount) == "aws" }
 
 // isBuiltIn reports whether arn names an AWS managed policy that every mirrored account has.
 func isBuiltIn(arn string) bool {
-	return strings.HasSuffix(arn, ":iam::aws:policy/AdministratorAccess") || strings.HasSuffix(arn, ":iam::aws:policy/AWSDenyAll")
+	resource := arnField(arn, arnResource)
+	return isAWSManaged(arn) && (resource == "policy/AdministratorAccess" || resource == "policy/AWSDenyAll")
 }
 
 // splitARN returns the path and name in the ARN of an IAM entity.

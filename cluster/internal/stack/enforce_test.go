@@ -10,10 +10,12 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
 const (
@@ -21,7 +23,7 @@ const (
 	secretARN = "arn:aws:secretsmanager:us-east-1:000000000000:secret:db-AbCdEf"
 )
 
-// fakeKMS records requests. It resolves every key to keyPrefix and the key's last path element.
+// fakeKMS records requests. It resolves any name but a key ARN to keyPrefix and the name's last path element.
 type fakeKMS struct {
 	requests []string
 	fail     map[string]*kmsapi.Error // by KeyId
@@ -51,6 +53,9 @@ func (k *fakeKMS) Call(_ *http.Request, r KMSRequest) ([]byte, *kmsapi.Error) {
 		return nil, err
 	}
 	resolved := keyPrefix + key[strings.LastIndex(key, "/")+1:]
+	if strings.HasPrefix(key, "arn:") && strings.Contains(key, ":key/") {
+		resolved = key
+	}
 	return object{"KeyId": resolved, "KeyMetadata": object{"Arn": resolved}}.encode(), nil
 }
 
@@ -60,8 +65,9 @@ type scripted struct {
 	proxy   *Proxy
 	kms     fakeKMS
 	log     strings.Builder
-	replies map[string]string // by operation, or by method and target; headers precede a "|"
+	replies map[string]string // by operation, or by method and target; headers, or status=CODE, precede a "|"
 	seen    []string          // the keys of the backend's requests
+	scopes  []string          // the account, Region and host of each of them
 	last    *http.Request
 	body    string // of last
 }
@@ -75,6 +81,7 @@ func newScripted(t *testing.T, replies map[string]string) *scripted {
 			name = operation
 		}
 		s.seen = append(s.seen, name)
+		s.scopes = append(s.scopes, r.Header.Get(accountHeader)+" "+sigv4.ScopeRegion(r)+" "+r.Host)
 		s.last, s.body = r, string(body)
 		reply, ok := s.replies[name]
 		switch {
@@ -86,6 +93,9 @@ func newScripted(t *testing.T, replies map[string]string) *scripted {
 		if headers, rest, ok := strings.Cut(reply, "|"); ok {
 			setHeaders(w.Header(), headers)
 			reply = rest
+			if status, err := strconv.Atoi(w.Header().Get("Status")); err == nil {
+				w.WriteHeader(status)
+			}
 		}
 		fmt.Fprint(w, reply)
 	}))
@@ -109,7 +119,7 @@ func setHeaders(h http.Header, text string) {
 
 // send sends "s3 METHOD URL HEADERS..." or "SERVICE OPERATION JSON", and clears the earlier records.
 func (s *scripted) send(request string) *httptest.ResponseRecorder {
-	s.seen, s.kms.requests = nil, nil
+	s.forget()
 	words := strings.SplitN(request, " ", 3)
 	var r *http.Request
 	if words[0] == "s3" {
@@ -122,10 +132,16 @@ func (s *scripted) send(request string) *httptest.ResponseRecorder {
 	} else {
 		r = sign(httptest.NewRequest(http.MethodPost, "/", strings.NewReader(words[2])), words[0])
 		r.Header.Set("X-Amz-Target", "Service."+words[1])
+		r.Header.Set("Accept-Encoding", "gzip")
 	}
 	w := httptest.NewRecorder()
 	s.proxy.ServeHTTP(w, r)
 	return w
+}
+
+func (s *scripted) forget() {
+	s.seen, s.scopes = nil, nil
+	s.kms.requests = nil
 }
 
 // expect sends a request that must succeed, and compares its KMS requests and its number of lookups.
@@ -290,7 +306,7 @@ func TestReplicaSecret(t *testing.T) {
 	}
 	const read = `secretsmanager GetSecretValue {"SecretId":"db"}`
 	s.kms.fail = map[string]*kmsapi.Error{"r": kmsapi.Errorf(kmsapi.DisabledException, "disabled")}
-	if out := replicate(); !strings.Contains(out, `"Status":"Failed"`) {
+	if out := replicate(); !strings.Contains(out, `"Status":"Failed","StatusMessage":"Replication failed`) {
 		t.Errorf("with a disabled replica key: %s", out)
 	}
 	if w := s.send(read); !strings.Contains(w.Body.String(), "ResourceNotFoundException") {
@@ -321,8 +337,17 @@ func TestParameterAndLogKeyRequests(t *testing.T) {
 	s.expect(`ssm PutParameter {"Name":"/app/db","Type":"String","Overwrite":true}`, 0)
 	s.expect(`ssm PutParameter {"Name":"/app/db","Type":"SecureString"}`, 0, "us-east-1 Encrypt alias/aws/ssm"+parameter)
 	s.expect(`ssm PutParameter {"Name":"/app/db","Overwrite":true}`, 1, "us-east-1 GenerateDataKey alias/k"+parameter)
+	s.expect(`ssm PutParameter {"Name":"/app/db","Type":"SecureString","KeyId":"new","Overwrite":true}`, 0,
+		"us-east-1 Encrypt new"+parameter)
+	s.expect(`ssm PutParameter {"Name":"/app/db","Type":"SecureString","Overwrite":true}`, 1,
+		"us-east-1 GenerateDataKey alias/k"+parameter)
 	s.expect(`ssm GetParametersByPath {"WithDecryption":true}`, 0, "us-east-1 Decrypt "+keyPrefix+"k"+parameter)
 	s.expect(`ssm GetParameterHistory {"WithDecryption":true}`, 0, "us-east-1 Decrypt old"+parameter)
+	s.replies["GetParameter"] = `{"Parameter":{"Name":"` + parameter[1:] + `","Type":"SecureString","Version":1}}`
+	s.expect(`ssm GetParameter {"WithDecryption":true}`, 0, "us-east-1 Decrypt "+keyPrefix+"k"+parameter)
+	s.replies["GetParameter"] = `{"Parameter":{"Name":"/aws/reference/secretsmanager/db","Type":"SecureString"}}`
+	s.replies["DescribeParameters"] = `{"Parameters":[]}`
+	s.expect(`ssm GetParameter {"WithDecryption":true}`, 1)
 
 	const group = "us-east-1 GenerateDataKey k arn:aws:logs:us-east-1:000000000000:log-group:g as logs"
 	s.expect(`logs CreateLogGroup {"logGroupName":"g"}`, 0)

@@ -63,7 +63,8 @@ type iamPolicy struct {
 // authorizationDetails returns all users, groups, roles and customer managed policies.
 func (c iamClient) authorizationDetails(ctx context.Context) (iamPage, error) {
 	all, err := c.list(ctx, "GetAccountAuthorizationDetails", url.Values{
-		"Filter.member.1": {"User"}, "Filter.member.2": {"Group"}, "Filter.member.3": {"Role"}, "Filter.member.4": {"LocalManagedPolicy"},
+		"Filter.member.1": {"User"}, "Filter.member.2": {"Group"},
+		"Filter.member.3": {"Role"}, "Filter.member.4": {"LocalManagedPolicy"},
 	})
 	if err != nil || len(all.Roles) == 0 {
 		return all, err

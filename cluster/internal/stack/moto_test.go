@@ -39,7 +39,7 @@ func motoProxy(t *testing.T, f *fixture, script string) (p *Proxy, pidFile strin
 	if err := os.WriteFile(program, []byte(text), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	p = NewMotoProxy(program, f, slog.New(slog.DiscardHandler))
+	p = NewMotoProxy(program, f, slog.New(slog.NewTextHandler(&f.log, nil)))
 	p.SetKMS(new(fakeKMS))
 	t.Cleanup(p.Close)
 	return p, pidFile
@@ -88,13 +88,33 @@ func TestMotoStartsOnFirstUse(t *testing.T) {
 	<-p.backend.moto.exited
 	request()
 	pid := started(2)
+	if err := p.Sync(t.Context()); err == nil || !strings.Contains(err.Error(), "served") {
+		t.Errorf("Sync did not read the running moto's IAM: %v", err)
+	}
 
 	p.Close()
+	if strings.Count(f.log.String(), "lost its data") != 1 {
+		t.Errorf("want one error, for the process that was killed:\n%s", &f.log)
+	}
 	if syscall.Kill(pid, 0) == nil {
 		t.Error("moto still runs after Close")
 	}
 	if _, err := os.Stat(filepath.Dir(*p.backend.moto.socket.Load())); err == nil {
 		t.Error("Close left the socket's directory")
+	}
+}
+
+func TestMotoLoadsManagedPolicies(t *testing.T) {
+	const name = "MOTO_IAM_LOAD_MANAGED_POLICIES"
+	for value, want := range map[string]string{"": "true", "false": "false"} {
+		t.Setenv(name, value)
+		if value == "" {
+			os.Unsetenv(name)
+		}
+		p, _ := motoProxy(t, newFixture(t), `echo "load=$`+name+`"`)
+		if body := listBuckets(p).Body.String(); !strings.Contains(body, "load="+want) {
+			t.Errorf("with %s=%s: %s", name, value, body)
+		}
 	}
 }
 

@@ -40,7 +40,8 @@ func Service(r *http.Request) string {
 // the error.
 func Reject(w http.ResponseWriter, r *http.Request) {
 	reject(w, r, "UnsupportedService", fmt.Sprintf("Meridian provides only kms and %s, not %.64s. "+
-		"To use one endpoint for all services, run another emulator and pass --forward-to URL to `meridian serve` (or set %s) or `meridian explore`.",
+		"To use one endpoint for all services, run another emulator and pass --forward-to URL "+
+		"to `meridian serve` (or set %s) or `meridian explore`.",
 		sts.Service, Service(r), EnvVar))
 }
 

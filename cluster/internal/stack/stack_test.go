@@ -38,16 +38,25 @@ type fixture struct {
 	log      bytes.Buffer
 	details  string
 	keys     string
-	other    http.HandlerFunc // serves everything but the mirror's own requests
+	other    http.HandlerFunc            // serves everything but the mirror's own requests
+	replaced map[string]http.HandlerFunc // by action; these take precedence
+	actions  []string                    // of the requests so far, except those for further pages
 	upstream *httptest.Server
 }
 
 func newFixture(t *testing.T) *fixture {
-	f := &fixture{t: t}
+	f := &fixture{t: t, other: respond(http.StatusOK, "")}
 	f.upstream = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		action := r.FormValue("Action")
+		if r.FormValue("Marker") == "" {
+			f.actions = append(f.actions, action)
+		}
+		if serve := f.replaced[action]; serve != nil {
+			serve(w, r)
+			return
+		}
 		result, ok := map[string]string{
 			"GetAccountAuthorizationDetails": f.details,
 			"ListAccessKeys":                 "<AccessKeyMetadata>" + f.keys + "</AccessKeyMetadata>",
@@ -59,7 +68,7 @@ func newFixture(t *testing.T) *fixture {
 			http.Error(w, "<ErrorResponse><Error><Code>NoSuchEntity</Code></Error></ErrorResponse>", http.StatusNotFound)
 			return
 		}
-		if !ok {
+		if !ok || r.FormValue("Version") != "2010-05-08" {
 			f.other(w, r)
 			return
 		}
@@ -70,6 +79,13 @@ func newFixture(t *testing.T) *fixture {
 	}))
 	t.Cleanup(f.upstream.Close)
 	return f
+}
+
+func respond(status int, body string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(status)
+		fmt.Fprint(w, body)
+	}
 }
 
 func (f *fixture) CheckDevelopmentKeys() error { return f.disabled }
@@ -98,6 +114,23 @@ func (f *fixture) directory() *identity.Directory {
 		f.t.Fatal(err)
 	}
 	return d
+}
+
+// policiesOf lists the names of a mirrored principal's policies and permissions boundary.
+func (f *fixture) policiesOf(arn string) string {
+	f.t.Helper()
+	c, ok := f.directory().Principal("aws", arn)
+	if !ok {
+		return "no such principal"
+	}
+	var names strings.Builder
+	for _, p := range c.Policies.Identity {
+		names.WriteString(p.Name)
+	}
+	if c.Policies.Boundary != nil {
+		names.WriteString("within " + c.Policies.Boundary.Name)
+	}
+	return names.String()
 }
 
 func sign(r *http.Request, service string) *http.Request {
@@ -157,19 +190,8 @@ func TestMirrorConvertsEntities(t *testing.T) {
 		prefix + "user/staff/bob":              "inline policy p of group dev",
 		"arn:aws:iam::111122223333:user/alice": "",
 	} {
-		c, ok := d.Principal("aws", arn)
-		if !ok {
-			t.Fatalf("%s is missing from\n%s", arn, f.file)
-		}
-		var got strings.Builder
-		for _, p := range c.Policies.Identity {
-			got.WriteString(p.Name)
-		}
-		if c.Policies.Boundary != nil {
-			got.WriteString("within " + c.Policies.Boundary.Name)
-		}
-		if got.String() != want {
-			t.Errorf("%s has policies %q, want %q", arn, got.String(), want)
+		if got := f.policiesOf(arn); got != want {
+			t.Errorf("%s has policies %q, want %q", arn, got, want)
 		}
 	}
 	for _, want := range []string{"unknown is denied everything", "role APP is skipped", "role bad name is skipped", "policy broken is skipped"} {
@@ -254,7 +276,10 @@ func sendQuery(p *Proxy, service, accessKey, form string) *httptest.ResponseReco
 }
 
 func TestFinishedStackIsMirrored(t *testing.T) {
-	for status, want := range map[string]bool{"CREATE_IN_PROGRESS": false, "CREATE_COMPLETE": true, "UPDATE_FAILED": true} {
+	for status, want := range map[string]bool{
+		"CREATE_IN_PROGRESS": false, "CREATE_COMPLETE": true, "UPDATE_FAILED": true,
+		"Stack with id app does not exist": true,
+	} {
 		f := newFixture(t)
 		f.details = role("app", "")
 		f.other = func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, "<StackStatus>%s</StackStatus>", status) }
@@ -267,13 +292,22 @@ func TestFinishedStackIsMirrored(t *testing.T) {
 
 func TestStackAliasErrorNamesTheCause(t *testing.T) {
 	f := newFixture(t)
-	f.other = func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "crash", http.StatusInternalServerError) }
-	for template, want := range map[string]string{
-		"AWS::KMS::Alias": "kms:CreateAlias", "AWS::KMS::Alias,AWS::KMS::Key": "crash", "AWS::S3::Bucket": "crash",
+	for _, tt := range []struct {
+		template   string
+		status     int
+		body, want string
+	}{
+		{"AWS::KMS::Alias", 500, "crash", "kms:CreateAlias"},
+		{"AWS::KMS::Alias", 400, "NotFoundException", "kms:CreateAlias"},
+		{"AWS::KMS::Alias", 400, "AlreadyExistsException", "AlreadyExistsException"},
+		{"AWS::KMS::Alias", 200, "stack/NotFoundPage", "stack/NotFoundPage"},
+		{"AWS::KMS::Alias,AWS::KMS::Key", 500, "crash", "crash"},
+		{"AWS::S3::Bucket", 500, "crash", "crash"},
 	} {
-		w := sendQuery(f.proxy(), "cloudformation", "test", "Action=CreateStack&TemplateBody="+template)
-		if !strings.Contains(w.Body.String(), want) {
-			t.Errorf("%s: got %s, want %s", template, w.Body, want)
+		f.other = respond(tt.status, tt.body)
+		w := sendQuery(f.proxy(), "cloudformation", "test", "Action=CreateStack&TemplateBody="+tt.template)
+		if !strings.Contains(w.Body.String(), tt.want) {
+			t.Errorf("%+v: got %s", tt, w.Body)
 		}
 	}
 }
@@ -316,20 +350,25 @@ func TestProxyErrors(t *testing.T) {
 		{"upstream down", func(f *fixture) { f.upstream.Close() }, 502, "<Code>BadGateway</Code>"},
 		{"other account", func(f *fixture) { f.details = strings.ReplaceAll(role("app", ""), "000000000000", "123456789012") }, 400, "MOTO_ACCOUNT_ID"},
 		{"account in the identity file", func(f *fixture) { f.file = []byte(`accounts: [{id: "000000000000"}]`) }, 400, "would be overwritten"},
+		{"identity file that is a list", func(f *fixture) { f.file = []byte(`[a, b]`) }, 400, "must be a mapping"},
 		{"no development keys", func(f *fixture) { f.disabled = errors.New("disabled") }, 400, "<Code>AccessDenied</Code>"},
 	} {
 		f := newFixture(t)
-		f.other = func(http.ResponseWriter, *http.Request) {}
 		tt.set(f)
 		if w := callIAM(f.proxy(), "CreateRole"); w.Code != tt.status || !strings.Contains(w.Body.String(), tt.want) {
 			t.Errorf("%s: got %d %s", tt.name, w.Code, w.Body)
 		}
 	}
-	for _, bad := range []string{"moto:5000", "http://", "ftp://moto", "http://moto/path", "http://a:b@moto"} {
+	for _, bad := range []string{"moto:5000", "http://", "ftp://moto", "http://moto/path", "http://a:b@moto", "http://moto?a"} {
 		if _, err := NewProxy(bad, nil, nil); err == nil {
 			t.Errorf("NewProxy accepted %q", bad)
 		}
 	}
+	p, err := NewProxy("https://localhost/", nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Close() // has no process to stop
 }
 
 // TestProxyStreams uploads more than the HTTP server would hold in memory, and reads the start of a
@@ -382,8 +421,8 @@ func TestS3MetadataStaysLowerCase(t *testing.T) {
 	f, w := newFixture(t), httptest.NewRecorder()
 	f.other = func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("X-Amz-Meta-Owner", "Bob") }
 	f.proxy().ServeHTTP(w, sign(httptest.NewRequest(http.MethodHead, "/b/o", nil), "s3"))
-	if name := "x-amz-meta-owner"; len(w.Header()[name]) != 1 {
-		t.Errorf("no header %s in %v", name, w.Header())
+	if name := "x-amz-meta-owner"; len(w.Header()[name]) != 1 || w.Header().Get(name) != "" {
+		t.Errorf("want only the spelling %s in %v", name, w.Header())
 	}
 }
 
@@ -393,6 +432,9 @@ func TestRejectUsesServiceProtocol(t *testing.T) {
 		{"iam", "Content-Type", form, "<ErrorResponse><Error><Type>Sender</Type><Code>UnsupportedService<"},
 		{"ec2", "Content-Type", form, "<Response><Errors><Error><Code>UnsupportedService<"},
 		{"s3", "Content-Type", form, "<Error><Code>UnsupportedService<"},
+		{"s3express", "Accept", "*/*", "<Error><Code>UnsupportedService<"},
+		{"", "Authorization", "", "<Error><Code>UnsupportedService<"},
+		{"cloudfront", "Accept", "*/*", "<ErrorResponse>"},
 		{"route53", "Accept", "*/*", "<ErrorResponse>"},
 		{"dynamodb", "X-Amz-Target", "DynamoDB_20120810.ListTables", `{"__type":"UnsupportedService"`},
 		{"lambda", "Accept", "*/*", `{"__type":"UnsupportedService"`},
@@ -403,6 +445,10 @@ func TestRejectUsesServiceProtocol(t *testing.T) {
 		Reject(w, r)
 		if w.Header().Get("X-Amzn-Requestid") == "" {
 			t.Errorf("%s: no request ID", tt.service)
+		}
+		contentType := map[byte]string{'<': "text/xml", '{': "application/json", 0xa2: "application/cbor"}[tt.want[0]]
+		if got := w.Header().Get("Content-Type"); got != contentType {
+			t.Errorf("%s: got the content type %q, want %q", tt.service, got, contentType)
 		}
 		if body := w.Body.String(); w.Code != http.StatusBadRequest || !strings.HasPrefix(body, tt.want) || !strings.Contains(body, "--forward-to") {
 			t.Errorf("%s: got %d %q", tt.service, w.Code, body)
@@ -420,6 +466,11 @@ func TestTrimPolicy(t *testing.T) {
 	} {
 		if got := trimPolicy(`{"Statement":` + statement + `}`); got != `{"Statement":[`+want+`]}` {
 			t.Errorf("%s: got %s, want %s", statement, got, want)
+		}
+	}
+	for _, malformed := range []string{"", "{}", "["} { // must stay invalid, so that its users are denied
+		if got := trimPolicy(malformed); got != malformed {
+			t.Errorf("%q became %s", malformed, got)
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 // and for AWS's "common errors", which the KMS service model does not list. {key} is a placeholder
 // for the key's ARN.
 var messages = map[string]string{
-	kmsapi.AccessDeniedException: "User: arn:{partition}:iam::{account}:root is not authorized to perform: kms:{operation} on resource: {key} " +
-		"because no resource-based policy allows the kms:{operation} action",
+	kmsapi.AccessDeniedException: "User: arn:{partition}:iam::{account}:root is not authorized to perform: " +
+		"kms:{operation} on resource: {key} because no resource-based policy allows the kms:{operation} action",
 	kmsapi.AlreadyExistsException:       "{key} already exists",
 	kmsapi.DependencyTimeoutException:   "The system timed out while trying to fulfill the request. You can retry the request.",
 	kmsapi.DisabledException:            "{key} is disabled.",
@@ -25,9 +25,10 @@ var messages = map[string]string{
 	kmsapi.InvalidCiphertextException:   "", // AWS sends no message
 	kmsapi.InvalidSignatureException: "The request signature we calculated does not match the signature you provided. " +
 		"Check your AWS Secret Access Key and signing method. Consult the service documentation for details.",
-	kmsapi.KMSInternalException:                "The request was rejected because of an internal failure. The request can be retried.",
-	kmsapi.KMSInvalidStateException:            "{key} is pending deletion.",
-	kmsapi.KeyUnavailableException:             "The request was rejected because the specified KMS key was not available. You can retry the request.",
+	kmsapi.KMSInternalException:     "The request was rejected because of an internal failure. The request can be retried.",
+	kmsapi.KMSInvalidStateException: "{key} is pending deletion.",
+	kmsapi.KeyUnavailableException: "The request was rejected because the specified KMS key was not available. " +
+		"You can retry the request.",
 	kmsapi.LimitExceededException:              "The request was rejected because a quota was exceeded.",
 	kmsapi.MissingAuthenticationTokenException: "Missing Authentication Token",
 	kmsapi.NotAuthorizedException:              "You do not have permission to perform this action.",

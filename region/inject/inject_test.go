@@ -2,6 +2,7 @@ package inject
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"testing"
 	"time"
@@ -25,6 +26,9 @@ func TestWireFormat(t *testing.T) {
 		{Effect: "latency", Lag: time.Second}:  {"effect=latency", `stale-query={"lag":1000000000}`},
 		{DryRun: true, Code: "A", Status: 503}: {"code=A&effect=&message=&status=503"},
 		{Authenticate: true}:                   {"authenticate=&effect="},
+
+		{Via: Via{Service: "s3"}}:                    {"as-service=false&effect=&via=s3"},
+		{Via: Via{Service: "logs", AsService: true}}: {"as-service=true&effect=&via=logs"},
 	} {
 		header := append([]string{"id"}, values...)
 		if got := d.Header("id"); !slices.Equal(got, header) {
@@ -32,6 +36,27 @@ func TestWireFormat(t *testing.T) {
 		}
 		if got := parse(header); got != d {
 			t.Errorf("%q is read as %+v, want %+v", header, got, d)
+		}
+	}
+	if got := parse(nil); got != (Directive{}) {
+		t.Errorf("a request without the header is read as %+v", got)
+	}
+}
+
+// A node serves only the API's path, so a request to DryRunPath must fail unless it is a dry run.
+func TestOnlyDryRunsAreRedirected(t *testing.T) {
+	for _, tc := range []struct {
+		directive Directive
+		url, want string
+	}{
+		{Directive{DryRun: true}, DryRunPath + "?Action=GetCallerIdentity", "/?Action=GetCallerIdentity"},
+		{Directive{DryRun: true}, "/other", "/other"},
+		{Directive{Effect: LostResponse}, DryRunPath, DryRunPath},
+		{Directive{}, DryRunPath, DryRunPath},
+	} {
+		r := httptest.NewRequest(http.MethodPost, tc.url, nil)
+		if got := Accept(r, tc.directive.Header("id")).URL.String(); got != tc.want {
+			t.Errorf("%s with %+v is served as %s, want %s", tc.url, tc.directive, got, tc.want)
 		}
 	}
 }

@@ -60,3 +60,15 @@ func TestCloseCancelsAndWaits(t *testing.T) {
 		}
 	})
 }
+
+func TestNothingRunsAfterClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := New()
+		for range 100 { // select chooses at random between the free slot and the shutdown
+			o.Close()
+			if err := o.Do(t.Context(), nothing); !errors.Is(err, ErrClosed) {
+				t.Fatalf("Do = %v, want ErrClosed", err)
+			}
+		}
+	})
+}

@@ -34,7 +34,7 @@ func PlanNode(c *layout.Cluster, r *layout.Region, n int, host string) layout.No
 }
 
 // ClientHost returns the address on which a remote node serves KMS requests: loopback, unless the
-// front door is exposed to other machines.
+// gateway is exposed to other machines.
 func ClientHost(c *layout.Cluster, host string) string {
 	if c.Listen == "" || c.Listen == "localhost" || net.ParseIP(c.Listen).IsLoopback() {
 		return c.Host
@@ -50,7 +50,11 @@ var hostName = regexp.MustCompile(`^[A-Za-z0-9_]([-A-Za-z0-9_]*[A-Za-z0-9_])?(\.
 
 // CheckHost returns an error unless host is a DNS name or a specific IP address, without a port.
 func CheckHost(host string) error {
-	if ip := net.ParseIP(host); ip != nil && !ip.IsUnspecified() || ip == nil && len(host) <= 253 && hostName.MatchString(host) {
+	valid := len(host) <= 253 && hostName.MatchString(host)
+	if ip := net.ParseIP(host); ip != nil {
+		valid = !ip.IsUnspecified()
+	}
+	if valid {
 		return nil
 	}
 	return fmt.Errorf("%.100q is not a valid host: use a DNS name or a specific IP address, such as kms-1.example.com or 10.0.0.1", host)

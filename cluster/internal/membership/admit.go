@@ -41,6 +41,9 @@ func stageOf(n layout.Node, members []control.Member, s control.Status) stage {
 	return stageReady
 }
 
+// needsLeader reports whether a change of the Raft configuration ends the stage.
+func (s stage) needsLeader() bool { return s == stageNonMember || s == stageNonvoter }
+
 // String returns a predicate for messages of the form "node NAME ...".
 func (s stage) String() string {
 	return [...]string{"does not respond", "is not a voter yet", "is not a voter yet", "is not ready yet", "is ready"}[s]
@@ -92,13 +95,17 @@ func (m *Manager) advance(ctx context.Context, n layout.Node) (stage, error) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	at, leader, err := m.observe(ctx, n)
-	if err != nil || at != stageNonMember && at != stageNonvoter {
+	if err != nil || !at.needsLeader() {
 		return at, err
 	}
 	if err := leader.AddMember(ctx, control.Member{ID: n.ID, Addr: n.Internal, Voter: at == stageNonvoter}); err != nil {
 		return at, err
 	}
-	m.Logf("node %s %s", n.Name, map[stage]string{stageNonMember: "joined the Raft group and is catching up", stageNonvoter: "is now a voter"}[at])
+	if at == stageNonMember {
+		m.Logf("node %s joined the Raft group and is catching up", n.Name)
+	} else {
+		m.Logf("node %s is now a voter", n.Name)
+	}
 	return at, nil
 }
 
@@ -153,7 +160,7 @@ func RunAdmission(ctx context.Context, load func() *Manager) {
 func (m *Manager) tryAdvance(ctx context.Context, n layout.Node) (stage, error) {
 	pollCtx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	if at, _, err := m.observe(pollCtx, n); err != nil || at != stageNonMember && at != stageNonvoter {
+	if at, _, err := m.observe(pollCtx, n); err != nil || !at.needsLeader() {
 		return at, nil
 	}
 	unlock, err := m.tryLockRegion(layout.RegionOf(n.Name))

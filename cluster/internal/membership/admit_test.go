@@ -10,6 +10,7 @@ import (
 func TestStageOf(t *testing.T) {
 	voter, nonvoting := control.Member{ID: "it", Voter: true}, control.Member{ID: "it"}
 	runs, isReady := control.Status{ID: "it"}, control.Status{ID: "it", Ready: true}
+	another := control.Status{ID: "previous-node", Ready: true}
 	for _, tc := range []struct {
 		what    string
 		replica bool
@@ -18,7 +19,7 @@ func TestStageOf(t *testing.T) {
 		want    stage
 	}{
 		{what: "no response", member: voter, want: stageUnreachable},
-		{what: "another node has its address", member: voter, status: control.Status{ID: "previous-node", Ready: true}, want: stageUnreachable},
+		{what: "another node has its address", member: voter, status: another, want: stageUnreachable},
 		{what: "new node", status: runs, want: stageNonMember},
 		{what: "removed but still reports ready", status: isReady, want: stageNonMember},
 		{what: "non-voter catching up", member: nonvoting, status: runs, want: stageNonvoter},

@@ -20,13 +20,16 @@ var errTokenUsed = errors.New("this token was already used: each token admits on
 
 // Invite passes a single-use join token to onToken and adds a node on the machine that presents it
 // in time. It rolls the addition back if the node does not become ready.
-func (m *Manager) Invite(ctx context.Context, place string, readReplica bool, within time.Duration, onToken func(token string)) (Addition, error) {
+func (m *Manager) Invite(
+	ctx context.Context, place string, readReplica bool, within time.Duration, onToken func(token string),
+) (Addition, error) {
 	region, err := m.targetRegion(place)
 	if err != nil {
 		return Addition{}, err
 	}
 	if len(m.File.Authority) == 0 {
-		return Addition{}, errors.New("this cluster was created by an earlier release and has no certificate authority: run `meridian down` and `meridian up` to create one")
+		return Addition{}, errors.New("this cluster was created by an earlier release and has no certificate authority: " +
+			"run `meridian down` and `meridian up` to create one")
 	}
 	token := trust.NewToken(net.JoinHostPort(PeersHost(m.File), strconv.Itoa(region.Port+layout.InternalOffset)))
 	type reply struct {
@@ -55,7 +58,8 @@ func (m *Manager) Invite(ctx context.Context, place string, readReplica bool, wi
 	case req = <-requests:
 	case <-waitCtx.Done():
 		if used.CompareAndSwap(false, true) {
-			return Addition{}, cmp.Or(ctx.Err(), fmt.Errorf("%w: no machine joined within %v, and the token has expired", client.ErrUnknown, within))
+			expired := fmt.Errorf("%w: no machine joined within %v, and the token has expired", client.ErrUnknown, within)
+			return Addition{}, cmp.Or(ctx.Err(), expired)
 		}
 		req = <-requests // a request arrived just before the deadline
 	}
@@ -64,7 +68,9 @@ func (m *Manager) Invite(ctx context.Context, place string, readReplica bool, wi
 
 // addInvited provisions a node for an invited machine, sends its files through respond, and admits
 // it. It rolls the addition back if the node does not become ready.
-func (m *Manager) addInvited(ctx context.Context, place string, readReplica bool, req JoinRequest, respond func(JoinResponse, error)) (result Addition, err error) {
+func (m *Manager) addInvited(
+	ctx context.Context, place string, readReplica bool, req JoinRequest, respond func(JoinResponse, error),
+) (result Addition, err error) {
 	m.Logf("received a join request from %s", req.Host)
 	unlock, err := m.LockRegion(ctx, layout.RegionOf(place))
 	if err != nil {

@@ -51,7 +51,9 @@ type busyError struct{ error }
 
 // JoinWithRetry is an idempotent Join for machines that join at every startup. It retries until the
 // cluster accepts it, and reuses the node already in dir if that is still in the cluster.
-func JoinWithRetry(ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any)) (d layout.Dir, name string, err error) {
+func JoinWithRetry(
+	ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any),
+) (d layout.Dir, name string, err error) {
 	if d, err = client.CanonicalDir(dir); err != nil {
 		return d, "", err
 	}
@@ -106,7 +108,8 @@ func rejoin(ctx context.Context, d layout.Dir, name string, token trust.Token, r
 			if err != nil {
 				return "", err
 			}
-			note("node %s (%s) is no longer in the cluster. Its files were moved to %s; they contain keys, so delete them when you no longer need them", name, f.ID, aside)
+			note("node %s (%s) is no longer in the cluster. Its files were moved to %s; "+
+				"they contain keys, so delete them when you no longer need them", name, f.ID, aside)
 			return got.Node, datadir.Create(d, func(staged layout.Dir) error { return staged.Install(got.Files) }, nil)
 		case !errors.As(err, new(busyError)) || client.Wait(reqCtx, time.Second) != nil:
 			return name, ctx.Err()
@@ -133,17 +136,22 @@ func requestJoin(ctx context.Context, token trust.Token, req JoinRequest) (got J
 	transport.TLSClientConfig, transport.DisableKeepAlives = token.Client(), true
 	resp, err := (&http.Client{Transport: transport}).Do(r)
 	if err != nil {
-		return got, retryableError{fmt.Errorf("cannot reach the cluster: %w. Check that `meridian invite` is still running and that no firewall blocks this machine", err)}
+		return got, retryableError{fmt.Errorf("cannot reach the cluster: %w. "+
+			"Check that `meridian invite` is still running and that no firewall blocks this machine", err)}
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxJoinResponse+1))
 	switch {
 	case err != nil:
-		return got, retryableError{fmt.Errorf("the cluster's response was cut off; a token from `meridian invite` is now used up, so create another: %w", err)}
-	case resp.StatusCode == http.StatusConflict:
-		return got, retryableError{busyError{fmt.Errorf("the cluster rejected the join request: %s", strings.TrimSpace(string(body[:min(len(body), 1000)])))}}
+		return got, retryableError{fmt.Errorf("the cluster's response was cut off; "+
+			"a token from `meridian invite` is now used up, so create another: %w", err)}
 	case resp.StatusCode != http.StatusOK:
-		return got, fmt.Errorf("the cluster rejected the join request: %s", strings.TrimSpace(string(body[:min(len(body), 1000)])))
+		reason := strings.TrimSpace(string(body[:min(len(body), 1000)]))
+		err := fmt.Errorf("the cluster rejected the join request: %s", reason)
+		if resp.StatusCode == http.StatusConflict {
+			return got, retryableError{busyError{err}}
+		}
+		return got, err
 	case len(body) > maxJoinResponse:
 		return got, fmt.Errorf("the cluster's response exceeds %d bytes", maxJoinResponse)
 	}

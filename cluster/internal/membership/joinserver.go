@@ -60,7 +60,8 @@ type JoinResponse struct {
 // same node ID.
 func (m *Manager) packNode(n layout.Node, attempt string) (w JoinResponse, err error) {
 	w.Node = n.Name
-	if _, err := keyring.OpenSessions(m.Dir.SessionKey(), m.File.ID, rand.Reader); err != nil { // create the session key if no local node has done so
+	// Create the session key if no local node has done so.
+	if _, err := keyring.OpenSessions(m.Dir.SessionKey(), m.File.ID, rand.Reader); err != nil {
 		return w, err
 	}
 	if w.Files, err = m.Dir.Shared(); err != nil {
@@ -87,7 +88,8 @@ func (m *Manager) packNode(n layout.Node, attempt string) (w JoinResponse, err e
 	if err != nil {
 		return w, err
 	}
-	w.Files[filepath.Base(m.Dir.Joined())], err = self.Grant(trust.Name{Role: trust.Node, Node: n.Name, ID: n.ID}, xks.KMSName(layout.RegionOf(n.Name)))
+	name := trust.Name{Role: trust.Node, Node: n.Name, ID: n.ID}
+	w.Files[filepath.Base(m.Dir.Joined())], err = self.Grant(name, xks.KMSName(layout.RegionOf(n.Name)))
 	return w, err
 }
 
@@ -125,7 +127,7 @@ func (m *Manager) removeDelivered(n layout.Node) error {
 // ServeJoins starts a TLS server that authenticates join requests with token and passes them to
 // handle. The returned function shuts the server down.
 func (m *Manager) ServeJoins(token trust.Token, handle func(JoinRequest) (JoinResponse, error)) (end func(context.Context), err error) {
-	_, port, err := net.SplitHostPort(token.Addr)
+	host, port, err := net.SplitHostPort(token.Addr)
 	if err != nil {
 		return nil, err
 	}
@@ -137,9 +139,21 @@ func (m *Manager) ServeJoins(token trust.Token, handle func(JoinRequest) (JoinRe
 	if err != nil {
 		return nil, err
 	}
-	known, _, _ := net.SplitHostPort(token.Addr)
-	server := httpserver.New(httpserver.Config{Names: []string{known}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != joinPath && r.URL.Path != rejoinPath || !token.Matches(r.Header.Get("Authorization")) {
+	server := httpserver.New(httpserver.Config{Names: []string{host}, Handler: joinHandler(token, handle)})
+	go func() { _ = server.Serve(tls.NewListener(listener, config)) }() // returns on Shutdown
+	return func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), adminTimeout)
+		defer cancel()
+		if server.Shutdown(ctx) != nil {
+			server.Close()
+		}
+	}, nil
+}
+
+func joinHandler(token trust.Token, handle func(JoinRequest) (JoinResponse, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		knownPath := r.URL.Path == joinPath || r.URL.Path == rejoinPath
+		if !knownPath || !token.Matches(r.Header.Get("Authorization")) {
 			http.Error(w, "this token is not valid", http.StatusForbidden)
 			return
 		}
@@ -165,15 +179,7 @@ func (m *Manager) ServeJoins(token trust.Token, handle func(JoinRequest) (JoinRe
 			w.Header().Set("Content-Type", "application/json")
 			_ = json.NewEncoder(w).Encode(resp) // the machine retries if the response is lost
 		}
-	})})
-	go func() { _ = server.Serve(tls.NewListener(listener, config)) }() // returns on Shutdown
-	return func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), adminTimeout)
-		defer cancel()
-		if server.Shutdown(ctx) != nil {
-			server.Close()
-		}
-	}, nil
+	}
 }
 
 // HandleJoin assigns a node to a joining machine: one already prepared for that machine, a
@@ -187,11 +193,11 @@ func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (w JoinRespon
 	if req.Has != "" {
 		listed := slices.IndexFunc(region.Nodes, func(n layout.Node) bool { return n.ID == req.Has })
 		if datadir.Exists(datadir.NodeStaging(m.Dir, region.Name)) { // a recovery that drops this node may be in progress
-			if unlock, err := m.tryLockRegion(region.Name); err != nil {
+			unlock, err := m.tryLockRegion(region.Name)
+			if err != nil {
 				return w, err
-			} else {
-				unlock()
 			}
+			unlock()
 		}
 		if listed >= 0 {
 			return JoinResponse{Node: region.Nodes[listed].Name}, nil

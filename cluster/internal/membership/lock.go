@@ -70,7 +70,8 @@ func (m *Manager) lockNode(ctx context.Context, name, verb string) (n layout.Nod
 		if err := m.client().Check(name); err != nil {
 			return n, nil, err
 		}
-		return n, nil, fmt.Errorf("%w: %s is not a node: %s one at a time, such as %s", client.ErrUsage, name, verb, layout.NodeName(name, 1))
+		return n, nil, fmt.Errorf("%w: %s is not a node: %s one at a time, such as %s",
+			client.ErrUsage, name, verb, layout.NodeName(name, 1))
 	}
 	if unlock, err = m.LockRegion(ctx, layout.RegionOf(name)); err != nil {
 		return n, nil, err

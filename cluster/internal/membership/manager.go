@@ -86,7 +86,8 @@ func (m *Manager) members(ctx context.Context, region string) (leader *control.C
 			return leader, list, nil
 		}
 		if client.Wait(ctx, pollInterval) != nil {
-			return nil, nil, fmt.Errorf("%w: %w: membership changes require a running majority of the Region's nodes", client.ErrUnknown, err)
+			return nil, nil, fmt.Errorf("%w: %w: membership changes require a running majority of the Region's nodes",
+				client.ErrUnknown, err)
 		}
 	}
 }

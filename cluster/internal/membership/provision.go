@@ -29,8 +29,12 @@ func (m *Manager) provisionNew(ctx context.Context, place string, readReplica bo
 	n = PlanNode(m.File, region, number, host)
 	n.ReadReplica = readReplica
 	if old, taken := m.File.Node(n.Name); taken {
-		return n, fmt.Errorf("%w: node %s already exists%s; `meridian replace` rebuilds a lost node, and `meridian remove` completes an interrupted removal",
-			client.ErrUsage, old.Name, map[bool]string{true: " as a read replica"}[old.ReadReplica])
+		role := ""
+		if old.ReadReplica {
+			role = " as a read replica"
+		}
+		return n, fmt.Errorf("%w: node %s already exists%s; `meridian replace` rebuilds a lost node, "+
+			"and `meridian remove` completes an interrupted removal", client.ErrUsage, old.Name, role)
 	}
 	if err := m.Cluster.CheckPorts(n); err != nil {
 		return n, err
@@ -86,7 +90,8 @@ func (m *Manager) checkBootstrapped(ctx context.Context, except layout.Node) err
 	statuses := m.client().Statuses(ctx, region)
 	for _, n := range region.Nodes {
 		if n.Name != except.Name && !statuses[n.Name].Ready {
-			return fmt.Errorf("%s has never fully started: start its other nodes first with `meridian up` (%s is not ready)", region.Name, n.Name)
+			return fmt.Errorf("%s has never fully started: start its other nodes first with `meridian up` (%s is not ready)",
+				region.Name, n.Name)
 		}
 	}
 	return nil
@@ -121,7 +126,8 @@ func (m *Manager) retireNodeDir(name, suffix string) (aside string, err error) {
 	case err != nil || aside == "":
 		return "", err
 	case erased != nil:
-		m.Logf("moved the old node directory to %s, but could not erase its key ring; delete the directory, or it will keep decrypting deleted keys: %v", aside, erased)
+		m.Logf("moved the old node directory to %s, but could not erase its key ring; "+
+			"delete the directory, or it will keep decrypting deleted keys: %v", aside, erased)
 	default:
 		m.Logf("moved the old node directory to %s and erased its key ring; delete it when you no longer need it", aside)
 	}

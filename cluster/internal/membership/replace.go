@@ -27,7 +27,8 @@ func (m *Manager) Replace(ctx context.Context, name string, force bool) (result 
 	region, _ := m.File.Region(layout.RegionOf(name))
 	switch {
 	case n.Remote:
-		return result, fmt.Errorf("%w: node %s runs on another machine, which gets a new node when it joins with an empty directory; otherwise run `meridian remove %s`, then `meridian invite %s`",
+		return result, fmt.Errorf("%w: node %s runs on another machine, which gets a new node when it joins "+
+			"with an empty directory; otherwise run `meridian remove %s`, then `meridian invite %s`",
 			client.ErrUsage, name, name, region.Name)
 	case len(region.Nodes) == 1:
 		return result, fmt.Errorf("node %s is the only node of %s: there is no other node to rebuild it from", name, region.Name)

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 
@@ -16,7 +17,7 @@ import (
 func (m *Manager) RegionRing(region *layout.Region, except string) (*keyring.Ring, error) {
 	reasons := fmt.Errorf("cannot copy the key ring: no other node of %s is running", region.Name)
 	for _, n := range region.Nodes {
-		if n.Name == except || !n.Remote && !m.node(n.Name).Alive() {
+		if n.Name == except || (!n.Remote && !m.node(n.Name).Alive()) {
 			continue
 		}
 		ring, err := m.NodeRing(n)
@@ -25,7 +26,9 @@ func (m *Manager) RegionRing(region *layout.Region, except string) (*keyring.Rin
 			continue
 		}
 		public := ring.Public()
-		if ring.ClusterID() != m.File.ID || ring.Region() != region.Name || string(public.Signing) != string(region.SigningKey) || public.NKey != region.NKey {
+		sameOwner := ring.ClusterID() == m.File.ID && ring.Region() == region.Name
+		sameKeys := bytes.Equal(public.Signing, region.SigningKey) && public.NKey == region.NKey
+		if !sameOwner || !sameKeys {
 			reasons = fmt.Errorf("the key ring of node %s does not match the public keys of %s in cluster.json", n.Name, region.Name)
 			continue
 		}

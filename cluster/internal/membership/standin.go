@@ -22,7 +22,8 @@ func AddStandIn(c *layout.Cluster, r *layout.Region) {
 		number++
 	}
 	n := PlanNode(c, r, number, "")
-	r.Awaits = slices.DeleteFunc(r.Awaits, func(slot layout.Awaited) bool { return slot.Name == n.Name }) // if all node numbers are reserved, take over the last one
+	// If all node numbers are reserved, the stand-in takes over the last one.
+	r.Awaits = slices.DeleteFunc(r.Awaits, func(slot layout.Awaited) bool { return slot.Name == n.Name })
 	r.Nodes, r.StandIn = []layout.Node{n}, ""
 	if len(r.Awaits) > 0 {
 		r.StandIn = n.Name
@@ -67,7 +68,7 @@ func (m *Manager) standInRedundant(ctx context.Context, r *layout.Region) bool {
 	}
 	statuses := m.client().Statuses(ctx, r)
 	return len(r.Nodes) > 1 && !slices.ContainsFunc(r.Nodes, func(n layout.Node) bool {
-		votes := slices.Contains(list, control.Member{ID: n.ID, Addr: n.Internal, Voter: true})
-		return n.Name != r.StandIn && (!statuses[n.Name].Ready || !votes && !n.ReadReplica)
+		hasRole := n.ReadReplica || slices.Contains(list, control.Member{ID: n.ID, Addr: n.Internal, Voter: true})
+		return n.Name != r.StandIn && (!statuses[n.Name].Ready || !hasRole)
 	})
 }

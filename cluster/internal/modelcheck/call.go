@@ -116,7 +116,8 @@ func (r *region) command(c Call) keyengine.Command {
 	case Create:
 		return keyengine.CreateKey{Request: &kmsapi.CreateKeyRequest{MultiRegion: new(true)}, KeyID: keyID, Material: generated}
 	case createExternal:
-		return keyengine.CreateKey{Request: &kmsapi.CreateKeyRequest{MultiRegion: new(true), Origin: new(kmsapi.OriginType(family.OriginExternal))}, KeyID: keyID}
+		request := &kmsapi.CreateKeyRequest{MultiRegion: new(true), Origin: new(kmsapi.OriginType(family.OriginExternal))}
+		return keyengine.CreateKey{Request: request, KeyID: keyID}
 	case Update:
 		return keyengine.UpdatePrimaryRegion{Request: &kmsapi.UpdatePrimaryRegionRequest{KeyId: id, PrimaryRegion: &c.Target}}
 	case Replicate:
@@ -136,13 +137,16 @@ func (r *region) command(c Call) keyengine.Command {
 			Request: &kmsapi.RotateKeyOnDemandRequest{KeyId: id}, Material: generated, Duration: handoffTimeout.Milliseconds(),
 		}
 	case importMaterial:
-		request := &kmsapi.ImportKeyMaterialRequest{KeyId: id, ExpirationModel: new(kmsapi.ExpirationModelType("KEY_MATERIAL_DOES_NOT_EXPIRE"))}
+		request := &kmsapi.ImportKeyMaterialRequest{
+			KeyId: id, ExpirationModel: new(kmsapi.ExpirationModelType("KEY_MATERIAL_DOES_NOT_EXPIRE")),
+		}
 		if !slices.ContainsFunc(r.key.Shared.Materials, func(m family.Material) bool { return m.ID == imported }) {
 			request.ImportType = new(kmsapi.ImportType("NEW_KEY_MATERIAL"))
 		}
 		return keyengine.ImportKeyMaterial{Request: request, Material: keyengine.NewMaterial{ID: imported}}
 	case deleteMaterial:
-		return keyengine.DeleteImportedKeyMaterial{Request: &kmsapi.DeleteImportedKeyMaterialRequest{KeyId: id, KeyMaterialId: new(imported.String())}}
+		request := &kmsapi.DeleteImportedKeyMaterialRequest{KeyId: id, KeyMaterialId: new(imported.String())}
+		return keyengine.DeleteImportedKeyMaterial{Request: request}
 	case fence:
 		return keyengine.FenceLost{Ref: keyRef(), Region: c.Target}
 	case promote:

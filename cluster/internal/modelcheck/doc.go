@@ -23,19 +23,31 @@
 //
 // # Bounds and omissions
 //
-// A search covers one key, [MaxRegions] Regions and [MaxCalls] requests. It leaves out:
+// A search covers one symmetric key in one account, [MaxRegions] Regions and [MaxCalls] concurrent
+// requests, and fails with [ErrStateLimit] if it is too large. It leaves out:
 //
-//   - everything inside a Region, such as Raft, forwarding and stale reads;
-//   - the reasons for a denial, such as policies and quotas, and a denial in the precheck, which
-//     changes no state;
-//   - Regions at different feature levels, and the key record fields that need a common level;
-//   - signatures, automatic rotation and the expiry of imported material;
-//   - the relay's queues, timers and acknowledgment cache. Every step uses a new Relay, as after a
-//     leader election. The convergence check also assumes that anti-entropy finds every difference
-//     and that no Region denies anything. Package cluster/sim tests long-lived relays.
+//   - everything inside a Region: Raft, forwarding, group commit, proposals that fail, stale reads
+//     and the deduplication of retried requests;
+//   - single-Region keys, and what is not replicated, such as aliases, grants and tags;
+//   - authorization and quotas. A denial has no particular reason and is never postponed, and there
+//     is none in the precheck, where it would change no state;
+//   - the precheck of calls in [Config.Setup] and [Config.Alphabet];
+//   - Regions that are added later, Regions at different feature levels, and the key record fields
+//     that need a common level;
+//   - cryptography: key material is only an ID, and messages are never forged or corrupted;
+//   - what depends on the time: automatic rotation, the expiry of imported material, lag profiles and
+//     the delay before a primary's waiting period. A slow rotation ends with the handoff timeout;
+//   - the relay's queues, timers, acknowledgment cache, error responses, and lazy or paused links.
+//     Every step uses a new Relay, as after a leader election. Package cluster/sim tests long-lived
+//     relays;
+//   - a restore that takes several steps, or that uses any backup but the Region's latest.
+//
+// The convergence check tries one schedule, not all fair ones. It assumes that anti-entropy finds
+// every difference and that no Region denies anything.
 //
 // Two reductions keep the search small: obsolete messages are dropped, and a state is skipped if it
 // differs from a visited one only in having fewer messages. With restores and forced promotions,
-// the first is a heuristic. States are compared without their past key records and statuses, so
-// invariants on that history are checked along one path to each state.
+// the first is a heuristic. States are compared only by each Region's replicated state of the key
+// and its lives (recovery epochs), without past key records and statuses, so invariants on that
+// history are checked along one path to each state.
 package modelcheck

@@ -102,7 +102,8 @@ func (r *region) outbox(peer int, compared *region) []*message {
 			default:
 				all = append(all, r.model.message(*m, nil))
 			}
-			events = append(events, &relay.Answer{From: peerName, ID: m.ID, Life: relayState{r}.Life(peerName), Version: r.key.Shared.Version})
+			ack := &relay.Answer{From: peerName, ID: m.ID, Life: relayState{r}.Life(peerName), Version: r.key.Shared.Version}
+			events = append(events, ack)
 		}
 	}
 	r.outboxes[key] = all
@@ -168,7 +169,8 @@ func (r *region) receive(m *message, state relay.State) *transition {
 	// older state than the engine does when the record commits, so the engine must be safe without
 	// it.
 	if record, ok := m.request.Body.(*family.ReceiveRecord); ok && m.response == nil {
-		if t := r.propose(&relay.Proposal{Command: *record, By: keyengine.Sender{Region: m.request.From, Life: m.request.Life}}); t.to != nil {
+		sender := keyengine.Sender{Region: m.request.From, Life: m.request.Life}
+		if t := r.propose(&relay.Proposal{Command: *record, By: sender}); t.to != nil {
 			return t
 		}
 	}

@@ -50,7 +50,7 @@ func (k Key) String() string {
 }
 
 // Outcomes is like [Check], and also returns the distinct outcomes of c.Calls. The calls must be
-// among [Operations], and the setup must consist of [Create] and such calls.
+// among [Operations] and not Ordered, and the setup must consist of [Create] and such calls.
 func Outcomes(ctx context.Context, c Config) (*Race, error) {
 	x := newSearch(c)
 	if err := x.run(ctx); err != nil {
@@ -99,7 +99,11 @@ func (r *region) describeKey() Key {
 		return k
 	}
 	k.State, k.Role = r.key.State.String(), "REPLICA"
-	k.Rotations = max(len(r.key.Shared.Materials)-1, 0)
+	materials := len(r.key.Shared.Materials)
+	if !r.key.Shared.Pending.IsZero() { // the API lists a rotation only when it is complete
+		materials--
+	}
+	k.Rotations = max(materials-1, 0)
 	if r.key.Shared.Primary == r.name() {
 		k.Role = "PRIMARY"
 	}

@@ -107,7 +107,8 @@ func newSearch(c Config) *search {
 
 func (x *search) run(ctx context.Context) (err error) {
 	if len(x.Regions) > MaxRegions || len(x.Calls) > MaxCalls {
-		return fmt.Errorf("%d calls in %d Regions exceed the limit of %d calls in %d Regions", len(x.Calls), len(x.Regions), MaxCalls, MaxRegions)
+		return fmt.Errorf("%d calls in %d Regions exceed the limit of %d calls in %d Regions",
+			len(x.Calls), len(x.Regions), MaxCalls, MaxRegions)
 	}
 	if x.initial, err = x.initialState(); err != nil {
 		return err

@@ -114,8 +114,13 @@ func TestExhaustive(t *testing.T) {
 		name    string
 		configs []Config
 	}{
-		{"operator", []Config{sequences("A create; A replicate B", "replicate peer; update peer; schedule; rotate; fence peer; promote", 0)}},
-		{"imported", []Config{sequences("A create-external; A import 1; A replicate B; B import 1", "import 1; import 2; erase 1; erase 2; rotate; update peer; promote; fence peer", 0)}},
+		{"operator", []Config{
+			sequences("A create; A replicate B", "replicate peer; update peer; schedule; rotate; fence peer; promote", 0),
+		}},
+		{"imported", []Config{sequences(
+			"A create-external; A import 1; A replicate B; B import 1",
+			"import 1; import 2; erase 1; erase 2; rotate; update peer; promote; fence peer", 0,
+		)}},
 		{"slow-rotation", []Config{
 			sequences("A create; A replicate B", "rotate-slowly; update peer; schedule; promote", 0),
 			{
@@ -146,8 +151,12 @@ func TestExhaustive(t *testing.T) {
 			Calls: calls("A restore; B restore"), MaxStates: 2 * bounded,
 		}}},
 
-		{"restore-from-backup", []Config{sequences("A create; A replicate B; A backup; B backup", "restore; rotate; update peer; schedule", bounded)}},
-		{"restore-without-backup", []Config{sequences("A create; A replicate B; B backup", "restore; rotate; update peer; schedule", bounded)}},
+		{"restore-from-backup", []Config{
+			sequences("A create; A replicate B; A backup; B backup", "restore; rotate; update peer; schedule", bounded),
+		}},
+		{"restore-without-backup", []Config{
+			sequences("A create; A replicate B; B backup", "restore; rotate; update peer; schedule", bounded),
+		}},
 		{"denied-triples", withDenials(Suite(3, 2, false))},
 		{"denied-operator", withDenials([]Config{sequences("A create", "replicate peer; update peer; rotate; fence peer; promote", 0)})},
 		{"three-member-pairs", Suite(2, 3, false)},
@@ -195,7 +204,9 @@ func TestIncompleteSearchIsAnError(t *testing.T) {
 }
 
 func TestOutcomes(t *testing.T) {
-	race, err := Outcomes(t.Context(), Config{Regions: SuiteRegions()[:2], Setup: calls("A create; A replicate B"), Calls: calls("A update B; B schedule")})
+	race, err := Outcomes(t.Context(), Config{
+		Regions: SuiteRegions()[:2], Setup: calls("A create; A replicate B"), Calls: calls("A update B; B schedule"),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ type state struct {
 	checker          *protocol.Checker
 }
 
-// initialState runs the setup, letting the Regions converge after each call.
+// initialState runs the setup up to its first violation, letting the Regions converge after each call.
 func (x *search) initialState() (*state, error) {
 	s := &state{checker: new(protocol.Checker)}
 	for i, name := range x.Regions {
@@ -44,6 +44,9 @@ func (x *search) initialState() (*state, error) {
 	s.backups = s.regions
 	isolated := -1
 	for _, c := range x.Setup {
+		if x.violation != "" { // a later call might fail as a result, and hide it
+			break
+		}
 		if c.Operation == isolate {
 			isolated = x.model.index(c.Region)
 			continue

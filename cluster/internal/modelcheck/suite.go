@@ -18,7 +18,11 @@ func Suite(n, members int, replicate bool) (all []Config) {
 	names := SuiteRegions()
 	var alphabet []Call
 	for _, replica := range names[1:members] {
-		alphabet = append(alphabet, Call{Region: names[0], Operation: Update, Target: replica}, Call{Region: replica, Operation: Update, Target: names[0]})
+		alphabet = append(
+			alphabet,
+			Call{Region: names[0], Operation: Update, Target: replica},
+			Call{Region: replica, Operation: Update, Target: names[0]},
+		)
 	}
 	for _, operation := range []string{Replicate, Schedule, Cancel, Disable, Rotate} {
 		for _, name := range names[:members] {

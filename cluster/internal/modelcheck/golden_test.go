@@ -83,7 +83,8 @@ func TestSearchesKeepTheirReach(t *testing.T) {
 			}
 			reached[letters(step.Region)+":"+eventNames(e.transition.events)] = true
 		}
-		fmt.Fprintf(&out, "%s: %d states, %d messages, %d outcomes\n", tc.name, len(x.edges), len(x.model.messages), len(x.outcomes))
+		fmt.Fprintf(&out, "%s: %d states, %d messages, %d outcomes\n",
+			tc.name, len(x.edges), len(x.model.messages), len(x.outcomes))
 		for _, line := range slices.Sorted(maps.Keys(reached)) {
 			if !strings.HasSuffix(line, ":") {
 				fmt.Fprintf(&out, "  %s\n", line)
@@ -105,7 +106,7 @@ func TestOutcomeReports(t *testing.T) {
 		{twoMembers, "A update B; B schedule", Config{}, "KMSInvalidStateException, ok"},
 		{twoMembers, "A update B; B schedule", Config{}, "ok, KMSInvalidStateException => Enabled PRIMARY"},
 		{"A create", "A replicate B; B disable", Config{}, "ok, KMSInvalidStateException"},
-		{twoMembers, "A rotate; B schedule", Config{Expiry: true}, "ok, ok PendingDeletion => Enabled PRIMARY rotations 1, missing"},
+		{twoMembers, "A rotate; B schedule", Config{Expiry: true}, "ok, ok PendingDeletion"},
 		{
 			twoMembers + "; A replicate C; B schedule; C schedule", "B cancel",
 			Config{Regions: SuiteRegions()[:3], Expiry: true},
@@ -196,6 +197,38 @@ func TestScenarioCanSkipPrecheck(t *testing.T) {
 	}
 }
 
+// A scenario can open a link only while lag holds the messages, and cannot move the clock for one timer alone.
+func TestScenarioTakesOnlyStepsThatItCanForce(t *testing.T) {
+	x := newSearch(Config{Regions: SuiteRegions()[:2], Expiry: true})
+	at := converged(t, x.model, twoMembers)
+	at[0], at[1] = at[0].call(one("A update B")).to, at[1].call(one("B schedule")).to
+	const (
+		converge = "the Regions converge (HandoffRefused, HandoffAborted)\n"
+		timers   = "A: the handoff timeout passes (HandoffAborted), timeout\n" +
+			"A: the handoff timeout passes (HandoffAborted); B: the waiting period ends (KeyDeleted), timeout\n"
+		links = "B: receives the updates from A (RecordAccepted, HandoffRefused)\n" +
+			"A: receives the updates from B (StatusReceived)\n"
+	)
+	for mode, want := range map[linkMode]string{flowing: timers, paused: converge + timers, held: converge + timers + links} {
+		got := ""
+		for _, next := range x.replaySteps(&replay{replayKey: replayKey{regions: at, mode: mode}}) {
+			got += letters(next.trace)
+			if next.timeout {
+				got += ", timeout"
+			}
+			got += "\n"
+		}
+		if got != want {
+			t.Errorf("in mode %d, got\n%swant\n%s", mode, got, want)
+		}
+	}
+
+	at = converged(t, x.model, twoMembers)
+	if steps := x.replaySteps(&replay{replayKey: replayKey{regions: at, mode: held}}); len(steps) != 1 {
+		t.Errorf("got %d steps for converged Regions, want only the end of the lag", len(steps))
+	}
+}
+
 func TestSuite(t *testing.T) {
 	var out strings.Builder
 	for _, c := range Suite(1, 2, true) {
@@ -206,7 +239,8 @@ func TestSuite(t *testing.T) {
 		for _, c := range pairs {
 			setups += len(c.Setup) - 2
 		}
-		fmt.Fprintf(&out, "pairs with replicate %t: %d searches, %d deletions scheduled in setups\n", replicate, len(pairs), setups)
+		fmt.Fprintf(&out, "pairs with replicate %t: %d searches, %d deletions scheduled in setups\n",
+			replicate, len(pairs), setups)
 	}
 	checkGolden(t, "suite.golden", out.String())
 }

@@ -30,7 +30,9 @@ func TestJournalIsBounded(t *testing.T) {
 			now, row := time.Unix(0, 0), make([]byte, tc.rowBytes)
 			for i := range uint64(records) {
 				now = now.Add(tc.interval)
-				j.Append(Change{Seq: i + 1, Record: new(eventlog.Record), Keys: [][]byte{[]byte("a/1/alias/a")}, Before: [][]byte{row}}, now)
+				c := change(i+1, "a/1/alias/a")
+				c.Before[0] = row
+				j.Append(c, now)
 			}
 			entries := j.Entries()
 			if len(entries) != tc.want {

@@ -71,8 +71,8 @@ func (c *Call) setOutcome(resp rules.Response) {
 	switch {
 	case resp.Error != nil:
 		c.Error, c.Message = resp.Error.Code, resp.Error.Message
-	case resp.Status != http.StatusOK && resp.Status != 0:
-		c.Error = http.StatusText(resp.Status)
+	case resp.Status != http.StatusOK:
+		c.Error = http.StatusText(resp.Status) // empty if there was no response
 	}
 }
 

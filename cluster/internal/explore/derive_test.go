@@ -67,6 +67,13 @@ func TestDeriveOffersOnlyPossibleFaults(t *testing.T) {
 	}
 }
 
+func TestDeriveSelectsAnOlderResponseByItsError(t *testing.T) {
+	causes := []string{"UpdateAlias"}
+	c := Call{Operation: "Sign", alternatives: []stale.Alternative{{Causes: causes}, {Causes: causes, Error: "DisabledException"}}}
+	wantIDs(t, "two changes", derive([]Call{c}, nil), StaleRead,
+		"stale-read:Sign,after=UpdateAlias stale-read:Sign,after=UpdateAlias,error=DisabledException")
+}
+
 func TestAliasMovesAfterItsFirstUse(t *testing.T) {
 	encrypt := func(alias string) Call { return Call{Operation: "Encrypt", aliases: []ref{{name: alias}}} }
 	a, b := encrypt("alias/a"), encrypt("alias/b")

@@ -135,9 +135,9 @@ func TestIgnoredDeletionErrorIsAFinding(t *testing.T) {
 func TestInconclusiveBaseline(t *testing.T) {
 	t.Parallel()
 	for want, o := range map[string]Options{
-		"exited with code 1 without faults": testOptions(t, program("describe", "alias/missing")),
-		"made no KMS call":                  testOptions(t, []string{"true"}),
-		"cannot start":                      testOptions(t, []string{"/no/such/command"}),
+		"command exited with code 1 without": testOptions(t, program("describe", "alias/missing")),
+		"made no KMS call":                   testOptions(t, []string{"true"}),
+		"cannot start":                       testOptions(t, []string{"/no/such/command"}),
 	} {
 		r, err := Explore(t.Context(), o)
 		must(t, err)

@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -163,10 +164,24 @@ func TestMarkedSetupGetsNoFaults(t *testing.T) {
 
 func TestEachClientIsTestedForRetries(t *testing.T) {
 	t.Parallel()
-	wantVerdicts(t, pairOptions(t, "second-client", "buggy", TransientError), map[string]Verdict{
+	o := pairOptions(t, "second-client", "buggy", TransientError)
+	var progress strings.Builder
+	o.Progress = func(format string, args ...any) { fmt.Fprintf(&progress, format+"\n", args...) }
+	r := wantVerdicts(t, o, map[string]Verdict{
 		"transient-error:GenerateRandom,region=eu-west-1,error=ThrottlingException":  Failure,
 		"transient-error:GenerateRandom,region=eu-west-1,error=KMSInternalException": Failure,
 	})
+	wantText(t, progress.String(), `
+running the command without faults (1 of 2)
+running the command without faults (2 of 2)
+2 calls, 4 possible faults, 3 to try
+  2 left  passed       transient-error:DescribeKey,region=us-east-1,error=ThrottlingException
+  1 left  passed       transient-error:DescribeKey,region=us-east-1,error=KMSInternalException
+  1 left  failure      transient-error:GenerateRandom,region=eu-west-1,error=ThrottlingException
+  0 left  failure      transient-error:GenerateRandom,region=eu-west-1,error=KMSInternalException`)
+	if r.PossibleFaults != 4 {
+		t.Errorf("the report has %d possible faults", r.PossibleFaults)
+	}
 }
 
 func TestHeldRequestBlocksNoOther(t *testing.T) {

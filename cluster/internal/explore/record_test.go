@@ -211,6 +211,9 @@ func TestSilentRegionCountsOnlyTheTimeThatTheCommandWaits(t *testing.T) {
 					},
 				})
 				time.Sleep(time.Hour)
+				if name == "exits" && !r.rules.Empty() {
+					t.Error("the fault still holds the request")
+				}
 				s.mu.Lock()
 				defer s.mu.Unlock()
 				if expired.Load() != c.hang || !r.calls[0].Faulted {

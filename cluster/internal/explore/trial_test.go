@@ -58,6 +58,48 @@ func TestUnmatchedFaultIsTriedAFewTimes(t *testing.T) {
 	}
 }
 
+func TestOnlyAFailedIdempotentCommandIsRerun(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		id               string
+		idempotent, want bool
+	}{
+		{"lasting-error:EnableKeyRotation", true, true},
+		{"lasting-error:EnableKeyRotation", false, false},
+		{"transient-error:EnableKeyRotation", true, false}, // the command succeeds
+		{"primary-moved", true, false},                     // the change outlasts the run
+	} {
+		o := replicated(t)
+		o.Command = program("enable-rotation")
+		s := &search{Options: &o, timeout: o.Timeout, report: &Report{Idempotent: c.idempotent}}
+		result, err := s.tryFault(t.Context(), fault(c.id))
+		must(t, err)
+		if result.hits == 0 || (result.rerun != nil) != c.want {
+			t.Errorf("%+v: got %d hits and the rerun %v", c, result.hits, result.rerun)
+		}
+	}
+}
+
+func TestBaselineOfACommandThatKeepsFiles(t *testing.T) {
+	t.Parallel()
+	o := replicated(t)
+	o.Env = append(o.Env, "COUNTER="+filepath.Join(t.TempDir(), "counter"))
+	once := func(dir string) []string {
+		return []string{"sh", "-c", "mkdir " + dir + "/once && " + report.CommandLine(program("vary-region")...)}
+	}
+	o.Command = once(`"${MERIDIAN_EXPLORE_DIR:?}"`) // empty for each server, but not for the rerun
+	s := &search{Options: &o, timeout: o.Timeout, report: new(Report)}
+	must(t, s.recordBaseline(t.Context()))
+	if s.report.Idempotent || !s.varies || s.usual == 0 || s.timeout != 3*s.usual+time.Minute {
+		t.Errorf("idempotent: %t; the search is %+v", s.report.Idempotent, s)
+	}
+
+	o.Command = once(report.CommandLine(t.TempDir()))
+	if err := s.recordBaseline(t.Context()); err == nil || !strings.Contains(err.Error(), "passed once, but then exited") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestCheckRunsOnlyAfterASuccess(t *testing.T) {
 	t.Parallel()
 	s := shellSearch(t, "")

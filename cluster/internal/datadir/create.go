@@ -56,7 +56,8 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 	}
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), asidePrefix) {
-			return fmt.Errorf("%w: %s is not empty and holds no cluster: empty it, or choose another directory with --data; nothing was changed", client.ErrUsage, d)
+			return fmt.Errorf("%w: %s is not empty and holds no cluster: "+
+				"empty it, or choose another directory with --data; nothing was changed", client.ErrUsage, d)
 		}
 	}
 	temp, err := os.MkdirTemp(string(d), stagingPrefix+"*")

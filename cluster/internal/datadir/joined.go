@@ -43,7 +43,9 @@ func FinishMoveAside(d layout.Dir) error {
 	var aside string
 	for _, e := range entries { // sorted by name, so the newest wins
 		dir := filepath.Join(string(d), e.Name())
-		if strings.HasPrefix(e.Name(), asidePrefix) && Exists(layout.Dir(dir).Joined()) {
+		// A move has one cluster.json. A second one belongs to a cluster that was created here since.
+		finished := Exists(layout.Dir(dir).ClusterFile()) && Exists(d.ClusterFile())
+		if strings.HasPrefix(e.Name(), asidePrefix) && Exists(layout.Dir(dir).Joined()) && !finished {
 			aside = dir
 		}
 	}

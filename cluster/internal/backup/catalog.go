@@ -153,12 +153,13 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 // known returns a Region's backups, newest first: those in the catalog and those found at the
 // destination of scheduled backups. It also returns the directories with copies of the Region's key
 // ring, which is needed to decrypt them.
-func (c Catalog) known(ctx context.Context, cluster *layout.Cluster, region string) (backups []layout.Backup, ringDirs []string, err error) {
+func (c Catalog) known(ctx context.Context, cluster *layout.Cluster, region string) ([]layout.Backup, []string, error) {
 	f, err := c.Read()
 	if err != nil {
 		return nil, nil, err
 	}
-	backups = slices.Insert(f.Earlier[region], 0, f.Newest[region])
+	var ringDirs []string
+	backups := slices.Insert(f.Earlier[region], 0, f.Newest[region])
 	if s := cluster.Backups; s != nil {
 		ringDir := (&Manager{Name: region, Schedule: s}).scheduledRingDir()
 		ringDirs = append(ringDirs, ringDir)
@@ -175,7 +176,8 @@ func (c Catalog) known(ctx context.Context, cluster *layout.Cluster, region stri
 		}
 	}
 	backups = slices.DeleteFunc(backups, func(b layout.Backup) bool { return b.File == "" })
-	slices.SortStableFunc(backups, func(a, b layout.Backup) int { return cmp.Compare(b.Time, a.Time) }) // UTC, so text order is time order
+	// The times are in UTC, so text order is time order.
+	slices.SortStableFunc(backups, func(a, b layout.Backup) int { return cmp.Compare(b.Time, a.Time) })
 	return backups, ringDirs, nil
 }
 

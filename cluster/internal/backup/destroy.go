@@ -88,9 +88,11 @@ func shredsFromLife(r layout.Region) uint64 {
 // ShredsFromLife returns the value of [layout.Region.ShredsFromLife] after the Region before is
 // recovered from r, whose snapshot is in the given file.
 //
-// A recovery can lose the end of the log, which may have cancelled a deletion or extended the expiry
-// of imported material. The Region would then destroy a key that is live in a later backup. If the
-// snapshot has such a destruction scheduled, the Region therefore gives up the earlier lives' copies.
+// A recovery can lose the end of the log, which may have cancelled a deletion, extended the expiry of
+// imported material or imported it again. The Region would then destroy a key that is live in a later
+// backup. If the snapshot has such a destruction scheduled, the Region therefore gives up the earlier
+// lives' copies.
+//
 // It also does if it was recovered with the key ring of another life, because the same leaf can then
 // stand for different keys.
 func (r Restored) ShredsFromLife(before layout.Region, snapshot string) (uint64, error) {

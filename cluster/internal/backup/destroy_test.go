@@ -126,8 +126,13 @@ func editCluster(t *testing.T, m *Manager, edit func(*layout.Cluster)) {
 // storedFiles returns the contents of the files in the schedule's directories, by path.
 func storedFiles(t *testing.T, m *Manager) map[string]string {
 	t.Helper()
+	return storedIn(t, m.Schedule.To, m.Schedule.Keyring)
+}
+
+func storedIn(t *testing.T, dirs ...string) map[string]string {
+	t.Helper()
 	files := map[string]string{}
-	for _, dir := range []string{m.Schedule.To, m.Schedule.Keyring} {
+	for _, dir := range dirs {
 		must(t, filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 			if err != nil || e.IsDir() {
 				return err
@@ -208,11 +213,7 @@ func TestExpiryNeedsTheSchedulesRecord(t *testing.T) {
 		if exists(damaged) {
 			t.Error("the schedule's damaged backup has not expired")
 		}
-		cluster, err := layout.ReadCluster(m.Dir)
-		must(t, err)
-		if backups, _ := (Catalog{m.Dir}).Inherited(&layout.Cluster{ID: cluster.ID, Regions: cluster.Regions, Backups: m.Schedule}); backups != 1 {
-			t.Errorf("%d backups are left to a prune, want only the copied file", backups)
-		}
+		wantInherited(t, m, 1, 0) // only the copied file
 	})
 }
 
@@ -246,19 +247,18 @@ func TestLeftoversOfOthersAreKept(t *testing.T) {
 }
 
 func TestFlatRingOfUnknownOwnerIsKept(t *testing.T) {
-	lock, err := keyring.NewLock("another key provider", make([]byte, 32))
-	must(t, err)
+	lock := unknownLock(t)
 	foreign, err := keyring.New("other", east, rand.Reader)
 	must(t, err)
 	for name, prepare := range map[string]func(dir string, own *keyring.Ring){
 		"another cluster": func(dir string, _ *keyring.Ring) {
-			writeLegacyRing(t, dir, foreign, nil)
-			writeLegacyRing(t, filepath.Join(dir, ".new-old"), foreign, nil)
-			writeLegacyRing(t, filepath.Join(dir, generationsDir, tempDir), foreign, nil)
+			saveRing(t, dir, foreign, nil)
+			saveRing(t, filepath.Join(dir, ".new-old"), foreign, nil)
+			saveRing(t, filepath.Join(dir, generationsDir, tempDir), foreign, nil)
 		},
-		"cannot be opened": func(dir string, own *keyring.Ring) { writeLegacyRing(t, dir, own, lock) },
+		"cannot be opened": func(dir string, own *keyring.Ring) { saveRing(t, dir, own, lock) },
 		"a node's directory": func(dir string, own *keyring.Ring) {
-			writeLegacyRing(t, dir, own, nil)
+			saveRing(t, dir, own, nil)
 			must(t, os.WriteFile(layout.NodeDir(dir).NodeFile(), nil, 0o600))
 		},
 	} {

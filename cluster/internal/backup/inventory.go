@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"math"
 	"os"
 	"slices"
 
@@ -23,15 +24,20 @@ import (
 // materialID identifies one key material. It is the same in all Regions and across recoveries.
 type materialID = [32]byte
 
+// destroyedNow is the time of destruction of material that is gone without a KeyMaterialDestroyed
+// event in the log. It is later than any event.
+const destroyedNow = math.MaxInt64
+
 // inventory lists the key material in a state snapshot.
 type inventory struct {
 	life      uint64
 	nextLeaf  uint64
 	leaves    map[materialID]uint64 // of the stored materials
-	destroyed map[materialID]int64  // Region time of the last KeyMaterialDestroyed event in the log
+	destroyed map[materialID]int64  // Region time of the last KeyMaterialDestroyed event, or destroyedNow
 	wrapped   []indexEntry          // every material that the log has assigned a leaf
 	keys      map[materialID]string // key IDs of the materials in the state and in the log
-	// destructionScheduled means that a key is pending deletion or has material that expires.
+	// destructionScheduled means that the Region will log a KeyMaterialDestroyed event without another
+	// request: a key is pending deletion, has material that expires, or has an unconfirmed erasure.
 	destructionScheduled bool
 
 	seq    uint64    // of the last log record
@@ -94,6 +100,11 @@ func (v *inventory) add(key, value []byte) error {
 		v.leaves[materialID(id)] = row.Leaf
 	case string(key) == keyengine.RowLeaf && len(value) == 8:
 		v.nextLeaf = binary.BigEndian.Uint64(value)
+	case bytes.HasPrefix(key, []byte("c/erased/")):
+		// The event follows once every node has shredded the material. A Shredder cannot wait for it,
+		// because it polls only for changes to the key ring.
+		v.destroyed[materialID(key[len(key)-len(materialID{}):])] = destroyedNow
+		v.destructionScheduled = true
 	case bytes.HasPrefix(key, []byte("e/")):
 		return v.addRecord(value)
 	case bytes.HasPrefix(key, []byte("f/")):
@@ -141,7 +152,8 @@ func (v *inventory) addRecord(row []byte) error {
 		switch e := event.(type) {
 		case keyengine.KeyMaterialDestroyed:
 			for _, id := range e.Materials {
-				v.destroyed[id], v.keys[id] = record.At, e.KeyID
+				v.destroyed[id] = max(v.destroyed[id], record.At)
+				v.keys[id] = e.KeyID
 			}
 		case keyengine.MaterialsWrapped:
 			for _, m := range e.Materials {

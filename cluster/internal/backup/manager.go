@@ -213,7 +213,8 @@ func (m *Manager) CopyRing(ctx context.Context, dir string) error {
 		return err
 	}
 	if err := (Catalog{m.Dir}).setKeyring(m.Name, dir); err != nil {
-		m.Logf("warning: the key ring was copied to %s, but keys that are deleted later are not shredded there until you copy it again: %v", dir, err)
+		m.Logf("warning: the key ring was copied to %s, "+
+			"but keys that are deleted later are not shredded there until you copy it again: %v", dir, err)
 	}
 	return nil
 }

@@ -2,10 +2,7 @@ package backup
 
 import (
 	"bytes"
-	"context"
-	"crypto/rand"
 	"errors"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -15,84 +12,17 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/rebirth"
 	"github.com/meridian-kms/meridian/region/storage"
 	"github.com/meridian-kms/meridian/region/storage/storagetest"
 )
 
-const east = "us-east-1"
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// fakeRegion is a Region without keys.
-type fakeRegion struct {
-	clusterID string
-	state     []byte
-	ring      *keyring.Ring
-}
-
-func (*fakeRegion) Nodes(context.Context) []string { return []string{east + "/1"} }
-func (r *fakeRegion) Ring() (*keyring.Ring, error) { return r.ring, nil }
-func (*fakeRegion) Lock() (*keyring.Lock, error)   { return nil, nil }
-
-func (r *fakeRegion) Snapshot(context.Context, string) (io.ReadCloser, error) {
-	return io.NopCloser(bytes.NewReader(r.state)), nil
-}
-
-// replaceRing gives the Region an unrelated ring, as recover-region --empty does.
-func (r *fakeRegion) replaceRing(t *testing.T, region string) (generation string) {
-	var err error
-	r.ring, err = keyring.New(r.clusterID, region, rand.Reader)
-	must(t, err)
-	return r.ring.Generation()
-}
-
-func newManager(t *testing.T) (*Manager, *fakeRegion) { return newManagerOf(t, "cluster", east) }
-
-func newManagerOf(t *testing.T, clusterID, region string) (*Manager, *fakeRegion) {
-	var state bytes.Buffer
-	_, err := rebirth.Empty(clusterID, region, filepath.Join(t.TempDir(), "scratch"), &state)
-	must(t, err)
-	r := &fakeRegion{clusterID: clusterID, state: state.Bytes()}
-	r.replaceRing(t, region)
-	m := &Manager{
-		Dir: layout.Dir(t.TempDir()), Name: region, Region: r, Logf: t.Logf,
-		Schedule: &layout.Backups{To: t.TempDir(), Keyring: t.TempDir(), Keep: time.Hour.Milliseconds()},
-	}
-	node := layout.Node{Name: region + "/1", ID: "1", KMS: ":1", Internal: ":2", NATS: ":3"}
-	must(t, layout.WriteCluster(m.Dir, &layout.Cluster{
-		Format: layout.Format, ID: clusterID, Host: "127.0.0.1", Port: 4566, Regions: []layout.Region{{Name: region, Nodes: []layout.Node{node}}},
-	}))
-	return m, r
-}
-
-func runScheduled(t *testing.T, m *Manager) Info {
-	t.Helper()
-	info, err := m.RunScheduled(t.Context())
-	must(t, err)
-	return info
-}
-
 // hasGeneration reports whether a restore would find that generation of the ring.
 func hasGeneration(t *testing.T, m *Manager, generation string) bool {
 	return slices.ContainsFunc(NewRings(t.Context(), []string{m.Schedule.Keyring}).load(east), func(s source) bool {
 		return s.ring.Generation() == generation
 	})
-}
-
-// writeLegacyRing writes a ring directory as earlier releases did.
-func writeLegacyRing(t *testing.T, dir string, ring *keyring.Ring, lock *keyring.Lock) {
-	must(t, os.MkdirAll(dir, 0o700))
-	safe := layout.NodeDir(dir).Ring()
-	safe.Lock = lock
-	must(t, safe.Create(ring, rand.Reader))
 }
 
 func TestRetainedRingExpiresWithItsLastBackup(t *testing.T) {
@@ -106,7 +36,7 @@ func TestRetainedRingExpiresWithItsLastBackup(t *testing.T) {
 			must(t, err)
 		}, false},
 		"earlier release": {func(t *testing.T, m *Manager, r *fakeRegion) {
-			writeLegacyRing(t, m.scheduledRingDir(), r.ring, nil)
+			saveRing(t, m.scheduledRingDir(), r.ring, nil)
 		}, false},
 		"backup in a former place": {func(t *testing.T, m *Manager, _ *fakeRegion) {
 			runScheduled(t, m)
@@ -145,7 +75,7 @@ func TestCrashAtEveryStepKeepsTheOldRing(t *testing.T) {
 	for crashAt := 1; ; crashAt++ {
 		m.Schedule.Keyring = t.TempDir()
 		dir, old := m.scheduledRingDir(), r.ring.Generation()
-		writeLegacyRing(t, dir, r.ring, nil)
+		saveRing(t, dir, r.ring, nil)
 		current, steps := r.replaceRing(t, east), 0
 		m.BeforeStep = func(string) error {
 			if steps++; steps == crashAt {
@@ -174,10 +104,9 @@ func TestCrashAtEveryStepKeepsTheOldRing(t *testing.T) {
 
 func TestRingThatCannotBeOpenedIsKept(t *testing.T) {
 	m, r := newManager(t)
-	lock, err := keyring.NewLock("another key provider", make([]byte, 32))
-	must(t, err)
+	lock := unknownLock(t)
 	dir, old := m.scheduledRingDir(), r.ring.Generation()
-	writeLegacyRing(t, dir, r.ring, lock)
+	saveRing(t, dir, r.ring, lock)
 	must(t, os.Link(m.Dir.ClusterFile(), filepath.Join(dir, clusterFile))) // the only record of its owner
 	r.replaceRing(t, east)
 	must(t, m.CopyRing(t.Context(), dir))
@@ -220,7 +149,8 @@ func TestFailedTrialIsSetAside(t *testing.T) {
 
 func selectOne(t *testing.T, m *Manager, name string) string {
 	t.Helper()
-	chosen, _, err := Select(t.Context(), name, "", NewRings(t.Context(), []string{m.Schedule.Keyring}), func(Info) error { return nil }, m.Logf)
+	rings := NewRings(t.Context(), []string{m.Schedule.Keyring})
+	chosen, _, err := Select(t.Context(), name, "", rings, func(Info) error { return nil }, m.Logf)
 	if must(t, err); len(chosen) != 1 {
 		t.Fatalf("selected %+v", chosen)
 	}

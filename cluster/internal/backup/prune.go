@@ -42,8 +42,11 @@ type PrunePlan struct {
 	live    snapshot
 	keys    map[materialID]string // key IDs from the Region and from the inherited backups
 	backups []storedBackup        // that remain
-	steps   []func(context.Context) error
+	steps   []pruneStep
 }
+
+// pruneStep makes one of the planned changes.
+type pruneStep func(context.Context) error
 
 // PlanPrune plans to delete the inherited backups and key ring copies that are past the retention
 // period, or all of them, and to shred the Region's deleted key material in the other copies. It
@@ -98,7 +101,7 @@ func (p *PrunePlan) Apply(ctx context.Context) error {
 	return err
 }
 
-func (p *PrunePlan) add(action, path string, f origin, materials []materialID, step func(context.Context) error) {
+func (p *PrunePlan) add(action, path string, f origin, materials []materialID, step pruneStep) {
 	keys := []string{}
 	for _, id := range materials {
 		keys = append(keys, cmp.Or(p.keys[id], "material:"+hex.EncodeToString(id[:])))
@@ -202,7 +205,7 @@ func (p *PrunePlan) open(ctx context.Context, c ringCopy) (r retainedRing, ok bo
 // inRingDir returns a step that locks a ring directory and changes the copy with the given key. It
 // first absorbs the loose rings of the same generation, which would otherwise keep decrypting what
 // the copy no longer does.
-func (p *PrunePlan) inRingDir(dir, key, generation string, change func(*ringDir, context.Context, ringCopy) error) func(context.Context) error {
+func (p *PrunePlan) inRingDir(dir, key, generation string, change func(*ringDir, context.Context, ringCopy) error) pruneStep {
 	return func(ctx context.Context) error {
 		return p.m.withRingDir(ctx, dir, func(d *ringDir) error {
 			for _, loose := range looseCopies(ctx, dir, d.copies) {
@@ -240,7 +243,7 @@ func (p *PrunePlan) planLostDirs(ctx context.Context) error {
 }
 
 // planShred shreds r in memory, and adds step if that changes the ring.
-func (p *PrunePlan) planShred(r retainedRing, step func(context.Context) error) error {
+func (p *PrunePlan) planShred(r retainedRing, step pruneStep) error {
 	// Copies from earlier releases have no index, but the log lists the material of the shared history.
 	entries, end := slices.Clone(r.index), p.live.divergence(r)
 	for _, e := range p.live.state.wrapped {

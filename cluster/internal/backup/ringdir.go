@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -303,7 +302,8 @@ func (live snapshot) manifest() manifest {
 func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error {
 	m := live.manifest()
 	if old, ok := d.find(m.name()); ok && !live.state.continues(old.Seq, old.Chain) {
-		return fmt.Errorf("%s was saved at log record %d, which no responding node of %s has: start the missing nodes or, if this data directory is a copy or was rolled back, use another key ring directory",
+		return fmt.Errorf("%s was saved at log record %d, which no responding node of %s has: "+
+			"start the missing nodes or, if this data directory is a copy or was rolled back, use another key ring directory",
 			old.path, old.Seq, m.Region)
 	}
 	topLevel := origin{ClusterID: m.ClusterID} // whoever fills an empty top level owns it
@@ -336,7 +336,7 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 		}
 		for _, e := range index {
 			if !live.state.holds(e.ID) && !live.ring.HasLeaf(e.Leaf) {
-				live.state.destroyed[e.ID] = math.MaxInt64
+				live.state.destroyed[e.ID] = destroyedNow
 			}
 		}
 	}

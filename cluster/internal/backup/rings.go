@@ -170,7 +170,8 @@ func (r *Rings) candidates(b Info) (found []source, err error) {
 		return nil, fmt.Errorf("cannot open the key ring of %s: %w", b.Region, failure)
 	}
 	if len(found) == 0 {
-		return nil, fmt.Errorf("the key ring of %s of cluster %s is needed, and a backup does not hold it: with --keyring, name a directory with keystore and root.key, or a file from `meridian keyring`: %w",
+		return nil, fmt.Errorf("the key ring of %s of cluster %s is needed, and a backup does not hold it: "+
+			"with --keyring, name a directory with keystore and root.key, or a file from `meridian keyring`: %w",
 			b.Region, b.ClusterID, cmp.Or(r.failure[b.Region], reason))
 	}
 	life := max(b.Life, 1)

@@ -168,7 +168,8 @@ type retainedRing struct {
 func (m *Manager) openRetained(ctx context.Context, c ringCopy, live snapshot) (r retainedRing, ok bool, err error) {
 	r.ringCopy = c
 	if r.ring, r.lock, err = openRing(ctx, c.path); err != nil {
-		m.Logf("warning: cannot open the key ring in %s, so it may still decrypt deleted keys; remove the directory once no backup needs it: %v", c.path, err)
+		m.Logf("warning: cannot open the key ring in %s, so it may still decrypt deleted keys; "+
+			"remove the directory once no backup needs it: %v", c.path, err)
 		return r, false, nil
 	}
 	if r.files, err = readFiles(c.path, append(settingsFiles(), indexFile)...); err != nil {

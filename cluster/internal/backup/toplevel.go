@@ -87,7 +87,8 @@ func (d *ringDir) adopt(ctx context.Context, c ringCopy) error {
 	if err != nil || len(pair) < 2 {
 		return err
 	}
-	if containsGeneration(d.copies, c.Generation) || slices.ContainsFunc(d.copies, func(other ringCopy) bool { return sameRing(c, other) }) {
+	sameFiles := func(other ringCopy) bool { return sameRing(c, other) }
+	if containsGeneration(d.copies, c.Generation) || slices.ContainsFunc(d.copies, sameFiles) {
 		return nil
 	}
 	files, err := readFiles(d.path, settingsFiles()...)

@@ -1,0 +1,232 @@
+package backup
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// wantPlan requires that a prune lists the given changes, and that planning changes no file. Each
+// change is an action, the file's cluster and the lost keys.
+func wantPlan(t *testing.T, c *testCluster, all bool, want ...string) *PrunePlan {
+	t.Helper()
+	var before map[string]string
+	if c.Schedule != nil {
+		before = storedFiles(t, c.Manager)
+	}
+	plan, err := c.PlanPrune(t.Context(), all)
+	must(t, err)
+	wantUnchanged(t, before)
+	var got []string
+	for _, l := range plan.Losses {
+		got = append(got, strings.Join(append([]string{l.Action, "of", l.ClusterID}, keyNames(l.Keys)...), " "))
+		if !slices.IsSorted(l.Keys) || !exists(l.Path) || l.Region != east {
+			t.Errorf("the prune lists %+v, want sorted keys and an existing file of %s", l, east)
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Fatalf("the prune lists %q, want %q", got, want)
+	}
+	return plan
+}
+
+func prune(t *testing.T, c *testCluster, all bool, want ...string) {
+	t.Helper()
+	must(t, wantPlan(t, c, all, want...).Apply(t.Context()))
+}
+
+func wantInherited(t *testing.T, m *Manager, backups, rings int) {
+	t.Helper()
+	gotBackups, gotRings := Catalog{m.Dir}.Inherited(clusterOf(t, m))
+	if gotBackups != backups || gotRings != rings {
+		t.Errorf("%d backups and %d key rings are inherited, want %d and %d", gotBackups, gotRings, backups, rings)
+	}
+}
+
+// TestPruneShredsAndThenExpiresAncestorsFiles shares the directories with an unrelated cluster, which
+// owns the top level of the ring directory.
+func TestPruneShredsAndThenExpiresAncestorsFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		original, unrelated := newCluster(t, "original", "kept", "deleted"), newCluster(t, "unrelated", "theirs")
+		unrelated.Schedule = original.Schedule
+		rings := original.Schedule.Keyring
+		unrelated.backUp()
+		theirs := storedFiles(t, unrelated.Manager)
+		first := original.backUp()
+		original.create("late1", "late2", "late3", "late4")
+		second := original.backUp()
+
+		c := original.restore("restored", first, rings)
+		c.create("new") // has the same leaf as late1
+		wantPlan(t, c, false)
+		c.deleteKey("deleted")
+		wantPlan(t, c, false, "shred key ring of original deleted")
+		_, err := c.PlanPrune(t.Context(), true)
+		wantError(t, err, "no backup of its own")
+		if !errors.As(err, new(UsageError)) {
+			t.Errorf("%v is not a usage error", err)
+		}
+
+		own := c.backUp()
+		wantInherited(t, c.Manager, 2, 1)
+		wantLost(t, second, rings)
+		prune(t, c, false, "shred key ring of original deleted")
+		wantLost(t, second, rings, "deleted")
+		wantPlan(t, c, false)
+
+		changes := []string{
+			"delete backup of original deleted",
+			"delete backup of original deleted late1 late2 late3 late4",
+			"delete key ring of original late1 late2 late3 late4",
+		}
+		wantPlan(t, c, true, changes...)
+		time.Sleep(2 * time.Hour)
+		plan := wantPlan(t, c, false, changes...)
+		for range 2 { // the second time, another prune has removed the files
+			must(t, plan.Apply(t.Context()))
+		}
+		wantInherited(t, c.Manager, 0, 0)
+		if exists(first) || exists(second) || hasGeneration(t, c.Manager, original.fake.ring.Generation()) {
+			t.Error("a backup or the key ring of the ancestor is left")
+		}
+		wantLost(t, own, rings)
+		wantUnchanged(t, theirs)
+		c.log.want(t)
+	})
+}
+
+func TestPruneKeepsRingThatABackupNeeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		original := newCluster(t, "original", "key")
+		rings := original.Schedule.Keyring
+		c := original.restore("restored", original.backUp(), rings)
+		time.Sleep(2 * time.Hour)
+		original.Schedule.Keyring = ""
+		recent := original.backUp()
+		c.backUp()
+		wantPlan(t, c, false)
+
+		must(t, original.CopyRing(t.Context(), c.scheduledRingDir())) // for a manual backup
+		time.Sleep(2 * time.Hour)
+		prune(t, c, false, "delete backup of original")
+		if exists(recent) {
+			t.Errorf("%s was kept", recent)
+		}
+		wantLost(t, original.dump(), rings)
+	})
+}
+
+// TestPruneOfFlatRing uses a ring directory without generations or an index, as earlier releases wrote
+// it. Only the log shows which keys the ring decrypts.
+func TestPruneOfFlatRing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		original := newCluster(t, "original", "deleted", "kept", "deleted earlier")
+		original.deleteKey("deleted earlier")
+		first := original.dump()
+		original.create("late")
+		second, rings := original.dump(), original.copyRing()
+		must(t, os.RemoveAll(filepath.Join(rings, generationsDir)))
+
+		c := original.restore("restored", first, rings)
+		wantInherited(t, c.Manager, 0, 1)
+		c.create("new")
+		c.deleteKey("new")
+		c.deleteKey("deleted")
+		prune(t, c, false, "shred key ring of original deleted")
+		wantLost(t, second, rings, "deleted")
+		wantInherited(t, c.Manager, 0, 1)
+
+		c.backUp()
+		prune(t, c, true, "delete key ring of original")
+		wantInherited(t, c.Manager, 0, 0)
+		_, _, err := tryRestore(t, second, NewRings(t.Context(), []string{rings}), "drill")
+		wantError(t, err, "is needed")
+	})
+}
+
+// TestCancelledDeletionSurvivesRecovery goes back to a backup in which a key was pending deletion. The
+// Region deletes the key, which must stay intact in the newer backup until the operator prunes.
+func TestCancelledDeletionSurvivesRecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "cluster", "kept", "cancelled")
+		c.Schedule = nil
+		c.scheduleDeletion("cancelled", 7)
+		older := c.dump()
+		c.call("CancelKeyDeletion", fields{"KeyId": keyIDs["cancelled"]})
+		newer, rings := c.dump(), c.copyRing()
+		lostDir := c.recoverFrom(older, rings)
+		wantInherited(t, c.Manager, 0, 2)
+		c.advance(9 * day)
+		c.poll(new(Shredder))
+		for _, place := range []string{rings, lostDir} {
+			wantLost(t, newer, place)
+		}
+
+		prune(t, c, false, "shred key ring of cluster cancelled", "shred key ring of cluster cancelled")
+		for _, place := range []string{rings, lostDir} {
+			wantLost(t, newer, place, "cancelled")
+		}
+		wantPlan(t, c, false)
+	})
+}
+
+// TestPruneLeavesOwnAndUnrelatedRings has only key rings that are not inherited, or do not open.
+func TestPruneLeavesOwnAndUnrelatedRings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		original := newCluster(t, "original", "kept", "deleted")
+		c := original.restore("restored", original.dump(), original.nodeDir())
+		wantInherited(t, c.Manager, 0, 0) // a node's directory is never pruned
+		own := c.backUp()
+		c.recoverFrom(own, c.Schedule.Keyring)
+		c.deleteKey("deleted")
+		wantInherited(t, c.Manager, 0, 0)
+		wantPlan(t, c, true)
+
+		// The operator must learn of an inherited key ring that does not open, but not of another's.
+		unrelated := newCluster(t, "unrelated")
+		for _, tc := range []struct {
+			writer    *testCluster
+			remove    []string
+			inherited int
+		}{
+			{original, nil, 1},
+			{original, []string{generationsDir}, 1},
+			{original, []string{generationsDir + "/*", keystoreFile}, 0},
+			{unrelated, nil, 0},
+			{unrelated, []string{generationsDir}, 0},
+		} {
+			c.Schedule.Keyring = t.TempDir()
+			tc.writer.fake.lock = unknownLock(t)
+			must(t, tc.writer.CopyRing(t.Context(), c.scheduledRingDir()))
+			for _, pattern := range tc.remove {
+				paths, err := filepath.Glob(filepath.Join(c.scheduledRingDir(), pattern))
+				must(t, err)
+				must(t, os.RemoveAll(paths[0]))
+			}
+			wantInherited(t, c.Manager, 0, tc.inherited)
+			wantPlan(t, c, true)
+			c.log.want(t, slices.Repeat([]string{"cannot open the key ring"}, tc.inherited)...)
+		}
+	})
+}
+
+func TestPruneDeletesDamagedButNotManualBackups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "cluster", "key")
+		c.backUp()
+		// Neither file is in the ledger, as after an upgrade.
+		damaged := filepath.Join(c.Schedule.To, east+".19990101T000000Z")
+		writeFile(t, damaged, c.fake.state[:len(c.fake.state)-1])
+		manual, err := c.Backup(t.Context(), filepath.Join(c.Schedule.To, east+".19990102T000000Z"))
+		must(t, err)
+		prune(t, c, true, "delete backup of cluster")
+		if exists(damaged) || !exists(manual.File) {
+			t.Errorf("damaged backup kept: %t, manual backup kept: %t", exists(damaged), exists(manual.File))
+		}
+	})
+}

@@ -1,0 +1,168 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/canonical"
+	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node/rebirth"
+)
+
+// TestRestoreChoosesRing has a backup and a key ring of each life. Lives 2 and 3 both start from life
+// 1, but life 2 from before the key "first" was created. Life 4 starts empty.
+func TestRestoreChoosesRing(t *testing.T) {
+	c := newCluster(t, "cluster", "common")
+	early := c.dump()
+	c.create("first")
+	backup1, ring1 := c.dump(), c.copyRing()
+	c.deleteKey("common")
+	shredded1 := c.copyRing()
+	c.recoverFrom(early, ring1)
+	c.create("second")
+	backup2, ring2 := c.dump(), c.copyRing()
+	c.recoverFrom(backup1, ring1)
+	c.create("third")
+	backup3, ring3 := c.dump(), c.copyRing()
+	c.recoverEmpty()
+	c.create("fourth")
+	backup4 := c.dump()
+
+	for name, tc := range map[string]struct {
+		backup  string
+		rings   []string
+		partial bool
+		chosen  string // empty if the restore fails
+		lost    []string
+	}{
+		"own life before a later one":    {backup1, []string{ring3, ring1}, false, ring1, nil},
+		"own life before an earlier one": {backup2, []string{ring1, ring2}, false, ring2, nil},
+		"deleted in its own life":        {backup1, []string{ring3, shredded1}, false, shredded1, []string{"common"}},
+		"later life without a key":       {backup1, []string{ring2}, false, ring2, []string{"first"}},
+		"later life with the most keys":  {backup1, []string{ring2, ring3}, false, ring3, nil},
+		"earlier life":                   {backup3, []string{ring1, ring2}, false, "", []string{"third"}},
+		"earlier life, partial":          {backup3, []string{ring1, ring2}, true, ring1, []string{"third"}},
+		"unrelated ring":                 {backup4, []string{ring3}, true, "", nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			rings := NewRings(t.Context(), tc.rings)
+			rings.Partial = tc.partial
+			r, snapshot, err := tryRestore(t, tc.backup, rings, "restored")
+			if tc.chosen == "" {
+				wantError(t, err, tc.backup)
+				suggestsPartial := strings.Contains(err.Error(), "--partial")
+				if !errors.Is(err, rebirth.ErrWrongRing) || suggestsPartial == tc.partial {
+					t.Errorf("got %v, want ErrWrongRing, which suggests --partial only if that would help", err)
+				}
+				if got := keyNames(strings.Split(err.Error(), "\n  ")[1:]); !slices.Equal(got, tc.lost) {
+					t.Errorf("the error lists the keys %q, want %q", got, tc.lost)
+				}
+				return
+			}
+			must(t, err)
+			if lost := keyNames(r.Survey.LostKeys); r.Keyring != tc.chosen || !slices.Equal(lost, tc.lost) {
+				t.Errorf("used %s and lost %q, want %s and %q", r.Keyring, lost, tc.chosen, tc.lost)
+			}
+			state, err := readInventoryFile(snapshot)
+			must(t, err)
+			left, err := os.ReadDir(filepath.Dir(snapshot))
+			must(t, err)
+			if len(state.leaves) != r.Unwrapped || len(left) != 1 {
+				t.Errorf("wrote %v with %d materials, want one file with %d", left, len(state.leaves), r.Unwrapped)
+			}
+		})
+	}
+}
+
+func TestTryReportsLossesAndDueDeletions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "cluster", "deleted", "soon", "later", "rotating")
+		c.call("EnableKeyRotation", fields{"KeyId": keyIDs["rotating"]})
+		c.scheduleDeletion("soon", 20)
+		c.scheduleDeletion("later", 30)
+		c.backUp()
+		var log messages
+		try := func() error {
+			return NewRings(t.Context(), []string{c.Schedule.Keyring}).Try(c.Schedule.To, log.logf)
+		}
+		must(t, try())
+		log.want(t)
+
+		c.deleteKey("deleted")
+		c.poll(new(Shredder))
+		time.Sleep(25 * day)
+		writeFile(t, filepath.Join(c.Schedule.To, west+".20000101T000000Z"), []byte("damaged"))
+		must(t, try())
+		const arn = ":\n  arn:aws:kms:us-east-1:111122223333:key/"
+		if len(log) > 0 && strings.Count(log[len(log)-1], "arn:") != 1 {
+			t.Errorf("want one due deletion in %q", log)
+		}
+		log.want(t, "skipping", "no usable backup of "+west,
+			"It belongs to"+arn+keyIDs["deleted"], "--until"+arn+keyIDs["soon"])
+
+		c.Schedule.Keyring = t.TempDir()
+		c.recoverEmpty()
+		saveRing(t, c.Schedule.Keyring, c.fake.ring, nil)
+		if err := try(); !errors.Is(err, rebirth.ErrWrongRing) {
+			t.Errorf("with an unrelated key ring: %v", err)
+		}
+	})
+}
+
+func TestReportShortensLongLists(t *testing.T) {
+	s := Survey{}
+	for i := range maxListed + 2 {
+		s.LostKeys = append(s.LostKeys, fmt.Sprint("key", i+1))
+	}
+	var log messages
+	s.Report(0, log.logf)
+	log.want(t, "\n  key19\n  key20\n  and 2 more")
+}
+
+// A recovered Region gives up the key rings of its earlier lives if the lost part of the log may have
+// cancelled a destruction, or if it took another life's ring.
+func TestShredsFromLife(t *testing.T) {
+	for name, tc := range map[string]struct {
+		before func(*testCluster)
+		want   uint64
+	}{
+		"nothing scheduled": {func(c *testCluster) { c.createImported("imported") }, 2},
+		"pending deletion":  {func(c *testCluster) { c.scheduleDeletion("key", 7) }, 0},
+		"material that expires": {func(c *testCluster) {
+			c.createKey("imported", "EXTERNAL")
+			c.importMaterial("imported", day)
+		}, 0},
+		"ring of another life": {func(c *testCluster) {
+			editCluster(c.t, c.Manager, func(f *layout.Cluster) { f.Regions[0].Life = 2 })
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, "cluster", "key")
+			tc.before(c)
+			r, snapshot, err := tryRestore(t, c.dump(), NewRings(t.Context(), []string{c.nodeDir()}), "cluster")
+			must(t, err)
+			got, err := r.ShredsFromLife(layout.Region{Life: 3, ShredsFromLife: 2}, snapshot)
+			if err != nil || got != tc.want {
+				t.Errorf("got %d, %v; want %d", got, err, tc.want)
+			}
+		})
+	}
+}
+
+// A primary that waits for its replicas' deletion is deleted later without another request.
+func TestPendingReplicaDeletionIsScheduledDestruction(t *testing.T) {
+	row := canonical.Marshal(family.MemberState{State: family.PendingReplicaDeletion})
+	var state inventory
+	must(t, state.add([]byte("f/111122223333/key"), row))
+	if !state.destructionScheduled {
+		t.Error("no destruction is scheduled")
+	}
+}

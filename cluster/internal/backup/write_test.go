@@ -1,0 +1,218 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// flakyNodes is a Region whose nodes are named by what their snapshots do.
+type flakyNodes struct {
+	*fakeRegion
+	nodes  []string
+	cancel func()
+}
+
+func (r flakyNodes) Nodes(context.Context) []string { return r.nodes }
+
+func (r flakyNodes) Snapshot(ctx context.Context, node string) (io.ReadCloser, error) {
+	switch node {
+	case "down":
+		return nil, errors.New("connection refused")
+	case "truncated":
+		return io.NopCloser(bytes.NewReader(r.state[:len(r.state)-1])), nil
+	case "interrupted":
+		r.cancel()
+		return nil, ctx.Err()
+	}
+	return r.fakeRegion.Snapshot(ctx, node)
+}
+
+func TestBackupTriesEachNode(t *testing.T) {
+	for name, tc := range map[string]struct {
+		nodes, logged []string
+		err           string
+	}{
+		"last works":  {[]string{"down", "truncated", "healthy", "down"}, []string{"node down", "node truncated"}, ""},
+		"all fail":    {[]string{"truncated", "down"}, []string{"node truncated", "node down"}, "node down: connection refused"},
+		"no node":     {nil, nil, "no node of us-east-1 answers"},
+		"interrupted": {[]string{"interrupted", "healthy"}, nil, "was interrupted"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m, r := newManager(t)
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			var log messages
+			m.Region, m.Logf, m.Schedule = flakyNodes{r, tc.nodes, cancel}, log.logf, nil
+			file := filepath.Join(t.TempDir(), "backup")
+			info, err := m.Backup(ctx, file)
+			log.want(t, tc.logged...)
+			if tc.err != "" {
+				wantError(t, err, tc.err)
+				if left := storedIn(t, filepath.Dir(file)); len(left) > 0 {
+					t.Errorf("a failed backup left %d files", len(left))
+				}
+				return
+			}
+			must(t, err)
+			if info.Node != "healthy" || !bytes.Equal(readFile(t, file), r.state) {
+				t.Errorf("%+v is not the state of the healthy node", info)
+			}
+		})
+	}
+}
+
+func TestBadDestinationIsAUsageError(t *testing.T) {
+	m, _ := newManager(t)
+	taken := writeFile(t, filepath.Join(t.TempDir(), "taken"), []byte("precious"))
+	before := storedIn(t, filepath.Dir(taken))
+	backUp := func(file string) error {
+		_, err := m.Backup(t.Context(), file)
+		return err
+	}
+	t.Chdir(t.TempDir())
+	for want, err := range map[string]error{
+		"already exists and was not changed": backUp(taken),
+		"such as us-east-1.backup":           backUp(t.TempDir() + "/"),
+		"has no bucket name":                 backUp("s3:///backup"),
+		"is not a local directory":           m.CopyRing(t.Context(), "s3://bucket/rings"),
+	} {
+		wantError(t, err, want)
+		if !errors.As(err, new(UsageError)) {
+			t.Errorf("%v is not a usage error", err)
+		}
+	}
+	wantUnchanged(t, before)
+}
+
+// A manual backup is kept if its trial restore cannot run, and set aside if the trial fails.
+func TestManualBackupWhoseTrialDoesNotPass(t *testing.T) {
+	for name, tc := range map[string]struct {
+		ringErr, trialErr error
+		logged            []string // nil if the backup fails
+	}{
+		"no key ring":   {ringErr: errors.New("sealed"), logged: []string{"was not copied", "not verified"}},
+		"storage error": {trialErr: &fs.PathError{Err: syscall.EIO}, logged: []string{"not verified"}},
+		"disk full":     {trialErr: errors.New("pebble: " + syscall.ENOSPC.Error()), logged: []string{"not verified"}},
+		"bad replay":    {trialErr: errors.New("replay produces another digest")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m, r := newManager(t)
+			var log messages
+			m.Logf, r.ringErr = log.logf, tc.ringErr
+			m.BeforeStep = func(step string) error {
+				if step == "trial restore" {
+					return tc.trialErr
+				}
+				return nil
+			}
+			file := filepath.Join(t.TempDir(), "backup")
+			_, err := m.Backup(t.Context(), file)
+			log.want(t, tc.logged...)
+			kept := tc.logged != nil
+			if (err == nil) != kept || exists(file) != kept || exists(file+failedSuffix) == kept {
+				t.Errorf("error %v, file kept: %t, set aside: %t", err, exists(file), exists(file+failedSuffix))
+			}
+		})
+	}
+}
+
+func TestKeyDeletedDuringBackupIsLogged(t *testing.T) {
+	c := newCluster(t, "cluster", "kept", "deleted")
+	c.Schedule = nil
+	c.BeforeStep = func(step string) error {
+		if step == "write backup" {
+			state := c.fake.state
+			c.deleteKey("deleted")
+			c.fake.state = state
+		}
+		return nil
+	}
+	_, err := c.Backup(t.Context(), filepath.Join(t.TempDir(), "backup"))
+	must(t, err)
+	c.log.want(t, "1 key materials were deleted during the backup")
+}
+
+func TestScheduleWithoutRingDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Chdir(t.TempDir())
+		m, _ := newManager(t)
+		m.Schedule.Keyring = ""
+		old := runScheduled(t, m)
+		time.Sleep(2 * time.Hour)
+		runScheduled(t, m)
+		if stray, err := os.ReadDir("."); err != nil || len(stray) > 0 || exists(old.File) {
+			t.Errorf("expired backup kept: %t; the working directory has %v (%v)", exists(old.File), stray, err)
+		}
+	})
+}
+
+// A copy of a data directory has the same cluster ID and key ring, but another log.
+func TestRolledBackRegionKeepsLaterRing(t *testing.T) {
+	c := newCluster(t, "cluster", "early")
+	state := c.fake.state
+	ring, err := c.fake.Ring()
+	must(t, err)
+	c.create("late")
+	later, dir := c.dump(), c.copyRing()
+	before := storedIn(t, dir)
+
+	c.start(state, ring)
+	wantError(t, c.CopyRing(t.Context(), dir), "rolled back")
+	c.create("other", "another") // the log is now longer than the original's
+	wantError(t, c.CopyRing(t.Context(), dir), "rolled back")
+	wantUnchanged(t, before)
+	wantLost(t, later, dir)
+}
+
+func TestLogContinuesWhereItCannotBeCompared(t *testing.T) {
+	state := &inventory{seq: 5, chains: [][8]byte{{4}, {5}}} // records 1 to 3 are archived
+	for _, tc := range []struct {
+		seq   uint64
+		chain string
+		want  bool
+	}{
+		{4, "0400000000000000", true},
+		{4, "0500000000000000", false},
+		{4, "", true}, // from a release that recorded none
+		{3, "0300000000000000", true},
+		{6, "0600000000000000", false},
+	} {
+		if got := state.continues(tc.seq, tc.chain); got != tc.want {
+			t.Errorf("continues(%d, %q) = %t, want %t", tc.seq, tc.chain, got, tc.want)
+		}
+	}
+}
+
+// Once a cluster encrypts its root keys, no copy may keep one in the clear.
+func TestRootKeyProviderReachesEarlierCopies(t *testing.T) {
+	m, r := newManager(t)
+	dir := m.scheduledRingDir()
+	must(t, m.CopyRing(t.Context(), dir))
+	r.replaceRing(t, east)
+	r.lock = unknownLock(t)
+	must(t, m.CopyRing(t.Context(), dir))
+	roots := 0
+	for path := range storedIn(t, dir) {
+		if filepath.Base(path) != rootFile {
+			continue
+		}
+		roots++
+		if note, _ := layout.NodeDir(filepath.Dir(path)).Ring().Note(); note == "" {
+			t.Errorf("%s is not encrypted", path)
+		}
+	}
+	if roots != 3 {
+		t.Errorf("found %d root keys, want those of two generations and the top level", roots)
+	}
+}

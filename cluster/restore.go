@@ -107,7 +107,7 @@ func (r *restorer) run(ctx context.Context) error {
 		return err
 	}
 	c := &Cluster{Dir: r.staged, File: r.file, Program: r.program, Note: r.note, beforeStep: r.options.beforeStep}
-	if err := c.checkPorts(allPorts(r.file)); err != nil {
+	if err := c.checkPortsFor(allPorts(r.file), "restore"); err != nil {
 		return err
 	}
 	kept := false

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -124,8 +125,14 @@ func TestRestoreKeepsSettings(t *testing.T) {
 		}
 		must(t, second(os.Stat(restored.Dir.ThrottleFile())))
 
-		beside, _, err := cluster.Restore(ctx, filepath.Join(t.TempDir(), "drill"),
-			cluster.RestoreOptions{Backups: []string{backups}, Keys: []string{rings}, Port: 5000}, c.Program, t.Logf)
+		drill := filepath.Join(t.TempDir(), "drill")
+		o := cluster.RestoreOptions{Backups: []string{backups}, Keys: []string{rings}}
+		_, _, err := cluster.Restore(ctx, drill, o, c.Program, t.Logf)
+		if err == nil || !strings.Contains(err.Error(), "`meridian restore --port ") {
+			t.Errorf("a restore on the ports of the running original returned %v, want advice to use another port", err)
+		}
+		o.Port = 5000
+		beside, _, err := cluster.Restore(ctx, drill, o, c.Program, t.Logf)
 		if must(t, err); beside.File.Backups != nil {
 			t.Error("a cluster beside the running original shares its backup schedule")
 		}

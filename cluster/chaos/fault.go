@@ -124,8 +124,10 @@ func (f Fault) Validate() error {
 		return fmt.Errorf("%s takes %d target(s), not %d", f.Kind, s.places, len(f.Places))
 	case f.At < 0 || f.At > maxAt:
 		return fmt.Errorf("start time %s must be between 0 and %s", f.At, maxAt)
-	case s.lasts && (f.For <= 0 || f.For > maxAt):
+	case s.lasts && f.For <= 0:
 		return fmt.Errorf("%s requires a duration, such as `for 5s`", f.Kind)
+	case s.lasts && f.For > maxAt:
+		return fmt.Errorf("duration %s must be at most %s", f.For, maxAt)
 	case !s.lasts && f.For != 0:
 		return fmt.Errorf("%s takes no duration: remove `for`", f.Kind)
 	case s.amount == "by" && (f.By <= 0 || f.By > fault.MaxLatency):

@@ -116,6 +116,7 @@ func TestParseScheduleErrors(t *testing.T) {
 		"1s explode us-east-1":                    `unknown fault "explode"`,
 		"1s kil us-east-1/1 for 1s":               "did you mean kill?",
 		"1s kill us-east-1/1":                     "requires a duration",
+		"1s kill us-east-1/1 for 8d":              "must be at most 168h",
 		"1s kill for 1s":                          "takes 1 target(s), not 0",
 		"1s cut us-east-1 for 1s":                 "takes 2 target(s), not 1",
 		"1s cut us-east-1 us-east-1 for 1s":       "twice",

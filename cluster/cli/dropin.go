@@ -166,7 +166,8 @@ func (a *app) printDropInEndpoint(c *inprocess.Cluster, endpoint, region string)
 		return err
 	}
 	_, err := fmt.Fprintf(a.out, `      or, if meridian is not installed there:
-export AWS_ENDPOINT_URL_KMS=%s
+export AWS_ENDPOINT_URL=%[1]s
+export AWS_ENDPOINT_URL_KMS=%[1]s
 export AWS_REGION=%[2]s AWS_DEFAULT_REGION=%[2]s
 export AWS_ACCESS_KEY_ID=%s
 export AWS_SECRET_ACCESS_KEY=%s

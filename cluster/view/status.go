@@ -207,8 +207,8 @@ func (s *Status) inherited() []string {
 	if len(files) == 0 {
 		return nil
 	}
-	return []string{strings.Join(files, " and ") + " from before a restore, recovery or upgrade may still recover deleted keys; see `" +
-		s.program() + " backup prune`"}
+	return []string{strings.Join(files, " and ") + " from before a restore, recovery or upgrade may still recover deleted keys; " +
+		"unless another cluster still needs them, see `" + s.program() + " backup prune`"}
 }
 
 // hostPort strips the scheme from an endpoint URL so that the table fits a terminal.

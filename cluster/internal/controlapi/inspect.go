@@ -7,6 +7,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/control"
 )
@@ -53,6 +54,14 @@ func (l localInspector) FindKey(ctx context.Context, account, name string, regio
 	c := *l.Client
 	c.Account = account
 	return c.FindKey(ctx, name, regions)
+}
+
+// Explain also accepts an operation's name as the action, because the audit log shows that.
+func (l localInspector) Explain(ctx context.Context, region string, q control.Question) (control.ExplainResponse, error) {
+	if _, isOperation := kmsapi.Lookup(q.Action); isOperation {
+		q.Action = "kms:" + q.Action
+	}
+	return l.Client.Explain(ctx, region, q)
 }
 
 func (l localInspector) Keys(ctx context.Context) (KeyStates, error) {

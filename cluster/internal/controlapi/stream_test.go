@@ -23,6 +23,7 @@ func TestInspectionRejectsBadQueries(t *testing.T) {
 	a.want("GET /keys/state?seq=-1&id="+key, "", 400, "must be a whole number")
 	a.want("GET /keys/resolve?name=alias/none", "", 404, "there is no alias")
 	a.want("POST /explain", `{"principal": "arn:aws:iam::000000000000:root", "action": "kms:CreateKey"}`, 200, `"region":"`+east)
+	a.want("POST /explain", `{"principal": "arn:aws:iam::000000000000:root", "action": "CreateKey"}`, 200, `"allowed":true`)
 }
 
 // TestFollowEnds checks that a follower learns why its stream ended. After a reset it would

@@ -34,6 +34,8 @@ REPLICAS      ?= 10000
 KEYS          ?= 1000000
 # A Terraform filesystem mirror that contains hashicorp/aws, to test another version than the pinned one.
 PLUGINS ?=
+# TERRAFORM_LAG=1 repeats the key lifecycle of `make terraform` with replication delays.
+TERRAFORM_LAG ?=
 # The binary of an earlier release, for upgrade tests and as a benchmark baseline.
 BEFORE ?=
 # For `make footprint`: a local-kms binary to compare with (it listens on all interfaces), a
@@ -207,7 +209,7 @@ stack: ## test serve --forward-to against moto (needs micromamba)
 terraform: ## run the key lifecycle under Terraform (needs micromamba, or terraform and PLUGINS)
 	prefix=$$($(INSTALL) conda terraform || true); \
 	PATH=$${prefix:+$$prefix/bin:}$$PATH MERIDIAN_TERRAFORM_PLUGINS=$(or $(abspath $(PLUGINS)),$${prefix:+$$prefix/plugins}) \
-		$(GOTEST) -count=1 -v -parallel 4 -run '^TestTerraform' -timeout 20m $(E2E)
+		MERIDIAN_TERRAFORM_LAG=$(TERRAFORM_LAG) $(GOTEST) -count=1 -v -parallel 4 -run '^TestTerraform' -timeout 40m $(E2E)
 
 .PHONY: kubernetes
 kubernetes: ## validate the manifests in cluster/deploy against kube-apiserver (needs micromamba)

@@ -14,15 +14,19 @@ jobs:
   test:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # `make upgrade` builds the last release from the history
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
-      - name: Install test tools
-        run: sudo apt-get update && sudo apt-get install -y prometheus python3-boto3 python3-pytest softhsm2
-      - run: .ci/run
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      # Root is needed to install packages, and for the tests that use Podman, namespaces and loop devices.
+      - run: sudo env "PATH=$PATH" CI=true .ci/run
 
   govulncheck:
     runs-on: ubuntu-24.04

@@ -31,6 +31,9 @@ func TestTerraform(t *testing.T) {
 	t.Parallel() // the provider mostly sleeps between its checks for eventual consistency
 	for _, lag := range []string{"instant", "aws-like"} {
 		t.Run(lag, func(t *testing.T) {
+			if lag != "instant" && os.Getenv("MERIDIAN_TERRAFORM_LAG") == "" {
+				t.Skip("slow; run `make terraform TERRAFORM_LAG=1`")
+			}
 			t.Parallel()
 			terraformLifecycle(t, plugins, lag)
 		})
@@ -157,10 +160,10 @@ func terraformLifecycle(t *testing.T, plugins, lag string) {
 }
 
 // startWithIdentity starts a two-Region cluster with an identity file and a lag profile (configured
-// replication delays).
+// replication delays). Each Region has one node, so that the provider's CPU use cannot cause an election.
 func startWithIdentity(t *testing.T, identity, lag string) *cluster {
 	t.Helper()
-	return start(t, []string{east, west}, nodes, "--identity", identity, "--lag", lag)
+	return start(t, []string{east, west}, 1, "--identity", identity, "--lag", lag)
 }
 
 // terraform is a Terraform working directory and the environment to run it in.
@@ -187,7 +190,8 @@ func newTerraformModule(t *testing.T, c *cluster, plugins string, main []byte) *
 		"TF_INPUT=0", "NO_COLOR=1", "TF_CLI_ARGS=-no-color", "CHECKPOINT_DISABLE=1",
 		"AWS_EC2_METADATA_DISABLED=true", "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null",
 		// Only requests to loopback bypass this closed proxy, so a module that omits an endpoint cannot reach AWS.
-		"HTTPS_PROXY=http://127.0.0.1:1", "HTTP_PROXY=http://127.0.0.1:1", "NO_PROXY=localhost")
+		"HTTPS_PROXY=http://127.0.0.1:1", "HTTP_PROXY=http://127.0.0.1:1", "NO_PROXY=localhost",
+		"GOGC=400") // halves the time in which each command loads the provider's schema
 	return tf
 }
 

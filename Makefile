@@ -289,6 +289,10 @@ hostile: ## send random malformed requests to a Region for HOSTILE_TIME
 chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write CHAOS_REPORT
 	bin/meridian chaos --for $(CHAOS_TIME) --report $(CHAOS_REPORT) --record bin/chaos.jsonl $(CHAOS_FLAGS)
 
+.PHONY: chaos-mutants
+chaos-mutants: ## check that the fault injection tests find three injected bugs, in up to five minutes each
+	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./cluster/chaos
+
 .PHONY: powerloss
 powerloss: ## simulate 1,000 power-loss histories and 900 damaged files (about 35 minutes)
 	MERIDIAN_CRASH_SEEDS=500 $(GOTEST) -count=1 -v -run '^TestPowerLoss' -timeout 0 ./eventlog/raftlog

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Provides the tools that tests, linters and packaging need. All but Debian's packages go in bin/tools.
+# Provides the tools that tests, linters and packaging need. Only `debian` writes outside bin/tools.
 #
 #   install.sh python MODULE...   prints a Python interpreter that can import the modules
 #   install.sh node               prints a node_modules directory with the packages below
-#   install.sh conda NAME         prints the prefix of kubernetes, moto, prometheus or terraform
+#   install.sh conda NAME         prints the prefix of kubernetes, moto or terraform
+#   install.sh promtool           prints a directory with promtool, from a Debian package
 #   install.sh debian             installs the missing programs that tests look up in PATH (needs root)
 #
 # It exits with 1 if the tools are unavailable, so that the caller can report a skip.
@@ -33,7 +34,7 @@ have() { command -v "$@" >/dev/null; } # succeeds if any of the programs is in P
 
 missing_debian_packages() {
   have aws || echo awscli
-  have cc || echo gcc libc6-dev
+  have cc || echo build-essential
   have chromium chromium-browser google-chrome || echo chromium
   have curl || echo curl
   have ip || echo iproute2
@@ -45,8 +46,16 @@ missing_debian_packages() {
   python3 -c 'import botocore' 2>/dev/null || echo python3-botocore
 }
 
+# Before Debian 13, promtool is part of the package prometheus, whose installation would start a server.
+unpack_promtool() (
+  mkdir "$tools/promtool" && cd "$tools/promtool" || exit
+  apt-get update -qq || true # without root, the existing package lists may do
+  apt-get download -qq promtool 2>/dev/null || apt-get download -qq prometheus || exit
+  dpkg-deb --fsys-tarfile ./*.deb | tar -x ./usr/bin/promtool && rm ./*.deb
+)
+
 usage() {
-  echo "usage: install.sh python MODULE... | node | conda NAME | debian" >&2
+  echo "usage: install.sh python MODULE... | node | conda NAME | promtool | debian" >&2
   exit 2
 }
 
@@ -73,14 +82,17 @@ conda)
   case ${2:-} in
   kubernetes) ensure_conda "$2" kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16 ;;
   moto) ensure_conda "$2" python=3.11 moto=5.1.22 flask=3.1.3 flask-cors=6.0.2 ;;
-  prometheus) ensure_conda "$2" prometheus=2.34.0 ;;
   terraform) ensure_conda "$2" terraform=1.15.5 terraform-provider-aws=6.46.0 ;;
   *) usage ;;
   esac
   echo "$tools/$2"
   ;;
+promtool)
+  ensure "$tools/promtool" unpinned unpack_promtool
+  echo "$tools/promtool/usr/bin"
+  ;;
 debian)
-  read -ra packages <<<"$(missing_debian_packages | xargs)"
+  mapfile -t packages < <(missing_debian_packages)
   [ ${#packages[@]} != 0 ] || exit 0
   if [ "$(id -u)" != 0 ] || ! have apt-get; then
     echo "install.sh: needs root and apt-get to install ${packages[*]}" >&2

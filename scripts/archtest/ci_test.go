@@ -23,7 +23,8 @@ func TestCINamesEveryTestTarget(t *testing.T) {
 	named := []string{"build", "format", "check", "help", "clean", "generate", "e2e", "tools"}
 	lists := regexp.MustCompile(`(?m)^steps=\(([^)]+)\)|^ +skip_targets ".+" (.+)$`)
 	for _, list := range lists.FindAllStringSubmatch(string(script), -1) {
-		named = append(named, strings.Fields(list[1]+list[2])...)
+		names := strings.ReplaceAll(list[1]+list[2], `"`, "")
+		named = append(named, strings.Fields(names)...)
 	}
 
 	testSections, _, _ := strings.Cut(string(makefile), "##@ Distribution")

@@ -55,7 +55,9 @@ func TestSetupMarksTheAccount(t *testing.T) {
 	e := startFakeExplore(t)
 	server := kmstest.Start(t, kmstest.Regions("us-east-1"), kmstest.Account("111122223333"))
 	user := server.In("us-east-1")
-	t.Run("set-up code that stops its test", func(t *testing.T) { server.For(t).Setup(t.SkipNow) })
+	t.Run("set-up code that stops its test", func(t *testing.T) {
+		server.For(t).Setup(func() { t.Skip("on purpose: the skip is what is being tested") })
+	})
 	user.Make(false)
 	user.As("test", "test").Make(false)
 	_, _ = user.As("AKIAUNKNOWN", "test").Describe("alias/missing")

@@ -36,7 +36,7 @@ const measure = `new Promise((done) => {
 func TestSpeed(t *testing.T) {
 	keys, _ := strconv.Atoi(os.Getenv("MERIDIAN_CONSOLE_KEYS"))
 	if keys == 0 {
-		t.Skip("MERIDIAN_CONSOLE_KEYS says how many keys there are to be")
+		t.Skip("benchmark; set MERIDIAN_CONSOLE_KEYS to a key count to run it")
 	}
 	w, _ := startCluster(t, 1)
 	ids := createKeys(t, w, keys)

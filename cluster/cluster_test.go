@@ -226,7 +226,7 @@ func TestSupervisorRestartsOnlyFrontDoor(t *testing.T) {
 	before := up(t, c)
 	must(t, syscall.Kill(nodeOf(t, before, west+"/2").PID, syscall.SIGKILL))
 	must(t, syscall.Kill(before.FrontPID, syscall.SIGKILL))
-	eventually(t, "another front door", func() bool {
+	eventually(t, "another gateway", func() bool {
 		pid := status(t, c).FrontPID
 		return pid != 0 && pid != before.FrontPID
 	})
@@ -481,7 +481,7 @@ func TestConcurrentStart(t *testing.T) {
 		people.Go(func() error { return does(own) })
 	}
 	must(t, people.Wait())
-	if n, want := process.CountAlive(c.Dir), len(c.File.Nodes())+2; n != want { // plus the front door and the supervisor
+	if n, want := process.CountAlive(c.Dir), len(c.File.Nodes())+2; n != want { // plus the gateway and the supervisor
 		t.Errorf("%d processes live, want %d", n, want)
 	}
 }

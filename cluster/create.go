@@ -33,7 +33,7 @@ const (
 	DefaultHost  = "127.0.0.1"
 )
 
-// With Options.AnyPort, the front door's port is one of anyPorts candidates, spaced anyPortStep
+// With Options.AnyPort, the gateway's port is one of anyPorts candidates, spaced anyPortStep
 // apart. The candidates lie below the ephemeral port range and leave room for several Regions each.
 const (
 	firstAnyPort = 10000

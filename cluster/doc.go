@@ -1,5 +1,5 @@
 // Package cluster creates and operates a Meridian cluster from its data directory. It manages one
-// process per node, a supervisor, and the front door (the gateway that routes requests to Regions).
+// process per node, a supervisor, and the gateway (which routes requests to Regions).
 //
 //	c, err := cluster.Open(dir, program, note)  // or Prepare, to create one
 //	err = c.Detach(ctx)                         // or Supervise, in the foreground
@@ -14,7 +14,7 @@
 //
 //   - Prepare creates the data directory completely or not at all, and only if every port is free.
 //   - Nodes outlive the supervisor. The next supervisor adopts them by their PID files (see package
-//     process). It restarts the front door, but not a node that exited.
+//     process). It restarts the gateway, but not a node that exited.
 //   - Replace never reuses the ID of a node whose Raft votes or log were lost. It changes nothing
 //     if the Region would lose its quorum, and running it again completes an interrupted
 //     replacement.

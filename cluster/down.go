@@ -52,7 +52,7 @@ func Down(ctx context.Context, dir string, note func(string, ...any)) (ran bool,
 	return ran, c.stopAll()
 }
 
-// stopAll stops the front door and all nodes concurrently, since no node remains to take over
+// stopAll stops the gateway and all nodes concurrently, since no node remains to take over
 // leadership. It then removes the supervisor's PID file.
 func (c *Cluster) stopAll() error {
 	var g errgroup.Group

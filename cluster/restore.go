@@ -35,7 +35,7 @@ type RestoreOptions struct {
 	Keys    []string          // key ring sources: node, per-Region or cluster directories, or PackRing files
 	Until   []string          // restore point: an RFC 3339 time or REGION=SEQ; empty for the latest
 	Nodes   int               // nodes per Region; 0 keeps the original count
-	Port    int               // front door port; 0 keeps the original
+	Port    int               // gateway port; 0 keeps the original
 	RootKey string            // as in Options
 	Hosts   map[string]string // as in Options; these nodes are created when their machines join
 	Access
@@ -247,7 +247,7 @@ func (r *restorer) warnOfMissingRegions(backups []backup.Info) {
 	}
 }
 
-// inheritAccess fills in the former cluster's root key provider and front door settings, unless
+// inheritAccess fills in the former cluster's root key provider and gateway settings, unless
 // they were given or cannot work on this machine.
 func (r *restorer) inheritAccess(o *Options) {
 	original := r.original

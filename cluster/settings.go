@@ -57,7 +57,7 @@ func (l Logging) apply(f *layout.Cluster) error {
 // Access configures the cluster's network exposure. Zero fields keep the stored settings; the
 // default is loopback only.
 type Access struct {
-	Listen      *string // IP address or host name on which the front door listens
+	Listen      *string // IP address or host name on which the gateway listens
 	ListenPeers string  // address on which local nodes listen for peers
 	// Certificate is the TLS certificate presented to clients. Nil keeps the stored one, and an
 	// empty File removes it.

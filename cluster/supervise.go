@@ -15,14 +15,14 @@ import (
 	"github.com/meridian-kms/meridian/region/nodenet"
 )
 
-// The supervisor checks the front door every watchInterval, and restarts it at most once per
+// The supervisor checks the gateway every watchInterval, and restarts it at most once per
 // restartInterval.
 const (
 	watchInterval   = 200 * time.Millisecond
 	restartInterval = time.Second
 )
 
-// Supervise starts any stopped nodes, keeps the front door running, records node exits and runs the
+// Supervise starts any stopped nodes, keeps the gateway running, records node exits and runs the
 // background tasks. When ctx is canceled, it stops the whole cluster. It returns ErrSupervised if
 // another process is the supervisor.
 func (c *Cluster) Supervise(ctx context.Context) error {
@@ -116,12 +116,12 @@ func (s *supervisor) reap(name string, cmd *exec.Cmd) {
 	}
 }
 
-// runFrontDoor starts the front door and restarts it whenever it exits, until ctx is canceled.
+// runFrontDoor starts the gateway and restarts it whenever it exits, until ctx is canceled.
 func (s *supervisor) runFrontDoor(ctx context.Context) {
 	r := process.Front(s.c.Dir)
 	var last time.Time
 	for {
-		next := wake.Tick(watchInterval) // a front door that an earlier supervisor started must be polled
+		next := wake.Tick(watchInterval) // a gateway that an earlier supervisor started must be polled
 		var exited chan struct{}
 		if !r.Alive() && time.Since(last) >= restartInterval {
 			if !last.IsZero() {

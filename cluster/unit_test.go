@@ -103,7 +103,7 @@ func TestAttackFileModes(t *testing.T) {
 }
 
 // TestRemoteNodeAddresses checks that a machine's first node uses the Region's port, and is exposed
-// to clients only if the front door is.
+// to clients only if the gateway is.
 func TestRemoteNodeAddresses(t *testing.T) {
 	hosts := map[string]string{"us-east-1/2": "b.example.com", "us-east-1/3": "b.example.com"}
 	open := "0.0.0.0"

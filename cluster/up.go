@@ -78,8 +78,8 @@ func (c *Cluster) startMissing(ctx context.Context) error {
 // ErrIncomplete means that the cluster started, but some Regions cannot serve requests.
 var ErrIncomplete = errors.New("some Regions are unavailable")
 
-// AwaitReady waits until every Region has a leader, every unpaused node is ready, and the front
-// door reaches all Regions.
+// AwaitReady waits until every Region has a leader, every unpaused node is ready, and the
+// gateway reaches all Regions.
 //
 // A node that exits is reported and no longer waited for, except during a cluster's first start,
 // which fails immediately. If exited nodes cost a Region its quorum, AwaitReady waits for the other
@@ -109,7 +109,7 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 			lastMessage = now
 			c.Note("waiting for %s", now)
 		}
-		if lastMessage != "" && c.Dir.DiskFull() && !process.Front(c.Dir).Alive() { // the front door cannot write its PID file
+		if lastMessage != "" && c.Dir.DiskFull() && !process.Front(c.Dir).Alive() { // the gateway cannot write its PID file
 			return fmt.Errorf("%w: the gateway cannot start%s", ErrIncomplete, c.diskHint())
 		}
 		if pace.Wait(ctx) != nil {
@@ -216,7 +216,7 @@ func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing,
 	return missing, noQuorum, nil
 }
 
-// portConflictHint returns a message suffix if the front door failed because its port was taken
+// portConflictHint returns a message suffix if the gateway failed because its port was taken
 // after the initial check.
 func (c *Cluster) portConflictHint() string {
 	if !strings.Contains(process.Front(c.Dir).LogTail(), syscall.EADDRINUSE.Error()) {

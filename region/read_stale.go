@@ -24,7 +24,7 @@ import (
 const maxProbedStates = 64
 
 // serveStale injects a stale read: it serves a request from the earlier state that the gateway
-// (front door) selected with q. done is false if the request must be served normally. Log records
+// (gateway) selected with q. done is false if the request must be served normally. Log records
 // up to seen, the position in the request's session and grant tokens, stay visible.
 func (r *Region) serveStale(ctx context.Context, q inject.Directive, want Consistency, seen uint64, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (out any, err error, done bool) {
 	maxAge := stale.MaxAge

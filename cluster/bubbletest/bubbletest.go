@@ -1,5 +1,5 @@
 // Package bubbletest runs whole clusters in the virtual time of a testing/synctest bubble, with
-// real nodes, the front door and the management commands of package cluster.
+// real nodes, the gateway and the management commands of package cluster.
 //
 //	synctest.Test(t, func(t *testing.T) {
 //		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Nodes: 3}})
@@ -218,7 +218,7 @@ func (c *Cluster) CutPower(ctx context.Context, kept int, r *rand.Rand, names ..
 	return nil
 }
 
-// KMS returns a KMS client for a Region that connects through the front door.
+// KMS returns a KMS client for a Region that connects through the gateway.
 func (c *Cluster) KMS(region string) kmstest.User {
 	file := c.Client().File
 	return kmstest.At(c.t, c.HTTP, region, file.Addr(file.Port))

@@ -38,7 +38,7 @@ func newClientFactory(file *layout.Cluster, over network.Network, rec *history.R
 }
 
 // address returns the endpoint that the numbered client uses for a Region. Odd-numbered clients
-// connect directly to a node, because the front door would route around partitioned nodes.
+// connect directly to a node, because the gateway would route around partitioned nodes.
 func (f *clientFactory) address(region string, number int) string {
 	r, _ := f.file.Region(region)
 	here := r.LocalNodes()

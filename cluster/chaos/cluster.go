@@ -21,7 +21,7 @@ const (
 type ClusterOptions struct {
 	Regions []string // nil selects the default Regions
 	Nodes   int      // nodes per Region; 0 selects the default
-	Port    int      // front door port; 0 picks a free port
+	Port    int      // gateway port; 0 picks a free port
 	Program process.Program
 	Note    func(format string, args ...any)
 }

@@ -27,7 +27,7 @@ import (
 )
 
 // TestChangesCountAtOnce checks that revoking or restoring another account's access to a key takes
-// effect immediately, at the front door and on every node, while faults are injected. As a control, it
+// effect immediately, at the gateway and on every node, while faults are injected. As a control, it
 // also requires stale responses at the eventual consistency level.
 //
 // MERIDIAN_FRESH_CHANGES sets how many times each change is made and reverted.

@@ -159,7 +159,7 @@ func slotsOf(c Class) int {
 
 // levels returns the consistency levels that are assigned to clients round-robin; "" is the
 // default, which most applications use. The length is odd so that each level is used both through
-// the front door (even clients) and directly on a node (odd clients).
+// the gateway (even clients) and directly on a node (odd clients).
 func levels() []string {
 	return []string{"strong", "", "eventual", "", "session", "bounded=2000", ""}
 }

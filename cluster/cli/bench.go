@@ -192,7 +192,7 @@ func (a *app) runBench(ctx context.Context, o *benchFlags, kinds []bench.Kind, s
 }
 
 // clusterTarget returns the benchmark target for the cluster in dir: the leader of its first
-// Region, or its front door (gateway) if front is set.
+// Region, or its gateway if front is set.
 func (a *app) clusterTarget(ctx context.Context, dir string, front bool) (s bench.Server, err error) {
 	c, err := client.Open(dir, a.note)
 	if err != nil {
@@ -213,7 +213,7 @@ func (a *app) clusterTarget(ctx context.Context, dir string, front bool) (s benc
 		}
 	}
 	if front {
-		if !slices.Contains(s.Processes, status.FrontPID) { // under `serve`, the front door shares the nodes' process
+		if !slices.Contains(s.Processes, status.FrontPID) { // under `serve`, the gateway shares the nodes' process
 			s.Processes = append(s.Processes, status.FrontPID)
 		}
 		s.Addr = strings.TrimPrefix(status.Endpoint, "http://")

@@ -1,7 +1,7 @@
 // Package cli implements the commands of the meridian binary, which start clusters, inject faults
 // and inspect their state. It is part of layer cluster so that it can import cluster/internal.
 //
-// A cluster consists of Regions, each a Raft group of node processes, and the front door: a gateway
+// A cluster consists of Regions, each a Raft group of node processes, and a gateway
 // that routes each request to its Region. This package contains only flags, output and wiring;
 // package cluster does the work. Each top-level command is in the file named after it, and root.go
 // registers them all.

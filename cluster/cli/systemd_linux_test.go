@@ -97,6 +97,6 @@ func TestUnitKeepsProcessesVisible(t *testing.T) {
 	port := strconv.Itoa(clustertest.FreePort(t, 1, 1))
 	out, err := unshare("sh", "-ec", script, "sh", program, hidepid, port).CombinedOutput()
 	if err != nil || !regexp.MustCompile(`"frontPid": [1-9]`).Match(out) {
-		t.Errorf("with hidepid=%s, status does not find the front door's process: %v\n%s", hidepid, err, out)
+		t.Errorf("with hidepid=%s, status does not find the gateway's process: %v\n%s", hidepid, err, out)
 	}
 }

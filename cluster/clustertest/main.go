@@ -21,7 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// Main runs the current process as a fake node, front door or supervisor and exits, if the command
+// Main runs the current process as a fake node, gateway or supervisor and exits, if the command
 // line names one of those roles. Otherwise it returns. Call it first in TestMain, because the
 // cluster re-executes the test binary for each of its processes.
 func Main() {
@@ -76,8 +76,8 @@ const (
 	blocks     = 10 // port blocks per range
 )
 
-// FreePort reserves a block of free ports for a cluster of the given size and returns the front
-// door's port. A file lock keeps other tests, in any process, out of the block until the test ends.
+// FreePort reserves a block of free ports for a cluster of the given size and returns the
+// gateway's port. A file lock keeps other tests, in any process, out of the block until the test ends.
 func FreePort(t testing.TB, regions, nodes int) (port int) {
 	t.Helper()
 	kmstest.Eventually(t, "a block of ports is free", func() error {

@@ -1,5 +1,5 @@
 // Package console serves the web console, which shows a running cluster and injects faults into it.
-// It is mounted at /_meridian/ on the front door, the gateway that routes requests to Regions.
+// It is mounted at /_meridian/ on the gateway, which routes requests to Regions.
 //
 //	handler := console.New(ctx, c.Dir, c.Program) // until ctx is canceled
 //

@@ -36,7 +36,7 @@ func regions() []string { return []string{east, west, south} }
 type cluster struct {
 	t      *testing.T
 	data   string // data directory
-	port   int    // front door (gateway) port
+	port   int    // gateway port
 	slow   bool   // triples the command timeout, for large data sets
 	binary string // meridian binary for commands and the nodes they start; empty for the default
 	env    []string
@@ -206,7 +206,7 @@ func parse(t *testing.T, text string, into any) {
 	}
 }
 
-// door returns the host:port of the front door, the gateway that routes requests to Regions.
+// door returns the host:port of the gateway, which routes requests to Regions.
 func (c *cluster) door() string { return address(c.port) }
 
 func (c *cluster) endpoint(region string) string {

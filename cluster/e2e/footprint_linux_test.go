@@ -340,7 +340,7 @@ func (f *footprint) measureReplica(t *testing.T, s subject) {
 	f.add("`up`, a key with one replica: CPU, ms", s.name, 1000*startPair(t, s.path).measureReplicaLag(t, 500))
 }
 
-// measureWrites runs two workloads of `meridian bench` against the front door of serve.
+// measureWrites runs two workloads of `meridian bench` against the gateway of serve.
 func (f *footprint) measureWrites(t *testing.T) {
 	for _, kind := range bench.Kinds() {
 		if kind.Name != "UpdateAlias" && kind.Name != "CreateKey" {

@@ -70,7 +70,7 @@ func TestNineMachines(t *testing.T) {
 	replicate(west)
 	clientOf(west).Await(key, types.KeyStateEnabled)
 	blob := clientOf(east).Seal(key, "far away")
-	direct := forwardPort(t, hosts[west+"/2"].name, hosts[west+"/2"].ip+":4586") // bypasses the front door
+	direct := forwardPort(t, hosts[west+"/2"].name, hosts[west+"/2"].ip+":4586") // bypasses the gateway
 	c.clientAt(west, direct, 15).Opens(blob, "far away")
 
 	firewall := func(rule string) { // adds or deletes iptables rules that isolate ap-southeast-2

@@ -12,7 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
-// BenchmarkProxy measures the front door's overhead against fake nodes with a canned response.
+// BenchmarkProxy measures the gateway's overhead against fake nodes with a canned response.
 func BenchmarkProxy(b *testing.B) {
 	d := newTestDoor(b, "")
 	canned := []byte(`{"CiphertextBlob":"` + strings.Repeat("AAAA", 50) + `","KeyId":"arn:aws:kms:us-east-1:000000000000:key/1234abcd-12ab-34cd-56ef-1234567890ab"}`)

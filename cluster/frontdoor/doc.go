@@ -1,4 +1,4 @@
-// Package frontdoor implements the front door: the cluster's gateway, a reverse proxy that routes
+// Package frontdoor implements the gateway, a reverse proxy that routes
 // each request to a ready node of the Region that the request is for.
 //
 //	guard.go          strips internal headers and rejects cross-site requests
@@ -8,13 +8,13 @@
 //	proxy.go          forwarding and safe retries
 //	faults.go         applies fault rules and logs requests
 //	record.go         records requests as a history for the consistency checkers
-//	recordcontrol.go  starts and stops a recording in a running front door
+//	recordcontrol.go  starts and stops a recording in a running gateway
 //	metrics.go        Prometheus metrics
 //
 // The signed parts of a request (host, headers and body) reach the node unchanged, and the node
 // verifies the signature. A write that a node may have executed is retried on another node only if
 // the Region can deduplicate it. Recordings never contain plaintexts, ciphertexts or tokens. The
-// front door does not track leaders, because any node accepts any request.
+// gateway does not track leaders, because any node accepts any request.
 //
 //	door := frontdoor.New(frontdoor.Config{File: file, Dir: dir, Log: log})
 //	err := door.Run(ctx)

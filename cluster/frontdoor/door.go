@@ -32,7 +32,7 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// Config configures a front door.
+// Config configures a gateway.
 type Config struct {
 	File    *layout.Cluster      // the Regions and their nodes
 	Network network.Network      // nil means TCP
@@ -62,7 +62,7 @@ type Config struct {
 	Intercept rules.Interceptor
 }
 
-// Door is the front door, a reverse proxy for a cluster's nodes. It listens on one port for all
+// Door is the gateway, a reverse proxy for a cluster's nodes. It listens on one port for all
 // Regions and on one port per Region, and follows membership changes.
 type Door struct {
 	file         *layout.Cluster
@@ -95,7 +95,7 @@ type Door struct {
 	extraPort      int
 }
 
-// timing holds the front door's intervals and timeouts.
+// timing holds the gateway's intervals and timeouts.
 type timing struct {
 	probeInterval     time.Duration // maximum interval between readiness probes of a node
 	idleAfter         time.Duration // time without requests after which a Region is idle
@@ -108,7 +108,7 @@ type timing struct {
 	sticky            time.Duration // how long one node receives all requests to its host
 }
 
-// New returns a front door. Call [Door.Run] to start listening.
+// New returns a gateway. Call [Door.Run] to start listening.
 func New(c Config) *Door {
 	d := &Door{
 		file: c.File, network: network.Or(c.Network), dir: c.Dir, extraRoutes: c.Also, log: slog.New(seldom.Handler(c.Log.Handler())), tracer: c.Tracer, console: c.Console, newRequestID: c.RequestID,
@@ -307,7 +307,7 @@ func (d *Door) serveAPI(w http.ResponseWriter, r *http.Request, region string) (
 	return x.Region, resp
 }
 
-// Overview is the front door's view of the cluster, served as JSON at /_meridian/.
+// Overview is the gateway's view of the cluster, served as JSON at /_meridian/.
 type Overview struct {
 	ClusterID string           `json:"clusterId"`
 	Folder    string           `json:"folder,omitempty"`

@@ -64,7 +64,7 @@ func (b *backendFake) entry(name string) layout.Node {
 	return layout.Node{Name: name, ID: name, KMS: addr, Internal: addr, NATS: addr}
 }
 
-// testDoor is a front door with fake nodes: two in us-east-1 and one in eu-west-1.
+// testDoor is a gateway with fake nodes: two in us-east-1 and one in eu-west-1.
 type testDoor struct {
 	*httptest.Server
 	front *Door
@@ -72,7 +72,7 @@ type testDoor struct {
 	log   *logBuffer
 }
 
-// logBuffer captures the front door's log. It is safe for concurrent use.
+// logBuffer captures the gateway's log. It is safe for concurrent use.
 type logBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
@@ -220,7 +220,7 @@ func TestFrontDoorRoutes(t *testing.T) {
 	wantAPIError(t, resp, body, 400, "InvalidSignatureException", "us-east-1, eu-west-1")
 }
 
-// The front door forwards malformed signatures, so that clients get the same error as from a node's
+// The gateway forwards malformed signatures, so that clients get the same error as from a node's
 // own port.
 func TestMalformedSignatureIsForwarded(t *testing.T) {
 	for _, tc := range []struct{ name, header, query, host string }{

@@ -153,7 +153,7 @@ func TestRetryAfterLostResponseIsNewRequest(t *testing.T) {
 	})
 }
 
-// TestClientCannotSendDirective sends a directive through the front door and to a node's public port.
+// TestClientCannotSendDirective sends a directive through the gateway and to a node's public port.
 func TestClientCannotSendDirective(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFaultFixture(t, cluster.Options{}, nil)
@@ -163,7 +163,7 @@ func TestClientCannotSendDirective(t *testing.T) {
 				smithyhttp.AddHeaderValue(forward.RequestIDHeader, inject.Directive{Effect: inject.LostResponse}.Header("")[1]),
 			)).CreateKey(t.Context(), &kms.CreateKeyInput{})
 		}
-		// The front door replaces the header, which breaks the first request's signature.
+		// The gateway replaces the header, which breaks the first request's signature.
 		f.checkAudit("CreateKey", "")
 	})
 }
@@ -204,7 +204,7 @@ func TestLatencyAndOutageModes(t *testing.T) {
 	})
 }
 
-// TestRuleMatchesAccountOnFirstRequest uses credentials that the front door has never seen.
+// TestRuleMatchesAccountOnFirstRequest uses credentials that the gateway has never seen.
 func TestRuleMatchesAccountOnFirstRequest(t *testing.T) {
 	identity := &cluster.Identity{Text: []byte(`developmentKeys: true
 accounts:

@@ -34,7 +34,7 @@ func testAttackNodeImpostor(t *testing.T) {
 		o, err := frontdoor.FetchOverview(t.Context(), admin)
 		return err == nil && len(o.Regions[0].Ready) == want
 	}
-	c.Eventually("the front door knows both nodes", func() bool { return ready(2) })
+	c.Eventually("the gateway knows both nodes", func() bool { return ready(2) })
 	key, err := client.CreateKey(t.Context(), &kms.CreateKeyInput{})
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func testAttackNodeImpostor(t *testing.T) {
 		}
 		go impostor.Serve(l)
 	}
-	c.Eventually("the front door has probed the impostor", func() bool { return visits.Load() >= 2 })
+	c.Eventually("the gateway has probed the impostor", func() bool { return visits.Load() >= 2 })
 	var callers sync.WaitGroup
 	for range 10 {
 		callers.Go(func() {
@@ -81,7 +81,7 @@ func testAttackNodeImpostor(t *testing.T) {
 	}
 }
 
-// TestHTTPAndHTTPSOnOnePort checks that the front door accepts both TLS and plaintext on the same
+// TestHTTPAndHTTPSOnOnePort checks that the gateway accepts both TLS and plaintext on the same
 // port.
 func TestHTTPAndHTTPSOnOnePort(t *testing.T) { synctest.Test(t, testHTTPAndHTTPSOnOnePort) }
 
@@ -90,7 +90,7 @@ func testHTTPAndHTTPSOnOnePort(t *testing.T) {
 	c.Ready()
 	addr := startDoor(t, c)
 	var bundle []byte
-	c.Eventually("the front door serves the CA certificate", func() bool {
+	c.Eventually("the gateway serves the CA certificate", func() bool {
 		resp, err := c.HTTP.Get("http://" + addr + "/_meridian/authority.pem")
 		if err != nil {
 			return false
@@ -132,11 +132,11 @@ func testHTTPAndHTTPSOnOnePort(t *testing.T) {
 	}
 	defer conn.Close()
 	if err := tls.Client(conn, awsConfig).Handshake(); err == nil {
-		t.Error("the front door's certificate is valid for an AWS host name")
+		t.Error("the gateway's certificate is valid for an AWS host name")
 	}
 }
 
-// startDoor runs a front door for the cluster and returns its address.
+// startDoor runs a gateway for the cluster and returns its address.
 func startDoor(t *testing.T, c *nodetest.Cluster) string {
 	t.Helper()
 	file := c.File

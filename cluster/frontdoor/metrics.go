@@ -13,7 +13,7 @@ const (
 	unknown  = "unknown" // the request was sent, but no response arrived
 )
 
-// proxyMetrics holds the front door's Prometheus metrics. Their cardinality is bounded, because no
+// proxyMetrics holds the gateway's Prometheus metrics. Their cardinality is bounded, because no
 // label value comes from a client.
 type proxyMetrics struct {
 	registry *prometheus.Registry

@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// pool returns a Region's pool, or nil if the front door does not route to that Region.
+// pool returns a Region's pool, or nil if the gateway does not route to that Region.
 func (d *Door) pool(region string) *pool {
 	if p := d.regions[region]; p != nil {
 		return p
@@ -55,7 +55,7 @@ func (d *Door) setOnDemand(file *layout.Cluster) (removed []*pool) {
 	return slices.DeleteFunc(previous, func(p *pool) bool { return slices.Contains(next, p) })
 }
 
-// Reload makes the running front door read cluster.json now, and waits until it has applied it.
+// Reload makes the running gateway read cluster.json now, and waits until it has applied it.
 func (d *Door) Reload(ctx context.Context) error {
 	applied := make(chan struct{})
 	select {

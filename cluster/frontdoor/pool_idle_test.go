@@ -15,7 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// TestProbesFollowLoad checks that the front door probes a ready node less often while its Region gets
+// TestProbesFollowLoad checks that the gateway probes a ready node less often while its Region gets
 // no requests, and that a request or an unready node restores the usual rate.
 func TestProbesFollowLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// response is a fully buffered response. Buffering lets the front door retry on another node if one
+// response is a fully buffered response. Buffering lets the gateway retry on another node if one
 // fails partway through its response. The headers are already set on the ResponseWriter. A zero
 // Status means that the client disconnected.
 type response forward.Response
@@ -32,7 +32,7 @@ func (r response) write(w http.ResponseWriter) {
 	_, _ = w.Write(r.Body) // a write fails only if the client has disconnected
 }
 
-// errorResponse builds a KMS error response that originates in the front door, with id as its
+// errorResponse builds a KMS error response that originates in the gateway, with id as its
 // request ID.
 func errorResponse(w http.ResponseWriter, id string, apiErr *kmsapi.Error) response {
 	w.Header().Set("Content-Type", awsjson.ContentType)

@@ -23,11 +23,11 @@ const (
 // keys.
 const maxRemembered = 4096
 
-// maxFileSuffix is the highest numeric suffix tried for a new file when a restarted front door
+// maxFileSuffix is the highest numeric suffix tried for a new file when a restarted gateway
 // resumes a recording.
 const maxFileSuffix = 100
 
-// A Recording is the state of the front door's request recording.
+// A Recording is the state of the gateway's request recording.
 type Recording struct {
 	File  string `json:"file"` // path of the history file; empty if not recording
 	Calls uint64 `json:"calls"`
@@ -36,7 +36,7 @@ type Recording struct {
 	Error string `json:"error,omitempty"` // why recording failed
 }
 
-// recorder writes the requests that pass through the front door to a history file while recording
+// recorder writes the requests that pass through the gateway to a history file while recording
 // is enabled. To keep the history self-contained, a request in flight when recording starts is
 // logged as starting at time zero, and one in flight when recording stops is logged with an unknown
 // outcome.
@@ -166,7 +166,7 @@ func (r *recorder) apply(cfg recordConfig) {
 	}
 }
 
-// open creates the history file. If an earlier front door process already created it, open appends
+// open creates the history file. If an earlier gateway process already created it, open appends
 // a numeric suffix to the name.
 func (r *recorder) open() (err error) {
 	for n := 2; ; n++ {

@@ -109,7 +109,7 @@ func TestPendingCallIsImmutable(t *testing.T) {
 }
 
 // TestRecorderIsBounded checks that recording stops at the size limit and reports it, and that a
-// restarted front door continues in a new file.
+// restarted gateway continues in a new file.
 func TestRecorderIsBounded(t *testing.T) {
 	r := newRecorder("cluster")
 	file := record(t, r, 4096)

@@ -26,7 +26,7 @@ const DefaultRecordBytes = 256 << 20
 // Limits for controlling a recording through record.json.
 const (
 	maxRecordConfigBytes = 64 << 10         // maximum size of record.json
-	controlTimeout       = 10 * time.Second // how long a command waits for the front door to apply a change
+	controlTimeout       = 10 * time.Second // how long a command waits for the gateway to apply a change
 	controlPollInterval  = 100 * time.Millisecond
 )
 
@@ -34,7 +34,7 @@ const (
 const recordConfigFormat = 1
 
 // recordConfig is the content of record.json, which enables request recording. The file stays in
-// the cluster directory, so recording resumes after the front door restarts.
+// the cluster directory, so recording resumes after the gateway restarts.
 type recordConfig struct {
 	Format   int    `json:"format"`
 	File     string `json:"file"` // absolute path of the history file
@@ -59,12 +59,12 @@ func loadRecordConfig(d layout.Dir) (recordConfig, error) {
 	return layout.Load(d.RecordFile(), maxRecordConfigBytes, recordConfig{}, parseRecordConfig)
 }
 
-// FetchOverview fetches the [Overview] from a cluster's front door.
+// FetchOverview fetches the [Overview] from a cluster's gateway.
 func FetchOverview(ctx context.Context, c *client.Client) (Overview, error) {
 	return fetchOverview(ctx, c.Network, "http://"+c.File.Addr(c.File.Port))
 }
 
-// FetchOverviewAt fetches the [Overview] from the front door at url.
+// FetchOverviewAt fetches the [Overview] from the gateway at url.
 func FetchOverviewAt(ctx context.Context, url string) (Overview, error) {
 	return fetchOverview(ctx, nil, url)
 }
@@ -86,7 +86,7 @@ func fetchOverview(ctx context.Context, nw network.Network, url string) (cfg Ove
 	return cfg, json.NewDecoder(io.LimitReader(resp.Body, forward.MaxResponse)).Decode(&cfg)
 }
 
-// RequestRecording writes record.json so that the front door records every request to file, now or
+// RequestRecording writes record.json so that the gateway records every request to file, now or
 // when it next starts. The file must not exist, because a history file holds exactly one recording.
 func RequestRecording(c *client.Client, file string, maxBytes int64) error {
 	file, err := filepath.Abs(file)
@@ -118,7 +118,7 @@ func CheckRecording(c *client.Client, file string) error {
 	return nil
 }
 
-// StartRecording is like [RequestRecording], but requires a running front door and waits until
+// StartRecording is like [RequestRecording], but requires a running gateway and waits until
 // recording has started.
 func StartRecording(ctx context.Context, c *client.Client, file string, maxBytes int64) (Recording, error) {
 	if _, err := FetchOverview(ctx, c); err != nil {
@@ -130,7 +130,7 @@ func StartRecording(ctx context.Context, c *client.Client, file string, maxBytes
 	return AwaitRecording(ctx, c)
 }
 
-// AwaitRecording waits until the front door has started the requested recording. If the front door
+// AwaitRecording waits until the gateway has started the requested recording. If the gateway
 // reports an error, the request is withdrawn. If no recording was requested, it returns the zero
 // Recording.
 func AwaitRecording(ctx context.Context, c *client.Client) (Recording, error) {
@@ -183,7 +183,7 @@ func StopRecording(ctx context.Context, c *client.Client) (Recording, error) {
 	return last, err
 }
 
-// await polls the front door until its recording state satisfies done, for at most controlTimeout.
+// await polls the gateway until its recording state satisfies done, for at most controlTimeout.
 func await(ctx context.Context, c *client.Client, done func(Recording) bool) (Recording, error) {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()

@@ -28,7 +28,7 @@ func (d *Door) routeByService(mux *http.ServeMux) http.Handler {
 	})
 }
 
-// isOwnRoute reports whether a request that names no service is meant for the front door rather
+// isOwnRoute reports whether a request that names no service is meant for the gateway rather
 // than, for example, for a public S3 object.
 func isOwnRoute(mux *http.ServeMux, r *http.Request) bool {
 	switch path := r.URL.Path; {
@@ -54,7 +54,7 @@ func namesBucket(host string) bool {
 	return isS3Domain || (domain == ".localhost" && !slices.Contains([]string{"kms", "sts", "meridian"}, bucket))
 }
 
-// writeFor sends the response to req. The front door builds its errors in KMS's JSON format, which
+// writeFor sends the response to req. The gateway builds its errors in KMS's JSON format, which
 // STS clients cannot parse, so for them it converts an error to XML.
 func (r response) writeFor(w http.ResponseWriter, req *http.Request) {
 	if r.Status >= http.StatusBadRequest && sts.Matches(req) {

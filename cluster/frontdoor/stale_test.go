@@ -40,7 +40,7 @@ import (
 
 const staleEast, staleWest, staleGrantee = "us-east-1", "eu-west-1", "111122223333"
 
-// staleFixture is a cluster with a second front door, whose rules and switch the test can reach.
+// staleFixture is a cluster with a second gateway, whose rules and switch the test can reach.
 type staleFixture struct {
 	*bubbletest.Cluster
 	t    *testing.T
@@ -122,7 +122,7 @@ func (f *staleFixture) send(q staleRequest) staleResponse {
 	return f.sendTo(f.addr, q, nil)
 }
 
-// fresh sends a request through the cluster's own front door, which has no rules.
+// fresh sends a request through the cluster's own gateway, which has no rules.
 func (f *staleFixture) fresh(q staleRequest) staleResponse {
 	f.t.Helper()
 	return f.sendTo(f.File.Addr(f.File.Port), q, nil)

@@ -39,7 +39,7 @@ func newTraced(t *testing.T) *traced {
 	tracer := trace.New(provider)
 	w.Cluster = nodetest.NewWith(t, func(c *node.Config) { c.Tracer = tracer }, 2, "us-east-1", "eu-west-1")
 	w.Ready()
-	file := w.File // the front door's copy of the configuration, reduced to one follower
+	file := w.File // the gateway's copy of the configuration, reduced to one follower
 	east := file.Regions[0]
 	east.Nodes = slices.DeleteFunc(slices.Clone(east.Nodes), func(n layout.Node) bool {
 		return w.Nodes[n.Name].Status().Role == control.Leader
@@ -91,8 +91,8 @@ func (w *traced) traceOf(name string) (spans tracetest.SpanStubs, edges map[stri
 	return spans, edges
 }
 
-// TestOneTraceOfReplicateKey checks that one trace covers a ReplicateKey request through the front
-// door, a follower, the leader, both Regions' logs and the status sent back.
+// TestOneTraceOfReplicateKey checks that one trace covers a ReplicateKey request through the
+// gateway, a follower, the leader, both Regions' logs and the status sent back.
 func TestOneTraceOfReplicateKey(t *testing.T) { synctest.Test(t, testOneTraceOfReplicateKey) }
 
 func testOneTraceOfReplicateKey(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A node closes its idle connections when it stops. The front door must not send a write over a
+// A node closes its idle connections when it stops. The gateway must not send a write over a
 // closed connection, because the outcome would be unknown.
 func TestClosedConnectionIsNotReused(t *testing.T) {
 	d := newTestDoor(t, "eu-west-1")
@@ -28,7 +28,7 @@ func TestUnsolicitedResponseIsDropped(t *testing.T) {
 		defer c.Close()
 		_, _ = out.WriteString("HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\n" + string(body) + "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nothers")
 		_ = out.Flush()
-		_, _ = io.Copy(io.Discard, c) // block until the front door closes the connection
+		_, _ = io.Copy(io.Discard, c) // block until the gateway closes the connection
 	}
 	for range 10 {
 		if _, body := send(t, d.signed(t, "eu-west-1", "Decrypt")); body != `{"a":1}` {

@@ -1,5 +1,5 @@
-// Package inprocess runs a whole cluster in the current process: its nodes and the front door, the
-// gateway that routes requests to Regions.
+// Package inprocess runs a whole cluster in the current process: its nodes and the gateway, which
+// routes requests to Regions.
 //
 //	c, err := inprocess.Start(ctx, prepare, inprocess.Options{Run: run, Log: log})
 //	defer c.Close()
@@ -52,7 +52,7 @@ type Options struct {
 	// is nil, such a stop fails the whole cluster.
 	Ended func(name string, err error) error
 	Door  frontdoor.Config // Start sets its File, Dir, Log and Console fields
-	// Console returns the web console handler for the front door. Nil disables the console.
+	// Console returns the web console handler for the gateway. Nil disables the console.
 	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler
 	// Fill, if not nil, seeds the cluster with initial data after Start and after each Reset.
 	Fill func(ctx context.Context, c *cluster.Cluster) error
@@ -85,15 +85,15 @@ type Cluster struct {
 	fail            context.CancelCauseFunc
 	fixed           layout.Fixed       // fixed clock and ID seed at startup
 	owner           *lifecycle.Owner   // serializes everything that starts or stops nodes
-	api             *controlapi.Server // nil until the front door starts
+	api             *controlapi.Server // nil until the gateway starts
 
 	requestIDs atomic.Pointer[func(string, []byte)] // seeded request ID generator; nil for random IDs
 
 	mu         sync.Mutex
-	components map[string]*component // running nodes and the front door, by name
+	components map[string]*component // running nodes and the gateway, by name
 }
 
-// component is a node or the front door, running in its own goroutine.
+// component is a node or the gateway, running in its own goroutine.
 type component struct {
 	role    process.Role
 	ctx     context.Context
@@ -221,7 +221,7 @@ func (c *Cluster) startMaintenance() {
 	}
 }
 
-// startDoor starts the front door with its control API and console. The console stops with it.
+// startDoor starts the gateway with its control API and console. The console stops with it.
 func (c *Cluster) startDoor(door frontdoor.Config) (err error) {
 	consoleCtx, stopConsole := context.WithCancel(context.WithoutCancel(c.runCtx))
 	defer func() {
@@ -305,7 +305,7 @@ func (c *Cluster) reset(ctx context.Context, fixed layout.Fixed) error {
 	return c.fill(ctx)
 }
 
-// ResetPath is the front door's HTTP route that deletes all data. Its query parameters override the
+// ResetPath is the gateway's HTTP route that deletes all data. Its query parameters override the
 // startup values of the fixed clock and ID seed until the next reset.
 const ResetPath = "/_meridian/reset"
 
@@ -411,7 +411,7 @@ func (c *Cluster) running(name string) *component {
 	return c.components[name]
 }
 
-// startComponent runs a node or the front door in a new goroutine, unless it is already running.
+// startComponent runs a node or the gateway in a new goroutine, unless it is already running.
 func (c *Cluster) startComponent(name string, role process.Role, run func(context.Context) error) error {
 	if p := c.running(name); p != nil && p.ctx.Err() != nil {
 		<-p.removed
@@ -459,7 +459,7 @@ func (c *Cluster) unlessFailed(ctx context.Context, wait func(context.Context) e
 	return err
 }
 
-// Wait blocks until ctx is canceled or a node or the front door fails, and returns the failure.
+// Wait blocks until ctx is canceled or a node or the gateway fails, and returns the failure.
 func (c *Cluster) Wait(ctx context.Context) error {
 	return c.unlessFailed(ctx, func(ctx context.Context) error {
 		<-ctx.Done()

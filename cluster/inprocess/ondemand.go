@@ -8,7 +8,7 @@ import (
 )
 
 // StartRegions starts those of the named AWS Regions that the cluster does not have yet, and
-// returns when the front door routes requests to them. It ignores all other names, and does nothing
+// returns when the gateway routes requests to them. It ignores all other names, and does nothing
 // unless Options.OnDemand is set.
 func (c *Cluster) StartRegions(ctx context.Context, names ...string) error {
 	if !c.options.OnDemand {

@@ -2,6 +2,6 @@
 // configuration, alert rules and a Grafana dashboard.
 //
 // The page docs/metrics.md lists every metric of the nodes (see region/node/metrics) and the
-// front door. Tests check that the list matches the served metrics, and that the dashboard and
+// gateway. Tests check that the list matches the served metrics, and that the dashboard and
 // alerts use only listed metrics.
 package metrics

@@ -35,7 +35,7 @@ const (
 	tableHeader = "| Metric | Type | Labels | Description |\n|---|---|---|---|\n"
 )
 
-// TestReference compares the manual's table with the metrics that a node and a front door serve.
+// TestReference compares the manual's table with the metrics that a node and a gateway serve.
 func TestReference(t *testing.T) {
 	c := nodetest.New(t, 1, "us-east-1", "eu-west-1")
 	c.Ready()

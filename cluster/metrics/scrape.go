@@ -22,7 +22,7 @@ var alerts string
 // Alerts returns the Prometheus alert rules as a YAML rule file.
 func Alerts() string { return alerts }
 
-// ScrapeConfig returns a Prometheus configuration that scrapes the front door and every node. A
+// ScrapeConfig returns a Prometheus configuration that scrapes the gateway and every node. A
 // replaced node keeps its address, so the configuration must be regenerated only when Regions or
 // nodes are added.
 func ScrapeConfig(file *layout.Cluster) string {
@@ -44,7 +44,7 @@ func ScrapeConfig(file *layout.Cluster) string {
 }
 
 // SingleProcessScrapeConfig is like [ScrapeConfig] for `meridian serve`, whose nodes have no ports
-// and are scraped through the front door.
+// and are scraped through the gateway.
 func SingleProcessScrapeConfig(file *layout.Cluster) string {
 	var b strings.Builder
 	b.WriteString(scrapeHeader(file))

@@ -62,7 +62,7 @@ func ThisProgram() (Program, error) {
 	return Program{Path: path, Name: os.Args[0]}, nil
 }
 
-// Role identifies one process of a cluster (supervisor, front door or node) and its files.
+// Role identifies one process of a cluster (supervisor, gateway or node) and its files.
 type Role struct {
 	pid  string   // path of the pid file
 	log  string   // path of the log file
@@ -77,17 +77,17 @@ func Node(d layout.Dir, name string) Role {
 	return Role{pid: n.PID(), log: n.Log(), exit: n.Exit(), args: []string{"node", "--name", name}, dir: d}
 }
 
-// Front returns the role of the front door, the gateway that routes requests to Regions.
+// Front returns the role of the gateway, which routes requests to Regions.
 func Front(d layout.Dir) Role {
 	return Role{pid: d.FrontPID(), log: d.FrontLog(), args: []string{"front"}, dir: d}
 }
 
-// Supervisor returns the role of the process that starts the front door and the nodes.
+// Supervisor returns the role of the process that starts the gateway and the nodes.
 func Supervisor(d layout.Dir) Role {
 	return Role{pid: d.SupervisorFile(), log: d.SupervisorLog(), args: []string{"supervise"}, dir: d}
 }
 
-// CountAlive counts a cluster's live processes, including the supervisor and the front door.
+// CountAlive counts a cluster's live processes, including the supervisor and the gateway.
 func CountAlive(d layout.Dir) (n int) {
 	for _, r := range append(ChildRoles(d), Supervisor(d)) {
 		if r.Alive() {
@@ -97,7 +97,7 @@ func CountAlive(d layout.Dir) (n int) {
 	return n
 }
 
-// ChildRoles returns the front door and every node that has a pid file, including nodes that
+// ChildRoles returns the gateway and every node that has a pid file, including nodes that
 // cluster.json no longer lists.
 func ChildRoles(d layout.Dir) []Role {
 	roles := []Role{Front(d)}
@@ -116,7 +116,7 @@ type pidFile struct {
 	Shared string `json:"shared,omitempty"` // data directory, set only for a single-process cluster
 }
 
-// CheckFormat returns an error if a newer release started the cluster's supervisor or front door.
+// CheckFormat returns an error if a newer release started the cluster's supervisor or gateway.
 // This binary cannot parse their pid files, so it would consider them dead and start duplicates.
 func CheckFormat(d layout.Dir) error {
 	for _, r := range []Role{Supervisor(d), Front(d)} {
@@ -355,8 +355,8 @@ type Info struct {
 // the role.
 func (r Role) Claim() error { return r.claim("") }
 
-// Share writes the role's pid file like Claim, for a single process that runs the supervisor, front
-// door and all nodes of its cluster.
+// Share writes the role's pid file like Claim, for a single process that runs the supervisor,
+// gateway and all nodes of its cluster.
 func (r Role) Share() error { return r.claim(string(r.dir)) }
 
 func (r Role) claim(shared string) error {

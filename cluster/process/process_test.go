@@ -42,7 +42,7 @@ func TestRoleMatchesCommandLine(t *testing.T) {
 		{"another program", node, []string{"sleep", "60"}, "/", false},
 		{"--data without a value", node, []string{"meridian", "node", "--data"}, "/", false},
 		{"just started", node, nil, "/", true},
-		{"front door", Front(layout.Dir(dir)), []string{"meridian", "front", "--data", dir}, "/", true},
+		{"gateway", Front(layout.Dir(dir)), []string{"meridian", "front", "--data", dir}, "/", true},
 		{"background supervisor", Supervisor(layout.Dir(dir)), []string{"meridian", "supervise", "--data", dir}, "/", true},
 		{"foreground supervisor", Supervisor(layout.Dir(dir)), []string{"meridian", "up", "--data", dir}, "/", true},
 		{"default data directory", Supervisor(layout.Dir(filepath.Join(other, DefaultDataDir))), []string{"meridian", "up"}, other, true},
@@ -118,7 +118,7 @@ func TestWatchDirDetectsRemoval(t *testing.T) {
 		}, "us-east-1/1 was removed while the node ran"},
 		{"cluster directory, watched by a node", func(d layout.Dir) Role { return Node(d, name) }, func(d layout.Dir) error { return os.RemoveAll(string(d)) }, "was removed while the cluster ran"},
 		{"cluster directory, watched by the supervisor", Supervisor, func(d layout.Dir) error { return os.RemoveAll(string(d)) }, "was removed while the cluster ran"},
-		{"node directory, watched by the front door", Front, func(d layout.Dir) error { return os.RemoveAll(string(d.Node(name))) }, ""},
+		{"node directory, watched by the gateway", Front, func(d layout.Dir) error { return os.RemoveAll(string(d.Node(name))) }, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := layout.Dir(t.TempDir())

@@ -16,7 +16,7 @@ import (
 const requestEntityTooLarge = "RequestEntityTooLargeException"
 
 // ServeHTTP implements [http.Handler]. If the response header already has a request ID, that ID is
-// used. Middleware can thus pass on an ID from a trusted sender such as the front door.
+// used. Middleware can thus pass on an ID from a trusted sender such as the gateway.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost || r.URL.Path != "/" {
 		h.Reject(w, &kmsapi.Error{Code: kmsapi.UnknownOperationException, Status: http.StatusNotFound})

@@ -27,7 +27,7 @@ const (
 // RequestIDHeader carries the request ID assigned by the node that first received the request.
 const RequestIDHeader = "X-Meridian-Request-Id"
 
-// SourceHeader carries the client's address as seen by the forwarding node or front door. It is
+// SourceHeader carries the client's address as seen by the forwarding node or gateway. It is
 // trusted only on the internal port.
 const SourceHeader = "X-Meridian-Source"
 

@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// LocalNodes is a registry of nodes that run in the same process as the gateway (front door). The
+// LocalNodes is a registry of nodes that run in the same process as the gateway. The
 // gateway calls them directly for small requests, which saves 10% of CPU time, or 25% at low
 // concurrency. The zero value is an empty registry.
 type LocalNodes struct {

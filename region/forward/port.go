@@ -80,14 +80,14 @@ func (p *Port) DialLease(ctx context.Context, addr string) (net.Conn, error) {
 	return open(ctx, p.dial, kindLease, p.self, addr)
 }
 
-// Front returns the listener for HTTP connections from the front door, the gateway that routes
+// Front returns the listener for HTTP connections from the gateway, which routes
 // client requests.
 func (p *Port) Front() net.Listener { return p.listeners[kindFront] }
 
 // Admin returns the listener for HTTP connections from operators.
 func (p *Port) Admin() net.Listener { return p.listeners[kindAdmin] }
 
-// DialFront opens a connection from the gateway (front door) to node n, for a multiplexed session
+// DialFront opens a connection from the gateway to node n, for a multiplexed session
 // if multiplex is true. dial is responsible for authenticating the node.
 func DialFront(ctx context.Context, dial DialFunc, cluster string, n layout.Node, multiplex bool) (net.Conn, error) {
 	return open(ctx, dial, kindByte(kindFront, multiplex), helloTo(cluster, n), n.Internal)

@@ -7,7 +7,7 @@
 // Files are written atomically, by rename. Corrupt or inconsistent files, and those from a newer
 // release, are rejected and never repaired. The package starts no goroutines.
 //
-// The front door is the gateway that routes client requests to Regions. A Region's life is its
+// The gateway routes client requests to Regions. A Region's life is its
 // recovery epoch, which increases when the Region loses part of its log.
 package layout
 
@@ -44,7 +44,7 @@ type Cluster struct {
 	Format            int    `json:"format"`
 	ID                string `json:"clusterId"`                   // UUID
 	Host              string `json:"host"`                        // default bind address, overridden by Listen and ListenPeers
-	Listen            string `json:"listen,omitempty"`            // address or host name on which the front door (gateway) listens
+	Listen            string `json:"listen,omitempty"`            // address or host name on which the gateway listens
 	ListenPeers       string `json:"listenPeers,omitempty"`       // address for node-to-node traffic, reachable from other machines
 	PublicCredentials bool   `json:"publicCredentials,omitempty"` // accept development access keys even when reachable from other machines
 	// DevelopmentKeysStay marks a cluster created by the first release. In such a cluster, the
@@ -52,7 +52,7 @@ type Cluster struct {
 	DevelopmentKeysStay bool `json:"developmentKeysStay,omitempty"`
 	// Level is the last feature level that all Regions were seen to have, or 0 if not recorded.
 	Level              uint32 `json:"featureLevel,omitempty"`
-	Port               int    `json:"port"` // port of the front door (gateway)
+	Port               int    `json:"port"` // port of the gateway
 	Consistency        string `json:"consistency,omitempty"`
 	Authorization      string `json:"authorization,omitempty"`    // "soft" logs policy denials without enforcing them
 	Explain            bool   `json:"explain,omitempty"`          // clients may request explanations of authorization decisions
@@ -112,7 +112,7 @@ type Fixed struct {
 	IDs   string     `json:"ids,omitempty"`   // seed for generated IDs; empty means random
 }
 
-// Certificate is a TLS certificate for the front door (gateway), issued by an external CA.
+// Certificate is a TLS certificate for the gateway, issued by an external CA.
 type Certificate struct {
 	File  string   `json:"file"`  // absolute path of the PEM certificate
 	Key   string   `json:"key"`   // absolute path of the PEM private key
@@ -174,7 +174,7 @@ type Region struct {
 	SigningKey []byte `json:"signingKey"` // Ed25519 public key
 	NKey       string `json:"nkey"`       // NATS public user key
 	// OnDemand marks a Region that a single-process cluster added while running. Clients reach it
-	// through the shared port of the gateway (front door), so its Port is only the base for
+	// through the shared port of the gateway, so its Port is only the base for
 	// computing its nodes' ports.
 	OnDemand bool `json:"onDemand,omitempty"`
 	// FormerKeys are the public keys of the Region's earlier signing key pairs, whose private keys
@@ -418,21 +418,21 @@ func (d Dir) Joined() string { return filepath.Join(string(d), "joined.pem") }
 // throttled.
 func (d Dir) ThrottleFile() string { return filepath.Join(string(d), "throttle.yaml") }
 
-// RecordFile returns the path of record.json, which exists while the front door (gateway) records
+// RecordFile returns the path of record.json, which exists while the gateway records
 // requests.
 func (d Dir) RecordFile() string { return filepath.Join(string(d), "record.json") }
 
-// SupervisorFile returns the path of supervisor.json, which identifies the supervisor and front
-// door (gateway) processes.
+// SupervisorFile returns the path of supervisor.json, which identifies the supervisor and
+// gateway processes.
 func (d Dir) SupervisorFile() string { return filepath.Join(string(d), "supervisor.json") }
 
 // SupervisorLog returns the path of a detached supervisor's log.
 func (d Dir) SupervisorLog() string { return filepath.Join(string(d), "supervisor.log") }
 
-// FrontPID returns the path of the PID file of the front door (gateway).
+// FrontPID returns the path of the PID file of the gateway.
 func (d Dir) FrontPID() string { return filepath.Join(string(d), "front.pid") }
 
-// FrontLog returns the path of the log of the front door (gateway).
+// FrontLog returns the path of the log of the gateway.
 func (d Dir) FrontLog() string { return filepath.Join(string(d), "front.log") }
 
 // KeptAudit returns the directory that retains the audit logs of a Region's removed nodes, one

@@ -7,7 +7,7 @@ type StaleReads struct {
 	Seed         uint64 `json:"seed,omitempty"`         // seeds the lag of each request within the window
 }
 
-// AllowsStaleReads reports whether the gateway (front door) may ask nodes to serve requests from an
+// AllowsStaleReads reports whether the gateway may ask nodes to serve requests from an
 // earlier state. That requires a certificate authority, so that nodes can authenticate the gateway.
 func (c *Cluster) AllowsStaleReads() bool {
 	return (c.Ephemeral || c.StaleReads.Allow) && len(c.Authority) > 0

@@ -1,6 +1,6 @@
 // Package network abstracts the network between a cluster's processes.
 //
-// Nodes, the front door and CLI commands listen and dial through a Network. [TCP] uses the
+// Nodes, the gateway and CLI commands listen and dial through a Network. [TCP] uses the
 // operating system, and package memnet provides an in-memory implementation for clusters in one
 // process.
 package network

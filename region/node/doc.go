@@ -16,5 +16,5 @@
 // A family is one multi-Region key, and its members are the primary and the replicas. A Region's
 // life is its recovery epoch, which increases when the Region loses part of its log. Region time is
 // the adjustable clock behind key dates. The feature level gates stored and wire formats during
-// upgrades. The front door is the gateway that routes requests to Regions.
+// upgrades. The gateway routes requests to Regions.
 package node

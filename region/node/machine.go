@@ -13,7 +13,7 @@ import (
 // the real ones.
 type Machine struct {
 	Network network.Network     // nil means TCP
-	Near    *forward.LocalNodes // in-process link from the front door gateway; may be nil
+	Near    *forward.LocalNodes // in-process link from the gateway; may be nil
 	// Colocated means that all nodes of the cluster run in this process. Regions can then be added
 	// while the node runs.
 	Colocated bool

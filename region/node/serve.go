@@ -21,7 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
-// serve starts the HTTP servers for the admin API, forwarded requests, the front door gateway and
+// serve starts the HTTP servers for the admin API, forwarded requests, the gateway and
 // the AWS API.
 func (n *Node) serve() error {
 	c := &n.config
@@ -88,7 +88,7 @@ func (n *Node) serve() error {
 	return nil
 }
 
-// fromFront wraps h for requests from the front door gateway, which is trusted to supply the
+// fromFront wraps h for requests from the gateway, which is trusted to supply the
 // client's address and the request ID. The gateway supplies the ID because it may retry a request
 // on another node.
 func fromFront(h http.Handler) http.Handler {

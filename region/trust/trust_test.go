@@ -91,7 +91,7 @@ func TestMutualAuthentication(t *testing.T) {
 	ours, theirs := newAuthority(t), newAuthority(t)
 	noFront := func(n Name) error {
 		if n.Role == Front {
-			return errors.New("no front doors here")
+			return errors.New("no gateways here")
 		}
 		return nil
 	}
@@ -103,13 +103,13 @@ func TestMutualAuthentication(t *testing.T) {
 		wantErr          string // substring of the expected error; empty for success
 	}{
 		{"a node, and the one it means", ours.identity(t, second), ours.identity(t, first), first.ID, admitAll, ""},
-		{"the front door", ours.identity(t, Name{Role: Front}), ours.identity(t, first), first.ID, admitAll, ""},
+		{"the gateway", ours.identity(t, Name{Role: Front}), ours.identity(t, first), first.ID, admitAll, ""},
 		{"another node in its place", ours.identity(t, second), ours.identity(t, first), second.ID, admitAll, "not " + second.ID},
 		{"an operator in its place", ours.identity(t, second), ours.identity(t, Name{Role: Operator}), first.ID, admitAll, "certificate"},
 		{"nobody in particular", ours.identity(t, second), ours.identity(t, first), "", admitAll, "nobody.invalid"},
 		{"a node of another cluster", ours.identity(t, second), theirs.identity(t, first), first.ID, admitAll, "unknown authority"},
 		{"a visitor from another cluster", theirs.identity(t, second), ours.identity(t, first), first.ID, admitAll, "unknown authority"},
-		{"a visitor who is not let in", ours.identity(t, Name{Role: Front}), ours.identity(t, first), first.ID, noFront, "no front doors here"},
+		{"a visitor who is not let in", ours.identity(t, Name{Role: Front}), ours.identity(t, first), first.ID, noFront, "no gateways here"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a, b := connPair(t)

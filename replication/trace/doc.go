@@ -1,4 +1,4 @@
-// Package trace provides distributed tracing of a request through the gateway (front door), the
+// Package trace provides distributed tracing of a request through the gateway, the
 // Region's leader, its log, and replication to other Regions. It is a thin wrapper that keeps
 // OpenTelemetry out of other packages.
 //

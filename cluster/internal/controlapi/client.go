@@ -21,7 +21,7 @@ import (
 
 // Client calls the control API. Its methods return an [*Error] if the server rejects a request.
 type Client struct {
-	URL        string       // the front door, such as http://127.0.0.1:4566
+	URL        string       // the gateway, such as http://127.0.0.1:4566
 	AccessCode string       // required unless the development keys work
 	HTTP       *http.Client // nil means http.DefaultClient
 	// Note, if not nil, receives the server's progress messages and warnings.

@@ -2,6 +2,6 @@
 // Tests in any language use the API to inject faults, move the clock and list the requests that the
 // cluster received.
 //
-// The front door serves the API; see [NewDoor]. The table in routes.go defines the routes, and a
+// The gateway serves the API; see [NewDoor]. The table in routes.go defines the routes, and a
 // test generates openapi.json from it. The manual is docs/control-api.md.
 package controlapi

@@ -60,7 +60,7 @@ type Server struct {
 	streams streamSet
 }
 
-// NewDoor returns a front door that also serves the control API of the cluster in config.Dir. The
+// NewDoor returns a gateway that also serves the control API of the cluster in config.Dir. The
 // current lag profile and request quotas become the values that DELETE restores. owner is nil
 // unless the caller also starts and stops nodes. reset may be nil.
 func NewDoor(config frontdoor.Config, program process.Program, owner *lifecycle.Owner, reset ResetFunc) (*frontdoor.Door, *Server, error) {

@@ -11,6 +11,6 @@
 // is modeled as a brief loss of all cross-Region traffic.
 //
 // Close removes the faults that the scenario injected, restores the replication settings and
-// restarts killed nodes. It does not turn the clock back. It also stops the nodes and the front
-// door that InProcess started.
+// restarts killed nodes. It does not turn the clock back. It also stops the nodes and the
+// gateway that InProcess started.
 package live

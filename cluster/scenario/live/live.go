@@ -66,7 +66,7 @@ func (w *World) Name() string { return w.name }
 // Regions returns the Region names in configuration order. It implements world.World.
 func (w *World) Regions() []string { return w.file.Names() }
 
-// Address returns the base URL of the cluster's front door.
+// Address returns the base URL of the cluster's gateway.
 func (w *World) Address() string { return "http://" + w.file.Addr(w.file.Port) }
 
 // Events calls visit for each event currently in the Regions' logs.

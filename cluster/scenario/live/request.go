@@ -12,7 +12,7 @@ import (
 // maxResponseBytes limits how much of a response body is read.
 const maxResponseBytes = 4 << 20
 
-// Call implements world.World. It sends a SigV4-signed HTTP request to the cluster's front door, or
+// Call implements world.World. It sends a SigV4-signed HTTP request to the cluster's gateway, or
 // directly to c.Node if that is set.
 func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	addr := w.file.Addr(w.file.Port)

@@ -57,7 +57,7 @@ func (w *World) Signed(ctx context.Context, signer *sigv4.Signer, operation stri
 	return r, nil
 }
 
-// Send serves an HTTP request like the cluster's front door, routing it to the Region in its SigV4
+// Send serves an HTTP request like the cluster's gateway, routing it to the Region in its SigV4
 // credential scope.
 func (w *World) Send(r *http.Request) (*http.Response, error) {
 	region := sigv4.ScopeRegion(r)

@@ -34,7 +34,7 @@ const closeTimeout = 2 * time.Second
 
 // Identity identifies the process that exports the spans.
 type Identity struct {
-	Instance string // a node's name, or "front" for the front door (gateway)
+	Instance string // a node's name, or "front" for the gateway
 	Region   string // empty if the process belongs to no Region
 	Version  string
 }

@@ -31,6 +31,7 @@ func TestNewestUsableRereadsOnlyChangedFiles(t *testing.T) {
 		check("same size and time, so not read", zeroed, 1, true)
 		check("other size", zeroed[1:], 1, false)
 		check("other time", zeroed, 2, false)
+		check("damage is cached too", intact, 2, false)
 		check("repaired", intact, 3, true)
 		time.Sleep(10 * time.Minute)
 		check("cached result expired", zeroed, 3, false)

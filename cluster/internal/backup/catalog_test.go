@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -80,6 +81,14 @@ func TestNewestUsableOfManualBackups(t *testing.T) {
 		must(t, os.Remove(second))
 		wantUsable(t, m, first, dir)
 
+		// The directory of a later backup serves once the first is gone.
+		must(t, os.RemoveAll(dir))
+		third := backUp("third")
+		dir = t.TempDir()
+		must(t, m.CopyRing(t.Context(), dir))
+		must(t, os.Remove(third))
+		wantUsable(t, m, first, dir)
+
 		// A key ring that needs a secret counts as usable. One of another cluster does not.
 		r.lock = unknownLock(t)
 		must(t, m.CopyRing(t.Context(), dir))
@@ -87,6 +96,10 @@ func TestNewestUsableOfManualBackups(t *testing.T) {
 		must(t, os.RemoveAll(dir))
 		other, _ := newManagerOf(t, "other", east)
 		must(t, other.CopyRing(t.Context(), dir))
+		must(t, Catalog{m.Dir}.update(func(f layout.BackupsFile) {
+			f.Newest[east] = layout.Backup{File: first, Keyring: dir}
+			delete(f.Earlier, east)
+		}))
 		wantUsable(t, m, "", "")
 	})
 }
@@ -164,4 +177,21 @@ func TestNewestUsableInBucket(t *testing.T) {
 	}
 	s3.Corrupt("meridian/"+newer, func(b []byte) []byte { return b[:40] })
 	wantUsable(t, m, prefix+"/"+older, dir)
+}
+
+// Shredding must reach a ring directory even after the catalog has forgotten its backups.
+func TestCatalogKeepsEveryRingDirectory(t *testing.T) {
+	m, _ := newManager(t)
+	catalog := Catalog{m.Dir}
+	must(t, catalog.AddOrigin(Info{File: "/origin", Region: east}, "/inherited"))
+	must(t, m.record("/first", "/former"))
+	for range maxEarlier + 1 {
+		must(t, m.record("/later", "/current"))
+	}
+	f, err := catalog.Read()
+	must(t, err)
+	want := []string{"/inherited", "/former", "/current"}
+	if !slices.Equal(f.Keyrings[east], want) || len(f.Earlier[east]) != maxEarlier {
+		t.Errorf("the catalog has %d earlier backups and the directories %q", len(f.Earlier[east]), f.Keyrings[east])
+	}
 }

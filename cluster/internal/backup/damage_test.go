@@ -185,3 +185,32 @@ func TestLaggingNodeIsNotTakenForADeletion(t *testing.T) {
 	store(nil)
 	wantUnchanged(t, earlier)
 }
+
+// While the backup disk is not mounted, its files are not listed. Their key ring must stay, and they
+// must still expire once the disk is back.
+func TestUnmountedBackupDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, r := newManager(t)
+		old, file := r.ring.Generation(), runScheduled(t, m).File
+		content := readFile(t, file)
+		must(t, os.Remove(file))
+		r.replaceRing(t, east)
+		time.Sleep(time.Minute)
+		runScheduled(t, m)
+		if !hasGeneration(t, m, old) {
+			t.Error("the key ring of the unlisted backup was erased")
+		}
+
+		writeFile(t, file, content)
+		time.Sleep(2 * time.Hour)
+		runScheduled(t, m)
+		if exists(file) || hasGeneration(t, m, old) {
+			t.Errorf("expired backup kept: %t, its key ring kept: %t", exists(file), hasGeneration(t, m, old))
+		}
+		time.Sleep(time.Minute)
+		runScheduled(t, m)
+		if l, err := readLedger(m.Dir, east); err != nil || len(l.Files) != 2 {
+			t.Errorf("the ledger has %v (%v), want only the two remaining backups", l.Files, err)
+		}
+	})
+}

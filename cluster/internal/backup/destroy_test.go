@@ -177,6 +177,9 @@ func TestExpiryLeavesOthersAlone(t *testing.T) {
 				theirs := storedFiles(t, m)
 
 				own := runScheduled(t, m) // in the same second, so the name may be taken
+				if _, at, _ := parseName(filepath.Base(own.File)); at.After(time.Now()) {
+					t.Errorf("%s is named by a future time", own.File)
+				}
 				time.Sleep(2 * time.Hour)
 				runScheduled(t, m)
 				wantUnchanged(t, theirs)
@@ -265,7 +268,9 @@ func TestFlatRingOfUnknownOwnerIsKept(t *testing.T) {
 		m, r := newManager(t)
 		prepare(m.scheduledRingDir(), r.ring)
 		before := storedFiles(t, m)
-		runScheduled(t, m)
+		for range 2 { // the second time, the cluster has a copy of its own there
+			must(t, m.CopyRing(t.Context(), m.scheduledRingDir()))
+		}
 		wantUnchanged(t, before)
 		if !hasGeneration(t, m, r.ring.Generation()) {
 			t.Errorf("%s: the key ring was not saved", name)
@@ -292,7 +297,10 @@ func TestManualBackupSucceedsWithoutCatalog(t *testing.T) {
 func TestRingStaysWithUnrecordedBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, r := newManager(t)
-		old, backup := r.ring.Generation(), runScheduled(t, m)
+		must(t, m.CopyRing(t.Context(), m.scheduledRingDir())) // an earlier generation is no substitute
+		time.Sleep(time.Minute)
+		old := r.replaceRing(t, east)
+		backup := runScheduled(t, m)
 		must(t, os.Remove(ledgerFile(m.Dir, east)))
 		r.replaceRing(t, east)
 		time.Sleep(2 * time.Hour)

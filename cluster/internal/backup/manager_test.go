@@ -35,6 +35,10 @@ func TestRetainedRingExpiresWithItsLastBackup(t *testing.T) {
 			_, err := m.Backup(t.Context(), filepath.Join(t.TempDir(), "manual"))
 			must(t, err)
 		}, false},
+		"manual backup between scheduled ones": {func(t *testing.T, m *Manager, _ *fakeRegion) {
+			runScheduled(t, m)
+			must(t, m.CopyRing(t.Context(), m.scheduledRingDir()))
+		}, false},
 		"earlier release": {func(t *testing.T, m *Manager, r *fakeRegion) {
 			saveRing(t, m.scheduledRingDir(), r.ring, nil)
 		}, false},
@@ -221,6 +225,9 @@ func TestDocumentedS3Permissions(t *testing.T) {
 		files[storage.Join(place, expired)] = ledgerEntry{origin: origin{ClusterID: "cluster", Scheduled: true}}
 	}))
 	info := runScheduled(t, m)
+	if catalog, err := (Catalog{m.Dir}).Read(); err != nil || catalog.Newest[east].File != info.File {
+		t.Errorf("the catalog has %+v (%v), want %s", catalog.Newest, err, info.File)
+	}
 	if got := selectOne(t, m, m.Schedule.To); got != info.File || len(s3.Files()) != 1 {
 		t.Errorf("selected %s of %q", got, s3.Files())
 	}

@@ -230,3 +230,21 @@ func TestPruneDeletesDamagedButNotManualBackups(t *testing.T) {
 		}
 	})
 }
+
+// The other Regions' scheduled backups are in the same place, but not in this Region's ledger.
+func TestPruneLeavesOtherRegionsAlone(t *testing.T) {
+	c := newCluster(t, "cluster")
+	writeFile(t, filepath.Join(c.Schedule.To, west+".19990101T000000Z"), emptyState(t, "cluster", west))
+	c.backUp()
+	wantInherited(t, c.Manager, 0, 0)
+	wantPlan(t, c, true)
+}
+
+func TestPruneOfFlatRingWithoutClusterFile(t *testing.T) {
+	original, rings := newCluster(t, "original", "kept", "deleted"), t.TempDir()
+	saveRing(t, rings, original.fake.ring, nil)
+	c := original.restore("restored", original.dump(), rings)
+	c.deleteKey("deleted")
+	prune(t, c, false, "shred key ring of original deleted")
+	wantLost(t, original.dump(), rings, "deleted")
+}

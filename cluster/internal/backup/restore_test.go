@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -118,13 +119,15 @@ func TestTryReportsLossesAndDueDeletions(t *testing.T) {
 }
 
 func TestReportShortensLongLists(t *testing.T) {
-	s := Survey{}
-	for i := range maxListed + 2 {
-		s.LostKeys = append(s.LostKeys, fmt.Sprint("key", i+1))
+	var refs []keyengine.Ref
+	for i := 22; i > 0; i-- { // unsorted, and each key has lost two materials
+		ref := keyengine.Ref{Account: "1", KeyID: fmt.Sprintf("%02d", i)}
+		refs = append(refs, ref, ref)
 	}
+	s := Survey{LostKeys: keyARNs(east, refs)}
 	var log messages
 	s.Report(0, log.logf)
-	log.want(t, "\n  key19\n  key20\n  and 2 more")
+	log.want(t, "key/19\n  arn:aws:kms:us-east-1:1:key/20\n  and 2 more")
 }
 
 // A recovered Region gives up the key rings of its earlier lives if the lost part of the log may have

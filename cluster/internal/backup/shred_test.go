@@ -116,13 +116,16 @@ func TestShreddingLeavesOthersAlone(t *testing.T) {
 // Regions of one cluster can be told to use the same directory.
 func TestShreddingLeavesOtherRegionsAlone(t *testing.T) {
 	c := newCluster(t, "cluster", "deleted")
-	other, _ := newManagerOf(t, "cluster", west)
+	other, r := newManagerOf(t, "cluster", west)
+	r.lock = unknownLock(t) // opening its ring would log a warning
 	dir := c.scheduledRingDir()
 	must(t, other.CopyRing(t.Context(), dir))
-	theirs := storedFiles(t, c.Manager)
 	c.deleteKey("deleted")
 	c.poll(new(Shredder))
+	theirs := storedIn(t, onlyCopy(t, dir)) // the Shredder has not added one
+	must(t, c.CopyRing(t.Context(), dir))
 	wantUnchanged(t, theirs)
+	c.log.want(t)
 }
 
 // TestShreddingReachesEarlierLives recovers twice, and each time loses a key that only the ring of
@@ -300,6 +303,32 @@ func TestShreddingRingWithMasterKey(t *testing.T) {
 		got := slices.DeleteFunc([]uint64{deleted, kept, unlisted}, func(l uint64) bool { return !r.ring.HasLeaf(l) })
 		if !slices.Equal(got, tc.want) {
 			t.Errorf("%s: the ring has the leaves %d, want %d", name, got, tc.want)
+		}
+	}
+}
+
+func TestOwnCopyThatDoesNotOpenIsKept(t *testing.T) {
+	m, r := newManager(t)
+	var log messages
+	m.Logf, r.lock = log.logf, unknownLock(t)
+	dir := m.scheduledRingDir()
+	must(t, m.CopyRing(t.Context(), dir))
+	locked := onlyCopy(t, dir)
+	before := storedIn(t, locked)
+	r.replaceRing(t, east)
+	must(t, new(Shredder).Poll(t.Context(), m, clusterOf(t, m)))
+	wantUnchanged(t, before)
+	log.want(t, "cannot open the key ring in "+locked)
+}
+
+// After an interrupted recovery, cluster.json can describe another key ring than the one beside it.
+func TestLineageOfAnotherRingIsIgnored(t *testing.T) {
+	m, r := newManager(t)
+	file := clusterOf(t, m)
+	for generation, want := range map[string]uint64{r.ring.Generation(): 7, "another": 0} {
+		file.Regions[0].RingLineage = &layout.RingLineage{Generation: generation, Ancestors: map[string]uint64{"parent": 7}}
+		if got := ancestors(r.ring, file)["parent"]; got != want {
+			t.Errorf("lineage of %s: the ring shares %d leaves with the parent, want %d", generation, got, want)
 		}
 	}
 }

@@ -69,11 +69,13 @@ const (
 // checkPorts returns an error with advice if any of the ports cannot be bound. It ignores ports
 // whose own cluster process is already running.
 func (c *Cluster) checkPorts(ports []port) error {
-	return c.checkPortsFor(ports, "up", "serve")
+	return c.checkPortsWith(ports, func(port int) string {
+		return fmt.Sprintf("`meridian up --port %d`, or `meridian serve --port %[1]d`", port)
+	})
 }
 
-// checkPortsFor is like checkPorts, and suggests the --port flag of the given commands.
-func (c *Cluster) checkPortsFor(ports []port, commands ...string) error {
+// checkPortsWith is like checkPorts. suggest returns the commands that choose another port.
+func (c *Cluster) checkPortsWith(ports []port, suggest func(port int) string) error {
 	var held []port
 	process.Poll(portsGrace, func() bool {
 		held = slices.DeleteFunc(slices.Clone(ports), func(p port) bool { return c.tryListen(p) == nil || c.portOwner(p).Alive() })
@@ -91,11 +93,7 @@ func (c *Cluster) checkPortsFor(ports []port, commands ...string) error {
 		what += fmt.Sprintf(" and %d more", n)
 	}
 	free := max(c.snapshot().Port, firstUnprivilegedPort) + suggestedPortOffset
-	var suggestions []string
-	for _, command := range commands {
-		suggestions = append(suggestions, fmt.Sprintf("`meridian %s --port %d`", command, free))
-	}
-	elsewhere := strings.Join(suggestions, ", or ")
+	elsewhere := suggest(free)
 	err := c.tryListen(held[0])
 	if err != nil && !errors.Is(err, syscall.EADDRINUSE) {
 		below := ""

@@ -107,7 +107,8 @@ func (r *restorer) run(ctx context.Context) error {
 		return err
 	}
 	c := &Cluster{Dir: r.staged, File: r.file, Program: r.program, Note: r.note, beforeStep: r.options.beforeStep}
-	if err := c.checkPortsFor(allPorts(r.file), "restore"); err != nil {
+	suggest := func(port int) string { return fmt.Sprintf("add --port %d", port) }
+	if err := c.checkPortsWith(allPorts(r.file), suggest); err != nil {
 		return err
 	}
 	kept := false

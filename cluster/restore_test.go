@@ -128,7 +128,7 @@ func TestRestoreKeepsSettings(t *testing.T) {
 		drill := filepath.Join(t.TempDir(), "drill")
 		o := cluster.RestoreOptions{Backups: []string{backups}, Keys: []string{rings}}
 		_, _, err := cluster.Restore(ctx, drill, o, c.Program, t.Logf)
-		if err == nil || !strings.Contains(err.Error(), "`meridian restore --port ") {
+		if err == nil || !strings.Contains(err.Error(), "another port: add --port ") {
 			t.Errorf("a restore on the ports of the running original returned %v, want advice to use another port", err)
 		}
 		o.Port = 5000

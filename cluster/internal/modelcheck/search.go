@@ -22,7 +22,7 @@ const (
 )
 
 // ErrStateLimit is returned by a search that is too large to complete.
-var ErrStateLimit = errors.New("the search reached its state limit before it had tried every order of events")
+var ErrStateLimit = errors.New("the search reached its state limit")
 
 // Config describes one search.
 type Config struct {

@@ -195,6 +195,8 @@ func TestIncompleteSearchIsAnError(t *testing.T) {
 	c := Config{Regions: SuiteRegions()[:2], Setup: calls("A create; A replicate B"), Calls: calls("A update B; A rotate"), MaxStates: 10}
 	if _, err := Outcomes(t.Context(), c); !errors.Is(err, ErrStateLimit) {
 		t.Errorf("got %v, want ErrStateLimit", err)
+	} else if want := fmt.Sprintf("the search reached its state limit of %d", c.MaxStates); err.Error() != want {
+		t.Errorf("got %q, want %q", err, want)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

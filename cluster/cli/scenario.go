@@ -98,8 +98,8 @@ func (a *app) scenarioRun() *cobra.Command {
 backend, the same seed reproduces the same run.
 
 On the running cluster (--world cluster), a scenario leaves its keys and any clock advance
-behind; all faults are healed and all nodes are running at the end. Steps that declare a Region
-lost affect every key in the cluster and require --fencing.
+behind; it undoes its own faults and restarts the nodes that it stopped. Steps that declare a
+Region lost affect every key in the cluster and require --fencing.
 
 Exit codes: 0 all scenarios passed; 1 a step failed; 2 a scenario could not be read; 3 a wait
 timed out, or a scenario was skipped or interrupted.`,

@@ -82,6 +82,7 @@ func Explore(ctx context.Context, o Options) (*Report, error) {
 		Machine: fmt.Sprintf("%s/%s, %s", runtime.GOOS, runtime.GOARCH, view.Count(runtime.NumCPU(), "CPU")),
 		Calls:   []Call{}, Runs: []*Run{},
 	}}
+	s.report.leftOut = slices.DeleteFunc(kinds(), o.selects)
 	err := s.recordBaseline(ctx)
 	if err == nil {
 		err = s.tryFaults(ctx)
@@ -182,7 +183,12 @@ func (s *search) wanted(k Kind) bool {
 	if k == TwoInstances && !s.report.Idempotent { // it is not meant to run twice, let alone at once
 		return false
 	}
-	return (len(s.Only) == 0 || slices.Contains(s.Only, k)) && !slices.Contains(s.Exclude, k)
+	return s.selects(k)
+}
+
+// selects reports whether Only and Exclude allow faults of a kind.
+func (o *Options) selects(k Kind) bool {
+	return (len(o.Only) == 0 || slices.Contains(o.Only, k)) && !slices.Contains(o.Exclude, k)
 }
 
 // plan returns the faults to try first, out of all that are possible.

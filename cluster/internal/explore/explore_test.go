@@ -216,3 +216,18 @@ func BenchmarkRunOverhead(b *testing.B) {
 		must(b, err)
 	}
 }
+
+func TestUpdateKeepsKindsThatWereLeftOut(t *testing.T) {
+	t.Parallel()
+	o := testOptions(t, program("describe", globalKey))
+	o.Only, o.Exclude = []Kind{Outage, Lag}, []Kind{Lag}
+	known := Known{
+		fault("outage:us-east-1"):        {Leak, "fixed since"},
+		fault("lost-response:CreateKey"): {Failure, "the job retries"},
+		fault("lag"):                     {Hang, ""},
+	}
+	_, lines, _ := strings.Cut(known.Updated(wantVerdicts(t, o, nil)), "\n")
+	if want := "lag hang\nlost-response:CreateKey failure the job retries\n"; lines != want {
+		t.Errorf("got %q, want %q", lines, want)
+	}
+}

@@ -2,6 +2,8 @@ package explore
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/textfile"
@@ -50,10 +52,14 @@ func (k Known) accepts(r *Run) bool {
 }
 
 // Updated returns the text of a file that accepts exactly the findings of r, with the reasons in k. It
-// keeps the line of a fault that was not reached, since nothing new is known about it.
+// keeps the line of a fault that was not reached or whose kind was left out, since nothing new is
+// known about it.
 func (k Known) Updated(r *Report) string {
 	var b strings.Builder
 	b.WriteString("# Accepted findings of `meridian explore`: fault, verdict, reason.\n")
+	write := func(f Fault, a Acceptance) {
+		fmt.Fprintln(&b, strings.TrimSpace(fmt.Sprintf("%s %s %s", f, a.Verdict, a.Reason)))
+	}
 	for _, run := range r.Runs {
 		a := k[run.Fault]
 		if run.Verdict.isFinding() {
@@ -61,7 +67,13 @@ func (k Known) Updated(r *Report) string {
 		} else if run.Verdict != NotReached || a.Verdict == "" {
 			continue
 		}
-		fmt.Fprintln(&b, strings.TrimSpace(fmt.Sprintf("%s %s %s", run.Fault, a.Verdict, a.Reason)))
+		write(run.Fault, a)
+	}
+	byID := func(x, y Fault) int { return strings.Compare(x.String(), y.String()) }
+	for _, f := range slices.SortedFunc(maps.Keys(k), byID) {
+		if slices.Contains(r.leftOut, f.Kind) {
+			write(f, k[f])
+		}
 	}
 	return b.String()
 }

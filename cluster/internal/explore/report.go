@@ -33,6 +33,7 @@ type Report struct {
 
 	stateNotes []*Finding // on the final state of the baseline
 	unreached  bool       // Problem is only that some faults were not injected
+	leftOut    []Kind     // by Options.Only and Options.Exclude
 }
 
 // A Run is the outcome of one fault.

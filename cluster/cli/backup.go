@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -38,6 +39,11 @@ them. A cluster changes only the backups and key rings that it wrote itself.`,
 			switch len(args) {
 			case 0:
 				made, err := c.BackUpAll(ctx)
+				if keyring != "" {
+					for _, b := range made {
+						err = errors.Join(err, c.BackupRing(b.Region, filepath.Join(keyring, b.Region)))
+					}
+				}
 				return errors.Join(err, a.printBackups(made))
 			case 1:
 				return fmt.Errorf("%w: missing destination file: run `meridian backup %s FILE`", cluster.ErrUsage, args[0])

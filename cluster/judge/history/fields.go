@@ -63,6 +63,26 @@ func (d digest) of(text string) string {
 	return hex.EncodeToString(mac.Sum(nil)[:10])
 }
 
+// ofCiphertext fingerprints the ciphertext in f together with the encryption context of the request.
+// The same ciphertext with another context is a different one, which KMS must reject.
+func (d digest) ofCiphertext(f, context fields) string {
+	text := f.text("CiphertextBlob")
+	if text != "" && len(context) > 0 {
+		sorted, _ := json.Marshal(context) // cannot fail for decoded JSON
+		text += string(sorted)
+	}
+	return d.of(text)
+}
+
+// encryptionContext returns a request's encryption context. ReEncrypt has two, of which side selects
+// "Source" or "Destination".
+func (f fields) encryptionContext(side string) fields {
+	if context := f.object(side + "EncryptionContext"); context != nil {
+		return context
+	}
+	return f.object("EncryptionContext")
+}
+
 // parseKeyRef extracts a key ID or alias name from a KeyId parameter, which may be a key ID, key
 // ARN, alias name or alias ARN.
 func parseKeyRef(text string) (key, alias string) {
@@ -80,7 +100,7 @@ func parseKeyRef(text string) (key, alias string) {
 func (d digest) request(op string, f fields) Request {
 	a := Request{
 		Description: f.text("Description"),
-		Blob:        d.of(f.text("CiphertextBlob")),
+		Blob:        d.ofCiphertext(f, f.encryptionContext("Source")),
 		Plain:       d.of(f.text("Plaintext")),
 		MultiRegion: f.flag("MultiRegion"),
 		DryRun:      f.flag("DryRun"),
@@ -100,11 +120,11 @@ func (d digest) request(op string, f fields) Request {
 }
 
 // response extracts the response fields that the consistency checkers need.
-func (d digest) response(f fields) Response {
+func (d digest) response(request, f fields) Response {
 	a := Response{
 		Material: f.text("KeyMaterialId"),
 		Grant:    f.text("GrantId"),
-		Blob:     d.of(f.text("CiphertextBlob")),
+		Blob:     d.ofCiphertext(f, request.encryptionContext("Destination")),
 		Plain:    d.of(f.text("Plaintext")),
 		More:     f.flag("Truncated"),
 		State:    f.text("KeyState"),

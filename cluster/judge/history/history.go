@@ -75,7 +75,7 @@ type Request struct {
 	Description string `json:"description,omitempty"`
 	ToRegion    string `json:"toRegion,omitempty"`
 	Grant       string `json:"grant,omitempty"`
-	Blob        string `json:"blob,omitempty"`  // HMAC of the ciphertext
+	Blob        string `json:"blob,omitempty"`  // HMAC of the ciphertext and its encryption context
 	Plain       string `json:"plain,omitempty"` // HMAC of the plaintext
 	MultiRegion bool   `json:"multiRegion,omitempty"`
 	DryRun      bool   `json:"dryRun,omitempty"`
@@ -94,7 +94,7 @@ type Response struct {
 	Grant       string            `json:"grant,omitempty"`
 	Grants      []string          `json:"grants,omitempty"`
 	Aliases     map[string]string `json:"aliases,omitempty"` // alias name to key ID
-	Blob        string            `json:"blob,omitempty"`    // HMAC of the ciphertext
+	Blob        string            `json:"blob,omitempty"`    // HMAC of the ciphertext and its encryption context
 	Plain       string            `json:"plain,omitempty"`   // HMAC of the plaintext
 	More        bool              `json:"more,omitempty"`    // the list response is truncated
 }

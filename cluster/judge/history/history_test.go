@@ -150,6 +150,48 @@ func recordedToken(t *testing.T, token string) string {
 	return h.Entries[0].After
 }
 
+// TestBlobCoversContext checks that a Decrypt request matches the request that produced its
+// ciphertext only if their encryption contexts are equal. Otherwise KMS must reject the ciphertext,
+// which a checker would report as a violation.
+func TestBlobCoversContext(t *testing.T) {
+	for _, c := range []struct {
+		operation, produced, decrypted string
+		match                          bool
+	}{
+		{"Encrypt", `{}`, `{}`, true},
+		{"Encrypt", `{"EncryptionContext":{}}`, `null`, true},
+		{"Encrypt", `{"EncryptionContext":{"a":"1","b":"2"}}`, `{"b":"2","a":"1"}`, true},
+		{"Encrypt", `{"EncryptionContext":{"a":"1"}}`, `null`, false},
+		{"GenerateDataKey", `{"EncryptionContext":{"a":"1"}}`, `{"a":"2"}`, false},
+		{"ReEncrypt", `{"DestinationEncryptionContext":{"a":"1"}}`, `{"a":"1"}`, true},
+		{"ReEncrypt", `{"SourceEncryptionContext":{"a":"1"}}`, `{"a":"1"}`, false},
+	} {
+		var file bytes.Buffer
+		r, err := NewRecorder(&file, Header{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Observe(Exchange{
+			Client: "c", Region: "us-east-1", Operation: c.operation, Body: []byte(c.produced),
+			Status: http.StatusOK, Answer: []byte(`{"CiphertextBlob":"YQ=="}`),
+		})
+		r.Observe(Exchange{
+			Client: "c", Region: "us-east-1", Operation: "Decrypt",
+			Body: []byte(`{"CiphertextBlob":"YQ==","EncryptionContext":` + c.decrypted + `}`),
+		})
+		if err := r.Close(); err != nil {
+			t.Fatal(err)
+		}
+		h, err := Read(&file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if match := h.Entries[0].Answer.Blob == h.Entries[1].Ask.Blob; match != c.match {
+			t.Errorf("%s %s, then Decrypt with %s: match is %t", c.operation, c.produced, c.decrypted, match)
+		}
+	}
+}
+
 // TestObservedCalls checks the session tokens and outcomes that Observe records for proxied
 // requests.
 func TestObservedCalls(t *testing.T) {

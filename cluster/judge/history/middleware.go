@@ -44,16 +44,17 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 				out middleware.InitializeOutput, meta middleware.Metadata, err error,
 			) {
 				op := awsmiddleware.GetOperationName(ctx)
+				request := fieldsOf(in.Parameters)
 				e := Entry{
 					Client: c.Name, Region: c.Region, Level: c.Level, Operation: op,
-					Start: r.Now(), Ask: r.digest.request(op, fieldsOf(in.Parameters)),
+					Start: r.Now(), Ask: r.digest.request(op, request),
 				}
 				if sends {
 					e.After = newest.newest()
 				}
 				out, meta, err = next.HandleInitialize(ctx, in)
 				e.End = r.Now()
-				r.setOutcome(&e, out.Result, meta, err)
+				r.setOutcome(&e, request, out.Result, meta, err)
 				newest.observe(e.Session)
 				r.write(e)
 				return out, meta, err
@@ -62,12 +63,12 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 }
 
 // setOutcome fills in the entry's outcome and response from the result of an SDK call.
-func (r *Recorder) setOutcome(e *Entry, result any, meta middleware.Metadata, err error) {
+func (r *Recorder) setOutcome(e *Entry, request fields, result any, meta middleware.Metadata, err error) {
 	if raw, ok := awsmiddleware.GetRawResponse(meta).(*smithyhttp.Response); ok && raw != nil {
 		e.setResponseHeaders(raw.Header)
 	}
 	if err == nil {
-		e.Outcome, e.Answer = OK, r.digest.response(fieldsOf(result))
+		e.Outcome, e.Answer = OK, r.digest.response(request, fieldsOf(result))
 		return
 	}
 	status := 0

@@ -106,17 +106,18 @@ type Exchange struct {
 
 // Observe records a proxied request and returns its outcome from the client's point of view.
 func (r *Recorder) Observe(s Exchange) Outcome {
+	request := parse(s.Body)
 	e := Entry{
 		Client: s.Client, Account: omitDefaultAccount(s.Account), Region: s.Region, Operation: s.Operation, Start: s.Start, End: r.Now(),
 		Level: s.Request.Get("X-Meridian-Consistency"),
-		Ask:   r.digest.request(s.Operation, parse(s.Body)),
+		Ask:   r.digest.request(s.Operation, request),
 	}
 	e.Injected = s.Injected
 	e.After = requestToken(s.Request)
 	e.setResponseHeaders(s.Header)
 	switch {
 	case s.Status == http.StatusOK:
-		e.Outcome, e.Answer = OK, r.digest.response(parse(s.Answer))
+		e.Outcome, e.Answer = OK, r.digest.response(request, parse(s.Answer))
 	case s.Status == 0:
 		e.Outcome = Unknown
 	default:

@@ -7,7 +7,7 @@
 //	err = report.WriteHTML(file)
 //
 // A [Schedule] lists faults and their start times. [GenerateSchedule] derives one from a seed, and
-// [ParseSchedule] reads one from text. The seed also fixes each client's sequence of requests, but
+// [ParseSchedule] reads one from text. The seed also fixes each client's sequence of operations, but
 // their number and results depend on the cluster.
 //
 // A run creates keys, applies the load and faults, heals every fault and waits for the Regions to

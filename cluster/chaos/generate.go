@@ -95,8 +95,9 @@ func (l *lane) pair() []string {
 }
 
 // node picks a random Region and returns its leader half of the time, and otherwise a random node.
+// If the nodes' numbers are unknown, because a Region's first node was removed, it returns the leader.
 func (l *lane) node() string {
-	if l.r.IntN(2) == 0 {
+	if l.shape.Nodes == 0 || l.r.IntN(2) == 0 {
 		return l.region() + "/leader"
 	}
 	return l.region() + "/" + strconv.Itoa(1+l.r.IntN(l.shape.Nodes))

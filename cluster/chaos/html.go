@@ -55,7 +55,7 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	p.AddCollapsed("Availability", r.availabilityBlocks()...)
 	p.AddCollapsed("Request counts", r.countBlocks()...)
 	p.AddCollapsed("Rerun",
-		report.Text("The seed fixes the faults and the sequence of requests, but the number of requests depends on the machine's speed."),
+		report.Text("The seed fixes the faults and each client's operations, but not their timing or number."),
 		report.Code(r.rerunCommand()),
 		report.Details{Summary: "Fault schedule, for --schedule FILE", Blocks: []report.Block{report.Code(r.Schedule)}})
 	return p.Write(w)

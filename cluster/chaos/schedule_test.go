@@ -53,7 +53,7 @@ func TestGeneratedSchedules(t *testing.T) {
 	for seed := range uint64(300) {
 		shape, length := threeRegions(), 25*time.Second+time.Duration(seed)*time.Second
 		if seed%3 == 1 {
-			shape.Nodes = 1
+			shape.Nodes = int(seed % 2) // 0 if a Region's first node was removed; see ShapeOf
 		}
 		s := GenerateSchedule(seed, shape, length)
 		if shape.Nodes == 3 && s.Kinds() < 5 {

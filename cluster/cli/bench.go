@@ -38,9 +38,9 @@ func (a *app) bench() *cobra.Command {
 		Short: "Benchmark a running cluster against a baseline or other servers",
 		Long: `Sends the same requests to the cluster in --data and to each server in --against, in alternating
 rounds. Reports latency, memory use, and the CPU time per request of the Region's nodes and of
-the client. Requests go directly to the leader of the cluster's first Region. Ratios are
-relative to the first server in --against and show the median, minimum and maximum over the
-rounds.
+the client. Without --gateway, requests go directly to the leader of the cluster's first Region.
+Ratios are relative to the first server in --against and show the median, minimum and maximum
+over the rounds.
 
 The default for --against, "floor", is a baseline server that does only the unavoidable work:
 HTTP, a Raft log entry for writes, and a signature for Sign. --against also accepts the URL of

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,19 +39,19 @@ func (a *app) chaos() *cobra.Command {
 		Long: `Starts a temporary cluster, runs a client workload while injecting random faults, then heals the
 faults and checks that:
 
-  - the requests for each key are linearizable
+  - writes and strongly consistent reads are linearizable
   - no read was staler than its consistency level allows
-  - every ciphertext decrypts
+  - ciphertexts decrypt to the original plaintext
   - the Regions converge
   - replaying each node's event log reproduces its state
-  - Decrypt never failed in a Region that had a quorum
+  - Decrypt never failed in a Region that had had a quorum for five seconds
 
 With --running, the test uses the cluster in --data instead. That cluster keeps the new keys and
 any clock advance; all faults are healed and all nodes are running at the end.
 
-A seed fixes the fault schedule and the sequence of requests. --print shows the schedule, which
-you can edit and run with --schedule. Ctrl-C stops the workload, heals the faults and checks the
-requests recorded so far.
+A seed fixes the fault schedule and each client's operations, but not their timing. --print shows
+the schedule, which you can edit and run with --schedule. Ctrl-C stops the workload, heals the
+faults and checks the requests recorded so far.
 
 Exit codes: 1 a violation was found, which is a bug in Meridian; 3 a checker timed out or the
 run was interrupted.`,
@@ -130,7 +131,7 @@ func (o *chaosFlags) validate(cmd *cobra.Command) error {
 func (a *app) printSchedule(o *chaosFlags) error {
 	s := o.Schedule
 	if s == nil {
-		shape := chaos.Shape{Regions: o.place.Regions, Nodes: o.place.Nodes}
+		shape := chaos.Shape{Regions: o.place.Regions, Nodes: cmp.Or(o.place.Nodes, cluster.DefaultNodes)}
 		if o.running {
 			c, err := a.open()
 			if err != nil {
@@ -140,9 +141,6 @@ func (a *app) printSchedule(o *chaosFlags) error {
 		}
 		if shape.Regions == nil {
 			shape.Regions = cluster.DefaultRegions()
-		}
-		if shape.Nodes == 0 {
-			shape.Nodes = cluster.DefaultNodes
 		}
 		s = chaos.GenerateSchedule(o.Seed, shape, o.For)
 	}
@@ -157,14 +155,11 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	o.Note, o.Version = a.note, buildVersion()
 	c, cleanup, err := a.chaosTarget(ctx, o)
 	if err != nil {
-		return err
+		return unchecked(ctx, err)
 	}
 	report, err := chaos.Run(ctx, c, o.Options)
 	if err = errors.Join(err, cleanup()); err != nil {
-		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
-			return errors.New("stopped before the first fault; no checks were run")
-		}
-		return err
+		return unchecked(ctx, err)
 	}
 	if o.report != "" {
 		if err := writeReport(o.report, report.WriteHTML); err != nil {
@@ -175,7 +170,9 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	err = a.show(report, report.String())
 	switch {
 	case report.Violated():
-		a.note("the seed was %d; rerun with --record to save the requests for `meridian check`", o.Seed)
+		if o.History == "" {
+			a.note("the seed was %d; rerun with --record to save the requests for `meridian check`", o.Seed)
+		}
 		return errors.Join(err, errReported)
 	case report.Undecided():
 		return errors.Join(err, fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported))
@@ -183,6 +180,15 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 		return errors.Join(err, fmt.Errorf("%w: stopped after %s of %s; only that part of the run was checked", cluster.ErrUnknown, report.Stopped, o.For))
 	}
 	return err
+}
+
+// unchecked returns the error of a chaos or scenario run that ended without a verdict. After a signal
+// it is ErrUnknown, because exit code 1 would claim that the run found a bug.
+func unchecked(ctx context.Context, err error) error {
+	if ctx.Err() == nil {
+		return err
+	}
+	return fmt.Errorf("%w: the run has no result: %s", cluster.ErrUnknown, message(err))
 }
 
 // chaosTarget returns the cluster to test: the one in --data with --running, otherwise a temporary

@@ -27,7 +27,7 @@ func (a *app) check() *cobra.Command {
   - writes and strongly consistent reads are linearizable
   - no read was staler than its consistency level allows
   - ciphertexts decrypt to the original plaintext
-  - the Regions have converged by the end
+  - in a recording of chaos, the Regions have converged by the end
 
 Each violation is shown with a minimal set of conflicting requests.
 

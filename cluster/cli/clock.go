@@ -28,7 +28,7 @@ func (a *app) clock() *cobra.Command {
 		Short: "Show or advance the Regions' clock",
 		Long: `Shows or advances Region time, the clock behind key deletion, automatic rotation, expiry and
 every date in an API response. Request signatures and log lines use the system clock.
-Time never goes back. AWS KMS has no equivalent.`,
+Only a reset turns the clock back. AWS KMS has no equivalent.`,
 		Example: `  meridian clock status
   meridian clock advance 30d`,
 		Args: exactly(0),

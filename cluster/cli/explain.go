@@ -37,7 +37,7 @@ from the current identity file.
 --policy validates a key policy file and locates any principal for which AWS would reject it.
 Combined with a principal, an action and a key, the file is used instead of the key's policy.
 
-Exit codes: 0 allowed; 1 denied.`,
+Exit codes: 0 allowed; 1 denied, or the --policy file is invalid.`,
 		Example: `  meridian explain --principal arn:aws:iam::111122223333:user/alice --action kms:Decrypt --key alias/app --context app=x
   meridian explain --principal arn:aws:iam::111122223333:role/r --action kms:CreateKey --region eu-west-1 -o json
   meridian explain --principal arn:aws:iam::111122223333:root --action kms:Encrypt --key 1234abcd-12ab-34cd-56ef-1234567890ab --as-of 42

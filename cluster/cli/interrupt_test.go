@@ -4,12 +4,17 @@ import (
 	"context"
 	"errors"
 	"io"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/clustertest"
+	"github.com/meridian-kms/meridian/cluster/process"
 )
 
 // runStubbed runs a command line with its action replaced by do, and sends a signal after a second.
@@ -70,6 +75,29 @@ func TestInterrupt(t *testing.T) {
 				time.Sleep(time.Minute) // let an abandoned command's goroutine exit
 			})
 		})
+	}
+}
+
+// TestInterruptBeforeTheRun checks that a test run which a signal ends before its first step is
+// inconclusive: success would claim that it passed, and failure that it found a bug.
+func TestInterruptBeforeTheRun(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "cluster")
+	options := cluster.Options{Regions: []string{"us-east-1"}, Nodes: 1, Port: clustertest.FreePort(t, 1, 1)}
+	if _, err := cluster.Prepare(dir, options, process.Program{}, t.Logf); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{
+		{"chaos", "--running", "--data", dir},
+		{"scenario", "run", "replica-stuck-in-creating"},
+	} {
+		a := &app{out: io.Discard, err: io.Discard, env: func(string) string { return "" }}
+		ctx, signal := context.WithCancel(t.Context())
+		signal()
+		root := a.root()
+		root.SetArgs(args)
+		if err := root.ExecuteContext(ctx); !errors.Is(err, cluster.ErrUnknown) {
+			t.Errorf("%s returned %v, want ErrUnknown", args[0], err)
+		}
 	}
 }
 

@@ -19,9 +19,9 @@ func (a *app) record() *cobra.Command {
 Regions' endpoints, but not requests sent directly to a node. Without a subcommand, shows the
 status of the current recording.
 
-The file contains key IDs, aliases and descriptions. Plaintexts, ciphertexts and tokens appear
-only as keyed hashes, and the hash key is discarded. If the gateway restarts, recording
-continues in a new file with a numeric suffix.`,
+The file contains key IDs, aliases and descriptions. Plaintexts and ciphertexts appear only as
+keyed hashes, and the hash key is discarded. If the gateway restarts, recording continues in a
+new file with a numeric suffix.`,
 		Example: `  meridian record start run.jsonl
   meridian record
   meridian record stop && meridian check run.jsonl

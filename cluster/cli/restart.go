@@ -14,7 +14,8 @@ func (a *app) restart() *cobra.Command {
 	cmd := a.nodeCommand("restart", "Restart nodes", `Stops and starts nodes, one at a time.
 
 With --rolling, the arguments are Regions (default all). Each node is restarted only when all of
-its Region's nodes are ready, and the leader goes last, so the Region stays available.`, true)
+its Region's nodes are ready, and the leader goes last, so the Region stays available. This needs
+at least three voting nodes.`, true)
 	cmd.Example += "\n  meridian restart us-east-1 --rolling\n  meridian restart --rolling"
 	cmd.Args = between(0, 100)
 	restartNodes := cmd.RunE

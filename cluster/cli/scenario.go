@@ -154,10 +154,8 @@ func findScenario(arg string) (*scenario.Scenario, error) {
 			return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 		}
 		return s, nil
-	case errors.Is(err, textfile.ErrTooLarge):
-		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	case !errors.Is(err, fs.ErrNotExist):
-		return nil, err
+		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
 	s, err := scenario.Find(arg)
 	if err != nil {
@@ -176,9 +174,13 @@ func (a *app) runScenarios(ctx context.Context, all []*scenario.Scenario, o scen
 	failed, inconclusive := false, false
 	for _, s := range all {
 		if ctx.Err() != nil {
+			inconclusive = true
 			break
 		}
 		report, err := a.runScenario(ctx, s, o, out)
+		if err != nil && ctx.Err() != nil && !failed {
+			return unchecked(ctx, err)
+		}
 		if err != nil {
 			return err
 		}

@@ -21,7 +21,8 @@ func (a *app) sim() *cobra.Command {
 invariants after each step. The seed determines all message loss, duplication and reordering,
 partitions, Region failures and operator mistakes.
 
-Exit code 1 means that an invariant was violated. The same seed reproduces the violation.`,
+Exit code 1 means that an invariant was violated. The same seed and flags reproduce the violation.
+Ctrl-C ends the run early, and the exit code then covers the seeds that ran.`,
 		Example: `  meridian sim --seeds 10000
   meridian sim --for 1m --hostile
   meridian sim --seed 42 --trace --key 0`,

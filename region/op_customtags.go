@@ -16,7 +16,7 @@ import (
 // emulators.
 const (
 	tagID       = "_custom_id_"
-	tagMaterial = "_custom_key_material_" // value is base64
+	tagMaterial = customkey.MaterialTag
 )
 
 // extractCustomTags removes the custom key ID and material tags from the request and returns their

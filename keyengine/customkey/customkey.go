@@ -14,6 +14,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
 )
 
+// MaterialTag is the CreateKey tag whose value is the base64 of the key material.
+const MaterialTag = "_custom_key_material_"
+
 // ID returns name if it is a valid ID for this kind of key, and otherwise an ID derived from name.
 // Ciphertexts and the event log can hold only IDs in AWS's format.
 func ID(name string, multiRegion bool) string {

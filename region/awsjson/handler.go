@@ -198,6 +198,9 @@ func (h *Handler) decode(op *kmsapi.Operation, call *kmsapi.Call, via inject.Via
 	if err := decoded.UnmarshalJSON(call.Raw.Body); err != nil {
 		return nil, err
 	}
+	if err := checkMaterialTag(decoded); err != nil {
+		return decoded, err
+	}
 	if err := kmsapi.Validate(decoded); err != nil {
 		return decoded, err
 	}
@@ -311,6 +314,7 @@ func (h *Handler) finish(o Outcome, level slog.Level) {
 			"account", o.Call.Caller.Account, "status", o.Status, "code", o.Code, "why", loggableMessage(o.Fault), "took", o.Took)
 	}
 	if h.config.Observe != nil {
+		o.Input = withoutMaterialTag(o.Input)
 		h.config.Observe(o)
 	}
 }

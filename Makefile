@@ -144,7 +144,7 @@ mutants: ## check that the tests detect every injected defect of the protocol an
 
 .PHONY: modelcheck
 modelcheck: ## model check the replication protocol in three Regions and with restores
-	MERIDIAN_MODELCHECK=1 $(GOTEST) -count=1 -v -run '^TestExhaustive$$' -timeout $(TEST_TIMEOUT) ./cluster/internal/modelcheck
+	MERIDIAN_MODELCHECK=1 $(GOTEST) -count=1 -v -run '^TestExhaustive$$' -timeout 60m ./cluster/internal/modelcheck
 
 .PHONY: levels
 levels: ## run the feature level tests with a build that supports one more level

@@ -84,7 +84,7 @@ func TestRates(t *testing.T) {
 
 func TestRareErrorsShareOneSeries(t *testing.T) {
 	var entries []*history.Entry
-	for _, code := range strings.Fields("G G A B C D E F") {
+	for code := range strings.FieldsSeq("G G A B C D E F") {
 		entries = append(entries, &history.Entry{Code: code})
 	}
 	var got []string

@@ -144,12 +144,13 @@ func TestResponseHeaders(t *testing.T) {
 			"PUT /clock":  "405 application/json no-store nosniff GET",
 		} {
 			resp, _ := a.send(request, "", "Content-Type", "")
-			got := fmt.Sprint(resp.StatusCode)
+			var got strings.Builder
+			got.WriteString(fmt.Sprint(resp.StatusCode))
 			for _, name := range []string{"Content-Type", "Cache-Control", "X-Content-Type-Options", "Allow"} {
-				got += " " + resp.Header.Get(name)
+				got.WriteString(" " + resp.Header.Get(name))
 			}
-			if got != want {
-				t.Errorf("%s: got %q, want %q", request, got, want)
+			if got.String() != want {
+				t.Errorf("%s: got %q, want %q", request, got.String(), want)
 			}
 		}
 		a.want("POST /rules", strings.Repeat(" ", 1<<20+1), 413, "exceeds")

@@ -74,19 +74,20 @@ func describeJUnit(t *testing.T, r *Report) string {
 	}
 	must(t, xml.Unmarshal([]byte(b.String()), &parsed))
 	s := parsed.Suite
-	text := fmt.Sprintf("tests=%d failures=%d errors=%d skipped=%d", s.Tests, s.Failures, s.Errors, s.Skipped)
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("tests=%d failures=%d errors=%d skipped=%d", s.Tests, s.Failures, s.Errors, s.Skipped))
 	for _, c := range s.Cases {
-		text += "\n" + c.Name
+		text.WriteString("\n" + c.Name)
 		for element, m := range map[string]*junitMessage{"failure": c.Failure, "error": c.Error, "skipped": c.Skipped} {
 			if m != nil {
-				text += fmt.Sprintf(" <%s> %s", element, m.Message)
+				text.WriteString(fmt.Sprintf(" <%s> %s", element, m.Message))
 			}
 		}
 		if c.Output != "" {
-			text += " <system-out>"
+			text.WriteString(" <system-out>")
 		}
 	}
-	return text
+	return text.String()
 }
 
 // mixedReport has runs of every class, and is incomplete.

@@ -210,16 +210,16 @@ func TestScenarioTakesOnlyStepsThatItCanForce(t *testing.T) {
 			"A: receives the updates from B (StatusReceived)\n"
 	)
 	for mode, want := range map[linkMode]string{flowing: timers, paused: converge + timers, held: converge + timers + links} {
-		got := ""
+		var got strings.Builder
 		for _, next := range x.replaySteps(&replay{replayKey: replayKey{regions: at, mode: mode}}) {
-			got += letters(next.trace)
+			got.WriteString(letters(next.trace))
 			if next.timeout {
-				got += ", timeout"
+				got.WriteString(", timeout")
 			}
-			got += "\n"
+			got.WriteString("\n")
 		}
-		if got != want {
-			t.Errorf("in mode %d, got\n%swant\n%s", mode, got, want)
+		if got.String() != want {
+			t.Errorf("in mode %d, got\n%swant\n%s", mode, got.String(), want)
 		}
 	}
 

@@ -23,6 +23,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/region/archive"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -137,6 +138,14 @@ func (r *recoverer) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	until := points[r.region.Name]
+	if len(r.from.Until) > 0 { // an earlier state is replayed from the first log record
+		past, err := archive.Open(ctx, r.Dir.Archive(r.snapshot()), r.region.Name)
+		if err != nil {
+			return err
+		}
+		until.Past = past.Past(ctx)
+	}
 	for _, n := range r.region.Nodes {
 		if n.Remote { // the machine receives a new node when it rejoins
 			if err := r.Stop(ctx, n.Name); err != nil {
@@ -144,7 +153,7 @@ func (r *recoverer) run(ctx context.Context) (err error) {
 			}
 		}
 	}
-	if err := r.rebuild(best, points[r.region.Name]); err != nil {
+	if err := r.rebuild(best, until); err != nil {
 		return err
 	}
 	return r.resume(ctx)

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -14,10 +15,12 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/internal/testkit"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/node"
 )
 
 // restoreElsewhere restores backups on a network of its own.
@@ -136,5 +139,33 @@ func TestRestoreKeepsSettings(t *testing.T) {
 		if must(t, err); beside.File.Backups != nil {
 			t.Error("a cluster beside the running original shares its backup schedule")
 		}
+	})
+}
+
+func TestRecoverUntilReadsTheArchive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := cluster.Options{Regions: []string{east}, Nodes: 1, Retention: cluster.Retention{KeepEvents: "1d"}}
+		smallBatches := func(c *node.Config) { c.Leaving.Bytes = 1 }
+		c := bubbletest.New(t, bubbletest.Options{Options: o, Change: smallBatches})
+		ctx, file, rings := t.Context(), filepath.Join(t.TempDir(), "backup"), t.TempDir()
+		early := c.KMS(east).Make(false)
+		status, err := c.Client().NodeStatus(ctx, east+"/1")
+		must(t, err)
+		late := c.KMS(east).Make(false)
+		must(t, c.AdvanceClock(ctx, 72*time.Hour, func(view.DueEvent) error { return nil }))
+		time.Sleep(time.Minute)
+		c.KMS(east).Make(false) // the next log record carries the archive position
+		now, err := c.Client().NodeStatus(ctx, east+"/1")
+		if err != nil || now.Archived == 0 {
+			t.Fatalf("no events were archived: %v", err)
+		}
+		must(t, second(c.Backup(ctx, east, file)))
+		must(t, c.BackupRing(east, rings))
+
+		loseDisk(t, c, east+"/1")
+		from := cluster.RecoverOptions{Backup: file, Keys: []string{rings}, Until: []string{fmt.Sprint(east, "=", status.Seq)}}
+		must(t, second(c.RecoverRegion(ctx, east, from)))
+		must(t, second(c.KMS(east).Describe(early)))
+		kmstest.Refused(t, second(c.KMS(east).Describe(late)), "NotFoundException")
 	})
 }

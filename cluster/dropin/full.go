@@ -42,8 +42,8 @@ func fullSettings(env func(string) string, root string) Settings {
 	return s
 }
 
-// ownSeedFormat matches a seed file in Meridian's format. local-kms's field is "Keys".
-var ownSeedFormat = regexp.MustCompile(`(?m)^keys:`)
+// ownSeedFormat matches a seed file in Meridian's format, as YAML or JSON. local-kms's field is "Keys".
+var ownSeedFormat = regexp.MustCompile(`(?m)^keys:|"keys"\s*:`)
 
 // isLocalKMS reports whether the container was set up for local-kms.
 func isLocalKMS(env func(string) string, root string) bool {

@@ -62,6 +62,7 @@ func TestFullSettings(t *testing.T) {
 		"script variable": {m{"KMS_KEY_ID": "orders"}, nil, localStack},
 		"seed":            {nil, m{seedFile: "Keys: []"}, localKMS(func(*Settings) {})},
 		"own seed":        {nil, m{seedFile: "# test keys\nkeys: []"}, localStack},
+		"own JSON seed":   {nil, m{seedFile: `{"keys": []}`}, localStack},
 		"client's Region": {m{"AWS_REGION": "us-west-2"}, m{seedFile: "Keys: []"}, localKMS(func(*Settings) {})},
 		"account": {m{"KMS_ACCOUNT_ID": "999999999999"}, nil, localKMS(func(s *Settings) {
 			s.Account = "999999999999"

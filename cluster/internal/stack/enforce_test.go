@@ -336,9 +336,11 @@ func TestParameterAndLogKeyRequests(t *testing.T) {
 	s.expect(`ssm GetParameter {"WithDecryption":true}`, 1, "us-east-1 Decrypt alias/k"+parameter)
 	s.expect(`ssm PutParameter {"Name":"/app/db","Type":"String","Overwrite":true}`, 0)
 	s.expect(`ssm PutParameter {"Name":"/app/db","Type":"SecureString"}`, 0, "us-east-1 Encrypt alias/aws/ssm"+parameter)
+	s.expect(`ssm PutParameter {"Name":"/app/db","Overwrite":true,"Type":"SecureString","KeyId":"next"}`, 1,
+		"us-east-1 GenerateDataKey next"+parameter)
 	s.expect(`ssm PutParameter {"Name":"/app/db","Overwrite":true}`, 1, "us-east-1 GenerateDataKey alias/k"+parameter)
-	s.expect(`ssm PutParameter {"Name":"/app/db","Type":"SecureString","KeyId":"new","Overwrite":true}`, 0,
-		"us-east-1 Encrypt new"+parameter)
+	s.expect(`ssm PutParameter {"Name":"/app/db","Type":"SecureString","KeyId":"new","Tier":"Advanced","Overwrite":true}`, 0,
+		"us-east-1 GenerateDataKey new"+parameter)
 	s.expect(`ssm PutParameter {"Name":"/app/db","Type":"SecureString","Overwrite":true}`, 1,
 		"us-east-1 GenerateDataKey alias/k"+parameter)
 	s.expect(`ssm GetParametersByPath {"WithDecryption":true}`, 0, "us-east-1 Decrypt "+keyPrefix+"k"+parameter)

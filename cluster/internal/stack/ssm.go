@@ -52,7 +52,8 @@ func (c *call) lookUpParameter(name string) (object, error) {
 func (c *call) putParameter() error {
 	name := c.in.text("Name")
 	var previous object
-	mayInherit := c.in.text("Type") == "" || (c.in.text("Type") == secureString && c.in.text("KeyId") == "")
+	complete := c.in.text("KeyId") != "" && c.in.text("Tier") != ""
+	mayInherit := c.in.text("Type") == "" || (c.in.text("Type") == secureString && !complete)
 	if c.in["Overwrite"] == true && mayInherit {
 		var err error
 		if previous, err = c.lookUpParameter(name); err != nil {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 func (f *fixture) resolve(region, alias string) string {
@@ -121,6 +123,19 @@ func TestPrimaryMovesOncePerExistingKey(t *testing.T) {
 		t.Errorf("the key is %s while the command has paused replication", state)
 	}
 	must(t, r.obstacle)
+}
+
+// The command must meet the moved primary, not a handoff whose progress depends on timing.
+func TestPrimaryHasMovedBeforeTheCommandStarts(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, replicated(t))
+	f.start("primary-moved")
+	for _, region := range []string{east, west} {
+		var out kmsapi.DescribeKeyResponse
+		in := &kmsapi.DescribeKeyRequest{KeyId: new(globalKey)}
+		must(t, f.operate(t.Context(), region, "000000000000", "DescribeKey", in, &out))
+		wantText(t, string(*out.KeyMetadata.KeyState), "Enabled")
+	}
 }
 
 func TestKeyPolicyThatStopsTheOperatorIsAnObstacle(t *testing.T) {

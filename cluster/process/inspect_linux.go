@@ -4,37 +4,73 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
+	"time"
 )
+
+// Bits of the flags field in /proc/PID/stat, from Linux's include/linux/sched.h.
+const (
+	flagExiting      = 0x00000004 // PF_EXITING
+	flagKernelThread = 0x00200000 // PF_KTHREAD
+)
+
+// execTimeout limits the wait for a command line, because before Linux 5.18 a process could be
+// started without one. Such a process is not a cluster's, and is reported as absent.
+const execTimeout = 5 * time.Second
 
 // Inspect reads a process's details from /proc and reports whether the process is alive. A zombie
 // counts as alive until all its threads have exited, because the last thread closes its files and
-// ports.
+// ports. A kernel thread does not count as a process.
+//
+// A process has no command line while execve loads its binary, which continues after
+// [os/exec.Cmd.Start] has returned. Inspect waits for that to end, because only the command line
+// tells a cluster's process from an unrelated one.
 func Inspect(pid int) (Info, bool) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	return inspect(fmt.Sprintf("/proc/%d", pid))
+}
+
+// inspect is Inspect for the process's directory in /proc.
+func inspect(proc string) (Info, bool) {
+	deadline := time.Now().Add(execTimeout)
+	for time.Now().Before(deadline) {
+		info, exiting, alive := readStat(proc)
+		if !alive {
+			return Info{}, false
+		}
+		line, _ := os.ReadFile(proc + "/cmdline") // if the process has exited, the next readStat reports it
+		if len(line) > 0 {
+			info.Args = strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
+		}
+		if exiting || len(info.Args) > 0 {
+			info.Dir, _ = os.Readlink(proc + "/cwd")
+			return info, true
+		}
+		time.Sleep(time.Millisecond)
+	}
+	return Info{}, false
+}
+
+// readStat parses a process's stat file. It sets Start and Paused.
+func readStat(proc string) (info Info, exiting, alive bool) {
+	stat, err := os.ReadFile(proc + "/stat")
 	if err != nil {
-		return Info{}, false
+		return Info{}, false, false
 	}
-	// The second field of /proc/PID/stat, the command name, may contain spaces and parentheses, so
-	// count fields from its closing parenthesis.
-	i := bytes.LastIndexByte(stat, ')')
-	if i < 0 {
-		return Info{}, false
+	// The second field, the command name, may contain spaces and parentheses, so count fields from
+	// its closing parenthesis.
+	afterName := stat[bytes.LastIndexByte(stat, ')')+1:]
+	fields := strings.Fields(string(afterName))
+	const stateField, flagsField, threadsField, startField = 0, 6, 17, 19
+	if len(fields) <= startField {
+		return Info{}, false, false
 	}
-	fields := strings.Fields(string(stat[i+1:]))
-	const state, threads, start = 0, 17, 19
-	if len(fields) <= start || fields[state] == "X" || fields[state] == "Z" && (fields[threads] == "0" || fields[threads] == "1") {
-		return Info{}, false
+	state := fields[stateField]
+	flags, _ := strconv.ParseUint(fields[flagsField], 10, 64)
+	threads, _ := strconv.Atoi(fields[threadsField])
+	exited := state == "X" || (state == "Z" && threads <= 1)
+	if exited || flags&flagKernelThread != 0 {
+		return Info{}, false, false
 	}
-	var args []string
-	if line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); len(line) > 0 {
-		args = strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
-	}
-	dir, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid))
-	return Info{
-		Start:  fields[start],
-		Args:   args,
-		Dir:    dir,
-		Paused: fields[state] == "T",
-	}, true
+	return Info{Start: fields[startField], Paused: state == "T"}, flags&flagExiting != 0, true
 }

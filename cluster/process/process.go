@@ -294,9 +294,9 @@ func (r Role) Running() bool {
 	return ok && !p.Paused
 }
 
-// matches reports whether a process's command line names this role and data directory. A process
-// that was just started has no command line yet and matches; the caller has already compared its
-// PID and start time.
+// matches reports whether a process's command line names this role and data directory. An exiting
+// process has no command line and matches: it may still hold the role's ports, a signal cannot harm
+// it, and the caller has already compared its PID and start time.
 func (r Role) matches(p Info) bool {
 	if len(p.Args) == 0 {
 		return true
@@ -346,7 +346,7 @@ func flagValue(args []string, flag string) (string, bool) {
 // Info holds the details that the operating system reports about a process.
 type Info struct {
 	Start  string   // start time, in an OS-specific format
-	Args   []string // command line; empty while exec is still loading the binary
+	Args   []string // command line; empty if the process is exiting
 	Dir    string   // working directory; empty if unavailable
 	Paused bool
 }
@@ -366,8 +366,7 @@ func (r Role) claim(shared string) error {
 	return r.writePIDFile(os.Getpid(), shared)
 }
 
-// writePIDFile records pid as the role's process. It stores only the start time, since a new
-// process may not show its final command line yet. If the process has already exited, the start
+// writePIDFile records pid as the role's process. If the process has already exited, the start
 // time is empty and the role counts as ended.
 func (r Role) writePIDFile(pid int, shared string) error {
 	p, _ := Inspect(pid)

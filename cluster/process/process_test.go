@@ -41,7 +41,7 @@ func TestRoleMatchesCommandLine(t *testing.T) {
 		{"another role", node, []string{"meridian", "front", "--data", dir}, "/", false},
 		{"another program", node, []string{"sleep", "60"}, "/", false},
 		{"--data without a value", node, []string{"meridian", "node", "--data"}, "/", false},
-		{"just started", node, nil, "/", true},
+		{"exiting", node, nil, "/", true},
 		{"gateway", Front(layout.Dir(dir)), []string{"meridian", "front", "--data", dir}, "/", true},
 		{"background supervisor", Supervisor(layout.Dir(dir)), []string{"meridian", "supervise", "--data", dir}, "/", true},
 		{"foreground supervisor", Supervisor(layout.Dir(dir)), []string{"meridian", "up", "--data", dir}, "/", true},

@@ -78,9 +78,6 @@ func (c *Cluster) checkOptions(o Options) error {
 			ErrUsage, c.Dir, view.Count(len(file.Regions[0].Nodes), "node"), o.Nodes)
 	}
 	added := o.newRegions(file)
-	if err := o.check(append(file.Names(), added...)); err != nil {
-		return err
-	}
 	next := *file
 	rootKey := change{"--root-key", applyRootKey(o.RootKey)}
 	if err := applyChanges(&next, append(c.changes(o, running), rootKey), running); err != nil {

@@ -76,14 +76,21 @@ type Options struct {
 	Identity *Identity
 	template *layout.Cluster // supplies default ports and node counts in a restore; may be nil
 	// Check, if set, validates the resulting list of Regions before anything is written.
+	//
+	// Deprecated: Use CheckPlan.
 	Check func(regions []string) error
 	// CheckPlan, if set, validates the cluster as Prepare would leave it, before anything is written.
 	// Its directory may not exist yet, and its keys and certificates may be placeholders.
 	CheckPlan func(planned *Cluster) error
 }
 
-// checkPlan calls o.CheckPlan for the layout that c would get.
+// checkPlan calls o.Check and o.CheckPlan for the layout that c would get.
 func (o *Options) checkPlan(c *Cluster, planned layout.Cluster, running bool) error {
+	if o.Check != nil {
+		if err := o.Check(planned.Names()); err != nil {
+			return fmt.Errorf("%w: %w", ErrUsage, err)
+		}
+	}
 	if o.CheckPlan == nil {
 		return nil
 	}
@@ -91,16 +98,6 @@ func (o *Options) checkPlan(c *Cluster, planned layout.Cluster, running bool) er
 		planned.Authority = []byte("placeholder")
 	}
 	return o.CheckPlan(&Cluster{Dir: c.Dir, File: &planned, Program: c.Program, Note: c.Note})
-}
-
-func (o *Options) check(regions []string) error {
-	if o.Check == nil {
-		return nil
-	}
-	if err := o.Check(regions); err != nil {
-		return fmt.Errorf("%w: %w", ErrUsage, err)
-	}
-	return nil
 }
 
 // Prepare creates a cluster in dir, or opens the existing one and applies o to it, adding any new
@@ -147,9 +144,6 @@ func (c *Cluster) create(o Options) (err error) {
 		if c.File, err = plan(o); err != nil {
 			return err
 		}
-	}
-	if err := o.check(c.File.Names()); err != nil {
-		return err
 	}
 	if err := o.checkPlan(c, *c.File, false); err != nil {
 		return err

@@ -107,10 +107,23 @@ func RequestRecording(c *client.Client, file string, maxBytes int64) error {
 	return layout.WriteFile(c.Dir.RecordFile(), recordConfig{recordConfigFormat, file, maxBytes}, 0o644)
 }
 
-// CheckRecording returns an error if file exists or another recording is active. It changes nothing.
+// CheckRecording returns an error if file exists, its directory does not, or another recording is
+// active. It changes nothing.
 func CheckRecording(c *client.Client, file string) error {
-	if _, err := os.Lstat(file); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(fmt.Errorf("%w: %s already exists: a recording needs a new file", client.ErrUsage, file), err)
+	_, err := os.Lstat(file)
+	if err == nil {
+		return fmt.Errorf("%w: %s already exists: a recording needs a new file", client.ErrUsage, file)
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: cannot record: %w", client.ErrUsage, err)
+	}
+	dir, err := client.CanonicalDir(filepath.Dir(file))
+	if err != nil {
+		return err
+	}
+	_, err = os.Stat(string(dir))
+	if err != nil && dir != c.Dir { // a new cluster's data directory is created after this check
+		return fmt.Errorf("%w: create the directory of the recording first: %w", client.ErrUsage, err)
 	}
 	if cfg, err := loadRecordConfig(c.Dir); err == nil && cfg.File != "" {
 		return fmt.Errorf("%w: requests are already being recorded to %s: run `meridian record stop` first", client.ErrUsage, cfg.File)

@@ -19,6 +19,9 @@ import (
 // checkPlan rejects the flags that do not fit the planned cluster. It runs before anything is stored,
 // so that bad input changes nothing.
 func (o *Flags) checkPlan(planned *cluster.Cluster) error {
+	if err := o.checkRegions(planned.File.Names()); err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
 	if o.Identity == nil {
 		if err := checkUsableCredentials(planned); err != nil {
 			return err
@@ -43,8 +46,8 @@ func checkLinks(p *lagprofile.Profile, regions []string) error {
 	for _, link := range p.Links {
 		for _, name := range []string{link.From, link.To} {
 			if name != lagprofile.Any && !slices.Contains(regions, name) {
-				return fmt.Errorf("%w: the lag profile names the Region %q, which the cluster does not have: %s",
-					cluster.ErrUsage, name, strings.Join(regions, ", "))
+				return fmt.Errorf("%w: the lag profile names the Region %q, which the cluster does not have: %s. "+
+					"List it in --regions, or correct the profile", cluster.ErrUsage, name, strings.Join(regions, ", "))
 			}
 		}
 	}

@@ -83,6 +83,8 @@ func TestRejectedFlagsChangeNothing(t *testing.T) {
 		for args, want := range map[string]string{
 			"--listen 0.0.0.0":           "define access keys with --identity",
 			"--record empty":             "a recording needs a new file",
+			"--record missing/run":       "the directory of the recording",
+			"--record empty/run":         "not a directory",
 			"--rules stale.yaml":         "--allow-stale-reads",
 			"--rules west-rules.yaml":    `rule 2: unknown Region "us-west-2"`,
 			"--seed-file west-keys.yaml": "--seed-file west-keys.yaml",
@@ -98,7 +100,8 @@ func TestRejectedFlagsChangeNothing(t *testing.T) {
 
 func TestFlagsAreCheckedTogether(t *testing.T) {
 	enterWorkDir(t)
-	mustUp(t, "--rules lost.yaml") // needs the certificate authority, which a new cluster has yet to get
+	// These need the certificate authority and the data directory, which a new cluster has yet to get.
+	mustUp(t, "--rules lost.yaml --record data/run")
 	mustUp(t, "--rules stale.yaml --allow-stale-reads")
 	mustUp(t, "--listen 0.0.0.0 --public-credentials")
 	wantRejected(t, "--public-credentials=false", "would reject every client")
@@ -162,7 +165,7 @@ func TestFinish(t *testing.T) {
 			file.DropInAccount = dropInAccount
 			c := &cluster.Cluster{Dir: server.Dir, File: &file, Program: server.Program, Note: printed.add}
 			must(t, load(&o, args))
-			must(t, o.Check(file.Names()))
+			must(t, o.CheckPlan(c))
 			must(t, o.Apply(t.Context(), c))
 			must(t, o.Finish(t.Context(), c))
 			if !slices.Equal(printed, want) {

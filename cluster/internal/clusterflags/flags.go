@@ -220,7 +220,6 @@ func (o *Flags) Load() (err error) {
 	if err := o.rules.load(); err != nil {
 		return err
 	}
-	o.Check = o.checkRegions
 	o.CheckPlan = o.checkPlan
 	return nil
 }

@@ -19,7 +19,9 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/network/memnet"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -142,7 +144,7 @@ func TestFlagsBecomeOptions(t *testing.T) {
 	} {
 		var o clusterflags.Flags
 		err := load(&o, args)
-		o.Check, o.CheckPlan = nil, nil
+		o.CheckPlan = nil
 		if err != nil || !reflect.DeepEqual(o.Options, want) {
 			t.Errorf("%s: error %v\n got %+v\nwant %+v", args, err, o.Options, want)
 		}
@@ -204,7 +206,9 @@ func TestSeededKeysGetARegion(t *testing.T) {
 	} {
 		o := clusterflags.Flags{SeedRegion: c.seedRegion, OnDemand: c.onDemand}
 		must(t, load(&o, "--seed-file "+c.file))
-		must(t, o.Check([]string{"us-east-1", "eu-west-1"}))
+		o.Regions = []string{"us-east-1", "eu-west-1"}
+		_, err := cluster.Prepare(t.TempDir(), o.Options, process.Program{Network: memnet.New().Host()}, t.Logf)
+		must(t, err)
 		if got := o.Seeds.Keys[0].Region; got != c.want {
 			t.Errorf("%+v: the key is in %s", c, got)
 		}

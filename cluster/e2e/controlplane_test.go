@@ -189,6 +189,7 @@ func TestOneControlPlane(t *testing.T) {
 				delete(cases, "pause") // the nodes share a process
 			} else {
 				c = start(t, []string{east, west}, 1, "--allow-stale-reads")
+				c.wantResetRejected(t)
 			}
 			for name, tt := range cases {
 				if !t.Run(name, func(t *testing.T) { tt.run(t, c) }) {
@@ -196,6 +197,21 @@ func TestOneControlPlane(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// wantResetRejected checks that both routes for a reset explain why the cluster cannot be reset.
+func (c *cluster) wantResetRejected(t *testing.T) {
+	t.Helper()
+	for _, path := range []string{controlapi.ResetPath, controlapi.Prefix + "/reset"} {
+		resp, err := http.Post("http://"+c.door()+path, "application/json", nil)
+		ok(t, err)
+		text, err := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		ok(t, err)
+		if resp.StatusCode != http.StatusConflict || !strings.Contains(string(text), "nothing was reset") {
+			t.Errorf("POST %s: %s %s, want 409 and the reason", path, resp.Status, text)
+		}
 	}
 }
 

@@ -192,7 +192,6 @@ func (c *Cluster) start(ctx context.Context) error {
 	door := c.options.Door
 	door.File, door.Network, door.Dir, door.Log, door.RequestID = c.File, c.Program.Network, c.Dir, c.log, c.requestID
 	door.Also = func(mux *http.ServeMux) {
-		mux.HandleFunc("POST "+ResetPath, c.serveReset)
 		mux.HandleFunc("GET /_meridian/nodes/{region}/{number}/metrics", c.serveNodeMetrics)
 		if c.options.Door.Also != nil {
 			c.options.Door.Also(mux)
@@ -307,7 +306,7 @@ func (c *Cluster) reset(ctx context.Context, fixed layout.Fixed) error {
 
 // ResetPath is the gateway's HTTP route that deletes all data. Its query parameters override the
 // startup values of the fixed clock and ID seed until the next reset.
-const ResetPath = "/_meridian/reset"
+const ResetPath = controlapi.ResetPath
 
 // Query parameters of ResetPath, which are also flags of `meridian serve`.
 const (
@@ -331,26 +330,6 @@ func (c *Cluster) parseResetQuery(q url.Values) (layout.Fixed, error) {
 		f.IDs = c.fixed.IDs
 	}
 	return f, err
-}
-
-// serveReset serves ResetPath. It has the access rule of the control API, but needs no Content-Type.
-func (c *Cluster) serveReset(w http.ResponseWriter, r *http.Request) {
-	err := c.api.Authorize(r)
-	if err == nil {
-		err = c.resetOnRequest(r.Context(), r.URL.Query())
-	}
-	if err == nil {
-		w.WriteHeader(http.StatusNoContent)
-		return
-	}
-	failure, ok := errors.AsType[*controlapi.Error](err)
-	if !ok {
-		failure = &controlapi.Error{Status: http.StatusInternalServerError, Message: err.Error()}
-	}
-	if failure.Status == http.StatusUnauthorized {
-		w.Header().Set("WWW-Authenticate", "Bearer")
-	}
-	http.Error(w, failure.Message, failure.Status)
 }
 
 // resetOnRequest serves ResetPath and the control API's reset. Every error is a [*controlapi.Error].

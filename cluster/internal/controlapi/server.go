@@ -37,10 +37,6 @@ const (
 	maxNotes   = 50
 )
 
-// ResetFunc deletes all data, given the query parameters of the request. It returns an [*Error] to
-// choose the status code.
-type ResetFunc func(context.Context, url.Values) error
-
 // Server serves the control API of one cluster.
 type Server struct {
 	dir     layout.Dir
@@ -86,6 +82,7 @@ func NewDoor(config frontdoor.Config, program process.Program, owner *lifecycle.
 	api, also := s.handler(admit), config.Also
 	config.Also = func(mux *http.ServeMux) {
 		mux.Handle(Prefix+"/", api)
+		mux.HandleFunc("POST "+ResetPath, s.serveReset)
 		if also != nil {
 			also(mux)
 		}
@@ -256,15 +253,6 @@ func checkNotForged(r *http.Request) error {
 		return errorf(http.StatusUnsupportedMediaType, "%s requests need the header Content-Type: application/json, even without a body", r.Method)
 	}
 	return nil
-}
-
-// Authorize applies the API's access rule to a request for another route.
-func (s *Server) Authorize(r *http.Request) error {
-	c, err := s.open(discard)
-	if err != nil {
-		return err
-	}
-	return authorize(c, r)
 }
 
 // authorize checks the bearer token if the cluster requires an access code.

@@ -181,10 +181,3 @@ func (s *Server) restoreConsistency(r request, _ none) (Consistency, error) {
 	s.door.EventualConsistency().Reset()
 	return s.getConsistency(r, none{})
 }
-
-func (s *Server) resetCluster(r request, _ none) (none, error) {
-	if s.reset == nil {
-		return none{}, errorf(http.StatusConflict, "nothing was reset: only a cluster started by `meridian serve` without --data can be reset")
-	}
-	return none{}, s.reset(r.Context(), r.URL.Query())
-}

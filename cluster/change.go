@@ -115,9 +115,9 @@ func (c *Cluster) checkOptions(o Options) error {
 	planned := &Cluster{Dir: c.Dir, File: &next, Program: c.Program, Note: c.Note}
 	var err error
 	if len(added) > 0 || next.Port != file.Port || membership.PeersHost(&next) != membership.PeersHost(file) {
-		err = planned.checkPorts(allPorts(&next))
+		err = planned.lockAndCheckPorts(allPorts(&next))
 	} else {
-		err = planned.checkStartPorts()
+		err = planned.lockAndCheckPorts(planned.startPorts())
 	}
 	if err != nil {
 		return err

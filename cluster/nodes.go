@@ -73,7 +73,8 @@ func (c *Cluster) startOne(ctx context.Context, name string) error {
 		return nil
 	}
 	if n, ok := c.snapshot().Node(name); ok && !c.node(name).Alive() {
-		if err := c.checkPorts(nodePorts(*n)); err != nil { // an orphaned process could otherwise pass this node's health check
+		// An orphaned process could otherwise pass this node's health check.
+		if err := c.lockAndCheckPorts(nodePorts(*n)); err != nil {
 			return err
 		}
 	}

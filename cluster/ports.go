@@ -74,11 +74,26 @@ func (c *Cluster) checkPorts(ports []port) error {
 	})
 }
 
+// lockAndCheckPorts is checkPorts for ports that another command may be starting nodes on. The check
+// binds each port for a moment, and a node that tries to listen in that moment exits. Nodes are
+// started under the directory lock, so while it is held, each one either has a PID file or has not
+// been started.
+func (c *Cluster) lockAndCheckPorts(ports []port) error {
+	unlock, err := c.Dir.Lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return c.checkPorts(ports)
+}
+
 // checkPortsWith is like checkPorts. suggest returns the commands that choose another port.
 func (c *Cluster) checkPortsWith(ports []port, suggest func(port int) string) error {
 	var held []port
 	process.Poll(portsGrace, func() bool {
-		held = slices.DeleteFunc(slices.Clone(ports), func(p port) bool { return c.tryListen(p) == nil || c.portOwner(p).Alive() })
+		held = slices.DeleteFunc(slices.Clone(ports), func(p port) bool {
+			return c.portOwner(p).Alive() || c.tryListen(p) == nil // a live owner may be about to bind the port
+		})
 		return len(held) == 0
 	})
 	if len(held) == 0 {
@@ -175,10 +190,10 @@ func withHost(host, addr string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// checkStartPorts checks the ports needed to start the cluster. After the first successful start it
-// checks only the gateway's, so that one node's port conflict does not block the other nodes.
-func (c *Cluster) checkStartPorts() error {
-	return c.checkPorts(slices.DeleteFunc(allPorts(c.snapshot()), func(p port) bool { return p.owner != "" && c.everBootstrapped() }))
+// startPorts returns the ports needed to start the cluster. After the first successful start these
+// are only the gateway's, so that one node's port conflict does not block the other nodes.
+func (c *Cluster) startPorts() []port {
+	return slices.DeleteFunc(allPorts(c.snapshot()), func(p port) bool { return p.owner != "" && c.everBootstrapped() })
 }
 
 // portOwner returns the cluster process that should listen on p.

@@ -29,7 +29,7 @@ func (c *Cluster) Supervise(ctx context.Context) error {
 	if err := c.ClaimSupervision(); err != nil {
 		return err
 	}
-	if err := c.checkStartPorts(); err != nil { // leave running nodes untouched
+	if err := c.lockAndCheckPorts(c.startPorts()); err != nil { // leave running nodes untouched
 		return errors.Join(err, process.Supervisor(c.Dir).Release())
 	}
 	ctx, cancel := process.Supervisor(c.Dir).WatchDir(ctx)

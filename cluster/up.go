@@ -38,7 +38,7 @@ func (c *Cluster) startSupervisor() (existing process.Process, err error) {
 	if p, ok := r.Find(); ok {
 		return p, nil
 	}
-	if err := errors.Join(c.checkStartPorts(), c.releaseDead()); err != nil {
+	if err := errors.Join(c.checkPorts(c.startPorts()), c.releaseDead()); err != nil {
 		return existing, err
 	}
 	cmd, err := r.Start(c.Program)

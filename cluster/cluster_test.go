@@ -76,6 +76,8 @@ func up(t *testing.T, c *cluster.Cluster) view.Status {
 	defer cancel()
 	must(t, c.Detach(ctx))
 	must(t, c.AwaitReady(ctx))
+	// Unlike the real gateway, the fake can serve requests before the supervisor has written its PID file.
+	eventually(t, "the gateway has a PID file", process.Front(c.Dir).Alive)
 	return status(t, c)
 }
 

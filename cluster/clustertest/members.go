@@ -57,7 +57,7 @@ func (m *membership) handle(mux *http.ServeMux) {
 				return nil, "no member yet"
 			case i < 0:
 				return append(list, next), ""
-			case !responds(m.addrOf(next)):
+			case !m.memberResponds(next):
 				return nil, "it has not caught up"
 			}
 			list[i].Voter = true
@@ -69,7 +69,7 @@ func (m *membership) handle(mux *http.ServeMux) {
 			list = slices.DeleteFunc(list, func(old control.Member) bool { return old.ID == r.PathValue("id") })
 			alive := 0
 			for _, left := range list {
-				if responds(m.addrOf(left)) {
+				if m.memberResponds(left) {
 					alive++
 				}
 			}
@@ -114,14 +114,14 @@ func (m *membership) change(w http.ResponseWriter, change func([]control.Member)
 	}
 }
 
-// addrOf returns the KMS address of a Raft member, or "" if the member is unknown.
-func (m *membership) addrOf(member control.Member) string {
+// memberResponds reports whether a Raft member is a known node that passes a health check.
+func (m *membership) memberResponds(member control.Member) bool {
 	for _, n := range m.region().Nodes {
 		if n.Internal == member.Addr {
-			return n.KMS
+			return m.responds(n)
 		}
 	}
-	return ""
+	return false
 }
 
 // root returns the cluster's data directory.

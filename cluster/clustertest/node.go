@@ -25,6 +25,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/forward"
@@ -212,18 +213,21 @@ func (n *node) status() control.Status {
 			s.Role, s.Term = control.Leader, uint64(i+1)
 			break
 		}
-		if responds(other.KMS) {
+		if n.responds(other) {
 			break
 		}
 	}
 	return s
 }
 
-// responds reports whether the node at addr passes a health check. A paused node accepts the
-// connection but times out.
-func responds(addr string) bool {
-	client := http.Client{Timeout: 300 * time.Millisecond, Transport: &http.Transport{DisableKeepAlives: true}}
-	resp, err := client.Get("http://" + addr + "/_meridian/health")
+// responds reports whether another node passes a health check. A paused node is recognized by its
+// process state, because a timeout cannot tell it from a node that waits for a CPU.
+func (n *node) responds(other layout.Node) bool {
+	if p, _ := process.Node(n.root(), other.Name).Find(); p.Paused {
+		return false
+	}
+	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	resp, err := client.Get("http://" + other.KMS + "/_meridian/health")
 	if err != nil {
 		return false
 	}

@@ -91,6 +91,13 @@ func (l *logBuffer) count(text string) int {
 	return strings.Count(l.text.String(), text)
 }
 
+const (
+	// hangTimeout is long enough that only a hung test exceeds it, even on a loaded machine.
+	hangTimeout = time.Minute
+	// shortReadyWait is the readyWait of a request that is meant to time out.
+	shortReadyWait = 300 * time.Millisecond
+)
+
 func newTestDoor(t testing.TB, region string, without ...string) *testDoor {
 	t.Helper()
 	d := &testDoor{nodes: map[string]*backendFake{}, log: new(logBuffer)}
@@ -111,7 +118,10 @@ func newTestDoor(t testing.TB, region string, without ...string) *testDoor {
 		file.Regions = append(file.Regions, region)
 	}
 	d.front = New(Config{File: file, Dir: layout.Dir(t.TempDir()), Log: slog.New(slog.NewTextHandler(d.log, nil))})
-	d.front.timing = timing{probeInterval: 5 * time.Millisecond, idleAfter: time.Hour, reloadInterval: 5 * time.Millisecond, probeTimeout: time.Second, attemptTimeout: 2 * time.Second, readyWait: 300 * time.Millisecond}
+	d.front.timing = timing{
+		probeInterval: 5 * time.Millisecond, idleAfter: time.Hour, reloadInterval: 5 * time.Millisecond,
+		probeTimeout: hangTimeout, attemptTimeout: hangTimeout, readyWait: hangTimeout,
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	polled := make(chan struct{})
 	go func() { d.front.Watch(ctx); close(polled) }()
@@ -126,7 +136,7 @@ func newTestDoor(t testing.TB, region string, without ...string) *testDoor {
 // await waits until exactly the given nodes of a Region are ready.
 func (d *testDoor) await(t testing.TB, region string, nodes ...int) {
 	t.Helper()
-	deadline := time.Now().Add(5 * time.Second)
+	deadline := time.Now().Add(hangTimeout)
 	for range time.Tick(time.Millisecond) {
 		var ready []int
 		for _, b := range d.front.regions[region].nodes() {
@@ -432,6 +442,7 @@ func TestUnreadyResponseIsRetried(t *testing.T) {
 		t.Error("no request reached the unready node")
 	}
 	d.nodes["eu-west-1/1"].do = unready
+	d.front.timing.readyWait = shortReadyWait
 	resp, body := send(t, d.signed(t, "eu-west-1", "CreateKey"))
 	wantAPIError(t, resp, body, 500, "KMSInternalException", "not caught up")
 }
@@ -441,12 +452,14 @@ func TestNoNode(t *testing.T) {
 	west := d.nodes["eu-west-1/1"]
 	west.ready.Store(false)
 	d.await(t, "eu-west-1")
+	d.front.timing.readyWait = shortReadyWait
 	resp, body := send(t, d.signed(t, "eu-west-1", "ListKeys"))
 	wantAPIError(t, resp, body, 500, "KMSInternalException", "eu-west-1")
 	if resp, _ := send(t, d.get(t, "/_meridian/ready")); resp.StatusCode != 503 {
 		t.Errorf("/_meridian/ready returned %d, want 503", resp.StatusCode)
 	}
 	// A request waits for a node that becomes ready before the timeout.
+	d.front.timing.readyWait = hangTimeout
 	done := make(chan int)
 	go func() { resp, _ := send(t, d.signed(t, "eu-west-1", "ListKeys")); done <- resp.StatusCode }()
 	west.ready.Store(true)

@@ -30,9 +30,11 @@ const (
 	endpointUsage = "URL of a server to use over HTTP instead of a data directory, such as a container"
 
 	overviewTimeout  = 5 * time.Second
-	hintTimeout      = 250 * time.Millisecond // a paused gateway must not delay every command
 	maxOverviewBytes = 1 << 20
 )
+
+// hintTimeout is short, because a paused gateway must not delay every command. Tests raise it.
+var hintTimeout = 250 * time.Millisecond
 
 // worksOverHTTP reports whether a top-level command accepts --endpoint.
 func worksOverHTTP(command string) bool {

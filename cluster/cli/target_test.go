@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/process"
@@ -139,6 +140,8 @@ func TestFindTarget(t *testing.T) {
 		if err := os.Symlink(dataA, process.DefaultDataDir); err != nil {
 			t.Fatal(err)
 		}
+		defer func(d time.Duration) { hintTimeout = d }(hintTimeout)
+		hintTimeout = time.Minute // a slow response would omit the hint
 		r := runWithEnv(kms(b), "status")
 		r.want(t, 0, idA)
 		r.want(t, 0, "add --endpoint "+b)

@@ -1,16 +1,20 @@
 package sdktest
 
 import (
+	"context"
 	"log/slog"
 	"net"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
 	"github.com/meridian-kms/meridian/region/hsm"
+	"github.com/meridian-kms/meridian/region/keymanager"
+	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
@@ -31,6 +35,24 @@ func customKeyStores(t *testing.T, fx *fixture) {
 	t.Run("external", func(t *testing.T) { k.external(t, k.serve()) })
 	t.Run("hsm", func(t *testing.T) { k.hsms(t, dir.HSMs()) })
 	t.Run("lists", k.lists)
+}
+
+// extendXKSTimeout lifts [xks.Timeout], which a request can exceed on a loaded machine. Package xks
+// tests that limit in virtual time.
+func extendXKSTimeout(c *node.Config) {
+	open := c.KeyManagers
+	options := xks.Options{
+		Routes: c.Layout.XKSRoutes(),
+		Within: func(ctx context.Context) (context.Context, context.CancelFunc) {
+			return context.WithTimeout(ctx, time.Minute)
+		},
+	}
+	c.KeyManagers = func(store keymanager.Settings) keymanager.Manager {
+		if store.Cluster != "" { // an HSM cluster
+			return open(store)
+		}
+		return xks.New(store, options)
+	}
 }
 
 // serve starts the XKS proxy and returns its credential.

@@ -129,7 +129,12 @@ func newFixture(t *testing.T) *fixture {
 	fx.document = authority.Document(fx.enclave, time.Now())
 	fx.identity = filepath.Join(t.TempDir(), "identity.yaml")
 	ok(t, os.WriteFile(fx.identity, []byte(identityFile), 0o600))
-	fx.cluster = nodetest.NewWith(t, func(c *node.Config) { c.Attestation, c.Generator, c.Identity = roots, keys, fx.identity }, 1, "us-east-1", "eu-west-1", "cn-north-1")
+	fx.cluster = nodetest.NewWith(t, func(c *node.Config) {
+		c.Attestation = roots
+		c.Generator = keys
+		c.Identity = fx.identity
+		extendXKSTimeout(c)
+	}, 1, "us-east-1", "eu-west-1", "cn-north-1")
 	fx.cluster.Ready()
 	fx.east, fx.west, fx.china = fx.client("us-east-1/1"), fx.client("eu-west-1/1"), fx.client("cn-north-1/1")
 	return fx

@@ -43,7 +43,11 @@ func (fx *fixture) uses(i int, operation, body string, out any, keys ...string) 
 }
 
 // Every cryptographic operation updates GetKeyLastUsage, whichever node serves it.
-func TestCryptographyRecordsUsage(t *testing.T) {
+// In real time, a background report could take a use just before the test flushes it, and still be
+// in flight when the test reads it.
+func TestCryptographyRecordsUsage(t *testing.T) { synctest.Test(t, testCryptographyRecordsUsage) }
+
+func testCryptographyRecordsUsage(t *testing.T) {
 	fx := newFixture(t)
 	fx.lead(0)
 	data, other := fx.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt), fx.key("SYMMETRIC_DEFAULT", keyspec.EncryptDecrypt)

@@ -139,7 +139,7 @@ func (c *Cluster) remoteAction(ctx context.Context, name, verb string, act func(
 func (c *Cluster) setRemotePaused(ctx context.Context, name string, paused bool) error {
 	verb, act := "resume", (*control.Client).Resume
 	if paused {
-		verb, act = "pause", (*control.Client).Pause
+		verb, act = "pause", requestPause
 	}
 	before, err := c.Client().NodeStatus(ctx, name)
 	switch {
@@ -158,6 +158,16 @@ func (c *Cluster) setRemotePaused(ctx context.Context, name string, paused bool)
 		}
 		return err == nil && now.Paused == paused
 	})
+}
+
+// requestPause asks a remote node to pause. A timeout is not an error, because the node may be
+// suspended before it has sent its response. The caller must check the node's status.
+func requestPause(node *control.Client, ctx context.Context) error {
+	err := node.Pause(ctx)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil
+	}
+	return err
 }
 
 // spawn starts a node's process, or returns a nil command if it is already running. The caller must

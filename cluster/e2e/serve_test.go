@@ -231,7 +231,9 @@ func TestServeWithAWSCLI(t *testing.T) {
 	walk := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", s.do(t, "env")+`
 id=$(aws kms create-key --multi-region --query KeyMetadata.KeyId --output text)
 aws kms replicate-key --key-id $id --replica-region eu-west-1 --query ReplicaKeyMetadata.KeyState --output text
-until [ "$(aws kms describe-key --region eu-west-1 --key-id $id --query KeyMetadata.KeyState --output text)" = Enabled ]; do sleep 0.1; done
+# The replica's Region returns NotFoundException until it has received the key record.
+state() { aws kms describe-key --region eu-west-1 --key-id $id --query KeyMetadata.KeyState --output text; }
+until [ "$(state 2>/dev/null)" = Enabled ]; do sleep 0.1; done
 aws kms encrypt --key-id $id --plaintext fileb://<(printf hello) --query CiphertextBlob --output text | base64 -d >"$SEALED"
 aws kms decrypt --region eu-west-1 --ciphertext-blob "fileb://$SEALED" --query Plaintext --output text | base64 -d`)
 	walk.Env = append(cleanEnv(), "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null", "SEALED="+filepath.Join(t.TempDir(), "sealed"))

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -112,6 +113,15 @@ func cleanEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "AWS_") || strings.HasPrefix(v, "MERIDIAN_")
 	})
+}
+
+// writeScript writes an executable file. It blocks forks meanwhile: a child of a parallel test would
+// inherit the open file until its execve, and running the script would fail with ETXTBSY.
+func writeScript(t *testing.T, path, text string) {
+	t.Helper()
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	ok(t, os.WriteFile(path, []byte(text), 0o700))
 }
 
 // do runs a meridian command and returns its stdout, failing the test on error.

@@ -31,7 +31,7 @@ func TestDrill(t *testing.T) {
 	t.Parallel()
 	c := start(t, regions(), nodes)
 	workDir := t.TempDir()
-	ok(t, os.WriteFile(filepath.Join(workDir, "meridian"), []byte("#!/bin/sh\nexec "+program+" --data "+c.data+` "$@"`+"\n"), 0o700))
+	writeScript(t, filepath.Join(workDir, "meridian"), "#!/bin/sh\nexec "+program+" --data "+c.data+` "$@"`+"\n")
 	ok(t, os.WriteFile(filepath.Join(workDir, "session"), []byte("PATH=$PWD:$PATH\n"+c.do(t, "env")), 0o600))
 	ok(t, os.Symlink(c.data, filepath.Join(workDir, ".meridian")))
 	env := append(cleanEnv(), "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null", "AWS_PAGER=")

@@ -111,7 +111,7 @@ func newMachine(t *testing.T, name string) machine {
 	}
 	t.Cleanup(func() { command(t, "ip", "netns", "del", m.name) })
 	command(t, "ip", "-n", m.name, "link", "set", "lo", "up")
-	ok(t, os.WriteFile(m.program, fmt.Appendf(nil, "#!/bin/sh\nexec ip netns exec %s %s \"$@\"\n", m.name, program), 0o700))
+	writeScript(t, m.program, fmt.Sprintf("#!/bin/sh\nexec ip netns exec %s %s \"$@\"\n", m.name, program))
 	return m
 }
 

@@ -72,7 +72,7 @@ func TestCIGuide(t *testing.T) {
 	addr, workDir := address(clustertest.FreePort(t, len(regions()), 1)), t.TempDir()
 	wrapper := "#!/bin/sh\n[ $1 != serve ] || exec " + program + ` "$@" --listen ` + addr +
 		"\nAWS_ENDPOINT_URL_KMS=http://" + addr + " exec " + program + ` "$@"` + "\n"
-	ok(t, os.WriteFile(filepath.Join(workDir, "meridian"), []byte(wrapper), 0o700))
+	writeScript(t, filepath.Join(workDir, "meridian"), wrapper)
 	// The initial endpoint keeps the AWS CLI on loopback if `meridian env` prints nothing.
 	prelude := "export AWS_ENDPOINT_URL=http://" + addr + "\ntrap 'meridian down' EXIT\n"
 	runBash(t, workDir, prelude+script, []string{`"KeyState": "Enabled"`})
@@ -100,7 +100,7 @@ func runDocumentedScript(t *testing.T, script string, want []string) {
 	c, workDir := start(t, regions(), nodes), t.TempDir()
 	// The test starts and removes the cluster itself, so the wrapper ignores `up` and `down`.
 	wrapper := "#!/bin/sh\ncase $1 in up | down) exit ;; esac\nexec " + program + " --data " + c.data + ` "$@"` + "\n"
-	ok(t, os.WriteFile(filepath.Join(workDir, "meridian"), []byte(wrapper), 0o700))
+	writeScript(t, filepath.Join(workDir, "meridian"), wrapper)
 	runBash(t, workDir, script, want)
 }
 

@@ -1,16 +1,21 @@
 package cluster
 
 import (
+	"encoding/json"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/internal/datadir"
 	"github.com/meridian-kms/meridian/cluster/internal/membership"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/trust"
 )
@@ -116,5 +121,39 @@ func TestRejoinReplacesObsoleteNode(t *testing.T) {
 	}
 	if had := kept(); len(had) != 2 {
 		t.Errorf("old key rings moved aside: %q", had)
+	}
+}
+
+// A remote node can be suspended before it has responded to the request to pause.
+func TestRemotePauseWithoutResponse(t *testing.T) {
+	t.Parallel()
+	const name = "us-east-1/3"
+	o := Options{Regions: []string{"us-east-1"}, Hosts: map[string]string{name: "c.example.com"}, AnyPort: true}
+	c, err := Prepare(t.TempDir(), o, process.Program{}, t.Logf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := c.File.ID
+	var paused atomic.Bool
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(control.Status{ClusterID: id, Name: name, Paused: paused.Load()})
+	})
+	mux.HandleFunc("POST /v1/pause", func(_ http.ResponseWriter, r *http.Request) {
+		paused.Store(true)
+		<-r.Context().Done()
+	})
+	node := httptest.NewServer(mux)
+	defer node.Close()
+
+	// Without a certificate authority, clients use plain HTTP at the address in the admin file.
+	c.File.Authority = nil
+	admin := layout.AdminFile{Format: layout.Format, Addr: node.Listener.Addr().String(), Token: "token"}
+	err = errors.Join(layout.WriteCluster(c.Dir, c.File), layout.WriteFile(c.Dir.Node(name).Admin(), admin, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Pause(t.Context(), name); err != nil || !paused.Load() {
+		t.Errorf("Pause returned %v; the node is paused: %t", err, paused.Load())
 	}
 }

@@ -22,7 +22,8 @@ func TestLessonsTyped(t *testing.T) {
 		t.Skip("needs the AWS CLI; run `make lessons`")
 	}
 	c, workDir := start(t, regions(), nodes), t.TempDir()
-	ok(t, os.WriteFile(filepath.Join(workDir, "meridian"), []byte("#!/bin/sh\n[ \"$1\" = up ] || exec "+program+" --data "+c.data+` "$@"`+"\n"), 0o700))
+	script := "#!/bin/sh\n[ \"$1\" = up ] || exec " + program + " --data " + c.data + ` "$@"` + "\n"
+	writeScript(t, filepath.Join(workDir, "meridian"), script)
 	codes := func(pattern, text string) (found []string) {
 		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
 			found = append(found, m[1])

@@ -162,7 +162,7 @@ function keyRows(keys) {
     ul(rows.slice(0, most).map((row) => li({ key: row.account + row.key, class: 'cols' },
       div({ class: 'name' }, a({ href: address(row.key), title: row.key }, nameOf(row.key))), keys.regions.map((r, i) => cell(row, r, i, keys))))),
     now || at() ? null : div({ class: 'below' },
-      button({ type: 'button', class: 'plain', onClick: choose('Create a multi-Region key', keys.regions.map((r) => [`In ${place(r)}`, { do: 'call', call: 'CreateKey', at: [r], account: '000000000000', input: { MultiRegion: true } }])) }, 'Create key'),
+      button({ type: 'button', class: 'plain', onClick: choose('Create a multi-Region key', state.status.regions.map(({ region: r }) => [`In ${place(r)}`, { do: 'call', call: 'CreateKey', at: [r], account: '000000000000', input: { MultiRegion: true } }])) }, 'Create key'),
       rows.length > most && !state.allKeys ? button({ type: 'button', class: 'plain', onClick: () => draw({ allKeys: true }) }, `${count(Math.min(rows.length, 200) - most, 'more key')}`) : null,
       keys.rows.length > few ? label('Find ', input({ id: 'find', type: 'search', autocomplete: 'off', value: state.find ?? '', onInput: (e) => draw({ find: e.target.value }) })) : null,
       keys.omitted ? a({ id: 'every-key', href: `#/keys?${new URLSearchParams({ key: state.find ?? '' })}` }, `Search all ${count(keys.rows.length + keys.omitted, 'key')}`) : null));

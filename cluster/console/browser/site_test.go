@@ -66,7 +66,7 @@ func TestBack(t *testing.T) {
 	p := open(t, site(t), 1440, 900)
 	p.click(`#next`)
 	p.waitText(`#sentence`, "You create a multi-Region key")
-	p.until("the lesson has begun", `state.lesson.playing && !state.coming`)
+	p.until("the lesson has begun", `state.lesson.playing && !state.coming && state.beats.length > 0`)
 	p.click(`#next`)
 	p.waitText(`#sentence`, "A network partition")
 	p.until("the link is cut", `state.status.faults.length === 1`)

@@ -39,10 +39,10 @@ export function go(time, key = chosen()) {
   dispatchEvent(new HashChangeEvent('hashchange'));
 }
 
-// now is the Regions' time. Between two beats it goes on as on a clock.
+// now is the Regions' time. Between two beats it goes on as on a clock, for at most maxAhead ms.
 let heard = 0;
 export function beat() { heard = performance.now(); }
-export const now = () => Math.max(state.beats.at(-1)?.at ?? 0, state.lines.at(-1)?.t ?? 0) + Math.min(performance.now() - heard, 1500);
+export const now = (maxAhead = 1500) => Math.max(state.beats.at(-1)?.at ?? 0, state.lines.at(-1)?.t ?? 0) + Math.min(performance.now() - heard, maxAhead);
 
 // view is what the page shows: the present, or a moment of the past.
 export const view = () => state.then ?? state;

@@ -82,7 +82,7 @@ export function onward(by) {
     ask(`next?part=${to}`, {}); // a task that is left over is done
     return finish();
   }
-  state.left[here] = now();
+  state.left[here] = now(0); // an estimate could be later than the effects of the next step
   draw({ step: to, bubble: null, deed: null });
   return ask(`next?part=${to}`, {});
 }

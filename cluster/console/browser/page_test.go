@@ -137,10 +137,32 @@ func (p *page) do(what string, actions ...chromedp.Action) {
 	}
 }
 
-// click waits until an element is visible and enabled, then clicks it.
+// pauseRendering waits for the web font and for the frame that the page has already requested. It
+// queues later frames, which are the page's only way to render, until resumeRendering is called.
+const pauseRendering = `(async () => {
+	await document.fonts.load('1em Atkinson');
+	const request = requestAnimationFrame, queued = [];
+	globalThis.requestAnimationFrame = (callback) => queued.push(callback);
+	globalThis.resumeRendering = () => {
+		globalThis.requestAnimationFrame = request;
+		queued.forEach((callback) => request(callback));
+	};
+	await new Promise((rendered) => request(rendered));
+})()`
+
+// click waits until an element is visible and enabled, then clicks it. Rendering is paused meanwhile:
+// chromedp first measures the element and then clicks at that position, so an update that moved the
+// element in between would make the click miss.
 func (p *page) click(selector string) {
 	p.Helper()
-	p.do("click "+selector, chromedp.WaitEnabled(selector, chromedp.ByQuery), chromedp.Click(selector, chromedp.ByQuery))
+	p.do(
+		"click "+selector,
+		chromedp.WaitEnabled(selector, chromedp.ByQuery),
+		chromedp.WaitVisible(selector, chromedp.ByQuery),
+		chromedp.Evaluate(pauseRendering, nil, awaited),
+		chromedp.Click(selector, chromedp.ByQuery),
+		chromedp.Evaluate("resumeRendering()", nil),
+	)
 }
 
 // press sends key presses to the focused element.

@@ -90,7 +90,10 @@ func (c container) awaitLine(line string) container {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), startTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "podman", "logs", "--follow", "--since", c.inspect(`.State.StartedAt.Format "2006-01-02T15:04:05.999999999Z07:00"`), c.id)
+	// StartedAt would be too late: Podman sets it when the container already runs and may have printed
+	// the line. FinishedAt is the end of the previous run, or the zero time.
+	since := c.inspect(`.State.FinishedAt.Format "2006-01-02T15:04:05.999999999Z07:00"`)
+	cmd := exec.CommandContext(ctx, "podman", "logs", "--follow", "--since", since, c.id)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		c.t.Fatal(err)

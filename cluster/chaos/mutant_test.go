@@ -34,10 +34,11 @@ func TestMutants(t *testing.T) {
 var productMutants = []struct {
 	defect  string
 	seed    int
-	symptom string // a regular expression
+	symptom string // a regular expression; if empty, any violation or a panic
 	edits   [][3]string
 }{{
 	// Scheduling decides which of the reset, the start and the server fails first, and with what error.
+	// A node that still runs when the reset removes its files can also panic.
 	"a reset races with a start", 1, "", [][3]string{
 		{"../internal/controlapi/routes.go", "exclusively(s, s.startRegion)", "s.startRegion"},
 		{"../internal/controlapi/routes.go", "exclusively(s, s.heal)", "s.heal"},
@@ -88,7 +89,11 @@ func TestProductMutants(t *testing.T) {
 	suite := mutanttest.Build(t, edits, ".")
 	for _, m := range productMutants {
 		t.Run(m.defect, func(t *testing.T) {
-			found := regexp.MustCompile(`seed \d+ VIOLATED.*(` + m.symptom + `)`)
+			pattern := `seed \d+ VIOLATED.*(` + m.symptom + `)`
+			if m.symptom == "" {
+				pattern += `|(?m:^panic: .*)`
+			}
+			found := regexp.MustCompile(pattern)
 			t.Log(suite.Kills(t, m.defect, ".", "^TestProductSearch$", found,
 				fmt.Sprint("MERIDIAN_SEARCH_SEED=", m.seed), "MERIDIAN_SEARCH_FOR=5m", "MERIDIAN_SEARCH_SHORTEN=1"))
 		})

@@ -15,14 +15,15 @@ import (
 func TestInspectNewProcess(t *testing.T) {
 	for range 200 {
 		cmd := exec.Command("sleep", "3600")
+		cmd.Dir = "/"
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
 		info, alive := Inspect(cmd.Process.Pid)
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
-		if !alive || !slices.Equal(info.Args, cmd.Args) {
-			t.Fatalf("Inspect: alive = %v, arguments = %q; want %q", alive, info.Args, cmd.Args)
+		if !alive || !slices.Equal(info.Args, cmd.Args) || info.Dir != cmd.Dir {
+			t.Fatalf("Inspect = %+v, %v; want a live process %q in %s", info, alive, cmd.Args, cmd.Dir)
 		}
 	}
 }

@@ -143,6 +143,12 @@ func TestNoRouteRevealsTheAccessCode(t *testing.T) {
 	if resp, _ := a.send("GET /clock", ""); resp.Header.Get("WWW-Authenticate") != "Bearer" {
 		t.Errorf("the response %s does not name the authentication scheme", resp.Status)
 	}
+	reset, err := http.Post(server.URL+controlapi.ResetPath, "", nil)
+	kmstest.OK(t, err)
+	reset.Body.Close()
+	if reset.Header.Get("WWW-Authenticate") != "Bearer" {
+		t.Errorf("the response %s to a reset does not name the authentication scheme", reset.Status)
+	}
 	for _, request := range a.requests("Authorization", "Bearer "+code) {
 		if text := a.want(request, "", 401, "access code"); strings.Contains(text, code) {
 			t.Errorf("%s reveals the code to a stranger", request)

@@ -3,6 +3,7 @@ package httpserver
 import (
 	"bytes"
 	"errors"
+	"net"
 	"net/http"
 	"os"
 	"time"
@@ -138,7 +139,6 @@ func (c *conn) read() error {
 func (c *conn) handle() (keepAlive bool) {
 	q, ctx := &c.request, &connContext{conn: c}
 	r := q.request(ctx, c.remote, c.buf[q.head:q.size()])
-	c.response.reset()
 	defer func() {
 		if recover() != nil { // http.ErrAbortHandler; recoverPanics handles all others
 			keepAlive = false
@@ -163,11 +163,13 @@ func (c *conn) handle() (keepAlive bool) {
 		defer yield()
 	}
 	keepAlive = !c.server.closing.Load() && c.response.header.Get("Connection") != "close"
-	c.writing.Store(true)
-	_, err := c.Write(c.response.encode(keepAlive))
+	wire := c.response.encode(keepAlive)
+	c.chargeResponse(len(wire))
+	_, err := c.Write(wire)
 	clear(c.response.body[:cap(c.response.body)]) // the handler may have used the spare capacity
 	clear(c.response.wire)
-	c.writing.Store(false)
+	c.response.reset()
+	c.endRequest()
 	if err != nil {
 		return false
 	}
@@ -181,8 +183,23 @@ type replayConn struct {
 	buffered []byte
 }
 
-// Read implements net.Conn.
+// fieldOverhead is the memory of a parsed header field beyond its text, in bytes.
+const fieldOverhead = 128
+
+// Read implements net.Conn. Headers count toward the request's memory as net/http parses them.
 func (c *replayConn) Read(p []byte) (int, error) {
+	n, err := c.replay(p)
+	if c.inHandler.Load() {
+		return n, err
+	}
+	c.usage.receiving.Store(true)
+	if !c.charge(n + fieldOverhead*bytes.Count(p[:n], []byte("\n"))) {
+		return 0, &net.OpError{Op: "read", Err: ErrBodyEvicted} // net/http then closes the connection
+	}
+	return n, err
+}
+
+func (c *replayConn) replay(p []byte) (int, error) {
 	if len(c.buffered) == 0 {
 		return c.Conn.Read(p)
 	}

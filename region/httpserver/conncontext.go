@@ -47,6 +47,8 @@ func (w *connContext) Value(key any) any {
 	switch {
 	case key == (slotKey{}) && w.conn != nil && w.conn.slot != nil:
 		return w.conn.slot
+	case key == (connKey{}) && w.conn != nil:
+		return w.conn.trackedConn
 	case w.inner == nil:
 		return nil
 	}

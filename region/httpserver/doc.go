@@ -5,8 +5,8 @@
 //	err := s.Serve(listener) // until Shutdown or Close
 //
 // A request takes the fast path if it is an HTTP/1.1 "POST /" of at most 16 KiB with a Host, a
-// Content-Length, no repeated header and no header that controls the connection. On the first other
-// request, or one that takes over a second to arrive, the connection and its buffered bytes are
+// Content-Length, and at most 64 headers, none repeated or controlling the connection. On the first
+// other request, or one that takes over a second to arrive, the connection and its buffered bytes are
 // handed to a fallback net/http server permanently. Only net/http therefore interprets or rejects
 // unusual requests, which prevents request smuggling between the two parsers.
 //
@@ -18,9 +18,9 @@
 //
 // Connections yield between requests, so that a pipelining client cannot starve others, and a
 // [FairQueue] shares the CPU between accounts. Slow and half-open connections time out. The server
-// holds at most 2,048 connections and 32 MiB of fallback request bodies; at either limit it evicts
-// the client that has been stalled longest. A fully received request is protected from eviction for
-// 15 seconds.
+// holds at most 2,048 connections, and [Memory] bounds what their requests hold; at either limit it
+// evicts the client that has been stalled longest. A fully received request is protected from eviction
+// for 15 seconds.
 //
 // To prevent DNS rebinding and cross-origin requests, the Host header must be an IP address, a name
 // without a dot, a name that no website can have (such as *.localhost or *.internal), or one of

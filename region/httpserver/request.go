@@ -12,8 +12,10 @@ import (
 // requestLine is the only request line that the fast path accepts.
 const requestLine = "POST / HTTP/1.1\r\n"
 
-// typicalFields is the number of header fields to preallocate.
-const typicalFields = 16
+const (
+	typicalFields = 16 // header fields to preallocate
+	maxFields     = 64 // a connection keeps its header map, which must therefore stay small
+)
 
 // fastRequest holds a parsed fast-path request. A connection reuses it for every request.
 type fastRequest struct {
@@ -75,7 +77,7 @@ func parseHeader(rest string, header http.Header, values []string) (length int, 
 			}
 			key = textproto.CanonicalMIMEHeaderKey(name)
 		}
-		if _, repeated := header[key]; repeated {
+		if _, repeated := header[key]; repeated || len(header) == maxFields {
 			return 0, false
 		}
 		switch key {

@@ -29,6 +29,8 @@ type Config struct {
 	Names []string
 	// Turns is the fair queue used by AcquireSlot. If it is nil, AcquireSlot never blocks.
 	Turns *FairQueue
+	// Memory is the limit that this server shares with others. If it is nil, the server has its own.
+	Memory *Memory
 	// Closed, if set, is called after each connection closes.
 	Closed func(net.Conn)
 	// Log receives handler panics and connection errors. If it is nil, they are discarded.
@@ -40,7 +42,6 @@ type Server struct {
 	config   Config
 	handler  http.Handler // Config.Handler wrapped in Guard and recoverPanics
 	fallback *http.Server // serves connections that leave the fast path
-	uploads  uploads      // memory accounting for fallback request bodies
 
 	closing atomic.Bool // set once new requests are rejected
 
@@ -59,9 +60,15 @@ func New(c Config) *Server {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
+	if c.Memory == nil {
+		c.Memory = new(Memory)
+	}
 	s := &Server{
-		config: c, handler: recoverPanics(c.Log, Guard(c.Names, c.Handler)), uploads: uploads{all: map[*upload]struct{}{}},
-		tracked: map[*trackedConn]struct{}{}, conns: map[*conn]struct{}{}, drained: make(chan struct{}),
+		config:  c,
+		handler: recoverPanics(c.Log, Guard(c.Names, c.Handler)),
+		tracked: map[*trackedConn]struct{}{},
+		conns:   map[*conn]struct{}{},
+		drained: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.fallback = &http.Server{
@@ -80,6 +87,7 @@ func New(c Config) *Server {
 		ConnState: func(conn net.Conn, state http.ConnState) {
 			switch state {
 			case http.StateIdle:
+				conn.(*replayConn).endRequest()
 				yield()
 			case http.StateClosed:
 				s.closed(conn.(*replayConn).trackedConn)
@@ -94,6 +102,8 @@ func New(c Config) *Server {
 func yield() { runtime.Gosched() }
 
 func (s *Server) closed(tc *trackedConn) {
+	tc.usage.evicted.Store(true) // a goroutine that outlives its handler can reserve no more
+	tc.endRequest()
 	s.mu.Lock()
 	delete(s.tracked, tc)
 	s.mu.Unlock()
@@ -136,7 +146,7 @@ func (s *Server) admit(accepted net.Conn) *conn {
 		go rejectConn(accepted)
 		return nil
 	}
-	c := newConn(s, newTrackedConn(accepted))
+	c := newConn(s, newTrackedConn(accepted, s.config.Memory))
 	s.tracked[c.trackedConn] = struct{}{}
 	s.conns[c] = struct{}{}
 	return c

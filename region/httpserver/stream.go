@@ -9,7 +9,7 @@ import (
 
 // Stream prepares a request for a handler that passes its body on without keeping it in memory,
 // such as a reverse proxy. It lifts the limits on body size and on read and write time, and returns
-// a body that stays valid after the handler returns.
+// a body that stays valid after the handler returns. The handler must [Reserve] what it keeps.
 func Stream(w http.ResponseWriter, r *http.Request) io.ReadCloser {
 	if b, ok := r.Body.(*body); ok { // the fast path reuses this memory
 		data, _ := io.ReadAll(b) // reading from memory cannot fail
@@ -19,7 +19,26 @@ func Stream(w http.ResponseWriter, r *http.Request) io.ReadCloser {
 	_ = control.SetReadDeadline(time.Time{}) // fails only if w has no deadlines
 	_ = control.SetWriteDeadline(time.Time{})
 	if b, ok := r.Body.(*upload); ok {
-		return b.ReadCloser
+		return streamedBody{b.ReadCloser, b.conn}
 	}
 	return r.Body
+}
+
+// streamedBody is an upload whose bytes do not count toward the request's memory.
+type streamedBody struct {
+	io.ReadCloser
+	conn *trackedConn
+}
+
+// Read implements io.Reader.
+func (b streamedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	evicted := b.conn.usage.evicted.Load()
+	if err == io.EOF {
+		evicted = !b.conn.received()
+	}
+	if evicted {
+		return 0, ErrBodyEvicted
+	}
+	return n, err
 }

@@ -20,12 +20,23 @@ type trackedConn struct {
 	busy    atomic.Bool  // handling a fully received request, or being closed
 	writing atomic.Bool  // writing a response; blocks only if the client does not read
 	since   atomic.Int64 // Unix nanoseconds of the accept or the latest request
+
+	inHandler atomic.Bool // net/http has parsed the headers of the current request
+	usage     usage
 }
 
-func newTrackedConn(c net.Conn) *trackedConn {
+func newTrackedConn(c net.Conn, memory *Memory) *trackedConn {
 	tc := &trackedConn{Conn: c}
+	tc.usage.memory = memory
 	tc.since.Store(time.Now().UnixNano())
 	return tc
+}
+
+// Write implements net.Conn.
+func (tc *trackedConn) Write(p []byte) (int, error) {
+	tc.writing.Store(true)
+	defer tc.writing.Store(false)
+	return tc.Conn.Write(p)
 }
 
 // evictable reports whether the connection may be closed to make room for a new one: it is waiting

@@ -68,7 +68,7 @@ func (b backend) do(ctx context.Context, l lookup) (*http.Response, []byte, erro
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	body, err := peek(&resp.Body)
+	body, err := peek(ctx, &resp.Body)
 	return resp, body, err
 }
 

@@ -133,7 +133,7 @@ func (c *call) translateResponse(resp *http.Response) error {
 	if resp.ContentLength > maxControlBody {
 		return nil
 	}
-	body, err := peek(&resp.Body)
+	body, err := peek(c.r.Context(), &resp.Body)
 	if err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (c *call) explainStackAlias(resp *http.Response) error {
 	if !hasForeignAlias || resp.StatusCode < http.StatusBadRequest {
 		return nil
 	}
-	body, err := peek(&resp.Body)
+	body, err := peek(c.r.Context(), &resp.Body)
 	if resp.StatusCode < http.StatusInternalServerError && !bytes.Contains(body, []byte("NotFound")) {
 		return err
 	}

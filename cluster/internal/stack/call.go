@@ -5,10 +5,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -71,8 +69,11 @@ func (c *call) onSuccess(step func(out object) (edited bool, err error)) {
 		if resp.StatusCode != http.StatusOK {
 			return nil
 		}
-		body, err := peek(&resp.Body)
+		body, err := peek(c.r.Context(), &resp.Body)
 		if err != nil {
+			return err
+		}
+		if err := reserveDecoded(c.r.Context(), body); err != nil {
 			return err
 		}
 		out := decodeObject(body)
@@ -89,9 +90,9 @@ func (c *call) onSuccess(step func(out object) (edited bool, err error)) {
 
 // readForm reads the parameters of a Query request, and sets c.operation to its action.
 func (c *call) readForm() error {
-	body, err := peek(&c.r.Body)
+	body, err := c.readRequest()
 	if err != nil {
-		return unreadable(err)
+		return err
 	}
 	c.form, _ = url.ParseQuery(string(body)) // the backend reports malformed parameters
 	c.operation = cmp.Or(c.form.Get("Action"), c.r.URL.Query().Get("Action"))
@@ -100,16 +101,12 @@ func (c *call) readForm() error {
 
 // readJSON reads the body of a JSON request. The backend reports a malformed one.
 func (c *call) readJSON() error {
-	body, err := peek(&c.r.Body)
+	body, err := c.readRequest()
 	if err != nil {
-		return unreadable(err)
+		return err
 	}
 	c.in = decodeObject(body)
 	return nil
-}
-
-func unreadable(err error) error {
-	return &serviceError{http.StatusBadRequest, "ValidationError", "cannot read the request: " + err.Error()}
 }
 
 // arn returns the ARN of one of the service's resources in c's Region and account.
@@ -182,26 +179,4 @@ func (o object) objects(name string) (list []object) {
 		}
 	}
 	return list
-}
-
-// maxControlBody limits the bodies that are read into memory. S3 objects are never among them.
-const maxControlBody = 16 << 20
-
-// peek reads a body and replaces it with a copy.
-func peek(body *io.ReadCloser) ([]byte, error) {
-	defer (*body).Close()
-	data, err := io.ReadAll(io.LimitReader(*body, maxControlBody+1))
-	if len(data) > maxControlBody {
-		return nil, fmt.Errorf("the body is larger than %d bytes", maxControlBody)
-	}
-	*body = io.NopCloser(bytes.NewReader(data))
-	return data, err
-}
-
-// replaceBody replaces the body of a response that has been read.
-func replaceBody(resp *http.Response, body []byte) {
-	resp.Body = io.NopCloser(bytes.NewReader(body))
-	resp.ContentLength = int64(len(body))
-	resp.Header.Set("Content-Length", strconv.Itoa(len(body)))
-	resp.Header.Del("X-Amz-Crc32")
 }

@@ -58,7 +58,7 @@ func (c *call) mirrorIAM() (release func(), err error) {
 
 // mirrorChange mirrors IAM after an IAM or CloudFormation change. The caller holds c.mirror.mu.
 func (c *call) mirrorChange(resp *http.Response) error {
-	body, err := peek(&resp.Body)
+	body, err := peek(c.r.Context(), &resp.Body)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (c *call) mirrorChange(resp *http.Response) error {
 // mirrorFinishedStack mirrors IAM before a client learns that a stack operation has ended. A backend
 // may create a stack's resources after it has responded to the change.
 func (c *call) mirrorFinishedStack(resp *http.Response) error {
-	body, err := peek(&resp.Body)
+	body, err := peek(c.r.Context(), &resp.Body)
 	finished := bytes.Contains(body, []byte("_COMPLETE<")) || bytes.Contains(body, []byte("_FAILED<")) ||
 		bytes.Contains(body, []byte("does not exist")) // the response for a deleted stack
 	if err != nil || !finished {

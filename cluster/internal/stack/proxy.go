@@ -134,10 +134,14 @@ func (c *call) runAfter(resp *http.Response) error {
 	return nil
 }
 
-// fail responds with err. Any error other than a serviceError is a failure of the backend.
+// fail responds with err. An error that Meridian did not cause is a failure of the backend.
 func (c *call) fail(w http.ResponseWriter, err error) {
 	e, ok := errors.AsType[*serviceError](err)
-	if !ok {
+	switch {
+	case ok:
+	case errors.Is(err, httpserver.ErrBodyEvicted):
+		e = &serviceError{http.StatusServiceUnavailable, "ServiceUnavailable", "Try again: " + err.Error()}
+	default:
 		message := fmt.Sprintf("The request to the emulator at %s (--forward-to) failed: %v", c.backend.url, err)
 		e = &serviceError{http.StatusBadGateway, "BadGateway", message}
 	}

@@ -256,7 +256,7 @@ func (c *call) createMultipartUpload() error {
 		return err
 	}
 	c.onResponse(func(resp *http.Response) error {
-		body, err := peek(&resp.Body)
+		body, err := peek(c.r.Context(), &resp.Body)
 		var upload struct {
 			ID string `xml:"UploadId"`
 		}

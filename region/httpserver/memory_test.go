@@ -1,0 +1,143 @@
+package httpserver_test
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/httpserver"
+)
+
+const mebibyte = 1 << 20
+
+// manyFields returns n short header lines, which take much more memory when parsed.
+func manyFields(n int) string {
+	var b strings.Builder
+	for i := range n {
+		fmt.Fprintf(&b, "%x:v\r\n", i)
+	}
+	return b.String()
+}
+
+// TestMemoryEvictsStalledClients stalls twice as many clients as fit in the limit, at each stage at
+// which a request holds about a mebibyte.
+func TestMemoryEvictsStalledClients(t *testing.T) {
+	const fit = httpserver.MemoryLimit / mebibyte
+	const unfinished = "Host: a\r\nContent-Length: 9\r\n\r\n{"
+	large := make([]byte, mebibyte)
+	stream := func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, httpserver.Stream(w, r)) }
+	for _, tc := range []struct {
+		name, request string
+		handle        http.HandlerFunc
+	}{
+		{name: "unfinished headers", request: "GET / HTTP/1.1\r\n" + manyFields(7900)},
+		{"headers of a stream", "PUT / HTTP/1.1\r\n" + manyFields(7900) + unfinished, stream},
+		{"reservation of a stream", "PUT / HTTP/1.1\r\n" + unfinished, func(w http.ResponseWriter, r *http.Request) {
+			if err := httpserver.Reserve(r.Context(), mebibyte); err != nil {
+				t.Errorf("a new request did not displace a stalled one: %v", err)
+			}
+			stream(w, r)
+		}},
+		{"unread response, fast path", small, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(large) }},
+		{"unread response, net/http", "GET / HTTP/1.1\r\nHost: a\r\n\r\n", func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = w.Write(large)
+		}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			var ended atomic.Int64
+			config := httpserver.Config{Closed: func(net.Conn) { ended.Add(1) }}
+			config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				tc.handle(w, r)
+				if r.Method == http.MethodPut {
+					panic(http.ErrAbortHandler)
+				}
+			})
+			inVirtualTime(t, config, func(t *testing.T, s *httpserver.Server, dial func() *client) {
+				defer s.Close()
+				for range 2 * fit {
+					dial().send(tc.request)
+					time.Sleep(time.Millisecond)
+				}
+				time.Sleep(time.Second) // net/http lingers before it closes a connection
+				if n := ended.Load(); n < fit-1 || n > fit+4 {
+					t.Errorf("%d of %d stalled clients were evicted, want about half", n, 2*fit)
+				}
+			})
+		})
+	}
+}
+
+// TestMemoryRejectsWhenNobodyStalls fills a limit that two servers share with a request that is being
+// served. That request is never evicted, small ones still pass, and its end frees the memory.
+func TestMemoryRejectsWhenNobodyStalls(t *testing.T) {
+	for _, method := range []string{http.MethodPost, http.MethodPut} { // the fast path, and net/http
+		synctest.Test(t, func(t *testing.T) {
+			release := make(chan struct{})
+			config := httpserver.Config{Memory: new(httpserver.Memory)}
+			config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				n, _ := strconv.Atoi(r.Header.Get("Reserve"))
+				if httpserver.Reserve(r.Context(), n) != nil {
+					w.WriteHeader(http.StatusServiceUnavailable)
+				} else if n > mebibyte {
+					<-release
+				}
+			})
+			first, second := dialNewServer(t, config), dialNewServer(t, config)
+			reserve := func(c *client, n int) {
+				c.send(fmt.Sprintf("%s / HTTP/1.1\r\nHost: a\r\nReserve: %d\r\nContent-Length: 2\r\n\r\n{}", method, n))
+				synctest.Wait()
+			}
+			expect := func(c *client, what, want string) {
+				if got := c.receive(); got != want {
+					t.Errorf("%s, %s: got %q, want %q", method, what, got, want)
+				}
+			}
+			reserve(first, httpserver.MemoryLimit-2000)
+			reserve(second, mebibyte)
+			expect(second, "a large request at the limit", "503 Service Unavailable")
+			reserve(second, 20_000)
+			expect(second, "a small request at the limit", "200 OK")
+			close(release)
+			expect(first, "the request that held the memory", "200 OK")
+			synctest.Wait()
+			reserve(second, mebibyte)
+			expect(second, "a large request afterwards", "200 OK")
+		})
+	}
+}
+
+// dialNewServer starts a server that ends with the test, and connects to it.
+func dialNewServer(t *testing.T, config httpserver.Config) *client {
+	s := httpserver.New(config)
+	l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
+	go func() { _ = s.Serve(l) }()
+	t.Cleanup(func() { s.Close() })
+	near, far := net.Pipe()
+	l.conns <- near
+	return &client{far, t, bufio.NewReader(far)}
+}
+
+func TestManyHeadersLeaveFastPath(t *testing.T) {
+	for fields, want := range map[int]string{62: "200 OK", 63: "202 Accepted"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := dialNewServer(t, httpserver.Config{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if !isFastPath(r) {
+					w.WriteHeader(http.StatusAccepted)
+				}
+			})})
+			c.send(strings.Replace(small, "Host:", manyFields(fields)+"Host:", 1))
+			if got := c.receive(); got != want {
+				t.Errorf("%d more headers: got %q, want %q", fields, got, want)
+			}
+		})
+	}
+}

@@ -50,6 +50,25 @@ func Decide(v *View, f Facts, c Command) (Decision, error) {
 	return Decision{Events: d.events, Reply: reply, Materials: d.materials, Changes: overlay}, nil
 }
 
+// RejectedByStatus reports whether [Decide] rejects c only because of what a replica last reported to
+// this Region, the key's primary. Status reports are asynchronous, so a client that has just seen
+// the replica's own state may know better.
+func RejectedByStatus(v *View, f Facts, c Command) bool {
+	overlay := rows.NewOverlay(v.rows)
+	d := &draft{View: v.over(overlay), facts: f, state: state{overlay, v.place}}
+	if _, err := c.decide(d); err == nil {
+		return false
+	}
+	switch d.rejection {
+	case family.TargetNotEnabled, family.NotEverywhere:
+		return true
+	case family.AlreadyExists:
+		_, replicates := c.(ReplicateKey)
+		return replicates
+	}
+	return false
+}
+
 // draft accumulates a command's events and results while the command runs. Reads through it see the
 // effects of the events emitted so far.
 type draft struct {
@@ -58,6 +77,7 @@ type draft struct {
 	state     state
 	events    []Event
 	materials []AcceptedMaterial
+	rejection family.Cause // why package family rejected the command, if it did
 }
 
 // emit adds an event to the decision and applies it to the draft's overlay.
@@ -123,6 +143,7 @@ func (d *draft) runFamily(t *target, c family.Command, offered ...NewMaterial) e
 	err := d.family(t.ref, c, offered...)
 	var r *family.Rejection
 	if errors.As(err, &r) {
+		d.rejection = r.Cause
 		return t.rejectionError(r)
 	}
 	return err

@@ -135,9 +135,9 @@ func (d *draft) multiRegionKey(op string, id *string, other string) (*target, er
 type UpdatePrimaryRegion struct {
 	Request *kmsapi.UpdatePrimaryRegionRequest
 	Caller  []byte
-	// Agreed means that the target Region has just said that it would accept the role. DescribeKey
-	// then reports the new roles at once, as AWS does. Otherwise the move may well time out, so it
-	// reports them only when they take effect.
+	// Agreed means that the target Region has just responded that it would accept the role, which
+	// overrides its last status report. DescribeKey then reports the new roles at once, as AWS does.
+	// Otherwise the move may well time out, so it reports them only when they take effect.
 	Agreed bool
 }
 
@@ -150,7 +150,7 @@ func (c UpdatePrimaryRegion) decide(d *draft) (any, error) {
 	if !arn.ValidRegion(region) {
 		return nil, apiError(kmsapi.ValidationException, "PrimaryRegion %s is not a valid Region name.", region)
 	}
-	move := family.UpdatePrimary{To: region, Announced: c.Agreed && d.sharedLevel() >= Level16}
+	move := family.UpdatePrimary{To: region, Agreed: c.Agreed, Announced: c.Agreed && d.sharedLevel() >= Level16}
 	if caller := d.recordableCaller(c.Caller); len(caller) > 0 {
 		move.By, move.Caller = d.facts.Caller.ARN, caller
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine"
@@ -35,7 +36,24 @@ func (w *writer) replicateKey(ctx context.Context, call *kmsapi.Call, in *kmsapi
 	if command.Caller, err = w.remoteCaller(call, agreed); err != nil {
 		return nil, err
 	}
+	if agreed && w.listsCreatedReplica(call, *in.KeyId, *in.ReplicaRegion) { // which must just have been deleted
+		w.awaitStatus(ctx, call, command)
+	}
 	return propose[kmsapi.ReplicateKeyResponse](ctx, w, p, call, command)
+}
+
+// listsCreatedReplica reports whether the key record lists a replica in region that has reported its
+// creation.
+func (w *writer) listsCreatedReplica(call *kmsapi.Call, keyID, region string) bool {
+	view := w.view()
+	ref, _, err := view.Resolve(w.facts(call), "ReplicateKey", keyID)
+	if err != nil {
+		return false
+	}
+	l, found := view.Family(ref)
+	return found && slices.ContainsFunc(l.Shared.Members, func(m family.Member) bool {
+		return m.Region == region && !m.Gone && m.Init == nil
+	})
 }
 
 // replicaInit returns the new replica's own initial settings: its policy, tags and creator.
@@ -97,10 +115,15 @@ func (w *writer) suggestForcePromote(call *kmsapi.Call, keyID string, err error)
 }
 
 // precheckRemote asks Region dst whether it would accept command, unless the request is a retry of
-// a committed one. If this Region's own state rejects the command, that error is returned
-// immediately. Proposing the command anyway could succeed on newer state without dst having been
-// asked. agreed is false if dst did not respond in time.
-func (w *writer) precheckRemote(ctx context.Context, call *kmsapi.Call, command keyengine.Command, keyID, dst string, pre replication.ConsentRequest) (agreed bool, err error) {
+// a committed one. agreed is false if dst did not respond in time.
+//
+// If this Region's own state rejects the command, that error is returned immediately, because
+// proposing the command anyway could succeed on newer state without dst having been asked. The
+// exception is a rejection based on dst's last status report, which stands only if dst has nothing
+// newer to say.
+func (w *writer) precheckRemote(
+	ctx context.Context, call *kmsapi.Call, command keyengine.Command, keyID, dst string, pre replication.ConsentRequest,
+) (agreed bool, err error) {
 	if w.relay == nil {
 		return false, nil
 	}
@@ -108,15 +131,12 @@ func (w *writer) precheckRemote(ctx context.Context, call *kmsapi.Call, command 
 	if _, _, repeated := view.CachedReply(dedupKey(call, command.Operation())); repeated {
 		return false, nil
 	}
-	ref, spec, err := view.Resolve(facts, command.Operation(), keyID)
-	if err == nil {
-		_, err = keyengine.Decide(view, facts, command)
+	ref, spec, rejection := view.Resolve(facts, command.Operation(), keyID)
+	if rejection == nil {
+		_, rejection = keyengine.Decide(view, facts, command)
 	}
-	if err != nil {
-		if _, deposed := w.Position(ctx); deposed != nil { // a deposed leader must not reject from stale state
-			return false, deposed
-		}
-		return false, err
+	if rejection != nil && !keyengine.RejectedByStatus(view, facts, command) {
+		return false, w.rejectAsLeader(ctx, rejection)
 	}
 	if dst == w.Place.Region { // UpdatePrimaryRegion to the current primary changes nothing
 		return false, nil
@@ -125,16 +145,67 @@ func (w *writer) precheckRemote(ctx context.Context, call *kmsapi.Call, command 
 	if l, ok := view.Family(ref); ok {
 		pre.Usage, pre.Origin = l.Shared.Usage, l.Shared.Origin
 	}
-	var fault *kmsapi.Error
-	if c, ok := w.relay.(consenter); ok {
-		agreed, fault = c.Consent(ctx, dst, pre)
-	} else {
-		fault = w.relay.Precheck(ctx, dst, pre)
-	}
-	if fault != nil {
+	agreed, fault := w.requestConsent(ctx, dst, pre)
+	// A replica that has not reached dst yet is Creating, as ReplicateKey's response said.
+	uninformed := fault == nil || fault.Code == kmsapi.NotFoundException
+	switch {
+	case agreed:
+		return true, nil
+	case rejection != nil && uninformed:
+		return false, w.rejectAsLeader(ctx, rejection)
+	case fault != nil:
 		return false, fault
 	}
-	return agreed, nil
+	return false, nil
+}
+
+// rejectAsLeader returns rejection, unless this node has been deposed and so decided from stale state.
+func (w *writer) rejectAsLeader(ctx context.Context, rejection error) error {
+	if _, deposed := w.Position(ctx); deposed != nil {
+		return deposed
+	}
+	return rejection
+}
+
+func (w *writer) requestConsent(ctx context.Context, dst string, pre replication.ConsentRequest) (bool, *kmsapi.Error) {
+	if c, ok := w.relay.(consenter); ok {
+		return c.Consent(ctx, dst, pre)
+	}
+	return false, w.relay.Precheck(ctx, dst, pre)
+}
+
+// statusWait limits how long a request waits for a replica's status report.
+const statusWait = time.Second
+
+// awaitStatus waits up to statusWait while a replica's last status report is the only reason to
+// reject command. The client may have changed the replica just before, with the report still in
+// flight. The command needs the report itself, because the key record must never get ahead of what
+// the replicas have reported.
+func (w *writer) awaitStatus(ctx context.Context, call *kmsapi.Call, command keyengine.Command) {
+	if !w.canAwaitReplicas() {
+		return
+	}
+	w.awaitState(ctx, statusWait, func(v *keyengine.View) bool {
+		return !keyengine.RejectedByStatus(v, w.facts(call), command)
+	})
+}
+
+// canAwaitReplicas reports whether replication proceeds while a request waits.
+func (w *writer) canAwaitReplicas() bool { return w.relay != nil && !w.manual && !w.past }
+
+// awaitState waits up to timeout for the applied state to satisfy done.
+func (w *writer) awaitState(ctx context.Context, timeout time.Duration, done func(*keyengine.View) bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		seq := w.Store.Applied().Seq
+		if done(w.view()) {
+			return
+		}
+		if err := w.Store.WaitApplied(ctx, seq+1); err != nil {
+			return
+		}
+	}
 }
 
 // consenter is a [Relay] that can tell a peer's agreement from its silence.

@@ -39,8 +39,11 @@ func (w *writer) rotateKeyOnDemand(ctx context.Context, call *kmsapi.Call, in *k
 		}
 		command.Material, secrets = material, []eventlog.Secret{secret}
 	}
+	if r.External() && r.Multi {
+		w.awaitStatus(ctx, call, command)
+	}
 	out, err := propose[kmsapi.RotateKeyOnDemandResponse](ctx, w, p, call, command, secrets...)
-	if err == nil && lag.Instant() && w.relay != nil && !w.manual && !w.past {
+	if err == nil && lag.Instant() && w.canAwaitReplicas() {
 		w.awaitRotation(ctx, ref)
 	}
 	return out, err
@@ -48,16 +51,8 @@ func (w *writer) rotateKeyOnDemand(ctx context.Context, call *kmsapi.Call, in *k
 
 // awaitRotation waits up to rotationWait while a key's on-demand rotation waits only for replicas.
 func (w *writer) awaitRotation(ctx context.Context, ref keyengine.Ref) {
-	ctx, cancel := context.WithTimeout(ctx, rotationWait)
-	defer cancel()
-	for {
-		seq := w.Store.Applied().Seq
-		l, found := w.view().Family(ref)
-		if !found || !l.Shared.RotatingOnDemand() || l.Shared.RotateAt != 0 {
-			return
-		}
-		if err := w.Store.WaitApplied(ctx, seq+1); err != nil {
-			return
-		}
-	}
+	w.awaitState(ctx, rotationWait, func(v *keyengine.View) bool {
+		l, found := v.Family(ref)
+		return !found || !l.Shared.RotatingOnDemand() || l.Shared.RotateAt != 0
+	})
 }

@@ -48,6 +48,9 @@ type (
 		By        string
 		Caller    []byte
 		Announced bool // see Handoff.Announced
+		// Agreed means that the target has just responded that it could take the role, which
+		// overrides its last status report. It must still consent to the handoff (rule R4).
+		Agreed bool
 	}
 	// Rotate starts a rotation to new key material. For origin EXTERNAL it instead rotates to the
 	// pending imported material, and ignores Material and Type. An on-demand rotation joins one that

@@ -68,22 +68,30 @@ func (d *decision) updatePrimary(c *UpdatePrimary) error {
 	if m == nil || m.Gone {
 		return reject(NoReplica)
 	}
-	// A new primary may have no status report from the target yet. If Init is still set, the
-	// replica has never reported to any primary and counts as Creating. Otherwise its state is
-	// unknown, so the handoff proceeds and the target checks its own state (rule R4).
-	switch s := d.local.status(to); {
-	case s != nil && s.Inc == m.Inc:
-		if s.State != Enabled {
-			return &Rejection{Cause: TargetNotEnabled, State: s.State, Region: to}
-		}
-	case m.Init != nil:
-		return &Rejection{Cause: TargetNotEnabled, State: Creating, Region: to}
+	if state := d.reportedState(m); state != Enabled && !c.Agreed {
+		return &Rejection{Cause: TargetNotEnabled, State: state, Region: to}
 	}
 	r := d.nextRecord()
 	r.Attempt++
 	r.Handoff = &Handoff{To: to, Attempt: r.Attempt, By: c.By, Caller: c.Caller, Announced: c.Announced}
 	d.emit(HandoffBegun{Record: r, At: d.env.Now})
 	return nil
+}
+
+// reportedState returns the key state in member m's last status report, which may be out of date.
+//
+// A new primary may have no report yet. If Init is still set, the replica has never reported to any
+// primary and counts as Creating. Otherwise it counts as Enabled, so that a handoff proceeds and the
+// target checks its own state (rule R4).
+func (d *decision) reportedState(m *Member) State {
+	s := d.local.status(m.Region)
+	switch {
+	case s != nil && s.Inc == m.Inc:
+		return s.State
+	case m.Init != nil:
+		return Creating
+	}
+	return Enabled
 }
 
 // abortHandoff withdraws a proposed handoff (rule R6). The local Region must still be the primary:

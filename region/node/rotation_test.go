@@ -9,10 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
-	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
-	"github.com/meridian-kms/meridian/replication"
-	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // TestRotationEndsBeforeResponse checks that, without lag, consecutive requests each rotate a
@@ -42,17 +39,7 @@ func TestRotationEndsBeforeResponse(t *testing.T) {
 // time.
 func TestAWSLikeDurations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var settings []*replication.LiveSettings
-		c := nodetest.NewWith(t, func(config *node.Config) {
-			settings = append(settings, config.Replication)
-		}, 1, "us-east-1", "eu-west-1")
-		c.Ready()
-		c.AwaitFeatureLevel()
-		c.AwaitReplication(east)
-		lag := must(lagprofile.Preset("aws-like"))(t)
-		for _, s := range settings {
-			ok(t, s.Set(replication.Settings{Format: replication.SettingsFormat, Version: 1, Lag: lag}))
-		}
+		c := awsLikeCluster(t)
 		ctx, local, remote := t.Context(), c.Client(east), c.Client(west)
 
 		// takes polls until done. The limits allow for the polling interval and the scheduler's.

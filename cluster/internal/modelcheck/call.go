@@ -59,6 +59,7 @@ type Call struct {
 	Operation string `json:"operation"`
 	Target    string `json:"target,omitempty"` // the other Region that the call names
 	material  byte   // identifies imported key material
+	agreed    bool   // the target accepted UpdatePrimaryRegion in the precheck
 }
 
 func (c Call) String() string {
@@ -119,7 +120,8 @@ func (r *region) command(c Call) keyengine.Command {
 		request := &kmsapi.CreateKeyRequest{MultiRegion: new(true), Origin: new(kmsapi.OriginType(family.OriginExternal))}
 		return keyengine.CreateKey{Request: request, KeyID: keyID}
 	case Update:
-		return keyengine.UpdatePrimaryRegion{Request: &kmsapi.UpdatePrimaryRegionRequest{KeyId: id, PrimaryRegion: &c.Target}}
+		request := &kmsapi.UpdatePrimaryRegionRequest{KeyId: id, PrimaryRegion: &c.Target}
+		return keyengine.UpdatePrimaryRegion{Request: request, Agreed: c.agreed}
 	case Replicate:
 		return keyengine.ReplicateKey{Request: &kmsapi.ReplicateKeyRequest{KeyId: id, ReplicaRegion: &c.Target}}
 	case Schedule:
@@ -157,10 +159,24 @@ func (r *region) command(c Call) keyengine.Command {
 
 // call returns the transition that c causes in r.
 func (r *region) call(c Call) *transition {
-	if r.calls[c] == nil {
+	if r.calls[c] != nil {
+		return r.calls[c]
+	}
+	// Where an agreement overrides nothing, it changes only what DescribeKey reports, so ignoring it
+	// saves states.
+	if silent := c.withAgreement(false); c.agreed && r.call(silent).response.Code == "" {
+		r.calls[c] = r.call(silent)
+	} else {
 		r.calls[c] = r.decide(r.command(c), 0)
 	}
 	return r.calls[c]
+}
+
+// withAgreement returns c as its Region decides it after the target did or did not accept it in the
+// precheck. Only UpdatePrimaryRegion depends on that.
+func (c Call) withAgreement(agreed bool) Call {
+	c.agreed = agreed && c.Operation == Update
+	return c
 }
 
 // precheck models the advance check that ReplicateKey and UpdatePrimaryRegion make in their target

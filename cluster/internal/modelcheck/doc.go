@@ -31,7 +31,8 @@
 //   - single-Region keys, and what is not replicated, such as aliases, grants and tags;
 //   - authorization and quotas. A denial has no particular reason and is never postponed, and there
 //     is none in the precheck, where it would change no state;
-//   - the precheck of calls in [Config.Setup] and [Config.Alphabet];
+//   - the precheck of calls in [Config.Setup] and [Config.Alphabet]. The target of a call in the
+//     alphabet is assumed to have agreed;
 //   - Regions that are added later, Regions at different feature levels, and the key record fields
 //     that need a common level;
 //   - cryptography: key material is only an ID, and messages are never forged or corrupted;

@@ -1,6 +1,7 @@
 package modelcheck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -127,8 +128,8 @@ func (x *search) replaySteps(p *replay) []*replay {
 	return slices.DeleteFunc(steps, func(next *replay) bool { return next == nil })
 }
 
-// replayCall returns the successors in which call i has been made. If the call's target Region
-// would reject it in the advance check (precheck), there is a second successor in which the target
+// replayCall returns the successors in which call i has been made. If the response of the call's
+// target Region to the advance check (precheck) matters, there is a second successor in which the target
 // does not respond.
 func (x *search) replayCall(p *replay, i int) []*replay {
 	c := x.Calls[i]
@@ -142,22 +143,25 @@ func (x *search) replayCall(p *replay, i int) []*replay {
 		next.lines = append(next.lines, requestLines(c, t.response)...)
 		return next
 	}
-	local := edge{call: &x.Calls[i], transition: p.regions[x.model.index(c.Region)].call(c)}
-	var rejection *transition
+	source := p.regions[x.model.index(c.Region)]
+	unanswered := edge{call: &x.Calls[i], transition: source.call(c)}
+	answered := unanswered
 	if p.mode != paused && x.needsPrecheck(&p.regions, c) {
-		rejection = p.regions[x.model.index(c.Target)].precheck(c)
+		accepted, rejection := x.precheck(&p.regions, c)
+		answered.transition = cmp.Or(rejection, source.call(c.withAgreement(accepted)))
+		answered.prechecked = rejection != nil
 	}
 	next := p.next(costStep)
 	next.hold()
-	if rejection == nil {
-		return []*replay{finish(next, local)}
+	if answered.transition == unanswered.transition {
+		return []*replay{finish(next, answered)}
 	}
 	silent := p.next(costNoPrecheck)
 	silent.hold()
 	silent.emit("sync pause %s", c.Target)
-	finish(silent, local).emit("sync resume %s", c.Target)
+	finish(silent, unanswered).emit("sync resume %s", c.Target)
 	silent.trace += ", with no response to the precheck"
-	return []*replay{finish(next, edge{call: &x.Calls[i], transition: rejection, prechecked: true}), silent}
+	return []*replay{finish(next, answered), silent}
 }
 
 // replayLink opens one direction of a link until the receiver has caught up.

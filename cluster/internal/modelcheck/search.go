@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // Bounds of a search.
@@ -90,6 +91,7 @@ type edge struct {
 	transition *transition // nil when a call starts its precheck
 	denied     bool        // the receiver denied the replica or promotion
 	prechecked bool        // the call's target rejected it
+	agreed     bool        // the call's target accepted it in the precheck
 }
 
 func newSearch(c Config) *search {
@@ -140,7 +142,8 @@ func (x *search) expand(s *state, index int) {
 	for i := 0; i < len(x.Alphabet) && s.spent < x.Budget; i++ {
 		next := *s
 		next.spent++
-		if t := x.perform(&next, x.Alphabet[i]); next.regions != s.regions || next.backups != s.backups {
+		t := x.perform(&next, x.Alphabet[i].withAgreement(true)) // the target may have agreed long ago
+		if next.regions != s.regions || next.backups != s.backups {
 			x.visit(next, edge{parent: index, call: &x.Alphabet[i], transition: t})
 		}
 	}
@@ -170,8 +173,8 @@ func (x *search) expand(s *state, index int) {
 }
 
 // expandCall visits the states in which call i has taken its next step. Like a real node, a Region
-// consults the call's target Region in advance (precheck) only if it would accept the call itself,
-// and proceeds if the target does not respond.
+// consults the call's target Region in advance (precheck) only if it would accept the call once the
+// target agrees, and proceeds if the target does not respond.
 func (x *search) expandCall(s state, index, i int) {
 	c := &x.Calls[i]
 	if s.calls[i] == notStarted && x.needsPrecheck(&s.regions, *c) {
@@ -180,18 +183,46 @@ func (x *search) expandCall(s state, index, i int) {
 		return
 	}
 	if s.calls[i] == prechecking {
-		if t := s.regions[x.model.index(c.Target)].precheck(*c); t != nil {
-			s.calls[i] = progress(t.response.String())
-			x.visit(s, edge{parent: index, call: c, transition: t, prechecked: true})
-		}
+		x.expandPrecheck(s, index, i)
 	}
-	t := x.perform(&s, *c)
+	t := x.perform(&s, c.withAgreement(s.calls[i] == agreed))
 	s.calls[i] = progress(t.response.String())
 	x.visit(s, edge{parent: index, call: c, transition: t})
 }
 
+// expandPrecheck visits the state in which the target of call i has responded to the precheck.
+func (x *search) expandPrecheck(s state, index, i int) {
+	c := &x.Calls[i]
+	accepted, rejection := x.precheck(&s.regions, *c)
+	switch {
+	case rejection != nil:
+		s.calls[i] = progress(rejection.response.String())
+		x.visit(s, edge{parent: index, call: c, transition: rejection, prechecked: true})
+	case accepted && c.Operation == Update:
+		s.calls[i] = agreed
+		x.visit(s, edge{parent: index, call: c, agreed: true})
+	}
+}
+
+// precheck returns the response of c's target. There is neither acceptance nor a rejection if the
+// target has no key and c's Region rejects c too, because that Region then returns its own error.
+func (x *search) precheck(at *regions, c Call) (accepted bool, rejection *transition) {
+	rejection = at[x.model.index(c.Target)].precheck(c)
+	if rejection == nil {
+		return true, nil
+	}
+	own := at[x.model.index(c.Region)].call(c)
+	if rejection.response.Code == kmsapi.NotFoundException && own.response.Code != "" {
+		return false, nil
+	}
+	return false, rejection
+}
+
 func (x *search) needsPrecheck(at *regions, c Call) bool {
-	return TargetField(c.Operation) != "" && c.Target != c.Region && at[x.model.index(c.Region)].call(c).response.Code == ""
+	if TargetField(c.Operation) == "" || c.Target == c.Region {
+		return false
+	}
+	return at[x.model.index(c.Region)].call(c.withAgreement(true)).response.Code == ""
 }
 
 // visit queues s, which was reached by e, unless a visited state equals s apart from having more
@@ -256,6 +287,8 @@ func (x *search) describePath(last edge) []string {
 func (x *search) describe(e edge) string {
 	t := e.transition
 	switch {
+	case e.agreed:
+		return fmt.Sprintf("%v passes its precheck", e.call)
 	case t == nil:
 		return fmt.Sprintf("%v starts its precheck", e.call)
 	case e.prechecked:

@@ -14,15 +14,16 @@ import (
 type regions [MaxRegions]*region
 
 // progress is the state of one call: notStarted, prechecking (waiting for the target Region's
-// advance check), or its response without the error message.
+// advance check), agreed (the target accepted), or its response without the error message.
 type progress string
 
 const (
 	notStarted  progress = ""
 	prechecking progress = "prechecking"
+	agreed      progress = "agreed"
 )
 
-func (p progress) done() bool { return p != notStarted && p != prechecking }
+func (p progress) done() bool { return p != notStarted && p != prechecking && p != agreed }
 
 // state is a state of the whole system. Copies share their slices and checker, so those are
 // replaced, never modified.

@@ -95,6 +95,8 @@ func faultLabel(f world.Fault) string {
 		return "partition " + link
 	case world.Delay:
 		return fmt.Sprintf("delay %s by %s", link, humanDuration(f.Latency))
+	case world.Duplicate:
+		return "duplicate messages on " + link
 	}
 	return "drop messages on " + link
 }

@@ -21,7 +21,7 @@ var ErrSyntax = errors.New("scenario")
 var verbs = [...]string{
 	"title", "teaches", "aws", "regions", "nodes", "not",
 	"in", "again", "expect", "save", "import", "lose",
-	"partition", "delay", "drop", "flap", "heal", "wipe", "kill", "start", "pause", "resume", "clock",
+	"partition", "delay", "drop", "duplicate", "flap", "heal", "wipe", "kill", "start", "pause", "resume", "clock",
 	"lag", "sync", "fence", "force-promote", "proxy",
 	"wait", "check", "hold", "repeat", "meanwhile", "together", "you", "end", "say", "guess", "or", "is", "because", "look",
 }
@@ -218,7 +218,9 @@ func (p *parser) parseAction(verb string, words []string) (action, error) {
 		return p.parseImport(words)
 	case "lose":
 		return &loseResponseAction{}, expectWords(words, "the", "next", "answer")
-	case "partition", "delay", "drop", "flap":
+	case "cut": // as in a chaos schedule
+		return p.parseFault("partition", words)
+	case "partition", "delay", "drop", "duplicate", "flap":
 		return p.parseFault(verb, words)
 	case "heal":
 		return p.parseHeal(words)
@@ -323,7 +325,8 @@ func (p *parser) parseFault(verb string, words []string) (action, error) {
 		want = 2
 	}
 	if len(words) != want {
-		return nil, fmt.Errorf("usage: partition A B, delay A B 2s, drop A B 0.3 or flap A B 5; use A -> B for one direction")
+		return nil, errors.New("usage: partition A B, delay A B 2s, drop A B 0.3, duplicate A B 0.3 or flap A B 5; " +
+			"use A -> B for one direction")
 	}
 	f.From, f.To = words[0], words[1]
 	if err := errors.Join(p.checkPlace(f.From), p.checkPlace(f.To)); err != nil {
@@ -333,7 +336,7 @@ func (p *parser) parseFault(verb string, words []string) (action, error) {
 	switch verb {
 	case "delay":
 		f.Latency, err = parseDuration(words[2])
-	case "drop":
+	case "drop", "duplicate":
 		if f.P, err = strconv.ParseFloat(words[2], 64); err != nil || !(f.P > 0 && f.P <= 1) {
 			err = fmt.Errorf("invalid probability %q: must be greater than 0 and at most 1", words[2])
 		}

@@ -26,6 +26,11 @@ func (w *World) enqueue(p packet) {
 	w.sent++
 	p.seq, p.at = w.sent, w.time()+w.latency(p.src.name, p.dst.name)
 	w.inFlight = append(w.inFlight, p)
+	if f, ok := w.findFault(world.Duplicate, p.src.name, p.dst.name); ok && w.random.Float64() < f.P {
+		w.sent++
+		p.seq = w.sent
+		w.inFlight = append(w.inFlight, p)
+	}
 }
 
 // latency returns the one-way delay between two Regions, including any injected Delay fault.

@@ -71,6 +71,7 @@ const (
 	Partition FaultKind = "partition" // blocks all messages
 	Delay     FaultKind = "delay"     // adds Fault.Latency to each message
 	Drop      FaultKind = "drop"      // drops each message with probability Fault.P
+	Duplicate FaultKind = "duplicate" // delivers each message twice with probability Fault.P
 )
 
 // Fault is an injected network fault between two endpoints, each a Region or a node.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
 )
 
 // Shape describes the cluster topology for which a fault schedule is generated.
@@ -25,6 +27,8 @@ const (
 	streamNodes = iota
 	streamLinks
 	streamClients
+
+	streamRequests = -1
 )
 
 func newRand(seed uint64, stream int) *rand.Rand { return rand.New(rand.NewPCG(seed, uint64(stream))) }
@@ -40,7 +44,34 @@ func GenerateSchedule(seed uint64, s Shape, length time.Duration) Schedule {
 	nodes := lane{r: newRand(seed, streamNodes), shape: s, generators: nodeFaults(s)}
 	links := lane{r: newRand(seed, streamLinks), shape: s, generators: linkFaults(s)}
 	all := append(nodes.generate(length), links.generate(length)...)
-	slices.SortStableFunc(all, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(all, byStart)
+	return all
+}
+
+// GenerateFaults is like [GenerateSchedule], but uses only the given kinds of fault, which may be any. It
+// omits those that do not suit the cluster. Faults of requests and keys form a third lane.
+func GenerateFaults(seed uint64, s Shape, length time.Duration, kinds []Kind) Schedule {
+	nodes := lane{r: newRand(seed, streamNodes), shape: s, generators: nodeFaults(s)}
+	links := lane{r: newRand(seed, streamLinks), shape: s, generators: linkFaults(s)}
+	requests := lane{r: newRand(seed, streamRequests), shape: s}
+	for _, spec := range kindSpecs() {
+		switch {
+		case spec.generate == nil:
+		case !spec.simulated:
+			requests.generators = append(requests.generators, spec.generate)
+		case s.Nodes >= 3 || spec.stops: // the others need a majority of healthy nodes
+			nodes.generators = append(nodes.generators, spec.generate)
+		}
+	}
+	all := Schedule{}
+	for _, l := range []lane{nodes, links, requests} {
+		l.generators = slices.DeleteFunc(l.generators, func(generate faultGenerator) bool {
+			sample := generate(&lane{r: newRand(0, 0), shape: s})
+			return !slices.Contains(kinds, sample.Kind)
+		})
+		all = append(all, l.generate(length)...)
+	}
+	slices.SortStableFunc(all, byStart)
 	return all
 }
 
@@ -62,6 +93,10 @@ func (l *lane) generate(length time.Duration) (s Schedule) {
 			f := l.generators[i](l)
 			f.At = at
 			needs := cmp.Or(f.For, expectedDuration(f.Kind))
+			if f.Kind == "hung-disk" && at+needs > length-quietMargin {
+				f.For = l.between(1000, 5000) // a long one would end the lane of a short run
+				needs = f.For
+			}
 			if at+needs > length-quietMargin {
 				return s
 			}
@@ -78,6 +113,8 @@ func expectedDuration(k Kind) time.Duration {
 	switch k {
 	case Roll, Replace:
 		return 8 * time.Second
+	case "corrupt":
+		return corruptFor + 8*time.Second
 	}
 	return time.Second
 }
@@ -110,18 +147,59 @@ func lasting(k Kind, least, most int, places func(*lane) []string) faultGenerato
 	}
 }
 
+func noTarget(*lane) []string    { return nil }
+func oneNode(l *lane) []string   { return []string{l.node()} }
+func oneRegion(l *lane) []string { return []string{l.region()} }
+
+func nodeOrRegion(l *lane) []string {
+	if l.r.IntN(3) == 0 {
+		return oneRegion(l)
+	}
+	return oneNode(l)
+}
+
+// withAmount sets Fault.By to between least and most milliseconds.
+func withAmount(generate faultGenerator, least, most int) faultGenerator {
+	return func(l *lane) Fault {
+		f := generate(l)
+		f.By = l.between(least, most)
+		return f
+	}
+}
+
+func withProbability(generate faultGenerator) faultGenerator {
+	return func(l *lane) Fault {
+		f := generate(l)
+		f.P = float64(1+l.r.IntN(9)) / 10
+		return f
+	}
+}
+
+func generateOutage(l *lane) Fault {
+	f := lasting(Outage, 500, 4000, oneRegion)(l)
+	f.Mode = []string{rules.ModeFail, rules.ModeRefuse, rules.ModeHang}[l.r.IntN(3)]
+	return f
+}
+
+func generateSkew(l *lane) Fault {
+	f := lasting("skew", 1000, 6000, oneNode)(l)
+	f.By = []time.Duration{time.Second, time.Minute, time.Hour, 40 * 24 * time.Hour}[l.r.IntN(4)]
+	if l.r.IntN(2) == 0 {
+		f.By = -f.By
+	}
+	return f
+}
+
 // nodeFaults returns the generators of faults that affect nodes within one Region.
 func nodeFaults(s Shape) []faultGenerator {
-	one := func(l *lane) []string { return []string{l.node()} }
-	whole := func(l *lane) []string { return []string{l.region()} }
 	pause := Pause
 	if s.Shared {
 		pause = Kill
 	}
 	generators := []faultGenerator{
-		lasting(Kill, 500, 5000, one),
-		lasting(pause, 500, 6000, one),
-		lasting(Kill, 500, 5000, whole),
+		lasting(Kill, 500, 5000, oneNode),
+		lasting(pause, 500, 6000, oneNode),
+		lasting(Kill, 500, 5000, oneRegion),
 		func(l *lane) Fault { return Fault{Kind: Clock, By: time.Duration(1+l.r.IntN(72)) * time.Hour} },
 	}
 	if s.Nodes < 3 {
@@ -133,7 +211,7 @@ func nodeFaults(s Shape) []faultGenerator {
 	generators = append(
 		generators,
 		lasting(Isolate, 1000, 8000, leader),
-		lasting(Isolate, 1000, 8000, one),
+		lasting(Isolate, 1000, 8000, oneNode),
 		lasting(OneWay, 1000, 6000, toRegion),
 		lasting(OneWay, 1000, 6000, fromRegion),
 		lasting(Flap, 2000, 6000, toRegion),
@@ -155,8 +233,8 @@ func nodeFaults(s Shape) []faultGenerator {
 	return append(
 		generators,
 		func(l *lane) Fault { return Fault{Kind: Replace, Places: []string{l.node()}} },
-		lasting(Add, 1000, 5000, whole),
-		lasting(Remove, 1000, 5000, one),
+		lasting(Add, 1000, 5000, oneRegion),
+		lasting(Remove, 1000, 5000, oneNode),
 	)
 }
 
@@ -175,9 +253,9 @@ func linkFaults(s Shape) []faultGenerator {
 		lasting(Cut, 1000, 8000, pair), // partial partition if there is a third Region
 		lasting(OneWay, 1000, 8000, pair),
 		lasting(Flap, 2000, 8000, pair),
-		lasting(Isolate, 1000, 8000, func(l *lane) []string { return []string{l.region()} }), // isolate a whole Region
-		lasting(Swizzle, 3000, 8000, func(*lane) []string { return nil }),
-		lasting(WipeBroker, 200, 1000, func(*lane) []string { return nil }),
+		lasting(Isolate, 1000, 8000, oneRegion),
+		lasting(Swizzle, 3000, 8000, noTarget),
+		lasting(WipeBroker, 200, 1000, noTarget),
 		probabilistic(Drop),
 		probabilistic(Duplicate),
 		func(l *lane) Fault {

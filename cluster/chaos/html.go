@@ -131,7 +131,7 @@ func (r *Report) faultBlocks() []report.Block {
 		}
 		table.Add(fault, report.Number("%s", r.Clock(a.Begin)), report.Number("%s", r.Clock(a.End)), strings.Join(a.Nodes, " "))
 		kind, _, _ := strings.Cut(a.Text, " ")
-		if fact := (report.Fact{Name: kind, Value: kindDescriptions[Kind(kind)]}); !slices.Contains(kinds, fact) {
+		if fact := (report.Fact{Name: kind, Value: Kind(kind).effect()}); !slices.Contains(kinds, fact) {
 			kinds = append(kinds, fact)
 		}
 	}

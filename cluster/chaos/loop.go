@@ -33,7 +33,7 @@ type LoopFailure struct {
 	Start   int64  `json:"start"` // nanoseconds since recording began
 	End     int64  `json:"end"`
 	Says    string `json:"says"`
-	Excused bool   `json:"excused"` // the Region had no Raft quorum at the time
+	Excused bool   `json:"excused"` // the Region had no Raft quorum, or a fault rule, at the time
 }
 
 // maxFailures caps the failures that a Decrypt availability probe records. Later failures count
@@ -85,7 +85,8 @@ func checkLoops(loops []*Loop, faults []Applied, nodes int) clients.Verdict {
 
 func isExcused(f LoopFailure, region string, faults []Applied, nodes int) bool {
 	for _, a := range faults {
-		if a.Fault.quorumLostIn(nodes) == region && f.End >= a.Begin && f.Start <= a.End+int64(recoveryGrace) {
+		explains := a.Fault.quorumLostIn(nodes) == region || a.Fault.failsRequestsIn() == region
+		if explains && f.End >= a.Begin && f.Start <= a.End+int64(recoveryGrace) {
 			return true
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"slices"
 	"strings"
 	"sync"
@@ -15,8 +14,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/process"
-	"github.com/meridian-kms/meridian/cluster/view"
-	"github.com/meridian-kms/meridian/region/fault"
 )
 
 // Timing of fault injection.
@@ -37,6 +34,10 @@ type Applied struct {
 	Late  string   `json:"late,omitempty"`  // first timeout error, if the fault overran its schedule
 }
 
+// Hardware injects a fault of the power supply, disk or clock into the given nodes of a simulated
+// cluster, and returns the function that ends it.
+type Hardware func(ctx context.Context, f Fault, nodes []string) (repair func(), err error)
+
 // A nemesis injects the faults of a schedule into a cluster. The name comes from Jepsen.
 type nemesis struct {
 	dir     string
@@ -45,6 +46,8 @@ type nemesis struct {
 	note    func(string, ...any)
 	begun   atomic.Int64 // number of faults so far
 
+	hardware Hardware // nil unless the cluster is simulated
+
 	mu      sync.Mutex
 	applied []Applied
 	locks   map[string]chan struct{} // per-Region mutex for node faults
@@ -52,7 +55,7 @@ type nemesis struct {
 
 func newNemesis(c *cluster.Cluster, rec *history.Recorder, note func(string, ...any)) *nemesis {
 	n := &nemesis{dir: string(c.Dir), program: c.Program, rec: rec, note: note, locks: map[string]chan struct{}{}}
-	for _, r := range c.File.Names() {
+	for _, r := range append(c.File.Names(), string(Lag)) {
 		n.locks[r] = make(chan struct{}, 1)
 	}
 	return n
@@ -62,37 +65,46 @@ func newNemesis(c *cluster.Cluster, rec *history.Recorder, note func(string, ...
 // Canceling ctx reverts active faults immediately and skips the rest.
 func (n *nemesis) play(ctx context.Context, s Schedule) []Applied {
 	var wg sync.WaitGroup
-	for _, f := range s {
-		wg.Go(func() {
-			sleep(ctx, f.At)
-			if ctx.Err() == nil {
-				n.applyExclusive(ctx, f)
-			}
-		})
+	begun := time.Now()
+	// No goroutine exists before its fault begins, so that a simulation without a fault is the same up
+	// to that moment.
+	for _, f := range slices.SortedStableFunc(slices.Values(s), byStart) {
+		sleep(ctx, f.At-time.Since(begun))
+		if ctx.Err() != nil {
+			break
+		}
+		wg.Go(func() { n.applyExclusive(ctx, f) })
 	}
 	wg.Wait()
-	slices.SortFunc(n.applied, func(a, b Applied) int { return int(a.Begin - b.Begin) })
+	slices.SortFunc(n.applied, func(a, b Applied) int { return cmp.Compare(a.Begin, b.Begin) })
 	return n.applied
 }
 
-// applyExclusive applies f once no other fault is affecting nodes in the same Regions.
-func (n *nemesis) applyExclusive(ctx context.Context, f Fault) {
-	for _, r := range f.regions() {
-		if lock := n.locks[r]; lock != nil {
+// applyExclusive applies f once no other fault is affecting nodes in the same Regions. If ctx ends
+// first, the result is empty.
+func (n *nemesis) applyExclusive(ctx context.Context, f Fault) Applied {
+	locks := f.regions()
+	if f.Kind == Lag { // each restores the profile that it found
+		locks = []string{string(Lag)}
+	}
+	for _, name := range locks {
+		if lock := n.locks[name]; lock != nil {
 			lock <- struct{}{}
 			defer func() { <-lock }()
 		}
 	}
-	if ctx.Err() == nil {
-		n.apply(ctx, f)
+	if ctx.Err() != nil {
+		return Applied{}
 	}
+	return n.apply(ctx, f)
 }
 
 // apply injects one fault, reverts it and appends the result to n.applied.
-func (n *nemesis) apply(ctx context.Context, f Fault) {
+func (n *nemesis) apply(ctx context.Context, f Fault) Applied {
 	a := Applied{Fault: f, Text: f.String(), Begin: n.rec.Now()}
 	owner := fmt.Sprintf("chaos-%d", n.begun.Add(1))
 	inj := &injector{ctx: ctx, cleanupCtx: context.WithoutCancel(ctx), rec: n.rec, a: &a, owner: owner}
+	inj.breakHardware = n.hardware
 	var err error
 	if inj.c, err = cluster.Open(n.dir, n.program, func(string, ...any) {}); err == nil {
 		err = inj.do(f)
@@ -109,6 +121,7 @@ func (n *nemesis) apply(ctx context.Context, f Fault) {
 	n.mu.Lock()
 	n.applied = append(n.applied, a)
 	n.mu.Unlock()
+	return a
 }
 
 // An injector injects and reverts one fault.
@@ -119,71 +132,22 @@ type injector struct {
 	rec        *history.Recorder
 	a          *Applied
 	owner      string // marks the fault's rules, so that reverting it leaves overlapping faults active
+
+	breakHardware Hardware
 }
 
 // do injects the fault, waits for its duration and reverts it.
 func (inj *injector) do(f Fault) error {
+	if f.spec().simulated && inj.breakHardware == nil {
+		return fmt.Errorf("%s needs a simulated cluster", f.Kind)
+	}
 	places, err := inj.places(f)
 	inj.a.Begin = inj.rec.Now()
 	inj.rec.Mark("begun: " + inj.a.Text + resolvedSuffix(places, f.Places))
 	if err != nil {
 		return err
 	}
-	switch f.Kind {
-	case Kill:
-		return inj.during(f.For, inj.nodes((*cluster.Cluster).Kill, places), inj.retrying(inj.nodes((*cluster.Cluster).Start, places)))
-	case Pause:
-		return inj.during(f.For, inj.nodes((*cluster.Cluster).Pause, places), inj.nodes((*cluster.Cluster).Resume, places))
-	case Flap:
-		return inj.flap(f, places)
-	case Swizzle:
-		return inj.swizzle(f)
-	case Clock:
-		err := inj.bounded(func(ctx context.Context) error {
-			return inj.c.AdvanceClock(ctx, f.By, func(view.DueEvent) error { return nil })
-		})
-		if errors.Is(err, cluster.ErrUnknown) { // an unreachable Region's clock advances on recovery
-			return nil
-		}
-		return err
-	case Roll:
-		return inj.bounded(func(ctx context.Context) error { return inj.c.RollingRestart(ctx, places...) })
-	case Replace:
-		return inj.bounded(inj.retrying(func(ctx context.Context) error {
-			_, err := inj.c.Replace(ctx, places[0], true)
-			return err
-		}))
-	}
-	if f.Kind == Add || f.Kind == Remove {
-		return inj.resize(f, places[0])
-	}
-	rules := inj.rules(f, places)
-	return inj.during(f.For, inj.rulesOn(rules), inj.rulesOff(rules))
-}
-
-// resize temporarily adds or removes a node, and then restores the Region's original node count and
-// names.
-func (inj *injector) resize(f Fault, place string) error {
-	name := place
-	if n, ok := inj.c.File.Node(place); ok && n.Remote {
-		return fmt.Errorf("cannot remove and re-add %s: it runs on another machine and would be re-created on this one", place)
-	}
-	add := inj.retrying(func(ctx context.Context) error {
-		did, err := inj.c.Add(ctx, name, false)
-		name = cmp.Or(did.Name, name)
-		return err
-	})
-	remove := inj.retrying(func(ctx context.Context) error {
-		if name == regionOf(name) { // the node was never added
-			return nil
-		}
-		_, err := inj.c.Remove(ctx, name, true)
-		return err
-	})
-	if f.Kind == Add {
-		return inj.during(f.For, add, remove)
-	}
-	return inj.during(f.For, remove, add)
+	return f.spec().inject(inj, f, places)
 }
 
 // places resolves a fault's targets, such as "us-east-1/leader", to node and Region names. It
@@ -202,7 +166,7 @@ func (inj *injector) places(f Fault) (found []string, err error) {
 			if node == "majority" {
 				names = inj.majority(region, leader)
 			}
-		case !deep && (f.Kind == Kill || f.Kind == Pause):
+		case !deep && f.spec().stops:
 			names, err = inj.c.Client().Resolve(inj.cleanupCtx, p)
 		default:
 			var place string
@@ -278,110 +242,6 @@ func (inj *injector) during(d time.Duration, begin, end action) error {
 	err := inj.bounded(begin)
 	sleep(inj.ctx, d)
 	return errors.Join(err, inj.bounded(end))
-}
-
-// rules translates a network fault into the cluster's fault injection rules.
-func (inj *injector) rules(f Fault, places []string) (rules []fault.Rule) {
-	pairs := [][2]string{}
-	switch f.Kind {
-	case Isolate:
-		for _, other := range inj.others(places[0]) {
-			pairs = append(pairs, [2]string{places[0], other})
-		}
-	case WipeBroker:
-		pairs = inj.links()
-	default:
-		pairs = append(pairs, [2]string{places[0], places[1]})
-	}
-	for _, p := range pairs {
-		r := fault.Rule{Kind: fault.Partition, A: p[0], B: p[1], OneWay: f.Kind == OneWay, P: f.P}
-		switch f.Kind {
-		case Delay:
-			r.Kind, r.Latency, r.Jitter = fault.Delay, f.By, f.By/2
-		case Drop:
-			r.Kind = fault.Drop
-		case Duplicate:
-			r.Kind = fault.Duplicate
-		case WipeBroker:
-			r.Kind, r.P = fault.Drop, 1
-		}
-		rules = append(rules, r)
-	}
-	return rules
-}
-
-// others returns the Regions that must be partitioned from the given Region or node in order to
-// isolate it. For a node, the result includes the node's own Region.
-func (inj *injector) others(place string) (names []string) {
-	for _, r := range inj.c.File.Names() {
-		if r != place {
-			names = append(names, r)
-		}
-	}
-	return names
-}
-
-// links returns every unordered pair of Regions.
-func (inj *injector) links() (pairs [][2]string) {
-	names := inj.c.File.Names()
-	for i, a := range names {
-		for _, b := range names[i+1:] {
-			pairs = append(pairs, [2]string{a, b})
-		}
-	}
-	return pairs
-}
-
-func (inj *injector) rulesOn(rules []fault.Rule) action {
-	return func(ctx context.Context) (err error) {
-		for _, r := range rules {
-			r.Owner = inj.owner
-			err = errors.Join(err, inj.c.AddFault(ctx, r))
-		}
-		return err
-	}
-}
-
-func (inj *injector) rulesOff(rules []fault.Rule) action {
-	return func(ctx context.Context) (err error) {
-		for _, r := range rules {
-			r.Owner = inj.owner
-			err = errors.Join(err, inj.c.RemoveFault(ctx, r.ID()))
-		}
-		return err
-	}
-}
-
-// flap repeatedly partitions and heals a link for the duration of the fault.
-func (inj *injector) flap(f Fault, places []string) (err error) {
-	rules := inj.rules(f, places)
-	for until := time.Now().Add(f.For); err == nil && inj.ctx.Err() == nil && time.Now().Before(until); {
-		err = inj.during(flapInterval, inj.rulesOn(rules), inj.rulesOff(rules))
-		sleep(inj.ctx, flapInterval)
-	}
-	return err
-}
-
-// swizzle partitions the inter-Region links one at a time and then heals them in a different order.
-// Both orders are seeded from the fault's start time and text.
-func (inj *injector) swizzle(f Fault) (err error) {
-	links := inj.links()
-	sum := fnv.New64a()
-	fmt.Fprint(sum, f.At, f)
-	r := newRand(sum.Sum64(), streamLinks)
-	pause := f.For / time.Duration(2*len(links)+1)
-	for _, i := range r.Perm(len(links)) {
-		l := links[i]
-		err = errors.Join(err, inj.bounded(inj.rulesOn([]fault.Rule{{Kind: fault.Partition, A: l[0], B: l[1]}})))
-		sleep(inj.ctx, pause)
-	}
-	sleep(inj.ctx, pause)
-	for _, i := range r.Perm(len(links)) {
-		l := links[i]
-		err = errors.Join(err, inj.bounded(inj.rulesOff([]fault.Rule{{Kind: fault.Partition, A: l[0], B: l[1]}})))
-		sleep(inj.ctx, pause)
-	}
-	return err
 }
 
 // resolvedSuffix formats resolved node names in parentheses, or returns "" if they equal the

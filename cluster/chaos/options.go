@@ -47,6 +47,7 @@ type Options struct {
 	// it has healed. [Invariants] and the scan for leaked secrets always run.
 	Auditors []Auditor
 	Note     func(format string, args ...any) // progress logger; may be nil
+	Hardware Hardware                         // nil unless the cluster is simulated
 }
 
 // An Auditor is a checker that monitors a cluster until ctx is done and then returns its verdict.
@@ -94,6 +95,9 @@ func validateOptions(o Options, c *cluster.Cluster) error {
 	for _, f := range o.Schedule {
 		if err := f.Validate(); err != nil {
 			return err
+		}
+		if f.spec().simulated && o.Hardware == nil {
+			return fmt.Errorf("fault %s needs a simulated cluster: add --simulate", f)
 		}
 		for _, p := range f.Places {
 			if err := exists(c, p); err != nil {

@@ -90,7 +90,7 @@ func TestReport(t *testing.T) {
 		"<title>Chaos test, seed 7: No violations</title>", "v &lt;1&gt;", "cut us-east-1 eu-west-1 for 2s", "us-east-1 → eu-west-1",
 		"kill us-east-1/leader for 2s (us-east-1/2)</text>", "Latency of each request (ms, log scale)", "succeeded (3)",
 		"prefers-color-scheme: dark", `role="img"`, "no leader: us-east-1",
-		"Each client gets read-your-writes and monotonic reads.", "<dt>cut</dt><dd>partitions two nodes or Regions</dd>", "--lag adversarial</pre>",
+		"Each client gets read-your-writes and monotonic reads.", "<dt>cut</dt><dd>Partitions the targets</dd>", "--lag adversarial</pre>",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)

@@ -154,7 +154,9 @@ func (r *run) load(ctx context.Context) {
 		c := r.factory.newClient("c"+strconv.Itoa(i+1), levels()[i%len(levels())], i, r.keys)
 		wg.Go(func() { c.work(ctx, NewScript(r.Seed, i, r.report.Shape, r.Pace)) })
 	}
-	r.report.Faults = newNemesis(r.c, r.rec, r.Note).play(ctx, r.Schedule)
+	nemesis := newNemesis(r.c, r.rec, r.Note)
+	nemesis.hardware = r.Hardware
+	r.report.Faults = nemesis.play(ctx, r.Schedule)
 	<-ctx.Done()
 	r.report.LoadEnd = r.rec.Now()
 	wg.Wait()

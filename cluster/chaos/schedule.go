@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -74,7 +73,7 @@ func ParseSchedule(text string) (Schedule, error) {
 		}
 		s = append(s, f)
 	}
-	slices.SortStableFunc(s, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(s, byStart)
 	return s, nil
 }
 
@@ -94,28 +93,27 @@ func parseFault(words []string) (f Fault, err error) {
 	if f.At, err = parseDuration(words[0]); err != nil {
 		return f, err
 	}
-	f.Kind = Kind(words[1])
+	spec, err := specOf(Kind(words[1]))
+	if err != nil {
+		return f, err
+	}
+	f.Kind = spec.kind
 	words = words[2:]
-	for len(words) > 0 && !slices.Contains([]string{"for", "by", "ahead", "p"}, words[0]) {
+	for len(words) > 0 && !isKeyword(words[0]) {
 		f.Places = append(f.Places, words[0])
 		words = words[1:]
 	}
-	shape, known := syntaxOf(f.Kind)
-	if !known {
-		return f, f.Validate()
-	}
 	for ; len(words) > 0; words = words[2:] {
+		i := slices.IndexFunc(spec.arguments, func(a argument) bool { return a.keyword == words[0] })
 		switch {
 		case len(words) == 1:
 			return f, fmt.Errorf("missing value after %q", words[0])
 		case words[0] == "for":
 			f.For, err = parseDuration(words[1])
-		case words[0] != shape.amount:
+		case i < 0:
 			return f, fmt.Errorf("%s does not accept %q", f.Kind, words[0])
-		case words[0] == "p":
-			f.P, err = strconv.ParseFloat(words[1], 64)
 		default:
-			f.By, err = parseDuration(words[1])
+			err = spec.arguments[i].parse(&f, words[1])
 		}
 		if err != nil {
 			return f, err
@@ -123,3 +121,5 @@ func parseFault(words []string) (f Fault, err error) {
 	}
 	return f, nil
 }
+
+func byStart(a, b Fault) int { return cmp.Compare(a.At, b.At) }

@@ -1,0 +1,322 @@
+package chaos
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/smithy-go"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/fault"
+	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+// This file has the inject functions of the table in kinds.go.
+
+func (inj *injector) kill(f Fault, nodes []string) error {
+	return inj.during(f.For, inj.nodes((*cluster.Cluster).Kill, nodes), inj.start(nodes))
+}
+
+func (inj *injector) start(nodes []string) action {
+	return inj.retrying(inj.nodes((*cluster.Cluster).Start, nodes))
+}
+
+func (inj *injector) pause(f Fault, nodes []string) error {
+	return inj.during(f.For, inj.nodes((*cluster.Cluster).Pause, nodes), inj.nodes((*cluster.Cluster).Resume, nodes))
+}
+
+func (inj *injector) advanceClock(f Fault, _ []string) error {
+	err := inj.bounded(func(ctx context.Context) error {
+		return inj.c.AdvanceClock(ctx, f.By, func(view.DueEvent) error { return nil })
+	})
+	if errors.Is(err, cluster.ErrUnknown) { // an unreachable Region's clock advances on recovery
+		return nil
+	}
+	return err
+}
+
+func (inj *injector) roll(_ Fault, regions []string) error {
+	return inj.bounded(func(ctx context.Context) error { return inj.c.RollingRestart(ctx, regions...) })
+}
+
+func (inj *injector) replace(_ Fault, nodes []string) error {
+	return inj.bounded(inj.retrying(func(ctx context.Context) error {
+		_, err := inj.c.Replace(ctx, nodes[0], true)
+		return err
+	}))
+}
+
+// resize temporarily adds or removes a node, and then restores the Region's original node count and
+// names.
+func (inj *injector) resize(f Fault, places []string) error {
+	name := places[0]
+	if n, ok := inj.c.File.Node(name); ok && n.Remote {
+		return fmt.Errorf("cannot remove and re-add %s: it runs on another machine and would be re-created on this one",
+			name)
+	}
+	add := inj.retrying(func(ctx context.Context) error {
+		did, err := inj.c.Add(ctx, name, false)
+		name = cmp.Or(did.Name, name)
+		return err
+	})
+	remove := inj.retrying(func(ctx context.Context) error {
+		if name == regionOf(name) { // the node was never added
+			return nil
+		}
+		_, err := inj.c.Remove(ctx, name, true)
+		return err
+	})
+	if f.Kind == Add {
+		return inj.during(f.For, add, remove)
+	}
+	return inj.during(f.For, remove, add)
+}
+
+// A link is a pair of nodes or Regions.
+type link [2]string
+
+// networkFault returns the inject function that applies a rule to each of a fault's links.
+func networkFault(rule fault.Rule, links func(*injector, []string) []link) func(*injector, Fault, []string) error {
+	return func(inj *injector, f Fault, places []string) error {
+		rule := rule
+		rule.P = cmp.Or(rule.P, f.P)
+		rule.Latency, rule.Jitter = f.By, f.By/2
+		all := links(inj, places)
+		return inj.during(f.For, inj.rulesOn(rule, all...), inj.rulesOff(rule, all...))
+	}
+}
+
+func (*injector) pair(places []string) []link { return []link{link(places)} }
+
+// linksOf returns the links that isolate a Region or node. For a node, they include the link to its own
+// Region.
+func (inj *injector) linksOf(places []string) (links []link) {
+	for _, r := range inj.c.File.Names() {
+		if r != places[0] {
+			links = append(links, link{places[0], r})
+		}
+	}
+	return links
+}
+
+// allLinks returns every unordered pair of Regions.
+func (inj *injector) allLinks([]string) (links []link) {
+	names := inj.c.File.Names()
+	for i, a := range names {
+		for _, b := range names[i+1:] {
+			links = append(links, link{a, b})
+		}
+	}
+	return links
+}
+
+func (inj *injector) rulesOn(rule fault.Rule, links ...link) action {
+	return func(ctx context.Context) (err error) {
+		for _, l := range links {
+			err = errors.Join(err, inj.c.AddFault(ctx, inj.ruleOn(rule, l)))
+		}
+		return err
+	}
+}
+
+func (inj *injector) rulesOff(rule fault.Rule, links ...link) action {
+	return func(ctx context.Context) (err error) {
+		for _, l := range links {
+			err = errors.Join(err, inj.c.RemoveFault(ctx, inj.ruleOn(rule, l).ID()))
+		}
+		return err
+	}
+}
+
+func (inj *injector) ruleOn(rule fault.Rule, l link) fault.Rule {
+	rule.A, rule.B = l[0], l[1]
+	rule.Owner = inj.owner
+	return rule
+}
+
+// flap repeatedly partitions and heals a link for the duration of the fault.
+func (inj *injector) flap(f Fault, places []string) (err error) {
+	partition := fault.Rule{Kind: fault.Partition}
+	for until := time.Now().Add(f.For); err == nil && inj.ctx.Err() == nil && time.Now().Before(until); {
+		err = inj.during(flapInterval, inj.rulesOn(partition, link(places)), inj.rulesOff(partition, link(places)))
+		sleep(inj.ctx, flapInterval)
+	}
+	return err
+}
+
+// swizzle partitions the inter-Region links one at a time and then heals them in a different order.
+func (inj *injector) swizzle(f Fault, _ []string) (err error) {
+	links := inj.allLinks(nil)
+	partition := fault.Rule{Kind: fault.Partition}
+	r := newRand(f.seed(), streamLinks)
+	pause := f.For / time.Duration(2*len(links)+1)
+	for _, i := range r.Perm(len(links)) {
+		err = errors.Join(err, inj.bounded(inj.rulesOn(partition, links[i])))
+		sleep(inj.ctx, pause)
+	}
+	sleep(inj.ctx, pause)
+	for _, i := range r.Perm(len(links)) {
+		err = errors.Join(err, inj.bounded(inj.rulesOff(partition, links[i])))
+		sleep(inj.ctx, pause)
+	}
+	return err
+}
+
+// seed derives a seed for the fault's own random choices from its start time and text.
+func (f Fault) seed() uint64 {
+	sum := fnv.New64a()
+	fmt.Fprint(sum, f.At, f)
+	return sum.Sum64()
+}
+
+// repeatable lists the operations whose response a LostResponse fault drops. The rule would make a
+// retried write take effect twice, which the checkers would rightly report.
+const repeatable = "Encrypt,Decrypt,ReEncrypt,GenerateDataKey,GenerateDataKeyWithoutPlaintext,Sign,Verify," +
+	"GenerateMac,VerifyMac,DescribeKey,GetPublicKey,ListKeys,ListAliases,ListGrants"
+
+// ruleFault returns the inject function that adds a fault rule to the gateway.
+func ruleFault(effect rules.Effect) func(*injector, Fault, []string) error {
+	return func(inj *injector, f Fault, regions []string) error {
+		api, err := controlapi.ForCluster(inj.c.Client())
+		if err != nil {
+			return err
+		}
+		rule := rules.Rule{
+			Effect:      effect,
+			Region:      regions[0],
+			Probability: rules.Probability(f.P),
+			Seed:        f.seed(),
+			Mode:        f.Mode,
+			Attempts:    f.Attempts,
+			For:         f.For.String(), // ends the fault even if this process is killed
+		}
+		switch effect {
+		case rules.Latency:
+			rule.Latency = rules.Delay(f.By.String())
+		case rules.LostResponse:
+			rule.Operation = repeatable
+		}
+		err = inj.bounded(func(ctx context.Context) (err error) {
+			rule, err = api.AddRule(ctx, rule)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		sleep(inj.ctx, f.For)
+		return inj.bounded(func(ctx context.Context) error {
+			_, err := api.RemoveRule(ctx, rule.ID)
+			return err
+		})
+	}
+}
+
+// lag replaces the lag profile, and then restores it.
+func (inj *injector) lag(f Fault, _ []string) error {
+	settings, err := inj.c.Client().ReplicationSettings()
+	if err != nil {
+		return err
+	}
+	set := func(p lagprofile.Profile) action {
+		return func(ctx context.Context) error {
+			return inj.c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = p })
+		}
+	}
+	lagged := settings.Lag.With(lagprofile.Link{}, true, "", lagprofile.Fixed(f.By))
+	return inj.during(f.For, set(lagged), set(settings.Lag))
+}
+
+func (inj *injector) rotate(Fault, []string) error {
+	return inj.atPrimaries(func(ctx context.Context, primary *kms.Client, key string) error {
+		_, err := primary.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key})
+		return err
+	})
+}
+
+func (inj *injector) movePrimary(_ Fault, regions []string) error {
+	return inj.atPrimaries(func(ctx context.Context, primary *kms.Client, key string) error {
+		_, err := primary.UpdatePrimaryRegion(ctx, &kms.UpdatePrimaryRegionInput{KeyId: &key, PrimaryRegion: &regions[0]})
+		return err
+	})
+}
+
+// atPrimaries sends a request to the primary of each multi-Region key, as the key's account. It skips the
+// keys that reject the request, such as those pending deletion. The requests go directly to a node, so
+// that fault rules do not affect them and the gateway does not list them as a client's.
+func (inj *injector) atPrimaries(send func(ctx context.Context, primary *kms.Client, key string) error) error {
+	const directly = 1 // see clientFactory.address
+	factory := newClientFactory(inj.c.File, inj.c.Program.Network, inj.rec)
+	defer factory.http.CloseIdleConnections()
+	return inj.bounded(func(ctx context.Context) error {
+		held, silent := inj.c.Client().EveryKey(ctx, 0)
+		for _, key := range view.KeysOf(inj.c.File.Names(), silent, held.States).Rows {
+			if !strings.HasPrefix(key.Key, "mrk-") || inj.ctx.Err() != nil {
+				continue
+			}
+			options := factory.client(history.Client{Name: inj.owner, Region: key.Primary}, directly).Options()
+			options.Credentials = credentials.NewStaticCredentialsProvider(key.Account, "test", "")
+			call, cancel := context.WithTimeout(ctx, callTimeout)
+			err := send(call, kms.New(options), key.Key)
+			cancel()
+			if err != nil && !isRejection(err) {
+				return fmt.Errorf("%w: key %s: %w", cluster.ErrUnknown, key.Key, err)
+			}
+		}
+		return nil
+	})
+}
+
+// isRejection reports whether err is an API error that blames the request.
+func isRejection(err error) bool {
+	var response interface{ HTTPStatusCode() int }
+	var apiErr smithy.APIError
+	return errors.As(err, &apiErr) && errors.As(err, &response) &&
+		response.HTTPStatusCode() < http.StatusInternalServerError
+}
+
+// hardware injects a fault of a simulated machine. Afterwards it starts the nodes, which may have exited.
+func (inj *injector) hardware(f Fault, nodes []string) error {
+	var repair func()
+	begin := func(ctx context.Context) (err error) {
+		repair, err = inj.breakHardware(ctx, f, nodes)
+		return err
+	}
+	return inj.during(f.For, begin, func(ctx context.Context) error {
+		if repair != nil {
+			repair()
+		}
+		return inj.start(nodes)(ctx)
+	})
+}
+
+// corruptFor is how long a node with a damaged file may run before it is replaced.
+const corruptFor = 5 * time.Second
+
+func (inj *injector) corrupt(f Fault, nodes []string) error {
+	if err := inj.bounded(inj.nodes((*cluster.Cluster).Kill, nodes)); err != nil {
+		return err
+	}
+	repair, err := inj.breakHardware(inj.cleanupCtx, f, nodes)
+	if err != nil {
+		return errors.Join(err, inj.bounded(inj.start(nodes)))
+	}
+	defer repair()
+	ctx, cancel := context.WithTimeout(inj.cleanupCtx, corruptFor)
+	defer cancel()
+	_ = inj.c.Start(ctx, nodes...) // the node may refuse to start
+	<-ctx.Done()
+	return inj.replace(f, nodes)
+}

@@ -1,0 +1,258 @@
+package chaos
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/keyengine/typo"
+	"github.com/meridian-kms/meridian/region/fault"
+)
+
+// Kind identifies a type of injected fault.
+type Kind string
+
+// Fault kinds. A fault's target is a Region, a node (us-east-1/2), the Raft leader
+// (us-east-1/leader), or the leader plus enough followers to form a majority (us-east-1/majority).
+const (
+	Kill       Kind = "kill"
+	Pause      Kind = "pause"
+	Cut        Kind = "cut"
+	OneWay     Kind = "one-way"
+	Flap       Kind = "flap"
+	Isolate    Kind = "isolate"
+	Swizzle    Kind = "swizzle"
+	Delay      Kind = "delay"
+	Drop       Kind = "drop"
+	Duplicate  Kind = "duplicate"
+	WipeBroker Kind = "wipe-broker"
+	Clock      Kind = "clock"
+	Roll       Kind = "roll"
+	Replace    Kind = "replace"
+	Add        Kind = "add"
+	Remove     Kind = "remove"
+
+	Outage       Kind = "outage"
+	Latency      Kind = "latency"
+	Throttle     Kind = "throttle"
+	Error        Kind = "error"
+	LostResponse Kind = "lost-response"
+	Lag          Kind = "lag"
+	Rotate       Kind = "rotate"
+	MovePrimary  Kind = "move-primary"
+)
+
+// A kindSpec declares a kind of fault. Parsing, validation, injection, generation, the report and the
+// manual's table all derive from it.
+type kindSpec struct {
+	kind    Kind
+	aliases []string // other names that schedules and --faults accept
+	effect  string   // for the manual and the report
+
+	places    int        // the number of targets
+	targets   targetForm // what each may be
+	arguments []argument
+	lasts     bool // takes a duration, after which it is undone
+
+	stops     bool // the target's nodes stop serving, so a Region can lose its quorum
+	exclusive bool // waits for other such faults in the target's Region, as any fault on a single node does
+	simulated bool // needs [Options.Hardware]
+
+	// inject injects the fault into the resolved targets and undoes it.
+	inject func(inj *injector, f Fault, places []string) error
+	// generate is set for the kinds that [GenerateSchedule] omits and [GenerateFaults] can select.
+	generate faultGenerator
+}
+
+// A targetForm is a set of ways to name a fault's target.
+type targetForm int
+
+const (
+	aRegion targetForm = 1 << iota
+	aNode              // by number, or the leader
+	aMajority
+
+	aPlace    = aRegion | aNode
+	anyTarget = aPlace | aMajority
+)
+
+// kindSpecs returns the table of faults.
+func kindSpecs() []kindSpec {
+	latency := durationArgument("by", "delay", time.Nanosecond, fault.MaxLatency)
+	someRequests := []argument{probabilityArgument(false), attemptsArgument()}
+	return []kindSpec{{
+		kind: Kill, places: 1, targets: anyTarget, lasts: true, stops: true, exclusive: true,
+		effect: "Kills nodes with SIGKILL, and then restarts them",
+		inject: (*injector).kill,
+	}, {
+		kind: Pause, places: 1, targets: anyTarget, lasts: true, stops: true, exclusive: true,
+		effect: "Pauses nodes with SIGSTOP",
+		inject: (*injector).pause,
+	}, {
+		kind: Cut, aliases: []string{string(fault.Partition)}, places: 2, targets: aPlace, lasts: true,
+		effect: "Partitions the targets",
+		inject: networkFault(fault.Rule{Kind: fault.Partition}, (*injector).pair),
+	}, {
+		kind: OneWay, places: 2, targets: aPlace, lasts: true,
+		effect: "Blocks traffic from the first target to the second",
+		inject: networkFault(fault.Rule{Kind: fault.Partition, OneWay: true}, (*injector).pair),
+	}, {
+		kind: Flap, places: 2, targets: aPlace, lasts: true,
+		effect: "Partitions and heals the targets repeatedly",
+		inject: (*injector).flap,
+	}, {
+		kind: Isolate, places: 1, targets: aPlace, lasts: true,
+		effect: "Partitions the target from all others",
+		inject: networkFault(fault.Rule{Kind: fault.Partition}, (*injector).linksOf),
+	}, {
+		kind: Swizzle, lasts: true,
+		effect: "Cuts the links between Regions one at a time, then heals them in another order",
+		inject: (*injector).swizzle,
+	}, {
+		kind: Delay, places: 2, targets: aPlace, arguments: []argument{latency}, lasts: true,
+		effect: "Delays messages",
+		inject: networkFault(fault.Rule{Kind: fault.Delay}, (*injector).pair),
+	}, {
+		kind: Drop, places: 2, targets: aPlace, arguments: []argument{probabilityArgument(true)}, lasts: true,
+		effect: "Drops messages; inside a Region, resets connections",
+		inject: networkFault(fault.Rule{Kind: fault.Drop}, (*injector).pair),
+	}, {
+		kind: Duplicate, places: 2, targets: aPlace, arguments: []argument{probabilityArgument(true)}, lasts: true,
+		effect: "Duplicates messages; inside a Region, resets connections",
+		inject: networkFault(fault.Rule{Kind: fault.Duplicate}, (*injector).pair),
+	}, {
+		kind: WipeBroker, lasts: true,
+		effect: "Drops all messages between Regions",
+		inject: networkFault(fault.Rule{Kind: fault.Drop, P: 1}, (*injector).allLinks),
+	}, {
+		kind: Clock, arguments: []argument{durationArgument("ahead", "clock jump", time.Second, maxJump)},
+		effect: "Advances the clock of every Region",
+		inject: (*injector).advanceClock,
+	}, {
+		kind: Roll, places: 1, targets: aRegion, exclusive: true,
+		effect: "Restarts the nodes one at a time",
+		inject: (*injector).roll,
+	}, {
+		kind: Replace, places: 1, targets: aNode, exclusive: true,
+		effect: "Destroys the node's disk and replaces the node",
+		inject: (*injector).replace,
+	}, {
+		kind: Add, places: 1, targets: aRegion, lasts: true, exclusive: true,
+		effect: "Adds a node, and then removes it",
+		inject: (*injector).resize,
+	}, {
+		kind: Remove, places: 1, targets: aNode, lasts: true, exclusive: true,
+		effect: "Removes the node, and then adds one with its name",
+		inject: (*injector).resize,
+	}, {
+		kind: Outage, places: 1, targets: aRegion, arguments: []argument{modeArgument()}, lasts: true,
+		effect: "Makes the Region unavailable at the gateway",
+		inject: ruleFault(rules.Outage), generate: generateOutage,
+	}, {
+		kind: Latency, places: 1, targets: aRegion, arguments: []argument{latency}, lasts: true,
+		effect: "Delays requests",
+		inject: ruleFault(rules.Latency), generate: withAmount(lasting(Latency, 1000, 5000, oneRegion), 20, 500),
+	}, {
+		kind: Throttle, places: 1, targets: aRegion, arguments: someRequests, lasts: true,
+		effect: "Responds with `ThrottlingException`",
+		inject: ruleFault(rules.Throttle), generate: withProbability(lasting(Throttle, 1000, 4000, oneRegion)),
+	}, {
+		kind: Error, places: 1, targets: aRegion, arguments: someRequests, lasts: true,
+		effect: "Responds with `KMSInternalException`",
+		inject: ruleFault(rules.Error), generate: withProbability(lasting(Error, 1000, 4000, oneRegion)),
+	}, {
+		kind: LostResponse, places: 1, targets: aRegion, arguments: someRequests, lasts: true,
+		effect:   "Executes reads and cryptographic requests, then closes the connection",
+		inject:   ruleFault(rules.LostResponse),
+		generate: withProbability(lasting(LostResponse, 1000, 4000, oneRegion)),
+	}, {
+		kind: Lag, arguments: []argument{latency}, lasts: true,
+		effect: "Delays replication between all Regions",
+		inject: (*injector).lag, generate: withAmount(lasting(Lag, 2000, 8000, noTarget), 500, 5000),
+	}, {
+		kind:   Rotate,
+		effect: "Rotates every multi-Region key",
+		inject: (*injector).rotate, generate: func(*lane) Fault { return Fault{Kind: Rotate} },
+	}, {
+		kind: MovePrimary, places: 1, targets: aRegion,
+		effect:   "Makes every replica in the Region the primary",
+		inject:   (*injector).movePrimary,
+		generate: func(l *lane) Fault { return Fault{Kind: MovePrimary, Places: oneRegion(l)} },
+	}, {
+		kind: "power-loss", places: 1, targets: anyTarget, lasts: true, stops: true, exclusive: true, simulated: true,
+		effect: "Cuts the power: the state store keeps only some unsynced blocks, and peers get no replies",
+		inject: (*injector).hardware, generate: lasting("power-loss", 500, 5000, nodeOrRegion),
+	}, {
+		kind: "slow-disk", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
+		arguments: []argument{latency},
+		effect:    "Delays each write by a random time up to the given one",
+		inject:    (*injector).hardware, generate: withAmount(lasting("slow-disk", 1000, 6000, oneNode), 10, 200),
+	}, {
+		kind: "hung-disk", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
+		effect: "Blocks all writes; the node exits after 30 seconds",
+		inject: (*injector).hardware, generate: lasting("hung-disk", 1000, 40_000, oneNode),
+	}, {
+		kind: "corrupt", places: 1, targets: aNode, exclusive: true, simulated: true,
+		effect: "Kills the node, damages one of its files and restarts it. Five seconds later, replaces it",
+		inject: (*injector).corrupt, generate: func(l *lane) Fault { return Fault{Kind: "corrupt", Places: oneNode(l)} },
+	}, {
+		kind: "skew", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
+		arguments: []argument{durationArgument("by", "clock skew", -maxJump, maxJump)},
+		effect:    "Makes the node's clock jump ahead or, with a negative duration, back",
+		inject:    (*injector).hardware, generate: generateSkew,
+	}}
+}
+
+// specOf returns the kind of fault with the given name or alias.
+func specOf(name Kind) (kindSpec, error) {
+	var names []string
+	for _, s := range kindSpecs() {
+		if s.kind == name || slices.Contains(s.aliases, string(name)) {
+			return s, nil
+		}
+		names = append(names, string(s.kind))
+	}
+	slices.Sort(names)
+	return kindSpec{}, fmt.Errorf("unknown fault %.60q%s; valid faults are %s",
+		name, typo.Hint(string(name), names), strings.Join(names, ", "))
+}
+
+// spec returns the declaration of the fault's kind, which is empty if the kind is unknown.
+func (f Fault) spec() kindSpec {
+	s, _ := specOf(f.Kind)
+	return s
+}
+
+// ParseKinds returns the kinds of fault with the given names or aliases. The name "all" stands for
+// every kind that a cluster of processes supports.
+func ParseKinds(names []string) ([]Kind, error) {
+	var kinds []Kind
+	for _, name := range names {
+		if name == "all" {
+			kinds = append(kinds, Kinds(false)...)
+			continue
+		}
+		s, err := specOf(Kind(strings.TrimSpace(name)))
+		if err != nil {
+			return nil, err
+		}
+		kinds = append(kinds, s.kind)
+	}
+	return kinds, nil
+}
+
+// Kinds returns the kinds of fault that a cluster of processes supports, or those of a simulated one.
+func Kinds(simulated bool) []Kind {
+	var kinds []Kind
+	for _, s := range kindSpecs() {
+		if (simulated && s.kind != Pause) || (!simulated && !s.simulated) {
+			kinds = append(kinds, s.kind)
+		}
+	}
+	return kinds
+}
+
+// effect describes the kind in plain text.
+func (k Kind) effect() string { return strings.ReplaceAll(Fault{Kind: k}.spec().effect, "`", "") }

@@ -1,0 +1,99 @@
+package chaos
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/region/fault"
+)
+
+// TestManualListsEveryFault compares the table in docs/chaos.md with kindSpecs.
+func TestManualListsEveryFault(t *testing.T) {
+	const path, begin, end = "../../docs/chaos.md", "<!-- faults -->\n", "<!-- /faults -->"
+	forms := map[targetForm]string{aRegion: " REGION", aNode: " NODE", aPlace: " TARGET", anyTarget: " NODES"}
+	table := "| Fault | Effect |\n|---|---|\n"
+	for _, s := range kindSpecs() {
+		usage := string(s.kind) + strings.Repeat(forms[s.targets], s.places)
+		for _, a := range s.arguments {
+			usage += " " + a.usage
+		}
+		if s.lasts {
+			usage += " for DURATION"
+		}
+		var mark string
+		switch {
+		case s.simulated:
+			mark = " ‡"
+		case s.generate != nil:
+			mark = " †"
+		}
+		for _, alias := range s.aliases {
+			mark += ", or `" + alias + "`"
+		}
+		table += fmt.Sprintf("| `%s`%s | %s |\n", strings.NewReplacer("DURATION", "D", "PROBABILITY", "P").Replace(usage),
+			mark, s.effect)
+	}
+	page, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, rest, _ := strings.Cut(string(page), begin)
+	got, after, _ := strings.Cut(rest, end)
+	if *update {
+		if err := os.WriteFile(path, []byte(before+begin+table+end+after), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if got != table {
+		t.Errorf("%s is out of date (regenerate with -update); its table should be:\n%s", path, table)
+	}
+}
+
+// Schedules accept the names that the commands and the control API have for the same faults.
+func TestSchedulesShareTheVocabulary(t *testing.T) {
+	names := []string{string(fault.Partition), string(fault.Delay), string(fault.Drop), string(fault.Duplicate)}
+	for _, effect := range rules.Effects() {
+		if effect != rules.StaleRead && effect != rules.ShortPage { // these change what a response says
+			names = append(names, string(effect))
+		}
+	}
+	if _, err := ParseKinds(names); err != nil {
+		t.Error(err)
+	}
+	s, err := ParseSchedule("1s partition a b for 2s")
+	if err != nil || s[0].String() != "cut a b for 2s" {
+		t.Errorf("got %v, %v", s, err)
+	}
+}
+
+func TestGenerateFaults(t *testing.T) {
+	for _, spec := range kindSpecs() {
+		s := GenerateFaults(3, threeRegions(), 2*time.Minute, []Kind{spec.kind})
+		if len(s) == 0 || slices.ContainsFunc(s, func(f Fault) bool { return f.Kind != spec.kind }) {
+			t.Errorf("the schedule for %s is:\n%s", spec.kind, s)
+		}
+		again, err := ParseSchedule(s.String())
+		if err != nil || !reflect.DeepEqual(s, again) {
+			t.Errorf("the schedule does not round-trip (%v):\n%s%s", err, s, again)
+		}
+	}
+	single := Shape{Regions: []string{"us-east-1"}, Nodes: 1}
+	if s := GenerateFaults(3, single, time.Minute, []Kind{"corrupt", "skew", "hung-disk", Drop}); len(s) > 0 {
+		t.Errorf("a single node cannot survive:\n%s", s)
+	}
+}
+
+func TestParseKinds(t *testing.T) {
+	all, err := ParseKinds([]string{"all"})
+	if err != nil || !slices.Contains(all, Pause) || slices.Contains(all, "power-loss") {
+		t.Errorf("all is %v, %v", all, err)
+	}
+	if _, err := ParseKinds([]string{"kill", "throtle"}); err == nil || !strings.Contains(err.Error(), "throttle?") {
+		t.Errorf("got %v, want a suggestion", err)
+	}
+}

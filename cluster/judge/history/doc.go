@@ -10,8 +10,8 @@
 //	h, err := history.Read(file)
 //
 // A [Recorder] writes JSON Lines in order of completion, either as AWS SDK middleware or from a
-// proxy. It replaces plaintexts and ciphertexts with HMACs under a random key that is never stored,
-// so a history reveals only which values are equal. It does not record grant tokens.
+// proxy. It replaces plaintexts, ciphertexts, signatures, key policies and grant tokens with HMACs
+// under a random key that is never stored, so a history reveals only which values are equal.
 //
 // A Recorder is safe for concurrent use and starts no goroutines.
 package history

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
@@ -8,6 +9,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/customkey"
 )
 
 // fields is a decoded JSON request or response body, keyed by AWS field name. Binary values remain
@@ -40,6 +44,43 @@ func (f fields) object(name string) fields {
 	return o
 }
 
+func (f fields) number(name string) int64 {
+	n, _ := f[name].(float64)
+	return int64(n)
+}
+
+// seconds returns a timestamp in Unix seconds. It is a number on the wire, and text in an SDK struct.
+func (f fields) seconds(name string) int64 {
+	if t, err := time.Parse(time.RFC3339, f.text(name)); err == nil {
+		return t.Unix()
+	}
+	return f.number(name)
+}
+
+// tags returns the field Tags, without the tags that choose a key's ID and its secret material.
+func (f fields) tags() map[string]string {
+	tags := map[string]string{}
+	f.each("Tags", func(tag fields) { tags[tag.text("TagKey")] = tag.text("TagValue") })
+	delete(tags, customkey.MaterialTag)
+	delete(tags, "_custom_id_")
+	return tags
+}
+
+// tagChange returns the tags that a request sets or removes, or nil.
+func (f fields) tagChange() *TagChange {
+	change := &TagChange{Set: f.tags()}
+	names, _ := f["TagKeys"].([]any)
+	for _, item := range names {
+		if name, ok := item.(string); ok {
+			change.Remove = append(change.Remove, name)
+		}
+	}
+	if len(change.Set)+len(change.Remove) == 0 {
+		return nil
+	}
+	return change
+}
+
 // each calls do for each JSON object in the named array field.
 func (f fields) each(name string, do func(fields)) {
 	list, _ := f[name].([]any)
@@ -66,12 +107,26 @@ func (d digest) of(text string) string {
 // ofCiphertext fingerprints the ciphertext in f together with the encryption context of the request.
 // The same ciphertext with another context is a different one, which KMS must reject.
 func (d digest) ofCiphertext(f, context fields) string {
-	text := f.text("CiphertextBlob")
+	text := cmp.Or(f.text("CiphertextBlob"), f.text("PrivateKeyCiphertextBlob"))
 	if text != "" && len(context) > 0 {
 		sorted, _ := json.Marshal(context) // cannot fail for decoded JSON
 		text += string(sorted)
 	}
 	return d.of(text)
+}
+
+// ofSignature fingerprints the signature or MAC in f together with what the request says it covers.
+func (d digest) ofSignature(f, request fields) string {
+	signature := cmp.Or(f.text("Signature"), f.text("Mac"))
+	if signature == "" {
+		return ""
+	}
+	return d.of(strings.Join([]string{
+		signature,
+		request.text("Message"),
+		cmp.Or(request.text("MessageType"), "RAW"),
+		cmp.Or(request.text("SigningAlgorithm"), request.text("MacAlgorithm")),
+	}, " "))
 }
 
 // encryptionContext returns a request's encryption context. ReEncrypt has two, of which side selects
@@ -96,38 +151,75 @@ func parseKeyRef(text string) (key, alias string) {
 	return strings.TrimPrefix(resource, "key/"), ""
 }
 
+// accountOf returns the account in an ARN, or "" if text is not one.
+func accountOf(text string) string {
+	parts := strings.SplitN(text, ":", 6)
+	if len(parts) < 6 {
+		return ""
+	}
+	return parts[4]
+}
+
+// unless returns value, or "" if it is the usual one.
+func unless(usual, value string) string {
+	if value == usual {
+		return ""
+	}
+	return value
+}
+
 // request extracts the request fields that the consistency checkers need.
-func (d digest) request(op string, f fields) Request {
+func (d digest) request(f fields) Request {
+	algorithm := cmp.Or(f.text("EncryptionAlgorithm"), f.text("SourceEncryptionAlgorithm"))
 	a := Request{
 		Description: f.text("Description"),
+		ToRegion:    cmp.Or(f.text("ReplicaRegion"), f.text("PrimaryRegion")),
 		Blob:        d.ofCiphertext(f, f.encryptionContext("Source")),
 		Plain:       d.of(f.text("Plaintext")),
 		MultiRegion: f.flag("MultiRegion"),
 		DryRun:      f.flag("DryRun"),
 		Grant:       f.text("GrantId"),
 		Page:        f.text("Marker") != "",
+		Tags:        f.tagChange(),
+		Policy:      d.ofPolicy(f.text("Policy")),
+		PolicyName:  unless("default", f.text("PolicyName")),
+		Days:        int(cmp.Or(f.number("PendingWindowInDays"), f.number("RotationPeriodInDays"))),
+		Material:    f.text("KeyMaterialId"),
+		NewMaterial: f.text("ImportType") == "NEW_KEY_MATERIAL",
+		ValidTo:     f.seconds("ValidTo"),
+		Algorithm:   unless("SYMMETRIC_DEFAULT", algorithm),
+		Signature:   d.ofSignature(f, f),
+		GrantName:   f.text("Name"),
+		Token:       d.of(f.text("GrantToken")),
+		Filtered:    f.text("GranteePrincipal") != "" || f.text("GranteeServicePrincipal") != "",
 	}
-	a.Key, a.Alias = parseKeyRef(f.text("KeyId"))
-	if n := f.text("AliasName"); n != "" {
-		a.Alias = n
+	if f["Operations"] != nil { // CreateGrant names a grantee too
+		a.Filtered = false
+	}
+	named := cmp.Or(f.text("KeyId"), f.text("DestinationKeyId"))
+	a.Key, a.Alias = parseKeyRef(named)
+	a.Named = unless(cmp.Or(a.Key, a.Alias), named)
+	if name := f.text("AliasName"); name != "" {
+		a.Alias = name
 		a.Target, _ = parseKeyRef(f.text("TargetKeyId"))
-	}
-	a.ToRegion = f.text("ReplicaRegion")
-	if op == "UpdatePrimaryRegion" {
-		a.ToRegion = f.text("PrimaryRegion")
+		a.Named = unless(a.Target, f.text("TargetKeyId"))
 	}
 	return a
 }
 
-// response extracts the response fields that the consistency checkers need.
-func (d digest) response(request, f fields) Response {
+// response extracts the fields of e's response that the consistency checkers need.
+func (d digest) response(e *Entry, request, f fields) Response {
 	a := Response{
-		Material: f.text("KeyMaterialId"),
-		Grant:    f.text("GrantId"),
-		Blob:     d.ofCiphertext(f, request.encryptionContext("Destination")),
-		Plain:    d.of(f.text("Plaintext")),
-		More:     f.flag("Truncated"),
-		State:    f.text("KeyState"),
+		Material:  cmp.Or(f.text("KeyMaterialId"), f.text("DestinationKeyMaterialId")),
+		Grant:     f.text("GrantId"),
+		Blob:      d.ofCiphertext(f, request.encryptionContext("Destination")),
+		Plain:     d.of(cmp.Or(f.text("Plaintext"), f.text("PrivateKeyPlaintext"))),
+		More:      f.flag("Truncated"),
+		State:     f.text("KeyState"),
+		Owner:     accountOf(f.text("KeyId")),
+		Policy:    d.ofPolicy(f.text("Policy")),
+		Signature: d.ofSignature(f, request),
+		Token:     d.of(f.text("GrantToken")),
 	}
 	a.Key, _ = parseKeyRef(f.text("KeyId"))
 	for _, field := range []string{"KeyMetadata", "ReplicaKeyMetadata"} {
@@ -135,6 +227,26 @@ func (d digest) response(request, f fields) Response {
 			a.setMetadata(m)
 		}
 	}
+	a.Owner = unless(cmp.Or(e.Account, DefaultAccount), a.Owner)
+	a.setLists(f)
+	switch e.Operation {
+	case "CreateKey":
+		a.Created = f.object("KeyMetadata").seconds("CreationDate")
+	case "ListResourceTags":
+		a.Tags = f.tags()
+	case "GetKeyRotationStatus":
+		a.Rotation = &Rotation{
+			Enabled:    f.flag("KeyRotationEnabled"),
+			Days:       int(f.number("RotationPeriodInDays")),
+			InProgress: f["OnDemandRotationStartDate"] != nil,
+		}
+	}
+	return a
+}
+
+// setLists copies the items of a list response into a.
+func (a *Response) setLists(f fields) {
+	f.each("Keys", func(key fields) { a.Keys = append(a.Keys, key.text("KeyId")) })
 	f.each("Grants", func(g fields) { a.Grants = append(a.Grants, g.text("GrantId")) })
 	slices.Sort(a.Grants)
 	f.each("Aliases", func(alias fields) {
@@ -145,13 +257,22 @@ func (d digest) response(request, f fields) Response {
 			a.Aliases[alias.text("AliasName")] = target
 		}
 	})
-	return a
+	f.each("Rotations", func(r fields) {
+		if r["RotationDate"] != nil {
+			a.Rotations = append(a.Rotations, r.text("KeyMaterialId"))
+		}
+	})
 }
 
 // setMetadata copies the relevant fields of a KMS KeyMetadata object into a.
 func (a *Response) setMetadata(m fields) {
-	a.Key, a.State, a.Description = m.text("KeyId"), m.text("KeyState"), m.text("Description")
-	a.Material, a.MultiRegion = m.text("CurrentKeyMaterialId"), m.flag("MultiRegion")
+	a.Key = m.text("KeyId")
+	a.Owner = accountOf(m.text("Arn"))
+	a.State = m.text("KeyState")
+	a.Description = m.text("Description")
+	a.Origin = unless("AWS_KMS", m.text("Origin"))
+	a.Material = m.text("CurrentKeyMaterialId")
+	a.MultiRegion = m.flag("MultiRegion")
 	regions := m.object("MultiRegionConfiguration")
 	if regions == nil {
 		return

@@ -6,12 +6,17 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 )
 
 // Format is the version of the history file format. Read rejects other versions.
 const Format = 1
+
+// Detail is the revision of the fields and marks that a [Recorder] writes. Revisions only add to the
+// format. A history without one cannot tell an empty field from one that was not recorded.
+const Detail = 1
 
 // Size limits that Read enforces on a history file.
 const (
@@ -35,6 +40,9 @@ type Header struct {
 	Cluster string `json:"cluster,omitempty"` // cluster ID
 	Seed    uint64 `json:"seed,omitempty"`    // random seed of the recorded workload, if any
 	About   string `json:"about,omitempty"`
+
+	Detail int       `json:"detail,omitempty"` // see [Detail]; 0 in the recordings of earlier releases
+	Began  time.Time `json:"began,omitzero"`   // wall-clock time of the history's time 0
 }
 
 // Outcome is the result of a request from the client's point of view.
@@ -65,6 +73,11 @@ type Entry struct {
 	Injected  string   `json:"injected,omitempty"` // effect of the fault rule that applied, if any
 	Ask       Request  `json:"ask,omitzero"`
 	Answer    Response `json:"answer,omitzero"`
+
+	// DefaultLevel is the cluster's consistency level, if it has one and the request names none.
+	DefaultLevel string `json:"defaultLevel,omitempty"`
+	// Invocation is equal for the attempts of one write, if a proxy recorded each attempt.
+	Invocation string `json:"invocation,omitempty"`
 }
 
 // Request holds the request parameters that the consistency checkers need.
@@ -80,6 +93,28 @@ type Request struct {
 	MultiRegion bool   `json:"multiRegion,omitempty"`
 	DryRun      bool   `json:"dryRun,omitempty"`
 	Page        bool   `json:"page,omitempty"` // the request has a pagination marker
+
+	// Named is the identifier from which Key, Alias or Target was taken, if it differs from it. An
+	// ARN also names a Region and an account.
+	Named       string     `json:"named,omitempty"`
+	Tags        *TagChange `json:"tags,omitempty"`
+	Policy      string     `json:"policy,omitempty"`     // see [DefaultPolicy]
+	PolicyName  string     `json:"policyName,omitempty"` // empty for "default"
+	Days        int        `json:"days,omitempty"`       // waiting period or rotation period
+	Material    string     `json:"material,omitempty"`   // key material ID
+	NewMaterial bool       `json:"newMaterial,omitempty"`
+	ValidTo     int64      `json:"validTo,omitempty"`   // expiry of imported material, in Unix seconds
+	Algorithm   string     `json:"algorithm,omitempty"` // asymmetric algorithm that applies to Blob or Plain
+	Signature   string     `json:"signature,omitempty"` // HMAC of a signature or MAC with its message
+	GrantName   string     `json:"grantName,omitempty"`
+	Token       string     `json:"token,omitempty"`    // HMAC of the token of the grant to retire
+	Filtered    bool       `json:"filtered,omitempty"` // ListGrants selects one grantee
+}
+
+// TagChange holds the tags that a request sets, and the tag keys that it removes.
+type TagChange struct {
+	Set    map[string]string `json:"set,omitempty"`
+	Remove []string          `json:"remove,omitempty"`
 }
 
 // Response holds the response fields that the consistency checkers need.
@@ -97,17 +132,25 @@ type Response struct {
 	Blob        string            `json:"blob,omitempty"`    // HMAC of the ciphertext and its encryption context
 	Plain       string            `json:"plain,omitempty"`   // HMAC of the plaintext
 	More        bool              `json:"more,omitempty"`    // the list response is truncated
+
+	Owner     string            `json:"owner,omitempty"`   // account of Key, if it is not the caller's
+	Origin    string            `json:"origin,omitempty"`  // origin of the key material; empty for AWS_KMS
+	Created   int64             `json:"created,omitempty"` // Region time of CreateKey, in Unix seconds
+	Tags      map[string]string `json:"tags,omitempty"`
+	Policy    string            `json:"policy,omitempty"` // see [DefaultPolicy]
+	Rotation  *Rotation         `json:"rotation,omitempty"`
+	Rotations []string          `json:"rotations,omitempty"` // material IDs that rotations made current, oldest first
+	Keys      []string          `json:"keys,omitempty"`
+	Signature string            `json:"signature,omitempty"` // HMAC of a signature or MAC with its message
+	Token     string            `json:"token,omitempty"`     // HMAC of the new grant's token
 }
 
-// A Mark is a timestamped annotation in a history, such as the start or end of an injected fault.
-type Mark struct {
-	Text string `json:"mark"`
-	At   int64  `json:"at"` // nanoseconds since recording began
+// Rotation is the response of GetKeyRotationStatus.
+type Rotation struct {
+	Enabled    bool `json:"enabled"`
+	Days       int  `json:"days,omitempty"`
+	InProgress bool `json:"inProgress,omitempty"` // an on-demand rotation has started and not ended
 }
-
-// Quiet is the text of the mark that signals that writes have stopped and all faults are healed.
-// Reads after this mark are checked for convergence.
-const Quiet = "quiet"
 
 // line decodes a history line after the header, which holds either an Entry or a Mark.
 type line struct {
@@ -147,7 +190,8 @@ func (h *History) add(text []byte) error {
 	}
 	switch {
 	case l.Mark != nil && l.Entry != nil:
-		return errors.New("the line mixes call and mark fields: a history line is either an API call or a marker, not both")
+		return errors.New("the line mixes call and mark fields: " +
+			"a history line is either an API call or a marker, not both")
 	case l.Mark != nil:
 		h.Marks = append(h.Marks, *l.Mark)
 		return nil
@@ -180,7 +224,8 @@ func (h *History) parseHeader(text []byte) error {
 	case h.Header.Format == 0:
 		return errors.New(`invalid history header: the first line must be like {"history":1}`)
 	case h.Header.Format != Format:
-		return fmt.Errorf("the history has format %d; this version of meridian reads format %d", h.Header.Format, Format)
+		return fmt.Errorf("the history has format %d; this version of meridian reads format %d",
+			h.Header.Format, Format)
 	}
 	return nil
 }
@@ -206,11 +251,12 @@ func (e *Entry) validate() error {
 // String formats the entry as one human-readable line.
 func (e Entry) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%-8s %-14s %9.3f–%9.3f ms  %s", e.Client, e.Region, float64(e.Start)/1e6, float64(e.End)/1e6, e.Operation)
+	fmt.Fprintf(&b, "%-8s %-14s ", e.Client, e.Region)
+	fmt.Fprintf(&b, "%9.3f–%9.3f ms  %s", float64(e.Start)/1e6, float64(e.End)/1e6, e.Operation)
 	if e.Level != "" {
 		fmt.Fprintf(&b, " [%s]", e.Level)
 	}
-	request, _ := json.Marshal(e.Ask) // cannot fail: only strings and bools
+	request, _ := json.Marshal(e.Ask) // these types always encode
 	fmt.Fprintf(&b, " %s → ", request)
 	switch e.Outcome {
 	case OK:

@@ -20,6 +20,9 @@ type Client struct {
 	Name   string
 	Region string
 	Level  string // consistency level sent with each request, if not empty
+
+	Account      string // the account of the client's credentials; empty for the default account
+	DefaultLevel string // the cluster's consistency level, if it has one
 }
 
 // Middleware returns an option for kms.Options.APIOptions that records each request, with its
@@ -46,9 +49,14 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 				op := awsmiddleware.GetOperationName(ctx)
 				request := fieldsOf(in.Parameters)
 				e := Entry{
-					Client: c.Name, Region: c.Region, Level: c.Level, Operation: op,
-					Start: r.Now(), Ask: r.digest.request(op, request),
+					Client:    c.Name,
+					Region:    c.Region,
+					Account:   unless(DefaultAccount, c.Account),
+					Operation: op,
+					Start:     r.Now(),
+					Ask:       r.digest.request(request),
 				}
+				e.setLevel(c.Level, c.DefaultLevel)
 				if sends {
 					e.After = newest.newest()
 				}
@@ -56,7 +64,7 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 				e.End = r.Now()
 				r.setOutcome(&e, request, out.Result, meta, err)
 				newest.observe(e.Session)
-				r.write(e)
+				r.Add(e)
 				return out, meta, err
 			}), middleware.After)
 	}
@@ -68,7 +76,8 @@ func (r *Recorder) setOutcome(e *Entry, request fields, result any, meta middlew
 		e.setResponseHeaders(raw.Header)
 	}
 	if err == nil {
-		e.Outcome, e.Answer = OK, r.digest.response(request, fieldsOf(result))
+		e.Outcome = OK
+		e.Answer = r.digest.response(e, request, fieldsOf(result))
 		return
 	}
 	status := 0
@@ -85,10 +94,19 @@ func (r *Recorder) setOutcome(e *Entry, request fields, result any, meta middlew
 	e.Outcome, e.Code = outcome(e.Operation, status, apiErr.ErrorCode())
 }
 
-// setResponseHeaders copies the serving node and session token from the response headers.
+// setResponseHeaders copies what the response headers say about the node, the state and the caller.
 func (e *Entry) setResponseHeaders(h http.Header) {
 	e.Node, e.Session = h.Get("X-Meridian-Node"), h.Get("X-Meridian-Session")
+	if account := h.Get("X-Meridian-Account"); account != "" {
+		e.Account = unless(DefaultAccount, account)
+	}
+	if h.Get("X-Meridian-Stale-Position") != "" {
+		e.Injected = StaleRead
+	}
 }
+
+// StaleRead is the value of [Entry.Injected] for a response from an earlier state.
+const StaleRead = "stale-read"
 
 // session is SDK middleware that attaches the newest received session token to each request.
 type session struct {

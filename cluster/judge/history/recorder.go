@@ -8,7 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +33,7 @@ type Recorder struct {
 	w       *bufio.Writer
 	written int64
 	err     error // first write error, after which nothing is written
+	keys    map[Key]bool
 }
 
 // NewRecorder starts a history on w with the given header. Call Close to flush the history; Close
@@ -39,8 +43,10 @@ func NewRecorder(w io.Writer, h Header) (*Recorder, error) {
 	if _, err := rand.Read(key); err != nil {
 		return nil, fmt.Errorf("generate the history's hash key: %w", err)
 	}
-	r := &Recorder{began: time.Now(), digest: key, w: bufio.NewWriterSize(w, 64<<10)}
+	r := &Recorder{began: time.Now(), digest: key, w: bufio.NewWriterSize(w, 64<<10), keys: map[Key]bool{}}
 	h.Format = Format
+	h.Detail = Detail
+	h.Began = r.began.UTC()
 	r.write(h)
 	return r, r.err
 }
@@ -59,8 +65,39 @@ func (r *Recorder) Now() int64 {
 // Mark records a timestamped annotation, such as the start of an injected fault.
 func (r *Recorder) Mark(text string) { r.write(Mark{Text: text, At: r.Now()}) }
 
+// AddMark appends a mark whose times the caller has set.
+func (r *Recorder) AddMark(m Mark) { r.write(m) }
+
+// Time converts a wall-clock time to nanoseconds since recording began. It is negative for an earlier
+// time.
+func (r *Recorder) Time(t time.Time) int64 { return t.Sub(r.began).Nanoseconds() }
+
 // Add appends a request entry to the history.
-func (r *Recorder) Add(e Entry) { r.write(e) }
+func (r *Recorder) Add(e Entry) {
+	r.write(e)
+	key := Key{
+		Account: cmp.Or(e.Answer.Owner, accountOf(e.Ask.Named), e.Account, DefaultAccount),
+		ID:      cmp.Or(e.Answer.Key, e.Ask.Key, e.Ask.Target),
+	}
+	if e.Outcome == Fault || key.ID == "" {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.keys[key] = true
+}
+
+// Key identifies a KMS key in all Regions.
+type Key struct{ Account, ID string }
+
+// Keys returns the keys that the recorded requests have used or may have changed, in sorted order.
+func (r *Recorder) Keys() []Key {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.SortedFunc(maps.Keys(r.keys), func(a, b Key) int {
+		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.ID, b.ID))
+	})
+}
 
 // write appends v as one JSON line. Errors are deferred to Close, so that a recording failure does
 // not fail the client's request.
@@ -102,42 +139,53 @@ type Exchange struct {
 	Header    http.Header
 	Answer    []byte
 	Injected  string // effect of the fault rule that applied, if any
+
+	DefaultLevel string // the cluster's consistency level, if it has one
+	AccessKey    string // the caller's, to tell retries from the requests of other callers
 }
 
 // Observe records a proxied request and returns its outcome from the client's point of view.
 func (r *Recorder) Observe(s Exchange) Outcome {
 	request := parse(s.Body)
 	e := Entry{
-		Client: s.Client, Account: omitDefaultAccount(s.Account), Region: s.Region, Operation: s.Operation, Start: s.Start, End: r.Now(),
-		Level: s.Request.Get("X-Meridian-Consistency"),
-		Ask:   r.digest.request(s.Operation, request),
+		Client:    s.Client,
+		Account:   unless(DefaultAccount, s.Account),
+		Region:    s.Region,
+		Operation: s.Operation,
+		Start:     s.Start,
+		End:       r.Now(),
+		After:     requestToken(s.Request),
+		Injected:  s.Injected,
+		Ask:       r.digest.request(request),
 	}
-	e.Injected = s.Injected
-	e.After = requestToken(s.Request)
+	e.setLevel(s.Request.Get("X-Meridian-Consistency"), s.DefaultLevel)
 	e.setResponseHeaders(s.Header)
+	if id := s.Request.Get("Amz-Sdk-Invocation-Id"); id != "" && isWrite(s.Operation) {
+		e.Invocation = r.digest.of(strings.Join([]string{id, s.AccessKey, s.Region, s.Operation, string(s.Body)}, " "))
+	}
 	switch {
 	case s.Status == http.StatusOK:
-		e.Outcome, e.Answer = OK, r.digest.response(request, parse(s.Answer))
+		e.Outcome = OK
+		e.Answer = r.digest.response(&e, request, parse(s.Answer))
 	case s.Status == 0:
 		e.Outcome = Unknown
 	default:
 		apiErr := cmp.Or(kmsapi.ParseError(s.Status, s.Answer), new(kmsapi.Error))
 		e.Outcome, e.Code = outcome(s.Operation, s.Status, apiErr.Code)
 	}
-	r.write(e)
+	r.Add(e)
 	return e.Outcome
 }
 
-// omitDefaultAccount returns account, or "" if it is the default account.
-func omitDefaultAccount(account string) string {
-	if account == defaultAccount {
-		return ""
+func (e *Entry) setLevel(requested, ofCluster string) {
+	e.Level = requested
+	if requested == "" {
+		e.DefaultLevel = ofCluster
 	}
-	return account
 }
 
-// defaultAccount is the AWS account of callers whose access key does not specify one.
-const defaultAccount = "000000000000"
+// DefaultAccount is the AWS account of callers whose access key does not specify one.
+const DefaultAccount = "000000000000"
 
 // Written returns the size of the history so far in bytes, including buffered data.
 func (r *Recorder) Written() int64 {
@@ -157,8 +205,13 @@ func (r *Recorder) Flush() error {
 // may a throttled one, because an earlier attempt may have succeeded. Both are Unknown.
 func outcome(op string, status int, code string) (Outcome, string) {
 	ambiguous := status >= http.StatusInternalServerError || code == kmsapi.ThrottlingException
-	if o, ok := kmsapi.Lookup(op); ok && o.Mutating() && ambiguous || code == "" {
+	if (isWrite(op) && ambiguous) || code == "" {
 		return Unknown, code
 	}
 	return Fault, code
+}
+
+func isWrite(operation string) bool {
+	op, ok := kmsapi.Lookup(operation)
+	return ok && op.Mutating()
 }

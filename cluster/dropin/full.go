@@ -50,6 +50,9 @@ func isLocalKMS(env func(string) string, root string) bool {
 	anySet := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return env(name) != "" })
 	}
+	if anySet("KMS_PROVIDER") { // LocalStack once ran local-kms inside, and passed its variables on
+		return false
+	}
 	if anySet("KMS_REGION", "KMS_ACCOUNT_ID", "KMS_SEED_PATH", "KMS_DATA_PATH") {
 		return true
 	}

@@ -57,10 +57,14 @@ func TestFullSettings(t *testing.T) {
 		env, files m
 		want       Settings
 	}{
-		"nothing":         {nil, nil, localStack},
-		"port":            {m{"PORT": "9000"}, nil, Settings{Listen: "0.0.0.0:9000"}},
-		"script variable": {m{"KMS_KEY_ID": "orders"}, nil, localStack},
-		"seed":            {nil, m{seedFile: "Keys: []"}, localKMS(func(*Settings) {})},
+		"nothing":               {nil, nil, localStack},
+		"port":                  {m{"PORT": "9000"}, nil, Settings{Listen: "0.0.0.0:9000"}},
+		"script variable":       {m{"KMS_KEY_ID": "orders"}, nil, localStack},
+		"seed":                  {nil, m{seedFile: "Keys: []"}, localKMS(func(*Settings) {})},
+		"LocalStack's provider": {m{"KMS_PROVIDER": "local-kms"}, m{seedFile: "Keys: []", "data/x": ""}, localStack},
+		"provider, account": {m{"KMS_PROVIDER": "local-kms", "KMS_ACCOUNT_ID": "999999999999"}, nil, Settings{
+			Listen: "0.0.0.0:4566", ExtraPort: 8080, Account: "999999999999",
+		}},
 		"own seed":        {nil, m{seedFile: "# test keys\nkeys: []"}, localStack},
 		"own JSON seed":   {nil, m{seedFile: `{"keys": []}`}, localStack},
 		"client's Region": {m{"AWS_REGION": "us-west-2"}, m{seedFile: "Keys: []"}, localKMS(func(*Settings) {})},

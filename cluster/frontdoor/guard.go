@@ -3,23 +3,25 @@ package frontdoor
 import (
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/forward"
+	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// headerPrefix starts the name of every header that Meridian defines.
-const headerPrefix = "X-Meridian-"
+// internalHeaders are the request headers that only Meridian's own processes may send. Any other
+// header must reach the node, because the client may have signed it.
+var internalHeaders = [...]string{
+	forward.RequestIDHeader,
+	forward.SourceHeader,
+	trace.Header,
+	"X-Meridian-Authenticate-Only", // nodes of older releases obey it
+}
 
-// isInternalHeader reports whether only Meridian's own processes may send a request header. It lists
-// the exceptions, so a new header is internal until it is added here.
 func isInternalHeader(name string) bool {
-	if len(name) < len(headerPrefix) || !strings.EqualFold(name[:len(headerPrefix)], headerPrefix) {
-		return false
-	}
-	return name != awsjson.ConsistencyHeader && name != awsjson.SessionHeader && !strings.EqualFold(name, region.HeaderExplain)
+	return slices.ContainsFunc(internalHeaders[:], func(own string) bool { return strings.EqualFold(name, own) })
 }
 
 // stripInternalHeaders removes internal headers from a client's request. Nodes trust those headers

@@ -58,10 +58,10 @@ func guardedPaths(t *testing.T, test func(t *testing.T, h http.Handler, r *http.
 
 func TestInternalHeadersAreStripped(t *testing.T) {
 	guardedPaths(t, func(t *testing.T, h http.Handler, r *http.Request, seen func() http.Header) {
-		public := []string{"X-Meridian-Consistency", "X-Meridian-Explain", "X-Meridian-Session"}
+		public := []string{"X-Meridian-Consistency", "X-Meridian-Explain", "X-Meridian-Session", "X-Meridian-Test-Id"}
 		internal := []string{
 			"X-Meridian-Authenticate-Only", "X-Meridian-Request-Id", "X-Meridian-Source", "X-Meridian-Traceparent",
-			"X-Meridian-Not-Invented-Yet", "x-meridian-lower-case",
+			"x-meridian-source",
 		}
 		for _, name := range slices.Concat(public, internal) {
 			r.Header[name] = []string{"from the client"}
@@ -71,8 +71,8 @@ func TestInternalHeadersAreStripped(t *testing.T) {
 		for name, values := range seen() {
 			if slices.Contains(values, "from the client") {
 				passed = append(passed, name)
-			} else if name != "Authorization" && name != "Content-Length" && !strings.HasPrefix(name, "X-Meridian-") {
-				t.Errorf("the gateway added %s, which a client could also send: give it the prefix X-Meridian-", name)
+			} else if name != "Authorization" && name != "Content-Length" && !isInternalHeader(name) {
+				t.Errorf("the gateway added %s, which a client could also send: add it to internalHeaders", name)
 			}
 		}
 		slices.Sort(passed)

@@ -52,14 +52,44 @@ type Log struct {
 	latest  ring
 
 	newer, older generation
-	discarded    uint64 // greatest Seq in a discarded generation
+	discarded    lastSeqs // of the discarded generations
 }
 
 // A generation holds entries that have left Log.latest.
 type generation struct {
 	accounts map[string]*ring
-	size     int    // number of entries
-	last     uint64 // greatest Seq
+	size     int // number of entries
+	last     lastSeqs
+}
+
+// A kind is what a [Filter] can select entries by, apart from their account. There are few, because
+// the gateway logs only known operations and Regions.
+type kind struct{ operation, region string }
+
+// lastSeqs holds the greatest Seq of each kind in a set of entries. With it, the loss of some entries
+// does not cast doubt on a list of another kind.
+type lastSeqs map[kind]uint64
+
+func (l *lastSeqs) add(k kind, seq uint64) {
+	if *l == nil {
+		*l = lastSeqs{}
+	}
+	(*l)[k] = max((*l)[k], seq)
+}
+
+// after returns how far the entries that may match f reach beyond f.After, or 0 if there are none.
+func (l lastSeqs) after(f Filter) uint64 {
+	last := f.After
+	for k, seq := range l {
+		if f.selects(k) {
+			last = max(last, seq)
+		}
+	}
+	return last - f.After
+}
+
+func (f Filter) selects(k kind) bool {
+	return (f.Operation == "" || f.Operation == k.operation) && (f.Region == "" || f.Region == k.region)
 }
 
 // A ring is a bounded queue of entries.
@@ -67,7 +97,7 @@ type ring struct {
 	slots       []slot
 	oldest      int    // index in slots
 	dropped     uint64 // number of overwritten entries
-	lastDropped uint64 // Seq of the latest one
+	lastDropped lastSeqs
 }
 
 // next returns the slot for a new entry. If the ring has limit entries, the slot still holds the
@@ -80,15 +110,12 @@ func (r *ring) next(limit int) (s *slot, full bool) {
 	s = &r.slots[r.oldest]
 	r.oldest = (r.oldest + 1) % limit
 	r.dropped++
-	r.lastDropped = s.call.Seq
+	r.lastDropped.add(s.kind(), s.call.Seq)
 	return s, true
 }
 
-// droppedAfter returns an upper bound on the overwritten entries with a greater Seq. It is 0 only if
-// there are none, and exact for Log.latest, whose entries are consecutive.
-func (r *ring) droppedAfter(seq uint64) uint64 {
-	return min(r.dropped, r.lastDropped-min(seq, r.lastDropped))
-}
+// missing returns an upper bound on the overwritten entries that match f. It is 0 only if there are none.
+func (r *ring) missing(f Filter) uint64 { return min(r.dropped, r.lastDropped.after(f)) }
 
 // appendCalls appends the entries that match f, oldest first.
 func (r *ring) appendCalls(calls []Call, f Filter) []Call {
@@ -110,11 +137,10 @@ type slot struct {
 
 func (s *slot) account() []byte { return s.text[:s.ends[0]] }
 
+func (s *slot) kind() kind { return kind{s.call.Operation, s.call.Region} }
+
 func (s *slot) matches(f Filter) bool {
-	return s.call.Seq > f.After &&
-		(f.Operation == "" || f.Operation == s.call.Operation) &&
-		(f.Region == "" || f.Region == s.call.Region) &&
-		(f.Account == "" || f.Account == string(s.account()))
+	return s.call.Seq > f.After && f.selects(s.kind()) && (f.Account == "" || f.Account == string(s.account()))
 }
 
 func (s *slot) entry() Call {
@@ -168,7 +194,9 @@ func appendBounded[T string | []byte](b []byte, value T) []byte {
 // retire moves the entry in s to the ring of its account, and leaves a reusable buffer in s.
 func (l *Log) retire(s *slot) {
 	if l.newer.size == LogSize {
-		l.discarded = l.older.last
+		for k, seq := range l.older.last {
+			l.discarded.add(k, seq)
+		}
 		l.older, l.newer = l.newer, generation{}
 	}
 	g := &l.newer
@@ -184,26 +212,26 @@ func (l *Log) retire(s *slot) {
 	if !full {
 		g.size++
 	}
-	g.last = s.call.Seq
+	g.last.add(s.kind(), s.call.Seq)
 	*to, *s = *s, *to
 }
 
 // Calls returns the entries that match f, oldest first. dropped is 0 if the list is complete.
 // Otherwise it is an upper bound on the missing entries: those after f.After that the log no longer
-// has, and that are or may be of f.Account.
+// has, and that match or may match f.
 func (l *Log) Calls(f Filter) (calls []Call, dropped uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f.After = max(f.After, l.cleared)
 	calls = []Call{}
 	if f.Account == "" {
-		return l.latest.appendCalls(calls, f), l.latest.droppedAfter(f.After)
+		return l.latest.appendCalls(calls, f), l.latest.missing(f)
 	}
-	dropped = l.discarded - min(f.After, l.discarded)
+	dropped = l.discarded.after(f)
 	for _, g := range []*generation{&l.older, &l.newer} {
 		if r := g.accounts[f.Account]; r != nil {
 			calls = r.appendCalls(calls, f)
-			dropped += r.droppedAfter(f.After)
+			dropped += r.missing(f)
 		}
 	}
 	return l.latest.appendCalls(calls, f), dropped

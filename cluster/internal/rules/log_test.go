@@ -67,3 +67,29 @@ func TestLogOfManyAccounts(t *testing.T) {
 		t.Errorf("after Clear, %d calls are dropped and the last is %d", dropped, l.Last())
 	}
 }
+
+// TestLossOfOtherKindsIsNotReported floods the log with one operation in one Region.
+func TestLossOfOtherKindsIsNotReported(t *testing.T) {
+	for _, accounts := range []int{1, 4 * LogSize} { // overwritten in the account's ring, or discarded
+		var l Log
+		l.Append(&Request{Account: "0", Operation: "Sign", Region: "us-east-1"}, Response{}, time.Time{})
+		for i := range 4 * LogSize {
+			flood := Request{Account: fmt.Sprint(i % accounts), Operation: "ListKeys", Region: "us-east-1"}
+			l.Append(&flood, Response{}, time.Time{})
+		}
+		for f, want := range map[Filter]bool{
+			{}:                                       true,
+			{Operation: "Sign"}:                      true,
+			{Operation: "Sign", After: 1}:            false,
+			{Operation: "CreateKey"}:                 false,
+			{Region: "us-east-1"}:                    true,
+			{Operation: "Sign", Region: "eu-west-1"}: false,
+		} {
+			for _, f.Account = range []string{"", "0"} {
+				if _, dropped := l.Calls(f); (dropped > 0) != want {
+					t.Errorf("%d accounts, %+v: %d dropped", accounts, f, dropped)
+				}
+			}
+		}
+	}
+}

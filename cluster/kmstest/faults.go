@@ -156,7 +156,9 @@ const convergeTimeout = 5 * time.Minute
 // are usable and every Region knows the current primary. It blocks during a partition or an outage.
 func (k *KMS) WaitConverged() {
 	k.t.Helper()
-	OK(k.t, k.api.WaitConverged(k.t.Context(), convergeTimeout))
+	api := *k.api
+	api.Note = k.t.Logf
+	OK(k.t, api.WaitConverged(k.t.Context(), convergeTimeout))
 }
 
 // Reset deletes all keys and calls, ends all faults, undoes clock advances and reapplies the seed

@@ -101,5 +101,8 @@ func converge(r request, c Converge) (none, error) {
 	} else {
 		_, err = r.cluster.Client().AwaitConverged(ctx)
 	}
+	if err == nil {
+		noteRotations(r.Context(), r.cluster, key.ID)
+	}
 	return none{}, err
 }

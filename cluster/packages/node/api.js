@@ -61,6 +61,8 @@ async function send(method, target, init) {
   const response = await fetch(target, { method, ...init }).catch((error) => {
     throw new ControlError(`${method} ${target}: no response from a Meridian server: ${error.cause ?? error}`, 0);
   });
+  const note = response.headers.get("Meridian-Note");
+  if (note && target.endsWith("/converge")) console.error(`meridian: ${note}`); // what the wait did not cover
   const text = await response.text();
   let result;
   try {

@@ -6,6 +6,7 @@ import contextlib
 import datetime
 import json
 import os
+import sys
 import urllib.error
 import urllib.request
 from collections.abc import Iterator, Mapping
@@ -57,6 +58,9 @@ def _send(method: str, target: str, data: bytes | None, headers: dict[str, str])
     try:
         with _OPENER.open(urllib.request.Request(target, data, headers, method=method)) as response:
             text = response.read()
+            if target.endswith("/converge"):  # its notes name what the wait did not cover
+                for note in response.headers.get_all("Meridian-Note", []):
+                    print(f"meridian: {note}", file=sys.stderr)
         return json.loads(text) if text else None
     except urllib.error.HTTPError as error:
         with error:

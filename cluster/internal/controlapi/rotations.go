@@ -1,0 +1,67 @@
+package controlapi
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/keyengine/family"
+)
+
+// rotationEnd is how a Region's clock names the scheduled end of an on-demand rotation.
+const rotationEnd = "end of the on-demand rotation"
+
+// noteRotations warns that a wait for convergence has not waited for the on-demand rotations in
+// progress. If only is not empty, the wait was for that key.
+func noteRotations(ctx context.Context, c *cluster.Cluster, only string) {
+	rotating := rotatingKeys(ctx, c.Client())
+	maps.DeleteFunc(rotating, func(id string, _ bool) bool { return only != "" && id != only })
+	if len(rotating) == 0 {
+		return
+	}
+	const maxNamed = 3
+	ids := slices.Sorted(maps.Keys(rotating))
+	if len(ids) > maxNamed {
+		ids = append(ids[:maxNamed], "and more")
+	}
+	c.Note("an on-demand rotation is still in progress (%s): poll GetKeyRotationStatus, or advance the clock",
+		strings.Join(ids, ", "))
+}
+
+// rotatingKeys returns the IDs of the keys with an on-demand rotation in progress, in a converged
+// cluster. Listing all keys is slow, so it does that only if a rotation can be among the scheduled work.
+func rotatingKeys(ctx context.Context, c *client.Client) map[string]bool {
+	settings, _ := c.ReplicationSettings() // without them, the clocks still show the next rotation
+	lag := settings.Lag
+	longest := max(lag.Rotation.Longest(), lag.MRKRotation.Longest(), lag.ImportedMRKRotation.Longest())
+	horizon := c.RegionTime().Add(longest)
+
+	rotating := map[string]bool{}
+	possible := false
+	clocks, _ := c.Clock(ctx)
+	for _, region := range clocks.Regions {
+		if region.Next == nil {
+			continue
+		}
+		if region.Next.What == rotationEnd {
+			rotating[region.Next.Key] = true
+		}
+		at, err := time.Parse(time.RFC3339, region.Next.Time)
+		possible = possible || (err == nil && longest > 0 && !at.After(horizon))
+	}
+	if !possible && len(rotating) == 0 {
+		return nil
+	}
+	all, _ := c.EveryKey(ctx, 0)
+	for _, key := range all.States {
+		// Imported material is also pending before its rotation begins.
+		if key.Shared != nil && key.Shared.Pending != "" && key.Shared.Origin == family.OriginAWS {
+			rotating[key.KeyID] = true
+		}
+	}
+	return rotating
+}

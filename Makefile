@@ -228,6 +228,10 @@ bin/released/%/meridian:
 upgrade: $(UPGRADE_FROM) ## upgrade a cluster under load from the last release, or the binary BEFORE; no request may fail
 	MERIDIAN_BEFORE=$(abspath $(UPGRADE_FROM)) $(GOTEST) -count=1 -v -run '^TestUpgrade$$' $(E2E)
 
+.PHONY: last-release
+last-release: build ## run the last release's examples, recipes and library tests, unchanged, against today's code
+	cluster/released/programs.sh bin/meridian $(LAST_RELEASE)
+
 .PHONY: container
 container: image ## build both container images and test them under Podman (needs root; installs its tools)
 	scripts/image/container.sh

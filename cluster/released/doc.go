@@ -13,6 +13,8 @@
 //
 // Where a release's response was wrong, corrections_test.go states the right one and the reason.
 //
+// programs.sh runs the last release's examples and library tests against the current version.
+//
 // To add a release, put the configuration files in a new directory and run `make released
 // BEFORE=PROGRAM NAME=VERSION` to generate the rest.
 package released

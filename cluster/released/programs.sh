@@ -1,0 +1,94 @@
+#!/usr/bin/env bash
+# Runs the programs of a release, unchanged, against today's binary and libraries: its Go, Python and
+# Node.js examples and recipes, the tests in its README, and the tests of its Python and Node.js packages.
+# A test may fail only if corrected.txt lists it for that release.
+#
+#   programs.sh BINARY COMMIT
+set -euo pipefail
+root=$(cd "$(dirname "$0")/../.." && pwd)
+binary=$(realpath "$1")
+if [ -z "${2:-}" ]; then
+  exec "$root/scripts/skip.sh" "the last release's programs" "needs the full Git history"
+fi
+release=$(git -C "$root" rev-parse "$2")
+
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+git -C "$root" archive "$release" README.md docs cluster/examples cluster/packages/{python,node}/tests | tar -x -C "$dir"
+examples=$dir/cluster/examples
+packages=$dir/cluster/packages
+
+unset MERIDIAN_ENDPOINT
+export AWS_ENDPOINT_URL=http://127.0.0.1:1 # a program that fails to redirect its clients must not reach AWS
+mkdir "$dir/bin"
+ln -s "$binary" "$dir/bin/meridian"
+export PATH=$dir/bin:$PATH
+
+# corrected LANGUAGE prints the tests of the release that expect a wrong result.
+corrected() {
+  awk -F ' [|] ' -v release="$release" -v language="$1" '
+    /^(#|$)/ { next }
+    NF != 4 { print "corrected.txt: want RELEASE | LANGUAGE | TEST | SOURCE, got: " $0 >"/dev/stderr"; exit 1 }
+    index(release, $1) == 1 && $2 == language { print $3 }
+  ' "$root/cluster/released/corrected.txt" | sort -u
+}
+
+# check LANGUAGE SCRIPT COMMAND... runs tests, and requires that exactly the corrected ones fail. The sed
+# script SCRIPT extracts the names of failed tests from the output.
+status=0
+check() {
+  local language=$1 script=$2 log=$dir/$1.log code=0 expected failed
+  expected=$(corrected "$language")
+  "${@:3}" >"$log" 2>&1 || code=$?
+  failed=$(sed -nE "$script" "$log" | sort -u)
+  if [ "$failed" = "$expected" ] && { [ $code = 0 ] || [ -n "$failed" ]; }; then
+    echo "ok: the $language programs of ${release:0:8}"
+    return
+  fi
+  cat "$log"
+  echo "--- FAIL: the $language programs of ${release:0:8} (exit code $code)"
+  comm -23 <(echo "$failed") <(echo "$expected") | sed -n 's/^./no longer works: &/p'
+  comm -13 <(echo "$failed") <(echo "$expected") | sed -n 's/^./passes, but is in corrected.txt: &/p'
+  status=1
+}
+
+# Files that are named on the command line are compiled against the module in the current directory.
+go -C "$root" test -vet=off -ldflags=-s -c -o "$dir/gotest" "$examples"/gotest/*.go
+cd "$examples/gotest"
+check Go 's/^--- FAIL: ([^ ]+) .*/\1/p' "$dir/gotest" -test.timeout 10m
+
+if python=$("$root/scripts/tools/install.sh" python boto3 pytest); then
+  # Install the library as pip would, without building the binary again.
+  "$python" -m venv --without-pip --system-site-packages "$dir/venv"
+  site=$(echo "$dir"/venv/lib/*/site-packages)
+  cp -r "$root/cluster/packages/python/meridian_kms" "$site"
+  mkdir "$site/meridian_kms-0.dist-info"
+  printf 'Name: meridian-kms\nVersion: 0\n' >"$site/meridian_kms-0.dist-info/METADATA"
+  printf '[pytest11]\nmeridian = meridian_kms\n' >"$site/meridian_kms-0.dist-info/entry_points.txt"
+  ln -s "$binary" "$dir/venv/bin/meridian"
+
+  cd "$examples/python"
+  cp -r "$packages/python/tests" .
+  sed -n '/^```python$/,/^```$/{/^```/!p}' "$dir/README.md" >test_readme.py
+  check Python 's/^(FAILED|ERROR) ([^ ]+).*/\2/p' \
+    "$dir/venv/bin/python" -m pytest -q -rfE --tb=short --ignore tests/test_standalone.py
+  check unittest 's/^(FAIL|ERROR): ([^ ]+).*/\2/p' \
+    "$dir/venv/bin/python" -m unittest discover --start-directory tests --pattern test_standalone.py
+else
+  "$root/scripts/skip.sh" "the last release's Python programs" "needs micromamba, or pytest and boto3"
+fi
+
+if modules=$("$root/scripts/tools/install.sh" node); then
+  ln -s "$modules" "$dir/node_modules" # has the AWS SDK
+  cd "$examples/node"
+  library=node_modules/meridian-kms
+  mkdir -p $library/bin/npm $library/cluster/packages/node
+  cp "$root/package.json" $library
+  cp "$root"/cluster/packages/node/*.js $library/cluster/packages/node
+  ln -s "$binary" $library/bin/npm/meridian
+  cp -r "$packages/node/tests" .
+  check Node.js 's/^not ok [0-9]+ - //p' node --test --test-reporter=tap ./*.test.mjs recipes/*.mjs tests/*.mjs
+else
+  "$root/scripts/skip.sh" "the last release's Node.js programs" "needs npm, and the AWS SDK from its registry"
+fi
+exit $status

@@ -7,7 +7,7 @@ type Point struct {
 	Account  string // needed only if the key ID exists in several accounts
 	Seq      uint64 // state as of this event log record
 	AtMillis int64  // state as of this Region time, in Unix milliseconds
-	Grants   bool   // also return OwnState.GrantList
+	Grants   bool   // also return OwnState.GrantList and OwnState.TagList
 }
 
 // KeyState is one Region's view of a key at a point in its event log. Times are Region time in RFC
@@ -90,6 +90,9 @@ type OwnState struct {
 	Handovers   []HandoffRecord  `json:"handovers,omitempty"` // primary handoffs known to this Region
 	// GrantList holds the first 100 grants in ID order. It is set only for [Point.Grants].
 	GrantList []kmsapi.GrantListEntry `json:"grantList,omitempty"`
+	// TagList holds the tags with key and value apart, since both may contain "=". It is set only for
+	// [Point.Grants].
+	TagList []kmsapi.Tag `json:"tagList,omitempty"`
 }
 
 // Imported describes key material that was imported into this Region.

@@ -79,6 +79,11 @@ func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, 
 	}
 	i, _ := view.Inspect(found[0])
 	s.Fill(&i)
+	if at.Grants && i.Key != nil {
+		for _, t := range i.Key.Tags {
+			s.Own.TagList = append(s.Own.TagList, kmsapi.Tag{TagKey: &t.Key, TagValue: &t.Value})
+		}
+	}
 	if !at.Grants || i.Grants == 0 || !i.Local.Live() {
 		return nil
 	}

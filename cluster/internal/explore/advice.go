@@ -118,6 +118,14 @@ func causeOf(f Fault) Cause {
 			OperatorAction: "Someone must run two instances at the same time, as when a service starts on several hosts.",
 		}
 	}
+	if f.Mode != "" {
+		return Cause{
+			Title:         f.Region + " closes connections without a response",
+			Documentation: developerGuide + "multi-region-keys-overview.html",
+			Fix: "Fall back to another Region after a connection error too, not only after an API error or a " +
+				"timeout. In boto3, catch botocore's HTTPClientError and ConnectionError.",
+		}
+	}
 	return Cause{
 		Title:         f.Region + " is unavailable",
 		Documentation: developerGuide + "multi-region-keys-overview.html",

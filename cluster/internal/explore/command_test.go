@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/internal/command"
 )
 
 // leaveEcho is a program that starts a child, which ignores SIGTERM and echoes what it receives from addr.
@@ -52,8 +54,8 @@ func TestExitKillsProcessGroup(t *testing.T) {
 	// A daemon has left the group, and must not block execute by keeping the output open.
 	for mode, survives := range map[string]bool{"background": false, "daemon": true} {
 		l := listen(t)
-		exit, err := execute(t.Context(), program("leave-echo", l.Addr().String(), mode), os.Environ(), DefaultTimeout)
-		if err != nil || !exit.ok() {
+		exit, err := command.Run(t.Context(), program("leave-echo", l.Addr().String(), mode), os.Environ(), DefaultTimeout)
+		if err != nil || !exit.OK() {
 			t.Fatalf("%s: got %+v, %v", mode, exit, err)
 		}
 		conn, err := l.Accept()
@@ -97,8 +99,8 @@ func TestInterruptKillsProcessGroup(t *testing.T) {
 func TestExitHasTheEndOfTheOutput(t *testing.T) {
 	t.Parallel()
 	const script = `printf '%05000d\377' 0; echo end >&2; exit 3`
-	exit, err := execute(t.Context(), []string{"sh", "-c", script}, nil, DefaultTimeout)
-	want := strings.Repeat("0", maxOutput-5) + "\uFFFDend\n"
+	exit, err := command.Run(t.Context(), []string{"sh", "-c", script}, nil, DefaultTimeout)
+	want := strings.Repeat("0", command.MaxOutput-5) + "\uFFFDend\n"
 	if err != nil || exit.Code != 3 || exit.Output != want {
 		t.Errorf("got %+v, %v", exit, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/stale"
 )
@@ -69,6 +70,7 @@ func derive(calls []Call, surviveOutage []string) (all []candidate) {
 		offer(true, at(TransientError, kmsapi.KMSInternalException))
 		offer(true, at(LastingError, ""))
 		offer(true, Fault{Kind: Outage, Region: c.Region})
+		offer(slices.Contains(surviveOutage, c.Region), Fault{Kind: Outage, Region: c.Region, Mode: rules.ModeRefuse})
 		offerOnce(slices.Contains(surviveOutage, c.Region), Fault{Kind: SilentRegion, Region: c.Region})
 
 		succeeded := c.Error == ""

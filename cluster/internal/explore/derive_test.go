@@ -55,7 +55,7 @@ func TestDeriveOffersOnlyPossibleFaults(t *testing.T) {
 		"failed Decrypt":     {[]Call{failing(decrypt), decrypt}, AliasMoved, "alias-moved:Decrypt,skip=1"},
 		"silent Region":      {[]Call{east, west, west}, SilentRegion, "hang:eu-west-1"},
 		"uncalled Region":    {[]Call{east, east}, Outage, "outage:us-east-1 outage:us-east-1,skip=1 outage:eu-west-1"},
-		"called Region":      {[]Call{west}, Outage, "outage:eu-west-1"},
+		"called Region":      {[]Call{west}, Outage, "outage:eu-west-1 outage:eu-west-1,mode=refuse"},
 		"replicated change":  {missing("ReceiveRecord"), StaleRead, "stale-read:Sign"},
 		"local change":       {missing("ReceiveRecord EnableKey"), StaleRead, "stale-read:Sign,after=EnableKey"},
 		"internal change":    {missing("RunDue DescribeKey"), StaleRead, ""},
@@ -91,7 +91,8 @@ func TestPruneByKind(t *testing.T) {
 	survive := []string{"eu-west-1"}
 	calls := []Call{call("Sign", "us-east-1"), call("Sign", "us-east-1", "DryRun"), call("Sign", "eu-west-1"), call("Verify", "eu-west-1")}
 	for kind, want := range map[Kind]string{
-		Outage: "outage:us-east-1 outage:eu-west-1 outage:eu-west-1,skip=1",
+		Outage: "outage:us-east-1 outage:eu-west-1 outage:eu-west-1,mode=refuse " +
+			"outage:eu-west-1,skip=1 outage:eu-west-1,mode=refuse,skip=1",
 		StaleRead: "stale-read:Sign,region=us-east-1,after=CreateKey stale-read:Sign,region=eu-west-1,after=CreateKey " +
 			"stale-read:Verify,region=eu-west-1,after=CreateKey",
 		TransientError: "transient-error:Sign,region=us-east-1,error=ThrottlingException " +

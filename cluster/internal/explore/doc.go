@@ -8,7 +8,7 @@
 //	explore.go    the search loop
 //	fault.go      faults, their IDs and their fault rules
 //	derive.go     derives and prunes faults
-//	trial.go      the steps of one run; command.go has the environment and process group
+//	trial.go      the steps of one run; package command starts and stops the command
 //	server.go     one run's cluster
 //	setup.go      exempts set-up code, and tracks the keys that it creates
 //	record.go     records calls (call.go) and injects the fault

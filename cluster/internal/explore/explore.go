@@ -109,7 +109,7 @@ func (s *search) recordBaseline(ctx context.Context) error {
 	for i := range runs {
 		s.Progress("running the command without faults (%d of %d)", i+1, len(runs))
 		o, err := s.run(ctx, Fault{}, func(t *trial) error {
-			if !t.exit.ok() || len(t.calls) == 0 {
+			if !t.exit.OK() || len(t.calls) == 0 {
 				return nil
 			}
 			if err := t.inspect(ctx); err != nil || i == 0 {
@@ -120,17 +120,17 @@ func (s *search) recordBaseline(ctx context.Context) error {
 		switch {
 		case err != nil:
 			return err
-		case !o.exit.ok() && i > 0:
+		case !o.exit.OK() && i > 0:
 			reason := fmt.Sprintf("the command passed once, but then %s without faults; "+
 				"if it keeps state in files, remove them with --setup", o.exit)
 			return &inconclusive{reason, o.exit.Output}
-		case !o.exit.ok():
+		case !o.exit.OK():
 			return &inconclusive{fmt.Sprintf("the command %s without faults", o.exit), o.exit.Output}
 		case len(o.calls) == 0:
 			reason := "the command made no KMS call outside set-up code; " +
 				"it must use the endpoint in AWS_ENDPOINT_URL or MERIDIAN_ENDPOINT"
 			return &inconclusive{reason, o.exit.Output}
-		case o.check != nil && !o.check.ok():
+		case o.check != nil && !o.check.OK():
 			return &inconclusive{fmt.Sprintf("the check %s without faults", o.check), o.check.Output}
 		}
 		runs[i] = o
@@ -149,7 +149,7 @@ func (s *search) learnExpectation(ctx context.Context, t *trial, first state) er
 	s.want = newExpectation(t.state, first)
 	s.want.initial = existing.state
 	s.report.stateNotes = finalStateNotes(existing.keys, t.keys)
-	if err := t.runAgain(ctx); err != nil || !t.rerun.ok() {
+	if err := t.runAgain(ctx); err != nil || !t.rerun.OK() {
 		return err
 	}
 	again, err := t.server.readSnapshot(ctx)
@@ -238,7 +238,7 @@ func (s *search) tryFaults(ctx context.Context) error {
 func (s *search) tryFault(ctx context.Context, f Fault) (*observation, error) {
 	for tries := 1; ; tries++ {
 		o, err := s.run(ctx, f, func(t *trial) error {
-			failed := t.hits > 0 && !t.exit.ok() && !t.exit.TimedOut
+			failed := t.hits > 0 && !t.exit.OK() && !t.exit.TimedOut
 			if failed && s.report.Idempotent && !f.Kind.byOperator() {
 				if err := t.runAgain(ctx); err != nil {
 					return err

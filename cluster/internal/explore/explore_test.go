@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/command"
 	"github.com/meridian-kms/meridian/cluster/internal/report"
 	"github.com/meridian-kms/meridian/cluster/seed"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
@@ -108,7 +109,7 @@ func TestSetupIsExemptAndOutageMustBeSurvived(t *testing.T) {
 	o := testOptions(t, program("describe", "alias/release"))
 	o.Setup, o.SurviveOutage = report.CommandLine(program("provision")...), o.Regions
 	o.Exclude = []Kind{SilentRegion}
-	wantVerdicts(t, o, map[string]Verdict{"outage:us-east-1": Failure})
+	wantVerdicts(t, o, map[string]Verdict{"outage:us-east-1": Failure, "outage:us-east-1,mode=refuse": Failure})
 }
 
 func TestLastingFaultEndsSDKRetries(t *testing.T) {
@@ -199,7 +200,7 @@ func TestServerOpensNoTunnel(t *testing.T) {
 
 func TestTimeLimit(t *testing.T) {
 	t.Parallel()
-	exit, err := execute(t.Context(), []string{"sleep", "3600"}, nil, 2*time.Second)
+	exit, err := command.Run(t.Context(), []string{"sleep", "3600"}, nil, 2*time.Second)
 	if err != nil || !exit.TimedOut {
 		t.Errorf("got %+v, %v; want a timeout", exit, err)
 	}

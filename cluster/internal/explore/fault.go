@@ -68,6 +68,7 @@ type Fault struct {
 	Region    string // empty matches every Region, except for a regional kind
 	After     string // StaleRead: the operation whose change is hidden; empty means any
 	Error     string // error code; for StaleRead, empty selects the newest earlier response
+	Mode      string // Outage: rules.ModeRefuse closes connections; empty returns errors
 	Skip      int    // number of matching requests to let pass first
 	Repeat    bool   // StaleRead: stay stale over several polls
 }
@@ -86,6 +87,7 @@ func (f Fault) String() string {
 	add(f.Region != "" && !f.Kind.regional(), "region="+f.Region)
 	add(f.After != "", "after="+f.After)
 	add(f.Error != "", "error="+f.Error)
+	add(f.Mode != "", "mode="+f.Mode)
 	add(f.Skip > 0, "skip="+strconv.Itoa(f.Skip))
 	add(f.Repeat, "repeat")
 	return id
@@ -149,6 +151,8 @@ func (f *Fault) setOption(option string) (err error) {
 		f.After = value
 	case name == "error" && f.Kind != AliasMoved:
 		f.Error = value
+	case option == "mode="+rules.ModeRefuse && f.Kind == Outage:
+		f.Mode = value
 	case name == "skip":
 		f.Skip, err = strconv.Atoi(value)
 		if err != nil || f.Skip < 0 {
@@ -176,7 +180,7 @@ func (f Fault) rule() (rules.Rule, bool) {
 	case LastingError:
 		r.Effect, r.Attempts = rules.Error, rules.AttemptsAll
 	case Outage:
-		r.Effect = rules.Outage
+		r.Effect, r.Mode = rules.Outage, f.Mode
 	case SilentRegion:
 		r.Effect, r.Mode = rules.Outage, rules.ModeHang
 	case ShortPage:

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/internal/junit"
 )
 
 func wantText(t *testing.T, got, want string) {
@@ -70,7 +72,7 @@ func describeJUnit(t *testing.T, r *Report) string {
 	var b strings.Builder
 	must(t, r.WriteJUnit(&b))
 	var parsed struct {
-		Suite junitSuite `xml:"testsuite"`
+		Suite junit.Suite `xml:"testsuite"`
 	}
 	must(t, xml.Unmarshal([]byte(b.String()), &parsed))
 	s := parsed.Suite
@@ -78,7 +80,7 @@ func describeJUnit(t *testing.T, r *Report) string {
 	text.WriteString(fmt.Sprintf("tests=%d failures=%d errors=%d skipped=%d", s.Tests, s.Failures, s.Errors, s.Skipped))
 	for _, c := range s.Cases {
 		text.WriteString("\n" + c.Name)
-		for element, m := range map[string]*junitMessage{"failure": c.Failure, "error": c.Error, "skipped": c.Skipped} {
+		for element, m := range map[string]*junit.Message{"failure": c.Failure, "error": c.Error, "skipped": c.Skipped} {
 			if m != nil {
 				text.WriteString(fmt.Sprintf(" <%s> %s", element, m.Message))
 			}

@@ -111,6 +111,7 @@ func cell(runs []*Run) report.Cell {
 	add(worst.Accepted, "accepted")
 	add(worst.Call < 0 && !worst.Kind.global(), cmp.Or(worst.Fault.Operation, worst.Fault.Region))
 	add(worst.Fault.After != "", "after "+worst.Fault.After)
+	add(worst.Fault.Mode != "", "closed connections")
 	add(worst.Fault.Repeat, "repeated")
 	add(len(runs) > 1, fmt.Sprintf("%d runs", len(runs)))
 	return report.Cell{Text: string(worst.Verdict), Status: worst.status(), Note: strings.Join(notes, ", ")}

@@ -103,7 +103,7 @@ func executeTwice(
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	exit = exits[0]
-	if l.served[1] > 0 && (exit.ok() || l.served[0] == 0) {
+	if l.served[1] > 0 && (exit.OK() || l.served[0] == 0) {
 		exit = exits[1]
 	}
 	return exit, l.served[0] > 0 && l.served[1] > 0, errors.Join(errs[:]...)

@@ -1,78 +1,38 @@
 package explore
 
 import (
-	"encoding/xml"
 	"io"
-	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/junit"
 )
-
-type junitSuite struct {
-	XMLName   xml.Name    `xml:"testsuite"`
-	Name      string      `xml:"name,attr"`
-	Timestamp string      `xml:"timestamp,attr"`
-	Tests     int         `xml:"tests,attr"`
-	Failures  int         `xml:"failures,attr"`
-	Errors    int         `xml:"errors,attr"`
-	Skipped   int         `xml:"skipped,attr"`
-	Cases     []junitCase `xml:"testcase"`
-}
-
-type junitCase struct {
-	Class   string        `xml:"classname,attr"`
-	Name    string        `xml:"name,attr"`
-	Seconds float64       `xml:"time,attr"`
-	Failure *junitMessage `xml:"failure"`
-	Error   *junitMessage `xml:"error"`
-	Skipped *junitMessage `xml:"skipped"`
-	Output  string        `xml:"system-out,omitempty"`
-}
-
-type junitMessage struct {
-	Type    Verdict `xml:"type,attr,omitempty"`
-	Message string  `xml:"message,attr"`
-	Text    string  `xml:",chardata"`
-}
 
 // WriteJUnit writes the report as JUnit XML, with one test case per fault. An incomplete search has
 // an additional test case with an error.
 func (r *Report) WriteJUnit(w io.Writer) error {
-	suite := junitSuite{Name: "meridian explore -- " + escape.Line(r.Command), Timestamp: r.Date.Format(time.RFC3339)}
+	var cases []junit.Case
 	for _, run := range r.Runs {
-		c := junitCase{Class: "explore." + string(run.Kind), Name: run.Fault.String(), Seconds: run.Exit.Seconds}
+		c := junit.Case{Class: "explore." + string(run.Kind), Name: run.Fault.String(), Seconds: run.Exit.Seconds}
 		switch f := group(nil, run)[0]; {
 		case run.Accepted:
-			c.Skipped = &junitMessage{Message: "accepted finding: " + string(run.Verdict)}
-			suite.Skipped++
+			c.Skipped = &junit.Message{Message: "accepted finding: " + string(run.Verdict)}
 		case run.Verdict == NotReached:
-			c.Skipped = &junitMessage{Message: run.Detail}
-			suite.Skipped++
+			c.Skipped = &junit.Message{Message: run.Detail}
 		case run.Verdict.isFinding():
-			c.Failure = &junitMessage{run.Verdict, f.Title, f.text()}
-			suite.Failures++
+			c.Failure = &junit.Message{Type: string(run.Verdict), Message: f.Title, Text: f.text()}
 		case run.Verdict == Note:
 			c.Output = f.text()
 		case run.Verdict == GaveUp:
 			c.Output = "gave-up: " + escape.Line(run.Detail)
 		}
-		suite.Cases = append(suite.Cases, c)
+		cases = append(cases, c)
 	}
 	for _, note := range r.stateNotes {
-		suite.Cases = append(suite.Cases, junitCase{Class: "explore.note", Name: note.Title, Output: note.text()})
+		cases = append(cases, junit.Case{Class: "explore.note", Name: note.Title, Output: note.text()})
 	}
 	if r.Problem != "" {
-		problem := &junitMessage{Message: escape.Line(r.Problem), Text: escape.Text(r.Output)}
-		suite.Cases = append(suite.Cases, junitCase{Class: "explore", Name: "search", Error: problem})
-		suite.Errors++
+		problem := &junit.Message{Message: escape.Line(r.Problem), Text: escape.Text(r.Output)}
+		cases = append(cases, junit.Case{Class: "explore", Name: "search", Error: problem})
 	}
-	suite.Tests = len(suite.Cases)
-	text, err := xml.MarshalIndent(struct {
-		XMLName xml.Name `xml:"testsuites"`
-		Suite   junitSuite
-	}{Suite: suite}, "", "  ")
-	if err == nil {
-		_, err = io.WriteString(w, xml.Header+string(text)+"\n")
-	}
-	return err
+	return junit.Write(w, "meridian explore -- "+escape.Line(r.Command), r.Date, cases)
 }

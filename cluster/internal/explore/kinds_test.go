@@ -59,6 +59,9 @@ func TestPairs(t *testing.T) {
 				o.HangLimit = 100 * time.Millisecond
 			}
 		}, "hang:us-east-1", Hang, "still waiting for us-east-1 after 100ms"},
+		{"catch-errors", Outage, func(o *Options) {
+			o.SurviveOutage = []string{"us-east-1"}
+		}, "outage:us-east-1,mode=refuse", Failure, "us-east-1 closes connections"},
 		{"await-rotation", Outage, func(o *Options) {
 			o.SurviveOutage = []string{"eu-west-1"}
 		}, "outage:eu-west-1", Failure, "the rotation is not complete"},

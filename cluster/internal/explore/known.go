@@ -43,8 +43,17 @@ func ParseKnown(text string) (Known, error) {
 	return known, nil
 }
 
+// lineFor returns the fault whose line applies to f. The line of an outage also covers its closed
+// connections, unless they have their own.
+func (k Known) lineFor(f Fault) Fault {
+	if _, ok := k[f]; !ok {
+		f.Mode = ""
+	}
+	return f
+}
+
 func (k Known) accepts(r *Run) bool {
-	a, ok := k[r.Fault]
+	a, ok := k[k.lineFor(r.Fault)]
 	if r.Verdict == NotReached {
 		return a.Verdict == NotReached
 	}
@@ -61,7 +70,7 @@ func (k Known) Updated(r *Report) string {
 		fmt.Fprintln(&b, strings.TrimSpace(fmt.Sprintf("%s %s %s", f, a.Verdict, a.Reason)))
 	}
 	for _, run := range r.Runs {
-		a := k[run.Fault]
+		a := k[k.lineFor(run.Fault)]
 		if run.Verdict.isFinding() {
 			a.Verdict = run.Verdict
 		} else if run.Verdict != NotReached || a.Verdict == "" {

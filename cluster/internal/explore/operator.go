@@ -3,7 +3,6 @@ package explore
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -78,7 +77,7 @@ func (s *server) replacement(ctx context.Context, r *recording, old ref) (string
 		KeyUsage:    new(kmsapi.KeyUsageType(home.Shared.Usage)),
 		MultiRegion: &home.Shared.MultiRegion,
 		Description: &home.Own.Description,
-		Tags:        home.tags(),
+		Tags:        home.Own.TagList,
 	}, &created)
 	if err != nil {
 		return "", err
@@ -88,7 +87,12 @@ func (s *server) replacement(ctx context.Context, r *recording, old ref) (string
 		if m.Region == home.Region {
 			continue
 		}
-		in := &kmsapi.ReplicateKeyRequest{KeyId: id, ReplicaRegion: &m.Region, Description: &m.Own.Description, Tags: m.tags()}
+		in := &kmsapi.ReplicateKeyRequest{
+			KeyId:         id,
+			ReplicaRegion: &m.Region,
+			Description:   &m.Own.Description,
+			Tags:          m.Own.TagList,
+		}
 		if err := s.operate(ctx, home.Region, old.account, "ReplicateKey", in, nil); err != nil {
 			return "", err
 		}
@@ -101,14 +105,6 @@ func (s *server) replacement(ctx context.Context, r *recording, old ref) (string
 	}
 	r.operator.replacements[old] = *id
 	return *id, nil
-}
-
-func (m member) tags() (tags []kmsapi.Tag) {
-	for _, text := range m.Own.Tags {
-		key, value, _ := strings.Cut(text, "=")
-		tags = append(tags, kmsapi.Tag{TagKey: &key, TagValue: &value})
-	}
-	return tags
 }
 
 // moveAliases moves each existing alias just before the first matching call that uses it.

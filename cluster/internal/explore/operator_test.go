@@ -49,7 +49,7 @@ func TestReplacementKeyEqualsTheOldOne(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, testOptions(t, nil))
 	old := f.createKey(`{"KeySpec": "HMAC_256", "KeyUsage": "GENERATE_VERIFY_MAC", "Description": "old",
-		"Tags": [{"TagKey": "a", "TagValue": "b=c"}]}`)
+		"Tags": [{"TagKey": "a", "TagValue": "b=c"}, {"TagKey": "d=e", "TagValue": "f"}]}`)
 	f.createAlias(east, "alias/a", old)
 	f.createAlias(east, "alias/b", old)
 	f.createAlias(east, "alias/other", globalKey)
@@ -70,6 +70,9 @@ func TestReplacementKeyEqualsTheOldOne(t *testing.T) {
 	if a, b := f.resolve(east, "alias/a"), f.resolve(east, "alias/b"); a == old || a != b {
 		t.Errorf("the aliases of %s have moved to %s and %s, want one new key", old, a, b)
 	}
+
+	tags := f.send(east, "ListResourceTags", fmt.Sprintf(`{"KeyId": %q}`, f.resolve(east, "alias/a")))
+	wantText(t, tags.at("Tags.0.TagKey")+" "+tags.at("Tags.1.TagKey"), "a d=e")
 
 	facts := map[string][]string{} // by the key's label
 	for line := range strings.Lines(factsOf(f.finish().state, "") + "\n") {

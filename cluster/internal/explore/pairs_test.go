@@ -33,6 +33,7 @@ var pairs = map[string]func(pair){
 	"rotate":            pair.rotate,
 	"check-rotated":     pair.checkRotated,
 	"fail-over":         pair.failOver,
+	"catch-errors":      pair.catchErrors,
 	"hedge":             pair.hedge,
 	"ensure-key":        pair.ensureKey,
 	"add-replica":       pair.addReplica,
@@ -194,6 +195,15 @@ func (p pair) failOver() {
 	p.awaitHeld()
 	abandon()
 	p.encrypt(p.west, ordersAlias)
+}
+
+// catchErrors falls back to eu-west-1. The buggy version does so only after an API error.
+func (p pair) catchErrors() {
+	_, err := p.east.Encrypt(p.ctx, &kms.EncryptInput{KeyId: ordersAlias, Plaintext: []byte("order")})
+	if err != nil {
+		require(p.fixed || isError[*types.KMSInternalException](err), "no failover")
+		p.encrypt(p.west, ordersAlias)
+	}
 }
 
 // hedge uses eu-west-1 while its own rule holds a request to us-east-1.

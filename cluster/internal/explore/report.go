@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/command"
 	"github.com/meridian-kms/meridian/cluster/internal/escape"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
@@ -101,7 +102,10 @@ func (r *Report) Accept(known Known) {
 		case run.Verdict == NotReached:
 			unreached++
 		}
-		if listed && !run.Verdict.isFinding() && run.Verdict != NotReached {
+		needsLine := func(other *Run) bool {
+			return known.lineFor(other.Fault) == run.Fault && (other.Verdict.isFinding() || other.Verdict == NotReached)
+		}
+		if listed && !slices.ContainsFunc(runs, needsLine) {
 			r.Obsolete = append(r.Obsolete, run.Fault.String())
 		}
 	}
@@ -180,7 +184,7 @@ func (r *Report) String() string {
 		fmt.Fprintf(&b, "No longer a finding, so remove it from the --known file: %s\n", id)
 	}
 	escape.Fprintf(&b, "%s.\n", r.Summary)
-	for _, line := range lastLines(r.Output, 20) {
+	for _, line := range command.LastLines(r.Output, 20) {
 		escape.Fprintf(&b, "  | %s\n", line)
 	}
 	if len(r.Runs) > 0 {
@@ -210,8 +214,8 @@ func (f *Finding) fields() []field {
 	if f.OperatorAction != "" {
 		operator = []string{f.OperatorAction}
 	}
-	if run.Check != nil && !run.Check.ok() {
-		check = lastLines(run.Check.Output, 4)
+	if run.Check != nil && !run.Check.OK() {
+		check = command.LastLines(run.Check.Output, 4)
 	}
 	if run.Kind == StaleRead {
 		lag = []string{fmt.Sprintf("AWS would have to lag by %.3f s. It documents a few seconds, at times minutes.", run.StaleSeconds)}
@@ -219,11 +223,11 @@ func (f *Finding) fields() []field {
 			lag = append(lag, "An earlier response already reflected the change, which makes this less likely.")
 		}
 	}
-	if !run.Exit.ok() {
-		output = lastLines(run.Exit.Output, 4)
+	if !run.Exit.OK() {
+		output = command.LastLines(run.Exit.Output, 4)
 	}
-	if run.Rerun != nil && !run.Rerun.ok() {
-		rerun = lastLines(run.Rerun.Output, 4)
+	if run.Rerun != nil && !run.Rerun.OK() {
+		rerun = command.LastLines(run.Rerun.Output, 4)
 	}
 	for _, other := range f.Runs[1:] {
 		others = append(others, fmt.Sprintf("%s (%s)", other.Fault, other.Verdict))
@@ -286,10 +290,4 @@ func callSequence(calls []Call) (lines []string) {
 		lines = append(lines, "("+view.Count(len(calls)-to, "later call")+")")
 	}
 	return lines
-}
-
-// lastLines returns the last n lines of output that are not blank.
-func lastLines(output string, n int) []string {
-	lines := slices.DeleteFunc(strings.Split(output, "\n"), func(line string) bool { return strings.TrimSpace(line) == "" })
-	return lines[max(0, len(lines)-n):]
 }

@@ -4,6 +4,8 @@ import (
 	"encoding/xml"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/internal/junit"
 )
 
 const hostile = "Z9\x1b[2J\u202e</code><img src=x>"
@@ -75,20 +77,20 @@ lost-response:EnableKey,skip=3 leak`)
 
 func TestFormatsEscapeUserText(t *testing.T) {
 	r := sampleReport()
-	var page, junit strings.Builder
+	var page, suites strings.Builder
 	must(t, r.WriteHTML(&page))
-	must(t, r.WriteJUnit(&junit))
-	for format, text := range map[string]string{"text": r.String(), "HTML": page.String(), "JUnit": junit.String()} {
+	must(t, r.WriteJUnit(&suites))
+	for format, text := range map[string]string{"text": r.String(), "HTML": page.String(), "JUnit": suites.String()} {
 		if !strings.Contains(text, "Z9") || strings.ContainsAny(text, "\x1b\u202e") || format != "text" && strings.Contains(text, "<img") {
 			t.Errorf("%s: %q", format, text)
 		}
 	}
 	var parsed struct {
-		Suite junitSuite `xml:"testsuite"`
+		Suite junit.Suite `xml:"testsuite"`
 	}
-	must(t, xml.Unmarshal([]byte(junit.String()), &parsed))
-	if s := parsed.Suite; s.Tests != 4 || s.Failures != 3 || s.Cases[0].Failure.Type != Leak || s.Cases[3].Failure != nil {
-		t.Errorf("got %s", &junit)
+	must(t, xml.Unmarshal([]byte(suites.String()), &parsed))
+	if s := parsed.Suite; s.Tests != 4 || s.Failures != 3 || s.Cases[0].Failure.Type != string(Leak) || s.Cases[3].Failure != nil {
+		t.Errorf("got %s", &suites)
 	}
 }
 
@@ -125,10 +127,10 @@ func TestUnreachedFaultIsInconclusive(t *testing.T) {
 
 func TestGaveUpDoesNotLookLikePassed(t *testing.T) {
 	r := &Report{Runs: []*Run{{Verdict: GaveUp}}}
-	var junit strings.Builder
-	must(t, r.WriteJUnit(&junit))
-	if r.Runs[0].status() == (&Run{Verdict: Passed}).status() || !strings.Contains(junit.String(), "gave-up") {
-		t.Errorf("got the status %q and %s", r.Runs[0].status(), &junit)
+	var suites strings.Builder
+	must(t, r.WriteJUnit(&suites))
+	if r.Runs[0].status() == (&Run{Verdict: Passed}).status() || !strings.Contains(suites.String(), "gave-up") {
+		t.Errorf("got the status %q and %s", r.Runs[0].status(), &suites)
 	}
 }
 
@@ -136,5 +138,20 @@ func TestErrorLineShowsTheFaultsError(t *testing.T) {
 	calls := []Call{{Error: "Earlier"}, {Faulted: true}, {Error: "Retry", Message: "why"}, {Error: "Expected"}}
 	if got := firstError(calls); len(got) != 1 || got[0] != "Retry: why" {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestKnownOutageCoversClosedConnections(t *testing.T) {
+	r := &Report{Runs: []*Run{
+		{Fault: fault("outage:us-east-1"), Verdict: Passed},
+		{Fault: fault("outage:us-east-1,mode=refuse"), Verdict: Failure},
+	}}
+	known := Known{fault("outage:us-east-1"): {Failure, "no failover yet"}}
+	r.Accept(known)
+	if len(r.Findings) > 0 || r.Obsolete != nil {
+		t.Errorf("got %s", r)
+	}
+	if text := known.Updated(r); !strings.HasSuffix(text, ".\noutage:us-east-1,mode=refuse failure no failover yet\n") {
+		t.Errorf("got %q", text)
 	}
 }

@@ -6,10 +6,15 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/command"
 )
 
 // minTurnTimeout is the least time for which one of two instances waits for the other's request.
 const minTurnTimeout = 20 * time.Second
+
+// An Exit describes how one execution of a command ended.
+type Exit = command.Exit
 
 // A trial is a run in progress: a new server and scratch directory, and what has happened there.
 type trial struct {
@@ -38,7 +43,7 @@ func (s *search) run(ctx context.Context, f Fault, after func(*trial) error) (_ 
 		if err != nil {
 			return nil, err
 		}
-		if !exit.ok() {
+		if !exit.OK() {
 			return nil, &inconclusive{"the setup command " + exit.String(), exit.Output}
 		}
 	}
@@ -59,19 +64,19 @@ func (t *trial) record(ctx context.Context, f Fault) error {
 	if err := t.server.begin(ctx, t.recording); err != nil {
 		return err
 	}
-	command := func(endpoint string) (Exit, error) {
+	run := func(endpoint string) (Exit, error) {
 		env := t.environment(endpoint)
 		if f.Kind == LastingError || f.Kind == Outage { // the SDK's backoff would only cost time
 			env = append(env, "AWS_MAX_ATTEMPTS=1")
 		}
-		return execute(commandCtx, s.Command, env, s.limit(f))
+		return command.Run(commandCtx, s.Command, env, s.limit(f))
 	}
 	var raced bool
 	var startErr error
 	if f.Kind == TwoInstances {
-		t.exit, raced, startErr = executeTwice(t.server.url(), max(minTurnTimeout, 2*s.usual), command)
+		t.exit, raced, startErr = executeTwice(t.server.url(), max(minTurnTimeout, 2*s.usual), run)
 	} else {
-		t.exit, startErr = command(t.server.url())
+		t.exit, startErr = run(t.server.url())
 	}
 	if err := t.server.end(ctx); err != nil {
 		return err
@@ -93,17 +98,18 @@ func (t *trial) record(ctx context.Context, f Fault) error {
 }
 
 func (t *trial) environment(endpoint string) []string {
-	return environment(t.search.Env, endpoint, t.server.regions()[0], t.dir)
+	env := command.Environment(t.search.Env, endpoint, t.server.regions()[0])
+	return append(env, "MERIDIAN_EXPLORE_DIR="+t.dir, "MERIDIAN_EXPLORE_URL="+endpoint+explorePath)
 }
 
 // shell executes a shell command without faults.
-func (t *trial) shell(ctx context.Context, command string) (Exit, error) {
-	return execute(ctx, []string{"/bin/sh", "-c", command}, t.environment(t.server.url()), t.search.Timeout)
+func (t *trial) shell(ctx context.Context, script string) (Exit, error) {
+	return command.Run(ctx, command.Shell(script), t.environment(t.server.url()), t.search.Timeout)
 }
 
 // runAgain executes the command again without faults.
 func (t *trial) runAgain(ctx context.Context) error {
-	exit, err := execute(ctx, t.search.Command, t.environment(t.server.url()), t.search.timeout)
+	exit, err := command.Run(ctx, t.search.Command, t.environment(t.server.url()), t.search.timeout)
 	t.rerun = &exit
 	return err
 }
@@ -111,7 +117,7 @@ func (t *trial) runAgain(ctx context.Context) error {
 // inspect reads the final state, and runs the check if the last execution succeeded.
 func (t *trial) inspect(ctx context.Context) (err error) {
 	t.snapshot, err = t.server.readSnapshot(ctx)
-	succeeded := t.exit.ok() || (t.rerun != nil && t.rerun.ok())
+	succeeded := t.exit.OK() || (t.rerun != nil && t.rerun.OK())
 	if err != nil || t.search.Check == "" || !succeeded {
 		return err
 	}

@@ -213,7 +213,7 @@ func TestInstanceThatALockKeepsOutDoesNotCount(t *testing.T) {
 			_, err := sendToProxy(endpoint, "TrentService.Sign")
 			return Exit{}, err
 		})
-		if err != nil || raced || !exit.ok() {
+		if err != nil || raced || !exit.OK() {
 			t.Errorf("got %+v, %t, %v; want the success of the instance that called KMS", exit, raced, err)
 		}
 	}

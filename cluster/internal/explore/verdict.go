@@ -45,7 +45,7 @@ type observation struct {
 // leftKeyBehind reports whether the command failed and left a new key that no alias names, and was
 // not rerun. A rerun would show whether the command finds the key again.
 func (o *observation) leftKeyBehind() bool {
-	return !o.exit.ok() && o.rerun == nil && len(o.unaliased) > 0 && !o.fault.Kind.byOperator()
+	return !o.exit.OK() && o.rerun == nil && len(o.unaliased) > 0 && !o.fault.Kind.byOperator()
 }
 
 // classify returns the verdict of a run with a fault, and a sentence that justifies it.
@@ -54,7 +54,7 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 	switch {
 	case o.obstacle != nil:
 		return NotReached, fmt.Sprintf("The fault could not be injected: %v", o.obstacle)
-	case o.hits == 0 && !o.exit.ok():
+	case o.hits == 0 && !o.exit.OK():
 		return NotReached, ended + " before any request matched the fault."
 	case o.hits == 0 && o.ruledOut != "":
 		return Passed, o.ruledOut
@@ -64,17 +64,17 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 		return Hang, fmt.Sprintf("The command was still waiting for %s after %v in total.", o.fault.Region, o.waited)
 	case o.exit.TimedOut:
 		return Hang, ended + "."
-	case o.rerun != nil && !o.rerun.ok():
+	case o.rerun != nil && !o.rerun.OK():
 		return RerunFails, fmt.Sprintf("%s. A rerun without the fault %s.", ended, o.rerun)
 	}
 	verdict, problem := Passed, ""
-	if o.exit.ok() || o.rerun != nil { // otherwise the work is unfinished, and no state is expected
+	if o.exit.OK() || o.rerun != nil { // otherwise the work is unfinished, and no state is expected
 		verdict, problem = classifyState(o, want)
 	}
 	switch {
-	case o.exit.ok() && verdict == Passed:
+	case o.exit.OK() && verdict == Passed:
 		return Passed, ""
-	case o.exit.ok():
+	case o.exit.OK():
 		return verdict, fmt.Sprintf("The command succeeded, but %s.", problem)
 	case o.leftKeyBehind():
 		verdict, ended = Note, fmt.Sprintf("%s, and left a %s without an alias.", ended, o.unaliased[0])
@@ -91,7 +91,7 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 
 // classifyState judges the final state of a command that has reported success.
 func classifyState(o *observation, want *expectation) (Verdict, string) {
-	if o.check != nil && !o.check.ok() {
+	if o.check != nil && !o.check.OK() {
 		return WrongState, "the check " + o.check.String()
 	}
 	f := o.fault
@@ -119,7 +119,7 @@ func classifyState(o *observation, want *expectation) (Verdict, string) {
 	}
 	// Deleting a temporary resource is cleanup, which may be best effort. Deleting one that existed
 	// before is the command's job, so it must not report success.
-	if f.Kind.lasting() && o.exit.ok() && want.initial[extra] > want.state[extra] {
+	if f.Kind.lasting() && o.exit.OK() && want.initial[extra] > want.state[extra] {
 		return WrongState, "the final state still has " + extra.text
 	}
 	noIdempotencyToken := f.Kind == LostResponse && (f.Operation == "CreateKey" || f.Operation == "RotateKeyOnDemand")

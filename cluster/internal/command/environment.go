@@ -1,0 +1,40 @@
+package command
+
+import (
+	"crypto/rand"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+// Environment returns the variables for a command that must reach no AWS endpoint but url.
+func Environment(inherited []string, url, region string) []string {
+	env := slices.DeleteFunc(slices.Clone(inherited), func(v string) bool {
+		name, _, _ := strings.Cut(strings.ToUpper(v), "=")
+		if name == "AWS_MAX_ATTEMPTS" || name == "AWS_RETRY_MODE" { // part of the behavior under test
+			return false
+		}
+		others := []string{"HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY", "MERIDIAN_ACCESS_CODE"}
+		return strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "AMAZON_") || slices.Contains(others, name)
+	})
+	for _, v := range view.Env(url, region, "") {
+		env = append(env, v[0]+"="+v[1])
+	}
+	const loopback = "127.0.0.1,localhost,::1"
+	return append(
+		env, // os/exec uses the last value of a repeated name
+		"AWS_ENDPOINT_URL="+url,
+		"AWS_CONFIG_FILE="+os.DevNull,
+		"AWS_SHARED_CREDENTIALS_FILE="+os.DevNull,
+		"AWS_CREDENTIAL_PROFILES_FILE="+os.DevNull, // the SDK for Java 1.x
+		"BOTO_CONFIG="+os.DevNull,
+		"AWS_EC2_METADATA_DISABLED=true",
+		// The server opens no tunnels, which stops most clients that ignore the endpoint.
+		"HTTPS_PROXY="+url, "https_proxy="+url, "NO_PROXY="+loopback, "no_proxy="+loopback,
+		"MERIDIAN_ENDPOINT="+url,
+		// A new value gives each test an empty account, and keeps `go test` from using cached results.
+		"MERIDIAN_ACCOUNT_SEED="+rand.Text(),
+	)
+}

@@ -20,13 +20,19 @@ type serviceCalls struct{ d *Door }
 var _ stack.KMS = serviceCalls{}
 
 // Account implements [stack.KMS]. Any node can resolve credentials, because all Regions share them.
-func (s serviceCalls) Account(client *http.Request, caller stack.Credentials) string {
+func (s serviceCalls) Account(client *http.Request, caller stack.Credentials) (string, *kmsapi.Error) {
 	if caller.AccessKey == "" && s.d.unsignedRegion == "" {
-		return ""
+		return "", nil
 	}
-	x := s.newExchange(client, stack.KMSRequest{Caller: caller, Region: sts.GlobalRegion, Operation: "ListKeys", Service: "sts"})
+	query := stack.KMSRequest{Caller: caller, Region: sts.GlobalRegion, Operation: "ListKeys", Service: "sts"}
+	x := s.newExchange(client, query)
 	resp := s.d.ask(x, inject.Directive{DryRun: true}, s.d.timing.probeTimeout, s.d.pools()...)
-	return cmp.Or(resp.Header.Get(awsjson.AccountHeader), s.d.likelyAccount(x))
+	account := cmp.Or(resp.Header.Get(awsjson.AccountHeader), s.d.likelyAccount(x))
+	if account != "" || caller.AccessKey == "" {
+		return account, nil
+	}
+	noResponse := kmsapi.Errorf(kmsapi.KMSInternalException, "No Region of KMS responded.")
+	return "", cmp.Or(kmsapi.ParseError(resp.Status, resp.Body), noResponse)
 }
 
 // Call implements [stack.KMS].

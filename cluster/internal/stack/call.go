@@ -51,9 +51,40 @@ func (p *Proxy) newCall(r *http.Request) *call {
 	if c.service == "s3" {
 		c.operation = s3Operation(r)
 	}
-	c.callerAccount = cmp.Or(p.kms.Account(r, c.caller), sigv4.DevelopmentAccount)
-	c.account = cmp.Or(r.Header.Get(accountHeader), c.callerAccount)
 	return c
+}
+
+// identify sets the accounts of the request. It fails rather than guess, because a wrong guess would
+// act on another account's resources.
+func (c *call) identify() error {
+	account, apiErr := c.kms.Account(c.r, c.caller)
+	switch {
+	case apiErr == nil:
+		c.accounts.put(c.caller.AccessKey, account)
+	case apiErr.StatusCode() >= http.StatusInternalServerError:
+		var known bool
+		if account, known = c.accounts.get(c.caller.AccessKey); !known {
+			message := "The caller's account cannot be determined while KMS is down: " + apiErr.Message
+			return &serviceError{http.StatusServiceUnavailable, "ServiceUnavailable", message}
+		}
+	case isPlaceholder(c.caller.AccessKey):
+		c.accounts.put(c.caller.AccessKey, "")
+	case c.service == "s3":
+		return s3Error(apiErr)
+	default:
+		return &serviceError{http.StatusForbidden, apiErr.Code, apiErr.Message}
+	}
+	c.callerAccount = cmp.Or(account, sigv4.DevelopmentAccount)
+	c.account = cmp.Or(c.r.Header.Get(accountHeader), c.callerAccount)
+	return nil
+}
+
+// isPlaceholder reports whether an access key that KMS rejects is made up, like "foo" or the examples
+// in AWS's documentation, and so belongs to the default account. One in the format of IAM or STS may
+// be a deleted key or an expired session of any account.
+func isPlaceholder(accessKey string) bool {
+	issued := strings.HasPrefix(accessKey, "AKIA") || strings.HasPrefix(accessKey, "ASIA")
+	return !issued || strings.HasSuffix(accessKey, "EXAMPLE")
 }
 
 // onResponse adds a step that reads the response's body, which must therefore not be compressed.

@@ -29,7 +29,7 @@ var keyChecks = map[string]func(*call) error{
 
 // bookkeeping maps the operations that make no KMS request, but show or change what Meridian remembers.
 var bookkeeping = map[string]func(*call) error{
-	"s3:CompleteMultipartUpload":                  (*call).endMultipartUpload,
+	"s3:CompleteMultipartUpload":                  (*call).completeMultipartUpload,
 	"s3:AbortMultipartUpload":                     (*call).endMultipartUpload,
 	"secretsmanager:DescribeSecret":               (*call).describeSecret,
 	"secretsmanager:RemoveRegionsFromReplication": (*call).describeSecret,

@@ -25,15 +25,16 @@ const (
 
 // fakeKMS records requests. It resolves any name but a key ARN to keyPrefix and the name's last path element.
 type fakeKMS struct {
-	requests []string
-	fail     map[string]*kmsapi.Error // by KeyId
+	requests     []string
+	fail         map[string]*kmsapi.Error // by KeyId
+	unidentified *kmsapi.Error            // the result of Account
 }
 
-func (*fakeKMS) Account(_ *http.Request, caller Credentials) string {
-	if len(caller.AccessKey) == 12 {
-		return caller.AccessKey
+func (k *fakeKMS) Account(_ *http.Request, caller Credentials) (string, *kmsapi.Error) {
+	if k.unidentified == nil && len(caller.AccessKey) == 12 {
+		return caller.AccessKey, nil
 	}
-	return ""
+	return "", k.unidentified
 }
 
 func (k *fakeKMS) Call(_ *http.Request, r KMSRequest) ([]byte, *kmsapi.Error) {
@@ -254,16 +255,14 @@ func TestSecretKeyRequests(t *testing.T) {
 		"us-east-1 GenerateDataKey alias/k"+created+validationVersion,
 		"us-east-1 Decrypt alias/k"+created+validationVersion,
 		"us-east-1 GenerateDataKey alias/k"+created+"v1")
-	// The version keeps the key that the alias had, until the secret gets another key.
+	// The version keeps the key that the alias had.
 	s.expect(`secretsmanager GetSecretValue {"SecretId":"db"}`, 1, "us-east-1 Decrypt "+keyPrefix+"k "+secretARN+" v1")
 	s.expect(`secretsmanager PutSecretValue {"SecretId":"db","SecretString":"y","ClientRequestToken":"v2"}`, 1,
 		"us-east-1 GenerateDataKey alias/k "+secretARN+" v2")
 	s.expect(`secretsmanager UpdateSecret {"SecretId":"db","Description":"d"}`, 1)
-	s.replies["DescribeSecret"] = `{"ARN":"` + secretARN + `","KmsKeyId":"new"}`
-	s.expect(`secretsmanager GetSecretValue {"SecretId":"db"}`, 1, "us-east-1 Decrypt new "+secretARN+" v1")
 
-	s.kms.fail = map[string]*kmsapi.Error{"new": kmsapi.Errorf(kmsapi.DisabledException, "disabled")}
-	batch := s.expect(`secretsmanager BatchGetSecretValue {}`, 1, "us-east-1 Decrypt new "+secretARN+" v1")
+	s.kms.fail = map[string]*kmsapi.Error{keyPrefix + "k": kmsapi.Errorf(kmsapi.DisabledException, "disabled")}
+	batch := s.expect(`secretsmanager BatchGetSecretValue {}`, 1, "us-east-1 Decrypt "+keyPrefix+"k "+secretARN+" v1")
 	if !strings.Contains(batch, `"SecretValues":[]`) || !strings.Contains(batch, `"ErrorCode":"DecryptionFailure"`) {
 		t.Errorf("a batch with an unreadable secret: %s", batch)
 	}

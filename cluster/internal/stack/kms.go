@@ -30,8 +30,9 @@ type KMSRequest struct {
 
 // KMS is the gateway, as a Proxy uses it. In both methods, client is the forwarded request.
 type KMS interface {
-	// Account returns the account of the credentials, or "" if they are unknown.
-	Account(client *http.Request, caller Credentials) string
+	// Account returns the account of the credentials, or "" if the request is anonymous. The error has a
+	// 5xx status if no node could tell.
+	Account(client *http.Request, caller Credentials) (string, *kmsapi.Error)
 	// Call serves a KMS request and returns the response's body.
 	Call(client *http.Request, r KMSRequest) ([]byte, *kmsapi.Error)
 }

@@ -44,7 +44,9 @@ type Proxy struct {
 	log     *slog.Logger
 
 	uploads        memo[objectEncryption] // by multipart upload ID
-	secretVersions memo[secretVersion]    // by secret ARN and version ID
+	uploaded       memo[objectEncryption] // of completed multipart uploads; see uploadedID
+	accounts       memo[string]           // by access key, for use while KMS is down
+	secretVersions memo[[]string]         // the keys that can decrypt it, by secret ARN and version ID
 	replicas       memo[replicaSecret]    // by replica ARN
 	parameterKeys  memo[string]           // key ARNs, by parameter ARN and version
 	warnedKeys     memo[struct{}]         // keys that exist only in the backend
@@ -96,7 +98,11 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r = r.Clone(r.Context()) // the server still uses the original Body and Header
 	r.Body = httpserver.Stream(w, r)
 	c := p.newCall(r)
-	if err := p.backend.start(); err != nil {
+	err := c.identify()
+	if err == nil {
+		err = p.backend.start()
+	}
+	if err != nil {
 		discardBody(r, c.r.Body)
 		c.fail(w, err)
 		return

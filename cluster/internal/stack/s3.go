@@ -120,21 +120,27 @@ func (c *call) useObjectKey(operation string, e objectEncryption, region string)
 		context:   map[string]string{"aws:s3:arn": e.resource},
 		region:    region,
 	})
-	switch {
-	case apiErr == nil:
-		return keyARN, nil
-	case apiErr.Code == kmsapi.AccessDeniedException:
-		return "", &serviceError{http.StatusForbidden, "AccessDenied", apiErr.Message}
-	case apiErr.Code == kmsapi.UnrecognizedClientException:
-		return "", &serviceError{http.StatusForbidden, "InvalidAccessKeyId", apiErr.Message}
-	case apiErr.Code == kmsapi.ExpiredTokenException:
-		return "", &serviceError{http.StatusBadRequest, "ExpiredToken", apiErr.Message}
-	case apiErr.Code == kmsapi.ThrottlingException:
-		return "", &serviceError{http.StatusServiceUnavailable, "SlowDown", quote(apiErr)}
-	case apiErr.StatusCode() >= http.StatusInternalServerError:
-		return "", &serviceError{http.StatusServiceUnavailable, "ServiceUnavailable", quote(apiErr)}
+	if apiErr != nil {
+		return "", s3Error(apiErr)
 	}
-	return "", &serviceError{http.StatusBadRequest, "KMS." + apiErr.Code, apiErr.Message}
+	return keyARN, nil
+}
+
+// s3Error translates a KMS error.
+func s3Error(e *kmsapi.Error) error {
+	switch {
+	case e.Code == kmsapi.AccessDeniedException:
+		return &serviceError{http.StatusForbidden, "AccessDenied", e.Message}
+	case e.Code == kmsapi.UnrecognizedClientException:
+		return &serviceError{http.StatusForbidden, "InvalidAccessKeyId", e.Message}
+	case e.Code == kmsapi.ExpiredTokenException:
+		return &serviceError{http.StatusBadRequest, "ExpiredToken", e.Message}
+	case e.Code == kmsapi.ThrottlingException:
+		return &serviceError{http.StatusServiceUnavailable, "SlowDown", quote(e)}
+	case e.StatusCode() >= http.StatusInternalServerError:
+		return &serviceError{http.StatusServiceUnavailable, "ServiceUnavailable", quote(e)}
+	}
+	return &serviceError{http.StatusBadRequest, "KMS." + e.Code, e.Message}
 }
 
 // decryptObject makes the KMS request for reading an object. It goes to the key's Region, which is the
@@ -206,6 +212,10 @@ func (c *call) lookUpS3(method string, target *url.URL) (http.Header, []byte, bo
 // storedEncryption is like encryptionOf for the headers of a stored object. moto does not report the
 // key of an object with dual-layer encryption, and it need not be the AWS managed key.
 func (c *call) storedEncryption(h http.Header, bucket, key string) objectEncryption {
+	e, inParts := c.uploaded.get(uploadedID(h, h.Get("ETag"), bucket, key))
+	if inParts && strings.HasPrefix(h.Get(encryptionHeader), "aws:kms") {
+		return e
+	}
 	if h.Get(encryptionHeader) == "aws:kms:dsse" && h.Get(keyHeader) == "" {
 		return objectEncryption{}
 	}
@@ -278,6 +288,30 @@ func (c *call) uploadPartCopy() error {
 		return err
 	}
 	return c.uploadPart()
+}
+
+// completeMultipartUpload remembers the object's encryption, because moto forgets whether an upload
+// used a Bucket Key, on which the encryption context depends.
+func (c *call) completeMultipartUpload() error {
+	e, encrypted := c.uploads.get(c.r.URL.Query().Get("uploadId"))
+	if encrypted {
+		c.onResponse(func(resp *http.Response) error {
+			body, err := peek(c.r.Context(), &resp.Body)
+			var result struct{ ETag string }
+			if err == nil && xml.Unmarshal(body, &result) == nil && result.ETag != "" {
+				bucket, key := s3Address(c.r)
+				c.uploaded.put(uploadedID(resp.Header, result.ETag, bucket, key), e)
+			}
+			return err
+		})
+	}
+	return c.endMultipartUpload()
+}
+
+// uploadedID identifies one version of an object, given the header of a response about it.
+func uploadedID(h http.Header, etag, bucket, key string) string {
+	version := cmp.Or(h.Get("X-Amz-Version-Id"), "null")
+	return strings.Join([]string{strings.Trim(etag, `"`), version, bucket, key}, "/")
 }
 
 func (c *call) endMultipartUpload() error {

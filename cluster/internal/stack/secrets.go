@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -22,17 +23,11 @@ type replicaSecret struct {
 	failure string // why replication failed; empty if it succeeded
 }
 
-// A secretVersion records the key that encrypted a version of a secret.
-type secretVersion struct {
-	keyARN string
-	// configured is the secret's KmsKeyId at the time. Changing it re-encrypts the secret, but moving
-	// an alias does not.
-	configured string
-}
-
 // useSecretKey makes a KMS request for a version of a secret, in the secret's Region.
 func (c *call) useSecretKey(operation, key, secretARN, version string) (string, *kmsapi.Error) {
 	region := arnField(secretARN, arnRegion)
+	// KMS rejects an empty value, and a request that no SDK sent may have no version.
+	version = cmp.Or(version, validationVersion)
 	if !strings.HasPrefix(key, "arn:") && c.account != c.callerAccount { // it names a key of the secret's account
 		if !strings.HasPrefix(key, "alias/") {
 			key = "key/" + key
@@ -87,14 +82,18 @@ func (c *call) checkOwner(key string) error {
 // lookUpSecret returns a secret's ARN and key. The ARN is empty if the backend has no such secret.
 func (c *call) lookUpSecret(id string) (secretARN, key string, err error) {
 	secret, err := c.lookUpSibling("DescribeSecret", object{"SecretId": id})
-	secretARN = secret.text("ARN")
-	key = secret.text("KmsKeyId")
-	if replica, ok := c.replicas.get(secretARN); ok && secret.text("PrimaryRegion") != "" {
+	return secret.text("ARN"), c.keyOfSecret(secret), err
+}
+
+// keyOfSecret returns the configured key of a secret, given the backend's description of it.
+func (c *call) keyOfSecret(secret object) string {
+	key := secret.text("KmsKeyId")
+	if replica, ok := c.replicas.get(secret.text("ARN")); ok && secret.text("PrimaryRegion") != "" {
 		key = replica.key
 	} else if region := arnField(key, arnRegion); region != "" && region == secret.text("PrimaryRegion") && region != c.region {
 		key = "" // moto reports the primary's key for a replica that Meridian did not see created
 	}
-	return secretARN, cmp.Or(key, defaultSecretKey), err
+	return cmp.Or(key, defaultSecretKey)
 }
 
 // encryptSecret validates a key that the request names, and requests a data key for a new value.
@@ -116,12 +115,10 @@ func (c *call) encryptSecret(secretARN, currentKey string) error {
 		return err
 	}
 	keyARN, apiErr := c.useSecretKey("GenerateDataKey", key, secretARN, c.in.text("ClientRequestToken"))
-	if keyARN != "" {
-		c.onSuccess(func(out object) (bool, error) {
-			c.secretVersions.put(out.text("ARN")+" "+out.text("VersionId"), secretVersion{keyARN: keyARN, configured: key})
-			return false, nil
-		})
-	}
+	c.onSuccess(func(out object) (bool, error) {
+		c.secretVersions.put(out.text("ARN")+" "+out.text("VersionId"), []string{cmp.Or(keyARN, key)})
+		return false, nil
+	})
 	return secretWriteError(apiErr)
 }
 
@@ -141,7 +138,84 @@ func (c *call) writeSecret() error {
 	if secretARN == "" {
 		return err
 	}
-	return c.encryptSecret(secretARN, key)
+	if err := c.encryptSecret(secretARN, key); err != nil {
+		return err
+	}
+	newKey, named := c.in["KmsKeyId"].(string)
+	newKey = cmp.Or(newKey, defaultSecretKey)
+	if !named || newKey == key {
+		return nil
+	}
+	return c.changeSecretKey(secretARN, key, newKey)
+}
+
+// changeSecretKey re-encrypts a secret's existing versions as AWS documents. Every version keeps its
+// earlier keys. One with a standard staging label also gets newKey, provided that the caller can
+// decrypt it; otherwise the request succeeds without that.
+func (c *call) changeSecretKey(secretARN, oldKey, newKey string) error {
+	list, err := c.lookUpSibling("ListSecretVersionIds", object{"SecretId": secretARN, "IncludeDeprecated": true})
+	if err != nil {
+		return err
+	}
+	updated := map[string][]string{}
+	for _, entry := range list.objects("Versions") {
+		version := entry.text("VersionId")
+		keys := c.keysOfVersion(secretARN, version, oldKey)
+		if hasStage(entry["VersionStages"], "AWSCURRENT", "AWSPENDING", "AWSPREVIOUS") {
+			keys, err = c.reencryptVersion(secretARN, version, keys, newKey)
+			if err != nil {
+				return err
+			}
+		}
+		updated[version] = keys
+	}
+	c.onSuccess(func(object) (bool, error) {
+		for version, keys := range updated {
+			c.secretVersions.put(secretARN+" "+version, keys)
+		}
+		return false, nil
+	})
+	return nil
+}
+
+// reencryptVersion returns keys, preceded by newKey if one of them can decrypt the version.
+func (c *call) reencryptVersion(secretARN, version string, keys []string, newKey string) ([]string, error) {
+	if apiErr := c.decryptVersion(secretARN, version, keys); apiErr != nil {
+		return keys, commonError(apiErr, "InternalServiceError")
+	}
+	keyARN, apiErr := c.useSecretKey("GenerateDataKey", newKey, secretARN, version)
+	keyARN = cmp.Or(keyARN, newKey)
+	others := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return key == keyARN })
+	return append([]string{keyARN}, others...), secretWriteError(apiErr)
+}
+
+// hasStage reports whether stages, a JSON list of staging labels, has one of the wanted ones.
+func hasStage(stages any, wanted ...string) bool {
+	list, _ := stages.([]any)
+	return slices.ContainsFunc(wanted, func(label string) bool {
+		return slices.ContainsFunc(list, func(stage any) bool { return stage == label })
+	})
+}
+
+// keysOfVersion returns the keys that can decrypt a version, newest first. For a version that Meridian
+// did not see written, that is the secret's configured key.
+func (c *call) keysOfVersion(secretARN, version, configured string) []string {
+	if keys, ok := c.secretVersions.get(secretARN + " " + version); ok {
+		return keys
+	}
+	return []string{configured}
+}
+
+// decryptVersion tries keys in order. If none can decrypt the version, it returns the first error.
+func (c *call) decryptVersion(secretARN, version string, keys []string) (first *kmsapi.Error) {
+	for _, key := range keys {
+		_, apiErr := c.useSecretKey("Decrypt", key, secretARN, version)
+		if apiErr == nil {
+			return nil
+		}
+		first = cmp.Or(first, apiErr)
+	}
+	return first
 }
 
 // decryptSecret makes the KMS request for a secret value that the backend returned.
@@ -157,10 +231,7 @@ func (c *call) decryptSecret(value object) error {
 	if err := c.checkOwner(key); err != nil {
 		return err
 	}
-	if written, ok := c.secretVersions.get(secretARN + " " + version); ok && written.configured == key {
-		key = written.keyARN
-	}
-	_, apiErr := c.useSecretKey("Decrypt", key, secretARN, version)
+	apiErr := c.decryptVersion(secretARN, version, c.keysOfVersion(secretARN, version, key))
 	return secretError(apiErr, "DecryptionFailure")
 }
 
@@ -194,11 +265,20 @@ func (c *call) batchGetSecretValue() error {
 }
 
 func (c *call) replicateSecret() error {
-	secretARN, key, err := c.lookUpSecret(c.in.text("SecretId"))
+	secret, err := c.lookUpSibling("DescribeSecret", object{"SecretId": c.in.text("SecretId")})
+	secretARN := secret.text("ARN")
 	if secretARN == "" {
 		return err
 	}
-	if _, apiErr := c.useSecretKey("Decrypt", key, secretARN, validationVersion); apiErr != nil {
+	key := c.keyOfSecret(secret)
+	keys := []string{key}
+	versions, _ := secret["VersionIdsToStages"].(map[string]any)
+	for version, stages := range versions {
+		if hasStage(stages, "AWSCURRENT") { // a replica must not revive a value whose key is gone
+			keys = c.keysOfVersion(secretARN, version, key)
+		}
+	}
+	if apiErr := c.decryptVersion(secretARN, validationVersion, keys); apiErr != nil {
 		return secretError(apiErr, "InvalidParameterException")
 	}
 	c.onSuccess(func(out object) (bool, error) {

@@ -2,6 +2,7 @@ package keyengine
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 
@@ -23,32 +24,16 @@ const managedPeriodDays = 365
 // managedService describes an AWS service that has an AWS managed key.
 type managedService struct {
 	name     string // alias name after "alias/aws/"
+	endpoint string // first label of the kms:ViaService host name, if that is not name
 	protects string // protected resources, for the key description
-	endpoint string // first label of the kms:ViaService host name
+	// listed means that ListAliases shows the alias before its key exists. As at AWS, the others
+	// appear on first use.
+	listed     bool
+	id         string // the key policy's Id, after "auto-"
+	statements statements
 }
 
-// managedServices returns the services that have a predefined alias, sorted by name.
-func managedServices() []managedService {
-	return []managedService{
-		{"acm", "ACM private keys", "acm"},
-		{"backup", "Backup data", "backup"},
-		{"dynamodb", "DynamoDB data", "dynamodb"},
-		{"ebs", "EBS volumes", "ec2"},
-		{"elasticfilesystem", "EFS filesystems", "elasticfilesystem"},
-		{"es", "Amazon OpenSearch Service (successor to Amazon Elasticsearch Service) data", "es"},
-		{"glue", "Glue data", "glue"},
-		{"kinesis", "Kinesis streams", "kinesis"},
-		{"lambda", "Lambda functions", "lambda"},
-		{"rds", "RDS database volumes", "rds"},
-		{"redshift", "Redshift clusters", "redshift"},
-		{"s3", "S3 objects", "s3"},
-		{"secretsmanager", "Secrets Manager data", "secretsmanager"},
-		{"sns", "SNS data", "sns"},
-		{"sqs", "SQS messages", "sqs"},
-		{"ssm", "SSM parameters", "ssm"},
-		{"xray", "X-Ray traces", "xray"},
-	}
-}
+func (s managedService) viaService() string { return cmp.Or(s.endpoint, s.name) }
 
 func (s managedService) alias() string { return arn.AWSAliasPrefix + s.name }
 
@@ -61,14 +46,14 @@ func (s managedService) description() string {
 func (t *target) service() string {
 	for _, row := range keysWith(t.view.rows, aliasOfKeyRow(t.ref, arn.AWSAliasPrefix), 1) {
 		if s, ok := managedBy(string(row[len(aliasOfKeyRow(t.ref, "")):])); ok {
-			return s.endpoint
+			return s.viaService()
 		}
 	}
 	return ""
 }
 
 func managedBy(alias string) (managedService, bool) {
-	for _, s := range managedServices() {
+	for _, s := range managedServices {
 		if s.alias() == alias {
 			return s, true
 		}
@@ -155,16 +140,19 @@ func (t *target) managed() bool {
 // managedKeys returns the number of AWS managed keys in an account. They do not count toward the
 // key quota.
 func (v *View) managedKeys(account string) uint64 {
-	return uint64(len(keysWith(v.rows, aliasRow(account, arn.AWSAliasPrefix), len(managedServices()))))
+	return uint64(len(keysWith(v.rows, aliasRow(account, arn.AWSAliasPrefix), len(managedServices))))
 }
 
-// withPredefined returns a View with placeholder rows for the alias/aws/ aliases whose keys do not
-// exist yet.
+// withPredefined returns a View with placeholder rows for the listed alias/aws/ aliases whose keys
+// do not exist yet.
 func (v *View) withPredefined(account string) *View {
 	overlay := rows.NewOverlay(v.rows)
-	services, placeholder := managedServices(), canonical.Marshal(new(Alias))
+	services, placeholder := managedServices, canonical.Marshal(new(Alias))
 	made := keysWith(v.rows, aliasRow(account, arn.AWSAliasPrefix), len(services))
 	for _, service := range services {
+		if !service.listed {
+			continue
+		}
 		row := aliasRow(account, service.alias())
 		if !slices.ContainsFunc(made, func(other []byte) bool { return bytes.Equal(row, other) }) {
 			overlay.Put(row, placeholder)

@@ -38,8 +38,12 @@ func TestEveryPredefinedAlias(t *testing.T) {
 	w := newFixture("us-east-1")
 	at := w.byRegion["us-east-1"]
 	names := predefined(t, w)
-	if len(names) == 0 {
-		t.Fatal("none")
+	for name := range strings.FieldsSeq(`appflow cloud9 codeartifact codecommit connect dax dms ecr eks elasticache fsx
+		imagebuilder kafka kendra kinesisvideo lex lightsail mq ses timestream translate workspaces`) {
+		names = append(names, "alias/aws/"+name) // not listed before its first use
+	}
+	if len(names) != 39 {
+		t.Fatalf("%d aliases, want 39: %q", len(names), names)
 	}
 	ids := map[string]bool{}
 	for i, alias := range names {
@@ -139,6 +143,11 @@ func TestManagedKeyPolicies(t *testing.T) {
 		{"dynamodb", "Encrypt", "", true},
 		{"ebs", "Encrypt", "", true},
 		{"acm", "Encrypt", "", false},
+		{"xray", "CreateGrant", grant, true},
+		{"mq", "Encrypt", "", true},
+		{"cloud9", "CreateGrant", grant, false},
+		{"connect", "Encrypt", "", false},
+		{"ses", "Encrypt", "", false},
 	} {
 		w := newFixture("us-east-1")
 		at := w.byRegion["us-east-1"]

@@ -46,9 +46,12 @@ func (c *conditionContext) viaValues(key string) (values []string, ok bool) {
 
 // serviceHost returns the kms:ViaService value of a service in a Region of this partition.
 func (p Place) serviceHost(service, region string) string {
-	domain := "amazonaws.com"
+	return service + "." + region + "." + p.serviceDomain()
+}
+
+func (p Place) serviceDomain() string {
 	if p.Partition == "aws-cn" {
-		domain = "amazonaws.com.cn"
+		return "amazonaws.com.cn"
 	}
-	return service + "." + region + "." + domain
+	return "amazonaws.com"
 }

@@ -172,6 +172,16 @@ func (v *View) BackingKeyOf(ref Ref) *BackingKey {
 	return key
 }
 
+// UsedStore describes a backing key and its custom key store for the audit log. It returns nil if the
+// store does not exist.
+func (v *View) UsedStore(key BackingKey) *kmsapi.UsedStore {
+	s, ok := v.CustomStore(key.Store)
+	if !ok {
+		return nil
+	}
+	return &kmsapi.UsedStore{ID: key.Store.ID, Name: s.Name, Cluster: s.Manager.Cluster, BackingKey: key.ManagerKey}
+}
+
 // unavailable reports whether the key's custom key store is not connected. An unavailable key can
 // still be managed, and shows its stored state again after the store reconnects.
 func (t *target) unavailable() bool {

@@ -155,3 +155,18 @@ func folded(pairs []Pair) []Pair {
 	slices.SortFunc(out, comparePairs)
 	return out
 }
+
+// EmptyConstraints returns the encryption context keys, in lower case, that some grant on key constrains
+// to the empty string. It reads every grant on the key.
+func (v *View) EmptyConstraints(key Ref) map[string]bool {
+	names := map[string]bool{}
+	for row, value := range v.rows.Scan(grantRow(key, ""), nil) {
+		g := decode[Grant](row, value)
+		for _, p := range slices.Concat(g.Equals, g.Subset) {
+			if p.Value == "" {
+				names[strings.ToLower(p.Name)] = true
+			}
+		}
+	}
+	return names
+}

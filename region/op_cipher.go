@@ -3,6 +3,7 @@ package region
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/ciphertext"
@@ -12,8 +13,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-// maxContextBytes limits the total length of an encryption context's keys and values.
-const maxContextBytes = 8192
+// Limits on the total length of an encryption context's keys and values. Decryption has the higher
+// limit of earlier releases, so that their ciphertexts stay readable.
+const (
+	maxContextBytes        = 8150
+	maxDecryptContextBytes = 8192
+)
+
+var errContext = &kmsapi.Error{Code: kmsapi.ValidationException, Message: "Invalid EncryptionContext"}
 
 // cipherKey is an authorized, usable KMS key together with the request's encryption algorithm.
 type cipherKey struct {
@@ -47,17 +54,43 @@ func (c cipherKey) materialName(id family.MaterialID) *string {
 	return new(id.String())
 }
 
-// checkContext rejects an encryption context that is too long or is used with an asymmetric key.
-func (c cipherKey) checkContext(context map[string]string) error {
+// reportMaterial reports the key material that served the request, for keys that can rotate.
+func (c cipherKey) reportMaterial(id family.MaterialID) {
+	if c.key.Symmetric() && c.key.Stored == nil {
+		usedKey(c.call, c.operation).MaterialID = id
+	}
+}
+
+// checkContext rejects an encryption context that exceeds limit or is used with an asymmetric key.
+func (c cipherKey) checkContext(context map[string]string, limit int) error {
 	size := 0
 	for k, v := range context {
 		size += len(k) + len(v)
 	}
 	switch {
 	case len(context) > 0 && !c.key.Symmetric():
-		return kmsapi.Errorf(kmsapi.ValidationException, "EncryptionContext is not supported when encrypting/decrypting with asymmetric CMKs.")
-	case size > maxContextBytes:
-		return kmsapi.Errorf(kmsapi.ValidationException, "EncryptionContext of %d bytes is longer than %d.", size, maxContextBytes)
+		return kmsapi.Errorf(kmsapi.ValidationException,
+			"EncryptionContext is not supported when encrypting/decrypting with asymmetric CMKs.")
+	case size > limit:
+		return errContext
+	}
+	return nil
+}
+
+// checkContextValues rejects an empty value in the context of a new ciphertext. Earlier releases
+// accepted one, so it stays valid where a grant requires it.
+func (c cipherKey) checkContextValues(context map[string]string) error {
+	var required map[string]bool
+	for name, value := range context {
+		if value != "" {
+			continue
+		}
+		if required == nil {
+			required = c.cr.view().EmptyConstraints(c.key.Ref)
+		}
+		if !required[strings.ToLower(name)] {
+			return errContext
+		}
 	}
 	return nil
 }
@@ -71,7 +104,7 @@ type encryption struct {
 // prepareEncrypt resolves keyID, authorizes the caller, and validates the algorithm and encryption
 // context.
 func (cr *cryptographer) prepareEncrypt(call *kmsapi.Call, op, keyID string, algorithm *kmsapi.EncryptionAlgorithmSpec, context map[string]string) (*encryption, error) {
-	key, err := cr.view().Use(cr.facts(call), op, keyID)
+	key, err := cr.useKey(call, op, keyID)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +112,10 @@ func (cr *cryptographer) prepareEncrypt(call *kmsapi.Call, op, keyID string, alg
 	if err != nil {
 		return nil, err
 	}
-	if err := c.checkContext(context); err != nil {
+	if err := c.checkContext(context, maxContextBytes); err != nil {
+		return nil, err
+	}
+	if err := c.checkContextValues(context); err != nil {
 		return nil, err
 	}
 	return &encryption{c, context}, nil
@@ -98,6 +134,7 @@ func (enc *encryption) encrypt(ctx context.Context, plaintext []byte) (blob []by
 	if enc.key.Stored != nil {
 		return enc.encryptInStore(ctx, plaintext)
 	}
+	enc.reportMaterial(enc.key.Current)
 	return enc.encryptLocal(plaintext)
 }
 
@@ -157,6 +194,7 @@ func (cr *cryptographer) prepareDecrypt(call *kmsapi.Call, op string, keyID *str
 	if err != nil {
 		return nil, err
 	}
+	cr.reportKey(call, op, key)
 	c, err := cr.cipherKey(call, op, key, algorithm)
 	return &decryption{cipherKey: c, blob: parsed}, err
 }
@@ -166,7 +204,7 @@ func (cr *cryptographer) prepareAsymmetricDecrypt(call *kmsapi.Call, op string, 
 	if keyID == nil {
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "KeyId must not be null")
 	}
-	key, err := cr.view().Use(cr.facts(call), op, *keyID)
+	key, err := cr.useKey(call, op, *keyID)
 	if err != nil {
 		return nil, err
 	}
@@ -182,7 +220,7 @@ func (cr *cryptographer) prepareDryRunDecrypt(call *kmsapi.Call, op string, keyI
 	case keyID == nil:
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "A key ID is required when the ciphertext is ignored.")
 	}
-	key, err := cr.view().Use(cr.facts(call), op, *keyID)
+	key, err := cr.useKey(call, op, *keyID)
 	if err != nil {
 		return nil, err
 	}
@@ -229,7 +267,7 @@ func (dec *decryption) open(encryptionContext map[string]string) (plaintext []by
 }
 
 func (dec *decryption) decrypt(ctx context.Context, encryptionContext map[string]string) (plaintext []byte, err error) {
-	if err := dec.checkContext(encryptionContext); err != nil {
+	if err := dec.checkContext(encryptionContext, maxDecryptContextBytes); err != nil {
 		return nil, err
 	}
 	if dec.key.Stored != nil && dec.blob != nil {
@@ -243,6 +281,7 @@ func (dec *decryption) decrypt(ctx context.Context, encryptionContext map[string
 		})
 	case dec.blob != nil:
 		plaintext, err = dec.open(encryptionContext)
+		dec.reportMaterial(dec.material)
 	}
 	if errors.Is(err, primitive.ErrOpen) || errors.Is(err, errNoMaterial) {
 		return nil, errCiphertext

@@ -127,6 +127,7 @@ func (cr *cryptographer) randomFromStore(ctx context.Context, call *kmsapi.Call,
 	if err != nil {
 		return nil, err
 	}
+	call.Used.Store = cr.view().UsedStore(keyengine.BackingKey{Store: ref})
 	httpserver.ReleaseSlot(ctx)
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()

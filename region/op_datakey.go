@@ -9,7 +9,7 @@ import (
 )
 
 func (cr *cryptographer) generateDataKey(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyRequest) (*kmsapi.GenerateDataKeyResponse, error) {
-	to, err := cr.recipient(in.Recipient)
+	to, err := cr.recipient(call, in.Recipient)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func (cr *cryptographer) generateRandom(ctx context.Context, call *kmsapi.Call, 
 	if in.NumberOfBytes == nil {
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "NumberOfBytes is required.")
 	}
-	to, err := cr.recipient(in.Recipient)
+	to, err := cr.recipient(call, in.Recipient)
 	if err != nil {
 		return nil, err
 	}

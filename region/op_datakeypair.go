@@ -10,7 +10,7 @@ import (
 )
 
 func (cr *cryptographer) generateDataKeyPair(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyPairRequest) (*kmsapi.GenerateDataKeyPairResponse, error) {
-	to, err := cr.recipient(in.Recipient)
+	to, err := cr.recipient(call, in.Recipient)
 	if err != nil {
 		return nil, err
 	}

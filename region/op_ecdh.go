@@ -12,11 +12,11 @@ import (
 var errPeerPublicKey = &kmsapi.Error{Code: kmsapi.ValidationException}
 
 func (cr *cryptographer) deriveSharedSecret(_ context.Context, call *kmsapi.Call, in *kmsapi.DeriveSharedSecretRequest) (*kmsapi.DeriveSharedSecretResponse, error) {
-	to, err := cr.recipient(in.Recipient)
+	to, err := cr.recipient(call, in.Recipient)
 	if err != nil {
 		return nil, err
 	}
-	key, err := cr.view().Use(cr.facts(call), "DeriveSharedSecret", *in.KeyId)
+	key, err := cr.useKey(call, "DeriveSharedSecret", *in.KeyId)
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func (cr *cryptographer) decapsulate(_ context.Context, call *kmsapi.Call, in *k
 }
 
 func (cr *cryptographer) kemKey(call *kmsapi.Call, op, keyID string, algorithm kmsapi.EncapsulationAlgorithmSpec) (*keyengine.UsableKey, error) {
-	key, err := cr.view().Use(cr.facts(call), op, keyID)
+	key, err := cr.useKey(call, op, keyID)
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,7 @@ func (cr *cryptographer) encrypt(ctx context.Context, call *kmsapi.Call, in *kms
 }
 
 func (cr *cryptographer) decrypt(ctx context.Context, call *kmsapi.Call, in *kmsapi.DecryptRequest) (*kmsapi.DecryptResponse, error) {
-	to, err := cr.recipient(in.Recipient)
+	to, err := cr.recipient(call, in.Recipient)
 	if err != nil {
 		return nil, err
 	}

@@ -27,15 +27,15 @@ func (w *writer) createGrant(ctx context.Context, call *kmsapi.Call, in *kmsapi.
 	if out == nil || out.GrantId == nil {
 		return nil, errors.New("CreateGrant response has no grant ID")
 	}
-	token, err := w.sealGrantToken(keyengine.GrantRef{Key: grantedKey(call, *in.KeyId), ID: *out.GrantId}, seq)
+	token, err := w.sealGrantToken(keyengine.GrantRef{Key: refOf(call, *in.KeyId), ID: *out.GrantId}, seq)
 	if err != nil {
 		return nil, err
 	}
 	return &kmsapi.CreateGrantResponse{GrantId: out.GrantId, GrantToken: new(token), KeyOrigin: out.KeyOrigin}, nil
 }
 
-// grantedKey converts a key ID or key ARN, already validated by the engine, to a key reference.
-func grantedKey(call *kmsapi.Call, id string) keyengine.Ref {
+// refOf converts a key ID or key ARN, already validated by the engine, to a key reference.
+func refOf(call *kmsapi.Call, id string) keyengine.Ref {
 	name, _ := arn.Parse(id)
 	ref := keyengine.Ref{Account: name.Account, KeyID: name.ID}
 	if ref.Account == "" {
@@ -52,6 +52,8 @@ func (w *writer) retireGrant(ctx context.Context, call *kmsapi.Call, in *kmsapi.
 			return err
 		}
 		command.Token = new(t.ref())
+		key := arn.Key{Partition: w.Place.Partition, Region: w.Place.Region, Account: t.Account, ID: t.KeyID}
+		call.Used.Key.ARN, call.Used.GrantID = key.String(), command.Token.ID
 	}
 	return proposeVoid(ctx, w, call, command)
 }

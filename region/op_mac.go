@@ -52,7 +52,7 @@ func (cr *cryptographer) verifyMac(_ context.Context, call *kmsapi.Call, in *kms
 }
 
 func (cr *cryptographer) macKey(call *kmsapi.Call, op, keyID string, algorithm kmsapi.MacAlgorithmSpec) (*keyengine.UsableKey, error) {
-	key, err := cr.view().Use(cr.facts(call), op, keyID)
+	key, err := cr.useKey(call, op, keyID)
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ type recipient struct{ key *rsa.PublicKey }
 // recipient verifies a request's attestation document, and returns nil if the request has no
 // Recipient. Certificates are checked against the wall clock, because Region time may have been
 // advanced.
-func (cr *cryptographer) recipient(in *kmsapi.RecipientInfo) (*recipient, error) {
+func (cr *cryptographer) recipient(call *kmsapi.Call, in *kmsapi.RecipientInfo) (*recipient, error) {
 	switch {
 	case in == nil:
 		return nil, nil
@@ -39,6 +39,7 @@ func (cr *cryptographer) recipient(in *kmsapi.RecipientInfo) (*recipient, error)
 	if err != nil {
 		return nil, badDocument(err)
 	}
+	call.Used.Recipient = &kmsapi.UsedRecipient{ModuleID: d.ModuleID, NitroTPM: d.NitroTPM, PCRs: d.PCRs}
 	return to, nil
 }
 

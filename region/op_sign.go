@@ -61,7 +61,7 @@ type signing struct {
 
 // signing resolves keyID, authorizes the caller, and validates the algorithm and message.
 func (cr *cryptographer) signing(call *kmsapi.Call, op, keyID string, algorithm kmsapi.SigningAlgorithmSpec, kind *kmsapi.MessageType, message []byte) (*signing, error) {
-	key, err := cr.view().Use(cr.facts(call), op, keyID)
+	key, err := cr.useKey(call, op, keyID)
 	if err != nil {
 		return nil, err
 	}

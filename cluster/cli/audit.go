@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -15,6 +16,7 @@ import (
 
 func (a *app) audit() *cobra.Command {
 	var q client.AuditQuery
+	var code string
 	cmd := &cobra.Command{
 		Use:   "audit",
 		Short: "Show the audit log in CloudTrail format",
@@ -32,6 +34,10 @@ with --follow.`,
 			if err != nil {
 				return err
 			}
+			if code != "" {
+				q.Failed = true
+				in = failedWith{in, code}
+			}
 			return a.showAudit(cmd, in, q)
 		},
 	}
@@ -39,8 +45,24 @@ with --follow.`,
 	f.StringSliceVar(&q.Regions, "region", nil, "limit to these Regions")
 	f.StringVar(&q.Key, "key", "", "filter by key ID, alias or ARN")
 	f.BoolVar(&q.Failed, "failed", false, "show only failed requests")
+	f.StringVar(&code, "error", "", "filter by error code; AccessDenied and AccessDeniedException are the same")
 	f.BoolVarP(&q.Follow, "follow", "f", false, "stream new records as they are written")
 	return cmd
+}
+
+// failedWith limits an Inspector's audit records to those with an error code.
+type failedWith struct {
+	controlapi.Inspector
+	code string
+}
+
+func (f failedWith) Audit(ctx context.Context, q client.AuditQuery, show func(*audit.Record) error) error {
+	return f.Inspector.Audit(ctx, q, func(r *audit.Record) error {
+		if !r.FailedWith(f.code) {
+			return nil
+		}
+		return show(r)
+	})
 }
 
 func (a *app) showAudit(cmd *cobra.Command, in controlapi.Inspector, q client.AuditQuery) error {

@@ -11,11 +11,8 @@ import (
 // AuditLine formats an audit log record as one line of `meridian audit` output.
 func AuditLine(r *audit.Record) string {
 	e := &r.Event
-	key := ""
-	if len(e.Resources) > 0 {
-		key = e.Resources[0].ARN
-		key = key[strings.LastIndexByte(key, '/')+1:]
-	}
+	key := r.Subject()
+	key = key[strings.LastIndexByte(key, '/')+1:]
 	who := cmp.Or(e.Identity.ARN, e.Identity.InvokedBy, e.Identity.Account)
 	return escape.Sprintf("%s %-18s %-26s %-38s %s %s\n",
 		formatMillis(e.Meridian.TimeMillis), e.Meridian.Node, e.Name, orDash(key), orDash(who), orDash(e.ErrorCode))

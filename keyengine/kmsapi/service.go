@@ -66,6 +66,8 @@ type Call struct {
 	// Meant is set for requests that delete an alias. It is the ARN of the alias's target key when
 	// the request arrived, kept for the audit log, or empty if it was not looked up.
 	Meant string
+	// Used is filled in by the operation, for the audit log.
+	Used Used
 	// Recorded is set once the request has been written to the audit log.
 	Recorded bool
 	// Asker holds the server's authorization state for the request while it is being served.

@@ -25,8 +25,14 @@ type Event struct {
 	// Input and Output are the request and response to record. Either may be nil.
 	Input  kmsapi.Input
 	Output any
-	// RotationType is set only for RotateKey events.
-	RotationType string
+	// RotationType, Origin and PreviousMaterial are set only for RotateKey events.
+	RotationType     string
+	Origin           string
+	PreviousMaterial string
+	// Material is the ID of the key material that became current or expired, if any.
+	Material string
+	// Store is the custom key store of a deleted key, or nil.
+	Store *kmsapi.UsedStore
 	// Fault is the API error if the action failed, or nil.
 	Fault *kmsapi.Error
 }
@@ -46,27 +52,50 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	if event.Input != nil {
 		e.parameters = r.structure(nil, event.Input)
 	}
-	var o object
-	o.begin("")
 	switch {
 	case event.Fault != nil:
 		e.code, e.message = event.Fault.Code, clip(event.Fault.Message, maxMessage)
 	case event.Output != nil:
 		e.elements = r.structure(nil, event.Output)
-	case event.API:
+	case event.API, event.Name == "DeleteKey":
+		var o object
+		o.begin("")
 		o.text("keyId", event.Key.String())
 		o.end()
 		e.elements = o.b
 	default:
-		o.text("rotationType", event.RotationType)
-		o.text("keyId", event.Key.ID)
+		e.serviceDetails = serviceDetails(event)
+	}
+	if event.Store != nil {
+		var o object
+		o.begin("")
+		o.store(event.Name, event.Store)
 		o.end()
-		e.serviceDetails = o.b
+		e.additional = o.b
 	}
 	if event.API {
 		e.kind = apiCall
+		e.requestID = orElse(e.requestID, event.ID)
 	}
 	return e.append(b, r, event.Key.Account)
+}
+
+// serviceDetails returns the serviceEventDetails of an event that is not an API call.
+func serviceDetails(event *Event) []byte {
+	var o object
+	o.begin("")
+	if event.Name == "RotateKey" {
+		o.text("rotationType", event.RotationType)
+		o.text("keyOrigin", event.Origin)
+		o.text("previousKeyMaterialId", event.PreviousMaterial)
+		o.text("currentKeyMaterialId", event.Material)
+		o.text("keyId", event.Key.ID)
+	} else {
+		o.text("keyId", event.Key.ID)
+		o.text("keyMaterialId", event.Material)
+	}
+	o.end()
+	return o.b
 }
 
 // setRemoteCaller attributes e to the caller and request ID of the originating Region. As in

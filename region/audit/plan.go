@@ -45,13 +45,26 @@ func fallbackFor(t reflect.Type) reflect.Value {
 	return reflect.Value{}
 }
 
-// withDefaults returns the request as CloudTrail shows it. For CreateKey, that is a copy with the
-// defaults filled in, and with the key spec under both of its names.
+// withDefaults returns the request as CloudTrail shows it: for some operations, a copy with the
+// defaults filled in.
 func withDefaults(in kmsapi.Input) kmsapi.Input {
-	sent, ok := in.(*kmsapi.CreateKeyRequest)
-	if !ok {
-		return in
+	switch sent := in.(type) {
+	case *kmsapi.CreateKeyRequest:
+		return createKeyWithDefaults(sent)
+	case *kmsapi.PutKeyPolicyRequest:
+		shown := *sent
+		shown.BypassPolicyLockoutSafetyCheck = cmp.Or(sent.BypassPolicyLockoutSafetyCheck, new(false))
+		return &shown
+	case *kmsapi.ReplicateKeyRequest:
+		shown := *sent
+		shown.BypassPolicyLockoutSafetyCheck = cmp.Or(sent.BypassPolicyLockoutSafetyCheck, new(false))
+		return &shown
 	}
+	return in
+}
+
+// createKeyWithDefaults also shows the key spec under both of its names.
+func createKeyWithDefaults(sent *kmsapi.CreateKeyRequest) kmsapi.Input {
 	shown := *sent
 	shown.KeySpec = cmp.Or(sent.KeySpec, (*kmsapi.KeySpec)(sent.CustomerMasterKeySpec), new(kmsapi.KeySpec("SYMMETRIC_DEFAULT")))
 	shown.CustomerMasterKeySpec = cmp.Or(sent.CustomerMasterKeySpec, (*kmsapi.CustomerMasterKeySpec)(shown.KeySpec))
@@ -76,6 +89,9 @@ func (p *planner) of(t reflect.Type) *plan {
 			m := member{field: i, name: strings.ToLower(f.Name[:1]) + f.Name[1:]}
 			if isRequest {
 				m.fallback = fallbackFor(f.Type)
+			}
+			if isRequest && f.Name == "CloudHsmClusterId" {
+				m.name = "clusterId"
 			}
 			if recordable(f.Type) {
 				built.shown = append(built.shown, m)

@@ -61,6 +61,27 @@ func (r *Record) About(key string) bool {
 	return is(r.Event.Parameters.KeyID) // a cross-Region UpdatePrimaryRegion record lists no resources
 }
 
+// Subject returns the ARN of the record's first KMS key, or else of its first resource, or "".
+func (r *Record) Subject() string {
+	for _, resource := range r.Event.Resources {
+		if strings.Contains(resource.ARN, ":key/") {
+			return resource.ARN
+		}
+	}
+	if len(r.Event.Resources) > 0 {
+		return r.Event.Resources[0].ARN
+	}
+	return ""
+}
+
+// FailedWith reports whether the request failed with the given error code. The suffix "Exception" is
+// optional, because CloudTrail writes AccessDenied where clients, and the records of earlier
+// releases, have AccessDeniedException.
+func (r *Record) FailedWith(code string) bool {
+	recorded := strings.TrimSuffix(r.Event.ErrorCode, "Exception")
+	return recorded != "" && recorded == strings.TrimSuffix(code, "Exception")
+}
+
 // Parse decodes one line of an audit file.
 func Parse(line string) (*Record, error) {
 	r := &Record{Line: line}

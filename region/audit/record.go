@@ -2,6 +2,7 @@ package audit
 
 import (
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"reflect"
@@ -102,6 +103,14 @@ func ownersOf(keys []resource, caller string) (owners []string) {
 // account.
 func denied(f *kmsapi.Error) bool { return f != nil && f.Code == kmsapi.AccessDeniedException }
 
+// recordedCode returns CloudTrail's spelling of an API error code.
+func recordedCode(code string) string {
+	if code == kmsapi.AccessDeniedException {
+		return "AccessDenied"
+	}
+	return code
+}
+
 // entry holds the fields of an audit record, except for the recipient account.
 type entry struct {
 	identity       []byte
@@ -132,27 +141,41 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 	}
 	if c.Call.ViaService != "" {
 		e.source = c.Call.ViaService + ".amazonaws.com"
+		e.agent = e.source
 	}
 	if c.Input != nil && !aliasNotFound(c, keys) {
-		r.params = r.structure(r.params[:0], withDefaults(c.Input))
-		e.parameters, e.affected = r.params, append(keys, r.aliasOf(c)...)
+		e.parameters = r.parametersOf(c)
+		e.affected = r.resourcesOf(c, keys)
 	}
 	if c.Fault == nil && keyengine.TracksUse(c.Operation.Name) && len(keys) > 0 {
-		e.id = keyengine.UseEventID(keys[0].arn, c.Call.RequestID) // deterministic, because GetKeyLastUsage returns this event ID
+		e.id = keyengine.UseEventID(keys[0].arn, c.Call.RequestID) // GetKeyLastUsage returns the same ID
 	} else {
 		e.id = r.config.NewID()
 	}
-	if c.Fault != nil {
+	e.additional = r.additionalOf(c)
+	switch {
+	case c.Fault != nil:
 		e.code, e.message = c.Fault.Code, r.messageOf(c)
-		return e
-	}
-	if c.Operation.Mutating() {
+	case c.Operation.Mutating():
 		e.elements = r.elementsOf(c, keys)
 	}
-	if e.elements == nil {
-		e.additional = r.materialsOf(c)
-	}
 	return e
+}
+
+// parametersOf returns the requestParameters of a request, or nil if it has none to record.
+func (r *recorder) parametersOf(c *Call) []byte {
+	if c.Operation.Name == "GenerateRandom" {
+		return nil
+	}
+	r.params = r.structure(r.params[:0], withDefaults(c.Input))
+	// CloudTrail shows the peer's public key. Only success proves that the blob is not a private key.
+	if in, ok := c.Input.(*kmsapi.DeriveSharedSecretRequest); ok && c.Call.Used.Key.ARN != "" && c.Fault == nil {
+		o := object{r.params[:len(r.params)-1]} // reopen the object
+		o.text("publicKey", base64.StdEncoding.EncodeToString(in.PublicKey))
+		o.end()
+		r.params = o.b
+	}
+	return nonEmpty(r.params)
 }
 
 // aliasNotFound reports whether a request failed because its KeyId is an alias that names no key.
@@ -163,22 +186,6 @@ func aliasNotFound(c *Call, keys []resource) bool {
 	}
 	name, err := arn.Parse(textIn(c.Input, "KeyId"))
 	return err == nil && name.Form.IsAlias()
-}
-
-// materialsOf returns the additionalEventData that names the key material of a cryptographic
-// operation, or nil if the response names none.
-func (r *recorder) materialsOf(c *Call) []byte {
-	o := object{r.added[:0]}
-	o.begin("")
-	o.text("keyMaterialId", textIn(c.Output, "KeyMaterialId"))
-	o.text("sourceKeyMaterialId", textIn(c.Output, "SourceKeyMaterialId"))
-	o.text("destinationKeyMaterialId", textIn(c.Output, "DestinationKeyMaterialId"))
-	o.end()
-	r.added = o.b
-	if len(o.b) == len("{}") {
-		return nil
-	}
-	return o.b
 }
 
 // structure encodes a request or response into the empty buffer buf. It returns nil if the result
@@ -244,7 +251,7 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	o.text("awsRegion", config.Region)
 	o.text("sourceIPAddress", e.source)
 	o.text("userAgent", e.agent)
-	o.text("errorCode", e.code)
+	o.text("errorCode", recordedCode(e.code))
 	o.text("errorMessage", e.message)
 	o.raw("requestParameters", e.parameters)
 	o.raw("responseElements", e.elements)

@@ -232,3 +232,73 @@ func encryptCall() Call {
 		Output: &kmsapi.EncryptResponse{KeyId: new(key1), CiphertextBlob: []byte("blob")},
 	}
 }
+
+func TestFailedWithAcceptsBothSpellings(t *testing.T) {
+	for _, recorded := range []string{"AccessDenied", "AccessDeniedException"} { // the latter from earlier releases
+		r, err := Parse(`{"errorCode":"` + recorded + `"}`)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !r.FailedWith("AccessDenied") || !r.FailedWith("AccessDeniedException") || r.FailedWith("Access") {
+			t.Errorf("a record with %s does not match exactly its two spellings", recorded)
+		}
+	}
+	if new(Record).FailedWith("Exception") {
+		t.Error("a successful request matches an error code")
+	}
+}
+
+// TestAdditionalEventData checks the values that come from an operation's report.
+func TestAdditionalEventData(t *testing.T) {
+	hsm := &kmsapi.UsedStore{ID: "cks-1", Name: "orders", Cluster: "cluster-1", BackingKey: "7"}
+	xks := &kmsapi.UsedStore{ID: "cks-2", Name: "orders", BackingKey: "x"}
+	pcrs := map[uint64][]byte{0: {0}, 4: {4}, 5: {5}}
+	for _, c := range []struct {
+		operation string
+		used      kmsapi.Used
+		code      string
+		want      string
+	}{
+		{"CreateKey", kmsapi.Used{Store: hsm}, "", `{"backingKey":"{\"backingKeyId\":\"7\"}"}`},
+		{"CreateKey", kmsapi.Used{Store: xks}, "", ``},
+		{"DeleteCustomKeyStore", kmsapi.Used{Store: hsm}, "", `{"customKeyStoreName":"orders","clusterId":"cluster-1"}`},
+		{"DeleteCustomKeyStore", kmsapi.Used{Store: hsm}, kmsapi.AccessDeniedException, ``},
+		{"Decrypt", kmsapi.Used{Store: xks}, "KMSInvalidStateException", `{"customKeyStoreId":"cks-2","xksKeyId":"x"}`},
+		{"Decrypt", kmsapi.Used{Key: kmsapi.UsedKey{MaterialID: [32]byte{1}}}, "InvalidCiphertextException", ``},
+		{
+			"Decrypt",
+			kmsapi.Used{Recipient: &kmsapi.UsedRecipient{PCRs: pcrs}},
+			"",
+			`{"recipient":{"attestationDocumentEnclaveImageDigest":"AA==","attestationDocumentEnclavePCR4":"BA=="}}`,
+		},
+		{
+			"Decrypt",
+			kmsapi.Used{Recipient: &kmsapi.UsedRecipient{ModuleID: "i", NitroTPM: true, PCRs: pcrs}},
+			"",
+			`{"recipient":{"attestationDocumentModuleId":"i","attestationDocumentNitroTPMPCR4":"BA=="}}`,
+		},
+	} {
+		call := Call{Operation: operation(c.operation), Call: callOf(user())}
+		call.Call.Used = c.used
+		if c.code != "" {
+			call.Fault = &kmsapi.Error{Code: c.code}
+		}
+		if got := testRecorder().additionalOf(&call); string(got) != c.want {
+			t.Errorf("%s %s: got %s, want %s", c.operation, c.code, got, c.want)
+		}
+	}
+}
+
+func TestSubjectPrefersTheKeyToItsAlias(t *testing.T) {
+	const alias = "arn:aws:kms:us-east-1:111122223333:alias/mine"
+	for resources, want := range map[string]string{
+		`{"ARN":"` + alias + `"},{"ARN":"` + key1 + `"}`: key1,
+		`{"ARN":"` + alias + `"}`:                        alias,
+		``:                                               "",
+	} {
+		r, err := Parse(`{"resources":[` + resources + `]}`)
+		if err != nil || r.Subject() != want {
+			t.Errorf("%s: got %+v, %v, want %q", resources, r, err, want)
+		}
+	}
+}

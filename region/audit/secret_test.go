@@ -98,7 +98,8 @@ func TestNoSecretIsRecorded(t *testing.T) {
 			if !json.Valid([]byte(line)) {
 				t.Errorf("%s, %s: no JSON: %s", op.Name, how, line)
 			}
-			if c.Input != nil && strings.Contains(string(body), shown) && !strings.Contains(line, shown) {
+			hasParameters := c.Input != nil && op.Name != "GenerateRandom"
+			if hasParameters && strings.Contains(string(body), shown) && !strings.Contains(line, shown) {
 				t.Errorf("%s, %s: nothing of the request is recorded: %s", op.Name, how, line)
 			}
 		}

@@ -104,7 +104,7 @@ func TestAttackBypassAuditLog(t *testing.T) {
 				got = append(got, e.Identity.Account+" "+e.ErrorCode+" "+e.UserAgent)
 			}
 		}
-		if want := "000000000000  meridian-operator, 111122223333 AccessDeniedException meridian-operator"; strings.Join(got, ", ") != want {
+		if want := "000000000000  meridian-operator, 111122223333 AccessDenied meridian-operator"; strings.Join(got, ", ") != want {
 			t.Errorf("recorded %q, want %q", got, want)
 		}
 	})

@@ -107,8 +107,8 @@ func TestBothRegionsAuditCrossRegionRequests(t *testing.T) {
 				t.Errorf("%d times %s", seen[once], once)
 			}
 		}
-		if seen["eu-west-1 SynchronizeMultiRegionKey AWS Internal"] == 0 {
-			t.Errorf("eu-west-1 audited no SynchronizeMultiRegionKey event: %v", seen)
+		if seen["us-east-1 SynchronizeMultiRegionKey AWS Internal"] == 0 {
+			t.Errorf("the primary audited no SynchronizeMultiRegionKey event: %v", seen)
 		}
 		for name, n := range requests {
 			if strings.HasPrefix(name, "UpdatePrimaryRegion") && n != 2 {
@@ -161,7 +161,8 @@ func TestAuditEdgeCases(t *testing.T) {
 		}
 		keyName := "key/" + *key.KeyId
 		want := []string{
-			"CreateKey  " + keyName, "CreateAlias  " + keyName + " alias/gone", "UpdateAlias  " + keyName + " alias/gone", "DeleteAlias  " + keyName + " alias/gone",
+			"CreateKey  " + keyName, "CreateAlias  " + keyName + " alias/gone",
+			"UpdateAlias  alias/gone " + keyName, "DeleteAlias  alias/gone " + keyName,
 			"EnableKey ThrottlingException " + keyName, "GetCallerIdentity", "GetSessionToken", "AssumeRole AccessDenied arn:aws:iam::111122223333:role/none",
 		}
 		if !slices.Equal(got, want) {

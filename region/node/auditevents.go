@@ -5,10 +5,8 @@ import (
 	"encoding/binary"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -79,19 +77,38 @@ func (n *Node) auditEvents(ctx context.Context) {
 	}
 }
 
-// auditTracker wraps region.Domain to track the sequence number of the newest log record that
-// contains an auditable event.
+// auditTracker wraps region.Domain to note what the audit log needs to know of each log record as it
+// is applied.
 type auditTracker struct {
 	region.Domain
-	newest *atomic.Uint64
+	node *Node
 }
 
 // Evolve applies the events of a log record to the state. It implements keystore.Domain.
 func (t auditTracker) Evolve(w rows.Writer, seq uint64, record *eventlog.Record) error {
-	if slices.ContainsFunc(record.Events, audited) {
-		t.newest.Store(seq)
+	for _, e := range record.Events {
+		if !audited(e) {
+			continue
+		}
+		t.node.lastAuditable.Store(seq)
+		if codec.Name(e) == "KeyDeleted" {
+			t.noteStore(keyengine.NewView(w, t.Place), e)
+		}
 	}
 	return t.Domain.Evolve(w, seq, record)
+}
+
+// noteStore remembers the custom key store of the key that e deletes. The event does not name it, and
+// the state no longer does once e is applied.
+func (t auditTracker) noteStore(v *keyengine.View, e eventlog.Event) {
+	decoded, err := codec.Decode(e)
+	deletion, ok := decoded.(keyengine.FamilyEvent)
+	if err != nil || !ok {
+		return
+	}
+	if key := v.BackingKeyOf(deletion.Ref); key != nil {
+		t.node.deletedFrom.Store(deletion.Ref, v.UsedStore(*key))
+	}
 }
 
 // eventsOf returns the audit events for one log record. It skips an unreadable record, even on a
@@ -111,29 +128,48 @@ func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
 	for _, command := range record.Commands {
 		var accepted *family.Record
 		for range command.Events {
-			if i++; !audited(record.Events[i]) {
+			i++
+			if !audited(record.Events[i]) {
 				continue
 			}
 			decoded, err := codec.Decode(record.Events[i])
-			if fe, ok := decoded.(keyengine.FamilyEvent); err == nil && ok {
-				if a, is := fe.Event.(family.RecordAccepted); is {
-					accepted = &a.Record
-				}
-				if e, ok := n.auditEvent(&command, fe, accepted); ok {
-					e.ID, e.At = n.eventID(record, stored.Seq, i), record.At
-					found = append(found, e)
-				}
+			fe, ok := decoded.(keyengine.FamilyEvent)
+			if err != nil || !ok {
+				continue
+			}
+			if a, is := fe.Event.(family.RecordAccepted); is {
+				accepted = &a.Record
+			}
+			if e, ok := n.auditEvent(&command, fe, accepted); ok {
+				e.ID, e.At = n.eventID(record, stored.Seq, i), record.At
+				found = append(found, perMaterial(e, fe.Event)...)
 			}
 		}
 	}
 	return found
 }
 
-// audited reports whether auditEvent may log an event of this type, so that callers can skip
+// perMaterial returns one copy of e for each key material that cause erases, or else e alone.
+func perMaterial(e audit.Event, cause family.Event) []audit.Event {
+	erased, ok := cause.(family.MaterialErased)
+	if !ok {
+		return []audit.Event{e}
+	}
+	var events []audit.Event
+	for _, id := range erased.Materials {
+		e.Material = id.String()
+		events = append(events, e)
+		e.ID = uuid.NewSHA1(uuid.NameSpaceURL, []byte(e.ID)).String()
+	}
+	return events
+}
+
+// audited reports whether auditEvent may log or need an event of this type, so that callers can skip
 // decoding all other events.
 func audited(e eventlog.Event) bool {
 	switch codec.Name(e) {
-	case "ReplicaCreated", "ReplicaRefused", "RecordAccepted", "Frozen", "HandoffRefused", "RotationActivated", "KeyDeleted", "MaterialErased", "MemberFenced", "PrimaryForced":
+	case "ReplicaCreated", "ReplicaRefused", "RecordAccepted", "StatusReceived", "Frozen", "HandoffRefused",
+		"RotationActivated", "KeyDeleted", "MaterialErased", "MemberFenced", "PrimaryForced":
 		return true
 	}
 	return false
@@ -165,17 +201,19 @@ func (n *Node) auditEvent(command *eventlog.Command, fe keyengine.FamilyEvent, a
 	case family.HandoffRefused:
 		n.fillUpdatePrimaryRegion(&e, accepted)
 		e.Fault = rejectionError(event.Reason)
-	case family.RecordAccepted:
-		// AWS lists only the primary key's ARN in this event.
-		e.Name, e.API, e.Key = "SynchronizeMultiRegionKey", true, n.arnOf(fe.Ref, event.Record.Primary)
+	case family.StatusReceived: // AWS logs this in the primary's Region, without naming the replica
+		e.Name, e.API = "SynchronizeMultiRegionKey", true
+		return e, event.Status.State != family.Deleted
 	case family.RotationActivated:
-		e.Name, e.RotationType = "RotateKey", rotationType(&event.Record)
+		fillRotateKey(&e, &event.Record)
 	case family.MemberFenced:
 		e.Name = "FenceLostRegion"
 	case family.PrimaryForced:
 		e.Name = "ForcePromote"
 	case family.KeyDeleted:
 		e.Name = "DeleteKey"
+		store, _ := n.deletedFrom.LoadAndDelete(fe.Ref)
+		e.Store, _ = store.(*kmsapi.UsedStore)
 	case family.MaterialErased:
 		e.Name = "DeleteExpiredKeyMaterial"
 		return e, event.Expired || command.Operation == keyengine.RunDue{}.Operation()
@@ -232,14 +270,19 @@ func (n *Node) arnOf(ref keyengine.Ref, region string) arn.Key {
 	return arn.Key{Partition: n.place().Partition, Region: region, Account: ref.Account, ID: ref.KeyID}
 }
 
-// rotationType returns the KMS rotation type that produced the key's current material.
-func rotationType(r *family.Record) string {
-	for _, m := range r.Materials {
-		if m.ID == r.Current && m.Type == family.OnDemand {
-			return "ON_DEMAND"
+// fillRotateKey fills e with the rotation that made r's current key material current. The previous
+// material is the last one that a rotation activated before, or else the first.
+func fillRotateKey(e *audit.Event, r *family.Record) {
+	e.Name, e.RotationType = "RotateKey", "AUTOMATIC"
+	e.Origin, e.Material = r.Origin, r.Current.String()
+	for i, m := range r.Materials {
+		switch {
+		case m.ID == r.Current && m.Type == family.OnDemand:
+			e.RotationType = "ON_DEMAND"
+		case m.ID != r.Current && (i == 0 || m.RotatedAt != 0):
+			e.PreviousMaterial = m.ID.String()
 		}
 	}
-	return "AUTOMATIC"
 }
 
 // readCursor returns the sequence number of the last audited log record, or 0 if the cursor file is

@@ -8,6 +8,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/canonical"
 	"github.com/meridian-kms/meridian/keyengine/family"
+	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -18,7 +19,7 @@ func TestEventsOf(t *testing.T) {
 	current, next := family.MaterialID{1}, family.MaterialID{2}
 	rotated := family.Record{Current: next, Materials: []family.Material{{ID: current, Type: family.OnDemand}, {ID: next, Type: family.Automatic}}}
 	byCaller := family.Record{Current: current, Materials: rotated.Materials}
-	const local, remote = "arn:aws:kms:eu-west-1:111122223333:key/", "arn:aws:kms:us-east-1:111122223333:key/"
+	const local = "arn:aws:kms:eu-west-1:111122223333:key/"
 	due := keyengine.RunDue{}.Operation()
 	table := []struct {
 		operation string
@@ -27,7 +28,9 @@ func TestEventsOf(t *testing.T) {
 	}{
 		{"ReceiveRecord", family.ReplicaCreated{}, "CreateKey " + local + "  "},
 		{"ReceiveRecord", family.ReplicaRefused{Reason: "LimitExceededException: too many"}, "CreateKey " + local + "  LimitExceededException"},
-		{"ReceiveRecord", family.RecordAccepted{Record: family.Record{Primary: "us-east-1"}}, "SynchronizeMultiRegionKey " + remote + "  "},
+		{"ReceiveRecord", family.RecordAccepted{Record: family.Record{Primary: "us-east-1"}}, ""},
+		{"ReceiveStatus", family.StatusReceived{}, "SynchronizeMultiRegionKey " + local + "  "},
+		{"ReceiveStatus", family.StatusReceived{Status: family.Status{State: family.Deleted}}, ""},
 		{"ReceiveRecord", family.PrimaryTaken{}, ""},
 		{"ReceiveRecord", family.Frozen{Attempt: 1}, "UpdatePrimaryRegion " + local + "  "},
 		{"ReceiveRecord", family.HandoffRefused{Attempt: 1, Reason: "AccessDeniedException: no"}, "UpdatePrimaryRegion " + local + "  AccessDeniedException"},
@@ -74,5 +77,26 @@ func TestEventsOf(t *testing.T) {
 		if e.ID != events[i].ID {
 			t.Errorf("another node gives %s the id %s, not %s", e.Name, e.ID, events[i].ID)
 		}
+	}
+}
+
+func TestRotateKeyNamesBothMaterials(t *testing.T) {
+	first, second := family.MaterialID{1}, family.MaterialID{2}
+	salvaged, third := family.MaterialID{3}, family.MaterialID{4}
+	materials := []family.Material{{ID: first}, {ID: second, RotatedAt: 5}, {ID: salvaged}, {ID: third, RotatedAt: 9}}
+	for n, previous := range map[int]family.MaterialID{2: first, 4: second} {
+		var e audit.Event
+		current := materials[n-1].ID
+		fillRotateKey(&e, &family.Record{Current: current, Materials: materials[:n]})
+		if e.PreviousMaterial != previous.String() || e.Material != current.String() {
+			t.Errorf("with %d materials, the rotation is from %s to %s", n, e.PreviousMaterial, e.Material)
+		}
+	}
+}
+
+func TestEachExpiredMaterialHasItsOwnEvent(t *testing.T) {
+	events := perMaterial(audit.Event{ID: "id"}, family.MaterialErased{Materials: []family.MaterialID{{1}, {2}}})
+	if len(events) != 2 || events[0].ID == events[1].ID || events[0].Material == events[1].Material {
+		t.Errorf("got %+v", events)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -53,7 +54,10 @@ type Node struct {
 	// lastAuditable is an upper bound on the sequence number of the newest applied log record that
 	// contains an auditable event.
 	lastAuditable atomic.Uint64
-	relay         *replication.Relay
+	// deletedFrom maps the keyengine.Ref of a deleted key to its *kmsapi.UsedStore, until the deletion
+	// is audited.
+	deletedFrom sync.Map
+	relay       *replication.Relay
 	// natsServer is the embedded NATS server that other Regions connect to.
 	natsServer *natsbus.Server
 	metrics    *metrics.Node
@@ -145,7 +149,7 @@ func (n *Node) openStore() (err error) {
 	}
 	n.store, err = keystore.Open(keystore.Config{
 		FS: disk, Dir: dir, ClusterID: c.Cluster.ID, Region: c.Region.Name,
-		Domain: auditTracker{region.Domain{Place: n.place()}, &n.lastAuditable}, Fatal: c.Fatal, Logger: c.Logger,
+		Domain: auditTracker{region.Domain{Place: n.place()}, n}, Fatal: c.Fatal, Logger: c.Logger,
 		BeforeImages: n.journal != nil,
 		OnApply: func(change keystore.Change) {
 			n.journalChange(change)

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -69,10 +70,7 @@ func (h *History) AddRejected(r *audit.Record) {
 	if e.ErrorCode == "" || e.UserAgent == world.ProbeAgent {
 		return
 	}
-	key := e.Parameters.KeyID
-	if len(e.Resources) > 0 {
-		key = e.Resources[0].ARN
-	}
+	key := cmp.Or(r.Subject(), e.Parameters.KeyID)
 	h.Add(HistoryEntry{
 		Time: time.UnixMilli(e.Meridian.TimeMillis).UTC().Format(timeLayout), Region: e.Region, Key: key[strings.LastIndexByte(key, '/')+1:], Kind: Refused,
 		Says:   fmt.Sprintf("%s in %s failed with %s", e.Name, e.Region, e.ErrorCode),

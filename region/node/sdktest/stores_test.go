@@ -245,6 +245,9 @@ func (k *storeTester) external(t *testing.T, credential *types.XksProxyAuthentic
 	k.wantError("XksKeyAlreadyInUse", key("key-1"))
 	k.wantError("UnsupportedOperation", &kms.GenerateRandomInput{NumberOfBytes: new(int32(8)), CustomKeyStoreId: store})
 	k.wantError("CustomKeyStoreInvalidState", &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: func() *string {
+		encrypt := &kms.EncryptInput{KeyId: created.KeyId, Plaintext: []byte("xks")}
+		blob := must[kms.EncryptOutput](t)(k.client.Encrypt(t.Context(), encrypt)).CiphertextBlob
+		must[kms.DecryptOutput](t)(k.client.Decrypt(t.Context(), &kms.DecryptInput{CiphertextBlob: blob}))
 		must[kms.ScheduleKeyDeletionOutput](t)(k.client.ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: created.KeyId}))
 		id := must[kms.CreateCustomKeyStoreOutput](t)(k.client.CreateCustomKeyStore(t.Context(), external(func(in *kms.CreateCustomKeyStoreInput) {
 			k.addDeadRoutes("failing.example.com")
@@ -319,6 +322,13 @@ func (k *storeTester) hsms(t *testing.T, dir string) {
 	equal(t, "its key", describe(t, k.client, created.KeyId).KeyState, types.KeyStateUnavailable)
 	k.wantError("KMSInvalidState", &kms.EncryptInput{KeyId: created.KeyId, Plaintext: []byte("hsm")})
 	k.wantError("CustomKeyStoreInvalidState", &kms.DisconnectCustomKeyStoreInput{CustomKeyStoreId: store})
+
+	deletion := &kms.ScheduleKeyDeletionInput{KeyId: created.KeyId}
+	must[kms.ScheduleKeyDeletionOutput](t)(k.client.ScheduleKeyDeletion(t.Context(), deletion))
+	spare := input("spare", unrelated.ID, unrelated.TrustAnchor)
+	store = must[kms.CreateCustomKeyStoreOutput](t)(k.client.CreateCustomKeyStore(t.Context(), spare)).CustomKeyStoreId
+	_, err := k.client.DeleteCustomKeyStore(t.Context(), &kms.DeleteCustomKeyStoreInput{CustomKeyStoreId: store})
+	ok(t, err)
 }
 
 func (k *storeTester) lists(t *testing.T) {

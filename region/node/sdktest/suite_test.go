@@ -115,6 +115,7 @@ func TestSDK(t *testing.T) {
 		return
 	}
 	fx.recorder.compare(t)
+	fx.compareWithCloudTrail(t)
 }
 
 func newFixture(t *testing.T) *fixture {

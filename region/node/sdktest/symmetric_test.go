@@ -20,7 +20,7 @@ func symmetricCryptography(t *testing.T, fx *fixture) {
 		KeyId: one.KeyId, GranteePrincipal: new(alice), Operations: []types.GrantOperation{types.GrantOperationDecrypt},
 	}))
 	tokens := []string{*grant.GrantToken}
-	context := map[string]string{"Purpose": "tests", "leer": ""}
+	context := map[string]string{"Purpose": "tests", "": "unnamed"}
 	def := types.EncryptionAlgorithmSpecSymmetricDefault
 	for _, name := range []*string{one.KeyId, one.Arn, alias, new("arn:aws:kms:us-east-1:" + account + ":alias/symmetric")} {
 		encrypted := must[kms.EncryptOutput](t)(c.Encrypt(ctx, &kms.EncryptInput{

@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/converge"
 	"github.com/meridian-kms/meridian/cluster/internal/errkind"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -37,7 +38,7 @@ var ErrAway = errors.New("could not be reached; the clock will catch up when the
 // replicated over all working links. It calls show for each event, in order.
 //
 // Unreachable Regions are skipped and named in the error. They catch up when they return.
-func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(view.DueEvent) error) error {
+func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(view.DueEvent) error) (err error) {
 	s := c.newClockStepper()
 	s.each(ctx, readInitialState)
 	if len(s.unreachable()) == len(s.regions) {
@@ -51,6 +52,10 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 	if target > maxOffset*1000 {
 		return fmt.Errorf("%w: the clock is already %s ahead, and the maximum offset is %s", ErrUsage, view.FormatSeconds(base/1000), view.FormatSeconds(maxOffset))
 	}
+	action := faultlog.Action(faultlog.Clock, "", "the clock is advanced by "+view.FormatSeconds(int64(d/time.Second)))
+	action.Span = d
+	end := c.history().During(action)
+	defer func() { end(err) }()
 	var timeouts []string
 	awaitIdle := func() {
 		if pending := s.awaitIdle(ctx); pending != "" {

@@ -4,6 +4,7 @@ import (
 	"os"
 
 	"github.com/meridian-kms/meridian/cluster/internal/datadir"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -29,6 +30,7 @@ func (c *Cluster) Empty(fixed layout.Fixed) error {
 				return err
 			}
 		}
+		c.history().EndAll(faultlog.Stopped) // on-demand Regions are gone, and the others start anew
 		file.ClockOffsetSeconds, file.Fixed = 0, fixed
 		for i := range file.Regions {
 			r := &file.Regions[i]

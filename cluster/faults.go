@@ -69,7 +69,7 @@ func (c *Cluster) changeFaults(ctx context.Context, change func(fault.Table) fau
 	if err != nil {
 		return err
 	}
-	return c.pushFaults(ctx, c.running())
+	return c.pushRecorded(ctx, c.pushFaults)
 }
 
 // pushFaults sends the stored fault table to the named nodes and waits for their acknowledgments.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/control"
@@ -40,6 +41,8 @@ func (c *Cluster) FenceLost(ctx context.Context, lost string, force bool) (f Fen
 			return f, err
 		}
 	}
+	end := c.history().During(faultlog.Action(faultlog.Fence, lost, lost+" is declared lost"))
+	defer func() { end(err) }()
 	for _, r := range c.snapshot().Regions {
 		if r.Name == lost {
 			continue
@@ -114,7 +117,12 @@ func (c *Cluster) ForcePromote(ctx context.Context, key client.KeyName, region s
 	if err != nil {
 		return result, err
 	}
-	resp, err := leader.ForcePromote(ctx, states[0].Shared.Account, key.ID)
+	action := faultlog.Action(faultlog.ForcePromote, region, "force-promote of "+key.ID+" in "+region)
+	action.Key = key.ID
+	action.Account = states[0].Shared.Account
+	end := c.history().During(action)
+	defer func() { end(err) }()
+	resp, err := leader.ForcePromote(ctx, action.Account, key.ID)
 	switch {
 	case err != nil:
 		return result, fmt.Errorf("%w: cannot tell whether %s became the primary: %w", ErrUnknown, region, err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -46,6 +47,8 @@ func (c *Cluster) ReloadIdentity(ctx context.Context, f *Identity) ([]NodeIdenti
 	if err := c.changeIdentity(f); err != nil {
 		return nil, err
 	}
+	end := c.history().During(faultlog.Action(faultlog.Identity, "", "the identity file is reloaded"))
+	defer end(nil)
 	names := c.running()
 	results := make([]NodeIdentity, len(names))
 	done := make(chan struct{})

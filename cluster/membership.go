@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/membership"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -32,7 +33,10 @@ type JoinRequest = membership.JoinRequest
 //
 // Calling Add again resumes an interrupted addition.
 func (c *Cluster) Add(ctx context.Context, place string, readReplica bool) (Addition, error) {
-	return c.membership().Add(ctx, place, readReplica)
+	end := c.history().During(faultlog.Action(faultlog.Membership, place, "a node is added: "+place))
+	result, err := c.membership().Add(ctx, place, readReplica)
+	end(err)
+	return result, err
 }
 
 // Remove takes a node out of its Raft group and cluster.json, and stops it. A leader transfers
@@ -41,7 +45,13 @@ func (c *Cluster) Add(ctx context.Context, place string, readReplica bool) (Addi
 //
 // Calling Remove again completes an interrupted removal.
 func (c *Cluster) Remove(ctx context.Context, name string, deleteDir bool) (Removal, error) {
-	return c.membership().Remove(ctx, name, deleteDir)
+	end := c.history().During(faultlog.Action(faultlog.Membership, name, name+" is removed"))
+	result, err := c.membership().Remove(ctx, name, deleteDir)
+	if err == nil {
+		c.history().End(faultlog.NodeID(faultlog.Stopped, name))
+	}
+	end(err)
+	return result, err
 }
 
 // Replace rebuilds a node whose disk is lost or damaged. The new node has the same name and
@@ -51,7 +61,10 @@ func (c *Cluster) Remove(ctx context.Context, name string, deleteDir bool) (Remo
 // Replacing a running node requires force. An interruption leaves the Region one voter short, and
 // calling Replace again resumes or restarts the replacement.
 func (c *Cluster) Replace(ctx context.Context, name string, force bool) (Replacement, error) {
+	end := c.history().During(faultlog.Action(faultlog.Membership, name, name+" is replaced"))
 	result, err := c.membership().Replace(ctx, name, force)
+	c.recordStarted([]string{name})
+	end(err)
 	return result, c.withAdvice(ctx, err, name)
 }
 

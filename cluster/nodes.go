@@ -17,6 +17,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/errkind"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -46,7 +47,9 @@ func (c *Cluster) Start(ctx context.Context, names ...string) error {
 			started = append(started, name)
 		}
 	}
-	if failed = errors.Join(failed, c.awaitNodes(ctx, started)); failed != nil {
+	failed = errors.Join(failed, c.awaitNodes(ctx, started))
+	c.recordStarted(started)
+	if failed != nil {
 		return c.withAdvice(ctx, failed, names...)
 	}
 	var regions []string
@@ -306,6 +309,8 @@ func (c *Cluster) probe(ctx context.Context, addr, path string) bool {
 
 // Kill terminates the named nodes immediately with SIGKILL, simulating a crash.
 func (c *Cluster) Kill(ctx context.Context, names ...string) error {
+	c.recordDown(faultlog.Stopped, "killed", names)
+	defer c.recordEnd(faultlog.Paused, names...)
 	for _, name := range names {
 		if c.isRemote(name) {
 			if err := c.stopRemote(ctx, name, (*control.Client).Kill); err != nil {
@@ -323,6 +328,8 @@ func (c *Cluster) Kill(ctx context.Context, names ...string) error {
 // Stop shuts the named nodes down gracefully; a leader transfers leadership first. A node that does
 // not exit in time is killed.
 func (c *Cluster) Stop(ctx context.Context, names ...string) error {
+	c.recordDown(faultlog.Stopped, "stopped", names)
+	defer c.recordEnd(faultlog.Paused, names...)
 	var g errgroup.Group
 	for _, name := range names {
 		g.Go(func() error {
@@ -394,6 +401,10 @@ func (c *Cluster) Restart(ctx context.Context, names ...string) error {
 // Pause suspends the named nodes with SIGSTOP. Their connections stay open, but they do not
 // respond.
 func (c *Cluster) Pause(ctx context.Context, names ...string) error {
+	if err := c.checkPausable(names); err != nil {
+		return err
+	}
+	c.recordDown(faultlog.Paused, "paused", names)
 	for _, name := range names {
 		if c.isRemote(name) {
 			if err := c.setRemotePaused(ctx, name, true); err != nil {
@@ -404,17 +415,29 @@ func (c *Cluster) Pause(ctx context.Context, names ...string) error {
 		r := c.node(name)
 		p, ok := r.Find()
 		if !ok {
-			return errkind.Conflict.Errorf("cannot pause node %s: it is not running", name)
-		}
-		if p.Shared {
-			return fmt.Errorf("%w: cannot pause %s, because all nodes share one process: use `meridian kill` or `meridian partition`, or run one process per node with `meridian up`",
-				ErrUsage, name)
+			return errkind.Conflict.Errorf("cannot pause node %s: it has just exited", name)
 		}
 		if err := r.Signal(p, syscall.SIGSTOP); err != nil {
 			return fmt.Errorf("pause node %s: %w", name, err)
 		}
 		if !process.Poll(pauseTimeout, func() bool { now, ok := r.Find(); return !ok || now.Paused }) {
 			return fmt.Errorf("%w: node %s did not pause after SIGSTOP", ErrUnknown, name)
+		}
+	}
+	return nil
+}
+
+// checkPausable returns an error if a local node in names has no process of its own.
+func (c *Cluster) checkPausable(names []string) error {
+	for _, name := range names {
+		p, ok := c.node(name).Find()
+		switch {
+		case c.isRemote(name):
+		case !ok:
+			return errkind.Conflict.Errorf("cannot pause node %s: it is not running", name)
+		case p.Shared:
+			return fmt.Errorf("%w: cannot pause %s, because all nodes share one process: use `meridian kill` or "+
+				"`meridian partition`, or run one process per node with `meridian up`", ErrUsage, name)
 		}
 	}
 	return nil
@@ -428,6 +451,7 @@ func (c *Cluster) Resume(ctx context.Context, names ...string) error {
 			if err := c.setRemotePaused(ctx, name, false); err != nil {
 				return err
 			}
+			c.recordEnd(faultlog.Paused, name)
 			continue
 		}
 		r := c.node(name)
@@ -438,6 +462,7 @@ func (c *Cluster) Resume(ctx context.Context, names ...string) error {
 		if err := r.Signal(p, syscall.SIGCONT); err != nil {
 			return fmt.Errorf("resume node %s: %w", name, err)
 		}
+		c.recordEnd(faultlog.Paused, name)
 	}
 	return errors.Join(c.pushFaults(ctx, names), c.pushReplicationSettings(ctx, names))
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/backup"
 	"github.com/meridian-kms/meridian/cluster/internal/datadir"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/membership"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
@@ -83,7 +84,10 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOp
 	if !process.Poll(stepDownTimeout, func() bool { leader, _ = client.LeaderOf(c.Client().Statuses(ctx, region)); return leader == "" }) {
 		return r.result, c.withAdvice(ctx, fmt.Errorf("%s has a leader (%s) and needs no recovery", name, leader), name)
 	}
-	return r.result, c.withAdvice(ctx, asUsage(r.run(ctx)), name)
+	end := c.history().During(faultlog.Action(faultlog.Recover, name, name+" is recovered"))
+	err = r.run(ctx)
+	end(err)
+	return r.result, c.withAdvice(ctx, asUsage(err), name)
 }
 
 // stepDownTimeout is how long a leader that has lost its quorum may still report itself as leader.

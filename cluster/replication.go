@@ -70,7 +70,7 @@ func (c *Cluster) UpdateReplicationSettings(ctx context.Context, change func(*re
 	if err != nil {
 		return err
 	}
-	return c.pushReplicationSettings(ctx, c.running())
+	return c.pushRecorded(ctx, c.pushReplicationSettings)
 }
 
 // pushReplicationSettings sends the stored replication settings to the named nodes and waits for

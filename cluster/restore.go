@@ -21,6 +21,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/backup"
 	"github.com/meridian-kms/meridian/cluster/internal/datadir"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/membership"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/archive"
@@ -85,6 +86,7 @@ func Restore(ctx context.Context, dir string, o RestoreOptions, p process.Progra
 	case err != nil:
 		return nil, r.results, asUsage(err)
 	}
+	faultlog.Open(d, note).During(faultlog.Action(faultlog.Restore, "", "the cluster is restored from backups"))(nil)
 	return &Cluster{Dir: d, File: r.file, Program: p, Note: note}, r.results, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/eventlog/wake"
 	"github.com/meridian-kms/meridian/region/nodenet"
@@ -97,6 +98,8 @@ func (s *supervisor) startNodes() {
 			s.c.Note("cannot start node %s: %v", name, err)
 		}
 		if cmd != nil {
+			s.c.recordEnd(faultlog.Stopped, name)
+			s.c.recordEnd(faultlog.Paused, name)
 			s.children.Go(func() { s.reap(name, cmd) })
 		}
 	}

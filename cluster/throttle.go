@@ -20,7 +20,11 @@ func (c *Cluster) SetThrottle(ctx context.Context, text []byte) error {
 	if err := writeText(c.Dir.ThrottleFile(), text); err != nil {
 		return err
 	}
-	return c.push(ctx, c.running(), "the request quotas", func(ctx context.Context, node *control.Client) error {
+	return c.pushRecorded(ctx, c.pushThrottle)
+}
+
+func (c *Cluster) pushThrottle(ctx context.Context, names []string) error {
+	return c.push(ctx, names, "the request quotas", func(ctx context.Context, node *control.Client) error {
 		return node.ReloadThrottle(ctx)
 	})
 }

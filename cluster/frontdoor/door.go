@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/stack"
 	"github.com/meridian-kms/meridian/eventlog/seldom"
@@ -86,6 +87,7 @@ type Door struct {
 	calls        *rules.Log
 	intercept    rules.Interceptor
 	eventual     *eventual.Switch
+	faultLog     *faultlog.Log
 	queue        *httpserver.FairQueue
 	rotateNodes  atomic.Bool // rotate nodes on every request, so that clients can observe stale reads
 
@@ -147,6 +149,8 @@ func (d *Door) Run(ctx context.Context) (err error) {
 	if d.trust, err = trust.Load(d.dir, d.file, trust.Name{Role: trust.Front}); err != nil {
 		return fmt.Errorf("the gateway cannot load its certificate: %w", err)
 	}
+	stopFaultLog := d.startFaultLog()
+	defer stopFaultLog()
 	if err := d.startRules(); err != nil {
 		return fmt.Errorf("the gateway cannot load %s: %w", rules.FilePath(d.dir), err)
 	}

@@ -3,12 +3,14 @@ package frontdoor
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net/http"
 	"os"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/awsjson"
@@ -32,6 +34,37 @@ func (d *Door) initFaults(c Config) {
 	d.calls = cmp.Or(c.Calls, new(rules.Log))
 	d.intercept = c.Intercept
 	d.eventual = eventual.New(c.File)
+	d.faultLog = faultlog.Open(c.Dir, func(format string, args ...any) { d.log.Warn(fmt.Sprintf(format, args...)) })
+	d.rules.Changed = d.logRule
+	d.eventual.Changed = d.logConsistency
+}
+
+func (d *Door) logRule(r rules.Rule, expires time.Time, added bool) {
+	if !added {
+		d.faultLog.End(r.ID)
+		return
+	}
+	f := faultlog.Rule(r)
+	f.Until = expires.UTC()
+	d.faultLog.Begin(f)
+}
+
+func (d *Door) logConsistency(s eventual.Settings) {
+	if s.Window == 0 {
+		d.faultLog.EndAll(faultlog.Consistency)
+		return
+	}
+	d.faultLog.Begin(faultlog.StaleReads(s.Window))
+}
+
+// startFaultLog records the faults that the gateway starts with. It returns a function that ends
+// those that live in the gateway's memory.
+func (d *Door) startFaultLog() (stop func()) {
+	stop = func() { d.faultLog.EndAll(faultlog.Request, faultlog.Consistency) }
+	stop() // the previous gateway may have been killed
+	d.faultLog.SyncStored()
+	d.logConsistency(d.eventual.Get())
+	return stop
 }
 
 // startRules activates the rules at start, if the cluster has a file of them.

@@ -32,6 +32,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region"
@@ -282,7 +283,9 @@ func (c *Cluster) Reset(ctx context.Context, fixed layout.Fixed) error {
 	return c.owner.Do(ctx, func(ctx context.Context) error { return c.reset(ctx, fixed) })
 }
 
-func (c *Cluster) reset(ctx context.Context, fixed layout.Fixed) error {
+func (c *Cluster) reset(ctx context.Context, fixed layout.Fixed) (err error) {
+	end := faultlog.Open(c.Dir, c.Note).During(faultlog.Action(faultlog.Reset, "", "the cluster is reset"))
+	defer func() { end(err) }()
 	c.stopMaintenance() // a backup must not combine the old log with the new key ring
 	defer c.startMaintenance()
 	if err := c.stopNodes(); err != nil {

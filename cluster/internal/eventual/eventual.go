@@ -44,6 +44,10 @@ func (s Settings) Validate() error {
 // A Switch holds the current Settings and generates the lag of each request. It is safe for
 // concurrent use.
 type Switch struct {
+	// Changed, if not nil, is called with the Switch's lock held when the settings are replaced. It
+	// must be set before the Switch is shared.
+	Changed func(Settings)
+
 	allowed bool
 	initial Settings
 	on      atomic.Bool
@@ -90,6 +94,9 @@ func (s *Switch) Reset() { s.store(s.initial) }
 func (s *Switch) store(next Settings) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.Changed != nil {
+		s.Changed(next)
+	}
 	s.settings, s.rand = next, rand.New(rand.NewPCG(next.Seed, 0))
 	s.on.Store(next.Window > 0)
 }

@@ -55,6 +55,9 @@ type Set struct {
 	// Check, if not nil, lets the server reject a valid rule that it cannot apply. It must be set
 	// before the first call of Add.
 	Check func(Rule) error
+	// Changed, if not nil, is called with the Set's lock held when a rule is added or removed, except
+	// for the rules of AddWhile. It must be set before the first call of Add.
+	Changed func(r Rule, expires time.Time, added bool)
 
 	size    atomic.Int32 // len(active), so that requests need no lock while there are no rules
 	mu      sync.Mutex
@@ -73,6 +76,7 @@ type activeRule struct {
 	skipped     int
 	invocations []string      // of recent hits, oldest first; only for AttemptsAll
 	ended       chan struct{} // closed when the rule expires or is removed
+	expires     time.Time     // zero if the rule does not expire
 	expiry      *time.Timer   // nil if the rule does not expire
 	while       func() bool   // see Set.AddWhile; may be nil
 }
@@ -119,6 +123,7 @@ func (s *Set) addLocked(r Rule, while func() bool) Rule {
 		a.latency, _ = lagprofile.ParseDist(string(r.Latency)) // checked by Validate
 	}
 	if lifetime, _ := r.lifetime(); lifetime > 0 {
+		a.expires = time.Now().Add(lifetime)
 		a.expiry = time.AfterFunc(lifetime, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -126,6 +131,7 @@ func (s *Set) addLocked(r Rule, while func() bool) Rule {
 			a.end()
 		})
 	}
+	a.report(true)
 	s.active = append(s.active, a)
 	s.size.Add(1)
 	return r
@@ -207,6 +213,7 @@ func (s *Set) removeLocked(match func(*activeRule) bool) (removed []Rule) {
 			return false
 		}
 		a.end()
+		a.report(false)
 		removed = append(removed, a.Rule)
 		return true
 	})
@@ -303,6 +310,12 @@ func (s *Set) Fire(h Hit, req *Request) bool {
 func (a *activeRule) obsolete() bool  { return a.while != nil && !a.while() }
 func (a *activeRule) hit() Hit        { return Hit{Rule: a.Rule, Removed: a.ended, source: a} }
 func (a *activeRule) exhausted() bool { return a.Count > 0 && a.Hits >= a.Count }
+
+func (a *activeRule) report(added bool) {
+	if a.set.Changed != nil && a.while == nil {
+		a.set.Changed(a.Rule, a.expires, added)
+	}
+}
 
 // end releases the requests that the rule holds. It may be called again.
 func (a *activeRule) end() {

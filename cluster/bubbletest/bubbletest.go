@@ -12,6 +12,7 @@
 package bubbletest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,7 @@ type Options struct {
 	// Failed is called when a node hits a fatal error, before the node restarts. If nil, a fatal
 	// error fails the test.
 	Failed func(name string, err error)
+	Log    *slog.Logger // receives the logs of the nodes and the gateway; nil means the test's log
 }
 
 // Cluster is an in-process cluster running in a synctest bubble. It embeds the management commands
@@ -72,7 +74,8 @@ func New(t testing.TB, o Options) *Cluster {
 		dir = nodetest.TempDir(t)
 	}
 	nodetest.PrepareBubble(t)
-	c := &Cluster{Machines: nodetest.NewMachines(layout.Dir(dir), o.Crashable), t: t, log: nodetest.Log(t), options: o}
+	c := &Cluster{Machines: nodetest.NewMachines(layout.Dir(dir), o.Crashable), t: t, options: o}
+	c.log = cmp.Or(o.Log, nodetest.Log(t))
 	callers := c.Machines.Net.Host()
 	c.HTTP = &http.Client{Transport: network.HTTP(callers)}
 	t.Cleanup(c.HTTP.CloseIdleConnections)

@@ -14,6 +14,8 @@ type Rough struct {
 	mu    sync.Mutex
 	rand  *rand.Rand
 	Kills int // number of crashes injected so far
+	// OnCrash, if not nil, is called for each crash with the write that it interrupts, if any.
+	OnCrash func(op string, powerLost bool)
 }
 
 // NewRough returns a crash injector with the given random seed.
@@ -38,20 +40,25 @@ func (r *Rough) intN(n int) int {
 
 // kill crashes a node at a random crash point, or after crashPointTimeout.
 func (r *Rough) kill(m *nodetest.Machines, name string) error {
-	reached := m.Trap(name, crashPoints[r.intN(len(crashPoints))])
+	op := crashPoints[r.intN(len(crashPoints))]
 	select {
-	case <-reached:
+	case <-m.Trap(name, op):
 	case <-time.After(crashPointTimeout):
+		op = ""
 	}
-	return r.crash(m, name)
+	return r.crash(m, name, op)
 }
 
-func (r *Rough) crash(m *nodetest.Machines, name string) error {
+func (r *Rough) crash(m *nodetest.Machines, name, op string) error {
 	m.Disarm(name)
 	r.mu.Lock()
 	r.Kills++
 	r.mu.Unlock()
-	if r.intN(2) == 0 {
+	powerLost := r.intN(2) > 0
+	if r.OnCrash != nil {
+		r.OnCrash(op, powerLost)
+	}
+	if !powerLost {
 		return m.Kill(name)
 	}
 	return m.CutPower(name, r.intN(101), rand.New(rand.NewPCG(uint64(r.intN(1<<30)), 0)))
@@ -62,10 +69,10 @@ func (r *Rough) crashOnRestart(m *nodetest.Machines, on *nodetest.Machine, name 
 	if r.intN(3) > 0 {
 		return
 	}
-	reached := m.Trap(name, crashPoints[r.intN(len(crashPoints))])
+	op := crashPoints[r.intN(len(crashPoints))]
 	select {
-	case <-reached:
-		_ = r.crash(m, name) // fails if the node is being replaced, which is harmless
+	case <-m.Trap(name, op):
+		_ = r.crash(m, name, op) // fails if the node is being replaced, which is harmless
 	case <-time.After(crashPointTimeout):
 		m.Disarm(name)
 	case <-on.Gone:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
@@ -33,6 +34,10 @@ type Options struct {
 	Pace    time.Duration // mean delay between a client's requests
 	// Schedule lists the faults to inject. If nil, a schedule is generated from Seed.
 	Schedule Schedule
+	// Kinds, if not nil, selects the kinds of fault in a generated schedule.
+	Kinds []Kind
+	// Operations, if not empty, limits the workload to some of [Operations].
+	Operations []string
 	// Lag sets artificial replication delays. It is applied after the initial keys have replicated
 	// and reverted before the convergence check. If nil, the cluster's setting is unchanged.
 	Lag *lagprofile.Profile
@@ -58,6 +63,9 @@ func (o Options) withDefaults(c *cluster.Cluster) Options {
 	o.Search = cmp.Or(o.Search, 30*time.Second)
 	if o.Note == nil {
 		o.Note = func(string, ...any) {}
+	}
+	if o.Schedule == nil && o.Kinds != nil {
+		o.Schedule = GenerateFaults(o.Seed, ShapeOf(c), o.For, o.Kinds)
 	}
 	if o.Schedule == nil {
 		o.Schedule = GenerateSchedule(o.Seed, ShapeOf(c), o.For)
@@ -91,6 +99,11 @@ func validateOptions(o Options, c *cluster.Cluster) error {
 		return fmt.Errorf("invalid load duration %s: must be between 1s and %s", o.For, maxAt)
 	case o.Pace < 0:
 		return fmt.Errorf("invalid pace %s: must not be negative", o.Pace)
+	}
+	for _, op := range o.Operations {
+		if !slices.Contains(Operations(), op) {
+			return fmt.Errorf("the workload has no operation %.60q", op)
+		}
 	}
 	for _, f := range o.Schedule {
 		if err := f.Validate(); err != nil {

@@ -152,7 +152,7 @@ func (r *run) load(ctx context.Context) {
 	var wg sync.WaitGroup
 	for i := range r.Clients {
 		c := r.factory.newClient("c"+strconv.Itoa(i+1), levels()[i%len(levels())], i, r.keys)
-		wg.Go(func() { c.work(ctx, NewScript(r.Seed, i, r.report.Shape, r.Pace)) })
+		wg.Go(func() { c.work(ctx, NewScript(r.Seed, i, r.report.Shape, r.Pace).only(r.Operations)) })
 	}
 	nemesis := newNemesis(r.c, r.rec, r.Note)
 	nemesis.hardware = r.Hardware

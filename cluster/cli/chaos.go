@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,6 +30,10 @@ type chaosFlags struct {
 	running  bool
 	print    bool
 	lag      string
+	faults   []string
+	shrink   bool
+
+	simulation simulateFlags
 }
 
 func (a *app) chaos() *cobra.Command {
@@ -53,11 +58,15 @@ A seed fixes the fault schedule and each client's operations, but not their timi
 the schedule, which you can edit and run with --schedule. Ctrl-C stops the workload, heals the
 faults and checks the requests recorded so far.
 
+With --simulate, real nodes run in virtual time on simulated networks and disks, and a seed replays
+exactly. The seed then also chooses whatever of the cluster and workload the flags leave open.
+
 Exit codes: 1 a violation was found, which is a bug in Meridian; 3 a checker timed out or the
 run was interrupted.`,
 		Example: `  meridian chaos --for 1m --report chaos.html
   meridian chaos --for 10m --lag adversarial
   meridian chaos --seed 7 --print
+  meridian chaos --simulate --seeds 100 --shrink
   meridian chaos --running --schedule faults.txt --for 30s
   meridian chaos --for 10s --plant        # inject a fake lost write; exits with code 1`,
 		Args: exactly(0),
@@ -67,6 +76,12 @@ run was interrupted.`,
 			}
 			if err := o.validate(cmd); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			}
+			if o.simulation.wanted(cmd) {
+				return a.simulate(cmd, &o)
+			}
+			if o.shrink {
+				return fmt.Errorf("%w: --shrink requires --simulate", cluster.ErrUsage)
 			}
 			if o.print {
 				return a.printSchedule(&o)
@@ -90,6 +105,9 @@ run was interrupted.`,
 	f.BoolVar(&o.running, "running", false, "test the running cluster in --data instead of a temporary one")
 	f.BoolVar(&o.Plant, "plant", false, "inject a fake lost write to test the checkers")
 	f.BoolVar(&o.print, "print", false, "print the fault schedule without running it")
+	f.StringSliceVar(&o.faults, "faults", nil, "generate only these kinds of fault, such as kill,partition, or all")
+	f.BoolVar(&o.shrink, "shrink", false, "reduce a failure to the fewest faults that cause it")
+	o.simulation.register(cmd)
 	return cmd
 }
 
@@ -103,7 +121,19 @@ func (o *chaosFlags) validate(cmd *cobra.Command) error {
 		return errors.New("--data requires --running; otherwise chaos creates a temporary cluster")
 	case o.For < time.Second: // fail before starting a cluster
 		return fmt.Errorf("--for %s is too short: the minimum is 1s", o.For)
+	case changed("faults") && changed("schedule"):
+		return errors.New("--faults cannot be used with --schedule")
 	}
+	kinds, err := chaos.ParseKinds(o.faults)
+	if err != nil {
+		return fmt.Errorf("--faults: %w", err)
+	}
+	for _, kind := range kinds {
+		if !o.simulation.on && !slices.Contains(chaos.Kinds(false), kind) {
+			return fmt.Errorf("the fault %s requires --simulate", kind)
+		}
+	}
+	o.Kinds = kinds
 	if o.lag != "" {
 		p, err := clusterflags.ReadProfile(o.lag)
 		if err != nil {
@@ -143,6 +173,9 @@ func (a *app) printSchedule(o *chaosFlags) error {
 			shape.Regions = cluster.DefaultRegions()
 		}
 		s = chaos.GenerateSchedule(o.Seed, shape, o.For)
+		if o.Kinds != nil {
+			s = chaos.GenerateFaults(o.Seed, shape, o.For, o.Kinds)
+		}
 	}
 	if s == nil { // no fault fits into a short run
 		s = chaos.Schedule{} // an empty JSON array, not null

@@ -1,0 +1,26 @@
+package chaos
+
+import "slices"
+
+// Operations returns the names of the KMS operations in the workload, in alphabetical order.
+func Operations() []string {
+	var names []string
+	for _, w := range mix() {
+		names = append(names, w.op)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// only limits the script to the given operations, unless there are none.
+func (c *Script) only(operations []string) *Script {
+	if len(operations) == 0 {
+		return c
+	}
+	c.mix = slices.DeleteFunc(c.mix, func(w weighted) bool { return !slices.Contains(operations, w.op) })
+	c.total = 0
+	for _, w := range c.mix {
+		c.total += w.weight
+	}
+	return c
+}

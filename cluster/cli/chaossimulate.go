@@ -1,0 +1,227 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/simulator"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
+)
+
+// simulateFlags holds the flags of `meridian chaos --simulate`.
+type simulateFlags struct {
+	on             bool
+	seeds, recheck int
+	replay         string // path of a trial
+	logs, trace    string // paths to write
+	filter         simulator.Filter
+}
+
+func (s *simulateFlags) register(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.BoolVar(&s.on, "simulate", false, "run in virtual time, so that the seed replays exactly")
+	f.IntVar(&s.seeds, "seeds", 0, "simulate this many consecutive seeds on all cores, until one fails")
+	f.IntVar(&s.recheck, "recheck", 10, "with --seeds, run every Nth seed twice to check the simulator")
+	f.StringVar(&s.replay, "replay", "", "simulate the run in this file, which --shrink saved")
+	f.StringVar(&s.logs, "logs", "", "write the simulated nodes' logs to this file")
+	f.StringVar(&s.trace, "trace", "", "write a simulation's faults, logs, events and requests to this file, in order")
+	f.DurationVar(&s.filter.From, "trace-from", 0, "start the trace this long after the load begins")
+	f.DurationVar(&s.filter.To, "trace-to", 0, "end the trace this long after the load begins")
+	f.StringVar(&s.filter.Key, "trace-key", "", "limit the trace's events and requests to this key ID")
+}
+
+// wanted reports whether any flag of a simulation is set.
+func (s *simulateFlags) wanted(cmd *cobra.Command) bool {
+	names := []string{"seeds", "recheck", "replay", "logs", "trace", "trace-from", "trace-to", "trace-key"}
+	return s.on || slices.ContainsFunc(names, cmd.Flags().Changed)
+}
+
+// checkSimulateFlags rejects the flags that do not suit a simulation or each other.
+func checkSimulateFlags(cmd *cobra.Command, s *simulateFlags) error {
+	changed := cmd.Flags().Changed
+	switch {
+	case !s.on && s.replay == "":
+		return errors.New("--seeds, --recheck, --logs and --trace require --simulate")
+	case cmd.Flags().NArg() > 0:
+		return errors.New("--simulate cannot run a command, which would need real time")
+	case (changed("seeds") && s.seeds < 1) || s.recheck < 0:
+		return errors.New("--seeds must be at least 1, and --recheck at least 0")
+	case s.trace == "" && s.filter != simulator.Filter{}:
+		return errors.New("--trace-from, --trace-to and --trace-key require --trace")
+	}
+	for _, conflict := range []struct {
+		flag   string
+		others []string
+	}{
+		{"simulate", []string{"running", "port"}},
+		{"seeds", []string{"print", "record", "report", "logs", "trace"}},
+		{"replay", []string{
+			"running", "port", "seed", "seeds", "for", "clients", "pace", "lag", "schedule", "faults", "regions",
+			"nodes", "plant",
+		}},
+	} {
+		if i := slices.IndexFunc(conflict.others, changed); i >= 0 && changed(conflict.flag) {
+			return fmt.Errorf("--%s cannot be used with --%s", conflict.flag, conflict.others[i])
+		}
+	}
+	return nil
+}
+
+// simulationSettings returns what the flags fix. The seed decides the rest.
+func simulationSettings(cmd *cobra.Command, o *chaosFlags) (s simulator.Settings, err error) {
+	s = simulator.Settings{Regions: o.place.Regions, Nodes: o.place.Nodes, Schedule: o.Schedule, Lag: o.Lag, Plant: o.Plant}
+	if cmd.Flags().Changed("for") {
+		s.For = o.For
+	}
+	if cmd.Flags().Changed("clients") {
+		s.Clients = o.Clients
+	}
+	if cmd.Flags().Changed("pace") {
+		s.Pace = o.Pace
+	}
+	s.Kinds = o.Kinds
+	if slices.Contains(o.faults, "all") {
+		s.Kinds = chaos.Kinds(true)
+	}
+	if slices.Contains(s.Kinds, chaos.Pause) {
+		return s, simulator.ErrPause
+	}
+	return s, nil
+}
+
+func readTrial(path string) (simulator.Trial, error) {
+	text, err := textfile.ReadFile(os.Open, path, 16<<20)
+	if err != nil {
+		return simulator.Trial{}, err
+	}
+	trial, err := simulator.ParseTrial(text)
+	if err != nil {
+		return trial, fmt.Errorf("%s: %w", path, err)
+	}
+	return trial, nil
+}
+
+// simulate runs `meridian chaos --simulate`.
+func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
+	ctx, flags := cmd.Context(), &o.simulation
+	if err := checkSimulateFlags(cmd, flags); err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	settings, err := simulationSettings(cmd, o)
+	trial := settings.Trial(o.Seed)
+	if flags.replay != "" {
+		trial, err = readTrial(flags.replay)
+	}
+	if err == nil {
+		err = trial.Validate()
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	if o.print {
+		schedule, _ := trial.Schedule() // validated above
+		return a.show(schedule, fmt.Sprintf("# seed %d: %s\n%s", trial.Seed, trial, schedule))
+	}
+	worker, err := simulator.FindWorker(a.env(simulator.WorkerVariable))
+	if err != nil {
+		return err
+	}
+	runner := simulator.Runner{Worker: worker}
+	if flags.seeds > 0 {
+		return a.searchSeeds(ctx, runner, settings, o)
+	}
+	a.note("simulating seed %d: %s", trial.Seed, trial)
+	job := simulator.Job{Trial: trial, Report: o.report != "", Version: buildVersion()}
+	job.Args = append([]string{"meridian"}, os.Args[1:]...)
+	if flags.trace != "" {
+		job.Account = &flags.filter
+	}
+	result, err := runner.Run(ctx, job)
+	if err != nil {
+		return unchecked(ctx, err)
+	}
+	for name, path := range map[string]string{
+		simulator.RecordingFile: o.History,
+		simulator.ReportFile:    o.report,
+		simulator.LogFile:       flags.logs,
+		simulator.AccountFile:   flags.trace,
+	} {
+		if path != "" {
+			err = errors.Join(err, os.WriteFile(path, result.Files[name], 0o644))
+		}
+	}
+	return errors.Join(err, a.show(result, simulationText(result)), a.concludeSimulation(ctx, runner, result, o))
+}
+
+func simulationText(r *simulator.Result) string {
+	return fmt.Sprintf("fingerprint %s, of %d scheduling decisions\n%s", r.Fingerprint, r.Decisions, r.Report)
+}
+
+func (a *app) searchSeeds(ctx context.Context, runner simulator.Runner, s simulator.Settings, o *chaosFlags) error {
+	search := simulator.Search{
+		Runner:   runner,
+		Settings: s,
+		First:    o.Seed,
+		Seeds:    o.simulation.seeds,
+		Recheck:  o.simulation.recheck,
+		Workers:  runtime.GOMAXPROCS(0),
+		Progress: func(r *simulator.Result, sum *simulator.Summary) {
+			a.note("%d/%d seed %d %s, fingerprint %s: %s",
+				sum.Seeds, o.simulation.seeds, r.Seed, r.Word(), r.Fingerprint, r.Trial)
+		},
+	}
+	summary, err := search.Run(ctx)
+	text := summary.String()
+	if summary.Failure != nil {
+		text += "\n" + simulationText(summary.Failure)
+	}
+	shown := a.show(summary, text)
+	switch {
+	case summary.Failure != nil:
+		a.note("to replay the failure, replace --seeds with --seed %d", summary.Failure.Seed)
+		return errors.Join(shown, a.concludeSimulation(ctx, runner, summary.Failure, o))
+	case err != nil:
+		return unchecked(ctx, err)
+	case len(summary.Unreached) > 0:
+		return errors.Join(shown, fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported))
+	}
+	return shown
+}
+
+// concludeSimulation shrinks a violation if that was requested, and returns the error for the exit code.
+func (a *app) concludeSimulation(ctx context.Context, runner simulator.Runner, r *simulator.Result, o *chaosFlags) error {
+	switch {
+	case !r.Violated() && r.Undecided():
+		return fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported)
+	case !r.Violated():
+		return nil
+	case !o.shrink:
+		a.note("add --shrink to reduce the failure, or --trace FILE to study it")
+		return errReported
+	}
+	begun := time.Now()
+	small := runner.Shrink(ctx, r, func(t simulator.Trial) { a.note("still fails with %s", t) })
+	text, err := json.MarshalIndent(small.Trial, "", "  ")
+	if err != nil {
+		return err
+	}
+	path := fmt.Sprintf("meridian-seed-%d.json", r.Seed)
+	if err := os.WriteFile(path, append(text, '\n'), 0o644); err != nil {
+		return err
+	}
+	a.note("shrunk in %s to %s\n%s", time.Since(begun).Round(time.Second), small.Trial,
+		strings.Join(append(slices.Clone(small.Trial.Faults), small.Violation().String()), "\n"))
+	a.note("replay it with `meridian chaos --replay %s`", path)
+	return errReported
+}

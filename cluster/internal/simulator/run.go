@@ -1,0 +1,212 @@
+package simulator
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	crand "crypto/rand"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+)
+
+// WorkerName is the file name of the worker, and WorkerVariable the variable that can give its path.
+const (
+	WorkerName     = "meridian-simulator"
+	WorkerVariable = "MERIDIAN_SIMULATOR"
+)
+
+// The files through which a Runner and the worker communicate, in the directory that is the worker's
+// argument.
+const (
+	JobFile       = "job.json"
+	ResultFile    = "result.json"
+	RecordingFile = "recording.jsonl"
+	LogFile       = "nodes.log"
+	ReportFile    = "report.html"
+	AccountFile   = "account.txt"
+	DecisionsFile = "decisions.txt"
+)
+
+// A Job is a trial and the optional files to write about it, which do not affect the run.
+type Job struct {
+	Trial     Trial
+	Report    bool
+	Account   *Filter
+	Decisions bool
+	Args      []string // the command line, for the report
+	Version   string
+}
+
+// A Filter selects lines of an account. Its times count from the start of the load.
+type Filter struct {
+	From, To time.Duration // To is 0 for no limit
+	Key      string        // omits the requests and events of other keys
+}
+
+// A Result is the outcome of a trial.
+type Result struct {
+	*chaos.Report
+	// Fingerprint is a hash of every scheduling decision, the recording and the nodes' logs.
+	Fingerprint string         `json:"fingerprint"`
+	Decisions   uint64         `json:"decisions"`
+	Situations  map[string]int `json:"situations"` // how often each of Situations occurred
+	Trial       Trial          `json:"trial"`
+	Rejected    string         `json:"rejected,omitempty"` // why the worker could not play the trial
+
+	CPU   time.Duration     `json:"-"`
+	Files map[string][]byte `json:"-"`
+}
+
+// The rare situations that a search is meant to reach.
+const (
+	ElectionInHandoff  = "leader change during a handoff"
+	ElectionInRotation = "leader change during a rotation"
+	SnapshotInRotation = "snapshot install during a rotation"
+	PowerLossInRing    = "power loss while a key ring is saved"
+	CrashInSnapshot    = "crash while a snapshot is taken or installed"
+	CrashInAppend      = "crash while Raft entries are written"
+	ExitOnHungDisk     = "exit of a node whose disk hangs"
+	DamageDetected     = "corrupted file detected"
+)
+
+// Situations lists the rare situations.
+func Situations() []string {
+	return []string{
+		ElectionInHandoff, ElectionInRotation, SnapshotInRotation, PowerLossInRing,
+		CrashInSnapshot, CrashInAppend, ExitOnHungDisk, DamageDetected,
+	}
+}
+
+// Violation returns the first verdict with a violation, or an empty one.
+func (r *Result) Violation() clients.Verdict {
+	for _, v := range r.Verdicts {
+		if v.Violation != "" {
+			return v
+		}
+	}
+	return clients.Verdict{}
+}
+
+// A Runner plays trials in processes of the worker.
+type Runner struct {
+	Worker string // path of the binary
+	Env    []string
+}
+
+// FindWorker returns the path of the worker: the given one, if any, or else the one beside this program.
+func FindWorker(path string) (string, error) {
+	if path == "" {
+		self, err := os.Executable()
+		if err != nil {
+			return "", err
+		}
+		path = filepath.Join(filepath.Dir(self), WorkerName)
+	}
+	if _, err := os.Stat(path); err != nil {
+		return "", fmt.Errorf("%w: --simulate needs a second binary, %s, which releases do not contain. "+
+			"In a clone of Meridian, run this command with scripts/cluster.sh, or run `make simulator` and set %s",
+			cluster.ErrUsage, path, WorkerVariable)
+	}
+	return filepath.Abs(path)
+}
+
+// Run plays a trial. A crash of the worker is a violation, not an error.
+func (r Runner) Run(ctx context.Context, job Job) (*Result, error) {
+	if err := job.Trial.Validate(); err != nil {
+		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	dir, err := newWorkDir()
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	text, err := json.Marshal(job)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.WriteFile(filepath.Join(dir, JobFile), text, 0o600); err != nil {
+		return nil, err
+	}
+
+	// No timeout inside a simulation can end a computation, such as a checker's search.
+	timeout := 20*time.Minute + 10*time.Duration(job.Trial.For)
+	limit, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	worker := exec.CommandContext(limit, r.Worker, dir)
+	// Other variables, such as those of the AWS SDK, could change the run.
+	worker.Env = append([]string{"GOMAXPROCS=1", "TZ=UTC", "TMPDIR=" + dir, "GOGC=" + os.Getenv("GOGC")}, r.Env...)
+	output, failure := worker.CombinedOutput()
+	switch {
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case limit.Err() != nil:
+		return nil, fmt.Errorf("%w: seed %d did not end within %s", cluster.ErrUnknown, job.Trial.Seed, timeout)
+	case worker.ProcessState == nil || !worker.ProcessState.Exited():
+		return nil, fmt.Errorf("%w: run %s: %w", cluster.ErrUnknown, r.Worker, failure)
+	}
+	result, err := readResult(dir, job.Trial, output, failure)
+	if err != nil {
+		return nil, err
+	}
+	result.CPU = worker.ProcessState.UserTime() + worker.ProcessState.SystemTime()
+	return result, nil
+}
+
+// newWorkDir creates a directory in memory if it can, because nodes sync their files constantly. All
+// names have the same length, so that messages that contain a path do too.
+func newWorkDir() (string, error) {
+	name := "meridian-simulation-" + crand.Text()
+	dir := filepath.Join("/dev/shm", name)
+	if os.Mkdir(dir, 0o700) == nil {
+		return dir, nil
+	}
+	dir = filepath.Join(os.TempDir(), name)
+	return dir, os.Mkdir(dir, 0o700)
+}
+
+var crashLine = regexp.MustCompile(`(?m)^(panic: |fatal error: |\s+\w+\.go:\d+: ).*`)
+
+func readResult(dir string, t Trial, output []byte, failure error) (*Result, error) {
+	result := &Result{Report: &chaos.Report{Seed: t.Seed, For: time.Duration(t.For).String()}, Files: map[string][]byte{}}
+	for _, name := range []string{ResultFile, RecordingFile, LogFile, ReportFile, AccountFile, DecisionsFile} {
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			return nil, err
+		}
+		result.Files[name] = text
+	}
+	crash := bytes.ReplaceAll(bytes.TrimSpace(crashLine.Find(output)), []byte(dir), nil)
+	if text := result.Files[ResultFile]; text != nil {
+		if err := json.Unmarshal(text, result); err != nil {
+			return nil, err
+		}
+	} else if crash == nil {
+		return nil, fmt.Errorf("%w: the simulator gave no result (%v): %.500s", cluster.ErrUnknown, failure, output)
+	}
+	if result.Rejected != "" {
+		return nil, fmt.Errorf("%w: %s", cluster.ErrUsage, result.Rejected)
+	}
+	sum := sha256.New()
+	fmt.Fprint(sum, result.Fingerprint)
+	sum.Write(result.Files[RecordingFile])
+	sum.Write(result.Files[LogFile])
+	result.Fingerprint = fmt.Sprintf("%.8x", sum.Sum(nil))
+	result.Trial = t
+	if failure != nil {
+		violation := cmp.Or(string(crash), failure.Error())
+		result.Verdicts = append(result.Verdicts, clients.Verdict{Judge: "process", Violation: violation})
+		result.Files[LogFile] = append(result.Files[LogFile], output...)
+	}
+	return result, nil
+}

@@ -1,0 +1,214 @@
+// Package simulator runs chaos tests that replay exactly. A [Trial] describes a cluster, its workload and
+// its faults. A [Runner] plays each trial in a new process of the worker, a second binary that runs real
+// nodes in virtual time on the patched runtime of package seeded. This package itself contains no patch.
+package simulator
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/textfile"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+// format is the version of a trial's file.
+const format = 1
+
+// A Trial is everything that decides a simulated run, apart from the build.
+type Trial struct {
+	Format int    `json:"simulation"`
+	Seed   uint64 `json:"seed"`
+	// Interleaving selects another order of goroutines for the same requests and faults.
+	Interleaving uint64 `json:"interleaving,omitempty"`
+
+	Regions []string `json:"regions"`
+	Nodes   int      `json:"nodes"` // per Region
+	Tuning  Tuning   `json:"tuning"`
+
+	For        Duration            `json:"for"`
+	Clients    int                 `json:"clients"`
+	Pace       Duration            `json:"pace"`
+	Operations []string            `json:"operations"` // those that the clients send
+	Faults     []string            `json:"faults"`     // lines of a schedule
+	Lag        *lagprofile.Profile `json:"lag,omitempty"`
+	Plant      bool                `json:"plant,omitempty"`
+}
+
+// Tuning varies the nodes' settings. Zero values keep the defaults.
+type Tuning struct {
+	SnapshotEvery uint64   `json:"snapshotEvery,omitempty"` // Raft entries
+	HashEvery     uint64   `json:"hashEvery,omitempty"`     // log records between comparisons of state digests
+	Election      Duration `json:"election,omitempty"`      // Raft's heartbeat and election timeouts
+	Commit        Duration `json:"commit,omitempty"`        // Raft's commit timeout, which sizes followers' batches
+	// Rough makes killed nodes die in the middle of a write, and often again while they restart.
+	Rough bool `json:"rough,omitempty"`
+}
+
+// Duration is a time.Duration that JSON shows as text, such as "1.5s".
+type Duration time.Duration
+
+// MarshalText implements encoding.TextMarshaler.
+func (d Duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d).String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (d *Duration) UnmarshalText(text []byte) error {
+	parsed, err := time.ParseDuration(string(text))
+	*d = Duration(parsed)
+	return err
+}
+
+// Settings are the parts of a trial that the user chose. The seed decides those that are zero.
+type Settings struct {
+	Regions  []string
+	Nodes    int
+	For      time.Duration
+	Clients  int
+	Pace     time.Duration
+	Kinds    []chaos.Kind
+	Schedule chaos.Schedule // implies the default cluster and tuning
+	Lag      *lagprofile.Profile
+	Plant    bool
+}
+
+// Trial returns the trial for a seed. Each seed leaves out a random part of the faults and operations
+// (swarm testing), which reaches states that a uniform mix of all does not.
+func (s Settings) Trial(seed uint64) Trial {
+	r := rand.New(rand.NewPCG(seed, 1<<32))
+	regions, nodes := cluster.DefaultRegions()[:pick(r, 1, 2, 2, 3)], pick(r, 1, 3, 3, 3, 3, 3, 3, 5)
+	if nodes == 5 {
+		regions = regions[:min(len(regions), 2)]
+	}
+	t := Trial{
+		Format:     format,
+		Seed:       seed,
+		For:        Duration(cmp.Or(s.For, time.Duration(15+r.IntN(46))*time.Second)),
+		Clients:    cmp.Or(s.Clients, 2+r.IntN(7)),
+		Pace:       Duration(cmp.Or(s.Pace, pick[time.Duration](r, 100, 200, 400, 800)*time.Millisecond)),
+		Operations: subset(r, chaos.Operations()),
+		Lag:        s.Lag,
+		Plant:      s.Plant,
+		Tuning: Tuning{
+			SnapshotEvery: pick[uint64](r, 0, 8, 20, 100),
+			HashEvery:     pick[uint64](r, 0, 1, 8),
+			Election:      Duration(pick[time.Duration](r, 0, 0, 300, 800) * time.Millisecond),
+			Commit:        Duration(pick[time.Duration](r, 0, 0, 50) * time.Millisecond),
+			Rough:         r.IntN(3) > 0,
+		},
+	}
+	if s.Schedule != nil {
+		regions, nodes = cluster.DefaultRegions(), cluster.DefaultNodes
+		t.Tuning, t.Operations = Tuning{}, chaos.Operations()
+		t.For = Duration(cmp.Or(s.For, endOf(s.Schedule)+5*time.Second))
+	}
+	t.Regions, t.Nodes = regions, cmp.Or(s.Nodes, nodes)
+	if s.Regions != nil {
+		t.Regions = s.Regions
+	}
+
+	schedule, kinds := s.Schedule, s.Kinds
+	if kinds == nil {
+		kinds = subset(r, chaos.Kinds(true))
+	}
+	if schedule == nil {
+		shape := chaos.Shape{Regions: t.Regions, Nodes: t.Nodes, Shared: true}
+		schedule = chaos.GenerateFaults(seed, shape, time.Duration(t.For), kinds)
+	}
+	t.Faults = []string{}
+	for _, f := range schedule {
+		t.Faults = append(t.Faults, fmt.Sprint(f.At, " ", f))
+	}
+	return t
+}
+
+func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+// subset returns all items, or a random half or three quarters of them.
+func subset[T any](r *rand.Rand, items []T) []T {
+	keep := len(items) * pick(r, 2, 3, 4) / 4
+	items = slices.Clone(items)
+	for len(items) > keep {
+		i := r.IntN(len(items))
+		items = slices.Delete(items, i, i+1)
+	}
+	return items
+}
+
+// endOf returns the time at which the last fault is scheduled to end.
+func endOf(s chaos.Schedule) (end time.Duration) {
+	for _, f := range s {
+		end = max(end, f.At+f.For)
+	}
+	return end
+}
+
+// Schedule returns the trial's faults. The result is not nil unless there is an error.
+func (t Trial) Schedule() (chaos.Schedule, error) {
+	s, err := chaos.ParseSchedule(strings.Join(t.Faults, "\n"))
+	if err != nil {
+		return nil, fmt.Errorf("faults: %w", err)
+	}
+	return append(chaos.Schedule{}, s...), nil
+}
+
+// ErrPause rejects the one fault that needs a process per node.
+var ErrPause = errors.New("a simulated node cannot be paused: use isolate or hung-disk")
+
+// Validate returns an error for a trial that the worker cannot play. The worker also checks what depends
+// on the cluster, such as the targets of faults.
+func (t Trial) Validate() error {
+	schedule, err := t.Schedule()
+	election := time.Duration(t.Tuning.Election)
+	commit := time.Duration(t.Tuning.Commit)
+	switch {
+	case t.Format != format:
+		return fmt.Errorf(`"simulation" is %d, but this release reads version %d`, t.Format, format)
+	case err != nil:
+		return err
+	case slices.ContainsFunc(schedule, func(f chaos.Fault) bool { return f.Kind == chaos.Pause }):
+		return ErrPause
+	case len(t.Regions) == 0 || t.Nodes < 1 || t.Clients < 1 || t.For <= 0 || t.Pace <= 0:
+		return errors.New("regions, nodes, clients, for and pace must not be empty, zero or negative")
+	case len(t.Operations) == 0:
+		return errors.New("operations must not be empty")
+	case election != 0 && (election < 250*time.Millisecond || election > 2*time.Second):
+		return errors.New("election must be between 250ms and 2s")
+	case commit != 0 && (commit < time.Millisecond || commit > time.Second):
+		return errors.New("commit must be between 1ms and 1s")
+	}
+	for _, op := range t.Operations {
+		if !slices.Contains(chaos.Operations(), op) {
+			return fmt.Errorf("unknown operation %.60q: the workload has %s", op, strings.Join(chaos.Operations(), ", "))
+		}
+	}
+	return nil
+}
+
+// String summarizes the trial in one line.
+func (t Trial) String() string {
+	return fmt.Sprintf("%s of %s, %s, %s, %s", view.Count(len(t.Regions), "Region"), view.Count(t.Nodes, "node"),
+		view.Count(t.Clients, "client"), view.Count(len(t.Faults), "fault"), time.Duration(t.For))
+}
+
+// ParseTrial parses and validates the JSON form of a trial.
+func ParseTrial(text []byte) (Trial, error) {
+	var t Trial
+	decoded, err := textfile.Decode(text)
+	if err != nil {
+		return t, err
+	}
+	decoder := json.NewDecoder(strings.NewReader(decoded))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&t); err != nil {
+		return t, fmt.Errorf("not a file that --shrink saved: %w", err)
+	}
+	return t, t.Validate()
+}

@@ -1,0 +1,114 @@
+// Worker plays one trial for package simulator. It must be built with scripts/simgo, and its only
+// argument is the directory with the job.
+//
+// It is a program around a single test, because only a test can create a testing/synctest bubble.
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/report"
+	"github.com/meridian-kms/meridian/cluster/internal/seeded"
+	"github.com/meridian-kms/meridian/cluster/internal/simulator"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
+)
+
+// maxDecisions limits the decisions that are kept in order to locate a difference between two runs.
+const maxDecisions = 4 << 20
+
+func main() {
+	if !seeded.Available() || len(os.Args) != 2 {
+		fmt.Fprintln(os.Stderr, "build this program with `make simulator`, and run it with `meridian chaos --simulate`")
+		os.Exit(2)
+	}
+	dir := os.Args[1]
+	os.Args = os.Args[:1]
+	matchAll := func(_, _ string) (bool, error) { return true, nil }
+	testing.Main(matchAll, []testing.InternalTest{{Name: "Trial", F: func(t *testing.T) { work(t, dir) }}}, nil, nil)
+}
+
+func work(t *testing.T, dir string) {
+	var job simulator.Job
+	text, err := os.ReadFile(filepath.Join(dir, simulator.JobFile))
+	if err == nil {
+		err = json.Unmarshal(text, &job)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	traced := 0
+	if job.Decisions {
+		traced = maxDecisions
+	}
+	seeded.Arm(job.Trial.Seed+job.Trial.Interleaving<<32, traced)
+	// The files are written inside the bubble, because a goroutine that a node leaks ends the process.
+	synctest.Test(t, func(t *testing.T) {
+		nodetest.PrepareBubble(t)
+		if percent, err := strconv.Atoi(os.Getenv("GOGC")); err == nil { // PrepareBubble overrides it
+			debug.SetGCPercent(percent)
+		}
+		w := newWorld(t, dir, job)
+		result := w.play()
+		sum, decisions := seeded.Fingerprint()
+		result.Fingerprint, result.Decisions = fmt.Sprintf("%x", sum), decisions
+		w.log.close()
+
+		save := func(wanted bool, name string, write func(io.Writer) error) {
+			if !wanted {
+				return
+			}
+			if err := writeFile(filepath.Join(dir, name), write); err != nil {
+				t.Error(err)
+			}
+		}
+		played := result.Report != nil
+		save(job.Decisions, simulator.DecisionsFile, writeDecisions)
+		save(played && job.Account != nil, simulator.AccountFile, func(out io.Writer) error {
+			return w.writeAccount(out, result.Report, *job.Account)
+		})
+		save(played && job.Report, simulator.ReportFile, func(out io.Writer) error {
+			return result.WriteHTML(report.Output{Writer: out, Args: job.Args, Version: job.Version})
+		})
+		save(true, simulator.ResultFile, func(out io.Writer) error { return json.NewEncoder(out).Encode(result) })
+	})
+}
+
+func writeFile(path string, write func(io.Writer) error) error {
+	f, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	buffered := bufio.NewWriter(f)
+	if err := write(buffered); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	return errors.Join(buffered.Flush(), f.Close())
+}
+
+func writeDecisions(w io.Writer) error {
+	names := map[uint64]string{}
+	for _, d := range seeded.Trace() {
+		if names[d.Start] == "" {
+			names[d.Start] = path.Base(runtime.FuncForPC(uintptr(d.Start)).Name())
+		}
+		_, err := fmt.Fprintf(w, "%s goroutine %d (%s) of %d runnable, after %d random numbers\n",
+			time.Unix(0, d.Now).UTC().Format("15:04:05.000000"), d.Goroutine, names[d.Start], d.Runnable, d.Draws)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,62 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/simulator"
+)
+
+// countCrash counts a crash in the middle of the write that is named op.
+func (w *world) countCrash(op string, powerLost bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case strings.HasPrefix(op, "save ") && powerLost:
+		w.situations[simulator.PowerLossInRing]++
+	case strings.Contains(op, "snapshot") || strings.HasPrefix(op, "restore"):
+		w.situations[simulator.CrashInSnapshot]++
+	case op == "write entries":
+		w.situations[simulator.CrashInAppend]++
+	}
+}
+
+// countOverlaps counts the elections and snapshot installs that happened during a change of a key.
+func (w *world) countOverlaps() {
+	elections := slices.DeleteFunc(slices.Clone(w.log.lines), func(l logLine) bool {
+		return !strings.Contains(l.text, "entering leader state")
+	})
+	handoffs := w.periods("HandoffBegun", "PrimaryTaken", "HandoffAborted")
+	rotations := w.periods("RotationStarted", "RotationActivated", "RotationAbandoned")
+	w.situations[simulator.ElectionInHandoff] = countWithin(elections, handoffs)
+	w.situations[simulator.ElectionInRotation] = countWithin(elections, rotations)
+	w.situations[simulator.SnapshotInRotation] = countWithin(w.restores, rotations)
+}
+
+type period struct{ begin, end time.Time }
+
+// periods returns the times from each event of the type begin to the key's next event of a type in ends.
+func (w *world) periods(begin string, ends ...string) (list []period) {
+	open := map[string]time.Time{}
+	for _, e := range w.events {
+		since, isOpen := open[e.Key]
+		switch {
+		case e.Type == begin && !isOpen:
+			open[e.Key] = e.at
+		case slices.Contains(ends, e.Type) && isOpen:
+			list = append(list, period{since, e.at})
+			delete(open, e.Key)
+		}
+	}
+	return list
+}
+
+func countWithin(moments []logLine, periods []period) (n int) {
+	for _, m := range moments {
+		if slices.ContainsFunc(periods, func(p period) bool { return m.at.After(p.begin) && m.at.Before(p.end) }) {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,229 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/simulator"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/network/memnet"
+	"github.com/meridian-kms/meridian/region/node"
+)
+
+// A world is the simulated cluster of one trial, and what has been observed in it.
+type world struct {
+	t      *testing.T
+	dir    string
+	job    simulator.Job
+	log    *nodeLog
+	c      *bubbletest.Cluster
+	began  time.Time // of the recording
+	events []event
+
+	mu         sync.Mutex
+	random     *rand.Rand
+	broken     map[string]chaos.Fault // the active hardware fault, by node
+	exits      clients.Verdict
+	restores   []logLine // the times and nodes of snapshot installs
+	situations map[string]int
+}
+
+func newWorld(t *testing.T, dir string, job simulator.Job) *world {
+	log, err := newNodeLog(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &world{
+		t:          t,
+		dir:        dir,
+		job:        job,
+		log:        log,
+		random:     rand.New(rand.NewPCG(job.Trial.Seed, 2<<32)),
+		broken:     map[string]chaos.Fault{},
+		exits:      clients.Verdict{Judge: "exits", Unit: "starts"},
+		situations: map[string]int{},
+	}
+}
+
+// play runs the trial and its checkers.
+func (w *world) play() *simulator.Result {
+	trial := w.job.Trial
+	schedule, err := trial.Schedule()
+	if err == nil {
+		err = w.start()
+	}
+	if err != nil {
+		return &simulator.Result{Rejected: err.Error()}
+	}
+	w.began = time.Now()
+	report, err := chaos.Run(w.t.Context(), w.c.Cluster.Cluster, chaos.Options{
+		Seed:       trial.Seed,
+		For:        time.Duration(trial.For),
+		Clients:    trial.Clients,
+		Pace:       time.Duration(trial.Pace),
+		Operations: trial.Operations,
+		Schedule:   schedule,
+		Lag:        trial.Lag,
+		Plant:      trial.Plant,
+		History:    filepath.Join(w.dir, simulator.RecordingFile),
+		Version:    w.job.Version,
+		Hardware:   w.breakHardware,
+	})
+	if errors.Is(err, cluster.ErrUsage) {
+		return &simulator.Result{Rejected: strings.TrimPrefix(err.Error(), cluster.ErrUsage.Error()+": ")}
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	// The checker of package chaos reads files, but these state stores are in memory.
+	logs := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Judge == "logs" })
+	report.Verdicts[logs] = w.verifyStates()
+	if err := w.readEvents(report); err != nil && !report.Violated() {
+		w.t.Error(err)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.countOverlaps()
+	report.Verdicts = append(report.Verdicts, w.exits)
+	return &simulator.Result{Report: report, Situations: w.situations}
+}
+
+func (w *world) start() error {
+	trial := w.job.Trial
+	options := bubbletest.Options{
+		Options:   cluster.Options{Regions: trial.Regions, Nodes: trial.Nodes, Port: cluster.DefaultPort},
+		Folder:    filepath.Join(w.dir, "cluster"),
+		Crashable: true,
+		Change:    w.configure,
+		Failed:    w.nodeFailed,
+		Log:       slog.New(slog.NewTextHandler(w.log, nil)),
+	}
+	if trial.Tuning.Rough {
+		options.Rough = bubbletest.NewRough(trial.Seed)
+		options.Rough.OnCrash = w.countCrash
+	}
+	// Invalid options are the user's mistake, but New would report them as a failure.
+	program := process.Program{Network: memnet.New().Host()}
+	_, err := cluster.Prepare(filepath.Join(w.dir, "options"), options.Options, program, func(string, ...any) {})
+	if err != nil {
+		return err
+	}
+	w.c = bubbletest.New(w.t, options)
+	return nil
+}
+
+// configure applies the tuning and the active hardware faults to a node that is about to start.
+func (w *world) configure(c *node.Config) {
+	tuning, name := w.job.Trial.Tuning, c.Node.Name
+	if n := tuning.SnapshotEvery; n > 0 {
+		c.Snapshots = raftlog.Snapshots{Threshold: n, Trailing: max(n/2, 1), Interval: time.Second}
+	}
+	c.HashEvery = tuning.HashEvery
+	c.Timeouts.Heartbeat = time.Duration(tuning.Election)
+	c.Timeouts.Election = time.Duration(tuning.Election)
+	c.Timeouts.Commit = time.Duration(tuning.Commit)
+	// Only Region time is skewed. A node measures durations with the monotonic part of its wall clock, which
+	// a bubble's clock lacks.
+	c.RegionTime = func() time.Time { return time.Now().Add(w.skewOf(name)) }
+	write := c.Machine.OnWrite
+	c.Machine.OnWrite = func(op string) {
+		if op == "restored" {
+			w.mu.Lock()
+			w.restores = append(w.restores, logLine{at: time.Now(), node: name})
+			w.mu.Unlock()
+		}
+		write(op)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.exits.Checked++
+}
+
+// nodeFailed judges a node's exit, which only a hung disk or a damaged file may cause.
+func (w *world) nodeFailed(name string, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch w.broken[name].Kind {
+	case hungDisk:
+		w.situations[simulator.ExitOnHungDisk]++
+	case corrupt:
+		w.situations[simulator.DamageDetected]++
+	default:
+		text := strings.ReplaceAll(err.Error(), w.dir, "")
+		w.exits.Violation = cmp.Or(w.exits.Violation, fmt.Sprintf("node %s exited by itself: %s", name, text))
+	}
+}
+
+// verifyStates replays each node's event log, and compares the result with its state and with the other
+// nodes at the same position.
+func (w *world) verifyStates() clients.Verdict {
+	v := clients.Verdict{Judge: "logs", Unit: "records"}
+	file, err := layout.ReadCluster(w.c.Dir)
+	if err != nil {
+		v.Undecided = err.Error()
+		return v
+	}
+	digests := map[string]string{} // by Region and position
+	for _, name := range file.Nodes() {
+		disk, dir := w.c.Machines.State(name)
+		place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
+		found, err := keystore.Verify(disk, dir, region.Domain{Place: place}, nil)
+		if err != nil || !found.OK() {
+			text := fmt.Sprintf("replaying the event log of %s does not reproduce its state: %v, %q", name, err, found.Problems)
+			v.Violation = cmp.Or(v.Violation, text)
+			continue
+		}
+		v.Checked += int(found.Meta.Seq)
+		position := fmt.Sprint(place.Region, " at record ", found.Meta.Seq)
+		if other, ok := digests[position]; ok && other != found.Digest.String() {
+			v.Violation = cmp.Or(v.Violation, "the nodes of "+position+" have different states")
+		}
+		digests[position] = found.Digest.String()
+	}
+	return v
+}
+
+// An event is an entry of a Region's event log, and the simulated time at which it was decided.
+type event struct {
+	*timeline.Entry
+	at time.Time
+}
+
+// readEvents reads the event logs of all Regions.
+func (w *world) readEvents(report *chaos.Report) error {
+	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+	defer cancel()
+	return w.c.Client().Events(ctx, w.job.Trial.Regions, control.EventQuery{}, func(e *timeline.Entry) error {
+		at, err := time.Parse(time.RFC3339Nano, e.Time)
+		for _, a := range report.Faults { // Region time is ahead by the jumps that came before
+			jumped := w.began.Add(time.Duration(a.Begin) + a.Fault.By).Truncate(time.Millisecond)
+			if a.Fault.Kind == chaos.Clock && !at.Before(jumped) {
+				at = at.Add(-a.Fault.By)
+			}
+		}
+		w.events = append(w.events, event{new(*e), at})
+		return err
+	})
+}

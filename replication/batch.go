@@ -74,7 +74,7 @@ func (s *session) batches(messages []*relay.Message) (out [][]*relay.Message) {
 			at = -1
 			open[m.To] = at
 		}
-		alone := at < 0 || m.Ref.KeyID == "" || s.config.Tracer != nil && s.traces.lookup(time.Now(), m.Ref.KeyID) != ""
+		alone := at < 0 || m.Ref.KeyID == "" || s.isTraced(m)
 		switch {
 		case alone:
 			out = append(out, []*relay.Message{m})
@@ -86,6 +86,11 @@ func (s *session) batches(messages []*relay.Message) (out [][]*relay.Message) {
 		}
 	}
 	return out
+}
+
+// isTraced reports whether the key that m concerns has an active trace.
+func (s *session) isTraced(m *relay.Message) bool {
+	return s.config.Tracer != nil && s.traces.lookup(time.Now(), m.Ref.KeyID) != ""
 }
 
 // sendBatch sends messages to one peer in a single envelope and reports each outcome to the state
@@ -109,26 +114,27 @@ func (s *session) sendBatch(messages []*relay.Message) {
 			continue
 		}
 		size += part.size()
-		batch.Parts, sent = append(batch.Parts, part), append(sent, m)
+		batch.Parts = append(batch.Parts, part)
+		sent = append(sent, m)
 	}
 	if len(sent) == 0 {
 		return
 	}
 	sentMillis := s.config.Region.Now()
-	a, e, err := s.request(ctx, sent[0].To, KindBatch, canonical.Marshal(&batch), nil)
+	answer, envelope, batchErr := s.request(ctx, sent[0].To, KindBatch, canonical.Marshal(&batch), nil)
 	outcomes := make([]relay.Event, 0, len(sent))
 	for i, m := range sent {
 		var response *relay.Answer
-		each := err
-		if each == nil {
-			response, each = s.handlePartResponse(ctx, batch.Parts[i].Kind, i, len(sent), a, e)
+		err := batchErr // a failed request fails every part
+		if batchErr == nil {
+			response, err = s.handlePartResponse(ctx, batch.Parts[i].Kind, i, len(sent), answer, envelope)
 		}
-		if errors.Is(each, errCannotOpen) {
+		if errors.Is(err, errCannotOpen) {
 			s.spawn(func() { s.send(m) })
 			continue
 		}
-		s.noteAttempt(m, sentMillis, true, response, each)
-		outcomes = append(outcomes, s.outcome(m, response, each))
+		s.noteAttempt(m, sentMillis, true, response, err)
+		outcomes = append(outcomes, s.outcome(m, response, err))
 	}
 	s.inbox.put(outcomes...)
 }
@@ -136,12 +142,15 @@ func (s *session) sendBatch(messages []*relay.Message) {
 // handlePartResponse extracts the response to message i from a batch's response. If the peer could
 // not decrypt that message's key material, it stores the peer's current HPKE public key (sealing
 // key) and returns errCannotOpen.
-func (s *session) handlePartResponse(ctx context.Context, kind Kind, i, parts int, a *AnswerBody, e *Envelope) (*relay.Answer, error) {
+func (s *session) handlePartResponse(
+	ctx context.Context, kind Kind, i, parts int, a *AnswerBody, e *Envelope,
+) (*relay.Answer, error) {
 	switch {
 	case a.Code == CodeRetry, a.Code == CodeRefused: // applies to the whole batch
 		return s.handleResponse(ctx, kind, a, e)
 	case a.Code != CodeBatch || len(a.Parts) != parts:
-		return nil, fmt.Errorf("invalid response to a batch of %d replication messages: got response code %d with %d results, want one result per message", parts, a.Code, len(a.Parts))
+		return nil, fmt.Errorf("invalid response to a batch of %d replication messages: "+
+			"got response code %d with %d results, want one result per message", parts, a.Code, len(a.Parts))
 	}
 	part := a.Parts[i]
 	own, err := DecodeBody[AnswerBody](part.Body)
@@ -158,7 +167,9 @@ func (s *session) handlePartResponse(ctx context.Context, kind Kind, i, parts in
 // withPart returns a copy of batch envelope e that contains only part p.
 func (e *Envelope) withPart(p Item) *Envelope {
 	alone := *e
-	alone.Kind, alone.Body, alone.Sealed = p.Kind, p.Body, p.Sealed
+	alone.Kind = p.Kind
+	alone.Body = p.Body
+	alone.Sealed = p.Sealed
 	return &alone
 }
 
@@ -170,32 +181,35 @@ func (s *session) serveBatch(ctx context.Context, e *Envelope) (*AnswerBody, err
 		return nil, err
 	}
 	type partState struct {
-		m      *relay.Message // nil if resp or err is already set
-		answer <-chan *relay.Answer
-		said   *AnswerBody
-		err    error
+		message *relay.Message // nil if decoding alone produced resp or err
+		answer  <-chan *relay.Answer
+		resp    *AnswerBody
+		err     error
 	}
 	parts := make([]partState, len(b.Parts))
 	var events []relay.Event
 	for i := range parts {
-		v := &parts[i]
-		if v.m, v.said, v.err = s.decodeMessage(ctx, e.withPart(b.Parts[i])); v.m != nil {
+		p := &parts[i]
+		p.message, p.resp, p.err = s.decodeMessage(ctx, e.withPart(b.Parts[i]))
+		if p.message != nil {
 			var unregister func()
-			v.answer, unregister = s.pending.register(v.m)
+			p.answer, unregister = s.pending.register(p.message)
 			defer unregister()
-			events = append(events, v.m)
+			events = append(events, p.message)
 		}
 	}
 	s.inbox.put(events...)
-	out, size := &AnswerBody{Code: CodeBatch}, 0
-	for i, v := range parts {
+
+	out := &AnswerBody{Code: CodeBatch}
+	size := 0
+	for i, p := range parts {
 		var sealed *Sealed
-		if v.m != nil {
-			v.said, sealed, v.err = s.await(ctx, v.m, v.answer)
+		if p.message != nil {
+			p.resp, sealed, p.err = s.await(ctx, p.message, p.answer)
 		}
-		resp, sealed := s.responseFor(e.Src, b.Parts[i].Kind, b.Parts[i].Body, v.said, sealed, v.err)
+		resp, sealed := s.responseFor(e.Src, b.Parts[i].Kind, b.Parts[i].Body, p.resp, sealed, p.err)
 		part := Item{Kind: kindResponse, Body: canonical.Marshal(resp), Sealed: sealed}
-		if size > 0 && size+part.size() > maxBatch {
+		if size > 0 && size+part.size() > maxBatch { // no room for this response: the peer must send the part again
 			part.Body, part.Sealed = canonical.Marshal(&AnswerBody{Code: CodeRetry}), nil
 		}
 		size += part.size()

@@ -101,20 +101,23 @@ const (
 // Region responds only after it has applied the request, so CodeOK means that the change is
 // durable.
 type AnswerBody struct {
-	Request   [32]byte            `cbor:"1,keyasint"`
-	Code      Code                `cbor:"2,keyasint"`
-	Version   family.Version      `cbor:"3,keyasint"`           // version of the responder's key record
-	Inc       family.Version      `cbor:"4,keyasint"`           // incarnation of the responder's replica
-	SV        uint64              `cbor:"5,keyasint,omitempty"` // the responder's status version
-	Lacks     []family.MaterialID `cbor:"6,keyasint,omitempty"` // key material that the responder's record lists but it does not hold
+	Request [32]byte       `cbor:"1,keyasint"`
+	Code    Code           `cbor:"2,keyasint"`
+	Version family.Version `cbor:"3,keyasint"`           // version of the responder's key record
+	Inc     family.Version `cbor:"4,keyasint"`           // incarnation of the responder's replica
+	SV      uint64         `cbor:"5,keyasint,omitempty"` // the responder's status version
+	// Lacks is the key material that the responder's record lists but it does not hold.
+	Lacks     []family.MaterialID `cbor:"6,keyasint,omitempty"`
 	Reason    string              `cbor:"7,keyasint,omitempty"`
 	FaultCode string              `cbor:"8,keyasint,omitempty"`
 	Key       *KeyBody            `cbor:"9,keyasint,omitempty"`
 	Record    *RecordBody         `cbor:"10,keyasint,omitempty"`
 	Digest    *DigestBody         `cbor:"11,keyasint,omitempty"`
-	Held      []family.MaterialID `cbor:"12,keyasint,omitempty"` // recovery query: key material that only the responder holds
-	Lives     []family.Life       `cbor:"13,keyasint,omitempty"` // recovery query: the lives (recovery epochs) that the responder knows
-	Parts     []Item              `cbor:"14,keyasint,omitempty"` // batch: one encoded AnswerBody per part, in order
+	// Held is, for a recovery query, the key material that only the responder holds.
+	Held []family.MaterialID `cbor:"12,keyasint,omitempty"`
+	// Lives is, for a recovery query, the lives (recovery epochs) that the responder knows.
+	Lives []family.Life `cbor:"13,keyasint,omitempty"`
+	Parts []Item        `cbor:"14,keyasint,omitempty"` // batch: one encoded AnswerBody per part, in order
 }
 
 // body constrains DecodeBody to pointers to message bodies that can validate themselves.
@@ -191,8 +194,10 @@ func (b *KeyBody) validate() error {
 func (b *ConsentBody) validate() error {
 	p := &b.Pre
 	return checkBounds(
-		validName(string(p.Operation)), validName(p.Partition), validName(p.Account), validName(p.KeyID), validName(p.From),
-		len(p.Init.Caller) <= family.MaxCaller, len(p.Spec) <= maxName, len(p.Usage) <= maxName, len(p.Origin) <= maxName,
+		validName(string(p.Operation)), validName(p.Partition), validName(p.Account),
+		validName(p.KeyID), validName(p.From),
+		len(p.Init.Caller) <= family.MaxCaller,
+		len(p.Spec) <= maxName, len(p.Usage) <= maxName, len(p.Origin) <= maxName,
 	)
 }
 
@@ -217,7 +222,12 @@ func (b *DigestBody) validate() error {
 }
 
 func (b *AnswerBody) validate() error {
-	if err := checkBounds(b.Code >= CodeOK, b.Code <= CodeBatch, len(b.Reason) <= maxText, len(b.FaultCode) <= maxName, len(b.Held) <= family.MaxHeld, len(b.Lives) <= family.MaxMembers); err != nil {
+	err := checkBounds(
+		b.Code >= CodeOK, b.Code <= CodeBatch,
+		len(b.Reason) <= maxText, len(b.FaultCode) <= maxName,
+		len(b.Held) <= family.MaxHeld, len(b.Lives) <= family.MaxMembers,
+	)
+	if err != nil {
 		return err
 	}
 	switch b.Code {

@@ -86,7 +86,9 @@ func (c *changeTimes) evict(since int64) {
 
 // firstRecordAfter returns the time of the oldest remembered key record newer than version known,
 // or 0 if there is none.
-func (c *changeTimes) firstRecordAfter(ref keyengine.Ref, l *family.MemberState, known family.Version, now int64) int64 {
+func (c *changeTimes) firstRecordAfter(
+	ref keyengine.Ref, l *family.MemberState, known family.Version, now int64,
+) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := c.noteLocked(ref, l, now, 0)

@@ -39,7 +39,8 @@ func (r *Relay) Consent(ctx context.Context, dst string, p ConsentRequest) (agre
 			case <-ctx.Done():
 			}
 		}
-		r.log.Info("consent request failed; the peer will check when the key record arrives", "from", dst, "operation", p.Operation, "key", p.KeyID, "err", err)
+		r.log.Info("consent request failed; the peer will check when the key record arrives", "from", dst,
+			"operation", p.Operation, "key", p.KeyID, "err", err)
 		return false, nil
 	}
 }
@@ -64,7 +65,10 @@ func (r *Relay) requestConsent(ctx context.Context, dst string, p ConsentRequest
 	// The peer cannot decode the request, perhaps because it is older, and would reject the key
 	// record too.
 	case a.Code == CodeRefused:
-		return kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s could not process the %s request: %s. Retry when both Regions run the same version.", dst, p.Operation, a.Reason), nil
+		fault := kmsapi.Errorf(kmsapi.KMSInternalException,
+			"Region %s could not process the %s request: %s. Retry when both Regions run the same version.",
+			dst, p.Operation, a.Reason)
+		return fault, nil
 	case a.Code != CodeConsent:
 		return nil, ErrNotReady
 	case a.FaultCode != "":
@@ -101,12 +105,15 @@ func ConsentNeeded(region string, l *family.MemberState, r *family.Record) (p Co
 		return p, false
 	}
 	if h := r.Handoff; h != nil && h.To == region && l.Live() {
-		p.Operation, p.Init = PreUpdatePrimary, family.Init{By: h.By, Caller: h.Caller}
-		return p, !l.Updating || l.Ready != h.Attempt
+		p.Operation = PreUpdatePrimary
+		p.Init = family.Init{By: h.By, Caller: h.Caller}
+		agreed := l.Updating && l.Ready == h.Attempt
+		return p, !agreed
 	}
 	for i := range r.Members {
 		m := &r.Members[i]
-		if m.Region != region || m.Gone || l.Live() || !l.Inc.Less(m.Inc) {
+		isNewReplica := m.Region == region && !m.Gone && !l.Live() && l.Inc.Less(m.Inc)
+		if !isNewReplica {
 			continue
 		}
 		p.Operation = PreReplicate

@@ -32,22 +32,33 @@ func (c *LagSchedule) Note(p *lagprofile.Profile, ref keyengine.Ref, l *family.M
 // status report to the peer to. confirmed is the last report that the peer acknowledged. Each delay
 // runs from the oldest unacknowledged change, so that frequent changes cannot postpone sending
 // forever.
-func (c *LagSchedule) Dues(p *lagprofile.Profile, self string, ref keyengine.Ref, l *family.MemberState, to string, confirmed Confirmed, now int64) (d Dues) {
+func (c *LagSchedule) Dues(
+	p *lagprofile.Profile,
+	self string,
+	ref keyengine.Ref,
+	l *family.MemberState,
+	to string,
+	confirmed Confirmed,
+	now int64,
+) (d Dues) {
 	if p.Instant() {
 		return d
 	}
+	link := lagprofile.Link{From: self, To: to}
+	// after adds a sampled delay to base. change names the update, so that it always gets the same delay.
 	after := func(base int64, c lagprofile.Class, change string) int64 {
-		return base + p.Delay(lagprofile.Link{From: self, To: to}, c, ref.KeyID, change).Milliseconds()
+		return base + p.Delay(link, c, ref.KeyID, change).Milliseconds()
 	}
 	member, status := memberOf(l, to), statusOf(l, to)
 	class := recordClass(self, l, member, status)
 	isNew := class == lagprofile.Appearance
 	if class == lagprofile.Primary {
-		class = handoffClass(p, lagprofile.Link{From: self, To: to}, &l.Shared)
+		class = handoffClass(p, link, &l.Shared)
 	}
 	switch {
 	case status != nil && member != nil && status.Inc == member.Inc:
-		d.Record = after(c.changes.firstRecordAfter(ref, l, status.Applied, now), class, "after "+status.Applied.String())
+		changedAt := c.changes.firstRecordAfter(ref, l, status.Applied, now)
+		d.Record = after(changedAt, class, "after "+status.Applied.String())
 	case isNew:
 		d.Record = after(c.changes.recordTime(ref, l, member.Inc, now), class, "of "+member.Inc.String())
 	default: // the peer's record version is unknown
@@ -55,10 +66,11 @@ func (c *LagSchedule) Dues(p *lagprofile.Profile, self string, ref keyengine.Ref
 	}
 	d.Materials = d.Record
 	if isCreating(member, status) && !l.Shared.External() { // imported material is never sent
-		created := after(c.changes.recordTime(ref, l, member.Inc, now), lagprofile.Creation, "since "+member.Inc.String())
-		d.Materials = max(d.Record, created)
+		createdAt := c.changes.recordTime(ref, l, member.Inc, now)
+		d.Materials = max(d.Record, after(createdAt, lagprofile.Creation, "since "+member.Inc.String()))
 	}
-	d.Status = after(c.changes.firstStatusAfter(ref, l, confirmed, now), lagprofile.Status, fmt.Sprintf("%v %d", l.Inc, l.SV))
+	statusChangedAt := c.changes.firstStatusAfter(ref, l, confirmed, now)
+	d.Status = after(statusChangedAt, lagprofile.Status, fmt.Sprintf("%v %d", l.Inc, l.SV))
 	return d
 }
 

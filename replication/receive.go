@@ -69,7 +69,9 @@ func (s *session) verifyAndServe(ctx context.Context, src string, kind Kind, raw
 
 // responseFor returns response a if err is nil. Otherwise it returns a rejection for a stale,
 // forged or malformed request, and CodeRetry for any other error.
-func (s *session) responseFor(src string, kind Kind, raw []byte, a *AnswerBody, sealed *Sealed, err error) (*AnswerBody, *Sealed) {
+func (s *session) responseFor(
+	src string, kind Kind, raw []byte, a *AnswerBody, sealed *Sealed, err error,
+) (*AnswerBody, *Sealed) {
 	switch {
 	case err == nil:
 		return a, sealed
@@ -97,7 +99,7 @@ var (
 func isPoison(err error) bool {
 	var f *kmsapi.Error
 	return errors.Is(err, errMalformed) || errors.Is(err, errForged) ||
-		errors.As(err, &f) && f.Code == kmsapi.ValidationException
+		(errors.As(err, &f) && f.Code == kmsapi.ValidationException)
 }
 
 // withUpgradeHint adds an upgrade hint to err if peer src has a higher feature level than this
@@ -105,7 +107,8 @@ func isPoison(err error) bool {
 // this Region is upgraded.
 func (s *session) withUpgradeHint(src string, err error) error {
 	if _, level := s.link(src).last(); level > keyengine.FeatureLevel {
-		return fmt.Errorf("%w (Region %s is at feature level %d, but Region %s supports only %d and must be upgraded)", err, src, level, s.config.Place.Region, keyengine.FeatureLevel)
+		return fmt.Errorf("%w (Region %s is at feature level %d, but Region %s supports only %d and must be upgraded)",
+			err, src, level, s.config.Place.Region, keyengine.FeatureLevel)
 	}
 	return err
 }
@@ -127,7 +130,8 @@ func (s *session) serve(ctx context.Context, e *Envelope) (*AnswerBody, *Sealed,
 	// Heartbeats are accepted even from an earlier life (recovery epoch), because the response is
 	// how a peer restored from a backup learns that it is out of date.
 	if e.SrcLife < seen && e.Kind != KindKey {
-		return nil, nil, fmt.Errorf("%w: sent in life %d, but the sender reached life %d (a later recovery epoch)", errStaleLife, e.SrcLife, seen)
+		return nil, nil, fmt.Errorf("%w: sent in life %d, but the sender reached life %d (a later recovery epoch)",
+			errStaleLife, e.SrcLife, seen)
 	}
 	switch e.Kind {
 	case KindDigest, KindPre:
@@ -176,7 +180,9 @@ func (s *session) decodeMessage(ctx context.Context, e *Envelope) (m *relay.Mess
 }
 
 // await waits for the state machine's response to message m and converts it to wire format.
-func (s *session) await(ctx context.Context, m *relay.Message, response <-chan *relay.Answer) (*AnswerBody, *Sealed, error) {
+func (s *session) await(
+	ctx context.Context, m *relay.Message, response <-chan *relay.Answer,
+) (*AnswerBody, *Sealed, error) {
 	select {
 	case a := <-response:
 		return s.encodeResponse(m, a)
@@ -234,7 +240,8 @@ func (s *session) decodeStatus(ctx context.Context, e *Envelope, m *relay.Messag
 	m.Ref = keyengine.Ref{Account: b.Account, KeyID: b.KeyID}
 	status := &family.ReceiveStatus{Status: b.Status}
 	m.Body = status
-	if l := s.local(m.Ref); l.Shared.Primary == s.config.Place.Region { // only the primary salvages key material from a status
+	// Only the primary salvages key material from a status.
+	if l := s.local(m.Ref); l.Shared.Primary == s.config.Place.Region {
 		received, err := s.open(ctx, e, &l.Shared, b.Status.Applied, l.Held)
 		if err != nil {
 			return err
@@ -267,7 +274,15 @@ func (s *session) encodeResponse(m *relay.Message, a *relay.Answer) (out *Answer
 		key, err := s.announcement(m.From, a.Probe)
 		return &AnswerBody{Code: CodeKey, Key: key}, nil, err
 	}
-	out = &AnswerBody{Code: CodeOK, Version: a.Version, Inc: a.Inc, SV: a.SV, Lacks: a.Lacks, Held: a.Held, Lives: a.Lives}
+	out = &AnswerBody{
+		Code:    CodeOK,
+		Version: a.Version,
+		Inc:     a.Inc,
+		SV:      a.SV,
+		Lacks:   a.Lacks,
+		Held:    a.Held,
+		Lives:   a.Lives,
+	}
 	if r := a.Record; r != nil {
 		out.Code, out.Record = CodeNewer, s.recordBody(r)
 		sealed, err = s.seal(m.From, &r.Record, r.Record.Version, r.Carried)

@@ -57,8 +57,10 @@ type ConsentRequest struct {
 	Partition string           `cbor:"2,keyasint"`
 	Account   string           `cbor:"3,keyasint"`
 	KeyID     string           `cbor:"4,keyasint"`
-	From      string           `cbor:"5,keyasint"` // the primary's Region; set by the sending Relay, checked by the receiver
-	Init      family.Init      `cbor:"6,keyasint"` // the client's identity and, for ReplicateKey, the replica's parameters
+	// From is the primary's Region. The sending Relay sets it, and the receiver checks it.
+	From string `cbor:"5,keyasint"`
+	// Init holds the client's identity and, for ReplicateKey, the replica's parameters.
+	Init family.Init `cbor:"6,keyasint"`
 	// Spec, Usage and Origin describe the key to replicate. Older releases omit them.
 	Spec   string `cbor:"7,keyasint,omitempty"`
 	Usage  string `cbor:"8,keyasint,omitempty"`

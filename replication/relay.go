@@ -105,7 +105,14 @@ func (r *Relay) start(term uint64) (err error) {
 	if r.currentSession() != nil {
 		return errors.New("replication relay is already started")
 	}
-	s := &session{Relay: r, term: term, generation: r.generation, began: time.Now(), inbox: newInbox(), state: state{Relay: r}}
+	s := &session{
+		Relay:      r,
+		term:       term,
+		generation: r.generation,
+		began:      time.Now(),
+		inbox:      newInbox(),
+		state:      state{Relay: r},
+	}
 	s.flushes = make(chan chan struct{})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	r.installSession(s)

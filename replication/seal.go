@@ -73,7 +73,9 @@ var errNoKey = errors.New("the peer has not announced a sealing key yet, so key 
 
 // seal unwraps the given key materials and encrypts them to Region dst's HPKE public key. It skips
 // materials that no longer exist, and returns nil if none remain.
-func (s *session) seal(dst string, rec *family.Record, version family.Version, ids []family.MaterialID) (*Sealed, error) {
+func (s *session) seal(
+	dst string, rec *family.Record, version family.Version, ids []family.MaterialID,
+) (*Sealed, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
@@ -148,9 +150,13 @@ func (s *messageSecrets) pick(ids []family.MaterialID) (materials []keyengine.Ne
 
 // open decrypts the key material in e and rewraps it under the local key ring. Materials in held
 // are discarded, but are still decrypted because an HPKE context must open its messages in order.
-func (r *Relay) open(ctx context.Context, e *Envelope, rec *family.Record, version family.Version, held []family.MaterialID) (*messageSecrets, error) {
-	out, sealed := &messageSecrets{traced: trace.Detach(ctx)}, e.Sealed
-	if sealed == nil || !slices.ContainsFunc(sealed.Boxes, func(b Box) bool { return !slices.Contains(held, b.ID) }) {
+func (r *Relay) open(
+	ctx context.Context, e *Envelope, rec *family.Record, version family.Version, held []family.MaterialID,
+) (*messageSecrets, error) {
+	out := &messageSecrets{traced: trace.Detach(ctx)}
+	sealed := e.Sealed
+	isNew := func(b Box) bool { return !slices.Contains(held, b.ID) }
+	if sealed == nil || !slices.ContainsFunc(sealed.Boxes, isNew) {
 		return out, nil
 	}
 	info := canonical.Marshal(hpkeInfo{Src: e.Src, Dst: r.config.Place.Region, Step: sealed.Step})
@@ -166,7 +172,7 @@ func (r *Relay) open(ctx context.Context, e *Envelope, rec *family.Record, versi
 			r.counters.resealed.Add(1)
 			return nil, fmt.Errorf("%w: %w", errCannotOpen, err)
 		}
-		if !slices.Contains(held, b.ID) && !slices.Contains(out.ids(), b.ID) {
+		if isNew(b) && !slices.Contains(out.ids(), b.ID) {
 			err = r.rewrap(out, rec, b.ID, plain)
 		}
 		clear(plain)

@@ -28,8 +28,10 @@ type link struct {
 func (l *link) update(b *KeyBody, life uint64, inResponse bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if inResponse || life > l.life || life == l.life && b.Step >= l.key.step {
-		l.key, l.life, l.level = sealingKey{b.Step, b.Public}, life, max(l.level, b.Level)
+	if inResponse || life > l.life || (life == l.life && b.Step >= l.key.step) {
+		l.key = sealingKey{b.Step, b.Public}
+		l.life = life
+		l.level = max(l.level, b.Level)
 	}
 }
 
@@ -57,7 +59,9 @@ func (s *session) outcome(m *relay.Message, a *relay.Answer, err error) relay.Ev
 		s.log.Debug("failed to send a replication message", "to", m.To, "key", m.Ref.KeyID, "err", err)
 		return relay.Lost{To: m.To, ID: m.ID}
 	}
-	a.From, a.To, a.ID = m.To, m.From, m.ID
+	a.From = m.To
+	a.To = m.From
+	a.ID = m.ID
 	return a
 }
 
@@ -95,14 +99,23 @@ func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *
 	case relay.Question:
 		kind = KindAsk
 		body = &RecoveryQueryBody{
-			Nonce: newNonce(), Partition: s.config.Place.Partition, Account: m.Ref.Account, KeyID: m.Ref.KeyID, Applied: b.Applied, Held: b.Held,
+			Nonce:     newNonce(),
+			Partition: s.config.Place.Partition,
+			Account:   m.Ref.Account,
+			KeyID:     m.Ref.KeyID,
+			Applied:   b.Applied,
+			Held:      b.Held,
 		}
 	case *family.ReceiveRecord:
 		kind, body = KindRecord, s.recordBody(b)
 		sealed, err = s.seal(m.To, &b.Record, b.Record.Version, b.Carried)
 	case *family.ReceiveStatus:
 		status := &StatusBody{
-			Nonce: newNonce(), Partition: s.config.Place.Partition, Account: m.Ref.Account, KeyID: m.Ref.KeyID, Status: b.Status,
+			Nonce:     newNonce(),
+			Partition: s.config.Place.Partition,
+			Account:   m.Ref.Account,
+			KeyID:     m.Ref.KeyID,
+			Status:    b.Status,
 		}
 		status.setLevelFields(s.level(m.To))
 		kind, body = KindStatus, status
@@ -118,7 +131,8 @@ func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *
 // they use the cluster-wide minimum instead; see keyengine.View.SharedLevel.
 func (s *session) level(to string) (level uint32) {
 	s.config.Region.View(func(v *keyengine.View) {
-		if level = v.Level(); !s.config.SameBinary {
+		level = v.Level()
+		if !s.config.SameBinary {
 			level = min(level, v.PeerLevel(to))
 		}
 	})
@@ -129,7 +143,14 @@ func (s *session) level(to string) (level uint32) {
 // public key or signed log checkpoint that the response carries.
 func (s *session) handleResponse(ctx context.Context, kind Kind, a *AnswerBody, e *Envelope) (*relay.Answer, error) {
 	out := &relay.Answer{
-		Life: e.SrcLife, Reason: a.Reason, Version: a.Version, Inc: a.Inc, SV: a.SV, Lacks: a.Lacks, Held: a.Held, Lives: a.Lives,
+		Life:    e.SrcLife,
+		Reason:  a.Reason,
+		Version: a.Version,
+		Inc:     a.Inc,
+		SV:      a.SV,
+		Lacks:   a.Lacks,
+		Held:    a.Held,
+		Lives:   a.Lives,
 	}
 	switch {
 	case a.Code == CodeKey && kind == KindKey:
@@ -155,7 +176,9 @@ func (s *session) handleResponse(ctx context.Context, kind Kind, a *AnswerBody, 
 
 // unpack verifies a received key record, then decrypts and rewraps its key material. If decryption
 // fails, it returns both the record, without material, and the error.
-func (s *session) unpack(ctx context.Context, e *Envelope, b *RecordBody) (*family.ReceiveRecord, *messageSecrets, error) {
+func (s *session) unpack(
+	ctx context.Context, e *Envelope, b *RecordBody,
+) (*family.ReceiveRecord, *messageSecrets, error) {
 	if err := s.verifyRecord(b); err != nil {
 		return nil, nil, err
 	}
@@ -171,7 +194,9 @@ func (s *session) unpack(ctx context.Context, e *Envelope, b *RecordBody) (*fami
 
 // request sends a signed request to Region dst and returns the response, after verifying that dst
 // signed it for this request.
-func (s *session) request(ctx context.Context, dst string, kind Kind, body []byte, sealed *Sealed) (a *AnswerBody, e *Envelope, err error) {
+func (s *session) request(
+	ctx context.Context, dst string, kind Kind, body []byte, sealed *Sealed,
+) (a *AnswerBody, e *Envelope, err error) {
 	if s.paused(dst) {
 		return nil, nil, fmt.Errorf("%w: replication with %s is paused", ErrUnreachable, dst)
 	}

@@ -66,7 +66,8 @@ func (s *session) restart() {
 	for again := true; again; {
 		time.Sleep(restartDelay)
 		s.lifecycleMu.Lock()
-		if again = s.generation == s.Relay.generation; again {
+		again = s.generation == s.Relay.generation
+		if again {
 			s.stopSession()
 			again = s.start(s.term) != nil
 		}
@@ -150,7 +151,10 @@ func (s *session) dispatch(work *relay.Work) {
 // peer has seen this Region in a later life than its current one, which proves that this Region was
 // restored from an old state.
 func (s *session) startRecovery(remembered uint64) {
-	s.log.Error("this Region has lost part of its log: a peer knows a later life (recovery epoch) of it; starting recovery", "remembered", remembered)
+	s.log.Error(
+		"this Region has lost part of its log: a peer knows a later life (recovery epoch) of it; starting recovery",
+		"remembered", remembered,
+	)
 	ctx, cancel := context.WithTimeout(s.ctx, proposeTimeout)
 	defer cancel()
 	if err := s.config.Region.Outlived(ctx, remembered); err != nil {

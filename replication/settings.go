@@ -20,7 +20,8 @@ type Settings struct {
 	Format  int                `json:"format"`  // SettingsFormat
 	Version uint64             `json:"version"` // increases with each change
 	Lag     lagprofile.Profile `json:"lag"`
-	Paused  []string           `json:"paused,omitempty"` // Regions that neither send nor receive replication messages, sorted
+	// Regions that neither send nor receive replication messages, sorted
+	Paused []string `json:"paused,omitempty"`
 }
 
 // Validate returns an error if the settings are invalid or have an unsupported format.

@@ -56,7 +56,8 @@ func (r *Relay) verifyRecord(b *RecordBody) error {
 		return fmt.Errorf("%w: key record belongs to another partition", errForged)
 	}
 	if !r.signedBy(b.Record.Writer, domainRecord, canonical.Marshal(&b.Record), b.Signature) {
-		return fmt.Errorf("%w: key record is not signed by its writer, the Region that it names as its author", errForged)
+		return fmt.Errorf("%w: key record is not signed by its writer, the Region that it names as its author",
+			errForged)
 	}
 	for _, c := range b.Certificates {
 		if !r.signedBy(c.From, domainHandoff, handoffBytes(&b.Record, c), c.Signature) {

@@ -272,7 +272,8 @@ func testPartitionAndHeal(t *testing.T, f Fixture) {
 func eventually(attempt func() ([]byte, error)) (got []byte, err error) {
 	deadline := time.Now().Add(timeout)
 	for time.Now().Before(deadline) {
-		if got, err = attempt(); err == nil {
+		got, err = attempt()
+		if err == nil {
 			return got, nil
 		}
 		<-time.After(20 * time.Millisecond)

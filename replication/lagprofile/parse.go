@@ -41,7 +41,8 @@ func Preset(name string) (Profile, error) {
 // PresetText returns the YAML source of the built-in lag profile with the given name.
 func PresetText(name string) ([]byte, error) {
 	if !slices.Contains(Presets(), name) {
-		return nil, fmt.Errorf("unknown lag profile %.40q: the built-in profiles are %s", name, strings.Join(Presets(), ", "))
+		return nil, fmt.Errorf("unknown lag profile %.40q: the built-in profiles are %s",
+			name, strings.Join(Presets(), ", "))
 	}
 	return presets.ReadFile(path.Join("presets", name+".yaml"))
 }
@@ -146,6 +147,7 @@ func (r *reader) dist(into *Dist) func(*yaml.Node) {
 			return
 		}
 		var shapes []Shape
+		// shape wraps the decoder of a shape's parameters so that it also records the shape.
 		shape := func(s Shape, read func(*yaml.Node)) func(*yaml.Node) {
 			return func(n *yaml.Node) {
 				shapes = append(shapes, s)
@@ -160,27 +162,28 @@ func (r *reader) dist(into *Dist) func(*yaml.Node) {
 			}
 			r.List(n, "delays", 2, func(n *yaml.Node) { into.Values = append(into.Values, r.duration(n)) })
 		}
-		before := len(shapes)
 		r.Fields(n, "a distribution", strictyaml.Members{
 			string(Constant): shape(Constant, durations), string(Uniform): shape(Uniform, durations),
 			string(Exponential): shape(Exponential, durations), string(Lognormal): shape(Lognormal, durations),
 			string(Percentiles): shape(Percentiles, r.points(into)),
 			"most":              func(n *yaml.Node) { into.Most = r.duration(n) },
 		})
-		switch {
-		case len(shapes)-before != 1:
-			r.Fail(n, "a distribution must have exactly one shape, got %d", len(shapes)-before)
+		if err := checkDist(into, len(shapes)); err != nil {
+			r.Fail(n, "%v", err)
 			*into = Dist{}
-		case into.Shape.numValues() >= 0 && into.Shape.numValues() != len(into.Values):
-			r.Fail(n, "%s takes %d delay(s), got %d", into.Shape, into.Shape.numValues(), len(into.Values))
-			*into = Dist{}
-		default:
-			if err := into.Validate(); err != nil {
-				r.Fail(n, "%v", err)
-				*into = Dist{}
-			}
 		}
 	}
+}
+
+// checkDist validates a distribution that was decoded from a mapping with the given number of shapes.
+func checkDist(d *Dist, shapes int) error {
+	if shapes != 1 {
+		return fmt.Errorf("a distribution must have exactly one shape, got %d", shapes)
+	}
+	if want := d.Shape.numValues(); want >= 0 && want != len(d.Values) {
+		return fmt.Errorf("%s takes %d delay(s), got %d", d.Shape, want, len(d.Values))
+	}
+	return d.Validate()
 }
 
 func (r *reader) points(into *Dist) func(*yaml.Node) {

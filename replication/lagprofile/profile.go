@@ -75,7 +75,8 @@ type Profile struct {
 	Rotation            Dist `json:"rotation,omitzero"`            // duration of an on-demand rotation
 	MRKRotation         Dist `json:"mrkRotation,omitzero"`         // replaces Rotation for multi-Region keys, if set
 	ImportedMRKRotation Dist `json:"importedMrkRotation,omitzero"` // replaces MRKRotation for imported material, if set
-	Deletion            Dist `json:"deletion,omitzero"`            // from the last replica's deletion to the primary's waiting period
+	// Deletion is the delay from the last replica's deletion to the primary's waiting period.
+	Deletion Dist `json:"deletion,omitzero"`
 }
 
 // local returns the fields for the classes in LocalClasses.
@@ -101,7 +102,7 @@ type Rule struct {
 
 func (r *Rule) matches(l Link) bool {
 	one := func(rule, name string) bool { return rule == Any || rule == name }
-	return one(r.From, l.From) && one(r.To, l.To) || r.Both && one(r.From, l.To) && one(r.To, l.From)
+	return (one(r.From, l.From) && one(r.To, l.To)) || (r.Both && one(r.From, l.To) && one(r.To, l.From))
 }
 
 // Instant reports whether the profile has no cross-Region delays.
@@ -216,7 +217,8 @@ func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 	}
 	out := *p
 	base := cmp.Or(strings.TrimSuffix(p.Name, changedSuffix), "instant")
-	out.Name = strings.ToValidUTF8(base[:min(len(base), maxName-len(changedSuffix))], "") + changedSuffix
+	base = base[:min(len(base), maxName-len(changedSuffix))]
+	out.Name = strings.ToValidUTF8(base, "") + changedSuffix // truncation may have split a character
 	if c == rotation {
 		out.MRKRotation, out.ImportedMRKRotation = Dist{}, Dist{}
 	}
@@ -225,6 +227,7 @@ func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 		return out
 	}
 	rule := Rule{From: orAny(l.From), To: orAny(l.To), Both: both, Classes: given}
+	// Drop the rules that the new one overrides completely, so that repeated changes do not pile up.
 	out.Links = slices.DeleteFunc(slices.Clone(p.Links), func(r Rule) bool {
 		return r.From == rule.From && r.To == rule.To && r.Both == rule.Both && covered(r.Classes, given)
 	})

@@ -128,7 +128,12 @@ func (n *Network) planFaults(src, dst string, kind replication.Kind, envelope []
 		n.tap(src, dst, kind, slices.Clone(envelope))
 	}
 	o := n.options
-	f := faultPlan{epoch: n.epoch, timeout: o.Timeout, requestDelays: []time.Duration{n.delay()}, responseDelay: n.delay()}
+	f := faultPlan{
+		epoch:         n.epoch,
+		timeout:       o.Timeout,
+		requestDelays: []time.Duration{n.delay()},
+		responseDelay: n.delay(),
+	}
 	f.requestLost, f.responseLost = n.random.Float64() < o.Loss, n.random.Float64() < o.Loss
 	if n.random.Float64() < o.Duplicate {
 		f.requestDelays = append(f.requestDelays, n.delay())
@@ -184,7 +189,14 @@ type response struct {
 
 // deliver delivers one copy of a request to dst and sends the response to responses, unless either
 // is lost.
-func (n *Network) deliver(src, dst string, kind replication.Kind, envelope []byte, f faultPlan, delay time.Duration, responses chan<- response) {
+func (n *Network) deliver(
+	src, dst string,
+	kind replication.Kind,
+	envelope []byte,
+	f faultPlan,
+	delay time.Duration,
+	responses chan<- response,
+) {
 	if !n.wait(delay) || !n.canDeliver(src, dst, f.epoch) {
 		return
 	}

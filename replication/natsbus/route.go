@@ -97,7 +97,9 @@ func (r *route) request(ctx context.Context, subject string, data []byte, urgent
 	next := time.NewTimer(0)
 	defer next.Stop()
 	var failures error
-	for tried, failed, start := 0, 0, time.Now(); failed < len(nodes); {
+	tried, failed := 0, 0
+	start := time.Now()
+	for failed < len(nodes) {
 		select {
 		case <-ctx.Done():
 			return nil, fmt.Errorf("%w: %w", replication.ErrNoResponse, errors.Join(ctx.Err(), failures))
@@ -123,7 +125,10 @@ func (r *route) request(ctx context.Context, subject string, data []byte, urgent
 			next.Reset(0)
 		}
 	}
-	if errors.Is(failures, nats.ErrNoResponders) || errors.Is(failures, nats.ErrConnectionClosed) || errors.Is(failures, errDialing) {
+	notReady := errors.Is(failures, nats.ErrNoResponders) ||
+		errors.Is(failures, nats.ErrConnectionClosed) ||
+		errors.Is(failures, errDialing)
+	if notReady {
 		return nil, fmt.Errorf("%w: %w: %w", replication.ErrUnreachable, replication.ErrNotReady, failures)
 	}
 	return nil, fmt.Errorf("%w: %w", replication.ErrUnreachable, failures)
@@ -232,30 +237,11 @@ func message(ctx context.Context, subject string, data []byte) *nats.Msg {
 // connect returns the node's connection, dialing if necessary. Concurrent callers share one
 // background dial, so that one caller's cancellation does not abort it for the others.
 func (n *node) connect(ctx context.Context) (*nats.Conn, error) {
-	n.mu.Lock()
-	if n.conn != nil && !n.conn.IsClosed() {
-		defer n.mu.Unlock()
-		return n.conn, nil
+	conn, dialing, deadline, err := n.connOrDial()
+	if dialing == nil {
+		return conn, err
 	}
-	if n.dialing == nil {
-		if n.err != nil && time.Now().Before(n.retryAt) {
-			defer n.mu.Unlock()
-			return nil, n.err
-		}
-		if err := n.bus.ctx.Err(); err != nil {
-			defer n.mu.Unlock()
-			return nil, err
-		}
-		if n.ctx.Err() != nil {
-			defer n.mu.Unlock()
-			return nil, errGone
-		}
-		n.dialing, n.dialStart = make(chan struct{}), time.Now()
-		go n.dial(n.dialing)
-	}
-	dialing, timer := n.dialing, time.NewTimer(time.Until(n.dialStart.Add(dialWait)))
-	n.mu.Unlock()
-
+	timer := time.NewTimer(time.Until(deadline))
 	defer timer.Stop()
 	select {
 	case <-dialing:
@@ -270,6 +256,30 @@ func (n *node) connect(ctx context.Context) (*nats.Conn, error) {
 		return nil, n.err
 	}
 	return n.conn, nil
+}
+
+// connOrDial returns the open connection, or the reason not to dial now. Otherwise it ensures that a
+// dial is running, and returns a channel that is closed when it ends and the time to stop waiting.
+func (n *node) connOrDial() (conn *nats.Conn, dialing <-chan struct{}, deadline time.Time, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.conn != nil && !n.conn.IsClosed() {
+		return n.conn, nil, time.Time{}, nil
+	}
+	if n.dialing == nil {
+		switch {
+		case n.err != nil && time.Now().Before(n.retryAt):
+			return nil, nil, time.Time{}, n.err
+		case n.bus.ctx.Err() != nil:
+			return nil, nil, time.Time{}, n.bus.ctx.Err()
+		case n.ctx.Err() != nil:
+			return nil, nil, time.Time{}, errGone
+		}
+		n.dialing = make(chan struct{})
+		n.dialStart = time.Now()
+		go n.dial(n.dialing)
+	}
+	return nil, n.dialing, n.dialStart.Add(dialWait), nil
 }
 
 // dial connects to the node, stores the result in n, and then closes done.
@@ -296,10 +306,14 @@ func (n *node) dial(done chan struct{}) {
 	n.dialing, n.conn = nil, nil
 	if err != nil {
 		n.backoff = min(max(2*n.backoff, minRedialBackoff), maxRedialBackoff)
-		n.retryAt, n.err = time.Now().Add(n.backoff), fmt.Errorf("connect: %w", err)
+		n.retryAt = time.Now().Add(n.backoff)
+		n.err = fmt.Errorf("connect: %w", err)
 		return
 	}
-	n.conn, n.closed, n.backoff, n.err = conn, closed, 0, nil
+	n.conn = conn
+	n.closed = closed
+	n.backoff = 0
+	n.err = nil
 }
 
 // close closes the node's connection, aborts any dial in progress, and waits for both to finish.
@@ -337,7 +351,8 @@ func (d dialer) Dial(network, addr string) (net.Conn, error) {
 		return nil, err
 	}
 	d.node.mu.Lock()
-	if d.node.raw = conn; d.node.ctx.Err() != nil {
+	d.node.raw = conn
+	if d.node.ctx.Err() != nil {
 		conn.Close()
 	}
 	d.node.mu.Unlock()

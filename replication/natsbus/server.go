@@ -68,11 +68,19 @@ const localUser = "leader"
 
 // StartServer starts an embedded NATS server and returns once it is listening.
 func StartServer(c ServerConfig) (*Server, error) {
-	s := &Server{region: c.Region, password: rand.Text(), log: newServerLog(c.Logger), listener: c.Listener, config: c, sem: make(chan struct{}, 1)}
-	o, err := s.options(c)
-	if err == nil {
-		s.nats, err = server.NewServer(o)
+	s := &Server{
+		region:   c.Region,
+		password: rand.Text(),
+		log:      newServerLog(c.Logger),
+		listener: c.Listener,
+		config:   c,
+		sem:      make(chan struct{}, 1),
 	}
+	o, err := s.options(c)
+	if err != nil {
+		return nil, fmt.Errorf("nats server: %w", err)
+	}
+	s.nats, err = server.NewServer(o)
 	if err != nil {
 		return nil, fmt.Errorf("nats server: %w", err)
 	}
@@ -107,7 +115,8 @@ func (s *Server) conn() (*nats.Conn, error) {
 	}
 	if s.own == nil || s.own.IsClosed() {
 		closed := make(chan struct{})
-		own, err := nats.Connect("nats://in-process", nats.InProcessServer(s.nats), nats.UserInfo(localUser, s.password), nats.Name("leader"),
+		own, err := nats.Connect("nats://in-process",
+			nats.InProcessServer(s.nats), nats.UserInfo(localUser, s.password), nats.Name("leader"),
 			nats.Timeout(readyTimeout), nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(closed) }),
 			nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { s.log.Errorf("%v", err) }))
 		if err != nil {
@@ -204,13 +213,27 @@ func (s *Server) options(c ServerConfig) (*server.Options, error) {
 		port = server.RANDOM_PORT
 	}
 	o := &server.Options{
-		ServerName: c.Node, Host: host, Port: port, DontListen: c.Listener != nil,
-		NoSigs: true, NoSystemAccount: true,
-		MaxPayload: maxPayload, MaxConn: maxClients, MaxSubs: maxClients * 8,
-		MaxControlLine: 1024, AuthTimeout: maxRTT.Seconds(),
-		PingInterval: pingInterval, MaxPingsOut: maxPings, WriteDeadline: 2 * time.Second,
+		ServerName:      c.Node,
+		Host:            host,
+		Port:            port,
+		DontListen:      c.Listener != nil,
+		NoSigs:          true,
+		NoSystemAccount: true,
+
+		MaxPayload:     maxPayload,
+		MaxConn:        maxClients,
+		MaxSubs:        maxClients * 8,
+		MaxControlLine: 1024,
+
+		AuthTimeout:           maxRTT.Seconds(),
+		PingInterval:          pingInterval,
+		MaxPingsOut:           maxPings,
+		WriteDeadline:         2 * time.Second,
 		DisableShortFirstPing: true, // a ping sent before the client's CONNECT arrives breaks the connection
-		TLSConfig:             c.TLS, TLSTimeout: maxRTT.Seconds(), TLSHandshakeFirst: c.Silent && c.TLS != nil,
+
+		TLSConfig:         c.TLS,
+		TLSTimeout:        maxRTT.Seconds(),
+		TLSHandshakeFirst: c.Silent && c.TLS != nil,
 	}
 	for _, u := range c.Users {
 		o.Nkeys = append(o.Nkeys, &server.NkeyUser{Nkey: u.NKey, Permissions: peerPermissions(u.Region)})
@@ -253,7 +276,8 @@ func (s *Server) Close() {
 		s.listener.Close()
 	}
 	defer s.lock()()
-	if s.ended = true; s.own != nil {
+	s.ended = true
+	if s.own != nil {
 		s.own.Close()
 		<-s.closed
 	}

@@ -7,5 +7,10 @@ func (r *Relay) Track(m Message) {
 	l := r.linkTo(m.To)
 	it := l.queue.add(m.Ref, r.now)
 	l.queue.markInflight(it)
-	l.inflight = append(l.inflight, inflightMessage{Message: m, sentAt: r.now, deadline: r.now + messageTimeout, item: it})
+	l.inflight = append(l.inflight, inflightMessage{
+		Message:  m,
+		sentAt:   r.now,
+		deadline: r.now + messageTimeout,
+		item:     it,
+	})
 }

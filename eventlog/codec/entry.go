@@ -77,7 +77,8 @@ func SplitEntry(data []byte) (record []byte, secrets []eventlog.Secret, err erro
 		return nil, nil, fmt.Errorf("%w: record is truncated", ErrEntry)
 	}
 	if isCompressed {
-		if record, err = decompress(record, MaxEntryBytes-lengthBytes-len(rest)); err != nil {
+		record, err = decompress(record, MaxEntryBytes-lengthBytes-len(rest))
+		if err != nil {
 			return nil, nil, fmt.Errorf("%w: compressed record: %w", ErrEntry, err)
 		}
 	}
@@ -93,7 +94,8 @@ func SplitEntry(data []byte) (record []byte, secrets []eventlog.Secret, err erro
 	}
 	for _, s := range secrets {
 		if len(s.Wrapped) > MaxWrappedBytes {
-			return nil, nil, fmt.Errorf("%w: wrapped key material of %d bytes exceeds the limit of %d", ErrEntry, len(s.Wrapped), MaxWrappedBytes)
+			return nil, nil, fmt.Errorf("%w: wrapped key material of %d bytes exceeds the limit of %d",
+				ErrEntry, len(s.Wrapped), MaxWrappedBytes)
 		}
 	}
 	return record, secrets, nil
@@ -140,7 +142,8 @@ func DecodeRecord(b []byte) (*eventlog.Record, error) {
 
 func checkRecord(rec *eventlog.Record) error {
 	if len(rec.Commands) > MaxCommands || len(rec.Events) > MaxEvents {
-		return fmt.Errorf("%d commands and %d events exceed the limits of %d and %d", len(rec.Commands), len(rec.Events), MaxCommands, MaxEvents)
+		return fmt.Errorf("%d commands and %d events exceed the limits of %d and %d",
+			len(rec.Commands), len(rec.Events), MaxCommands, MaxEvents)
 	}
 	events := 0
 	for _, c := range rec.Commands {

@@ -49,7 +49,8 @@ func kindOf(e any) kind {
 func Decode(e eventlog.Event) (keyengine.Event, error) {
 	k, ok := byNumber[e.Type]
 	if !ok || e.Version == 0 || e.Version > k.newest() {
-		return nil, fmt.Errorf("event type %d version %d is not supported by this build: %w", e.Type, e.Version, format.ErrNewer)
+		return nil, fmt.Errorf("event type %d version %d is not supported by this build: %w",
+			e.Type, e.Version, format.ErrNewer)
 	}
 	if len(e.Body) > MaxEventBytes {
 		return nil, fmt.Errorf("event %s of %d bytes exceeds the limit of %d", k.name(), len(e.Body), MaxEventBytes)

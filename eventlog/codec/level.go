@@ -42,9 +42,13 @@ func level2() []revision {
 }
 
 func level12() []revision {
+	hasServiceGrant := func(e any) bool {
+		created := e.(keyengine.GrantCreated)
+		return created.Grant.ServiceGrant()
+	}
 	list := []revision{
 		{1, 2, keyengine.Level12, func(e any) bool { return e.(keyengine.KeyCreated).Key.StoreID != "" }},
-		{12, 2, keyengine.Level12, func(e any) bool { created := e.(keyengine.GrantCreated); return created.Grant.ServiceGrant() }},
+		{12, 2, keyengine.Level12, hasServiceGrant},
 		{16, 2, keyengine.Level12, func(e any) bool { return e.(keyengine.LifeBegun).Alone }},
 		{135, 2, keyengine.Level12, func(e any) bool { return len(e.(family.MaterialPlaced).Import.Public) > 0 }},
 	}
@@ -94,7 +98,8 @@ func hasLevel16Fields(event any) bool {
 	if r.Handoff != nil && r.Handoff.Announced {
 		return true
 	}
-	if r.RotateAt != 0 || r.Confirmed || slices.ContainsFunc(r.Materials, func(m family.Material) bool { return m.Description != "" }) {
+	if r.RotateAt != 0 || r.Confirmed ||
+		slices.ContainsFunc(r.Materials, func(m family.Material) bool { return m.Description != "" }) {
 		return true
 	}
 	return slices.ContainsFunc(r.Members, func(m family.Member) bool { return m.Init != nil && m.Init.CreatedAt != 0 })
@@ -116,8 +121,10 @@ func hasCallerIdentity(event any) bool {
 	if !ok {
 		return false
 	}
-	inHandoff := r.Handoff != nil && (r.Handoff.By != "" || len(r.Handoff.Caller) > 0)
-	return inHandoff || slices.ContainsFunc(r.Members, func(m family.Member) bool { return m.Init != nil && len(m.Init.Caller) > 0 })
+	if r.Handoff != nil && (r.Handoff.By != "" || len(r.Handoff.Caller) > 0) {
+		return true
+	}
+	return slices.ContainsFunc(r.Members, func(m family.Member) bool { return m.Init != nil && len(m.Init.Caller) > 0 })
 }
 
 // recordIn returns the key record (a multi-Region key's replicated state) that event carries, if

@@ -30,7 +30,8 @@ func Event(kind uint16, name string) eventlog.Event {
 
 // Entry returns a log entry whose record has the given term, timestamp and events.
 func Entry(term uint64, at int64, events []eventlog.Event, secrets ...eventlog.Secret) []byte {
-	entry := Framed(canonical.Marshal(eventlog.Record{Version: eventlog.RecordVersion, Term: term, At: at, Events: events}))
+	record := eventlog.Record{Version: eventlog.RecordVersion, Term: term, At: at, Events: events}
+	entry := Framed(canonical.Marshal(record))
 	if len(secrets) > 0 {
 		entry = append(entry, canonical.Marshal(secrets)...)
 	}

@@ -87,7 +87,7 @@ func (t *transport) deliver(to raft.ServerAddress, expected *transport) (*transp
 	switch {
 	case t.partitioned || peer == nil || peer.partitioned:
 		return nil, errPartitioned
-	case t.net.transports[t.LocalAddr()] != t || expected != nil && expected != peer:
+	case t.net.transports[t.LocalAddr()] != t || (expected != nil && expected != peer):
 		return nil, errPartitioned
 	}
 	return peer, nil
@@ -100,27 +100,41 @@ func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 }
 
 // AppendEntries implements raft.Transport.
-func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *transport) AppendEntries(
+	id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	return t.call(to, func() error { return t.InmemTransport.AppendEntries(id, to, args, resp) })
 }
 
 // RequestVote implements raft.Transport.
-func (t *transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (t *transport) RequestVote(
+	id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
 	return t.call(to, func() error { return t.InmemTransport.RequestVote(id, to, args, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (t *transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (t *transport) RequestPreVote(
+	id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
 	return t.call(to, func() error { return t.InmemTransport.RequestPreVote(id, to, args, resp) })
 }
 
 // InstallSnapshot implements raft.Transport.
-func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *transport) InstallSnapshot(
+	id raft.ServerID,
+	to raft.ServerAddress,
+	args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
 	return t.call(to, func() error { return t.InmemTransport.InstallSnapshot(id, to, args, resp, data) })
 }
 
 // TimeoutNow implements raft.Transport.
-func (t *transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (t *transport) TimeoutNow(
+	id raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
+) error {
 	return t.call(to, func() error { return t.InmemTransport.TimeoutNow(id, to, args, resp) })
 }
 
@@ -149,8 +163,15 @@ func (n *Network) RequestVote(addr, candidate string, term uint64) (granted bool
 	from.Connect(raft.ServerAddress(addr), peer.InmemTransport)
 	var resp raft.RequestVoteResponse
 	err = from.RequestVote("", raft.ServerAddress(addr), &raft.RequestVoteRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate), Addr: []byte(candidate)},
-		Term:      term, LastLogTerm: term, LastLogIndex: 1 << 32, LeadershipTransfer: true,
+		RPCHeader: raft.RPCHeader{
+			ProtocolVersion: raft.ProtocolVersionMax,
+			ID:              []byte(candidate),
+			Addr:            []byte(candidate),
+		},
+		Term:               term,
+		LastLogTerm:        term,
+		LastLogIndex:       1 << 32,
+		LeadershipTransfer: true,
 	}, &resp)
 	return resp.Granted, err
 }

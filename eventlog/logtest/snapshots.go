@@ -32,7 +32,9 @@ func OpenSnapshots(fs vfs.FS, dir string) (*Snapshots, error) {
 }
 
 // Create implements raft.SnapshotStore.
-func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, c raft.Configuration, ci uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+func (s *Snapshots) Create(
+	version raft.SnapshotVersion, index, term uint64, c raft.Configuration, ci uint64, _ raft.Transport,
+) (raft.SnapshotSink, error) {
 	meta := raft.SnapshotMeta{
 		Version: version, ID: fmt.Sprintf("%020d-%020d", index, term),
 		Index: index, Term: term, Configuration: c, ConfigurationIndex: ci,
@@ -119,7 +121,8 @@ func (s *Snapshots) rename(from, to string) error {
 func (s *Snapshots) reap() error {
 	list, err := s.List()
 	for i := maxSnapshots; i < len(list) && err == nil; i++ {
-		if err = s.fs.Remove(s.path(list[i].ID + ".meta")); err == nil {
+		err = s.fs.Remove(s.path(list[i].ID + ".meta"))
+		if err == nil {
 			err = s.fs.Remove(s.path(list[i].ID))
 		}
 	}

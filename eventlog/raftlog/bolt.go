@@ -27,7 +27,8 @@ const snapshotBytes = 8 << 20
 // process from its own goroutine when opened for writing. That crash leaves the openingSentinel
 // file behind, and the next startup rebuilds the database.
 func checkBolt(path string, snapshot uint64, toWrite bool) (err error) {
-	if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {
 		return nil // no database yet
 	}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a truncated file causes a memory fault in the mmap
@@ -40,8 +41,13 @@ func checkBolt(path string, snapshot uint64, toWrite bool) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(checkMetaPages(path, db.Info().PageSize), db.View(checkKeys), db.Close()); err != nil || !toWrite {
+	metaErr := checkMetaPages(path, db.Info().PageSize)
+	keysErr := db.View(checkKeys)
+	if err := errors.Join(metaErr, keysErr, db.Close()); err != nil {
 		return err
+	}
+	if !toWrite {
+		return nil
 	}
 	if _, err := os.Stat(openingSentinel(path)); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -60,16 +66,27 @@ func checkKeys(tx *bbolt.Tx) error {
 		var last []byte
 		c, seeker := b.Cursor(), b.Cursor()
 		for k, _ := c.First(); k != nil; k, _ = c.Next() {
-			if found, _ := seeker.Seek(k); !bytes.Equal(found, k) || last != nil && bytes.Compare(k, last) <= 0 {
+			found, _ := seeker.Seek(k)
+			ascends := last == nil || bytes.Compare(k, last) > 0
+			if !bytes.Equal(found, k) || !ascends {
 				return fmt.Errorf("keys in bucket %.20q are out of order", name)
 			}
-			if string(name) == "logs" && (len(k) != 8 || last != nil && binary.BigEndian.Uint64(k) != binary.BigEndian.Uint64(last)+1) {
+			if string(name) == "logs" && !isNextIndex(last, k) {
 				return fmt.Errorf("log indexes are not contiguous after key %x", last)
 			}
 			last = append(last[:0], k...)
 		}
 		return nil
 	})
+}
+
+// isNextIndex reports whether key is a log index that directly follows last, which is nil for the
+// first key.
+func isNextIndex(last, key []byte) bool {
+	if len(key) != 8 {
+		return false
+	}
+	return last == nil || binary.BigEndian.Uint64(key) == binary.BigEndian.Uint64(last)+1
 }
 
 // rebuild replaces the bbolt file with a fresh one that holds the tail of the log: every entry
@@ -117,9 +134,15 @@ func copyTail(old, to *raftboltdb.BoltStore, snapshot uint64) error {
 	}
 	first, err1 := old.FirstIndex()
 	last, err2 := old.LastIndex()
-	if err := errors.Join(err1, err2); err != nil || last == 0 || last < snapshot {
-		return err // a log that ends before the snapshot has nothing worth copying
+	if err := errors.Join(err1, err2); err != nil {
+		return err
 	}
+	if last == 0 || last < snapshot {
+		return nil // a log that ends before the snapshot has nothing worth copying
+	}
+
+	// Walk back from the end to find the first entry to copy: all entries after the snapshot, and
+	// earlier ones until the total reaches snapshotBytes.
 	from, size := last+1, 0
 	for ; from > first && (from > snapshot+1 || size < snapshotBytes); from-- {
 		var l raft.Log
@@ -128,14 +151,21 @@ func copyTail(old, to *raftboltdb.BoltStore, snapshot uint64) error {
 		}
 		size += len(l.Data)
 	}
+	return copyEntries(old, to, from, last)
+}
+
+// copyEntries copies the log entries from first to last, inclusive, in batches of about 1 MiB.
+func copyEntries(old, to *raftboltdb.BoltStore, first, last uint64) error {
 	var logs []*raft.Log
-	size = 0
-	for i := from; i <= last; i++ {
+	size := 0
+	for i := first; i <= last; i++ {
 		l := new(raft.Log)
 		if err := old.GetLog(i, l); err != nil {
 			return fmt.Errorf("entry %d: %w", i, err)
 		}
-		if logs, size = append(logs, l), size+len(l.Data); size > 1<<20 || i == last {
+		logs = append(logs, l)
+		size += len(l.Data)
+		if size > 1<<20 || i == last {
 			if err := to.StoreLogs(logs); err != nil {
 				return err
 			}
@@ -178,7 +208,11 @@ func checkMetaPages(path string, pageSize int) error {
 		if err != nil {
 			return fmt.Errorf("bbolt meta page %d: %w", i, err)
 		}
-		err = errors.Join(db.View(func(t *bbolt.Tx) error { tx[i] = t.ID(); return nil }), db.Close())
+		err = db.View(func(t *bbolt.Tx) error {
+			tx[i] = t.ID()
+			return nil
+		})
+		err = errors.Join(err, db.Close())
 		if err != nil {
 			return fmt.Errorf("bbolt meta page %d: %w", i, err)
 		}

@@ -40,11 +40,14 @@ const resendEvery = 3
 // AppendEntries implements raft.AppendPipeline. Returning a nil future is safe because Raft ignores
 // it. An RPC that follows the previous one within the commit interval is never dropped: during a
 // leadership transfer, Raft sends back to back in a busy loop until the follower has caught up.
-func (p *dedupPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (p *dedupPipeline) AppendEntries(
+	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) (raft.AppendFuture, error) {
 	now := time.Now()
 	periodic := now.Sub(p.lastCall) >= p.interval
 	p.lastCall = now
-	if periodic && len(args.Entries) == 0 && args.LeaderCommitIndex == p.commit && now.Sub(p.lastSent) < resendEvery*p.interval {
+	redundant := len(args.Entries) == 0 && args.LeaderCommitIndex == p.commit
+	if periodic && redundant && now.Sub(p.lastSent) < resendEvery*p.interval {
 		return nil, nil
 	}
 	p.commit, p.lastSent = args.LeaderCommitIndex, now

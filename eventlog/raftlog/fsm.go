@@ -109,24 +109,31 @@ type fsmSnapshot struct {
 // the state is corrupt, which is fatal.
 func (f fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	mark, err := f.Mark()
-	if own, ok := sink.(*validatingSink); ok && mark != nil && err == nil {
-		if err = own.writeMarker(mark); err == nil {
-			f.counters.snapshotsCreated.Add(1)
-		}
-		return err
-	}
-	if err == nil {
-		_, err = f.WriteTo(sink)
-	}
 	if err != nil {
 		_ = sink.Cancel() // report the original error instead
 		return err
 	}
-	if err = sink.Close(); errors.Is(err, errInvalidSnapshot) {
-		return f.guard.fail(fmt.Errorf("state is damaged: %w", err))
+	if own, ok := sink.(*validatingSink); ok && mark != nil {
+		err = own.writeMarker(mark)
+	} else {
+		err = f.writeFull(sink)
 	}
-	if err == nil {
-		f.counters.snapshotsCreated.Add(1)
+	if err != nil {
+		return err
+	}
+	f.counters.snapshotsCreated.Add(1)
+	return nil
+}
+
+// writeFull writes the whole state to sink and closes it.
+func (f fsmSnapshot) writeFull(sink raft.SnapshotSink) error {
+	if _, err := f.WriteTo(sink); err != nil {
+		_ = sink.Cancel() // report the original error instead
+		return err
+	}
+	err := sink.Close()
+	if errors.Is(err, errInvalidSnapshot) {
+		return f.guard.fail(fmt.Errorf("state is damaged: %w", err))
 	}
 	return err
 }

@@ -54,7 +54,8 @@ func (g *guard) writeWithWatchdog(op string, f func() error) error {
 		// one of them expires, so the pause is not mistaken for a hung disk.
 		time.Sleep(writeTimeout / 2)
 		if !done.Load() {
-			_ = g.fail(fmt.Errorf("raft log: %s: disk did not respond within %v", op, writeTimeout)) // the next write returns this error
+			// The next write returns this error.
+			_ = g.fail(fmt.Errorf("raft log: %s: disk did not respond within %v", op, writeTimeout))
 		}
 	})
 	defer watchdog.Stop()
@@ -73,7 +74,8 @@ func (g *guard) do(op string, f func() error) (err error) {
 	if e := g.failed.Load(); e != nil {
 		return *e
 	}
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // bbolt mmaps its file, so I/O errors arrive as memory faults
+	// bbolt mmaps its file, so I/O errors arrive as memory faults.
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v", p)
@@ -157,13 +159,16 @@ func (g *guard) DeleteRange(first, last uint64) error {
 
 // Set implements raft.StableStore.
 func (g *guard) Set(key, value []byte) error {
-	return g.writeWithWatchdog("write "+string(key), func() error { return g.stable.Set(key, valueWithChecksum(key, value)) })
+	return g.writeWithWatchdog("write "+string(key), func() error {
+		return g.stable.Set(key, valueWithChecksum(key, value))
+	})
 }
 
 // Get implements raft.StableStore.
 func (g *guard) Get(key []byte) (value []byte, err error) {
 	err = g.do("read "+string(key), func() (err error) {
-		if value, err = g.stable.Get(key); err == nil {
+		value, err = g.stable.Get(key)
+		if err == nil {
 			value, err = stripValueChecksum(key, value)
 		}
 		return err

@@ -50,6 +50,11 @@ func CreateFrom(dir, id string, f InitialState) (err error) {
 	if err := g.SetUint64([]byte("CurrentTerm"), at.Term); err != nil { // hashicorp/raft's key for the current term
 		return err
 	}
+	return writeInitialSnapshot(files, at, f)
+}
+
+// writeInitialSnapshot stores f in files as a Raft snapshot at position at.
+func writeInitialSnapshot(files raft.SnapshotStore, at eventlog.Position, f InitialState) error {
 	_, transport := raft.NewInmemTransport("") // needed only to encode the deprecated peers field
 	members := configuration(f.Members)
 	sink, err := files.Create(raft.SnapshotVersionMax, at.Index, at.Term, members, at.Index, transport)
@@ -57,7 +62,11 @@ func CreateFrom(dir, id string, f InitialState) (err error) {
 		return err
 	}
 	head, err := encodeHeader(&raft.SnapshotMeta{
-		Version: raft.SnapshotVersionMax, Index: at.Index, Term: at.Term, Configuration: members, ConfigurationIndex: at.Index,
+		Version:            raft.SnapshotVersionMax,
+		Index:              at.Index,
+		Term:               at.Term,
+		Configuration:      members,
+		ConfigurationIndex: at.Index,
 	})
 	if err != nil {
 		return errors.Join(err, sink.Cancel())
@@ -91,7 +100,8 @@ func Replay(dir string, sm eventlog.StateMachine) (err error) {
 	if format < Format { // an unmigrated format 1 log has no checksums
 		logs = bolt
 	}
-	s := &stores{log: logs, snapshots: snapshotStore{SnapshotStore: files, sm: sm, guard: g, progress: new(applyProgress)}}
+	snapshots := snapshotStore{SnapshotStore: files, sm: sm, guard: g, progress: new(applyProgress)}
+	s := &stores{log: logs, snapshots: snapshots}
 	if err := s.restore(sm); err != nil {
 		return fmt.Errorf("replay log: %w", err)
 	}

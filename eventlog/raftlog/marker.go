@@ -33,6 +33,7 @@ func (store snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, e
 		return nil, nil, errors.Join(err, r.Close())
 	}
 	if string(prefix[:n]) != markerMagic {
+		// A full snapshot. Put back the bytes that were read.
 		return meta, readCloser{io.MultiReader(bytes.NewReader(prefix[:n]), r), r}, nil
 	}
 	if err := r.Close(); err != nil {
@@ -42,7 +43,8 @@ func (store snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, e
 	if err != nil {
 		return nil, nil, fmt.Errorf("snapshot %s: %w", id, err)
 	}
-	if meta.Size, err = current.WriteTo(io.Discard); err != nil { // a dry run, because Raft sends the size first
+	meta.Size, err = current.WriteTo(io.Discard) // a dry run, because Raft sends the size first
+	if err != nil {
 		current.Release()
 		return nil, nil, fmt.Errorf("snapshot %s: %w", id, err)
 	}

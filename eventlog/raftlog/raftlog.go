@@ -100,9 +100,15 @@ func Open(cfg Config) (*Log, error) {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
 	l := &Log{
-		cfg: cfg, stores: st, stateChanged: make(chan raft.Observation, 1), appendSem: make(chan struct{}, maxInFlight),
-		verifySem: make(chan struct{}, maxVerifying), watcherDone: make(chan struct{}), stopped: make(chan struct{}), counters: new(counters),
-		rpcs: make(chan raft.RPC),
+		cfg:          cfg,
+		stores:       st,
+		stateChanged: make(chan raft.Observation, 1),
+		appendSem:    make(chan struct{}, maxInFlight),
+		verifySem:    make(chan struct{}, maxVerifying),
+		watcherDone:  make(chan struct{}),
+		stopped:      make(chan struct{}),
+		counters:     new(counters),
+		rpcs:         make(chan raft.RPC),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	if err := l.start(&cfg); err != nil {
@@ -122,8 +128,17 @@ func (l *Log) start(cfg *Config) error {
 	if err := l.stores.reconcileLog(); err != nil { // the node may have crashed just after installing a snapshot
 		return err
 	}
-	state := fsm{cfg.StateMachine, l.stores.guard, l.counters, &l.applied, l.stores.snapshots.progress, l.stores.reconcileLog}
-	transport := trimTransport{dedupTransport{gatedTransport{cfg.Transport, &l.heartbeats}, cfg.Timeouts.Commit}, l.rpcs}
+	state := fsm{
+		cfg.StateMachine,
+		l.stores.guard,
+		l.counters,
+		&l.applied,
+		l.stores.snapshots.progress,
+		l.stores.reconcileLog,
+	}
+	gated := gatedTransport{cfg.Transport, &l.heartbeats}
+	deduplicated := dedupTransport{gated, cfg.Timeouts.Commit}
+	transport := trimTransport{deduplicated, l.rpcs}
 	r, err := raft.NewRaft(cfg.raft(), state, l.stores.log, l.stores.guard, l.stores.snapshots, transport)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
@@ -262,7 +277,8 @@ func (l *Log) Close() error {
 		<-l.watcherDone
 		l.raft.DeregisterObserver(l.observer)
 		shutdown := l.raft.Shutdown()
-		err = errors.Join(l.cfg.Transport.Close(), shutdown.Error()) // close the transport first: shutdown waits for outgoing RPCs
+		closeErr := l.cfg.Transport.Close() // before waiting for the shutdown, which waits for outgoing RPCs
+		err = errors.Join(closeErr, shutdown.Error())
 		close(l.stopped)
 		<-l.heartbeats.close()
 		err = errors.Join(err, l.stores.close())

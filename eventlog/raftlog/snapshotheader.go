@@ -29,7 +29,11 @@ var errMeta = errors.New("meta.json does not match the snapshot header")
 
 func encodeHeader(m *raft.SnapshotMeta) ([]byte, error) {
 	body, err := json.Marshal(raft.SnapshotMeta{
-		Version: m.Version, Index: m.Index, Term: m.Term, Configuration: m.Configuration, ConfigurationIndex: m.ConfigurationIndex,
+		Version:            m.Version,
+		Index:              m.Index,
+		Term:               m.Term,
+		Configuration:      m.Configuration,
+		ConfigurationIndex: m.ConfigurationIndex,
 	})
 	if err != nil {
 		return nil, err
@@ -69,7 +73,8 @@ func readHeader(in *bufio.Reader, meta *raft.SnapshotMeta) (int, error) {
 	case err != nil:
 		return 0, nil // the caller's next read returns the same error
 	case string(magic) > headerMagic && string(magic[:headerVersionOffset]) == headerMagic[:headerVersionOffset]:
-		return 0, fmt.Errorf("snapshot header has version %q, but this build supports up to %q: %w", magic[headerVersionOffset:], headerMagic[headerVersionOffset:], format.ErrNewer)
+		return 0, fmt.Errorf("snapshot header has version %q, but this build supports up to %q: %w",
+			magic[headerVersionOffset:], headerMagic[headerVersionOffset:], format.ErrNewer)
 	case string(magic) != headerMagic:
 		return 0, nil
 	}

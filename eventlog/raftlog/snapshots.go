@@ -52,8 +52,15 @@ type snapshotStore struct {
 	nameLock chan struct{}
 }
 
-// Create implements raft.SnapshotStore.
-func (store snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+// Create implements raft.SnapshotStore. The sink that it returns pipes the snapshot through the
+// state machine's Check while it is written.
+func (store snapshotStore) Create(
+	version raft.SnapshotVersion,
+	index, term uint64,
+	conf raft.Configuration,
+	confIndex uint64,
+	trans raft.Transport,
+) (raft.SnapshotSink, error) {
 	store.nameLock <- struct{}{}
 	defer time.AfterFunc(time.Millisecond, func() { <-store.nameLock })
 	var sink raft.SnapshotSink
@@ -62,10 +69,17 @@ func (store snapshotStore) Create(version raft.SnapshotVersion, index, term uint
 		if err != nil {
 			return err
 		}
-		head, err := encodeHeader(&raft.SnapshotMeta{Version: version, Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex})
-		if err == nil {
-			_, err = sink.Write(head)
+		head, err := encodeHeader(&raft.SnapshotMeta{
+			Version:            version,
+			Index:              index,
+			Term:               term,
+			Configuration:      conf,
+			ConfigurationIndex: confIndex,
+		})
+		if err != nil {
+			return err
 		}
+		_, err = sink.Write(head)
 		return err
 	})
 	if err != nil {

@@ -55,9 +55,16 @@ func (c *counters) observe(o *raft.Observation) {
 // Stats returns the current Raft metrics.
 func (l *Log) Stats() Stats {
 	s := Stats{
-		Role: RoleNone, Term: l.raft.CurrentTerm(), Last: l.raft.LastIndex(), Commit: l.raft.CommitIndex(), Applied: l.raft.AppliedIndex(),
-		Elections: l.counters.elections.Load(), LeaderChanges: l.counters.leaders.Load(),
-		SnapshotsMade: l.counters.snapshotsCreated.Load(), SnapshotsTaken: l.counters.snapshotsInstalled.Load(), InFlight: len(l.appendSem),
+		Role:           RoleNone,
+		Term:           l.raft.CurrentTerm(),
+		Last:           l.raft.LastIndex(),
+		Commit:         l.raft.CommitIndex(),
+		Applied:        l.raft.AppliedIndex(),
+		Elections:      l.counters.elections.Load(),
+		LeaderChanges:  l.counters.leaders.Load(),
+		SnapshotsMade:  l.counters.snapshotsCreated.Load(),
+		SnapshotsTaken: l.counters.snapshotsInstalled.Load(),
+		InFlight:       len(l.appendSem),
 	}
 	switch l.raft.State() {
 	case raft.Leader:

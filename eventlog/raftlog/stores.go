@@ -107,7 +107,14 @@ func removePartialSnapshots(snapshots string) error {
 }
 
 func newStores(cfg *Config, s Stores, bolt *raftboltdb.BoltStore) *stores {
-	g := &guard{logs: s.Log, stable: s.Stable, fatal: cfg.Fatal, wrote: cfg.Wrote, onWrite: cfg.OnWrite, needSnapshot: make(chan struct{})}
+	g := &guard{
+		logs:         s.Log,
+		stable:       s.Stable,
+		fatal:        cfg.Fatal,
+		wrote:        cfg.Wrote,
+		onWrite:      cfg.OnWrite,
+		needSnapshot: make(chan struct{}),
+	}
 	return &stores{
 		guard:     g,
 		log:       &logCache{guard: g},
@@ -226,7 +233,8 @@ func (s *stores) checkCoverage(state, snapshot uint64) error {
 		return fmt.Errorf("read last index: %w", err)
 	}
 	if first > snapshot+1 {
-		return fmt.Errorf("%w: it begins at entry %d, but the latest snapshot ends at entry %d", ErrLostDisk, first, snapshot)
+		return fmt.Errorf("%w: it begins at entry %d, but the latest snapshot ends at entry %d",
+			ErrLostDisk, first, snapshot)
 	}
 	if end := max(last, snapshot); state > end {
 		return fmt.Errorf("%w: it ends at entry %d, but the state is at entry %d", ErrLostDisk, end, state)

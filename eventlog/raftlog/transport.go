@@ -66,9 +66,10 @@ type Network struct {
 // NewTransport returns a Raft transport over stream that looks up each node's current address with
 // resolver, if it is not nil.
 func NewTransport(stream raft.StreamLayer, resolver AddressResolver, log *slog.Logger) *Network {
-	n := &Network{stream: stream, resolver: resolver, log: log, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: stream, MaxPool: 4, MaxRPCsInFlight: maxPipelinedRPCs, Timeout: rpcTimeout, Logger: Logger(log),
-	})}
+	})
+	n := &Network{stream: stream, resolver: resolver, log: log, NetworkTransport: inner}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
 }
@@ -91,7 +92,9 @@ func nextChunk(entries []*raft.Log) (n, size int) {
 // AppendEntries implements raft.Transport. It truncates args.Entries to one chunk. Raft resumes
 // after the last entry left in args (see replicateTo and updateLastAppended in its replication.go),
 // so the remainder is sent next.
-func (n *Network) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (n *Network) AppendEntries(
+	id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	to = n.resolver.resolve(id, to)
 	sent, size := nextChunk(args.Entries)
 	args.Entries = args.Entries[:sent]
@@ -102,17 +105,23 @@ func (n *Network) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *r
 }
 
 // RequestVote implements raft.Transport.
-func (n *Network) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (n *Network) RequestVote(
+	id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
 	return n.NetworkTransport.RequestVote(id, n.resolver.resolve(id, to), args, resp)
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (n *Network) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (n *Network) RequestPreVote(
+	id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
 	return n.NetworkTransport.RequestPreVote(id, n.resolver.resolve(id, to), args, resp)
 }
 
 // TimeoutNow implements raft.Transport.
-func (n *Network) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (n *Network) TimeoutNow(
+	id raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
+) error {
 	return n.NetworkTransport.TimeoutNow(id, n.resolver.resolve(id, to), args, resp)
 }
 
@@ -131,22 +140,34 @@ func (n *Network) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress)
 type chunkedPipeline struct{ raft.AppendPipeline }
 
 // AppendEntries implements raft.AppendPipeline.
-func (p chunkedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (p chunkedPipeline) AppendEntries(
+	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) (raft.AppendFuture, error) {
 	for n, _ := nextChunk(args.Entries); n < len(args.Entries); n, _ = nextChunk(args.Entries) {
 		first, last := *args, args.Entries[n-1]
 		first.Entries = args.Entries[:n]
 		if _, err := p.AppendPipeline.AppendEntries(&first, new(raft.AppendEntriesResponse)); err != nil {
 			return nil, err
 		}
-		args.Entries, args.PrevLogEntry, args.PrevLogTerm = args.Entries[n:], last.Index, last.Term
+		args.Entries = args.Entries[n:]
+		args.PrevLogEntry = last.Index
+		args.PrevLogTerm = last.Term
 	}
 	return p.AppendPipeline.AppendEntries(args, resp)
 }
 
 // InstallSnapshot implements raft.Transport.
-func (n *Network) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (n *Network) InstallSnapshot(
+	id raft.ServerID,
+	to raft.ServerAddress,
+	args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
 	to = n.resolver.resolve(id, to)
-	return n.sendLarge(args.Size, func(t *raft.NetworkTransport) error { return t.InstallSnapshot(id, to, args, resp, data) })
+	return n.sendLarge(args.Size, func(t *raft.NetworkTransport) error {
+		return t.InstallSnapshot(id, to, args, resp, data)
+	})
 }
 
 // sendLarge runs send on a dedicated connection with a timeout that grows with size, in bytes.
@@ -155,7 +176,10 @@ func (n *Network) sendLarge(size int64, send func(*raft.NetworkTransport) error)
 	timeout := diskTimeout + time.Duration(size/minBandwidth)*time.Second
 	ctx, cancel := context.WithTimeout(n.ctx, timeout)
 	defer cancel()
-	dedicated := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: dialer{n.stream, ctx}, Logger: Logger(n.log)})
+	dedicated := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream: dialer{n.stream, ctx},
+		Logger: Logger(n.log),
+	})
 	defer dedicated.Close()
 	err := send(dedicated)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {

@@ -94,8 +94,11 @@ func (l *limiter) allow(text string, next slog.Handler, r slog.Record) (suppress
 		m.count = 0
 	}
 	m.last = now
-	if m.count++; m.count <= burst || now.Sub(m.lastLogged) >= interval {
-		suppressed, m.suppressed, m.lastLogged = m.suppressed, 0, now
+	m.count++
+	if m.count <= burst || now.Sub(m.lastLogged) >= interval {
+		suppressed = m.suppressed
+		m.suppressed = 0
+		m.lastLogged = now
 		return suppressed, true
 	}
 	m.suppressed++
@@ -112,8 +115,12 @@ func (l *limiter) allow(text string, next slog.Handler, r slog.Record) (suppress
 // does nothing if a later log line already reported them.
 func (l *limiter) flush(m *messageState) {
 	l.mu.Lock()
-	suppressed, next, r := m.suppressed, m.next, m.record
-	m.suppressed, m.next, m.record = 0, nil, slog.Record{}
+	suppressed := m.suppressed
+	next := m.next
+	r := m.record
+	m.suppressed = 0
+	m.next = nil
+	m.record = slog.Record{}
 	l.mu.Unlock()
 	if suppressed > 0 {
 		_ = write(context.Background(), next, r, suppressed-1) // slog.Logger also ignores a handler's error

@@ -78,11 +78,12 @@ func concurrently(clients int, once func(context.Context, Server) error) Beside 
 // bigPolicy returns a PutKeyPolicy request body whose policy is close to the size limit.
 func bigPolicy(id string) []byte {
 	statements := []string{`{"Effect":"Allow","Principal":{"AWS":"*"},"Action":"kms:*","Resource":"*"}`}
+	const deny = `{"Effect":"Deny","Principal":{"AWS":"*"},"Action":"kms:Sign","Resource":"*",` +
+		`"Condition":{"StringLike":{"aws:UserAgent":"*%d*"}}}`
 	for i := range 200 {
-		statements = append(statements, fmt.Sprintf(
-			`{"Effect":"Deny","Principal":{"AWS":"*"},"Action":"kms:Sign","Resource":"*","Condition":{"StringLike":{"aws:UserAgent":"*%d*"}}}`, i,
-		))
+		statements = append(statements, fmt.Sprintf(deny, i))
 	}
-	body, _ := json.Marshal(map[string]string{"KeyId": id, "Policy": `{"Version":"2012-10-17","Statement":[` + strings.Join(statements, ",") + `]}`})
+	policy := `{"Version":"2012-10-17","Statement":[` + strings.Join(statements, ",") + `]}`
+	body, _ := json.Marshal(map[string]string{"KeyId": id, "Policy": policy})
 	return body
 }

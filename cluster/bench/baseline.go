@@ -65,31 +65,40 @@ func NewBaseline(dir string) (f *Baseline, err error) {
 		if err != nil {
 			return f, err
 		}
-		f.stores, transports = append(f.stores, t), append(transports, t)
+		f.stores = append(f.stores, t)
+		transports = append(transports, t)
 		members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(fmt.Sprint(i)), Address: t.LocalAddr()})
 	}
 	for i, t := range transports {
-		log, err := raftboltdb.New(raftboltdb.Options{
-			Path: filepath.Join(dir, fmt.Sprint(i)), BoltOptions: &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
-		})
-		if err != nil {
+		if err := f.startNode(filepath.Join(dir, fmt.Sprint(i)), members.Servers[i].ID, t, members); err != nil {
 			return f, err
 		}
-		f.stores = append(f.stores, log)
-		c := raft.DefaultConfig()
-		c.LocalID, c.Logger = members.Servers[i].ID, hclog.NewNullLogger()
-		snapshots := raft.NewDiscardSnapshotStore()
-		if err := raft.BootstrapCluster(c, log, log, snapshots, t, members); err != nil {
-			return f, err
-		}
-		node, err := raft.NewRaft(c, noopFSM{}, log, log, snapshots, t)
-		if err != nil {
-			return f, err
-		}
-		f.nodes = append(f.nodes, node)
 	}
 	_, err = f.leader()
 	return f, err
+}
+
+// startNode starts one Raft node with its log at path.
+func (f *Baseline) startNode(path string, id raft.ServerID, t raft.Transport, members raft.Configuration) error {
+	options := &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType}
+	log, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: options})
+	if err != nil {
+		return err
+	}
+	f.stores = append(f.stores, log)
+	c := raft.DefaultConfig()
+	c.LocalID = id
+	c.Logger = hclog.NewNullLogger()
+	snapshots := raft.NewDiscardSnapshotStore()
+	if err := raft.BootstrapCluster(c, log, log, snapshots, t, members); err != nil {
+		return err
+	}
+	node, err := raft.NewRaft(c, noopFSM{}, log, log, snapshots, t)
+	if err != nil {
+		return err
+	}
+	f.nodes = append(f.nodes, node)
+	return nil
 }
 
 // leader waits for a Raft leader. An RSA signing benchmark can starve the nodes of CPU for long
@@ -120,27 +129,34 @@ func (f *Baseline) Close() (err error) {
 func (f *Baseline) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 1<<20))
 	if err == nil {
-		switch r.Header.Get("X-Amz-Target") {
-		case target + "CreateKey", target + "CreateAlias", target + "UpdateAlias":
-			var n *raft.Raft
-			if n, err = f.leader(); err == nil {
-				err = n.Apply(make([]byte, entryBytes), baselineTimeout).Error()
-			}
-			body = []byte(`{"KeyMetadata":{"KeyId":"floor"}}`)
-		case target + "Sign":
-			digest := sha256.Sum256(body)
-			if bytes.Contains(body, []byte(ecdsaSHA256)) {
-				_, err = ecdsa.SignASN1(rand.Reader, f.ecdsa, digest[:])
-			} else {
-				_, err = rsa.SignPSS(rand.Reader, f.rsa, crypto.SHA256, digest[:], nil)
-			}
-		}
+		body, err = f.execute(r.Header.Get("X-Amz-Target"), body)
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
 	_, _ = w.Write(body) // the client may have disconnected
+}
+
+// execute does the work that no server can avoid for an operation, and returns the response body.
+func (f *Baseline) execute(operation string, body []byte) (response []byte, err error) {
+	switch operation {
+	case target + "CreateKey", target + "CreateAlias", target + "UpdateAlias":
+		leader, err := f.leader()
+		if err != nil {
+			return nil, err
+		}
+		err = leader.Apply(make([]byte, entryBytes), baselineTimeout).Error()
+		return []byte(`{"KeyMetadata":{"KeyId":"floor"}}`), err
+	case target + "Sign":
+		digest := sha256.Sum256(body)
+		if bytes.Contains(body, []byte(ecdsaSHA256)) {
+			_, err = ecdsa.SignASN1(rand.Reader, f.ecdsa, digest[:])
+		} else {
+			_, err = rsa.SignPSS(rand.Reader, f.rsa, crypto.SHA256, digest[:], nil)
+		}
+	}
+	return body, err
 }
 
 // noopFSM is a Raft state machine that discards every entry.
@@ -204,5 +220,6 @@ func StartBaseline(ctx context.Context, program string, args ...string) (s Serve
 	if err != nil {
 		return s, nil, fmt.Errorf("the baseline server did not start: %w", errors.Join(err, end()))
 	}
-	return Server{Name: "floor", Addr: strings.TrimSpace(addr), Region: "us-east-1", Processes: []int{cmd.Process.Pid}}, end, nil
+	s = Server{Name: "floor", Addr: strings.TrimSpace(addr), Region: "us-east-1", Processes: []int{cmd.Process.Pid}}
+	return s, end, nil
 }

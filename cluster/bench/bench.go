@@ -104,26 +104,25 @@ const noiseThreshold = 0.75
 // Run benchmarks one workload on each server. Result.Scores has the same order as servers.
 func Run(ctx context.Context, o Options, kind Kind, servers []Server) (Result, error) {
 	o.setDefaults()
-	none := Result{}
 	loads := make([]load, len(servers))
 	scores := make([]Score, len(servers))
 	for i, s := range servers {
 		bodies, err := kind.prepare(ctx, s, o.Keys)
 		if err != nil {
-			return none, fmt.Errorf("prepare %s for %s: %w", s.Name, kind.Name, err)
+			return Result{}, fmt.Errorf("prepare %s for %s: %w", s.Name, kind.Name, err)
 		}
 		loads[i] = load{server: s, operation: kind.Operation, bodies: bodies}
 		scores[i].Server = s.Name
 	}
 	for round := range o.Rounds {
-		for i := range servers {
-			turn, err := loads[(i+round)%len(servers)].measure(ctx, &o)
+		for place := range servers {
+			i := (place + round) % len(servers) // a different server goes first in each round
+			turn, err := loads[i].measure(ctx, &o)
 			if err != nil {
-				return none, fmt.Errorf("%s at %s: %w", kind.Name, servers[(i+round)%len(servers)].Name, err)
+				return Result{}, fmt.Errorf("%s at %s: %w", kind.Name, servers[i].Name, err)
 			}
-			s := &scores[(i+round)%len(servers)]
-			s.Turns = append(s.Turns, turn)
-			s.Memory = memory(servers[(i+round)%len(servers)].Processes)
+			scores[i].Turns = append(scores[i].Turns, turn)
+			scores[i].Memory = memory(servers[i].Processes)
 		}
 	}
 	return compareScores(kind.Name, scores), nil
@@ -140,7 +139,9 @@ func compareScores(kind string, scores []Score) Result {
 			speed = append(speed, turn.PerSecond/first.PerSecond)
 			tail = append(tail, float64(turn.P99)/float64(max(first.P99, 1)))
 		}
-		scores[i].CPU, scores[i].Speed, scores[i].Tail = SpreadOf(cpu), SpreadOf(speed), SpreadOf(tail)
+		scores[i].CPU = SpreadOf(cpu)
+		scores[i].Speed = SpreadOf(speed)
+		scores[i].Tail = SpreadOf(tail)
 	}
 	first := SpreadOf(each(scores[0].Turns, func(t Turn) float64 { return t.PerSecond }))
 	return Result{Operation: kind, Scores: scores, Noisy: first.Least < noiseThreshold*first.Most}

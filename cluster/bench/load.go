@@ -75,7 +75,8 @@ func (l *load) measure(ctx context.Context, o *Options) (t Turn, err error) {
 	all.Go(func() { l.keepSigned(ctx, &calls) })
 	for i := range o.Connections {
 		all.Go(func() {
-			took[i], failed[i] = sendLoop(ctx, l.server.Addr, i*len(l.bodies)/o.Connections, &calls, &measuring)
+			firstRequest := i * len(l.bodies) / o.Connections // spreads the connections over the requests
+			took[i], failed[i] = sendLoop(ctx, l.server.Addr, firstRequest, &calls, &measuring)
 			if failed[i] != nil {
 				cancel()
 			}
@@ -86,15 +87,20 @@ func (l *load) measure(ctx context.Context, o *Options) (t Turn, err error) {
 		other.AccessKey = otherAccount
 		all.Go(func() { beside(ctx, other) })
 	}
+
 	wait(ctx, o.WarmUp)
 	measuring.Store(true)
-	began, server, client := time.Now(), cpuTime(l.server.Processes), cpuTime([]int{os.Getpid()})
+	began := time.Now()
+	serverBefore := cpuTime(l.server.Processes)
+	clientBefore := cpuTime([]int{os.Getpid()})
 	wait(ctx, o.Turn)
 	lasted := time.Since(began)
-	server, client = cpuTime(l.server.Processes)-server, cpuTime([]int{os.Getpid()})-client
+	server := cpuTime(l.server.Processes) - serverBefore
+	client := cpuTime([]int{os.Getpid()}) - clientBefore
 	measuring.Store(false)
 	cancel()
 	all.Wait()
+
 	if i := slices.IndexFunc(failed, func(err error) bool { return err != nil }); i >= 0 {
 		return t, failed[i] // the other connections' errors are similar
 	}
@@ -133,7 +139,9 @@ func wait(ctx context.Context, d time.Duration) {
 
 // sendLoop cycles through the requests on one connection, starting at index first, until ctx is
 // done. It returns the latencies of those that completed while measuring was true.
-func sendLoop(ctx context.Context, addr string, first int, calls *requests, measuring *atomic.Bool) (took []time.Duration, err error) {
+func sendLoop(
+	ctx context.Context, addr string, first int, calls *requests, measuring *atomic.Bool,
+) (took []time.Duration, err error) {
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
 		return nil, err
@@ -158,24 +166,9 @@ func sendLoop(ctx context.Context, addr string, first int, calls *requests, meas
 
 // readResponse reads and discards one HTTP response, and returns an error unless its status is 200.
 func readResponse(r *bufio.Reader) error {
-	length, chunked, status := -1, false, ""
-	for {
-		line, err := r.ReadSlice('\n')
-		if err != nil {
-			return fmt.Errorf("read response: %w", err)
-		}
-		if len(line) <= 2 {
-			break
-		}
-		if status == "" {
-			status = string(line)
-		}
-		chunked = chunked || bytes.EqualFold(bytes.TrimSpace(line), []byte("transfer-encoding: chunked"))
-		if name := "content-length:"; len(line) > len(name) && bytes.EqualFold(line[:len(name)], []byte(name)) {
-			if length, err = strconv.Atoi(string(bytes.TrimSpace(line[len(name):]))); err != nil {
-				return err
-			}
-		}
+	status, length, chunked, err := readHeader(r)
+	if err != nil {
+		return err
 	}
 	if !strings.HasPrefix(status, "HTTP/1.1 200 ") {
 		body := make([]byte, max(min(length, 1000), 0))
@@ -191,6 +184,31 @@ func readResponse(r *bufio.Reader) error {
 	case length < 0:
 		return errors.New("the response has no Content-Length and is not chunked")
 	}
-	_, err := r.Discard(length)
+	_, err = r.Discard(length)
 	return err
+}
+
+// readHeader reads a response's status line and header. length is -1 without a Content-Length.
+func readHeader(r *bufio.Reader) (status string, length int, chunked bool, err error) {
+	const lengthName = "content-length:"
+	length = -1
+	for {
+		line, err := r.ReadSlice('\n')
+		if err != nil {
+			return "", 0, false, fmt.Errorf("read response: %w", err)
+		}
+		if len(line) <= len("\r\n") {
+			return status, length, chunked, nil
+		}
+		if status == "" {
+			status = string(line)
+		}
+		chunked = chunked || bytes.EqualFold(bytes.TrimSpace(line), []byte("transfer-encoding: chunked"))
+		if len(line) > len(lengthName) && bytes.EqualFold(line[:len(lengthName)], []byte(lengthName)) {
+			length, err = strconv.Atoi(string(bytes.TrimSpace(line[len(lengthName):])))
+			if err != nil {
+				return "", 0, false, err
+			}
+		}
+	}
 }

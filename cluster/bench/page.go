@@ -18,7 +18,8 @@ func WritePage(w io.Writer, results []Result) error {
 		return p.Write(w)
 	}
 	scores := results[0].Scores
-	reference, subject := scores[0].Server, scores[len(scores)-1].Server
+	reference := scores[0].Server
+	subject := scores[len(scores)-1].Server
 	var speeds []float64
 	var noisy []string
 	for _, r := range results {
@@ -35,16 +36,22 @@ func WritePage(w io.Writer, results []Result) error {
 	p.Summary = fmt.Sprintf("The server %q is compared with the baseline %q.", subject, reference)
 	if len(noisy) > 0 {
 		p.Status, p.Verdict = report.Warn, "Inconclusive: the machine was too noisy"
-		p.Summary += fmt.Sprintf(" The baseline's throughput varied too much between rounds for %s, so only CPU time is reliable there.", strings.Join(noisy, ", "))
+		p.Summary += fmt.Sprintf(
+			" The baseline's throughput varied too much between rounds for %s, so only CPU time is reliable there.",
+			strings.Join(noisy, ", "),
+		)
 	}
 	baseline := reference + ", the first server"
 	if reference == "floor" {
-		baseline = "floor, a built-in server that does only the unavoidable work: HTTP, a Raft log entry for a write, and a signature for Sign"
+		baseline = "floor, a built-in server that does only the unavoidable work: HTTP, " +
+			"a Raft log entry for a write, and a signature for Sign"
 	}
+	rounds := fmt.Sprintf("%d per server, alternating, with the same requests; figures are medians over the rounds",
+		len(scores[0].Turns))
 	p.Facts = report.Facts{
 		{Name: "Baseline", Value: baseline},
 		{Name: "Servers", Value: "A cluster is named by its data directory, any other server by its URL"},
-		{Name: "Rounds", Value: fmt.Sprintf("%d per server, alternating, with the same requests; figures are medians over the rounds", len(scores[0].Turns))},
+		{Name: "Rounds", Value: rounds},
 	}
 	p.Add("Relative to the baseline", ratioTable(results))
 	for i := range results {
@@ -61,10 +68,17 @@ func WritePage(w io.Writer, results []Result) error {
 func ratioTable(results []Result) report.Table {
 	t := report.Table{
 		Caption: "Ratio to the baseline in the same round: the median, with the range below",
-		Columns: []string{"Operation", "Server", "Throughput ratio (higher is better)", "p99 ratio (lower is better)", "CPU ratio (lower is better)"},
+		Columns: []string{
+			"Operation", "Server", "Throughput ratio (higher is better)", "p99 ratio (lower is better)",
+			"CPU ratio (lower is better)",
+		},
 	}
 	cell := func(s Spread) report.Cell {
-		return report.Cell{Text: fmt.Sprintf("%.2f×", s.Median), Note: fmt.Sprintf("%.2f–%.2f", s.Least, s.Most), Numeric: true}
+		return report.Cell{
+			Text:    fmt.Sprintf("%.2f×", s.Median),
+			Note:    fmt.Sprintf("%.2f–%.2f", s.Least, s.Most),
+			Numeric: true,
+		}
 	}
 	for _, r := range results {
 		for _, s := range r.Scores[1:] {
@@ -83,7 +97,10 @@ func serverCPU(t Turn) time.Duration { return t.CPU }
 func (r *Result) measurementTable() report.Table {
 	t := report.Table{
 		Caption: "Measurements of " + r.Operation,
-		Columns: []string{"Server", "Requests per second", "p50 latency", "p99 latency", "Maximum latency", "Server CPU per request", "Client CPU per request", "Server memory"},
+		Columns: []string{
+			"Server", "Requests per second", "p50 latency", "p99 latency", "Maximum latency",
+			"Server CPU per request", "Client CPU per request", "Server memory",
+		},
 	}
 	for _, s := range r.Scores {
 		median := func(of func(Turn) time.Duration) report.Cell { return report.Number("%v", s.median(of)) }
@@ -95,8 +112,7 @@ func (r *Result) measurementTable() report.Table {
 			memory = report.Number("%d MiB", s.Memory>>20)
 		}
 		t.Add(s.Server, report.Number("%.0f", s.PerSecond()),
-			median(func(t Turn) time.Duration { return t.P50 }), median(func(t Turn) time.Duration { return t.P99 }),
-			median(func(t Turn) time.Duration { return t.Slowest }), cpu, median(func(t Turn) time.Duration { return t.ClientCPU }), memory)
+			median(p50Latency), median(p99Latency), median(maxLatency), cpu, median(clientCPU), memory)
 	}
 	return t
 }

@@ -10,23 +10,34 @@ import (
 // Table formats the result as a text table with one row per server.
 func (r *Result) Table() string {
 	text := view.Table(func(row func(string, ...any)) {
-		row("%s\tCPU/CALL\tCPU RATIO\t\tCALLS/S\tCALLS/S RATIO\t\tP50\tP99\tP99 RATIO\t\tSLOWEST\tCLIENT CPU\tMEMORY", r.Operation)
+		row("%s\tCPU/CALL\tCPU RATIO\t\tCALLS/S\tCALLS/S RATIO\t\tP50\tP99\tP99 RATIO\t\tSLOWEST\tCLIENT CPU\tMEMORY",
+			r.Operation)
 		for i, s := range r.Scores {
-			cpu, speed, tail := "", "", ""
+			var cpu, speed, tail string // ratios to the first server
 			if i > 0 {
-				cpu, speed, tail = s.CPU.String(), s.Speed.String(), s.Tail.String()
+				cpu = s.CPU.String()
+				speed = s.Speed.String()
+				tail = s.Tail.String()
 			}
 			memory := "-"
 			if s.Memory > 0 {
 				memory = fmt.Sprintf("%d MiB", s.Memory>>20)
 			}
-			row("%s\t%v\t%s\t\t%.0f\t%s\t\t%v\t%v\t%s\t\t%v\t%v\t%s", s.Server, s.median(func(t Turn) time.Duration { return t.CPU }), cpu, s.PerSecond(), speed,
-				s.median(func(t Turn) time.Duration { return t.P50 }), s.median(func(t Turn) time.Duration { return t.P99 }), tail,
-				s.median(func(t Turn) time.Duration { return t.Slowest }), s.median(func(t Turn) time.Duration { return t.ClientCPU }), memory)
+			row("%s\t%v\t%s\t\t%.0f\t%s\t\t%v\t%v\t%s\t\t%v\t%v\t%s",
+				s.Server, s.median(serverCPU), cpu,
+				s.PerSecond(), speed,
+				s.median(p50Latency), s.median(p99Latency), tail,
+				s.median(maxLatency), s.median(clientCPU), memory)
 		}
 	})
 	return text + r.noiseWarning()
 }
+
+// Figures of a round, for Score.median.
+func p50Latency(t Turn) time.Duration { return t.P50 }
+func p99Latency(t Turn) time.Duration { return t.P99 }
+func maxLatency(t Turn) time.Duration { return t.Slowest }
+func clientCPU(t Turn) time.Duration  { return t.ClientCPU }
 
 // noiseWarning returns a warning if the result is too noisy to compare throughput and latency, and
 // otherwise "".
@@ -35,7 +46,8 @@ func (r *Result) noiseWarning() string {
 		return ""
 	}
 	first := SpreadOf(each(r.Scores[0].Turns, func(t Turn) float64 { return t.PerSecond }))
-	return fmt.Sprintf("noisy, no verdict: %s varied from %.0f to %.0f calls/s. Only CPU time is reliable; rerun on an idle machine.\n",
+	return fmt.Sprintf("noisy, no verdict: %s varied from %.0f to %.0f calls/s. Only CPU time is reliable; "+
+		"rerun on an idle machine.\n",
 		r.Scores[0].Server, first.Least, first.Most)
 }
 

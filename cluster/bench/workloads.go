@@ -38,7 +38,9 @@ func Kinds() []Kind {
 		onKeys("GetPublicKey", ellipticKey, ""),
 		{"ListKeys", "ListKeys", listPage(createKey)},
 		{"ListAliases", "ListAliases", listPage(createAlias)},
-		{"CreateKey", "CreateKey", func(context.Context, Server, int) ([][]byte, error) { return [][]byte{[]byte(symmetricKey)}, nil }},
+		{"CreateKey", "CreateKey", func(context.Context, Server, int) ([][]byte, error) {
+			return [][]byte{[]byte(symmetricKey)}, nil
+		}},
 		{"UpdateAlias", "UpdateAlias", aliasUpdates},
 		onKeys("Sign", rsaKey, signFields("RSASSA_PSS_SHA_256")),
 		onKeys("Sign-P256", ellipticKey, signFields(ecdsaSHA256)),
@@ -62,7 +64,8 @@ const ecdsaSHA256 = "ECDSA_SHA_256"
 
 // signFields returns the JSON fields of a Sign request other than KeyId.
 func signFields(algorithm string) string {
-	return `,"Message":"` + base64.StdEncoding.EncodeToString(make([]byte, 32)) + `","MessageType":"DIGEST","SigningAlgorithm":"` + algorithm + `"`
+	digest := base64.StdEncoding.EncodeToString(make([]byte, 32))
+	return `,"Message":"` + digest + `","MessageType":"DIGEST","SigningAlgorithm":"` + algorithm + `"`
 }
 
 // onKeys returns a workload that cycles through a set of keys. The create argument is their
@@ -88,9 +91,9 @@ func onKeys(name, create, rest string) Kind {
 // fields with a format verb for the key ID.
 func onCiphertexts(operation, rest string) Kind {
 	return Kind{operation, operation, func(ctx context.Context, s Server, keys int) (bodies [][]byte, err error) {
-		name := encryptionContext
-		if rest != "" {
-			name = strings.Replace(encryptionContext, "Enc", "SourceEnc", 1)
+		contextField := encryptionContext
+		if rest != "" { // ReEncrypt calls it SourceEncryptionContext
+			contextField = strings.Replace(encryptionContext, "Enc", "SourceEnc", 1)
 		}
 		for range keys {
 			id, err := createKey(ctx, s, symmetricKey)
@@ -98,10 +101,11 @@ func onCiphertexts(operation, rest string) Kind {
 				return nil, err
 			}
 			var sealed struct{ CiphertextBlob string }
-			if err := call(ctx, s, "Encrypt", fmt.Appendf(nil, `{"KeyId":%q%s}`, id, encryptFields), &sealed); err != nil {
+			encrypt := fmt.Appendf(nil, `{"KeyId":%q%s}`, id, encryptFields)
+			if err := call(ctx, s, "Encrypt", encrypt, &sealed); err != nil {
 				return nil, err
 			}
-			body := fmt.Appendf(nil, `{"CiphertextBlob":%q,%s`, sealed.CiphertextBlob, name)
+			body := fmt.Appendf(nil, `{"CiphertextBlob":%q,%s`, sealed.CiphertextBlob, contextField)
 			if rest != "" {
 				body = fmt.Appendf(body, rest, id)
 			}
@@ -113,7 +117,9 @@ func onCiphertexts(operation, rest string) Kind {
 
 // listPage returns the setup for a list workload, which creates up to 100 items and requests them
 // in one page.
-func listPage(item func(ctx context.Context, s Server, create string) (string, error)) func(context.Context, Server, int) ([][]byte, error) {
+func listPage(
+	item func(ctx context.Context, s Server, create string) (string, error),
+) func(context.Context, Server, int) ([][]byte, error) {
 	return func(ctx context.Context, s Server, keys int) ([][]byte, error) {
 		const most = 100
 		for range min(keys, most) {
@@ -175,7 +181,8 @@ func request(ctx context.Context, s Server, operation string, body []byte) (*htt
 	r.Header.Set("User-Agent", "meridian-bench/1.0 lang/go")
 	r.Header.Set("Accept-Encoding", "identity")
 	sum := sha256.Sum256(body)
-	err = v4.NewSigner().SignHTTP(ctx, aws.Credentials{AccessKeyID: cmp.Or(s.AccessKey, "test"), SecretAccessKey: "test"}, r, hex.EncodeToString(sum[:]), "kms", s.Region, time.Now())
+	key := aws.Credentials{AccessKeyID: cmp.Or(s.AccessKey, "test"), SecretAccessKey: "test"}
+	err = v4.NewSigner().SignHTTP(ctx, key, r, hex.EncodeToString(sum[:]), "kms", s.Region, time.Now())
 	return r, err
 }
 

@@ -35,7 +35,6 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 	if err != nil {
 		return err
 	}
-	var readers []*audit.Reader
 	download := func() (err error) {
 		for _, r := range regions {
 			err = errors.Join(err, c.fetch(ctx, r.Names(), filepath.Base(c.Dir.Node("").Audit())))
@@ -45,6 +44,7 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 	if err := download(); err != nil {
 		c.Note("%v", err) // continue with the records that were downloaded earlier
 	}
+	var readers []*audit.Reader
 	for _, r := range regions {
 		dirs, err := c.auditDirs(r)
 		if err != nil {
@@ -58,7 +58,11 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 	}
 	isNew := newDeduplicator()
 	wanted := func(r *audit.Record) error {
-		if q.Key != "" && !r.About(q.Key) || q.Failed && r.Event.ErrorCode == "" || !isNew(r) {
+		matches := (q.Key == "" || r.About(q.Key)) && (!q.Failed || r.Event.ErrorCode != "")
+		if !matches {
+			return nil
+		}
+		if !isNew(r) {
 			return nil
 		}
 		return show(r)
@@ -146,7 +150,9 @@ func recordsOf(r *audit.Reader) iter.Seq2[*audit.Record, error] {
 
 // followRecords polls the audit logs until ctx is done and passes each batch of new records to
 // show, sorted by time.
-func followRecords(ctx context.Context, readers []*audit.Reader, download func() error, show func(*audit.Record) error) error {
+func followRecords(
+	ctx context.Context, readers []*audit.Reader, download func() error, show func(*audit.Record) error,
+) error {
 	for Wait(ctx, auditPoll) == nil {
 		_ = download() // an unreachable node has no new records to show
 		var batch []*audit.Record

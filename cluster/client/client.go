@@ -47,7 +47,9 @@ func Open(dir string, note func(string, ...any)) (*Client, error) {
 // single node and cannot be used to administer the rest of the cluster.
 func RequireCoordinator(d layout.Dir) error {
 	if _, err := os.Stat(d.Joined()); err == nil {
-		return fmt.Errorf("%w: %s holds a single node of a cluster that is administered from another host: run this command on that host. On this host, `meridian node --name NODE` starts the node and `meridian down` stops it", ErrUsage, d)
+		return fmt.Errorf("%w: %s holds a single node of a cluster that is administered from another host: run "+
+			"this command on that host. On this host, "+
+			"`meridian node --name NODE` starts the node and `meridian down` stops it", ErrUsage, d)
 	}
 	return nil
 }
@@ -61,7 +63,8 @@ func OpenAny(dir string, note func(string, ...any)) (*Client, error) {
 	}
 	file, err := layout.ReadCluster(d)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("no cluster in %s: start one with `meridian up`, or specify its directory with --data", d)
+		return nil, fmt.Errorf("no cluster in %s: start one with `meridian up`, or specify its directory with --data",
+			d)
 	}
 	if err != nil {
 		return nil, err
@@ -100,7 +103,8 @@ func (c *Client) Region(name string) (*layout.Region, error) {
 	if r, ok := c.File.Region(name); ok {
 		return r, nil
 	}
-	return nil, fmt.Errorf("%w: the cluster has no Region %.80q; it has %s%s", ErrUsage, name, strings.Join(c.File.Names(), ", "), typo.Hint(name, c.File.Names()))
+	return nil, fmt.Errorf("%w: the cluster has no Region %.80q; it has %s%s",
+		ErrUsage, name, strings.Join(c.File.Names(), ", "), typo.Hint(name, c.File.Names()))
 }
 
 // regions returns the named Regions, or all Regions if names is empty.
@@ -125,13 +129,15 @@ func (c *Client) Check(name string) error {
 	if region || node {
 		return nil
 	}
-	if r, ok := c.File.Region(layout.RegionOf(name)); ok { // node names differ by one digit, so list them instead of suggesting one
+	// Node names differ by one digit, so list them instead of suggesting one.
+	if r, ok := c.File.Region(layout.RegionOf(name)); ok {
 		nodes := []string{r.Name + "/leader"}
 		for _, n := range r.Nodes {
 			nodes = append(nodes, n.Name)
 		}
 		return fmt.Errorf("%w: there is no node %.80q; valid nodes are %s", ErrUsage, name, strings.Join(nodes, ", "))
 	}
+	hint := typo.Hint(name, append(c.File.Names(), c.File.Nodes()...))
 	return fmt.Errorf("%w: the cluster has no Region or node %.80q; it has %s, with nodes such as %s%s",
-		ErrUsage, name, strings.Join(c.File.Names(), ", "), c.File.Regions[0].Nodes[0].Name, typo.Hint(name, append(c.File.Names(), c.File.Nodes()...)))
+		ErrUsage, name, strings.Join(c.File.Names(), ", "), c.File.Regions[0].Nodes[0].Name, hint)
 }

@@ -13,7 +13,8 @@ import (
 func (c *Client) DevelopmentKeys() (sessions.Development, error) {
 	identities, err := layout.Load(c.Dir.IdentityFile(), identity.MaxBytes, nil, identity.Parse)
 	if err != nil { // nodes keep using the last valid identity file
-		if last, failed := layout.Load(layout.LastIdentity(c.Dir.IdentityFile()), identity.MaxBytes, nil, identity.Parse); failed == nil && last != nil {
+		last, lastErr := layout.Load(layout.LastIdentity(c.Dir.IdentityFile()), identity.MaxBytes, nil, identity.Parse)
+		if lastErr == nil && last != nil {
 			identities, err = last, nil
 		}
 	}

@@ -67,7 +67,15 @@ func (c *Client) Dials() (replication.Settings, error) {
 // Signed is the former name of [NewSignedRequest].
 //
 // Deprecated: Use [NewSignedRequest].
-func Signed(ctx context.Context, addr string, region string, operation string, input []byte, key aws.Credentials, headers ...string) (*http.Request, error) {
+func Signed(
+	ctx context.Context,
+	addr string,
+	region string,
+	operation string,
+	input []byte,
+	key aws.Credentials,
+	headers ...string,
+) (*http.Request, error) {
 	return NewSignedRequest(ctx, addr, region, operation, input, key, headers...)
 }
 

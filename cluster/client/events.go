@@ -30,11 +30,19 @@ const (
 //
 // An unreachable Region is skipped, and Events returns ErrUnknown after showing the rest. With
 // q.Follow, Events instead keeps retrying the Region and streams new events until ctx is done.
-func (c *Client) Events(ctx context.Context, regions []string, q control.EventQuery, show func(*timeline.Entry) error) error {
+func (c *Client) Events(
+	ctx context.Context, regions []string, q control.EventQuery, show func(*timeline.Entry) error,
+) error {
 	if len(regions) == 0 {
 		regions = c.File.Names()
 	}
-	w := streamMerger{merger: timeline.New(regions...), arrivals: make(chan arrival), slots: map[string]chan struct{}{}, follow: q.Follow, show: show}
+	w := streamMerger{
+		merger:   timeline.New(regions...),
+		arrivals: make(chan arrival),
+		slots:    map[string]chan struct{}{},
+		follow:   q.Follow,
+		show:     show,
+	}
 	w.merger.From = q.From
 	q.From = 0 // read from the start, because earlier events are the causes of later ones
 	ctx, cancel := context.WithCancel(ctx)
@@ -61,24 +69,28 @@ func (c *Client) Events(ctx context.Context, regions []string, q control.EventQu
 // streamRegion streams one Region's events to w. With q.Follow it reconnects when the stream breaks
 // and skips the events that it has already delivered.
 func (c *Client) streamRegion(ctx context.Context, r *layout.Region, q control.EventQuery, w *streamMerger) error {
-	last, delivered := struct {
-		seq uint64
-		i   int
-	}{}, false
+	// The position of the last event delivered: its log record, and its index in that record.
+	var lastSeq uint64
+	var lastIndex int
+	delivered := false
 	for {
 		node, err := c.anyNode(ctx, r)
 		if err == nil {
 			for e, streamErr := range node.Events(ctx, q) {
-				if err = streamErr; err != nil {
+				if streamErr != nil {
+					err = streamErr
 					break
 				}
-				if delivered && (e.Seq < last.seq || e.Seq == last.seq && e.I <= last.i) {
+				isOld := e.Seq < lastSeq || (e.Seq == lastSeq && e.I <= lastIndex)
+				if delivered && isOld {
 					continue
 				}
 				if !w.push(ctx, e) {
 					return nil
 				}
-				last.seq, last.i, delivered = e.Seq, e.I, true
+				lastSeq = e.Seq
+				lastIndex = e.I
+				delivered = true
 			}
 		}
 		switch {
@@ -88,8 +100,8 @@ func (c *Client) streamRegion(ctx context.Context, r *layout.Region, q control.E
 			w.end(ctx, r.Name, err)
 			return nil
 		}
-		q.From = last.seq
-		if Wait(ctx, time.Second) != nil {
+		q.From = lastSeq
+		if err := Wait(ctx, time.Second); err != nil {
 			return nil
 		}
 	}
@@ -160,7 +172,8 @@ func (m *streamMerger) run(ctx context.Context, open int) error {
 			}
 			m.merger.Push(a.event)
 		case <-tick:
-			if ticks++; ticks > 1 { // the buffered event has waited at least one full reorder window
+			ticks++
+			if ticks > 1 { // the buffered event has waited at least one full reorder window
 				mode = timeline.WaitCauses
 			}
 			if ticks > maxStalledTicks {

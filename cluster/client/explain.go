@@ -22,7 +22,8 @@ func (c *Client) Explain(ctx context.Context, region string, q control.Question)
 	ctx, cancel := context.WithTimeout(ctx, replayTimeout)
 	defer cancel()
 	reasons, err := node.Explain(ctx, q)
-	if rejection, ok := errors.AsType[*control.ResponseError](err); ok && rejection.Status == http.StatusServiceUnavailable {
+	rejection, ok := errors.AsType[*control.ResponseError](err)
+	if ok && rejection.Status == http.StatusServiceUnavailable {
 		return reasons, errkind.Conflict.Errorf("%w", err) // the node cannot reach a leader
 	}
 	return reasons, asUsageError(err)

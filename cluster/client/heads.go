@@ -49,13 +49,15 @@ func (h *signedHeads) read(c *layout.Cluster, path, receiver string) {
 		return
 	}
 	defer f.Close()
-	for lines := bufio.NewScanner(f); lines.Scan(); {
+	lines := bufio.NewScanner(f)
+	for lines.Scan() {
 		var head replication.Head
 		if json.Unmarshal(lines.Bytes(), &head) != nil { // a crash can leave a partial line
 			continue
 		}
 		r, ok := c.Region(head.Region)
-		if !ok || !slices.ContainsFunc(r.SigningKeys(), func(key []byte) bool { return head.Verify(key) == nil }) || len(head.Chain) != 32 {
+		signedBy := func(key []byte) bool { return head.Verify(key) == nil }
+		if !ok || !slices.ContainsFunc(r.SigningKeys(), signedBy) || len(head.Chain) != 32 {
 			continue
 		}
 		h.heads = append(h.heads, receivedHead{head, receiver})
@@ -102,6 +104,11 @@ func (c *Client) checkFormerAuditLogs() (found []string) {
 // different chain hashes for one log position, or signed a position that none of its nodes has
 // reached.
 func (h *signedHeads) contradictions(nodes []view.NodeVerification) []string {
+	return append(h.forks(), h.truncations(nodes)...)
+}
+
+// forks reports each signed head that disagrees with the first one for the same log position.
+func (h *signedHeads) forks() []string {
 	type position struct {
 		region    string
 		life, seq uint64
@@ -113,21 +120,37 @@ func (h *signedHeads) contradictions(nodes []view.NodeVerification) []string {
 		if other, known := first[at]; !known {
 			first[at] = s
 		} else if string(other.Chain) != string(s.Chain) {
-			found = append(found, fmt.Sprintf("%s forked its event log: it signed one hash of record %d for %s and a different one for %s", s.Region, s.Seq, other.receiver, s.receiver))
+			found = append(found, fmt.Sprintf(
+				"%s forked its event log: it signed one hash of record %d for %s and a different one for %s",
+				s.Region, s.Seq, other.receiver, s.receiver,
+			))
 		}
 	}
-	last, read := map[string]view.NodeVerification{}, map[string]int{}
+	return found
+}
+
+// truncations reports each Region that signed a log position beyond the end of all its nodes' logs.
+// It skips a Region unless all of its nodes were read.
+func (h *signedHeads) truncations(nodes []view.NodeVerification) (found []string) {
+	last := map[string]view.NodeVerification{} // by Region: the node whose log is furthest ahead
+	read := map[string]int{}                   // by Region: the number of nodes that were read
 	for _, n := range nodes {
-		read[layout.RegionOf(n.Name)]++
-		if r := layout.RegionOf(n.Name); n.Life > last[r].Life || n.Life == last[r].Life && n.Seq > last[r].Seq {
+		r := layout.RegionOf(n.Name)
+		read[r]++
+		if n.Life > last[r].Life || (n.Life == last[r].Life && n.Seq > last[r].Seq) {
 			last[r] = n
 		}
 	}
 	truncated := map[string]bool{}
 	for _, s := range h.heads {
-		if newest := last[s.Region]; read[s.Region] == h.nodes[s.Region] && newest.Life == s.Life && newest.Seq < s.Seq && !truncated[s.Region] {
+		newest := last[s.Region]
+		allRead := read[s.Region] == h.nodes[s.Region]
+		if allRead && newest.Life == s.Life && newest.Seq < s.Seq && !truncated[s.Region] {
 			truncated[s.Region] = true
-			found = append(found, fmt.Sprintf("%s truncated its event log: it sent %s a signed hash of record %d, but its nodes end at record %d", s.Region, s.receiver, s.Seq, newest.Seq))
+			found = append(found, fmt.Sprintf(
+				"%s truncated its event log: it sent %s a signed hash of record %d, but its nodes end at record %d",
+				s.Region, s.receiver, s.Seq, newest.Seq,
+			))
 		}
 	}
 	return found

@@ -34,11 +34,12 @@ func (c *Client) EveryKey(ctx context.Context, atMillis int64) (all Holdings, si
 	})
 }
 
-func (c *Client) collectHoldings(ctx context.Context, query func(*control.Client, context.Context) iter.Seq2[control.Holding, error]) (all Holdings, silent []string) {
+func (c *Client) collectHoldings(
+	ctx context.Context, query func(*control.Client, context.Context) iter.Seq2[control.Holding, error],
+) (all Holdings, silent []string) {
 	regions, _ := c.regions(nil)
-	responses, silent, _ := queryRegions(ctx, regions, c.anyNode, holdingsTimeout, func(node *control.Client, ctx context.Context) (Holdings, error) {
-		return holdingsOf(query(node, ctx))
-	})
+	collect := func(node *control.Client, ctx context.Context) (Holdings, error) { return holdingsOf(query(node, ctx)) }
+	responses, silent, _ := queryRegions(ctx, regions, c.anyNode, holdingsTimeout, collect)
 	for _, h := range responses {
 		all.States = append(all.States, h.States...)
 		all.Rests = append(all.Rests, h.Rests...)

@@ -50,7 +50,8 @@ func (in *Inspection) Finish(ctx context.Context) (protocol.Report, error) {
 	var err error
 	for range maxFinishRounds {
 		var report protocol.Report
-		if report, err = in.Read(ctx); err != nil || report.Open == 0 {
+		report, err = in.Read(ctx)
+		if err != nil || report.Open == 0 {
 			break
 		}
 	}

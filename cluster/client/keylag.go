@@ -21,7 +21,7 @@ func (c *Client) KeyLags(ctx context.Context, key *KeyName) (lags view.KeyLags, 
 	if lags, silent, err = c.keyLags(ctx, key); err != nil {
 		return nil, silent, err
 	}
-	now := map[string]int64{}
+	now := map[string]int64{} // each Region's time, in Unix milliseconds
 	clocks, _ := c.Clock(ctx)
 	for _, k := range clocks.Regions {
 		if at, err := time.Parse(time.RFC3339, k.Time); err == nil {
@@ -30,15 +30,20 @@ func (c *Client) KeyLags(ctx context.Context, key *KeyName) (lags view.KeyLags, 
 	}
 	for i := range c.File.Regions {
 		r := &c.File.Regions[i]
-		from := slices.DeleteFunc(slices.Clone(lags), func(l *view.KeyLag) bool { return l.From != r.Name || l.Records+l.Statuses == 0 })
-		if len(from) == 0 {
+		var pending view.KeyLags // the lags with updates that r has yet to deliver
+		for _, l := range lags {
+			if l.From == r.Name && l.Records+l.Statuses != 0 {
+				pending = append(pending, l)
+			}
+		}
+		if len(pending) == 0 {
 			continue
 		}
-		events, err := c.eventsAbout(ctx, i, from)
+		events, err := c.eventsAbout(ctx, i, pending)
 		if err != nil {
 			return nil, silent, err
 		}
-		for _, l := range from {
+		for _, l := range pending {
 			l.Count(events[l.Key], now[r.Name])
 		}
 	}
@@ -134,7 +139,8 @@ func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (lags view.
 	if counted, _, err := c.KeyLags(ctx, &key); err == nil {
 		lags = counted
 	}
-	return lags, fmt.Errorf("%w: key %s has not converged: %s", ErrUnknown, key.ID, cmp.Or(lags.Missing(silent), unconfirmed))
+	reason := cmp.Or(lags.Missing(silent), unconfirmed)
+	return lags, fmt.Errorf("%w: key %s has not converged: %s", ErrUnknown, key.ID, reason)
 }
 
 // narrowToKey removes the other keys from a Region's report. It adds the updates that the key's

@@ -54,6 +54,8 @@ func (c *Client) FindKey(ctx context.Context, text string, regions []string) (Ke
 
 var errNoAlias = errors.New("there is no alias")
 
+// findKeyIn resolves text to a key. It looks up an alias in the given Regions (all, if empty), which
+// must agree on its target. Any other key name is only parsed.
 func (c *Client) findKeyIn(ctx context.Context, account, text string, regions []string) (KeyName, error) {
 	name, err := arn.Parse(text)
 	if err != nil || !name.Form.IsAlias() {
@@ -68,7 +70,7 @@ func (c *Client) findKeyIn(ctx context.Context, account, text string, regions []
 		regions = c.File.Names()
 	}
 	var found KeyName
-	var where []string
+	var where []string // the Regions that have the alias
 	var lookupErr error
 	for _, region := range regions {
 		var out kmsapi.DescribeKeyResponse
@@ -82,10 +84,13 @@ func (c *Client) findKeyIn(ctx context.Context, account, text string, regions []
 		}
 		id := *out.KeyMetadata.KeyId
 		if len(where) > 0 && id != found.ID {
-			return KeyName{}, fmt.Errorf("%w: %s is key %s in %s and key %s in %s: select a Region with --region, or use the key ID",
-				ErrUsage, text, found.ID, strings.Join(where, ", "), id, region)
+			return KeyName{}, fmt.Errorf(
+				"%w: %s is key %s in %s and key %s in %s: select a Region with --region, or use the key ID",
+				ErrUsage, text, found.ID, strings.Join(where, ", "), id, region,
+			)
 		}
-		found, where = KeyName{ID: id, Account: name.Account}, append(where, region)
+		found = KeyName{ID: id, Account: name.Account}
+		where = append(where, region)
 	}
 	switch {
 	case len(where) == 0 && lookupErr != nil:
@@ -93,7 +98,8 @@ func (c *Client) findKeyIn(ctx context.Context, account, text string, regions []
 	case len(where) == 0:
 		return KeyName{}, errkind.NotFound.Errorf("%w %s in %s", errNoAlias, text, strings.Join(regions, ", "))
 	case lookupErr != nil:
-		c.Note("%s was resolved only in %s, because another Region failed: %v", text, strings.Join(where, ", "), lookupErr)
+		c.Note("%s was resolved only in %s, because another Region failed: %v",
+			text, strings.Join(where, ", "), lookupErr)
 	}
 	if len(where) == 1 {
 		found.Region = where[0]

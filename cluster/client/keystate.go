@@ -19,17 +19,24 @@ func ParsePoint(text string, now time.Time) (control.Point, error) {
 	}
 	for _, form := range []string{time.RFC3339, time.DateTime, time.TimeOnly} {
 		at, err := time.Parse(form, text)
-		if err == nil && form == time.TimeOnly {
+		if err != nil {
+			continue
+		}
+		if form == time.TimeOnly { // today, or else yesterday
 			year, month, day := now.UTC().Date()
-			if at = at.AddDate(year, int(month)-1, day-1); at.After(now) {
+			at = at.AddDate(year, int(month)-1, day-1)
+			if at.After(now) {
 				at = at.AddDate(0, 0, -1)
 			}
 		}
-		if err == nil && at.UnixMilli() > 0 {
+		if at.UnixMilli() > 0 {
 			return control.Point{AtMillis: at.UnixMilli()}, nil
 		}
 	}
-	return control.Point{}, fmt.Errorf("%w: %.80q is neither a log sequence number such as 42 nor a time such as 2026-01-31T12:00:00Z or 13:08:13", ErrUsage, text)
+	return control.Point{}, fmt.Errorf(
+		"%w: %.80q is neither a log sequence number such as 42 nor a time such as 2026-01-31T12:00:00Z or 13:08:13",
+		ErrUsage, text,
+	)
 }
 
 // RegionTime estimates the Regions' current time without contacting them: the local or configured
@@ -44,15 +51,18 @@ func (c *Client) RegionTime() time.Time {
 
 // KeyStates fetches a key's current or past state from the given Regions (all, if empty). Regions
 // that do not respond are listed in silent.
-func (c *Client) KeyStates(ctx context.Context, regions []string, k KeyName, at control.Point) (states []control.KeyState, silent []string, err error) {
+func (c *Client) KeyStates(
+	ctx context.Context, regions []string, k KeyName, at control.Point,
+) (states []control.KeyState, silent []string, err error) {
 	targets, err := c.regions(regions)
 	if err != nil {
 		return nil, nil, err
 	}
 	at.Account = k.Account
-	states, silent, err = queryRegions(ctx, targets, c.anyNode, replayTimeout, func(node *control.Client, ctx context.Context) (control.KeyState, error) {
+	query := func(node *control.Client, ctx context.Context) (control.KeyState, error) {
 		return node.Key(ctx, k.ID, at)
-	})
+	}
+	states, silent, err = queryRegions(ctx, targets, c.anyNode, replayTimeout, query)
 	slices.Sort(silent)
 	return states, silent, err
 }

@@ -94,7 +94,9 @@ func (r *reporter) poll(ctx context.Context, previous converge.Round) converge.R
 }
 
 // fetch returns a Region's report, or nil if it does not report.
-func (r *reporter) fetch(ctx context.Context, c *Client, region *layout.Region, previous *relay.Backlog) *relay.Backlog {
+func (r *reporter) fetch(
+	ctx context.Context, c *Client, region *layout.Region, previous *relay.Backlog,
+) *relay.Backlog {
 	cached, _ := r.leaders.LoadAndDelete(region.Name)
 	leader, ok := cached.(*control.Client)
 	if !ok {

@@ -53,7 +53,10 @@ func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool
 				return err
 			}
 		}
-		if !follow || Wait(ctx, 100*time.Millisecond) != nil { // poll the files for new lines
+		if !follow {
+			return nil
+		}
+		if err := Wait(ctx, 100*time.Millisecond); err != nil { // poll the files for new lines
 			return nil
 		}
 		_ = c.fetch(ctx, names, logs) // an unreachable node has no new lines to show
@@ -101,12 +104,10 @@ func (r *logReader) read() (lines []Line, err error) {
 		}
 		r.file, r.buf = f, bufio.NewReaderSize(f, maxLine)
 	}
-	if at, err := r.file.Seek(0, io.SeekCurrent); err == nil {
-		if info, err := r.file.Stat(); err == nil && info.Size() < at { // the log reached its size limit and was truncated
-			_, _ = r.file.Seek(0, io.SeekStart)
-			r.buf.Reset(r.file)
-			r.part = ""
-		}
+	if r.truncated() {
+		_, _ = r.file.Seek(0, io.SeekStart)
+		r.buf.Reset(r.file)
+		r.part = ""
 	}
 	for {
 		chunk, err := r.buf.ReadSlice('\n')
@@ -124,6 +125,17 @@ func (r *logReader) read() (lines []Line, err error) {
 		}
 		lines = append(lines, Line{Node: r.node, Text: text, time: r.time})
 	}
+}
+
+// truncated reports whether the log is now shorter than the read position, as it is after it has
+// reached its size limit.
+func (r *logReader) truncated() bool {
+	at, err := r.file.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return false
+	}
+	info, err := r.file.Stat()
+	return err == nil && info.Size() < at
 }
 
 func (r *logReader) close() {

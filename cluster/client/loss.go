@@ -13,7 +13,9 @@ import (
 // Region alone were destroyed now and which operations would still work. A nonempty keyID restricts
 // the report to that key. Regions that do not respond are listed in silent; their data is not
 // considered.
-func (c *Client) Loss(ctx context.Context, regions []string, keyID string) (losses view.Losses, silent []string, err error) {
+func (c *Client) Loss(
+	ctx context.Context, regions []string, keyID string,
+) (losses view.Losses, silent []string, err error) {
 	if _, err := c.regions(regions); err != nil {
 		return nil, nil, err
 	}
@@ -22,7 +24,8 @@ func (c *Client) Loss(ctx context.Context, regions []string, keyID string) (loss
 	}
 	held, silent := c.Holdings(ctx)
 	if keyID != "" {
-		held.States, held.Rests = slices.DeleteFunc(held.States, func(s control.KeyState) bool { return s.KeyID != keyID }), nil
+		held.States = slices.DeleteFunc(held.States, func(s control.KeyState) bool { return s.KeyID != keyID })
+		held.Rests = nil
 		if len(held.States) == 0 && len(silent) == 0 {
 			return nil, nil, fmt.Errorf("no Region has a multi-Region key %s", keyID)
 		}

@@ -15,7 +15,8 @@ import (
 // Profile collects a runtime profile of the given kind from a running node and writes it to w.
 func (c *Client) Profile(ctx context.Context, node, kind string, duration time.Duration, w io.Writer) error {
 	if !slices.Contains(control.Profiles(), kind) {
-		return fmt.Errorf("%w: %q is not one of %s%s", ErrUsage, kind, strings.Join(control.Profiles(), ", "), typo.Hint(kind, control.Profiles()))
+		return fmt.Errorf("%w: %q is not one of %s%s",
+			ErrUsage, kind, strings.Join(control.Profiles(), ", "), typo.Hint(kind, control.Profiles()))
 	}
 	seconds := int(duration.Seconds())
 	if seconds < 1 || seconds > control.MaxProfileSeconds {

@@ -86,7 +86,9 @@ func (c *Client) Statuses(ctx context.Context, r *layout.Region) map[string]cont
 // NodeStatus fetches one node's status. It fails immediately for a local node whose process is not
 // running.
 func (c *Client) NodeStatus(ctx context.Context, name string) (control.Status, error) {
-	if n, ok := c.File.Node(name); (!ok || !n.Remote) && !process.Node(c.Dir, name).Running() {
+	n, known := c.File.Node(name)
+	remote := known && n.Remote
+	if !remote && !process.Node(c.Dir, name).Running() {
 		return control.Status{}, errkind.Conflict.Errorf("node %s is not running", name)
 	}
 	node, err := control.Connect(c.Network, c.Dir, name)
@@ -125,7 +127,8 @@ func (c *Client) anyNode(ctx context.Context, r *layout.Region) (*control.Client
 		}
 	}
 	if name == "" {
-		return nil, errkind.Conflict.Errorf("no node of %s is responding: start one with `meridian start %s`", r.Name, r.Nodes[0].Name)
+		return nil, errkind.Conflict.Errorf("no node of %s is responding: start one with `meridian start %s`",
+			r.Name, r.Nodes[0].Name)
 	}
 	return control.Connect(c.Network, c.Dir, name)
 }
@@ -136,7 +139,8 @@ func queryRegions[T any](
 	ctx context.Context, regions []*layout.Region, find func(context.Context, *layout.Region) (*control.Client, error),
 	timeout time.Duration, query func(*control.Client, context.Context) (T, error),
 ) (responses []T, silent []string, err error) {
-	results, responded := make([]T, len(regions)), make([]bool, len(regions))
+	results := make([]T, len(regions))
+	responded := make([]bool, len(regions))
 	g, ctx := errgroup.WithContext(ctx)
 	for i, r := range regions {
 		g.Go(func() error {
@@ -148,7 +152,8 @@ func queryRegions[T any](
 			defer cancel()
 			results[i], err = query(node, ctx)
 			responded[i] = err == nil
-			if err = asUsageError(err); errors.Is(err, ErrUsage) {
+			err = asUsageError(err)
+			if errors.Is(err, ErrUsage) {
 				return err
 			}
 			return nil

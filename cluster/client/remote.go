@@ -85,7 +85,8 @@ func fetchFile(ctx context.Context, node *control.Client, f control.File, to str
 	}
 	from := info.Size()
 	if from > f.Size { // the remote file was truncated or rotated
-		if from, err = 0, out.Truncate(0); err != nil {
+		from, err = 0, out.Truncate(0)
+		if err != nil {
 			return err
 		}
 	}
@@ -100,11 +101,12 @@ func (c *Client) Copy(ctx context.Context, name string) (remove func() error, er
 		return nil, err
 	}
 	node, err := control.Connect(c.Network, c.Dir, name)
-	if err == nil {
-		d := c.Dir.Node(name)
-		err = fetchInto(ctx, node, dir, []string{filepath.Base(d.Log()), filepath.Base(d.Audit()), filepath.Base(d.Heads())})
-	}
 	if err != nil {
+		return nil, errors.Join(err, remove())
+	}
+	d := c.Dir.Node(name)
+	names := []string{filepath.Base(d.Log()), filepath.Base(d.Audit()), filepath.Base(d.Heads())}
+	if err := fetchInto(ctx, node, dir, names); err != nil {
 		return nil, errors.Join(err, remove())
 	}
 	return remove, nil
@@ -129,10 +131,10 @@ func (c *Client) fetchState(ctx context.Context, name string) (dir string, remov
 	if err != nil {
 		return "", nil, err
 	}
-	if err = fetchInto(ctx, node, dir, []string{copied + "/"}); err == nil {
-		err = os.Rename(filepath.Join(dir, copied), filepath.Join(dir, "state"))
+	if err := fetchInto(ctx, node, dir, []string{copied + "/"}); err != nil {
+		return "", nil, errors.Join(err, remove())
 	}
-	if err != nil {
+	if err := os.Rename(filepath.Join(dir, copied), filepath.Join(dir, "state")); err != nil {
 		return "", nil, errors.Join(err, remove())
 	}
 	return dir, remove, nil

@@ -24,7 +24,9 @@ func DevelopmentKey(account string) aws.Credentials {
 
 // NewSignedRequest builds a SigV4-signed KMS request for region, addressed to addr. The headers are
 // alternating names and values.
-func NewSignedRequest(ctx context.Context, addr, region, operation string, input []byte, key aws.Credentials, headers ...string) (*http.Request, error) {
+func NewSignedRequest(
+	ctx context.Context, addr, region, operation string, input []byte, key aws.Credentials, headers ...string,
+) (*http.Request, error) {
 	r, err := awsjson.NewRequest(ctx, addr, operation, input, headers...)
 	if err != nil {
 		return nil, err

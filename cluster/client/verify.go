@@ -73,34 +73,18 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 	return v, nil
 }
 
+// verifyNode verifies one node's state, audit log and key ring.
 func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads) (view.NodeVerification, error) {
-	path := c.Dir.Node(name).State()
+	path, release, err := c.stableState(ctx, name)
+	if err != nil {
+		return view.NodeVerification{}, err
+	}
+	defer release()
 	node, _ := c.File.Node(name)
 	if node.Remote {
-		copied, remove, err := c.fetchState(ctx, name)
-		if err != nil {
-			return view.NodeVerification{}, err
-		}
-		defer remove()
 		if err := c.fetch(ctx, []string{name}, filepath.Base(c.Dir.Node(name).Audit())); err != nil {
 			return view.NodeVerification{}, err
 		}
-		path = filepath.Join(copied, "state")
-	} else if p, ok := process.Node(c.Dir, name).Find(); ok {
-		if p.Paused {
-			return view.NodeVerification{}, fmt.Errorf("the node is paused: resume or kill it first")
-		}
-		copied, err := c.checkpoint(ctx, name)
-		if err != nil {
-			return view.NodeVerification{}, err
-		}
-		release, err := scratch.Hold(copied) // otherwise a restart of the node would delete the checkpoint
-		if err != nil {
-			return view.NodeVerification{}, err
-		}
-		defer release()
-		defer os.RemoveAll(copied)
-		path = copied
 	}
 	position := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
 	past, err := archive.Open(ctx, c.Dir.Archive(c.File), position.Region)
@@ -113,15 +97,25 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 	}
 	// The node never flushed its state to disk; its data is only in the Raft log.
 	if !node.Remote && r.Meta.Seq == 0 && !process.Node(c.Dir, name).Alive() {
-		return view.NodeVerification{}, fmt.Errorf("the node was killed before it flushed its state to disk: run `meridian start %s` first", name)
+		return view.NodeVerification{}, fmt.Errorf(
+			"the node was killed before it flushed its state to disk: run `meridian start %s` first", name,
+		)
 	}
 	calls, err := audit.Check(c.Dir.Node(name).Audit(), signed.audits[node.ID])
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
 	n := view.NodeVerification{
-		Name: name, Seq: r.Meta.Seq, Digest: r.Digest.String(), Stored: r.Stored.String(),
-		ChainOK: r.ChainOK, Calls: calls.Last, CallsOK: len(calls.Problems) == 0, Life: r.Life, Problems: append([]string{}, r.Problems...), Chain: hex.EncodeToString(r.Meta.Chain[:]),
+		Name:     name,
+		Seq:      r.Meta.Seq,
+		Digest:   r.Digest.String(),
+		Stored:   r.Stored.String(),
+		ChainOK:  r.ChainOK,
+		Calls:    calls.Last,
+		CallsOK:  len(calls.Problems) == 0,
+		Life:     r.Life,
+		Problems: append([]string{}, r.Problems...),
+		Chain:    hex.EncodeToString(r.Meta.Chain[:]),
 	}
 	if r.Unread != nil {
 		c.Note("%s: the stored state was not compared with a replay of the event log: %v", name, r.Unread)
@@ -130,15 +124,50 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 		n.Problems = append(n.Problems, "audit log: "+p)
 	}
 	if r.Meta.ClusterID != c.File.ID {
-		n.Problems = append(n.Problems, fmt.Sprintf("the node's state belongs to a different cluster (%q)", r.Meta.ClusterID))
+		n.Problems = append(n.Problems,
+			fmt.Sprintf("the node's state belongs to a different cluster (%q)", r.Meta.ClusterID))
 	}
 	return n, c.verifyRing(ctx, &n, path)
+}
+
+// stableState returns the directory of a version of the node's state that no process is changing: a
+// checkpoint if the node is remote or running, and otherwise its own state. release deletes the
+// checkpoint.
+func (c *Client) stableState(ctx context.Context, name string) (path string, release func(), err error) {
+	if node, _ := c.File.Node(name); node.Remote {
+		copied, remove, err := c.fetchState(ctx, name)
+		if err != nil {
+			return "", nil, err
+		}
+		return filepath.Join(copied, "state"), func() { _ = remove() }, nil
+	}
+	p, running := process.Node(c.Dir, name).Find()
+	if !running {
+		return c.Dir.Node(name).State(), func() {}, nil
+	}
+	if p.Paused {
+		return "", nil, errors.New("the node is paused: resume or kill it first")
+	}
+	copied, err := c.checkpoint(ctx, name)
+	if err != nil {
+		return "", nil, err
+	}
+	unhold, err := scratch.Hold(copied) // otherwise a restart of the node would delete the checkpoint
+	if err != nil {
+		return "", nil, err
+	}
+	release = func() {
+		_ = os.RemoveAll(copied)
+		unhold()
+	}
+	return copied, release, nil
 }
 
 // repairAdvice returns the next step for a node whose files cannot be used.
 func (c *Client) repairAdvice(name string) string {
 	if r, ok := c.File.Region(layout.RegionOf(name)); ok && len(r.Voters()) == 1 && r.Voters()[0].Name == name {
-		return fmt.Sprintf("It is the only voting node of %[1]s, so use a backup: `meridian recover-region %[1]s --accept-data-loss --backup FILE --keyring FOLDER`", r.Name)
+		return fmt.Sprintf("It is the only voting node of %[1]s, so use a backup: "+
+			"`meridian recover-region %[1]s --accept-data-loss --backup FILE --keyring FOLDER`", r.Name)
 	}
 	return fmt.Sprintf("Next: `meridian replace %s`", name)
 }
@@ -160,7 +189,8 @@ func (c *Client) checkpoint(ctx context.Context, name string) (string, error) {
 		return "", err
 	}
 	parent, _ := CanonicalDir(filepath.Dir(cp.Path))
-	if nodeDir, _ := CanonicalDir(string(c.Dir.Node(name))); parent != nodeDir || !strings.HasPrefix(filepath.Base(cp.Path), "checkpoint-") {
+	nodeDir, _ := CanonicalDir(string(c.Dir.Node(name)))
+	if parent != nodeDir || !strings.HasPrefix(filepath.Base(cp.Path), "checkpoint-") {
 		return "", fmt.Errorf("the node created its checkpoint in %s, outside its own directory", cp.Path)
 	}
 	return cp.Path, nil

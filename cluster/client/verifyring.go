@@ -28,13 +28,15 @@ func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, state
 	node, _ := c.File.Node(n.Name)
 	safe := c.Dir.Node(n.Name).Ring()
 	lockNote, _ := safe.Note() // Open reports an unreadable root key below
-	if node.Remote || lockNote != "" && process.Node(c.Dir, n.Name).Alive() {
+	if node.Remote || (lockNote != "" && process.Node(c.Dir, n.Name).Alive()) {
 		return c.verifyRingOnNode(ctx, n)
 	}
 	if lockNote != "" {
 		var err error
-		if safe.Lock, err = rootlock.Open(ctx, lockNote, rootlock.SecretsFromEnv()); err != nil {
-			c.Note("%s: key material was not checked, because the node is stopped and its root key is locked: %v", n.Name, err)
+		safe.Lock, err = rootlock.Open(ctx, lockNote, rootlock.SecretsFromEnv())
+		if err != nil {
+			c.Note("%s: key material was not checked, because the node is stopped and its root key is locked: %v",
+				n.Name, err)
 			return nil
 		}
 	}
@@ -43,7 +45,8 @@ func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, state
 	case errors.Is(err, format.ErrNewer), errors.Is(err, fs.ErrPermission):
 		return err // the files may be intact
 	case err != nil:
-		n.Problems = append(n.Problems, fmt.Sprintf("its key ring cannot be opened: %v. %s", err, c.repairAdvice(n.Name)))
+		n.Problems = append(n.Problems,
+			fmt.Sprintf("its key ring cannot be opened: %v. %s", err, c.repairAdvice(n.Name)))
 		return nil
 	}
 	return keystore.Read(statePath, func(state rows.Reader) { c.recordRingCheck(n, region.CheckRing(state, ring)) })
@@ -58,7 +61,8 @@ func (c *Client) verifyRingOnNode(ctx context.Context, n *view.NodeVerification)
 	defer cancel()
 	check, err := node.CheckRing(ctx)
 	if rejection, ok := errors.AsType[*control.ResponseError](err); ok && rejection.Status == http.StatusNotFound {
-		c.Note("%s: key material was not checked, because the node runs an earlier release; verify again after its upgrade", n.Name)
+		c.Note("%s: key material was not checked, because the node runs an earlier release; "+
+			"verify again after its upgrade", n.Name)
 		return nil
 	}
 	if err != nil {
@@ -72,14 +76,16 @@ func (c *Client) recordRingCheck(n *view.NodeVerification, check region.RingChec
 	n.Unwrapped = check.Unwrapped
 	if check.Failed > 0 {
 		n.Problems = append(n.Problems, fmt.Sprintf(
-			"its key ring cannot decrypt %d of %d key materials. If another node of the Region is good, run `meridian replace %s`; otherwise restore a backup with the key ring that was saved with it",
+			"its key ring cannot decrypt %d of %d key materials. If another node of the Region is good, "+
+				"run `meridian replace %s`; otherwise restore a backup with the key ring that was saved with it",
 			check.Failed, check.Total(), n.Name,
 		))
 	}
 	// The key ring is read after the node's state and is saved more often, so it may reflect key
 	// deletions that the state does not show yet.
 	if check.Destroyed > 0 {
-		c.Note("%s: its key ring has destroyed %d of %d key materials that its state still lists; this is expected only if keys were just deleted",
+		c.Note("%s: its key ring has destroyed %d of %d key materials that its state still lists; "+
+			"this is expected only if keys were just deleted",
 			n.Name, check.Destroyed, check.Total())
 	}
 }

@@ -83,13 +83,15 @@ func FreePort(t testing.TB, regions, nodes int) (port int) {
 	kmstest.Eventually(t, "a block of ports is free", func() error {
 		for _, n := range rand.Perm(len(portRanges) * blocks) {
 			port = portRanges[n/blocks] + n%blocks*blockPorts
-			lock, err := os.OpenFile(filepath.Join(os.TempDir(), fmt.Sprintf("meridian-test-ports-%d", port)), os.O_CREATE|os.O_RDONLY, 0o644)
+			path := filepath.Join(os.TempDir(), fmt.Sprintf("meridian-test-ports-%d", port))
+			lock, err := os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o644)
 			if err != nil {
 				continue
 			}
 			// Take the lock first: portsFree briefly binds the ports, which could break another
 			// test's node while it restarts.
-			if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil && portsFree(port, regions, nodes) {
+			err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+			if err == nil && portsFree(port, regions, nodes) {
 				t.Cleanup(func() { lock.Close() })
 				return nil
 			}

@@ -42,42 +42,48 @@ type membership struct {
 
 func (m *membership) handle(mux *http.ServeMux) {
 	mux.HandleFunc("GET /v1/members", func(w http.ResponseWriter, _ *http.Request) { reply(w, m.members()) })
-	mux.HandleFunc("POST /v1/members", func(w http.ResponseWriter, r *http.Request) {
-		var next control.Member
-		if err := json.NewDecoder(r.Body).Decode(&next); err != nil {
-			writeError(w, http.StatusBadRequest, err.Error())
-			return
+	mux.HandleFunc("POST /v1/members", m.add)
+	mux.HandleFunc("DELETE /v1/members/{id}", m.remove)
+}
+
+// add adds a non-voter, or promotes one that responds to voter.
+func (m *membership) add(w http.ResponseWriter, r *http.Request) {
+	var next control.Member
+	if err := json.NewDecoder(r.Body).Decode(&next); err != nil {
+		writeError(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	m.change(w, func(list []control.Member) ([]control.Member, string) {
+		i := slices.IndexFunc(list, func(old control.Member) bool { return old.Addr == next.Addr })
+		switch {
+		case i >= 0 && list[i].ID != next.ID:
+			return nil, "the address is taken"
+		case i < 0 && next.Voter:
+			return nil, "no member yet"
+		case i < 0:
+			return append(list, next), ""
+		case !m.memberResponds(next):
+			return nil, "it has not caught up"
 		}
-		m.change(w, func(list []control.Member) ([]control.Member, string) {
-			i := slices.IndexFunc(list, func(old control.Member) bool { return old.Addr == next.Addr })
-			switch {
-			case i >= 0 && list[i].ID != next.ID:
-				return nil, "the address is taken"
-			case i < 0 && next.Voter:
-				return nil, "no member yet"
-			case i < 0:
-				return append(list, next), ""
-			case !m.memberResponds(next):
-				return nil, "it has not caught up"
-			}
-			list[i].Voter = true
-			return list, ""
-		})
+		list[i].Voter = true
+		return list, ""
 	})
-	mux.HandleFunc("DELETE /v1/members/{id}", func(w http.ResponseWriter, r *http.Request) {
-		m.change(w, func(list []control.Member) ([]control.Member, string) {
-			list = slices.DeleteFunc(list, func(old control.Member) bool { return old.ID == r.PathValue("id") })
-			alive := 0
-			for _, left := range list {
-				if m.memberResponds(left) {
-					alive++
-				}
+}
+
+// remove removes a member if a majority of the others respond.
+func (m *membership) remove(w http.ResponseWriter, r *http.Request) {
+	m.change(w, func(list []control.Member) ([]control.Member, string) {
+		list = slices.DeleteFunc(list, func(old control.Member) bool { return old.ID == r.PathValue("id") })
+		alive := 0
+		for _, left := range list {
+			if m.memberResponds(left) {
+				alive++
 			}
-			if alive <= len(list)/2 {
-				return nil, "that is no majority"
-			}
-			return list, ""
-		})
+		}
+		if alive <= len(list)/2 {
+			return nil, "that is no majority"
+		}
+		return list, ""
 	})
 }
 
@@ -109,7 +115,8 @@ func (m *membership) change(w http.ResponseWriter, change func([]control.Member)
 		writeError(w, http.StatusConflict, reason)
 		return
 	}
-	if err := layout.WriteFile(filepath.Join(string(m.root()), layout.RegionOf(m.self.Name), membersFile), list, 0o644); err != nil {
+	path := filepath.Join(string(m.root()), layout.RegionOf(m.self.Name), membersFile)
+	if err := layout.WriteFile(path, list, 0o644); err != nil {
 		writeError(w, http.StatusInternalServerError, err.Error())
 	}
 }
@@ -130,9 +137,11 @@ func (n *node) root() layout.Dir { return layout.Dir(filepath.Join(string(n.dir)
 // isActiveMember reports whether the node is in the Raft membership as a voter or a read replica,
 // which it must be to become ready.
 func (n *node) isActiveMember() bool {
-	return n.isVoter(n.self) || n.self.ReadReplica && slices.ContainsFunc(members(n.root(), n.file, layout.RegionOf(n.self.Name)), func(m control.Member) bool {
-		return m.ID == n.self.ID
-	})
+	if n.isVoter(n.self) {
+		return true
+	}
+	isSelf := func(m control.Member) bool { return m.ID == n.self.ID }
+	return n.self.ReadReplica && slices.ContainsFunc(members(n.root(), n.file, layout.RegionOf(n.self.Name)), isSelf)
 }
 
 // isVoter reports whether other is a Raft voter. Peers are matched by address only, because this
@@ -150,7 +159,8 @@ func (n *node) finishJoin() {
 		return
 	}
 	member := func(m control.Member) bool { return m.ID == n.self.ID }
-	if f.Joining = !slices.ContainsFunc(members(n.root(), n.file, layout.RegionOf(n.self.Name)), member); !f.Joining {
+	f.Joining = !slices.ContainsFunc(members(n.root(), n.file, layout.RegionOf(n.self.Name)), member)
+	if !f.Joining {
 		_ = layout.WriteNode(n.dir, f) // retried on the next readiness check
 	}
 }

@@ -64,7 +64,8 @@ func Node(ctx context.Context, d layout.Dir, name string, log *slog.Logger) erro
 	}
 	n := &node{file: file, dir: d.Node(name)}
 	var ok bool
-	if n.self, ok = file.Node(name); !ok {
+	n.self, ok = file.Node(name)
+	if !ok {
 		return fmt.Errorf("no node %s", name)
 	}
 	own, err := layout.ReadNode(n.dir)
@@ -78,28 +79,34 @@ func Node(ctx context.Context, d layout.Dir, name string, log *slog.Logger) erro
 		log.Error("as it was told, this node ends")
 		os.Exit(CrashCode)
 	}
-	if n.trust, err = trust.Load(d, file, trust.Name{Role: trust.Node, Node: name, ID: n.self.ID}); err != nil {
+	n.trust, err = trust.Load(d, file, trust.Name{Role: trust.Node, Node: name, ID: n.self.ID})
+	if err != nil {
 		return err
 	}
 	n.faults = fault.New(name, fault.Names(file), 1)
-	table, err := fault.Load(d.FaultsFile())
-	if err == nil {
-		err = n.faults.Set(table)
-	}
-	if err != nil {
-		return err
-	}
-	settings, err := replication.LoadSettings(d.DialsFile())
-	if err == nil {
-		err = n.settings.Set(settings)
-	}
-	if err != nil {
+	if err := n.loadFaultsAndSettings(d); err != nil {
 		return err
 	}
 	ctx, n.stop = context.WithCancel(ctx)
 	defer n.stop()
 	log.Info("node started", "node", name)
 	return n.serve(ctx, log)
+}
+
+// loadFaultsAndSettings applies the injected faults and replication settings saved in d.
+func (n *node) loadFaultsAndSettings(d layout.Dir) error {
+	table, err := fault.Load(d.FaultsFile())
+	if err != nil {
+		return err
+	}
+	if err := n.faults.Set(table); err != nil {
+		return err
+	}
+	settings, err := replication.LoadSettings(d.DialsFile())
+	if err != nil {
+		return err
+	}
+	return n.settings.Set(settings)
 }
 
 func (n *node) hasMarker(name string) bool {
@@ -133,13 +140,14 @@ func (n *node) serve(ctx context.Context, log *slog.Logger) error {
 	defer port.Close()
 	serve(port.Admin(), n.admin())
 	serve(port.Front(), n.kms())
-	kms, err := net.Listen("tcp", n.self.KMS) // bound last, as in a real node, so an open KMS port implies a working admin API
-	if err == nil {
-		serve(kms, n.kms())
-	} else {
+	// Bind the KMS port last, as a real node does, so that an open KMS port implies a working admin API.
+	kms, err := net.Listen("tcp", n.self.KMS)
+	if err != nil {
 		n.stop()
+		return errors.Join(err, g.Wait())
 	}
-	return errors.Join(err, g.Wait())
+	serve(kms, n.kms())
+	return g.Wait()
 }
 
 // kms returns the handler for the KMS port. It serves health checks and echoes other requests
@@ -166,7 +174,11 @@ func (n *node) admin() http.Handler {
 	mux.HandleFunc("GET /v1/lag", func(w http.ResponseWriter, _ *http.Request) { reply(w, n.lag()) })
 	mux.HandleFunc("PUT /v1/faults", func(w http.ResponseWriter, r *http.Request) {
 		var t fault.Table
-		if err := json.NewDecoder(r.Body).Decode(&t); err != nil || n.faults.Set(t) != nil {
+		err := json.NewDecoder(r.Body).Decode(&t)
+		if err == nil {
+			err = n.faults.Set(t)
+		}
+		if err != nil {
 			w.WriteHeader(http.StatusBadRequest)
 			return
 		}
@@ -174,14 +186,21 @@ func (n *node) admin() http.Handler {
 	})
 	mux.HandleFunc("PUT /v1/dials", func(w http.ResponseWriter, r *http.Request) {
 		var d replication.Settings
-		if err := json.NewDecoder(r.Body).Decode(&d); err != nil || n.settings.Set(d) != nil {
+		err := json.NewDecoder(r.Body).Decode(&d)
+		if err == nil {
+			err = n.settings.Set(d)
+		}
+		if err != nil {
 			w.WriteHeader(http.StatusBadRequest)
 			return
 		}
 		reply(w, n.settings.Current())
 	})
 	mux.HandleFunc("GET /v1/events", n.events)
-	mux.HandleFunc("POST /v1/layout", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }) // no-op: the fake rereads cluster.json on each use
+	// No-op: the fake rereads cluster.json on each use.
+	mux.HandleFunc("POST /v1/layout", func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusNoContent)
+	})
 	(&membership{node: n}).handle(mux)
 	mux.HandleFunc("POST /v1/shutdown", func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusAccepted)
@@ -245,8 +264,11 @@ func (n *node) lag() []relay.Lag {
 		}
 		l := relay.Lag{From: layout.RegionOf(n.self.Name), To: r.Name, LinkUp: true}
 		for _, rule := range table.Live(time.Now()) {
-			if rule.Kind == fault.Partition && (rule.A == l.From && rule.B == l.To || rule.A == l.To && rule.B == l.From) {
-				l.LinkUp, l.PendingKeys, l.OldestMillis = false, 1, 1500
+			onLink := (rule.A == l.From && rule.B == l.To) || (rule.A == l.To && rule.B == l.From)
+			if rule.Kind == fault.Partition && onLink {
+				l.LinkUp = false
+				l.PendingKeys = 1
+				l.OldestMillis = 1500
 			}
 		}
 		lags = append(lags, l)
@@ -258,7 +280,14 @@ func (n *node) lag() []relay.Lag {
 func (n *node) events(w http.ResponseWriter, r *http.Request) {
 	out := json.NewEncoder(w)
 	for i, at := range []string{"2026-01-01T00:00:00.000Z", "2026-01-01T01:00:00.000Z"} {
-		e := control.Event{Region: layout.RegionOf(n.self.Name), Seq: uint64(i + 1), Time: at, Type: "KeyCreated", Key: fmt.Sprintf("mrk-%032x", i+1), Data: json.RawMessage(`{}`)}
+		e := control.Event{
+			Region: layout.RegionOf(n.self.Name),
+			Seq:    uint64(i + 1),
+			Time:   at,
+			Type:   "KeyCreated",
+			Key:    fmt.Sprintf("mrk-%032x", i+1),
+			Data:   json.RawMessage(`{}`),
+		}
 		if key := r.URL.Query().Get("key"); key == "" || key == e.Key {
 			_ = out.Encode(e)
 		}

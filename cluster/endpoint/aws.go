@@ -17,8 +17,14 @@ type partition struct {
 }
 
 var partitions = map[string]partition{
-	"aws":        {[]string{"amazonaws.com", "api.aws"}, []string{"us-east-1", "eu-west-1", "us-west-2", "eu-central-1", "ap-southeast-2"}},
-	"aws-cn":     {[]string{"amazonaws.com.cn", "api.amazonwebservices.com.cn"}, []string{"cn-north-1", "cn-northwest-1"}},
+	"aws": {
+		[]string{"amazonaws.com", "api.aws"},
+		[]string{"us-east-1", "eu-west-1", "us-west-2", "eu-central-1", "ap-southeast-2"},
+	},
+	"aws-cn": {
+		[]string{"amazonaws.com.cn", "api.amazonwebservices.com.cn"},
+		[]string{"cn-north-1", "cn-northwest-1"},
+	},
 	"aws-us-gov": {[]string{"amazonaws.com", "api.aws"}, []string{"us-gov-west-1", "us-gov-east-1"}},
 	"aws-eusc":   {[]string{"amazonaws.eu", "api.amazonwebservices.eu"}, []string{"eusc-de-east-1"}},
 	"aws-iso":    {[]string{"c2s.ic.gov", "api.aws.ic.gov"}, []string{"us-iso-east-1", "us-iso-west-1"}},
@@ -51,7 +57,8 @@ func (e Endpoint) CheckRegions(regions []string) error {
 			return fmt.Errorf("%.40q is not a Region name such as us-east-1", region)
 		}
 		if want, got := arn.PartitionOf(home), arn.PartitionOf(region); home != "" && got != want {
-			return fmt.Errorf("%s is in partition %s, but the endpoint is in %s: use one partition at a time", region, got, want)
+			return fmt.Errorf("%s is in partition %s, but the endpoint is in %s: use one partition at a time",
+				region, got, want)
 		}
 	}
 	return nil

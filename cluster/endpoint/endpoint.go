@@ -70,15 +70,22 @@ func (a Response) String() string {
 
 // Missing reports whether the response means that the endpoint does not implement the operation.
 func (a Response) Missing() bool {
-	return a.Status == http.StatusNotImplemented || strings.Contains(a.Code, "UnknownOperation") || strings.Contains(a.Code, "NotImplemented") ||
-		a.Status != http.StatusBadRequest && regexp.MustCompile(`(?i)not (yet )?(been )?implemented`).MatchString(a.Message)
+	if a.Status == http.StatusNotImplemented {
+		return true
+	}
+	if strings.Contains(a.Code, "UnknownOperation") || strings.Contains(a.Code, "NotImplemented") {
+		return true
+	}
+	notImplemented := regexp.MustCompile(`(?i)not (yet )?(been )?implemented`)
+	return a.Status != http.StatusBadRequest && notImplemented.MatchString(a.Message)
 }
 
 // CheckURL returns an error unless text is an HTTP or HTTPS URL without a path, query or user.
 func CheckURL(text string) error {
 	u, err := url.Parse(text)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return fmt.Errorf("invalid endpoint %.80q: expected a URL such as http://localhost:4566 or https://kms.us-east-1.amazonaws.com", text)
+	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
+		return fmt.Errorf("invalid endpoint %.80q: expected a URL such as http://localhost:4566 or "+
+			"https://kms.us-east-1.amazonaws.com", text)
 	}
 	if strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil {
 		return fmt.Errorf("invalid endpoint %.80q: use only a scheme, a host and a port", text)
@@ -93,7 +100,9 @@ func (e Endpoint) IsLocal() bool {
 }
 
 // noRedirectClient does not follow redirects, because a SigV4 signature covers the host.
-var noRedirectClient = http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+var noRedirectClient = http.Client{CheckRedirect: func(*http.Request, []*http.Request) error {
+	return http.ErrUseLastResponse
+}}
 
 // ErrNotKMS means that the server responded, but not with the KMS protocol.
 var ErrNotKMS = errors.New("the server does not implement the KMS API")
@@ -132,7 +141,8 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 	if err != nil {
 		return a, err
 	}
-	if a, err = parseResponse(resp, text); err == nil && e.Heard != nil {
+	a, err = parseResponse(resp, text)
+	if err == nil && e.Heard != nil {
 		e.Heard(operation, a.Code)
 	}
 	return a, err
@@ -150,7 +160,7 @@ func parseResponse(resp *http.Response, text []byte) (Response, error) {
 	fields, _ := a.Output.(map[string]any)
 	code, _ := fields["__type"].(string)
 	code = cmp.Or(code, resp.Header.Get("X-Amzn-ErrorType"))
-	code, _, _ = strings.Cut(code, ":")
+	code, _, _ = strings.Cut(code, ":") // the full form is NAMESPACE#CODE:URL
 	a.Code = code[strings.LastIndex(code, "#")+1:]
 	for _, name := range []string{"message", "Message"} {
 		if message, ok := fields[name].(string); ok && a.Message == "" {
@@ -164,7 +174,8 @@ func parseResponse(resp *http.Response, text []byte) (Response, error) {
 		}
 	}
 	if a.Code == "" || a.Status == http.StatusOK {
-		return a, fmt.Errorf("%w: HTTP %d, %s", ErrNotKMS, a.Status, cmp.Or(resp.Header.Get("Content-Type"), "no Content-Type"))
+		contentType := cmp.Or(resp.Header.Get("Content-Type"), "no Content-Type")
+		return a, fmt.Errorf("%w: HTTP %d, %s", ErrNotKMS, a.Status, contentType)
 	}
 	return a, nil
 }
@@ -213,18 +224,20 @@ func (e *APIError) Error() string {
 
 // List calls do for each item on every page of a list. The list is empty if the endpoint lacks the
 // operation. Any other error response is returned as an [*APIError].
-func (e Endpoint) List(ctx context.Context, region, operation string, input map[string]any, field string, do func(item any) error) error {
+func (e Endpoint) List(
+	ctx context.Context, region, operation string, input map[string]any, field string, do func(item any) error,
+) error {
 	input = maps.Clone(input)
 	for range maxPages {
 		a, err := e.Call(ctx, region, operation, input)
 		if err != nil || a.Missing() {
 			return err
 		}
-		items, _ := jsonpath.At(a.Output, field)
-		list, ok := items.([]any)
 		if a.Code != "" {
 			return &APIError{operation, region, a}
 		}
+		items, _ := jsonpath.At(a.Output, field)
+		list, ok := items.([]any)
 		if !ok {
 			return fmt.Errorf("%s in %s: %w: the response has no list %s", operation, region, ErrNotKMS, field)
 		}

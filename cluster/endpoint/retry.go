@@ -38,7 +38,8 @@ func (e Endpoint) Call(ctx context.Context, region, operation string, input any)
 }
 
 func readOnly(operation string) bool {
-	return strings.HasPrefix(operation, "Describe") || strings.HasPrefix(operation, "Get") || strings.HasPrefix(operation, "List")
+	return strings.HasPrefix(operation, "Describe") || strings.HasPrefix(operation, "Get") ||
+		strings.HasPrefix(operation, "List")
 }
 
 // transient reports whether another attempt may succeed. Refused connections and DNS or TLS errors
@@ -51,7 +52,7 @@ func transient(a Response, err error) bool {
 		return errors.As(err, new(timeoutError)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 			errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 	}
-	return a.Code == "ThrottlingException" || a.Status >= http.StatusInternalServerError && !a.Missing()
+	return a.Code == "ThrottlingException" || (a.Status >= http.StatusInternalServerError && !a.Missing())
 }
 
 // timeoutError reports that one attempt exceeded requestTimeout.

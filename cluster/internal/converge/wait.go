@@ -31,8 +31,8 @@ func Wait(ctx context.Context, poll Poll) error {
 		if err != nil {
 			return err
 		}
-		counts := ready && round.counts()
-		if counts {
+		usable := ready && round.counts() // whether the round is evidence for the tracker
+		if usable {
 			t.observe(round)
 		} else {
 			t.skip()
@@ -40,8 +40,9 @@ func Wait(ctx context.Context, poll Poll) error {
 		if t.settled() {
 			return nil
 		}
-		// Few rounds follow without a pause: after the first, each one settles a key or ends a wave.
-		progressed := counts && (first || follows(round, previous)) && !t.waitsForRegions()
+		// Poll again at once after a round that made progress. Such rounds are few: after the first,
+		// each one settles a key or ends a wave.
+		progressed := usable && (first || follows(round, previous)) && !t.waitsForRegions()
 		previous = round
 		if progressed {
 			lastProgress = time.Now()

@@ -46,8 +46,11 @@ func (m *Manager) Add(ctx context.Context, place string, readReplica bool) (resu
 func (m *Manager) targetRegion(place string) (*layout.Region, error) {
 	region, ok := m.File.Region(layout.RegionOf(place))
 	if !ok || (place != region.Name && layout.NodeNumber(place) == 0) {
-		return nil, fmt.Errorf("%w: %q is neither a Region of the cluster (%s) nor a node with a number from 1 to %d, such as %s",
-			client.ErrUsage, place, strings.Join(m.File.Names(), ", "), layout.MaxNodes, layout.NodeName(m.File.Regions[0].Name, 4))
+		return nil, fmt.Errorf(
+			"%w: %q is neither a Region of the cluster (%s) nor a node with a number from 1 to %d, such as %s",
+			client.ErrUsage, place, strings.Join(m.File.Names(), ", "), layout.MaxNodes,
+			layout.NodeName(m.File.Regions[0].Name, 4),
+		)
 	}
 	return region, nil
 }

@@ -17,14 +17,17 @@ import (
 // for a local node. The Region's first node on a remote machine uses the Region's own port, so that
 // all such machines can be configured alike.
 func PlanNode(c *layout.Cluster, r *layout.Region, n int, host string) layout.Node {
-	port, remote, callers := r.Port+n, host != "", c.Host
-	if !remote {
-		host = PeersHost(c)
-	} else if host != PeersHost(c) && !slices.ContainsFunc(r.Nodes, func(other layout.Node) bool { return other.Host() == host }) {
-		port = r.Port
-	}
+	port := r.Port + n
+	remote := host != ""
+	callers := c.Host // the host in the address that clients use
 	if remote {
 		callers = ClientHost(c, host)
+		isUsed := slices.ContainsFunc(r.Nodes, func(other layout.Node) bool { return other.Host() == host })
+		if host != PeersHost(c) && !isUsed {
+			port = r.Port
+		}
+	} else {
+		host = PeersHost(c)
 	}
 	at := func(host string, offset int) string { return net.JoinHostPort(host, strconv.Itoa(port+offset)) }
 	return layout.Node{
@@ -46,7 +49,9 @@ func ClientHost(c *layout.Cluster, host string) string {
 func PeersHost(c *layout.Cluster) string { return cmp.Or(c.ListenPeers, c.Host) }
 
 // hostName matches DNS names. It also allows underscores, which occur in container names.
-var hostName = regexp.MustCompile(`^[A-Za-z0-9_]([-A-Za-z0-9_]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([-A-Za-z0-9_]*[A-Za-z0-9_])?)*$`)
+var hostName = regexp.MustCompile(
+	`^[A-Za-z0-9_]([-A-Za-z0-9_]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([-A-Za-z0-9_]*[A-Za-z0-9_])?)*$`,
+)
 
 // CheckHost returns an error unless host is a DNS name or a specific IP address, without a port.
 func CheckHost(host string) error {
@@ -57,5 +62,8 @@ func CheckHost(host string) error {
 	if valid {
 		return nil
 	}
-	return fmt.Errorf("%.100q is not a valid host: use a DNS name or a specific IP address, such as kms-1.example.com or 10.0.0.1", host)
+	return fmt.Errorf(
+		"%.100q is not a valid host: use a DNS name or a specific IP address, such as kms-1.example.com or 10.0.0.1",
+		host,
+	)
 }

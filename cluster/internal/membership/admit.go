@@ -46,7 +46,9 @@ func (s stage) needsLeader() bool { return s == stageNonMember || s == stageNonv
 
 // String returns a predicate for messages of the form "node NAME ...".
 func (s stage) String() string {
-	return [...]string{"does not respond", "is not a voter yet", "is not a voter yet", "is not ready yet", "is ready"}[s]
+	return [...]string{
+		"does not respond", "is not a voter yet", "is not a voter yet", "is not ready yet", "is ready",
+	}[s]
 }
 
 const (
@@ -66,23 +68,33 @@ func (m *Manager) admit(ctx context.Context, n layout.Node) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	at, lastSeen, lastLog := stageUnreachable, time.Now(), time.Now()
+	at := stageUnreachable // the latest stage that was observed
+	lastSeen := time.Now()
+	lastLog := time.Now()
+	stuck := func(err error) error {
+		return fmt.Errorf("%w: node %s %v (%v)", client.ErrUnknown, n.Name, at, cmp.Or(err, ctx.Err()))
+	}
 	for {
-		now, err := m.advance(ctx, n)
-		if now > stageUnreachable {
-			at, lastSeen = now, time.Now()
+		current, err := m.advance(ctx, n)
+		if current > stageUnreachable {
+			at = current
+			lastSeen = time.Now()
 		}
 		var rejection *control.ResponseError
 		switch {
-		case now == stageReady:
+		case current == stageReady:
 			return nil
 		case errors.As(err, &rejection) && rejection.Status == http.StatusBadRequest:
 			return err
 		case !n.Remote && !m.node(n.Name).Alive():
 			return fmt.Errorf("node %s exited while joining:\n%s", n.Name, m.node(n.Name).LogTail())
-		case time.Since(lastSeen) > unresponsiveTimeout, client.Wait(ctx, pollInterval) != nil:
-			return fmt.Errorf("%w: node %s %v (%v)", client.ErrUnknown, n.Name, at, cmp.Or(err, ctx.Err()))
-		case err != nil && time.Since(lastLog) > progressInterval:
+		case time.Since(lastSeen) > unresponsiveTimeout:
+			return stuck(err)
+		}
+		if waitErr := client.Wait(ctx, pollInterval); waitErr != nil {
+			return stuck(err)
+		}
+		if err != nil && time.Since(lastLog) > progressInterval {
 			lastLog = time.Now()
 			m.Logf("waiting: node %s %v (%v)", n.Name, at, err)
 		}
@@ -98,7 +110,8 @@ func (m *Manager) advance(ctx context.Context, n layout.Node) (stage, error) {
 	if err != nil || !at.needsLeader() {
 		return at, err
 	}
-	if err := leader.AddMember(ctx, control.Member{ID: n.ID, Addr: n.Internal, Voter: at == stageNonvoter}); err != nil {
+	member := control.Member{ID: n.ID, Addr: n.Internal, Voter: at == stageNonvoter}
+	if err := leader.AddMember(ctx, member); err != nil {
 		return at, err
 	}
 	if at == stageNonMember {
@@ -119,7 +132,8 @@ func (m *Manager) observe(ctx context.Context, n layout.Node) (at stage, leader 
 	if err != nil {
 		return stageNonMember, nil, err
 	}
-	if at = stageOf(n, list, s); at > stageUnreachable {
+	at = stageOf(n, list, s)
+	if at > stageUnreachable {
 		err = m.removeDelivered(n)
 	}
 	return at, leader, err
@@ -131,11 +145,13 @@ func (m *Manager) observe(ctx context.Context, n layout.Node) (at stage, leader 
 //
 // load returns a Manager with the current cluster.json, and is called for each poll.
 func RunAdmission(ctx context.Context, load func() *Manager) {
-	admitted, lastLog := map[string]bool{}, time.Now() // keyed by node ID
+	admitted := map[string]bool{} // by node ID
+	lastLog := time.Now()
 	for client.Wait(ctx, admissionInterval) == nil {
 		m := load()
 		for _, region := range m.File.Names() {
-			if err := m.removeStandIn(ctx, region); err != nil && time.Since(lastLog) > progressInterval {
+			err := m.removeStandIn(ctx, region)
+			if err != nil && time.Since(lastLog) > progressInterval {
 				lastLog = time.Now()
 				m.Logf("%v", err)
 			}

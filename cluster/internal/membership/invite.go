@@ -16,7 +16,9 @@ import (
 )
 
 // errTokenUsed means that a single-use invitation token was presented a second time.
-var errTokenUsed = errors.New("this token was already used: each token admits one node; create another with `meridian invite`")
+var errTokenUsed = errors.New(
+	"this token was already used: each token admits one node; create another with `meridian invite`",
+)
 
 // Invite passes a single-use join token to onToken and adds a node on the machine that presents it
 // in time. It rolls the addition back if the node does not become ready.
@@ -28,7 +30,8 @@ func (m *Manager) Invite(
 		return Addition{}, err
 	}
 	if len(m.File.Authority) == 0 {
-		return Addition{}, errors.New("this cluster was created by an earlier release and has no certificate authority: " +
+		return Addition{}, errors.New("this cluster was created by an earlier release and has no certificate " +
+			"authority: " +
 			"run `meridian down` and `meridian up` to create one")
 	}
 	token := trust.NewToken(net.JoinHostPort(PeersHost(m.File), strconv.Itoa(region.Port+layout.InternalOffset)))
@@ -36,10 +39,13 @@ func (m *Manager) Invite(
 		JoinResponse
 		err error
 	}
+	// The server hands the first request to this goroutine and waits for its reply. Whichever of that
+	// request and the timeout sets used first wins.
 	var used atomic.Bool
-	requests, replies := make(chan JoinRequest), make(chan reply)
+	requests := make(chan JoinRequest)
+	replies := make(chan reply)
 	end, err := m.ServeJoins(token, func(req JoinRequest) (JoinResponse, error) {
-		if !used.CompareAndSwap(false, true) {
+		if used.Swap(true) {
 			return JoinResponse{}, errTokenUsed
 		}
 		requests <- req
@@ -47,7 +53,8 @@ func (m *Manager) Invite(
 		return r.JoinResponse, r.err
 	})
 	if err != nil {
-		return Addition{}, fmt.Errorf("cannot listen for a machine to join %s; another invitation may be pending: %w", region.Name, err)
+		return Addition{}, fmt.Errorf("cannot listen for a machine to join %s; another invitation may be pending: %w",
+			region.Name, err)
 	}
 	defer end(ctx)
 	onToken(token.String())
@@ -57,8 +64,9 @@ func (m *Manager) Invite(
 	select {
 	case req = <-requests:
 	case <-waitCtx.Done():
-		if used.CompareAndSwap(false, true) {
-			expired := fmt.Errorf("%w: no machine joined within %v, and the token has expired", client.ErrUnknown, within)
+		if alreadyUsed := used.Swap(true); !alreadyUsed {
+			expired := fmt.Errorf("%w: no machine joined within %v, and the token has expired",
+				client.ErrUnknown, within)
 			return Addition{}, cmp.Or(ctx.Err(), expired)
 		}
 		req = <-requests // a request arrived just before the deadline
@@ -92,14 +100,20 @@ func (m *Manager) addInvited(
 	if err == nil {
 		return result, nil
 	}
-	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout)
-	defer cancel()
-	undoErr := m.evict(undo, n)
-	if undoErr == nil {
-		_, undoErr = m.unregister(undo, n, true)
-	}
-	if undoErr != nil {
-		return result, fmt.Errorf("%w; node %s is still in the cluster, so run `meridian remove %s`: %w", err, n.Name, n.Name, undoErr)
+	if undoErr := m.undoAddition(ctx, n); undoErr != nil {
+		return result, fmt.Errorf("%w; node %s is still in the cluster, so run `meridian remove %s`: %w",
+			err, n.Name, n.Name, undoErr)
 	}
 	return result, fmt.Errorf("node %s did not become ready and was removed from the cluster: %w", n.Name, err)
+}
+
+// undoAddition removes a node that did not become ready, even if ctx is done.
+func (m *Manager) undoAddition(ctx context.Context, n layout.Node) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout)
+	defer cancel()
+	if err := m.evict(ctx, n); err != nil {
+		return err
+	}
+	_, err := m.unregister(ctx, n, true)
+	return err
 }

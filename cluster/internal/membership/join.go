@@ -35,7 +35,8 @@ func Join(ctx context.Context, dir string, token trust.Token, req JoinRequest) (
 		return staged.Install(got.Files)
 	}, nil)
 	if errors.Is(err, datadir.ErrExists) {
-		err = fmt.Errorf("%w: %s already holds a cluster or a node: choose another directory with --data", client.ErrUsage, d)
+		err = fmt.Errorf("%w: %s already holds a cluster or a node: choose another directory with --data",
+			client.ErrUsage, d)
 	}
 	return d, name, err
 }
@@ -65,21 +66,26 @@ func JoinWithRetry(
 		return d, "", err
 	}
 	name, err = datadir.JoinedNode(d)
-	if err == nil && name != "" {
-		name, err = rejoin(ctx, d, name, token, req, note)
-	}
-	if name != "" || err != nil {
+	if err != nil {
 		return d, name, err
 	}
-	for lastMessage := ""; ; {
-		if d, name, err = Join(ctx, dir, token, req); !errors.As(err, new(retryableError)) {
+	if name != "" {
+		name, err = rejoin(ctx, d, name, token, req, note)
+		if err != nil || name != "" {
 			return d, name, err
 		}
-		if now := err.Error(); now != lastMessage {
-			lastMessage = now
-			note("waiting: %s", now)
+	}
+	lastMessage := ""
+	for {
+		d, name, err = Join(ctx, dir, token, req)
+		if !errors.As(err, new(retryableError)) {
+			return d, name, err
 		}
-		if client.Wait(ctx, time.Second) != nil {
+		if message := err.Error(); message != lastMessage {
+			lastMessage = message
+			note("waiting: %s", message)
+		}
+		if waitErr := client.Wait(ctx, time.Second); waitErr != nil {
 			return d, "", err
 		}
 	}
@@ -92,7 +98,9 @@ const rejoinTimeout = time.Minute
 // rejoin asks the coordinator host whether the node in d is still in the cluster. If the Region was
 // recovered without it, rejoin moves the old files aside and stores a new node. If the coordinator
 // gives no verdict, the machine keeps its node.
-func rejoin(ctx context.Context, d layout.Dir, name string, token trust.Token, req JoinRequest, note func(string, ...any)) (string, error) {
+func rejoin(
+	ctx context.Context, d layout.Dir, name string, token trust.Token, req JoinRequest, note func(string, ...any),
+) (string, error) {
 	f, err := layout.ReadNode(d.Node(name))
 	if err != nil {
 		return name, nil // the node reports the error itself at startup
@@ -102,8 +110,7 @@ func rejoin(ctx context.Context, d layout.Dir, name string, token trust.Token, r
 	defer cancel()
 	for {
 		got, err := requestJoin(reqCtx, token, req)
-		switch {
-		case err == nil && len(got.Files) > 0:
+		if err == nil && len(got.Files) > 0 {
 			aside, err := datadir.MoveJoinedAside(d)
 			if err != nil {
 				return "", err
@@ -111,7 +118,11 @@ func rejoin(ctx context.Context, d layout.Dir, name string, token trust.Token, r
 			note("node %s (%s) is no longer in the cluster. Its files were moved to %s; "+
 				"they contain keys, so delete them when you no longer need them", name, f.ID, aside)
 			return got.Node, datadir.Create(d, func(staged layout.Dir) error { return staged.Install(got.Files) }, nil)
-		case !errors.As(err, new(busyError)) || client.Wait(reqCtx, time.Second) != nil:
+		}
+		if !errors.As(err, new(busyError)) {
+			return name, ctx.Err()
+		}
+		if err := client.Wait(reqCtx, time.Second); err != nil {
 			return name, ctx.Err()
 		}
 	}
@@ -133,13 +144,20 @@ func requestJoin(ctx context.Context, token trust.Token, req JoinRequest) (got J
 	}
 	r.Header.Set("Authorization", token.Bearer())
 	transport := network.HTTP(req.Network)
-	transport.TLSClientConfig, transport.DisableKeepAlives = token.Client(), true
+	transport.TLSClientConfig = token.Client()
+	transport.DisableKeepAlives = true
 	resp, err := (&http.Client{Transport: transport}).Do(r)
 	if err != nil {
 		return got, retryableError{fmt.Errorf("cannot reach the cluster: %w. "+
 			"Check that `meridian invite` is still running and that no firewall blocks this machine", err)}
 	}
 	defer resp.Body.Close()
+	return readJoinResponse(resp)
+}
+
+// readJoinResponse decodes the response to a join request. It returns a retryableError if another
+// attempt may succeed.
+func readJoinResponse(resp *http.Response) (got JoinResponse, err error) {
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxJoinResponse+1))
 	switch {
 	case err != nil:

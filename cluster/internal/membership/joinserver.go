@@ -98,7 +98,8 @@ func (m *Manager) packNode(n layout.Node, attempt string) (w JoinResponse, err e
 // voted and then lost its disk, so reusing its ID could cast a second vote in one Raft term.
 func (m *Manager) canDeliver(n layout.Node, attempt string) bool {
 	f, err := layout.ReadNode(m.Dir.Node(n.Name))
-	return err == nil && f.ID == n.ID && datadir.Exists(m.Dir.Node(n.Name).Keystore()) && (f.TakenBy == "" || f.TakenBy == attempt)
+	return err == nil && f.ID == n.ID && datadir.Exists(m.Dir.Node(n.Name).Keystore()) &&
+		(f.TakenBy == "" || f.TakenBy == attempt)
 }
 
 // removeDelivered erases the coordinator's copy of a remote node's directory once the node is
@@ -126,7 +127,9 @@ func (m *Manager) removeDelivered(n layout.Node) error {
 
 // ServeJoins starts a TLS server that authenticates join requests with token and passes them to
 // handle. The returned function shuts the server down.
-func (m *Manager) ServeJoins(token trust.Token, handle func(JoinRequest) (JoinResponse, error)) (end func(context.Context), err error) {
+func (m *Manager) ServeJoins(
+	token trust.Token, handle func(JoinRequest) (JoinResponse, error),
+) (end func(context.Context), err error) {
 	host, port, err := net.SplitHostPort(token.Addr)
 	if err != nil {
 		return nil, err
@@ -165,11 +168,11 @@ func joinHandler(token trust.Token, handle func(JoinRequest) (JoinResponse, erro
 		if req.Host == "" {
 			req.Host, _, _ = net.SplitHostPort(r.RemoteAddr) // RemoteAddr is always host:port
 		}
-		err := CheckHost(req.Host)
-		var resp JoinResponse
-		if err == nil {
-			resp, err = handle(req)
+		if err := CheckHost(req.Host); err != nil {
+			http.Error(w, err.Error(), http.StatusConflict)
+			return
 		}
+		resp, err := handle(req)
 		switch {
 		case errors.Is(err, errTokenUsed):
 			http.Error(w, err.Error(), http.StatusGone)
@@ -190,9 +193,10 @@ func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (w JoinRespon
 	if !ok {
 		return w, fmt.Errorf("the cluster has no Region %.80q: choose one with --region", req.Region)
 	}
-	if req.Has != "" {
+	if req.Has != "" { // the machine already has a node, and keeps it if the Region still lists it
 		listed := slices.IndexFunc(region.Nodes, func(n layout.Node) bool { return n.ID == req.Has })
-		if datadir.Exists(datadir.NodeStaging(m.Dir, region.Name)) { // a recovery that drops this node may be in progress
+		// A recovery that drops this node may be in progress.
+		if datadir.Exists(datadir.NodeStaging(m.Dir, region.Name)) {
 			unlock, err := m.tryLockRegion(region.Name)
 			if err != nil {
 				return w, err
@@ -203,13 +207,12 @@ func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (w JoinRespon
 			return JoinResponse{Node: region.Nodes[listed].Name}, nil
 		}
 	}
-	at := func(r *layout.Region) int {
-		return slices.IndexFunc(r.Nodes, func(n layout.Node) bool { return n.Remote && n.Host() == req.Host })
-	}
-	waits := func(i int) bool { return i >= 0 && m.canDeliver(region.Nodes[i], req.Attempt) }
-	if region.Bootstrapped && !waits(at(region)) {
+	existing, found := remoteNodeAt(region, req.Host)
+	prepared := found && m.canDeliver(existing, req.Attempt)
+	if region.Bootstrapped && !prepared {
 		if _, err := m.client().Leader(ctx, region); err != nil {
-			return w, fmt.Errorf("%w and cannot accept nodes: run `meridian status` on the coordinator host for advice", err)
+			return w, fmt.Errorf("%w and cannot accept nodes: run `meridian status` on the coordinator host for advice",
+				err)
 		}
 	}
 	unlock, err := m.tryLockRegion(region.Name)
@@ -218,26 +221,47 @@ func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (w JoinRespon
 	}
 	defer unlock()
 	region, _ = m.File.Region(req.Region) // Regions are never removed
-	var n layout.Node
-	if i := at(region); i < 0 {
+	n, err := m.assignNode(ctx, region, req)
+	if err != nil {
+		return w, err
+	}
+	m.Logf("assigned node %s to %s", n.Name, req.Host)
+	return m.packNode(n, req.Attempt)
+}
+
+// remoteNodeAt returns the Region's node on a remote host.
+func remoteNodeAt(r *layout.Region, host string) (layout.Node, bool) {
+	i := slices.IndexFunc(r.Nodes, func(n layout.Node) bool { return n.Remote && n.Host() == host })
+	if i < 0 {
+		return layout.Node{}, false
+	}
+	return r.Nodes[i], true
+}
+
+// assignNode returns the node for a joining machine, provisioning it unless it is already prepared.
+// The caller must hold the Region's lock.
+func (m *Manager) assignNode(ctx context.Context, region *layout.Region, req JoinRequest) (layout.Node, error) {
+	n, found := remoteNodeAt(region, req.Host)
+	if !found {
 		place := region.Name
 		for _, slot := range region.Awaits {
 			if slot.Host == req.Host {
 				place = slot.Name
 			}
 		}
-		n, err = m.provisionNew(ctx, place, false, req.Host)
-	} else if n = region.Nodes[i]; !waits(i) {
-		if _, err := m.client().NodeStatus(ctx, n.Name); err == nil {
-			return w, fmt.Errorf("node %s is still running at %s, so another machine cannot replace it", n.Name, req.Host)
-		}
-		if n, _, err = m.provision(ctx, n); err != nil {
-			err = fmt.Errorf("node %s needs a new ID, because it may already have run and voted at %s: %w", n.Name, req.Host, err)
-		}
+		return m.provisionNew(ctx, place, false, req.Host)
 	}
+	if m.canDeliver(n, req.Attempt) {
+		return n, nil
+	}
+	// The machine has lost the node's files, so the node must be replaced.
+	if _, err := m.client().NodeStatus(ctx, n.Name); err == nil {
+		return n, fmt.Errorf("node %s is still running at %s, so another machine cannot replace it", n.Name, req.Host)
+	}
+	n, _, err := m.provision(ctx, n)
 	if err != nil {
-		return w, err
+		return n, fmt.Errorf("node %s needs a new ID, because it may already have run and voted at %s: %w",
+			n.Name, req.Host, err)
 	}
-	m.Logf("assigned node %s to %s", n.Name, req.Host)
-	return m.packNode(n, req.Attempt)
+	return n, nil
 }

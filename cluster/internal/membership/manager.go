@@ -74,18 +74,21 @@ func (m *Manager) UpdateRegion(name string, change func(*layout.Region)) error {
 
 // members fetches a Region's Raft configuration from its leader, retrying for up to leaderTimeout
 // to ride out an election.
-func (m *Manager) members(ctx context.Context, region string) (leader *control.Client, list []control.Member, err error) {
+func (m *Manager) members(
+	ctx context.Context, region string,
+) (leader *control.Client, list []control.Member, err error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	r, _ := m.File.Region(region)
 	for {
-		if leader, err = m.client().Leader(ctx, r); err == nil {
+		leader, err = m.client().Leader(ctx, r)
+		if err == nil {
 			list, err = leader.Members(ctx)
 		}
 		if err == nil {
 			return leader, list, nil
 		}
-		if client.Wait(ctx, pollInterval) != nil {
+		if waitErr := client.Wait(ctx, pollInterval); waitErr != nil {
 			return nil, nil, fmt.Errorf("%w: %w: membership changes require a running majority of the Region's nodes",
 				client.ErrUnknown, err)
 		}

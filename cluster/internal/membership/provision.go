@@ -16,11 +16,15 @@ import (
 
 // provisionNew allocates a name and ports for a new node and provisions it. host is the address of
 // the node's machine, or empty for a local node.
-func (m *Manager) provisionNew(ctx context.Context, place string, readReplica bool, host string) (n layout.Node, err error) {
+func (m *Manager) provisionNew(
+	ctx context.Context, place string, readReplica bool, host string,
+) (n layout.Node, err error) {
 	region, _ := m.File.Region(layout.RegionOf(place))
 	number := layout.NodeNumber(place)
-	if number == 0 {
-		for number = 1; slices.Contains(region.Names(), layout.NodeName(region.Name, number)); number++ {
+	if number == 0 { // take the lowest free number
+		number = 1
+		for slices.Contains(region.Names(), layout.NodeName(region.Name, number)) {
+			number++
 		}
 	}
 	if number > layout.MaxNodes {
@@ -66,17 +70,24 @@ func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.N
 	if err := os.Rename(temp, string(m.Dir.Node(n.Name))); err != nil {
 		return n, aside, err
 	}
-	if err := m.UpdateRegion(layout.RegionOf(n.Name), func(region *layout.Region) {
-		region.Bootstrapped = true // see checkBootstrapped
-		region.Awaits = slices.DeleteFunc(region.Awaits, func(slot layout.Awaited) bool { return slot.Name == n.Name })
-		region.Nodes = append(slices.DeleteFunc(region.Nodes, func(old layout.Node) bool { return old.Name == n.Name }), n)
-		slices.SortFunc(region.Nodes, func(x, y layout.Node) int { return layout.NodeNumber(x.Name) - layout.NodeNumber(y.Name) })
-	}); err != nil {
+	err = m.UpdateRegion(layout.RegionOf(n.Name), func(region *layout.Region) { register(region, n) })
+	if err != nil {
 		return n, aside, err
 	}
 	m.Logf("node %s has ID %s", n.Name, n.ID)
 	m.Cluster.PushLayout(ctx)
 	return n, aside, nil
+}
+
+// register lists n in region, in place of any node or reserved slot of the same name.
+func register(region *layout.Region, n layout.Node) {
+	region.Bootstrapped = true // see checkBootstrapped
+	region.Awaits = slices.DeleteFunc(region.Awaits, func(slot layout.Awaited) bool { return slot.Name == n.Name })
+	region.Nodes = slices.DeleteFunc(region.Nodes, func(old layout.Node) bool { return old.Name == n.Name })
+	region.Nodes = append(region.Nodes, n)
+	slices.SortFunc(region.Nodes, func(x, y layout.Node) int {
+		return layout.NodeNumber(x.Name) - layout.NodeNumber(y.Name)
+	})
 }
 
 // checkBootstrapped rejects a membership change while another node of the Region may never have
@@ -90,8 +101,10 @@ func (m *Manager) checkBootstrapped(ctx context.Context, except layout.Node) err
 	statuses := m.client().Statuses(ctx, region)
 	for _, n := range region.Nodes {
 		if n.Name != except.Name && !statuses[n.Name].Ready {
-			return fmt.Errorf("%s has never fully started: start its other nodes first with `meridian up` (%s is not ready)",
-				region.Name, n.Name)
+			return fmt.Errorf(
+				"%s has never fully started: start its other nodes first with `meridian up` (%s is not ready)",
+				region.Name, n.Name,
+			)
 		}
 	}
 	return nil
@@ -113,7 +126,14 @@ func (m *Manager) stageNodeDir(n layout.Node) (temp string, err error) {
 	if err := os.Mkdir(temp, 0o700); err != nil {
 		return "", err
 	}
-	f := layout.NodeFile{Format: layout.Format, ClusterID: m.File.ID, Region: region.Name, Name: n.Name, ID: n.ID, Joining: true}
+	f := layout.NodeFile{
+		Format:    layout.Format,
+		ClusterID: m.File.ID,
+		Region:    region.Name,
+		Name:      n.Name,
+		ID:        n.ID,
+		Joining:   true,
+	}
 	return temp, datadir.WriteNode(layout.NodeDir(temp), ring, lock, f)
 }
 
@@ -129,7 +149,8 @@ func (m *Manager) retireNodeDir(name, suffix string) (aside string, err error) {
 		m.Logf("moved the old node directory to %s, but could not erase its key ring; "+
 			"delete the directory, or it will keep decrypting deleted keys: %v", aside, erased)
 	default:
-		m.Logf("moved the old node directory to %s and erased its key ring; delete it when you no longer need it", aside)
+		m.Logf("moved the old node directory to %s and erased its key ring; delete it when you no longer need it",
+			aside)
 	}
 	return aside, nil
 }

@@ -35,7 +35,8 @@ func (m *Manager) Remove(ctx context.Context, name string, deleteDir bool) (resu
 	}
 	defer unlock()
 	if region, _ := m.File.Region(layout.RegionOf(name)); !n.ReadReplica && len(region.Voters()) == 1 {
-		return result, fmt.Errorf("cannot remove node %s: it is the only voter of %s, and 0 voters would be left", name, region.Name)
+		return result, fmt.Errorf("cannot remove node %s: it is the only voter of %s, and 0 voters would be left",
+			name, region.Name)
 	}
 	result = Removal{Name: name, ID: n.ID}
 	if err := m.evict(ctx, n); err != nil {
@@ -63,18 +64,23 @@ func (m *Manager) evict(ctx context.Context, n layout.Node) error {
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(list, func(member control.Member) bool { return member.ID == n.ID || member.Addr == n.Internal })
+		i := slices.IndexFunc(list, func(member control.Member) bool {
+			return member.ID == n.ID || member.Addr == n.Internal
+		})
 		if i < 0 {
 			return m.Cluster.StopEvicted(ctx, n.Name)
 		}
-		var rejection *control.ResponseError
-		switch err := leader.RemoveMember(changeCtx, list[i].ID); {
-		case err == nil:
+		err = leader.RemoveMember(changeCtx, list[i].ID)
+		if err == nil {
 			m.Logf("%s: removed member %s from the Raft group", region, list[i].ID)
+			continue
+		}
 		// Only a conflict is a definite rejection. After other errors the removal may still commit.
-		case errors.As(err, &rejection) && rejection.Status == http.StatusConflict:
-			return fmt.Errorf("node %s was not removed, because %s cannot safely continue without it right now: %w", n.Name, region, err)
-		case client.Wait(changeCtx, pollInterval) != nil:
+		if rejection, ok := errors.AsType[*control.ResponseError](err); ok && rejection.Status == http.StatusConflict {
+			return fmt.Errorf("node %s was not removed, because %s cannot safely continue without it right now: %w",
+				n.Name, region, err)
+		}
+		if waitErr := client.Wait(changeCtx, pollInterval); waitErr != nil {
 			return fmt.Errorf("%w: node %s may still be a member of %s: %w", client.ErrUnknown, n.Name, region, err)
 		}
 	}
@@ -84,7 +90,8 @@ func (m *Manager) evict(ctx context.Context, n layout.Node) error {
 // cluster.json, and clears its injected faults.
 func (m *Manager) unregister(ctx context.Context, n layout.Node, deleteDir bool) (aside string, err error) {
 	if deleteDir {
-		if err = datadir.ArchiveAuditLog(string(m.Dir.Node(n.Name)), time.Now()); err == nil {
+		err = datadir.ArchiveAuditLog(string(m.Dir.Node(n.Name)), time.Now())
+		if err == nil {
 			err = datadir.Erase(string(m.Dir.Node(n.Name)))
 		}
 	} else {
@@ -94,11 +101,13 @@ func (m *Manager) unregister(ctx context.Context, n layout.Node, deleteDir bool)
 		return aside, err
 	}
 	if n.Remote {
-		m.Logf("delete the directory of %s on its machine: it holds the key ring of %s", n.Name, layout.RegionOf(n.Name))
+		m.Logf("delete the directory of %s on its machine: it holds the key ring of %s",
+			n.Name, layout.RegionOf(n.Name))
 	}
-	if err := m.UpdateRegion(layout.RegionOf(n.Name), func(region *layout.Region) {
+	err = m.UpdateRegion(layout.RegionOf(n.Name), func(region *layout.Region) {
 		region.Nodes = slices.DeleteFunc(region.Nodes, func(old layout.Node) bool { return old.Name == n.Name })
-	}); err != nil {
+	})
+	if err != nil {
 		return aside, err
 	}
 	m.Cluster.PushLayout(ctx)

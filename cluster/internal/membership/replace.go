@@ -31,7 +31,8 @@ func (m *Manager) Replace(ctx context.Context, name string, force bool) (result 
 			"with an empty directory; otherwise run `meridian remove %s`, then `meridian invite %s`",
 			client.ErrUsage, name, name, region.Name)
 	case len(region.Nodes) == 1:
-		return result, fmt.Errorf("node %s is the only node of %s: there is no other node to rebuild it from", name, region.Name)
+		return result, fmt.Errorf("node %s is the only node of %s: there is no other node to rebuild it from",
+			name, region.Name)
 	}
 	p, runs := m.node(name).Find()
 	resuming := false
@@ -39,11 +40,14 @@ func (m *Manager) Replace(ctx context.Context, name string, force bool) (result 
 		_, resuming = m.findJoining(ctx, name, n.ReadReplica)
 	}
 	if runs && !resuming && !force {
-		return result, fmt.Errorf("node %s is running (process %d): stop it first if its disk is faulty, or use --force", name, p.PID)
+		return result, fmt.Errorf(
+			"node %s is running (process %d): stop it first if its disk is faulty, or use --force", name, p.PID,
+		)
 	}
 	result = Replacement{Name: name, OldID: n.ID}
 	if !runs {
-		if err := m.Cluster.CheckPorts(n); err != nil { // wait for a process that exits because its directory was deleted
+		// Wait for a process that exits because its directory was deleted.
+		if err := m.Cluster.CheckPorts(n); err != nil {
 			return result, err
 		}
 	}

@@ -29,7 +29,8 @@ func (m *Manager) RegionRing(region *layout.Region, except string) (*keyring.Rin
 		sameOwner := ring.ClusterID() == m.File.ID && ring.Region() == region.Name
 		sameKeys := bytes.Equal(public.Signing, region.SigningKey) && public.NKey == region.NKey
 		if !sameOwner || !sameKeys {
-			reasons = fmt.Errorf("the key ring of node %s does not match the public keys of %s in cluster.json", n.Name, region.Name)
+			reasons = fmt.Errorf("the key ring of node %s does not match the public keys of %s in cluster.json",
+				n.Name, region.Name)
 			continue
 		}
 		return ring, nil

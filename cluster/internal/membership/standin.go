@@ -15,7 +15,8 @@ import (
 // AddStandIn gives a Region without nodes a temporary local node.
 func AddStandIn(c *layout.Cluster, r *layout.Region) {
 	taken := func(number int) bool {
-		return slices.ContainsFunc(r.Awaits, func(slot layout.Awaited) bool { return slot.Name == layout.NodeName(r.Name, number) })
+		name := layout.NodeName(r.Name, number)
+		return slices.ContainsFunc(r.Awaits, func(slot layout.Awaited) bool { return slot.Name == name })
 	}
 	number := 1
 	for number < layout.MaxNodes && taken(number) {
@@ -42,7 +43,8 @@ func (m *Manager) removeStandIn(ctx context.Context, region string) error {
 		return nil
 	}
 	defer unlock()
-	if r, _ = m.File.Region(region); len(r.Awaits) > 0 {
+	r, _ = m.File.Region(region)
+	if len(r.Awaits) > 0 {
 		return nil
 	}
 	if n, ok := m.File.Node(r.StandIn); ok {

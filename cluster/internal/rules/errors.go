@@ -15,17 +15,21 @@ import (
 var messages = map[string]string{
 	kmsapi.AccessDeniedException: "User: arn:{partition}:iam::{account}:root is not authorized to perform: " +
 		"kms:{operation} on resource: {key} because no resource-based policy allows the kms:{operation} action",
-	kmsapi.AlreadyExistsException:       "{key} already exists",
-	kmsapi.DependencyTimeoutException:   "The system timed out while trying to fulfill the request. You can retry the request.",
+	kmsapi.AlreadyExistsException: "{key} already exists",
+	kmsapi.DependencyTimeoutException: "The system timed out while trying to fulfill the request. " +
+		"You can retry the request.",
 	kmsapi.DisabledException:            "{key} is disabled.",
 	kmsapi.DryRunOperationException:     "The request would have succeeded, but the DryRun option is set.",
 	kmsapi.ExpiredTokenException:        "The security token included in the request is expired",
 	kmsapi.IncompleteSignatureException: "The request signature does not conform to AWS standards.",
-	kmsapi.IncorrectKeyException:        "The key ID in the request does not identify a CMK that can perform this operation.",
-	kmsapi.InvalidCiphertextException:   "", // AWS sends no message
-	kmsapi.InvalidSignatureException: "The request signature we calculated does not match the signature you provided. " +
+	kmsapi.IncorrectKeyException: "The key ID in the request does not identify a CMK that can perform this " +
+		"operation.",
+	kmsapi.InvalidCiphertextException: "", // AWS sends no message
+	kmsapi.InvalidSignatureException: "The request signature we calculated does not match the signature you " +
+		"provided. " +
 		"Check your AWS Secret Access Key and signing method. Consult the service documentation for details.",
-	kmsapi.KMSInternalException:     "The request was rejected because of an internal failure. The request can be retried.",
+	kmsapi.KMSInternalException: "The request was rejected because of an internal failure. " +
+		"The request can be retried.",
 	kmsapi.KMSInvalidStateException: "{key} is pending deletion.",
 	kmsapi.KeyUnavailableException: "The request was rejected because the specified KMS key was not available. " +
 		"You can retry the request.",
@@ -34,10 +38,12 @@ var messages = map[string]string{
 	kmsapi.NotAuthorizedException:              "You do not have permission to perform this action.",
 	kmsapi.NotFoundException:                   "Key '{key}' does not exist",
 	kmsapi.SerializationException:              "",
-	kmsapi.ThrottlingException:                 "You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls.",
-	kmsapi.UnknownOperationException:           "",
-	kmsapi.UnrecognizedClientException:         "The security token included in the request is invalid.",
-	kmsapi.ValidationException:                 "The input fails to satisfy the constraints specified by an AWS service.",
+	kmsapi.ThrottlingException: "You have exceeded the rate at which you may call KMS. " +
+		"Reduce the frequency of your calls.",
+	kmsapi.UnknownOperationException:   "",
+	kmsapi.UnrecognizedClientException: "The security token included in the request is invalid.",
+	kmsapi.ValidationException: "The input fails to satisfy the constraints specified by an AWS " +
+		"service.",
 }
 
 // commonErrors holds the errors that AWS lists as common to all services under names that Meridian
@@ -46,8 +52,10 @@ var commonErrors = map[string]struct {
 	status  int
 	message string
 }{
-	"IncompleteSignature":            {400, "The request signature is incomplete."},
-	"InternalFailure":                {500, "The request processing has failed because of an unknown error, exception or failure."},
+	"IncompleteSignature": {400, "The request signature is incomplete."},
+	"InternalFailure": {
+		500, "The request processing has failed because of an unknown error, exception or failure.",
+	},
 	"InvalidAction":                  {400, "The requested operation is invalid."},
 	"InvalidClientTokenId":           {403, "The security token included in the request is invalid."},
 	"InvalidParameterCombination":    {400, "The request has parameters that must not be used together."},
@@ -111,7 +119,9 @@ func defaultMessage(code string, req *Request) string {
 		} else if code == kmsapi.NotFoundException {
 			message = "Alias {key} is not found."
 		}
-		resource = strings.Join([]string{"arn", partition, "kms", cmp.Or(k.region, req.Region), cmp.Or(k.account, account), k.name}, ":")
+		region := cmp.Or(k.region, req.Region)
+		owner := cmp.Or(k.account, account)
+		resource = strings.Join([]string{"arn", partition, "kms", region, owner, k.name}, ":")
 	}
 	return strings.NewReplacer(
 		"{key}", resource, "{partition}", partition, "{account}", account, "{operation}", req.Operation,

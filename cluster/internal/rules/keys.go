@@ -55,9 +55,9 @@ func ParseFields(object []byte) (f Fields) {
 		case '"':
 			end := closingQuote(object, i)
 			switch {
-			case end < 0:
+			case end < 0: // an unterminated string
 				return f
-			case depth != 1:
+			case depth != 1: // a string in a nested value
 			case name == nil:
 				name = unquote(object[i : end+1])
 			default:

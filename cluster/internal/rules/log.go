@@ -178,7 +178,9 @@ func (l *Log) Append(req *Request, resp Response, start time.Time) {
 	}
 	l.last++
 	call.Seq = l.last
-	s.call, s.text = call, appendBounded(s.text[:0], req.Account)
+	s.call = call
+	// The variable-length fields share one reused buffer, and s.ends marks their boundaries.
+	s.text = appendBounded(s.text[:0], req.Account)
 	s.ends[0] = len(s.text)
 	s.text = appendBounded(s.text, key)
 	s.ends[1] = len(s.text)

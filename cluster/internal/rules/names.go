@@ -64,7 +64,8 @@ func (r *Rule) validateCaller() error {
 		return fmt.Errorf("caller must be an access key ID or the ARN of a user, role or session, "+
 			"such as arn:aws:iam::111122223333:role/app, not %.100q", r.Caller)
 	case r.Account != "" && r.Account != part[2]:
-		return fmt.Errorf("the caller is not in account %s, so the rule would match nothing: omit the account", r.Account)
+		return fmt.Errorf("the caller is not in account %s, so the rule would match nothing: omit the account",
+			r.Account)
 	}
 	return nil
 }

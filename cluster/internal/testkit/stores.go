@@ -34,18 +34,26 @@ func ConnectStore(u User, store string) {
 func AwaitConnected(u User, store string) {
 	u.T.Helper()
 	Eventually(u.T, "the store is connected", func() error {
-		out, err := u.DescribeCustomKeyStores(u.T.Context(), &kms.DescribeCustomKeyStoresInput{CustomKeyStoreId: &store})
-		if err == nil && out.CustomKeyStores[0].ConnectionState != types.ConnectionStateTypeConnected {
-			err = fmt.Errorf("custom key store connection state is %s %s", out.CustomKeyStores[0].ConnectionState, out.CustomKeyStores[0].ConnectionErrorCode)
+		in := &kms.DescribeCustomKeyStoresInput{CustomKeyStoreId: &store}
+		out, err := u.DescribeCustomKeyStores(u.T.Context(), in)
+		if err != nil {
+			return err
 		}
-		return err
+		if s := out.CustomKeyStores[0]; s.ConnectionState != types.ConnectionStateTypeConnected {
+			return fmt.Errorf("custom key store connection state is %s %s", s.ConnectionState, s.ConnectionErrorCode)
+		}
+		return nil
 	})
 }
 
 // CreateExternalKey creates a KMS key backed by a key in an external key store and returns its ID.
 func CreateExternalKey(u User, store, external string) string {
 	u.T.Helper()
-	out, err := u.CreateKey(u.T.Context(), &kms.CreateKeyInput{Origin: types.OriginTypeExternalKeyStore, CustomKeyStoreId: &store, XksKeyId: &external})
+	out, err := u.CreateKey(u.T.Context(), &kms.CreateKeyInput{
+		Origin:           types.OriginTypeExternalKeyStore,
+		CustomKeyStoreId: &store,
+		XksKeyId:         &external,
+	})
 	must(u.T, err)
 	return *out.KeyMetadata.KeyId
 }

@@ -68,7 +68,13 @@ func Start(t testing.TB, opts ...Option) *KMS {
 		api, err = sharedServer(&o)
 		OK(t, err)
 	}
-	k := &KMS{faults: new([]fault), URL: api.URL, api: api, account: cmp.Or(o.account, defaultAccount), private: private}
+	k := &KMS{
+		faults:  new([]fault),
+		URL:     api.URL,
+		api:     api,
+		account: cmp.Or(o.account, defaultAccount),
+		private: private,
+	}
 	if !private && o.account == "" && o.seedFile == "" {
 		k.account = newAccount(t)
 	}
@@ -81,7 +87,15 @@ func (k *KMS) For(t testing.TB) *KMS {
 	t.Helper()
 	log, err := k.api.Calls(t.Context(), rules.Filter{After: math.MaxUint64})
 	OK(t, err)
-	sub := &KMS{faults: new([]fault), URL: k.URL, t: t, api: k.api, account: k.account, private: k.private, after: log.Last}
+	sub := &KMS{
+		faults:  new([]fault),
+		URL:     k.URL,
+		t:       t,
+		api:     k.api,
+		account: k.account,
+		private: k.private,
+		after:   log.Last,
+	}
 	t.Cleanup(func() {
 		t.Helper()
 		if err := sub.undo(func(fault) bool { return true }); err != nil {

@@ -87,7 +87,9 @@ func (k *KMS) StartRegion(region string) {
 func (k *KMS) Partition(a, b string) {
 	k.t.Helper()
 	OK(k.t, k.api.Partition(k.t.Context(), controlapi.Partition{Regions: []string{a, b}}))
-	k.track(fault{kind: partitionFault, undo: func(ctx context.Context) error { return k.api.RemovePartition(ctx, a, b) }})
+	k.track(fault{kind: partitionFault, undo: func(ctx context.Context) error {
+		return k.api.RemovePartition(ctx, a, b)
+	}})
 }
 
 // Heal removes the rules, partitions and outages that were set through k.
@@ -136,7 +138,8 @@ func (k *KMS) set(route string, value any) {
 	var previous json.RawMessage
 	OK(k.t, k.api.Do(k.t.Context(), http.MethodGet, route, nil, &previous))
 	OK(k.t, k.api.Do(k.t.Context(), http.MethodPut, route, value, nil))
-	k.track(fault{settingFault, route, func(ctx context.Context) error { return k.api.Do(ctx, http.MethodPut, route, previous, nil) }})
+	undo := func(ctx context.Context) error { return k.api.Do(ctx, http.MethodPut, route, previous, nil) }
+	k.track(fault{settingFault, route, undo})
 }
 
 // AdvanceClock moves every Region's clock forward by d, a whole number of seconds, and returns the

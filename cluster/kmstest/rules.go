@@ -169,7 +169,8 @@ type CallFilter struct {
 // overwritten any.
 func (k *KMS) Calls(f CallFilter) []Call {
 	k.t.Helper()
-	log, err := k.api.Calls(context.WithoutCancel(k.t.Context()), rules.Filter{Account: k.scope(), Operation: f.Operation, Region: f.Region, After: k.after})
+	filter := rules.Filter{Account: k.scope(), Operation: f.Operation, Region: f.Region, After: k.after}
+	log, err := k.api.Calls(context.WithoutCancel(k.t.Context()), filter)
 	OK(k.t, err)
 	if log.Dropped > 0 {
 		k.t.Fatalf("the list of calls is incomplete: the server's log is bounded and has dropped up to %d", log.Dropped)
@@ -177,8 +178,17 @@ func (k *KMS) Calls(f CallFilter) []Call {
 	calls := make([]Call, len(log.Calls))
 	for i, c := range log.Calls {
 		calls[i] = Call{
-			Time: c.Time, Region: c.Region, Account: c.Account, Operation: c.Operation, KeyID: c.KeyID, Status: c.Status, Error: c.Error,
-			Injected: Effect(c.Injected), RequestID: c.RequestID, InvocationID: c.InvocationID, Latency: time.Duration(c.LatencyMs * float64(time.Millisecond)),
+			Time:         c.Time,
+			Region:       c.Region,
+			Account:      c.Account,
+			Operation:    c.Operation,
+			KeyID:        c.KeyID,
+			Status:       c.Status,
+			Error:        c.Error,
+			Injected:     Effect(c.Injected),
+			RequestID:    c.RequestID,
+			InvocationID: c.InvocationID,
+			Latency:      time.Duration(c.LatencyMs * float64(time.Millisecond)),
 		}
 	}
 	return calls

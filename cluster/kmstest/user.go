@@ -27,7 +27,11 @@ type User struct {
 // At returns a client for the endpoint at address (host:port), with the SDK's default retry policy.
 // If h is nil, it uses the SDK's default HTTP client.
 func At(t testing.TB, h kms.HTTPClient, region, address string) User {
-	o := kms.Options{Region: region, BaseEndpoint: aws.String("http://" + address), Credentials: credentials.NewStaticCredentialsProvider("test", "test", "")}
+	o := kms.Options{
+		Region:       region,
+		BaseEndpoint: aws.String("http://" + address),
+		Credentials:  credentials.NewStaticCredentialsProvider("test", "test", ""),
+	}
 	if h != nil {
 		o.HTTPClient = h
 	}
@@ -62,7 +66,10 @@ func (u User) With(change func(*kms.Options)) User {
 func (u User) Make(multiRegion bool) string {
 	u.T.Helper()
 	defer u.beginSetup()()
-	out, err := u.CreateKey(u.T.Context(), &kms.CreateKeyInput{MultiRegion: &multiRegion, Description: aws.String(testkit.Unique(u.T.Name()))})
+	out, err := u.CreateKey(u.T.Context(), &kms.CreateKeyInput{
+		MultiRegion: &multiRegion,
+		Description: aws.String(testkit.Unique(u.T.Name())),
+	})
 	OK(u.T, err)
 	return *out.KeyMetadata.KeyId
 }
@@ -81,7 +88,8 @@ func (u User) Describe(key string) (*types.KeyMetadata, error) {
 func (u User) Await(key string, want types.KeyState) (m *types.KeyMetadata) {
 	u.T.Helper()
 	Eventually(u.T, fmt.Sprintf("%s in %s is %s", key, u.Options().Region, want), func() (err error) {
-		if m, err = u.Describe(key); err == nil && m.KeyState != want {
+		m, err = u.Describe(key)
+		if err == nil && m.KeyState != want {
 			err = fmt.Errorf("key state is %s", m.KeyState)
 		}
 		return err
@@ -94,7 +102,10 @@ func (u User) Await(key string, want types.KeyState) (m *types.KeyMetadata) {
 func (u User) Replicate(key string, to User) {
 	u.T.Helper()
 	defer u.beginSetup()()
-	out, err := u.ReplicateKey(u.T.Context(), &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: aws.String(to.Options().Region)})
+	out, err := u.ReplicateKey(u.T.Context(), &kms.ReplicateKeyInput{
+		KeyId:         &key,
+		ReplicaRegion: aws.String(to.Options().Region),
+	})
 	OK(u.T, err)
 	if s := out.ReplicaKeyMetadata.KeyState; s != types.KeyStateCreating {
 		u.T.Errorf("ReplicateKey returned key state %s, want Creating", s)
@@ -108,8 +119,10 @@ func (u User) Promote(key string, to User) {
 	u.T.Helper()
 	defer u.beginSetup()()
 	region := to.Options().Region
-	Eventually(u.T, u.Options().Region+" accepts UpdatePrimaryRegion", func() error { // retry until the primary learns that the replica is enabled
-		_, err := u.UpdatePrimaryRegion(u.T.Context(), &kms.UpdatePrimaryRegionInput{KeyId: &key, PrimaryRegion: &region})
+	// Retry until the primary learns that the replica is enabled.
+	in := &kms.UpdatePrimaryRegionInput{KeyId: &key, PrimaryRegion: &region}
+	Eventually(u.T, u.Options().Region+" accepts UpdatePrimaryRegion", func() error {
+		_, err := u.UpdatePrimaryRegion(u.T.Context(), in)
 		return err
 	})
 	Eventually(u.T, "the primary is in "+region, func() error {
@@ -118,8 +131,10 @@ func (u User) Promote(key string, to User) {
 			if err != nil {
 				return err
 			}
-			if m.KeyState != types.KeyStateEnabled || *m.MultiRegionConfiguration.PrimaryKey.Region != region {
-				return fmt.Errorf("%s reports primary Region %s and key state %s", member.Options().Region, *m.MultiRegionConfiguration.PrimaryKey.Region, m.KeyState)
+			primary := *m.MultiRegionConfiguration.PrimaryKey.Region
+			if m.KeyState != types.KeyStateEnabled || primary != region {
+				return fmt.Errorf("%s reports primary Region %s and key state %s",
+					member.Options().Region, primary, m.KeyState)
 			}
 		}
 		return nil

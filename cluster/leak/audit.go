@@ -33,7 +33,8 @@ func (c Canary) Audit(ctx context.Context, target *cluster.Cluster) clients.Verd
 		}
 	}
 	files, found, err := c.Search(string(target.Dir))
-	if v.Checked = files; err != nil {
+	v.Checked = files
+	if err != nil {
 		v.Undecided = err.Error()
 	}
 	found = append(found, c.scanEndpoints(after, target)...)

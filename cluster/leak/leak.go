@@ -52,10 +52,20 @@ func (c Canary) Secret() []byte {
 // Region, and a key with imported material. It then encrypts and decrypts a canary plaintext with
 // each.
 func (c Canary) Seed(ctx context.Context, to *client.Client) error {
+	if err := c.createAndUse(ctx, to); err != nil {
+		return fmt.Errorf("seed canary secrets: %w", err)
+	}
+	return nil
+}
+
+func (c Canary) createAndUse(ctx context.Context, to *client.Client) error {
 	regions := to.File.Names()
-	shared, imported := arn.NewKeyID(uuid.New(), true), arn.NewKeyID(uuid.New(), false)
+	shared := arn.NewKeyID(uuid.New(), true)
+	imported := arn.NewKeyID(uuid.New(), false)
 	var text strings.Builder
-	text.WriteString(fmt.Sprintf("keys:\n  - {keyId: %s, origin: EXTERNAL, material: %x}\n  - keyId: %s\n    material: %x\n", imported, c.Secret(), shared, c.Secret()))
+	text.WriteString("keys:\n")
+	fmt.Fprintf(&text, "  - {keyId: %s, origin: EXTERNAL, material: %x}\n", imported, c.Secret())
+	fmt.Fprintf(&text, "  - keyId: %s\n    material: %x\n", shared, c.Secret())
 	for i, region := range regions[1:] {
 		if i == 0 {
 			text.WriteString("    replicas:\n")
@@ -63,23 +73,24 @@ func (c Canary) Seed(ctx context.Context, to *client.Client) error {
 		text.WriteString("      - region: " + region + "\n")
 	}
 	keys, err := seed.Parse([]byte(text.String()), builtin.Set())
-	if err == nil {
-		err = keys.AssignRegions(regions)
-	}
-	if err == nil {
-		_, err = keys.Apply(ctx, to)
-	}
 	if err != nil {
-		return fmt.Errorf("seed canary secrets: %w", err)
+		return err
+	}
+	if err := keys.AssignRegions(regions); err != nil {
+		return err
+	}
+	if _, err := keys.Apply(ctx, to); err != nil {
+		return err
 	}
 	for _, key := range []string{shared, imported} {
 		var sealed kmsapi.EncryptResponse
-		err := to.Call(ctx, regions[0], seed.DefaultAccount, "Encrypt", &kmsapi.EncryptRequest{KeyId: &key, Plaintext: c.Secret()}, &sealed)
-		if err == nil {
-			err = to.Call(ctx, regions[0], seed.DefaultAccount, "Decrypt", &kmsapi.DecryptRequest{CiphertextBlob: sealed.CiphertextBlob}, nil)
+		encrypt := &kmsapi.EncryptRequest{KeyId: &key, Plaintext: c.Secret()}
+		if err := to.Call(ctx, regions[0], seed.DefaultAccount, "Encrypt", encrypt, &sealed); err != nil {
+			return err
 		}
-		if err != nil {
-			return fmt.Errorf("seed canary secrets: %w", err)
+		decrypt := &kmsapi.DecryptRequest{CiphertextBlob: sealed.CiphertextBlob}
+		if err := to.Call(ctx, regions[0], seed.DefaultAccount, "Decrypt", decrypt, nil); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -132,7 +143,8 @@ func (c Canary) Search(dir string) (files int, found []string, err error) {
 		if err == nil && e.Type().IsRegular() {
 			files++
 			var leaks bool
-			if leaks, err = inFile(path, patterns); leaks {
+			leaks, err = inFile(path, patterns)
+			if leaks {
 				found = append(found, path)
 			}
 		}

@@ -127,10 +127,12 @@ type meanwhileAction struct {
 
 func (m *meanwhileAction) needs() []world.Feature { return needsOf(m.steps) }
 
+// run runs the block's steps while it decrypts the saved ciphertexts in the background, and fails if
+// any decryption did.
 func (m *meanwhileAction) run(ctx context.Context, r *runner) error {
-	var mu sync.Mutex
+	var mu sync.Mutex // guards tries, failures and first
 	var tries, failures int
-	var first string
+	var first string // describes the first failure
 	var ciphertexts []savedCiphertext
 	for _, name := range m.ciphertexts {
 		s, ok := r.ciphers[name]
@@ -139,25 +141,29 @@ func (m *meanwhileAction) run(ctx context.Context, r *runner) error {
 		}
 		ciphertexts = append(ciphertexts, s)
 	}
+	count := func(name, place, failure string) {
+		mu.Lock()
+		defer mu.Unlock()
+		tries++
+		if failure == "" {
+			return
+		}
+		failures++
+		if first == "" {
+			first = fmt.Sprintf("%s in %s at %s: %s", name, place, formatSeconds(r.backend.Now()-r.start), failure)
+		}
+	}
 	stop := r.backend.Meanwhile(ctx, func(ctx context.Context) {
 		for i, s := range ciphertexts {
 			for _, place := range m.places {
-				got, err := s.decrypt(ctx, r.backend, place)
+				failure, err := s.decrypt(ctx, r.backend, place)
 				if ctx.Err() != nil {
 					return
 				}
-				mu.Lock()
-				tries++
 				if err != nil {
-					got = err.Error()
+					failure = err.Error()
 				}
-				if got != "" {
-					failures++
-					if first == "" {
-						first = fmt.Sprintf("%s in %s at %s: %s", m.ciphertexts[i], place, formatSeconds(r.backend.Now()-r.start), got)
-					}
-				}
-				mu.Unlock()
+				count(m.ciphertexts[i], place, failure)
 			}
 		}
 	})
@@ -170,7 +176,10 @@ func (m *meanwhileAction) run(ctx context.Context, r *runner) error {
 	case err != nil:
 		return err
 	case failures > 0:
-		return &mismatchError{want: "every decryption to succeed", got: fmt.Sprintf("%d of %d decryptions failed; first failure: %s", failures, tries, first)}
+		return &mismatchError{
+			want: "every decryption to succeed",
+			got:  fmt.Sprintf("%d of %d decryptions failed; first failure: %s", failures, tries, first),
+		}
 	case tries == 0:
 		return &mismatchError{want: "at least one decryption during the meanwhile block", got: "no decryptions"}
 	}

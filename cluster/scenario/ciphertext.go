@@ -29,7 +29,13 @@ func (r *runner) save(s capture, v any, req world.Call, out any) {
 	_ = json.Unmarshal(req.Input, &in) // cannot fail: the runner marshalled this input
 	switch {
 	case req.Operation == "Encrypt" && s.path == "CiphertextBlob":
-		c := savedCiphertext{account: req.Account, blob: v, plaintext: in["Plaintext"], context: in["EncryptionContext"], algorithm: in["EncryptionAlgorithm"]}
+		c := savedCiphertext{
+			account:   req.Account,
+			blob:      v,
+			plaintext: in["Plaintext"],
+			context:   in["EncryptionContext"],
+			algorithm: in["EncryptionAlgorithm"],
+		}
 		if c.algorithm != nil {
 			c.key = in["KeyId"]
 		}
@@ -37,11 +43,17 @@ func (r *runner) save(s capture, v any, req world.Call, out any) {
 		r.cipherKeys[s.name] = responseKeyID(out)
 	case req.Operation == "GenerateDataKey" && s.path == "CiphertextBlob":
 		plaintext, _ := language.At(out, "Plaintext")
-		r.ciphers[s.name] = savedCiphertext{account: req.Account, blob: v, plaintext: plaintext, context: in["EncryptionContext"]}
+		r.ciphers[s.name] = savedCiphertext{
+			account:   req.Account,
+			blob:      v,
+			plaintext: plaintext,
+			context:   in["EncryptionContext"],
+		}
 		r.cipherKeys[s.name] = responseKeyID(out)
 	case req.Operation == "CreateKey" && (s.path == "KeyMetadata.KeyId" || s.path == "KeyMetadata.Arn"):
-		r.keys = append(r.keys, createdKey{s.name, bareKeyID(fmt.Sprint(v)), req.Account})
-		if id := bareKeyID(fmt.Sprint(v)); r.report.Keys[id] == "" { // a key keeps the first variable name it was saved under
+		id := bareKeyID(fmt.Sprint(v))
+		r.keys = append(r.keys, createdKey{s.name, id, req.Account})
+		if r.report.Keys[id] == "" { // a key keeps the first variable name it was saved under
 			r.report.Keys[id] = s.name
 			r.audience.Made(id, s.name[1:])
 		}
@@ -61,7 +73,8 @@ func bareKeyID(id string) string { return id[strings.LastIndexByte(id, '/')+1:] 
 // matches, and a description of the failure otherwise.
 func (s savedCiphertext) decrypt(ctx context.Context, w world.World, place string) (string, error) {
 	in := map[string]any{"CiphertextBlob": s.blob}
-	for name, v := range map[string]any{"KeyId": s.key, "EncryptionContext": s.context, "EncryptionAlgorithm": s.algorithm} {
+	optional := map[string]any{"KeyId": s.key, "EncryptionContext": s.context, "EncryptionAlgorithm": s.algorithm}
+	for name, v := range optional {
 		if v != nil {
 			in[name] = v
 		}
@@ -85,13 +98,22 @@ func (s savedCiphertext) decrypt(ctx context.Context, w world.World, place strin
 
 // probe sends one of the runner's own requests to a Region or node. Its User-Agent,
 // [world.ProbeAgent], distinguishes it from the requests written in the scenario.
-func probe(ctx context.Context, w world.World, place, account, operation, consistency string, in map[string]any) (world.Response, error) {
+func probe(
+	ctx context.Context, w world.World, place, account, operation, consistency string, in map[string]any,
+) (world.Response, error) {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return world.Response{}, err
 	}
 	region, _, isNode := strings.Cut(place, "/")
-	c := world.Call{Region: region, Account: account, Operation: operation, Input: body, Consistency: consistency, Agent: world.ProbeAgent}
+	c := world.Call{
+		Region:      region,
+		Account:     account,
+		Operation:   operation,
+		Input:       body,
+		Consistency: consistency,
+		Agent:       world.ProbeAgent,
+	}
 	if isNode {
 		c.Node = place
 	}

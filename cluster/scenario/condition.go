@@ -62,9 +62,14 @@ func (p *parser) parseCondition(words []string) (condition, error) {
 		}
 		return parseKeyCondition(words[0], words[1], words[2:])
 	}
-	return nil, fmt.Errorf("invalid condition %q; use one of: REGION $key is STATE [PRIMARY|REPLICA], REGION $key PATH = VALUE, REGION $key rotations N, "+
-		"$ciphertext decrypts in REGION, $ciphertext fails in REGION [CODE], REGION answers, REGION silent, converged, losing REGION costs nothing|WHAT of $key, REGION is behind REGION in $key, REGION has caught up with REGION in $key, or invariants hold", strings.Join(words, " "))
+	return nil, fmt.Errorf("invalid condition %q; use one of: %s", strings.Join(words, " "), conditionForms)
 }
+
+// conditionForms lists the conditions for a syntax error.
+const conditionForms = "REGION $key is STATE [PRIMARY|REPLICA], REGION $key PATH = VALUE, REGION $key rotations N, " +
+	"$ciphertext decrypts in REGION, $ciphertext fails in REGION [CODE], REGION answers, REGION silent, converged, " +
+	"losing REGION costs nothing|WHAT of $key, REGION is behind REGION in $key, " +
+	"REGION has caught up with REGION in $key, or invariants hold"
 
 // andCondition holds if both of its operands hold.
 type andCondition struct{ a, b condition }
@@ -81,7 +86,10 @@ const missing = "missing"
 
 // keyStateNames returns the key states that a condition may test for.
 func keyStateNames() []string {
-	return []string{missing, "Creating", "Enabled", "Disabled", "PendingDeletion", "PendingImport", "PendingReplicaDeletion", "Updating", "Unavailable"}
+	return []string{
+		missing, "Creating", "Enabled", "Disabled", "PendingDeletion", "PendingImport",
+		"PendingReplicaDeletion", "Updating", "Unavailable",
+	}
 }
 
 // parseKeyCondition parses the rest of a condition that starts with "PLACE $variable".
@@ -95,7 +103,8 @@ func parseKeyCondition(place, name string, words []string) (condition, error) {
 			return nil, language.Unknown("state", c.state, keyStateNames())
 		}
 		if len(words) == 3 {
-			if c.role = words[2]; !slices.Contains([]string{"PRIMARY", "REPLICA"}, c.role) {
+			c.role = words[2]
+			if !slices.Contains([]string{"PRIMARY", "REPLICA"}, c.role) {
 				return nil, language.Unknown("role", c.role, []string{"PRIMARY", "REPLICA"})
 			}
 		}
@@ -106,7 +115,8 @@ func parseKeyCondition(place, name string, words []string) (condition, error) {
 	case len(words) == 3 && words[1] == "=":
 		return metadataCondition{place, name, words[0], language.Literal(words[2])}, nil
 	}
-	return nil, fmt.Errorf("invalid key condition %q: expected `is STATE`, `rotations N` or `PATH = VALUE`", strings.Join(words, " "))
+	return nil, fmt.Errorf("invalid key condition %q: expected `is STATE`, `rotations N` or `PATH = VALUE`",
+		strings.Join(words, " "))
 }
 
 // keyStateCondition tests a key's state and, if role is set, whether it is PRIMARY or REPLICA.
@@ -148,7 +158,8 @@ func (c metadataCondition) holds(ctx context.Context, r *runner) (bool, string, 
 	if ok {
 		got = language.Show(v, r.vars)
 	}
-	return ok && language.Equal(v, language.Resolve(c.value, r.vars)), fmt.Sprintf("%s of %s in %s is %s", c.path, c.key, c.place, got), nil
+	equal := ok && language.Equal(v, language.Resolve(c.value, r.vars))
+	return equal, fmt.Sprintf("%s of %s in %s is %s", c.path, c.key, c.place, got), nil
 }
 
 // rotationsCondition tests the number of rotations that ListKeyRotations returns for a key.
@@ -158,7 +169,8 @@ type rotationsCondition struct {
 }
 
 func (c rotationsCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
-	a, err := probe(ctx, r.backend, c.place, r.accountOf(c.key), "ListKeyRotations", "", map[string]any{"KeyId": r.vars[c.key]})
+	in := map[string]any{"KeyId": r.vars[c.key]}
+	a, err := probe(ctx, r.backend, c.place, r.accountOf(c.key), "ListKeyRotations", "", in)
 	if err != nil || a.Code != "" {
 		return false, formatOutcome(a), err
 	}
@@ -178,7 +190,7 @@ type decryptCondition struct {
 
 func (p *parser) parseDecrypt(words []string) (condition, error) {
 	c := decryptCondition{cipher: words[0], place: words[3], wantSuccess: words[1] == "decrypts"}
-	if len(words) > 5 || len(words) == 5 && c.wantSuccess {
+	if len(words) > 5 || (len(words) == 5 && c.wantSuccess) {
 		return nil, errors.New("usage: $ciphertext decrypts in REGION, or $ciphertext fails in REGION [CODE]")
 	}
 	if len(words) == 5 {
@@ -254,11 +266,15 @@ type pollAction struct {
 
 func (*pollAction) needs() []world.Feature { return nil }
 
+// run polls the condition. The verb "check" requires it to hold now, "wait" at some time within the
+// limit, and "hold" until the limit.
 func (a *pollAction) run(ctx context.Context, r *runner) error {
-	if _, test := r.audience.(noAudience); a.verb == "hold" && !test {
-		a = &pollAction{a.verb, a.condition, min(a.limit, taskPollInterval)} // shorten the hold so that a viewer does not have to wait
+	if _, unwatched := r.audience.(noAudience); a.verb == "hold" && !unwatched {
+		// Shorten the hold so that a viewer does not have to wait.
+		a = &pollAction{a.verb, a.condition, min(a.limit, taskPollInterval)}
 	}
-	for began := r.backend.Now(); ; {
+	began := r.backend.Now()
+	for {
 		ok, got, err := a.condition.holds(ctx, r)
 		if err != nil {
 			return err

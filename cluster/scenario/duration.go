@@ -11,7 +11,9 @@ import (
 func parseDuration(s string) (time.Duration, error) {
 	d, err := duration.Parse(s)
 	if err != nil || d <= 0 || d > maxDuration {
-		return 0, fmt.Errorf("invalid duration %q: use a positive value of up to 20 years, such as 500ms, 90s, 2h or 30d", s)
+		return 0, fmt.Errorf(
+			"invalid duration %q: use a positive value of up to 20 years, such as 500ms, 90s, 2h or 30d", s,
+		)
 	}
 	return d, nil
 }

@@ -29,7 +29,8 @@ func (p *parser) parseImport(words []string) (action, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &importAction{requestAction: *parsed.(*requestAction), key: words[0], material: words[4]}, p.checkVariable(words[0])
+	a := &importAction{requestAction: *parsed.(*requestAction), key: words[0], material: words[4]}
+	return a, p.checkVariable(words[0])
 }
 
 func (i *importAction) run(ctx context.Context, r *runner) error {
@@ -59,6 +60,12 @@ func (i *importAction) run(ctx context.Context, r *runner) error {
 		return err
 	}
 	region, _, _ := strings.Cut(i.place, "/")
-	r.last = world.Call{Region: region, Account: i.account, Operation: "ImportKeyMaterial", Input: body, Invocation: r.newInvocationID()}
+	r.last = world.Call{
+		Region:     region,
+		Account:    i.account,
+		Operation:  "ImportKeyMaterial",
+		Input:      body,
+		Invocation: r.newInvocationID(),
+	}
 	return i.send(ctx, r, r.last)
 }

@@ -97,7 +97,9 @@ func (c behindCondition) holds(ctx context.Context, r *runner) (bool, string, er
 	}
 	for _, l := range view.KeyLagsOf(states) {
 		if l.From == c.from && l.To == c.to {
-			return l.Behind(), fmt.Sprintf("%s has key record version %q of %s, while %s has %q", c.to, l.Has, c.key, c.from, l.Newest), nil
+			got := fmt.Sprintf("%s has key record version %q of %s, while %s has %q",
+				c.to, l.Has, c.key, c.from, l.Newest)
+			return l.Behind(), got, nil
 		}
 	}
 	return false, fmt.Sprintf("%s does not replicate to %s for key %s", c.from, c.to, c.key), nil
@@ -140,11 +142,15 @@ func unreceived(from, to control.KeyState) string {
 	if sendsRecord && timeline.Older(to.Shared.Version, from.Shared.Version) {
 		return "key record " + from.Shared.Version
 	}
-	sendsMaterial := sendsRecord && from.Shared.Primary == from.Region && from.Shared.Origin == family.OriginAWS && to.Own.State != family.Deleted.String()
-	if sendsMaterial && (!to.Own.Complete || slices.ContainsFunc(from.Own.Held, func(id string) bool { return !slices.Contains(to.Own.Held, id) })) {
+	sendsMaterial := sendsRecord && from.Shared.Primary == from.Region &&
+		from.Shared.Origin == family.OriginAWS && to.Own.State != family.Deleted.String()
+	isMissing := func(id string) bool { return !slices.Contains(to.Own.Held, id) }
+	if sendsMaterial && (!to.Own.Complete || slices.ContainsFunc(from.Own.Held, isMissing)) {
 		return "the key material"
 	}
-	knowsStatus := slices.ContainsFunc(to.Own.Knows, func(k control.KnownStatus) bool { return k.From == from.Region && k.SV >= from.Own.SV })
+	knowsStatus := slices.ContainsFunc(to.Own.Knows, func(k control.KnownStatus) bool {
+		return k.From == from.Region && k.SV >= from.Own.SV
+	})
 	if from.Shared.Primary == to.Region && to.Shared.Primary == to.Region && !knowsStatus {
 		return "the latest status"
 	}

@@ -103,10 +103,22 @@ func faultLabel(f world.Fault) string {
 
 // operationLabels maps a KMS operation to its button label. The caller appends the Region or node.
 var operationLabels = map[string]string{
-	"CreateKey": "create a key in", "Encrypt": "encrypt in", "Decrypt": "decrypt in", "GenerateDataKey": "generate a data key in", "DescribeKey": "describe the key in",
-	"ScheduleKeyDeletion": "schedule key deletion in", "CancelKeyDeletion": "cancel key deletion in", "RotateKeyOnDemand": "rotate the key in",
-	"CreateGrant": "create a grant in", "DisableKey": "disable the key in", "EnableKey": "enable the key in", "CreateAlias": "create an alias in",
-	"UpdateAlias": "update the alias in", "DeleteAlias": "delete the alias in", "Sign": "sign in", "Verify": "verify in",
+	"CreateKey":           "create a key in",
+	"Encrypt":             "encrypt in",
+	"Decrypt":             "decrypt in",
+	"GenerateDataKey":     "generate a data key in",
+	"DescribeKey":         "describe the key in",
+	"ScheduleKeyDeletion": "schedule key deletion in",
+	"CancelKeyDeletion":   "cancel key deletion in",
+	"RotateKeyOnDemand":   "rotate the key in",
+	"CreateGrant":         "create a grant in",
+	"DisableKey":          "disable the key in",
+	"EnableKey":           "enable the key in",
+	"CreateAlias":         "create an alias in",
+	"UpdateAlias":         "update the alias in",
+	"DeleteAlias":         "delete the alias in",
+	"Sign":                "sign in",
+	"Verify":              "verify in",
 }
 
 func requestLabel(c *requestAction) string {

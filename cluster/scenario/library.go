@@ -35,8 +35,10 @@ func Library() ([]*Scenario, error) {
 // Lessons returns the names of the introductory scenarios in recommended order.
 func Lessons() []string {
 	return []string{
-		"replica-stuck-in-creating", "terraform-gives-up-on-a-slow-replica", "what-would-be-lost", "a-region-comes-back-after-another-took-over",
-		"a-minute-until-the-new-primary-shows", "a-grant-that-does-not-count-yet", "rotation-while-a-replica-is-away", "the-same-material-in-two-keys",
+		"replica-stuck-in-creating", "terraform-gives-up-on-a-slow-replica", "what-would-be-lost",
+		"a-region-comes-back-after-another-took-over",
+		"a-minute-until-the-new-primary-shows", "a-grant-that-does-not-count-yet",
+		"rotation-while-a-replica-is-away", "the-same-material-in-two-keys",
 		"one-region-of-an-envelope-is-down", "delete-a-primary-with-replicas",
 	}
 }
@@ -56,7 +58,8 @@ func Find(name string) (*Scenario, error) {
 		names = append(names, s.Name)
 	}
 	slices.Sort(names)
-	return nil, fmt.Errorf("unknown scenario %q: run `meridian scenario list` to see all %d%s", name, len(names), typo.Hint(name, names))
+	return nil, fmt.Errorf("unknown scenario %q: run `meridian scenario list` to see all %d%s",
+		name, len(names), typo.Hint(name, names))
 }
 
 func fromLibrary(file string) (*Scenario, error) {

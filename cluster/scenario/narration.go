@@ -69,7 +69,8 @@ func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, e
 
 func (p *parser) parseLook(words []string) error {
 	if len(words) > 2 {
-		return errors.New("usage: look PLACE to highlight a Region, look PLACE PLACE to highlight the link between two Regions, or look PLACE $key to highlight a key")
+		return errors.New("usage: look PLACE to highlight a Region, " +
+			"look PLACE PLACE to highlight the link between two Regions, or look PLACE $key to highlight a key")
 	}
 	err := p.checkPlace(words[0])
 	if len(words) == 2 && strings.HasPrefix(words[1], "$") {
@@ -85,8 +86,11 @@ func (p *parser) parseLook(words []string) error {
 // than two options.
 func (p *parser) checkQuestions() error {
 	for _, st := range flatten(p.s.steps) {
-		if t, ok := st.action.(*narration); ok && strings.HasPrefix(st.text, "guess") && (t.correct == 0 || len(t.answers) < 2) {
-			return fmt.Errorf("line %d: a guess needs one correct answer (`is ANSWER`) and at least one wrong answer (`or ANSWER`), each on its own line", st.line)
+		t, ok := st.action.(*narration)
+		isGuess := ok && strings.HasPrefix(st.text, "guess")
+		if isGuess && (t.correct == 0 || len(t.answers) < 2) {
+			return fmt.Errorf("line %d: a guess needs one correct answer (`is ANSWER`) and at least one wrong "+
+				"answer (`or ANSWER`), each on its own line", st.line)
 		}
 	}
 	return nil

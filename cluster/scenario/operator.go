@@ -57,25 +57,18 @@ func (p *parser) parseLag(words []string) (action, error) {
 	if len(words) != 2 && len(words) != 4 && len(words) != 5 {
 		return nil, errUsage
 	}
-	l := &lagAction{class: lagprofile.Class(words[0]), change: true}
-	inside := lagprofile.LocalClasses()
-	if classes := slices.Concat(lagprofile.Classes(), inside); words[0] == "all" {
-		l.class = ""
-	} else if !slices.Contains(classes, l.class) {
-		names := []string{"all"}
-		for _, c := range classes {
-			names = append(names, string(c))
-		}
-		return nil, language.Unknown("class", words[0], names)
+	class, err := parseLagClass(words[0])
+	if err != nil {
+		return nil, err
 	}
+	l := &lagAction{class: class, change: true}
 	var d time.Duration
 	if words[1] != "0s" {
-		var err error
 		if d, err = parseDuration(words[1]); err != nil {
 			return nil, err
 		}
 	}
-	if len(words) > 2 && slices.Contains(inside, l.class) {
+	if len(words) > 2 && slices.Contains(lagprofile.LocalClasses(), l.class) {
 		return nil, fmt.Errorf("lag class %s applies within a Region, not to a link: remove the Region names", l.class)
 	}
 	if d > lagprofile.MaxDelay {
@@ -96,6 +89,21 @@ func (p *parser) parseLag(words []string) (action, error) {
 	return l, errors.Join(p.checkRegion(l.link.From), p.checkRegion(l.link.To))
 }
 
+// parseLagClass parses the name of a lag class. It returns the empty class for "all".
+func parseLagClass(word string) (lagprofile.Class, error) {
+	names := []string{"all"}
+	for _, c := range slices.Concat(lagprofile.Classes(), lagprofile.LocalClasses()) {
+		names = append(names, string(c))
+	}
+	switch {
+	case word == "all":
+		return "", nil
+	case !slices.Contains(names, word):
+		return "", language.Unknown("class", word, names)
+	}
+	return lagprofile.Class(word), nil
+}
+
 // syncAction pauses or resumes a Region's replication. An empty region means all Regions.
 type syncAction struct {
 	region string
@@ -110,7 +118,7 @@ func (s *syncAction) run(ctx context.Context, r *runner) error {
 
 // parseSync parses "sync pause|resume [REGION]".
 func (p *parser) parseSync(words []string) (action, error) {
-	if len(words) < 1 || len(words) > 2 || words[0] != "pause" && words[0] != "resume" {
+	if len(words) < 1 || len(words) > 2 || (words[0] != "pause" && words[0] != "resume") {
 		return nil, errors.New("usage: sync pause [REGION], or sync resume [REGION]")
 	}
 	s := &syncAction{pause: words[0] == "pause"}

@@ -23,7 +23,8 @@ var verbs = [...]string{
 	"in", "again", "expect", "save", "import", "lose",
 	"partition", "delay", "drop", "duplicate", "flap", "heal", "wipe", "kill", "start", "pause", "resume", "clock",
 	"lag", "sync", "fence", "force-promote", "proxy",
-	"wait", "check", "hold", "repeat", "meanwhile", "together", "you", "end", "say", "guess", "or", "is", "because", "look",
+	"wait", "check", "hold", "repeat", "meanwhile", "together", "you", "end", "say", "guess", "or", "is",
+	"because", "look",
 }
 
 // parser holds the state of a line-by-line parse of one scenario.
@@ -48,7 +49,11 @@ type block struct {
 // without ".txt" becomes the scenario's name.
 func Parse(name, text string) (*Scenario, error) {
 	p := &parser{vars: map[string]bool{}, s: &Scenario{
-		Name: strings.TrimSuffix(path.Base(name), ".txt"), Text: text, Nodes: 1, Regions: DefaultRegions(), Not: map[string]string{},
+		Name:    strings.TrimSuffix(path.Base(name), ".txt"),
+		Text:    text,
+		Nodes:   1,
+		Regions: DefaultRegions(),
+		Not:     map[string]string{},
 	}}
 	if err := textfile.CheckSize(int64(len(text)), MaxBytes); err != nil {
 		return nil, fmt.Errorf("%w %s: %w", ErrSyntax, name, err)
@@ -71,9 +76,11 @@ func Parse(name, text string) (*Scenario, error) {
 	}
 	switch {
 	case len(errs) > 0:
-		return nil, fmt.Errorf("%w\nsee docs/scenarios.md for the syntax, or run `meridian scenario list` for examples", errors.Join(errs...))
+		return nil, fmt.Errorf("%w\nsee docs/scenarios.md for the syntax, or run `meridian scenario list` for examples",
+			errors.Join(errs...))
 	case len(p.blocks) > 0:
-		return nil, fmt.Errorf("%w %s: line %d: block %q is missing its `end` line", ErrSyntax, name, p.blocks[0].open.line, p.blocks[0].open.text)
+		return nil, fmt.Errorf("%w %s: line %d: block %q is missing its `end` line",
+			ErrSyntax, name, p.blocks[0].open.line, p.blocks[0].open.text)
 	case len(p.s.steps) == 0:
 		return nil, fmt.Errorf("%w %s: the file contains no steps", ErrSyntax, name)
 	case p.s.Title == "":
@@ -85,6 +92,7 @@ func Parse(name, text string) (*Scenario, error) {
 	return p.s, nil
 }
 
+// parseLine parses line n of the file.
 func (p *parser) parseLine(n int, text string) error {
 	if len(text) > maxLine {
 		return fmt.Errorf("the line is larger than the limit of %d KiB: shorten it", maxLine>>10)
@@ -114,14 +122,22 @@ func (p *parser) parseLine(n int, text string) error {
 	if verb == "expect" || verb == "save" {
 		return p.parseResponseClause(verb, words)
 	}
+	return p.parseStep(n, text, verb, words)
+}
+
+// parseStep parses the step on line n. It adds the step to the innermost open block, or opens a block
+// if the step has a body.
+func (p *parser) parseStep(n int, text, verb string, words []string) error {
 	a, err := p.parseAction(verb, words)
 	if err != nil {
 		if verb == "in" || verb == "again" || verb == "import" {
-			p.add(step{n, text, &requestAction{}}) // placeholder, so that its "expect" and "save" lines cause no further errors
+			// Placeholder, so that its "expect" and "save" lines cause no further errors.
+			p.add(step{n, text, &requestAction{}})
 		}
 		return err
 	}
-	if p.count++; p.count > maxSteps {
+	p.count++
+	if p.count > maxSteps {
 		return fmt.Errorf("the scenario has more than %d steps: split it into several files", maxSteps)
 	}
 	st := step{n, text, a}
@@ -150,7 +166,8 @@ func (p *parser) add(st step) {
 // endBlock closes the innermost open block and adds it to its parent as one step.
 func (p *parser) endBlock() error {
 	if len(p.blocks) == 0 {
-		return errors.New("`end` without an open block: start one with `repeat`, `meanwhile`, `together` or `you`, or remove this line")
+		return errors.New("`end` without an open block: start one with `repeat`, `meanwhile`, `together` or `you`, " +
+			"or remove this line")
 	}
 	b := p.blocks[len(p.blocks)-1]
 	p.blocks = p.blocks[:len(p.blocks)-1]
@@ -160,11 +177,12 @@ func (p *parser) endBlock() error {
 	case *meanwhileAction:
 		a.steps = b.steps
 	case *togetherAction:
-		if b.lines == 0 || b.lines == 1 && a.expiry {
+		if b.lines == 0 || (b.lines == 1 && a.expiry) {
 			return errors.New("empty `together` block: list the concurrent requests before `end`")
 		}
 	case *taskAction:
-		if a.steps = b.steps; len(a.steps) == 0 {
+		a.steps = b.steps
+		if len(a.steps) == 0 {
 			return errors.New("empty `you` block: list the steps that solve the task before `end`")
 		}
 	}
@@ -201,10 +219,10 @@ func (p *parser) parseHeader(verb, rest string) (handled bool, err error) {
 	default:
 		return false, nil
 	}
-	if p.count > 0 && err == nil {
-		err = fmt.Errorf("%s must appear before the first step", verb)
+	if p.count > 0 {
+		return true, fmt.Errorf("%s must appear before the first step", verb)
 	}
-	return true, err
+	return true, nil
 }
 
 // parseAction parses a step, dispatching on its first word.
@@ -282,8 +300,12 @@ func (p *parser) checkPlace(name string) error {
 	if !slices.Contains(p.s.Regions, region) {
 		return language.Unknown("Region", region, p.s.Regions)
 	}
-	if i, err := strconv.Atoi(node); ok && node != "leader" && (err != nil || i < 1 || i > p.s.Nodes) {
-		return fmt.Errorf("%s has %d node(s), so node %q is invalid: use a node number or `leader`, or raise `nodes N`", region, p.s.Nodes, node)
+	if !ok || node == "leader" {
+		return nil
+	}
+	if i, err := strconv.Atoi(node); err != nil || i < 1 || i > p.s.Nodes {
+		return fmt.Errorf("%s has %d node(s), so node %q is invalid: use a node number or `leader`, or raise `nodes N`",
+			region, p.s.Nodes, node)
 	}
 	return nil
 }
@@ -314,6 +336,8 @@ func (p *parser) checkVariables(v any) error {
 	return nil
 }
 
+// parseFault parses "partition A B", "delay A B DURATION", "drop A B PROBABILITY", "duplicate A B
+// PROBABILITY" or "flap A B COUNT". With "A -> B", the fault affects one direction.
 func (p *parser) parseFault(verb string, words []string) (action, error) {
 	f := world.Fault{Kind: world.FaultKind(verb)}
 	if len(words) > 1 && words[1] == "->" {
@@ -337,13 +361,14 @@ func (p *parser) parseFault(verb string, words []string) (action, error) {
 	case "delay":
 		f.Latency, err = parseDuration(words[2])
 	case "drop", "duplicate":
-		if f.P, err = strconv.ParseFloat(words[2], 64); err != nil || !(f.P > 0 && f.P <= 1) {
+		f.P, err = strconv.ParseFloat(words[2], 64)
+		if err != nil || !(f.P > 0 && f.P <= 1) {
 			err = fmt.Errorf("invalid probability %q: must be greater than 0 and at most 1", words[2])
 		}
 	case "flap":
 		f.Kind = world.Partition
-		n, bad := strconv.Atoi(words[2])
-		if bad != nil || n < 1 || n > maxRepeat {
+		n, err := strconv.Atoi(words[2])
+		if err != nil || n < 1 || n > maxRepeat {
 			return nil, fmt.Errorf("invalid count %q: must be 1 to %d", words[2], maxRepeat)
 		}
 		return &flapAction{f, n}, nil

@@ -30,12 +30,12 @@ type Command struct {
 // omitted.
 func (s *Scenario) Parts() []Part {
 	all := flatten(s.steps)
-	narrated := false
-	for _, st := range all {
-		if _, ok := st.action.(*narration); ok {
-			narrated = true
-		}
-	}
+	narrated := slices.ContainsFunc(all, func(st step) bool {
+		_, ok := st.action.(*narration)
+		return ok
+	})
+	// A narration or a task starts a page, and the steps after it join that page. In a scenario
+	// without narration, each step has its own page.
 	var parts []Part
 	for _, st := range all {
 		label := actionLabel(st.action)
@@ -43,12 +43,25 @@ func (s *Scenario) Parts() []Part {
 		task, isTask := st.action.(*taskAction)
 		switch {
 		case isNarration:
-			parts = append(parts, Part{Line: st.line, Says: t.text, Answers: t.answers, Right: t.correct, Because: t.because, Look: stripSigils(t.focus)})
+			parts = append(parts, Part{
+				Line:    st.line,
+				Says:    t.text,
+				Answers: t.answers,
+				Right:   t.correct,
+				Because: t.because,
+				Look:    stripSigils(t.focus),
+			})
 			continue
-		case label == "" || len(parts) == 0 && narrated:
+		case label == "" || (len(parts) == 0 && narrated):
 			continue
 		case isTask:
-			parts = append(parts, Part{Line: st.line, Says: "Your turn: " + lowerFirst(task.text) + ".", Next: label, Yours: true, Look: focusOf(task.steps[0].action)})
+			parts = append(parts, Part{
+				Line:  st.line,
+				Says:  "Your turn: " + lowerFirst(task.text) + ".",
+				Next:  label,
+				Yours: true,
+				Look:  focusOf(task.steps[0].action),
+			})
 			for _, inner := range task.steps {
 				parts[len(parts)-1].add(inner)
 			}
@@ -136,7 +149,7 @@ func stripSigils(places []string) []string {
 // lowerFirst lowercases the first letter of s, unless s starts with an acronym such as "AWS".
 func lowerFirst(s string) string {
 	r := []rune(s)
-	if len(r) == 0 || len(r) > 1 && !unicode.IsLower(r[1]) {
+	if len(r) == 0 || (len(r) > 1 && !unicode.IsLower(r[1])) {
 		return s
 	}
 	r[0] = unicode.ToLower(r[0])

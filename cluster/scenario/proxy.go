@@ -25,7 +25,10 @@ func (p *proxyAction) run(ctx context.Context, r *runner) error {
 	return r.backend.Proxy(ctx, p.host, func(s *xksproxy.Settings) error {
 		if p.credentialVar != "" {
 			access := s.Credentials[len(s.Credentials)-1]
-			r.vars[p.credentialVar] = map[string]any{"AccessKeyId": access.AccessKeyID, "RawSecretAccessKey": access.Secret}
+			r.vars[p.credentialVar] = map[string]any{
+				"AccessKeyId":        access.AccessKeyID,
+				"RawSecretAccessKey": access.Secret,
+			}
 		}
 		return p.change(s)
 	})
@@ -34,7 +37,8 @@ func (p *proxyAction) run(ctx context.Context, r *runner) error {
 // parseProxy parses "proxy HOST" followed by "accepts $credential", "works", "fails FAULT", "takes
 // DURATION", "disables KEY" or "enables KEY".
 func (p *parser) parseProxy(words []string) (action, error) {
-	errUsage := errors.New("usage: proxy HOST accepts $credential, proxy HOST works, proxy HOST fails FAULT, proxy HOST takes 1m, or proxy HOST disables|enables KEY")
+	errUsage := errors.New("usage: proxy HOST accepts $credential, proxy HOST works, proxy HOST fails FAULT, " +
+		"proxy HOST takes 1m, or proxy HOST disables|enables KEY")
 	if len(words) < 2 || strings.HasPrefix(words[0], "$") {
 		return nil, errUsage
 	}
@@ -55,7 +59,8 @@ func (p *parser) parseProxy(words []string) (action, error) {
 		if !strings.HasPrefix(rest[0], "$") {
 			return nil, errUsage
 		}
-		p.vars[rest[0]], a.credentialVar = true, rest[0]
+		p.vars[rest[0]] = true
+		a.credentialVar = rest[0]
 		a.change = func(*xksproxy.Settings) error { return nil }
 	case "fails":
 		fault := xksproxy.Fault(rest[0])
@@ -96,7 +101,8 @@ func storeStateNames() []string {
 type storeStateCondition struct{ place, store, state, code string }
 
 func (c storeStateCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
-	a, err := probe(ctx, r.backend, c.place, "", "DescribeCustomKeyStores", "", map[string]any{"CustomKeyStoreId": r.vars[c.store]})
+	in := map[string]any{"CustomKeyStoreId": r.vars[c.store]}
+	a, err := probe(ctx, r.backend, c.place, "", "DescribeCustomKeyStores", "", in)
 	if err != nil || a.Code != "" {
 		return false, formatOutcome(a), err
 	}

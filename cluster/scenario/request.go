@@ -49,7 +49,8 @@ func (p *parser) parseRequest(words []string) (action, error) {
 		case len(words) > 1 && words[0] == "with":
 			c.consistency = words[1]
 		default:
-			return nil, fmt.Errorf("unexpected word %q: expected Field=value, as ACCOUNT (12 digits) or with LEVEL", words[0])
+			return nil, fmt.Errorf("unexpected word %q: expected Field=value, as ACCOUNT (12 digits) or with LEVEL",
+				words[0])
 		}
 	}
 }
@@ -107,7 +108,12 @@ func (c *requestAction) run(ctx context.Context, r *runner) error {
 	}
 	region, _, isNode := strings.Cut(c.place, "/")
 	req := world.Call{
-		Region: region, Account: c.account, Operation: c.operation, Input: input, Consistency: c.consistency, Invocation: r.newInvocationID(),
+		Region:      region,
+		Account:     c.account,
+		Operation:   c.operation,
+		Input:       input,
+		Consistency: c.consistency,
+		Invocation:  r.newInvocationID(),
 	}
 	if isNode {
 		req.Node = c.place
@@ -154,7 +160,10 @@ func (c *requestAction) checkResponse(r *runner, req world.Call, a world.Respons
 	for _, s := range c.captures {
 		v, ok := language.At(out, s.path)
 		if !ok {
-			return &mismatchError{want: s.path + " in the response" + typo.Hint(s.path, language.Paths(out, "")), got: language.Show(out, r.vars)}
+			return &mismatchError{
+				want: s.path + " in the response" + typo.Hint(s.path, language.Paths(out, "")),
+				got:  language.Show(out, r.vars),
+			}
 		}
 		r.save(s, v, req, out)
 	}
@@ -179,7 +188,8 @@ func checkExpectation(e language.Expectation, r *runner, a world.Response, out a
 
 // unavailable reports whether the request got no response or a server-side error.
 func unavailable(a world.Response) bool {
-	return a.Code == world.Unavailable || a.Code == kmsapi.KMSInternalException || a.Code == kmsapi.DependencyTimeoutException
+	return a.Code == world.Unavailable || a.Code == kmsapi.KMSInternalException ||
+		a.Code == kmsapi.DependencyTimeoutException
 }
 
 // formatOutcome formats a response as "success" or "error CODE MESSAGE".

@@ -169,9 +169,22 @@ func RunInteractive(ctx context.Context, s *Scenario, w world.World, a Audience)
 
 func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audience, o Options) (*runner, Report) {
 	r := &runner{
-		scenario: s, backend: w, out: out, audience: a, options: o, start: w.Now(),
-		report: &Report{Scenario: s.Name, World: w.Name(), Verdict: Passed, Steps: []Step{}, Keys: map[string]string{}},
-		vars:   map[string]any{}, ciphers: map[string]savedCiphertext{}, cipherKeys: map[string]string{},
+		scenario: s,
+		backend:  w,
+		out:      out,
+		audience: a,
+		options:  o,
+		start:    w.Now(),
+		report: &Report{
+			Scenario: s.Name,
+			World:    w.Name(),
+			Verdict:  Passed,
+			Steps:    []Step{},
+			Keys:     map[string]string{},
+		},
+		vars:       map[string]any{},
+		ciphers:    map[string]savedCiphertext{},
+		cipherKeys: map[string]string{},
 	}
 	fmt.Fprintf(out, "%s (%s): %s\n", s.Name, w.Name(), s.Title)
 	if reason := SkipReason(s, w); reason != "" {
@@ -182,7 +195,8 @@ func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audie
 	if err := r.runSteps(ctx, s.steps); err != nil && !errors.Is(err, errStop) {
 		r.report.Verdict, r.report.Reason = Broken, err.Error()
 	}
-	r.report.Decrypts, r.report.Seconds = r.decrypts, (w.Now() - r.start).Seconds()
+	r.report.Decrypts = r.decrypts
+	r.report.Seconds = (w.Now() - r.start).Seconds()
 	if r.report.Verdict != Passed {
 		fmt.Fprintf(out, "%s %s\n", r.report.Verdict, r.report.Reason)
 		return r, *r.report
@@ -201,7 +215,8 @@ func SkipReason(s *Scenario, w world.World) string {
 			return "the cluster has no Region " + region
 		}
 		if n := len(w.Nodes(region)); n < s.Nodes {
-			return fmt.Sprintf("%s has %d node(s), but the scenario needs %d: run `meridian add %s` to add one", region, n, s.Nodes, region)
+			return fmt.Sprintf("%s has %d node(s), but the scenario needs %d: run `meridian add %s` to add one",
+				region, n, s.Nodes, region)
 		}
 	}
 	for _, f := range s.Needs() {
@@ -216,34 +231,22 @@ func SkipReason(s *Scenario, w world.World) string {
 // failure.
 func (r *runner) runSteps(ctx context.Context, steps []step) error {
 	for _, st := range steps {
-		err := r.awaitAudience(ctx, st.line)
-		r.summary = nil
-		if err == nil {
-			err = ctx.Err() // steps that never wait would not notice a cancellation
-		}
-		if err == nil {
-			err = st.action.run(ctx, r)
-		}
+		err := r.runStep(ctx, st)
 		if errors.Is(err, errStop) {
 			return err
 		}
-		result := Step{Line: st.line, Text: st.text, OK: err == nil, Second: (r.backend.Now() - r.start).Seconds(), Says: r.summary}
-		result.Response, result.Race = r.response, r.race
+		result := Step{
+			Line:     st.line,
+			Text:     st.text,
+			OK:       err == nil,
+			Second:   (r.backend.Now() - r.start).Seconds(),
+			Says:     r.summary,
+			Response: r.response,
+			Race:     r.race,
+		}
 		r.response, r.race = nil, nil // so that an enclosing block does not repeat them
-		var w *mismatchError
-		switch {
-		case errors.As(err, &w):
-			result.Want, result.Got = w.want, w.got
-			r.report.Verdict = Failed
-			if w.timedOut {
-				r.report.Verdict = Late
-			}
-			r.report.Reason = fmt.Sprintf("at line %d", st.line)
-		case err != nil && ctx.Err() != nil:
-			err = errors.New("interrupted during this step")
-			r.report.Verdict, r.report.Reason = Stopped, fmt.Sprintf("at line %d", st.line)
-		case err != nil:
-			r.report.Verdict, r.report.Reason = Broken, fmt.Sprintf("at line %d: %v", st.line, err)
+		if err != nil {
+			err = r.recordFailure(ctx, &result, err)
 		}
 		r.report.Steps = append(r.report.Steps, result)
 		r.print(st, result, err)
@@ -253,6 +256,41 @@ func (r *runner) runSteps(ctx context.Context, steps []step) error {
 		}
 	}
 	return nil
+}
+
+// runStep runs one step as soon as the audience is ready for it.
+func (r *runner) runStep(ctx context.Context, st step) error {
+	err := r.awaitAudience(ctx, st.line)
+	r.summary = nil
+	if err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil { // steps that never wait would not notice a cancellation
+		return err
+	}
+	return st.action.run(ctx, r)
+}
+
+// recordFailure sets the report's verdict for a step that failed with err, and returns the error to
+// show in the transcript.
+func (r *runner) recordFailure(ctx context.Context, result *Step, err error) error {
+	r.report.Reason = fmt.Sprintf("at line %d", result.Line)
+	mismatch, isMismatch := errors.AsType[*mismatchError](err)
+	switch {
+	case isMismatch:
+		result.Want, result.Got = mismatch.want, mismatch.got
+		r.report.Verdict = Failed
+		if mismatch.timedOut {
+			r.report.Verdict = Late
+		}
+	case ctx.Err() != nil:
+		r.report.Verdict = Stopped
+		return errors.New("interrupted during this step")
+	default:
+		r.report.Verdict = Broken
+		r.report.Reason += fmt.Sprintf(": %v", err)
+	}
+	return err
 }
 
 // awaitAudience keeps the backend running until the viewer advances to the step at the given line.
@@ -269,17 +307,7 @@ func (r *runner) awaitAudience(ctx context.Context, line int) error {
 // printed as plain paragraphs.
 func (r *runner) print(st step, result Step, err error) {
 	if t, ok := st.action.(*narration); ok {
-		fmt.Fprintf(r.out, "\n  %s\n", t.text)
-		for i, option := range t.answers {
-			mark := "  "
-			if i+1 == t.correct {
-				mark = "→ "
-			}
-			fmt.Fprintf(r.out, "    %s%s\n", mark, option)
-		}
-		if t.because != "" {
-			fmt.Fprintf(r.out, "    %s\n", t.because)
-		}
+		r.printNarration(t)
 		return
 	}
 	mark := "✓"
@@ -295,24 +323,43 @@ func (r *runner) print(st step, result Step, err error) {
 	if result.Race != nil {
 		printRace(r.out, result.Race)
 	}
-	if err == nil {
-		if t, ok := st.action.(*togetherAction); ok {
-			for _, e := range t.expected {
-				fmt.Fprintf(r.out, "%9s ✓      %s\n", "", e.text)
-			}
-		}
-		if c := requestOf(st.action); c != nil {
-			for _, e := range c.expected {
-				fmt.Fprintf(r.out, "%9s ✓      %s\n", "", e)
-			}
-		}
-		return
-	}
-	if result.Want != "" {
+	switch {
+	case err == nil:
+		r.printExpectations(st.action)
+	case result.Want != "":
 		fmt.Fprint(r.out, escape.Sprintf("%16swant %s\n%16sgot  %s\n", "", result.Want, "", result.Got))
-		return
+	default:
+		fmt.Fprintf(r.out, "%16s%v\n", "", err)
 	}
-	fmt.Fprintf(r.out, "%16s%v\n", "", err)
+}
+
+// printNarration prints a paragraph and, for a question, its options with the correct one marked.
+func (r *runner) printNarration(t *narration) {
+	fmt.Fprintf(r.out, "\n  %s\n", t.text)
+	for i, option := range t.answers {
+		mark := "  "
+		if i+1 == t.correct {
+			mark = "→ "
+		}
+		fmt.Fprintf(r.out, "    %s%s\n", mark, option)
+	}
+	if t.because != "" {
+		fmt.Fprintf(r.out, "    %s\n", t.because)
+	}
+}
+
+// printExpectations prints the expectations of an action that has met them all.
+func (r *runner) printExpectations(a action) {
+	if t, ok := a.(*togetherAction); ok {
+		for _, e := range t.expected {
+			fmt.Fprintf(r.out, "%9s ✓      %s\n", "", e.text)
+		}
+	}
+	if c := requestOf(a); c != nil {
+		for _, e := range c.expected {
+			fmt.Fprintf(r.out, "%9s ✓      %s\n", "", e)
+		}
+	}
 }
 
 // requestOf returns the KMS request that an action sends, or nil if it sends none.

@@ -58,12 +58,17 @@ func importLines(i *importAction, fields []string) []string {
 	if !strings.Contains(strings.Join(fields, " "), "ValidTo=") {
 		fields = append(fields, "ExpirationModel=KEY_MATERIAL_DOES_NOT_EXPIRE")
 	}
+	fields = append(fields, "ImportToken=$import_token", "EncryptedKeyMaterial=$wrapped")
+	getParameters := keyCommand("get-parameters-for-import", i.place, i.key) +
+		" --wrapping-algorithm RSAES_OAEP_SHA_256 --wrapping-key-spec RSA_2048" +
+		" --query '[PublicKey,ImportToken]' --output text"
+	derive := "printf %s " + shellQuote(i.material) + " | openssl dgst -sha256 -binary"
+	const wrap = `openssl pkeyutl -encrypt -pubin -keyform DER -inkey <(base64 -d <<<"$wrapping_key")` +
+		" -pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha256"
 	return []string{
-		"read -r wrapping_key import_token < <(" + keyCommand("get-parameters-for-import", i.place, i.key) +
-			" --wrapping-algorithm RSAES_OAEP_SHA_256 --wrapping-key-spec RSA_2048 --query '[PublicKey,ImportToken]' --output text)",
-		"wrapped=$(printf %s " + shellQuote(i.material) + ` | openssl dgst -sha256 -binary | openssl pkeyutl -encrypt -pubin -keyform DER -inkey <(base64 -d <<<"$wrapping_key")` +
-			" -pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha256 | base64)",
-		awsCommand(&i.requestAction, append(fields, "ImportToken=$import_token", "EncryptedKeyMaterial=$wrapped")) + failureComment(&i.requestAction),
+		"read -r wrapping_key import_token < <(" + getParameters + ")",
+		"wrapped=$(" + derive + " | " + wrap + " | base64)",
+		awsCommand(&i.requestAction, fields) + failureComment(&i.requestAction),
 	}
 }
 
@@ -77,7 +82,8 @@ func keyCommand(command, place, key string) string {
 // can observe it.
 func waitCommands(c condition) []string {
 	until := func(command, path, want string) []string {
-		return []string{fmt.Sprintf("until %s --query %s --output text 2>&1 | grep -qw %s; do sleep 1; done", command, shellQuote(path), shellQuote(want))}
+		const loop = "until %s --query %s --output text 2>&1 | grep -qw %s; do sleep 1; done"
+		return []string{fmt.Sprintf(loop, command, shellQuote(path), shellQuote(want))}
 	}
 	switch c := c.(type) {
 	case andCondition:
@@ -88,11 +94,13 @@ func waitCommands(c condition) []string {
 		case c.state == missing:
 			return until(describe, "KeyMetadata.KeyState", "NotFoundException")
 		case c.role != "":
-			return until(describe, "KeyMetadata.[KeyState,MultiRegionConfiguration.MultiRegionKeyType]", c.state+"."+c.role)
+			const stateAndRole = "KeyMetadata.[KeyState,MultiRegionConfiguration.MultiRegionKeyType]"
+			return until(describe, stateAndRole, c.state+"."+c.role)
 		}
 		return until(describe, "KeyMetadata.KeyState", c.state)
 	case rotationsCondition:
-		return []string{fmt.Sprintf(`until [ "$(%s --query 'length(Rotations)')" = %d ]; do sleep 1; done`, keyCommand("list-key-rotations", c.place, c.key), c.n)}
+		list := keyCommand("list-key-rotations", c.place, c.key)
+		return []string{fmt.Sprintf(`until [ "$(%s --query 'length(Rotations)')" = %d ]; do sleep 1; done`, list, c.n)}
 	case convergedCondition:
 		return []string{"meridian lag --wait-converged"}
 	}

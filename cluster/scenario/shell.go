@@ -35,7 +35,8 @@ func shellCommand(st step) string {
 	case *fenceAction:
 		return strings.TrimSpace("meridian fence " + a.region + " --lost" + forceFlag(a.operatorOptions))
 	case *promoteAction:
-		return fmt.Sprintf("meridian force-promote %s --region %s --accept-data-loss%s", shellQuote(a.key), a.region, forceFlag(a.operatorOptions))
+		return fmt.Sprintf("meridian force-promote %s --region %s --accept-data-loss%s",
+			shellQuote(a.key), a.region, forceFlag(a.operatorOptions))
 	case *proxyAction:
 		return proxyCommand(a.host, words[2:])
 	}
@@ -62,30 +63,39 @@ func awsCommand(c *requestAction, fields []string) string {
 	for _, word := range fields {
 		name, value, ok := strings.Cut(word, "=")
 		switch {
-		case ok && strings.HasPrefix(value, "$") && slices.Contains(blobs, name):
-			fmt.Fprintf(&b, " --%s %s", kebabCase(name), blobArgument(value))
 		case !ok: // skip the words of "as ACCOUNT" and "with LEVEL"
+		case strings.HasPrefix(value, "$") && slices.Contains(blobs, name):
+			fmt.Fprintf(&b, " --%s %s", kebabCase(name), blobArgument(value))
 		case value == "true":
 			fmt.Fprintf(&b, " --%s", kebabCase(name))
 		case value == "false":
 			fmt.Fprintf(&b, " --no-%s", kebabCase(name))
 		case strings.HasPrefix(value, language.Text):
-			fmt.Fprintf(&b, " --%s fileb://<(printf %%s %s)", kebabCase(name), shellQuote(language.Unquote(value[len(language.Text):])))
+			text := language.Unquote(value[len(language.Text):])
+			fmt.Fprintf(&b, " --%s fileb://<(printf %%s %s)", kebabCase(name), shellQuote(text))
 		default:
 			fmt.Fprintf(&b, " --%s %s", kebabCase(name), shellQuote(language.Unquote(value)))
 		}
 	}
-	if len(c.captures) == 0 {
-		return b.String()
+	return withCaptures(b.String(), c.captures)
+}
+
+// withCaptures extends an AWS CLI command so that it saves the captured response fields in shell
+// variables.
+func withCaptures(command string, captures []capture) string {
+	if len(captures) == 0 {
+		return command
 	}
 	var names, paths []string
-	for _, s := range c.captures {
-		names, paths = append(names, s.name[1:]), append(paths, jmesPath(s.path))
+	for _, s := range captures {
+		names = append(names, s.name[1:])
+		paths = append(paths, jmesPath(s.path))
 	}
 	if len(names) == 1 {
-		return fmt.Sprintf("%s=$(%s --query %s --output text)", names[0], &b, paths[0])
+		return fmt.Sprintf("%s=$(%s --query %s --output text)", names[0], command, paths[0])
 	}
-	return fmt.Sprintf("read -r %s < <(%s --query '[%s]' --output text)", strings.Join(names, " "), &b, strings.Join(paths, ","))
+	return fmt.Sprintf("read -r %s < <(%s --query '[%s]' --output text)",
+		strings.Join(names, " "), command, strings.Join(paths, ","))
 }
 
 // blobArgument returns a fileb:// argument that decodes a base64 shell variable. AWS CLI v1 and v2

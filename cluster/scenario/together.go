@@ -58,9 +58,11 @@ func (p *parser) parseTogetherLine(t *togetherAction, verb, rest string) error {
 	switch verb {
 	case "in", "clock":
 	case "expect", "save":
-		return fmt.Errorf("a request in a together block has several possible responses, so it cannot have `%s`: put `expect outcome` after `end`", verb)
+		return fmt.Errorf("a request in a together block has several possible responses, so it cannot have `%s`: "+
+			"put `expect outcome` after `end`", verb)
 	default:
-		return fmt.Errorf("a together block can contain only requests and `clock advance 30d`, not `%s`: faults are unnecessary there, because the block is checked against every delay and loss of a message", verb)
+		return fmt.Errorf("a together block can contain only requests and `clock advance 30d`, not `%s`: faults "+
+			"are unnecessary there, because the block is checked against every delay and loss of a message", verb)
 	}
 	words, err := language.Split(rest)
 	if err != nil {
@@ -70,32 +72,46 @@ func (p *parser) parseTogetherLine(t *togetherAction, verb, rest string) error {
 	if err != nil {
 		return err
 	}
-	if advance, ok := a.(*advanceAction); !ok {
-		err = t.addRequest(p, a.(*requestAction))
-	} else if t.expiry = true; advance.d != waitingPeriod {
-		err = errors.New("a together block supports only `clock advance 30d`, which lets waiting periods end; handoff timeouts are always included")
+	switch a := a.(type) {
+	case *requestAction:
+		if err := t.addRequest(p, a); err != nil {
+			return err
+		}
+	case *advanceAction:
+		t.expiry = true
+		if a.d != waitingPeriod {
+			return errors.New("a together block supports only `clock advance 30d`, which lets waiting periods end; " +
+				"handoff timeouts are always included")
+		}
 	}
-	if err == nil && t.expiry && t.customDelay {
-		return errors.New("with `clock advance`, a together block supports only waiting periods of 30 days: remove PendingWindowInDays")
+	if t.expiry && t.customDelay {
+		return errors.New("with `clock advance`, a together block supports only waiting periods of 30 days: " +
+			"remove PendingWindowInDays")
 	}
-	return err
+	return nil
 }
 
+// addRequest adds c to the block's calls, or explains why the model cannot represent it.
 func (t *togetherAction) addRequest(p *parser, c *requestAction) error {
 	key, _ := c.input["KeyId"].(string)
 	switch {
 	case !slices.Contains(modelcheck.Operations(), c.operation):
-		return fmt.Errorf("a `together` block cannot model %s: use %s", c.operation, strings.Join(modelcheck.Operations(), ", "))
+		return fmt.Errorf("a `together` block cannot model %s: use %s",
+			c.operation, strings.Join(modelcheck.Operations(), ", "))
 	case c.account != "" || c.consistency != "" || strings.Contains(c.place, "/"):
-		return errors.New("a together block does not model accounts, consistency levels or nodes: name a Region, and remove `as` and `with`")
+		return errors.New("a together block does not model accounts, consistency levels or nodes: name a Region, " +
+			"and remove `as` and `with`")
 	case !p.vars[key]:
-		return errors.New("a request in a together block needs KeyId=$variable, where the variable holds a saved key ID")
+		return errors.New(
+			"a request in a together block needs KeyId=$variable, where the variable holds a saved key ID",
+		)
 	case t.key != "" && key != t.key:
 		return fmt.Errorf("a together block models one key, but this request uses %s instead of %s", key, t.key)
 	case len(t.calls) == modelcheck.MaxCalls:
 		return fmt.Errorf("a `together` block can have at most %d requests", modelcheck.MaxCalls)
 	}
-	call, targetField := modelcheck.Call{Region: c.place, Operation: c.operation}, modelcheck.TargetField(c.operation)
+	call := modelcheck.Call{Region: c.place, Operation: c.operation}
+	targetField := modelcheck.TargetField(c.operation)
 	for _, field := range slices.Sorted(maps.Keys(c.input)) {
 		switch field {
 		case "KeyId", targetField:
@@ -109,20 +125,23 @@ func (t *togetherAction) addRequest(p *parser, c *requestAction) error {
 		}
 	}
 	if targetField != "" {
-		if call.Target, _ = c.input[targetField].(string); call.Target == "" {
+		call.Target, _ = c.input[targetField].(string)
+		if call.Target == "" {
 			return fmt.Errorf("%s needs %s=REGION", c.operation, targetField)
 		}
 		if err := p.checkRegion(call.Target); err != nil {
 			return err
 		}
 	}
-	t.key, t.calls = key, append(t.calls, call)
+	t.key = key
+	t.calls = append(t.calls, call)
 	return nil
 }
 
 // parseClause parses "expect outcomes N", "expect outcome PATTERN" or "expect no outcome PATTERN".
 func (t *togetherAction) parseClause(verb string, words []string) error {
-	usage := errors.New("usage after a together block: expect outcomes N, expect outcome RESPONSES => STATES, or expect no outcome RESPONSES => STATES")
+	usage := errors.New("usage after a together block: expect outcomes N, expect outcome RESPONSES => STATES, " +
+		"or expect no outcome RESPONSES => STATES")
 	e := outcomeExpectation{text: strings.Join(words, " ")}
 	switch {
 	case verb != "expect":
@@ -132,9 +151,13 @@ func (t *togetherAction) parseClause(verb string, words []string) error {
 		if err != nil || n < 1 {
 			return usage
 		}
-		e.pattern, e.min, e.max = "…", n, n
+		e.pattern = "…"
+		e.min = n
+		e.max = n
 	case len(words) > 1 && words[0] == "outcome":
-		e.pattern, e.min, e.max = strings.Join(words[1:], " "), 1, modelcheck.MaxStates
+		e.pattern = strings.Join(words[1:], " ")
+		e.min = 1
+		e.max = modelcheck.MaxStates
 	case len(words) > 2 && words[0] == "no" && words[1] == "outcome":
 		e.pattern = strings.Join(words[2:], " ")
 	default:
@@ -143,14 +166,25 @@ func (t *togetherAction) parseClause(verb string, words []string) error {
 	if e.pattern != "…" && !strings.Contains(e.pattern, " => ") {
 		return usage
 	}
-	// A misspelled word would make "expect no outcome" pass without checking anything.
-	known := slices.Concat([]string{"ok", "=>", "PRIMARY", "REPLICA", "rotations"}, keyStateNames(), language.ErrorCodes())
-	for word := range strings.FieldsSeq(strings.ReplaceAll(e.pattern, ",", " ")) {
-		if _, err := strconv.Atoi(word); err != nil && !strings.Contains(word, "…") && !slices.Contains(known, word) {
+	if err := checkPatternWords(e.pattern); err != nil {
+		return err
+	}
+	t.expected = append(t.expected, e)
+	return nil
+}
+
+// checkPatternWords rejects an outcome pattern with an unknown word. A misspelled word would make
+// "expect no outcome" pass without checking anything.
+func checkPatternWords(pattern string) error {
+	known := slices.Concat([]string{"ok", "=>", "PRIMARY", "REPLICA", "rotations"}, keyStateNames(),
+		language.ErrorCodes())
+	for word := range strings.FieldsSeq(strings.ReplaceAll(pattern, ",", " ")) {
+		_, err := strconv.Atoi(word)
+		isNumber := err == nil
+		if !isNumber && !strings.Contains(word, "…") && !slices.Contains(known, word) {
 			return language.Unknown("word", word, known)
 		}
 	}
-	t.expected = append(t.expected, e)
 	return nil
 }
 
@@ -163,7 +197,10 @@ func (t *togetherAction) run(ctx context.Context, r *runner) error {
 	}
 	r.race, err = modelcheck.Outcomes(ctx, config)
 	if errors.Is(err, modelcheck.ErrStateLimit) {
-		return &mismatchError{want: "a race that is small enough to search completely", got: err.Error() + ": use fewer requests or Regions"}
+		return &mismatchError{
+			want: "a race that is small enough to search completely",
+			got:  err.Error() + ": use fewer requests or Regions",
+		}
 	}
 	if err != nil {
 		return err
@@ -197,21 +234,25 @@ func (t *togetherAction) config(ctx context.Context, r *runner) (c modelcheck.Co
 	c.Calls, c.Expiry = t.calls, t.expiry
 	var primary string
 	var rotations int
-	for _, m := range members {
-		primary, rotations = m.Shared.Primary, len(m.Shared.Materials)-1
+	for _, m := range members { // the Regions have converged, so any member will do
+		primary = m.Shared.Primary
+		rotations = len(m.Shared.Materials) - 1
 	}
 	c.Setup = []modelcheck.Call{{Region: primary, Operation: modelcheck.Create}}
 	for range rotations {
 		c.Setup = append(c.Setup, modelcheck.Call{Region: primary, Operation: modelcheck.Rotate})
 	}
-	var stateChanges []modelcheck.Call
+	var stateChanges []modelcheck.Call // made last, when all replicas exist
 	for _, region := range slices.Concat(r.scenario.Regions, r.backend.Regions()) {
 		m, isMember := members[region]
-		isNamed := slices.ContainsFunc(t.calls, func(c modelcheck.Call) bool { return c.Region == region || c.Target == region })
-		if !isMember && !isNamed || slices.Contains(c.Regions, region) {
+		isNamed := slices.ContainsFunc(t.calls, func(c modelcheck.Call) bool {
+			return c.Region == region || c.Target == region
+		})
+		if (!isMember && !isNamed) || slices.Contains(c.Regions, region) {
 			continue
 		}
-		if c.Regions = append(c.Regions, region); !isMember {
+		c.Regions = append(c.Regions, region)
+		if !isMember {
 			continue
 		}
 		if region != primary {
@@ -224,12 +265,14 @@ func (t *togetherAction) config(ctx context.Context, r *runner) (c modelcheck.Co
 		case family.PendingDeletion.String(), family.PendingReplicaDeletion.String():
 			stateChanges = append(stateChanges, modelcheck.Call{Region: region, Operation: modelcheck.Schedule})
 		default:
-			return c, unmodeled("a key that is Enabled, Disabled or pending deletion", "%s in %s is %s", t.key, region, m.Own.State)
+			return c, unmodeled("a key that is Enabled, Disabled or pending deletion",
+				"%s in %s is %s", t.key, region, m.Own.State)
 		}
 	}
 	c.Setup = append(c.Setup, stateChanges...)
 	if len(c.Regions) > modelcheck.MaxRegions {
-		return c, unmodeled(fmt.Sprintf("at most %d Regions", modelcheck.MaxRegions), "the key and the requests involve %d", len(c.Regions))
+		return c, unmodeled(fmt.Sprintf("at most %d Regions", modelcheck.MaxRegions),
+			"the key and the requests involve %d", len(c.Regions))
 	}
 	return c, nil
 }
@@ -253,25 +296,11 @@ func (t *togetherAction) members(ctx context.Context, r *runner) (map[string]con
 	}
 	members := map[string]control.KeyState{}
 	for _, s := range states {
-		switch {
-		case s.Own.State == family.Deleted.String():
+		if s.Own.State == family.Deleted.String() {
 			continue
-		case s.Shared.Account != sigv4.DevelopmentAccount:
-			return nil, unmodeled("a key of the default account", "%s belongs to %s", t.key, s.Shared.Account)
-		case s.Shared.Spec != "SYMMETRIC_DEFAULT" || s.Shared.Origin != family.OriginAWS:
-			return nil, unmodeled("a SYMMETRIC_DEFAULT key of origin AWS_KMS", "%s is a %s key of origin %s", t.key, s.Shared.Spec, s.Shared.Origin)
-		case s.Shared.Rotation != nil:
-			return nil, unmodeled("a key without automatic rotation", "%s has automatic rotation enabled", t.key)
-		case t.expiry && s.Own.WindowDays != 0 && s.Own.WindowDays != 30:
-			return nil, unmodeled("waiting periods of 30 days, because it has `clock advance`", "%s in %s has one of %d days", t.key, s.Region, s.Own.WindowDays)
 		}
-		a, err := probe(ctx, r.backend, s.Region, "", "GetKeyPolicy", "", map[string]any{"KeyId": r.vars[t.key]})
-		if err != nil {
+		if err := t.checkModeled(ctx, r, s); err != nil {
 			return nil, err
-		}
-		var out struct{ Policy string }
-		if json.Unmarshal(a.Output, &out) != nil || out.Policy != policy.Default(arn.PartitionOf(s.Region), s.Shared.Account) {
-			return nil, unmodeled("the default key policy, because it does not model authorization", "%s has another policy in %s", t.key, s.Region)
 		}
 		members[s.Region] = s
 	}
@@ -279,6 +308,33 @@ func (t *togetherAction) members(ctx context.Context, r *runner) (map[string]con
 		return nil, unmodeled("a key that exists", "%s is missing in every Region", t.key)
 	}
 	return members, nil
+}
+
+// checkModeled returns an error if the model cannot represent s, the key's state in one Region.
+func (t *togetherAction) checkModeled(ctx context.Context, r *runner, s control.KeyState) error {
+	switch {
+	case s.Shared.Account != sigv4.DevelopmentAccount:
+		return unmodeled("a key of the default account", "%s belongs to %s", t.key, s.Shared.Account)
+	case s.Shared.Spec != "SYMMETRIC_DEFAULT" || s.Shared.Origin != family.OriginAWS:
+		return unmodeled("a SYMMETRIC_DEFAULT key of origin AWS_KMS",
+			"%s is a %s key of origin %s", t.key, s.Shared.Spec, s.Shared.Origin)
+	case s.Shared.Rotation != nil:
+		return unmodeled("a key without automatic rotation", "%s has automatic rotation enabled", t.key)
+	case t.expiry && s.Own.WindowDays != 0 && s.Own.WindowDays != 30:
+		return unmodeled("waiting periods of 30 days, because it has `clock advance`",
+			"%s in %s has one of %d days", t.key, s.Region, s.Own.WindowDays)
+	}
+	a, err := probe(ctx, r.backend, s.Region, "", "GetKeyPolicy", "", map[string]any{"KeyId": r.vars[t.key]})
+	if err != nil {
+		return err
+	}
+	var out struct{ Policy string }
+	err = json.Unmarshal(a.Output, &out)
+	if err != nil || out.Policy != policy.Default(arn.PartitionOf(s.Region), s.Shared.Account) {
+		return unmodeled("the default key policy, because it does not model authorization",
+			"%s has another policy in %s", t.key, s.Region)
+	}
+	return nil
 }
 
 // unmodeled reports a starting state that the model cannot represent.

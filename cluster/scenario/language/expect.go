@@ -36,9 +36,12 @@ func Expect(words []string) (e Expectation, err error) {
 	case len(words) == 2 && (words[1] == "exists" || words[1] == "absent"):
 		e.Path, e.Op = words[0], words[1]
 	case len(words) == 3 && (words[1] == "=" || words[1] == "!="):
-		e.Path, e.Op, e.Value = words[0], words[1], Literal(words[2])
+		e.Path = words[0]
+		e.Op = words[1]
+		e.Value = Literal(words[2])
 	default:
-		err = errors.New("usage: expect PATH = VALUE, PATH != VALUE, PATH exists, PATH absent, error CODE [saying TEXT], or unavailable")
+		err = errors.New("usage: expect PATH = VALUE, PATH != VALUE, PATH exists, PATH absent, " +
+			"error CODE [saying TEXT], or unavailable")
 	}
 	if e.Code != "" && !slices.Contains(ErrorCodes(), e.Code) {
 		err = Unknown("error", e.Code, ErrorCodes())

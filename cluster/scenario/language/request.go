@@ -27,7 +27,8 @@ func Fields(operation string, input map[string]any, words []string) (rest []stri
 		}
 		input[name] = Literal(value)
 		field, _ := t.FieldByName(name)
-		if _, isText := input[name].(string); !isText && field.Type.Kind() == reflect.Pointer && field.Type.Elem().Kind() == reflect.String {
+		wantsText := field.Type.Kind() == reflect.Pointer && field.Type.Elem().Kind() == reflect.String
+		if _, isText := input[name].(string); wantsText && !isText {
 			input[name] = value // keep the raw text for a string field, such as a JSON policy or a numeric description
 		}
 	}
@@ -44,7 +45,10 @@ func operations() (names []string) {
 // ErrorCodes returns all KMS API error codes, sorted.
 func ErrorCodes() []string {
 	codes := []string{
-		kmsapi.ValidationException, kmsapi.ThrottlingException, kmsapi.AccessDeniedException, kmsapi.KMSInternalException,
+		kmsapi.ValidationException,
+		kmsapi.ThrottlingException,
+		kmsapi.AccessDeniedException,
+		kmsapi.KMSInternalException,
 		kmsapi.SerializationException,
 		"NotAuthorizedException", // not in the API model; returned for AWS managed aliases
 	}

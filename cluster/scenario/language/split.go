@@ -11,7 +11,9 @@ import (
 func Split(line string) ([]string, error) {
 	var words []string
 	var word strings.Builder
-	depth, quoted, escaped := 0, false, false
+	depth := 0
+	quoted := false
+	escaped := false
 	for _, r := range line {
 		switch {
 		case escaped:

@@ -66,16 +66,7 @@ func Resolve(v any, vars map[string]any) any {
 		if value, ok := vars[v]; ok {
 			return value
 		}
-		return variablePattern.ReplaceAllStringFunc(v, func(name string) string {
-			if text, ok := vars[name].(string); ok {
-				return text
-			}
-			base, part, _ := strings.Cut(name, ".")
-			if text, ok := vars[base].(string); ok && part != "" {
-				return text + "." + part
-			}
-			return name
-		})
+		return variablePattern.ReplaceAllStringFunc(v, func(name string) string { return interpolate(name, vars) })
 	case []any:
 		out := make([]any, len(v))
 		for i := range v {
@@ -90,6 +81,19 @@ func Resolve(v any, vars map[string]any) any {
 		return out
 	}
 	return v
+}
+
+// interpolate returns the text that replaces a variable within a string. If only the part of name
+// before a dot is a variable, the rest is literal text. An unknown name is left as it is.
+func interpolate(name string, vars map[string]any) string {
+	if text, ok := vars[name].(string); ok {
+		return text
+	}
+	base, part, _ := strings.Cut(name, ".")
+	if text, ok := vars[base].(string); ok && part != "" {
+		return text + "." + part
+	}
+	return name
 }
 
 // Variables returns the names of all variables referenced in v.
@@ -153,7 +157,8 @@ func MatchWildcard(text, want string) bool {
 		return ok && text == ""
 	}
 	for _, part := range parts[1:last] {
-		if _, text, ok = strings.Cut(text, part); !ok {
+		_, text, ok = strings.Cut(text, part)
+		if !ok {
 			return false
 		}
 	}

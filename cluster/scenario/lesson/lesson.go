@@ -39,10 +39,23 @@ type Offer struct {
 func Offers(w world.World) (all []Offer, err error) {
 	library, err := scenario.Library()
 	lessons := scenario.Lessons()
-	rank := func(name string) int { return (slices.Index(lessons, name) + len(lessons) + 1) % (len(lessons) + 1) }
+	rank := func(name string) int {
+		if i := slices.Index(lessons, name); i >= 0 {
+			return i
+		}
+		return len(lessons)
+	}
 	slices.SortStableFunc(library, func(a, b *scenario.Scenario) int { return rank(a.Name) - rank(b.Name) })
 	for _, s := range library {
-		all = append(all, Offer{s.Name, s.Title, slices.Contains(lessons, s.Name), len(s.Parts()), s.Parts()[0].Says, scenario.SkipReason(s, w)})
+		parts := s.Parts()
+		all = append(all, Offer{
+			Name:   s.Name,
+			Title:  s.Title,
+			Lesson: slices.Contains(lessons, s.Name),
+			Steps:  len(parts),
+			First:  parts[0].Says,
+			Unable: scenario.SkipReason(s, w),
+		})
 	}
 	return all, err
 }
@@ -68,7 +81,15 @@ type Lesson struct {
 // newLesson returns the state of a run before its first step.
 func newLesson(s *scenario.Scenario) Lesson {
 	return Lesson{
-		Name: s.Name, Title: s.Title, Teaches: s.Teaches, AWS: s.AWS, Page: s.DocURL(), Parts: s.Parts(), Script: s.Script(), Steps: []scenario.Step{}, Playing: true,
+		Name:    s.Name,
+		Title:   s.Title,
+		Teaches: s.Teaches,
+		AWS:     s.AWS,
+		Page:    s.DocURL(),
+		Parts:   s.Parts(),
+		Script:  s.Script(),
+		Steps:   []scenario.Step{},
+		Playing: true,
 	}
 }
 
@@ -88,7 +109,10 @@ type Player struct {
 // NewPlayer returns an idle Player. Every user of a scenario's backend must hold backendMu. The
 // Player holds it for the whole run, so the backend must release it while waiting in Pass.
 func NewPlayer(backendMu sync.Locker) *Player {
-	return &Player{backendMu: backendMu, state: Lesson{Parts: []scenario.Part{}, Steps: []scenario.Step{}, Names: map[string]string{}}}
+	return &Player{
+		backendMu: backendMu,
+		state:     Lesson{Parts: []scenario.Part{}, Steps: []scenario.Step{}, Names: map[string]string{}},
+	}
 }
 
 // State returns a snapshot of the current run.
@@ -138,7 +162,9 @@ func (p *Player) Play(ctx context.Context, s *scenario.Scenario, open func() (wo
 	p.done = make(chan struct{})
 	p.update(func(l *Lesson) {
 		names := l.Names
-		*l, p.lastPoll, p.requested = newLesson(s), time.Now(), 0
+		*l = newLesson(s)
+		p.lastPoll = time.Now()
+		p.requested = 0
 		l.Names = names
 	})
 	go p.run(ctx, s, w)
@@ -171,7 +197,10 @@ func (p *Player) run(ctx context.Context, s *scenario.Scenario, w world.World) {
 	r := scenario.RunInteractive(ctx, s, w, &audience{p, ctx, stop})
 	err := w.Close()
 	p.update(func(l *Lesson) {
-		l.Playing, l.Waits, l.Verdict, l.Reason = false, false, r.Verdict, r.Reason
+		l.Playing = false
+		l.Waits = false
+		l.Verdict = r.Verdict
+		l.Reason = r.Reason
 		if err != nil {
 			l.Reason += "; failed to remove the scenario's injected faults: " + err.Error()
 		}
@@ -198,7 +227,8 @@ var _ scenario.Audience = (*audience)(nil)
 func (a *audience) Turns(line int) (ready bool) {
 	a.update(func(l *Lesson) {
 		part := slices.IndexFunc(l.Parts, func(p scenario.Part) bool { return p.Line == line })
-		if ready = part <= a.requested; ready && part >= 0 {
+		ready = part <= a.requested
+		if ready && part >= 0 {
 			l.At = part
 		}
 		a.setWaiting(l, !ready)
@@ -209,7 +239,8 @@ func (a *audience) Turns(line int) (ready bool) {
 // setWaiting records whether the scenario is waiting for a viewer, and cancels a waiting scenario
 // after idleTimeout without a poll.
 func (a *audience) setWaiting(l *Lesson, waiting bool) {
-	if l.Waits = waiting; waiting && time.Since(a.lastPoll) > idleTimeout {
+	l.Waits = waiting
+	if waiting && time.Since(a.lastPoll) > idleTimeout {
 		a.stop()
 	}
 }

@@ -54,9 +54,14 @@ func Running(c *cluster.Cluster, fencing bool) *World {
 	transport := network.HTTP(c.Program.Network)
 	transport.MaxIdleConnsPerHost = 8
 	return &World{
-		c: c, name: "cluster", fencing: fencing, cleanup: func() error { return nil }, file: c.File,
-		client: &http.Client{Timeout: requestTimeout, Transport: transport},
-		start:  time.Now(), proxies: xksproxy.Fleet{Dir: c.Dir, Network: c.Program.Network},
+		c:       c,
+		name:    "cluster",
+		fencing: fencing,
+		cleanup: func() error { return nil },
+		file:    c.File,
+		client:  &http.Client{Timeout: requestTimeout, Transport: transport},
+		start:   time.Now(),
+		proxies: xksproxy.Fleet{Dir: c.Dir, Network: c.Program.Network},
 	}
 }
 
@@ -90,17 +95,27 @@ func (w *World) Nodes(region string) (names []string) {
 // world.World.
 func (w *World) Can(f world.Feature) error {
 	if f == world.Fencing && !w.fencing {
-		return fmt.Errorf("%w %s: fencing permanently affects every key in the cluster; pass --fencing to allow it", world.ErrUnsupported, f)
+		return fmt.Errorf("%w %s: fencing permanently affects every key in the cluster; pass --fencing to allow it",
+			world.ErrUnsupported, f)
 	}
 	if p, _ := process.Supervisor(w.c.Dir).Find(); p.Shared && f == world.Pauses {
-		return fmt.Errorf("%w %s: all nodes share one process; use `meridian up` to run each node in its own process", world.ErrUnsupported, f)
+		return fmt.Errorf("%w %s: all nodes share one process; use `meridian up` to run each node in its own process",
+			world.ErrUnsupported, f)
 	}
 	return nil
 }
 
 // Fault injects a network fault. It implements world.World.
 func (w *World) Fault(ctx context.Context, f world.Fault) error {
-	r := fault.Rule{Kind: fault.Kind(f.Kind), A: f.From, B: f.To, OneWay: f.OneWay, Latency: f.Latency, P: f.P, Owner: "scenario"}
+	r := fault.Rule{
+		Kind:    fault.Kind(f.Kind),
+		A:       f.From,
+		B:       f.To,
+		OneWay:  f.OneWay,
+		Latency: f.Latency,
+		P:       f.P,
+		Owner:   "scenario",
+	}
 	w.faults = append(w.faults, r)
 	return w.c.AddFault(ctx, r)
 }
@@ -222,7 +237,10 @@ func (w *World) Close() error {
 		err = errors.Join(err, w.c.RemoveFault(ctx, r.ID()))
 	}
 	if saved := w.savedSettings; saved != nil {
-		err = errors.Join(err, w.c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag, d.Paused = saved.Lag, saved.Paused }))
+		err = errors.Join(err, w.c.UpdateReplicationSettings(ctx, func(d *replication.Settings) {
+			d.Lag = saved.Lag
+			d.Paused = saved.Paused
+		}))
 	}
 	slices.Sort(w.stoppedNodes)
 	if nodes := slices.Compact(w.stoppedNodes); len(nodes) > 0 {

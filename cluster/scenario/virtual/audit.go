@@ -22,7 +22,10 @@ func (n *node) auditRecorder() func(audit.Call) {
 		return nil
 	}
 	write := audit.Writer(audit.Config{
-		Region: n.region.name, Node: n.name, NewID: uuid.NewString, Resolve: func(account, id string) (name string) {
+		Region: n.region.name,
+		Node:   n.name,
+		NewID:  uuid.NewString,
+		Resolve: func(account, id string) (name string) {
 			n.repl.View(func(v *keyengine.View) {
 				if key, ok := v.KeyNamed(account, id); ok {
 					name = key.String()
@@ -44,12 +47,15 @@ func (w *World) Explain(_ context.Context, name string, q control.Question) (out
 	l := s.leader()
 	state, now := l.store, l.core.Now()
 	if q.Seq > 0 || q.AtMillis > 0 {
-		if state, err = s.replayUntil(control.Point{Seq: q.Seq, AtMillis: q.AtMillis}); err != nil {
+		state, err = s.replayUntil(control.Point{Seq: q.Seq, AtMillis: q.AtMillis})
+		if err != nil {
 			return out, err
 		}
 		now = state.at
 	}
-	out.Region, out.Seq, out.Time = name, state.Seq(), control.Time(now)
+	out.Region = name
+	out.Seq = state.Seq()
+	out.Time = control.Time(now)
 	out.Explanation, err = l.core.ExplainAccess(keyengine.NewView(state, s.place), now, region.AccessQuery{
 		Principal: q.Principal, Action: q.Action, Key: q.Key, Context: q.Context, Tokens: q.Tokens, Policy: q.Policy,
 	})
@@ -60,9 +66,10 @@ func (w *World) Explain(_ context.Context, name string, q control.Question) (out
 // log.
 func (s *simRegion) replayUntil(until control.Point) (*store, error) {
 	past := &store{
-		domain: region.Domain{Place: s.place}, changed: func([][]byte, uint64, *eventlog.Record) {},
+		domain:  region.Domain{Place: s.place},
+		changed: func([][]byte, uint64, *eventlog.Record) {},
 		pastCutoff: func(seq uint64, record *eventlog.Record) bool {
-			return until.Seq > 0 && seq > until.Seq || until.AtMillis > 0 && record.At > until.AtMillis
+			return (until.Seq > 0 && seq > until.Seq) || (until.AtMillis > 0 && record.At > until.AtMillis)
 		},
 	}
 	for _, e := range s.group.Committed() {

@@ -14,19 +14,7 @@ func (w *World) Advance(ctx context.Context, d time.Duration) error {
 	w.drain(ctx)
 	target := w.offset + d.Milliseconds()
 	for w.offset < target {
-		next := target
-		for _, s := range w.regions {
-			l := s.leader()
-			if l == nil {
-				continue
-			}
-			if c := l.core.ReadClock(); c.Next != nil {
-				if at := c.Offset + max(c.Next.At-c.Now, 1); at > w.offset {
-					next = min(next, at)
-				}
-			}
-		}
-		w.offset = next
+		w.offset = w.nextDeadline(target)
 		for _, s := range w.regions {
 			l := s.leader()
 			if l == nil {
@@ -40,6 +28,24 @@ func (w *World) Advance(ctx context.Context, d time.Duration) error {
 		w.drain(ctx)
 	}
 	return ctx.Err()
+}
+
+// nextDeadline returns the clock offset at which work is next due in any Region, or limit if that
+// comes first.
+func (w *World) nextDeadline(limit int64) int64 {
+	next := limit
+	for _, s := range w.regions {
+		l := s.leader()
+		if l == nil {
+			continue
+		}
+		if c := l.core.ReadClock(); c.Next != nil {
+			if at := c.Offset + max(c.Next.At-c.Now, 1); at > w.offset {
+				next = min(next, at)
+			}
+		}
+	}
+	return next
 }
 
 // drain runs the simulation for drainTicks ticks to deliver in-flight messages.

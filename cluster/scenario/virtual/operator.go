@@ -55,7 +55,9 @@ func (w *World) ForcePromote(ctx context.Context, account, key, region string, f
 func (s *simRegion) checkDown(force bool) error {
 	for _, n := range s.nodes {
 		if !force && !n.inactive() {
-			return &world.RejectedError{Reason: fmt.Sprintf("node %s of %s is running, so the Region is not lost", n.name, s.name)}
+			return &world.RejectedError{
+				Reason: fmt.Sprintf("node %s of %s is running, so the Region is not lost", n.name, s.name),
+			}
 		}
 	}
 	return nil

@@ -48,20 +48,28 @@ type node struct {
 }
 
 func newSimRegion(w *World, name string, ring *keyring.Ring) *simRegion {
-	s := &simRegion{world: w, name: name, ring: ring, roots: map[string]*sigv4.Signer{}, place: keyengine.Place{Partition: arn.PartitionOf(name), Region: name}}
-	s.verifier = &sigv4.Verifier{Credentials: sigv4.Development(s.place.Partition), Now: w.wall, Regions: func(region string) bool { return region == name }}
+	s := &simRegion{
+		world: w,
+		name:  name,
+		ring:  ring,
+		roots: map[string]*sigv4.Signer{},
+		place: keyengine.Place{Partition: arn.PartitionOf(name), Region: name},
+	}
+	isOwn := func(region string) bool { return region == name }
+	s.verifier = &sigv4.Verifier{Credentials: sigv4.Development(s.place.Partition), Now: w.wall, Regions: isOwn}
 	var machines []eventlog.StateMachine
 	for i := range w.options.Nodes {
 		n := &node{region: s, index: i, name: fmt.Sprintf("%s/%d", name, i+1)}
-		n.store = &store{domain: region.Domain{Place: s.place}, changed: func(keys [][]byte, seq uint64, record *eventlog.Record) {
+		changed := func(keys [][]byte, seq uint64, record *eventlog.Record) {
 			if n.core.Region != nil {
 				n.core.OnApply(keys, nil, record.At, false)
 			}
-			if logged := w.options.Logged; logged != nil && seq > s.loggedSeq {
+			if logged := w.options.Logged; logged != nil && seq > s.loggedSeq { // once per Region, not per node
 				s.loggedSeq = seq
 				logged(name, seq, record)
 			}
-		}}
+		}
+		n.store = &store{domain: region.Domain{Place: s.place}, changed: changed}
 		s.nodes = append(s.nodes, n)
 		machines = append(machines, n.store)
 	}
@@ -83,17 +91,36 @@ func (n *node) boot() {
 	}
 	record := n.auditRecorder()
 	n.core = region.NewManual(region.Config{
-		Place: s.place, Regions: s.world.Regions(), Node: n.name, Nodes: len(s.nodes), OtherNodes: others,
-		Store: n.store, Log: s.group.Node(n.index), Ring: s.ring, Peers: peers{n},
-		Primitives: builtin.Set(), Generator: s.world.options.Generator, Random: s.world.ids, Wall: s.world.wall, Logger: slog.New(slog.DiscardHandler),
-		Record: record, KeyManagers: s.world.keyManager, Replication: &s.world.settings, Able: func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
+		Place:       s.place,
+		Regions:     s.world.Regions(),
+		Node:        n.name,
+		Nodes:       len(s.nodes),
+		OtherNodes:  others,
+		Store:       n.store,
+		Log:         s.group.Node(n.index),
+		Ring:        s.ring,
+		Peers:       peers{n},
+		Primitives:  builtin.Set(),
+		Generator:   s.world.options.Generator,
+		Random:      s.world.ids,
+		Wall:        s.world.wall,
+		Logger:      slog.New(slog.DiscardHandler),
+		Record:      record,
+		KeyManagers: s.world.keyManager,
+		Replication: &s.world.settings,
+		Able: func(context.Context) (uint32, error) {
+			return keyengine.FeatureLevel, nil
+		},
 		NewRelay: func(of replication.Region) region.Relay {
 			n.repl = of
 			return relayNotifier{n}
 		},
 	}, n.awaitLeader)
 	n.api = awsjson.New(awsjson.Config{
-		Dispatch: n.core.Dispatch, RequestID: s.world.requestID, Node: n.name, Verifier: s.verifier,
+		Dispatch:  n.core.Dispatch,
+		RequestID: s.world.requestID,
+		Node:      n.name,
+		Verifier:  s.verifier,
 		Observe: func(o awsjson.Outcome) {
 			if c, ok := o.AuditRejection(n.core.Now); ok && record != nil {
 				record(c)
@@ -111,7 +138,12 @@ func (n *node) awaitLeader() bool {
 
 // reaches reports whether two nodes can exchange messages in both directions.
 func (n *node) reaches(other *node) bool {
-	return n == other || !n.inactive() && !other.inactive() && !n.region.world.partitioned(n.name, other.name) && !n.region.world.partitioned(other.name, n.name)
+	if n == other {
+		return true
+	}
+	w := n.region.world
+	partitioned := w.partitioned(n.name, other.name) || w.partitioned(other.name, n.name)
+	return !n.inactive() && !other.inactive() && !partitioned
 }
 
 // inactive reports whether the node has been killed or paused.
@@ -145,7 +177,8 @@ func (s *simRegion) elect() {
 // the Region had none.
 func (s *simRegion) syncClock() {
 	if l := s.leader(); l != nil && s.world.offset > 0 {
-		_ = l.core.AdvanceClock(context.Background(), s.world.offset) // idempotent; if this leader fails, the next one retries
+		// Idempotent; if this leader fails, the next one retries.
+		_ = l.core.AdvanceClock(context.Background(), s.world.offset)
 	}
 }
 

@@ -41,8 +41,9 @@ func (s *simRegion) driveRelay(ctx context.Context, events ...relay.Event) {
 	if l == nil || l.inactive() {
 		return
 	}
-	if s.relay == nil {
-		s.relayDriver = relayDriver{relay: relay.New(s.name, s.world.Regions(), relayState{s, l}, s.world.random.Uint64()), inbound: map[uint64]inboundMessage{}}
+	if s.relay == nil { // a new leader starts with a new relay
+		fresh := relay.New(s.name, s.world.Regions(), relayState{s, l}, s.world.random.Uint64())
+		s.relayDriver = relayDriver{relay: fresh, inbound: map[uint64]inboundMessage{}}
 		l.repl.View(func(v *keyengine.View) { s.changed = relay.Unfinished(v.Families()) })
 	}
 	current := s.relay
@@ -159,7 +160,9 @@ func (s *simRegion) compareEntries(peer string, theirs []relay.Entry) (repairs [
 
 // unwrap decrypts the listed key materials. It skips any that are missing or cannot be decrypted,
 // and returns the IDs of the rest.
-func (s *simRegion) unwrap(l *node, ref keyengine.Ref, ids []family.MaterialID) (found []family.MaterialID, unwrapped secrets) {
+func (s *simRegion) unwrap(
+	l *node, ref keyengine.Ref, ids []family.MaterialID,
+) (found []family.MaterialID, unwrapped secrets) {
 	spec := l.family(ref).Shared.Spec
 	for _, id := range ids {
 		var leaf uint64

@@ -70,7 +70,8 @@ func (a relayState) Levels(of string) (own, other uint32) {
 // Refusal returns why this Region rejects the replica or primary role that r assigns to it, or ""
 // if it accepts. It implements relay.State.
 func (a relayState) Refusal(r *family.Record) (reason string, retryable bool) {
-	p, needsCheck := replication.ConsentNeeded(a.simRegion.name, a.family(keyengine.Ref{Account: r.Account, KeyID: r.KeyID}), r)
+	local := a.family(keyengine.Ref{Account: r.Account, KeyID: r.KeyID})
+	p, needsCheck := replication.ConsentNeeded(a.simRegion.name, local, r)
 	if !needsCheck {
 		return "", false
 	}
@@ -136,10 +137,15 @@ func (r relayNotifier) Precheck(ctx context.Context, dst string, pre replication
 }
 
 // Consent is like Precheck, but also reports whether dst agreed.
-func (r relayNotifier) Consent(ctx context.Context, dst string, pre replication.ConsentRequest) (agreed bool, fault *kmsapi.Error) {
+func (r relayNotifier) Consent(
+	ctx context.Context, dst string, pre replication.ConsentRequest,
+) (agreed bool, fault *kmsapi.Error) {
 	w, src := r.region.world, r.region.name
 	other := w.region(dst)
-	if other == nil || w.partitioned(src, dst) || w.settings.Pauses(src, dst) || w.latency(src, dst)+w.latency(dst, src) > precheckTimeout {
+	if other == nil || w.partitioned(src, dst) || w.settings.Pauses(src, dst) {
+		return false, nil
+	}
+	if rtt := w.latency(src, dst) + w.latency(dst, src); rtt > precheckTimeout {
 		return false, nil
 	}
 	l := other.leader()

@@ -27,7 +27,10 @@ func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) 
 	if n == nil {
 		return world.Response{Code: world.Unavailable, Text: "no node of " + c.Region + " is available"}, nil
 	}
-	r, err := w.Signed(ctx, s.rootSigner(c.Account), c.Operation, c.Input, "Amz-Sdk-Invocation-Id", c.Invocation, awsjson.ConsistencyHeader, c.Consistency, "User-Agent", c.Agent)
+	r, err := w.Signed(ctx, s.rootSigner(c.Account), c.Operation, c.Input,
+		"Amz-Sdk-Invocation-Id", c.Invocation,
+		awsjson.ConsistencyHeader, c.Consistency,
+		"User-Agent", c.Agent)
 	if err != nil {
 		return world.Response{}, err
 	}
@@ -41,14 +44,21 @@ func (s *simRegion) rootSigner(account string) *sigv4.Signer {
 		account = sigv4.DevelopmentAccount
 	}
 	if s.roots[account] == nil {
-		s.roots[account] = &sigv4.Signer{AccessKeyID: account, Secret: sigv4.DevelopmentSecret, Region: s.name, Service: "kms"}
+		s.roots[account] = &sigv4.Signer{
+			AccessKeyID: account,
+			Secret:      sigv4.DevelopmentSecret,
+			Region:      s.name,
+			Service:     "kms",
+		}
 	}
 	return s.roots[account]
 }
 
 // Signed builds a KMS request and signs it with the simulation's current time. The headers are
 // alternating names and values.
-func (w *World) Signed(ctx context.Context, signer *sigv4.Signer, operation string, input []byte, headers ...string) (*http.Request, error) {
+func (w *World) Signed(
+	ctx context.Context, signer *sigv4.Signer, operation string, input []byte, headers ...string,
+) (*http.Request, error) {
 	r, err := awsjson.NewRequest(ctx, "localhost:4566", operation, input, headers...)
 	if err != nil {
 		return nil, err
@@ -75,7 +85,12 @@ func (w *World) Send(r *http.Request) (*http.Response, error) {
 	}
 	a := n.api.Handle(r.Context(), awsjson.Request{Raw: kmsapi.Raw{Host: r.Host, Header: r.Header, Body: body}})
 	return &http.Response{
-		StatusCode: a.Status, ProtoMajor: 1, ProtoMinor: 1, Header: a.Header, Body: io.NopCloser(bytes.NewReader(a.Body)), ContentLength: int64(len(a.Body)),
+		StatusCode:    a.Status,
+		ProtoMajor:    1,
+		ProtoMinor:    1,
+		Header:        a.Header,
+		Body:          io.NopCloser(bytes.NewReader(a.Body)),
+		ContentLength: int64(len(a.Body)),
 	}, nil
 }
 
@@ -119,7 +134,10 @@ func (p peers) Forward(ctx context.Context, addr string, c forward.Call) (*forwa
 		return nil, err
 	}
 	a := n.api.Handle(ctx, awsjson.Request{
-		ID: c.RequestID, Forwarded: true, Raw: kmsapi.Raw{Host: c.Host, Query: c.Query, Header: c.Header, Body: c.Body}, SourceIP: c.Source,
+		ID:        c.RequestID,
+		Forwarded: true,
+		Raw:       kmsapi.Raw{Host: c.Host, Query: c.Query, Header: c.Header, Body: c.Body},
+		SourceIP:  c.Source,
 	})
 	return &forward.Response{Status: a.Status, Header: a.Header, Body: a.Body}, nil
 }

@@ -13,11 +13,25 @@ import (
 
 // Status returns the simulation's state in the format of `meridian status`.
 func (w *World) Status(context.Context) (view.Status, error) {
-	s := view.Status{ClusterID: clusterID, ClockOffsetSeconds: w.offset / 1000, SupervisorPID: 1, FrontPID: 1, Faults: []fault.Rule{}, Waiting: view.Lags{}}
+	s := view.Status{
+		ClusterID:          clusterID,
+		ClockOffsetSeconds: w.offset / 1000,
+		SupervisorPID:      1,
+		FrontPID:           1,
+		Faults:             []fault.Rule{},
+		Waiting:            view.Lags{},
+	}
 	settings := w.settings.Current()
 	s.LagProfile, s.SyncPaused = settings.Lag.Name, settings.Paused
 	for _, f := range w.faults {
-		s.Faults = append(s.Faults, fault.Rule{Kind: fault.Kind(f.Kind), A: f.From, B: f.To, OneWay: f.OneWay, Latency: f.Latency, P: f.P})
+		s.Faults = append(s.Faults, fault.Rule{
+			Kind:    fault.Kind(f.Kind),
+			A:       f.From,
+			B:       f.To,
+			OneWay:  f.OneWay,
+			Latency: f.Latency,
+			P:       f.P,
+		})
 	}
 	for i, r := range w.regions {
 		region := view.RegionStatus{Region: r.name, Life: 1}
@@ -31,7 +45,13 @@ func (w *World) Status(context.Context) (view.Status, error) {
 			}
 		}
 		for _, n := range r.nodes {
-			node := view.NodeStatus{Name: n.name, PID: 10*(i+1) + n.index + 1, State: view.Running, Ready: leader != nil && n.reaches(leader), Seq: n.store.Seq()}
+			node := view.NodeStatus{
+				Name:  n.name,
+				PID:   10*(i+1) + n.index + 1,
+				State: view.Running,
+				Ready: leader != nil && n.reaches(leader),
+				Seq:   n.store.Seq(),
+			}
 			switch {
 			case n.down:
 				node.State, node.PID = view.Stopped, 0

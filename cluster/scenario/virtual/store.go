@@ -29,7 +29,9 @@ type store struct {
 }
 
 // errPastCutoff stops a historical replay at the first record after the requested point.
-var errPastCutoff = errors.New("replay stopped: the next log record is later than the requested time or sequence number")
+var errPastCutoff = errors.New(
+	"replay stopped: the next log record is later than the requested time or sequence number",
+)
 
 var (
 	_ region.Store          = (*store)(nil)
@@ -43,7 +45,8 @@ func (s *store) Apply(entries []eventlog.Entry) []eventlog.Result {
 		if e.Index > s.applied.Index {
 			err := s.apply(e)
 			if err != nil && !errors.Is(err, eventlog.ErrStale) {
-				panic(fmt.Sprintf("apply entry %d of term %d: %v", e.Index, e.Term, err)) // a real node also crashes if an entry cannot be applied
+				// A real node also crashes if an entry cannot be applied.
+				panic(fmt.Sprintf("apply entry %d of term %d: %v", e.Index, e.Term, err))
 			}
 			results[i].Err = err
 		}
@@ -78,7 +81,8 @@ func (s *store) apply(e eventlog.Entry) error {
 	if err := s.domain.Evolve(w, s.applied.Seq+1, record); err != nil {
 		return err
 	}
-	if s.applied.Seq++; s.applied.Seq == 1 {
+	s.applied.Seq++
+	if s.applied.Seq == 1 {
 		s.createdAt = record.At
 	}
 	s.at = record.At

@@ -83,7 +83,12 @@ func New(o Options) (*World, error) {
 	}
 	var seed [32]byte
 	binary.BigEndian.PutUint64(seed[:], o.Seed)
-	w := &World{options: o, random: mathrand.New(mathrand.NewPCG(o.Seed, 1)), ids: mathrand.NewChaCha8(seed), proxies: xksproxy.NewMemory()}
+	w := &World{
+		options: o,
+		random:  mathrand.New(mathrand.NewPCG(o.Seed, 1)),
+		ids:     mathrand.NewChaCha8(seed),
+		proxies: xksproxy.NewMemory(),
+	}
 	if o.Remember {
 		w.events = timeline.New(o.Regions...)
 		w.options.Logged = func(region string, seq uint64, record *eventlog.Record) {
@@ -101,7 +106,7 @@ func New(o Options) (*World, error) {
 		w.regions = append(w.regions, s)
 		s.elect()
 	}
-	for range 10 + 4*o.Latency/tick {
+	for range 10 + 4*o.Latency/tick { // two round trips, and some slack
 		w.tick(context.Background())
 	}
 	w.start = w.Now()
@@ -243,7 +248,7 @@ func (w *World) Fault(_ context.Context, f world.Fault) error {
 // world.World.
 func (w *World) Heal(_ context.Context, a, b string) error {
 	w.faults = slices.DeleteFunc(w.faults, func(f world.Fault) bool {
-		return a == "" && b == "" || f.From == a && f.To == b || f.From == b && f.To == a
+		return (a == "" && b == "") || (f.From == a && f.To == b) || (f.From == b && f.To == a)
 	})
 	w.applyFaults()
 	return nil
@@ -278,7 +283,9 @@ func (w *World) nodesIn(place string) (nodes []*node) {
 // findFault returns the first active fault of the given kind that affects traffic from src to dst.
 func (w *World) findFault(kind world.FaultKind, src, dst string) (world.Fault, bool) {
 	for _, f := range w.faults {
-		if f.Kind == kind && (covers(f.From, src) && covers(f.To, dst) || !f.OneWay && covers(f.From, dst) && covers(f.To, src)) {
+		forward := covers(f.From, src) && covers(f.To, dst)
+		backward := !f.OneWay && covers(f.From, dst) && covers(f.To, src)
+		if f.Kind == kind && (forward || backward) {
 			return f, true
 		}
 	}

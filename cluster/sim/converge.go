@@ -20,12 +20,15 @@ func (w *simulation) runUnreliable() {
 func (w *simulation) converge() {
 	w.heal()
 	w.converging = true
-	w.drop, w.duplicate, w.stripMaterial, w.lag = 0.1, 0.1, 0.1, 0
+	w.drop = 0.1
+	w.duplicate = 0.1
+	w.stripMaterial = 0.1
+	w.lag = 0
 	w.notifySettingsChanged()
 	for t := range convergeTicks {
 		w.tick()
 		w.runFor(time.Duration(10+t) * 150 * time.Millisecond) // ever longer, since keys may rotate daily
-		if w.failure != nil || t >= 10 && t%5 == 0 && w.livenessViolations() == 0 {
+		if w.failure != nil || (t >= 10 && t%5 == 0 && w.livenessViolations() == 0) {
 			return
 		}
 	}

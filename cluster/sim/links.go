@@ -38,7 +38,8 @@ func (w *simulation) injectRareFault() {
 	case 2:
 		w.flap(w.rng.IntN(regionCount), w.rng.IntN(regionCount))
 	case 3:
-		w.brokerSnapshot = slices.DeleteFunc(append(w.brokerSnapshot[:0], w.net...), func(p packet) bool { return !inBroker(p) })
+		w.brokerSnapshot = append(w.brokerSnapshot[:0], w.net...)
+		w.brokerSnapshot = slices.DeleteFunc(w.brokerSnapshot, func(p packet) bool { return !inBroker(p) })
 	default:
 		w.rollBack()
 	}

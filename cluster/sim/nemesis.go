@@ -19,7 +19,7 @@ func (w *simulation) randomStep() {
 	if w.failovers && w.rng.IntN(80) == 0 {
 		w.failOver(w.rng.IntN(regionCount))
 	}
-	switch x := w.rng.IntN(100); {
+	switch x := w.rng.IntN(100); { // the ranges are percentages
 	case x < 22:
 		if r := w.rng.IntN(regionCount); w.regions[r].up {
 			w.command(r)
@@ -83,7 +83,8 @@ func (w *simulation) heal() {
 	w.busy = nil
 	for r := range w.regions {
 		g := &w.regions[r]
-		if g.leaders[1] = nil; !g.up {
+		g.leaders[1] = nil
+		if !g.up {
 			g.up = true
 			w.elect(r)
 		}
@@ -103,9 +104,13 @@ func (w *simulation) create(r, k int) {
 	}
 	c := family.Create{
 		Record: family.Record{
-			Partition: "meridian", Account: "111122223333", KeyID: string(rune('0' + k)),
-			Multi: k == 0 || w.rng.IntN(16) > 0,
-			Spec:  "SYMMETRIC_DEFAULT", Usage: "ENCRYPT_DECRYPT", Origin: origin,
+			Partition: "meridian",
+			Account:   "111122223333",
+			KeyID:     string(rune('0' + k)),
+			Multi:     k == 0 || w.rng.IntN(16) > 0,
+			Spec:      "SYMMETRIC_DEFAULT",
+			Usage:     "ENCRYPT_DECRYPT",
+			Origin:    origin,
 		},
 	}
 	if origin != family.OriginExternal {
@@ -132,7 +137,7 @@ func (w *simulation) command(r int) {
 		w.handleMaterial(r, k)
 		return
 	}
-	switch x := w.rng.IntN(26); {
+	switch x := w.rng.IntN(26); { // the ranges are weights; from 18 on, nothing happens
 	case x < 4:
 		w.submit(r, k, "Replicate", family.Replicate{To: to, Init: family.Init{Description: "a replica"}})
 	case x < 8:
@@ -200,12 +205,15 @@ func (w *simulation) submit(r, k int, name string, c family.Command) bool {
 	version := w.local(r, k).Shared.Version
 	state := w.local(r, k).State
 	err := w.apply(r, k, c)
-	if errors.Is(err, errLost) {
-		if w.rng.IntN(2) == 0 || w.local(r, k).Shared.Version != version || w.local(r, k).State != state {
-			return w.local(r, k).Shared.Version != version // the client gives up, or its retry is deduplicated
+	if errors.Is(err, errLost) { // the leader was lost, and the command may or may not have been applied
+		givesUp := w.rng.IntN(2) == 0
+		applied := w.local(r, k).Shared.Version != version || w.local(r, k).State != state
+		if givesUp || applied { // a retry of an applied command would be deduplicated
+			return w.local(r, k).Shared.Version != version
 		}
 		w.count("retried after a lost leader")
-		if err = w.apply(r, k, c); errors.Is(err, errLost) {
+		err = w.apply(r, k, c)
+		if errors.Is(err, errLost) {
 			return w.local(r, k).Shared.Version != version
 		}
 	}
@@ -250,19 +258,26 @@ func (w *simulation) notifySettingsChanged() {
 	}
 }
 
+// tickKey runs the timed work that is due for key k in Region r.
 func (w *simulation) tickKey(r, k int) {
 	l := w.local(r, k)
 	if l.Shared.Version.IsZero() {
 		return
 	}
 	at, expires := family.Expiry(l)
-	if l.State == family.PendingDeletion || (expires && w.now >= at) || w.rotationDue(r, k) || l.Shared.Handoff != nil || l.Ready > 0 || family.CanResume(regionNames[r], l) {
+	expired := expires && w.now >= at
+	inHandoff := l.Shared.Handoff != nil || l.Ready > 0
+	mayHaveWork := l.State == family.PendingDeletion || expired || inHandoff ||
+		w.rotationDue(r, k) || family.CanResume(regionNames[r], l)
+	if mayHaveWork {
 		err := w.apply(r, k, family.Tick{})
 		if err == nil && w.rotationDue(r, k) {
 			w.fail(protocol.RotationCompletes, "%s key %d: the rotation outlasts its duration", regionNames[r], k)
 		}
 	}
-	if n := l.Shared.Rotation; n.Enabled && n.NextAt > 0 && w.now >= n.NextAt && w.isPrimary(r, k) && l.State == family.Enabled {
+	schedule := l.Shared.Rotation
+	scheduled := schedule.Enabled && schedule.NextAt > 0 && w.now >= schedule.NextAt
+	if scheduled && w.isPrimary(r, k) && l.State == family.Enabled {
 		w.submit(r, k, "Rotate (automatic)", family.Rotate{Material: w.newMaterial(k), Type: family.Automatic})
 	}
 }

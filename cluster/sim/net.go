@@ -78,7 +78,8 @@ func (w *simulation) runFor(d time.Duration) {
 // next processes the earliest packet or relay timer that is due before end, and reports whether
 // there was one.
 func (w *simulation) next(end time.Duration) bool {
-	first, waking := end, (*leader)(nil)
+	first := end
+	var waking *leader // the leader whose timer comes first, if before any packet
 	arrives := len(w.net) > 0 && w.net[0].at < end
 	if arrives {
 		first = w.net[0].at
@@ -107,12 +108,13 @@ func (w *simulation) next(end time.Duration) bool {
 func (w *simulation) deliver(p *packet) {
 	g := &w.regions[p.to]
 	if p.by != nil { // events within a Region bypass network faults
-		if l := p.by; g.leaders[0] == l || g.leaders[1] == l {
-			if p.proposal != nil {
-				w.propose(int(p.to), l, p.proposal)
-			} else {
-				w.advance(l, p.event)
-			}
+		l := p.by
+		switch {
+		case g.leaders[0] != l && g.leaders[1] != l: // that leader has stopped
+		case p.proposal != nil:
+			w.propose(int(p.to), l, p.proposal)
+		default:
+			w.advance(l, p.event)
 		}
 		return
 	}
@@ -125,6 +127,7 @@ func (w *simulation) deliver(p *packet) {
 		return
 	}
 	from := regionNames[p.from]
+	// Anti-entropy: a request and its response each carry the sender's entries.
 	if m, ok := p.event.(*relay.Message); ok && m.Body == (relay.Compare{}) {
 		own := l.describe(from)
 		w.advance(l, relay.PeerSeen{From: from, Life: m.Life}, l.compared(from, p.entries))
@@ -147,10 +150,14 @@ func (w *simulation) advance(l *leader, events ...relay.Event) {
 	}
 	work := l.relay.Step(w.clock, events...)
 	l.changedKeys = l.changedKeys[:0]
-	if l.wake = work.Wake; l.wake > w.clock {
+	l.wake = work.Wake
+	l.spins++
+	if l.wake > w.clock {
 		l.spins = 0
-	} else if l.spins++; l.spins > 100 {
-		w.fail(protocol.FewMessages, "the relay of %s is busy-looping: it keeps requesting immediate wakeups", regionNames[l.r])
+	}
+	if l.spins > 100 {
+		w.fail(protocol.FewMessages,
+			"the relay of %s is busy-looping: it keeps requesting immediate wakeups", regionNames[l.r])
 	}
 	for _, m := range work.Messages {
 		w.sendMessage(l, m)
@@ -180,7 +187,8 @@ func (w *simulation) sendMessage(l *leader, m *relay.Message) {
 	case *family.ReceiveRecord:
 		m.Body = w.maybeStripMaterial(body)
 	case *family.ReceiveStatus:
-		if len(body.Carried) > 0 && w.stripMaterial > 0 && w.rng.IntN(2) == 0 { // high probability, because few status messages carry key material
+		// High probability, because few status messages carry key material.
+		if len(body.Carried) > 0 && w.stripMaterial > 0 && w.rng.IntN(2) == 0 {
 			w.count("fault: status without secrets")
 			m.Body = &family.ReceiveStatus{Status: body.Status}
 		}
@@ -205,14 +213,16 @@ func (w *simulation) mustBeDue(l *leader, m *relay.Message) {
 	switch body := m.Body.(type) {
 	case *family.ReceiveRecord:
 		due := l.Dues(m.Ref, m.To, relay.Confirmed{})
-		if at = due.Record; len(body.Carried) > 0 {
+		at = due.Record
+		if len(body.Carried) > 0 {
 			at = due.Materials
 		}
 	case *family.ReceiveStatus:
 		at = l.Dues(m.Ref, m.To, relay.Confirmed{}).Status
 	}
 	if at > w.now {
-		w.fail(protocol.NothingEarly, "key %s: %s sent to %s %d ms before the replication lag elapsed", m.Ref.KeyID, m.From, m.To, at-w.now)
+		w.fail(protocol.NothingEarly,
+			"key %s: %s sent to %s %d ms before the replication lag elapsed", m.Ref.KeyID, m.From, m.To, at-w.now)
 	}
 }
 
@@ -243,17 +253,17 @@ func (w *simulation) propose(r int, l *leader, p *relay.Proposal) {
 	case l != g.leaders[0]:
 		out.Outcome = relay.Unknown
 		w.count("proposal of a deposed leader")
-	case p.Command == nil:
+	case p.Command == nil: // the proposal only records a peer's life
 		seen := &g.seen[indexOf(p.Peer.Region)]
 		*seen = max(*seen, p.Peer.Life)
-	case p.By.Region != "" && p.By.Life < g.seen[indexOf(p.By.Region)]:
+	case p.By.Region != "" && p.By.Life < g.seen[indexOf(p.By.Region)]: // the sender has since lost its log
 		w.count("proposal of an earlier life")
 	default:
 		if c, ok := p.Command.(family.Hear); ok {
 			seen := &g.seen[indexOf(c.From)]
 			*seen = max(*seen, p.By.Life)
 		}
-		if w.apply(r, keyOf(p.Ref), p.Command) != nil {
+		if err := w.apply(r, keyOf(p.Ref), p.Command); err != nil {
 			return // the leader failed, so no relay awaits the outcome
 		}
 	}
@@ -269,7 +279,8 @@ func (w *simulation) traceMessage(m *relay.Message) {
 	}
 	switch body := m.Body.(type) {
 	case *family.ReceiveRecord:
-		w.tracef("%s key %s -> %s: record %v, %d materials", m.From, m.Ref.KeyID, m.To, body.Record.Version, len(body.Carried))
+		w.tracef("%s key %s -> %s: record %v, %d materials",
+			m.From, m.Ref.KeyID, m.To, body.Record.Version, len(body.Carried))
 	case *family.ReceiveStatus:
 		w.tracef("%s key %s -> %s: status %s, %d materials", m.From, m.Ref.KeyID, m.To, body.Status, len(body.Carried))
 	case relay.Question:
@@ -284,8 +295,9 @@ func (w *simulation) traceLost(p *packet, how string) {
 }
 
 func (w *simulation) traceResponse(a *relay.Answer) {
-	if w.trace == nil || a.Version.IsZero() && a.Code == relay.OK {
+	if w.trace == nil || (a.Version.IsZero() && a.Code == relay.OK) {
 		return
 	}
-	w.tracef("%s -> %s: response code %d, version %v, includes record: %v", a.From, a.To, a.Code, a.Version, a.Record != nil)
+	w.tracef("%s -> %s: response code %d, version %v, includes record: %v",
+		a.From, a.To, a.Code, a.Version, a.Record != nil)
 }

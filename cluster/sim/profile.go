@@ -34,8 +34,12 @@ func (w *simulation) randomProfile() (c faultProfile) {
 	c.latency = 20 * time.Millisecond
 	switch x := w.rng.IntN(8); {
 	case x < 4:
-		c.drop, c.duplicate, c.stripMaterial = w.rng.Float64()*0.5, w.rng.Float64()*0.4, w.rng.Float64()*0.4
-		c.unknown, c.stragglers, c.staleLeaders = w.rng.Float64()*0.05, true, w.rng.IntN(2) == 0
+		c.drop = w.rng.Float64() * 0.5
+		c.duplicate = w.rng.Float64() * 0.4
+		c.stripMaterial = w.rng.Float64() * 0.4
+		c.unknown = w.rng.Float64() * 0.05
+		c.stragglers = true
+		c.staleLeaders = w.rng.IntN(2) == 0
 		c.latency = 150 * time.Millisecond
 		if w.rng.IntN(8) == 0 {
 			c.lag = 1 + w.rng.Int64N(4)
@@ -61,10 +65,10 @@ const (
 // runReliable simulates a network that loses messages only in isolated incidents. After each batch
 // of changes, it checks that the Regions converge quickly and with few messages.
 func (w *simulation) runReliable() {
-	w.runFor(4 * w.latency) // let the relays establish their links
-	var recovered time.Duration
+	w.runFor(4 * w.latency)     // let the relays establish their links
+	var recovered time.Duration // when the Regions must have recovered from the latest incident
 	for range w.rounds {
-		sent, events := w.sent, w.events
+		sentBefore, eventsBefore := w.sent, w.events
 		w.tick()
 		var grace time.Duration
 		if w.gap == 0 && w.rng.IntN(4) == 0 {
@@ -79,9 +83,11 @@ func (w *simulation) runReliable() {
 			w.heal()
 			recovered = w.clock + grace
 		}
-		timeout, most := maxHops*w.latency, extraMessages
+		timeout := maxHops * w.latency
+		extra := extraMessages // allowed beyond one message per event
 		if recovered > w.clock {
-			timeout, most = max(timeout, recovered-w.clock), 5*extraMessages
+			timeout = max(timeout, recovered-w.clock)
+			extra = 5 * extraMessages
 		}
 		if w.options.Hostile || w.failovers { // a force-promoted replica may need an anti-entropy round
 			timeout += time.Minute
@@ -89,8 +95,10 @@ func (w *simulation) runReliable() {
 		if !w.awaitConvergence(timeout) {
 			return
 		}
-		if n, events := w.sent-sent, w.events-events; n > events+most {
-			w.fail(protocol.FewMessages, "too many messages: %d for %d events", n, events)
+		sent := w.sent - sentBefore
+		events := w.events - eventsBefore
+		if sent > events+extra {
+			w.fail(protocol.FewMessages, "too many messages: %d for %d events", sent, events)
 			return
 		}
 	}
@@ -159,7 +167,8 @@ func (w *simulation) incident() time.Duration {
 func (w *simulation) change() {
 	for range 20 {
 		events := w.events
-		if w.command(w.rng.IntN(regionCount)); w.events > events {
+		w.command(w.rng.IntN(regionCount))
+		if w.events > events {
 			return
 		}
 	}

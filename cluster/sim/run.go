@@ -32,8 +32,10 @@ func Run(ctx context.Context, o Options) Report {
 		mu           sync.Mutex
 		report       = Report{Coverage: Coverage{}}
 	)
-	more := func() (uint64, bool) {
-		if ctx.Err() != nil || o.For > 0 && time.Since(start) >= o.For || failed.Load() >= uint64(o.MaxFailures) {
+	// nextSeed hands out the next seed to a worker, unless a limit has been reached.
+	nextSeed := func() (uint64, bool) {
+		timeIsUp := o.For > 0 && time.Since(start) >= o.For
+		if ctx.Err() != nil || timeIsUp || failed.Load() >= uint64(o.MaxFailures) {
 			return 0, false
 		}
 		n := next.Add(1) - 1
@@ -44,7 +46,11 @@ func Run(ctx context.Context, o Options) Report {
 			w := newSimulation(o)
 			var seeds uint64
 			var failures []*Failure
-			for seed, ok := more(); ok; seed, ok = more() {
+			for {
+				seed, ok := nextSeed()
+				if !ok {
+					break
+				}
 				seeds++
 				if f := w.run(seed); f != nil {
 					failed.Add(1)

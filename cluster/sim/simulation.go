@@ -78,17 +78,31 @@ func newSimulation(o Options) *simulation {
 	return &simulation{options: o, pcg: pcg, rng: rand.New(pcg), coverage: Coverage{}}
 }
 
+// reset prepares w to run seed, reusing its memory.
 func (w *simulation) reset(seed uint64) {
-	w.seed, w.now, w.ticks, w.step, w.materials, w.failure, w.converging = seed, epochMillis, 0, 0, 0, nil, false
+	w.seed = seed
+	w.now = epochMillis
+	w.ticks = 0
+	w.step = 0
+	w.materials = 0
+	w.failure = nil
+	w.converging = false
 	w.pcg.Seed(seed, 42)
 	w.regions = [regionCount]region{}
 	for i := range w.regions {
 		w.regions[i].up, w.regions[i].life = true, 1
 	}
-	w.links, w.brokerSnapshot = w.links[:0], w.brokerSnapshot[:0]
+	w.links = w.links[:0]
+	w.brokerSnapshot = w.brokerSnapshot[:0]
 	w.cut = [regionCount][regionCount]bool{}
-	w.net, w.clock, w.posted, w.sent, w.events = w.net[:0], 0, 0, 0, 0
-	w.paused, w.busy, w.free = w.cut, nil, [regionCount][regionCount]time.Duration{}
+	w.net = w.net[:0]
+	w.clock = 0
+	w.posted = 0
+	w.sent = 0
+	w.events = 0
+	w.paused = [regionCount][regionCount]bool{}
+	w.busy = nil
+	w.free = [regionCount][regionCount]time.Duration{}
 	w.faultProfile = w.randomProfile()
 	w.checkers = [keyCount]protocol.Checker{}
 	for r := range w.regions {
@@ -144,7 +158,8 @@ func (w *simulation) tracef(format string, args ...any) {
 	}
 	text := fmt.Sprintf(format, args...)
 	if about := aboutKey.FindStringSubmatch(text); about == nil || w.options.Key == "" || about[1] == w.options.Key {
-		fmt.Fprintf(w.trace, "%5d day %3d %8.3fs  %s\n", w.step, (w.now-epochMillis)/86_400_000, w.clock.Seconds(), text)
+		day := (w.now - epochMillis) / 86_400_000
+		fmt.Fprintf(w.trace, "%5d day %3d %8.3fs  %s\n", w.step, day, w.clock.Seconds(), text)
 	}
 }
 
@@ -156,14 +171,22 @@ func (w *simulation) traceEnd() {
 	for k := range keyCount {
 		for r, name := range regionNames {
 			if l := w.local(r, k); !l.Shared.Version.IsZero() {
-				w.tracef("%s key %d  in the end: %s; its primary is %s", name, k, family.StatusOf(name, l), l.Shared.Primary)
+				w.tracef("%s key %d  in the end: %s; its primary is %s",
+					name, k, family.StatusOf(name, l), l.Shared.Primary)
 			}
 		}
 	}
 }
 
 func (w *simulation) env(r int) family.Env {
-	return family.Env{Region: regionNames[r], Now: w.now, HandoffTimeout: handoffTimeout, Life: w.regions[r].life, Peers: regionNames[:], Lives: w.lives(r)}
+	return family.Env{
+		Region:         regionNames[r],
+		Now:            w.now,
+		HandoffTimeout: handoffTimeout,
+		Life:           w.regions[r].life,
+		Peers:          regionNames[:],
+		Lives:          w.lives(r),
+	}
 }
 
 // lives returns every Region's life (recovery epoch) as known to Region r. The next call for r
@@ -204,6 +227,23 @@ func (w *simulation) apply(r, k int, c family.Command) error {
 		w.elect(r)
 		return errLost
 	}
+	w.evolve(r, k, events)
+	w.regions[r].keys[k].changed = w.now
+	w.options.Watch.Decided(regionNames[r], w.now, string(rune('0'+k)), c, events)
+	w.check(r, k, c, events)
+	if lost {
+		w.count("fault: leader lost, applied")
+		w.tracef("%s key %d  applied, but the leader failed", regionNames[r], k)
+		w.elect(r)
+		return errLost
+	}
+	w.changed(r, k)
+	return nil
+}
+
+// evolve applies events to key k in Region r, and adds them to the coverage counters and the trace.
+func (w *simulation) evolve(r, k int, events []family.Event) {
+	l := w.local(r, k)
 	before := *l
 	w.events += len(events)
 	for _, e := range events {
@@ -219,17 +259,6 @@ func (w *simulation) apply(r, k int, c family.Command) error {
 			w.count("material lost with a history")
 		}
 	}
-	w.regions[r].keys[k].changed = w.now
-	w.options.Watch.Decided(regionNames[r], w.now, string(rune('0'+k)), c, events)
-	w.check(r, k, c, events)
-	if lost {
-		w.count("fault: leader lost, applied")
-		w.tracef("%s key %d  applied, but the leader failed", regionNames[r], k)
-		w.elect(r)
-		return errLost
-	}
-	w.changed(r, k)
-	return nil
 }
 
 // errLost means that the leader failed during a command, which may or may not have committed.

@@ -55,7 +55,8 @@ func FaultTable() string {
 	for _, f := range faults {
 		fmt.Fprintf(&text, "  %-12s %s\n", f.fault, f.help)
 	}
-	text.WriteString("  or the name of an XKS error to return: " + string(xks.ThrottlingException) + ", " + string(xks.InternalException) + ", ...")
+	text.WriteString("  or the name of an XKS error to return: " + string(xks.ThrottlingException) + ", " +
+		string(xks.InternalException) + ", ...")
 	return text.String()
 }
 
@@ -103,18 +104,22 @@ func (f Fault) errorFor(operation string) error {
 
 // respond writes a malformed or slow response if the fault requires one, and reports whether it
 // did.
-func (f Fault) respond(ctx context.Context, w http.ResponseWriter, body []byte, wait func(context.Context, time.Duration) error) bool {
+func (f Fault) respond(
+	ctx context.Context, w http.ResponseWriter, body []byte, wait func(context.Context, time.Duration) error,
+) bool {
 	switch f {
 	case Garbage:
 		w.Header().Set("Content-Type", "text/html")
 		fmt.Fprint(w, "<html><body>It works!</body></html>")
 	case Endless:
-		for err := error(nil); err == nil; {
-			_, err = w.Write(make([]byte, 4<<10))
+		for {
+			if _, err := w.Write(make([]byte, 4<<10)); err != nil {
+				return true
+			}
 		}
 	case Dripping:
 		for i := range body {
-			if wait(ctx, 20*time.Millisecond) != nil {
+			if err := wait(ctx, 20*time.Millisecond); err != nil {
 				return true
 			}
 			_, _ = w.Write(body[i : i+1])

@@ -128,7 +128,8 @@ func (m *Memory) within(ctx context.Context) (context.Context, context.CancelFun
 func (m *Memory) wait(ctx context.Context, d time.Duration) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.waited += d; m.waited < xks.Timeout {
+	m.waited += d
+	if m.waited < xks.Timeout {
 		return ctx.Err()
 	}
 	for _, end := range m.cancels {

@@ -22,7 +22,9 @@ func errorf(name xks.ErrorName, format string, args ...any) error {
 
 // decode parses a request and returns it with its metadata and any error injected by the active
 // fault.
-func decode[T any](s *Settings, operation string, body []byte, metadata func(*T) *xks.Metadata) (*T, xks.Metadata, error) {
+func decode[T any](
+	s *Settings, operation string, body []byte, metadata func(*T) *xks.Metadata,
+) (*T, xks.Metadata, error) {
 	request := new(T)
 	if err := xks.Decode(body, request); err != nil {
 		return nil, *metadata(request), errorf(xks.ValidationException, "%+q", err.Error())
@@ -126,7 +128,8 @@ func (s *Settings) encrypt(id string, r *xks.EncryptRequest) (*xks.EncryptRespon
 	sealed := k.seal(r.Plaintext, r.AAD)
 	response := &xks.EncryptResponse{Sealed: *sealed}
 	if r.Integrity != "" {
-		response.Integrity = sealed.Digest(r.AAD) // compute before the trial decryption, so that later corruption is detected
+		// Compute before the trial decryption, so that later corruption is detected.
+		response.Integrity = sealed.Digest(r.AAD)
 		if plaintext, ok := k.open(sealed, r.AAD); !ok || !bytes.Equal(plaintext, r.Plaintext) {
 			return nil, errorf(xks.InternalException, "the new ciphertext failed a trial decryption")
 		}
@@ -144,7 +147,8 @@ func (s *Settings) decrypt(id string, r *xks.DecryptRequest) (*xks.DecryptRespon
 	}
 	plaintext, ok := k.open(&r.Sealed, r.AAD)
 	if !ok {
-		return nil, errorf(xks.InvalidCiphertextException, "the ciphertext does not match the key or additional authenticated data")
+		return nil, errorf(xks.InvalidCiphertextException,
+			"the ciphertext does not match the key or additional authenticated data")
 	}
 	if s.Fault == Corrupt && len(plaintext) > 0 {
 		plaintext[0] ^= 1
@@ -164,10 +168,15 @@ func (k *Key) seal(plaintext, aad []byte) *xks.Sealed {
 }
 
 func (k *Key) open(s *xks.Sealed, aad []byte) (plaintext []byte, ok bool) {
-	if len(s.Metadata) != 1 || s.Metadata[0] < 1 || int(s.Metadata[0]) > len(k.Materials) || len(s.Tag) != xks.TagBytes {
+	// The metadata is one byte: the number of the key's material, counted from 1.
+	if len(s.Metadata) != 1 || len(s.Tag) != xks.TagBytes {
 		return nil, false
 	}
-	aead := cipherOf(k.Materials[s.Metadata[0]-1])
+	number := int(s.Metadata[0])
+	if number < 1 || number > len(k.Materials) {
+		return nil, false
+	}
+	aead := cipherOf(k.Materials[number-1])
 	if len(s.IV) != aead.NonceSize() {
 		return nil, false
 	}

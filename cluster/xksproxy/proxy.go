@@ -137,8 +137,12 @@ func (s *Settings) connFingerprint() string {
 // Serve serves requests on l until ctx is done, then closes l.
 func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
-		Handler: p, MaxHeaderBytes: 16 << 10, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute,
-		ErrorLog: slog.NewLogLogger(p.log.Handler(), slog.LevelWarn),
+		Handler:           p,
+		MaxHeaderBytes:    16 << 10,
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       10 * time.Second,
+		IdleTimeout:       5 * time.Minute,
+		ErrorLog:          slog.NewLogLogger(p.log.Handler(), slog.LevelWarn),
 		ConnContext: func(ctx context.Context, _ net.Conn) context.Context {
 			return context.WithValue(ctx, connStateKey{}, p.Settings().connFingerprint())
 		},
@@ -170,8 +174,10 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		response, meta, err = p.handle(s, operation, key, r)
 	}
 	outcome := p.write(r.Context(), w, s, response, err)
-	p.log.Info(cmp.Or(operation, r.URL.Path), "key", key, "answer", outcome, "took", time.Since(start), "kmsOperation", meta.Operation,
-		"kmsRequestId", meta.Request, "awsPrincipalArn", meta.Principal, "kmsKeyArn", meta.Key)
+	p.log.Info(cmp.Or(operation, r.URL.Path),
+		"key", key, "answer", outcome, "took", time.Since(start),
+		"kmsOperation", meta.Operation, "kmsRequestId", meta.Request,
+		"awsPrincipalArn", meta.Principal, "kmsKeyArn", meta.Key)
 }
 
 // route extracts the operation and key ID from the request path.
@@ -196,7 +202,8 @@ func (p *Proxy) handle(s *Settings, operation, key string, r *http.Request) (any
 	case err != nil:
 		return nil, xks.Metadata{}, errorf(xks.ValidationException, "the request body is truncated")
 	case len(body) > xks.MaxBody:
-		return nil, xks.Metadata{}, errorf(xks.UnsupportedOperationException, "the request is longer than %d bytes", xks.MaxBody)
+		return nil, xks.Metadata{}, errorf(xks.UnsupportedOperationException,
+			"the request is longer than %d bytes", xks.MaxBody)
 	}
 	if _, fault := p.verifier.Verify(r, body); fault != nil {
 		return nil, xks.Metadata{}, errorf(xks.AuthenticationFailedException, "%+q", fault.Error())
@@ -209,7 +216,9 @@ func (p *Proxy) handle(s *Settings, operation, key string, r *http.Request) (any
 func (p *Proxy) write(ctx context.Context, w http.ResponseWriter, s *Settings, response any, err error) string {
 	status, outcome := http.StatusOK, "success"
 	if apiErr := (*apiError)(nil); errors.As(err, &apiErr) {
-		status, outcome, response = apiErr.Name.Status(), string(apiErr.Name), (*xks.ErrorResponse)(apiErr)
+		status = apiErr.Name.Status()
+		outcome = string(apiErr.Name)
+		response = (*xks.ErrorResponse)(apiErr)
 	}
 	body, err := json.Marshal(response)
 	if err != nil {

@@ -92,7 +92,8 @@ func (s *Settings) check() error {
 			return fmt.Errorf("key %d has a missing or duplicate ID", i+1)
 		}
 		seen[k.ID] = true
-		if len(k.Materials) < 1 || len(k.Materials) > 255 || slices.ContainsFunc(k.Materials, func(m []byte) bool { return len(m) != keyBytes }) {
+		wrongSize := func(m []byte) bool { return len(m) != keyBytes }
+		if len(k.Materials) < 1 || len(k.Materials) > 255 || slices.ContainsFunc(k.Materials, wrongSize) {
 			return fmt.Errorf("key %s does not have 1 to 255 materials of %d bytes each", k.ID, keyBytes)
 		}
 	}
@@ -137,8 +138,11 @@ func Change(dir string, change func(*Settings) error) error {
 // storeInput returns the CreateCustomKeyStore input for this proxy.
 func (s *Settings) storeInput(host string) map[string]any {
 	input := map[string]any{
-		"CustomKeyStoreName": host, "CustomKeyStoreType": "EXTERNAL_KEY_STORE", "XksProxyConnectivity": "PUBLIC_ENDPOINT",
-		"XksProxyUriEndpoint": "https://" + host, "XksProxyUriPath": s.Path,
+		"CustomKeyStoreName":   host,
+		"CustomKeyStoreType":   "EXTERNAL_KEY_STORE",
+		"XksProxyConnectivity": "PUBLIC_ENDPOINT",
+		"XksProxyUriEndpoint":  "https://" + host,
+		"XksProxyUriPath":      s.Path,
 	}
 	if len(s.Credentials) > 0 {
 		input["XksProxyAuthenticationCredential"] = s.Credentials[len(s.Credentials)-1]

@@ -32,32 +32,42 @@ func (c *certificates) get(f Fault) (*tls.Certificate, error) {
 	if cert, ok := c.cache[f]; ok {
 		return cert, nil
 	}
-	now, authority := time.Now(), c.authority
-	t := &x509.Certificate{
-		Subject: pkix.Name{CommonName: c.host}, DNSNames: []string{c.host, "localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback},
-		NotBefore: now.Add(-time.Hour), NotAfter: now.AddDate(1, 0, 0),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	cert, err := c.issue(f)
+	if err != nil {
+		return nil, err
 	}
-	var err error
+	if c.cache == nil {
+		c.cache = map[Fault]*tls.Certificate{}
+	}
+	c.cache[f] = cert
+	return cert, nil
+}
+
+// issue creates a certificate that has the defect f, if any.
+func (c *certificates) issue(f Fault) (*tls.Certificate, error) {
+	now := time.Now()
+	t := &x509.Certificate{
+		Subject:     pkix.Name{CommonName: c.host},
+		DNSNames:    []string{c.host, "localhost"},
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback},
+		NotBefore:   now.Add(-time.Hour),
+		NotAfter:    now.AddDate(1, 0, 0),
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}
 	switch f {
 	case Expired:
 		t.NotAfter = now.Add(-time.Minute)
 	case Misnamed:
 		t.DNSNames = []string{"elsewhere.example.com"}
 	case Foreign:
-		authority, err = xks.NewAuthority("Nobody", now)
-	}
-	if err != nil {
-		return nil, err
-	}
-	cert, err := authority.Issue(t)
-	if err == nil {
-		if c.cache == nil {
-			c.cache = map[Fault]*tls.Certificate{}
+		foreign, err := xks.NewAuthority("Nobody", now)
+		if err != nil {
+			return nil, err
 		}
-		c.cache[f] = cert
+		return foreign.Issue(t)
 	}
-	return cert, err
+	return c.authority.Issue(t)
 }
 
 // listener closes every new connection while the Down fault is active.
@@ -87,7 +97,11 @@ func (p *Proxy) listen(l net.Listener) net.Listener {
 			if err != nil {
 				return nil, err
 			}
-			c := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, Certificates: []tls.Certificate{*certificate}}
+			c := &tls.Config{
+				MinVersion:   tls.VersionTLS12,
+				NextProtos:   []string{"http/1.1"},
+				Certificates: []tls.Certificate{*certificate},
+			}
 			return c, s.requireClient(c)
 		},
 	})

@@ -124,11 +124,14 @@ func ParseKey(s string) (Key, error) {
 // colons, because alias names may contain colons.
 func parseARN(s string) (Name, error) {
 	var part [5]string
-	whole := true
-	for i := 0; i < len(part) && whole; i++ {
-		part[i], s, whole = strings.Cut(s, ":")
+	for i := range part {
+		var found bool
+		part[i], s, found = strings.Cut(s, ":")
+		if !found {
+			return Name{}, ErrARN
+		}
 	}
-	if !whole || part[2] != service {
+	if part[2] != service {
 		return Name{}, ErrARN
 	}
 	n := Name{Partition: part[1], Region: part[3], Account: part[4]}

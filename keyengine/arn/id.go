@@ -63,5 +63,5 @@ func ValidAliasName(s string) bool {
 }
 
 func isAlias(c byte) bool {
-	return isLower(c) || isDigit(c) || 'A' <= c && c <= 'Z' || c == ':' || c == '/' || c == '_' || c == '-'
+	return isLower(c) || isDigit(c) || ('A' <= c && c <= 'Z') || c == ':' || c == '/' || c == '_' || c == '-'
 }

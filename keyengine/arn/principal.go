@@ -52,5 +52,5 @@ func validResource(service, resource string) bool {
 }
 
 func isPrincipal(c byte) bool {
-	return isLower(c) || isDigit(c) || 'A' <= c && c <= 'Z' || strings.IndexByte("_+=,.@:/-", c) >= 0
+	return isLower(c) || isDigit(c) || ('A' <= c && c <= 'Z') || strings.IndexByte("_+=,.@:/-", c) >= 0
 }

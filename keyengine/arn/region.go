@@ -41,7 +41,8 @@ func ValidRegion(s string) bool {
 	words := 0
 	word, rest, more := strings.Cut(s, "-")
 	for ; more; word, rest, more = strings.Cut(rest, "-") {
-		if words++; !all(word, isLower) {
+		words++
+		if !all(word, isLower) {
 			return false
 		}
 	}

@@ -163,7 +163,7 @@ func (p *payload) check() error {
 		return fmt.Errorf("user_data or nonce is longer than %d bytes", maxUserData)
 	}
 	for i, pcr := range p.PCRs {
-		if n := len(pcr); i >= maxPCRs || n != 32 && n != 48 && n != 64 {
+		if n := len(pcr); i >= maxPCRs || (n != 32 && n != 48 && n != 64) {
 			return fmt.Errorf("PCR %d (%d bytes) has an invalid index or length", i, n)
 		}
 	}

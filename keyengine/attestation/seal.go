@@ -69,10 +69,14 @@ func Seal(random io.Reader, to *rsa.PublicKey, plaintext []byte) ([]byte, error)
 		return nil, err
 	}
 	var b builder
-	segments := b.indefinite(asn1.ClassContextSpecific, 0, b.der(content))
-	encrypted := b.indefinite(asn1.ClassUniversal, asn1.TagSequence, b.der(oidData()), b.der(algorithm(&b, oidAES256CBC(), iv)), segments)
-	enveloped := b.indefinite(asn1.ClassUniversal, asn1.TagSequence, b.der(version), recipients, encrypted)
-	message := b.indefinite(asn1.ClassUniversal, asn1.TagSequence, b.der(oidEnvelopedData()), b.indefinite(asn1.ClassContextSpecific, 0, enveloped))
+	sequence := func(elements ...[]byte) []byte {
+		return b.indefinite(asn1.ClassUniversal, asn1.TagSequence, elements...)
+	}
+	tagged := func(element []byte) []byte { return b.indefinite(asn1.ClassContextSpecific, 0, element) }
+	segments := tagged(b.der(content))
+	encrypted := sequence(b.der(oidData()), b.der(algorithm(&b, oidAES256CBC(), iv)), segments)
+	enveloped := sequence(b.der(version), recipients, encrypted)
+	message := sequence(b.der(oidEnvelopedData()), tagged(enveloped))
 	if b.err != nil {
 		return nil, fmt.Errorf("encode CMS message: %w", b.err)
 	}
@@ -107,7 +111,9 @@ func recipientInfos(random io.Reader, to *rsa.PublicKey, key []byte) ([]byte, er
 	hash := pkix.AlgorithmIdentifier{Algorithm: oidSHA256(), Parameters: asn1.NullRawValue}
 	id := sha256.Sum256(spki)
 	info := keyTransRecipientInfo{
-		Version: version, KeyID: id[:20], EncryptedKey: sealed,
+		Version:      version,
+		KeyID:        id[:20],
+		EncryptedKey: sealed,
 		Algorithm: algorithm(&b, oidOAEP(), oaepParameters{
 			Hash: hash, MGF: algorithm(&b, oidMGF1(), hash),
 		}),

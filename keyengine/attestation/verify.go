@@ -101,9 +101,13 @@ func (d *Document) Verify(roots *Roots, now time.Time) error {
 		}
 		intermediate.AddCert(c)
 	}
-	if _, err := signer.Verify(x509.VerifyOptions{
-		Roots: roots.pool, Intermediates: intermediate, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
-	}); err != nil {
+	options := x509.VerifyOptions{
+		Roots:         roots.pool,
+		Intermediates: intermediate,
+		CurrentTime:   now,
+		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+	}
+	if _, err := signer.Verify(options); err != nil {
 		return fmt.Errorf("%w: %w", ErrUntrusted, err)
 	}
 	switch {

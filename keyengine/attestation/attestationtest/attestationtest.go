@@ -60,7 +60,9 @@ func newAuthority(now time.Time, curve elliptic.Curve, change []Certificates) *A
 		}
 		return c
 	}
-	root, intermediate, leaf := template(1, "test.nitro-enclaves", true), template(2, "zone.test.nitro-enclaves", true), template(3, "i-0123.test.nitro-enclaves", false)
+	root := template(1, "test.nitro-enclaves", true)
+	intermediate := template(2, "zone.test.nitro-enclaves", true)
+	leaf := template(3, "i-0123.test.nitro-enclaves", false)
 	for _, f := range change {
 		f(root, intermediate, leaf)
 	}

@@ -61,14 +61,17 @@ type message struct{ key, iv, content []byte }
 // parseMessage parses a CMS message as AWS's clients do: the outer elements must have indefinite
 // lengths, and the inner ones must be DER.
 func parseMessage(b []byte) (m message, err error) {
+	// expectHeaders and read consume the start of b. After the first error, they do nothing.
 	expectHeaders := func(want ...byte) {
 		for _, w := range want {
-			if err == nil && (len(b) < 2 || b[0] != w || b[1] != 0x80) {
+			if err != nil {
+				return
+			}
+			if len(b) < 2 || b[0] != w || b[1] != 0x80 {
 				err = fmt.Errorf("want tag %#x with indefinite length at %d bytes from the end", w, len(b))
+				return
 			}
-			if err == nil {
-				b = b[2:]
-			}
+			b = b[2:]
 		}
 	}
 	read := func(v any) {
@@ -88,28 +91,31 @@ func parseMessage(b []byte) (m message, err error) {
 		ID asn1.ObjectIdentifier
 		IV []byte
 	}
-	expectHeaders(0x30)
+	const sequence, tagged = 0x30, 0xa0
+	expectHeaders(sequence)
 	read(&kind)
-	expectHeaders(0xa0, 0x30)
+	expectHeaders(tagged, sequence)
 	read(&version)
 	if err == nil {
 		b, err = asn1.UnmarshalWithParams(b, &recipients, "set")
 	}
-	expectHeaders(0x30)
+	expectHeaders(sequence)
 	read(&contentKind)
 	read(&algorithm)
-	expectHeaders(0xa0)
+	expectHeaders(tagged)
 	read(&m.content)
-	if err == nil && string(b) != string(make([]byte, 10)) {
-		err = fmt.Errorf("got trailer %x, want five end-of-contents markers", b)
-	}
 	if err != nil {
 		return m, err
 	}
-	if len(recipients) != 1 || version != 2 || recipients[0].Version != 2 {
-		return m, fmt.Errorf("got %d recipients and version %d, want 1 recipient and version 2", len(recipients), version)
+	if string(b) != string(make([]byte, 10)) {
+		return m, fmt.Errorf("got trailer %x, want five end-of-contents markers", b)
 	}
-	if kind.String() != "1.2.840.113549.1.7.3" || contentKind.String() != "1.2.840.113549.1.7.1" || algorithm.ID.String() != "2.16.840.1.101.3.4.1.42" {
+	if len(recipients) != 1 || version != 2 || recipients[0].Version != 2 {
+		return m, fmt.Errorf("got %d recipients and version %d, want 1 recipient and version 2",
+			len(recipients), version)
+	}
+	const envelopedData, data, aes256CBC = "1.2.840.113549.1.7.3", "1.2.840.113549.1.7.1", "2.16.840.1.101.3.4.1.42"
+	if kind.String() != envelopedData || contentKind.String() != data || algorithm.ID.String() != aes256CBC {
 		return m, fmt.Errorf("unexpected content types %v and %v or algorithm %v", kind, contentKind, algorithm.ID)
 	}
 	m.key, m.iv = recipients[0].EncryptedKey, algorithm.IV

@@ -40,7 +40,8 @@ func FromSEC1(der []byte) ([]byte, bool) {
 	if err != nil {
 		return nil, false
 	}
-	out, err := asn1.Marshal(privateKey{0, pkix.AlgorithmIdentifier{Algorithm: oidEC(), Parameters: asn1.RawValue{FullBytes: curve}}, inner})
+	algorithm := pkix.AlgorithmIdentifier{Algorithm: oidEC(), Parameters: asn1.RawValue{FullBytes: curve}}
+	out, err := asn1.Marshal(privateKey{0, algorithm, inner})
 	return out, err == nil
 }
 
@@ -71,9 +72,12 @@ func SpecOf(der []byte) (string, bool) {
 	if _, err := asn1.Unmarshal(outer.Algorithm.Parameters.FullBytes, &curve); err != nil {
 		return "", false
 	}
-	spec, ok := map[string]string{
-		"1.2.840.10045.3.1.7": "ECC_NIST_P256", "1.3.132.0.34": "ECC_NIST_P384", "1.3.132.0.35": "ECC_NIST_P521",
-		"1.3.132.0.10": "ECC_SECG_P256K1",
-	}[curve.String()]
+	specByCurve := map[string]string{
+		"1.2.840.10045.3.1.7": "ECC_NIST_P256",
+		"1.3.132.0.34":        "ECC_NIST_P384",
+		"1.3.132.0.35":        "ECC_NIST_P521",
+		"1.3.132.0.10":        "ECC_SECG_P256K1",
+	}
+	spec, ok := specByCurve[curve.String()]
 	return spec, ok
 }

@@ -92,7 +92,14 @@ func (d *Directory) sessionConditions(m RequestContext, account string) policy.V
 
 // authorizeSession authorizes the action that creates a session, and the further actions that the
 // session's tags and source identity need.
-func (d *Directory) authorizeSession(m RequestContext, c *Caller, in *AssumeRole, action string, resource policy.Resource, policies *policy.Policies) *kmsapi.Error {
+func (d *Directory) authorizeSession(
+	m RequestContext,
+	c *Caller,
+	in *AssumeRole,
+	action string,
+	resource policy.Resource,
+	policies *policy.Policies,
+) *kmsapi.Error {
 	actions := []string{action}
 	if len(in.Tags) > 0 {
 		actions = append(actions, "sts:TagSession")
@@ -106,7 +113,14 @@ func (d *Directory) authorizeSession(m RequestContext, c *Caller, in *AssumeRole
 		values.Set("aws:SourceIdentity", c.SourceIdentity)
 	}
 	for _, action := range actions {
-		q := policy.Request{Principal: &c.Who, Action: action, Region: m.Region, Now: m.Now, Context: values, Resource: resource}
+		q := policy.Request{
+			Principal: &c.Who,
+			Action:    action,
+			Region:    m.Region,
+			Now:       m.Now,
+			Context:   values,
+			Resource:  resource,
+		}
 		if decision := policy.Evaluate(&q, policies); !decision.Allowed {
 			return kmsapi.Errorf(AccessDenied, "%s", decision.Message(&q))
 		}
@@ -119,13 +133,17 @@ func (d *Directory) authorizeSession(m RequestContext, c *Caller, in *AssumeRole
 func (s *Session) inherit(c *Caller, a *account, r *role, seconds int32) *kmsapi.Error {
 	switch {
 	case seconds > r.maxSeconds:
-		return kmsapi.Errorf(ValidationError, "The requested DurationSeconds exceeds the MaxSessionDuration set for this role.")
+		return kmsapi.Errorf(ValidationError,
+			"The requested DurationSeconds exceeds the MaxSessionDuration set for this role.")
 	case len(c.chain) > 0 && seconds > hour:
-		return kmsapi.Errorf(ValidationError, "The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
+		return kmsapi.Errorf(ValidationError,
+			"The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
 	}
 	key := roleKey(a.id, r.name)
 	if slices.Contains(c.chain, key) {
-		return denied(c, "sts:AssumeRole", r.name, "role chaining cannot return to a role that is already in the chain: "+strings.Join(append(slices.Clone(c.chain), key), " then "))
+		path := strings.Join(append(slices.Clone(c.chain), key), " then ")
+		return denied(c, "sts:AssumeRole", r.name,
+			"role chaining cannot return to a role that is already in the chain: "+path)
 	}
 	s.Chain = append(slices.Clone(c.chain), key)
 	tags := map[string]string{}
@@ -133,10 +151,12 @@ func (s *Session) inherit(c *Caller, a *account, r *role, seconds int32) *kmsapi
 		tags[name] = c.sessionTags[name]
 		s.Transitive = append(s.Transitive, name)
 	}
-	for i := 0; i+1 < len(s.Tags); i += 2 {
+	for i := 0; i+1 < len(s.Tags); i += 2 { // s.Tags alternates keys and values
 		for name := range tags {
 			if strings.EqualFold(name, s.Tags[i]) {
-				return kmsapi.Errorf(ValidationError, "One of the specified transitive tag keys can't be set because it conflicts with a transitive tag key from the calling session: %s", name)
+				return kmsapi.Errorf(ValidationError,
+					"One of the specified transitive tag keys can't be set because it conflicts with a transitive "+
+						"tag key from the calling session: %s", name)
 			}
 		}
 	}

@@ -58,8 +58,10 @@ func (r *reader) checkOrganization() {
 				r.FailAt(ancestor.line, "unknown organizational unit %.128q%s", ancestor.parent, knownNames(d.units))
 				break
 			}
-			if depth++; depth > maxDepth {
-				r.FailAt(u.line, "organizational unit %s is nested more than %d levels deep or is its own ancestor", u.name, maxDepth)
+			depth++
+			if depth > maxDepth {
+				r.FailAt(u.line, "organizational unit %s is nested more than %d levels deep or is its own ancestor",
+					u.name, maxDepth)
 				break
 			}
 		}
@@ -115,7 +117,8 @@ func (r *reader) checkCycles() {
 	search := cycleSearch{trusts: trusts, visited: map[string]bool{}, onPath: map[string]int{}}
 	for _, start := range slices.Sorted(maps.Keys(trusts)) {
 		if cycle := search.from(start); cycle != nil {
-			r.FailAt(lines[cycle[0]], "role trust policies form a cycle: %s; remove one of these trust relationships", strings.Join(cycle, " trusts "))
+			r.FailAt(lines[cycle[0]], "role trust policies form a cycle: %s; remove one of these trust relationships",
+				strings.Join(cycle, " trusts "))
 		}
 	}
 }

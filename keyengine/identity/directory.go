@@ -169,7 +169,9 @@ func (d *Directory) AccessKeys(partition string) map[string]Credential {
 }
 
 func (s *service) caller() *Caller {
-	return &Caller{Who: policy.Principal{Kind: policy.Service, Account: s.account, ARN: s.name, UserID: s.name, Service: s.name}}
+	return &Caller{
+		Who: policy.Principal{Kind: policy.Service, Account: s.account, ARN: s.name, UserID: s.name, Service: s.name},
+	}
 }
 
 // RootCaller returns an account's root user. The account need not be in the directory.
@@ -210,9 +212,15 @@ func (d *Directory) HasMultiRegionKeyRole(accountID string) bool {
 
 func (d *Directory) userCaller(partition string, a *account, u *user) *Caller {
 	c := &Caller{Who: policy.Principal{
-		Kind: policy.User, Account: a.id, ARN: iamARN(partition, a.id, "user"+u.path+u.name), UserID: u.id, UserName: u.name, Tags: u.tags,
+		Kind:     policy.User,
+		Account:  a.id,
+		ARN:      iamARN(partition, a.id, "user"+u.path+u.name),
+		UserID:   u.id,
+		UserName: u.name,
+		Tags:     u.tags,
 	}}
-	c.Policies.Boundary, c.Policies.Identity = a.policy(u.boundary), a.documents(u.policies)
+	c.Policies.Boundary = a.policy(u.boundary)
+	c.Policies.Identity = a.documents(u.policies)
 	for _, name := range u.groups {
 		c.Policies.Identity = append(c.Policies.Identity, a.documents(a.groups[strings.ToLower(name)].policies)...)
 	}
@@ -223,10 +231,16 @@ func (d *Directory) userCaller(partition string, a *account, u *user) *Caller {
 // roleCaller returns the caller for a role session, without session tags or session policies.
 func (d *Directory) roleCaller(partition string, a *account, r *role, session string) *Caller {
 	c := &Caller{SessionName: session, Temporary: true, Who: policy.Principal{
-		Kind: policy.RoleSession, Account: a.id, ARN: stsARN(partition, a.id, r.name, session), Role: r.arn(partition, a),
-		UserID: r.id + ":" + session, Tags: r.tags, ServiceLinked: strings.HasPrefix(r.path, "/aws-service-role/"),
+		Kind:          policy.RoleSession,
+		Account:       a.id,
+		ARN:           stsARN(partition, a.id, r.name, session),
+		Role:          r.arn(partition, a),
+		UserID:        r.id + ":" + session,
+		Tags:          r.tags,
+		ServiceLinked: strings.HasPrefix(r.path, "/aws-service-role/"),
 	}}
-	c.Policies.Boundary, c.Policies.Identity = a.policy(r.boundary), a.documents(r.policies)
+	c.Policies.Boundary = a.policy(r.boundary)
+	c.Policies.Identity = a.documents(r.policies)
 	d.applyOrganization(c, a)
 	return c
 }

@@ -10,7 +10,8 @@ import (
 // session does not have an access key or timestamps yet.
 func (d *Directory) GetFederationToken(m RequestContext, c *Caller, in AssumeRole) (*Session, *kmsapi.Error) {
 	if len(in.SessionName) < 2 || !validName(in.SessionName, 32) {
-		return nil, invalid(in.SessionName, "name", "Member must satisfy regular expression pattern: [\\w+=,.@-]* and have length between 2 and 32")
+		return nil, invalid(in.SessionName,
+			"name", "Member must satisfy regular expression pattern: [\\w+=,.@-]* and have length between 2 and 32")
 	}
 	session, apiErr := in.checkSession()
 	if apiErr != nil {

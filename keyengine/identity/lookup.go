@@ -37,6 +37,18 @@ func (d *Directory) LookupPrincipal(partition, name string) (*Caller, PrincipalS
 	case p.Resource == "root":
 		return d.RootCaller(partition, p.Account), Listed, true
 	}
+	if d == nil || d.accounts[p.Account] == nil {
+		return unlistedCaller(name, p), Unlisted, true
+	}
+	if known, ok := d.Principal(partition, name); ok {
+		return known, Listed, true
+	}
+	return unlistedCaller(name, p), Gone, true
+}
+
+// unlistedCaller returns a caller, without policies, for a principal that is not in the identity
+// file. p is the parsed form of its ARN, name.
+func unlistedCaller(name string, p arn.Principal) *Caller {
 	c := &Caller{Who: policy.Principal{Kind: policy.User, Account: p.Account, ARN: name}}
 	kind, rest, _ := strings.Cut(p.Resource, "/")
 	last := rest[strings.LastIndexByte(rest, '/')+1:]
@@ -44,20 +56,20 @@ func (d *Directory) LookupPrincipal(partition, name string) (*Caller, PrincipalS
 	case "user":
 		c.Who.UserName = last
 	case "role":
-		c.Who.Kind, c.Who.Role, c.Who.ARN, c.SessionName = policy.RoleSession, name, stsARN(partition, p.Account, last, "session"), "session"
+		c.Who.Kind = policy.RoleSession
+		c.Who.Role = name
+		c.Who.ARN = stsARN(p.Partition, p.Account, last, "session")
+		c.SessionName = "session"
 	case "assumed-role":
 		role, session, _ := strings.Cut(rest, "/")
-		c.Who.Kind, c.Who.Role, c.SessionName = policy.RoleSession, iamARN(partition, p.Account, "role/"+role), session
+		c.Who.Kind = policy.RoleSession
+		c.Who.Role = iamARN(p.Partition, p.Account, "role/"+role)
+		c.SessionName = session
 	case "federated-user":
-		c.Who.Kind, c.Who.User = policy.FederatedUser, iamARN(partition, p.Account, "user/"+last)
+		c.Who.Kind = policy.FederatedUser
+		c.Who.User = iamARN(p.Partition, p.Account, "user/"+last)
 	}
-	if d == nil || d.accounts[p.Account] == nil {
-		return c, Unlisted, true
-	}
-	if known, ok := d.Principal(partition, name); ok {
-		return known, Listed, true
-	}
-	return c, Gone, true
+	return c
 }
 
 // byID finds an IAM user, role or role session by its unique ID.

@@ -47,12 +47,16 @@ func Parse(text []byte) (*Directory, error) {
 		return nil, err
 	}
 	var shares []*yaml.Node // parsed last, because shares may refer to accounts defined later
+	addShare := func(n *yaml.Node) { shares = append(shares, n) }
 	r.Fields(root, "the file", strictyaml.Members{
-		"developmentKeys": func(n *yaml.Node) { r.d.development = new(bool); r.Bool(r.d.development)(n) },
-		"organization":    r.organization,
-		"accounts":        func(n *yaml.Node) { r.List(n, "accounts", maxAccounts, r.account) },
-		"services":        func(n *yaml.Node) { r.List(n, "services", maxAccounts, r.service) },
-		"shares":          func(n *yaml.Node) { r.List(n, "shares", maxShares, func(n *yaml.Node) { shares = append(shares, n) }) },
+		"developmentKeys": func(n *yaml.Node) {
+			r.d.development = new(bool)
+			r.Bool(r.d.development)(n)
+		},
+		"organization": r.organization,
+		"accounts":     func(n *yaml.Node) { r.List(n, "accounts", maxAccounts, r.account) },
+		"services":     func(n *yaml.Node) { r.List(n, "services", maxAccounts, r.service) },
+		"shares":       func(n *yaml.Node) { r.List(n, "shares", maxShares, addShare) },
 	})
 	r.readShares(shares)
 	r.check()
@@ -100,19 +104,25 @@ func (r *reader) account(n *yaml.Node) {
 		groups: map[string]*group{}, users: map[string]*user{}, roles: map[string]*role{},
 	}
 	inside, hasKeyRole := true, true
-	var rest []func()
+	// The account's lists are parsed after its other fields, because they need its ID.
+	var deferred []func()
 	later := func(label string, read func(*account, *yaml.Node)) func(*yaml.Node) {
-		return func(n *yaml.Node) { // defer parsing until the account ID is known
-			rest = append(rest, func() { r.List(n, label, maxPerAccount, func(n *yaml.Node) { read(a, n) }) })
+		return func(n *yaml.Node) {
+			readItem := func(item *yaml.Node) { read(a, item) }
+			deferred = append(deferred, func() { r.List(n, label, maxPerAccount, readItem) })
 		}
 	}
+	rootFields := strictyaml.Members{"accessKeys": r.accessKeys(&a.rootKeys)}
 	r.Fields(n, "an account", strictyaml.Members{
-		"id": r.Text(&a.id), "name": func(*yaml.Node) {}, "unit": r.Text(&a.unit), "inOrganization": r.Bool(&inside),
+		"id":                 r.Text(&a.id),
+		"name":               func(*yaml.Node) {},
+		"unit":               r.Text(&a.unit),
+		"inOrganization":     r.Bool(&inside),
 		"mirrored":           r.Bool(&a.mirrored),
 		"multiRegionKeyRole": r.Bool(&hasKeyRole),
 		"revokedAccessKeys":  r.names("revokedAccessKeys", maxPerAccount, &a.revoked),
 		"controlPolicies":    r.names("controlPolicies", maxPolicies, &a.scps),
-		"root":               func(n *yaml.Node) { r.Fields(n, "root", strictyaml.Members{"accessKeys": r.accessKeys(&a.rootKeys)}) },
+		"root":               func(n *yaml.Node) { r.Fields(n, "root", rootFields) },
 		"policies":           later("policies", r.managedPolicy),
 		"awsManagedPolicies": later("awsManagedPolicies", r.awsManagedPolicy),
 		"groups":             later("groups", r.group),
@@ -121,12 +131,13 @@ func (r *reader) account(n *yaml.Node) {
 	})
 	a.outside = !inside
 	a.lacksKeyRole = !hasKeyRole
-	if len(a.id) != 12 || strings.Trim(a.id, "0123456789") != "" {
+	switch first := r.d.accounts[a.id]; {
+	case len(a.id) != 12 || strings.Trim(a.id, "0123456789") != "":
 		r.Fail(n, "account ID %.20q must be 12 digits", a.id)
-	} else if first := r.d.accounts[a.id]; first != nil {
+	case first != nil:
 		r.Fail(n, "account %s is already defined on line %d", a.id, first.line)
 	}
-	for _, read := range rest {
+	for _, read := range deferred {
 		read()
 	}
 	r.d.accounts[a.id] = a
@@ -203,7 +214,11 @@ func (r *reader) role(a *account, n *yaml.Node) {
 
 func (r *reader) service(n *yaml.Node) {
 	s := &service{line: n.Line}
-	r.Fields(n, "a service", strictyaml.Members{"name": r.Text(&s.name), "account": r.Text(&s.account), "accessKeys": r.accessKeys(&s.keys)})
+	r.Fields(n, "a service", strictyaml.Members{
+		"name":       r.Text(&s.name),
+		"account":    r.Text(&s.account),
+		"accessKeys": r.accessKeys(&s.keys),
+	})
 	if !strings.HasSuffix(s.name, ".amazonaws.com") && !strings.HasSuffix(s.name, ".amazonaws.com.cn") {
 		r.Fail(n, "%.128q is not a service principal name such as logs.amazonaws.com", s.name)
 	}

@@ -17,7 +17,8 @@ func (d *Directory) MayExist(partition, name string) bool {
 // assumed to exist if there is no identity file, if its account is not in the file, or if its
 // account was copied from another emulator (mirrored). The ID of an assumed principal is empty.
 func (d *Directory) Identify(partition, name string) (id string, ok bool) {
-	if id, ok = d.identify(partition, name); ok {
+	id, ok = d.identify(partition, name)
+	if ok {
 		return id, true
 	}
 	p, err := arn.ParsePrincipal(name)

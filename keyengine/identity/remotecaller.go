@@ -50,7 +50,8 @@ type RemoteCaller struct {
 	SourceIP    string   `cbor:"12,keyasint,omitempty"`
 	UserAgent   string   `cbor:"13,keyasint,omitempty"`
 	Role        string   `cbor:"14,keyasint,omitempty"` // role ARN, for role sessions
-	Account     string   `cbor:"15,keyasint,omitempty"` // needed for service principals, whose names contain no account ID
+	// Needed for service principals, whose names contain no account ID.
+	Account string `cbor:"15,keyasint,omitempty"`
 
 	// The remaining fields were added in version 2, which Regions below feature level 16 reject.
 
@@ -72,9 +73,19 @@ func (rc *RemoteCaller) version() byte {
 // the calling code to fill in.
 func (c *Caller) RemoteCaller() RemoteCaller {
 	return RemoteCaller{
-		ARN: c.Who.ARN, UserID: c.Who.UserID, AccessKeyID: c.AccessKeyID, Temporary: c.Temporary, TokenIssued: c.Who.TokenIssued,
-		Role: c.Who.Role, Account: c.Who.Account, MFA: c.Who.MFA, Tags: sortedTags(c.sessionTags), Policy: c.sessionPolicy, PolicyNames: c.sessionPolicies, SourceID: c.SourceIdentity,
-		Issuer: c.Who.User,
+		ARN:         c.Who.ARN,
+		UserID:      c.Who.UserID,
+		AccessKeyID: c.AccessKeyID,
+		Temporary:   c.Temporary,
+		TokenIssued: c.Who.TokenIssued,
+		Role:        c.Who.Role,
+		Account:     c.Who.Account,
+		MFA:         c.Who.MFA,
+		Tags:        sortedTags(c.sessionTags),
+		Policy:      c.sessionPolicy,
+		PolicyNames: c.sessionPolicies,
+		SourceID:    c.SourceIdentity,
+		Issuer:      c.Who.User,
 	}
 }
 
@@ -85,7 +96,10 @@ func (rc RemoteCaller) Encode() ([]byte, error) {
 	rc.RequestID = rc.RequestID[:min(len(rc.RequestID), maxRequestIDBytes)]
 	b := append([]byte{rc.version()}, canonical.Marshal(rc)...)
 	if len(b) > MaxRemoteCallerBytes {
-		return nil, fmt.Errorf("the caller's session and user agent are %d bytes, over the limit of %d for cross-Region requests", len(b), MaxRemoteCallerBytes)
+		return nil, fmt.Errorf(
+			"the caller's session and user agent are %d bytes, over the limit of %d for cross-Region requests",
+			len(b), MaxRemoteCallerBytes,
+		)
 	}
 	return b, nil
 }
@@ -113,10 +127,11 @@ func DecodeRemoteCaller(b []byte) (*RemoteCaller, error) {
 // request was made.
 func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, error) {
 	known, ok := d.Principal(partition, cmp.Or(rc.Issuer, rc.ARN))
-	if ok && rc.Issuer != "" {
+	if ok && rc.Issuer != "" { // a federated user, derived from the user who requested its token
 		_, name, _ := strings.Cut(rc.UserID, ":")
+		session := &Session{Name: name, Tags: rc.Tags, Policy: rc.Policy, PolicyNames: rc.PolicyNames}
 		var err error
-		known, err = d.federatedCaller(partition, *known, &Session{Name: name, Tags: rc.Tags, Policy: rc.Policy, PolicyNames: rc.PolicyNames})
+		known, err = d.federatedCaller(partition, *known, session)
 		if err != nil {
 			return nil, ErrRemoteCaller
 		}
@@ -125,7 +140,9 @@ func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, e
 		return nil, ErrUnknownCaller
 	}
 	c := *known
-	c.AccessKeyID, c.Temporary, c.SourceIdentity = rc.AccessKeyID, rc.Temporary, rc.SourceID
+	c.AccessKeyID = rc.AccessKeyID
+	c.Temporary = rc.Temporary
+	c.SourceIdentity = rc.SourceID
 	c.Who.TokenIssued, c.Who.MFA = rc.TokenIssued, rc.MFA
 	if c.Who.Kind != policy.RoleSession {
 		return &c, nil
@@ -144,14 +161,23 @@ func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, e
 // has no policies and must not be used for authorization.
 func (rc *RemoteCaller) AuditCaller() *Caller {
 	c := &Caller{AccessKeyID: rc.AccessKeyID, SourceIdentity: rc.SourceID, Temporary: rc.Temporary}
-	c.Who = policy.Principal{Kind: policy.Root, Account: rc.Account, ARN: rc.ARN, UserID: rc.UserID, Role: rc.Role, TokenIssued: rc.TokenIssued, MFA: rc.MFA}
+	c.Who = policy.Principal{
+		Kind:        policy.Root,
+		Account:     rc.Account,
+		ARN:         rc.ARN,
+		UserID:      rc.UserID,
+		Role:        rc.Role,
+		TokenIssued: rc.TokenIssued,
+		MFA:         rc.MFA,
+	}
 	p, err := arn.ParsePrincipal(rc.ARN)
 	kind, rest, _ := strings.Cut(p.Resource, "/")
 	switch {
 	case err != nil:
 		c.Who.Kind, c.Who.Service = policy.Service, rc.ARN
 	case kind == "user":
-		c.Who.Kind, c.Who.UserName = policy.User, rest[strings.LastIndexByte(rest, '/')+1:]
+		c.Who.Kind = policy.User
+		c.Who.UserName = rest[strings.LastIndexByte(rest, '/')+1:]
 	case kind == "assumed-role":
 		c.Who.Kind = policy.RoleSession
 	case kind == "federated-user":

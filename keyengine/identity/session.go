@@ -31,13 +31,14 @@ var ErrSession = errors.New("session is invalid or revoked")
 // A Session is the plaintext of an STS session token. Its references are resolved on each use, so
 // deleting or re-creating the role, or deleting the issuing access key, revokes the session.
 type Session struct {
-	Version     uint64   `cbor:"1,keyasint"`
-	AccessKeyID string   `cbor:"2,keyasint"`
-	Secret      Secret   `cbor:"3,keyasint"`
-	IssuedAt    int64    `cbor:"4,keyasint"` // Unix seconds
-	Expires     int64    `cbor:"5,keyasint"`
-	Account     string   `cbor:"6,keyasint"`
-	Issuer      string   `cbor:"7,keyasint"` // access key ID that called GetSessionToken or GetFederationToken; empty for role sessions
+	Version     uint64 `cbor:"1,keyasint"`
+	AccessKeyID string `cbor:"2,keyasint"`
+	Secret      Secret `cbor:"3,keyasint"`
+	IssuedAt    int64  `cbor:"4,keyasint"` // Unix seconds
+	Expires     int64  `cbor:"5,keyasint"`
+	Account     string `cbor:"6,keyasint"`
+	// Access key ID that called GetSessionToken or GetFederationToken; empty for role sessions.
+	Issuer      string   `cbor:"7,keyasint"`
 	Role        string   `cbor:"8,keyasint"`
 	RoleID      string   `cbor:"9,keyasint"`
 	Name        string   `cbor:"10,keyasint"`
@@ -87,13 +88,16 @@ type wireSession Session
 // Caller resolves a session to its caller. The lookupKey function returns the owner of an active
 // access key, or nil.
 func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKeyID string) *Caller) (*Caller, error) {
-	if s.Issuer != "" {
+	if s.Issuer != "" { // a session of GetSessionToken or GetFederationToken, not of a role
 		issuer := lookupKey(s.Issuer)
 		if issuer == nil || issuer.Who.Account != s.Account {
 			return nil, fmt.Errorf("access key %s is deleted or inactive: %w", s.Issuer, ErrSession)
 		}
 		c := *issuer
-		c.AccessKeyID, c.Temporary, c.Who.TokenIssued, c.Who.MFA = s.AccessKeyID, true, 1000*s.IssuedAt, new(false)
+		c.AccessKeyID = s.AccessKeyID
+		c.Temporary = true
+		c.Who.TokenIssued = 1000 * s.IssuedAt
+		c.Who.MFA = new(false)
 		if s.federated() {
 			return d.federatedCaller(partition, c, s)
 		}
@@ -104,8 +108,12 @@ func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKe
 		return nil, fmt.Errorf("role %s was deleted or re-created: %w", s.Role, ErrSession)
 	}
 	c := d.roleCaller(partition, a, r, s.Name)
-	c.AccessKeyID, c.SourceIdentity, c.chain, c.transitive = s.AccessKeyID, s.SourceID, s.Chain, s.Transitive
-	c.Who.TokenIssued, c.Who.MFA = 1000*s.IssuedAt, new(false)
+	c.AccessKeyID = s.AccessKeyID
+	c.SourceIdentity = s.SourceID
+	c.chain = s.Chain
+	c.transitive = s.Transitive
+	c.Who.TokenIssued = 1000 * s.IssuedAt
+	c.Who.MFA = new(false)
 	if err := c.applySession(a, s.Tags, s.Policy, s.PolicyNames); err != nil {
 		return nil, err
 	}

@@ -112,7 +112,13 @@ func (r *reader) readShare(n *yaml.Node) (s Share, ok bool) {
 		r.Fail(n, "the file's policies exceed the total limit of %d bytes", maxDocuments)
 		return s, false
 	}
-	ok = true
+	return s, r.checkShareItems(n, s)
+}
+
+// checkShareItems records an error for each invalid action, principal and key of share s, and
+// reports whether all are valid.
+func (r *reader) checkShareItems(n *yaml.Node, s Share) bool {
+	ok := true
 	for _, action := range s.Actions {
 		if !strings.HasPrefix(action, "kms:") || !policy.SupportsCrossAccount(action) || action == "kms:CreateGrant" {
 			r.Fail(n, "a share cannot allow %.64q: use a cross-account action such as kms:Sign", action)
@@ -137,7 +143,7 @@ func (r *reader) readShare(n *yaml.Node) (s Share, ok bool) {
 			ok = false
 		}
 	}
-	return s, ok
+	return ok
 }
 
 // shareKeys adds a share's permissions to the policy of each of its keys.
@@ -172,7 +178,12 @@ func (r *reader) shareKeys(n *yaml.Node, share Share) {
 func (s *sharedKey) allow(key string, to, actions []string) {
 	add := func(sid string, actions []string, condition map[string]map[string]string) {
 		s.statements = append(s.statements, statement{
-			Sid: sid, Effect: "Allow", Principal: map[string][]string{"AWS": to}, Action: actions, Resource: key, Condition: condition,
+			Sid:       sid,
+			Effect:    "Allow",
+			Principal: map[string][]string{"AWS": to},
+			Action:    actions,
+			Resource:  key,
+			Condition: condition,
 		})
 	}
 	if len(actions) > 0 {
@@ -180,7 +191,10 @@ func (s *sharedKey) allow(key string, to, actions []string) {
 		return
 	}
 	const sid = "AWSRAMPermissionKMSKeySymmetricEncryption"
-	add(sid, []string{"kms:Encrypt", "kms:Decrypt", "kms:ReEncrypt*", "kms:GenerateDataKey*", "kms:DescribeKey", "kms:ListGrants"}, nil)
+	add(sid, []string{
+		"kms:Encrypt", "kms:Decrypt", "kms:ReEncrypt*", "kms:GenerateDataKey*", "kms:DescribeKey",
+		"kms:ListGrants",
+	}, nil)
 	add(sid, []string{"kms:CreateGrant"}, map[string]map[string]string{"Bool": {"kms:GrantIsForAWSResource": "true"}})
 }
 

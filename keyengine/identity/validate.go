@@ -9,15 +9,19 @@ import (
 // check validates the request parameters, using AWS's error messages, and returns a partially
 // filled session.
 func (in *AssumeRole) check() (*Session, *kmsapi.Error) {
+	const namePattern = "Member must satisfy regular expression pattern: [\\w+=,.@-]* and have length between 2 and 64"
+	isName := func(s string) bool { return len(s) >= 2 && validName(s, 64) }
 	switch {
 	case len(in.RoleARN) < 20 || len(in.RoleARN) > 2048:
 		return nil, invalid(in.RoleARN, "roleArn", "Member must have length between 20 and 2048")
-	case len(in.SessionName) < 2 || !validName(in.SessionName, 64):
-		return nil, invalid(in.SessionName, "roleSessionName", "Member must satisfy regular expression pattern: [\\w+=,.@-]* and have length between 2 and 64")
+	case !isName(in.SessionName):
+		return nil, invalid(in.SessionName, "roleSessionName", namePattern)
 	case in.Seconds != 0 && (in.Seconds < 900 || in.Seconds > 12*hour):
-		return nil, kmsapi.Errorf(ValidationError, "1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: Member must have value between 900 and 43200", in.Seconds)
-	case in.SourceID != "" && (len(in.SourceID) < 2 || !validName(in.SourceID, 64) || strings.HasPrefix(in.SourceID, "aws:")):
-		return nil, invalid(in.SourceID, "sourceIdentity", "Member must satisfy regular expression pattern: [\\w+=,.@-]* and have length between 2 and 64")
+		return nil, kmsapi.Errorf(ValidationError,
+			"1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: "+
+				"Member must have value between 900 and 43200", in.Seconds)
+	case in.SourceID != "" && (!isName(in.SourceID) || strings.HasPrefix(in.SourceID, "aws:")):
+		return nil, invalid(in.SourceID, "sourceIdentity", namePattern)
 	case in.ExternalID != "" && (len(in.ExternalID) < 2 || len(in.ExternalID) > 1224):
 		return nil, invalid(in.ExternalID, "externalId", "Member must have length between 2 and 1224")
 	}
@@ -26,16 +30,27 @@ func (in *AssumeRole) check() (*Session, *kmsapi.Error) {
 
 // checkSession validates the session policies and tags, and returns the session that has them.
 func (in *AssumeRole) checkSession() (*Session, *kmsapi.Error) {
-	s := &Session{Name: in.SessionName, Policy: in.Policy, PolicyNames: in.PolicyARNs, Transitive: in.Transitive, SourceID: in.SourceID}
+	s := &Session{
+		Name:        in.SessionName,
+		Policy:      in.Policy,
+		PolicyNames: in.PolicyARNs,
+		Transitive:  in.Transitive,
+		SourceID:    in.SourceID,
+	}
 	switch {
 	case len(in.PolicyARNs) > maxSessionPolicies:
-		return nil, kmsapi.Errorf(ValidationError, "1 validation error detected: Value at 'policyArns' failed to satisfy constraint: Member must have length less than or equal to 10")
+		return nil, kmsapi.Errorf(ValidationError,
+			"1 validation error detected: Value at 'policyArns' failed to satisfy constraint: "+
+				"Member must have length less than or equal to 10")
 	case len(in.Tags) > maxTags:
-		return nil, kmsapi.Errorf(ValidationError, "1 validation error detected: Value at 'tags' failed to satisfy constraint: Member must have length less than or equal to %d", maxTags)
+		return nil, kmsapi.Errorf(ValidationError,
+			"1 validation error detected: Value at 'tags' failed to satisfy constraint: "+
+				"Member must have length less than or equal to %d", maxTags)
 	}
 	if in.Policy != "" {
 		if policyLength(in.Policy) > sessionPolicy.maxChars {
-			return nil, kmsapi.Errorf(PackedPolicyTooLarge, "The session policy is longer than %d characters.", sessionPolicy.maxChars)
+			return nil, kmsapi.Errorf(PackedPolicyTooLarge,
+				"The session policy is longer than %d characters.", sessionPolicy.maxChars)
 		}
 		if _, err := sessionPolicy.read(in.Policy); err != nil {
 			return nil, kmsapi.Errorf(MalformedPolicyDocument, "The session policy is invalid: %v", err)
@@ -50,7 +65,8 @@ func (in *AssumeRole) checkSession() (*Session, *kmsapi.Error) {
 	}
 	for _, key := range in.Transitive {
 		if _, ok := tags[key]; !ok {
-			return nil, kmsapi.Errorf(ValidationError, "The specified transitive tag key must be included in the requested tags: %.128s", key)
+			return nil, kmsapi.Errorf(ValidationError,
+				"The specified transitive tag key must be included in the requested tags: %.128s", key)
 		}
 	}
 	s.Tags = sortedTags(tags)
@@ -58,5 +74,7 @@ func (in *AssumeRole) checkSession() (*Session, *kmsapi.Error) {
 }
 
 func invalid(value, field, constraint string) *kmsapi.Error {
-	return kmsapi.Errorf(ValidationError, "1 validation error detected: Value '%s' at '%s' failed to satisfy constraint: %s", shorten(value), field, constraint)
+	return kmsapi.Errorf(ValidationError,
+		"1 validation error detected: Value '%s' at '%s' failed to satisfy constraint: %s",
+		shorten(value), field, constraint)
 }

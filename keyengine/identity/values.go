@@ -36,7 +36,8 @@ func (r *reader) document(into *policy.Attached, kind policyKind) func(*yaml.Nod
 	return func(n *yaml.Node) {
 		var text string
 		r.JSON("the policy", &text)(n)
-		if r.bytes += len(text); r.bytes > maxDocuments {
+		r.bytes += len(text)
+		if r.bytes > maxDocuments {
 			r.Fail(n, "the file's policies exceed the total limit of %d bytes", maxDocuments)
 			return
 		}
@@ -66,7 +67,11 @@ func (k policyKind) read(text string) (*policy.Document, error) {
 func (r *reader) named(n *yaml.Node, prefix string, kind policyKind) (doc *policy.Attached, name string) {
 	doc = new(policy.Attached)
 	path := "/"
-	r.Fields(n, "a policy", strictyaml.Members{"name": r.Text(&name), "path": r.Text(&path), "document": r.document(doc, kind)})
+	r.Fields(n, "a policy", strictyaml.Members{
+		"name":     r.Text(&name),
+		"path":     r.Text(&path),
+		"document": r.document(doc, kind),
+	})
 	r.name(n, "a policy", name, 128)
 	r.path(n, path)
 	if doc.Document == nil {
@@ -86,7 +91,8 @@ func (r *reader) inline(into *[]policy.Attached, kind policyKind) func(*yaml.Nod
 		r.List(n, "inlinePolicies", maxPolicies, func(n *yaml.Node) {
 			doc, _ := r.named(n, "inline policy ", kind)
 			*into = append(*into, *doc)
-			if total += r.lastPolicyLength; total > kind.maxChars {
+			total += r.lastPolicyLength
+			if total > kind.maxChars {
 				r.Fail(n, "inlinePolicies exceed the combined limit of %d characters", kind.maxChars)
 			}
 		})
@@ -145,25 +151,34 @@ func checkTag(key, value string, seen map[string]bool) error {
 // accessKeys returns a callback that parses access keys. Its errors never include the secret.
 func (r *reader) accessKeys(into *[]accessKey) func(*yaml.Node) {
 	return func(n *yaml.Node) {
-		r.List(n, "accessKeys", maxKeys, func(n *yaml.Node) {
-			k := accessKey{active: true, line: n.Line}
-			var secret string
-			r.Fields(n, "an access key", strictyaml.Members{"id": r.Text(&k.id), "secret": r.Secret(&secret), "active": r.Bool(&k.active)})
-			k.secret = Secret(secret)
-			switch {
-			case len(k.id) < 16 || len(k.id) > 128 || strings.Trim(k.id, alphanumeric+"_") != "":
-				r.Fail(n, "access key ID %.128q must be 16 to 128 letters and digits", k.id)
-			case strings.HasPrefix(k.id, sessionKeyPrefix):
-				r.Fail(n, "access key ID %.128q begins with %s, which is reserved for temporary credentials", k.id, sessionKeyPrefix)
-			case len(secret) < 8 || len(secret) > 128 || strings.ContainsFunc(secret, func(c rune) bool { return c <= ' ' || c > '~' }):
-				r.Fail(n, "the secret of access key %s must be 8 to 128 ASCII characters without spaces", k.id)
-			case r.keys[k.id] != 0:
-				r.Fail(n, "access key %s is already defined on line %d", k.id, r.keys[k.id])
-			}
-			r.keys[k.id] = n.Line
-			*into = append(*into, k)
-		})
+		r.List(n, "accessKeys", maxKeys, func(n *yaml.Node) { *into = append(*into, r.accessKey(n)) })
 	}
+}
+
+// accessKey parses and validates one access key.
+func (r *reader) accessKey(n *yaml.Node) accessKey {
+	k := accessKey{active: true, line: n.Line}
+	var secret string
+	r.Fields(n, "an access key", strictyaml.Members{
+		"id":     r.Text(&k.id),
+		"secret": r.Secret(&secret),
+		"active": r.Bool(&k.active),
+	})
+	k.secret = Secret(secret)
+	isUnprintable := func(c rune) bool { return c <= ' ' || c > '~' }
+	switch {
+	case len(k.id) < 16 || len(k.id) > 128 || strings.Trim(k.id, alphanumeric+"_") != "":
+		r.Fail(n, "access key ID %.128q must be 16 to 128 letters and digits", k.id)
+	case strings.HasPrefix(k.id, sessionKeyPrefix):
+		r.Fail(n,
+			"access key ID %.128q begins with %s, which is reserved for temporary credentials", k.id, sessionKeyPrefix)
+	case len(secret) < 8 || len(secret) > 128 || strings.ContainsFunc(secret, isUnprintable):
+		r.Fail(n, "the secret of access key %s must be 8 to 128 ASCII characters without spaces", k.id)
+	case r.keys[k.id] != 0:
+		r.Fail(n, "access key %s is already defined on line %d", k.id, r.keys[k.id])
+	}
+	r.keys[k.id] = n.Line
+	return k
 }
 
 const alphanumeric = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
@@ -184,8 +199,10 @@ func (r *reader) name(n *yaml.Node, label, name string, limit int) bool {
 }
 
 func (r *reader) path(n *yaml.Node, path string) {
-	if len(path) > 512 || !strings.HasPrefix(path, "/") || !strings.HasSuffix(path, "/") || strings.Contains(path, "//") || strings.Trim(path, nameCharacters+"/") != "" {
-		r.Fail(n, "path %.64q must begin and end with a slash, and contain only letters, digits and _+=,.@- between slashes", path)
+	wellFormed := strings.HasPrefix(path, "/") && strings.HasSuffix(path, "/") && !strings.Contains(path, "//")
+	if len(path) > 512 || !wellFormed || strings.Trim(path, nameCharacters+"/") != "" {
+		r.Fail(n, "path %.64q must begin and end with a slash, and contain only letters, "+
+			"digits and _+=,.@- between slashes", path)
 	}
 }
 

@@ -29,11 +29,16 @@ func ParseWebToken(text string, now int64) (*WebToken, *kmsapi.Error) {
 	t := &WebToken{}
 	parts := strings.SplitN(text, ".", 4)
 	if len(text) > maxWebToken || len(parts) != 3 {
-		return nil, kmsapi.Errorf(InvalidIdentityToken, "The web identity token must be a JWT of three dot-separated parts and at most %d characters.", maxWebToken)
+		return nil, kmsapi.Errorf(InvalidIdentityToken,
+			"The web identity token must be a JWT of three dot-separated parts and at most %d characters.", maxWebToken)
 	}
 	payload, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(strings.TrimSpace(parts[1]), "="))
-	if err != nil || json.Unmarshal(payload, &t.claims) != nil {
-		return nil, kmsapi.Errorf(InvalidIdentityToken, "The payload of the web identity token is not a base64url-encoded JSON object.")
+	if err == nil {
+		err = json.Unmarshal(payload, &t.claims)
+	}
+	if err != nil {
+		return nil, kmsapi.Errorf(InvalidIdentityToken,
+			"The payload of the web identity token is not a base64url-encoded JSON object.")
 	}
 	for _, name := range []string{"iss", "sub", "aud"} {
 		if t.claim(name) == nil {
@@ -46,9 +51,14 @@ func ParseWebToken(text string, now int64) (*WebToken, *kmsapi.Error) {
 	case !ok:
 		return nil, kmsapi.Errorf(InvalidIdentityToken, "Missing a required claim: exp")
 	case seconds >= expires:
-		return nil, &kmsapi.Error{Code: kmsapi.ExpiredTokenException, Status: 400, Message: "Token expired: the exp claim is in the past."}
+		return nil, &kmsapi.Error{
+			Code:    kmsapi.ExpiredTokenException,
+			Status:  400,
+			Message: "Token expired: the exp claim is in the past.",
+		}
 	case seconds < notBefore:
-		return nil, kmsapi.Errorf(InvalidIdentityToken, "The web identity token is not valid yet: the nbf claim is in the future.")
+		return nil, kmsapi.Errorf(InvalidIdentityToken,
+			"The web identity token is not valid yet: the nbf claim is in the future.")
 	}
 	t.Issuer = strings.TrimSuffix(strings.TrimPrefix(t.claim("iss")[0], "https://"), "/")
 	t.Subject, t.Audience = t.claim("sub")[0], t.audiences()[0]
@@ -99,7 +109,8 @@ func (t *WebToken) addConditionKeys(values policy.Values) {
 func (t *WebToken) Caller(partition, roleARN string) *Caller {
 	account, _, _ := parseRole(roleARN)
 	provider := t.Issuer
-	if provider != "accounts.google.com" && provider != "cognito-identity.amazonaws.com" { // built into IAM, so they have no ARN
+	// Built into IAM, so they have no ARN.
+	if provider != "accounts.google.com" && provider != "cognito-identity.amazonaws.com" {
 		provider = iamARN(partition, account, "oidc-provider/"+provider)
 	}
 	return &Caller{Who: policy.Principal{
@@ -119,9 +130,11 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 	id, name, ok := parseRole(in.RoleARN)
 	a, r := d.role(id, name)
 	if !ok || r == nil || r.arn(m.Partition, a) != in.RoleARN {
-		return nil, kmsapi.Errorf(AccessDenied, "Not authorized to perform %s: there is no role %s", action, shorten(in.RoleARN))
+		return nil, kmsapi.Errorf(AccessDenied,
+			"Not authorized to perform %s: there is no role %s", action, shorten(in.RoleARN))
 	}
-	c, values := t.Caller(m.Partition, in.RoleARN), d.sessionConditions(m, a.id)
+	c := t.Caller(m.Partition, in.RoleARN)
+	values := d.sessionConditions(m, a.id)
 	t.addConditionKeys(values)
 	values.Set("sts:RoleSessionName", in.SessionName)
 	values.Set("aws:FederatedProvider", c.Who.Provider)
@@ -130,7 +143,8 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 		Resource: policy.Resource{ARN: in.RoleARN, Account: a.id, Tags: r.tags},
 	}
 	if !policy.Evaluate(&q, &policy.Policies{Resource: r.trust.Document}).Allowed {
-		return nil, kmsapi.Errorf(AccessDenied, "Not authorized to perform %s: the trust policy of %s does not allow provider %s with sub %q and aud %q",
+		return nil, kmsapi.Errorf(AccessDenied,
+			"Not authorized to perform %s: the trust policy of %s does not allow provider %s with sub %q and aud %q",
 			action, in.RoleARN, shorten(c.Who.Provider), shorten(t.Subject), shorten(t.Audience))
 	}
 	session.Account, session.Role, session.RoleID = a.id, r.name, r.id

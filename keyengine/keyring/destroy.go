@@ -85,7 +85,7 @@ func (r *Ring) destroy(target span) {
 func (r *Ring) HasLeaf(leaf uint64) bool {
 	r.treeMu.RLock()
 	defer r.treeMu.RUnlock()
-	return leaf < FirstLeaf && r.master.Len() > 0 || r.tree.has(allLeaves, span{leaf, leaf})
+	return (leaf < FirstLeaf && r.master.Len() > 0) || r.tree.has(allLeaves, span{leaf, leaf})
 }
 
 // Changes returns the number of modifications since the ring was created or loaded. Callers compare

@@ -73,7 +73,8 @@ func placeFile(path string, data []byte, place func(from, to string) error) (err
 		return err
 	}
 	defer func() { err = errors.Join(err, eraseFile(f.Name())) }()
-	if _, err = f.Write(data); err == nil {
+	_, err = f.Write(data)
+	if err == nil {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
@@ -141,7 +142,8 @@ func eraseFile(path string) error {
 	if err != nil {
 		return err
 	}
-	if err = os.Remove(path); err == nil {
+	err = os.Remove(path)
+	if err == nil {
 		err = overwrite(f)
 	}
 	return errors.Join(err, f.Close())

@@ -168,16 +168,20 @@ func (c *contents) ring() (*Ring, error) {
 		return nil, ErrKeystore
 	}
 	r := &Ring{
-		clusterID: c.ClusterID, region: c.Region,
-		signing: primitive.NewMaterial(c.Signing), nkey: primitive.NewMaterial(c.NKey), token: primitive.NewMaterial(c.Token),
-		chain: chain{current: c.Step, oldest: c.Oldest, seed: primitive.NewMaterial(c.Seed)},
+		clusterID: c.ClusterID,
+		region:    c.Region,
+		signing:   primitive.NewMaterial(c.Signing),
+		nkey:      primitive.NewMaterial(c.NKey),
+		token:     primitive.NewMaterial(c.Token),
+		chain:     chain{current: c.Step, oldest: c.Oldest, seed: primitive.NewMaterial(c.Seed)},
 	}
 	if len(c.Tree) == 0 {
 		r.master = primitive.NewMaterial(c.Master)
 		return assemble(r)
 	}
 	var ok bool
-	if r.tree, ok = parseTree(c.Tree); !ok || len(c.Master) > 0 {
+	r.tree, ok = parseTree(c.Tree)
+	if !ok || len(c.Master) > 0 {
 		return nil, ErrKeystore
 	}
 	return assemble(r)

@@ -25,7 +25,9 @@ type Lock struct {
 // The note describes how to obtain the key and is stored unencrypted in each root key file.
 func NewLock(note string, key []byte) (*Lock, error) {
 	if len(key) != keyBytes || note == "" || strings.ContainsRune(note, '\n') {
-		return nil, errors.New("encrypting a root key needs a 32-byte key and a one-line note that describes the key's provider")
+		return nil, errors.New(
+			"encrypting a root key needs a 32-byte key and a one-line note that describes the key's provider",
+		)
 	}
 	return &Lock{note: note, key: primitive.NewMaterial(key)}, nil
 }

@@ -58,7 +58,8 @@ func (root *Root) encode() ([]byte, error) {
 	if root.lock != nil {
 		return root.lock.encode(root)
 	}
-	text := make([]byte, 0, len(rootHeader)+2*keyBytes+1) // preallocate, so that append leaves no stray copies of the key
+	// Preallocate, so that append leaves no stray copies of the key.
+	text := make([]byte, 0, len(rootHeader)+2*keyBytes+1)
 	text = append(text, rootHeader...)
 	_ = root.Use(func(secret []byte) error {
 		text = hex.AppendEncode(text, secret)

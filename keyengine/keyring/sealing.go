@@ -14,7 +14,9 @@ import (
 var (
 	// ErrErased means that the requested version (ratchet step) of the Region's HPKE key has been
 	// erased.
-	ErrErased = errors.New("sealing key is erased: the key that decrypts replicated key material has since been rotated")
+	ErrErased = errors.New(
+		"sealing key is erased: the key that decrypts replicated key material has since been rotated",
+	)
 	// ErrFuture means that the requested version (ratchet step) of the Region's HPKE key is too far
 	// ahead of the current one.
 	ErrFuture = errors.New("sealing key step is too far in the future: it is too many rotations ahead of the key ring")

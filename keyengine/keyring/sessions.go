@@ -23,7 +23,8 @@ type Sessions struct {
 func OpenSessions(path, clusterID string, rand io.Reader) (*Sessions, error) {
 	root, err := LoadRoot(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		if _, err = CreateRoot(path, rand); err == nil || errors.Is(err, fs.ErrExist) {
+		_, err = CreateRoot(path, rand)
+		if err == nil || errors.Is(err, fs.ErrExist) {
 			root, err = LoadRoot(path)
 		}
 	}

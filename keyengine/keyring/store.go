@@ -23,15 +23,14 @@ type Store struct {
 func (s Store) Create(r *Ring, rand io.Reader) error {
 	root, keystore, err := r.Files(s.Lock, rand)
 	defer clear(root)
-	if err == nil {
-		err = createFile(s.Root, root)
-	}
-	if err == nil {
-		if err = createFile(s.Keystore, keystore); err != nil {
-			err = errors.Join(err, eraseFile(s.Root)) // a leftover root key would make a retry fail
-		}
-	}
 	if err != nil {
+		return fmt.Errorf("create key ring: %w", err)
+	}
+	if err := createFile(s.Root, root); err != nil {
+		return fmt.Errorf("create key ring: %w", err)
+	}
+	if err := createFile(s.Keystore, keystore); err != nil {
+		err = errors.Join(err, eraseFile(s.Root)) // a leftover root key would make a retry fail
 		return fmt.Errorf("create key ring: %w", err)
 	}
 	return nil
@@ -109,6 +108,8 @@ func (s Store) Save(r *Ring, rand io.Reader) error {
 	return nil
 }
 
+// save encrypts r under the successor of the current root key, and then replaces the keystore and
+// the root key, in that order. After a crash between the two, open derives the successor itself.
 func (s Store) save(r *Ring, rand io.Reader) error {
 	root, err := loadRoot(s.Root, s.Lock)
 	if err != nil {

@@ -19,9 +19,13 @@ func build() []Spec {
 		ecc("ECC_NIST_P521", "ECDSA_SHA_512", 64, true),
 		ecc("ECC_SECG_P256K1", "ECDSA_SHA_256", 32, false),
 		{
-			Name: SymmetricDefault, Class: Symmetric,
-			Usages:     []Usage{{EncryptDecrypt, []Algorithm{{Name: SymmetricDefault, MaxBytes: maxMessage}}}},
-			Importable: true, CustomStore: true, Rotates: true, KeyBytes: 32,
+			Name:        SymmetricDefault,
+			Class:       Symmetric,
+			Usages:      []Usage{{EncryptDecrypt, []Algorithm{{Name: SymmetricDefault, MaxBytes: maxMessage}}}},
+			Importable:  true,
+			CustomStore: true,
+			Rotates:     true,
+			KeyBytes:    32,
 		},
 		hmac(224), hmac(256), hmac(384), hmac(512),
 		sm2(),
@@ -36,8 +40,12 @@ func rsa(bits int) Spec {
 		Usage{EncryptDecrypt, []Algorithm{oaep("1", bits, 20), oaep("256", bits, 32)}},
 		Usage{SignVerify, []Algorithm{
 			// PKCS #1 v1.5 comes first because some clients pick the first listed algorithm.
-			sign("RSASSA_PKCS1_V1_5_SHA_256", 32), sign("RSASSA_PKCS1_V1_5_SHA_384", 48), sign("RSASSA_PKCS1_V1_5_SHA_512", 64),
-			sign("RSASSA_PSS_SHA_256", 32), sign("RSASSA_PSS_SHA_384", 48), sign("RSASSA_PSS_SHA_512", 64),
+			sign("RSASSA_PKCS1_V1_5_SHA_256", 32),
+			sign("RSASSA_PKCS1_V1_5_SHA_384", 48),
+			sign("RSASSA_PKCS1_V1_5_SHA_512", 64),
+			sign("RSASSA_PSS_SHA_256", 32),
+			sign("RSASSA_PSS_SHA_384", 48),
+			sign("RSASSA_PSS_SHA_512", 64),
 		}})
 }
 
@@ -64,7 +72,8 @@ func ed25519() Spec {
 
 // mldsa returns an ML-DSA spec. Its key material cannot be imported.
 func mldsa(set int) Spec {
-	s := asymmetric("ML_DSA_"+strconv.Itoa(set), Usage{SignVerify, []Algorithm{{Name: "ML_DSA_SHAKE_256", MaxBytes: maxMessage, MuBytes: 64}}})
+	shake := Algorithm{Name: "ML_DSA_SHAKE_256", MaxBytes: maxMessage, MuBytes: 64}
+	s := asymmetric("ML_DSA_"+strconv.Itoa(set), Usage{SignVerify, []Algorithm{shake}})
 	s.Importable = false
 	return s
 }
@@ -79,9 +88,11 @@ func mlkem(set int) Spec {
 func hmac(bits int) Spec {
 	n := strconv.Itoa(bits)
 	return Spec{
-		Name: "HMAC_" + n, Class: HMAC,
+		Name:       "HMAC_" + n,
+		Class:      HMAC,
 		Usages:     []Usage{{MAC, []Algorithm{{Name: "HMAC_SHA_" + n, MaxBytes: maxMessage}}}},
-		Importable: true, KeyBytes: bits / 8,
+		Importable: true,
+		KeyBytes:   bits / 8,
 	}
 }
 

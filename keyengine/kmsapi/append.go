@@ -58,33 +58,46 @@ func appendValue(b []byte, v reflect.Value) []byte {
 	case reflect.Int64:
 		return Timestamp(v.Int()).append(b)
 	case reflect.Map:
-		texts := v.Interface().(map[string]string)
-		b = append(b, '{')
-		for i, name := range slices.Sorted(maps.Keys(texts)) {
-			if i > 0 {
-				b = append(b, ',')
-			}
-			b = appendString(append(appendString(b, name), ':'), texts[name])
-		}
-		return append(b, '}')
+		return appendStringMap(b, v.Interface().(map[string]string))
 	case reflect.Slice:
 		if v.Type().Elem().Kind() == reflect.Uint8 {
-			return append(base64.StdEncoding.AppendEncode(append(b, '"'), v.Bytes()), '"')
+			b = append(b, '"')
+			b = base64.StdEncoding.AppendEncode(b, v.Bytes())
+			return append(b, '"')
 		}
-		b = append(b, '[')
-		begin := len(b)
-		for i := range v.Len() {
-			if i > 0 {
-				b = append(b, ',')
-			}
-			b = appendValue(b, v.Index(i))
-			if i == 0 { // preallocate, assuming that the other elements are similar in size
-				b = slices.Grow(b, (len(b)-begin+8)*v.Len())
-			}
-		}
-		return append(b, ']')
+		return appendList(b, v)
 	}
 	panic("kmsapi: cannot encode unsupported type " + v.Type().String())
+}
+
+// appendStringMap appends texts as a JSON object with sorted names.
+func appendStringMap(b []byte, texts map[string]string) []byte {
+	b = append(b, '{')
+	for i, name := range slices.Sorted(maps.Keys(texts)) {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = appendString(b, name)
+		b = append(b, ':')
+		b = appendString(b, texts[name])
+	}
+	return append(b, '}')
+}
+
+// appendList appends the slice v as a JSON array.
+func appendList(b []byte, v reflect.Value) []byte {
+	b = append(b, '[')
+	begin := len(b)
+	for i := range v.Len() {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = appendValue(b, v.Index(i))
+		if i == 0 { // preallocate, assuming that the other elements are similar in size
+			b = slices.Grow(b, (len(b)-begin+8)*v.Len())
+		}
+	}
+	return append(b, ']')
 }
 
 // appendString appends s as a JSON string, with a fast path for ASCII that needs no escaping.
@@ -100,5 +113,7 @@ func appendString(b []byte, s string) []byte {
 			return append(b, bytes.TrimSuffix(quoted.Bytes(), []byte("\n"))...)
 		}
 	}
-	return append(append(append(b, '"'), s...), '"')
+	b = append(b, '"')
+	b = append(b, s...)
+	return append(b, '"')
 }

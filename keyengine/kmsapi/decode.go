@@ -13,7 +13,8 @@ func decode(body []byte, into Input) error {
 	}
 	r := reader{data: body}
 	r.structure(reflect.ValueOf(into).Elem())
-	if r.end(); r.err != nil {
+	r.end()
+	if r.err != nil {
 		return r.err
 	}
 	return nil
@@ -72,12 +73,13 @@ func (r *reader) value(into reflect.Value) {
 			return
 		}
 		into.Set(reflect.MakeSlice(into.Type(), 0, 0))
-		if !r.array(func() {
+		isList := r.array(func() {
 			n := into.Len()
 			into.Grow(1)
 			into.SetLen(n + 1)
 			r.value(into.Index(n))
-		}) {
+		})
+		if !isList {
 			r.wrongType("a list")
 		}
 	}

@@ -84,14 +84,16 @@ func (r *reader) accept(c byte) bool {
 
 // end records an error if any input other than whitespace remains.
 func (r *reader) end() {
-	if r.peek(); r.err == nil && r.pos != len(r.data) {
+	r.peek()
+	if r.err == nil && r.pos != len(r.data) {
 		r.malformed()
 	}
 }
 
 // literal consumes word if the remaining input starts with it.
 func (r *reader) literal(word string) bool {
-	if r.peek(); r.err != nil || len(r.data)-r.pos < len(word) || string(r.data[r.pos:r.pos+len(word)]) != word {
+	r.peek()
+	if r.err != nil || len(r.data)-r.pos < len(word) || string(r.data[r.pos:r.pos+len(word)]) != word {
 		return false
 	}
 	r.pos += len(word)
@@ -120,7 +122,8 @@ func (r *reader) nest(open, closing byte, part func()) bool {
 	if !r.accept(open) {
 		return false
 	}
-	if r.depth++; r.depth > maxDepth {
+	r.depth++
+	if r.depth > maxDepth {
 		r.fail("the body is nested too deeply")
 		return false
 	}
@@ -129,7 +132,8 @@ func (r *reader) nest(open, closing byte, part func()) bool {
 		return true
 	}
 	for r.err == nil {
-		if part(); r.accept(',') {
+		part()
+		if r.accept(',') {
 			continue
 		}
 		if !r.accept(closing) {
@@ -179,7 +183,7 @@ func (r *reader) number() (string, bool) {
 			return "", false
 		}
 	}
-	if r.pos < len(r.data) && r.data[r.pos]|0x20 == 'e' {
+	if r.pos < len(r.data) && (r.data[r.pos] == 'e' || r.data[r.pos] == 'E') {
 		r.pos++
 		if r.pos < len(r.data) && (r.data[r.pos] == '+' || r.data[r.pos] == '-') {
 			r.pos++
@@ -197,7 +201,7 @@ func (r *reader) digits(integer bool) bool {
 	for r.pos < len(r.data) && '0' <= r.data[r.pos] && r.data[r.pos] <= '9' {
 		r.pos++
 	}
-	if n := r.pos - start; n == 0 || integer && n > 1 && r.data[start] == '0' {
+	if n := r.pos - start; n == 0 || (integer && n > 1 && r.data[start] == '0') {
 		r.malformed()
 		return false
 	}
@@ -254,7 +258,8 @@ func (r *reader) escapedText(start int) ([]byte, bool) {
 			continue
 		}
 		var ok bool
-		if s, ok = r.escape(s); !ok {
+		s, ok = r.escape(s)
+		if !ok {
 			r.malformed()
 			return nil, false
 		}
@@ -300,7 +305,8 @@ func (r *reader) unicodeEscape(s []byte) ([]byte, bool) {
 		if !ok {
 			return nil, false
 		}
-		if char = utf16.DecodeRune(char, low); char == utf8.RuneError {
+		char = utf16.DecodeRune(char, low)
+		if char == utf8.RuneError {
 			return nil, false
 		}
 	}

@@ -197,7 +197,16 @@ func operation[I, O any, P interface {
 	*I
 	Input
 }](name string, kind Kind, page string, errors ...string) Operation {
-	o := Operation{Name: name, Kind: kind, Page: page, Errors: errors, request: reflect.TypeFor[I](), New: func() Input { return P(new(I)) }}
+	o := Operation{
+		Name:    name,
+		Kind:    kind,
+		Page:    page,
+		Errors:  errors,
+		request: reflect.TypeFor[I](),
+		New: func() Input {
+			return P(new(I))
+		},
+	}
 	if response := reflect.TypeFor[O](); response != reflect.TypeFor[struct{}]() {
 		o.response = response
 	}

@@ -19,8 +19,11 @@ type member struct {
 // structures maps every request, response and nested structure type to its fields. It is read-only.
 var structures = readStructures()
 
+// readStructures returns the fields and validation rules of every struct type in a request or
+// response.
 func readStructures() map[reflect.Type][]member {
-	all, rules := map[reflect.Type][]member{}, withPlainBytes(constraints)
+	all := map[reflect.Type][]member{}
+	rules := withPlainBytes(constraints)
 	var add func(t reflect.Type)
 	add = func(t reflect.Type) {
 		for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {

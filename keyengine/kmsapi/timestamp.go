@@ -42,7 +42,8 @@ func (t *Timestamp) UnmarshalJSON(b []byte) error {
 	if !r.null() {
 		*t = r.timestamp()
 	}
-	if r.end(); r.err != nil {
+	r.end()
+	if r.err != nil {
 		return r.err
 	}
 	return nil

@@ -52,14 +52,16 @@ type violations struct {
 // ValidationException.
 func Validate(in Input) error {
 	var v violations
-	if v.structure(reflect.ValueOf(in).Elem(), ""); v.count == 0 {
+	v.structure(reflect.ValueOf(in).Elem(), "")
+	if v.count == 0 {
 		return nil
 	}
 	plural := "s"
 	if v.count == 1 {
 		plural = ""
 	}
-	return Errorf(ValidationException, "%d validation error%s detected: %s", v.count, plural, strings.Join(v.findings, "; "))
+	return Errorf(ValidationException,
+		"%d validation error%s detected: %s", v.count, plural, strings.Join(v.findings, "; "))
 }
 
 // structure validates each field of s. at is the prefix of the field paths in error messages.
@@ -114,7 +116,8 @@ func (v *violations) stringList(list reflect.Value, at string, m *member) {
 	}
 	for i := range list.Len() {
 		if m.each.violatedBy(list.Index(i).String()) != nil {
-			v.add(at, m.each.showAll(list), "Member must satisfy constraint: ["+strings.Join(m.each.describe(), ", ")+"]")
+			constraints := strings.Join(m.each.describe(), ", ")
+			v.add(at, m.each.showAll(list), "Member must satisfy constraint: ["+constraints+"]")
 			return
 		}
 	}
@@ -122,7 +125,8 @@ func (v *violations) stringList(list reflect.Value, at string, m *member) {
 
 // add records a violation. shown is the quoted value, or empty to omit the value.
 func (v *violations) add(at, shown, message string) {
-	if v.count++; v.count > maxFindings {
+	v.count++
+	if v.count > maxFindings {
 		return
 	}
 	if shown != "" {
@@ -235,7 +239,8 @@ func (c *constraint) showAll(list reflect.Value) string {
 		if i > 0 {
 			all.WriteString(", ")
 		}
-		if all.WriteString(truncate(list.Index(i).String())); all.Len() > maxShown {
+		all.WriteString(truncate(list.Index(i).String()))
+		if all.Len() > maxShown {
 			break
 		}
 	}

@@ -64,7 +64,8 @@ func applyEdits(t *testing.T, edits [][3]string) map[string]string {
 			t.Fatalf("%s contains the text to replace %d times, want once: %s", e[0], n, e[1])
 		}
 		copies[path] = filepath.Join(t.TempDir(), filepath.Base(e[0]))
-		if err := os.WriteFile(copies[path], []byte(strings.Replace(string(source), e[1], e[2], 1)), 0o600); err != nil {
+		edited := strings.Replace(string(source), e[1], e[2], 1)
+		if err := os.WriteFile(copies[path], []byte(edited), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -25,7 +25,46 @@ type Suite struct{ binaries string }
 // unless MERIDIAN_MUTANTS is set.
 func Build(t *testing.T, mutants map[string][][3]string, dirs ...string) *Suite {
 	t.Helper()
-	variants := map[string]map[int]string{} // source file → offset of a function body → code to insert
+	variants := mutatedBodies(t, mutants)
+	if os.Getenv("MERIDIAN_MUTANTS") == "" {
+		t.Skip("the mutants still apply; use `make mutants` to run them")
+	}
+	dir := t.TempDir()
+	replace := map[string]string{} // the build overlay: source file → file to compile in its place
+	write := func(name, content string) string {
+		path := filepath.Join(t.TempDir(), name)
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	for path, inserts := range variants {
+		file := parse(t, path)
+		const selectorCode = "\nimport \"os\"\nvar activeMutant = os.Getenv(\"MERIDIAN_MUTANT\")\n"
+		selector := write("activemutant.go", "package "+file.pkg+selectorCode)
+		source := file.source
+		for _, offset := range slices.Backward(slices.Sorted(maps.Keys(inserts))) {
+			source = source[:offset] + inserts[offset] + source[offset:]
+		}
+		replace[path] = write(filepath.Base(path), source)
+		replace[filepath.Join(filepath.Dir(path), filepath.Base(selector))] = selector
+	}
+	overlay, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		t.Fatal(err)
+	}
+	overlayFile := write("overlay.json", string(overlay))
+	args := append([]string{"test", "-c", "-vet=off", "-overlay", overlayFile, "-o", dir + "/"}, dirs...)
+	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
+		t.Fatalf("compile the mutants: %v\n%s", err, out)
+	}
+	return &Suite{dir}
+}
+
+// mutatedBodies returns the code to insert at the start of each function that a mutant changes, by
+// source file and offset. The code runs the mutated body instead if that mutant is active.
+func mutatedBodies(t *testing.T, mutants map[string][][3]string) map[string]map[int]string {
+	variants := map[string]map[int]string{}
 	for _, name := range slices.Sorted(maps.Keys(mutants)) {
 		for path, edited := range applyEdits(t, mutants[name]) {
 			original, mutated := parse(t, path), parse(t, edited)
@@ -39,36 +78,7 @@ func Build(t *testing.T, mutants map[string][][3]string, dirs ...string) *Suite 
 			}
 		}
 	}
-	if os.Getenv("MERIDIAN_MUTANTS") == "" {
-		t.Skip("the mutants still apply; use `make mutants` to run them")
-	}
-	dir, replace := t.TempDir(), map[string]string{}
-	write := func(name, content string) string {
-		path := filepath.Join(t.TempDir(), name)
-		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	for path, inserts := range variants {
-		file := parse(t, path)
-		selector := write("activemutant.go", "package "+file.pkg+"\nimport \"os\"\nvar activeMutant = os.Getenv(\"MERIDIAN_MUTANT\")\n")
-		source := file.source
-		for _, offset := range slices.Backward(slices.Sorted(maps.Keys(inserts))) {
-			source = source[:offset] + inserts[offset] + source[offset:]
-		}
-		replace[path] = write(filepath.Base(path), source)
-		replace[filepath.Join(filepath.Dir(path), filepath.Base(selector))] = selector
-	}
-	overlay, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		t.Fatal(err)
-	}
-	args := append([]string{"test", "-c", "-vet=off", "-overlay", write("overlay.json", string(overlay)), "-o", dir + "/"}, dirs...)
-	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
-		t.Fatalf("compile the mutants: %v\n%s", err, out)
-	}
-	return &Suite{dir}
+	return variants
 }
 
 // Kills runs the tests in dir that match the pattern, with one mutant active. It fails t unless
@@ -79,8 +89,10 @@ func (s *Suite) Kills(t *testing.T, mutant, dir, pattern string, found *regexp.R
 	if err != nil {
 		t.Fatal(err)
 	}
-	run := exec.CommandContext(t.Context(), filepath.Join(s.binaries, filepath.Base(dir)+".test"), "-test.failfast", "-test.run", pattern)
-	run.Dir, run.Env = dir, slices.Concat(os.Environ(), env, []string{"MERIDIAN_MUTANT=" + mutant})
+	binary := filepath.Join(s.binaries, filepath.Base(dir)+".test")
+	run := exec.CommandContext(t.Context(), binary, "-test.failfast", "-test.run", pattern)
+	run.Dir = dir
+	run.Env = slices.Concat(os.Environ(), env, []string{"MERIDIAN_MUTANT=" + mutant})
 	out, err := run.CombinedOutput()
 	first := found.Find(out)
 	if err == nil || first == nil {

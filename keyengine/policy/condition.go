@@ -38,7 +38,9 @@ func compileCondition(c *Condition, variables bool) (compiledCondition, error) {
 	}
 	name, t.ifExists = strings.CutSuffix(name, "IfExists")
 	var known bool
-	if t.operator, known = operators[name]; !known || t.compare == absence && (t.ifExists || t.set != noSet) {
+	t.operator, known = operators[name]
+	modified := t.ifExists || t.set != noSet
+	if !known || (t.compare == absence && modified) { // the Null operator takes no modifiers
 		return compiledCondition{}, awsMessage(fmt.Sprintf("Invalid Condition type : %.64s", c.Operator))
 	}
 	if len(c.Values) == 0 {
@@ -73,7 +75,7 @@ func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
 		}
 		return t.negated
 	}
-	any := t.set == forAny || t.set == noSet && deny
+	any := t.set == forAny || (t.set == noSet && deny)
 	for _, v := range values {
 		if !e.spend(len(t.operands) * t.cost(v)) {
 			return false // the request is denied with TooManySteps

@@ -94,13 +94,15 @@ func (d *Document) CheckConditions() error {
 // forbidden returns AWS's message if a key policy must not have the condition, and "" otherwise.
 func (c *Condition) forbidden() string {
 	const overlyPermissive = "OverlyPermissiveCondition: Using the ForAllValues set operator with a single-valued " +
-		"condition key matches requests without the specified %[1]s or with an unspecified %[1]s. To fix, remove ForAllValues."
+		"condition key matches requests without the specified %[1]s or with an unspecified %[1]s. To fix, " +
+		"remove ForAllValues."
 	key := strings.ToLower(c.Key)
 	name, _, _ := strings.Cut(key, "/")
 	forAll := strings.HasPrefix(c.Operator, "ForAllValues:")
 	switch {
 	case name == "aws:resourcetag", name == "kms:resourcetag", name == "kms:resourcealiases":
-		return "These condition keys are not permitted in a key policy: aws:ResourceTag, kms:ResourceTag, kms:ResourceAliases"
+		return "These condition keys are not permitted in a key policy: aws:ResourceTag, kms:ResourceTag, " +
+			"kms:ResourceAliases"
 	case forAll && strings.HasPrefix(key, "kms:encryptioncontext:"):
 		return fmt.Sprintf(overlyPermissive, "encryption context")
 	case forAll && name == "aws:requesttag":

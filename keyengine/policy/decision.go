@@ -74,7 +74,9 @@ type NearMiss struct {
 }
 
 var layerNames = [...]string{
-	"policy", LayerResource: "resource-based policy", LayerIdentity: "identity-based policy", LayerBoundary: "permissions boundary", LayerSession: "session policy", LayerService: "service control policy", LayerGrant: "grant",
+	"policy", LayerResource: "resource-based policy", LayerIdentity: "identity-based policy",
+	LayerBoundary: "permissions boundary", LayerSession: "session policy",
+	LayerService: "service control policy", LayerGrant: "grant",
 }
 
 // Name returns the policy type as spelled in AWS's error messages.
@@ -106,33 +108,14 @@ func (w Where) String() string {
 
 // Message returns AWS's access denied message for a denied request.
 func (d *Decision) Message(r *Request) string {
-	because := ""
-	switch d.Reason {
-	case ExplicitDeny:
-		article := "a"
-		if d.By.Layer == LayerIdentity {
-			article = "an"
-		}
-		because = " with an explicit deny in " + article + " " + d.By.Layer.Name()
-	case NoService:
-		because = d.missing(LayerService, r)
-	case NoBoundary:
-		because = d.missing(LayerBoundary, r)
-	case NoSession:
-		because = d.missing(LayerSession, r)
-	case NoIdentity:
-		because = d.missing(LayerIdentity, r)
-	case NoResource, NoCrossAccount:
-		because = d.missing(LayerResource, r)
-	case TooManySteps:
-		because = " because evaluating the policies' patterns against this request exceeded the work limit"
-	}
+	because := d.cause(r)
 	// The error must not reveal the key's existence to another account, or to a caller that has
 	// only a ciphertext.
 	crossAccount := r.fromOtherAccount() && strings.HasPrefix(r.Action, "kms:")
 	hideExistence := d.deniedByResource() && (crossAccount || r.Resource.Sealed)
 	if hideExistence {
-		because = " because the resource does not exist in this Region, no resource-based policies allow access, or a resource-based policy explicitly denies access"
+		because = " because the resource does not exist in this Region, no resource-based policies allow access, " +
+			"or a resource-based policy explicitly denies access"
 	}
 	on := "resource: " + r.Resource.ARN
 	switch {
@@ -144,10 +127,36 @@ func (d *Decision) Message(r *Request) string {
 	return fmt.Sprintf("User: %s is not authorized to perform: %s on %s%s", r.Principal.ARN, r.Action, on, because)
 }
 
+// cause returns the last clause of the access denied message, with a leading space, or "".
+func (d *Decision) cause(r *Request) string {
+	switch d.Reason {
+	case ExplicitDeny:
+		article := "a"
+		if d.By.Layer == LayerIdentity {
+			article = "an"
+		}
+		return " with an explicit deny in " + article + " " + d.By.Layer.Name()
+	case NoService:
+		return d.missing(LayerService, r)
+	case NoBoundary:
+		return d.missing(LayerBoundary, r)
+	case NoSession:
+		return d.missing(LayerSession, r)
+	case NoIdentity:
+		return d.missing(LayerIdentity, r)
+	case NoResource, NoCrossAccount:
+		return d.missing(LayerResource, r)
+	case TooManySteps:
+		return " because evaluating the policies' patterns against this request exceeded the work limit"
+	}
+	return ""
+}
+
 // deniedByResource reports whether the denial comes from the key's policy or the ban on
 // cross-account use, as opposed to the caller's own policies.
 func (d *Decision) deniedByResource() bool {
-	return d.Reason == NoResource || d.Reason == NoCrossAccount || (d.Reason == ExplicitDeny && d.By.Layer == LayerResource)
+	return d.Reason == NoResource || d.Reason == NoCrossAccount ||
+		(d.Reason == ExplicitDeny && d.By.Layer == LayerResource)
 }
 
 func (d *Decision) missing(l Layer, r *Request) string {

@@ -228,7 +228,10 @@ func (g grammar) invalidPrincipal(w PrincipalRef) error {
 	case !g.key:
 		return detail
 	case w.Type == "AWS" && strings.HasPrefix(w.Name, "arn:") && !iamARN.MatchString(w.Name):
-		return &detailedError{detail, kmsapi.Errorf(kmsapi.InvalidArnException, "An ARN in the specified key policy is invalid.")}
+		return &detailedError{
+			detail,
+			kmsapi.Errorf(kmsapi.InvalidArnException, "An ARN in the specified key policy is invalid."),
+		}
 	}
 	return &detailedError{detail, InvalidPrincipals()}
 }
@@ -236,7 +239,8 @@ func (g grammar) invalidPrincipal(w PrincipalRef) error {
 // InvalidPrincipals returns the API error for a key policy that names a nonexistent principal. As
 // in AWS, the error does not identify the principal.
 func InvalidPrincipals() *kmsapi.Error {
-	return kmsapi.Errorf(kmsapi.MalformedPolicyDocumentException, "Policy contains a statement with one or more invalid principals.")
+	return kmsapi.Errorf(kmsapi.MalformedPolicyDocumentException,
+		"Policy contains a statement with one or more invalid principals.")
 }
 
 // detailedError pairs a detailed policy error with the less specific API error that AWS returns.
@@ -253,9 +257,11 @@ func keyPolicyError(message string) error {
 }
 
 var (
-	principalARN = regexp.MustCompile(`^arn:(aws[a-z-]*):(?:iam::(\d{12}):(?:root|(?:user|role|federated-user)/[\w+=,.@:/-]+)|sts::(\d{12}):(?:assumed-role|federated-user)/[\w+=,.@:/-]+)$`)
-	iamARN       = regexp.MustCompile(`^arn:[a-z-]+:(iam|sts):[^:]*:[^:]*:.`)
-	actionName   = regexp.MustCompile(`^(\*|[A-Za-z0-9-]+:[A-Za-z0-9*?]+)$`)
+	principalARN = regexp.MustCompile(`^arn:(aws[a-z-]*):` +
+		`(?:iam::(\d{12}):(?:root|(?:user|role|federated-user)/[\w+=,.@:/-]+)` +
+		`|sts::(\d{12}):(?:assumed-role|federated-user)/[\w+=,.@:/-]+)$`)
+	iamARN     = regexp.MustCompile(`^arn:[a-z-]+:(iam|sts):[^:]*:[^:]*:.`)
+	actionName = regexp.MustCompile(`^(\*|[A-Za-z0-9-]+:[A-Za-z0-9*?]+)$`)
 	// A condition key can end in a tag or encryption context name with arbitrary characters, and
 	// identity providers use a host name as the prefix.
 	conditionKey = regexp.MustCompile(`(?s)^[A-Za-z0-9_./-]+:[^\s/:]+(?:[/:].+)?$`)
@@ -304,7 +310,8 @@ func readConditions(m member) ([]Condition, error) {
 	for _, op := range operators {
 		keys, ok := op.value.(object)
 		if !ok {
-			return nil, fmt.Errorf("the condition operator %.64q must be followed by an object of condition keys", op.name)
+			return nil, fmt.Errorf("the condition operator %.64q must be followed by an object of condition keys",
+				op.name)
 		}
 		for _, key := range keys {
 			if !conditionKey.MatchString(key.name) {

@@ -83,7 +83,8 @@ func (e *evaluation) evaluateLayers() (verdict, Decision) {
 		return verdict{}, denied(service.deny)
 	}
 	v := verdict{e: e, resource: e.resource(), identity: e.attached(LayerIdentity, e.policies.Identity)}
-	boundary, session := e.boundary(), e.attached(LayerSession, e.policies.Session)
+	boundary := e.boundary()
+	session := e.attached(LayerSession, e.policies.Session)
 	if e.steps > maxSteps {
 		return verdict{}, Decision{Reason: TooManySteps}
 	}
@@ -150,7 +151,7 @@ func (e *evaluation) evaluatePolicy(l Layer, a Attached, f *layerResult) {
 	}
 	for i := range a.rules {
 		r := &a.rules[i]
-		if !r.deny && f.allows() || f.denies() {
+		if (!r.deny && f.allows()) || f.denies() {
 			continue
 		}
 		if !r.covers(e) || !r.conditionsHold(e) {
@@ -180,20 +181,26 @@ func (e *evaluation) resource() (o resourceResult) {
 func (e *evaluation) evaluateResourcePolicy(doc *Document, name string) (o resourceResult) {
 	for i := range doc.rules {
 		r := &doc.rules[i]
-		h := r.matchPrincipal(e.Principal) // checked first: most statements in a long policy name other principals
-		if h == matchNone || !r.deny && h != matchDelegated && h <= o.match || !r.covers(e) || !r.conditionsHold(e) {
+		match := r.matchPrincipal(e.Principal) // checked first: most statements in a long policy name other principals
+		if match == matchNone {
+			continue
+		}
+		// An Allow for the principal matters only if it matches more closely than an earlier one.
+		redundant := !r.deny && match != matchDelegated && match <= o.match
+		if redundant || !r.covers(e) || !r.conditionsHold(e) {
 			continue
 		}
 		switch {
 		case r.deny:
 			o.deny = doc.where(LayerResource, name, i)
 			return o
-		case h == matchDelegated:
+		case match == matchDelegated:
 			if o.via.Statement == 0 {
 				o.via = doc.where(LayerResource, name, i)
 			}
 		default:
-			o.allow, o.match = doc.where(LayerResource, name, i), h
+			o.allow = doc.where(LayerResource, name, i)
+			o.match = match
 		}
 	}
 	return o
@@ -289,17 +296,18 @@ func (v *verdict) identityOnly() Decision {
 // identity.
 func (v *verdict) sameAccount() Decision {
 	r := &v.resource
-	if r.match == matchDirect || r.match == matchLimited && v.capped == 0 {
+	if r.match == matchDirect || (r.match == matchLimited && v.capped == 0) {
 		return v.allowedByResource()
 	}
-	if r.via.Statement > 0 && v.identity.allows() && v.capped == 0 {
+	allowedByIdentity := r.via.Statement > 0 && v.identity.allows()
+	if allowedByIdentity && v.capped == 0 {
 		return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow, Via: r.via}
 	}
 	d := v.grant()
 	switch {
 	case d.Allowed:
 		return d
-	case v.capped != 0 && (d.Reason == v.capped || r.match == matchLimited || r.via.Statement > 0 && v.identity.allows()):
+	case v.capped != 0 && (d.Reason == v.capped || r.match == matchLimited || allowedByIdentity):
 		return Decision{Reason: v.capped}
 	case r.via.Statement > 0:
 		return Decision{Reason: NoIdentity, Via: r.via}

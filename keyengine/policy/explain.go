@@ -85,11 +85,14 @@ func (r *rule) failures(e *evaluation, s *Statement) (parts int, failed []string
 	}
 	if !r.coversResource(e) {
 		parts++
-		failed = append(failed, fmt.Sprintf("the resource %s is not among %s", e.Resource.ARN, listed(s.Resources, s.NotResources)))
+		resources := listed(s.Resources, s.NotResources)
+		failed = append(failed, fmt.Sprintf("the resource %s is not among %s", e.Resource.ARN, resources))
 	}
 	if len(r.principals) > 0 && r.matchPrincipal(e.Principal) == matchNone {
 		parts++
-		failed = append(failed, fmt.Sprintf("the principal %s is not among %s", e.Principal.ARN, listed(nameAll(s.Principals), nameAll(s.NotPrincipals)))+r.recreatedHint(e.Principal))
+		principals := listed(nameAll(s.Principals), nameAll(s.NotPrincipals))
+		hint := r.recreatedHint(e.Principal)
+		failed = append(failed, fmt.Sprintf("the principal %s is not among %s%s", e.Principal.ARN, principals, hint))
 	}
 	met := true
 	for i := range r.conditions {
@@ -109,7 +112,8 @@ func (r *rule) failures(e *evaluation, s *Statement) (parts int, failed []string
 func (r *rule) recreatedHint(p *Principal) string {
 	for _, w := range r.principals {
 		if w.form == formARN && !p.MatchesID(w.id) && (w.name == p.ARN || w.name == p.Role) {
-			return fmt.Sprintf(": %s had unique ID %s when the policy was set, and has since been re-created", w.name, w.id)
+			return fmt.Sprintf(": %s had unique ID %s when the policy was set, and has since been re-created",
+				w.name, w.id)
 		}
 	}
 	return ""

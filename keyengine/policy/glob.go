@@ -70,7 +70,7 @@ func compile(s string, wildcards, variables bool) (pattern, error) {
 				return pattern{}, fmt.Errorf("the policy variable in %.64q is not closed", s)
 			}
 			i += len(inner) + 2
-			if inner == "*" || inner == "?" || inner == "$" {
+			if inner == "*" || inner == "?" || inner == "$" { // ${*}, ${?} and ${$} are escapes for those characters
 				text.WriteString(inner)
 				continue
 			}
@@ -126,9 +126,13 @@ func (p *pattern) expand(e *evaluation) (string, bool) {
 		}
 		var buf [1]string
 		values := e.lookup(q.variable, &buf)
+		// Charge for the value before copying it, because a variable can repeat.
+		if len(values) == 1 {
+			if withinLimit := e.spend(len(values[0])); !withinLimit {
+				return "", false
+			}
+		}
 		switch {
-		case len(values) == 1 && !e.spend(len(values[0])): // before copying, because a variable can repeat
-			return "", false
 		case len(values) == 1 && !strings.ContainsAny(values[0], "\x00\x01"):
 			b.WriteString(values[0])
 		case len(values) == 0 && q.fallback != nil:
@@ -164,10 +168,12 @@ func (e *evaluation) glob(text, value string) bool {
 		return matched && n == len(value) && e.steps <= maxSteps
 	}
 	for value = value[n:]; ; value = value[n:] {
-		if piece, rest, more = strings.Cut(rest, run); !more {
+		piece, rest, more = strings.Cut(rest, run)
+		if !more {
 			return matchSuffix(value, piece)
 		}
-		if n = e.matchEnd(value, piece); n < 0 {
+		n = e.matchEnd(value, piece)
+		if n < 0 {
 			return false
 		}
 	}

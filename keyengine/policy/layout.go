@@ -45,50 +45,65 @@ type formatter struct {
 func (out *formatter) writeValue(v any, margin string) {
 	switch v := v.(type) {
 	case object:
-		before, inside := "{", margin+"  "
-		for _, m := range v {
-			if m.name == "Principal" || m.name == "NotPrincipal" {
-				out.principals(m.value)
-			}
-			out.WriteString(before + inside)
-			out.writeValue(m.name, "")
-			out.WriteString(" : ")
-			out.writeValue(m.value, inside)
-			before = ","
-		}
-		if len(v) == 0 {
-			out.WriteString("{ }")
-			return
-		}
-		out.WriteString(margin + "}")
+		out.writeObject(v, margin)
 	case []any:
-		before := "[ "
-		for _, item := range v {
-			out.WriteString(before)
-			out.writeValue(item, margin)
-			before = ", "
-		}
-		if len(v) == 0 {
-			out.WriteString("[")
-		}
-		out.WriteString(" ]")
+		out.writeList(v, margin)
 	case bool, json.Number: // valid only as condition values, which IAM stores as strings
 		out.writeValue(fmt.Sprint(v), margin)
 	default:
-		var plain strings.Builder
-		e := json.NewEncoder(&plain)
-		e.SetEscapeHTML(false)
-		_ = e.Encode(v) // encoding a JSON scalar cannot fail
-		for _, r := range strings.TrimSuffix(plain.String(), "\n") {
-			if r <= unicode.MaxLatin1 {
-				out.WriteRune(r)
-				continue
-			}
-			// Write the character as a \u escape. PutKeyPolicy accepts only Latin-1 text, so it
-			// would reject the output otherwise.
-			for _, unit := range utf16.AppendRune(nil, r) {
-				fmt.Fprintf(out, `\u%04x`, unit)
-			}
+		out.writeScalar(v)
+	}
+}
+
+// writeObject writes each member on its own line, indented beyond margin.
+func (out *formatter) writeObject(o object, margin string) {
+	if len(o) == 0 {
+		out.WriteString("{ }")
+		return
+	}
+	before, inside := "{", margin+"  "
+	for _, m := range o {
+		if m.name == "Principal" || m.name == "NotPrincipal" {
+			out.principals(m.value)
+		}
+		out.WriteString(before + inside)
+		out.writeValue(m.name, "")
+		out.WriteString(" : ")
+		out.writeValue(m.value, inside)
+		before = ","
+	}
+	out.WriteString(margin + "}")
+}
+
+func (out *formatter) writeList(list []any, margin string) {
+	if len(list) == 0 {
+		out.WriteString("[ ]")
+		return
+	}
+	before := "[ "
+	for _, item := range list {
+		out.WriteString(before)
+		out.writeValue(item, margin)
+		before = ", "
+	}
+	out.WriteString(" ]")
+}
+
+// writeScalar writes a string or null.
+func (out *formatter) writeScalar(v any) {
+	var plain strings.Builder
+	e := json.NewEncoder(&plain)
+	e.SetEscapeHTML(false)
+	_ = e.Encode(v) // encoding a JSON scalar cannot fail
+	for _, r := range strings.TrimSuffix(plain.String(), "\n") {
+		if r <= unicode.MaxLatin1 {
+			out.WriteRune(r)
+			continue
+		}
+		// Write the character as a \u escape. PutKeyPolicy accepts only Latin-1 text, so it
+		// would reject the output otherwise.
+		for _, unit := range utf16.AppendRune(nil, r) {
+			fmt.Fprintf(out, `\u%04x`, unit)
 		}
 	}
 }
@@ -107,7 +122,8 @@ func (out *formatter) principals(v any) {
 				list[j] = out.deleted[name]
 			}
 		}
-		if typed[i].value = any(list); len(list) == 1 {
+		typed[i].value = any(list)
+		if len(list) == 1 {
 			typed[i].value = list[0]
 		}
 	}

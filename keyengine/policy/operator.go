@@ -87,7 +87,6 @@ type operand struct {
 // operand parses a condition value. A value that the operator could never match is an error,
 // because it would silently disable a Deny.
 func (op operator) operand(s string, variables bool) (o operand, err error) {
-	bad := func() (operand, error) { return operand{}, fmt.Errorf("invalid value %.64q", s) }
 	ok := true
 	switch op.compare {
 	case sameText, sameFolded:
@@ -106,7 +105,8 @@ func (op operator) operand(s string, variables bool) (o operand, err error) {
 	case date:
 		o.date, ok = parseDate(s)
 	case boolean:
-		if o.pattern, err = compile(strings.ToLower(s), false, variables); err == nil && o.pattern.parts == nil {
+		o.pattern, err = compile(strings.ToLower(s), false, variables)
+		if err == nil && o.pattern.parts == nil {
 			ok = o.pattern.text == "true" || o.pattern.text == "false"
 		}
 	case binary:
@@ -118,7 +118,7 @@ func (op operator) operand(s string, variables bool) (o operand, err error) {
 		ok = o.text == "true" || o.text == "false"
 	}
 	if !ok {
-		return bad()
+		return operand{}, fmt.Errorf("invalid value %.64q", s)
 	}
 	return o, err
 }
@@ -183,7 +183,8 @@ func (op operator) inOrder(a, b float64) bool {
 }
 
 func parseNumber(s string) (float64, bool) {
-	if len(s) > 64 || strings.ContainsAny(s, "xXpP_") { // reject hexadecimal notation and underscores, which ParseFloat can accept
+	// Reject hexadecimal notation and underscores, which ParseFloat can accept.
+	if len(s) > 64 || strings.ContainsAny(s, "xXpP_") {
 		return 0, false
 	}
 	n, err := strconv.ParseFloat(s, 64)
@@ -216,7 +217,8 @@ func parseNetwork(s string) (netip.Prefix, bool) {
 		return netip.PrefixFrom(a, a.BitLen()), true
 	}
 	p, err := netip.ParsePrefix(s)
-	if err == nil && p.Addr().Is4In6() && p.Bits() >= 96 { // unmap IPv4-mapped prefixes, as is done for request addresses
+	// Unmap IPv4-mapped prefixes, as is done for request addresses.
+	if err == nil && p.Addr().Is4In6() && p.Bits() >= 96 {
 		p = netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96)
 	}
 	return p, err == nil

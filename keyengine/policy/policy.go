@@ -132,7 +132,8 @@ func Parse(text string) (*Document, error) {
 	}
 	for _, r := range text {
 		if !allowedRune(r) {
-			return nil, malformed("The policy contains the character %q, which is not allowed%s.", r, withPrefix("; ", syntaxHint(string(r), 0)))
+			hint := withPrefix("; ", syntaxHint(string(r), 0))
+			return nil, malformed("The policy contains the character %q, which is not allowed%s.", r, hint)
 		}
 	}
 	doc, err := read(text, keyPolicyGrammar)
@@ -221,7 +222,7 @@ func withPrefix(prefix, text string) string {
 // allowedRune reports whether a key policy may contain r: the XML 1.0 characters below U+0100.
 // Invalid UTF-8 decodes as U+FFFD and is therefore rejected.
 func allowedRune(r rune) bool {
-	return r == '\t' || r == '\n' || r == '\r' || ' ' <= r && r <= 0xff
+	return r == '\t' || r == '\n' || r == '\r' || (' ' <= r && r <= 0xff)
 }
 
 // awsMessage is an error in AWS's wording, so it may be capitalized.

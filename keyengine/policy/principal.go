@@ -138,7 +138,7 @@ func (pp *principalPattern) match(p *Principal) principalMatch {
 		return matchDelegated
 	case formARN:
 		switch {
-		case !p.MatchesID(pp.id):
+		case !p.MatchesID(pp.id): // the named principal was deleted, and p only has the same name
 		case p.ARN == pp.name:
 			return matchDirect
 		case p.Role == pp.name && p.Kind == RoleSession, p.User == pp.name && p.Kind == FederatedUser:
@@ -175,8 +175,8 @@ func exempts(list []principalPattern, p *Principal) bool {
 			return true
 		}
 		account = account || w.isAccount(p)
-		role = role || w.form == formARN && (w.name == p.Role || w.name == p.User) && p.MatchesID(w.id)
-		self = self || w.form != formAccount && w.match(p) == matchDirect
+		role = role || (w.form == formARN && (w.name == p.Role || w.name == p.User) && p.MatchesID(w.id))
+		self = self || (w.form != formAccount && w.match(p) == matchDirect)
 	}
 	switch p.Kind {
 	case Root:

@@ -63,7 +63,8 @@ func cutARN(s string) (part [arnParts]string, ok bool) {
 	}
 	for i := range arnParts - 1 {
 		var found bool
-		if part[i], s, found = strings.Cut(s, ":"); !found {
+		part[i], s, found = strings.Cut(s, ":")
+		if !found {
 			return part, false
 		}
 	}

@@ -19,7 +19,12 @@ type rule struct {
 
 // compile compiles a validated statement. Policy variables exist only in policy version 2012-10-17.
 func (s *Statement) compile(variables bool) (rule, error) {
-	r := rule{deny: s.Deny, notPrincipals: s.NotPrincipals != nil, notActions: s.NotActions != nil, notResources: s.NotResources != nil}
+	r := rule{
+		deny:          s.Deny,
+		notPrincipals: s.NotPrincipals != nil,
+		notActions:    s.NotActions != nil,
+		notResources:  s.NotResources != nil,
+	}
 	for _, list := range [][]PrincipalRef{s.Principals, s.NotPrincipals} {
 		for _, p := range list {
 			r.principals = append(r.principals, compilePrincipal(p))

@@ -3,7 +3,9 @@ package primitive
 // PublicHalf is the former name of [EncodePublicKey].
 //
 // Deprecated: Use [EncodePublicKey].
-func PublicHalf[K any](m Material, parse func(raw []byte) (K, error), encode func(key K) ([]byte, error)) ([]byte, error) {
+func PublicHalf[K any](
+	m Material, parse func(raw []byte) (K, error), encode func(key K) ([]byte, error),
+) ([]byte, error) {
 	return EncodePublicKey[K](m, parse, encode)
 }
 

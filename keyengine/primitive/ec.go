@@ -40,16 +40,24 @@ type publicKeyInfo struct {
 // key, it must match the scalar.
 func (c EC) Parse(raw []byte) ([]byte, error) {
 	var outer pkcs8
+	if !IsSingleDER(raw) || decode(raw, &outer) != nil {
+		return nil, ErrMaterial
+	}
+	if outer.Version < 0 || outer.Version > 1 || !c.matchesCurve(outer.Algorithm) {
+		return nil, ErrMaterial
+	}
 	var inner ecPrivateKey
-	if !IsSingleDER(raw) || decode(raw, &outer) != nil || outer.Version < 0 || outer.Version > 1 || !c.matchesCurve(outer.Algorithm) ||
-		decode(outer.Key, &inner) != nil || inner.Version != 1 || len(inner.Scalar) != c.Bytes {
+	if err := decode(outer.Key, &inner); err != nil {
+		return nil, ErrMaterial
+	}
+	if inner.Version != 1 || len(inner.Scalar) != c.Bytes {
 		return nil, ErrMaterial
 	}
 	if len(inner.Curve) != 0 && !inner.Curve.Equal(c.Curve) {
 		return nil, ErrMaterial
 	}
 	point, err := c.Public(inner.Scalar)
-	if err != nil || inner.Public.BitLength != 0 && !bytes.Equal(inner.Public.RightAlign(), point) {
+	if err != nil || (inner.Public.BitLength != 0 && !bytes.Equal(inner.Public.RightAlign(), point)) {
 		return nil, ErrMaterial
 	}
 	return inner.Scalar, nil
@@ -139,7 +147,10 @@ func (c EC) spki(point []byte) ([]byte, error) {
 // that the point is on the curve.
 func (c EC) ParseSPKI(der []byte) ([]byte, error) {
 	var info publicKeyInfo
-	if len(der) > maxPKCS8 || decode(der, &info) != nil || !c.matchesCurve(info.Algorithm) || info.Key.BitLength%8 != 0 {
+	if len(der) > maxPKCS8 || decode(der, &info) != nil {
+		return nil, ErrPeer
+	}
+	if !c.matchesCurve(info.Algorithm) || info.Key.BitLength%8 != 0 {
 		return nil, ErrPeer
 	}
 	return info.Key.Bytes, nil

@@ -42,7 +42,9 @@ func With[K, V any](p Prepared[K], f func(key K) (V, error)) (result V, err erro
 }
 
 // EncodePublicKey parses the private key in m and returns its public key as encoded by encode.
-func EncodePublicKey[K any](m Material, parse func(raw []byte) (K, error), encode func(key K) ([]byte, error)) ([]byte, error) {
+func EncodePublicKey[K any](
+	m Material, parse func(raw []byte) (K, error), encode func(key K) ([]byte, error),
+) ([]byte, error) {
 	key, err := Prepare(m, parse)
 	if err != nil {
 		return nil, err

@@ -54,7 +54,9 @@ func (Provider) Encrypter(m primitive.Material) (primitive.Encrypter, error) {
 type encrypter struct{ material primitive.Material }
 
 // Seal implements primitive.Encrypter.
-func (e encrypter) Seal(rand io.Reader, key ciphertext.Key, context map[string]string, plaintext []byte) ([]byte, error) {
+func (e encrypter) Seal(
+	rand io.Reader, key ciphertext.Key, context map[string]string, plaintext []byte,
+) ([]byte, error) {
 	var random [ciphertext.SaltBytes + ciphertext.IVBytes]byte
 	if _, err := io.ReadFull(rand, random[:]); err != nil {
 		return nil, fmt.Errorf("read randomness: %w", err)

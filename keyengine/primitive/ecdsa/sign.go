@@ -36,7 +36,9 @@ func (s signer) Sign(rand io.Reader, algorithm, messageType string, message []by
 	if err != nil {
 		return nil, err
 	}
-	return primitive.With(s.key, func(key *ecdsa.PrivateKey) ([]byte, error) { return ecdsa.SignASN1(rand, key, digest) })
+	return primitive.With(s.key, func(key *ecdsa.PrivateKey) ([]byte, error) {
+		return ecdsa.SignASN1(rand, key, digest)
+	})
 }
 
 // Verify implements primitive.Signer.

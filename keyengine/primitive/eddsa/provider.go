@@ -52,9 +52,8 @@ func (Provider) Import(raw []byte) (primitive.Material, error) {
 
 // PublicKey implements primitive.PublicKeys.
 func (Provider) PublicKey(m primitive.Material) ([]byte, error) {
-	return primitive.EncodePublicKey(m, primitive.ParsePKCS8[ed25519.PrivateKey], func(key ed25519.PrivateKey) ([]byte, error) {
-		return x509.MarshalPKIXPublicKey(key.Public())
-	})
+	marshal := func(key ed25519.PrivateKey) ([]byte, error) { return x509.MarshalPKIXPublicKey(key.Public()) }
+	return primitive.EncodePublicKey(m, primitive.ParsePKCS8[ed25519.PrivateKey], marshal)
 }
 
 // Signer returns a signer and verifier for the key material. It implements primitive.Signs.

@@ -82,6 +82,7 @@ func Unwrap(kek, wrapped []byte) ([]byte, error) {
 	} else {
 		unwrapBlocks(c, b)
 	}
+	// The first block holds a constant and the key's length. The key is padded with up to 7 zero bytes.
 	size := int(binary.BigEndian.Uint32(b[4:]))
 	paddedSize := len(b) - block
 	if binary.BigEndian.Uint32(b) != ivPrefix || size <= paddedSize-block || size > paddedSize ||

@@ -170,5 +170,7 @@ func (k prepared) Decapsulate(ciphertext []byte) ([]byte, error) {
 	if len(ciphertext) != k.scheme.CiphertextSize() {
 		return nil, primitive.ErrOpen
 	}
-	return primitive.With(k.key, func(key keyPair) ([]byte, error) { return k.scheme.Decapsulate(key.private, ciphertext) })
+	return primitive.With(k.key, func(key keyPair) ([]byte, error) {
+		return k.scheme.Decapsulate(key.private, ciphertext)
+	})
 }

@@ -28,7 +28,12 @@ func testAgreement(t *testing.T, p primitive.Provider, a primitive.Agrees) {
 	})
 
 	t.Run("bad peers", func(t *testing.T) {
-		bad := [][]byte{nil, {0}, theirKey[:len(theirKey)-1], append(bytes.Clone(theirKey), 0), mine.Bytes(), make([]byte, 1<<14)}
+		bad := [][]byte{
+			nil,
+			{0},
+			theirKey[:len(theirKey)-1], append(bytes.Clone(theirKey), 0), mine.Bytes(),
+			make([]byte, 1<<14),
+		}
 		for i := range theirKey {
 			changed := bytes.Clone(theirKey)
 			changed[i] ^= 1
@@ -69,7 +74,7 @@ func FuzzPeer(f *testing.F, p interface {
 	f.Add([]byte(nil))
 	f.Fuzz(func(t *testing.T, spki []byte) {
 		secret, err := agreement.Derive(spki)
-		if (err == nil) != (len(secret) > 0) || err != nil && err != primitive.ErrPeer {
+		if (err == nil) != (len(secret) > 0) || (err != nil && err != primitive.ErrPeer) {
 			t.Fatalf("%d bytes, %v", len(secret), err)
 		}
 	})

@@ -47,7 +47,8 @@ func testKEM(t *testing.T, p primitive.Provider, e primitive.Encapsulates) {
 	})
 
 	t.Run("wrong length", func(t *testing.T) {
-		for _, bad := range [][]byte{nil, {0}, ciphertext[1:], append(bytes.Clone(ciphertext), 0), make([]byte, 1<<14)} {
+		invalid := [][]byte{nil, {0}, ciphertext[1:], append(bytes.Clone(ciphertext), 0), make([]byte, 1<<14)}
+		for _, bad := range invalid {
 			if got, err := kem.Decapsulate(bad); err != primitive.ErrOpen || got != nil {
 				t.Errorf("invalid %d-byte ciphertext: got %v, want ErrOpen", len(bad), err)
 			}

@@ -12,7 +12,11 @@ import (
 )
 
 var (
-	key     = ciphertext.Key{Account: "111122223333", KeyID: "1234abcd-12ab-34cd-56ef-1234567890ab", Material: [32]byte{1, 2, 3}}
+	key = ciphertext.Key{
+		Account:  "111122223333",
+		KeyID:    "1234abcd-12ab-34cd-56ef-1234567890ab",
+		Material: [32]byte{1, 2, 3},
+	}
 	context = map[string]string{"purpose": "test"}
 )
 
@@ -54,7 +58,8 @@ func testEncryption(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
 
 	t.Run("randomized", func(t *testing.T) {
 		rand := Rand(4)
-		a, b := must(enc.Seal(rand, key, context, []byte("p"))), must(enc.Seal(rand, key, context, []byte("p")))
+		a := must(enc.Seal(rand, key, context, []byte("p")))
+		b := must(enc.Seal(rand, key, context, []byte("p")))
 		if bytes.Equal(a, b) {
 			t.Error("two encryptions are equal")
 		}
@@ -86,7 +91,10 @@ func testEncryption(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
 
 	t.Run("other context", func(t *testing.T) {
 		blob := seal(context, []byte("plaintext"))
-		for _, other := range []map[string]string{nil, {"purpose": "Test"}, {"Purpose": "test"}, {"purpose": ""}, {"purpose": "test", "": ""}} {
+		others := []map[string]string{
+			nil, {"purpose": "Test"}, {"Purpose": "test"}, {"purpose": ""}, {"purpose": "test", "": ""},
+		}
+		for _, other := range others {
 			if got, err := open(enc, blob, other); err != primitive.ErrOpen || got != nil {
 				t.Errorf("opened under %q: %q, %v", other, got, err)
 			}
@@ -95,7 +103,8 @@ func testEncryption(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
 
 	t.Run("other material", func(t *testing.T) {
 		other := must(e.Encrypter(material(p, 2)))
-		if got, err := open(other, seal(context, []byte("plaintext")), context); err != primitive.ErrOpen || got != nil {
+		blob := seal(context, []byte("plaintext"))
+		if got, err := open(other, blob, context); err != primitive.ErrOpen || got != nil {
 			t.Errorf("opened under other material: %q, %v", got, err)
 		}
 	})

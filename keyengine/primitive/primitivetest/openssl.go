@@ -38,7 +38,10 @@ func OpenSSL(t *testing.T, files map[string][]byte, args ...string) []byte {
 // signature.
 func OpenSSLVerifies(t *testing.T, spki, message, signature []byte, options ...string) {
 	t.Helper()
-	args := append([]string{"pkeyutl", "-verify", "-pubin", "-inkey", "key", "-keyform", "DER", "-sigfile", "signature", "-in", "message"}, options...)
+	args := append([]string{
+		"pkeyutl", "-verify", "-pubin", "-inkey", "key", "-keyform", "DER", "-sigfile", "signature", "-in",
+		"message",
+	}, options...)
 	out := OpenSSL(t, map[string][]byte{"key": spki, "message": message, "signature": signature}, args...)
 	if !bytes.Contains(out, []byte("Signature Verified Successfully")) {
 		t.Errorf("openssl did not verify the signature: %s", out)

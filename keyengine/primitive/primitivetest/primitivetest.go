@@ -67,14 +67,18 @@ func testCapabilities(t *testing.T, p primitive.Provider) {
 	_, encapsulates := p.(primitive.Encapsulates)
 	_, public := p.(primitive.PublicKeys)
 	for usage, can := range map[string]bool{
-		keyspec.EncryptDecrypt: encrypts || bare, keyspec.SignVerify: signs, keyspec.MAC: macs, keyspec.KeyAgreement: agrees,
-		keyspec.Encapsulation: encapsulates,
+		keyspec.EncryptDecrypt: encrypts || bare,
+		keyspec.SignVerify:     signs,
+		keyspec.MAC:            macs,
+		keyspec.KeyAgreement:   agrees,
+		keyspec.Encapsulation:  encapsulates,
 	} {
 		if _, should := spec.Usage(usage); should != can {
 			t.Errorf("%s: supported by key spec = %t, by provider = %t", usage, should, can)
 		}
 	}
-	if asymmetric := spec.Class == keyspec.Asymmetric; public != asymmetric || encrypts && asymmetric || bare && !asymmetric {
+	asymmetric := spec.Class == keyspec.Asymmetric
+	if public != asymmetric || (encrypts && asymmetric) || (bare && !asymmetric) {
 		t.Errorf("asymmetric %t, has public keys %t, encrypts %t, bare %t", asymmetric, public, encrypts, bare)
 	}
 }
@@ -99,7 +103,9 @@ func testGenerate(t *testing.T, p primitive.Provider) {
 		cryptotest.SetGlobalRandom(t, uint64(seed))
 		return must(p.Generate(Rand(seed)))
 	}
-	a, b, again := make(1), make(2), make(1)
+	a := make(1)
+	b := make(2)
+	again := make(1)
 	if !a.Equal(again) {
 		t.Error("the same seed generated different key material")
 	}
@@ -141,7 +147,8 @@ func testImport(t *testing.T, p primitive.Provider) {
 	if _, ok := p.(primitive.MACs); ok {
 		longer = 129 - len(whole) // imported HMAC keys may have up to 128 bytes
 	}
-	for _, raw := range [][]byte{nil, {1}, make([]byte, 1<<14), whole[:len(whole)-1], append(whole, make([]byte, longer)...)} {
+	invalid := [][]byte{nil, {1}, make([]byte, 1<<14), whole[:len(whole)-1], append(whole, make([]byte, longer)...)}
+	for _, raw := range invalid {
 		if _, err := p.Import(raw); !errors.Is(err, primitive.ErrMaterial) {
 			t.Errorf("importing %d bytes: %v", len(raw), err)
 		}

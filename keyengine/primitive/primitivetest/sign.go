@@ -41,7 +41,8 @@ func testSigning(t *testing.T, p primitive.Provider, s primitive.Signs) {
 
 	t.Run("unsupported algorithm", func(t *testing.T) {
 		for _, name := range []string{"", "ECDSA_SHA_1", "RSASSA_PSS_SHA_1", "RSAES_OAEP_SHA_256", "ECDH"} {
-			if got, err := signer.Sign(Rand(1), name, primitive.Raw, []byte("m")); err != primitive.ErrAlgorithm || got != nil {
+			got, err := signer.Sign(Rand(1), name, primitive.Raw, []byte("m"))
+			if err != primitive.ErrAlgorithm || got != nil {
 				t.Errorf("signed by %q: %v", name, err)
 			}
 			if err := signer.Verify(name, primitive.Raw, []byte("m"), []byte("s")); err != primitive.ErrAlgorithm {

@@ -64,7 +64,12 @@ func NewPool(c Config) *Pool {
 	if c.Providers == nil {
 		c.Providers = Providers()
 	}
-	p := &Pool{config: c, generating: map[string]int{}, requested: map[string]bool{}, ready: map[string][]primitive.Material{}}
+	p := &Pool{
+		config:     c,
+		generating: map[string]int{},
+		requested:  map[string]bool{},
+		ready:      map[string][]primitive.Material{},
+	}
 	p.changed.L = &p.mu
 	p.done.Go(func() { p.work(p.nextWaiting) })
 	p.done.Go(func() { p.work(p.nextRefill) })

@@ -130,14 +130,15 @@ func digest(name, messageType string, message []byte) ([]byte, error) {
 }
 
 func curve() primitive.EC {
-	return primitive.EC{Curve: asn1.ObjectIdentifier{1, 3, 132, 0, 10}, Bytes: bits / 8, Public: func(scalar []byte) ([]byte, error) {
+	public := func(scalar []byte) ([]byte, error) {
 		key, err := private(scalar)
 		if err != nil {
 			return nil, err
 		}
 		defer key.Zero()
 		return key.PubKey().SerializeUncompressed(), nil
-	}}
+	}
+	return primitive.EC{Curve: asn1.ObjectIdentifier{1, 3, 132, 0, 10}, Bytes: bits / 8, Public: public}
 }
 
 func parse(raw []byte) (*secp256k1.PrivateKey, error) {

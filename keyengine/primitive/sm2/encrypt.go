@@ -36,7 +36,9 @@ func (e encrypter) Encrypt(rand io.Reader, algorithm string, plaintext []byte) (
 	case len(plaintext) == 0 || len(plaintext) > maxPlaintext:
 		return nil, primitive.ErrInput
 	}
-	return primitive.With(e.key, func(key *sm2.PrivateKey) ([]byte, error) { return sm2.EncryptASN1(rand, &key.PublicKey, plaintext) })
+	return primitive.With(e.key, func(key *sm2.PrivateKey) ([]byte, error) {
+		return sm2.EncryptASN1(rand, &key.PublicKey, plaintext)
+	})
 }
 
 // Decrypt implements primitive.BareEncrypter.

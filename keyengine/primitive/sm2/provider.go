@@ -80,7 +80,7 @@ func (a agreement) Derive(peerSPKI []byte) ([]byte, error) {
 }
 
 func curve() primitive.EC {
-	return primitive.EC{Curve: asn1.ObjectIdentifier{1, 2, 156, 10197, 1, 301}, Bytes: bits / 8, Public: func(scalar []byte) ([]byte, error) {
+	public := func(scalar []byte) ([]byte, error) {
 		key, err := ecdh.P256().NewPrivateKey(scalar)
 		if err != nil {
 			return nil, err
@@ -89,7 +89,8 @@ func curve() primitive.EC {
 			return nil, primitive.ErrMaterial
 		}
 		return key.PublicKey().Bytes(), nil
-	}}
+	}
+	return primitive.EC{Curve: asn1.ObjectIdentifier{1, 2, 156, 10197, 1, 301}, Bytes: bits / 8, Public: public}
 }
 
 // orderMinusOne is the scalar n-1. The library accepts it as a private key d, but SM2 signing

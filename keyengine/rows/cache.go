@@ -15,7 +15,8 @@ func NewCache(r Reader) *Cache { return &Cache{r, map[string][]byte{}} }
 func (c *Cache) Get(key []byte) ([]byte, bool) {
 	value, ok := c.found[string(key)]
 	if !ok {
-		if value, ok = c.Reader.Get(key); ok {
+		value, ok = c.Reader.Get(key)
+		if ok {
 			c.found[string(key)] = value
 		}
 	}

@@ -58,7 +58,8 @@ func (m *Memory) Delete(key []byte) {
 		return
 	}
 	r, i, _ := m.find(key)
-	if m.chunks[r] = slices.Delete(m.chunks[r], i, i+1); len(m.chunks[r]) == 0 {
+	m.chunks[r] = slices.Delete(m.chunks[r], i, i+1)
+	if len(m.chunks[r]) == 0 {
 		m.chunks = slices.Delete(m.chunks, r, r+1)
 	}
 	delete(m.values, string(key))
@@ -222,9 +223,10 @@ func (o *Overlay) Changed(prefix []byte) iter.Seq[[]byte] {
 // to keys that it has not reached yet.
 func (o *Overlay) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func([]byte, []byte) bool) {
-		c := start(prefix, after)
-		var lastKey []byte // copied, because the base's key is valid only until the next iteration
+		c := start(prefix, after) // the position among the overlay's changes
+		var lastKey []byte        // copied, because the base's key is valid only until the next iteration
 		for key, value := range o.base.Scan(prefix, after) {
+			// First yield the overlay's keys that sort before this key of the base.
 			for {
 				k, v, ok := o.changed.next(c, prefix)
 				if !ok || bytes.Compare(k, key) >= 0 {
@@ -246,6 +248,7 @@ func (o *Overlay) Scan(prefix, after []byte) iter.Seq2[[]byte, []byte] {
 			lastKey = append(lastKey[:0], key...)
 			c = past(lastKey)
 		}
+		// Yield the overlay's keys that sort after all keys of the base.
 		for {
 			k, v, ok := o.changed.next(c, prefix)
 			if !ok || !yield(k, v) {

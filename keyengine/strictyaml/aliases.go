@@ -30,6 +30,8 @@ func checkAliases(root *yaml.Node, fileBytes int) error {
 	return err
 }
 
+// size returns the number of nodes in n once its aliases are expanded, where a long scalar counts as
+// several. It fails when the aliases seen so far exceed the budget.
 func (e *expansion) size(n *yaml.Node) (int64, error) {
 	if n.Kind == yaml.AliasNode {
 		// An anchor always precedes its aliases. If its size is not known yet, it is still being
@@ -38,8 +40,10 @@ func (e *expansion) size(n *yaml.Node) (int64, error) {
 		if !ok {
 			return 0, fmt.Errorf("line %d: the alias is inside the value that it refers to: remove it", n.Line)
 		}
-		if e.added += size; e.added > e.budget {
-			return 0, fmt.Errorf("line %d: aliases expand to more than %d nodes, the limit for a file of this size: use fewer aliases, or do not nest them", n.Line, e.budget)
+		e.added += size
+		if e.added > e.budget {
+			return 0, fmt.Errorf("line %d: aliases expand to more than %d nodes, "+
+				"the limit for a file of this size: use fewer aliases, or do not nest them", n.Line, e.budget)
 		}
 		return size, nil
 	}
@@ -67,7 +71,8 @@ func checkDirectives(text string) error {
 		return nil
 	}
 	if at := tagDirective.FindStringIndex(text); at != nil {
-		return fmt.Errorf("line %d: %%TAG directives are not supported: remove the line", 1+strings.Count(text[:at[1]], "\n"))
+		return fmt.Errorf("line %d: %%TAG directives are not supported: remove the line",
+			1+strings.Count(text[:at[1]], "\n"))
 	}
 	return nil
 }

@@ -35,7 +35,8 @@ func (r *Reader) JSON(label string, into *string) func(*yaml.Node) {
 				r.documents[n] = text
 			}
 		}
-		if *into = text; !strings.HasPrefix(strings.TrimSpace(text), "{") {
+		*into = text
+		if !strings.HasPrefix(strings.TrimSpace(text), "{") {
 			r.Fail(n, "%s must be written inline as a JSON or YAML object; file names are not supported", label)
 		}
 	}
@@ -80,11 +81,13 @@ type converter struct {
 
 // count charges a node against the size and depth limits of the JSON output.
 func (c *converter) count(n *yaml.Node, depth int) error {
-	if c.bytes += 1 + len(n.Value); c.bytes > maxJSONBytes {
+	c.bytes += 1 + len(n.Value)
+	if c.bytes > maxJSONBytes {
 		return fmt.Errorf("it is larger than the limit of %d KiB: shorten it", maxJSONBytes>>10)
 	}
 	if depth > maxJSONDepth {
-		return fmt.Errorf("it is nested deeper than the limit of %d levels: check its brackets and indentation", maxJSONDepth)
+		return fmt.Errorf("it is nested deeper than the limit of %d levels: check its brackets and indentation",
+			maxJSONDepth)
 	}
 	return nil
 }
@@ -114,13 +117,13 @@ func (c *converter) value(n *yaml.Node, depth int) (v any, err error) {
 
 func (c *converter) mapping(n *yaml.Node, depth int) (any, error) {
 	object := map[string]any{}
-	var merged []any
+	var merged []any // the mappings named by the merge key, <<
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := Resolve(n.Content[i])
 		if key.Kind != yaml.ScalarNode {
 			return nil, fmt.Errorf("the key in line %d is not a string", key.Line)
 		}
-		if _, duplicate := object[key.Value]; duplicate || key.Tag == "!!merge" && merged != nil {
+		if _, duplicate := object[key.Value]; duplicate || (key.Tag == "!!merge" && merged != nil) {
 			return nil, fmt.Errorf("duplicate key %.40q in line %d", key.Value, n.Content[i].Line)
 		}
 		if err := c.count(key, depth); err != nil {
@@ -132,7 +135,10 @@ func (c *converter) mapping(n *yaml.Node, depth int) (any, error) {
 		}
 		if key.Tag != "!!merge" {
 			object[key.Value] = v
-		} else if merged, _ = v.([]any); merged == nil {
+			continue
+		}
+		merged, _ = v.([]any)
+		if merged == nil { // a single mapping instead of a list
 			merged = []any{v}
 		}
 	}

@@ -40,7 +40,9 @@ func (r *Reader) Fields(n *yaml.Node, label string, known Members) {
 		read, ok := known[name.Value]
 		switch {
 		case !ok:
-			r.Fail(name, "%s has no field %.40q%s; valid fields: %s", label, name.Value, suggestion(name.Value, known), strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+			valid := strings.Join(slices.Sorted(maps.Keys(known)), ", ")
+			r.Fail(name,
+				"%s has no field %.40q%s; valid fields: %s", label, name.Value, suggestion(name.Value, known), valid)
 		case seen[name.Value]:
 			r.Fail(name, "duplicate field %s", name.Value)
 		case !Null(value):

@@ -16,8 +16,12 @@ import (
 // keep their values, unless the file itself is indented with no-break spaces.
 func Decode(b []byte) (string, error) {
 	text, err := textfile.Decode(b)
-	if err != nil || !strings.ContainsFunc(text, func(r rune) bool { return r == '\t' || r == '\\' || textfile.IsNoBreak(r) }) {
+	if err != nil {
 		return text, err
+	}
+	mayNeedRepair := func(r rune) bool { return r == '\t' || r == '\\' || textfile.IsNoBreak(r) }
+	if !strings.ContainsFunc(text, mayNeedRepair) {
+		return text, nil
 	}
 	// If some lines are indented with spaces, the width of a tab is ambiguous.
 	byTabs := !strings.Contains("\n"+strings.ReplaceAll(text, "\t", ""), "\n ")
@@ -25,7 +29,8 @@ func Decode(b []byte) (string, error) {
 	out.Grow(len(text))
 	z := normalizer{parent: -1}
 	for line := range strings.Lines(text) {
-		if rest := strings.TrimLeft(line, "\t"); byTabs {
+		if byTabs {
+			rest := strings.TrimLeft(line, "\t")
 			line = strings.Repeat("  ", len(line)-len(rest)) + rest
 		}
 		line, ended := strings.CutSuffix(line, "\n")
@@ -68,8 +73,8 @@ func toSpaces(runes []rune) {
 
 // line normalizes the whitespace and escapes of the next line in place and returns it.
 func (z *normalizer) line(line []rune) []rune {
-	spaces := skip(line, 0, func(r rune) bool { return r == ' ' })
-	width := skip(line, 0, func(r rune) bool { return r == ' ' || textfile.IsNoBreak(r) })
+	spaces := skip(line, 0, func(r rune) bool { return r == ' ' })                         // leading ordinary spaces
+	width := skip(line, 0, func(r rune) bool { return r == ' ' || textfile.IsNoBreak(r) }) // and no-break ones too
 	// If ordinary spaces already indent the line deeper than its parent node, a no-break space
 	// after them is part of the scalar's text, not indentation.
 	indent := width
@@ -79,31 +84,37 @@ func (z *normalizer) line(line []rune) []rune {
 	empty := indent == len(line)
 	if z.block {
 		if z.indent == 0 && !empty && indent > z.parent {
-			z.indent = indent
+			z.indent = indent // a block scalar's first line with text sets its indentation
 		}
 		if z.indent > 0 && width >= z.indent {
 			toSpaces(line[:max(z.indent, indent)])
 			return line
 		}
-		z.block = width == len(line)
+		z.block = width == len(line) // a less indented line ends the block scalar, unless it is blank
 	}
 	if z.plain && z.flow == 0 && !empty && width <= z.parent {
-		z.plain = false
+		z.plain = false // a plain scalar continues only on lines indented deeper than its parent
 	}
-	if z.quote == 0 && (!z.plain || z.flow > 0) {
-		indent, z.pasted = width, z.pasted || width > spaces && width < len(line)
+	if z.quote == 0 && (!z.plain || z.flow > 0) { // the leading space is not part of a scalar
+		indent = width
+		if width > spaces && width < len(line) {
+			z.pasted = true
+		}
 	}
 	toSpaces(line[:indent])
 	return z.tokens(line, indent)
 }
 
-// tokens normalizes the whitespace and escapes of a line, starting at index i.
+// tokens normalizes the whitespace and escapes of a line, starting at index i. It is a minimal YAML
+// scanner, which tracks only whether each rune is in a scalar, where no-break spaces are data.
 func (z *normalizer) tokens(line []rune, i int) []rune {
 	var pairs []int // indexes of surrogate pair escapes
 	start := -1     // index of the first token after the line's dashes
 	inValue := z.plain && z.flow == 0
-	for first := i; i < len(line); i++ {
-		r, separated := line[i], i+1 == len(line) || isBlank(line[i+1])
+	first := i
+	for ; i < len(line); i++ {
+		r := line[i]
+		separated := i+1 == len(line) || isBlank(line[i+1]) // an indicator such as ':' needs a space after it
 		switch {
 		case z.quote == '"' && r == '\\':
 			if _, ok := surrogatePair(line[i:]); ok {
@@ -116,26 +127,31 @@ func (z *normalizer) tokens(line []rune, i int) []rune {
 			}
 		case isBlank(r):
 			end := skip(line, i, isBlank)
-			continued := i == first && inValue
-			if !continued && (!z.plain || end == len(line) || line[end] == '#' || z.flow > 0 && strings.ContainsRune(",]}", line[end])) {
+			continuesScalar := i == first && inValue
+			if !continuesScalar && z.endsToken(line[end:]) {
 				toSpaces(line[i:end])
 			}
 			i = end - 1
-		case r == '#' && (i == 0 || line[i-1] == ' ' || line[i-1] == '\t'):
-			z.plain, i = false, len(line)
-		case r == ':' && z.flow > 0 && (separated || !z.plain):
+		case r == '#' && (i == 0 || line[i-1] == ' ' || line[i-1] == '\t'): // a comment
 			z.plain = false
-		case r == ':' && z.flow == 0 && separated && !inValue:
-			z.plain, inValue, z.parent = false, true, start
+			i = len(line)
+		case r == ':' && z.flow > 0 && (separated || !z.plain): // ends a key in a flow mapping
+			z.plain = false
+		case r == ':' && z.flow == 0 && separated && !inValue: // ends a key in a block mapping
+			z.plain = false
+			inValue = true
+			z.parent = start
 			if start < 0 { // the value of an explicit "? key"
-				inValue, z.parent = false, i
+				inValue = false
+				z.parent = i
 			}
 		case z.flow > 0 && (r == ',' || r == ']' || r == '}'):
-			if z.plain = false; r != ',' {
+			z.plain = false
+			if r != ',' {
 				z.flow--
 			}
-		case z.plain:
-		case (r == '-' || r == '?') && separated && z.flow == 0:
+		case z.plain: // part of a plain scalar
+		case (r == '-' || r == '?') && separated && z.flow == 0: // starts a list item or an explicit key
 			z.parent = i
 		default:
 			if start < 0 {
@@ -145,6 +161,15 @@ func (z *normalizer) tokens(line []rune, i int) []rune {
 		}
 	}
 	return replacePairs(line, pairs)
+}
+
+// endsToken reports whether the blanks before rest separate tokens, as opposed to two words of a
+// plain scalar.
+func (z *normalizer) endsToken(rest []rune) bool {
+	if !z.plain || len(rest) == 0 || rest[0] == '#' {
+		return true
+	}
+	return z.flow > 0 && strings.ContainsRune(",]}", rest[0])
 }
 
 // open handles the first rune of a node and returns the index of the last rune that it consumed.

@@ -14,11 +14,20 @@ var syntaxHints = []struct {
 }{
 	{regexp.MustCompile(`^ *\t()`), "indented with a tab%.0s: use spaces, as in the surrounding lines"},
 	{regexp.MustCompile(`^[ -]*"?(\w+)"?:[^ \t/]`), "add a space after the colon that follows %s"},
-	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +[@%` + "`" + `]`), "quote the value of %s, because it starts with a reserved character"},
+	{
+		regexp.MustCompile(`^[ -]*"?(\w+)"?: +[@%` + "`" + `]`),
+		"quote the value of %s, because it starts with a reserved character",
+	},
 	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +[^"'\[{|>#][^#]*: `), "quote the value of %s, because it contains a colon"},
 	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +(?:"[^"]*|'[^']*)$`), "missing closing quotation mark in the value of %s"},
-	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +'[^']*'[^ ,#]`), "double the apostrophe in the value of %s, or use double quotation marks"},
-	{regexp.MustCompile(`^[ -]*"?(\w+)"?: +(?:\[[^\]]*|{[^}]*)$`), "unclosed bracket in the value of %s, or a missing comma"},
+	{
+		regexp.MustCompile(`^[ -]*"?(\w+)"?: +'[^']*'[^ ,#]`),
+		"double the apostrophe in the value of %s, or use double quotation marks",
+	},
+	{
+		regexp.MustCompile(`^[ -]*"?(\w+)"?: +(?:\[[^\]]*|{[^}]*)$`),
+		"unclosed bracket in the value of %s, or a missing comma",
+	},
 }
 
 var parserError = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
@@ -34,24 +43,26 @@ func explain(text string, err error) error {
 	if found[1] != "" {
 		line, _ = strconv.Atoi(found[1]) // the pattern matches only digits
 	}
-	r, lines := new(Reader), strings.Split(text, "\n")
-	near := []int{line, line + 1, line - 1}
+	r := new(Reader)
+	lines := strings.Split(text, "\n")
+	near := []int{line, line + 1, line - 1}          // the lines to search for a known mistake, most likely first
 	if strings.Contains(found[2], "end of stream") { // an unclosed quote or bracket could be on any line
 		for n := range lines {
 			near = append(near, n+1)
 		}
 	}
 	for _, n := range near {
+		if n < 1 || n > len(lines) {
+			continue
+		}
 		for _, c := range syntaxHints {
-			if n < 1 || n > len(lines) {
-				continue
-			}
 			if name := c.pattern.FindStringSubmatch(lines[n-1]); name != nil {
 				r.FailAt(n, c.advice, name[1])
 				return r.Err()
 			}
 		}
 	}
-	r.FailAt(line, "invalid YAML on this or the next line (%s): use NAME: VALUE, and indent sibling entries equally", found[2])
+	r.FailAt(line,
+		"invalid YAML on this or the next line (%s): use NAME: VALUE, and indent sibling entries equally", found[2])
 	return r.Err()
 }

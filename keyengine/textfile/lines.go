@@ -30,40 +30,57 @@ func Lines(r io.Reader, maxLine int) iter.Seq2[string, error] {
 		}
 		s.Buffer(nil, maxLine+len("\r\n"))
 		s.Split(splitLines)
-		tooLong := fmt.Errorf("the line is %w of %s: check that it is the right file, or remove the line", ErrTooLarge, formatSize(int64(maxLine)))
-		started, fenced := false, false
+		tooLong := fmt.Errorf("the line is %w of %s: check that it is the right file, or remove the line",
+			ErrTooLarge, formatSize(int64(maxLine)))
+		var fences fenceRemover
 		// After a read error the scanner returns the partial last line, which would hide the cause.
 		for first := true; s.Scan() && s.Err() == nil; first = false {
 			line := s.Text()
 			if first {
 				line = strings.TrimPrefix(line, "\ufeff")
 			}
-			if err = checkLine(line); len(line) > maxLine {
+			err = checkLine(line)
+			if len(line) > maxLine {
 				err = tooLong
 			}
 			if err != nil {
 				yield("", err)
 				return
 			}
-			switch trimmed := strings.Trim(line, " "); {
-			case !started && strings.HasPrefix(trimmed, fence):
-				line, started, fenced = "", true, true
-			case fenced && trimmed == fence:
-				line, fenced = "", false
-			case trimmed != "":
-				started = true
-			}
-			if !yield(line, nil) {
+			if !yield(fences.strip(line), nil) {
 				return
 			}
 		}
-		if err = s.Err(); errors.Is(err, bufio.ErrTooLong) {
+		err = s.Err()
+		if errors.Is(err, bufio.ErrTooLong) {
 			err = tooLong
 		}
 		if err != nil {
 			yield("", err)
 		}
 	}
+}
+
+// A fenceRemover blanks out the Markdown code fence around a file that was pasted from a web page.
+type fenceRemover struct {
+	started bool // a line that is not blank has been seen
+	open    bool // the first such line was a fence, which has not been closed yet
+}
+
+// strip returns line, or "" if it opens or closes the fence.
+func (f *fenceRemover) strip(line string) string {
+	switch trimmed := strings.Trim(line, " "); {
+	case !f.started && strings.HasPrefix(trimmed, fence):
+		f.started = true
+		f.open = true
+		return ""
+	case f.open && trimmed == fence:
+		f.open = false
+		return ""
+	case trimmed != "":
+		f.started = true
+	}
+	return line
 }
 
 // splitLines is a bufio.SplitFunc for lines that end in LF, CRLF or CR.
@@ -89,8 +106,8 @@ type utf16Reader struct {
 
 func (u *utf16Reader) Read(p []byte) (int, error) {
 	for len(u.pending) < len(p) {
-		b, err := u.in.Peek(4)
-		if len(b) < 2 || err != nil && !errors.Is(err, io.EOF) {
+		b, err := u.in.Peek(4) // enough for a surrogate pair
+		if len(b) < 2 || (err != nil && !errors.Is(err, io.EOF)) {
 			if len(u.pending) > 0 && errors.Is(err, io.EOF) {
 				break
 			}
@@ -109,6 +126,7 @@ func (u *utf16Reader) Read(p []byte) (int, error) {
 		_, _ = u.in.Discard(size) // cannot fail: Peek has buffered these bytes
 	}
 	n := copy(p, u.pending)
-	u.pending = u.pending[:copy(u.pending, u.pending[n:])]
+	left := copy(u.pending, u.pending[n:])
+	u.pending = u.pending[:left]
 	return n, nil
 }

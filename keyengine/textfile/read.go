@@ -15,7 +15,8 @@ func CheckSize(size, limit int64) error {
 	if size <= limit {
 		return nil
 	}
-	return fmt.Errorf("the file is %w of %s: check that it is the right file, or shorten it", ErrTooLarge, formatSize(limit))
+	return fmt.Errorf("the file is %w of %s: check that it is the right file, or shorten it",
+		ErrTooLarge, formatSize(limit))
 }
 
 func formatSize(n int64) string {

@@ -24,7 +24,8 @@ func Hint(word string, known []string) string {
 // Nearest returns the first known word that starts with word or, failing that, the known word with
 // the smallest edit distance. It returns "" if none is close enough.
 func Nearest(word string, known []string) (best string) {
-	if i := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, word) }); len(word) >= minPrefix && i >= 0 {
+	i := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, word) })
+	if i >= 0 && len(word) >= minPrefix {
 		return known[i]
 	}
 	least := max(2, min(len(word), maxWord)/3) + 1
@@ -42,7 +43,10 @@ func distance(a, b string) int {
 	if len(a) > maxWord || len(b) > maxWord {
 		return maxWord
 	}
-	prev2, prev, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
+	// The last three rows of the usual table: row[j] is the distance between a[:i+1] and b[:j].
+	prev2 := make([]int, len(b)+1)
+	prev := make([]int, len(b)+1)
+	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
 	}
@@ -55,7 +59,7 @@ func distance(a, b string) int {
 				cost = 0
 			}
 			row[j+1] = min(prev[j+1]+1, row[j]+1, prev[j]+cost)
-			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
+			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] { // two adjacent letters are swapped
 				row[j+1] = min(row[j+1], prev2[j-1]+1)
 			}
 		}

@@ -88,7 +88,9 @@ func parse(name string) (f segmentFile, ok bool) {
 
 // findSegments returns, oldest first, the files that hold the records numbered from through
 // archived.Seq. It follows the hash chain backwards through the file names.
-func (a *Archive) findSegments(ctx context.Context, archived keystore.Archived, from uint64) (files []segmentFile, err error) {
+func (a *Archive) findSegments(
+	ctx context.Context, archived keystore.Archived, from uint64,
+) (files []segmentFile, err error) {
 	type end struct {
 		seq   uint64
 		chain string
@@ -105,7 +107,8 @@ func (a *Archive) findSegments(ctx context.Context, archived keystore.Archived, 
 	for at := (end{archived.Seq, fmt.Sprintf("%x", archived.Chain[:8])}); at.seq >= max(from, 1); {
 		f, ok := ends[at]
 		if !ok {
-			return nil, fmt.Errorf("records up to %d were archived, but archive %s is missing the file that ends with record %d (…-%020d-…-%s.gz): %w",
+			return nil, fmt.Errorf("records up to %d were archived, "+
+				"but archive %s is missing the file that ends with record %d (…-%020d-…-%s.gz): %w",
 				archived.Seq, a, at.seq, at.seq, at.chain, fs.ErrNotExist)
 		}
 		files = append(files, f)
@@ -129,7 +132,9 @@ func (a *Archive) Past(ctx context.Context) keystore.ArchiveReader {
 // errStopIteration aborts a walk when the iterator's consumer stops early.
 var errStopIteration = errors.New("enough")
 
-func (a *Archive) walk(ctx context.Context, archived keystore.Archived, from uint64, yield func(keystore.Stored, error) bool) error {
+func (a *Archive) walk(
+	ctx context.Context, archived keystore.Archived, from uint64, yield func(keystore.Stored, error) bool,
+) error {
 	files, err := a.findSegments(ctx, archived, from)
 	if err != nil {
 		return err
@@ -138,11 +143,12 @@ func (a *Archive) walk(ctx context.Context, archived keystore.Archived, from uin
 	for _, f := range files {
 		atFileStart := last.Seq > 0
 		for e, err := range a.read(ctx, f.name) {
-			if err == nil && atFileStart && keystore.ChainNext(last.Chain, e.Record) != e.Chain {
-				err = fmt.Errorf("record %d does not continue the hash chain of the previous file", e.Seq)
-			}
 			if err != nil {
 				return fmt.Errorf("archive %s: %s: %w", a, f.name, err)
+			}
+			if atFileStart && keystore.ChainNext(last.Chain, e.Record) != e.Chain {
+				return fmt.Errorf("archive %s: %s: record %d does not continue the hash chain of the previous file",
+					a, f.name, e.Seq)
 			}
 			if e.Seq >= from && !yield(e, nil) {
 				return errStopIteration

@@ -142,27 +142,32 @@ func (h *Handler) Handle(ctx context.Context, q Request) Response {
 	if ok && directive.DryRun {
 		return h.dryRun(op, call, directive, q.Answer)
 	}
-	var in kmsapi.Input
-	var out any
-	var body []byte
-	var err error
-	if ok {
-		in, out, body, err = h.execute(ctx, op, call, q.Room)
-	} else {
-		op, err = &kmsapi.Operation{}, &kmsapi.Error{Code: kmsapi.UnknownOperationException}
+	if !ok {
+		status, body := h.errorResponse(call, "", nil, &kmsapi.Error{Code: kmsapi.UnknownOperationException}, start)
+		return Response{Status: status, Header: h.header(q.Answer, call), Body: body}
 	}
-	status := http.StatusOK
+	in, out, body, err := h.execute(ctx, op, call, q.Room)
 	if err != nil {
-		status, body = h.errorResponse(call, op.Name, in, err, start)
-	} else {
-		h.finish(Outcome{Operation: op.Name, Status: status, Took: time.Since(start), Call: call, Input: in, Output: out}, slog.LevelDebug)
+		status, body := h.errorResponse(call, op.Name, in, err, start)
+		return Response{Status: status, Header: h.header(q.Answer, call), Body: body}
 	}
-	return Response{Status: status, Header: h.header(q.Answer, call), Body: body}
+	outcome := Outcome{
+		Operation: op.Name,
+		Status:    http.StatusOK,
+		Took:      time.Since(start),
+		Call:      call,
+		Input:     in,
+		Output:    out,
+	}
+	h.finish(outcome, slog.LevelDebug)
+	return Response{Status: http.StatusOK, Header: h.header(q.Answer, call), Body: body}
 }
 
 // execute validates and dispatches a request and encodes its output. It returns the decoded input
 // even on error.
-func (h *Handler) execute(ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call, buf []byte) (in kmsapi.Input, out any, body []byte, err error) {
+func (h *Handler) execute(
+	ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call, buf []byte,
+) (in kmsapi.Input, out any, body []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			out, err = nil, &panicError{panics.Details(p)}
@@ -176,7 +181,8 @@ func (h *Handler) execute(ctx context.Context, op *kmsapi.Operation, call *kmsap
 			return in, nil, nil, apiErr
 		}
 	}
-	if out, err = h.config.Dispatch(ctx, op, call, in); err == nil && out != nil {
+	out, err = h.config.Dispatch(ctx, op, call, in)
+	if err == nil && out != nil {
 		body, err = encode(buf, out)
 	}
 	return in, out, body, err
@@ -189,8 +195,12 @@ func (h *Handler) decode(op *kmsapi.Operation, call *kmsapi.Call, via inject.Via
 	if apiErr != nil {
 		return nil, apiErr
 	}
-	call.Caller, call.Identity, call.Region = signed.Caller, signed.Identity, signed.Region
-	call.Signature, call.SignedAt, call.BodyHash = signed.Signature, signed.At, signed.BodyHash
+	call.Caller = signed.Caller
+	call.Identity = signed.Identity
+	call.Region = signed.Region
+	call.Signature = signed.Signature
+	call.SignedAt = signed.At
+	call.BodyHash = signed.BodyHash
 	if err := readHeaders(call); err != nil {
 		return nil, err
 	}
@@ -226,7 +236,14 @@ func (h *Handler) dryRun(op *kmsapi.Operation, call *kmsapi.Call, d inject.Direc
 	in, _ := h.decode(op, call, d.Via) // the injected error takes precedence over the request's own
 	if d.Code != "" {
 		apiErr := &kmsapi.Error{Code: d.Code, Message: d.Message, Status: d.Status}
-		h.finish(Outcome{Operation: op.Name, Code: d.Code, Status: apiErr.StatusCode(), Call: call, Input: in, Fault: apiErr}, slog.LevelDebug)
+		h.finish(Outcome{
+			Operation: op.Name,
+			Code:      d.Code,
+			Status:    apiErr.StatusCode(),
+			Call:      call,
+			Input:     in,
+			Fault:     apiErr,
+		}, slog.LevelDebug)
 	}
 	call.Set(inject.CallerHeader, call.Caller.ARN)
 	return Response{Status: http.StatusOK, Header: h.header(header, call)}
@@ -267,20 +284,30 @@ func (*panicError) Error() string { return "panic" }
 
 // errorResponse logs a failed request and builds its response. Errors other than API errors become
 // a generic KMSInternalException, so that no internal detail leaks.
-func (h *Handler) errorResponse(call *kmsapi.Call, operation string, in kmsapi.Input, err error, start time.Time) (status int, body []byte) {
+func (h *Handler) errorResponse(
+	call *kmsapi.Call, operation string, in kmsapi.Input, err error, start time.Time,
+) (status int, body []byte) {
 	var apiErr *kmsapi.Error
 	internal := !errors.As(err, &apiErr) || apiErr == nil
 	if internal {
-		apiErr = kmsapi.Errorf(kmsapi.KMSInternalException, "The request was rejected because of an internal failure. The request can be retried.")
+		apiErr = kmsapi.Errorf(kmsapi.KMSInternalException,
+			"The request was rejected because of an internal failure. The request can be retried.")
 		h.logFailure(call, operation, err)
 	}
 	status = apiErr.StatusCode()
 	level := slog.LevelDebug
-	if status >= http.StatusInternalServerError && !internal && !call.Forwarded { // log once, on the node that the client contacted
+	// Log once, on the node that the client contacted.
+	if status >= http.StatusInternalServerError && !internal && !call.Forwarded {
 		level = slog.LevelWarn
 	}
 	h.finish(Outcome{
-		Operation: operation, Code: apiErr.Code, Status: status, Took: time.Since(start), Call: call, Input: in, Fault: apiErr,
+		Operation: operation,
+		Code:      apiErr.Code,
+		Status:    status,
+		Took:      time.Since(start),
+		Call:      call,
+		Input:     in,
+		Fault:     apiErr,
 	}, level)
 	return status, apiErr.Body()
 }
@@ -311,7 +338,8 @@ func loggableMessage(f *kmsapi.Error) string {
 func (h *Handler) finish(o Outcome, level slog.Level) {
 	if h.config.Log.Enabled(context.Background(), level) {
 		h.config.Log.Log(context.Background(), level, "request", "request", o.Call.RequestID, "operation", o.Operation,
-			"account", o.Call.Caller.Account, "status", o.Status, "code", o.Code, "why", loggableMessage(o.Fault), "took", o.Took)
+			"account", o.Call.Caller.Account, "status", o.Status, "code", o.Code, "why", loggableMessage(o.Fault),
+			"took", o.Took)
 	}
 	if h.config.Observe != nil {
 		o.Input = withoutMaterialTag(o.Input)

@@ -70,12 +70,14 @@ func readHeaders(call *kmsapi.Call) error {
 		}
 		*h.into = values[0] // set first, so that a rejection is audited with it
 		if len(values) > 1 || len(values[0]) > h.limit {
-			return kmsapi.Errorf(kmsapi.ValidationException, "The header %s must be sent once and be no longer than %d bytes.", h.name, h.limit)
+			return kmsapi.Errorf(kmsapi.ValidationException,
+				"The header %s must be sent once and be no longer than %d bytes.", h.name, h.limit)
 		}
 	}
 	// Ignore a malformed invocation ID, since non-SDK clients may send anything. Their retries are
 	// then not deduplicated.
-	if ids := call.Raw.Header["Amz-Sdk-Invocation-Id"]; len(ids) == 1 && isUUID(ids[0]) && call.Injected != inject.LostResponse {
+	ids := call.Raw.Header["Amz-Sdk-Invocation-Id"]
+	if len(ids) == 1 && isUUID(ids[0]) && call.Injected != inject.LostResponse {
 		call.InvocationID = ids[0]
 	}
 	return nil

@@ -30,7 +30,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	write(w, h.Handle(r.Context(), Request{
 		ID:       w.Header().Get(RequestIDHeader),
 		Raw:      kmsapi.Raw{Host: r.Host, Query: r.URL.RawQuery, Header: r.Header, Body: body},
-		SourceIP: sourceIP(r), Answer: w.Header(), Room: httpserver.ResponseBuffer(w),
+		SourceIP: sourceIP(r),
+		Answer:   w.Header(),
+		Room:     httpserver.ResponseBuffer(w),
 	}))
 }
 

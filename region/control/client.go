@@ -47,8 +47,10 @@ type Client struct {
 // socket of a cluster whose nodes are in memory. Connect does not dial, so the node need not be
 // running.
 func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
+	// Clients are cached for their connections. An entry is valid as it is while cluster.json is unchanged.
 	text, _ := os.ReadFile(d.ClusterFile()) // ReadCluster reports any error below
-	to, version := target{d, name}, sha256.Sum256(text)
+	to := target{d, name}
+	version := sha256.Sum256(text)
 	entry, _ := clientCache.Load(to)
 	cached, _ := entry.(cachedClient)
 	if cached.version == version {
@@ -77,20 +79,27 @@ func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 	if over == nil {
 		over = nodenet.NewClient(d, net.Dialer{Timeout: dialTimeout})
 	}
+	c := newTLSClient(over, self, file.ID, *node)
+	if replaced, ok := clientCache.Swap(to, cachedClient{c, version, peer}); ok {
+		replaced.(cachedClient).client.http.CloseIdleConnections()
+	}
+	return c, nil
+}
+
+// newTLSClient returns a client that reaches node's admin API with mutual TLS, as self.
+func newTLSClient(over network.Network, self *trust.Identity, clusterID string, node layout.Node) *Client {
 	c := &Client{addr: node.Internal}
 	c.network.Store(&over)
 	c.http = &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			dial := self.Dialer((*c.network.Load()).DialContext, func(string) string { return node.ID })
-			return forward.DialAdmin(ctx, dial, file.ID, *node)
+			return forward.DialAdmin(ctx, dial, clusterID, node)
 		},
-		IdleConnTimeout:     idleTimeout,
-		MaxIdleConnsPerHost: 64, // seeding sends this many requests at once, and each new connection costs a TLS handshake
+		IdleConnTimeout: idleTimeout,
+		// Seeding sends this many requests at once, and each new connection costs a TLS handshake.
+		MaxIdleConnsPerHost: 64,
 	}}
-	if replaced, ok := clientCache.Swap(to, cachedClient{c, version, peer}); ok {
-		replaced.(cachedClient).client.http.CloseIdleConnections()
-	}
-	return c, nil
+	return c
 }
 
 // over makes c dial over n from now on, unless n is nil, and returns c.
@@ -149,7 +158,8 @@ func connectPlain(d layout.NodeDir) (*Client, error) {
 	if host, _, err := net.SplitHostPort(f.Addr); err != nil || !net.ParseIP(host).IsLoopback() {
 		return nil, fmt.Errorf("%s contains %q, which is not a loopback address", d.Admin(), f.Addr)
 	}
-	return &Client{addr: f.Addr, token: f.Token, http: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}, nil
+	transport := &http.Transport{DisableKeepAlives: true}
+	return &Client{addr: f.Addr, token: f.Token, http: &http.Client{Transport: transport}}, nil
 }
 
 // Status returns the node's status.
@@ -404,7 +414,8 @@ func lines[T any](ctx context.Context, c *Client, path string) iter.Seq2[T, erro
 			return
 		}
 		defer resp.Body.Close()
-		for in := json.NewDecoder(resp.Body); ; {
+		in := json.NewDecoder(resp.Body)
+		for {
 			var v T
 			err := in.Decode(&v)
 			if errors.Is(err, io.EOF) {
@@ -414,9 +425,10 @@ func lines[T any](ctx context.Context, c *Client, path string) iter.Seq2[T, erro
 				return
 			}
 			if err != nil {
-				err = fmt.Errorf("%s: %w", path, err)
+				yield(v, fmt.Errorf("%s: %w", path, err))
+				return
 			}
-			if !yield(v, err) || err != nil {
+			if !yield(v, nil) {
 				return
 			}
 		}
@@ -484,7 +496,8 @@ func (c *Client) do(ctx context.Context, method, path string, in any) (*http.Res
 	var errBody struct {
 		Error string `json:"error"`
 	}
-	if json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(&errBody) != nil || errBody.Error == "" {
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(&errBody)
+	if err != nil || errBody.Error == "" {
 		errBody.Error = resp.Status
 	}
 	return nil, &ResponseError{Status: resp.StatusCode, Reason: errBody.Error}

@@ -14,9 +14,10 @@ type Question struct {
 	Key       string            `json:"key,omitempty"` // key ID, ARN or alias; empty for actions without a key
 	Context   map[string]string `json:"context,omitempty"`
 	Tokens    []string          `json:"tokens,omitempty"` // grant tokens
-	Policy    string            `json:"policy,omitempty"` // overrides the key policy; if given alone, it is only validated
-	Seq       uint64            `json:"seq,omitempty"`    // evaluate as of this event log record
-	AtMillis  int64             `json:"at,omitempty"`     // evaluate as of this Region time
+	// Overrides the key policy; if given alone, it is only validated.
+	Policy   string `json:"policy,omitempty"`
+	Seq      uint64 `json:"seq,omitempty"` // evaluate as of this event log record
+	AtMillis int64  `json:"at,omitempty"`  // evaluate as of this Region time
 	// Consistency is "strong" (the default) for a linearizable read, or "eventual" to use the
 	// node's local state.
 	Consistency string `json:"consistency,omitempty"`

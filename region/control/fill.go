@@ -15,12 +15,27 @@ func (s *KeyState) Fill(i *keyengine.Inspection) {
 
 func sharedState(r *family.Record) *SharedState {
 	s := &SharedState{
-		Version: r.Version.String(), Writer: r.Writer, Primary: r.Primary, Account: r.Account, MultiRegion: r.Multi,
-		Spec: r.Spec, Usage: r.Usage, Origin: r.Origin, Current: idOf(r.Current), Pending: idOf(r.Pending), Ended: r.Ended,
-		Members: []ListedMember{}, Materials: []Material{},
+		Version:     r.Version.String(),
+		Writer:      r.Writer,
+		Primary:     r.Primary,
+		Account:     r.Account,
+		MultiRegion: r.Multi,
+		Spec:        r.Spec,
+		Usage:       r.Usage,
+		Origin:      r.Origin,
+		Current:     idOf(r.Current),
+		Pending:     idOf(r.Pending),
+		Ended:       r.Ended,
+		Members:     []ListedMember{},
+		Materials:   []Material{},
 	}
 	for _, m := range r.Members {
-		s.Members = append(s.Members, ListedMember{Region: m.Region, Inc: m.Inc.String(), Gone: m.Gone, Fenced: m.Fenced})
+		s.Members = append(s.Members, ListedMember{
+			Region: m.Region,
+			Inc:    m.Inc.String(),
+			Gone:   m.Gone,
+			Fenced: m.Fenced,
+		})
 	}
 	for _, m := range r.Materials {
 		s.Materials = append(s.Materials, Material{
@@ -62,7 +77,9 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 		s.Handoff = fmt.Sprintf("refused attempt %d: %s", l.Refused, l.Reason)
 	}
 	if k := i.Key; k != nil {
-		s.CreatedAt, s.Description, s.Policy = Time(k.CreatedAt), k.Description, k.Policy
+		s.CreatedAt = Time(k.CreatedAt)
+		s.Description = k.Description
+		s.Policy = k.Policy
 		for _, t := range k.Tags {
 			s.Tags = append(s.Tags, t.Key+"="+t.Value)
 		}
@@ -76,10 +93,19 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 func fillReplication(region string, l *family.MemberState, s *OwnState) {
 	for _, v := range l.View {
 		s.Knows = append(s.Knows, KnownStatus{
-			From: v.From, Inc: v.Inc.String(), SV: v.SV, State: v.State.String(), Applied: v.Applied.String(), Held: len(v.Held),
+			From:    v.From,
+			Inc:     v.Inc.String(),
+			SV:      v.SV,
+			State:   v.State.String(),
+			Applied: v.Applied.String(),
+			Held:    len(v.Held),
 		})
 	}
-	kind := map[family.MessageKind]string{family.SendRecord: "record", family.SendStatus: "status", family.SendQuestion: "question"}
+	kind := map[family.MessageKind]string{
+		family.SendRecord:   "record",
+		family.SendStatus:   "status",
+		family.SendQuestion: "question",
+	}
 	for _, o := range family.Obligations(region, l) {
 		s.Owes = append(s.Owes, PendingMessage{To: o.To, What: kind[o.What]})
 	}

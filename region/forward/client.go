@@ -100,9 +100,14 @@ func (c *Client) Forward(ctx context.Context, addr string, call Call) (*Response
 	directive := inject.Directive{Effect: call.Injected, Via: inject.From(ctx).Via}
 	extra := http.Header{RequestIDHeader: directive.Header(call.RequestID)}
 	trace.Inject(ctx, extra)
-	return c.roundTrip(ctx, addr, &http.Request{
-		Method: http.MethodPost, URL: &url.URL{Path: "/", RawQuery: call.Query}, Host: call.Host, Header: call.Header, RemoteAddr: call.Source,
-	}, call.Body, extra)
+	r := &http.Request{
+		Method:     http.MethodPost,
+		URL:        &url.URL{Path: "/", RawQuery: call.Query},
+		Host:       call.Host,
+		Header:     call.Header,
+		RemoteAddr: call.Source,
+	}
+	return c.roundTrip(ctx, addr, r, call.Body, extra)
 }
 
 // Position requests a read index from the node at addr, which must be the leader.
@@ -122,7 +127,8 @@ func (c *Client) MemberStatus(ctx context.Context, addr string) (MemberStatus, e
 
 // ReportUses sends up to keyengine.MaxUses key usage reports to the leader at addr.
 func (c *Client) ReportUses(ctx context.Context, addr string, uses []keyengine.Use) error {
-	resp, err := c.roundTrip(ctx, addr, &http.Request{Method: http.MethodPost, URL: &url.URL{Path: pathUses}, Host: addr}, writeUses(uses), nil)
+	r := &http.Request{Method: http.MethodPost, URL: &url.URL{Path: pathUses}, Host: addr}
+	resp, err := c.roundTrip(ctx, addr, r, writeUses(uses), nil)
 	if err != nil {
 		return err
 	}
@@ -133,7 +139,8 @@ func (c *Client) ReportUses(ctx context.Context, addr string, uses []keyengine.U
 }
 
 func get[T any](ctx context.Context, c *Client, addr, path string) (v T, err error) {
-	resp, err := c.roundTrip(ctx, addr, &http.Request{Method: http.MethodGet, URL: &url.URL{Path: path}, Host: addr}, nil, nil)
+	r := &http.Request{Method: http.MethodGet, URL: &url.URL{Path: path}, Host: addr}
+	resp, err := c.roundTrip(ctx, addr, r, nil, nil)
 	if err != nil {
 		return v, err
 	}
@@ -147,7 +154,9 @@ func get[T any](ctx context.Context, c *Client, addr, path string) (v T, err err
 }
 
 // roundTrip sends a request to the node at addr and reads the whole response.
-func (c *Client) roundTrip(ctx context.Context, addr string, r *http.Request, body []byte, extra http.Header) (*Response, error) {
+func (c *Client) roundTrip(
+	ctx context.Context, addr string, r *http.Request, body []byte, extra http.Header,
+) (*Response, error) {
 	c.mu.Lock()
 	pool := c.pools[addr]
 	if pool == nil && c.pools != nil {

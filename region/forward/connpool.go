@@ -88,13 +88,16 @@ type pooledConn struct {
 //
 // If Exchange has to dial, or the response takes over 100 ms, it lets other requests run by calling
 // httpserver.ReleaseSlot on ctx.
-func (p *ConnPool) Exchange(ctx context.Context, limit time.Duration, r *http.Request, body []byte, extra http.Header, a *Response) (sent bool, err error) {
+func (p *ConnPool) Exchange(
+	ctx context.Context, limit time.Duration, r *http.Request, body []byte, extra http.Header, a *Response,
+) (sent bool, err error) {
 	deadline := time.Now().Add(limit)
 	if ctxDeadline, ok := ctx.Deadline(); ok && ctxDeadline.Before(deadline) {
 		deadline = ctxDeadline
 	}
 	short := r.Method == http.MethodPost && r.URL.Path == "/" && len(body) <= maxMuxBody
-	if s := p.localServer(); s != nil && (short || r.Method == http.MethodGet && r.URL.Path == readyPath) {
+	isReadyCheck := r.Method == http.MethodGet && r.URL.Path == readyPath
+	if s := p.localServer(); s != nil && (short || isReadyCheck) {
 		return exchangeInProcess(ctx, s, deadline, r, body, extra, a)
 	}
 	for {
@@ -104,11 +107,14 @@ func (p *ConnPool) Exchange(ctx context.Context, limit time.Duration, r *http.Re
 		}
 		reused := !c.used.IsZero()
 		err = p.roundTrip(c, r, body, extra, a)
-		if err == nil || !reused || r.Method != http.MethodGet || !time.Now().Before(deadline) || ctx.Err() != nil {
+		if err == nil {
+			return true, nil
+		}
+		// An idle connection may have been stale because the node restarted. A GET is safe to retry.
+		mayRetry := reused && r.Method == http.MethodGet && time.Now().Before(deadline) && ctx.Err() == nil
+		if !mayRetry {
 			return true, err
 		}
-		// The idle connection may have been stale because the node restarted. A GET is safe to
-		// retry.
 	}
 }
 
@@ -120,14 +126,18 @@ func (p *ConnPool) localServer() *httpserver.Server {
 }
 
 // roundTrip sends a request on c, reads the response, and then returns c to the pool or closes it.
-func (p *ConnPool) roundTrip(c *pooledConn, r *http.Request, body []byte, extra http.Header, a *Response) (err error) {
+func (p *ConnPool) roundTrip(c *pooledConn, r *http.Request, body []byte, extra http.Header, a *Response) error {
 	c.out = appendRequest(c.out[:0], r, body, extra)
-	_, err = c.Write(c.out)
 	reusable := false
+	_, err := c.Write(c.out)
 	if err == nil {
 		reusable, err = c.readResponse(r, a)
 	}
-	if watched := c.stop != nil; watched && !c.stop() || err != nil || !reusable || cap(c.out) > 64<<10 {
+	if c.stop != nil {
+		stopped := c.stop() // false if the request's context has already interrupted the connection
+		reusable = reusable && stopped
+	}
+	if err != nil || !reusable || cap(c.out) > 64<<10 {
 		c.Close()
 		return err
 	}
@@ -148,7 +158,8 @@ func (p *ConnPool) get(ctx context.Context, deadline time.Time, stream bool) (*p
 		c := idle[n-1]
 		p.idle[stream] = idle[:n-1]
 		p.mu.Unlock()
-		if c.begin(ctx, deadline); time.Since(c.used) < idleTimeout && isReusable(c.Conn) {
+		c.begin(ctx, deadline)
+		if time.Since(c.used) < idleTimeout && isReusable(c.Conn) {
 			return c, nil
 		}
 		c.Close()
@@ -184,28 +195,7 @@ func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 	}
 	httpserver.ReleaseSlot(ctx)
 	// Concurrent requests share one dial of the new session.
-	opened := p.opening.DoChan("", func() (any, error) {
-		p.mu.Lock()
-		next := p.session
-		p.mu.Unlock()
-		if next != session { // another request just opened one; dialing again would leak it
-			return next, nil
-		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialTimeout)
-		defer cancel()
-		conn, err := p.dial(ctx, true)
-		if err != nil {
-			return nil, err
-		}
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if p.closed {
-			conn.Close()
-			return nil, net.ErrClosed
-		}
-		p.session = mux.Dial(conn)
-		return p.session, nil
-	})
+	opened := p.opening.DoChan("", func() (any, error) { return p.replaceSession(ctx, session) })
 	select {
 	case o := <-opened:
 		if o.Err != nil {
@@ -217,10 +207,37 @@ func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 	}
 }
 
+// replaceSession dials a mux session to replace old, which is nil or broken. The dial outlives the
+// cancellation of ctx, because other requests may be waiting for it.
+func (p *ConnPool) replaceSession(ctx context.Context, old *mux.Session) (*mux.Session, error) {
+	p.mu.Lock()
+	next := p.session
+	p.mu.Unlock()
+	if next != old { // another request just opened one; dialing again would leak it
+		return next, nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialTimeout)
+	defer cancel()
+	conn, err := p.dial(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		conn.Close()
+		return nil, net.ErrClosed
+	}
+	p.session = mux.Dial(conn)
+	return p.session, nil
+}
+
 // begin sets the context and deadlines for a new request. The first read deadline is at most
 // watchDelay away; Read extends it.
 func (c *pooledConn) begin(ctx context.Context, deadline time.Time) {
-	c.ctx, c.deadline, c.stop = ctx, deadline, nil
+	c.ctx = ctx
+	c.deadline = deadline
+	c.stop = nil
 	_ = c.SetWriteDeadline(deadline)
 	if soon := time.Now().Add(watchDelay); soon.Before(deadline) {
 		deadline = soon
@@ -277,7 +294,8 @@ func (c *pooledConn) Read(p []byte) (int, error) {
 // the node sent trailing data.
 func (c *pooledConn) readResponse(r *http.Request, a *Response) (reusable bool, err error) {
 	if r.Method == http.MethodPost { // the fast parser would misread a bodiless HEAD response
-		if err := httpserver.ReadResponse(c.in, a); a.Status != 0 || err != nil {
+		err := httpserver.ReadResponse(c.in, a)
+		if a.Status != 0 || err != nil { // otherwise the fast parser left the response to net/http
 			return c.in.Buffered() == 0, err
 		}
 	}
@@ -320,16 +338,22 @@ func readBody(resp *http.Response) ([]byte, error) {
 // appendRequest serializes r for forwarding. It drops hop-by-hop headers and adds SourceHeader and
 // the extra headers.
 func appendRequest(b []byte, r *http.Request, body []byte, extra http.Header) []byte {
-	b = append(append(append(append(b, r.Method...), ' '), r.URL.RequestURI()...), " HTTP/1.1\r\nHost: "...)
-	b = append(append(b, r.Host...), "\r\n"...)
+	add := func(parts ...string) {
+		for _, part := range parts {
+			b = append(b, part...)
+		}
+	}
+	add(r.Method, " ", r.URL.RequestURI(), " HTTP/1.1\r\n")
+	add("Host: ", r.Host, "\r\n")
 	if len(body) > 0 || r.Method == http.MethodPost || r.Header["Content-Length"] != nil {
-		b = strconv.AppendInt(append(b, "Content-Length: "...), int64(len(body)), 10)
-		b = append(b, "\r\n"...)
+		add("Content-Length: ")
+		b = strconv.AppendInt(b, int64(len(body)), 10)
+		add("\r\n")
 	}
 	hopByHop := hopHeaders(r.Header)
 	write := func(name string, values []string) {
 		for _, value := range values {
-			b = append(append(append(append(b, name...), ": "...), value...), "\r\n"...)
+			add(name, ": ", value, "\r\n")
 		}
 	}
 	for name, values := range r.Header {
@@ -343,7 +367,8 @@ func appendRequest(b []byte, r *http.Request, body []byte, extra http.Header) []
 	for name, values := range extra {
 		write(name, values)
 	}
-	return append(append(b, "\r\n"...), body...)
+	add("\r\n")
+	return append(b, body...)
 }
 
 // standardHopHeaders are the headers that are always hop-by-hop. It is read-only.

@@ -57,7 +57,15 @@ func (n *LocalNodes) Lookup(node string) *httpserver.Server {
 var headerPool = sync.Pool{New: func() any { return http.Header{} }}
 
 // exchangeInProcess implements Exchange for a server in this process.
-func exchangeInProcess(ctx context.Context, s *httpserver.Server, deadline time.Time, r *http.Request, body []byte, extra http.Header, a *Response) (sent bool, err error) {
+func exchangeInProcess(
+	ctx context.Context,
+	s *httpserver.Server,
+	deadline time.Time,
+	r *http.Request,
+	body []byte,
+	extra http.Header,
+	a *Response,
+) (sent bool, err error) {
 	hopByHop := hopHeaders(r.Header)
 	header := headerPool.Get().(http.Header)
 	defer func() {

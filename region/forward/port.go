@@ -159,18 +159,7 @@ func (p *Port) handshake(accepted net.Conn) {
 	if p.tls != nil {
 		conn = tls.Server(conn, p.tls)
 	}
-	kind, hello, err := readHello(conn)
-	multiplex := kind&muxFlag != 0
-	kind &^= muxFlag
-	if err == nil {
-		err = p.self.check(hello)
-	}
-	if err == nil {
-		err = p.authorize(kind, trust.Peer(conn))
-	}
-	if err == nil && multiplex {
-		_, err = conn.Write([]byte{muxAck})
-	}
+	kind, multiplex, err := p.admit(conn)
 	if err != nil {
 		p.log.Debug("rejected a connection to the internal port", "from", conn.RemoteAddr().String(), "err", err)
 		conn.Close()
@@ -185,6 +174,27 @@ func (p *Port) handshake(accepted net.Conn) {
 	p.listeners[kind].put(conn)
 }
 
+// admit reads the Hello from conn, checks that the peer may open that kind of connection, and
+// acknowledges a request for a mux session.
+func (p *Port) admit(conn net.Conn) (kind byte, multiplex bool, err error) {
+	kind, hello, err := readHello(conn)
+	if err != nil {
+		return 0, false, err
+	}
+	multiplex = kind&muxFlag != 0
+	kind &^= muxFlag
+	if err := p.self.check(hello); err != nil {
+		return 0, false, err
+	}
+	if err := p.authorize(kind, trust.Peer(conn)); err != nil {
+		return 0, false, err
+	}
+	if multiplex {
+		_, err = conn.Write([]byte{muxAck})
+	}
+	return kind, multiplex, err
+}
+
 func (p *Port) untrack(conn net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -197,7 +207,7 @@ func (p *Port) authorize(kind byte, peer trust.Name) error {
 	if p.listeners[kind] == nil {
 		return fmt.Errorf("unknown connection kind %q on the node's internal port", kind)
 	}
-	allowed := p.tls == nil || peer.Role == trust.Node && layout.RegionOf(peer.Node) == p.self.Region
+	allowed := p.tls == nil || (peer.Role == trust.Node && layout.RegionOf(peer.Node) == p.self.Region)
 	switch kind {
 	case kindFront:
 		allowed = peer.Role == trust.Front

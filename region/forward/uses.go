@@ -19,7 +19,8 @@ func readUses(body []byte) ([]keyengine.Use, error) {
 		return nil, fmt.Errorf("decode key usage report: %w", err)
 	}
 	if len(uses) > keyengine.MaxUses {
-		return nil, fmt.Errorf("key usage report has %d entries, more than the limit of %d", len(uses), keyengine.MaxUses)
+		return nil, fmt.Errorf("key usage report has %d entries, more than the limit of %d",
+			len(uses), keyengine.MaxUses)
 	}
 	return uses, nil
 }

@@ -47,11 +47,13 @@ func Open(dir string, store keymanager.Settings) *Client {
 // state returns the current state of the store's CloudHSM cluster.
 func (c *Client) state() (*Cluster, error) {
 	if !clusterID.MatchString(c.store.Cluster) {
-		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "%.100q is not a valid CloudHSM cluster ID", c.store.Cluster)
+		return nil, keymanager.Errorf(keymanager.ClusterNotFound,
+			"%.100q is not a valid CloudHSM cluster ID", c.store.Cluster)
 	}
 	cluster, err := c.cluster.Now()
 	if err != nil || cluster.Region != c.store.Region {
-		return nil, keymanager.Errorf(keymanager.ClusterNotFound, "CloudHSM cluster %s not found in %s: %v", c.store.Cluster, c.store.Region, err)
+		return nil, keymanager.Errorf(keymanager.ClusterNotFound,
+			"CloudHSM cluster %s not found in %s: %v", c.store.Cluster, c.store.Region, err)
 	}
 	return cluster, nil
 }
@@ -63,7 +65,8 @@ func (c *Client) requireZones(zones int) (*Cluster, error) {
 		return nil, err
 	}
 	if hsms, in := cluster.Active(); in < zones {
-		return nil, keymanager.Errorf(keymanager.TooFewHSMs, "%s has %d active HSMs in %d zones, but the operation requires %d zones", cluster.ID, hsms, in, zones)
+		return nil, keymanager.Errorf(keymanager.TooFewHSMs,
+			"%s has %d active HSMs in %d zones, but the operation requires %d zones", cluster.ID, hsms, in, zones)
 	}
 	return cluster, nil
 }
@@ -73,10 +76,14 @@ func (c *Client) Check(_ context.Context, use keymanager.Use) error {
 	switch use.Operation {
 	case keymanager.CreateStore, keymanager.UpdateStore:
 		cluster, err := c.requireZones(2)
-		if err == nil && strings.TrimSpace(c.store.TrustAnchor) != strings.TrimSpace(cluster.TrustAnchor) {
-			return keymanager.Errorf(keymanager.WrongTrustAnchor, "the certificate is not the customerCA.crt of %s", cluster.ID)
+		if err != nil {
+			return err
 		}
-		return err
+		if strings.TrimSpace(c.store.TrustAnchor) != strings.TrimSpace(cluster.TrustAnchor) {
+			return keymanager.Errorf(keymanager.WrongTrustAnchor,
+				"the certificate is not the customerCA.crt of %s", cluster.ID)
+		}
+		return nil
 	case keymanager.ConnectStore:
 		if err := c.logOut(); err != nil {
 			return err
@@ -111,7 +118,9 @@ func (c *Client) session() (token, error) {
 		return nil, failed(err)
 	}
 	if kind != tokenKind && kind != fileToken {
-		return nil, keymanager.Errorf(keymanager.ClusterFailed, "%s stores its keys in a %s token, which this binary does not support: rebuild with -tags %s", c.store.Cluster, kind, kind)
+		return nil, keymanager.Errorf(keymanager.ClusterFailed,
+			"%s stores its keys in a %s token, which this binary does not support: rebuild with -tags %s",
+			c.store.Cluster, kind, kind)
 	}
 	t, err := openToken(kind, c.dir, pin, lineage)
 	if err != nil {

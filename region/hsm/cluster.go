@@ -93,7 +93,13 @@ func List(dir string) ([]*Cluster, error) {
 // Create creates a cluster with the given number of HSMs, one per Availability Zone, and a kmsuser
 // account. If backupOf names another cluster, the new one shares its trust anchor and keys.
 func Create(dir, region, backupOf, password string, hsms int) (*Cluster, error) {
-	c := &Cluster{Format: layout.Format, ID: "cluster-" + shortID(), Region: region, Lineage: shortID(), Token: tokenKind}
+	c := &Cluster{
+		Format:  layout.Format,
+		ID:      "cluster-" + shortID(),
+		Region:  region,
+		Lineage: shortID(),
+		Token:   tokenKind,
+	}
 	if hsms < 1 || hsms > 6 {
 		return nil, fmt.Errorf("a cluster has 1 to 6 HSMs, not %d", hsms)
 	}
@@ -108,7 +114,9 @@ func Create(dir, region, backupOf, password string, hsms int) (*Cluster, error) 
 		if err != nil {
 			return nil, err
 		}
-		c.Lineage, c.Token, c.TrustAnchor = from.Lineage, from.Token, from.TrustAnchor
+		c.Lineage = from.Lineage
+		c.Token = from.Token
+		c.TrustAnchor = from.TrustAnchor
 	}
 	for i := range hsms {
 		c.HSMs = append(c.HSMs, HSM{ID: "hsm-" + shortID(), Zone: region + string(rune('a'+i))})

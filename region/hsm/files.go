@@ -113,7 +113,8 @@ func (t *files) open(id string, iv, sealed, aad []byte) ([]byte, error) {
 	return plaintext, nil
 }
 
-var errCiphertext = keymanager.Errorf(keymanager.InvalidCiphertext, "ciphertext does not match the key or encryption context")
+var errCiphertext = keymanager.Errorf(keymanager.InvalidCiphertext,
+	"ciphertext does not match the key or encryption context")
 
 func (t *files) deleteKey(id string) error {
 	if err := os.Remove(t.path(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -28,7 +28,8 @@ func openToken(kind, dir, pin, lineage string) (token, error) {
 
 // libraries lists the paths at which Linux distributions install the SoftHSM module.
 var libraries = []string{
-	"/usr/lib/softhsm/libsofthsm2.so", "/usr/lib64/pkcs11/libsofthsm2.so", "/usr/lib/pkcs11/libsofthsm2.so", "/usr/local/lib/softhsm/libsofthsm2.so",
+	"/usr/lib/softhsm/libsofthsm2.so", "/usr/lib64/pkcs11/libsofthsm2.so",
+	"/usr/lib/pkcs11/libsofthsm2.so", "/usr/local/lib/softhsm/libsofthsm2.so",
 }
 
 // module is the reference-counted SoftHSM library. It is global because PKCS#11 state is per
@@ -75,7 +76,8 @@ func openSoftHSM(dir, pin, lineage string) (_ token, err error) {
 			return nil, err
 		}
 		t.sessions <- s
-		if err := t.Login(s, pkcs11.CKU_USER, pin); err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_USER_ALREADY_LOGGED_IN)) {
+		err = t.Login(s, pkcs11.CKU_USER, pin)
+		if err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_USER_ALREADY_LOGGED_IN)) {
 			return nil, err
 		}
 	}
@@ -84,7 +86,10 @@ func openSoftHSM(dir, pin, lineage string) (_ token, err error) {
 
 // initialize loads the SoftHSM module and creates the token if needed.
 func initialize(dir, pin string) error {
-	i := slices.IndexFunc(libraries, func(path string) bool { _, err := os.Stat(path); return err == nil })
+	i := slices.IndexFunc(libraries, func(path string) bool {
+		_, err := os.Stat(path)
+		return err == nil
+	})
 	if i < 0 {
 		return fmt.Errorf("SoftHSM 2 is not installed: looked for %q", libraries)
 	}
@@ -93,7 +98,8 @@ func initialize(dir, pin string) error {
 	if err := os.MkdirAll(place, 0o700); err != nil {
 		return err
 	}
-	if err := layout.WriteText(conf, []byte("directories.tokendir = "+place+"\nlog.level = ERROR\n"), 0o600); err != nil {
+	settings := "directories.tokendir = " + place + "\nlog.level = ERROR\n"
+	if err := layout.WriteText(conf, []byte(settings), 0o600); err != nil {
 		return err
 	}
 	if err := os.Setenv("SOFTHSM2_CONF", conf); err != nil {
@@ -115,7 +121,9 @@ func initialize(dir, pin string) error {
 	if err != nil {
 		return errors.Join(err, ctx.Finalize())
 	}
-	module.Ctx, module.dir, module.slot = ctx, dir, slot
+	module.Ctx = ctx
+	module.dir = dir
+	module.slot = slot
 	return nil
 }
 
@@ -127,10 +135,8 @@ func findToken(ctx *pkcs11.Ctx, pin string) (uint, error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, slot := range slots {
-		if info, err := ctx.GetTokenInfo(slot); err == nil && info.Label == tokenLabel {
-			return slot, nil
-		}
+	if slot, ok := labeledSlot(ctx, slots); ok {
+		return slot, nil
 	}
 	if len(slots) == 0 {
 		return 0, errors.New("SoftHSM has no slot")
@@ -143,18 +149,27 @@ func findToken(ctx *pkcs11.Ctx, pin string) (uint, error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, slot := range slots { // InitToken changes the slot number
-		if info, err := ctx.GetTokenInfo(slot); err != nil || info.Label != tokenLabel {
-			continue
-		}
-		s, err := ctx.OpenSession(slot, pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
-		if err != nil {
-			return 0, err
-		}
-		err = errors.Join(ctx.Login(s, pkcs11.CKU_SO, pin), ctx.InitPIN(s, pin), ctx.Logout(s), ctx.CloseSession(s))
-		return slot, err
+	slot, ok := labeledSlot(ctx, slots) // InitToken changes the slot number
+	if !ok {
+		return 0, errors.New("SoftHSM token not found after initialization")
 	}
-	return 0, errors.New("SoftHSM token not found after initialization")
+	s, err := ctx.OpenSession(slot, pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
+	if err != nil {
+		return 0, err
+	}
+	// Set the user's PIN, which only the security officer may do.
+	err = errors.Join(ctx.Login(s, pkcs11.CKU_SO, pin), ctx.InitPIN(s, pin), ctx.Logout(s), ctx.CloseSession(s))
+	return slot, err
+}
+
+// labeledSlot returns the slot whose token has the label tokenLabel.
+func labeledSlot(ctx *pkcs11.Ctx, slots []uint) (slot uint, ok bool) {
+	for _, slot := range slots {
+		if info, err := ctx.GetTokenInfo(slot); err == nil && info.Label == tokenLabel {
+			return slot, true
+		}
+	}
+	return 0, false
 }
 
 func (t *softHSM) close() error {
@@ -178,7 +193,8 @@ func (t *softHSM) session() (s pkcs11.SessionHandle, free func(), err error) {
 
 // release drops a reference to the PKCS#11 module and finalizes it after the last one.
 func (t *softHSM) release() error {
-	if module.users--; module.users > 0 {
+	module.users--
+	if module.users > 0 {
 		return nil
 	}
 	err := t.Finalize()
@@ -216,10 +232,16 @@ func (t *softHSM) newKey(id string) error {
 		return err
 	}
 	defer free()
-	_, err = t.GenerateKey(s, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_KEY_GEN, nil)}, []*pkcs11.Attribute{
-		pkcs11.NewAttribute(pkcs11.CKA_ID, t.id(id)), pkcs11.NewAttribute(pkcs11.CKA_VALUE_LEN, 32), pkcs11.NewAttribute(pkcs11.CKA_TOKEN, true),
-		pkcs11.NewAttribute(pkcs11.CKA_PRIVATE, true), pkcs11.NewAttribute(pkcs11.CKA_SENSITIVE, true), pkcs11.NewAttribute(pkcs11.CKA_EXTRACTABLE, false),
-		pkcs11.NewAttribute(pkcs11.CKA_ENCRYPT, true), pkcs11.NewAttribute(pkcs11.CKA_DECRYPT, true),
+	mechanism := []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_KEY_GEN, nil)}
+	_, err = t.GenerateKey(s, mechanism, []*pkcs11.Attribute{
+		pkcs11.NewAttribute(pkcs11.CKA_ID, t.id(id)),
+		pkcs11.NewAttribute(pkcs11.CKA_VALUE_LEN, 32),
+		pkcs11.NewAttribute(pkcs11.CKA_TOKEN, true),
+		pkcs11.NewAttribute(pkcs11.CKA_PRIVATE, true),
+		pkcs11.NewAttribute(pkcs11.CKA_SENSITIVE, true),
+		pkcs11.NewAttribute(pkcs11.CKA_EXTRACTABLE, false),
+		pkcs11.NewAttribute(pkcs11.CKA_ENCRYPT, true),
+		pkcs11.NewAttribute(pkcs11.CKA_DECRYPT, true),
 	})
 	if err != nil {
 		return failed(err)
@@ -254,7 +276,8 @@ func (t *softHSM) open(id string, iv, sealed, aad []byte) (plaintext []byte, err
 		if err := t.DecryptInit(s, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_GCM, p)}, key); err != nil {
 			return failed(err)
 		}
-		if plaintext, err = t.Decrypt(s, sealed); err != nil { // SoftHSM reports a GCM tag mismatch as CKR_GENERAL_ERROR
+		plaintext, err = t.Decrypt(s, sealed)
+		if err != nil { // SoftHSM reports a GCM tag mismatch as CKR_GENERAL_ERROR
 			return errCiphertext
 		}
 		return nil

@@ -105,7 +105,8 @@ func (c *Cluster) logIn(store, password string) (pin string, err error) {
 	case u.LoggedIn:
 		return "", keymanager.Errorf(keymanager.UserLoggedIn, "another client is logged in to %s as kmsuser", c.ID)
 	case u.Failures >= maxFailures:
-		return "", keymanager.Errorf(keymanager.UserLockedOut, "%s locked out kmsuser after %d failed logins", c.ID, u.Failures)
+		return "", keymanager.Errorf(keymanager.UserLockedOut,
+			"%s locked out kmsuser after %d failed logins", c.ID, u.Failures)
 	}
 	own := hmac.New(sha256.New, []byte(password))
 	fmt.Fprintf(own, "password of kmsuser for %s", store)
@@ -115,9 +116,11 @@ func (c *Cluster) logIn(store, password string) (pin string, err error) {
 		u.Failures = 0
 		return pin, nil
 	}
-	if pin, ok = u.pin(password); !ok {
+	pin, ok = u.pin(password)
+	if !ok {
 		u.Failures++
-		return "", keymanager.Errorf(keymanager.WrongPassword, "%s rejected the kmsuser password (failed attempt %d)", c.ID, u.Failures)
+		return "", keymanager.Errorf(keymanager.WrongPassword,
+			"%s rejected the kmsuser password (failed attempt %d)", c.ID, u.Failures)
 	}
 	c.KMSUser, err = newUser(rotated, pin)
 	return pin, err

@@ -111,16 +111,29 @@ func (j *Journal) Append(c Change, now time.Time) {
 		e.undo = append(e.undo, beforeImage{key, c.Before[i]})
 		e.size += len(key) + len(c.Before[i]) + 48
 		ref, ok := keyengine.FamilyOfRow(key)
-		if ok && arn.IsMultiRegion(ref.KeyID) && !slices.ContainsFunc(e.keys, func(k *MultiRegionKey) bool { return k.Ref == ref }) {
+		listed := func(k *MultiRegionKey) bool { return k.Ref == ref }
+		if ok && arn.IsMultiRegion(ref.KeyID) && !slices.ContainsFunc(e.keys, listed) {
 			e.keys = append(e.keys, &MultiRegionKey{Ref: ref})
 		}
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.entries, j.size = append(j.entries, e), j.size+e.size
-	for len(j.entries) > maxEntries || j.size > maxBytes || len(j.entries) > 0 && j.entries[0].Age(now, e.at) >= stale.MaxAge {
-		j.size -= j.entries[0].size
-		j.entries[0], j.entries = nil, j.entries[1:]
+	j.entries = append(j.entries, e)
+	j.size += e.size
+	j.trimLocked(now, e.at)
+}
+
+// trimLocked drops the oldest entries until the journal is within its limits of count, size and
+// age. now is the wall time, and at is the Region time of the latest record.
+func (j *Journal) trimLocked(now time.Time, at int64) {
+	for len(j.entries) > 0 {
+		oldest := j.entries[0]
+		if len(j.entries) <= maxEntries && j.size <= maxBytes && oldest.Age(now, at) < stale.MaxAge {
+			return
+		}
+		j.size -= oldest.size
+		j.entries[0] = nil // let it be garbage collected
+		j.entries = j.entries[1:]
 	}
 }
 

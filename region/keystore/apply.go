@@ -56,7 +56,8 @@ func (s *Store) begin(g *generation) *batch { return newBatch(g.db, g.liveReader
 
 func newBatch(db *pebble.DB, r liveReader, m Meta) *batch {
 	before := rows.NewCache(r)
-	return &batch{w: &writer{Overlay: rows.NewOverlay(before), before: before, base: r, b: db.NewBatch(), digest: m.Digest}, meta: m, prev: m}
+	w := &writer{Overlay: rows.NewOverlay(before), before: before, base: r, b: db.NewBatch(), digest: m.Digest}
+	return &batch{w: w, meta: m, prev: m}
 }
 
 // apply stages a log entry in the batch. It returns ErrStale, advancing only the position, if the
@@ -102,7 +103,8 @@ func (b *batch) truncateArchived(d Domain, last *eventlog.Link) error {
 	}
 	e, ok := b.w.base.event(last.Seq)
 	if !ok || e.Chain != last.Chain || last.Seq == b.meta.Seq {
-		return fmt.Errorf("%w: the leader archived record %d, which does not match this node's event log", ErrDiverged, last.Seq)
+		return fmt.Errorf("%w: the leader archived record %d, which does not match this node's event log",
+			ErrDiverged, last.Seq)
 	}
 	if archived.Seq == 0 {
 		first, _ := b.w.base.event(1)
@@ -131,9 +133,13 @@ func (b *batch) checkLeaderDigest(leader *eventlog.StateHash) error {
 	}
 	switch {
 	case !known:
-		return fmt.Errorf("%w: the leader sent a digest for record %d, but this node is at record %d and cannot compare it", ErrDiverged, leader.Seq, b.meta.Seq)
+		return fmt.Errorf(
+			"%w: the leader sent a digest for record %d, but this node is at record %d and cannot compare it",
+			ErrDiverged, leader.Seq, b.meta.Seq,
+		)
 	case own != leader.Digest:
-		return fmt.Errorf("%w: after record %d the local digest is %s and the leader's is %s", ErrDiverged, leader.Seq, own, Digest(leader.Digest))
+		return fmt.Errorf("%w: after record %d the local digest is %s and the leader's is %s",
+			ErrDiverged, leader.Seq, own, Digest(leader.Digest))
 	}
 	return nil
 }
@@ -173,7 +179,14 @@ func (s *Store) commit(b *batch) {
 	}
 	s.counters.batches.Add(1)
 	if s.cfg.OnApply != nil {
-		s.cfg.OnApply(Change{Seq: b.meta.Seq, At: b.meta.At, Keys: b.w.changed, Erased: b.w.erased, Record: b.applied, Before: b.w.previous})
+		s.cfg.OnApply(Change{
+			Seq:    b.meta.Seq,
+			At:     b.meta.At,
+			Keys:   b.w.changed,
+			Erased: b.w.erased,
+			Record: b.applied,
+			Before: b.w.previous,
+		})
 	}
 	s.meta.Store(&b.meta)
 	s.applied.Broadcast()

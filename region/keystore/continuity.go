@@ -52,7 +52,8 @@ func (g *generation) checkContinuity(m Meta, depth uint64) error {
 		if err := e.checkNext(next, m); err != nil {
 			return err
 		}
-		next, depth = e, depth-min(depth, uint64(len(value)))
+		next = e
+		depth -= min(depth, uint64(len(value)))
 	}
 	if err := it.Error(); err != nil {
 		return fmt.Errorf("read event log: %w", err)

@@ -77,7 +77,8 @@ func newestOf(d Domain) uint32 {
 // checkLevel returns format.ErrNewer if this build does not support the given feature level.
 func checkLevel(d Domain, level uint32) error {
 	if newest := newestOf(d); level == 0 || level > newest {
-		return fmt.Errorf("the state has feature level %d, but this build supports up to %d: %w", level, newest, format.ErrNewer)
+		return fmt.Errorf("the state has feature level %d, but this build supports up to %d: %w",
+			level, newest, format.ErrNewer)
 	}
 	return nil
 }

@@ -20,8 +20,10 @@ type failStopFS struct {
 
 // check treats a disk error as fatal and returns expected errors, such as io.EOF, unchanged.
 func (fs *failStopFS) check(err error) error {
-	switch {
-	case err == nil, !fs.armed.Load(), errors.Is(err, io.EOF), errors.Is(err, os.ErrNotExist), errors.Is(err, os.ErrExist):
+	if err == nil || !fs.armed.Load() {
+		return err
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, os.ErrNotExist) || errors.Is(err, os.ErrExist) {
 		return err
 	}
 	return fs.fatal(err)

@@ -86,7 +86,8 @@ func (s *Store) openGeneration(name string, exists bool) (*generation, error) {
 	o := s.options()
 	o.ErrorIfNotExists, o.ErrorIfExists = exists, !exists
 	db, err := pebble.Open(s.dir.path(name), o)
-	if err != nil && strings.Contains(err.Error(), "unknown format major version") { // Pebble has no sentinel for this error
+	// Pebble has no sentinel for this error.
+	if err != nil && strings.Contains(err.Error(), "unknown format major version") {
 		err = fmt.Errorf("%w: this program reads up to version %d: %w", err, pebble.FormatNewest, format.ErrNewer)
 	}
 	if err != nil {
@@ -118,9 +119,11 @@ func (s *Store) options() *pebble.Options {
 	// Larger blocks and a higher L0 threshold reduce compaction work, which grows with the number
 	// of keys. In exchange, reads check a few more Bloom filters.
 	for i := range o.Levels {
-		o.Levels[i].FilterPolicy, o.Levels[i].BlockSize = bloom.FilterPolicy(10), 8<<10
+		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+		o.Levels[i].BlockSize = 8 << 10
 	}
-	o.L0CompactionThreshold, o.L0StopWritesThreshold = 24, 48
+	o.L0CompactionThreshold = 24
+	o.L0StopWritesThreshold = 48
 	// The default scheduler wakes ten times per second in case the compaction concurrency has been raised.
 	// With a constant limit, it suffices to start a waiting compaction when the previous one ends. That is
 	// the only difference of this constructor, despite its name.
@@ -128,7 +131,8 @@ func (s *Store) options() *pebble.Options {
 	o.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
 	// Give the append-only event log, about half of all data, its own SSTables so that compactions
 	// never rewrite it.
-	o.Experimental.SpanPolicyFunc = pebble.MakeStaticSpanPolicyFunc(bytes.Compare, pebble.KeyRange{Start: eventKey(0), End: prefixEnd([]byte("e/"))}, pebble.SpanPolicy{})
+	eventLog := pebble.KeyRange{Start: eventKey(0), End: prefixEnd([]byte("e/"))}
+	o.Experimental.SpanPolicyFunc = pebble.MakeStaticSpanPolicyFunc(bytes.Compare, eventLog, pebble.SpanPolicy{})
 	return o
 }
 

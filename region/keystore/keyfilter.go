@@ -32,7 +32,8 @@ func (f *keyFilter) willPut(key []byte) {
 	if key[0] == events {
 		return
 	}
-	if next := f.next.Load(); next != nil { // load next before known, so that a concurrent promotion cannot lose the key
+	// Load next before known, so that a concurrent promotion cannot lose the key.
+	if next := f.next.Load(); next != nil {
 		next.add(key)
 	}
 	if known := f.known.Load(); known != nil && !known.has(key) {
@@ -46,7 +47,10 @@ func (f *keyFilter) willPut(key []byte) {
 // during the call.
 func (f *keyFilter) maintain(db *pebble.DB) {
 	known := f.known.Load()
-	if f.next.Load() != nil || known != nil && (!known.full() || known.capacity() >= maxFilterKeys) {
+	if f.next.Load() != nil {
+		return // a rebuild is running, or has failed
+	}
+	if known != nil && (!known.full() || known.capacity() >= maxFilterKeys) {
 		return
 	}
 	rows := estimateRows(db)
@@ -60,31 +64,40 @@ func (f *keyFilter) maintain(db *pebble.DB) {
 	if err != nil {
 		return // next stays set, which disables further rebuilds
 	}
-	f.building.Go(func() {
-		m := scanPacer{pause: scanPause}
-		for ok := it.First(); ok && !f.closing.Load(); ok = it.Next() {
-			if it.Key()[0] == events {
-				if ok = it.SeekGE([]byte{events + 1}); !ok {
-					break
-				}
+	f.building.Go(func() { f.rebuild(s, it) })
+}
+
+// rebuild adds the key of every row outside the event log to s, closes it, and makes s the current
+// filter.
+func (f *keyFilter) rebuild(s *keySet, it *pebble.Iterator) {
+	m := scanPacer{pause: scanPause}
+	for ok := it.First(); ok && !f.closing.Load(); ok = it.Next() {
+		if it.Key()[0] == events {
+			ok = it.SeekGE([]byte{events + 1})
+			if !ok {
+				break
 			}
-			s.add(it.Key())
-			m.row()
 		}
-		// On error, leave f.next set, which prevents further attempts to rebuild the filter. Reads
-		// that need the unreadable rows will report the error.
-		if err := it.Close(); err == nil && !f.closing.Load() {
-			f.known.Store(s)
-			f.next.Store(nil)
-		}
-	})
+		s.add(it.Key())
+		m.row()
+	}
+	// On error, leave f.next set, which prevents further attempts to rebuild the filter. Reads
+	// that need the unreadable rows will report the error.
+	err := it.Close()
+	if err == nil && !f.closing.Load() {
+		f.known.Store(s)
+		f.next.Store(nil)
+	}
 }
 
 // estimateRows estimates the number of rows outside the event log. It errs high, because an
 // undersized Bloom filter would need a second scan at every startup.
 func estimateRows(db *pebble.DB) (n int) {
-	for _, part := range [][2][]byte{{{0}, {events}}, {{events + 1}, {0xff}}} {
-		if size, err := db.EstimateDiskUsage(part[0], part[1]); err == nil { // on error the filter starts too small and grows later
+	beforeLog := [2][]byte{{0}, {events}}
+	afterLog := [2][]byte{{events + 1}, {0xff}}
+	for _, part := range [][2][]byte{beforeLog, afterLog} {
+		// On error, the filter starts too small and grows later.
+		if size, err := db.EstimateDiskUsage(part[0], part[1]); err == nil {
 			n += int(size) / minRowBytes
 		}
 	}
@@ -141,7 +154,11 @@ func (s *shortKeys) has(key []byte) bool {
 }
 
 func newKeySet(capacity int) *keySet {
-	return &keySet{seed: maphash.MakeSeed(), bits: make([]atomic.Uint64, (capacity+7)/8), short: &shortKeys{keys: map[string]struct{}{}}}
+	return &keySet{
+		seed:  maphash.MakeSeed(),
+		bits:  make([]atomic.Uint64, (capacity+7)/8),
+		short: &shortKeys{keys: map[string]struct{}{}},
+	}
 }
 
 // grow returns a filter that adds an empty layer, four times as large, on top of s.

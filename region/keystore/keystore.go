@@ -112,7 +112,8 @@ func newStore(cfg Config) (*Store, error) {
 		cfg.CacheBytes = 24 << 20 // a smaller cache makes lookups of missing rows reload index and filter blocks
 	}
 	s := &Store{cache: pebble.NewCache(cfg.CacheBytes)}
-	s.fs = &failStopFS{FS: cfg.FS, fatal: func(err error) error { return s.fatal(fmt.Errorf("state disk I/O: %w", err)) }}
+	fatal := func(err error) error { return s.fatal(fmt.Errorf("state disk I/O: %w", err)) }
+	s.fs = &failStopFS{FS: cfg.FS, fatal: fatal}
 	cfg.FS = s.fs
 	s.cfg, s.dir = cfg, stateDir{cfg.FS, cfg.Dir}
 	return s, nil
@@ -138,16 +139,7 @@ func (s *Store) load() error {
 	if err != nil {
 		return err
 	}
-	m, err := g.meta()
-	if err == nil {
-		err = m.checkOwner(s.cfg.ClusterID, s.cfg.Region)
-	}
-	if err == nil {
-		err = checkLevel(s.cfg.Domain, levelOf(s.cfg.Domain, reader{g.db, s.fail}))
-	}
-	if err == nil {
-		err = g.checkContinuity(m, unflushed+1)
-	}
+	m, err := s.validate(g, unflushed)
 	if err != nil {
 		return errors.Join(err, g.db.Close())
 	}
@@ -165,6 +157,23 @@ func (s *Store) load() error {
 		s.cfg.Logger.Warn("could not delete an obsolete state database", "err", err)
 	}
 	return nil
+}
+
+// validate checks that g belongs to this Region, that this build can read it, and that the end of
+// its event log is intact. unflushed is the size of its write-ahead log. It returns g's metadata.
+func (s *Store) validate(g *generation, unflushed uint64) (Meta, error) {
+	m, err := g.meta()
+	if err != nil {
+		return m, err
+	}
+	if err := m.checkOwner(s.cfg.ClusterID, s.cfg.Region); err != nil {
+		return m, err
+	}
+	level := levelOf(s.cfg.Domain, reader{g.db, s.fail})
+	if err := checkLevel(s.cfg.Domain, level); err != nil {
+		return m, err
+	}
+	return m, g.checkContinuity(m, unflushed+1)
 }
 
 func (s *Store) create() error {

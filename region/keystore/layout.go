@@ -10,13 +10,14 @@ import (
 // Row key prefixes. Only some prefixes count toward the state digest that nodes compare. Rows under
 // the others are derived data or must stay out of the digest.
 const (
-	digested       = "kagfdcs" // keys, aliases, grants, families, cached responses, counters and peers, custom key stores
-	events         = 'e'       // event log records
-	secrets        = 'm'       // wrapped key material
-	obligations    = 'o'       // index of pending replication, derived from multi-Region key state
-	dueRows        = 't'       // index of due dates, derived from key state
-	poison         = 'q'       // quarantined replication messages that could not be applied
-	metaRows       = 'x'       // store metadata, which a snapshot carries in its header
+	// Keys, aliases, grants, families, cached responses, counters and peers, custom key stores.
+	digested       = "kagfdcs"
+	events         = 'e' // event log records
+	secrets        = 'm' // wrapped key material
+	obligations    = 'o' // index of pending replication, derived from multi-Region key state
+	dueRows        = 't' // index of due dates, derived from key state
+	poison         = 'q' // quarantined replication messages that could not be applied
+	metaRows       = 'x' // store metadata, which a snapshot carries in its header
 	domainWritable = digested + "motq"
 	snapshotted    = domainWritable + "e" // prefixes of the rows included in a snapshot
 )
@@ -53,7 +54,8 @@ func SecretKey(id [32]byte) []byte { return append([]byte("m/"), id[:]...) }
 func prefixEnd(prefix []byte) []byte {
 	e := bytes.Clone(prefix)
 	for i := len(e) - 1; i >= 0; i-- {
-		if e[i]++; e[i] != 0 {
+		e[i]++
+		if e[i] != 0 {
 			return e[:i+1]
 		}
 	}

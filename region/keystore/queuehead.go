@@ -56,7 +56,7 @@ func (h *queueHead) willPut(key []byte) {
 // refresh recomputes the cached first key of the queue if rows were dequeued or that key is
 // unknown.
 func (h *queueHead) refresh(r reader, dequeued bool) {
-	if h.prefix == nil || !dequeued && h.at.Load() != nil {
+	if h.prefix == nil || (!dequeued && h.at.Load() != nil) {
 		return
 	}
 	at := prefixEnd(h.prefix)

@@ -41,13 +41,7 @@ func (s *Store) Restore(r io.Reader) error {
 		return fmt.Errorf("restore: %w", err)
 	}
 	if mark {
-		if err := in.each(func([]byte, []byte) error { return errors.New("snapshot marker unexpectedly contains rows") }); err != nil {
-			return fmt.Errorf("restore: %w", err)
-		}
-		if !s.contains(in.header.Meta) {
-			return fmt.Errorf("restore: local state no longer contains record %d, which the snapshot marker refers to", in.header.Meta.Seq)
-		}
-		return nil
+		return s.checkMarker(in)
 	}
 	if s.contains(in.header.Meta) {
 		return nil
@@ -62,6 +56,20 @@ func (s *Store) Restore(r io.Reader) error {
 		s.fail("restore", err)
 	}
 	s.swap(g, in.header.Meta)
+	return nil
+}
+
+// checkMarker handles a snapshot that is only a marker, a reference to this node's own state. It
+// verifies that the state still contains the record that the marker names.
+func (s *Store) checkMarker(in *streamReader) error {
+	err := in.each(func([]byte, []byte) error { return errors.New("snapshot marker unexpectedly contains rows") })
+	if err != nil {
+		return fmt.Errorf("restore: %w", err)
+	}
+	if !s.contains(in.header.Meta) {
+		return fmt.Errorf("restore: local state no longer contains record %d, which the snapshot marker refers to",
+			in.header.Meta.Seq)
+	}
 	return nil
 }
 
@@ -103,14 +111,15 @@ func (s *Store) loadSnapshot(in *streamReader) (*generation, error) {
 	if err != nil {
 		return nil, err
 	}
+	remove := func() error { return s.cfg.FS.RemoveAll(s.dir.path(name)) }
 	g, err := s.openGeneration(name, false)
-	if err == nil {
-		if err = fill(g.db, in); err == nil {
-			return g, nil
-		}
-		err = errors.Join(err, g.db.Close())
+	if err != nil {
+		return nil, errors.Join(err, remove())
 	}
-	return nil, errors.Join(err, s.cfg.FS.RemoveAll(s.dir.path(name)))
+	if err := fill(g.db, in); err != nil {
+		return nil, errors.Join(err, g.db.Close(), remove())
+	}
+	return g, nil
 }
 
 // maxBatch is the size in bytes above which a bulk-load batch is committed.
@@ -215,7 +224,8 @@ func (a *audit) add(key, value []byte) error {
 func (a *audit) finish() error {
 	switch m := a.want; {
 	case a.last.Seq != m.Seq || a.last.Index > m.Index || a.last.Term > m.Term:
-		return fmt.Errorf("event log ends with record %d at Raft index %d, but the header has record %d at index %d", a.last.Seq, a.last.Index, m.Seq, m.Index)
+		return fmt.Errorf("event log ends with record %d at Raft index %d, but the header has record %d at index %d",
+			a.last.Seq, a.last.Index, m.Seq, m.Index)
 	case a.last.Chain != m.Chain:
 		return errors.New("hash chain head does not match the metadata")
 	case a.digest != m.Digest:

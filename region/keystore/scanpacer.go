@@ -19,7 +19,8 @@ type scanPacer struct {
 
 // row counts one scanned row and sleeps if the time slice is used up.
 func (p *scanPacer) row() {
-	if p.rows++; p.rows%rowsPerClockCheck > 0 {
+	p.rows++
+	if p.rows%rowsPerClockCheck > 0 {
 		return
 	}
 	if now := time.Now(); p.since.IsZero() {

@@ -49,7 +49,8 @@ func (v *View) OldestSegment(size int) (s Segment, ok bool) {
 	start := v.meta.start()
 	s = Segment{Behind: eventlog.Link{Seq: start.Seq, Chain: start.Chain}, view: v}
 	for e := range v.Events(start.Seq + 1) {
-		if size -= len(e.Record); size > 0 {
+		size -= len(e.Record)
+		if size > 0 {
 			continue
 		}
 		if e.Seq == v.meta.Seq {
@@ -92,15 +93,17 @@ var errStop = errors.New("stop")
 func ReadSegment(r io.Reader) iter.Seq2[Stored, error] {
 	return func(yield func(Stored, error) bool) {
 		in, err := newStreamReader(r, segmentMagic)
-		if err == nil {
-			a := newAudit(in.header.Meta)
-			err = a.read(in, func([]byte, []byte) error {
-				if !yield(a.last, nil) {
-					return errStop
-				}
-				return nil
-			})
+		if err != nil {
+			yield(Stored{}, err)
+			return
 		}
+		a := newAudit(in.header.Meta)
+		err = a.read(in, func([]byte, []byte) error {
+			if !yield(a.last, nil) {
+				return errStop
+			}
+			return nil
+		})
 		if err != nil && !errors.Is(err, errStop) {
 			yield(Stored{}, err)
 		}
@@ -168,6 +171,7 @@ func (s *Store) History(past ArchiveReader, from uint64) iter.Seq2[Stored, error
 
 func noArchive(archived Archived, _ uint64) iter.Seq2[Stored, error] {
 	return func(yield func(Stored, error) bool) {
-		yield(Stored{}, fmt.Errorf("records 1 to %d were archived, but no archive was specified: %w", archived.Seq, fs.ErrNotExist))
+		yield(Stored{},
+			fmt.Errorf("records 1 to %d were archived, but no archive was specified: %w", archived.Seq, fs.ErrNotExist))
 	}
 }

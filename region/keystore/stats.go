@@ -50,13 +50,17 @@ func (s *Store) Stats() Stats {
 	}
 	defer g.unref()
 	m := g.db.Metrics()
-	out.DiskBytes, out.WALBytes, out.MemTableBytes = m.DiskSpaceUsage(), m.WAL.Size, m.MemTable.Size
+	out.DiskBytes = m.DiskSpaceUsage()
+	out.WALBytes = m.WAL.Size
+	out.MemTableBytes = m.MemTable.Size
 	for i := range m.Levels {
 		out.TableFiles += uint64(m.Levels[i].TablesCount)
 		out.CompactionBytes += m.Levels[i].TableBytesCompacted
 	}
 	out.TopFiles, out.ReadAmp = uint64(m.Levels[0].TablesCount), m.ReadAmp()
 	out.Flushes, out.Compactions = uint64(m.Flush.Count), uint64(m.Compact.Count)
-	out.CacheBytes, out.CacheHits, out.CacheMisses = uint64(m.BlockCache.Size), uint64(m.BlockCache.Hits), uint64(m.BlockCache.Misses)
+	out.CacheBytes = uint64(m.BlockCache.Size)
+	out.CacheHits = uint64(m.BlockCache.Hits)
+	out.CacheMisses = uint64(m.BlockCache.Misses)
 	return out
 }

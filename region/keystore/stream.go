@@ -32,7 +32,8 @@ const (
 )
 
 type header struct {
-	Feature uint32 `cbor:"1,keyasint"` // feature level of the state, not of the build, so older builds can often read it
+	// Feature level of the state, not of the build, so older builds can often read it.
+	Feature uint32 `cbor:"1,keyasint"`
 	Meta    Meta   `cbor:"2,keyasint"`
 }
 
@@ -239,7 +240,8 @@ func (s *streamReader) finish(payload []byte) error {
 	got := trailer{Rows: s.rows}
 	s.sum.Sum(got.Sum[:0])
 	if got != want {
-		return fmt.Errorf("snapshot trailer declares %d rows with SHA-256 %x, but found %d rows with %x", want.Rows, want.Sum, got.Rows, got.Sum)
+		return fmt.Errorf("snapshot trailer declares %d rows with SHA-256 %x, but found %d rows with %x",
+			want.Rows, want.Sum, got.Rows, got.Sum)
 	}
 	if _, err := s.r.ReadByte(); !errors.Is(err, io.EOF) {
 		return errors.New("snapshot has unexpected data after its trailer")

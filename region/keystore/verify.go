@@ -39,14 +39,13 @@ func (s *Store) Checkpoint(dir string) error {
 	g := s.acquire()
 	defer g.unref()
 	to := stateDir{s.cfg.FS, dir}
-	err := to.prepare()
-	if err == nil {
-		err = g.db.Checkpoint(to.path(g.name), pebble.WithFlushedWAL())
+	if err := to.prepare(); err != nil {
+		return fmt.Errorf("checkpoint state: %w", err)
 	}
-	if err == nil {
-		err = to.setCurrent(g.name)
+	if err := g.db.Checkpoint(to.path(g.name), pebble.WithFlushedWAL()); err != nil {
+		return fmt.Errorf("checkpoint state: %w", err)
 	}
-	if err != nil {
+	if err := to.setCurrent(g.name); err != nil {
 		return fmt.Errorf("checkpoint state: %w", err)
 	}
 	return nil
@@ -115,11 +114,11 @@ func withReadOnlyDB(disk vfs.FS, dir string, f func(*pebble.DB) error) (err erro
 	}()
 	in := stateDir{disk, dir}
 	name, err := in.current()
-	if err == nil && name == "" {
-		err = errors.New("directory contains no state database")
-	}
 	if err != nil {
 		return err
+	}
+	if name == "" {
+		return errors.New("directory contains no state database")
 	}
 	db, err := pebble.Open(in.path(name), &pebble.Options{
 		FS: disk, ReadOnly: true, Logger: quietLogger{},
@@ -151,6 +150,8 @@ func (quietLogger) Fatalf(format string, args ...any) {
 	panic(readPanic{fmt.Errorf(format, args...)})
 }
 
+// verify replays the event log of db into an empty in-memory database and compares the result with
+// the stored state. Inconsistencies go into the Report; an error means that it could not check.
 func verify(db *pebble.DB, d Domain, past ArchiveReader, witnesses []ChainWitness) (Report, error) {
 	stored := reader{db, panicOnRead}
 	raw, ok := stored.Get(metaKey())
@@ -169,7 +170,15 @@ func verify(db *pebble.DB, d Domain, past ArchiveReader, witnesses []ChainWitnes
 		return Report{}, err
 	}
 	defer empty.Close() // in memory, so the error is irrelevant
-	v := verifier{Report: Report{Meta: m}, domain: d, past: past, stored: stored, replayed: reader{empty, panicOnRead}, head: newQueueHead(d), witnessed: map[uint64][32]byte{}}
+	v := verifier{
+		Report:    Report{Meta: m},
+		domain:    d,
+		past:      past,
+		stored:    stored,
+		replayed:  reader{empty, panicOnRead},
+		head:      newQueueHead(d),
+		witnessed: map[uint64][32]byte{},
+	}
 	v.Life = m.Life
 	if l, ok := d.(LifeReporter); ok {
 		v.Life = max(v.Life, l.Life(stored))
@@ -213,7 +222,8 @@ func (v *verifier) replay(into *pebble.DB) bool {
 	last, state := Stored{Chain: v.Meta.start().Chain}, Meta{}
 	for e, err := range v.stored.history(v.Meta, v.past, 1) {
 		if err != nil {
-			if v.Unread = err; !errors.Is(err, fs.ErrNotExist) {
+			v.Unread = err
+			if !errors.Is(err, fs.ErrNotExist) {
 				v.problem("archive: %v", err)
 			}
 			return v.checkChainOnly()

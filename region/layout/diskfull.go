@@ -8,5 +8,9 @@ import (
 // IsDiskFull reports whether err was caused by a full disk or an exhausted quota. It compares text
 // because Pebble and the admin protocol do not preserve the errno.
 func IsDiskFull(err error) bool {
-	return err != nil && (strings.Contains(err.Error(), syscall.ENOSPC.Error()) || strings.Contains(err.Error(), syscall.EDQUOT.Error()))
+	if err == nil {
+		return false
+	}
+	text := err.Error()
+	return strings.Contains(text, syscall.ENOSPC.Error()) || strings.Contains(text, syscall.EDQUOT.Error())
 }

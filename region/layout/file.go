@@ -179,7 +179,7 @@ func (c *Cluster) Validate() error {
 	if c.ID == "" || c.Host == "" {
 		return errors.New("cluster ID or host is missing")
 	}
-	named := 0
+	named := 0 // AWS Regions that start on demand do not count toward the limit
 	for _, r := range c.Regions {
 		if !r.OnDemand || !awsregion.Exists(r.Name) {
 			named++
@@ -207,7 +207,8 @@ func (c *Cluster) Validate() error {
 			return fmt.Errorf("Region %d: %w", i+1, err)
 		}
 		if c.History != nil && c.History.Archive == "" && len(r.LocalNodes()) < len(r.Nodes) {
-			return fmt.Errorf("%s has nodes on other machines, but the event log archive is a local directory: use an archive that all nodes can reach, such as s3://bucket/name", r.Name)
+			return fmt.Errorf("%s has nodes on other machines, but the event log archive is a local directory: "+
+				"use an archive that all nodes can reach, such as s3://bucket/name", r.Name)
 		}
 	}
 	return nil

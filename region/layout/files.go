@@ -21,7 +21,13 @@ type Files map[string][]byte
 // last.
 func (d Dir) shared() []string {
 	return []string{
-		d.SessionKey(), d.IdentityFile(), d.ThrottleFile(), d.AttestationRoots(), d.FaultsFile(), d.DialsFile(), d.ClusterFile(),
+		d.SessionKey(),
+		d.IdentityFile(),
+		d.ThrottleFile(),
+		d.AttestationRoots(),
+		d.FaultsFile(),
+		d.DialsFile(),
+		d.ClusterFile(),
 	}
 }
 

@@ -32,12 +32,16 @@ func (f *Followed[T]) Now() (T, error) {
 		f.seen = nil
 		return f.value, err
 	}
-	if f.seen == nil || !os.SameFile(f.seen, info) || !f.seen.ModTime().Equal(info.ModTime()) || f.seen.Size() != info.Size() {
-		f.seen = info
-		now, err := f.read()
-		if f.err = err; err == nil {
-			f.value = now
-		}
+	unchanged := f.seen != nil && os.SameFile(f.seen, info) &&
+		f.seen.ModTime().Equal(info.ModTime()) && f.seen.Size() == info.Size()
+	if unchanged {
+		return f.value, f.err
+	}
+	f.seen = info
+	value, err := f.read()
+	f.err = err
+	if err == nil {
+		f.value = value
 	}
 	return f.value, f.err
 }

@@ -41,28 +41,36 @@ const (
 // Cluster is the contents of cluster.json: the shared configuration and root of trust. It is the
 // only source from which Regions learn each other's public keys.
 type Cluster struct {
-	Format            int    `json:"format"`
-	ID                string `json:"clusterId"`                   // UUID
-	Host              string `json:"host"`                        // default bind address, overridden by Listen and ListenPeers
-	Listen            string `json:"listen,omitempty"`            // address or host name on which the gateway listens
-	ListenPeers       string `json:"listenPeers,omitempty"`       // address for node-to-node traffic, reachable from other machines
-	PublicCredentials bool   `json:"publicCredentials,omitempty"` // accept development access keys even when reachable from other machines
+	Format int    `json:"format"`
+	ID     string `json:"clusterId"` // UUID
+	// Default bind address, overridden by Listen and ListenPeers.
+	Host   string `json:"host"`
+	Listen string `json:"listen,omitempty"` // address or host name on which the gateway listens
+	// Address for node-to-node traffic, reachable from other machines.
+	ListenPeers string `json:"listenPeers,omitempty"`
+	// Accept development access keys even when reachable from other machines.
+	PublicCredentials bool `json:"publicCredentials,omitempty"`
 	// DevelopmentKeysStay marks a cluster created by the first release. In such a cluster, the
 	// built-in development access keys remain valid unless the identity file disables them.
 	DevelopmentKeysStay bool `json:"developmentKeysStay,omitempty"`
 	// Level is the last feature level that all Regions were seen to have, or 0 if not recorded.
-	Level              uint32 `json:"featureLevel,omitempty"`
-	Port               int    `json:"port"` // port of the gateway
-	Consistency        string `json:"consistency,omitempty"`
-	Authorization      string `json:"authorization,omitempty"`    // "soft" logs policy denials without enforcing them
-	Explain            bool   `json:"explain,omitempty"`          // clients may request explanations of authorization decisions
-	DropIn             bool   `json:"dropIn,omitempty"`           // accept any access key, and let tags set new keys' IDs and material
-	DropInAccount      string `json:"dropInAccount,omitempty"`    // account of unknown access keys and of "test"; empty means 000000000000
-	DropInHost         string `json:"dropInHost,omitempty"`       // one more host name that clients may use
-	GrantDelayMillis   *int64 `json:"grantDelayMillis,omitempty"` // delay before a grant works without its token; nil uses the lag profile
-	RootKey            string `json:"rootKey,omitempty"`          // root key provider (see package rootlock); empty means plain files
-	LogFormat          string `json:"logFormat,omitempty"`        // "json", or empty for text
-	LogLevel           string `json:"logLevel,omitempty"`         // "debug", "warn" or "error"; empty means info
+	Level         uint32 `json:"featureLevel,omitempty"`
+	Port          int    `json:"port"` // port of the gateway
+	Consistency   string `json:"consistency,omitempty"`
+	Authorization string `json:"authorization,omitempty"` // "soft" logs policy denials without enforcing them
+	// Clients may request explanations of authorization decisions.
+	Explain bool `json:"explain,omitempty"`
+	// Accept any access key, and let tags set new keys' IDs and material.
+	DropIn bool `json:"dropIn,omitempty"`
+	// Account of unknown access keys and of "test"; empty means 000000000000.
+	DropInAccount string `json:"dropInAccount,omitempty"`
+	DropInHost    string `json:"dropInHost,omitempty"` // one more host name that clients may use
+	// Delay before a grant works without its token; nil uses the lag profile.
+	GrantDelayMillis *int64 `json:"grantDelayMillis,omitempty"`
+	// Root key provider (see package rootlock); empty means plain files.
+	RootKey            string `json:"rootKey,omitempty"`
+	LogFormat          string `json:"logFormat,omitempty"` // "json", or empty for text
+	LogLevel           string `json:"logLevel,omitempty"`  // "debug", "warn" or "error"; empty means info
 	ClockOffsetSeconds int64  `json:"clockOffsetSeconds"`
 	// Backups configures scheduled backups of all Regions. Nil disables them.
 	Backups *Backups `json:"backups,omitempty"`
@@ -108,8 +116,9 @@ func (d Dir) Archive(c *Cluster) string {
 
 // Fixed makes time and IDs deterministic, for tests that compare against recorded output.
 type Fixed struct {
-	Clock *time.Time `json:"clock,omitempty"` // initial Region time, moved only by `clock advance`; nil uses the system clock
-	IDs   string     `json:"ids,omitempty"`   // seed for generated IDs; empty means random
+	// Initial Region time, moved only by `clock advance`; nil uses the system clock.
+	Clock *time.Time `json:"clock,omitempty"`
+	IDs   string     `json:"ids,omitempty"` // seed for generated IDs; empty means random
 }
 
 // Certificate is a TLS certificate for the gateway, issued by an external CA.
@@ -454,10 +463,12 @@ func (d NodeDir) Raft() string     { return filepath.Join(string(d), "raft") }
 func (d NodeDir) State() string    { return filepath.Join(string(d), "state") }
 func (d NodeDir) Log() string      { return filepath.Join(string(d), "log") }
 func (d NodeDir) Audit() string    { return filepath.Join(string(d), "audit") }
-func (d NodeDir) Heads() string    { return filepath.Join(string(d), "heads.jsonl") } // signed log heads received from other Regions
-func (d NodeDir) Admin() string    { return filepath.Join(string(d), "admin.json") }
-func (d NodeDir) PID() string      { return filepath.Join(string(d), "pid") }
-func (d NodeDir) Exit() string     { return filepath.Join(string(d), "exit.json") }
+
+// Signed log heads received from other Regions.
+func (d NodeDir) Heads() string { return filepath.Join(string(d), "heads.jsonl") }
+func (d NodeDir) Admin() string { return filepath.Join(string(d), "admin.json") }
+func (d NodeDir) PID() string   { return filepath.Join(string(d), "pid") }
+func (d NodeDir) Exit() string  { return filepath.Join(string(d), "exit.json") }
 
 // Unseal returns the path of the named pipe on which a node receives the passphrase or PIN that
 // decrypts its root key.

@@ -21,5 +21,5 @@ func (d Dir) DiskFull() bool {
 	if os.Geteuid() == 0 { // root may use the reserved blocks
 		free = fs.Bfree
 	}
-	return free*uint64(fs.Bsize) < minFreeBytes || fs.Files > 0 && fs.Ffree == 0
+	return free*uint64(fs.Bsize) < minFreeBytes || (fs.Files > 0 && fs.Ffree == 0)
 }

@@ -42,9 +42,11 @@ type Holder struct {
 // Receive applies a message from the leader and reports whether it announces a new log record. If
 // so, the caller must acknowledge it by sending [Holder.Message].
 func (h *Holder) Receive(w LeaderMessage, now time.Duration) (isNew bool) {
-	h.lessee.lastContact, h.echo = now, max(h.echo, w.Stamp)
+	h.lessee.lastContact = now
+	h.echo = max(h.echo, w.Stamp)
 	known := h.known.Load()
-	if isNew = w.Seq > known; isNew {
+	isNew = w.Seq > known
+	if isNew {
 		if w.Change.All || w.Seq > known+1 { // unknown changes block reads of every stripe
 			h.floor.Store(w.Seq)
 		}
@@ -53,7 +55,8 @@ func (h *Holder) Receive(w LeaderMessage, now time.Duration) (isNew bool) {
 		}
 		h.known.Store(w.Seq) // after floor and changed, so that readers see those too
 	}
-	if end, until := int64(w.Sent+w.Left), h.until.Load(); w.Left > 0 && until != ended && end > until {
+	end, until := int64(w.Sent+w.Left), h.until.Load()
+	if w.Left > 0 && until != ended && end > until {
 		h.until.Store(end) // last, so that a reader who sees the lease sees the announcement
 	}
 	return isNew

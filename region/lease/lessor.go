@@ -89,7 +89,9 @@ func (l *Lessor) Receive(s Stream, a NodeMessage, now time.Duration) (w LeaderMe
 		return w, false // unconfirmed or superseded stream
 	}
 	if s.opened > n.stream { // a new stream proves that the old lease was dropped
-		n.stream, n.expiry, n.unackedExpiry = s.opened, 0, 0
+		n.stream = s.opened
+		n.expiry = 0
+		n.unackedExpiry = 0
 	}
 	if !n.joined {
 		n.joined, n.priorContact = true, now-a.Heard
@@ -204,7 +206,8 @@ func (l *Lessor) Ended(id string, now time.Duration) {
 // MembershipWait returns the time until the membership may change. Quorums are guaranteed to
 // intersect only across a single change, so at most one is allowed per lease duration.
 func (l *Lessor) MembershipWait(now time.Duration) (wait time.Duration) {
-	if wait = l.PriorLeaseWait(now); l.membersChanged > 0 {
+	wait = l.PriorLeaseWait(now)
+	if l.membersChanged > 0 {
 		wait = max(wait, l.membersChanged+withDrift(Length)-now)
 	}
 	return wait

@@ -107,21 +107,13 @@ func (sess *Session) receive(limit int, accept func(net.Conn)) error {
 		if err != nil {
 			return err
 		}
-		id, n := binary.BigEndian.Uint32(head), int(binary.BigEndian.Uint32(head[4:]))
-		_, _ = in.Discard(len(head)) // cannot fail: the bytes are buffered
-		sess.mu.Lock()
-		sess.lastReceived = time.Now()
-		s := sess.streams[id]
-		if s == nil && n > 0 && id == sess.lastID+1 && accept != nil {
-			if len(sess.streams) == maxStreams {
-				sess.mu.Unlock()
-				return fmt.Errorf("mux: more than %d streams", maxStreams)
-			}
-			s = &stream{session: sess, notify: make(chan struct{}, 1)}
-			sess.register(s)
-			go accept(s)
+		id := binary.BigEndian.Uint32(head)
+		n := int(binary.BigEndian.Uint32(head[4:])) // the payload's length; zero closes the stream
+		_, _ = in.Discard(len(head))                // cannot fail: the bytes are buffered
+		s, err := sess.streamFor(id, n, accept)
+		if err != nil {
+			return err
 		}
-		sess.mu.Unlock()
 		if s != nil && n == 0 {
 			s.fail(io.EOF)
 		}
@@ -140,6 +132,24 @@ func (sess *Session) receive(limit int, accept func(net.Conn)) error {
 			n -= len(chunk)
 		}
 	}
+}
+
+// streamFor returns the stream that receives a frame of n bytes, or nil if it was closed locally. On
+// a server, the first frame with the next unused ID opens a stream, which is passed to accept.
+func (sess *Session) streamFor(id uint32, n int, accept func(net.Conn)) (*stream, error) {
+	sess.mu.Lock()
+	defer sess.mu.Unlock()
+	sess.lastReceived = time.Now()
+	s := sess.streams[id]
+	if s == nil && n > 0 && id == sess.lastID+1 && accept != nil {
+		if len(sess.streams) == maxStreams {
+			return nil, fmt.Errorf("mux: more than %d streams", maxStreams)
+		}
+		s = &stream{session: sess, notify: make(chan struct{}, 1)}
+		sess.register(s)
+		go accept(s)
+	}
+	return s, nil
 }
 
 // fail closes the connection and ends every stream with the session's first error.
@@ -201,7 +211,8 @@ func (sess *Session) flush() {
 	if cap(out) <= maxIdleBuffer {
 		sess.spare = out
 	}
-	if sess.sending = len(sess.out) > 0; sess.sending {
+	sess.sending = len(sess.out) > 0
+	if sess.sending {
 		go sess.flush() // the caller's frame is sent, so do not block it further
 	}
 }
@@ -213,7 +224,8 @@ func (sess *Session) closeStream(s *stream, waitingSince time.Time) {
 	_, open := sess.streams[s.id]
 	delete(sess.streams, s.id)
 	last := sess.retired && len(sess.streams) == 0
-	dead := sess.isClient && !waitingSince.IsZero() && time.Since(waitingSince) > deadPeerTimeout && sess.lastReceived.Before(waitingSince)
+	timedOut := !waitingSince.IsZero() && time.Since(waitingSince) > deadPeerTimeout
+	dead := sess.isClient && timedOut && sess.lastReceived.Before(waitingSince)
 	sess.mu.Unlock()
 	switch {
 	case dead:

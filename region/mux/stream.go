@@ -65,7 +65,8 @@ func (s *stream) Read(p []byte) (int, error) {
 		if s.read < len(s.in) {
 			n := copy(p, s.in[s.read:])
 			clear(s.in[s.read : s.read+n]) // may contain secrets
-			if s.read += n; s.read == len(s.in) && cap(s.in) > maxIdleBuffer {
+			s.read += n
+			if s.read == len(s.in) && cap(s.in) > maxIdleBuffer {
 				s.in, s.read = nil, 0
 			}
 			s.mu.Unlock()

@@ -153,7 +153,8 @@ func (s *stream) read(b []byte) (n int, err error) {
 		b = b[:min(len(b), limit/chunksPerSecond+1)]
 	}
 	n = copy(b, s.unread)
-	if s.unread = s.unread[n:]; len(s.unread) == 0 {
+	s.unread = s.unread[n:]
+	if len(s.unread) == 0 {
 		s.unread = nil
 	}
 	s.mu.Unlock()

@@ -1,9 +1,10 @@
 // Package nodenet keeps the ports of a single-process cluster's nodes in memory.
 //
 // The nodes keep the addresses in cluster.json, but no operating system port is bound for them unless
-// [Server.OpenPorts] asks for it. The process that runs them uses a [Server] as its network. Other processes, such as CLI commands, use
-// a [Client], which reaches the nodes through a Unix socket in the data directory. Both use TCP for
-// all other addresses, such as those of the gateway and of external key stores.
+// [Server.OpenPorts] asks for it. The process that runs them uses a [Server] as its network. Other
+// processes, such as CLI commands, use a [Client], which reaches the nodes through a Unix socket in
+// the data directory. Both use TCP for all other addresses, such as those of the gateway and of
+// external key stores.
 //
 // On the socket, a client sends a node address and a newline. The server responds with one byte and
 // then relays the connection, or closes it if the node is not listening.

@@ -64,25 +64,37 @@ func listenSocket(path string) (l net.Listener, remove func() error, err error) 
 		return l, func() error { return nil }, nil // Close unlinks the socket
 	}
 	for _, parent := range []string{os.TempDir(), "/tmp"} { // TMPDIR may be too long as well
-		var temp string
-		if temp, err = os.MkdirTemp(parent, "meridian-socket-"); err != nil {
-			continue
+		l, remove, err = listenThroughLink(parent, path)
+		if err == nil {
+			return l, remove, nil
 		}
-		target := filepath.Join(temp, filepath.Base(path))
-		if l, err = net.Listen("unix", target); err == nil {
-			if err = os.Symlink(target, path); err == nil {
-				return l, func() error {
-					if err := os.RemoveAll(temp); err != nil {
-						return err
-					}
-					return os.RemoveAll(path)
-				}, nil
-			}
-			l.Close()
-		}
-		err = errors.Join(err, os.RemoveAll(temp))
 	}
 	return nil, nil, errors.Join(directErr, err)
+}
+
+// listenThroughLink listens on a socket in a new directory under parent, and makes path a symbolic
+// link to it. remove deletes the directory and the link.
+func listenThroughLink(parent, path string) (l net.Listener, remove func() error, err error) {
+	temp, err := os.MkdirTemp(parent, "meridian-socket-")
+	if err != nil {
+		return nil, nil, err
+	}
+	target := filepath.Join(temp, filepath.Base(path))
+	l, err = net.Listen("unix", target)
+	if err != nil {
+		return nil, nil, errors.Join(err, os.RemoveAll(temp))
+	}
+	if err := os.Symlink(target, path); err != nil {
+		l.Close()
+		return nil, nil, errors.Join(err, os.RemoveAll(temp))
+	}
+	remove = func() error {
+		if err := os.RemoveAll(temp); err != nil {
+			return err
+		}
+		return os.RemoveAll(path)
+	}
+	return l, remove, nil
 }
 
 // relay connects a client to the node that it names, until either side closes or ctx is done.
@@ -153,12 +165,15 @@ func (c *Client) DialContext(ctx context.Context, network, addr string) (net.Con
 		conn.Close()
 		return c.TCP.DialContext(ctx, network, addr)
 	}
+	// Name the node, and wait for the one byte that confirms the connection to it.
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	if _, err = io.WriteString(conn, node+"\n"); err == nil {
+	_, err = io.WriteString(conn, node+"\n")
+	if err == nil {
 		_, err = io.ReadFull(conn, make([]byte, 1))
 	}
+	canceled := !stop()
 	switch {
-	case !stop():
+	case canceled:
 		err = ctx.Err()
 	case err == nil:
 		return conn, nil

@@ -70,7 +70,9 @@ type template struct {
 type placeholder struct{ at, name int }
 
 // identifierRE matches account, key, grant and key material IDs and alias names in text form.
-var identifierRE = regexp.MustCompile(`0{12}|mrk-[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{64}|crowd/\d{9}`)
+var identifierRE = regexp.MustCompile(
+	`0{12}|mrk-[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{64}|crowd/\d{9}`,
+)
 
 // capture saves a log entry as a template for cloning keys, unless the set of templates is already
 // complete.
@@ -202,11 +204,17 @@ func (c *LargeRegion) material(wrapped *keyengine.MaterialsWrapped, names [][]by
 	m := wrapped.Materials[0]
 	s := eventlog.Secret{ID: [32]byte(named(m.ID[:])), Leaf: binary.BigEndian.Uint64(named(leafBytes(m.Leaf))[1:])}
 	secret, err := primitive.ReadMaterial(rand.Reader, 32)
-	if err == nil {
-		s.Wrapped, err = c.config.Ring.Wrap(rand.Reader, s.Leaf, keyring.Binding{
-			Partition: c.config.Place.Partition, Account: string(named([]byte(wrapped.Account))), KeyID: string(named([]byte(wrapped.KeyID))), ID: s.ID, Spec: keyspec.SymmetricDefault,
-		}, secret)
+	if err != nil {
+		c.t.Fatal(err)
 	}
+	binding := keyring.Binding{
+		Partition: c.config.Place.Partition,
+		Account:   string(named([]byte(wrapped.Account))),
+		KeyID:     string(named([]byte(wrapped.KeyID))),
+		ID:        s.ID,
+		Spec:      keyspec.SymmetricDefault,
+	}
+	s.Wrapped, err = c.config.Ring.Wrap(rand.Reader, s.Leaf, binding, secret)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -69,8 +69,18 @@ func (c *LargeRegion) Open() {
 	}
 	c.Store = store
 	c.region = region.NewManual(region.Config{
-		Place: c.config.Place, Regions: c.config.Regions, Node: c.config.Place.Region + "/1", Nodes: 1, Store: keystore.Reads{Store: c.Store},
-		Log: directLog{owner: c}, Ring: c.config.Ring, Primitives: builtin.Set(), Random: rand.Reader, Wall: func() time.Time { return c.now },
+		Place:      c.config.Place,
+		Regions:    c.config.Regions,
+		Node:       c.config.Place.Region + "/1",
+		Nodes:      1,
+		Store:      keystore.Reads{Store: c.Store},
+		Log:        directLog{owner: c},
+		Ring:       c.config.Ring,
+		Primitives: builtin.Set(),
+		Random:     rand.Reader,
+		Wall: func() time.Time {
+			return c.now
+		},
 		Able:   func(context.Context) (uint32, error) { return keyengine.FeatureLevel, nil },
 		Logger: slog.New(slog.DiscardHandler),
 	}, func() bool { return false })
@@ -101,8 +111,12 @@ func (c *LargeRegion) Mark() []byte {
 // StoreConfig returns the configuration for a store of this Region in dir.
 func (c *LargeRegion) StoreConfig(dir string) keystore.Config {
 	return keystore.Config{
-		Dir: dir, ClusterID: c.config.Ring.ClusterID(), Region: c.config.Place.Region, Domain: region.Domain{Place: c.config.Place},
-		Fatal: func(err error) { panic(err) }, MemTableBytes: c.config.MemTableBytes,
+		Dir:           dir,
+		ClusterID:     c.config.Ring.ClusterID(),
+		Region:        c.config.Place.Region,
+		Domain:        region.Domain{Place: c.config.Place},
+		Fatal:         func(err error) { panic(err) },
+		MemTableBytes: c.config.MemTableBytes,
 	}
 }
 
@@ -110,17 +124,21 @@ func (c *LargeRegion) StoreConfig(dir string) keystore.Config {
 // keys per second, so that deduplication entries expire as they would in a busy Region.
 func (c *LargeRegion) createKey() {
 	i := c.Keys
-	c.Keys, c.now = i+1, c.now.Add(keyInterval)
+	c.Keys++
+	c.now = c.now.Add(keyInterval)
+	const createKey = `{"Description": "key %d of a crowd", "MultiRegion": %t, ` +
+		`"Tags": [{"TagKey": "team", "TagValue": "t%d"}]}`
 	var id string
 	c.costs.Creating = append(c.costs.Creating, measure(func() {
-		out := c.call("CreateKey", fmt.Sprintf(`{"Description": "key %d of a crowd", "MultiRegion": %t, "Tags": [{"TagKey": "team", "TagValue": "t%d"}]}`, i, i%2 == 1, i%100))
+		out := c.call("CreateKey", fmt.Sprintf(createKey, i, i%2 == 1, i%100))
 		id = *out.(*kmsapi.CreateKeyResponse).KeyMetadata.KeyId
 	}))
 	if i%2 == 0 {
 		c.call("CreateAlias", fmt.Sprintf(`{"AliasName": "alias/crowd/%09d", "TargetKeyId": %q}`, i, id))
 	}
 	if i%10 == 0 {
-		c.call("CreateGrant", fmt.Sprintf(`{"KeyId": %q, "GranteePrincipal": "arn:aws:iam::%s:root", "Operations": ["Decrypt"]}`, id, Account(0)))
+		const createGrant = `{"KeyId": %q, "GranteePrincipal": "arn:aws:iam::%s:root", "Operations": ["Decrypt"]}`
+		c.call("CreateGrant", fmt.Sprintf(createGrant, id, Account(0)))
 	}
 }
 
@@ -134,7 +152,11 @@ func (c *LargeRegion) call(operation, body string) any {
 	}
 	out, err := c.region.Dispatch(c.t.Context(), op, &kmsapi.Call{
 		RequestID: fmt.Sprintf("%s-%d", operation, c.Keys),
-		Caller:    kmsapi.Principal{Account: Account(0), ARN: "arn:aws:iam::" + Account(0) + ":root", AccessKeyID: "test"},
+		Caller: kmsapi.Principal{
+			Account:     Account(0),
+			ARN:         "arn:aws:iam::" + Account(0) + ":root",
+			AccessKeyID: "test",
+		},
 	}, in)
 	if err != nil {
 		c.t.Fatalf("%s %s: %v", operation, body, err)
@@ -193,7 +215,8 @@ func (c *LargeRegion) apply(data ...[]byte) (seq uint64) {
 		entries[i] = eventlog.Entry{Index: c.index, Term: c.term, Data: data[i]}
 	}
 	for _, r := range c.Store.Apply(entries) {
-		if seq = r.Seq; r.Err != nil {
+		seq = r.Seq
+		if r.Err != nil {
 			c.t.Fatal(r.Err)
 		}
 	}

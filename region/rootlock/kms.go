@@ -98,7 +98,8 @@ func (r *kmsProvider) open(ctx context.Context, _ Secrets) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := client.Decrypt(ctx, &kms.DecryptInput{KeyId: &r.Key, CiphertextBlob: r.Blob, EncryptionContext: r.context()})
+	in := &kms.DecryptInput{KeyId: &r.Key, CiphertextBlob: r.Blob, EncryptionContext: r.context()}
+	out, err := client.Decrypt(ctx, in)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/miekg/pkcs11"
 )
@@ -29,52 +30,61 @@ func (t *token) parse(text string) error {
 	if err != nil {
 		return err
 	}
-	if t.Module, t.Token = given["module"], given["token"]; t.Module == "" || t.Token == "" {
+	t.Module, t.Token = given["module"], given["token"]
+	if t.Module == "" || t.Token == "" {
 		return errors.New("specify a PKCS#11 token as module=FILE,token=LABEL")
 	}
 	return nil
 }
 
 // use logs in to the token and calls f with its AES key, generating a missing key if create is set.
-func (t *token) use(s Secrets, create bool, f func(*pkcs11.Ctx, pkcs11.SessionHandle, pkcs11.ObjectHandle) error) error {
+func (t *token) use(
+	s Secrets, create bool, f func(*pkcs11.Ctx, pkcs11.SessionHandle, pkcs11.ObjectHandle) error,
+) error {
 	module := pkcs11.New(t.Module)
 	if module == nil {
 		return fmt.Errorf("the library %s cannot be loaded", t.Module)
 	}
 	defer module.Destroy()
-	if err := module.Initialize(); err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_CRYPTOKI_ALREADY_INITIALIZED)) {
+	err := module.Initialize()
+	if err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_CRYPTOKI_ALREADY_INITIALIZED)) {
 		return fmt.Errorf("initialize %s: %w", t.Module, err)
 	}
 	slots, err := module.GetSlotList(true)
 	if err != nil {
 		return fmt.Errorf("list the tokens of %s: %w", t.Module, err)
 	}
-	for _, slot := range slots {
-		if info, err := module.GetTokenInfo(slot); err != nil || info.Label != t.Token {
-			continue
-		}
-		session, err := module.OpenSession(slot, pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
-		if err != nil {
-			return fmt.Errorf("open token %s: %w", t.Token, err)
-		}
-		defer func() { _ = module.CloseSession(session) }()
-		if s.PIN == "" {
-			return fmt.Errorf("%w: set the token's PIN in %s", ErrSecret, PINVariable)
-		}
-		if err := module.Login(session, pkcs11.CKU_USER, s.PIN); err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_USER_ALREADY_LOGGED_IN)) {
-			return fmt.Errorf("log in to token %s: %w", t.Token, err)
-		}
-		key, err := findKey(module, session, create)
-		if err != nil {
-			return fmt.Errorf("token %s: %w", t.Token, err)
-		}
-		return f(module, session, key)
+	i := slices.IndexFunc(slots, func(slot uint) bool {
+		info, err := module.GetTokenInfo(slot)
+		return err == nil && info.Label == t.Token
+	})
+	if i < 0 {
+		return fmt.Errorf("%s has no token %q", t.Module, t.Token)
 	}
-	return fmt.Errorf("%s has no token %q", t.Module, t.Token)
+	session, err := module.OpenSession(slots[i], pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
+	if err != nil {
+		return fmt.Errorf("open token %s: %w", t.Token, err)
+	}
+	defer func() { _ = module.CloseSession(session) }()
+	if s.PIN == "" {
+		return fmt.Errorf("%w: set the token's PIN in %s", ErrSecret, PINVariable)
+	}
+	err = module.Login(session, pkcs11.CKU_USER, s.PIN)
+	if err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_USER_ALREADY_LOGGED_IN)) {
+		return fmt.Errorf("log in to token %s: %w", t.Token, err)
+	}
+	key, err := findKey(module, session, create)
+	if err != nil {
+		return fmt.Errorf("token %s: %w", t.Token, err)
+	}
+	return f(module, session, key)
 }
 
 func findKey(module *pkcs11.Ctx, session pkcs11.SessionHandle, create bool) (pkcs11.ObjectHandle, error) {
-	named := []*pkcs11.Attribute{pkcs11.NewAttribute(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY), pkcs11.NewAttribute(pkcs11.CKA_LABEL, label)}
+	named := []*pkcs11.Attribute{
+		pkcs11.NewAttribute(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY),
+		pkcs11.NewAttribute(pkcs11.CKA_LABEL, label),
+	}
 	if err := module.FindObjectsInit(session, named); err != nil {
 		return 0, err
 	}
@@ -88,10 +98,12 @@ func findKey(module *pkcs11.Ctx, session pkcs11.SessionHandle, create bool) (pkc
 	case !create:
 		return 0, fmt.Errorf("key %q not found", label)
 	}
-	return module.GenerateKey(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_KEY_GEN, nil)}, append(named,
+	attributes := append(named,
 		pkcs11.NewAttribute(pkcs11.CKA_VALUE_LEN, keyBytes), pkcs11.NewAttribute(pkcs11.CKA_TOKEN, true),
 		pkcs11.NewAttribute(pkcs11.CKA_SENSITIVE, true), pkcs11.NewAttribute(pkcs11.CKA_EXTRACTABLE, false),
-		pkcs11.NewAttribute(pkcs11.CKA_ENCRYPT, true), pkcs11.NewAttribute(pkcs11.CKA_DECRYPT, true)))
+		pkcs11.NewAttribute(pkcs11.CKA_ENCRYPT, true), pkcs11.NewAttribute(pkcs11.CKA_DECRYPT, true))
+	mechanism := []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_KEY_GEN, nil)}
+	return module.GenerateKey(session, mechanism, attributes)
 }
 
 const (
@@ -137,9 +149,11 @@ func (t *token) open(_ context.Context, s Secrets) (key []byte, err error) {
 	err = t.use(s, false, func(module *pkcs11.Ctx, session pkcs11.SessionHandle, by pkcs11.ObjectHandle) (err error) {
 		p := pkcs11.NewGCMParams(t.IV, nil, 8*tagBytes)
 		defer p.Free()
-		if err = module.DecryptInit(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_GCM, p)}, by); err == nil {
-			key, err = module.Decrypt(session, t.Blob)
+		err = module.DecryptInit(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_GCM, p)}, by)
+		if err != nil {
+			return err
 		}
+		key, err = module.Decrypt(session, t.Blob)
 		return err
 	})
 	return key, err

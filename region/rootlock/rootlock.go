@@ -70,7 +70,8 @@ func Check(spec string) error {
 
 func parse(spec string) (kind string, k provider, err error) {
 	kind, rest, _ := strings.Cut(spec, ":")
-	if k, err = newProvider(kind); err == nil {
+	k, err = newProvider(kind)
+	if err == nil {
 		err = k.parse(rest)
 	}
 	return kind, k, err
@@ -165,7 +166,8 @@ func settings(text string, known ...string) (map[string]string, error) {
 	for part := range strings.SplitSeq(text, ",") {
 		name, value, _ := strings.Cut(part, "=")
 		if value == "" || !strings.Contains(" "+strings.Join(known, " ")+" ", " "+name+" ") {
-			return nil, fmt.Errorf("invalid option %.80q: want NAME=VALUE, where NAME is one of %s", part, strings.Join(known, ", "))
+			return nil, fmt.Errorf("invalid option %.80q: want NAME=VALUE, where NAME is one of %s",
+				part, strings.Join(known, ", "))
 		}
 		m[name] = value
 	}

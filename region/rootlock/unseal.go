@@ -40,11 +40,7 @@ const (
 // Give or because the external KMS is reachable again. note is the provider metadata stored with
 // the root key.
 func (d Unsealer) Await(ctx context.Context, note string, reason error) (*keyring.Lock, error) {
-	err := d.close()
-	if err == nil {
-		err = syscall.Mkfifo(d.Pipe, 0o600)
-	}
-	if err != nil {
+	if err := d.createPipe(); err != nil {
 		return nil, fmt.Errorf("create the named pipe that receives the unseal passphrase: %w", err)
 	}
 	defer func() { _ = d.close() }()
@@ -53,7 +49,9 @@ func (d Unsealer) Await(ctx context.Context, note string, reason error) (*keyrin
 		return nil, err
 	}
 	defer pipe.Close()
-	defer context.AfterFunc(ctx, func() { _ = pipe.SetReadDeadline(time.Unix(1, 0)) })()
+	stop := context.AfterFunc(ctx, func() { _ = pipe.SetReadDeadline(time.Unix(1, 0)) }) // interrupts the read below
+	defer stop()
+	usesKMS := strings.HasPrefix(note, `{"kms"`) // a KMS needs no secret, so it is retried after every timeout
 	reader := bufio.NewReaderSize(pipe, maxSecrets)
 	for attempt := 1; ; attempt++ {
 		if err := d.writeStatus(Sealed{PID: os.Getpid(), Attempt: attempt, Reason: reason.Error()}); err != nil {
@@ -69,7 +67,7 @@ func (d Unsealer) Await(ctx context.Context, note string, reason error) (*keyrin
 			err = json.Unmarshal(line, &secrets)
 			clear(line)
 		}
-		if err != nil && !strings.HasPrefix(note, `{"kms"`) {
+		if err != nil && !usesKMS {
 			attempt-- // no new secrets arrived, so this is not an attempt
 			continue
 		}
@@ -81,15 +79,23 @@ func (d Unsealer) Await(ctx context.Context, note string, reason error) (*keyrin
 	}
 }
 
+// createPipe creates the named pipe, replacing any that an earlier process left behind.
+func (d Unsealer) createPipe() error {
+	if err := d.close(); err != nil {
+		return err
+	}
+	return syscall.Mkfifo(d.Pipe, 0o600)
+}
+
 func (d Unsealer) writeStatus(s Sealed) error {
 	text, err := json.Marshal(s)
-	if err == nil {
-		err = os.WriteFile(d.State+".new", text, 0o600)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = os.Rename(d.State+".new", d.State)
+	if err := os.WriteFile(d.State+".new", text, 0o600); err != nil {
+		return err
 	}
-	return err
+	return os.Rename(d.State+".new", d.State)
 }
 
 func (d Unsealer) close() (err error) {

@@ -38,7 +38,8 @@ func Folder(parent, prefix string) (path string, remove func() error, err error)
 // closed, [Sweep] may delete it.
 func File(parent, prefix string) (f *os.File, err error) {
 	for err = Sweep(parent, prefix); err == nil; {
-		if f, err = os.CreateTemp(parent, prefix); err != nil || !lostRace(lock(f)) {
+		f, err = os.CreateTemp(parent, prefix)
+		if err != nil || !lostRace(lock(f)) {
 			return f, err
 		}
 		f.Close()

@@ -19,13 +19,26 @@ type Development struct {
 func DevelopmentKeys(c *layout.Cluster, d *identity.Directory) Development {
 	switch open := c.Open(); {
 	case !d.Development(c.KeepsDevelopmentKeys()):
-		return Development{Why: "the active identity file defines its own access keys or disables this one; set `developmentKeys: true` in the file to enable it"}
+		return Development{
+			Why: "the active identity file defines its own access keys or disables this one; set `developmentKeys: " +
+				"true` in the file to enable it",
+		}
 	case open && !c.PublicCredentials:
-		return Development{Why: "the cluster is reachable from other machines and this key's secret is public; pass `--public-credentials` to enable it anyway"}
+		return Development{
+			Why: "the cluster is reachable from other machines and this key's secret is public; " +
+				"pass `--public-credentials` to enable it anyway",
+		}
 	case open:
-		return Development{Work: true, Why: "the cluster is reachable from other machines and this key's secret is public"}
+		return Development{
+			Work: true,
+			Why:  "the cluster is reachable from other machines and this key's secret is public",
+		}
 	case !d.Development(false):
-		return Development{Work: true, Why: "the active identity file defines its own access keys, because the cluster was created by a release that allowed both; set `developmentKeys: false` in the file to disable it"}
+		return Development{
+			Work: true,
+			Why: "the active identity file defines its own access keys, because the cluster was created by a " +
+				"release that allowed both; set `developmentKeys: false` in the file to disable it",
+		}
 	}
 	return Development{Work: true}
 }

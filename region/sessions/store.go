@@ -119,7 +119,9 @@ func (k *Store) Reload() error {
 	defer k.mu.Unlock()
 	k.seen = stampOf(k.config.File)
 	next, err := k.read(k.config.File)
-	if current := k.current.Load(); err == nil && next.directory == nil && current != nil && current.directory != nil {
+	current := k.current.Load()
+	hadFile := current != nil && current.directory != nil
+	if err == nil && next.directory == nil && hadFile {
 		err = errors.New("the file was removed; restore it, or restart the node to run without one")
 	}
 	if err != nil {
@@ -145,8 +147,8 @@ func (k *Store) saveLastValid(text []byte) error {
 		}
 		return nil
 	}
-	if existing, err := os.ReadFile(path); err == nil && bytes.Equal(existing, text) { // another node has already saved it
-		return nil
+	if existing, err := os.ReadFile(path); err == nil && bytes.Equal(existing, text) {
+		return nil // another node has already saved it
 	}
 	return layout.WriteText(path, text, 0o600)
 }
@@ -159,7 +161,9 @@ func (k *Store) activate(next *snapshot) {
 		k.config.Logger.Warn("the access key " + sigv4.DevelopmentAccessKeyID + " works, although " + dev.Why)
 	}
 	if !dev.Work { // anyone who could reach the endpoint was able to create a mirrored key
-		maps.DeleteFunc(next.keys, func(_ string, c identity.Credential) bool { return next.directory.Mirrored(c.Caller.Who.Account) })
+		maps.DeleteFunc(next.keys, func(_ string, c identity.Credential) bool {
+			return next.directory.Mirrored(c.Caller.Who.Account)
+		})
 	}
 	k.current.Store(next)
 }

@@ -41,7 +41,9 @@ func (a *authorization) read(r *http.Request) *kmsapi.Error {
 	case !once || len(header) > maxAuthorization:
 		return incomplete("Authorization header must be sent once and be no longer than %d bytes.", maxAuthorization)
 	case header != "" && query != nil:
-		return incomplete("The request is signed in its query and in an Authorization header; only one of them is allowed.")
+		return incomplete(
+			"The request is signed in its query and in an Authorization header; only one of them is allowed.",
+		)
 	case query != nil:
 		return a.readPresigned(r, query)
 	case header == "":
@@ -73,22 +75,26 @@ func (a *authorization) readHeader(r *http.Request, header string) *kmsapi.Error
 		date, once = single(r, dateHeader)
 	}
 	if date == "" || !once {
-		missing = append(missing, "Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' header.")
+		missing = append(missing,
+			"Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' header.")
 	}
 	if len(missing) > 0 {
 		return incomplete("%s", strings.Join(missing, " "))
 	}
-	a.signature = parameters[1]
-	if a.payload, once = single(r, "X-Amz-Content-Sha256"); !once {
+	credential, signature, signedHeaders := parameters[0], parameters[1], parameters[2]
+	a.signature = signature
+	a.payload, once = single(r, "X-Amz-Content-Sha256")
+	if !once {
 		return mismatchedPayload()
 	}
-	if a.token, once = single(r, "X-Amz-Security-Token"); !once {
+	a.token, once = single(r, "X-Amz-Security-Token")
+	if !once {
 		return unrecognized()
 	}
-	if apiErr := a.readCredential(parameters[0]); apiErr != nil {
+	if apiErr := a.readCredential(credential); apiErr != nil {
 		return apiErr
 	}
-	if apiErr := a.readSignedHeaders(parameters[2], r, dateHeader); apiErr != nil {
+	if apiErr := a.readSignedHeaders(signedHeaders, r, dateHeader); apiErr != nil {
 		return apiErr
 	}
 	return a.readDate(date)
@@ -105,10 +111,11 @@ func readParameters(list string) (values [len(parameterNames)]string, _ *kmsapi.
 		pair = strings.Trim(pair, " \t")
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok {
-			return values, incomplete("'%s' not a valid key=value pair (missing equal-sign) in Authorization header.", truncate(pair))
+			return values, incomplete("'%s' not a valid key=value pair (missing equal-sign) in Authorization header.",
+				truncate(pair))
 		}
 		i := slices.Index(parameterNames[:], name)
-		if i >= 0 && seen[i] || others[name] {
+		if (i >= 0 && seen[i]) || others[name] {
 			return values, incomplete("Authorization header repeats the '%s' parameter.", truncate(name))
 		}
 		if i >= 0 {
@@ -126,9 +133,16 @@ func readParameters(list string) (values [len(parameterNames)]string, _ *kmsapi.
 func (a *authorization) readCredential(credential string) *kmsapi.Error {
 	parts, ok := splitScope(credential)
 	if !ok {
-		return incomplete("Credential must have exactly 5 slash-delimited elements, e.g. keyid/date/region/service/term, got '%s'.", truncate(credential))
+		return incomplete(
+			"Credential must have exactly 5 slash-delimited elements, e.g. keyid/date/region/service/term, got '%s'.",
+			truncate(credential),
+		)
 	}
-	a.accessKeyID, a.date, a.region, a.service, a.terminator = parts[0], parts[1], parts[2], parts[3], parts[4]
+	a.accessKeyID = parts[0]
+	a.date = parts[1]
+	a.region = parts[2]
+	a.service = parts[3]
+	a.terminator = parts[4]
 	return nil
 }
 
@@ -141,7 +155,7 @@ func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHead
 	}
 	names := slices.AppendSeq(make([]string, 0, 16), strings.SplitSeq(list, ";"))
 	for i, name := range names {
-		if name == "" || name != strings.ToLower(name) || i > 0 && names[i-1] >= name {
+		if name == "" || name != strings.ToLower(name) || (i > 0 && names[i-1] >= name) {
 			return incomplete("SignedHeaders must be in lower case, sorted and without repetition.")
 		}
 	}
@@ -150,12 +164,16 @@ func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHead
 		return slices.ContainsFunc(names, func(lower string) bool { return isHeader(name, lower) })
 	}
 	if !signed("host") {
-		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "'Host' or ':authority' must be a 'SignedHeader' in the AWS Authorization.")
+		return kmsapi.Errorf(kmsapi.InvalidSignatureException,
+			"'Host' or ':authority' must be a 'SignedHeader' in the AWS Authorization.")
 	}
 	for name := range r.Header {
 		const amazon = "x-amz-"
-		if (len(name) >= len(amazon) && isHeader(name[:len(amazon)], amazon) || name == dateHeader) && name != "X-Amz-Content-Sha256" && !signed(name) {
-			return kmsapi.Errorf(kmsapi.InvalidSignatureException, "'%s' must be a 'SignedHeader' in the AWS Authorization.", truncate(name))
+		isAmazon := len(name) >= len(amazon) && isHeader(name[:len(amazon)], amazon)
+		mustBeSigned := (isAmazon || name == dateHeader) && name != "X-Amz-Content-Sha256"
+		if mustBeSigned && !signed(name) {
+			return kmsapi.Errorf(kmsapi.InvalidSignatureException,
+				"'%s' must be a 'SignedHeader' in the AWS Authorization.", truncate(name))
 		}
 	}
 	return nil
@@ -164,7 +182,8 @@ func (a *authorization) readSignedHeaders(list string, r *http.Request, dateHead
 func (a *authorization) readDate(date string) *kmsapi.Error {
 	var err error
 	if d := date; len(d) == len(basicTime) { // time.Parse is several times faster for RFC 3339
-		if a.signedAt, err = time.Parse(time.RFC3339, d[:4]+"-"+d[4:6]+"-"+d[6:11]+":"+d[11:13]+":"+d[13:]); err == nil {
+		a.signedAt, err = time.Parse(time.RFC3339, d[:4]+"-"+d[4:6]+"-"+d[6:11]+":"+d[11:13]+":"+d[13:])
+		if err == nil {
 			a.stamp = date
 			return nil
 		}

@@ -92,7 +92,8 @@ func encode(c *bytes.Buffer, s string, keepSlash bool) {
 	const digits = "0123456789ABCDEF"
 	for i := range len(s) {
 		switch b := s[i]; {
-		case 'a' <= b && b <= 'z', 'A' <= b && b <= 'Z', '0' <= b && b <= '9', b == '-', b == '_', b == '.', b == '~', b == '/' && keepSlash:
+		case 'a' <= b && b <= 'z', 'A' <= b && b <= 'Z', '0' <= b && b <= '9',
+			b == '-', b == '_', b == '.', b == '~', b == '/' && keepSlash:
 			c.WriteByte(b)
 		default:
 			c.WriteByte('%')

@@ -58,7 +58,8 @@ func readQuery(raw string) (query, *kmsapi.Error) {
 // readPresigned parses the SigV4 parameters of a presigned request.
 func (a *authorization) readPresigned(r *http.Request, q query) *kmsapi.Error {
 	var missing []string
-	for _, name := range []string{"X-Amz-Algorithm", "X-Amz-Credential", signatureParameter, "X-Amz-SignedHeaders", "X-Amz-Date"} {
+	required := []string{"X-Amz-Algorithm", "X-Amz-Credential", signatureParameter, "X-Amz-SignedHeaders", "X-Amz-Date"}
+	for _, name := range required {
 		if q[name] == "" {
 			missing = append(missing, "AWS query-string parameters must include '"+name+"'.")
 		}
@@ -69,16 +70,23 @@ func (a *authorization) readPresigned(r *http.Request, q query) *kmsapi.Error {
 	if q["X-Amz-Algorithm"] != algorithm {
 		return incomplete("Unsupported AWS 'algorithm': '%s'.", truncate(q["X-Amz-Algorithm"]))
 	}
-	*a = authorization{presigned: true, signature: q[signatureParameter], token: q["X-Amz-Security-Token"], payload: q["X-Amz-Content-Sha256"]}
+	*a = authorization{
+		presigned: true,
+		signature: q[signatureParameter],
+		token:     q["X-Amz-Security-Token"],
+		payload:   q["X-Amz-Content-Sha256"],
+	}
 	// Reject parameters that also appear as headers, such as two conflicting X-Amz-Date values.
 	for name := range q {
 		if _, duplicated := r.Header[http.CanonicalHeaderKey(name)]; duplicated {
 			return incomplete("'%s' is in the query string and among the headers.", truncate(name))
 		}
 	}
-	if announced, once := single(r, "X-Amz-Content-Sha256"); !once {
+	announced, once := single(r, "X-Amz-Content-Sha256")
+	if !once {
 		return mismatchedPayload()
-	} else if announced != "" {
+	}
+	if announced != "" {
 		a.payload = announced
 	}
 	if apiErr := a.readCredential(q["X-Amz-Credential"]); apiErr != nil {

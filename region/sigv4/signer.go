@@ -29,11 +29,17 @@ func (s *Signer) Sign(r *http.Request, body []byte, now time.Time) {
 	}
 	slices.Sort(names)
 	a := &authorization{
-		accessKeyID: s.AccessKeyID, date: stamp[:len("20060102")], region: s.Region, service: s.Service, terminator: terminator,
-		signedHeaders: strings.Join(names, ";"), stamp: stamp,
+		accessKeyID:   s.AccessKeyID,
+		date:          stamp[:len("20060102")],
+		region:        s.Region,
+		service:       s.Service,
+		terminator:    terminator,
+		signedHeaders: strings.Join(names, ";"),
+		stamp:         stamp,
 	}
 	key := s.keys.get(signingScope{secret: s.Secret, date: a.date, region: a.region, service: a.service})
 	signature := sign(key, r, a, hexOf(sha256.Sum256(body)))
-	r.Header.Set("Authorization", algorithm+" Credential="+a.accessKeyID+"/"+a.date+"/"+a.region+"/"+a.service+"/"+a.terminator+
+	r.Header.Set("Authorization", algorithm+
+		" Credential="+a.accessKeyID+"/"+a.date+"/"+a.region+"/"+a.service+"/"+a.terminator+
 		", SignedHeaders="+a.signedHeaders+", Signature="+string(signature))
 }

@@ -105,7 +105,9 @@ func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Error) 
 	}
 	key := v.keys.get(signingScope{secret: credential.Secret, date: a.date, region: a.region, service: v.service()})
 	if !hmac.Equal(sign(key, r, a, payload), []byte(a.signature)) {
-		return Signed{}, kmsapi.Errorf(kmsapi.InvalidSignatureException, "The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and signing method. Consult the service documentation for details.")
+		return Signed{}, kmsapi.Errorf(kmsapi.InvalidSignatureException,
+			"The request signature we calculated does not match the signature you provided. Check your AWS Secret "+
+				"Access Key and signing method. Consult the service documentation for details.")
 	}
 	if !a.presigned {
 		signed.Signature, signed.At = a.signature, a.signedAt
@@ -133,7 +135,13 @@ var rootURL = &url.URL{Path: "/"}
 
 // VerifyCall is like Verify for a raw "POST /" request, such as one forwarded by another node.
 func (v *Verifier) VerifyCall(raw kmsapi.Raw) (Signed, *kmsapi.Error) {
-	r := http.Request{Method: http.MethodPost, URL: rootURL, Host: raw.Host, Header: raw.Header, ContentLength: int64(len(raw.Body))}
+	r := http.Request{
+		Method:        http.MethodPost,
+		URL:           rootURL,
+		Host:          raw.Host,
+		Header:        raw.Header,
+		ContentLength: int64(len(raw.Body)),
+	}
 	if raw.Query != "" {
 		r.URL = &url.URL{Path: "/", RawQuery: raw.Query}
 	}
@@ -152,9 +160,11 @@ func (v *Verifier) checkScope(a *authorization) *kmsapi.Error {
 	case !v.Regions(a.region):
 		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Credential should be scoped to a valid region.")
 	case a.service != v.service():
-		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Credential should be scoped to correct service: '%s'.", v.service())
+		return kmsapi.Errorf(kmsapi.InvalidSignatureException,
+			"Credential should be scoped to correct service: '%s'.", v.service())
 	case a.terminator != terminator:
-		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Credential should be scoped with a valid terminator: '%s'.", terminator)
+		return kmsapi.Errorf(kmsapi.InvalidSignatureException,
+			"Credential should be scoped with a valid terminator: '%s'.", terminator)
 	}
 	return nil
 }
@@ -163,7 +173,8 @@ func (v *Verifier) credential(a *authorization, now time.Time) (Credential, *kms
 	c, err := v.Credentials(a.accessKeyID, a.token, now)
 	switch {
 	case errors.Is(err, ErrExpired):
-		return Credential{}, kmsapi.Errorf(kmsapi.ExpiredTokenException, "The security token included in the request is expired")
+		return Credential{}, kmsapi.Errorf(kmsapi.ExpiredTokenException,
+			"The security token included in the request is expired")
 	case err != nil:
 		return Credential{}, unrecognized()
 	}
@@ -183,11 +194,16 @@ func (a *authorization) checkDate(now time.Time) *kmsapi.Error {
 	oldest, newest := now.Add(-window), now.Add(Skew)
 	switch {
 	case a.signedAt.Before(oldest.Truncate(time.Second)):
-		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Signature expired: %s is now earlier than %s (%s - %s)", a.stamp, oldest.Format(basicTime), now.Format(basicTime), formatWindow(window))
+		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Signature expired: %s is now earlier than %s (%s - %s)",
+			a.stamp, oldest.Format(basicTime), now.Format(basicTime), formatWindow(window))
 	case a.signedAt.After(newest):
-		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Signature not yet current: %s is still later than %s (%s + 5 min.)", a.stamp, newest.Format(basicTime), now.Format(basicTime))
+		return kmsapi.Errorf(kmsapi.InvalidSignatureException,
+			"Signature not yet current: %s is still later than %s (%s + 5 min.)",
+			a.stamp, newest.Format(basicTime), now.Format(basicTime))
 	case a.date != a.stamp[:8]:
-		return kmsapi.Errorf(kmsapi.InvalidSignatureException, "Date in Credential scope does not match YYYYMMDD from ISO-8601 version of date from HTTP: '%s' != '%s', from '%s'.", truncate(a.date), a.stamp[:8], a.stamp)
+		return kmsapi.Errorf(kmsapi.InvalidSignatureException,
+			"Date in Credential scope does not match YYYYMMDD from ISO-8601 version of date from HTTP: "+
+				"'%s' != '%s', from '%s'.", truncate(a.date), a.stamp[:8], a.stamp)
 	}
 	return nil
 }
@@ -213,5 +229,6 @@ func (a *authorization) checkPayload(payload string) *kmsapi.Error {
 }
 
 func mismatchedPayload() *kmsapi.Error {
-	return kmsapi.Errorf(kmsapi.InvalidSignatureException, "The provided 'x-amz-content-sha256' header does not match what was computed.")
+	return kmsapi.Errorf(kmsapi.InvalidSignatureException,
+		"The provided 'x-amz-content-sha256' header does not match what was computed.")
 }

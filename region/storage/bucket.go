@@ -85,7 +85,9 @@ func openBucket(ctx context.Context, name, prefix string) (*bucket, error) {
 		o.APIOptions = append(o.APIOptions, unsignedEncoding)
 	})
 	if region == "" {
-		return nil, fmt.Errorf("no Region for %s%s: set AWS_REGION, or AWS_ENDPOINT_URL_S3 for other S3-compatible storage", scheme, name)
+		return nil, fmt.Errorf(
+			"no Region for %s%s: set AWS_REGION, or AWS_ENDPOINT_URL_S3 for other S3-compatible storage", scheme, name,
+		)
 	}
 	return &bucket{Client: client, name: name, prefix: prefix}, nil
 }
@@ -103,7 +105,9 @@ func requiresVirtualHost(endpoint string) bool {
 func unsignedEncoding(stack *middleware.Stack) error {
 	const header, signing = "Accept-Encoding", "Signing"
 	set := func(name, value string) middleware.FinalizeMiddleware {
-		return middleware.FinalizeMiddlewareFunc(name, func(ctx context.Context, in middleware.FinalizeInput, next middleware.FinalizeHandler) (middleware.FinalizeOutput, middleware.Metadata, error) {
+		finalize := func(
+			ctx context.Context, in middleware.FinalizeInput, next middleware.FinalizeHandler,
+		) (middleware.FinalizeOutput, middleware.Metadata, error) {
 			if r, ok := in.Request.(*smithyhttp.Request); ok {
 				r.Header.Del(header)
 				if value != "" {
@@ -111,11 +115,13 @@ func unsignedEncoding(stack *middleware.Stack) error {
 				}
 			}
 			return next.HandleFinalize(ctx, in)
-		})
+		}
+		return middleware.FinalizeMiddlewareFunc(name, finalize)
 	}
 	return errors.Join(
 		stack.Finalize.Insert(set("without "+header, ""), signing, middleware.Before),
-		stack.Finalize.Insert(set("with "+header, "identity"), signing, middleware.After), // prevents transparent gzip decompression
+		// Prevents transparent gzip decompression.
+		stack.Finalize.Insert(set("with "+header, "identity"), signing, middleware.After),
 	)
 }
 
@@ -136,19 +142,20 @@ func (b *bucket) Put(ctx context.Context, name string, r io.Reader) error {
 	if err == nil {
 		return nil
 	}
-	if own := (readError{}); errors.As(err, &own) {
+	if own, ok := errors.AsType[readError](err); ok {
 		return own.error
 	}
 	// The upload may have succeeded with its response lost, so check whether the object is ours.
 	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if found, e := b.head(cleanupCtx, name); e == nil {
-		if found.Metadata[uploadIDKey] == u.id {
-			return nil
-		}
+	found, headErr := b.head(cleanupCtx, name)
+	switch {
+	case headErr != nil:
+		return b.explain("store", name, err)
+	case found.Metadata[uploadIDKey] != u.id:
 		return b.exists(name)
 	}
-	return b.explain("store", name, err)
+	return nil
 }
 
 func (b *bucket) head(ctx context.Context, name string) (*s3.HeadObjectOutput, error) {
@@ -176,10 +183,12 @@ func (b *bucket) explain(op, name string, err error) error {
 		return nil
 	}
 	var api smithy.APIError
-	switch status := (interface{ HTTPStatusCode() int })(nil); {
+	var status interface{ HTTPStatusCode() int }
+	switch {
 	case errors.As(err, &api) && (api.ErrorCode() == "NoSuchKey" || api.ErrorCode() == "NotFound"):
 		err = fs.ErrNotExist
-	case errors.As(err, &status) && status.HTTPStatusCode() == http.StatusForbidden: // some 403 responses carry no details
+	// Some 403 responses carry no details.
+	case errors.As(err, &status) && status.HTTPStatusCode() == http.StatusForbidden:
 		key, _ := b.Options().Credentials.Retrieve(context.Background()) // cached by the SDK
 		err = fmt.Errorf("access key %.40q lacks permission, or its secret is wrong: %w", key.AccessKeyID, err)
 	}
@@ -207,7 +216,12 @@ func (u *upload) run(ctx context.Context, r io.Reader) error {
 	}
 	return ifNew(func(none *string) error {
 		_, err := u.PutObject(ctx, &s3.PutObjectInput{
-			Bucket: &u.name, Key: u.key, Body: bytes.NewReader(part), ContentMD5: sum(part), IfNoneMatch: none, Metadata: map[string]string{uploadIDKey: u.id},
+			Bucket:      &u.name,
+			Key:         u.key,
+			Body:        bytes.NewReader(part),
+			ContentMD5:  sum(part),
+			IfNoneMatch: none,
+			Metadata:    map[string]string{uploadIDKey: u.id},
 		})
 		return err
 	})
@@ -215,25 +229,33 @@ func (u *upload) run(ctx context.Context, r io.Reader) error {
 
 // parts performs a multipart upload. The object is invisible until the upload completes.
 func (u *upload) parts(ctx context.Context, part []byte, buf *bytes.Buffer, r io.Reader) (err error) {
-	created, err := u.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &u.name, Key: u.key, Metadata: map[string]string{uploadIDKey: u.id}})
+	created, err := u.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
+		Bucket:   &u.name,
+		Key:      u.key,
+		Metadata: map[string]string{uploadIDKey: u.id},
+	})
 	if err != nil {
 		return err
 	}
 	defer func() {
-		if err != nil { // abort, or the uploaded parts are billed indefinitely
-			cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
-			defer cancel()
-			_, _ = u.AbortMultipartUpload(cleanupCtx, &s3.AbortMultipartUploadInput{Bucket: &u.name, Key: u.key, UploadId: created.UploadId})
+		if err != nil {
+			u.abort(ctx, created.UploadId)
 		}
 	}()
 	var done []types.CompletedPart
-	for last := false; len(part) > 0; {
+	last := false
+	for len(part) > 0 {
 		n := aws.Int32(int32(len(done) + 1))
 		if *n > maxParts {
 			return fmt.Errorf("file exceeds %d GiB", maxParts*partBytes>>30)
 		}
 		sent, err := u.UploadPart(ctx, &s3.UploadPartInput{
-			Bucket: &u.name, Key: u.key, UploadId: created.UploadId, PartNumber: n, Body: bytes.NewReader(part), ContentMD5: sum(part),
+			Bucket:     &u.name,
+			Key:        u.key,
+			UploadId:   created.UploadId,
+			PartNumber: n,
+			Body:       bytes.NewReader(part),
+			ContentMD5: sum(part),
 		})
 		if err != nil {
 			return err
@@ -248,10 +270,22 @@ func (u *upload) parts(ctx context.Context, part []byte, buf *bytes.Buffer, r io
 	}
 	return ifNew(func(none *string) error {
 		_, err := u.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
-			Bucket: &u.name, Key: u.key, UploadId: created.UploadId, MultipartUpload: &types.CompletedMultipartUpload{Parts: done}, IfNoneMatch: none,
+			Bucket:          &u.name,
+			Key:             u.key,
+			UploadId:        created.UploadId,
+			MultipartUpload: &types.CompletedMultipartUpload{Parts: done},
+			IfNoneMatch:     none,
 		})
 		return err
 	})
+}
+
+// abort cancels a multipart upload, even if ctx is done. Its parts would otherwise be billed
+// indefinitely.
+func (u *upload) abort(ctx context.Context, id *string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	_, _ = u.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &u.name, Key: u.key, UploadId: id})
 }
 
 // readPart reads up to partBytes into buf and reports whether r is exhausted.
@@ -335,7 +369,8 @@ func (b *bucket) Delete(ctx context.Context, name string) error {
 		return err
 	}
 	_, err := b.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b.name, Key: aws.String(b.prefix + name)})
-	if err = b.explain("delete", name, err); errors.Is(err, fs.ErrNotExist) {
+	err = b.explain("delete", name, err)
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return err

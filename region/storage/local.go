@@ -37,10 +37,10 @@ func (d localDir) Put(ctx context.Context, name string, r io.Reader) error {
 	defer temp.Close()
 	defer os.Remove(temp.Name()) // on success, the file remains under its final hard link
 	_, err = io.Copy(temp, r)
-	if err = errors.Join(err, ctx.Err()); err == nil {
-		err = temp.Sync()
+	if err := errors.Join(err, ctx.Err()); err != nil {
+		return err
 	}
-	if err != nil {
+	if err := temp.Sync(); err != nil {
 		return err
 	}
 	if err := os.Link(temp.Name(), d.path(name)); err != nil { // unlike rename, link fails if the target exists
@@ -72,7 +72,7 @@ func (d localDir) List(ctx context.Context, after string) iter.Seq2[File, error]
 				continue
 			}
 			info, err := os.Stat(d.path(e.Name()))
-			if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
+			if errors.Is(err, fs.ErrNotExist) || (err == nil && !info.Mode().IsRegular()) {
 				continue // deleted concurrently, or not a regular file
 			}
 			if err = errors.Join(err, ctx.Err()); err != nil {

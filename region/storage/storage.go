@@ -57,7 +57,8 @@ func Open(ctx context.Context, place string) (Place, error) {
 	if name == "" {
 		return nil, fmt.Errorf("%q has no bucket name: use s3://BUCKET/PREFIX", place)
 	}
-	if prefix = strings.TrimRight(prefix, "/"); prefix != "" {
+	prefix = strings.TrimRight(prefix, "/")
+	if prefix != "" {
 		prefix += "/"
 	}
 	return openBucket(ctx, name, prefix)

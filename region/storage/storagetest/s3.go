@@ -70,8 +70,14 @@ func Start(t *testing.T) *Server {
 	h := httptest.NewServer(s)
 	t.Cleanup(h.Close)
 	s.Env = []string{
-		"AWS_ENDPOINT_URL_S3=" + h.URL, "AWS_ACCESS_KEY_ID=writer", "AWS_SECRET_ACCESS_KEY=secret", "AWS_REGION=", "AWS_DEFAULT_REGION=",
-		"AWS_PROFILE=", "AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null",
+		"AWS_ENDPOINT_URL_S3=" + h.URL,
+		"AWS_ACCESS_KEY_ID=writer",
+		"AWS_SECRET_ACCESS_KEY=secret",
+		"AWS_REGION=",
+		"AWS_DEFAULT_REGION=",
+		"AWS_PROFILE=",
+		"AWS_CONFIG_FILE=/dev/null",
+		"AWS_SHARED_CREDENTIALS_FILE=/dev/null",
 	}
 	return s
 }
@@ -132,13 +138,19 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, "BadDigest")
 		return
 	}
-	if status < 0 {
+	if status < 0 { // execute the request, but respond with an error
 		defer writeError(w, -status, "InternalError")
 		w = httptest.NewRecorder()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if key = strings.TrimPrefix(key, "/"); key == "" {
+	s.serveObject(w, r, strings.TrimPrefix(key, "/"), body)
+}
+
+// serveObject serves an accepted request for the object key, or for the bucket if key is empty. The
+// caller must hold s.mu.
+func (s *Server) serveObject(w http.ResponseWriter, r *http.Request, key string, body []byte) {
+	if key == "" {
 		s.list(w, r)
 		return
 	}
@@ -234,11 +246,13 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 		if !ours || key <= after || strings.Contains(rest, q.Get("delimiter")) {
 			continue
 		}
-		if out.IsTruncated = len(out.Contents) == pageSize; out.IsTruncated {
+		out.IsTruncated = len(out.Contents) == pageSize
+		if out.IsTruncated {
 			out.NextContinuationToken = out.Contents[pageSize-1].Key
 			break
 		}
-		out.Contents = append(out.Contents, content{key, time.Unix(0, 0).UTC().Format(time.RFC3339), len(s.files[key].bytes)})
+		modified := time.Unix(0, 0).UTC().Format(time.RFC3339)
+		out.Contents = append(out.Contents, content{key, modified, len(s.files[key].bytes)})
 	}
 	writeXML(w, out)
 }

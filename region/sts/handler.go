@@ -84,16 +84,18 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if apiErr != nil {
 		apiErr = toSTSError(apiErr)
 	}
-	if outcome.Fault = apiErr; h.config.Observe != nil {
+	outcome.Fault = apiErr
+	if h.config.Observe != nil {
 		h.config.Observe(outcome)
 	}
-	if action := outcome.Operation; apiErr != nil {
-		h.config.Logger.Debug("request rejected", "request", id, "service", Service, "operation", action, "code", apiErr.Code)
+	if apiErr != nil {
+		h.config.Logger.Debug("request rejected",
+			"request", id, "service", Service, "operation", outcome.Operation, "code", apiErr.Code)
 		WriteError(w, id, apiErr)
-	} else {
-		h.config.Logger.Debug("request", "request", id, "service", Service, "operation", action)
-		write(w, id, http.StatusOK, out.envelope(id))
+		return
 	}
+	h.config.Logger.Debug("request", "request", id, "service", Service, "operation", outcome.Operation)
+	write(w, id, http.StatusOK, out.envelope(id))
 }
 
 // sourceIP returns the IP address of the connection's peer.
@@ -107,8 +109,14 @@ func sourceIP(r *http.Request) string {
 
 // execute authenticates and runs a request, filling in outcome as details become known.
 func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out result, apiErr *kmsapi.Error) {
-	if r.Method != http.MethodPost && r.Method != http.MethodGet || r.URL.Path != "/" && r.URL.Path != "" {
-		return nil, &kmsapi.Error{Code: "InvalidAction", Message: "STS requests must use GET or POST with the path /.", Status: http.StatusNotFound}
+	validMethod := r.Method == http.MethodPost || r.Method == http.MethodGet
+	validPath := r.URL.Path == "/" || r.URL.Path == ""
+	if !validMethod || !validPath {
+		return nil, &kmsapi.Error{
+			Code:    "InvalidAction",
+			Message: "STS requests must use GET or POST with the path /.",
+			Status:  http.StatusNotFound,
+		}
 	}
 	p, malformed := readParameters(r, body)
 	if malformed != nil || p.text("Action") != webIdentityAction { // a web identity has no access key
@@ -117,7 +125,8 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 			return nil, apiErr
 		}
 		var ok bool
-		if outcome.Caller, ok = signed.Identity.(*identity.Caller); !ok {
+		outcome.Caller, ok = signed.Identity.(*identity.Caller)
+		if !ok {
 			return nil, internalError()
 		}
 	}
@@ -126,7 +135,8 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 	}
 	caller := outcome.Caller
 	if v := p.text("Version"); v != version {
-		return nil, kmsapi.Errorf("NoSuchVersion", "The requested version (%s) is not valid, it must be %s.", truncate(v), version)
+		return nil, kmsapi.Errorf("NoSuchVersion",
+			"The requested version (%s) is not valid, it must be %s.", truncate(v), version)
 	}
 	outcome.Operation = truncate(p.text("Action"))
 	switch outcome.Operation {
@@ -141,7 +151,8 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 	case "GetFederationToken":
 		out, apiErr = h.getFederationToken(caller, p, outcome)
 	default:
-		apiErr = kmsapi.Errorf("InvalidAction", "Could not find operation %s for version %s", outcome.Operation, version)
+		apiErr = kmsapi.Errorf("InvalidAction",
+			"Could not find operation %s for version %s", outcome.Operation, version)
 		outcome.Operation = ""
 	}
 	if apiErr == nil {
@@ -158,10 +169,12 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 		PolicyARNs: p.list("PolicyArns", "arn"), Transitive: p.list("TransitiveTagKeys", ""),
 	}
 	var apiErr *kmsapi.Error
-	if in.Seconds, apiErr = p.seconds(); apiErr != nil {
+	in.Seconds, apiErr = p.seconds()
+	if apiErr != nil {
 		return nil, apiErr
 	}
-	if in.Tags, apiErr = p.tags(); apiErr != nil {
+	in.Tags, apiErr = p.tags()
+	if apiErr != nil {
 		return nil, apiErr
 	}
 	if apiErr := p.rejectMFA(); apiErr != nil {
@@ -182,7 +195,8 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 	}
 	outcome.Issued = &issued
 	out := &assumeRole{Credentials: revealCredentials(issued), SourceIdentity: session.SourceID}
-	out.AssumedRoleUser.ARN, out.AssumedRoleUser.ID = issued.Caller.Who.ARN, issued.Caller.Who.UserID
+	out.AssumedRoleUser.ARN = issued.Caller.Who.ARN
+	out.AssumedRoleUser.ID = issued.Caller.Who.UserID
 	out.PackedPolicySize = packedPolicySize(session, issued)
 	return out, nil
 }
@@ -199,7 +213,10 @@ func packedPolicySize(s *identity.Session, issued sessions.Issued) *int {
 // requestContext returns the context in which a trust policy is evaluated.
 func (h *Handler) requestContext(now time.Time, sourceIP string) identity.RequestContext {
 	c := identity.RequestContext{
-		Partition: h.config.Partition, Region: h.config.Region, Now: now.UnixMilli(), Context: map[string][]string{"aws:SecureTransport": {"true"}},
+		Partition: h.config.Partition,
+		Region:    h.config.Region,
+		Now:       now.UnixMilli(),
+		Context:   map[string][]string{"aws:SecureTransport": {"true"}},
 	}
 	if sourceIP != "" {
 		c.Context["aws:SourceIp"] = []string{sourceIP}
@@ -228,9 +245,14 @@ func (h *Handler) getSessionToken(caller *identity.Caller, p *parameters, outcom
 // getFederationToken exchanges the long-term key of an IAM or root user for the credentials of a
 // federated user.
 func (h *Handler) getFederationToken(caller *identity.Caller, p *parameters, outcome *Outcome) (result, *kmsapi.Error) {
-	in := identity.AssumeRole{SessionName: p.text("Name"), Policy: p.text("Policy"), PolicyARNs: p.list("PolicyArns", "arn")}
+	in := identity.AssumeRole{
+		SessionName: p.text("Name"),
+		Policy:      p.text("Policy"),
+		PolicyARNs:  p.list("PolicyArns", "arn"),
+	}
 	var apiErr *kmsapi.Error
-	if in.Tags, apiErr = p.tags(); apiErr != nil {
+	in.Tags, apiErr = p.tags()
+	if apiErr != nil {
 		return nil, apiErr
 	}
 	defaultSeconds, apiErr := checkUserSession(caller, p, outcome)
@@ -238,7 +260,8 @@ func (h *Handler) getFederationToken(caller *identity.Caller, p *parameters, out
 		return nil, apiErr
 	}
 	now := h.config.Now()
-	session, apiErr := h.config.Sessions.Directory().GetFederationToken(h.requestContext(now, outcome.SourceIP), caller, in)
+	request := h.requestContext(now, outcome.SourceIP)
+	session, apiErr := h.config.Sessions.Directory().GetFederationToken(request, caller, in)
 	if apiErr != nil {
 		return nil, apiErr
 	}
@@ -247,7 +270,10 @@ func (h *Handler) getFederationToken(caller *identity.Caller, p *parameters, out
 		return nil, apiErr
 	}
 	outcome.Issued = &issued
-	out := &getFederationToken{Credentials: revealCredentials(issued), PackedPolicySize: packedPolicySize(session, issued)}
+	out := &getFederationToken{
+		Credentials:      revealCredentials(issued),
+		PackedPolicySize: packedPolicySize(session, issued),
+	}
 	out.FederatedUser.ARN, out.FederatedUser.ID = issued.Caller.Who.ARN, issued.Caller.Who.UserID
 	return out, nil
 }
@@ -255,12 +281,14 @@ func (h *Handler) getFederationToken(caller *identity.Caller, p *parameters, out
 // checkUserSession checks the caller and the duration of GetSessionToken or GetFederationToken,
 // whose other parameters must have been read. It stores the requested duration in outcome and
 // returns the default one.
-func checkUserSession(caller *identity.Caller, p *parameters, outcome *Outcome) (defaultSeconds int32, apiErr *kmsapi.Error) {
+func checkUserSession(
+	caller *identity.Caller, p *parameters, outcome *Outcome,
+) (defaultSeconds int32, apiErr *kmsapi.Error) {
 	seconds, apiErr := p.seconds()
-	if apiErr == nil {
-		apiErr = p.rejectUnused()
-	}
 	if apiErr != nil {
+		return 0, apiErr
+	}
+	if apiErr := p.rejectUnused(); apiErr != nil {
 		return 0, apiErr
 	}
 	outcome.Seconds = seconds
@@ -274,20 +302,25 @@ func checkUserSession(caller *identity.Caller, p *parameters, outcome *Outcome) 
 		defaultSeconds, maxSeconds = 3600, 3600
 	}
 	if seconds != 0 && (seconds < 900 || seconds > maxSeconds) {
-		return 0, kmsapi.Errorf(identity.ValidationError, "1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: Member must have value between 900 and %d", seconds, maxSeconds)
+		return 0, kmsapi.Errorf(identity.ValidationError,
+			"1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: "+
+				"Member must have value between 900 and %d", seconds, maxSeconds)
 	}
 	return defaultSeconds, nil
 }
 
 // issue creates session credentials valid for seconds, or for defaultSeconds if seconds is 0.
-func (h *Handler) issue(s *identity.Session, now time.Time, seconds, defaultSeconds int32) (sessions.Issued, *kmsapi.Error) {
+func (h *Handler) issue(
+	s *identity.Session, now time.Time, seconds, defaultSeconds int32,
+) (sessions.Issued, *kmsapi.Error) {
 	if seconds == 0 {
 		seconds = defaultSeconds
 	}
 	issued, err := h.config.Sessions.Issue(*s, now, time.Duration(seconds)*time.Second)
 	switch {
 	case errors.Is(err, sessions.ErrTooLarge):
-		return issued, kmsapi.Errorf(identity.PackedPolicyTooLarge, "The session policies and tags together are too long for a session token.")
+		return issued, kmsapi.Errorf(identity.PackedPolicyTooLarge,
+			"The session policies and tags together are too long for a session token.")
 	case err != nil:
 		h.config.Logger.Error("failed to issue session credentials", "err", err)
 		return issued, internalError()
@@ -296,5 +329,9 @@ func (h *Handler) issue(s *identity.Session, now time.Time, seconds, defaultSeco
 }
 
 func internalError() *kmsapi.Error {
-	return &kmsapi.Error{Code: "InternalFailure", Message: "The request processing has failed because of an unknown error, exception or failure.", Status: http.StatusInternalServerError}
+	return &kmsapi.Error{
+		Code:    "InternalFailure",
+		Message: "The request processing has failed because of an unknown error, exception or failure.",
+		Status:  http.StatusInternalServerError,
+	}
 }

@@ -53,7 +53,8 @@ func readParameters(r *http.Request, body []byte) (*parameters, *kmsapi.Error) {
 				continue
 			}
 			if _, repeated := p.values[name]; repeated || len(values) > 1 {
-				return nil, kmsapi.Errorf("MalformedInput", "The parameter %s is specified more than once.", truncate(name))
+				return nil, kmsapi.Errorf("MalformedInput",
+					"The parameter %s is specified more than once.", truncate(name))
 			}
 			p.values[name] = values[0]
 		}
@@ -94,7 +95,9 @@ func (p *parameters) seconds() (int32, *kmsapi.Error) {
 	}
 	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || n < 1 {
-		return 0, kmsapi.Errorf(identity.ValidationError, "1 validation error detected: Value '%s' at 'durationSeconds' failed to satisfy constraint: Member must be a number of seconds", truncate(text))
+		return 0, kmsapi.Errorf(identity.ValidationError,
+			"1 validation error detected: Value '%s' at 'durationSeconds' failed to satisfy constraint: "+
+				"Member must be a number of seconds", truncate(text))
 	}
 	return int32(n), nil
 }
@@ -102,7 +105,8 @@ func (p *parameters) seconds() (int32, *kmsapi.Error) {
 // rejectMFA returns an error if the request has MFA parameters, since MFA is not supported.
 func (p *parameters) rejectMFA() *kmsapi.Error {
 	if p.text("SerialNumber")+p.text("TokenCode") != "" {
-		return kmsapi.Errorf(identity.AccessDenied, "MultiFactorAuthentication failed, unable to validate MFA code: MFA devices are not supported.")
+		return kmsapi.Errorf(identity.AccessDenied,
+			"MultiFactorAuthentication failed, unable to validate MFA code: MFA devices are not supported.")
 	}
 	return nil
 }

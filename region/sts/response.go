@@ -26,7 +26,11 @@ type response[T any] struct {
 
 // newResponse wraps result in an envelope element named after the operation.
 func newResponse[T any](operation, requestID string, result T) any {
-	return response[T]{XMLName: xml.Name{Space: namespace, Local: operation + "Response"}, Result: result, RequestID: requestID}
+	return response[T]{
+		XMLName:   xml.Name{Space: namespace, Local: operation + "Response"},
+		Result:    result,
+		RequestID: requestID,
+	}
 }
 
 type getCallerIdentity struct {

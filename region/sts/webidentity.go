@@ -29,14 +29,20 @@ func (x *assumeRoleWithWebIdentity) envelope(id string) any {
 func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (result, *kmsapi.Error) {
 	if !h.config.Sessions.AcceptsDevelopmentKeys() {
 		return nil, kmsapi.Errorf(identity.AccessDenied,
-			"Meridian does not verify web identity tokens, so it accepts them only where the development access keys work. Run `meridian status` to see why they are disabled.")
+			"Meridian does not verify web identity tokens, so it accepts them only where the development access "+
+				"keys work. Run `meridian status` to see why they are disabled.")
 	}
 	in := identity.AssumeRole{
-		RoleARN: p.text("RoleArn"), SessionName: p.text("RoleSessionName"), Policy: p.text("Policy"), PolicyARNs: p.list("PolicyArns", "arn"),
+		RoleARN:     p.text("RoleArn"),
+		SessionName: p.text("RoleSessionName"),
+		Policy:      p.text("Policy"),
+		PolicyARNs:  p.list("PolicyArns", "arn"),
 	}
-	text, now := p.text("WebIdentityToken"), h.config.Now()
+	text := p.text("WebIdentityToken")
+	now := h.config.Now()
 	var apiErr *kmsapi.Error
-	if in.Seconds, apiErr = p.seconds(); apiErr != nil {
+	in.Seconds, apiErr = p.seconds()
+	if apiErr != nil {
 		return nil, apiErr
 	}
 	if apiErr := p.rejectUnused(); apiErr != nil {
@@ -48,9 +54,12 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 	}
 	caller := token.Caller(h.config.Partition, in.RoleARN)
 	if caller.Who.Account != "" { // an audit record needs an account
-		outcome.Caller, outcome.Role, outcome.Seconds = caller, &in, in.Seconds
+		outcome.Caller = caller
+		outcome.Role = &in
+		outcome.Seconds = in.Seconds
 	}
-	session, apiErr := h.config.Sessions.Directory().AssumeRoleWithWebIdentity(h.requestContext(now, outcome.SourceIP), token, in)
+	request := h.requestContext(now, outcome.SourceIP)
+	session, apiErr := h.config.Sessions.Directory().AssumeRoleWithWebIdentity(request, token, in)
 	if apiErr != nil {
 		return nil, apiErr
 	}
@@ -60,7 +69,11 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 	}
 	outcome.Issued = &issued
 	return &assumeRoleWithWebIdentity{
-		Subject: token.Subject, Audience: token.Audience, Provider: caller.Who.Provider,
-		AssumedRoleARN: issued.Caller.Who.ARN, AssumedRoleID: issued.Caller.Who.UserID, Credentials: revealCredentials(issued),
+		Subject:        token.Subject,
+		Audience:       token.Audience,
+		Provider:       caller.Who.Provider,
+		AssumedRoleARN: issued.Caller.Who.ARN,
+		AssumedRoleID:  issued.Caller.Who.UserID,
+		Credentials:    revealCredentials(issued),
 	}, nil
 }

@@ -78,7 +78,8 @@ func (l *Limiter) admit(first, second bucketKey, shared bool) *kmsapi.Error {
 	}
 	a, b := l.bucket(first, share), l.bucket(second, share)
 	if !a.hasToken() || !b.hasToken() { // take from both buckets or neither
-		return kmsapi.Errorf(kmsapi.ThrottlingException, "You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls.")
+		return kmsapi.Errorf(kmsapi.ThrottlingException,
+			"You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls.")
 	}
 	a.take()
 	b.take()

@@ -52,29 +52,47 @@ func pairQuota(spec kmsapi.DataKeyPairSpec) Quota {
 
 // AWS returns the quotas that AWS documents for a Region.
 func AWS(region string) Profile {
-	p := Profile{Symmetric: symmetricRate(region), RSA: 1000, ECC: 1000, MLDSA: 1000, MLKEM: 1000, CustomKeyStore: 1800, mlkemPairs: 100}
-	for rate, names := range map[float64]string{
+	p := Profile{
+		Symmetric:      symmetricRate(region),
+		RSA:            1000,
+		ECC:            1000,
+		MLDSA:          1000,
+		MLKEM:          1000,
+		CustomKeyStore: 1800,
+		mlkemPairs:     100,
+	}
+	operationsByRate := map[float64]string{
 		1: "GetParametersForImport",
 		5: `CancelKeyDeletion ConnectCustomKeyStore CreateAlias CreateCustomKeyStore CreateKey DeleteCustomKeyStore
-			DescribeCustomKeyStores DisableKey DisableKeyRotation DisconnectCustomKeyStore EnableKey GetKeyLastUsage ReplicateKey RotateKeyOnDemand
-			UntagResource UpdateAlias UpdateCustomKeyStore UpdateKeyDescription UpdatePrimaryRegion`,
-		10:   "TagResource",
-		15:   "DeleteAlias DeleteImportedKeyMaterial EnableKeyRotation ImportKeyMaterial PutKeyPolicy ScheduleKeyDeletion",
+			DescribeCustomKeyStores DisableKey DisableKeyRotation DisconnectCustomKeyStore EnableKey GetKeyLastUsage
+			ReplicateKey RotateKeyOnDemand UntagResource UpdateAlias UpdateCustomKeyStore UpdateKeyDescription
+			UpdatePrimaryRegion`,
+		10: "TagResource",
+		15: "DeleteAlias DeleteImportedKeyMaterial EnableKeyRotation ImportKeyMaterial PutKeyPolicy " +
+			"ScheduleKeyDeletion",
 		50:   "CreateGrant RetireGrant RevokeGrant",
 		100:  "ListGrants ListKeyPolicies ListKeyRotations ListRetirableGrants",
 		500:  "ListAliases ListKeys",
 		1000: "GetKeyPolicy GetKeyRotationStatus",
 		2000: "DescribeKey GetPublicKey ListResourceTags",
-	} {
+	}
+	for rate, names := range operationsByRate {
 		for name := range strings.FieldsSeq(names) {
 			p[Quota(name)] = rate
 		}
 	}
-	for spec, rate := range map[kmsapi.DataKeyPairSpec]float64{
-		kmsapi.DataKeyPairSpecEccNistP256: 100, kmsapi.DataKeyPairSpecEccNistP384: 100, kmsapi.DataKeyPairSpecEccNistP521: 100,
-		kmsapi.DataKeyPairSpecEccSecgP256k1: 100, kmsapi.DataKeyPairSpecEccNistEdwards25519: 100, kmsapi.DataKeyPairSpecSm2: 25,
-		kmsapi.DataKeyPairSpecRsa2048: 20, kmsapi.DataKeyPairSpecRsa3072: 4, kmsapi.DataKeyPairSpecRsa4096: 1,
-	} {
+	pairRates := map[kmsapi.DataKeyPairSpec]float64{
+		kmsapi.DataKeyPairSpecEccNistP256:         100,
+		kmsapi.DataKeyPairSpecEccNistP384:         100,
+		kmsapi.DataKeyPairSpecEccNistP521:         100,
+		kmsapi.DataKeyPairSpecEccSecgP256k1:       100,
+		kmsapi.DataKeyPairSpecEccNistEdwards25519: 100,
+		kmsapi.DataKeyPairSpecSm2:                 25,
+		kmsapi.DataKeyPairSpecRsa2048:             20,
+		kmsapi.DataKeyPairSpecRsa3072:             4,
+		kmsapi.DataKeyPairSpecRsa4096:             1,
+	}
+	for spec, rate := range pairRates {
 		p[pairQuota(spec)] = rate
 	}
 	return p
@@ -110,15 +128,14 @@ func Parse(text []byte, region string) (Profile, error) {
 		"base": r.Text(&base),
 		"rates": r.Pairs("rates", len(known), func(n *yaml.Node, name, value string) {
 			rate, err := strconv.ParseFloat(value, 64)
-			switch {
-			case err != nil || math.IsNaN(rate) || rate < 0 || rate > maxRate:
+			if err != nil || math.IsNaN(rate) || rate < 0 || rate > maxRate {
 				r.Fail(n, "the rate of %q must be between 0 and %d requests per second", name, int(maxRate))
-			default:
-				if _, ok := known[Quota(name)]; !ok && Quota(name) != SM2 {
-					r.Fail(n, "unknown quota %q; valid quotas are %s", name, names(known))
-				}
-				rates[Quota(name)] = rate
+				return
 			}
+			if _, ok := known[Quota(name)]; !ok && Quota(name) != SM2 {
+				r.Fail(n, "unknown quota %q; valid quotas are %s", name, names(known))
+			}
+			rates[Quota(name)] = rate
 		}),
 	})
 	if err := r.Err(); err != nil {

@@ -17,7 +17,8 @@ func QuotasOf(op *kmsapi.Operation, in kmsapi.Input) (first, second Quota) {
 	case "Encrypt", "Decrypt":
 		return encryption("EncryptionAlgorithm"), ""
 	case "ReEncrypt":
-		first, second = encryption("SourceEncryptionAlgorithm"), encryption("DestinationEncryptionAlgorithm")
+		first = encryption("SourceEncryptionAlgorithm")
+		second = encryption("DestinationEncryptionAlgorithm")
 		if second == first {
 			second = ""
 		}

@@ -25,7 +25,9 @@ func (i *Identity) Gate(admit func(Name) error) *Gate {
 		return nil
 	}
 	return &Gate{admit: admit, open: map[net.Conn]Name{}, config: &tls.Config{
-		MinVersion: tls.VersionTLS13, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: i.roots,
+		MinVersion:                  tls.VersionTLS13,
+		ClientAuth:                  tls.RequireAndVerifyClientCert,
+		ClientCAs:                   i.roots,
 		SessionTicketsDisabled:      true, // connections are long-lived, and a ticket could outlast a node's removal
 		DynamicRecordSizingDisabled: true,
 		GetCertificate:              func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return i.certificate() },

@@ -99,14 +99,21 @@ func (g *ExternalCert) newest() *tls.Certificate {
 // names that could belong to another machine.
 func (i *Identity) forCallers(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	now := time.Now()
-	template := &x509.Certificate{NotAfter: now.Add(lifetime), ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
+	template := &x509.Certificate{
+		NotAfter:    now.Add(lifetime),
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}
 	if name := strings.ToLower(hello.ServerName); name != "" {
-		if strings.Contains(name, ".") && !strings.HasSuffix(name, ".localhost") && !strings.HasSuffix("."+name, ".localhost.localstack.cloud") {
+		isLocal := !strings.Contains(name, ".") ||
+			strings.HasSuffix(name, ".localhost") ||
+			strings.HasSuffix("."+name, ".localhost.localstack.cloud")
+		if !isLocal {
 			return nil, fmt.Errorf("%.100q is not a name of this machine", name)
 		}
 		template.DNSNames = []string{name}
 	} else if at, ok := hello.Conn.LocalAddr().(*net.TCPAddr); ok {
-		template.IPAddresses = []net.IP{at.IP, net.IPv4(127, 0, 0, 1), net.IPv6loopback} // clients outside a container reach it through loopback
+		// Clients outside a container reach it through loopback.
+		template.IPAddresses = []net.IP{at.IP, net.IPv4(127, 0, 0, 1), net.IPv6loopback}
 	}
 	return i.issue(template, now)
 }
@@ -143,7 +150,8 @@ func (c *callerConn) Read(p []byte) (int, error) {
 		return n, err
 	}
 	config := c.config
-	if c.config = nil; p[0] != handshake {
+	c.config = nil
+	if p[0] != handshake {
 		return n, err
 	}
 	s := tls.Server(&prefixedConn{Conn: c.Conn, read: slices.Clone(p[:n])}, config)

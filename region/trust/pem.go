@@ -21,7 +21,9 @@ func readPEM(path string) ([]byte, error) {
 		return nil, err
 	}
 	if _, err := x509.ParseCertificates(b); err == nil && len(b) > 0 {
-		return nil, fmt.Errorf("%s is in DER format, but PEM is required: convert it with `openssl x509 -inform DER -in %s`", path, path)
+		return nil, fmt.Errorf(
+			"%s is in DER format, but PEM is required: convert it with `openssl x509 -inform DER -in %s`", path, path,
+		)
 	}
 	text, err := textfile.Decode(b)
 	if err != nil {
@@ -51,7 +53,8 @@ func ReadPair(certificate, key string) (c tls.Certificate, err error) {
 	first, err := readPEM(certificate)
 	second, failed := readPEM(key)
 	defer clear(second)
-	if err = errors.Join(err, failed); err == nil {
+	err = errors.Join(err, failed)
+	if err == nil {
 		c, err = tls.X509KeyPair(first, second)
 	}
 	return c, err

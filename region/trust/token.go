@@ -63,20 +63,24 @@ func openGranted(text, root []byte, self Name) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The node's certificate and key come first. A second pair, for external servers, may follow.
 	first, second := text, []byte(nil)
 	if end := []byte("-----END " + keyBlock + "-----\n"); bytes.Contains(text, end) {
 		at := bytes.Index(text, end) + len(end)
 		first, second = text[:at], text[at:]
 	}
 	granted, err := tls.X509KeyPair(first, first)
-	if err == nil {
-		_, err = granted.Leaf.Verify(x509.VerifyOptions{Roots: i.roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
-	}
 	if err != nil {
 		return nil, fmt.Errorf("invalid node certificate on this machine: %w", err)
 	}
+	options := x509.VerifyOptions{Roots: i.roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	if _, err := granted.Leaf.Verify(options); err != nil {
+		return nil, fmt.Errorf("invalid node certificate on this machine: %w", err)
+	}
 	if got := nameOf(granted.Leaf); got != self {
-		return nil, fmt.Errorf("this directory holds credentials for %s of a cluster managed from another machine, not for %s", got, self)
+		return nil, fmt.Errorf(
+			"this directory holds credentials for %s of a cluster managed from another machine, not for %s", got, self,
+		)
 	}
 	i.current = &granted
 	if len(second) > 0 {
@@ -121,13 +125,19 @@ func (t Token) key() ed25519.PrivateKey {
 func (t Token) Server() (*tls.Config, error) {
 	now, key := time.Now(), t.key()
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotBefore: now.Add(-skew), NotAfter: now.AddDate(rootLifetime, 0, 0), ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		SerialNumber: big.NewInt(1),
+		NotBefore:    now.Add(-skew),
+		NotAfter:     now.AddDate(rootLifetime, 0, 0),
+		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	served, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
 		return nil, fmt.Errorf("create the join server's certificate: %w", err)
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{{Certificate: [][]byte{served}, PrivateKey: key}}}, nil
+	return &tls.Config{
+		MinVersion:   tls.VersionTLS13,
+		Certificates: []tls.Certificate{{Certificate: [][]byte{served}, PrivateKey: key}},
+	}, nil
 }
 
 // String encodes the token. The result is secret for as long as the join server accepts it.

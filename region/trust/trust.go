@@ -173,10 +173,12 @@ func (i *Identity) certificate() (*tls.Certificate, error) {
 		return i.current, nil
 	}
 	now := time.Now().Round(0) // drop the monotonic reading, which stops while the machine sleeps
-	if age := now.Sub(i.renewed); i.current != nil && age < cmp.Or(i.Lifetime, lifetime)/2 && age > -skew/2 {
+	validFor := cmp.Or(i.Lifetime, lifetime)
+	age := now.Sub(i.renewed) // negative if the clock was set back
+	if i.current != nil && age < validFor/2 && age > -skew/2 {
 		return i.current, nil
 	}
-	next, err := i.certify(i.name, now, now.Add(cmp.Or(i.Lifetime, lifetime)))
+	next, err := i.certify(i.name, now, now.Add(validFor))
 	if err != nil {
 		return nil, err
 	}
@@ -215,7 +217,9 @@ func (i *Identity) Outside(name string) (*tls.Certificate, error) {
 
 func (i *Identity) outsideUntil(name string, now, until time.Time) (*tls.Certificate, error) {
 	return i.issue(&x509.Certificate{
-		Subject: pkix.Name{CommonName: name}, NotAfter: until, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		Subject:     pkix.Name{CommonName: name},
+		NotAfter:    until,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}, now)
 }
 
@@ -225,7 +229,8 @@ func (i *Identity) issue(template *x509.Certificate, now time.Time) (*tls.Certif
 	if err != nil {
 		return nil, err
 	}
-	if template.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)); err != nil {
+	template.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
+	if err != nil {
 		return nil, err
 	}
 	template.NotBefore, template.KeyUsage = now.Add(-skew), x509.KeyUsageDigitalSignature
@@ -272,8 +277,13 @@ func (i *Identity) Client(nodeID func(addr string) (id string)) func(addr string
 // client returns a TLS configuration that accepts only the node with the given ID.
 func (i *Identity) client(id string) *tls.Config {
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, ServerName: cmp.Or(id, "nobody.invalid"), RootCAs: i.roots, DynamicRecordSizingDisabled: true,
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return i.certificate() },
+		MinVersion:                  tls.VersionTLS13,
+		ServerName:                  cmp.Or(id, "nobody.invalid"),
+		RootCAs:                     i.roots,
+		DynamicRecordSizingDisabled: true,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return i.certificate()
+		},
 	}
 }
 
@@ -299,7 +309,8 @@ func nameOf(leaf *x509.Certificate) (n Name) {
 	if len(leaf.Subject.OrganizationalUnit) == 1 {
 		n.Role = Role(leaf.Subject.OrganizationalUnit[0])
 	}
-	if n.Node = leaf.Subject.CommonName; len(leaf.DNSNames) == 1 {
+	n.Node = leaf.Subject.CommonName
+	if len(leaf.DNSNames) == 1 {
 		n.ID = leaf.DNSNames[0]
 	}
 	return n

@@ -69,8 +69,14 @@ func New(store keymanager.Settings, o Options) *Client {
 		}
 	}
 	c := &Client{
-		store: store, options: o,
-		signer: sigv4.Signer{AccessKeyID: store.AccessKeyID, Secret: store.Secret, Region: store.Region, Service: Service},
+		store:   store,
+		options: o,
+		signer: sigv4.Signer{
+			AccessKeyID: store.AccessKeyID,
+			Secret:      store.Secret,
+			Region:      store.Region,
+			Service:     Service,
+		},
 		probes: make(chan struct{}, maxProbes),
 	}
 	c.transport = &http.Transport{ // HTTP/1.1, so that a stalled request blocks only its own connection
@@ -93,7 +99,8 @@ func (c *Client) Close() error {
 // Check tests the health of the custom key store. It implements keymanager.Manager.
 func (c *Client) Check(ctx context.Context, use keymanager.Use) error {
 	var r HealthResponse
-	if err := c.call(ctx, "/health", AboutRequest{Metadata{Operation: use.Operation, Request: use.RequestID}}, &r); err != nil {
+	request := AboutRequest{Metadata{Operation: use.Operation, Request: use.RequestID}}
+	if err := c.call(ctx, "/health", request, &r); err != nil {
 		return err
 	}
 	healthy := 0
@@ -110,7 +117,8 @@ func (c *Client) Check(ctx context.Context, use keymanager.Use) error {
 	case r.ProxyFleetSize < 1:
 		return keymanager.Errorf(keymanager.InvalidResponse, "xksProxyFleetSize is %d", r.ProxyFleetSize)
 	case len(r.Managers) < 1 || len(r.Managers) > 10:
-		return keymanager.Errorf(keymanager.InvalidResponse, "ekmFleetDetails has %d entries, not one to ten", len(r.Managers))
+		return keymanager.Errorf(keymanager.InvalidResponse,
+			"ekmFleetDetails has %d entries, not one to ten", len(r.Managers))
 	case healthy == 0:
 		return keymanager.Errorf(keymanager.Unavailable, "every key manager is %s", Unavailable)
 	}
@@ -129,7 +137,8 @@ func (c *Client) Key(ctx context.Context, use keymanager.Use) error {
 	case r.Status != Enabled && r.Status != Disabled:
 		return keymanager.Errorf(keymanager.InvalidResponse, "keyStatus is %s", quote(r.Status))
 	case r.Spec != AES256 || !slices.Contains(r.Usage, UsageEncrypt) || !slices.Contains(r.Usage, UsageDecrypt):
-		return keymanager.Errorf(keymanager.KeyUnsuitable, "the key %s has the spec %s and the usage %s", use.Key, quote(r.Spec), quote(strings.Join(r.Usage, " ")))
+		return keymanager.Errorf(keymanager.KeyUnsuitable,
+			"the key %s has the spec %s and the usage %s", use.Key, quote(r.Spec), quote(strings.Join(r.Usage, " ")))
 	case r.Status == Disabled:
 		return keymanager.Errorf(keymanager.KeyDisabled, "the key %s is disabled", use.Key)
 	}
@@ -139,7 +148,13 @@ func (c *Client) Key(ctx context.Context, use keymanager.Use) error {
 // Encrypt implements keymanager.Manager.
 func (c *Client) Encrypt(ctx context.Context, use keymanager.Use, plaintext, aad []byte) ([]byte, error) {
 	var r EncryptResponse
-	request := EncryptRequest{Metadata: metadataOf(use), Plaintext: plaintext, Algorithm: AESGCM, AAD: aad, Integrity: SHA256}
+	request := EncryptRequest{
+		Metadata:  metadataOf(use),
+		Plaintext: plaintext,
+		Algorithm: AESGCM,
+		AAD:       aad,
+		Integrity: SHA256,
+	}
 	if err := c.call(ctx, "/keys/"+use.Key+"/encrypt", request, &r); err != nil {
 		return nil, err
 	}
@@ -148,9 +163,11 @@ func (c *Client) Encrypt(ctx context.Context, use keymanager.Use, plaintext, aad
 	case err != nil:
 		return nil, keymanager.Errorf(keymanager.InvalidResponse, "%v", err)
 	case len(r.Ciphertext) != len(plaintext):
-		return nil, keymanager.Errorf(keymanager.InvalidResponse, "ciphertext has %d bytes, not the %d of the plaintext", len(r.Ciphertext), len(plaintext))
+		return nil, keymanager.Errorf(keymanager.InvalidResponse,
+			"ciphertext has %d bytes, not the %d of the plaintext", len(r.Ciphertext), len(plaintext))
 	case !hmac.Equal(r.Integrity, r.Digest(aad)):
-		return nil, keymanager.Errorf(keymanager.InvalidResponse, "ciphertextDataIntegrityValue does not match the ciphertext")
+		return nil, keymanager.Errorf(keymanager.InvalidResponse,
+			"ciphertextDataIntegrityValue does not match the ciphertext")
 	}
 	return r.marshal(), nil
 }
@@ -168,7 +185,8 @@ func (c *Client) Decrypt(ctx context.Context, use keymanager.Use, sealed, aad []
 	}
 	if len(r.Plaintext) != len(s.Ciphertext) {
 		clear(r.Plaintext)
-		return nil, keymanager.Errorf(keymanager.InvalidResponse, "plaintext has %d bytes, not the %d of the ciphertext", len(r.Plaintext), len(s.Ciphertext))
+		return nil, keymanager.Errorf(keymanager.InvalidResponse,
+			"plaintext has %d bytes, not the %d of the ciphertext", len(r.Plaintext), len(s.Ciphertext))
 	}
 	return r.Plaintext, nil
 }
@@ -181,7 +199,13 @@ func (c *Client) Random(context.Context, int) ([]byte, error) { return nil, errU
 var errUnsupported = keymanager.Errorf(keymanager.Unsupported, "external key managers do not support this operation")
 
 func metadataOf(use keymanager.Use) Metadata {
-	return Metadata{Principal: use.Caller, Key: use.KeyARN, Operation: use.Operation, Request: use.RequestID, Service: use.Service}
+	return Metadata{
+		Principal: use.Caller,
+		Key:       use.KeyARN,
+		Operation: use.Operation,
+		Request:   use.RequestID,
+		Service:   use.Service,
+	}
 }
 
 // call sends a request to the proxy and decodes the response, within the XKS timeout.
@@ -206,7 +230,8 @@ func (c *Client) exchange(ctx context.Context, path string, request, response an
 	if err != nil {
 		return err
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.store.Endpoint+c.store.Path+path, bytes.NewReader(body))
+	target := c.store.Endpoint + c.store.Path + path
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, target, bytes.NewReader(body))
 	if err != nil {
 		return keymanager.Errorf(keymanager.InvalidPath, "%v", err)
 	}
@@ -248,22 +273,26 @@ func (c *Client) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 		case !strings.HasPrefix(service, "com.amazonaws.vpce."+c.store.Region+"."):
 			return nil, keymanager.Errorf(keymanager.VPCServiceUnsuitable, "%s is not in %s", service, c.store.Region)
 		case route.Address == "": // a VPC endpoint service has no public DNS name, so it needs a route
-			return nil, keymanager.Errorf(keymanager.VPCServiceNotFound, "no route to %s is configured for VPC endpoint service %s", host, service)
+			return nil, keymanager.Errorf(keymanager.VPCServiceNotFound,
+				"no route to %s is configured for VPC endpoint service %s", host, service)
 		}
 	}
 	roots, err := route.roots()
-	if roots == nil {
-		roots = c.options.Roots
-	}
 	if err != nil {
 		return nil, keymanager.Errorf(keymanager.InvalidTLS, "load the proxy's CA certificate: %v", err)
+	}
+	if roots == nil {
+		roots = c.options.Roots
 	}
 	raw, err := c.options.Dial(ctx, network, route.address(host))
 	if err != nil {
 		return nil, failure(ctx, err, keymanager.Unreachable)
 	}
 	conn := tls.Client(raw, &tls.Config{
-		ServerName: host, RootCAs: roots, MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"},
+		ServerName: host,
+		RootCAs:    roots,
+		MinVersion: tls.VersionTLS12,
+		NextProtos: []string{"http/1.1"},
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return cmp.Or(c.options.Certificate, new(tls.Certificate)), nil
 		},
@@ -279,15 +308,20 @@ func (c *Client) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 // not recognized.
 func failure(ctx context.Context, err error, fallback keymanager.Kind) error {
 	var known *keymanager.Error
-	var network *net.OpError
-	switch errors.As(err, &network); {
-	case errors.As(err, &known): // already classified by dial
+	if errors.As(err, &known) { // already classified by dial
 		return known
+	}
+	var op string // the network operation that failed, if any
+	var network *net.OpError
+	if errors.As(err, &network) {
+		op = network.Op
+	}
+	switch {
 	case ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded):
 		return keymanager.Errorf(keymanager.TimedOut, "no response within %v", Timeout)
-	case network != nil && network.Op == "remote error": // in TLS 1.3, a client certificate is rejected after the handshake
+	case op == "remote error": // in TLS 1.3, a client certificate is rejected after the handshake
 		return keymanager.Errorf(keymanager.InvalidTLS, "the proxy refused the connection: %v", network.Err)
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrClosedPipe), network != nil && (network.Op == "read" || network.Op == "write"):
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrClosedPipe), op == "read", op == "write":
 		return keymanager.Errorf(keymanager.Unreachable, "the proxy closed the connection: %v", err)
 	}
 	return keymanager.Errorf(fallback, "%v", err)

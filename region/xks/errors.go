@@ -60,11 +60,13 @@ type ErrorResponse struct {
 func readError(status int, body []byte) error {
 	var r ErrorResponse
 	if err := Decode(body, &r); err != nil {
-		return keymanager.Errorf(keymanager.InvalidResponse, "the proxy returned status %d without a valid XKS error: %v", status, err)
+		return keymanager.Errorf(keymanager.InvalidResponse,
+			"the proxy returned status %d without a valid XKS error: %v", status, err)
 	}
 	known, ok := errorsOf[r.Name]
 	if !ok {
-		return keymanager.Errorf(keymanager.InvalidResponse, "the proxy returned status %d and the unknown error %s", status, quote(string(r.Name)))
+		return keymanager.Errorf(keymanager.InvalidResponse,
+			"the proxy returned status %d and the unknown error %s", status, quote(string(r.Name)))
 	}
 	return keymanager.Errorf(known.kind, "the proxy returned %s: %s", r.Name, quote(r.Message))
 }

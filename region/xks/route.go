@@ -29,14 +29,18 @@ func ParseRoute(text string) (host string, r Route, err error) {
 	r.Address, r.Authority, _ = strings.Cut(rest, ",")
 	_, port, err := net.SplitHostPort(r.Address)
 	if err != nil || port == "" || checkHost(host) != nil {
-		return "", Route{}, fmt.Errorf("invalid route %.200q: want HOST=ADDRESS[,CA-FILE], such as xks.example.com=127.0.0.1:8443,authority.pem", text)
+		return "", Route{}, fmt.Errorf(
+			"invalid route %.200q: want HOST=ADDRESS[,CA-FILE], such as xks.example.com=127.0.0.1:8443,authority.pem",
+			text,
+		)
 	}
 	if r.Authority != "" {
 		r.Authority, err = filepath.Abs(r.Authority)
+		if err != nil {
+			return host, r, err
+		}
 	}
-	if err == nil {
-		_, err = r.roots() // report an invalid CA file now, not on the first request
-	}
+	_, err = r.roots() // report an invalid CA file now, not on the first request
 	return host, r, err
 }
 
@@ -74,7 +78,7 @@ func routeFile(dir, host string) string {
 // checkHost validates a host name, which also makes it safe to use in a path.
 func checkHost(host string) error {
 	invalid := func(r rune) bool {
-		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '-' || r == '.')
+		return !(('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9') || r == '-' || r == '.')
 	}
 	if host == "" || len(host) > 253 || strings.ContainsFunc(host, invalid) {
 		return fmt.Errorf("invalid host name %.200q", host)

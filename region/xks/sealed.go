@@ -31,7 +31,8 @@ func (s *Sealed) check() error {
 
 // marshal encodes s for embedding in a KMS ciphertext. It requires that s has passed check.
 func (s *Sealed) marshal() []byte {
-	return slices.Concat([]byte{sealedVersion, byte(len(s.Metadata))}, s.Metadata, []byte{byte(len(s.IV))}, s.IV, s.Tag, s.Ciphertext)
+	return slices.Concat([]byte{sealedVersion, byte(len(s.Metadata))}, s.Metadata, []byte{byte(len(s.IV))}, s.IV, s.Tag,
+		s.Ciphertext)
 }
 
 // unmarshalSealed reverses marshal. The result aliases b.

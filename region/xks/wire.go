@@ -88,7 +88,8 @@ type EncryptRequest struct {
 	Plaintext Bytes    `json:"plaintext"`
 	Algorithm string   `json:"encryptionAlgorithm"`
 	AAD       Bytes    `json:"additionalAuthenticatedData,omitempty"`
-	Integrity string   `json:"ciphertextDataIntegrityValueAlgorithm,omitempty"` // empty if no integrity value is requested
+	// Empty if no integrity value is requested.
+	Integrity string `json:"ciphertextDataIntegrityValueAlgorithm,omitempty"`
 }
 
 // Sealed is an AES-GCM ciphertext with the metadata, IV and tag needed to decrypt it.

@@ -49,27 +49,37 @@ func (f *flattener) expr(t types.Type) string {
 		}
 		return f.iface(t, nil)
 	case *types.Struct:
-		var fields []string
-		for i := range t.NumFields() {
-			name := "_"
-			if t.Field(i).Exported() {
-				name = t.Field(i).Name()
-			}
-			fields = append(fields, fmt.Sprintf("%s %s %q", name, f.expr(t.Field(i).Type()), t.Tag(i)))
-		}
-		return "struct{" + strings.Join(fields, "; ") + "}"
+		return f.structExpr(t)
 	case *types.Union:
-		var terms []string
-		for term := range t.Terms() {
-			s := f.expr(term.Type())
-			if term.Tilde() {
-				s = "~" + s
-			}
-			terms = append(terms, s)
-		}
-		return strings.Join(terms, " | ")
+		return f.unionExpr(t)
 	}
 	panic(fmt.Sprintf("unexpected type %T", t))
+}
+
+// structExpr renders an unnamed struct type. Unexported fields keep only their types and tags.
+func (f *flattener) structExpr(t *types.Struct) string {
+	var fields []string
+	for i := range t.NumFields() {
+		name := "_"
+		if t.Field(i).Exported() {
+			name = t.Field(i).Name()
+		}
+		fields = append(fields, fmt.Sprintf("%s %s %q", name, f.expr(t.Field(i).Type()), t.Tag(i)))
+	}
+	return "struct{" + strings.Join(fields, "; ") + "}"
+}
+
+// unionExpr renders the union in a type constraint.
+func (f *flattener) unionExpr(t *types.Union) string {
+	var terms []string
+	for term := range t.Terms() {
+		s := f.expr(term.Type())
+		if term.Tilde() {
+			s = "~" + s
+		}
+		terms = append(terms, s)
+	}
+	return strings.Join(terms, " | ")
 }
 
 func (f *flattener) imported(obj types.Object) string {

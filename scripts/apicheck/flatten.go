@@ -144,25 +144,7 @@ func (f *flattener) declareType(t *types.Named) {
 		f.iface(u, nil)
 		return
 	case *types.Struct:
-		var fields, promoted []string
-		for _, field := range exportedFields(u, map[*types.Struct]bool{}) {
-			// The lookup rejects fields that are shadowed or ambiguous.
-			if obj, index, _ := types.LookupFieldOrMethod(t, true, nil, field.Name()); obj == field {
-				if decl := field.Name() + " " + f.expr(field.Type()); len(index) == 1 {
-					fields = append(fields, decl)
-				} else {
-					promoted = append(promoted, decl)
-				}
-			}
-		}
-		if len(promoted) > 0 { // kept apart because a composite literal cannot set them
-			f.emit("type promoted_%s%s struct{%s}", name, params, strings.Join(promoted, "; "))
-			fields = append(fields, "promoted_"+name+paramNames(t.TypeParams()))
-		}
-		if !types.Comparable(u) {
-			fields = append(fields, "_ func()")
-		}
-		f.emit("type %s%s struct{%s}", name, params, strings.Join(fields, "; "))
+		f.declareStruct(t, u, name, params)
 	default:
 		f.emit("type %s%s %s", name, params, f.expr(u))
 	}
@@ -176,6 +158,32 @@ func (f *flattener) declareType(t *types.Named) {
 			f.emit("func (%s) %s%s {}", receiver, fn.Name(), f.signature(fn.Signature()))
 		}
 	}
+}
+
+// declareStruct emits the defined type t, whose underlying type is u, under the given name and type
+// parameters.
+func (f *flattener) declareStruct(t *types.Named, u *types.Struct, name, params string) {
+	var fields, promoted []string
+	for _, field := range exportedFields(u, map[*types.Struct]bool{}) {
+		obj, index, _ := types.LookupFieldOrMethod(t, true, nil, field.Name())
+		if obj != field { // the field is shadowed or ambiguous
+			continue
+		}
+		decl := field.Name() + " " + f.expr(field.Type())
+		if len(index) == 1 {
+			fields = append(fields, decl)
+		} else {
+			promoted = append(promoted, decl)
+		}
+	}
+	if len(promoted) > 0 { // kept apart because a composite literal cannot set them
+		f.emit("type promoted_%s%s struct{%s}", name, params, strings.Join(promoted, "; "))
+		fields = append(fields, "promoted_"+name+paramNames(t.TypeParams()))
+	}
+	if !types.Comparable(u) {
+		fields = append(fields, "_ func()")
+	}
+	f.emit("type %s%s struct{%s}", name, params, strings.Join(fields, "; "))
 }
 
 // declareImplementations emits the defined interfaces. Unexported methods may be renamed freely, so

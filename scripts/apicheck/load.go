@@ -25,7 +25,8 @@ type module struct {
 // are missing from the build cache.
 func loadModule(dir string) (*module, error) {
 	var stderr bytes.Buffer
-	cmd := exec.Command("go", "list", "-buildvcs=false", "-deps", "-export", "-json=ImportPath,Name,Export,Module,DepOnly,GoFiles", "./...")
+	const fields = "-json=ImportPath,Name,Export,Module,DepOnly,GoFiles"
+	cmd := exec.Command("go", "list", "-buildvcs=false", "-deps", "-export", fields, "./...")
 	cmd.Dir, cmd.Stderr = dir, &stderr
 	out, err := cmd.Output()
 	if err != nil {
@@ -45,7 +46,8 @@ func loadModule(dir string) (*module, error) {
 			return nil, err
 		}
 		exportFiles[p.ImportPath] = p.Export
-		if !p.DepOnly && p.Name != "main" && len(p.GoFiles) > 0 && !strings.Contains(p.ImportPath+"/", "/internal/") {
+		importable := p.Name != "main" && len(p.GoFiles) > 0 && !strings.Contains(p.ImportPath+"/", "/internal/")
+		if importable && !p.DepOnly {
 			m.path = p.Module.Path
 			public = append(public, p.ImportPath)
 		}

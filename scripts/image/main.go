@@ -95,14 +95,21 @@ func runtimeConfig() map[string]any {
 	return map[string]any{
 		"User":         fmt.Sprintf("%d:%d", user, user),
 		"ExposedPorts": map[string]any{"4566/tcp": struct{}{}},
-		"Env":          []string{"PATH=/bin", "PORT=4566", "MERIDIAN_IN_IMAGE=1"}, // unlike --listen, PORT lets users override it
-		"Entrypoint":   []string{"/bin/meridian", "serve", "--drop-in", "--public-credentials"},
-		"WorkingDir":   "/",
-		"StopSignal":   "SIGTERM",
+		// Unlike --listen, PORT lets users override it.
+		"Env":        []string{"PATH=/bin", "PORT=4566", "MERIDIAN_IN_IMAGE=1"},
+		"Entrypoint": []string{"/bin/meridian", "serve", "--drop-in", "--public-credentials"},
+		"WorkingDir": "/",
+		"StopSignal": "SIGTERM",
 		"Healthcheck": map[string]any{ // durations are encoded as nanoseconds
-			"Test": []string{"CMD", "/bin/meridian", "serve", "--health-check"}, "Interval": 10 * time.Second, "Timeout": 5 * time.Second, "Retries": 3,
+			"Test":     []string{"CMD", "/bin/meridian", "serve", "--health-check"},
+			"Interval": 10 * time.Second,
+			"Timeout":  5 * time.Second,
+			"Retries":  3,
 		},
-		"Labels": map[string]string{"org.opencontainers.image.title": "meridian", "org.opencontainers.image.licenses": "Apache-2.0"},
+		"Labels": map[string]string{
+			"org.opencontainers.image.title":    "meridian",
+			"org.opencontainers.image.licenses": "Apache-2.0",
+		},
 	}
 }
 
@@ -112,6 +119,7 @@ type archive struct {
 	written map[string]bool
 }
 
+// write creates an image archive at path, with one image for each ARCH=PATH argument in binaries.
 func write(path, tag string, binaries []string) error {
 	if len(binaries) == 0 {
 		return fmt.Errorf("no binaries given: pass each as ARCH=PATH, such as amd64=bin/meridian")
@@ -137,14 +145,29 @@ func write(path, tag string, binaries []string) error {
 		if i > 0 {
 			legacy.RepoTags[0] += "-" + arch
 		}
-		images, list = append(images, image), append(list, legacy)
+		images = append(images, image)
+		list = append(list, legacy)
 	}
+	if err := a.index(tag, images, list); err != nil {
+		return err
+	}
+	if err := a.tar.Close(); err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+// index writes the files that list the images, in both the OCI layout and Docker's legacy format.
+func (a *archive) index(tag string, images []descriptor, list []legacyManifest) error {
 	all, err := a.json(typeList, manifest{SchemaVersion: 2, MediaType: typeList, Manifests: images})
 	if err != nil {
 		return err
 	}
 	_, version, _ := strings.Cut(tag, ":")
-	all.Annotations = map[string]string{"org.opencontainers.image.ref.name": version, "io.containerd.image.name": qualified(tag)}
+	all.Annotations = map[string]string{
+		"org.opencontainers.image.ref.name": version,
+		"io.containerd.image.name":          qualified(tag),
+	}
 	for _, file := range []struct {
 		name string
 		v    any
@@ -161,10 +184,7 @@ func write(path, tag string, binaries []string) error {
 			return err
 		}
 	}
-	if err := a.tar.Close(); err != nil {
-		return err
-	}
-	return f.Close()
+	return nil
 }
 
 // image writes the layer, configuration and manifest for one architecture.
@@ -173,18 +193,11 @@ func (a *archive) image(arch, binary string) (d descriptor, legacy legacyManifes
 	if err != nil {
 		return d, legacy, err
 	}
-	var packed bytes.Buffer
-	z, err := gzip.NewWriterLevel(&packed, gzip.BestCompression)
+	packed, err := compress(files)
 	if err != nil {
 		return d, legacy, err
 	}
-	if _, err := z.Write(files); err != nil {
-		return d, legacy, err
-	}
-	if err := z.Close(); err != nil {
-		return d, legacy, err
-	}
-	layer, err := a.blob(typeLayer, packed.Bytes())
+	layer, err := a.blob(typeLayer, packed)
 	if err != nil {
 		return d, legacy, err
 	}
@@ -192,9 +205,28 @@ func (a *archive) image(arch, binary string) (d descriptor, legacy legacyManifes
 	if err != nil {
 		return d, legacy, err
 	}
-	d, err = a.json(typeManifest, manifest{SchemaVersion: 2, MediaType: typeManifest, Config: &c, Layers: []descriptor{layer}})
+	d, err = a.json(typeManifest, manifest{
+		SchemaVersion: 2,
+		MediaType:     typeManifest,
+		Config:        &c,
+		Layers:        []descriptor{layer},
+	})
 	d.Platform = &platform{arch, "linux"}
 	return d, legacyManifest{Config: blobPath(c.Digest), Layers: []string{blobPath(layer.Digest)}}, err
+}
+
+// compress returns b in gzip format.
+func compress(b []byte) ([]byte, error) {
+	var packed bytes.Buffer
+	z, err := gzip.NewWriterLevel(&packed, gzip.BestCompression)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := z.Write(b); err != nil {
+		return nil, err
+	}
+	err = z.Close()
+	return packed.Bytes(), err
 }
 
 func digest(b []byte) string {
@@ -223,7 +255,14 @@ func (a *archive) blob(mediaType string, b []byte) (descriptor, error) {
 }
 
 func (a *archive) file(name string, b []byte) error {
-	h := &tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o644, Size: int64(len(b)), ModTime: time.Unix(0, 0), Format: tar.FormatUSTAR}
+	h := &tar.Header{
+		Typeflag: tar.TypeReg,
+		Name:     name,
+		Mode:     0o644,
+		Size:     int64(len(b)),
+		ModTime:  time.Unix(0, 0),
+		Format:   tar.FormatUSTAR,
+	}
 	if err := a.tar.WriteHeader(h); err != nil {
 		return err
 	}

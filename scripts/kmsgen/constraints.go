@@ -52,7 +52,7 @@ func (g *generator) constraints(out *bytes.Buffer) error {
 // rules.
 func (g *generator) constrained(name string) bool {
 	s := g.Shapes.by[name]
-	return s.constrained() || s.Member != nil && g.constrained(s.Member.Shape)
+	return s.constrained() || (s.Member != nil && g.constrained(s.Member.Shape))
 }
 
 // observed records, by shape, where AWS's actual validation differs from its service model.
@@ -68,8 +68,10 @@ var observed = map[string]struct {
 
 // keySpecs lists the KMS key specs in the order of AWS's validation errors.
 var keySpecs = []string{
-	"RSA_2048", "RSA_3072", "RSA_4096", "ECC_NIST_P256", "ECC_NIST_P384", "ECC_NIST_P521", "ECC_SECG_P256K1", "ECC_NIST_EDWARDS25519",
-	"SYMMETRIC_DEFAULT", "HMAC_224", "HMAC_256", "HMAC_384", "HMAC_512", "SM2", "ML_DSA_44", "ML_DSA_65", "ML_DSA_87",
+	"RSA_2048", "RSA_3072", "RSA_4096", "ECC_NIST_P256", "ECC_NIST_P384", "ECC_NIST_P521",
+	"ECC_SECG_P256K1", "ECC_NIST_EDWARDS25519",
+	"SYMMETRIC_DEFAULT", "HMAC_224", "HMAC_256", "HMAC_384", "HMAC_512", "SM2", "ML_DSA_44", "ML_DSA_65",
+	"ML_DSA_87",
 }
 
 // inMessageOrder sorts enum values into the order observed in AWS's validation errors, which
@@ -78,8 +80,10 @@ func inMessageOrder(enum []string) []string {
 	seen := slices.Concat([]string{
 		"ENCRYPT_DECRYPT", "SIGN_VERIFY", "GENERATE_VERIFY_MAC",
 		"HMAC_SHA_384", "HMAC_SHA_256", "HMAC_SHA_224", "HMAC_SHA_512",
-		"RSASSA_PSS_SHA_256", "RSASSA_PSS_SHA_384", "RSASSA_PSS_SHA_512", "RSASSA_PKCS1_V1_5_SHA_256", "RSASSA_PKCS1_V1_5_SHA_384", "RSASSA_PKCS1_V1_5_SHA_512",
-		"ECDSA_SHA_256", "ECDSA_SHA_384", "ECDSA_SHA_512", "ED25519_SHA_512", "ED25519_PH_SHA_512", "SM2DSA", "ML_DSA_SHAKE_256",
+		"RSASSA_PSS_SHA_256", "RSASSA_PSS_SHA_384", "RSASSA_PSS_SHA_512", "RSASSA_PKCS1_V1_5_SHA_256",
+		"RSASSA_PKCS1_V1_5_SHA_384", "RSASSA_PKCS1_V1_5_SHA_512",
+		"ECDSA_SHA_256", "ECDSA_SHA_384", "ECDSA_SHA_512", "ED25519_SHA_512", "ED25519_PH_SHA_512",
+		"SM2DSA", "ML_DSA_SHAKE_256",
 		"RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256", "SM2PKE", // must precede SYMMETRIC_DEFAULT in keySpecs
 	}, keySpecs)
 	place := func(value string) int {
@@ -88,7 +92,9 @@ func inMessageOrder(enum []string) []string {
 		}
 		return len(seen)
 	}
-	return slices.SortedStableFunc(slices.Values(enum), func(a, b string) int { return cmp.Compare(place(a), place(b)) })
+	return slices.SortedStableFunc(slices.Values(enum), func(a, b string) int {
+		return cmp.Compare(place(a), place(b))
+	})
 }
 
 func writeStrings(out *bytes.Buffer, field string, values []string) {

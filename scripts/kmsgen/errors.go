@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"strings"
 )
 
 // errors generates the error code constants and the function that identifies server errors.
@@ -23,13 +24,7 @@ func (g *generator) errors(out *bytes.Buffer) error {
 		return fmt.Errorf("the service model marks no error as a server error")
 	}
 	fmt.Fprintf(out, "// isServerError reports whether the service model marks code as a server error.\n")
-	fmt.Fprintf(out, "func isServerError(code string) bool {\nswitch code {\ncase ")
-	for i, name := range serverErrors {
-		if i > 0 {
-			fmt.Fprintf(out, ", ")
-		}
-		fmt.Fprint(out, name)
-	}
-	fmt.Fprintf(out, ":\nreturn true\n}\nreturn false\n}\n")
+	fmt.Fprintf(out, "func isServerError(code string) bool {\n")
+	fmt.Fprintf(out, "switch code {\ncase %s:\nreturn true\n}\nreturn false\n}\n", strings.Join(serverErrors, ", "))
 	return nil
 }

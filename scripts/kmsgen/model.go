@@ -132,6 +132,22 @@ func parseModel(b []byte) (*model, error) {
 		return nil, fmt.Errorf("protocol %s %s with signature %s is not supported",
 			m.Metadata.Protocol, m.Metadata.JSONVersion, m.Metadata.SignatureVersion)
 	}
+	if err := m.checkReferences(); err != nil {
+		return nil, err
+	}
+	uniform := pages{Limit: "Limit", Input: "Marker", Output: "NextMarker", More: "Truncated"}
+	for name, p := range m.Pagination.by {
+		p.Result = "" // the only field that may differ
+		if p != uniform {
+			return nil, fmt.Errorf("operation %s uses an unsupported pagination scheme", name)
+		}
+	}
+	return m, nil
+}
+
+// checkReferences returns an error if an operation has no input, or if anything refers to a shape
+// that the model does not define.
+func (m *model) checkReferences() error {
 	known := func(owner string, r *ref) error {
 		if r == nil {
 			return nil
@@ -143,36 +159,30 @@ func parseModel(b []byte) (*model, error) {
 	}
 	for name, op := range m.Operations.by {
 		if op.Input == nil {
-			return nil, fmt.Errorf("operation %s has no input", name)
+			return fmt.Errorf("operation %s has no input", name)
 		}
 		for _, r := range append([]ref{*op.Input}, op.Errors...) {
 			if err := known(name, &r); err != nil {
-				return nil, err
+				return err
 			}
 		}
 		if err := known(name, op.Output); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	for name, s := range m.Shapes.by {
 		for _, r := range []*ref{s.Member, s.Key, s.Value} {
 			if err := known(name, r); err != nil {
-				return nil, err
+				return err
 			}
 		}
 		for _, r := range s.Members.by {
 			if err := known(name, &r); err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
-	uniform := pages{Limit: "Limit", Input: "Marker", Output: "NextMarker", More: "Truncated"}
-	for name, p := range m.Pagination.by {
-		if p.Result, uniform.Result = "", ""; p != uniform {
-			return nil, fmt.Errorf("operation %s uses an unsupported pagination scheme", name)
-		}
-	}
-	return m, nil
+	return nil
 }
 
 // importModel reduces AWS's model files to the content of model.json: only the fields that the

@@ -37,7 +37,8 @@ func (g *generator) types(out *bytes.Buffer) error {
 // enumsWithConstants lists the enums whose values are generated as Go constants, because the
 // project refers to them by name.
 var enumsWithConstants = []string{
-	"DataKeyPairSpec", "DataKeySpec", "EncryptionAlgorithmSpec", "ImportState", "KeyLastUsageTrackingOperation", "KeySpec", "KeyState",
+	"DataKeyPairSpec", "DataKeySpec", "EncryptionAlgorithmSpec", "ImportState",
+	"KeyLastUsageTrackingOperation", "KeySpec", "KeyState",
 	"MultiRegionKeyType", "SigningAlgorithmSpec",
 }
 
@@ -105,8 +106,9 @@ func unpublished(output string) []string {
 		return []string{"SourceKeyOrigin *OriginType", "DestinationKeyOrigin *OriginType"}
 	case "ListGrantsResponse":
 		return []string{"GrantCount *int32"}
-	case "GetPublicKeyResponse", "SignResponse", "VerifyResponse", "GenerateMacResponse", "VerifyMacResponse", "GenerateDataKeyResponse",
-		"GenerateDataKeyWithoutPlaintextResponse", "GenerateDataKeyPairResponse", "GenerateDataKeyPairWithoutPlaintextResponse",
+	case "GetPublicKeyResponse", "SignResponse", "VerifyResponse", "GenerateMacResponse", "VerifyMacResponse",
+		"GenerateDataKeyResponse", "GenerateDataKeyWithoutPlaintextResponse",
+		"GenerateDataKeyPairResponse", "GenerateDataKeyPairWithoutPlaintextResponse",
 		"DecryptResponse", "CreateGrantResponse":
 		return []string{"KeyOrigin *OriginType"}
 	}

@@ -66,8 +66,10 @@ type goPackage struct {
 func linkedPackages(system, program string) ([]goPackage, error) {
 	goos, goarch, _ := strings.Cut(system, "-")
 	var stderr bytes.Buffer
-	cmd := exec.Command("go", "list", "-buildvcs=false", "-deps", "-json=ImportPath,Dir,Root,Standard,EmbedFiles,Module", program)
-	cmd.Env, cmd.Stderr = append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch), &stderr
+	const fields = "-json=ImportPath,Dir,Root,Standard,EmbedFiles,Module"
+	cmd := exec.Command("go", "list", "-buildvcs=false", "-deps", fields, program)
+	cmd.Env = append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch)
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("go list %s: %w\n%s", program, err, &stderr)
@@ -138,7 +140,7 @@ func findLicences(p goPackage, files map[string]string) error {
 		}
 		for _, e := range entries {
 			isLicence := licenceFile.MatchString(e.Name())
-			if e.IsDir() || filepath.Ext(e.Name()) == ".go" || !isLicence && !noticeFile.MatchString(e.Name()) {
+			if e.IsDir() || filepath.Ext(e.Name()) == ".go" || (!isLicence && !noticeFile.MatchString(e.Name())) {
 				continue
 			}
 			licensed = licensed || isLicence
@@ -173,7 +175,8 @@ func render(files map[string]string) ([]byte, error) {
 	byHeading := func(a, b string) int { return cmp.Compare(headings[a][0], headings[b][0]) }
 	b := []byte(header)
 	for _, text := range slices.SortedFunc(maps.Keys(headings), byHeading) {
-		b = fmt.Appendf(b, "\n%s\n%s\n%s\n\n%s\n", strings.Repeat("=", 80), strings.Join(headings[text], "\n"), strings.Repeat("-", 80), text)
+		b = fmt.Appendf(b, "\n%s\n%s\n%s\n\n%s\n",
+			strings.Repeat("=", 80), strings.Join(headings[text], "\n"), strings.Repeat("-", 80), text)
 	}
 	return b, nil
 }

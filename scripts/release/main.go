@@ -75,7 +75,14 @@ func pack(dir, system, name, version string) ([]byte, error) {
 	}
 	w := tar.NewWriter(z)
 	add := func(file string, mode int64, text []byte) error {
-		h := tar.Header{Typeflag: tar.TypeReg, Name: path.Join(name, file), Mode: mode, Size: int64(len(text)), ModTime: time.Unix(0, 0), Format: tar.FormatUSTAR}
+		h := tar.Header{
+			Typeflag: tar.TypeReg,
+			Name:     path.Join(name, file),
+			Mode:     mode,
+			Size:     int64(len(text)),
+			ModTime:  time.Unix(0, 0),
+			Format:   tar.FormatUSTAR,
+		}
 		if err := w.WriteHeader(&h); err != nil {
 			return err
 		}
@@ -98,7 +105,8 @@ func pack(dir, system, name, version string) ([]byte, error) {
 		}
 	}
 	common := os.DirFS(filepath.Join(dir, "common"))
-	err = fs.WalkDir(common, ".", func(file string, d fs.DirEntry, err error) error { // lexical order keeps the archive reproducible
+	// Lexical order keeps the archive reproducible.
+	err = fs.WalkDir(common, ".", func(file string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
@@ -143,10 +151,21 @@ type component struct {
 
 // newBOM lists the modules in a binary's build info, plus the standard library.
 func newBOM(built *debug.BuildInfo, version string) bom {
-	b := bom{Format: "CycloneDX", Spec: "1.6", Version: 1, Metadata: metadata{component{Type: "application", Name: "meridian", Version: version, Ref: "meridian"}}}
+	b := bom{
+		Format:   "CycloneDX",
+		Spec:     "1.6",
+		Version:  1,
+		Metadata: metadata{component{Type: "application", Name: "meridian", Version: version, Ref: "meridian"}},
+	}
 	library := func(name, version string) {
 		purl := "pkg:golang/" + name + "@" + version
-		b.Components = append(b.Components, component{Type: "library", Name: name, Version: version, PURL: purl, Ref: purl})
+		b.Components = append(b.Components, component{
+			Type:    "library",
+			Name:    name,
+			Version: version,
+			PURL:    purl,
+			Ref:     purl,
+		})
 	}
 	library("std", built.GoVersion)
 	for _, m := range built.Deps {

@@ -273,6 +273,11 @@ slowlink: ## hand off a primary over a link with 12 s of latency, on real proces
 in_virtual_time = MERIDIAN_SEARCH_SEED=$(SEARCH_SEED) $(GOTEST) -count=1 -v -timeout 0 -parallel 2 -run '^$(1)$$' ./cluster/chaos \
 	| { mkdir -p bin; tee bin/nodes.log; } | grep -v '^=== \| nodetest.go:'
 
+.PHONY: replay
+replay: build simulator ## check that seeds of `chaos --simulate` replay exactly (the first build takes minutes)
+	$(GO) run ./scripts/simgo test -vet=off -count=1 ./cluster/internal/seeded
+	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator $(GOTEST) -count=1 ./cluster/internal/simulator
+
 .PHONY: search
 search: ## run random clusters, requests and faults in virtual time for SEARCH_TIME, from SEARCH_SEED
 	MERIDIAN_SEARCH_FOR=$(SEARCH_TIME) $(call in_virtual_time,Test(Product)?Search)
@@ -397,6 +402,10 @@ site: ## build the static site bin/site, which runs the engine as WebAssembly (n
 	$(GO) run ./scripts/notices -system js-wasm -o $(SITE) ./cmd/playground
 	$(GO) run ./cmd/playground >$(SITE)/first.json
 	xz --lzma2=dict=32MiB --check=crc32 <$(SITE)/playground >$(SITE)/playground.bin && rm $(SITE)/playground
+
+.PHONY: simulator
+simulator: ## build bin/meridian-simulator for `chaos --simulate`; its runtime is patched, so never distribute it
+	$(GO) run ./scripts/simgo build -o bin/meridian-simulator ./cluster/internal/simulator/worker
 
 .PHONY: screenshot
 screenshot: build ## regenerate docs/console.png (needs Chromium and curl)

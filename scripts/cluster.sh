@@ -6,18 +6,26 @@ set -eu
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 program=$here/bin/meridian
+simulator=$here/bin/meridian-simulator
 
 stale() {
-    [ ! -x "$program" ] && return 0
+    [ ! -x "$1" ] && return 0
     [ -n "$(cd "$here" && find . -path ./.git -prune -o -path ./.meridian -prune -o \
-        -type f \( -name '*.go' ! -name '*_test.go' -o -name go.mod -o -name go.sum -o -name '*.json' \) \
-        -newer "$program" -print -quit)" ]
+        -type f \( -name '*.go' ! -name '*_test.go' -o -name '*.go.txt' -o -name go.mod -o -name go.sum \
+        -o -name '*.json' ! -name 'meridian-seed-*' \) -newer "$1" -print -quit)" ]
 }
 
-if stale; then
+if stale "$program"; then
     echo "building bin/meridian" >&2
     version=$("$here/scripts/version.sh" --commit)
     (cd "$here" && CGO_ENABLED=0 GOFLAGS=${GOFLAGS--trimpath} go build -ldflags "-X main.version=$version" -o bin/meridian ./cmd/meridian) || exit 1
     touch "$program" # go build keeps the modification time of an unchanged binary
+fi
+simulates=' --(simulate|replay)[ =]'
+if [[ " $* " =~ $simulates ]] && stale "$simulator"; then
+    echo "building bin/meridian-simulator, which takes a few minutes the first time" >&2
+    (cd "$here" && CGO_ENABLED=0 GOFLAGS=${GOFLAGS--trimpath} \
+        go run ./scripts/simgo build -o "$simulator" ./cluster/internal/simulator/worker) || exit 1
+    touch "$simulator"
 fi
 exec "$program" "$@"

@@ -17,5 +17,6 @@ system=$("$go" env GOOS)-$("$go" env GOARCH)
 
 export CGO_ENABLED=0 GOWORK=off
 "$go" build -trimpath -buildvcs=false -ldflags "-s -w -buildid= -X main.version=$version" -o "$dir/meridian" ./cmd/meridian
+scripts/unpatched.sh "$dir/meridian"
 GOOS='' GOARCH='' "$go" run ./scripts/notices -system "$system" -o "$dir" ./cmd/meridian
 echo "$system"

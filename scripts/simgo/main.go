@@ -5,7 +5,7 @@
 //
 // The patch is an overlay that is generated from the installed Go source, which stays unchanged. It
 // makes crypto/rand predictable, so it must never be part of a program that handles real keys.
-// cluster/chaos/DESIGN.md explains how it works.
+// The files in the directory add explain how it works.
 package main
 
 import (

@@ -77,14 +77,13 @@ const (
 	CrashInSnapshot    = "crash while a snapshot is taken or installed"
 	CrashInAppend      = "crash while Raft entries are written"
 	ExitOnHungDisk     = "exit of a node whose disk hangs"
-	DamageDetected     = "corrupted file detected"
 )
 
 // Situations lists the rare situations.
 func Situations() []string {
 	return []string{
 		ElectionInHandoff, ElectionInRotation, SnapshotInRotation, PowerLossInRing,
-		CrashInSnapshot, CrashInAppend, ExitOnHungDisk, DamageDetected,
+		CrashInSnapshot, CrashInAppend, ExitOnHungDisk,
 	}
 }
 

@@ -3,11 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
-	"io/fs"
-	"log/slog"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
@@ -63,35 +60,14 @@ func (w *world) skewOf(name string) time.Duration {
 	return 0
 }
 
-// damage flips a bit in the Raft log, a snapshot or the key ring of a stopped node.
+// damage flips a bit in the key ring of a stopped node. It spares the Raft log, because Raft panics when a
+// node survives a failed read, and a simulated node cannot exit at once as a process does.
 func (w *world) damage(name string, r *rand.Rand) error {
-	dir := w.c.Dir.Node(name)
-	files := []string{dir.Keystore()}
-	err := filepath.WalkDir(dir.Raft(), func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.Type().IsRegular() {
-			files = append(files, path)
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	path := files[r.IntN(len(files))]
+	path := w.c.Dir.Node(name).Keystore()
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	var used []int // most of a database file is empty
-	for i, b := range content {
-		if b != 0 {
-			used = append(used, i)
-		}
-	}
-	if len(used) == 0 {
-		return nil
-	}
-	at := used[r.IntN(len(used))]
-	content[at] ^= 1 << r.IntN(8)
-	slog.New(slog.NewTextHandler(w.log, nil)).Info("flipped a bit", "node", name, "file", path, "offset", at)
+	content[r.IntN(len(content))] ^= 1 << r.IntN(8)
 	return os.WriteFile(path, content, 0o600)
 }

@@ -168,8 +168,7 @@ func (w *world) nodeFailed(name string, err error) {
 	switch w.broken[name].Kind {
 	case hungDisk:
 		w.situations[simulator.ExitOnHungDisk]++
-	case corrupt:
-		w.situations[simulator.DamageDetected]++
+	case corrupt: // usually, the node refuses to start instead
 	default:
 		text := strings.ReplaceAll(err.Error(), w.dir, "")
 		w.exits.Violation = cmp.Or(w.exits.Violation, fmt.Sprintf("node %s exited by itself: %s", name, text))

@@ -1,0 +1,143 @@
+package simulator
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+)
+
+func TestSeedsGiveValidAndVariedTrials(t *testing.T) {
+	seen := map[chaos.Kind]bool{}
+	for seed := range uint64(200) {
+		trial := Settings{}.Trial(seed)
+		text, _ := json.Marshal(trial)
+		again, err := ParseTrial(text)
+		if err != nil || !reflect.DeepEqual(again, trial) {
+			t.Fatalf("seed %d does not round-trip: %v\n%s", seed, err, text)
+		}
+		schedule, _ := trial.Schedule()
+		for _, f := range schedule {
+			seen[f.Kind] = true
+		}
+	}
+	if len(seen) != len(chaos.Kinds(true)) {
+		t.Errorf("the seeds use only %v", seen)
+	}
+}
+
+func FuzzParseTrial(f *testing.F) {
+	text, _ := json.Marshal(Settings{}.Trial(7))
+	f.Add(text)
+	f.Add([]byte(`{"simulation": 2}`))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		if trial, err := ParseTrial(text); err == nil && (trial.Format != format || trial.Clients < 1) {
+			t.Errorf("accepted %+v", trial)
+		}
+	})
+}
+
+func TestShrinkKeepsTheSameViolation(t *testing.T) {
+	trial := Settings{For: time.Minute, Clients: 8, Kinds: chaos.Kinds(true)}.Trial(1)
+	fault, operation := trial.Faults[2], trial.Operations[1]
+	play := func(t Trial) (*Result, error) {
+		judge := "another"
+		if slices.Contains(t.Faults, fault) && slices.Contains(t.Operations, operation) && t.Clients > 1 {
+			judge = "linearizable"
+		}
+		return &Result{Trial: t, Report: &chaos.Report{Verdicts: []clients.Verdict{{Judge: judge, Violation: "x"}}}}, nil
+	}
+	s := shrinker{play: play, progress: func(Trial) {}}
+	s.best, _ = play(trial)
+	s.run()
+	got := s.best.Trial
+	minimal := slices.Equal(got.Faults, []string{fault}) && slices.Equal(got.Operations, []string{operation})
+	if !minimal || got.Clients != 2 || got.For >= trial.For {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestSearchReportsTheFirstDifference(t *testing.T) {
+	worker := filepath.Join(t.TempDir(), "worker")
+	script := "#!/bin/sh\nprintf 'same\\ngc %s\\n' \"$GOGC\" >$1/decisions.txt\n" +
+		"printf '{\"fingerprint\": \"%s\"}' \"$GOGC\" >$1/result.json\n"
+	if err := os.WriteFile(worker, []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("GOGC", "100")
+	_, err := Search{Runner: Runner{Worker: worker}, Seeds: 1, Recheck: 1, Workers: 1}.Run(t.Context())
+	if !errors.Is(err, ErrNondeterministic) || !strings.Contains(err.Error(), "line 2 of decisions.txt") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestMissingWorker(t *testing.T) {
+	if _, err := FindWorker(""); !errors.Is(err, cluster.ErrUsage) || !strings.Contains(err.Error(), "make simulator") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// builtWorker returns the runner of the worker that `make replay` has built.
+func builtWorker(t testing.TB) Runner {
+	path := os.Getenv(WorkerVariable)
+	if path == "" {
+		t.Skip("needs the second binary: `make replay` runs it")
+	}
+	return Runner{Worker: path}
+}
+
+// TestOnlyTheWorkerIsPatched also checks the guard of scripts/dist.sh, which builds the binary of every
+// release, package and image.
+func TestOnlyTheWorkerIsPatched(t *testing.T) {
+	worker := builtWorker(t).Worker
+	for path, want := range map[string]bool{worker: true, filepath.Join(filepath.Dir(worker), "meridian"): false} {
+		binary, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if patched := bytes.Contains(binary, []byte("runtime.simSchedule")); patched != want {
+			t.Errorf("%s is patched: %v", path, patched)
+		}
+		if err := exec.Command("../../../scripts/unpatched.sh", path).Run(); (err != nil) != want {
+			t.Errorf("unpatched.sh %s: %v", path, err)
+		}
+	}
+}
+
+func TestSeedsReplay(t *testing.T) {
+	fingerprints := map[string]bool{}
+	search := Search{
+		Runner: builtWorker(t), Settings: Settings{For: 15 * time.Second}, First: 7, Seeds: 3, Recheck: 1, Workers: 2,
+		Progress: func(r *Result, _ *Summary) { fingerprints[r.Fingerprint] = true },
+	}
+	summary, err := search.Run(t.Context())
+	if err != nil || summary.Failure != nil || summary.Rechecked != 3 || len(fingerprints) != 3 {
+		t.Errorf("%v\n%s%v", err, summary, summary.Failure)
+	}
+}
+
+func BenchmarkNineNodes(b *testing.B) {
+	runner := builtWorker(b)
+	settings := Settings{Regions: cluster.DefaultRegions(), Nodes: 3, For: time.Minute, Clients: 6, Pace: time.Second}
+	var sum Summary
+	sum.Situations = map[string]int{}
+	for b.Loop() {
+		result, err := runner.Run(b.Context(), Job{Trial: settings.Trial(uint64(sum.Seeds))})
+		if err != nil {
+			b.Fatal(err)
+		}
+		sum.add(result, false)
+	}
+	b.ReportMetric(sum.Simulated.Seconds()/sum.CPU.Seconds(), "simulated-s/CPU-s")
+}

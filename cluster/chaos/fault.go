@@ -117,10 +117,11 @@ func (f Fault) quorumLostIn(nodes int) string {
 	return ""
 }
 
-// failsRequestsIn returns the Region in which the fault is meant to make requests fail, or "".
+// failsRequestsIn returns the Region in which the fault may make requests fail, or "". A leader whose disk
+// hangs stays the leader until it exits.
 func (f Fault) failsRequestsIn() string {
-	if slices.Contains([]Kind{Outage, Latency, Throttle, Error, LostResponse}, f.Kind) {
-		return f.Places[0]
+	if slices.Contains([]Kind{Outage, Latency, Throttle, Error, LostResponse, "hung-disk"}, f.Kind) {
+		return regionOf(f.Places[0])
 	}
 	return ""
 }

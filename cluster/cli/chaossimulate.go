@@ -157,11 +157,15 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 		simulator.LogFile:       flags.logs,
 		simulator.AccountFile:   flags.trace,
 	} {
-		if path != "" {
-			err = errors.Join(err, os.WriteFile(path, result.Files[name], 0o644))
+		if path == "" {
+			continue
+		}
+		if err := os.WriteFile(path, result.Files[name], 0o644); err != nil {
+			return err
 		}
 	}
-	return errors.Join(err, a.show(result, simulationText(result)), a.concludeSimulation(ctx, runner, result, o))
+	shown := a.show(result, simulationText(result))
+	return errors.Join(shown, a.concludeSimulation(ctx, runner, result, o))
 }
 
 func simulationText(r *simulator.Result) string {

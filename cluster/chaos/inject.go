@@ -248,7 +248,8 @@ func (inj *injector) rotate(Fault, []string) error {
 
 func (inj *injector) movePrimary(_ Fault, regions []string) error {
 	return inj.atPrimaries(func(ctx context.Context, primary *kms.Client, key string) error {
-		_, err := primary.UpdatePrimaryRegion(ctx, &kms.UpdatePrimaryRegionInput{KeyId: &key, PrimaryRegion: &regions[0]})
+		in := &kms.UpdatePrimaryRegionInput{KeyId: &key, PrimaryRegion: &regions[0]}
+		_, err := primary.UpdatePrimaryRegion(ctx, in)
 		return err
 	})
 }

@@ -45,7 +45,8 @@ func TestRequestAndKeyFaults(t *testing.T) {
 		}
 		observe := func(ctx context.Context, _ *cluster.Cluster) clients.Verdict {
 			time.Sleep(2 * time.Second)
-			for _, want := range []string{"outage (refuse) on every operation in us-east-1", "probability 0.5", "up to 1s"} {
+			wanted := []string{"outage (refuse) on every operation in us-east-1", "probability 0.5", "up to 1s"}
+			for _, want := range wanted {
 				if got := active(); !strings.Contains(got, want) {
 					t.Errorf("%q is not among the active faults:\n%s", want, got)
 				}

@@ -195,8 +195,9 @@ func kindSpecs() []kindSpec {
 		inject: (*injector).hardware, generate: lasting("hung-disk", 1000, 40_000, oneNode),
 	}, {
 		kind: "corrupt", places: 1, targets: aNode, exclusive: true, simulated: true,
-		effect: "Kills the node, damages its key ring and restarts it. Five seconds later, replaces it",
-		inject: (*injector).corrupt, generate: func(l *lane) Fault { return Fault{Kind: "corrupt", Places: oneNode(l)} },
+		effect:   "Kills the node, damages its key ring and restarts it. Five seconds later, replaces it",
+		inject:   (*injector).corrupt,
+		generate: func(l *lane) Fault { return Fault{Kind: "corrupt", Places: oneNode(l)} },
 	}, {
 		kind: "skew", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
 		arguments: []argument{durationArgument("by", "clock skew", -maxJump, maxJump)},

@@ -36,8 +36,8 @@ func TestManualListsEveryFault(t *testing.T) {
 		for _, alias := range s.aliases {
 			mark += ", or `" + alias + "`"
 		}
-		table += fmt.Sprintf("| `%s`%s | %s |\n", strings.NewReplacer("DURATION", "D", "PROBABILITY", "P").Replace(usage),
-			mark, s.effect)
+		usage = strings.NewReplacer("DURATION", "D", "PROBABILITY", "P").Replace(usage)
+		table += fmt.Sprintf("| `%s`%s | %s |\n", usage, mark, s.effect)
 	}
 	page, err := os.ReadFile(path)
 	if err != nil {

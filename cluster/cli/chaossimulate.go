@@ -80,7 +80,13 @@ func checkSimulateFlags(cmd *cobra.Command, s *simulateFlags) error {
 
 // simulationSettings returns what the flags fix. The seed decides the rest.
 func simulationSettings(cmd *cobra.Command, o *chaosFlags) (s simulator.Settings, err error) {
-	s = simulator.Settings{Regions: o.place.Regions, Nodes: o.place.Nodes, Schedule: o.Schedule, Lag: o.Lag, Plant: o.Plant}
+	s = simulator.Settings{
+		Regions:  o.place.Regions,
+		Nodes:    o.place.Nodes,
+		Schedule: o.Schedule,
+		Lag:      o.Lag,
+		Plant:    o.Plant,
+	}
 	if cmd.Flags().Changed("for") {
 		s.For = o.For
 	}
@@ -204,7 +210,9 @@ func (a *app) searchSeeds(ctx context.Context, runner simulator.Runner, s simula
 }
 
 // concludeSimulation shrinks a violation if that was requested, and returns the error for the exit code.
-func (a *app) concludeSimulation(ctx context.Context, runner simulator.Runner, r *simulator.Result, o *chaosFlags) error {
+func (a *app) concludeSimulation(
+	ctx context.Context, runner simulator.Runner, r *simulator.Result, o *chaosFlags,
+) error {
 	switch {
 	case !r.Violated() && r.Undecided():
 		return fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported)

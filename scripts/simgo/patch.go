@@ -56,7 +56,8 @@ var edits = []edit{
 	{"runtime/rand.go", "\tglobalRand.state.Init(*seed)\n", "clear(seed[:])\n§"},
 	{"runtime/rand.go", "func rand() uint64 {\n", "§return (sim.salt ^ simGamma) | 1<<63\n"},
 	{"internal/runtime/maps/table.go", "\tit.clearSeq = m.clearSeq\n", "§it.simSort()\n"},
-	{"internal/runtime/maps/table.go", "\tif it.dirIdx < 0 {\n", "if it.dirIdx == simSorted { it.simNext(); return }\n§"},
+	{"internal/runtime/maps/table.go", "\tif it.dirIdx < 0 {\n", "if it.dirIdx == simSorted " +
+		"{ it.simNext(); return }\n§"},
 	{"internal/runtime/maps/runtime.go", "func runtime_mapassign(" + assignment, "§simAssign(typ, key)\n"},
 	{"internal/runtime/maps/runtime_fast64.go", "func runtime_mapassign_fast64ptr(" + assignment, "§simStamp(key)\n"},
 

@@ -177,7 +177,8 @@ func newWorkDir() (string, error) {
 var crashLine = regexp.MustCompile(`(?m)^(panic: |fatal error: |\s+\w+\.go:\d+: ).*`)
 
 func readResult(dir string, t Trial, output []byte, failure error) (*Result, error) {
-	result := &Result{Report: &chaos.Report{Seed: t.Seed, For: time.Duration(t.For).String()}, Files: map[string][]byte{}}
+	empty := &chaos.Report{Seed: t.Seed, For: time.Duration(t.For).String()}
+	result := &Result{Report: empty, Files: map[string][]byte{}}
 	for _, name := range []string{ResultFile, RecordingFile, LogFile, ReportFile, AccountFile, DecisionsFile} {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -78,7 +78,8 @@ func (s Search) Run(ctx context.Context) (*Summary, error) {
 	}
 	workers.Wait()
 	if summary.Seeds >= longSearch && reflect.ValueOf(s.Settings).IsZero() {
-		summary.Unreached = slices.DeleteFunc(Situations(), func(name string) bool { return summary.Situations[name] > 0 })
+		reached := func(name string) bool { return summary.Situations[name] > 0 }
+		summary.Unreached = slices.DeleteFunc(Situations(), reached)
 	}
 	return summary, failed
 }
@@ -115,7 +116,8 @@ func (s Search) play(ctx context.Context, t Trial, twice bool) (*Result, error) 
 		return nil, err
 	}
 	if first.Fingerprint != second.Fingerprint {
-		return nil, fmt.Errorf("%w: %w: seed %d: %s", cluster.ErrUnknown, ErrNondeterministic, t.Seed, differ(first, second))
+		return nil, fmt.Errorf("%w: %w: seed %d: %s",
+			cluster.ErrUnknown, ErrNondeterministic, t.Seed, differ(first, second))
 	}
 	return first, nil
 }

@@ -56,7 +56,8 @@ func TestShrinkKeepsTheSameViolation(t *testing.T) {
 		if slices.Contains(t.Faults, fault) && slices.Contains(t.Operations, operation) && t.Clients > 1 {
 			judge = "linearizable"
 		}
-		return &Result{Trial: t, Report: &chaos.Report{Verdicts: []clients.Verdict{{Judge: judge, Violation: "x"}}}}, nil
+		verdicts := []clients.Verdict{{Judge: judge, Violation: "x"}}
+		return &Result{Trial: t, Report: &chaos.Report{Verdicts: verdicts}}, nil
 	}
 	s := shrinker{play: play, progress: func(Trial) {}}
 	s.best, _ = play(trial)

@@ -186,7 +186,8 @@ func (t Trial) Validate() error {
 	}
 	for _, op := range t.Operations {
 		if !slices.Contains(chaos.Operations(), op) {
-			return fmt.Errorf("unknown operation %.60q: the workload has %s", op, strings.Join(chaos.Operations(), ", "))
+			return fmt.Errorf("unknown operation %.60q: the workload has %s",
+				op, strings.Join(chaos.Operations(), ", "))
 		}
 	}
 	return nil

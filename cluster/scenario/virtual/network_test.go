@@ -12,7 +12,8 @@ func TestDuplicateQueuesPacketTwice(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer w.Close()
-	if err := w.Fault(t.Context(), world.Fault{Kind: world.Duplicate, From: "us-east-1", To: "eu-west-1", P: 1}); err != nil {
+	duplicate := world.Fault{Kind: world.Duplicate, From: "us-east-1", To: "eu-west-1", P: 1}
+	if err := w.Fault(t.Context(), duplicate); err != nil {
 		t.Fatal(err)
 	}
 	before := len(w.inFlight)

@@ -128,7 +128,8 @@ func (w *world) recordedLines() (lines []accountLine, err error) {
 	}
 	for _, e := range slices.Concat(h.Entries, h.Injected) {
 		key := cmp.Or(e.Ask.Key, e.Answer.Key, e.Ask.Target, "none")
-		what := strings.TrimSpace(fmt.Sprint(e.Client, " ", e.Operation, " ", cmp.Or(e.Ask.Alias, e.Ask.Key, e.Answer.Key)))
+		named := cmp.Or(e.Ask.Alias, e.Ask.Key, e.Answer.Key)
+		what := strings.TrimSpace(fmt.Sprint(e.Client, " ", e.Operation, " ", named))
 		outcome := fmt.Sprint(what, ": ", cmp.Or(e.Code, string(e.Outcome)))
 		lines = append(lines,
 			accountLine{time.Duration(e.Start), "request", e.Region, key, what},

@@ -190,7 +190,8 @@ func (w *world) verifyStates() clients.Verdict {
 		place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
 		found, err := keystore.Verify(disk, dir, region.Domain{Place: place}, nil)
 		if err != nil || !found.OK() {
-			text := fmt.Sprintf("replaying the event log of %s does not reproduce its state: %v, %q", name, err, found.Problems)
+			text := fmt.Sprintf("replaying the event log of %s does not reproduce its state: %v, %q",
+				name, err, found.Problems)
 			v.Violation = cmp.Or(v.Violation, text)
 			continue
 		}

@@ -6,8 +6,8 @@ SHELL       := bash
 .DEFAULT_GOAL := help
 
 export CGO_ENABLED ?= 0
-# With -trimpath, the image, releases and other clones share one build cache.
-export GOFLAGS ?= -trimpath
+DEFAULT_GOFLAGS := $(shell MERIDIAN_DEBUG_BUILD=$(MERIDIAN_DEBUG_BUILD) scripts/goflags.sh)
+export GOFLAGS ?= $(DEFAULT_GOFLAGS)
 # A fixed seed keeps property tests reproducible, which matters because some of them also assert
 # that their cases were varied enough. RAPID_SEED=0 picks a random seed.
 export RAPID_SEED ?= 1
@@ -60,9 +60,8 @@ E2E          := ./cluster/e2e
 ##@ Everyday
 
 .PHONY: build
-build: ## compile all packages and build bin/meridian
-	$(GO) build ./...
-	$(GO) build -ldflags '-X main.version=$(BUILD_VERSION)' -o bin/ ./cmd/meridian
+build: ## build bin/meridian; MERIDIAN_DEBUG_BUILD=1 keeps the debug information
+	GO=$(GO) scripts/build.sh $(BUILD_VERSION)
 
 # -count=1 disables the test cache, which cannot detect a change to the binary that the end-to-end
 # tests build.

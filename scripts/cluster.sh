@@ -15,16 +15,14 @@ stale() {
         -o -name '*.json' ! -name 'meridian-seed-*' \) -newer "$1" -print -quit)" ]
 }
 
-if stale "$program"; then
+if [ -n "${MERIDIAN_DEBUG_BUILD:-}" ] || stale "$program"; then
     echo "building bin/meridian" >&2
-    version=$("$here/scripts/version.sh" --commit)
-    (cd "$here" && CGO_ENABLED=0 GOFLAGS=${GOFLAGS--trimpath} go build -ldflags "-X main.version=$version" -o bin/meridian ./cmd/meridian) || exit 1
-    touch "$program" # go build keeps the modification time of an unchanged binary
+    CGO_ENABLED=0 "$here/scripts/build.sh" || exit 1
 fi
 simulates=' --(simulate|replay)[ =]'
 if [[ " $* " =~ $simulates ]] && stale "$simulator"; then
     echo "building bin/meridian-simulator, which takes a few minutes the first time" >&2
-    (cd "$here" && CGO_ENABLED=0 GOFLAGS=${GOFLAGS--trimpath} \
+    (cd "$here" && CGO_ENABLED=0 GOFLAGS=${GOFLAGS-$(scripts/goflags.sh)} \
         go run ./scripts/simgo build -o "$simulator" ./cluster/internal/simulator/worker) || exit 1
     touch "$simulator"
 fi

@@ -118,7 +118,8 @@ func (a *app) ruleAdd() *cobra.Command {
 	f.DurationVar(&lifetime, "for", 0, "let the rule expire after this long; the command returns at once (default never)")
 	f.Float64Var((*float64)(&r.Probability), "probability", 1, "chance of hitting a matching request")
 	f.Uint64Var(&r.Seed, "seed", 0, "random seed for --probability and --latency")
-	f.StringVar(&r.Attempts, "attempts", "", "one: count each attempt separately (default); all: also hit the SDK's retries")
+	f.StringVar(&r.Attempts, "attempts", "",
+		"one: count each attempt separately (default); all: also hit the SDK's retries; first: spare retries")
 	f.StringVar(&r.Error, "error", "", "error code (default KMSInternalException); for stale-read: the error that the earlier state must give")
 	f.StringVar(&r.Message, "message", "", "error message (default a typical one)")
 	f.StringVar((*string)(&r.Latency), "latency", "", "a duration, or a distribution as in a lag profile")

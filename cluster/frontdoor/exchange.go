@@ -40,6 +40,7 @@ func newExchange(w http.ResponseWriter, r *http.Request, id string, body []byte)
 			AccessKey:    sigv4.ScopeAccessKey(r),
 			RequestID:    id,
 			InvocationID: r.Header.Get(invocationHeader),
+			Retry:        isRetry(r.Header.Get("Amz-Sdk-Request")),
 			Body:         body,
 		},
 		w:            w,
@@ -54,6 +55,13 @@ func newExchange(w http.ResponseWriter, r *http.Request, id string, body []byte)
 		x.Fields = rules.ParseFields(body)
 	}
 	return x
+}
+
+// isRetry reports whether an SDK's description of an attempt, such as "attempt=2; max=3", marks a retry.
+func isRetry(header string) bool {
+	_, rest, found := strings.Cut(header, "attempt=")
+	number, _, _ := strings.Cut(rest, ";")
+	return found && strings.TrimSpace(number) != "1"
 }
 
 func (x *exchange) readOnly() bool { return x.op != nil && x.op.ReadOnly() }

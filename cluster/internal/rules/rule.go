@@ -7,6 +7,7 @@
 //	names.go      lists of operations and Regions, and callers
 //	file.go       the file of rules at start
 //	set.go        matching and hit counts
+//	attempts.go   tells first attempts from retries
 //	keys.go       finds the keys that a request names
 //	log.go        the bounded request log
 //	intercept.go  the hook for observers in the gateway's process
@@ -56,8 +57,9 @@ const (
 
 // Values of Rule.Attempts.
 const (
-	AttemptsOne = "one" // each attempt matches and counts separately
-	AttemptsAll = "all" // a hit also applies to every retry with the same SDK invocation ID
+	AttemptsOne   = "one"   // each attempt matches and counts separately
+	AttemptsAll   = "all"   // a hit also applies to every retry with the same SDK invocation ID
+	AttemptsFirst = "first" // retries never match; see firstAttempts
 )
 
 // maxText is the length limit of each text field of a rule, in bytes.
@@ -177,8 +179,8 @@ func (r *Rule) validateMatch() error {
 		return errors.New("skip and count must not be negative")
 	case !(r.Probability >= 0 && r.Probability <= 1):
 		return fmt.Errorf("probability must be above 0 and at most 1, not %v", r.Probability)
-	case !slices.Contains([]string{"", AttemptsOne, AttemptsAll}, r.Attempts):
-		return fmt.Errorf("attempts must be one or all, not %.20q", r.Attempts)
+	case !slices.Contains([]string{"", AttemptsFirst, AttemptsOne, AttemptsAll}, r.Attempts):
+		return fmt.Errorf("attempts must be first, one or all, not %.20q", r.Attempts)
 	}
 	return nil
 }
@@ -239,7 +241,7 @@ func (r Rule) String() string {
 	add(r.Skip > 0, ", skip %d", r.Skip)
 	add(r.Count > 0, ", count %d", r.Count)
 	add(r.Probability > 0 && r.Probability < 1, ", probability %v", r.Probability)
-	add(r.Attempts == AttemptsAll, ", %s attempts", r.Attempts)
+	add(r.Attempts == AttemptsAll || r.Attempts == AttemptsFirst, ", %s attempts", r.Attempts)
 	add(r.For != "", ", for %s", r.For)
 	add(r.Expired, ", %s", "expired")
 	return b.String()

@@ -32,6 +32,7 @@ type Request struct {
 	AccessKey    string // unverified
 	RequestID    string
 	InvocationID string // shared by an SDK's retries; may be empty
+	Retry        bool   // the SDK has marked the attempt as a retry
 	Body         []byte
 	Fields       Fields // of Body
 	// Alternatives returns the different responses that the request would have received at earlier
@@ -75,6 +76,7 @@ type activeRule struct {
 	random      *rand.Rand
 	skipped     int
 	invocations []string      // of recent hits, oldest first; only for AttemptsAll
+	first       firstAttempts // only for AttemptsFirst
 	ended       chan struct{} // closed when the rule expires or is removed
 	expires     time.Time     // zero if the rule does not expire
 	expiry      *time.Timer   // nil if the rule does not expire
@@ -331,7 +333,10 @@ func (a *activeRule) end() {
 
 // fire reports whether the rule hits a matching request, and updates the rule's counters.
 func (a *activeRule) fire(req *Request) bool {
+	spared := a.Attempts == AttemptsFirst && !a.first.observe(req)
 	switch {
+	case spared:
+		return false
 	case slices.Contains(a.invocations, req.InvocationID):
 		return true
 	case a.skipped < a.Skip:
@@ -341,6 +346,9 @@ func (a *activeRule) fire(req *Request) bool {
 		return false
 	}
 	a.Hits++
+	if a.Attempts == AttemptsFirst {
+		a.first.remember(req)
+	}
 	if id := req.InvocationID; a.Attempts == AttemptsAll && id != "" && len(id) <= maxLogged {
 		a.invocations = append(a.invocations[max(0, len(a.invocations)+1-maxInvocations):], strings.Clone(id))
 	}

@@ -22,6 +22,7 @@ type ClusterOptions struct {
 	Regions []string // nil selects the default Regions
 	Nodes   int      // nodes per Region; 0 selects the default
 	Port    int      // gateway port; 0 picks a free port
+	Dir     string   // parent of the cluster's temporary directory; empty selects the system's
 	Program process.Program
 	Note    func(format string, args ...any)
 }
@@ -29,7 +30,7 @@ type ClusterOptions struct {
 // StartCluster starts a multi-process cluster in a temporary directory. The returned function stops
 // the cluster and deletes the directory.
 func StartCluster(ctx context.Context, p ClusterOptions) (c *cluster.Cluster, end func() error, err error) {
-	tmpDir, err := os.MkdirTemp("", "meridian-chaos-")
+	tmpDir, err := os.MkdirTemp(p.Dir, "meridian-chaos-")
 	if err != nil {
 		return nil, nil, err
 	}

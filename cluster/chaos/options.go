@@ -41,6 +41,8 @@ type Options struct {
 	// Lag sets artificial replication delays. It is applied after the initial keys have replicated
 	// and reverted before the convergence check. If nil, the cluster's setting is unchanged.
 	Lag *lagprofile.Profile
+	// Drive, if not nil, injects the faults instead of Schedule. Clients of 0 then means no workload.
+	Drive Driver
 	// History is the path of the file that records all requests. If empty, a temporary file is used
 	// and then deleted.
 	History string
@@ -59,7 +61,10 @@ type Options struct {
 type Auditor func(ctx context.Context, c *cluster.Cluster) clients.Verdict
 
 func (o Options) withDefaults(c *cluster.Cluster) Options {
-	o.For, o.Clients, o.Pace = cmp.Or(o.For, DefaultFor), cmp.Or(o.Clients, DefaultClients), cmp.Or(o.Pace, DefaultPace)
+	o.For, o.Pace = cmp.Or(o.For, DefaultFor), cmp.Or(o.Pace, DefaultPace)
+	if o.Drive == nil {
+		o.Clients = cmp.Or(o.Clients, DefaultClients)
+	}
 	o.Search = cmp.Or(o.Search, 30*time.Second)
 	if o.Note == nil {
 		o.Note = func(string, ...any) {}
@@ -93,7 +98,7 @@ func ShapeOf(c *cluster.Cluster) Shape {
 // cluster.
 func validateOptions(o Options, c *cluster.Cluster) error {
 	switch {
-	case o.Clients < 1 || o.Clients > MaxClients:
+	case (o.Clients < 1 && !o.unloaded()) || o.Clients > MaxClients:
 		return fmt.Errorf("invalid client count %d: must be between 1 and %d", o.Clients, MaxClients)
 	case o.For < time.Second || o.For > maxAt:
 		return fmt.Errorf("invalid load duration %s: must be between 1s and %s", o.For, maxAt)

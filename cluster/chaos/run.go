@@ -55,6 +55,12 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 		return nil, err
 	}
 	r := &run{Options: o, c: c, rec: rec, factory: newClientFactory(c.File, c.Program.Network, rec), keys: newKeyPool(c.File.Names()), canary: leak.New(), report: newReport(c, o)}
+	if o.unloaded() {
+		if err := errors.Join(r.performUnloaded(ctx), rec.Close()); err != nil {
+			return nil, err
+		}
+		return r.report, nil
+	}
 	r.Auditors = append([]Auditor{Invariants, r.canary.Audit}, r.Auditors...)
 	if err := r.perform(ctx); err != nil {
 		return nil, errors.Join(err, rec.Close())
@@ -89,16 +95,8 @@ func (r *run) perform(ctx context.Context) error {
 	if err := r.prepare(ctx); err != nil {
 		return fmt.Errorf("create the initial keys: %w", err)
 	}
-	if r.Lag != nil {
-		settings, err := r.c.Client().ReplicationSettings()
-		if err != nil {
-			return err
-		}
-		before := settings.Lag
-		if err := r.c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag = *r.Lag }); err != nil {
-			return err
-		}
-		r.Lag = &before
+	if err := r.applyLag(ctx); err != nil {
+		return err
 	}
 	quiet, stopAuditors := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopAuditors()
@@ -110,7 +108,11 @@ func (r *run) perform(ctx context.Context) error {
 	for _, l := range r.report.Loops {
 		background.Go(func() { l.run(watching, r.factory, r.Pace, r.blobs) })
 	}
-	r.load(ctx)
+	if r.Drive != nil {
+		r.drive(ctx)
+	} else {
+		r.load(ctx)
+	}
 	after := context.WithoutCancel(ctx)
 	if ctx.Err() != nil {
 		r.report.Stopped = time.Duration(r.report.LoadEnd - r.report.LoadBegin).Round(time.Second).String()
@@ -125,6 +127,20 @@ func (r *run) perform(ctx context.Context) error {
 	r.report.Verdicts = append(r.report.Verdicts, checkLoops(r.report.Loops, r.report.Faults, r.report.Shape.Nodes), r.settled, r.verifyLogs(after))
 	r.report.Verdicts = append(r.report.Verdicts, <-audited...)
 	return nil
+}
+
+// applyLag sets the lag profile, if there is one, and leaves the previous one in r.Lag for heal.
+func (r *run) applyLag(ctx context.Context) error {
+	if r.Lag == nil {
+		return nil
+	}
+	settings, err := r.c.Client().ReplicationSettings()
+	if err != nil {
+		return err
+	}
+	profile := *r.Lag
+	r.Lag = &settings.Lag
+	return r.c.UpdateReplicationSettings(ctx, func(d *replication.Settings) { d.Lag = profile })
 }
 
 // audit starts the checkers that monitor the running cluster (see Auditor) and returns a channel

@@ -108,6 +108,7 @@ run was interrupted.`,
 	f.StringSliceVar(&o.faults, "faults", nil, "generate only these kinds of fault, such as kill,partition, or all")
 	f.BoolVar(&o.shrink, "shrink", false, "reduce a failure to the fewest faults that cause it")
 	o.simulation.register(cmd)
+	a.addProgramMode(cmd, &o)
 	return cmd
 }
 

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -84,7 +83,9 @@ even without faults, a fault could not be injected, or the search was interrupte
 			if err := cmp.Or(o.validate(cmd), o.readKnown()); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
-			o.Flags = reproductionFlags(cmd)
+			o.Flags = changedFlags(cmd, // those that can affect a verdict
+				"seed-file", "regions", "setup", "check", "survive-outage",
+				"timeout", "hang-limit", "forward-to", "enforce-keys")
 			return a.runExplore(cmd.Context(), &o)
 		},
 	}
@@ -152,13 +153,8 @@ func (o *exploreFlags) validate(cmd *cobra.Command) error {
 			return fmt.Errorf("unknown Region %.40q: check the name, or add it to --regions", region)
 		}
 	}
-	for _, path := range []string{o.junit, o.report, o.knownFile} {
-		if _, err := os.Stat(filepath.Dir(path)); err != nil {
-			return fmt.Errorf("cannot use %s: %w", path, err)
-		}
-		if info, err := os.Stat(path); err == nil && info.IsDir() {
-			return fmt.Errorf("%s is a directory: specify a file", path)
-		}
+	if err := checkFilePaths(o.junit, o.report, o.knownFile); err != nil {
+		return err
 	}
 	return o.Seeds.AssignRegions(served)
 }
@@ -231,23 +227,6 @@ func (o *exploreFlags) readKnown() error {
 		return fmt.Errorf("--known %s: %w", o.knownFile, err)
 	}
 	return nil
-}
-
-// reproductionFlags returns the flags that were set and can affect a verdict.
-func reproductionFlags(cmd *cobra.Command) (words []string) {
-	for _, name := range []string{"seed-file", "regions", "setup", "check", "survive-outage", "timeout", "hang-limit", "forward-to"} {
-		if f := cmd.Flags().Lookup(name); f.Changed {
-			value := f.Value.String()
-			if list, err := cmd.Flags().GetStringSlice(name); err == nil {
-				value = strings.Join(list, ",")
-			}
-			words = append(words, "--"+name, value)
-		}
-	}
-	if enforce, _ := cmd.Flags().GetBool("enforce-keys"); enforce {
-		words = append(words, "--enforce-keys")
-	}
-	return words
 }
 
 func (a *app) runExplore(ctx context.Context, o *exploreFlags) error {

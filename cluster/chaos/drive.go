@@ -1,0 +1,55 @@
+package chaos
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"sync"
+)
+
+// A Driver decides when faults are injected, and how long the run lasts. inject applies a fault at once,
+// whatever its start time, and returns when the fault has been undone. It is safe for concurrent use, and
+// returns the zero value if ctx ends before the fault begins.
+type Driver func(ctx context.Context, inject func(context.Context, Fault) Applied)
+
+// unloaded reports whether the run has no built-in workload.
+func (o *Options) unloaded() bool { return o.Drive != nil && o.Clients == 0 }
+
+// drive runs the clients, if any, until r.Drive returns.
+func (r *run) drive(ctx context.Context) {
+	working, stop := context.WithCancel(ctx)
+	defer stop()
+	r.report.LoadBegin = r.rec.Now()
+	var wg sync.WaitGroup
+	for i := range r.Clients {
+		c := r.factory.newClient("c"+strconv.Itoa(i+1), levels()[i%len(levels())], i, r.keys)
+		wg.Go(func() { c.work(working, NewScript(r.Seed, i, r.report.Shape, r.Pace).only(r.Operations)) })
+	}
+	n := newNemesis(r.c, r.rec, r.Note)
+	r.Drive(ctx, n.applyExclusive)
+	r.report.Faults = n.applied
+	slices.SortFunc(r.report.Faults, func(a, b Applied) int { return int(a.Begin - b.Begin) })
+	r.report.LoadEnd = r.rec.Now()
+	stop()
+	wg.Wait()
+}
+
+// performUnloaded is perform for a run that creates no keys and sends no requests of its own. Only the
+// checkers of the nodes' state apply.
+func (r *run) performUnloaded(ctx context.Context) error {
+	r.Auditors = append([]Auditor{Invariants}, r.Auditors...)
+	r.report.Loops = nil
+	if err := r.applyLag(ctx); err != nil {
+		return err
+	}
+	after := context.WithoutCancel(ctx)
+	auditing, stopAuditors := context.WithCancel(after)
+	defer stopAuditors()
+	audited := r.audit(auditing)
+	r.drive(ctx)
+	r.heal(after)
+	stopAuditors()
+	r.report.Verdicts = append(r.report.Verdicts, r.settled, r.verifyLogs(after))
+	r.report.Verdicts = append(r.report.Verdicts, <-audited...)
+	return nil
+}

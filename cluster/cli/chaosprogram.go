@@ -1,0 +1,322 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/internal/explore"
+	"github.com/meridian-kms/meridian/cluster/internal/survival"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/keyengine/awsregion"
+)
+
+// janitorFlag is the hidden flag that makes `meridian chaos` the cleanup process of another one.
+const janitorFlag = "janitor"
+
+const programHelp = `With a COMMAND, chaos tests your program instead. It points the command at the cluster, and from
+its first KMS request on injects faults that a correct AWS client survives: leader changes, lost
+nodes, partitions between Regions, latency, and throttling and errors at a request's first attempt.
+--survive-outage adds outages. The faults end after --for, or when the command exits. The command
+and --check must succeed. There is no built-in load unless you set --clients.
+
+Exit codes with a COMMAND: 1 your program failed or, if the output says so, Meridian did; 3 no
+request met a fault, a fault could not be injected, or the run was interrupted.`
+
+// programFlags holds the flags of `meridian chaos -- COMMAND`, apart from those that it shares.
+type programFlags struct {
+	survival.Options
+	shared          *chaosFlags
+	seedFile, junit string
+	faultLines      []string
+	janitor         bool
+}
+
+// addProgramMode lets the command `chaos` take a COMMAND to test.
+func (a *app) addProgramMode(cmd *cobra.Command, shared *chaosFlags) {
+	o := &programFlags{shared: shared}
+	f := cmd.Flags()
+	f.StringVar(&o.seedFile, "seed-file", "", "YAML file of keys to create before COMMAND starts")
+	f.StringVar(&o.Setup, "setup", "", "shell command to run before COMMAND, without faults")
+	f.StringVar(&o.Check, "check", "", "shell command that must succeed after COMMAND; it gets no faults")
+	f.StringSliceVar(&o.SurviveOutage, "survive-outage", nil, "Regions whose outage COMMAND must survive")
+	f.DurationVar(&o.Timeout, "timeout", explore.DefaultTimeout,
+		"time limit for COMMAND's first request, for its exit after the faults, and for --setup and --check")
+	f.BoolVar(&o.Service, "service", false,
+		"stop COMMAND with SIGTERM after the faults, and judge it by --check or --max-outage")
+	f.DurationVar(&o.MaxOutage, "max-outage", 0, "fail if COMMAND goes without a successful request for longer")
+	f.StringArrayVar(&o.faultLines, "fault", nil, "test COMMAND with this line of a schedule; may be repeated")
+	f.StringVar(&o.junit, "junit", "", "write a JUnit XML report on COMMAND to this file")
+	f.BoolVar(&o.janitor, janitorFlag, false, "clean up after the run that standard input describes")
+	f.Lookup(janitorFlag).Hidden = true
+
+	cmd.Use = "chaos [flags] [-- COMMAND [ARG...]]"
+	cmd.Short = "Test your program, or Meridian itself, under random faults"
+	cmd.Long += "\n\n" + programHelp
+	cmd.Example = `  meridian chaos --for 30s --seed-file keys.yaml --survive-outage us-east-1 -- ./load-test.sh
+  meridian chaos --for 1m --service --max-outage 5s --report chaos.html -- ./worker
+` + cmd.Example
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if cmd.ArgsLenAtDash() != 0 {
+			return exactly(0)(cmd, args)
+		}
+		return nil
+	}
+	withoutCommand := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if o.janitor {
+			return survival.Janitor(cmd.Context(), os.Stdin)
+		}
+		if len(args) > 0 {
+			o.Command = args
+			return a.testProgram(cmd, o)
+		}
+		name := firstChanged(cmd,
+			"seed-file", "setup", "check", "survive-outage", "timeout", "service", "max-outage", "fault", "junit")
+		if name != "" {
+			return fmt.Errorf("%w: --%s needs a command, as in `meridian chaos -- ./app`", cluster.ErrUsage, name)
+		}
+		return withoutCommand(cmd, args)
+	}
+}
+
+// firstChanged returns the first of the flags that is set, or "".
+func firstChanged(cmd *cobra.Command, names ...string) string {
+	if i := slices.IndexFunc(names, cmd.Flags().Changed); i >= 0 {
+		return names[i]
+	}
+	return ""
+}
+
+func (a *app) testProgram(cmd *cobra.Command, o *programFlags) (err error) {
+	o.Seeds, err = clusterflags.ReadSeeds(o.seedFile)
+	if err != nil {
+		return err
+	}
+	if err := o.validate(cmd); err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	shape := o.temporaryShape()
+	if o.shared.running {
+		o.Running, _, err = a.chaosTarget(cmd.Context(), o.shared)
+		if err != nil {
+			return err
+		}
+		shape = chaos.ShapeOf(o.Running)
+	}
+	if err := o.checkRegions(shape.Regions); err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	if o.Schedule == nil {
+		generated := o.Generate(shape, shape.Regions[0])
+		if len(generated) == 0 {
+			return fmt.Errorf("%w: no fault fits: increase --for, or change --faults or the cluster", cluster.ErrUsage)
+		}
+		if o.shared.print {
+			o.shared.Schedule = generated
+			a.note("this schedule assumes that the command's first request goes to %s", shape.Regions[0])
+		}
+	}
+	if o.shared.print {
+		return a.printSchedule(o.shared)
+	}
+	if _, err := exec.LookPath(o.Command[0]); err != nil {
+		return fmt.Errorf("%w: the command cannot start: %w", cluster.ErrUnknown, err)
+	}
+	o.setReproductionFlags(cmd, shape)
+	return a.runProgram(cmd.Context(), o)
+}
+
+// validate rejects bad flags before a cluster starts, and fills in the options from the shared flags.
+func (o *programFlags) validate(cmd *cobra.Command) error {
+	changed, shared := cmd.Flags().Changed, o.shared
+	name := firstChanged(cmd, "plant", "simulate", "seeds", "recheck", "replay", "logs", "trace",
+		"trace-from", "trace-to", "trace-key")
+	if name != "" {
+		return fmt.Errorf("--%s cannot be used with a command", name)
+	}
+	if err := shared.validate(cmd); err != nil {
+		return err
+	}
+	if err := o.parseFaultLines(cmd); err != nil {
+		return err
+	}
+	o.Seed, o.For, o.Kinds = shared.Seed, shared.For, shared.Kinds
+	o.Schedule, o.Lag, o.Shrink = shared.Schedule, shared.Lag, shared.shrink
+	o.Pace, o.Record, o.Cluster = shared.Pace, shared.History, shared.place
+	if !changed("seed") {
+		o.Seed = rand.Uint64N(1_000_000)
+		shared.Seed = o.Seed
+	}
+	if changed("clients") {
+		o.Clients = shared.Clients
+	}
+	var regions []string
+	for _, region := range o.SurviveOutage {
+		if !slices.Contains(regions, region) {
+			regions = append(regions, region)
+		}
+	}
+	o.SurviveOutage = regions
+	switch {
+	case o.Timeout <= 0:
+		return errors.New("--timeout must be positive")
+	case changed("max-outage") && o.MaxOutage <= 0:
+		return errors.New("--max-outage must be positive")
+	case o.Clients < 0 || o.Clients > chaos.MaxClients:
+		return fmt.Errorf("--clients must be between 0 and %d", chaos.MaxClients)
+	case o.Service && o.Check == "" && o.MaxOutage == 0:
+		return errors.New("--service needs --check or --max-outage, because a service's exit code is no verdict")
+	case o.Schedule == nil && o.For < o.MinLength():
+		return fmt.Errorf("--for %v is too short for every outage: the minimum is %v", o.For, o.MinLength())
+	case o.For > survival.MaxFor:
+		return fmt.Errorf("--for %v is too long: the maximum is %v", o.For, survival.MaxFor)
+	}
+	return checkFilePaths(o.junit, shared.report, o.Record)
+}
+
+func (o *programFlags) parseFaultLines(cmd *cobra.Command) (err error) {
+	if o.faultLines == nil {
+		return nil
+	}
+	if name := firstChanged(cmd, "faults", "schedule"); name != "" {
+		return fmt.Errorf("--fault cannot be used with --%s", name)
+	}
+	o.shared.Schedule, err = chaos.ParseSchedule(strings.Join(o.faultLines, "\n"))
+	if err == nil && len(o.shared.Schedule) == 0 {
+		err = errors.New("it is empty")
+	}
+	if err != nil {
+		return fmt.Errorf("--fault takes a line such as '1s outage us-east-1 for 2s'; see also --faults: %w", err)
+	}
+	return nil
+}
+
+// checkFilePaths rejects names that cannot be files, before a long run. It ignores empty ones.
+func checkFilePaths(paths ...string) error {
+	for _, path := range paths {
+		if _, err := os.Stat(filepath.Dir(path)); err != nil {
+			return fmt.Errorf("cannot use %s: %w", path, err)
+		}
+		if info, err := os.Stat(path); err == nil && info.IsDir() {
+			return fmt.Errorf("%s is a directory: specify a file", path)
+		}
+	}
+	return nil
+}
+
+// temporaryShape returns the shape of the temporary cluster. Without --regions, it has the default
+// Regions and those that the seed file or --survive-outage names.
+func (o *programFlags) temporaryShape() chaos.Shape {
+	if len(o.Cluster.Regions) == 0 {
+		named := slices.Clone(o.SurviveOutage)
+		if o.Seeds != nil {
+			for _, key := range o.Seeds.Keys {
+				named = append(named, key.Region)
+				for _, replica := range key.Replicas {
+					named = append(named, replica.Region)
+				}
+			}
+		}
+		o.Cluster.Regions = cluster.DefaultRegions()
+		for _, region := range named {
+			if awsregion.Exists(region) && !slices.Contains(o.Cluster.Regions, region) {
+				o.Cluster.Regions = append(o.Cluster.Regions, region)
+			}
+		}
+	}
+	return chaos.Shape{Regions: o.Cluster.Regions, Nodes: cmp.Or(o.Cluster.Nodes, cluster.DefaultNodes)}
+}
+
+func (o *programFlags) checkRegions(served []string) error {
+	for _, region := range o.SurviveOutage {
+		if !slices.Contains(served, region) {
+			return fmt.Errorf("unknown Region %.40q: the cluster has %s", region, strings.Join(served, ", "))
+		}
+	}
+	if o.Seeds == nil {
+		return nil
+	}
+	return o.Seeds.AssignRegions(served)
+}
+
+// setReproductionFlags collects the flags that can affect a verdict.
+func (o *programFlags) setReproductionFlags(cmd *cobra.Command, shape chaos.Shape) {
+	o.Flags = append([]string{"--seed", strconv.FormatUint(o.Seed, 10)}, changedFlags(cmd,
+		"for", "running", "data", "nodes", "seed-file", "setup", "check", "service", "max-outage", "timeout",
+		"lag", "clients", "pace")...)
+	if !o.shared.running && !slices.Equal(shape.Regions, cluster.DefaultRegions()) {
+		o.Flags = append(o.Flags, "--regions", strings.Join(shape.Regions, ","))
+	}
+	o.ScheduleFlags = changedFlags(cmd, "survive-outage", "faults", "schedule")
+	for _, line := range o.faultLines {
+		o.ScheduleFlags = append(o.ScheduleFlags, "--fault", line)
+	}
+}
+
+// changedFlags returns the words that set those of the flags that differ from their defaults.
+func changedFlags(cmd *cobra.Command, names ...string) (words []string) {
+	for _, name := range names {
+		f := cmd.Flags().Lookup(name)
+		list, notList := cmd.Flags().GetStringSlice(name)
+		switch {
+		case !f.Changed:
+		case notList == nil:
+			words = append(words, "--"+name, strings.Join(list, ","))
+		case f.Value.Type() != "bool":
+			words = append(words, "--"+name, f.Value.String())
+		case f.Value.String() == "true":
+			words = append(words, "--"+name)
+		}
+	}
+	return words
+}
+
+func (a *app) runProgram(ctx context.Context, o *programFlags) (err error) {
+	o.Cluster.Program, err = process.ThisProgram()
+	if err != nil {
+		return err
+	}
+	if o.Seeds != nil {
+		for _, n := range o.Seeds.Notes {
+			a.note("seed: %s", n)
+		}
+	}
+	o.Janitor = []string{o.Cluster.Program.Path, "chaos", "--" + janitorFlag}
+	o.Env, o.Version, o.Note = os.Environ(), buildVersion(), a.note
+	report, err := survival.Run(ctx, o.Options)
+	if errors.Is(err, cluster.ErrUsage) {
+		return err
+	}
+	if err != nil { // exit code 1 would claim a failure of the program
+		return fmt.Errorf("%w: the run has no result: %s", cluster.ErrUnknown, message(err))
+	}
+	if o.junit != "" {
+		err = writeReport(o.junit, report.WriteJUnit)
+	}
+	if o.shared.report != "" {
+		err = errors.Join(err, writeReport(o.shared.report, report.WriteHTML))
+	}
+	err = errors.Join(err, a.show(report, report.String()))
+	failed := report.Verdict == survival.ProgramFailed || report.Verdict == survival.MeridianFailed
+	switch {
+	case failed:
+		return cmp.Or(err, errReported)
+	case err != nil || report.Verdict == survival.Inconclusive:
+		return fmt.Errorf("%w: %w", cluster.ErrUnknown, cmp.Or(err, errReported))
+	}
+	return nil
+}

@@ -1,0 +1,228 @@
+package survival
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/chaos"
+)
+
+// An Impact is what the program's requests showed during one fault. Times are in seconds since the
+// program's first request, and each attempt counts as a request.
+type Impact struct {
+	Fault string     `json:"fault"` // as in a schedule, without the start time
+	Kind  chaos.Kind `json:"kind"`
+	Begin float64    `json:"beginSeconds"`
+	End   float64    `json:"endSeconds"`
+	Error string     `json:"error,omitempty"` // why the fault could not be injected or undone
+
+	Requests int `json:"requests"` // to the fault's Regions
+	// Masked is set if the fault overlaps an outage. The fields below then leave that period to the outage.
+	Masked bool `json:"overlapsOutage,omitempty"`
+
+	Failures []Failure `json:"failures"` // in any Region, most frequent first
+	Failover *Failover `json:"failover,omitempty"`
+	Gap      float64   `json:"outageSeconds"` // longest time without a successful request
+
+	fault chaos.Fault
+}
+
+// A Failure counts the requests that failed alike.
+type Failure struct {
+	Operation string `json:"operation"`
+	Region    string `json:"region"`
+	Error     string `json:"error"` // an error code, or "no response"
+	Count     int    `json:"count"`
+}
+
+// A Failover is the program's move to another Region after a failed request.
+type Failover struct {
+	Region    string  `json:"region"`
+	Succeeded bool    `json:"succeeded"` // otherwise every request to another Region failed
+	Seconds   float64 `json:"seconds"`   // from the first failed request to the response
+}
+
+func (i *Impact) failed() (n int) {
+	for _, f := range i.Failures {
+		n += f.Count
+	}
+	return n
+}
+
+// A span is a period relative to the program's first request.
+type span struct{ from, to time.Duration }
+
+func (s span) overlaps(from, to time.Duration) bool { return s.from <= to && from <= s.to }
+
+func seconds(d time.Duration) float64 { return d.Round(time.Millisecond).Seconds() }
+
+// A trace is the program's requests in one run.
+type trace struct {
+	requests []request     // in order of arrival
+	slowest  time.Duration // the longest latency
+	gaps     []span        // in order
+}
+
+// newTrace analyzes the requests of a program that ran until end.
+//
+// A gap is a period in which the program wanted a response and got no successful one. It begins with
+// the first request after a success, so a program that is idle has no gap.
+func newTrace(requests []request, end time.Duration) *trace {
+	t := &trace{requests: requests}
+	var successes []time.Duration
+	for _, r := range requests {
+		t.slowest = max(t.slowest, r.end-r.start)
+		if r.err == "" {
+			successes = append(successes, r.end)
+		}
+	}
+	slices.Sort(successes)
+	for _, r := range requests {
+		// The request waits, or has failed, in each period between two successes that it overlaps.
+		next, _ := slices.BinarySearch(successes, r.start)
+		if n := len(t.gaps); n > 0 {
+			covered, _ := slices.BinarySearch(successes, t.gaps[n-1].to+1)
+			if covered == len(successes) && t.gaps[n-1].to >= end {
+				break
+			}
+			next = max(next, covered)
+		}
+		for ; next <= len(successes); next++ {
+			gap := span{from: r.start, to: end}
+			if next > 0 {
+				gap.from = max(r.start, successes[next-1])
+			}
+			if next < len(successes) {
+				gap.to = successes[next]
+			}
+			if gap.from > r.start && gap.from >= r.end {
+				break
+			}
+			t.gaps = append(t.gaps, gap)
+		}
+	}
+	return t
+}
+
+// during returns the requests that overlap a period.
+func (t *trace) during(s span) []request {
+	first := sort.Search(len(t.requests), func(i int) bool { return t.requests[i].start >= s.from-t.slowest })
+	last := sort.Search(len(t.requests), func(i int) bool { return t.requests[i].start > s.to })
+	return slices.DeleteFunc(slices.Clone(t.requests[first:last]), func(r request) bool { return r.end < s.from })
+}
+
+func overlapsAny(spans []span, from, to time.Duration) bool {
+	return slices.ContainsFunc(spans, func(s span) bool { return s.overlaps(from, to) })
+}
+
+// longestGap returns the longest gap that overlaps s, but none of the spans in except.
+func (t *trace) longestGap(s span, except []span) (longest time.Duration) {
+	first := sort.Search(len(t.gaps), func(i int) bool { return t.gaps[i].to >= s.from })
+	for _, gap := range t.gaps[first:] {
+		if !gap.overlaps(s.from, s.to) {
+			break
+		}
+		if !overlapsAny(except, gap.from, gap.to) {
+			longest = max(longest, gap.to-gap.from)
+		}
+	}
+	return longest
+}
+
+// impacts returns the impact of each fault on a program that ran until end.
+func (t *trace) impacts(faults []injection, end time.Duration) []Impact {
+	var outages []span
+	for _, f := range faults {
+		if isOutage(f.Fault) {
+			outages = append(outages, span{f.begin, f.end})
+		}
+	}
+	impacts := []Impact{}
+	for i, f := range faults {
+		period := span{f.begin, f.end}
+		if f.Kind == chaos.Rotate || f.Kind == chaos.MovePrimary { // the change lasts until the next one
+			period.to = max(f.end, end)
+			later := faults[i+1:]
+			if next := slices.IndexFunc(later, func(x injection) bool { return x.Kind == f.Kind }); next >= 0 {
+				period.to = later[next].begin
+			}
+		}
+		var masked []span
+		for _, outage := range outages {
+			if !isOutage(f.Fault) && outage.overlaps(period.from, period.to) {
+				masked = append(masked, outage)
+			}
+		}
+		impacts = append(impacts, t.impact(f, period, masked))
+	}
+	return impacts
+}
+
+func (t *trace) impact(f injection, period span, masked []span) Impact {
+	requests, regions := t.during(period), regionsOf(f.Fault)
+	isMasked := func(r request) bool { return overlapsAny(masked, r.start, r.end) }
+	own := slices.DeleteFunc(slices.Clone(requests), isMasked)
+	impact := Impact{
+		Fault:    f.String(),
+		Kind:     f.Kind,
+		Begin:    seconds(f.begin),
+		End:      seconds(f.end),
+		Error:    f.err,
+		Failures: countFailures(own),
+		Masked:   masked != nil,
+		Failover: failover(own, requests, impaired(f.Fault)),
+		Gap:      seconds(t.longestGap(period, masked)),
+		fault:    f.Fault,
+	}
+	for _, r := range requests {
+		if regions == nil || f.Kind == chaos.MovePrimary || slices.Contains(regions, r.region) {
+			impact.Requests++
+		}
+	}
+	return impact
+}
+
+func countFailures(requests []request) []Failure {
+	counts := map[Failure]int{}
+	for _, r := range requests {
+		if r.err != "" {
+			counts[Failure{Operation: r.operation, Region: r.region, Error: r.err}]++
+		}
+	}
+	failures := []Failure{}
+	for f, n := range counts {
+		f.Count = n
+		failures = append(failures, f)
+	}
+	slices.SortFunc(failures, func(a, b Failure) int {
+		return cmp.Or(
+			b.Count-a.Count,
+			cmp.Compare(a.Region, b.Region),
+			cmp.Compare(a.Operation, b.Operation),
+			cmp.Compare(a.Error, b.Error),
+		)
+	})
+	return failures
+}
+
+// failover returns the first success in another Region after the first failure in the impaired one,
+// or else the first attempt there. It returns nil if there is neither. The failure must be in own.
+func failover(own, requests []request, impaired string) (found *Failover) {
+	first := slices.IndexFunc(own, func(r request) bool { return r.region == impaired && r.err != "" })
+	if first < 0 {
+		return nil
+	}
+	for _, r := range requests {
+		if r.region == impaired || r.start < own[first].start {
+			continue
+		}
+		attempt := &Failover{Region: r.region, Succeeded: r.err == "", Seconds: seconds(r.end - own[first].start)}
+		if attempt.Succeeded {
+			return attempt
+		}
+		found = cmp.Or(found, attempt)
+	}
+	return found
+}

@@ -1,0 +1,218 @@
+package survival
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/checkreport"
+	"github.com/meridian-kms/meridian/cluster/internal/report"
+)
+
+// timelineSlots is the number of periods into which the timeline groups requests and output.
+const timelineSlots = 200
+
+// WriteHTML writes the report as a self-contained page.
+func (r *Report) WriteHTML(w io.Writer) error {
+	p := &report.Page{
+		Title:   fmt.Sprintf("Chaos test of a program, seed %d", r.Seed),
+		Status:  report.Fail,
+		Verdict: r.Summary,
+		Summary: "Requests: " + r.requestsText() + ". Meridian: " + r.checkersText() + ".",
+		Version: r.Version,
+		Date:    r.Date,
+	}
+	switch r.Verdict {
+	case Passed:
+		p.Status = report.Pass
+	case Inconclusive:
+		p.Status = report.Warn
+	}
+	for _, m := range r.Mistakes {
+		p.Add("Mistake: "+m.Title, report.Facts{{Name: "Evidence", Value: m.Evidence}, {Name: "Fix", Value: m.Fix}})
+	}
+	if r.Requests > 0 {
+		p.Add("Timeline",
+			report.Text("Time is measured from the program's first request. Each attempt counts as a request. "+
+				"Point at a bar for its details."),
+			r.timeline())
+		p.Add("Faults", r.faultTable())
+	}
+	p.Add("Output", report.Code(r.outputText()))
+	if r.Check != nil {
+		p.Add("Check", report.Text("The check "+r.Check.String()+"."), report.Code(r.Check.Output))
+	}
+	var rerun []report.Block
+	if r.Shrunk != nil && len(r.Shrunk.Faults) > 0 {
+		rerun = append(rerun, report.Code("Shrunk to "+r.Shrunk.text()))
+	}
+	schedule := []report.Block{report.Code(r.Schedule)}
+	details := report.Details{Summary: "Fault schedule, for --schedule FILE", Blocks: schedule}
+	p.Add("Rerun", append(rerun, report.Code(r.Reproduce), details)...)
+	for _, section := range checkreport.NewPage("", r.Checkers).Sections {
+		section.Title = "Meridian: " + strings.ToLower(section.Title)
+		section.Collapsed = r.Verdict != MeridianFailed
+		p.Sections = append(p.Sections, section)
+	}
+	return p.Write(w)
+}
+
+// timeline draws the faults, the requests of each Region and the output on one time axis.
+func (r *Report) timeline() report.Stack {
+	end := max(r.end, time.Millisecond)
+	var faults []checkreport.Fault
+	for _, i := range r.Faults {
+		faults = append(faults, checkreport.Fault{Text: i.Fault, Begin: int64(i.Begin * 1e9), End: int64(i.End * 1e9)})
+	}
+	window := checkreport.Window{End: int64(end)}
+	width := end/timelineSlots + 1
+	lanes := window.FaultLanes(faults)
+	for i := range lanes { // faults overlap, so shading them all would darken the whole plot
+		lanes[i].Shade = slices.ContainsFunc(r.Faults, func(f Impact) bool {
+			return (lanes[i].Name == f.Fault || lanes[i].Name == "outage") && isOutage(f.fault)
+		})
+	}
+	lanes = append(lanes, r.requestLanes(width)...)
+	lanes = append(lanes, r.outputLane(width))
+	return report.Stack{
+		Title: "Faults, requests by Region and output",
+		X:     window.Axis(),
+		Lanes: lanes,
+		Plots: []report.Plot{r.latencyPlot()},
+	}
+}
+
+// requestLanes returns a lane for each Region, with a bar for each period in which it got requests.
+func (r *Report) requestLanes(width time.Duration) (lanes []report.Lane) {
+	type slot struct {
+		succeeded, failed int
+		example           *outcome // of a failure
+	}
+	regions := map[string]*[timelineSlots]slot{}
+	for _, request := range r.trace.requests {
+		if regions[request.region] == nil {
+			regions[request.region] = new([timelineSlots]slot)
+		}
+		s := &regions[request.region][request.start/width]
+		if request.err == "" {
+			s.succeeded++
+		} else {
+			s.failed++
+			s.example = request.outcome
+		}
+	}
+	for _, region := range slices.Sorted(maps.Keys(regions)) {
+		lane := report.Lane{Name: "requests to " + region + " (green: succeeded, amber: some failed, red: all failed)"}
+		if len(lanes) > 0 {
+			lane.Name = "requests to " + region
+		}
+		for n, s := range regions[region] {
+			if s.succeeded+s.failed == 0 {
+				continue
+			}
+			bar := slotInterval(n, width)
+			bar.Status = report.Pass
+			bar.Tooltip = fmt.Sprintf("%.2f s: %d succeeded, %d failed", bar.From, s.succeeded, s.failed)
+			if s.failed > 0 {
+				bar.Status = report.Warn
+				bar.Tooltip += fmt.Sprintf(", such as %s (%s)", s.example.operation, s.example.err)
+			}
+			if s.succeeded == 0 {
+				bar.Status = report.Fail
+			}
+			lane.Intervals = append(lane.Intervals, bar)
+		}
+		lanes = append(lanes, lane)
+	}
+	return lanes
+}
+
+func slotInterval(n int, width time.Duration) report.Interval {
+	return report.Interval{From: float64(n) * width.Seconds(), To: float64(n+1) * width.Seconds()}
+}
+
+// outputLane returns a bar for each period with output, which shows its first lines.
+func (r *Report) outputLane(width time.Duration) report.Lane {
+	const shown = 3
+	var slots [timelineSlots][]string
+	for _, l := range r.output {
+		n := min(max(l.at.Sub(r.zero)/width, 0), timelineSlots-1)
+		slots[n] = append(slots[n], l.text)
+	}
+	lane := report.Lane{Name: "output"}
+	for n, lines := range slots {
+		if lines != nil {
+			bar := slotInterval(n, width)
+			bar.Tooltip = strings.Join(lines[:min(len(lines), shown)], " | ")
+			lane.Intervals = append(lane.Intervals, bar)
+		}
+	}
+	return lane
+}
+
+func (r *Report) latencyPlot() report.Plot {
+	succeeded := report.Series{Name: "succeeded", Status: report.Pass, Dots: true}
+	failed := report.Series{Name: "failed", Status: report.Fail, Dots: true}
+	for _, request := range r.trace.requests {
+		point := report.Point{X: request.start.Seconds(), Y: (request.end - request.start).Seconds() * 1000}
+		if request.err == "" {
+			succeeded.Points = append(succeeded.Points, point)
+		} else {
+			failed.Points = append(failed.Points, point)
+		}
+	}
+	axis := report.Axis{Title: "Latency of each request (ms, log scale)", Log: true}
+	return report.Plot{Y: axis, Series: []report.Series{succeeded, failed}}
+}
+
+func (r *Report) faultTable() report.Table {
+	t := report.Table{
+		Caption: "The program's requests during each fault",
+		Columns: []string{"Fault", "Start", "Requests", "Failed, in any Region", "Failover", "Without a success"},
+	}
+	for _, i := range r.Faults {
+		var failures []string
+		for _, f := range i.Failures {
+			failures = append(failures, fmt.Sprintf("%d %s in %s (%s)", f.Count, f.Operation, f.Region, f.Error))
+		}
+		none := "none"
+		if i.Masked {
+			none = "none, except in an outage"
+		}
+		t.Add(
+			report.Cell{Text: i.Fault, Note: i.Error},
+			report.Number("%.2f s", i.Begin),
+			i.Requests,
+			cmp.Or(strings.Join(failures, "; "), none),
+			i.failoverText(),
+			report.Number("%.2f s", i.Gap),
+		)
+	}
+	return t
+}
+
+// outputText returns the program's output with times, and the faults between its lines.
+func (r *Report) outputText() string {
+	var b strings.Builder
+	faults := r.Faults
+	for n, l := range r.output {
+		if n == keptLines && r.omitted > 0 {
+			fmt.Fprintf(&b, "(%d lines omitted)\n", r.omitted)
+		}
+		if r.Requests == 0 {
+			b.WriteString(l.text + "\n")
+			continue
+		}
+		at := l.at.Sub(r.zero).Seconds()
+		for len(faults) > 0 && faults[0].Begin <= at {
+			fmt.Fprintf(&b, "%8.2f s  [fault: %s]\n", faults[0].Begin, faults[0].Fault)
+			faults = faults[1:]
+		}
+		fmt.Fprintf(&b, "%8.2f s  %s\n", at, l.text)
+	}
+	return b.String() + "[the command " + r.Exit.String() + "]"
+}

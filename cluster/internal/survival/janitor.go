@@ -1,0 +1,164 @@
+package survival
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+const cleanupTimeout = 2 * time.Minute
+
+// leftovers lists what a run must clean up.
+type leftovers struct {
+	Dir     string             // the run's temporary directory, which contains its temporary cluster
+	Group   int                // the running command's process group, or 0
+	Running string             // data directory of the user's cluster, if the run uses it
+	Lag     lagprofile.Profile // of that cluster before the run
+	Healed  bool               // that cluster has no faults of the run
+}
+
+// A janitor cleans up after a run. It keeps a second process informed of the leftovers through a pipe.
+// If this process is killed, the pipe closes, and the other one cleans up instead.
+type janitor struct {
+	leftovers
+	process *exec.Cmd // nil if there is no second process
+	pipe    io.WriteCloser
+}
+
+func startJanitor(argv []string, l leftovers) (j *janitor, err error) {
+	j = &janitor{leftovers: l}
+	if argv == nil {
+		return j, nil
+	}
+	j.process = exec.Command(argv[0], argv[1:]...)
+	j.process.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // out of Ctrl-C's reach
+	j.pipe, err = j.process.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	if err := j.process.Start(); err != nil {
+		return nil, fmt.Errorf("start the cleanup process: %w", err)
+	}
+	j.update(func(*leftovers) {})
+	return j, nil
+}
+
+func (j *janitor) update(change func(*leftovers)) {
+	change(&j.leftovers)
+	if j.process != nil {
+		_ = json.NewEncoder(j.pipe).Encode(j.leftovers) // if that process is gone, finish still cleans up
+	}
+}
+
+// finish cleans up, and ends the second process.
+func (j *janitor) finish(ctx context.Context) error {
+	err := j.remove(ctx)
+	if j.process != nil {
+		_ = j.process.Process.Kill()
+		_ = j.process.Wait() // reports the signal
+	}
+	return err
+}
+
+// Janitor reads descriptions of a run's leftovers until the run's process ends, and removes the latest.
+func Janitor(ctx context.Context, updates io.Reader) error {
+	var latest leftovers
+	decoder := json.NewDecoder(updates)
+	for {
+		var next leftovers
+		if decoder.Decode(&next) != nil {
+			break
+		}
+		latest = next
+	}
+	if !strings.HasPrefix(filepath.Base(latest.Dir), "meridian-chaos-") {
+		return errors.New("the input describes no chaos run")
+	}
+	return latest.remove(ctx)
+}
+
+func (l *leftovers) remove(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	if l.Group > 1 {
+		_ = syscall.Kill(-l.Group, syscall.SIGKILL) // fails if the group is already empty
+	}
+	killByVariable(dirVariable(l.Dir))
+	var restoreErr error
+	if l.Running != "" {
+		restoreErr = l.restore(ctx)
+	}
+	clusters, _ := fs.Glob(os.DirFS(l.Dir), "meridian-chaos-*/cluster") // the pattern is valid
+	for _, dir := range clusters {
+		dir = filepath.Join(l.Dir, dir)
+		if _, err := cluster.Down(ctx, dir, func(string, ...any) {}); err != nil {
+			// Its processes also exit when their directory disappears.
+			restoreErr = errors.Join(restoreErr, fmt.Errorf("stop the cluster in %s: %w", dir, err))
+		}
+	}
+	return errors.Join(restoreErr, os.RemoveAll(l.Dir))
+}
+
+// restore stops the run's recording in the user's cluster, and heals the cluster if the run has not.
+func (l *leftovers) restore(ctx context.Context) error {
+	program, err := process.ThisProgram()
+	if err != nil {
+		return err
+	}
+	c, err := cluster.Open(l.Running, program, func(string, ...any) {})
+	if err != nil {
+		return err
+	}
+	var errs []error
+	recording, _ := frontdoor.CurrentRecording(ctx, c.Client()) // fails if there is none
+	if strings.HasPrefix(recording.File, l.Dir) {
+		_, err := frontdoor.StopRecording(ctx, c.Client())
+		errs = append(errs, err)
+	}
+	if l.Healed {
+		return errors.Join(errs...)
+	}
+	api, err := controlapi.ForCluster(c.Client())
+	if err != nil {
+		return err
+	}
+	errs = append(errs, api.Heal(ctx))
+	_, err = api.OnNodes(ctx, "start", c.File.Names()...) // also resumes paused nodes
+	errs = append(errs, err)
+	errs = append(errs, c.UpdateReplicationSettings(ctx, func(s *replication.Settings) { s.Lag = l.Lag }))
+	return errors.Join(errs...)
+}
+
+// killByVariable kills the processes whose environment has the entry. It finds those of the program's
+// processes that have left its process group, but only on Linux.
+func killByVariable(entry string) {
+	processes, _ := os.ReadDir("/proc")
+	for _, p := range processes {
+		pid, err := strconv.Atoi(p.Name())
+		if err != nil {
+			continue
+		}
+		environ, _ := os.ReadFile(filepath.Join("/proc", p.Name(), "environ")) // may be another user's
+		if bytes.Contains(environ, []byte(entry+"\x00")) {
+			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited
+		}
+	}
+}

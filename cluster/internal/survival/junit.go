@@ -1,0 +1,51 @@
+package survival
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/junit"
+)
+
+// WriteJUnit writes the report as JUnit XML, with a test case for the program, for each fault and for
+// each of Meridian's checkers. A fault's case only informs, because the verdict is about the whole run.
+func (r *Report) WriteJUnit(w io.Writer) error {
+	program := junit.Case{Class: "chaos", Name: "program", Seconds: r.Exit.Seconds}
+	message := &junit.Message{Type: string(r.Verdict), Message: escape.Line(r.Summary), Text: r.String()}
+	switch r.Verdict {
+	case ProgramFailed:
+		program.Failure = message
+	case Inconclusive:
+		program.Error = message
+	case MeridianFailed:
+		program.Skipped = message
+	default:
+		program.Output = r.mistakesText() + r.factsText()
+	}
+	cases := []junit.Case{program}
+	for n, i := range r.Faults {
+		c := junit.Case{
+			Class:   "chaos." + string(i.Kind),
+			Name:    fmt.Sprintf("%d. %s", n+1, i.Fault),
+			Seconds: float64(int((i.End-i.Begin)*1000)) / 1000,
+			Output:  escape.Text(strings.Join(i.explain(), "\n")),
+		}
+		if i.Error != "" || i.Requests == 0 {
+			c.Skipped = &junit.Message{Message: escape.Line(i.explain()[0])}
+		}
+		cases = append(cases, c)
+	}
+	for _, v := range r.Checkers {
+		c := junit.Case{Class: "chaos.meridian", Name: v.Judge}
+		switch {
+		case v.Violation != "":
+			c.Failure = &junit.Message{Type: string(MeridianFailed), Message: escape.Line(v.Violation)}
+		case v.Undecided != "" || v.Checked == 0:
+			c.Skipped = &junit.Message{Message: escape.Line(v.String())}
+		}
+		cases = append(cases, c)
+	}
+	return junit.Write(w, "meridian chaos -- "+escape.Line(r.Command), r.Date, cases)
+}

@@ -1,0 +1,280 @@
+package survival
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/command"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/report"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/seed"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+// checkerTimeout limits the search of the linearizability checker.
+const checkerTimeout = 30 * time.Second
+
+// Options configures a run. For, Timeout and Note must be set.
+type Options struct {
+	Plan
+	Schedule chaos.Schedule // the faults to inject instead of generated ones; may be nil
+
+	Command   []string
+	Env       []string      // the environment that the command inherits, before AWS settings are replaced
+	Setup     string        // shell command that runs first, without faults
+	Check     string        // shell command that must succeed after the command has
+	Service   bool          // the command runs until it gets SIGTERM
+	Timeout   time.Duration // limit of each wait: for the first request, the command's exit, Setup and Check
+	MaxOutage time.Duration // longest allowed time without a successful request; 0 allows any
+	Shrink    bool
+
+	Running *cluster.Cluster     // the cluster to use; nil starts a temporary one for each run
+	Cluster chaos.ClusterOptions // of a temporary cluster
+	Seeds   *seed.File           // may be nil
+	Lag     *lagprofile.Profile  // may be nil
+	Clients int                  // of the built-in load
+	Pace    time.Duration        // of the built-in load
+	Record  string               // file for the recording that the checkers examine; may be empty
+
+	// Janitor is the command line of a process that calls [Janitor]. If it is nil, none is started.
+	Janitor []string
+	// Flags are the flags that a reproduction needs, and ScheduleFlags those that determine the faults.
+	Flags, ScheduleFlags []string
+	Version              string
+	Note                 func(format string, args ...any)
+}
+
+// A run is one execution of the command under faults.
+type run struct {
+	*Options
+	cluster *cluster.Cluster
+	api     *controlapi.Client
+	dir     string // holds all temporary files
+	janitor *janitor
+	report  *Report
+}
+
+// Run tests the command. The report has the verdict, even if ctx is canceled. An error means that the
+// test could not be set up.
+func Run(ctx context.Context, o Options) (*Report, error) {
+	r, err := runOnce(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	r.Reproduce = o.commandLine(o.ScheduleFlags)
+	if o.Shrink && r.Verdict == ProgramFailed {
+		r.shrink(&o, func(s chaos.Schedule) (*Report, error) {
+			again := o
+			again.Schedule, again.Record = s, ""
+			again.Note = func(string, ...any) {}
+			if err := ctx.Err(); err != nil {
+				return nil, err
+			}
+			return runOnce(ctx, again)
+		})
+	}
+	return r, nil
+}
+
+func (o *Options) commandLine(scheduleFlags []string) string {
+	words := append([]string{"meridian", "chaos"}, o.Flags...)
+	words = append(append(words, scheduleFlags...), "--")
+	return report.CommandLine(append(words, o.Command...)...)
+}
+
+func runOnce(ctx context.Context, o Options) (_ *Report, err error) {
+	r := &run{Options: &o, cluster: o.Running, report: newReport(&o)}
+	r.dir, err = os.MkdirTemp("", "meridian-chaos-")
+	if err != nil {
+		return nil, err
+	}
+	r.janitor, err = startJanitor(o.Janitor, leftovers{Dir: r.dir})
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(r.dir))
+	}
+	defer func() { err = errors.Join(err, r.janitor.finish(ctx)) }()
+	if err := r.prepare(ctx); err != nil {
+		return nil, err
+	}
+	if err := r.test(ctx); err != nil {
+		return nil, err
+	}
+	if ctx.Err() != nil {
+		r.report.Problem = interrupted
+	}
+	r.report.judge(&o)
+	r.report.findMistakes()
+	return r.report, nil
+}
+
+// prepare starts the cluster, creates the seeded keys and runs the setup command.
+func (r *run) prepare(ctx context.Context) (err error) {
+	if err := os.Mkdir(programDir(r.dir), 0o700); err != nil {
+		return err
+	}
+	if r.cluster == nil {
+		place := r.Cluster
+		place.Dir, place.Note = r.dir, r.Note
+		r.cluster, _, err = chaos.StartCluster(ctx, place) // the janitor stops it
+		if err != nil {
+			return err
+		}
+	}
+	r.api, err = controlapi.ForCluster(r.cluster.Client())
+	if err != nil {
+		return err
+	}
+	if r.Seeds != nil {
+		if _, err := r.Seeds.Apply(ctx, r.cluster.Client()); err != nil {
+			return fmt.Errorf("seed: %w", err)
+		}
+	}
+	if r.Setup != "" {
+		exit, err := r.shell(ctx, r.Setup)
+		if err != nil {
+			return err
+		}
+		if !exit.OK() {
+			return fmt.Errorf("the setup command %s:\n%s", exit, exit.Output)
+		}
+	}
+	r.awaitReplication(ctx)
+	return nil
+}
+
+// test runs the command under faults, and then Meridian's checkers.
+//
+// They examine the gateway's recording of the program's requests. The built-in load also writes to
+// nodes directly, which would leave that recording incomplete, so with a load they examine its own.
+func (r *run) test(ctx context.Context) (err error) {
+	if err := r.guardRunningCluster(); err != nil {
+		return err
+	}
+	history := filepath.Join(r.dir, "load.jsonl")
+	recorded := false
+	if r.Clients == 0 {
+		recorded = r.startRecording(ctx)
+	}
+	var driveErr error
+	checked, err := chaos.Run(ctx, r.cluster, chaos.Options{
+		Seed:     r.Seed,
+		For:      r.For,
+		Clients:  r.Clients,
+		Pace:     r.Pace,
+		Schedule: append(chaos.Schedule{}, r.Schedule...), // to be validated; nil would generate one
+		Lag:      r.Lag,
+		History:  history,
+		Version:  r.Version,
+		Note:     r.Note,
+		Drive: func(ctx context.Context, inject func(context.Context, chaos.Fault) chaos.Applied) {
+			driveErr = r.drive(ctx, inject)
+		},
+	})
+	r.janitor.update(func(l *leftovers) { l.Healed = true })
+	if err := cmp.Or(err, driveErr); err != nil {
+		return err
+	}
+	r.report.Checkers = checked.Verdicts
+	if recorded {
+		history = r.checkRecording(context.WithoutCancel(ctx))
+	}
+	if r.Record == "" || history == "" {
+		return nil
+	}
+	return copyFile(r.Record, history)
+}
+
+// guardRunningCluster tells the janitor what to restore in the user's cluster.
+func (r *run) guardRunningCluster() error {
+	if r.Running == nil {
+		return nil
+	}
+	settings, err := r.cluster.Client().ReplicationSettings()
+	r.janitor.update(func(l *leftovers) { l.Running, l.Lag = string(r.cluster.Dir), settings.Lag })
+	return err
+}
+
+func (r *run) startRecording(ctx context.Context) bool {
+	file := filepath.Join(r.dir, "program.jsonl")
+	_, err := frontdoor.StartRecording(ctx, r.cluster.Client(), file, frontdoor.DefaultRecordBytes)
+	if err != nil {
+		r.Note("the responses to your program will not be checked for consistency: %v", err)
+	}
+	return err == nil
+}
+
+// checkRecording stops the recording and adds the verdicts on it. It returns the file's name, or "".
+func (r *run) checkRecording(ctx context.Context) string {
+	recording, err := frontdoor.StopRecording(ctx, r.cluster.Client())
+	var h *history.History
+	if err == nil {
+		h, err = readHistory(recording.File)
+	}
+	if err != nil {
+		r.report.Checkers = append(r.report.Checkers, clients.Verdict{Judge: "recording", Undecided: err.Error()})
+		return ""
+	}
+	r.report.Checkers = append(clients.All(h, clients.Options{Search: checkerTimeout}), r.report.Checkers...)
+	return recording.File
+}
+
+func readHistory(name string) (*history.History, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return history.Read(f)
+}
+
+func copyFile(to, from string) error {
+	src, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	dst, err := os.Create(to)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(dst, src)
+	return errors.Join(err, dst.Close())
+}
+
+// programDir returns the directory for the program's own files.
+func programDir(runDir string) string { return filepath.Join(runDir, "program") }
+
+// dirVariable returns the environment entry that all of the program's processes inherit.
+func dirVariable(runDir string) string { return "MERIDIAN_CHAOS_DIR=" + programDir(runDir) }
+
+func (r *run) start(argv []string, output io.Writer) (*command.Process, error) {
+	env := command.Environment(r.Env, r.api.URL, r.cluster.File.Names()[0])
+	p, err := command.Start(argv, append(env, dirVariable(r.dir)), output)
+	if err == nil {
+		r.janitor.update(func(l *leftovers) { l.Group = p.Group() })
+	}
+	return p, err
+}
+
+// forgetGroup keeps the janitor from signaling a process group that has ended, whose ID may be reused.
+func (r *run) forgetGroup() { r.janitor.update(func(l *leftovers) { l.Group = 0 }) }
+
+func (r *run) shell(ctx context.Context, script string) (command.Exit, error) {
+	p, err := r.start(command.Shell(script), nil)
+	if err != nil {
+		return command.Exit{}, err
+	}
+	defer r.forgetGroup()
+	return p.Wait(ctx, r.Timeout), nil
+}

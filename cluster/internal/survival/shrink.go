@@ -1,0 +1,102 @@
+package survival
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/shrink"
+	"github.com/meridian-kms/meridian/cluster/view"
+)
+
+// maxSuspects is the number of faults that are tried alone before the general search.
+const maxSuspects = 2
+
+// Shrunk is the result of a search for the fewest faults that fail the program.
+type Shrunk struct {
+	Faults  []string `json:"faults"` // lines of a schedule
+	Runs    int      `json:"runs"`
+	Problem string   `json:"problem,omitempty"` // why the faults may not be the fewest
+}
+
+// shrink reruns a failed program with subsets of its faults, and updates the reproduction command.
+func (r *Report) shrink(o *Options, rerun func(chaos.Schedule) (*Report, error)) {
+	result := &Shrunk{Faults: []string{}}
+	r.Shrunk = result
+	failed := map[string]bool{} // by schedule, since a run takes long
+	fails := func(faults []chaos.Fault) bool {
+		s := append(chaos.Schedule{}, faults...)
+		if known, ok := failed[s.String()]; ok || result.Problem != "" {
+			return known
+		}
+		again, err := rerun(s)
+		result.Runs++
+		switch {
+		case err != nil:
+			result.Problem = "a rerun could not be completed: " + err.Error()
+		case again.Problem == interrupted:
+			result.Problem = "the search was interrupted"
+		default:
+			failed[s.String()] = again.failure != ""
+			o.Note("rerun with %s: %s", view.Count(len(s), "fault"), cmp.Or(again.failure, "no failure"))
+		}
+		return failed[s.String()]
+	}
+	o.Note("shrinking %s; each try reruns the command", view.Count(len(r.Faults), "fault"))
+	if fails(nil) {
+		r.Verdict, r.Problem = Inconclusive, "the program also fails without faults"
+		r.Summary = "Inconclusive: " + r.Problem
+		return
+	}
+	fewest := r.fewestFaults(fails)
+	if !failed[fewest.String()] && !fails(fewest) {
+		result.Problem = cmp.Or(result.Problem, "the failure did not recur, even with all faults")
+	}
+	var flags []string
+	for _, f := range fewest {
+		line := f.At.String() + " " + f.String()
+		result.Faults = append(result.Faults, line)
+		flags = append(flags, "--fault", line)
+	}
+	r.Reproduce = o.commandLine(flags)
+}
+
+// fewestFaults first tries the faults during which the most requests failed, because one of them
+// usually suffices.
+func (r *Report) fewestFaults(fails func([]chaos.Fault) bool) chaos.Schedule {
+	suspects := slices.Clone(r.Faults)
+	slices.SortStableFunc(suspects, func(a, b Impact) int {
+		return cmp.Or(compareOutage(b, a), b.failed()-a.failed())
+	})
+	for _, i := range suspects[:min(len(suspects), maxSuspects)] {
+		if alone := (chaos.Schedule{i.fault}); fails(alone) {
+			return alone
+		}
+	}
+	var all chaos.Schedule
+	for _, i := range r.Faults {
+		all = append(all, i.fault)
+	}
+	slices.SortStableFunc(all, func(a, b chaos.Fault) int { return cmp.Compare(a.At, b.At) })
+	return shrink.List(all, fails)
+}
+
+// compareOutage orders an outage with failed requests after other faults, which may merely overlap it.
+func compareOutage(a, b Impact) int {
+	rank := func(i Impact) int {
+		if isOutage(i.fault) && i.failed() > 0 {
+			return 1
+		}
+		return 0
+	}
+	return rank(a) - rank(b)
+}
+
+func (s *Shrunk) text() string {
+	text := view.Count(len(s.Faults), "fault") + " after " + view.Count(s.Runs, "rerun")
+	if s.Problem != "" {
+		text += ", but " + s.Problem
+	}
+	return strings.Join(append([]string{text}, s.Faults...), "\n")
+}

@@ -2,11 +2,15 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/escape"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -38,8 +42,49 @@ request quotas and eventual consistency, each with the command that removes it.`
 			return nil
 		},
 	}
-	cmd.AddCommand(a.faultsRemove())
+	cmd.AddCommand(a.faultsRemove(), a.faultsHistory())
 	return cmd
+}
+
+func (a *app) faultsHistory() *cobra.Command {
+	return &cobra.Command{
+		Use:   "history",
+		Short: "List past and active faults with their times",
+		Long: `Lists when each fault began and how long it lasted, oldest first, along with clock changes,
+resets, restores and operator actions such as force-promote. Times are wall-clock times in UTC.`,
+		Example: `  meridian faults history`,
+		Args:    exactly(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.preferGateway(cmd.Context(), func(api *controlapi.Client) error {
+				history, err := api.FaultHistory(cmd.Context(), time.Time{})
+				if err != nil {
+					return err
+				}
+				if !history.CompleteAfter.IsZero() {
+					a.note("faults that ended by %s are missing", history.CompleteAfter.Format(time.RFC3339))
+				} else if len(history.Entries) == 0 {
+					a.note("no faults so far")
+				}
+				return a.show(history, formatFaultHistory(history.Entries))
+			})
+		},
+	}
+}
+
+func formatFaultHistory(entries []faultlog.Entry) string {
+	var b strings.Builder
+	for _, e := range entries {
+		lasted := "active"
+		if !e.Active() {
+			lasted = e.End.Sub(e.Begin).Round(time.Millisecond).String()
+		}
+		text := e.Text
+		if e.Error != "" {
+			text += " (failed: " + e.Error + ")"
+		}
+		fmt.Fprintf(&b, "%s  %10s  %s\n", e.Begin.Format("2006-01-02 15:04:05.000"), lasted, escape.Line(text))
+	}
+	return b.String()
 }
 
 func (a *app) faultsRemove() *cobra.Command {

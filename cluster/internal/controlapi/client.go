@@ -15,6 +15,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/accesscode"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/region/network"
 )
@@ -133,6 +134,13 @@ func (c *Client) Calls(ctx context.Context, f rules.Filter) (Calls, error) {
 func (c *Client) Faults(ctx context.Context) ([]Fault, error) {
 	list, err := call[Faults](ctx, c, http.MethodGet, "/faults", nil)
 	return list.Faults, err
+}
+
+// FaultHistory returns the faults and operator actions that were active at since or later. The zero
+// time selects all.
+func (c *Client) FaultHistory(ctx context.Context, since time.Time) (faultlog.History, error) {
+	query := url.Values{"since": {since.UTC().Format(time.RFC3339Nano)}}
+	return call[faultlog.History](ctx, c, http.MethodGet, "/fault-history?"+query.Encode(), nil)
 }
 
 // AddFault injects a network fault.

@@ -4,32 +4,32 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/fault"
-	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // Values of Fault.Kind, besides the kinds of network fault.
 const (
-	KindRequest     fault.Kind = "request"     // a fault rule
-	KindStopped     fault.Kind = "stopped"     // a stopped Region or node
-	KindPaused      fault.Kind = "paused"      // a paused Region or node
-	KindSyncPaused  fault.Kind = "sync-paused" // a Region whose replication is paused
-	KindLag         fault.Kind = "lag"         // a lag profile with delays
-	KindThrottle    fault.Kind = "throttle"    // request quotas
-	KindConsistency fault.Kind = "consistency" // eventual consistency
+	KindRequest     = faultlog.Request
+	KindStopped     = faultlog.Stopped
+	KindPaused      = faultlog.Paused
+	KindSyncPaused  = faultlog.SyncPaused
+	KindLag         = faultlog.Lag
+	KindThrottle    = faultlog.Throttle
+	KindConsistency = faultlog.Consistency
 )
 
 // Fault is one thing that was injected into the cluster. Its kind is partition, delay, drop or
@@ -79,6 +79,11 @@ func (s *Server) listFaults(r request, _ none) (Faults, error) {
 	return Faults{list}, nil
 }
 
+// listed converts the description of a fault to an entry of the list. remove removes the fault.
+func listed(f faultlog.Fault, remove func(request) error) Fault {
+	return Fault{Rule: f.Rule, Request: f.Request, ID: f.ID, Text: f.Text, Regions: f.Regions, remove: remove}
+}
+
 // withRemoval returns f with the fields that tell a client how to remove it.
 func (f Fault) withRemoval() Fault {
 	f.Remove = Prefix + "/faults/" + url.PathEscape(f.ID)
@@ -100,6 +105,17 @@ func (s *Server) removeFault(r request, _ none) (Fault, error) {
 	return Fault{}, errorf(http.StatusNotFound, "there is no fault %.200q: `meridian faults` lists the active ones", id)
 }
 
+func getFaultHistory(r request, _ none) (faultlog.History, error) {
+	var since time.Time
+	if text := r.URL.Query().Get("since"); text != "" {
+		if err := since.UnmarshalText([]byte(text)); err != nil {
+			return faultlog.History{}, invalid("since must be a time such as 2030-01-02T15:04:05Z, not %.40q", text)
+		}
+	}
+	history, err := r.cluster.FaultHistory(r.Context())
+	return history.Since(since), err
+}
+
 func networkFaults(r request) (list []Fault, err error) {
 	active, err := r.cluster.Client().Faults()
 	for _, rule := range active {
@@ -109,13 +125,8 @@ func networkFaults(r request) (list []Fault, err error) {
 }
 
 func networkFault(rule fault.Rule) Fault {
-	return Fault{
-		Rule:    rule,
-		ID:      rule.ID(),
-		Text:    rule.String(),
-		Regions: slices.Compact([]string{layout.RegionOf(rule.A), layout.RegionOf(rule.B)}),
-		remove:  func(r request) error { return r.cluster.RemoveFault(r.Context(), rule.ID()) },
-	}
+	remove := func(r request) error { return r.cluster.RemoveFault(r.Context(), rule.ID()) }
+	return listed(faultlog.Network(rule), remove)
 }
 
 func (s *Server) ruleFaults(request) (list []Fault, _ error) {
@@ -130,19 +141,14 @@ func (s *Server) ruleFaults(request) (list []Fault, _ error) {
 		if slices.Contains(outages, rule.ID) {
 			continue // listed with its stopped Region
 		}
-		list = append(list, Fault{
-			Rule:    fault.Rule{Kind: KindRequest},
-			Request: &rule,
-			AtStart: rule.AtStart,
-			ID:      rule.ID,
-			Text:    fmt.Sprintf("rule %s: %v (%s)", rule.ID, rule, view.Count(rule.Hits, "hit")),
-			Regions: rule.Regions(),
-			Command: "meridian rule remove " + rule.ID,
-			remove: func(request) error {
-				s.door.Rules().Remove(rule.ID)
-				return nil
-			},
+		f := listed(faultlog.Rule(rule), func(request) error {
+			s.door.Rules().Remove(rule.ID)
+			return nil
 		})
+		f.AtStart = rule.AtStart
+		f.Text += " (" + view.Count(rule.Hits, "hit") + ")"
+		f.Command = "meridian rule remove " + rule.ID
+		list = append(list, f)
 	}
 	return list, nil
 }
@@ -178,20 +184,15 @@ func (s *Server) nodeFaults(r request) (list []Fault, _ error) {
 
 // nodeFault describes a Region or node in the given state. verb and undo end that state.
 func nodeFault(kind fault.Kind, name, verb string, undo func(request, []string) error) Fault {
-	return Fault{
-		Rule:    fault.Rule{Kind: kind, A: name},
-		ID:      string(kind) + ":" + name,
-		Text:    name + " is " + string(kind),
-		Regions: []string{layout.RegionOf(name)},
-		Command: "meridian " + verb + " " + name,
-		remove: func(r request) error {
-			nodes, err := r.cluster.Client().Resolve(r.Context(), name)
-			if err != nil {
-				return err
-			}
-			return undo(r, nodes)
-		},
-	}
+	f := listed(faultlog.Node(kind, name, string(kind)), func(r request) error {
+		nodes, err := r.cluster.Client().Resolve(r.Context(), name)
+		if err != nil {
+			return err
+		}
+		return undo(r, nodes)
+	})
+	f.Command = "meridian " + verb + " " + name
+	return f
 }
 
 func (s *Server) replicationFaults(r request) (list []Fault, _ error) {
@@ -199,51 +200,40 @@ func (s *Server) replicationFaults(r request) (list []Fault, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, region := range settings.Paused {
-		list = append(list, Fault{
-			Rule:    fault.Rule{Kind: KindSyncPaused, A: region},
-			ID:      string(KindSyncPaused) + ":" + region,
-			Text:    "replication is paused in " + region,
-			Regions: []string{region},
-			Command: "meridian sync resume " + region,
-			remove:  func(r request) error { return r.cluster.PauseSync(r.Context(), region, false) },
-		})
+	for _, found := range faultlog.Replication(settings) {
+		var f Fault
+		if found.Kind == KindLag {
+			f = listed(found, s.removeLag)
+			f.AtStart = s.door != nil && reflect.DeepEqual(settings.Lag, s.startLag)
+		} else {
+			f = listed(found, func(r request) error { return r.cluster.PauseSync(r.Context(), found.A, false) })
+			f.Command = "meridian sync resume " + found.A
+		}
+		list = append(list, f)
 	}
-	longest := settings.Lag.Longest()
-	for _, delay := range settings.Lag.LocalDelays() {
-		longest = max(longest, delay.Longest())
-	}
-	if longest == 0 {
-		return list, nil
-	}
-	return append(list, Fault{
-		Rule:    fault.Rule{Kind: KindLag},
-		ID:      string(KindLag),
-		Text:    fmt.Sprintf("lag profile %s: delays of up to %v", cmp.Or(settings.Lag.Name, "without a name"), longest),
-		AtStart: s.door != nil && reflect.DeepEqual(settings.Lag, s.startLag),
-		remove: func(r request) error {
-			_, err := s.setLag(r, Lag{Definition: new(lagprofile.Profile)})
-			return err
-		},
-	}), nil
+	return list, nil
 }
 
-func (s *Server) throttleFaults(r request) ([]Fault, error) {
-	text, err := readThrottle(r.cluster.Dir)
+func (s *Server) removeLag(r request) error {
+	_, err := s.setLag(r, Lag{Definition: new(lagprofile.Profile)})
+	return err
+}
+
+func (s *Server) throttleFaults(r request) (list []Fault, _ error) {
+	text, err := faultlog.ReadQuotas(r.cluster.Dir)
 	if err != nil {
 		return nil, err
 	}
-	t, err := ParseThrottle(text)
-	if err != nil || t.off() {
+	quotas, err := faultlog.ParseQuotas(text)
+	if err != nil {
 		return nil, err
 	}
-	return []Fault{{
-		Rule:    fault.Rule{Kind: KindThrottle},
-		ID:      string(KindThrottle),
-		Text:    "request quotas: " + t.String(),
-		AtStart: s.door != nil && slices.Equal(text, s.startThrottle),
-		remove:  func(r request) error { return r.cluster.SetThrottle(r.Context(), nil) },
-	}}, nil
+	for _, found := range quotas.Faults() {
+		f := listed(found, func(r request) error { return r.cluster.SetThrottle(r.Context(), nil) })
+		f.AtStart = s.door != nil && slices.Equal(text, s.startThrottle)
+		list = append(list, f)
+	}
+	return list, nil
 }
 
 func (s *Server) consistencyFaults(request) ([]Fault, error) {
@@ -254,13 +244,10 @@ func (s *Server) consistencyFaults(request) ([]Fault, error) {
 	if now.Window == 0 {
 		return nil, nil
 	}
-	return []Fault{{
-		Rule:    fault.Rule{Kind: KindConsistency},
-		ID:      string(KindConsistency),
-		Text:    fmt.Sprintf("eventual consistency: stale reads for up to %v after a change", now.Window),
-		AtStart: now == s.startConsistency,
-		remove:  func(request) error { return s.door.EventualConsistency().Set(eventual.Settings{}) },
-	}}, nil
+	remove := func(request) error { return s.door.EventualConsistency().Set(eventual.Settings{}) }
+	f := listed(faultlog.StaleReads(now.Window), remove)
+	f.AtStart = now == s.startConsistency
+	return []Fault{f}, nil
 }
 
 func (s *Server) heal(r request, h Heal) (none, error) {

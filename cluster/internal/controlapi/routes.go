@@ -37,6 +37,8 @@ func (s *Server) routes() []route {
 		newRoute("POST", "/faults", "addNetworkFault", "Partition, delay, drop or duplicate network traffic",
 			exclusively(s, s.addNetworkFault)).created(),
 		newRoute("DELETE", "/faults/{id}", "removeFault", "Remove one fault of any kind", exclusively(s, s.removeFault)),
+		newRoute("GET", "/fault-history", "getFaultHistory", "List past and active faults and operator actions",
+			getFaultHistory, "since"),
 		newRoute("POST", "/heal", "heal", "Remove all rules, network faults and outages", exclusively(s, s.heal)),
 		newRoute("POST", "/partitions", "addPartition", "Block replication between two Regions",
 			exclusively(s, s.addPartition)).created(),

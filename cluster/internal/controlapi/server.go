@@ -22,6 +22,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/accesscode"
 	"github.com/meridian-kms/meridian/cluster/internal/errkind"
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -73,7 +74,7 @@ func NewDoor(config frontdoor.Config, program process.Program, owner *lifecycle.
 		return nil, nil, err
 	}
 	s.startLag = settings.Lag
-	if s.startThrottle, err = readThrottle(s.dir); err != nil {
+	if s.startThrottle, err = faultlog.ReadQuotas(s.dir); err != nil {
 		return nil, nil, err
 	}
 	if config.Console != nil {

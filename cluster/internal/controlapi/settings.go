@@ -3,24 +3,16 @@ package controlapi
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"io/fs"
-	"maps"
 	"net/http"
-	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/keyengine/duration"
-	"github.com/meridian-kms/meridian/keyengine/strictyaml"
-	"github.com/meridian-kms/meridian/keyengine/textfile"
-	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/stale"
-	"github.com/meridian-kms/meridian/region/throttle"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -90,42 +82,17 @@ func parseDuration(field, text string, limit time.Duration) (time.Duration, erro
 	return d, nil
 }
 
-// readThrottle returns the stored request quotas, or nil if there are none.
-func readThrottle(dir layout.Dir) ([]byte, error) {
-	text, err := textfile.ReadFile(os.Open, dir.ThrottleFile(), throttle.MaxBytes)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return text, err
-}
-
 // ParseThrottle converts request quotas from the YAML format of package throttle.
-func ParseThrottle(text []byte) (t Throttle, err error) {
-	decoded, err := strictyaml.Decode(text)
-	if err != nil {
-		return t, err
-	}
-	err = yaml.Unmarshal([]byte(decoded), &t)
-	t.Profile = cmp.Or(t.Profile, "off")
-	return t, err
+func ParseThrottle(text []byte) (Throttle, error) {
+	quotas, err := faultlog.ParseQuotas(text)
+	return Throttle(quotas), err
 }
-
-func (t Throttle) off() bool { return t.Profile == "off" && len(t.Rates) == 0 }
 
 // String describes the quotas in one line.
-func (t Throttle) String() string {
-	var parts []string
-	if t.Profile != "off" || t.off() {
-		parts = append(parts, t.Profile)
-	}
-	for _, name := range slices.Sorted(maps.Keys(t.Rates)) {
-		parts = append(parts, fmt.Sprintf("%s %v/s", name, t.Rates[name]))
-	}
-	return strings.Join(parts, ", ")
-}
+func (t Throttle) String() string { return faultlog.Quotas(t).String() }
 
 func getThrottle(r request, _ none) (Throttle, error) {
-	text, err := readThrottle(r.cluster.Dir)
+	text, err := faultlog.ReadQuotas(r.cluster.Dir)
 	if err != nil {
 		return Throttle{}, err
 	}
@@ -143,7 +110,7 @@ func setThrottle(r request, t Throttle) (_ Throttle, err error) {
 		return t, invalid("rates has %d entries, but there are fewer than %d quotas", len(t.Rates), maxRates)
 	}
 	var text []byte
-	if !t.off() {
+	if !faultlog.Quotas(t).Off() {
 		if text, err = yaml.Marshal(t); err != nil {
 			return t, err
 		}

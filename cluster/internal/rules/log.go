@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"encoding/json"
 	"net/http"
 	"sync"
 	"time"
@@ -24,11 +25,12 @@ type Call struct {
 	Region       string    `json:"region"`
 	Account      string    `json:"account"` // empty if the caller is unknown
 	Operation    string    `json:"operation"`
-	KeyID        string    `json:"keyId"`          // as sent, or else as in the response; may be empty
-	Status       int       `json:"status"`         // 0 if the client got no response
-	Error        string    `json:"error"`          // error code; empty on success
-	Injected     Effect    `json:"injected"`       // empty if no rule changed the outcome
-	Rule         string    `json:"rule,omitempty"` // ID of the fault rule that changed the outcome
+	KeyID        string    `json:"keyId"`                // as sent, or else as in the response; may be empty
+	ImpliedKey   string    `json:"impliedKey,omitempty"` // without keyId: the key of a failed request's ciphertext, or the one created
+	Status       int       `json:"status"`               // 0 if the client got no response
+	Error        string    `json:"error"`                // error code; empty on success
+	Injected     Effect    `json:"injected"`             // empty if no rule changed the outcome
+	Rule         string    `json:"rule,omitempty"`       // ID of the fault rule that changed the outcome
 	RequestID    string    `json:"requestId"`
 	InvocationID string    `json:"invocationId"`
 	LatencyMs    float64   `json:"latencyMs"`
@@ -162,13 +164,18 @@ func (l *Log) Append(req *Request, resp Response, start time.Time) {
 	if key == nil && resp.Status == http.StatusOK {
 		key = ParseFields(resp.Body).KeyID
 	}
+	var implied string
+	if key == nil {
+		implied = impliedKey(req, resp)
+	}
 	var code string
 	if resp.Error != nil {
 		code = resp.Error.Code
 	}
 	call := Call{
 		Time: start, Region: req.Region, Operation: req.Operation, Status: resp.Status, Injected: resp.Injected,
-		Rule: resp.Rule, RequestID: req.RequestID, LatencyMs: float64(time.Since(start).Microseconds()) / 1000,
+		ImpliedKey: implied,
+		Rule:       resp.Rule, RequestID: req.RequestID, LatencyMs: float64(time.Since(start).Microseconds()) / 1000,
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -187,6 +194,23 @@ func (l *Log) Append(req *Request, resp Response, start time.Time) {
 	s.text = appendBounded(s.text, code)
 	s.ends[2] = len(s.text)
 	s.text = appendBounded(s.text, req.InvocationID)
+}
+
+// impliedKey returns the ID of the key that a request without a KeyId created or failed to use, or "".
+func impliedKey(req *Request, resp Response) string {
+	var keys []keyRef
+	if resp.Status != http.StatusOK && req.Fields.ciphertext != nil {
+		keys = (&Fields{ciphertext: req.Fields.ciphertext}).keys()
+	}
+	if len(keys) > 0 {
+		return keys[0].name
+	}
+	if req.Operation != "CreateKey" {
+		return ""
+	}
+	var created struct{ KeyMetadata struct{ KeyID string } }
+	_ = json.Unmarshal(resp.Body, &created) // an error response names no key
+	return created.KeyMetadata.KeyID
 }
 
 func appendBounded[T string | []byte](b []byte, value T) []byte {

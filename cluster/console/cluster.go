@@ -29,6 +29,7 @@ type liveCluster struct {
 	*client.Client
 	*live.World // backend for running scenarios
 	console     *console
+	cluster     *cluster.Cluster
 
 	mu       sync.Mutex
 	messages []string
@@ -44,6 +45,7 @@ func (c *console) open() (page.Cluster, error) {
 	}
 	// Fencing a Region is permanent and affects every key, so scenarios may do it only in an
 	// ephemeral cluster.
+	r.cluster = cl
 	r.Client, r.World = cl.Client(), live.Running(cl, cl.File.Ephemeral)
 	return r, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/console/page"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -24,12 +25,13 @@ type console struct {
 	page    *page.Handler
 	recent  historyTail
 	keys    keyCache
+	faults  *faultlog.Log
 }
 
 // New returns the console's HTTP handler for the cluster in dir. Background work stops when ctx is
 // canceled.
 func New(ctx context.Context, dir layout.Dir, program process.Program) http.Handler {
-	c := &console{ctx: ctx, dir: dir, program: program}
+	c := &console{ctx: ctx, dir: dir, program: program, faults: faultlog.Open(dir, nil)}
 	c.page = page.New(ctx, noopLocker{}, c.open)
 	mux := http.NewServeMux()
 	mux.Handle("GET "+Path, http.StripPrefix(Path, http.FileServerFS(page.Files)))

@@ -26,7 +26,8 @@ const (
 type historyTail struct {
 	mu        sync.Mutex
 	history   *page.History
-	logs      string // the logIdentity that history was read from
+	faults    map[uint64]bool // the fault history's entries that were added, and whether their ends were
+	logs      string          // the logIdentity that history was read from
 	stop      context.CancelFunc
 	idleTimer *time.Timer // stops the tailing when idle; nil before first use
 }
@@ -53,6 +54,7 @@ func (r *historyTail) follow(ctx context.Context, c *client.Client) (*page.Histo
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		history := page.NewHistory(maxRecent)
+		r.faults = nil
 		r.history, r.logs, r.stop, r.idleTimer = history, logs, cancel, time.AfterFunc(idleTimeout, cancel)
 		go func() {
 			_ = c.Audit(ctx, client.AuditQuery{Follow: true, Failed: true}, func(a *audit.Record) error {

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console/page"
@@ -43,6 +44,12 @@ func forwardTo(collection string) func(inspectRequest) (any, error) {
 	}
 }
 
+// requestRow is a request with its arrival in Region time, which is the clock of the events.
+type requestRow struct {
+	rules.Call
+	RegionTime time.Time `json:"regionTime"`
+}
+
 // listRequests lists the KMS requests that the gateway received, newest first.
 func listRequests(r inspectRequest) (any, error) {
 	filter := url.Values{"operation": {strings.TrimSpace(r.query.Get("operation"))}, "region": {r.query.Get("region")}}
@@ -51,13 +58,18 @@ func listRequests(r inspectRequest) (any, error) {
 		return nil, err
 	}
 	id, key, result := r.query.Get("id"), r.keyFilter(), r.query.Get("result")
-	list := newListPage[rules.Call](r.page)
+	faults, err := r.console.faults.Read()
+	if err != nil {
+		return nil, err
+	}
+	clock := newRegionClock(r.cluster, faults)
+	list := newListPage[requestRow](r.page)
 	for _, call := range slices.Backward(log.Calls) {
 		switch {
-		case id != "" && call.RequestID != id, !strings.Contains(call.KeyID, key):
+		case id != "" && call.RequestID != id, !strings.Contains(call.KeyID+" "+call.ImpliedKey, key):
 		case result == "failed" && call.Status == http.StatusOK, result == "injected" && call.Injected == "":
 		default:
-			list.add(call)
+			list.add(requestRow{Call: call, RegionTime: clock.at(call.Time)})
 		}
 	}
 	return list, nil

@@ -40,6 +40,8 @@ type keySource interface {
 type regionKeys struct {
 	cursor logCursor
 	states map[string][]control.KeyState // by key ID, one per account; nil until listed
+	// lastKnown is the latest value of states that was not nil. A Region that is down keeps these rows.
+	lastKnown map[string][]control.KeyState
 }
 
 // refresh brings the mirror up to date with a node whose last record is head. It returns the IDs of
@@ -114,6 +116,7 @@ func (rk *regionKeys) list(ctx context.Context, node keySource) error {
 			states[line.Key.KeyID] = append(states[line.Key.KeyID], *line.Key)
 		case line.Rest != nil:
 			rk.states = states
+			rk.lastKnown = states
 			return nil
 		}
 	}
@@ -181,11 +184,9 @@ func (kc *keyCache) current(ctx context.Context, c *client.Client) view.Keys {
 	}
 	if dirty || !slices.Equal(names, kc.table.Regions) || !slices.Equal(silent, kc.table.Silent) {
 		var states []control.KeyState
-		for i, name := range names {
-			if results[i].err == nil {
-				for _, byAccount := range kc.regions[name].states {
-					states = append(states, byAccount...)
-				}
+		for _, name := range names {
+			for _, byAccount := range kc.regions[name].lastKnown {
+				states = append(states, byAccount...)
 			}
 		}
 		kc.table = view.KeysOf(names, silent, states)

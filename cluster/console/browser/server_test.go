@@ -17,22 +17,23 @@ import (
 	"github.com/meridian-kms/meridian/cluster/clustertest"
 )
 
-// startServer runs `meridian serve` or `meridian up` with two Regions, and returns its URL.
-func startServer(t *testing.T, command string) string {
+// startServer runs `meridian serve` or `meridian up` with two Regions and those in more, and returns its URL.
+func startServer(t *testing.T, command string, more ...string) string {
 	t.Helper()
 	binary := os.Getenv("MERIDIAN_BINARY")
 	if binary == "" {
 		t.Skip("MERIDIAN_BINARY is not set: run `make browser`")
 	}
 	data := filepath.Join(t.TempDir(), "data")
-	port := strconv.Itoa(clustertest.FreePort(t, 2, 1))
+	port := strconv.Itoa(clustertest.FreePort(t, 2+len(more), 1))
 	meridian := func(args ...string) {
 		if out, err := exec.Command(binary, append(args, "--data", data)...).CombinedOutput(); err != nil {
 			t.Fatalf("meridian %s: %v\n%s", args[0], err, out)
 		}
 	}
 	t.Cleanup(func() { meridian("down") })
-	args := []string{command, "--detach", "--port", port, "--regions", east + "," + west, "--allow-stale-reads"}
+	regions := strings.Join(append([]string{east, west}, more...), ",")
+	args := []string{command, "--detach", "--port", port, "--regions", regions, "--allow-stale-reads"}
 	if command == "up" {
 		args = append(args, "--nodes", "1")
 	}

@@ -13,10 +13,27 @@ import { happened, learn as learnHistory, present, step } from './time.js';
 const { aside, button, div, header, i: mark, li, p, path, span: text, svg, ul } = tags;
 const patience = 1500; // ms without an answer after which the page says so
 
+/**
+ * Adds what the page last knew of the Regions that are down, if the table lacks it.
+ * @param {typeof state.keys} keys
+ * @returns {typeof state.keys}
+ */
+function withLastKnown(keys) {
+  if (!keys.silent.length || keys.regions.join() !== state.keys.regions.join()) return keys;
+  for (const old of state.keys.rows) {
+    const known = old.members.map((m, i) => (keys.silent.includes(keys.regions[i]) && !m?.promised ? m : null));
+    if (!known.some(Boolean)) continue;
+    const row = keys.rows.find((r) => r.key === old.key && r.account === old.account);
+    if (row) row.members = row.members.map((m, i) => m ?? known[i]);
+    else if (!keys.omitted) keys.rows.push({ ...old, members: known });
+  }
+  return keys;
+}
+
 // take has what to do with each part of the news.
 const take = {
   status: (status) => draw({ status, lost: null }),
-  keys: (keys) => { draw({ keys }); if (!at()) learnKey(); },
+  keys: (keys) => { draw({ keys: withLastKnown(keys) }); if (!at()) learnKey(); },
   events: learnHistory,
   pulse({ whole, list }) { beat(); draw({ beats: [...(whole ? [] : state.beats), ...list].slice(-5) }); },
   lesson: learnLesson,
@@ -82,7 +99,7 @@ const page = () => {
   const now = document.documentElement.dataset.theme;
   return [
     header(svg({ viewBox: '0 0 22 22', 'aria-hidden': true }, path({ d: 'M1.5 11a9.5 9.5 0 1 0 19 0a9.5 9.5 0 1 0 -19 0M7 11a4 9.5 0 1 0 8 0a4 9.5 0 1 0 -8 0M1.5 11h19' })),
-      p(tags.b('Meridian'), ' ', text('practice for AWS KMS, not by AWS')),
+      p(tags.b('Meridian'), ' ', text('an AWS KMS emulator')),
       navigation(Boolean(part() || state.over), leave),
       button({ type: 'button', class: 'plain', onClick: () => theme(now === 'dark' ? 'light' : 'dark') }, now === 'dark' ? 'Light' : 'Dark'),
       state.loading < 1 ? tags.progress({ value: state.loading, 'aria-label': 'The engine is loading' }) : null, menu()),
@@ -102,7 +119,7 @@ addEventListener('keydown', (e) => {
   if (editing() || inspecting() || e.target.matches('input, select, textarea') || e.ctrlKey || e.metaKey || e.altKey || e.target.closest('#menu')) return;
   const does = {
     '[': () => step(-1), ']': () => step(1), n: () => go(0), h: () => perform({ do: 'heal', at: [] }), '/': () => document.getElementById('find')?.focus(),
-    ...(part() || state.over ? { ArrowRight: () => document.getElementById('next')?.click(), ArrowLeft: () => onward(-1), Escape: leave, 1: () => guess(0), 2: () => guess(1), 3: () => guess(2) } : {}),
+    ...(part() || state.over ? { ArrowRight: () => document.querySelector('#next.turns')?.click(), ArrowLeft: () => onward(-1), Escape: leave, 1: () => guess(0), 2: () => guess(1), 3: () => guess(2) } : {}),
   }[e.key.length > 1 ? e.key : e.key.toLowerCase()];
   if (!does) return;
   e.preventDefault();

@@ -62,6 +62,13 @@ type Cluster interface {
 	Stage(regions []string) (world.World, error)
 }
 
+// A FaultRecorder is a Cluster that knows when its faults began and ended. For other clusters, the
+// page dates a fault when it first sees it.
+type FaultRecorder interface {
+	// RecordFaults adds the faults that history lacks. It returns s without the outages that they explain.
+	RecordFaults(ctx context.Context, history *History, s view.Status) view.Status
+}
+
 // BadRequestError reports a malformed or unsupported console request.
 type BadRequestError string
 
@@ -215,7 +222,11 @@ func (h *Handler) status(ctx context.Context, c Cluster) (any, error) {
 		now.Places[r.Region] = plain.Place(r.Region)
 	}
 	if history, err := c.Events(); err == nil {
-		history.Changed(c.RegionTime(), &s)
+		observed := s
+		if recorder, ok := c.(FaultRecorder); ok {
+			observed = recorder.RecordFaults(ctx, history, s)
+		}
+		history.Changed(c.RegionTime(), &observed)
 	}
 	h.lastStatus.Store(&s)
 	h.snapshots.Add(c.RegionTime(), now)

@@ -121,8 +121,8 @@ const roles = { PRIMARY: 'primary', REPLICA: 'replica', SINGLE: 'single-Region',
 
 // wordsOf says what a Region has of a key, and how that looks.
 function wordsOf(m, silent) {
-  if (silent) return ['unavailable', 'faint'];
   if (!m) return ['', ''];
+  if (silent) return [`last known: ${wordsOf({ ...m, behind: false })[0]}`, `${m.role.toLowerCase()} faint`];
   if (m.promised) return ['not replicated yet', 'wait promised'];
   const state = m.state === 'Enabled' ? '' : m.state;
   return [`${roles[m.role] ?? m.role}${state ? `, ${state}` : ''}${m.behind ? ', stale' : ''}`, `${m.role.toLowerCase()} ${m.behind || m.state === 'Creating' ? 'wait' : ''}`];
@@ -145,10 +145,11 @@ function cell(row, r, i, keys) {
   const acts = at() || keys.silent.includes(r) ? [] : actsOn(row, r, m);
   const now = part();
   const name = nameOf(row.key);
-  const shown = [words ? glyph(how) : null, words ? text(breakable(words)) : null];
+  const unknown = !m && keys.silent.includes(r) && row.key.startsWith('mrk-');
+  const shown = words ? [glyph(how), text(breakable(words))] : unknown && text({ class: 'soft' }, 'unknown');
   const mine = yours() && now.look?.[0] === r && now.look[1] === name && acts.find(([, act]) => now.commands?.[0].typed.includes(commandLine(act).match(/aws kms ([\w-]+)/)[1]));
   const does = now ? mine : !m && acts[0];
-  return div({ key: r, class: `cell ${how}`, 'data-cell': `${r} ${name}` },
+  return div({ key: r, class: `cell ${how}`, 'data-cell': `${r} ${name}`, 'data-key': row.key },
     words && !now && acts.length ? button({ type: 'button', class: 'bead', 'aria-label': `${name} in ${place(r)}: ${words}`, onClick: choose(`${name} in ${place(r)}`, acts) }, shown) : shown,
     does ? button({ type: 'button', ref: now && seen, class: now ? 'main' : 'here', 'aria-label': `${does[0]}: ${name}, ${place(r)}`, onClick: () => perform(does[1]) }, does[0]) : null);
 }

@@ -160,6 +160,9 @@ function lasting(problem) {
 
 const big = (words, kind = '') => h1({ id: 'sentence', class: kind }, words);
 const main = (name, onClick, lead) => button({ id: 'next', type: 'button', class: 'main', onClick }, text(lead ? b(`${lead}: `) : null, name));
+// turn is the button that turns a lesson's page. The right arrow key presses no other button.
+const turn = (name, onClick, lead) => button({ id: 'next', type: 'button', class: 'main turns', onClick },
+  text(b(`${lead}: `), name));
 const backwards = () => button({ type: 'button', onClick: () => onward(-1) }, 'Back');
 
 // typed are commands with their answers: whatever is clicked could be typed.
@@ -190,7 +193,7 @@ function step(now) {
     more: now.answers ? div({ id: 'guesses', role: 'group', 'aria-label': 'What do you think?' }, now.answers.map((x, i) => button({ key: x, type: 'button', disabled: past, onClick: () => guess(i) }, x)))
       : now.yours ? [state.deed?.error && !past ? typed([[state.deed.line, state.deed.answer, true]]) : null, details(summary('Equivalent command'), typed(commands))] : typed(commands),
     hands: (now.answers || now.yours) && !past,
-    acts: [here ? backwards() : null, main(label, () => onward(1), 'Next')],
+    acts: [here ? backwards() : null, turn(label, () => onward(1), 'Next')],
   };
 }
 
@@ -199,7 +202,7 @@ function end() {
   const [, rule, rest] = teaches.match(/^(.*?[.!?])(?: (.*))?$/) ?? [null, teaches];
   const other = nextLesson();
   return {
-    words: [big(rule), rest && p(rest)], acts: [backwards(), main(other.title, next, 'Next lesson')],
+    words: [big(rule), rest && p(rest)], acts: [backwards(), turn(other.title, next, 'Next lesson')],
     after: section(div({ class: 'head' }, h2('On a Meridian cluster'), copies(() => `${script.join('\n')}\n`)), pre({ tabindex: 0 }, script.map((line) => text({ class: 'line' }, `${line}\n`))),
       aws ? p({ class: 'aws' }, `On AWS (our summary): ${aws.replace(/^[^:]*: /, '')} `, page ? a({ href: page, target: '_blank', rel: 'noreferrer' }, 'AWS documentation') : null) : null,
       button({ type: 'button', class: 'plain', onClick: leave }, 'Continue without a lesson')),

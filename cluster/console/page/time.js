@@ -72,10 +72,12 @@ function picture(lines) {
   } },
   ul(regions.map((r) => li({ key: r }, place(r)))),
   div({ class: 'span', style: { height: `${regions.length * 22}px` } },
-    broken.map(([l, until]) => {
-      const [top, low] = [Math.min(...l.ends.map(y)), Math.max(...l.ends.map(y))];
-      return div({ key: l.id, class: 'hatch', style: { left: `${x(l.t)}%`, width: `${Math.max(0.4, x(until) - x(l.t))}%`, top: `${top + (low > top ? 4 : -4)}px`, height: `${Math.max(8, low - top - 8)}px` } });
-    }),
+    broken.flatMap(([l, until]) => l.ends.map((region) => div({
+      key: `${l.id} ${region}`, class: 'hatch', 'data-lane': region,
+      style: {
+        left: `${x(l.t)}%`, width: `${Math.max(0.4, x(until) - x(l.t))}%`, top: `${y(region) - 5}px`, height: '10px',
+      },
+    }))),
     svg({ 'aria-hidden': true, viewBox: `0 0 100 ${regions.length * 22}`, preserveAspectRatio: 'none' },
       regions.map((r) => path({ key: r, d: `M0 ${y(r)}H100` })),
       lines.filter((l) => l.sent).map((l) => path({ key: l.id, class: l.t - l.sent > 1500 ? 'late' : 'news', d: `M${x(l.sent)} ${y(l.from.region)}L${x(l.t)} ${y(l.region)}` })),

@@ -33,13 +33,20 @@ function injectedCause({ injected, rule: id, region }, rules, run) {
   ];
 }
 
+/** @type {(key: string, region: string) => unknown} */
+const missingKey = (key, region) => paragraph(
+  'The ciphertext names the key ', keyLink(key), `, which did not exist in ${region} at that time. `,
+  key.includes('mrk-')
+    ? 'A multi-Region key decrypts only in the Regions that its replicas have reached.'
+    : 'A single-Region key decrypts only in its own Region.');
+
 /**
  * Explains a failure that no rule injected.
  * @param {Call} call
  * @param {import('./requests.js').AuditRecord | undefined} record
  * @param {import('../diagram.js').KeyState | undefined} key The key's state in the Region at the time.
  */
-function naturalCause({ status, error, region, keyId }, record, key) {
+function naturalCause({ status, error, region, keyId, impliedKey }, record, key) {
   if (!record && (!status || status >= 500)) {
     return paragraph(el('b', null, `No node of ${region} served the request.`),
       ' The Region was stopped or had no leader, or the client gave up. See its ', link('Raft nodes', 'nodes', { region }), '.');
@@ -47,8 +54,9 @@ function naturalCause({ status, error, region, keyId }, record, key) {
   const aboutState = ['DisabledException', 'KMSInvalidStateException', 'NotFoundException'].includes(error);
   return [
     paragraph(el('b', null, error), record?.errorMessage ? `: ${record.errorMessage}` : null),
-    aboutState && key ? paragraph('At that time, ', keyLink(record?.resources?.[0]?.ARN ?? keyId),
+    aboutState && key && (keyId || key.state) ? paragraph('At that time, ', keyLink(record?.resources?.[0]?.ARN ?? (keyId || impliedKey)),
       key.state ? ` was ${key.state}` : ' did not exist', ` in ${region}.`) : null,
+    !keyId && impliedKey && key && !key.state ? missingKey(impliedKey, region) : null,
     error === 'ThrottlingException' ? paragraph('The request exceeded a quota. No fault rule throttled it.') : null,
   ];
 }

@@ -20,9 +20,10 @@ import { el, fields, filters, form, href, input, json, link, note, pager, record
  *   aliases?: string[], tags?: string[], grants: number, grantList?: object[], owes?: { to: string, what: string }[] }} own
  */
 
-/** @param {KeyCell | null} cell */
-function keyCell(cell) {
+/** @type {(cell: KeyCell | null, silent: boolean) => unknown} */
+function keyCell(cell, silent) {
   if (!cell) return null;
+  if (silent) return el('span', { class: 'soft' }, `last known: ${cell.state}, ${cell.role.toLowerCase()}`);
   if (cell.promised) return el('span', { class: 'wait' }, 'replica pending');
   return [`${cell.state}, ${cell.role.toLowerCase()}`, cell.behind ? el('span', { class: 'wait' }, ', out of date') : null];
 }
@@ -41,7 +42,9 @@ export const keys = {
     table('keys', list.rows, (k) => `${k.account} ${k.key}`, {
       Key: (k) => [link(el('code', null, k.key), 'key', { key: k.key, account: k.account }), el('small', null, `${k.spec}, account ${k.account}`)],
       Aliases: (k) => [...new Set(k.members.flatMap((m) => m?.aliases ?? []))].join(', '),
-      ...Object.fromEntries(list.regions.map((region, i) => [region, (/** @type {KeyRow} */ k) => keyCell(k.members[i])])),
+      ...Object.fromEntries(list.regions.map((region, i) => [
+        region, (/** @type {KeyRow} */ k) => keyCell(k.members[i], list.silent.includes(region)),
+      ])),
     }),
     pager(list, 'keys', params),
   ],

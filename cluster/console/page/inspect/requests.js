@@ -9,7 +9,8 @@ import { clock, el, fields, filters, input, json, keyLink, link, note, pager, se
 
 /**
  * @typedef {{ seq: number, time: string, region: string, account: string, operation: string, keyId: string, status: number,
- *   error: string, injected: string, rule?: string, requestId: string, latencyMs: number }} Call
+ *   error: string, injected: string, rule?: string, requestId: string, latencyMs: number,
+ *   impliedKey?: string, regionTime: string }} Call
  * @typedef {{ allowed: boolean, reason: string, principal: string, action: string, resource: string, by?: string, via?: string,
  *   note?: string, near?: { where: string, failed: string[] }[] }} Explanation
  * @typedef {{ eventName: string, awsRegion: string, errorCode?: string, errorMessage?: string, userAgent?: string,
@@ -47,7 +48,7 @@ export const requests = {
       Operation: (c) => (c.requestId ? link(el('b', null, c.operation || 'unknown'), 'request', { id: c.requestId }) : c.operation),
       Region: (c) => c.region,
       Caller: (c) => c.account,
-      Key: (c) => keyLink(c.keyId),
+      Key: (c) => keyLink(c.keyId || c.impliedKey),
       Latency: latency,
       Result: (c) => (c.requestId && c.status !== 200 ? link(result(c), 'request', { id: c.requestId }) : result(c)),
       'Injected fault': injectedFault,
@@ -67,15 +68,18 @@ export const requests = {
  * Loads a request's audit record and, for a denial, reevaluates its authorization at that time.
  * @param {string} id
  * @param {string} region empty if unknown
+ * @param {string} [impliedKey] the key that the request's ciphertext names
  * @returns {Promise<Audit>}
  */
-async function loadAudit(id, region) {
+async function loadAudit(id, region, impliedKey) {
   /** @type {AuditRecord | undefined} */
   const record = await get('audit', { id, region }) ?? undefined;
   if (!record?.errorCode?.startsWith('AccessDenied')) return { record };
+  const key = record.resources?.[0]?.ARN ?? record.requestParameters?.keyId;
+  if (!key && impliedKey) return { record }; // the Region lacks the key, so no policy was evaluated
   const explanation = await send('POST', 'why', {
     region: record.awsRegion, principal: record.userIdentity.arn, action: `kms:${record.eventName === 'ReEncrypt' ? 'ReEncryptFrom' : record.eventName}`,
-    key: record.resources?.[0]?.ARN ?? record.requestParameters?.keyId, context: record.requestParameters?.encryptionContext, at: record.meridian?.timeMillis,
+    key, context: record.requestParameters?.encryptionContext, at: record.meridian?.timeMillis,
   }).catch((error) => `The denial cannot be explained: ${error.message}`);
   return { record, explanation };
 }
@@ -100,7 +104,8 @@ export const request = {
     if (!id) throw new Error('The URL has no request ID. Select a request under Requests.');
     const [{ rows: [call] }, effects] = await Promise.all([get('requests', { id }), get('events', { cause: id, page })]);
     // Nodes write audit records asynchronously, so keep looking until the record appears.
-    const audit = previous?.audit.record ? previous.audit : await loadAudit(id, call?.region ?? effects.rows[0]?.region ?? '');
+    const region = call?.region ?? effects.rows[0]?.region ?? '';
+    const audit = previous?.audit.record ? previous.audit : await loadAudit(id, region, call?.impliedKey);
     const rules = call?.rule ? (await get('rules')).rules ?? [] : [];
     const first = page ? await get('events', { cause: id }) : effects;
     return { call, audit, effects, rules, sequence: await loadSequence(id, call, audit.record, first, previous?.sequence) };
@@ -126,7 +131,7 @@ function requestDetails({ call, audit: { record }, effects }, { params, run }) {
       ['Region', call?.region ?? record?.awsRegion],
       ['Node', record?.meridian?.node],
       ['Caller', record?.userIdentity.arn ?? call?.account],
-      ['Key', keyLink(record?.resources?.[0]?.ARN ?? call?.keyId)],
+      ['Key', keyLink(record?.resources?.[0]?.ARN ?? (call?.keyId || call?.impliedKey))],
       ['Latency', call && latency(call)],
       ['Result', call ? result(call) : record && (record.errorCode ?? 'OK')],
       ['Message', record?.errorMessage],

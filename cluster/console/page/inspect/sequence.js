@@ -14,6 +14,8 @@ import { get } from './api.js';
 
 /** A message that takes at least this long is drawn as delayed. */
 const delayedMillis = 1000;
+/** A request that takes at least this long to reach its commit is drawn as waiting. */
+const waitMillis = 250;
 /** In a cluster with more Regions, only those that the request involves get a lane. */
 const maxIdleLanes = 4;
 
@@ -36,7 +38,7 @@ function commitsOf(events) {
 }
 
 /**
- * Returns the arrows for a message at its sender: its lost attempts, and the message itself unless it arrived.
+ * Returns the arrows for a message at its sender: one for its lost attempts, or else one unless it arrived.
  * @param {Message} m
  * @returns {Row[]}
  */
@@ -44,7 +46,10 @@ function undelivered(m) {
   const arrow = { kind: /** @type {const} */ ('message'), from: m.from, region: m.to, label: messageName(m.name) };
   /** @type {Row[]} */
   const rows = [];
-  if (m.failures) rows.push({ ...arrow, fate: 'lost', note: m.failures === 1 ? 'lost' : `lost ${m.failures} times` });
+  if (m.failures) {
+    const lost = m.failures === 1 ? 'lost' : `lost ${m.failures} times`;
+    return [{ ...arrow, fate: 'lost', note: m.state === 'pending' ? `${lost}, being resent` : lost }];
+  }
   if (m.state === 'pending') rows.push({ ...arrow, fate: 'pending', note: 'has not arrived' });
   // A superseded status report is routine: the replica sends only its latest one.
   if (m.state === 'superseded' && m.name.startsWith('record')) rows.push({ ...arrow, fate: 'pending', note: 'superseded' });
@@ -123,7 +128,8 @@ export async function loadSequence(id, call, record, effects, previous) {
   if (!region) return { title: '', summary: [], regions: [], initial: {}, rows: [] };
   const operation = call?.operation || record?.eventName || 'Request';
   const start = events.length ? Date.parse(events[0].time) : record?.meridian?.timeMillis;
-  const named = record?.resources?.[0]?.ARN ?? call?.keyId;
+  const arrived = Math.min(call ? Date.parse(call.regionTime) : Infinity, start ?? Infinity);
+  const named = record?.resources?.[0]?.ARN ?? (call?.keyId || call?.impliedKey);
   const key = events.find((e) => e.key)?.key ?? named?.match(/(?:^|:key\/)(mrk-[0-9a-f]{32}|[0-9a-f-]{36})$/)?.[1];
   const account = named?.match(/^arn:(?:[^:]*:){3}(\d{12}):/)?.[1] ?? call?.account ?? '';
   const messages = events.flatMap((e) => e.sends ?? []);
@@ -156,6 +162,14 @@ export async function loadSequence(id, call, record, effects, previous) {
   /** @type {Row[]} */
   const rows = [{ kind: 'request', region, label: operation }];
   const own = commits.findLast((commit) => commit.some((e) => e.region === region && e.requestId === id && !e.from));
+  const waited = own && start ? start - arrived : 0;
+  if (waited >= waitMillis) {
+    const why = call?.injected === 'latency' ? [`delayed by fault rule ${call.rule}`] : [];
+    rows.push({ kind: 'commit', region, label: `Waited ${duration(waited)} before its commit`, events: why });
+  }
+  // The response follows the request's own commit, and every commit that was made before it was sent.
+  const responded = arrived + (call?.latencyMs ?? 0);
+  const beforeResponse = own && commits.findLast((commit) => commit === own || Date.parse(commit[0].time) < responded);
   if (!own) rows.push(response(region, call, record));
   for (const commit of commits) {
     const [first] = commit;
@@ -164,10 +178,10 @@ export async function loadSequence(id, call, record, effects, previous) {
       region: first.region,
       label: first.index ? `Raft commit ${first.index}` : `Log record ${first.seq}`,
       events: commit.map((e) => e.text),
-      time: duration(Date.parse(first.time) - (start ?? 0)),
+      time: duration(Date.parse(first.time) - arrived),
       state: await stateAt(first.region, { seq: String(first.seq) }),
     });
-    if (commit === own) rows.push(response(region, call, record));
+    if (commit === beforeResponse) rows.push(response(region, call, record));
     rows.push(...commit.flatMap((e) => e.sends ?? []).flatMap(undelivered));
   }
   const summary = effects.total > events.length

@@ -1,0 +1,135 @@
+//go:build browser
+
+package browser
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp/kb"
+)
+
+const (
+	farRegion    = "ap-southeast-2"
+	farPartition = `POST /partitions {"regions": ["us-east-1", "ap-southeast-2"]}`
+)
+
+// kmsIn sends a KMS request to a Region, and returns the request's ID.
+func (p inspector) kmsIn(region, operation string, in map[string]any, out any) string {
+	p.Helper()
+	exchange := struct {
+		Output    any
+		RequestID string
+	}{Output: out}
+	text := p.post("try", map[string]any{"region": region, "call": operation, "input": in})
+	if err := json.Unmarshal(text, &exchange); err != nil {
+		p.Fatal(err)
+	}
+	return exchange.RequestID
+}
+
+func TestArrowKeyLeavesFaultsAlone(t *testing.T) {
+	address := startServer(t, "serve", farRegion)
+	p := open(t, address+"/_meridian/?story=one-region-of-an-envelope-is-down", 1280, 900)
+	p.until("the lesson waits", `state.lesson.waits && !state.coming`)
+	control(t, address, farPartition)
+	p.waitText("#tell", "The lesson did not cause this.")
+	p.press(kb.ArrowRight)
+	if deeds := value[[]string](p, `state.deeds.map((d) => d.line)`); len(deeds) > 0 {
+		t.Errorf("the key ran %q", deeds)
+	}
+}
+
+func TestRegionThatIsDownKeepsItsKeys(t *testing.T) {
+	address := startServer(t, "serve")
+	p := inspector{open(t, address+"/_meridian/#/overview", 1280, 900)}
+	for region, alias := range map[string]string{east: "alias/here", west: "alias/there"} {
+		var created struct{ KeyMetadata struct{ KeyID string } }
+		p.kmsIn(region, "CreateKey", map[string]any{}, &created)
+		p.kmsIn(region, "CreateAlias", map[string]any{"AliasName": alias, "TargetKeyId": created.KeyMetadata.KeyID}, nil)
+	}
+	p.waitText(`[data-cell="us-east-1 here"]`, "single-Region")
+	p.waitText(`[data-cell="eu-west-1 there"]`, "single-Region")
+	control(t, address, "POST /regions/us-east-1/stop {}")
+	p.until("the Region is down", `state.keys.silent.length > 0`)
+
+	p = inspector{open(t, address+"/_meridian/#/overview", 1280, 900)}
+	p.waitText(`[data-cell="eu-west-1 there"]`, "single-Region")
+	cells := value[[]string](p.page, `[...document.querySelectorAll('.cell')].map((e) => e.dataset.cell + ': ' + e.textContent)`)
+	want := []string{
+		"us-east-1 here: last known: single-Region", "eu-west-1 here: ", "us-east-1 there: ", "eu-west-1 there: single-Region",
+	}
+	if !slices.Equal(cells, want) {
+		t.Errorf("the cells are %q, want %q", cells, want)
+	}
+	p.audit("down")
+}
+
+func TestDecryptWithoutTheReplicaIsExplained(t *testing.T) {
+	address := startServer(t, "serve")
+	p := inspector{open(t, address+"/_meridian/#/requests", 1280, 900)}
+	key := p.createKey()
+	var encrypted struct{ CiphertextBlob string }
+	p.kms("Encrypt", map[string]any{"KeyId": key, "Plaintext": "aGVsbG8="}, &encrypted)
+	id := p.kmsIn(west, "Decrypt", map[string]any{"CiphertextBlob": encrypted.CiphertextBlob}, nil)
+	p.until("three requests are listed", `document.querySelectorAll('[data-label=Key]').length === 3`)
+	keys := value[[]string](p.page, `[...document.querySelectorAll('[data-label=Key]')].map((e) => e.textContent)`)
+	if want := slices.Repeat([]string{key[:12]}, 3); !slices.Equal(keys, want) {
+		t.Fatalf("the requests have the keys %q, want %q", keys, want)
+	}
+	p.visit("request?id="+id, "Request ")
+	p.waitText("#view", "Audit record")
+	p.waitText("#cause", "The ciphertext names the key "+key[:12]+", which did not exist in eu-west-1")
+	p.audit("decrypt")
+}
+
+func TestFaultsHaveTheirTrueTimes(t *testing.T) {
+	address := startServer(t, "serve", farRegion)
+	control(t, address, farPartition)
+	control(t, address, `POST /rules {"effect": "error", "region": "us-east-1", "operation": "Sign"}`)
+	injected := time.Now()
+	control(t, address, `POST /clock/advance {"by": "1h"}`) // the page must not apply it to earlier faults
+
+	p := open(t, address+"/_meridian/#/overview", 1280, 900)
+	p.waitText(".history", "is partitioned")
+	begun := value[[]int64](p, `state.lines.filter((l) => l.kind === 'broken').map((l) => l.t)`)
+	if len(begun) != 2 || slices.Max(begun) > injected.UnixMilli() {
+		t.Fatalf("faults began at %d, want the partition and the rule by %d", begun, injected.UnixMilli())
+	}
+	p.waitText(".history", "Fault rule r1")
+	lanes := value[[]string](p, `[...document.querySelectorAll('.picture li')].filter((lane) => {
+		const { top, bottom } = lane.getBoundingClientRect(), middle = (top + bottom) / 2;
+		const boxes = [...document.querySelectorAll('.span .hatch')].map((e) => e.getBoundingClientRect());
+		return boxes.some((box) => box.top < middle && middle < box.bottom);
+	}).map((lane) => lane.textContent)`)
+	if want := []string{east, farRegion}; !slices.Equal(lanes, want) {
+		t.Errorf("the hatching covers %q, want %q", lanes, want)
+	}
+	p.audit("faults")
+}
+
+func TestDiagramDrawsTheWaitAndOneLostRecord(t *testing.T) {
+	address := startServer(t, "serve")
+	p := inspector{open(t, address+"/_meridian/#/requests", 1280, 900)}
+	key := p.createKey()
+	control(t, address, `POST /partitions {"regions": ["us-east-1", "eu-west-1"]}`)
+	control(t, address, `POST /rules {"effect": "latency", "latency": "1s", "operation": "ReplicateKey"}`)
+	id := p.kmsIn(east, "ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west}, nil)
+	p.visit("request?id="+id, "Request ")
+	p.waitText(".diagram .lost", "key record 1.1")
+	if arrows := value[int](p.page, `document.querySelectorAll('.diagram .message').length`); arrows != 1 {
+		t.Errorf("one record is drawn as %d arrows", arrows)
+	}
+	text := value[string](p.page, `[...document.querySelectorAll('.diagram text')].map((e) => e.textContent).join('\n')`)
+	_, afterWait, waited := strings.Cut(text, "\nWaited ")
+	_, commitTime, _ := strings.Cut(afterWait, "\n+")
+	var seconds float64
+	if _, err := fmt.Sscanf(commitTime, "%g s", &seconds); err != nil || !waited || seconds < 1 {
+		t.Errorf("want a wait, and then a commit after at least a second:\n%s", text)
+	}
+	p.audit("wait")
+}

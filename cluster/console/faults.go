@@ -1,0 +1,184 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/console/page"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
+	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/region/fault"
+)
+
+// regionClock converts wall-clock times since the last reset to Region time.
+type regionClock struct {
+	now, regionNow time.Time
+	fixed          bool // Region time moves only when it is advanced
+	advances       []faultlog.Entry
+}
+
+func newRegionClock(c *client.Client, h faultlog.History) regionClock {
+	clock := regionClock{now: time.Now(), regionNow: c.RegionTime(), fixed: c.File.Fixed.Clock != nil}
+	for _, e := range h.Entries {
+		if e.Kind == faultlog.Clock {
+			clock.advances = append(clock.advances, e)
+		}
+	}
+	return clock
+}
+
+func (c regionClock) at(wall time.Time) time.Time {
+	t := c.regionNow
+	if !c.fixed {
+		t = t.Add(wall.Sub(c.now))
+	}
+	for _, e := range c.advances {
+		if !e.Begin.Before(wall) {
+			t = t.Add(-e.Span)
+		}
+	}
+	return t.UTC()
+}
+
+// sinceReset returns the entries that concern the cluster's current data.
+func sinceReset(entries []faultlog.Entry) []faultlog.Entry {
+	for i, reset := range slices.Backward(entries) {
+		if reset.Kind != faultlog.Reset || reset.Active() {
+			continue
+		}
+		before := slices.DeleteFunc(slices.Clone(entries[:i]), func(e faultlog.Entry) bool {
+			return !e.Active() && !e.End.After(reset.End)
+		})
+		return append(before, entries[i+1:]...)
+	}
+	return entries
+}
+
+// RecordFaults implements [page.FaultRecorder].
+func (lc *liveCluster) RecordFaults(ctx context.Context, history *page.History, s view.Status) view.Status {
+	faults, err := lc.cluster.FaultHistory(ctx)
+	if err != nil {
+		return s // the page dates the faults when it sees them
+	}
+	entries := sinceReset(faults.Entries)
+	lc.console.recent.addFaults(history, entries, lc.Regions(), newRegionClock(lc.Client, faults))
+	return withoutFaults(s, entries)
+}
+
+// addFaults adds the beginnings and ends that history lacks.
+func (r *historyTail) addFaults(history *page.History, entries []faultlog.Entry, regions []string, clock regionClock) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if history != r.history {
+		return
+	}
+	shown := map[uint64]bool{}
+	for i, e := range entries {
+		ended, begun := r.faults[e.Seq]
+		shown[e.Seq] = !e.Active()
+		if ended || partOfRegionFault(entries, i) {
+			continue
+		}
+		ends := e.Regions
+		if len(ends) == 0 {
+			ends = regions
+		}
+		add := func(kind page.Kind, at time.Time, says string) {
+			history.Add(page.HistoryEntry{
+				Time:   clock.at(at).Format("2006-01-02T15:04:05.000Z07:00"),
+				Region: ends[0],
+				Key:    e.Key,
+				Kind:   kind,
+				What:   fmt.Sprint("fault ", e.Seq),
+				Ends:   ends,
+				Says:   says,
+				Record: e.Text,
+			})
+		}
+		beginning, end := faultSentences(&e.Fault)
+		switch {
+		case begun:
+		case e.IsAction():
+			add("", e.Begin, beginning)
+		default:
+			add(page.Broken, e.Begin, beginning)
+		}
+		if !e.Active() && !e.IsAction() {
+			add(page.Mended, e.End, end)
+		}
+	}
+	r.faults = shown
+}
+
+// partOfRegionFault reports whether entries[i] is a node that went down together with its whole Region,
+// whose entry then follows.
+func partOfRegionFault(entries []faultlog.Entry, i int) bool {
+	e := &entries[i]
+	region, _, isNode := strings.Cut(e.A, "/")
+	for _, next := range entries[i+1:] {
+		if !isNode || !next.Begin.Equal(e.Begin) {
+			break
+		}
+		if next.ID == faultlog.NodeID(e.Kind, region) {
+			return true
+		}
+	}
+	return false
+}
+
+// faultSentences describes the beginning and the end of a fault.
+func faultSentences(f *faultlog.Fault) (beginning, end string) {
+	link := fmt.Sprintf("The link between %s and %s", f.A, f.B)
+	if f.OneWay {
+		link = fmt.Sprintf("The link from %s to %s", f.A, f.B)
+	}
+	switch f.Kind {
+	case fault.Partition:
+		return link + " is partitioned", link + " is healed"
+	case fault.Delay:
+		return link + " delays messages", link + " no longer delays messages"
+	case fault.Drop:
+		return link + " drops messages", link + " no longer drops messages"
+	case fault.Duplicate:
+		return link + " duplicates messages", link + " no longer duplicates messages"
+	case faultlog.Stopped, faultlog.Paused:
+		if strings.Contains(f.A, "/") {
+			return "Node " + f.Text, "Node " + f.A + " is running again"
+		}
+		return f.A + " is unavailable", f.A + " is available again"
+	case faultlog.Request:
+		return "Fault " + f.Text, "Fault rule " + f.ID + " has ended"
+	}
+	return f.Text, "Ended: " + f.Text
+}
+
+// withoutFaults returns s without the outages that the active entries account for.
+func withoutFaults(s view.Status, entries []faultlog.Entry) view.Status {
+	down := map[string]bool{}
+	for _, e := range entries {
+		if e.Active() && (e.Kind == faultlog.Stopped || e.Kind == faultlog.Paused) {
+			down[e.A] = true
+		}
+	}
+	all := s.Regions
+	s.Faults = nil
+	s.Regions = nil
+	for _, r := range all {
+		if down[r.Region] {
+			continue
+		}
+		nodes := r.Nodes
+		r.Nodes = nil
+		for _, n := range nodes {
+			if !down[n.Name] {
+				r.Nodes = append(r.Nodes, n)
+			}
+		}
+		s.Regions = append(s.Regions, r)
+	}
+	return s
+}

@@ -13,8 +13,12 @@ fi
 release=$(git -C "$root" rev-parse "$2")
 
 dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
-git -C "$root" archive "$release" README.md docs cluster/examples cluster/packages/{python,node}/tests | tar -x -C "$dir"
+# The Go examples must be inside today's module. The underscore hides them from `./...`.
+mkdir -p "$root/bin"
+in_module=$(mktemp -d "$root/bin/_release.XXXXXX")
+trap 'rm -rf "$dir" "$in_module"' EXIT
+git -C "$root" archive "$release" README.md cluster/examples cluster/packages/{python,node}/tests | tar -x -C "$dir"
+git -C "$root" archive "$release" docs cluster/examples | tar -x -C "$in_module"
 examples=$dir/cluster/examples
 packages=$dir/cluster/packages
 
@@ -52,10 +56,8 @@ check() {
   status=1
 }
 
-# Files that are named on the command line are compiled against the module in the current directory.
-go -C "$root" test -vet=off -ldflags=-s -c -o "$dir/gotest" "$examples"/gotest/*.go
-cd "$examples/gotest"
-check Go 's/^--- FAIL: ([^ ]+) .*/\1/p' "$dir/gotest" -test.timeout 10m
+cd "$in_module/cluster/examples/gotest"
+check Go 's/^--- FAIL: ([^ ]+) .*/\1/p' go test -vet=off -count=1 .
 
 if python=$("$root/scripts/tools/install.sh" python boto3 pytest); then
   # Install the library as pip would, without building the binary again.
@@ -63,7 +65,8 @@ if python=$("$root/scripts/tools/install.sh" python boto3 pytest); then
   site=$(echo "$dir"/venv/lib/*/site-packages)
   cp -r "$root/cluster/packages/python/meridian_kms" "$site"
   mkdir "$site/meridian_kms-0.dist-info"
-  printf 'Name: meridian-kms\nVersion: 0\n' >"$site/meridian_kms-0.dist-info/METADATA"
+  version=$("$binary" version)
+  printf 'Name: meridian-kms\nVersion: %s\n' "${version#meridian }" >"$site/meridian_kms-0.dist-info/METADATA"
   printf '[pytest11]\nmeridian = meridian_kms\n' >"$site/meridian_kms-0.dist-info/entry_points.txt"
   ln -s "$binary" "$dir/venv/bin/meridian"
 

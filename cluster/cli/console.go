@@ -2,6 +2,9 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"io/fs"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -15,9 +18,9 @@ func (a *app) console() *cobra.Command {
 		Long: `Prints the URL of the web console, which shows the cluster's events and pending replication and
 can inject and heal faults.
 
-If the cluster rejects the development access keys, the URL includes an access code that is valid
-for up to 12 hours. Keep it secret: it grants full administrative access. The code is in the data
-directory, so over HTTP the command prints the URL without it.`,
+If the cluster has an identity file or rejects the development access keys, the URL includes an
+access code that is valid for up to 12 hours. Keep it secret: it grants full administrative access.
+The code is in the data directory, so over HTTP the command prints the URL without it.`,
 		Example: `  meridian console`,
 		Args:    exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -46,7 +49,9 @@ func (a *app) consoleURL(ctx context.Context) (string, error) {
 		return "", err
 	}
 	address := "http://" + c.File.Addr(c.File.Port) + path
-	if console.AllowsAnonymous(c) {
+	// Scripts take the code from the URL whenever there is an identity file, even if nothing asks for it.
+	_, err = os.Stat(c.Dir.IdentityFile())
+	if errors.Is(err, fs.ErrNotExist) && console.AllowsAnonymous(c) {
 		return address, nil
 	}
 	code, err := console.Code(c.Dir)

@@ -17,14 +17,15 @@ func (a *app) down() *cobra.Command {
 		Long: `Stops every process of the cluster. The data is kept unless you add --purge.
 
 If the default data directory holds no cluster and --data is not given, stops the ` + "`meridian serve`" + ` that
-` + "`meridian status`" + ` would show. An in-memory server's keys are then gone. --purge deletes only --data.`,
+` + "`meridian status`" + ` would show, provided that it was started from this directory or that a variable such
+as AWS_ENDPOINT_URL_KMS names it. An in-memory server's keys are then gone. --purge deletes only --data.`,
 		Example: `  meridian down
   meridian down --purge`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			dir, found := a.data, a.dataDir()
-			server, _ := process.Supervisor(layout.Dir(found)).Find()
-			if server.Shared && !cmd.Flags().Changed("data") {
+			found, selected := a.findDataDir()
+			dir := a.data
+			if !cmd.Flags().Changed("data") && isOwnServer(found, selected) {
 				dir = found
 			}
 			ran, err := cluster.Down(cmd.Context(), dir, a.note)
@@ -41,13 +42,22 @@ If the default data directory holds no cluster and --data is not given, stops th
 				a.note("deleted %s", a.data)
 			case !ran:
 				a.note("the cluster was not running")
-				if found != a.data {
-					a.note("another cluster is running in %s: stop it with `meridian down --data %s`", found, view.Quoted(found))
-				}
+			}
+			if found != dir {
+				a.note("another cluster is running in %s: stop it with `meridian down --data %s`",
+					found, view.Quoted(found))
 			}
 			return a.show(map[string]bool{"ran": ran, "purged": purge}, "")
 		},
 	}
 	cmd.Flags().BoolVar(&purge, "purge", false, "also delete the cluster's data")
 	return cmd
+}
+
+// isOwnServer reports whether dir belongs to a `meridian serve` that the user selected, or started from
+// the current directory. A clean-up step must not stop another project's server on the default port.
+func isOwnServer(dir string, selected bool) bool {
+	supervisor := process.Supervisor(layout.Dir(dir))
+	server, _ := supervisor.Find()
+	return server.Shared && (selected || supervisor.StartedIn("."))
 }

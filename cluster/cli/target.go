@@ -253,8 +253,15 @@ func (a *app) requireDataDir() (string, error) {
 // dataDir returns the target's data directory, or --data if the target has none on this machine.
 // Unlike findTarget, it prints nothing and contacts no other machine.
 func (a *app) dataDir() string {
+	dir, _ := a.findDataDir()
+	return dir
+}
+
+// findDataDir is like dataDir, and also reports whether a flag or variable selected the directory. If
+// not, it belongs to whatever server has the default port.
+func (a *app) findDataDir() (dir string, selected bool) {
 	if a.dataSelectsTarget() {
-		return a.data
+		return a.data, true
 	}
 	for _, source := range a.endpointSources() {
 		if !isLoopbackURL(source.url) {
@@ -265,9 +272,9 @@ func (a *app) dataDir() string {
 			continue
 		}
 		if t.hasLocalDir() {
-			return t.overview.Folder
+			return t.overview.Folder, source.variable != "" || a.env(inImageVar) != ""
 		}
 		break
 	}
-	return a.data
+	return a.data, true
 }

@@ -161,6 +161,22 @@ const (
 `
 )
 
+func TestConsoleURLHasCodeWithIdentityFile(t *testing.T) {
+	dir := t.TempDir()
+	data, identity := filepath.Join(dir, "data"), filepath.Join(dir, "data", "identity.yaml")
+	serveInProcess(t, "--data", data, "--regions", "us-east-1")
+	hasCode := func() bool { return strings.Contains(runWithEnv(nil, "console", "--data", data).stdout, "#code=") }
+	if hasCode() {
+		t.Error("the URL has a code without an identity file")
+	}
+	if err := os.WriteFile(identity, []byte("developmentKeys: true\naccounts: []\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if !hasCode() {
+		t.Error("the URL has no code with an identity file")
+	}
+}
+
 func TestEndpointWithAccessCode(t *testing.T) {
 	dir := t.TempDir()
 	data, identity := filepath.Join(dir, "data"), filepath.Join(dir, "identity.yaml")

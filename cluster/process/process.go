@@ -114,6 +114,8 @@ type pidFile struct {
 	PID    int    `json:"pid"`
 	Start  string `json:"start"`
 	Shared string `json:"shared,omitempty"` // data directory, set only for a single-process cluster
+	// WorkDir is where a single-process cluster was started. The kernel hides that from other processes.
+	WorkDir string `json:"workDir,omitempty"`
 }
 
 // CheckFormat returns an error if a newer release started the cluster's supervisor or gateway.
@@ -370,8 +372,15 @@ func (r Role) claim(shared string) error {
 // time is empty and the role counts as ended.
 func (r Role) writePIDFile(pid int, shared string) error {
 	p, _ := Inspect(pid)
-	return layout.WriteFile(r.pid, pidFile{Format: layout.Format, PID: pid, Start: p.Start, Shared: shared}, 0o644)
+	f := pidFile{Format: layout.Format, PID: pid, Start: p.Start, Shared: shared}
+	if shared != "" {
+		f.WorkDir, _ = os.Getwd() // stays empty if the directory was removed
+	}
+	return layout.WriteFile(r.pid, f, 0o644)
 }
+
+// StartedIn reports whether the role belongs to a single-process cluster whose working directory is dir.
+func (r Role) StartedIn(dir string) bool { return sameFile(r.read().WorkDir, dir) }
 
 // Release removes the role's pid file. The role's process should have stopped first.
 func (r Role) Release() error {

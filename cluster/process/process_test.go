@@ -169,3 +169,19 @@ func TestLogRotation(t *testing.T) {
 		t.Errorf("log after rotation = %.10q, %v", text, err)
 	}
 }
+
+func TestStartedIn(t *testing.T) {
+	work := t.TempDir()
+	t.Chdir(work)
+	server := Supervisor(layout.Dir(t.TempDir()))
+	if server.StartedIn(".") {
+		t.Error("a server without a pid file was started here")
+	}
+	if err := server.Share(); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(t.TempDir())
+	if !server.StartedIn(work) || server.StartedIn(".") {
+		t.Errorf("want the server to be started in %s only", work)
+	}
+}

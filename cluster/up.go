@@ -180,7 +180,7 @@ func (c *Cluster) everBootstrapped() bool {
 // readiness returns the components that are not ready yet, and the Regions that lack a quorum until
 // an operator intervenes. It records the nodes that have exited in the lost map.
 func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing, noQuorum []string, err error) {
-	ready := "/_meridian/ready"
+	ready := "/_meridian/ready?nodes" // the caller may be holding client requests, to seed keys
 	for _, r := range c.snapshot().Regions {
 		if r.Bootstrapped && len(r.LocalNodes()) == 0 { // all nodes are remote, and their machines may be off
 			ready = "/_meridian/health"

@@ -18,6 +18,7 @@ type mode struct {
 	persistent bool // without it, links between Regions are lazy and the server can be reset
 	onDemand   bool
 	eventual   bool // started with --eventual-consistency
+	seeded     bool // started with a seed file
 	nodes      int
 	regions    []string // those that clients use
 }
@@ -66,6 +67,9 @@ func (m mode) String() string {
 		command = fmt.Sprintf("up --nodes %d", m.nodes)
 	case m.persistent:
 		command = "serve --data DIR"
+	}
+	if m.seeded {
+		command += " --seed-file FILE"
 	}
 	return "meridian " + command + " " + strings.Join(m.flags(), " ")
 }
@@ -144,6 +148,7 @@ const roundsPerPlan = 24
 func newPlan(seed uint64, routes []route) plan {
 	r := rand.New(rand.NewPCG(seed, 0))
 	p := plan{seed: seed, mode: randomMode(r), compareModes: seed%8 == 0}
+	p.mode.seeded = seed%2 == 1
 	for round := 1; round <= roundsPerPlan; round++ {
 		if a := randomAction(r, p.mode); a != "" {
 			p.steps = append(p.steps, step{round: round, client: 1, action: a})

@@ -183,11 +183,15 @@ func (w *world) forgetKeys() {
 // volatile matches the JSON fields that differ between two new servers: times, identifiers, and
 // positions in logs.
 var volatile = regexp.MustCompile(
-	`"(now|time|clusterId|id|digest|seq|term|last|featureLevel|linkUp|[a-zA-Z]*Date|` +
+	`"(now|time|clusterId|id|digest|seq|term|last|head|featureLevel|linkUp|[a-zA-Z]*Date|createdAt|` +
 		`CiphertextBlob|Plaintext|GrantId|GrantToken|[a-zA-Z]*KeyMaterialId)":("[^"]*"|[^,}\]]*)`,
 )
 
-func withoutVolatile(text []byte) string { return string(volatile.ReplaceAll(text, []byte(`"$1":_`))) }
+var materialID = regexp.MustCompile(`[0-9a-f]{64}`)
+
+func withoutVolatile(text []byte) string {
+	return string(materialID.ReplaceAll(volatile.ReplaceAll(text, []byte(`"$1":_`)), []byte("_")))
+}
 
 // describeServer returns the response of every route that reads and needs no input, by route. The
 // event and audit logs of a new server depend on timing, so it keeps only their mentions of accounts.
@@ -198,7 +202,11 @@ func (w *world) describeServer() map[string]string {
 		if rt.method != "GET" || strings.Contains(rt.path, "{") || rt.ID == "getOpenAPI" {
 			continue
 		}
-		_, body := w.api(rt.method, rt.path, "")
+		target := rt.path
+		if rt.ID == "listCalls" && w.mode.seeded { // without the clients of the seeded names
+			target += "?account=" + accounts[0]
+		}
+		_, body := w.api(rt.method, target, "")
 		responses[rt.path] = withoutVolatile(body)
 		if rt.ID == "listEvents" || rt.ID == "listAudit" {
 			responses[rt.path] = fmt.Sprint(regexp.MustCompile(strings.Join(accounts, "|")).FindAllString(string(body), 1))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
 	"slices"
 	"strconv"
@@ -21,6 +22,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/leak"
+	"github.com/meridian-kms/meridian/region/network"
+	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -32,6 +35,7 @@ const (
 	reported   property = "requests experience what the server reports"
 	converges  property = "the Regions converge"
 	resets     property = "a reset gives a new server"
+	seeding    property = "clients see a seed file applied completely or not at all"
 	isolated   property = "a fault affects only what it names"
 	documented property = "every response is a documented one"
 	sameInAll  property = "every mode gives the same responses"
@@ -202,11 +206,34 @@ func (w *world) start() {
 			o.StaleReads.WindowMillis = eventual.DefaultWindow.Milliseconds()
 		}
 		w.server = bubbletest.New(w.t, o)
+		if w.mode.seeded {
+			w.seedRunningCluster()
+		}
 	} else {
-		w.server = bubbletest.Serve(w.t, o, w.mode.flags()...)
+		w.serve(o)
 	}
 	w.url = "http://" + w.server.File.Addr(w.server.File.Port)
 	w.atStart = w.listFaults()
+}
+
+// serve runs `meridian serve`. With a seed file, clients use its names from the start of the first node.
+func (w *world) serve(o bubbletest.Options) {
+	flags := w.mode.flags()
+	if w.mode.seeded {
+		flags = append(flags, "--seed-file", w.writeSeedFile())
+	}
+	var first sync.Once
+	var stop func()
+	var early http.Client
+	o.Change = func(config *node.Config) {
+		first.Do(func() {
+			early.Transport = network.HTTP(config.Machine.Network)
+			stop = w.useSeededNames(&early)
+		})
+	}
+	w.server = bubbletest.Serve(w.t, o, flags...)
+	stop()
+	early.CloseIdleConnections()
 }
 
 // play runs the rounds of p, heals the server and runs the checkers. It stops at a violation.
@@ -250,7 +277,12 @@ func (w *world) playRound(steps []step) {
 		})
 	}
 	w.logf("round %d", w.round.number)
+	stopSeedClients := func() {}
+	if w.round.resets {
+		stopSeedClients = w.useSeededNames(w.server.HTTP)
+	}
 	concurrently(clients)
+	stopSeedClients()
 	w.endRound()
 }
 

@@ -66,9 +66,11 @@ Exit codes:
 				return err
 			}
 			if !detach {
-				if err := c.ClaimSupervision(); err == nil {
+				err := c.ClaimSupervision()
+				if err == nil {
 					return a.upForeground(cmd.Context(), c, timeout, &o)
-				} else if !errors.Is(err, cluster.ErrSupervised) {
+				}
+				if !errors.Is(err, cluster.ErrSupervised) {
 					return err
 				}
 			}
@@ -124,10 +126,15 @@ func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*cluster.Clus
 func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := c.Detach(ctx)
+	releaseClients, err := o.HoldClients(c)
+	if err != nil {
+		return err
+	}
+	err = c.Detach(ctx)
 	if err == nil {
 		err = a.finishStartup(ctx, c, o)
 	}
+	releaseClients()
 	if err != nil {
 		if n := process.CountAlive(c.Dir); n > 0 {
 			a.note("%d cluster process(es) still running; stop them with `meridian down`", n)
@@ -148,6 +155,10 @@ func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	releaseClients, err := o.HoldClients(c)
+	if err != nil {
+		return err
+	}
 	supervised := make(chan error, 1)
 	go func() {
 		supervised <- c.Supervise(ctx)
@@ -155,7 +166,6 @@ func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time
 	}()
 	started := make(chan error, 1)
 	go func() { started <- a.finishStartup(ctx, c, o) }()
-	var err error
 	select {
 	case err = <-started:
 	case <-time.After(timeout):
@@ -166,6 +176,7 @@ func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time
 			}
 		}()
 	}
+	releaseClients() // after a timeout, seeding holds them again while it runs
 	if errors.Is(err, cluster.ErrIncomplete) {
 		a.note("%v", err)
 		err = nil

@@ -3,6 +3,7 @@
 //
 //	guard.go          strips internal headers and rejects cross-site requests
 //	exchange.go       parses a request and its outcome
+//	gate.go           holds requests while the cluster is reset or seeded
 //	route.go          selects the Region
 //	pool.go           load balancing and readiness probes
 //	proxy.go          forwarding and safe retries

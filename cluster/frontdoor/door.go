@@ -20,6 +20,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/gate"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/cluster/internal/stack"
 	"github.com/meridian-kms/meridian/eventlog/seldom"
@@ -89,6 +90,7 @@ type Door struct {
 	eventual     *eventual.Switch
 	faultLog     *faultlog.Log
 	queue        *httpserver.FairQueue
+	gate         gate.Gate
 	rotateNodes  atomic.Bool // rotate nodes on every request, so that clients can observe stale reads
 
 	otherServices http.Handler // nil rejects services other than KMS and STS
@@ -158,9 +160,11 @@ func (d *Door) Run(ctx context.Context) (err error) {
 	if c := d.file.Certificate; c != nil {
 		given = &trust.ExternalCert{Certificate: c.File, Key: c.Key, Log: d.log}
 	}
+	d.followLock()
 	host := cmp.Or(d.file.Listen, d.file.Host)
 	var listeners []net.Listener
 	var servers []*httpserver.Server
+	memory := new(httpserver.Memory) // one limit for all ports
 	open := func(port int, region string) error {
 		l, err := d.network.Listen(net.JoinHostPort(host, strconv.Itoa(port)))
 		if err != nil {
@@ -169,7 +173,7 @@ func (d *Door) Run(ctx context.Context) (err error) {
 		l = d.trust.Callers(l, given)
 		listeners = append(listeners, l)
 		servers = append(servers, httpserver.New(httpserver.Config{
-			Handler: d.Handler(region), Names: d.file.CallerNames(), Turns: d.queue, Log: d.log,
+			Handler: d.Handler(region), Names: d.file.CallerNames(), Turns: d.queue, Memory: memory, Log: d.log,
 			Closed: func(c net.Conn) { d.recorder.forget(c.RemoteAddr().String()) },
 		}))
 		return nil
@@ -234,15 +238,7 @@ func (d *Door) Handler(region string) http.Handler {
 	mux.HandleFunc("GET /_meridian/health", func(w http.ResponseWriter, _ *http.Request) {
 		writeJSON(w, http.StatusOK, map[string]string{"status": "ok"})
 	})
-	mux.HandleFunc("GET /_meridian/ready", func(w http.ResponseWriter, _ *http.Request) {
-		o, status := d.overview(), http.StatusOK
-		for _, r := range o.Regions {
-			if len(r.Ready) == 0 {
-				status = http.StatusServiceUnavailable
-			}
-		}
-		writeJSON(w, status, o)
-	})
+	mux.HandleFunc("GET /_meridian/ready", d.serveReady)
 	mux.HandleFunc("GET /_meridian/{$}", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Vary", "Accept")
 		if d.console != nil && strings.Contains(r.Header.Get("Accept"), "text/html") { // only browsers ask for HTML
@@ -296,6 +292,9 @@ func (d *Door) serveAPI(w http.ResponseWriter, r *http.Request, region string) (
 	if apiErr != nil {
 		return "", errorResponse(w, id, apiErr) // the same error that a node would return
 	}
+	if apiErr := d.awaitGate(r.Context()); apiErr != nil {
+		return "", errorResponse(w, id, apiErr)
+	}
 	x := newExchange(w, r, id, body)
 	if resp, ok := d.startMissingRegions(x, region); !ok {
 		return "", resp
@@ -318,6 +317,8 @@ type Overview struct {
 	Endpoint  string           `json:"endpoint"`
 	Regions   []RegionOverview `json:"regions"`
 	Recording Recording        `json:"recording,omitzero"`
+	// Holding means that client requests wait for a reset or a seed file, and that none is at a node.
+	Holding bool `json:"holding,omitempty"`
 }
 
 // RegionOverview lists a Region's endpoint and nodes.
@@ -330,6 +331,9 @@ type RegionOverview struct {
 
 func (d *Door) overview() Overview {
 	o := Overview{ClusterID: d.file.ID, Folder: string(d.dir), Endpoint: "http://" + d.file.Addr(d.file.Port), Recording: d.recorder.state()}
+	d.followLock() // the holder of the lock polls the overview
+	closed, empty := d.gate.State()
+	o.Holding = closed && empty
 	for _, p := range d.pools() {
 		ro := RegionOverview{Region: p.region, Endpoint: o.Endpoint, Ready: []string{}}
 		if r, ok := d.file.Region(p.region); ok {

@@ -118,6 +118,7 @@ func (d *Door) Watch(ctx context.Context) {
 				b.stopProbes()
 			}
 		}
+		d.followLock()
 		d.rotateNodes.Store(file.Consistency != "")
 		for _, r := range file.Regions {
 			p := d.pool(r.Name)

@@ -2,6 +2,7 @@ package frontdoor
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"maps"
 	"math"
@@ -81,6 +82,14 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 				return response{}
 			}
 		}
+		if !d.gate.TryEnter() { // a reset began while the request was delayed or waited for a node
+			if apiErr := d.awaitGate(r.Context()); apiErr != nil {
+				return errorResponse(w, x.RequestID, apiErr)
+			}
+			p = cmp.Or(d.pool(p.region), p)
+			start, tried = time.Now(), nil
+			continue
+		}
 		tried = append(tried, b)
 		resp := response{Header: w.Header(), Body: httpserver.ResponseBuffer(w)}
 		outcome, err := d.attempt(x, b, extraHeader, &resp)
@@ -108,8 +117,9 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 
 // attempt forwards a request to one node and returns the outcome. The outcome is unsent only if no
 // byte was written, or if the node responded that it is not ready; in that case resp holds the
-// node's error.
+// node's error. The caller must have entered the gate, which attempt leaves.
 func (d *Door) attempt(x *exchange, b *backend, extraHeader http.Header, resp *response) (outcome string, err error) {
+	defer d.gate.Leave()
 	r := x.r
 	ctx, span := trace.Start(r.Context(), "pass to node")
 	span.SetString("meridian.node", b.name)

@@ -55,7 +55,8 @@ type Options struct {
 	Door  frontdoor.Config // Start sets its File, Dir, Log and Console fields
 	// Console returns the web console handler for the gateway. Nil disables the console.
 	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler
-	// Fill, if not nil, seeds the cluster with initial data after Start and after each Reset.
+	// Fill, if not nil, seeds the cluster with initial data after Start and after each Reset. Client
+	// requests wait until it returns.
 	Fill func(ctx context.Context, c *cluster.Cluster) error
 	Log  func(*layout.Cluster) *slog.Logger
 	// OnDemand starts any other AWS Region when a request needs it; see [Cluster.StartRegions]. Run
@@ -79,6 +80,7 @@ type Cluster struct {
 	door            *frontdoor.Door
 	unexpose        func() error // closes the socket for commands, if any
 	stopMaintenance func()       // stops the tasks of Options.Maintain, if any, and waits for them
+	releaseClients  func()       // opens the gateway's gate at the end of the start
 	close           func() error // calls shutDown once
 	log             *slog.Logger
 	removeTemp      func() error    // removes the temporary data directory, if any
@@ -205,6 +207,10 @@ func (c *Cluster) start(ctx context.Context) error {
 		return err
 	}
 	c.startMaintenance()
+	defer c.releaseClients()
+	if err := c.unlessFailed(ctx, c.AwaitReady); err != nil {
+		return err
+	}
 	return c.fill(ctx)
 }
 
@@ -237,16 +243,17 @@ func (c *Cluster) startDoor(door frontdoor.Config) (err error) {
 		return err
 	}
 	c.door, c.api = server, api
+	c.releaseClients = server.Gate().Hold()
 	return c.startComponent(frontDoor, process.Front(c.Dir), func(ctx context.Context) error {
 		context.AfterFunc(ctx, stopConsole)
 		return server.Run(ctx)
 	})
 }
 
-// fill waits until every Region is ready and then seeds initial data with Options.Fill.
+// fill seeds a ready cluster with Options.Fill.
 func (c *Cluster) fill(ctx context.Context) error {
-	if err := c.unlessFailed(ctx, c.AwaitReady); err != nil || c.options.Fill == nil {
-		return err
+	if c.options.Fill == nil {
+		return nil
 	}
 	if c.options.FillRegions != nil {
 		if err := c.StartRegions(ctx, c.options.FillRegions()...); err != nil {
@@ -288,7 +295,30 @@ func (c *Cluster) reset(ctx context.Context, fixed layout.Fixed) (err error) {
 	defer func() { end(err) }()
 	c.stopMaintenance() // a backup must not combine the old log with the new key ring
 	defer c.startMaintenance()
+	releaseClients := c.door.Gate().Hold()
+	defer releaseClients()
+	if err := c.restartEmpty(ctx, fixed); err != nil {
+		return err
+	}
+	fillErr := c.fill(ctx)
+	if fillErr == nil || c.runCtx.Err() != nil {
+		return fillErr
+	}
+	if err := c.restartEmpty(ctx, fixed); err != nil { // clients must not see a part of the data
+		return errors.Join(fillErr, err)
+	}
+	return fmt.Errorf("%w: %w", errLeftEmpty, fillErr)
+}
+
+// errLeftEmpty means that a reset could not seed the cluster, which is usable nevertheless.
+var errLeftEmpty = errors.New("the cluster is empty, because its seed file could not be applied")
+
+// restartEmpty deletes all data, and returns when every Region is ready again.
+func (c *Cluster) restartEmpty(ctx context.Context, fixed layout.Fixed) error {
 	if err := c.stopNodes(); err != nil {
+		return err
+	}
+	if err := c.door.Gate().AwaitEmpty(ctx); err != nil {
 		return err
 	}
 	if err := c.Empty(fixed); err != nil {
@@ -304,7 +334,7 @@ func (c *Cluster) reset(ctx context.Context, fixed layout.Fixed) (err error) {
 	if err := c.startNodes(ctx, c.File.LocalNodes()); err != nil {
 		return err
 	}
-	return c.fill(ctx)
+	return c.unlessFailed(ctx, c.AwaitReady)
 }
 
 // ResetPath is the gateway's HTTP route that deletes all data. Its query parameters override the
@@ -345,7 +375,11 @@ func (c *Cluster) resetOnRequest(ctx context.Context, query url.Values) error {
 		return &controlapi.Error{Status: http.StatusBadRequest, Message: "Nothing was reset: " + err.Error()}
 	}
 	// An interrupted reset would leave the cluster unusable, so ignore client disconnects.
-	if err := c.Reset(context.WithoutCancel(ctx), fixed); err != nil {
+	err = c.Reset(context.WithoutCancel(ctx), fixed)
+	if errors.Is(err, errLeftEmpty) {
+		return &controlapi.Error{Status: http.StatusInternalServerError, Message: "The reset failed: " + err.Error()}
+	}
+	if err != nil {
 		c.fail(fmt.Errorf("reset: %w", err))
 		return &controlapi.Error{Status: http.StatusInternalServerError, Message: "The reset failed and the cluster is shutting down: " + err.Error()}
 	}

@@ -22,9 +22,10 @@ import (
 
 // seeder creates one seed key, acting as the root user of the key's account.
 type seeder struct {
-	leaders *leaders
-	account string
-	note    func(format string, args ...any)
+	leaders  *leaders
+	replicas *replicaWaits
+	account  string
+	note     func(format string, args ...any)
 }
 
 // call sends a KMS request to a Region's leader. It returns an API error as a wrapped
@@ -35,7 +36,7 @@ func (s seeder) call(ctx context.Context, region, operation string, in, out any)
 		return err
 	}
 	var resp control.CallResponse
-	err = s.leaders.do(ctx, region, func(leader *control.Client) (err error) {
+	err = s.leaders.do(ctx, region, func(ctx context.Context, leader *control.Client) (err error) {
 		resp, err = leader.Call(ctx, control.Call{Account: s.account, Operation: operation, Input: input, Seeding: true})
 		return err
 	})
@@ -68,12 +69,18 @@ func (s seeder) seedKey(ctx context.Context, k *Key) (created bool, err error) {
 		unfinished = staged
 	}
 	err = s.configure(ctx, k, unfinished, staged)
-	if fault := new(control.Fault); errors.As(err, &fault) && !unfinished {
-		// Callers may have changed the key since it was seeded, and a seed file does not undo that.
-		s.note("seed: line %d: key %s is left as it is: %v", k.Line, k.ID, fault)
-		return false, nil
+	if unfinished {
+		return true, err
 	}
-	return unfinished, err
+	// Since the key was seeded, callers may have changed it or blocked its replication. A seed file does
+	// not undo that.
+	if fault, ok := errors.AsType[*control.Fault](err); ok {
+		err = fault
+	} else if !errors.Is(err, errNoReplica) {
+		return false, err
+	}
+	s.note("seed: line %d: key %s is left as it is: %v", k.Line, k.ID, err)
+	return false, nil
 }
 
 // configure adds the aliases and replicas that k lacks. If unfinished is set, it also applies the
@@ -225,7 +232,7 @@ func (s seeder) rotate(ctx context.Context, k *Key) error {
 
 func (s seeder) send(ctx context.Context, region string, request control.SeedKey) (created bool, err error) {
 	var resp control.Seeded
-	err = s.leaders.do(ctx, region, func(leader *control.Client) (err error) {
+	err = s.leaders.do(ctx, region, func(ctx context.Context, leader *control.Client) (err error) {
 		resp, err = leader.SeedKey(ctx, request)
 		return err
 	})
@@ -314,18 +321,8 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 	if err != nil && !client.IsAPIError(err, kmsapi.AlreadyExistsException) {
 		return err
 	}
-	for backoff := client.NewBackoff(); ; {
-		var d kmsapi.DescribeKeyResponse
-		err := s.call(ctx, x.Region, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new(k.ID)}, &d)
-		if err == nil && *d.KeyMetadata.KeyState != "Creating" || !unfinished && client.IsAPIError(err, kmsapi.AccessDeniedException) {
-			break
-		}
-		if err != nil && !client.IsAPIError(err, kmsapi.NotFoundException) {
-			return err
-		}
-		if backoff.Wait(ctx) != nil {
-			return fmt.Errorf("%w: the replica in %s is not available yet", client.ErrUnknown, x.Region)
-		}
+	if err := s.replicas.await(ctx, s, k, x.Region, !unfinished); err != nil {
+		return err
 	}
 	if !unfinished {
 		if staged, err = s.hasSetupPolicy(ctx, x.Region, k.ID); err != nil {

@@ -15,8 +15,10 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// electionWait limits how long a request waits for its Region to have a leader.
-const electionWait = 10 * time.Second
+const (
+	electionWait   = 10 * time.Second // how long a request waits for its Region to have a leader
+	requestTimeout = 2 * time.Minute  // allows for generating an RSA key on a busy machine
+)
 
 // leaders caches the Raft leader of each Region, because a lookup costs a request to every node. It
 // is safe for concurrent use.
@@ -28,7 +30,9 @@ type leaders struct {
 
 // do calls send with the leader of a Region. If the node is no longer the leader, do looks up the
 // leader again and retries. It never repeats a request that may have taken effect.
-func (l *leaders) do(ctx context.Context, region string, send func(*control.Client) error) error {
+func (l *leaders) do(ctx context.Context, region string, send func(context.Context, *control.Client) error) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	r, err := l.client.Region(region)
 	if err != nil {
 		return err
@@ -37,7 +41,7 @@ func (l *leaders) do(ctx context.Context, region string, send func(*control.Clie
 	for backoff := client.NewBackoff(); ; {
 		leader, err := l.find(ctx, r)
 		if err == nil {
-			if err = send(leader); !notExecuted(err) {
+			if err = send(ctx, leader); !notExecuted(err) {
 				return err
 			}
 			l.cache.CompareAndDelete(region, leader)

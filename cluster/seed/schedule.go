@@ -2,6 +2,7 @@ package seed
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -25,13 +26,15 @@ type Summary struct {
 // interrupted run, in which case Apply finishes it.
 //
 // Apply seeds keys concurrently, but reports notes and the first error in file order. After an
-// error, all earlier keys are complete and some later keys may be too.
+// error, all earlier keys are complete and some later keys may be too. The lag profile does not
+// delay the new replicas.
 func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err error) {
 	workers := concurrency
 	if c.File.Fixed.IDs != "" {
 		workers = 1 // fixed IDs depend on the order of requests
 	}
 	leaders := &leaders{client: c}
+	replicas := &replicaWaits{leaders: leaders}
 	results := make([]struct {
 		done, created bool
 		notes         []string
@@ -40,7 +43,7 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 	schedule(workers, dependencies(f.Keys), func(i int) bool {
 		k, r := &f.Keys[i], &results[i]
 		note := func(format string, args ...any) { r.notes = append(r.notes, fmt.Sprintf(format, args...)) }
-		r.created, r.err = seeder{leaders, k.Account, note}.seedKey(ctx, k)
+		r.created, r.err = seeder{leaders, replicas, k.Account, note}.seedKey(ctx, k)
 		r.done = r.err == nil
 		return r.done
 	})
@@ -57,7 +60,7 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 			s.Left++
 		}
 	}
-	return s, err
+	return s, errors.Join(err, replicas.close(ctx))
 }
 
 // dependencies returns, for each key, the indexes of earlier keys that must be seeded first because

@@ -102,14 +102,14 @@ func (o *Flags) Finish(ctx context.Context, c *cluster.Cluster) error {
 	if r.File != "" {
 		c.Note("recording into %s; stop with `meridian record stop`", r.File)
 	}
-	return createSeeds(ctx, c, o.Seeds)
-}
-
-// createSeeds creates the keys listed in a seed file. It does nothing if keys is nil.
-func createSeeds(ctx context.Context, c *cluster.Cluster, keys *seed.File) error {
-	if keys == nil {
+	if o.Seeds == nil {
 		return nil
 	}
+	return o.withoutClients(ctx, c, func() error { return createSeeds(ctx, c, o.Seeds) })
+}
+
+// createSeeds creates the keys listed in a seed file.
+func createSeeds(ctx context.Context, c *cluster.Cluster, keys *seed.File) error {
 	for _, n := range keys.Notes {
 		c.Note("seed: %s", n)
 	}

@@ -22,16 +22,17 @@ func (s *Server) inspectRoutes() []route {
 	return []route{
 		newRoute("GET", "/summary", "getSummary", "Get the names of the Regions and an estimate of Region time", getSummary),
 		newRoute("GET", "/status", "getStatus", "Get the state of Regions and nodes, as in `meridian status`", getStatus),
-		newRoute("GET", "/keys", "listKeys", "List every key's state in every Region", listKeys),
+		newRoute("GET", "/keys", "listKeys", "List every key's state in every Region", listKeys).afterSeeding(),
 		newRoute("GET", "/keys/resolve", "resolveKey", "Resolve a key ID, ARN or alias", s.resolveKey,
-			"name", "account", "regions"),
+			"name", "account", "regions").afterSeeding(),
 		newRoute("GET", "/keys/state", "getKeyState", "Get a key's state in each Region, as in `meridian describe`",
-			s.getKeyState, "id", "account", "regions", "seq", "at"),
-		newRoute("POST", "/explain", "explain", "Evaluate authorization, as in `meridian explain`", s.explain, "region"),
+			s.getKeyState, "id", "account", "regions", "seq", "at").afterSeeding(),
+		newRoute("POST", "/explain", "explain", "Evaluate authorization, as in `meridian explain`",
+			s.explain, "region").afterSeeding(),
 		newRoute("GET", "/events", "listEvents", "Stream the event logs in causal order, as JSON Lines", s.listEvents,
-			"regions", "key", "from", "follow"),
+			"regions", "key", "from", "follow").afterSeeding(),
 		newRoute("GET", "/audit", "listAudit", "Stream the audit log, as JSON Lines", s.listAudit,
-			"regions", "key", "failed", "follow"),
+			"regions", "key", "failed", "follow").afterSeeding(),
 	}
 }
 

@@ -21,10 +21,13 @@ func (s *Server) resetCluster(r request, _ none) (none, error) {
 	return none{}, s.reset(r.Context(), r.URL.Query())
 }
 
-// serveReset serves [ResetPath]. It requires the API's access code, but needs no Content-Type and
-// reports errors as plain text.
+// serveReset serves [ResetPath]. It has the API's access rule, except that it needs no Content-Type,
+// and reports errors as plain text.
 func (s *Server) serveReset(w http.ResponseWriter, r *http.Request) {
 	c, err := s.open(discard)
+	if err == nil {
+		err = checkSameOrigin(r)
+	}
 	if err == nil {
 		err = authorize(c, r)
 	}

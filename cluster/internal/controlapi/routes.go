@@ -12,13 +12,14 @@ var openAPI []byte
 
 // route is one operation of the API.
 type route struct {
-	method, path string
-	id, summary  string   // for the OpenAPI document
-	query        []string // accepted query parameters
-	status       int      // on success
-	in, out      reflect.Type
-	needsGateway bool // the route uses state in the gateway's memory
-	serve        func(request) (any, error)
+	method, path    string
+	id, summary     string   // for the OpenAPI document
+	query           []string // accepted query parameters
+	status          int      // on success
+	in, out         reflect.Type
+	needsGateway    bool // the route uses state in the gateway's memory
+	waitsForSeeding bool // the route shows keys or could disturb seeding, so it waits during a reset or seeding
+	serve           func(request) (any, error)
 }
 
 func (s *Server) routes() []route {
@@ -35,33 +36,36 @@ func (s *Server) routes() []route {
 
 		newRoute("GET", "/faults", "listFaults", "List everything that was injected, and how to remove it", s.listFaults),
 		newRoute("POST", "/faults", "addNetworkFault", "Partition, delay, drop or duplicate network traffic",
-			exclusively(s, s.addNetworkFault)).created(),
+			exclusively(s, s.addNetworkFault)).created().afterSeeding(),
 		newRoute("DELETE", "/faults/{id}", "removeFault", "Remove one fault of any kind", exclusively(s, s.removeFault)),
 		newRoute("GET", "/fault-history", "getFaultHistory", "List past and active faults and operator actions",
 			getFaultHistory, "since"),
 		newRoute("POST", "/heal", "heal", "Remove all rules, network faults and outages", exclusively(s, s.heal)),
 		newRoute("POST", "/partitions", "addPartition", "Block replication between two Regions",
-			exclusively(s, s.addPartition)).created(),
+			exclusively(s, s.addPartition)).created().afterSeeding(),
 		newRoute("GET", "/partitions", "listPartitions", "List the partitions", listPartitions),
 		newRoute("DELETE", "/partitions", "removePartitions", "Heal all partitions, or the one between regions=A,B",
 			exclusively(s, s.removePartitions), "regions"),
 
 		newRoute("GET", "/regions", "listRegions", "List the Regions and their nodes", s.listRegions),
 		newRoute("POST", "/regions/{region}/stop", "stopRegion", "Stop a Region's nodes, so that it neither serves nor replicates",
-			exclusively(s, s.stopRegion)).inGateway(),
+			exclusively(s, s.stopRegion)).inGateway().afterSeeding(),
 		newRoute("POST", "/regions/{region}/start", "startRegion", "Start a Region and wait until it serves",
 			exclusively(s, s.startRegion)),
-		newRoute("POST", "/nodes/kill", "killNodes", "Kill nodes, as in a crash", s.onNodes(killNodes)),
-		newRoute("POST", "/nodes/stop", "stopNodes", "Stop nodes gracefully", s.onNodes(stopNodes)),
+		newRoute("POST", "/nodes/kill", "killNodes", "Kill nodes, as in a crash",
+			s.onNodes(killNodes)).afterSeeding(),
+		newRoute("POST", "/nodes/stop", "stopNodes", "Stop nodes gracefully",
+			s.onNodes(stopNodes)).afterSeeding(),
 		newRoute("POST", "/nodes/start", "startNodes", "Start nodes and wait until they respond", s.onNodes(s.startNodes)),
 		newRoute("POST", "/nodes/restart", "restartNodes", "Stop and start nodes, one at a time",
-			s.onNodes(s.restartNodes)),
+			s.onNodes(s.restartNodes)).afterSeeding(),
 		newRoute("POST", "/nodes/pause", "pauseNodes", "Freeze nodes that run in their own processes",
-			s.onNodes(pauseNodes)),
+			s.onNodes(pauseNodes)).afterSeeding(),
 		newRoute("POST", "/nodes/resume", "resumeNodes", "Resume paused nodes", s.onNodes(resumeNodes)),
 
 		newRoute("GET", "/lag", "getLag", "Get the lag profile", getLag),
-		newRoute("PUT", "/lag", "setLag", "Set replication delays", exclusively(s, s.setLag)),
+		newRoute("PUT", "/lag", "setLag", "Set replication delays",
+			exclusively(s, s.setLag)).afterSeeding(),
 		newRoute("DELETE", "/lag", "restoreLag", "Restore the lag profile from startup",
 			exclusively(s, s.restoreLag)).inGateway(),
 		newRoute("GET", "/throttle", "getThrottle", "Get the request quotas", getThrottle),
@@ -77,16 +81,18 @@ func (s *Server) routes() []route {
 
 		newRoute("GET", "/replication", "getReplication", "Get the pending replication between Regions", getReplication),
 		newRoute("GET", "/replication/keys", "getKeyReplication", "Get the replication of one key, or of all that are behind",
-			getKeyReplication, "key", "account"),
-		newRoute("POST", "/replication/pause", "pauseReplication", "Pause replication", s.setSync(true)),
+			getKeyReplication, "key", "account").afterSeeding(),
+		newRoute("POST", "/replication/pause", "pauseReplication", "Pause replication",
+			s.setSync(true)).afterSeeding(),
 		newRoute("POST", "/replication/resume", "resumeReplication", "Resume replication", s.setSync(false)),
-		newRoute("POST", "/converge", "waitConverged", "Wait until no replication is pending", converge),
+		newRoute("POST", "/converge", "waitConverged", "Wait until no replication is pending",
+			converge).afterSeeding(),
 
 		newRoute("GET", "/clock", "getClock", "Get Region time", getClock),
 		newRoute("GET", "/clock/regions", "getRegionClocks", "Get each Region's time and next scheduled action",
 			getRegionClocks),
 		newRoute("POST", "/clock/advance", "advanceClock", "Advance Region time and run the work that falls due",
-			exclusively(s, advanceClock)),
+			exclusively(s, advanceClock)).afterSeeding(),
 		newRoute("POST", "/reset", "reset", "Return an in-memory cluster to its initial state",
 			s.resetCluster, "fixed-clock", "fixed-ids"),
 	}, s.inspectRoutes()...)
@@ -116,6 +122,11 @@ func (rt route) created() route {
 
 func (rt route) inGateway() route {
 	rt.needsGateway = true
+	return rt
+}
+
+func (rt route) afterSeeding() route {
+	rt.waitsForSeeding = true
 	return rt
 }
 

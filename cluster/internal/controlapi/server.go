@@ -214,6 +214,12 @@ func (s *Server) serve(rt route, r *http.Request, allow accessRule, note func(st
 	if rt.needsGateway && s.door == nil {
 		return nil, errorf(http.StatusServiceUnavailable, "the cluster's gateway is not running: start it with `meridian up --detach`")
 	}
+	if rt.waitsForSeeding && s.door != nil {
+		c, err = s.awaitSeeding(r.Context(), c)
+		if err != nil {
+			return nil, err
+		}
+	}
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return nil, invalid("invalid query: %v", err)
@@ -224,6 +230,17 @@ func (s *Server) serve(rt route, r *http.Request, allow accessRule, note func(st
 		}
 	}
 	return rt.serve(request{r, c})
+}
+
+// awaitSeeding waits while the cluster is reset or seeded, and returns it as it is afterwards.
+func (s *Server) awaitSeeding(ctx context.Context, c *cluster.Cluster) (*cluster.Cluster, error) {
+	if closed, _ := s.door.Gate().State(); !closed {
+		return c, nil
+	}
+	if err := s.door.Gate().AwaitOpen(ctx, MaxWait); err != nil {
+		return nil, errorf(http.StatusGatewayTimeout, "%v: try again", err)
+	}
+	return s.open(c.Note)
 }
 
 // admit is the access rule for requests from the network.
@@ -239,10 +256,8 @@ func admit(c *cluster.Cluster, r *http.Request) error {
 // neither Origin nor Sec-Fetch-Site. httpserver.Guard has already checked the Host header against
 // DNS rebinding.
 func checkNotForged(r *http.Request) error {
-	asPost := r.WithContext(r.Context())
-	asPost.Method = http.MethodPost // CrossOriginProtection skips GET, but reads need protection too
-	if new(http.CrossOriginProtection).Check(asPost) != nil {
-		return errorf(http.StatusForbidden, "cross-origin requests are not allowed")
+	if err := checkSameOrigin(r); err != nil {
+		return err
 	}
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return nil
@@ -252,6 +267,16 @@ func checkNotForged(r *http.Request) error {
 	}
 	if media, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); media != "application/json" {
 		return errorf(http.StatusUnsupportedMediaType, "%s requests need the header Content-Type: application/json, even without a body", r.Method)
+	}
+	return nil
+}
+
+// checkSameOrigin rejects a request that a browser has marked as coming from another site.
+func checkSameOrigin(r *http.Request) error {
+	asPost := r.WithContext(r.Context())
+	asPost.Method = http.MethodPost // CrossOriginProtection skips GET, but reads need protection too
+	if new(http.CrossOriginProtection).Check(asPost) != nil {
+		return errorf(http.StatusForbidden, "cross-origin requests are not allowed")
 	}
 	return nil
 }

@@ -1,11 +1,12 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -14,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/aws/smithy-go"
 	"github.com/aws/smithy-go/middleware"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -50,27 +52,57 @@ func (f *clientFactory) address(region string, number int) string {
 }
 
 func (f *clientFactory) client(c history.Client, number int) *kms.Client {
+	c.DefaultLevel = f.file.Consistency
 	return kms.New(kms.Options{
-		Region: c.Region, BaseEndpoint: aws.String("http://" + f.address(c.Region, number)),
-		Credentials: credentials.NewStaticCredentialsProvider("test", "test", ""),
-		HTTPClient:  f.http,
-		APIOptions:  []func(*middleware.Stack) error{f.rec.Middleware(c)},
+		Region:       c.Region,
+		BaseEndpoint: aws.String("http://" + f.address(c.Region, number)),
+		Credentials:  credentials.NewStaticCredentialsProvider(cmp.Or(c.Account, "test"), "test", ""),
+		HTTPClient:   f.http,
+		APIOptions:   []func(*middleware.Stack) error{f.rec.Middleware(c), labelInvocations},
 	})
+}
+
+// loadPrefix starts the invocation ID of every request of the workload, so that the gateway's request
+// log tells them from those of other programs. The ID must remain a UUID, or Regions do not recognize
+// retries.
+const loadPrefix = "10ad10ad-"
+
+func labelInvocations(stack *middleware.Stack) error {
+	const header = "Amz-Sdk-Invocation-Id"
+	label := func(ctx context.Context, in middleware.BuildInput, next middleware.BuildHandler) (
+		middleware.BuildOutput, middleware.Metadata, error,
+	) {
+		if r, ok := in.Request.(*smithyhttp.Request); ok {
+			_, rest, _ := strings.Cut(r.Header.Get(header), "-")
+			r.Header.Set(header, loadPrefix+rest)
+		}
+		return next.HandleBuild(ctx, in)
+	}
+	return stack.Build.Add(middleware.BuildMiddlewareFunc("MeridianLoad", label), middleware.After)
 }
 
 // client sends the requests that a Script generates.
 type client struct {
-	byRegion map[string]*kms.Client // by Region name
-	keys     *keyPool
+	sdk     map[caller]*kms.Client
+	regions []string // sorted
+	keys    *keyPool
 }
 
+type caller struct{ account, region string }
+
 func (f *clientFactory) newClient(name, level string, number int, r *keyPool) *client {
-	c := &client{byRegion: map[string]*kms.Client{}, keys: r}
-	for _, region := range f.file.Names() {
-		c.byRegion[region] = f.client(history.Client{Name: name, Region: region, Level: level}, number)
+	c := &client{sdk: map[caller]*kms.Client{}, regions: slices.Sorted(slices.Values(f.file.Names())), keys: r}
+	for _, region := range c.regions {
+		for _, account := range []string{"", secondAccount} {
+			as := history.Client{Name: name, Region: region, Level: level, Account: account}
+			c.sdk[caller{account, region}] = f.client(as, number)
+		}
 	}
 	return c
 }
+
+// in returns the SDK client with which the owner of a slot's key calls a Region.
+func (c *client) in(region string, at *slot) *kms.Client { return c.sdk[caller{at.account, region}] }
 
 // work executes script steps until ctx is done. It lets the request in flight complete.
 func (c *client) work(ctx context.Context, script *Script) {
@@ -87,7 +119,7 @@ func (c *client) step(ctx context.Context, s Step) {
 	at := c.keys.at(s)
 	key, primary, renew := at.use()
 	if renew {
-		at.setKey(c.createKey(ctx, s.Class, s.Region, s.Text))
+		at.setKey(c.createKey(ctx, at, s.Region, s.Text))
 		return
 	}
 	if key == "" {
@@ -103,7 +135,7 @@ func (c *client) step(ctx context.Context, s Step) {
 
 // call sends the KMS request that a step describes.
 func (c *client) call(ctx context.Context, s Step, at *slot, key, primary string) error {
-	k := c.byRegion[s.Region]
+	k := c.in(s.Region, at)
 	switch s.Operation {
 	case "DescribeKey":
 		return c.describe(ctx, s, at, key)
@@ -114,21 +146,22 @@ func (c *client) call(ctx context.Context, s Step, at *slot, key, primary string
 	case "CreateGrant", "RevokeGrant", "ListGrants":
 		return grants(ctx, k, s, at, key)
 	case "UpdatePrimaryRegion", "ReplicateKey":
-		return c.changeTopology(ctx, s, key, primary)
-	case "RotateKeyOnDemand":
-		if s.Class == Mobile {
-			k = c.byRegion[primary]
-		}
-		_, err := k.RotateKeyOnDemand(ctx, &kms.RotateKeyOnDemandInput{KeyId: &key})
-		return err
+		return changeTopology(ctx, c.in(primary, at), s, key, primary)
+	case "RotateKeyOnDemand", "EnableKeyRotation", "DisableKeyRotation":
+		return changeRotation(ctx, c.in(primary, at), s, key)
+	case "Sign", "Verify":
+		return sign(ctx, k, s, at, key)
+	case "ImportKeyMaterial":
+		return importMaterial(ctx, k, s.Region, at, key)
 	case "ScheduleKeyDeletion":
 		if s.Class == Churn && s.Region == primary {
 			return nil // delete only replicas, never the primary
 		}
-		_, err := k.ScheduleKeyDeletion(ctx, &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: aws.Int32(7)})
+		in := &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: aws.Int32(7)}
+		_, err := k.ScheduleKeyDeletion(ctx, in)
 		return err
 	}
-	return manage(ctx, k, s, key)
+	return manage(ctx, k, s, at, key)
 }
 
 func (c *client) describe(ctx context.Context, s Step, at *slot, key string) error {
@@ -136,7 +169,7 @@ func (c *client) describe(ctx context.Context, s Step, at *slot, key string) err
 	if s.Alias != "" {
 		name = s.Alias
 	}
-	out, err := c.byRegion[s.Region].DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &name})
+	out, err := c.in(s.Region, at).DescribeKey(ctx, &kms.DescribeKeyInput{KeyId: &name})
 	if err == nil {
 		at.observePrimary(out.KeyMetadata)
 	}
@@ -149,8 +182,8 @@ func cryptoOp(ctx context.Context, k *kms.Client, s Step, at *slot, key string) 
 	var blob []byte
 	switch s.Operation {
 	case "Encrypt":
-		out, err := k.Encrypt(ctx, &kms.EncryptInput{KeyId: &key, Plaintext: []byte(s.Text)})
-		if err != nil {
+		out, err := k.Encrypt(ctx, &kms.EncryptInput{KeyId: new(cmp.Or(s.Alias, key)), Plaintext: []byte(s.Text)})
+		if err != nil || s.Alias != "" { // the alias may name another key than the slot's
 			return err
 		}
 		blob = out.CiphertextBlob
@@ -210,7 +243,7 @@ func grants(ctx context.Context, k *kms.Client, s Step, at *slot, key string) er
 }
 
 // changeTopology sends ReplicateKey or UpdatePrimaryRegion to the key's last known primary Region.
-func (c *client) changeTopology(ctx context.Context, s Step, key, primary string) (err error) {
+func changeTopology(ctx context.Context, k *kms.Client, s Step, key, primary string) (err error) {
 	to := s.Other
 	if to == primary {
 		to = s.Region
@@ -218,7 +251,6 @@ func (c *client) changeTopology(ctx context.Context, s Step, key, primary string
 	if to == "" || to == primary {
 		return nil
 	}
-	k := c.byRegion[primary]
 	if s.Operation == "ReplicateKey" {
 		_, err = k.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: &to})
 		return err
@@ -227,34 +259,31 @@ func (c *client) changeTopology(ctx context.Context, s Step, key, primary string
 	return err
 }
 
-func manage(ctx context.Context, k *kms.Client, s Step, key string) (err error) {
-	switch s.Operation {
-	case "UpdateKeyDescription":
-		_, err = k.UpdateKeyDescription(ctx, &kms.UpdateKeyDescriptionInput{KeyId: &key, Description: &s.Text})
-	case "EnableKey":
-		_, err = k.EnableKey(ctx, &kms.EnableKeyInput{KeyId: &key})
-	case "DisableKey":
-		_, err = k.DisableKey(ctx, &kms.DisableKeyInput{KeyId: &key})
-	case "CancelKeyDeletion":
-		_, err = k.CancelKeyDeletion(ctx, &kms.CancelKeyDeletionInput{KeyId: &key})
-	}
-	return err
-}
-
-// createKey creates a key for the given workload class. For the class Mobile, whose primary moves,
-// it also replicates the key to every Region. It returns an empty ID if CreateKey failed or its
-// outcome is unknown.
-func (c *client) createKey(ctx context.Context, class Class, region, text string) (key, primary string) {
+// createKey creates a key for a slot, and replicates it to every Region if its class requires that. It
+// returns an empty ID if CreateKey failed or its outcome is unknown.
+func (c *client) createKey(ctx context.Context, at *slot, region, text string) (key, primary string) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	out, err := c.byRegion[region].CreateKey(ctx, &kms.CreateKeyInput{Description: &text, MultiRegion: aws.Bool(class == Mobile || class == Churn)})
+	in := &kms.CreateKeyInput{Description: &text, MultiRegion: aws.Bool(at.class.multiRegion())}
+	switch at.class {
+	case Signing:
+		in.KeySpec = types.KeySpecEccNistP256
+		in.KeyUsage = types.KeyUsageTypeSignVerify
+	case Imported:
+		in.Origin = types.OriginTypeExternal
+	}
+	k := c.in(region, at)
+	out, err := k.CreateKey(ctx, in)
 	if err != nil {
 		return "", ""
 	}
 	key = *out.KeyMetadata.KeyId
-	for _, to := range slices.Sorted(maps.Keys(c.byRegion)) {
-		if class == Mobile && to != region {
-			_, _ = c.byRegion[region].ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: &to})
+	if at.class == Imported { // only a usable key can be replicated
+		_ = importMaterial(ctx, k, region, at, key)
+	}
+	for _, to := range c.regions {
+		if at.class.multiRegion() && at.class != Churn && to != region {
+			_, _ = k.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: &to})
 		}
 	}
 	return key, region

@@ -19,7 +19,7 @@ func (r *run) prepare(ctx context.Context) error {
 	n := 0
 	fill := func(s *slot, class Class, region string) error {
 		n++
-		s.setKey(c.createKey(ctx, class, region, "made first "+strconv.Itoa(n)))
+		s.setKey(c.createKey(ctx, s, region, "made first "+strconv.Itoa(n)))
 		if s.key == "" {
 			return fmt.Errorf("could not create a %s key in %s", class, region)
 		}
@@ -34,7 +34,7 @@ func (r *run) prepare(ctx context.Context) error {
 			}
 		}
 	}
-	for _, class := range []Class{Mobile, Churn} {
+	for _, class := range classes {
 		for i, s := range r.keys.shared[class] {
 			if err := fill(s, class, regions[i%len(regions)]); err != nil {
 				return err
@@ -59,7 +59,8 @@ func (r *run) prepare(ctx context.Context) error {
 func (r *run) encryptEverywhere(ctx context.Context, c *client, s *slot) error {
 	for _, region := range r.c.File.Names() {
 		for {
-			out, err := c.byRegion[region].Encrypt(ctx, &kms.EncryptInput{KeyId: &s.key, Plaintext: []byte("from " + region)})
+			in := &kms.EncryptInput{KeyId: &s.key, Plaintext: []byte("from " + region)}
+			out, err := c.in(region, s).Encrypt(ctx, in)
 			if err == nil {
 				r.blobs = append(r.blobs, out.CiphertextBlob)
 				break

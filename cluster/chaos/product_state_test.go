@@ -14,6 +14,8 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/faultmarks"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
@@ -157,6 +159,7 @@ func (w *world) checkVerdict(v clients.Verdict) {
 
 // checkHistory checks the requests since the last call of newHistory.
 func (w *world) checkHistory() {
+	faultmarks.New(faultlog.Open(w.server.Dir, nil), w.recorder).Write()
 	kmstest.OK(w.t, w.recorder.Flush())
 	h, err := history.Read(bytes.NewReader(w.history.Bytes()))
 	kmstest.OK(w.t, err)

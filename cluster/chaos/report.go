@@ -210,6 +210,7 @@ func (r *Report) String() string {
 	for _, v := range r.Verdicts {
 		fmt.Fprintln(&b, v)
 	}
+	b.WriteString(clients.Summary(r.Verdicts))
 	fmt.Fprintf(&b, "%s\n", r.Word())
 	return b.String()
 }

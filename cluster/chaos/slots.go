@@ -3,11 +3,12 @@ package chaos
 import (
 	"sync"
 
+	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 )
 
 // Per-key limits on saved ciphertexts, saved grants and uses. A key is replaced after maxKeyUses
-// requests, because the cost of linearizability checking grows with the length of its history.
+// requests, so that keys are also created under faults, and none reaches its quota of rotations.
 const (
 	maxBlobs   = 16
 	maxGrants  = 16
@@ -16,14 +17,18 @@ const (
 
 // A slot holds a KMS key that all clients share. The key is replaced periodically.
 type slot struct {
+	class   Class
+	account string // empty for the default account
+
 	mu        sync.Mutex
 	key       string
 	primary   string // last known primary Region
 	uses      int
-	renewing  bool // a client is creating the replacement key
-	permanent bool // the key is never replaced
-	blobs     [][]byte
+	renewing  bool     // a client is creating the replacement key
+	permanent bool     // the key is never replaced
+	blobs     [][]byte // ciphertexts, or signatures of signedMessage
 	grants    []grant
+	wrapping  map[string]*kms.GetParametersForImportOutput // by Region
 }
 
 type grant struct{ key, id string }
@@ -34,7 +39,7 @@ func (s *slot) use() (key, primary string, renew bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.uses++
-	if s.key == "" || s.uses >= maxKeyUses && !s.permanent {
+	if s.key == "" || (s.uses >= maxKeyUses && !s.permanent) {
 		renew = !s.renewing
 		s.renewing = s.renewing || renew
 	}
@@ -48,7 +53,11 @@ func (s *slot) setKey(key, primary string) {
 	defer s.mu.Unlock()
 	s.renewing = false
 	if key != "" {
-		s.key, s.primary, s.uses, s.blobs = key, primary, 0, nil
+		s.key = key
+		s.primary = primary
+		s.uses = 0
+		s.blobs = nil
+		s.wrapping = map[string]*kms.GetParametersForImportOutput{}
 	}
 }
 
@@ -115,6 +124,21 @@ func (s *slot) grant(pick int) (grant, bool) {
 	return s.grants[pick%len(s.grants)], true
 }
 
+// importParameters returns the saved parameters for importing material into the key in a Region, or nil.
+func (s *slot) importParameters(region string) *kms.GetParametersForImportOutput {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.wrapping[region]
+}
+
+func (s *slot) setImportParameters(key, region string, p *kms.GetParametersForImportOutput) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.key == key {
+		s.wrapping[region] = p
+	}
+}
+
 // keyPool holds the slots of all keys that the workload uses.
 type keyPool struct {
 	regions map[string]map[Class][]*slot
@@ -122,21 +146,35 @@ type keyPool struct {
 }
 
 func newKeyPool(regions []string) *keyPool {
-	r := &keyPool{regions: map[string]map[Class][]*slot{}, shared: map[Class][]*slot{}}
-	some := func(c Class) (s []*slot) {
-		for range slotsOf(c) {
-			s = append(s, &slot{})
-		}
-		return s
-	}
+	p := &keyPool{regions: map[string]map[Class][]*slot{}, shared: map[Class][]*slot{}}
 	for _, name := range regions {
-		r.regions[name] = map[Class][]*slot{Local: some(Local), Doomed: some(Doomed)}
+		p.regions[name] = map[Class][]*slot{Local: newSlots(Local), Doomed: newSlots(Doomed)}
 	}
-	r.shared[Mobile], r.shared[Churn] = some(Mobile), some(Churn)
+	for _, class := range classes {
+		if class.multiRegion() {
+			p.shared[class] = newSlots(class)
+		}
+	}
 	for i := range permanentKeys {
-		r.shared[Mobile][i].permanent = true
+		p.shared[Mobile][i].permanent = true
 	}
-	return r
+	return p
+}
+
+func newSlots(c Class) (slots []*slot) {
+	for i := range slotsOf(c) {
+		slots = append(slots, &slot{class: c, account: accountOf(c, i)})
+	}
+	return slots
+}
+
+// in returns the slots of all keys that a Region can have.
+func (p *keyPool) in(region string) (slots []*slot) {
+	for _, class := range classes {
+		slots = append(slots, p.regions[region][class]...)
+		slots = append(slots, p.shared[class]...)
+	}
+	return slots
 }
 
 // permanentKeys is the number of multi-Region keys that are never replaced, because the Decrypt
@@ -145,7 +183,7 @@ const permanentKeys = 3
 
 // at returns the key slot that a step targets.
 func (p *keyPool) at(s Step) *slot {
-	if s.Class == Local || s.Class == Doomed {
+	if !s.Class.multiRegion() {
 		return p.regions[s.Region][s.Class][s.Slot]
 	}
 	return p.shared[s.Class][s.Slot]

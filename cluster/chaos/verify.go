@@ -7,11 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/kms"
-	"github.com/aws/aws-sdk-go-v2/service/kms/types"
-
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/faultmarks"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/replication"
@@ -68,7 +66,7 @@ func (r *run) awaitConvergence(ctx context.Context, c *cluster.Cluster) {
 }
 
 // finalReads reads every key in every Region after writes have stopped, so that the history shows
-// the final state to the checkers.
+// the final state to the checkers. It also marks the run's faults in the history.
 func (r *run) finalReads(ctx context.Context) {
 	limit, cancel := context.WithTimeout(ctx, finalReadTimeout)
 	defer cancel()
@@ -76,22 +74,43 @@ func (r *run) finalReads(ctx context.Context) {
 	if r.Plant {
 		r.injectLostWrite()
 	}
-	r.rec.Mark(history.Quiet)
+	marks := faultmarks.New(faultlog.Open(r.c.Dir, nil), r.rec)
+	marks.AtClients = true
+	defer marks.Write()
+	if r.settled.OK() {
+		r.rec.Mark(history.Quiet)
+	}
 	for _, region := range r.c.File.Names() {
-		for _, slots := range r.keys.shared {
-			for _, s := range slots {
-				_, _ = c.byRegion[region].DescribeKey(limit, &kms.DescribeKeyInput{KeyId: &s.key}) // the recorder captures the response
-				for _, blob := range s.blobs {
-					_, _ = c.byRegion[region].Decrypt(limit, &kms.DecryptInput{CiphertextBlob: blob})
-				}
-			}
+		for _, at := range r.keys.in(region) {
+			c.readEverything(limit, region, at)
 		}
-		for _, slots := range r.keys.regions[region] {
-			for _, s := range slots {
-				_, _ = c.byRegion[region].DescribeKey(limit, &kms.DescribeKeyInput{KeyId: &s.key})
-			}
-		}
-		_, _ = c.byRegion[region].GenerateDataKey(limit, &kms.GenerateDataKeyInput{KeyId: aws.String(r.keys.shared[Mobile][0].key), KeySpec: types.DataKeySpecAes256})
+	}
+}
+
+// readEverything reads all properties of a slot's key in one Region. The recorder captures the
+// responses.
+func (c *client) readEverything(ctx context.Context, region string, at *slot) {
+	s := Step{Class: at.class, Region: region}
+	send := func(operation string) error {
+		s.Operation = operation
+		return c.call(ctx, s, at, at.key, at.primary)
+	}
+	if send("DescribeKey") != nil {
+		return
+	}
+	operations := []string{"ListResourceTags"}
+	if at.class == Local || at.class == Mobile {
+		operations = append(operations, "GetKeyPolicy", "GetKeyRotationStatus", "GenerateDataKey")
+	}
+	for _, operation := range operations {
+		_ = send(operation)
+	}
+	use := "Decrypt"
+	if at.class == Signing {
+		use = "Verify"
+	}
+	for s.Pick = 0; at.class.multiRegion() && s.Pick < len(at.blobs); s.Pick++ {
+		_ = send(use)
 	}
 }
 

@@ -16,16 +16,36 @@ const (
 	Doomed Class = "doomed" // single-Region keys that are deleted and replaced
 	Mobile Class = "mobile" // keys replicated to every Region, whose primary moves
 	Churn  Class = "churn"  // multi-Region keys whose replicas are created and deleted
+
+	Signing  Class = "signing"  // asymmetric keys, replicated to every Region
+	Imported Class = "imported" // keys replicated to every Region, whose material is imported and deleted
 )
 
-// Number of keys in each class: per Region for Local and Doomed, and cluster-wide for Mobile and
-// Churn.
+// classes lists the key classes in the order in which their keys are created.
+var classes = []Class{Local, Doomed, Mobile, Churn, Signing, Imported}
+
+func (c Class) multiRegion() bool { return c != Local && c != Doomed }
+
+// secondAccount owns the later keys of each class. The default account owns the others.
+const secondAccount = "111122223333"
+
+// accountOf returns the account that owns a key and sends its requests; "" is the default account.
+func accountOf(c Class, slot int) string {
+	if 2*slot >= slotsOf(c) {
+		return secondAccount
+	}
+	return ""
+}
+
+// Number of keys in each class: per Region for Local and Doomed, and cluster-wide for the others.
 const (
-	localKeys  = 4
-	doomedKeys = 2
-	mobileKeys = 5
-	churnKeys  = 3
-	aliases    = 5 // per Region
+	localKeys    = 4
+	doomedKeys   = 2
+	mobileKeys   = 5
+	churnKeys    = 3
+	signingKeys  = 2
+	importedKeys = 1
+	aliases      = 5 // per Region and account
 )
 
 // A Step describes one client request of the workload. Key IDs are not known in advance, so it
@@ -83,6 +103,42 @@ func mix() []weighted {
 		{2, Churn, "ReplicateKey", false},
 		{2, Churn, "ScheduleKeyDeletion", false},
 		{1, Churn, "CancelKeyDeletion", false},
+		{1, Churn, "EnableKey", false},
+		{1, Churn, "TagResource", false},
+		{2, Churn, "ListResourceTags", false},
+
+		{2, Local, "Encrypt", true},
+		{2, Local, "TagResource", false},
+		{1, Local, "UntagResource", false},
+		{3, Local, "ListResourceTags", false},
+		{1, Local, "PutKeyPolicy", false},
+		{2, Local, "GetKeyPolicy", false},
+		{1, Local, "EnableKeyRotation", false},
+		{1, Local, "DisableKeyRotation", false},
+		{2, Local, "GetKeyRotationStatus", false},
+
+		{2, Mobile, "DisableKey", false},
+		{5, Mobile, "EnableKey", false},
+		{3, Mobile, "TagResource", false},
+		{1, Mobile, "UntagResource", false},
+		{6, Mobile, "ListResourceTags", false},
+		{1, Mobile, "PutKeyPolicy", false},
+		{2, Mobile, "GetKeyPolicy", false},
+		{1, Mobile, "EnableKeyRotation", false},
+		{1, Mobile, "DisableKeyRotation", false},
+		{3, Mobile, "GetKeyRotationStatus", false},
+		{1, Mobile, "ListKeyRotations", false},
+
+		{3, Signing, "Sign", false},
+		{3, Signing, "Verify", false},
+		{1, Signing, "DisableKey", false},
+		{2, Signing, "EnableKey", false},
+
+		{2, Imported, "ImportKeyMaterial", false},
+		{1, Imported, "DeleteImportedKeyMaterial", false},
+		{2, Imported, "Encrypt", false},
+		{2, Imported, "Decrypt", false},
+		{1, Imported, "DescribeKey", false},
 	}
 }
 
@@ -124,6 +180,9 @@ func (c *Script) Next() Step {
 		Text:  fmt.Sprintf("client %d step %d", c.client+1, c.n),
 		Pause: time.Duration(c.r.Float64() * 2 * float64(c.pace)),
 	}
+	if w.class == Mobile && (w.op == "DisableKey" || w.op == "EnableKey") { // spare the Decrypt probes' keys
+		s.Slot = permanentKeys + s.Slot%(mobileKeys-permanentKeys)
+	}
 	if len(regions) > 1 {
 		s.Other = c.shape.Regions[regions[1]]
 	}
@@ -136,7 +195,8 @@ func (c *Script) Next() Step {
 func (c *Script) pickOperation() weighted {
 	n := c.r.IntN(c.total)
 	for _, w := range c.mix {
-		if n -= w.weight; n < 0 {
+		n -= w.weight
+		if n < 0 {
 			return w
 		}
 	}
@@ -153,6 +213,10 @@ func slotsOf(c Class) int {
 		return doomedKeys
 	case Mobile:
 		return mobileKeys
+	case Signing:
+		return signingKeys
+	case Imported:
+		return importedKeys
 	}
 	return churnKeys
 }

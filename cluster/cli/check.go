@@ -27,9 +27,11 @@ func (a *app) check() *cobra.Command {
   - writes and strongly consistent reads are linearizable
   - no read was staler than its consistency level allows
   - ciphertexts decrypt to the original plaintext
-  - in a recording of chaos, the Regions have converged by the end
+  - a request explains each change to a multi-Region key's primary, replicas and rotation
+  - the Regions have converged, in a recording of chaos or after ` + "`record stop --wait-converged`" + `
 
-Each violation is shown with a minimal set of conflicting requests.
+Each violation is shown with a few conflicting requests. The last lines say how many requests were
+judged, and why the others were not.
 
 Exit codes: 1 a violation was found; 2 the file is not a valid recording; 3 a checker timed out.`,
 		Example: `  meridian check run.jsonl
@@ -82,5 +84,6 @@ func (a *app) printVerdicts(verdicts []clients.Verdict) error {
 			result = fmt.Errorf("%w: checker %s was inconclusive: %s; increase --timeout", cluster.ErrUnknown, v.Judge, v.Undecided)
 		}
 	}
+	text.WriteString(clients.Summary(verdicts))
 	return errors.Join(a.show(verdicts, text.String()), result)
 }

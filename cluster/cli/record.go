@@ -2,6 +2,9 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -16,10 +19,10 @@ func (a *app) record() *cobra.Command {
 		Use:   "record",
 		Short: "Record API requests for consistency checking",
 		Long: `Records API requests to a file for ` + "`meridian check`" + `. This covers the gateway and the
-Regions' endpoints, but not requests sent directly to a node. Without a subcommand, shows the
-status of the current recording.
+Regions' endpoints. Without a subcommand, shows the status of the current recording.
 
-The file contains key IDs, aliases and descriptions. Plaintexts and ciphertexts appear only as
+The file contains key IDs, aliases, descriptions and tags, and marks for faults, operator actions and
+writes that bypassed the gateway. Plaintexts, ciphertexts, policies and grant tokens appear only as
 keyed hashes, and the hash key is discarded. If the gateway restarts, recording continues in a
 new file with a numeric suffix.`,
 		Example: `  meridian record start run.jsonl
@@ -55,18 +58,47 @@ func (a *app) recordStart() *cobra.Command {
 }
 
 func (a *app) recordStop() *cobra.Command {
-	return &cobra.Command{
+	var converge bool
+	var timeout time.Duration
+	cmd := &cobra.Command{
 		Use:   "stop",
 		Short: "Stop the recording",
 		Long: `Stops recording. The file is complete when the command returns. Requests that were still in
-flight are recorded with an unknown outcome.`,
-		Example: `  meridian record stop -o json | jq -r .file`,
-		Args:    exactly(0),
+flight are recorded with an unknown outcome.
+
+--wait-converged first waits until the Regions have converged, and then reads every recorded key in
+every Region, so that check can judge convergence. On timeout, it names the active faults, keeps
+recording and exits with code 3.`,
+		Example: `  meridian record stop -o json | jq -r .file
+  meridian record stop --wait-converged && meridian check run.jsonl`,
+		Args: exactly(0),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, _ []string) error {
+			if converge {
+				if err := convergeRecording(ctx, c, timeout); err != nil {
+					return err
+				}
+			}
 			r, err := frontdoor.StopRecording(ctx, c)
 			return a.printRecording(r, "recorded into", err)
 		}),
 	}
+	cmd.Flags().BoolVar(&converge, "wait-converged", false, "wait for convergence and record reads of every key first")
+	cmd.Flags().DurationVar(&timeout, "timeout", 30*time.Second, "time limit for --wait-converged")
+	return cmd
+}
+
+func convergeRecording(ctx context.Context, c *client.Client, timeout time.Duration) error {
+	if timeout <= 0 {
+		return fmt.Errorf("%w: --timeout must be positive", client.ErrUsage)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := frontdoor.ConvergeRecording(ctx, c)
+	if errors.Is(err, client.ErrUnknown) {
+		return fmt.Errorf("%w; the recording continues: run `meridian heal --all` and try again, "+
+			"or stop it without --wait-converged", err)
+	}
+	return err
 }
 
 // printRecording prints the status of a request recording, prefixed with label. If err is not nil,

@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
 	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
@@ -33,6 +34,7 @@ func (d *Door) initFaults(c Config) {
 	}
 	d.calls = cmp.Or(c.Calls, new(rules.Log))
 	d.intercept = c.Intercept
+	d.recorder.nodes = &client.Client{Dir: c.Dir, File: c.File, Network: c.Network, Note: func(string, ...any) {}}
 	d.eventual = eventual.New(c.File)
 	d.faultLog = faultlog.Open(c.Dir, func(format string, args ...any) { d.log.Warn(fmt.Sprintf(format, args...)) })
 	d.rules.Changed = d.logRule

@@ -1,6 +1,7 @@
 package frontdoor
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -8,9 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
 // Markers written to the history file when a recording ends.
@@ -34,6 +37,7 @@ type Recording struct {
 	Bytes int64  `json:"bytes"`
 	Full  bool   `json:"full,omitempty"`  // the recording stopped at its size limit
 	Error string `json:"error,omitempty"` // why recording failed
+	Sweep Sweep  `json:"sweep,omitzero"`  // see [ConvergeRecording]
 }
 
 // recorder writes the requests that pass through the gateway to a history file while recording
@@ -42,6 +46,9 @@ type Recording struct {
 // outcome.
 type recorder struct {
 	cluster string // cluster ID
+	// nodes reaches the cluster's nodes and files. If it is nil, a recording gets no marks of faults.
+	nodes   *client.Client
+	closing sync.WaitGroup // a recording whose last marks are being written
 
 	mu           sync.Mutex
 	inflight     map[*pendingCall]struct{} // tracked even while recording is off
@@ -53,6 +60,8 @@ type recorder struct {
 	status       Recording
 	rec          *history.Recorder // nil while not recording
 	file         *os.File
+	monitor      *monitor // nil unless both rec and nodes are set
+	defaultLevel string   // the cluster's consistency level
 	// These maps hold the start time of each request with an unknown outcome, by invocation ID. A
 	// retry is backdated to that time, because it may return the first attempt's result. The maps
 	// are two generations of one bounded cache.
@@ -65,7 +74,7 @@ type pendingCall struct {
 	call       history.Exchange
 	arrived    time.Time
 	invocation string
-	accessKey  string
+	writeID    string // the request ID, if the request is a write
 }
 
 func newRecorder(cluster string) *recorder {
@@ -80,19 +89,34 @@ func (r *recorder) begin(x *exchange) *pendingCall {
 	req := x.r
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	client := r.clients[req.RemoteAddr]
-	if client == "" {
+	name := r.clients[req.RemoteAddr]
+	if name == "" {
 		r.connCount++
-		client = fmt.Sprintf("c%d", r.connCount)
-		r.clients[req.RemoteAddr] = client
+		name = fmt.Sprintf("c%d", r.connCount)
+		r.clients[req.RemoteAddr] = name
 	}
 	r.requestCount++
-	if req.Header.Get(awsjson.ConsistencyHeader) == "session" {
-		client = fmt.Sprintf("%s/%d", client, r.requestCount) // clients may share a connection, so treat each request as its own session
+	if cmp.Or(req.Header.Get(awsjson.ConsistencyHeader), r.defaultLevel) == "session" {
+		// Clients may share a connection, so each request is a session of its own.
+		name = fmt.Sprintf("%s/%d", name, r.requestCount)
 	}
 	pending := &pendingCall{
-		arrived: x.start, invocation: x.InvocationID, accessKey: x.AccessKey,
-		call: history.Exchange{Client: client, Region: x.Region, Operation: x.Operation, Request: req.Header, Body: x.Body},
+		arrived:    x.start,
+		invocation: x.InvocationID,
+		call: history.Exchange{
+			Client:    name,
+			Region:    x.Region,
+			Operation: x.Operation,
+			Request:   req.Header,
+			Body:      x.Body,
+			AccessKey: x.AccessKey,
+		},
+	}
+	if !x.readOnly() {
+		pending.writeID = x.RequestID
+		if r.monitor != nil {
+			r.monitor.expect(x.RequestID)
+		}
 	}
 	r.inflight[pending] = struct{}{}
 	return pending
@@ -107,7 +131,7 @@ func (r *recorder) end(pending *pendingCall, resp response, injected rules.Effec
 		if len(r.accounts) >= maxRemembered {
 			clear(r.accounts)
 		}
-		r.accounts[pending.accessKey] = account
+		r.accounts[pending.call.AccessKey] = account
 	}
 	r.write(pending, resp, injected)
 	if r.rec != nil && r.rec.Written() >= r.config.MaxBytes {
@@ -128,9 +152,17 @@ func (r *recorder) write(pending *pendingCall, resp response, injected rules.Eff
 		}
 	}
 	call := pending.call
-	call.Status, call.Header, call.Answer, call.Injected = resp.Status, resp.Header, resp.Body, string(injected)
-	call.Account = r.accounts[pending.accessKey] // use the cached account, because this request may have no response
-	now := r.rec.Now()                           // read before time.Since, so that the start time errs early and never late
+	call.Status = resp.Status
+	call.Header = resp.Header
+	call.Answer = resp.Body
+	call.Injected = string(injected)
+	call.DefaultLevel = r.defaultLevel
+	developmentAccount, _ := sigv4.DevelopmentAccountOf(call.AccessKey)
+	call.Account = cmp.Or(r.accounts[call.AccessKey], developmentAccount) // a response would name the account
+	if r.monitor != nil {
+		r.monitor.observe(call.Region, resp.Header.Get(awsjson.SessionHeader))
+	}
+	now := r.rec.Now() // read before time.Since, so that the start time errs early and never late
 	call.Start = max(now-time.Since(arrived).Nanoseconds(), 0)
 	if r.rec.Observe(call) == history.Unknown && pending.invocation != "" {
 		if len(r.firstAttempts) >= maxRemembered {
@@ -142,27 +174,54 @@ func (r *recorder) write(pending *pendingCall, resp response, injected rules.Eff
 	r.status.Bytes = r.rec.Written()
 }
 
-// apply starts, switches or stops the recording to match cfg; the zero value stops it. If cfg is
-// unchanged, apply only flushes the file.
+// apply starts, switches or stops the recording to match cfg; the zero value stops it. Calls must not
+// overlap.
 func (r *recorder) apply(cfg recordConfig) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if cfg == r.config {
-		if r.rec == nil {
-			return
-		}
-		if err := r.rec.Flush(); err != nil {
-			r.status.Error = fmt.Sprintf("cannot write the history file: %v", err)
-		}
+	if r.continues(cfg) {
 		return
 	}
-	r.close(markEnd)
-	r.config, r.status = cfg, Recording{File: cfg.File}
+	r.closing.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.config = cfg
+	r.status = Recording{File: cfg.File}
 	if cfg.File == "" {
 		return
 	}
 	if err := r.open(); err != nil {
 		r.status.Error = err.Error()
+	}
+}
+
+// continues reports whether cfg names the current recording. If so, it flushes the file and starts a
+// sweep that cfg asks for. Otherwise it closes the recording.
+func (r *recorder) continues(cfg recordConfig) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if cfg.File != r.config.File || cfg.MaxBytes != r.config.MaxBytes {
+		r.close(markEnd)
+		return false
+	}
+	if r.rec == nil {
+		return true
+	}
+	if err := r.rec.Flush(); err != nil {
+		r.status.Error = fmt.Sprintf("cannot write the history file: %v", err)
+	}
+	if m := r.monitor; m != nil && !cfg.QuietSince.Equal(r.config.QuietSince) {
+		r.config.QuietSince = cfg.QuietSince
+		r.status.Sweep = Sweep{Since: cfg.QuietSince}
+		m.tasks.Go(func() { r.finishSweep(m.sweep(cfg.QuietSince)) })
+	}
+	return true
+}
+
+func (r *recorder) finishSweep(s Sweep) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.status.Calls += uint64(s.Reads)
+	if s.Since.Equal(r.status.Sweep.Since) {
+		r.status.Sweep = s
 	}
 }
 
@@ -180,7 +239,15 @@ func (r *recorder) open() (err error) {
 		return err
 	}
 	r.rec, err = history.NewRecorder(r.file, history.Header{Cluster: r.cluster, About: "recorded at the gateway"})
-	return err
+	if err != nil || r.nodes == nil {
+		return err
+	}
+	r.monitor = startMonitor(*r.nodes, r.rec)
+	r.defaultLevel = r.monitor.current().File.Consistency
+	for pending := range r.inflight {
+		r.monitor.expect(pending.writeID)
+	}
+	return nil
 }
 
 // close logs the in-flight requests with an unknown outcome, writes mark and closes the history
@@ -192,12 +259,28 @@ func (r *recorder) close(mark string) {
 	for pending := range r.inflight {
 		r.write(pending, response{}, "")
 	}
-	r.rec.Mark(mark)
-	r.status.Bytes = r.rec.Written()
-	if err := errors.Join(r.rec.Close(), r.file.Close()); err != nil {
-		r.status.Error = err.Error()
+	rec, file, monitor := r.rec, r.file, r.monitor
+	r.rec = nil
+	r.file = nil
+	r.monitor = nil
+	end := history.Mark{Text: mark, At: rec.Now()}
+	finish := func() {
+		rec.AddMark(end)
+		r.status.Bytes = rec.Written()
+		if err := errors.Join(rec.Close(), file.Close()); err != nil {
+			r.status.Error = err.Error()
+		}
 	}
-	r.rec, r.file = nil, nil
+	if monitor == nil {
+		finish()
+		return
+	}
+	r.closing.Go(func() { // the monitor queries the nodes, which must not delay requests
+		monitor.finish()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		finish()
+	})
 }
 
 // account returns the account of the latest authenticated request with this access key, or "".

@@ -29,7 +29,7 @@ func newRequest(addr, operation, accessKey string, header ...string) *http.Reque
 func record(t *testing.T, r *recorder, maxBytes int64) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "run.jsonl")
-	r.apply(recordConfig{recordConfigFormat, file, maxBytes})
+	r.apply(recordConfig{File: file, MaxBytes: maxBytes})
 	if s := r.state(); s.Error != "" || s.File != file {
 		t.Fatalf("%+v", s)
 	}
@@ -124,12 +124,12 @@ func TestRecorderIsBounded(t *testing.T) {
 		t.Errorf("%d calls, %+v", len(h.Entries), h.Marks)
 	}
 	next := newRecorder("cluster")
-	next.apply(recordConfig{recordConfigFormat, file, 4096})
+	next.apply(recordConfig{File: file, MaxBytes: 4096})
 	if s := next.state(); s.File != file+".2" || s.Error != "" {
 		t.Errorf("%+v", s)
 	}
 	next.apply(recordConfig{})
-	next.apply(recordConfig{recordConfigFormat, filepath.Join(t.TempDir(), "no", "such", "folder"), 4096})
+	next.apply(recordConfig{File: filepath.Join(t.TempDir(), "no", "such", "folder"), MaxBytes: 4096})
 	if s := next.state(); s.Error == "" {
 		t.Errorf("no error for a file in a missing directory: %+v", s)
 	}

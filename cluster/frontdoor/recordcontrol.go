@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -39,6 +40,8 @@ type recordConfig struct {
 	Format   int    `json:"format"`
 	File     string `json:"file"` // absolute path of the history file
 	MaxBytes int64  `json:"maxBytes"`
+	// A new value of QuietSince makes the gateway run a [Sweep].
+	QuietSince time.Time `json:"quietSince,omitzero"`
 }
 
 // parseRecordConfig parses and validates record.json.
@@ -104,7 +107,8 @@ func RequestRecording(c *client.Client, file string, maxBytes int64) error {
 	if err := CheckRecording(c, file); err != nil {
 		return err
 	}
-	return layout.WriteFile(c.Dir.RecordFile(), recordConfig{recordConfigFormat, file, maxBytes}, 0o644)
+	cfg := recordConfig{Format: recordConfigFormat, File: file, MaxBytes: maxBytes}
+	return layout.WriteFile(c.Dir.RecordFile(), cfg, 0o644)
 }
 
 // CheckRecording returns an error if file exists, its directory does not, or another recording is
@@ -172,6 +176,72 @@ func CurrentRecording(ctx context.Context, c *client.Client) (Recording, error) 
 		return Recording{File: cfg.File, Error: "the gateway is not responding"}, nil
 	}
 	return now.Recording, nil
+}
+
+// ConvergeRecording waits until the Regions have converged or ctx is done. It then adds the mark
+// "quiet" to the active recording, and records reads of each of its keys in every Region. The
+// recording continues. If the Regions do not converge, the error names the active faults.
+func ConvergeRecording(ctx context.Context, c *client.Client) error {
+	current, err := CurrentRecording(ctx, c)
+	switch {
+	case err != nil:
+		return err
+	case current.Error != "":
+		return fmt.Errorf("cannot add to the recording: %s", current.Error)
+	case current.Full:
+		return errors.New("cannot add to the recording: it has reached its size limit")
+	}
+	since := time.Now().UTC()
+	if _, err := c.AwaitConverged(ctx); err != nil {
+		return fmt.Errorf("%w%s", err, activeFaults(c))
+	}
+	if err := requestSweep(c, since); err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx) // each read has a timeout of its own
+	now, err := await(ctx, c, func(r Recording) bool { return r.Sweep.Since.Equal(since) })
+	for err == nil && !now.Sweep.Done {
+		time.Sleep(controlPollInterval)
+		now, err = await(ctx, c, func(r Recording) bool { return r.Sweep.Since.Equal(since) })
+	}
+	if err == nil && now.Sweep.Error != "" {
+		err = fmt.Errorf("%w: cannot read every key: %s%s", client.ErrUnknown, now.Sweep.Error, activeFaults(c))
+	}
+	return err
+}
+
+func requestSweep(c *client.Client, since time.Time) error {
+	unlock, err := c.Dir.Lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	cfg, err := loadRecordConfig(c.Dir)
+	if err != nil {
+		return err
+	}
+	if cfg.File == "" {
+		return errors.New("the recording was stopped during the wait for convergence")
+	}
+	cfg.QuietSince = since
+	return layout.WriteFile(c.Dir.RecordFile(), cfg, 0o644)
+}
+
+// activeFaults returns the end of an error message that names the faults that can hold up
+// replication, or "".
+func activeFaults(c *client.Client) string {
+	h, _ := faultlog.Open(c.Dir, nil).Read() // the message is useful without them
+	var texts []string
+	for _, e := range h.Entries {
+		onlyClients := e.Kind == faultlog.Request || e.Kind == faultlog.Throttle || e.Kind == faultlog.Consistency
+		if e.Active() && !onlyClients {
+			texts = append(texts, e.Text)
+		}
+	}
+	if len(texts) == 0 {
+		return ""
+	}
+	return "; active faults: " + strings.Join(texts, "; ")
 }
 
 // StopRecording stops the active recording, waits until its file is complete and returns its final

@@ -40,7 +40,7 @@ func TestCheckShowsEveryRequest(t *testing.T) {
 		},
 	}, "No violations", "1. CreateKey in r", "2. Sign in r: ThrottlingException", "3. ListKeys in r", "fault rule: throttle",
 		"ListKeys (strong)", "The recording has 3 requests in 2.0 s. The checkers ignore 1 response from fault rules.",
-		"<dd>run.jsonl</dd>", "Skipped: sessions, fresh, decrypts, converged.", "skipped: no Decrypt request",
+		"<dd>run.jsonl</dd>", "Skipped: sessions, fresh, decrypts, converged, replicated.", "skipped: no request uses a ciphertext",
 		"&#34;materialId&#34;: &#34;8f79", "&#34;materialId&#34;:&#34;8f79") // the table and the tooltip
 }
 

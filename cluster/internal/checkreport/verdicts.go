@@ -19,6 +19,7 @@ var properties = map[string]string{
 	"fresh":        "Every read is within the staleness bound of its consistency level.",
 	"decrypts":     "Every ciphertext decrypts correctly in every Region.",
 	"converged":    "The Regions agree on each key after writes and faults have stopped.",
+	"replicated":   "A request or a schedule explains each primary, replica and rotation that a Region shows.",
 	"decrypt loop": "Decrypt always succeeds in a Region that has a quorum.",
 	"settled":      "The Regions converge within two minutes of the last fault.",
 	"logs":         "Replaying each node's event log reproduces its state, and a Region's nodes agree.",

@@ -20,7 +20,7 @@ const (
 	pollInterval = 50 * time.Millisecond
 	pollTimeout  = 10 * time.Second
 	// loadPrefix starts the invocation IDs of the built-in load.
-	loadPrefix = "meridian-load-"
+	loadPrefix = "10ad10ad-"
 	// noResponse is the error of a request whose connection closed, or whose client gave up.
 	noResponse = "no response"
 )

@@ -11,7 +11,7 @@ import (
 
 // Options configures the history checkers.
 type Options struct {
-	// Search limits the linearizability check of each key, alias or grant. A timeout makes the
+	// Search limits the linearizability check of each object. A timeout makes the
 	// verdict undecided. The default is 30 seconds.
 	Search time.Duration
 }
@@ -25,6 +25,43 @@ type Verdict struct {
 	Undecided string          `json:"undecided,omitempty"` // why the check was inconclusive, if it was
 	Notes     []string        `json:"notes,omitempty"`     // statistics and other details
 	Example   []history.Entry `json:"example,omitempty"`   // requests that form a counterexample
+
+	// Coverage describes all checkers of a history together. Only the verdict "linearizable" has it.
+	Coverage *Coverage `json:"coverage,omitempty"`
+}
+
+// Coverage says how many of a history's responses the checkers compared with their model.
+type Coverage struct {
+	Answered int        `json:"answered"` // requests whose outcome is known
+	Judged   int        `json:"judged"`
+	Unjudged []Unjudged `json:"unjudged,omitempty"` // the others, with the commonest reason first
+}
+
+// Unjudged counts the requests that were not judged for one reason.
+type Unjudged struct {
+	Reason   string `json:"reason"`
+	Requests int    `json:"requests"`
+}
+
+// Summary returns lines that say how much of a history the verdicts cover, or "" if none of them says.
+func Summary(verdicts []Verdict) string {
+	var b strings.Builder
+	for _, v := range verdicts {
+		c := v.Coverage
+		if c == nil {
+			continue
+		}
+		escape.Fprintf(&b, "judged %d of %d answered calls", c.Judged, c.Answered)
+		if c.Answered > 0 {
+			permille := 1000 * c.Judged / c.Answered // rounds down, so that 100% means all
+			escape.Fprintf(&b, " (%d.%d%%)", permille/10, permille%10)
+		}
+		b.WriteByte('\n')
+		for _, u := range c.Unjudged {
+			escape.Fprintf(&b, "    %d unjudged: %s\n", u.Requests, u.Reason)
+		}
+	}
+	return b.String()
 }
 
 // OK reports whether the check was conclusive and found no violation.
@@ -63,21 +100,52 @@ func (v Verdict) String() string {
 
 // skipReasons explains, for each checker, which requests a history lacks if nothing was checked.
 var skipReasons = map[string]string{
-	"linearizable": "no request writes a key, alias or grant, or reads one at the default or strong consistency level",
-	"sessions":     "no DescribeKey response at level session or stronger can be traced to a recorded write; give each write a unique description",
-	"fresh":        "no DescribeKey response can be traced to a recorded write; give each write a unique description",
-	"decrypts":     "no Decrypt request uses a ciphertext that was created during the recording",
-	"converged":    "no multi-Region key was read after writes and faults had stopped; only `meridian chaos` marks that point in a recording",
+	linearizable: "no request writes a key, alias or grant, or reads one at the default or strong consistency level",
+	sessions:     "no request reads a key, alias or grant at the level session or a stronger one",
+	fresh:        "no request reads a key, alias or grant",
+	decrypts:     "no request uses a ciphertext, signature or MAC that was created during the recording",
+	converged: "no multi-Region key was read after writes and faults had stopped; " +
+		"end the recording with `meridian record stop --wait-converged`",
+	replicated: "no response shows the shared properties of a multi-Region key while the history is complete",
 }
 
 // All runs every checker in this package on the history. A checker that had nothing to check gets
 // a note with the reason.
 func All(h *history.History, o Options) []Verdict {
-	verdicts := []Verdict{Linearizable(h, o), Sessions(h), Fresh(h), Decrypts(h), Converged(h)}
-	for i, v := range verdicts {
+	found := check(h, o, true)
+	var verdicts []Verdict
+	for _, name := range checkers {
+		v := found.verdict(name)
 		if v.OK() && v.Checked == 0 {
-			verdicts[i].Notes = append(v.Notes, "skipped: "+skipReasons[v.Judge])
+			v.Notes = append(v.Notes, "skipped: "+skipReasons[name])
 		}
+		verdicts = append(verdicts, v)
 	}
 	return verdicts
 }
+
+// Linearizable checks that, in each Region, the writes and strongly consistent reads of each key's
+// state, description, policy, tags, aliases and grants are linearizable. It also checks the rotation
+// of single-Region keys.
+func Linearizable(h *history.History, o Options) Verdict {
+	return check(h, o, true).verdict(linearizable)
+}
+
+// Sessions checks that each read reflects the session token sent with it, and that a client at the
+// level session reads its own writes and never goes back.
+func Sessions(h *history.History) Verdict { return check(h, Options{}, false).verdict(sessions) }
+
+// Fresh checks read staleness. Reads at the default and strong consistency levels must be current,
+// and reads at bounded=<ms> must be within that bound. At every level, a read must return a value
+// that was written. The verdict's notes give the maximum staleness per level, measured from the
+// acknowledgment of the first missed write.
+func Fresh(h *history.History) Verdict { return check(h, Options{}, false).verdict(fresh) }
+
+// Decrypts checks the requests, in any Region, that present a ciphertext, signature or MAC from the
+// history to its key. None may be rejected as invalid, and Decrypt must return the original plaintext.
+func Decrypts(h *history.History) Verdict { return check(h, Options{}, false).verdict(decrypts) }
+
+// Converged checks the responses after the history's "quiet" mark. All Regions must show each
+// multi-Region key's current shared properties, every listed replica must exist, and no key may still
+// be Creating or Updating. Without the mark, nothing is checked.
+func Converged(h *history.History) Verdict { return check(h, Options{}, false).verdict(converged) }

@@ -32,7 +32,7 @@ func TestSequentialServicePasses(t *testing.T) {
 func TestInjectedAnomalies(t *testing.T) {
 	const us = "eu-west-1" // a Region that the generated history does not use
 	key := func(request history.Request) history.Request { request.Key = "new"; return request }
-	make1 := call("x", us, "", "CreateKey", 1, 2, history.Request{Description: "one"}, history.Response{Key: "new", State: enabled, Material: "m1"})
+	make1 := call("x", us, "", "CreateKey", 1, 2, history.Request{Description: "one"}, history.Response{Key: "new", State: stateEnabled, Material: "m1"})
 	describe := func(start int64, a history.Response) history.Entry {
 		a.Key = "new"
 		return call("y", us, "strong", "DescribeKey", start, start+1, key(history.Request{}), a)
@@ -50,13 +50,13 @@ func TestInjectedAnomalies(t *testing.T) {
 	}
 	grant := history.Response{Grant: "g"}
 	replica := func(op string, start int64, code string) history.Entry {
-		e := call("y", us, "strong", op, start, start+1, history.Request{Key: "mrk-new"}, history.Response{Key: "mrk-new", State: enabled, MultiRegion: true})
+		e := call("y", us, "strong", op, start, start+1, history.Request{Key: "mrk-new"}, history.Response{Key: "mrk-new", State: stateEnabled, MultiRegion: true})
 		if code != "" {
 			e.Outcome, e.Code, e.Answer = history.Fault, code, history.Response{}
 		}
 		return e
 	}
-	one, two := history.Response{State: enabled, Description: "one", Material: "m1"}, history.Response{State: enabled, Description: "two", Material: "m1"}
+	one, two := history.Response{State: stateEnabled, Description: "one", Material: "m1"}, history.Response{State: stateEnabled, Description: "two", Material: "m1"}
 	for _, tc := range []struct {
 		name  string
 		calls []history.Entry
@@ -72,7 +72,7 @@ func TestInjectedAnomalies(t *testing.T) {
 		{"data key under retired material", []history.Entry{
 			make1, do("RotateKeyOnDemand", 3), do("RotateKeyOnDemand", 5), dataKey(7, "m2"), dataKey(9, "m1"),
 		}, true},
-		{"an import that enables a key", []history.Entry{make1, do("DisableKey", 3), do("ImportKeyMaterial", 5), dataKey(7, "m1")}, false},
+		{"an import that enables a key", []history.Entry{do("DisableKey", 3), do("ImportKeyMaterial", 5), dataKey(7, "m1")}, false},
 		{"a rotation that is undone", []history.Entry{make1, do("RotateKeyOnDemand", 3), dataKey(5, "m2"), dataKey(7, "m1")}, true},
 		{"alias created twice", []history.Entry{alias("CreateAlias", 3), alias("CreateAlias", 5)}, true},
 		{"alias created, deleted and re-created", []history.Entry{alias("CreateAlias", 3), alias("DeleteAlias", 5), alias("CreateAlias", 7)}, false},
@@ -82,9 +82,9 @@ func TestInjectedAnomalies(t *testing.T) {
 			call("y", us, "strong", "ListGrants", 7, 8, key(history.Request{}), history.Response{Grants: []string{"g"}}),
 		}, true},
 		{"replica appears later", []history.Entry{replica("ScheduleKeyDeletion", 3, kmsapi.NotFoundException), replica("DescribeKey", 5, "")}, false},
-		{"replica deleted and re-created", []history.Entry{
+		{"a deleted replica that returns", []history.Entry{
 			replica("DescribeKey", 3, ""), replica("ScheduleKeyDeletion", 5, ""), replica("DescribeKey", 7, kmsapi.NotFoundException), replica("DescribeKey", 9, ""),
-		}, false},
+		}, true},
 		{"a replica that is gone without a deletion", []history.Entry{replica("DescribeKey", 3, ""), replica("DescribeKey", 5, kmsapi.NotFoundException)}, true},
 		{"a replica whose deletion was cancelled and that is gone", []history.Entry{
 			replica("ScheduleKeyDeletion", 3, ""), replica("CancelKeyDeletion", 5, ""), replica("DescribeKey", 7, kmsapi.NotFoundException),
@@ -129,10 +129,10 @@ func withTokens(e history.Entry, sent, given string) history.Entry {
 // invalid histories.
 func TestCheckers(t *testing.T) {
 	const us, eu = "us-east-1", "eu-west-1"
-	make1 := call("a", us, "", "CreateKey", 1, 2, history.Request{Description: "one"}, history.Response{Key: "k", State: enabled})
+	make1 := call("a", us, "", "CreateKey", 1, 2, history.Request{Description: "one"}, history.Response{Key: "k", State: stateEnabled})
 	write2 := call("a", us, "", "UpdateKeyDescription", 3, 4, history.Request{Key: "k", Description: "two"}, history.Response{})
 	read := func(client, level string, start int64, text string) history.Entry {
-		return call(client, us, level, "DescribeKey", start, start+1, history.Request{Key: "k"}, history.Response{Key: "k", State: enabled, Description: text})
+		return call(client, us, level, "DescribeKey", start, start+1, history.Request{Key: "k"}, history.Response{Key: "k", State: stateEnabled, Description: text})
 	}
 	encrypt := call("a", us, "", "Encrypt", 5, 6, history.Request{Key: "k", Plain: "p"}, history.Response{Key: "k", Blob: "b"})
 	decrypt := call("b", eu, "", "Decrypt", 7, 8, history.Request{Blob: "b"}, history.Response{Key: "k", Plain: "p"})
@@ -141,7 +141,7 @@ func TestCheckers(t *testing.T) {
 	unrecognised.Outcome, unrecognised.Code = history.Fault, "InvalidCiphertextException"
 	member := func(region, primary string, at int64) history.Entry {
 		return call("a", region, "", "DescribeKey", at, at+1, history.Request{Key: "m"},
-			history.Response{Key: "m", State: enabled, MultiRegion: true, Primary: primary, Replicas: []string{eu}})
+			history.Response{Key: "m", State: stateEnabled, MultiRegion: true, Primary: primary, Replicas: []string{eu}})
 	}
 	quiet := func(h *history.History) *history.History {
 		h.Marks = append(h.Marks, history.Mark{Text: history.Quiet, At: 10})
@@ -157,9 +157,9 @@ func TestCheckers(t *testing.T) {
 		want  string // substring of the expected violation; empty for none
 	}{
 		{"a client reads its own write", Sessions, historyOf(make1, write2, read("a", "session", 5, "two")), ""},
-		{"a client misses its own write", Sessions, historyOf(make1, write2, read("a", "session", 5, "one")), "newer description"},
+		{"a client misses its own write", Sessions, historyOf(make1, write2, read("a", "session", 5, "one")), "went back"},
 		{"another client may miss it in a session", Sessions, historyOf(make1, write2, read("b", "session", 5, "one")), ""},
-		{"a client goes back in time", Sessions, historyOf(make1, write2, read("b", "session", 5, "two"), read("b", "session", 7, "one")), "newer description"},
+		{"a client goes back in time", Sessions, historyOf(make1, write2, read("b", "session", 5, "two"), read("b", "session", 7, "one")), "went back"},
 		{"read misses a write covered by its token", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 5, "one"), "us-east-1.1.2", "")), "session token"},
 		{"read misses a write before its token", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "eventual", 5, "one"), "us-east-1.1.7", "")), "session token"},
 		{"token older than the write", Sessions, historyOf(make1, withTokens(write2, "", "us-east-1.1.2"), withTokens(read("b", "session", 5, "one"), "us-east-1.1.1", "")), ""},

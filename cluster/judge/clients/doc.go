@@ -6,14 +6,25 @@
 //		fmt.Println(v)
 //	}
 //
-// [Linearizable] uses Porcupine to check the writes and strongly consistent reads of each key,
-// alias and grant in a Region. [Sessions] checks read-your-writes and monotonic reads. [Fresh]
-// checks each consistency level's staleness bound. [Decrypts] checks that ciphertexts decrypt to
-// their plaintexts in every Region. [Converged] checks that the Regions agree after the "quiet"
-// mark.
+// A violation is reported only if no correct execution explains the history. A request with an
+// unknown outcome may take effect at any later time, or never. State from before the history is
+// unknown until it is read. Marks say when a fault, the clock, an operator or an unrecorded write
+// explains more, and without such a mark the history is taken to be complete.
 //
-// A failing verdict includes a small counterexample. The checkers are conservative: a request with
-// an unknown outcome may or may not have taken effect, and a key created before the recording may
-// be in any state. Package protocol checks the changes that Regions make on their own. This package
-// is deterministic except for the linearizability checker's timeouts.
+// # Method
+//
+// The history is split into objects: the state and description of a key in one Region, its policy,
+// each tag, alias and grant, and each property that the Regions of a multi-Region key share. Every
+// request becomes a step of each object that it shows or changes (the files *steps.go and shared.go).
+//
+// Each read is first compared with the values that its object may have had in the window of time that
+// its consistency level allows (timeline.go, stale.go). That is all that a stale read guarantees, and
+// it explains most violations with two requests. Porcupine then searches for a linearization of the
+// writes and strong reads (linear.go). Its model of key states (lifecycle.go) includes the steps that
+// a key takes in the background, and is independent of the key engine.
+//
+// Key material (material.go), convergence (converged.go) and ciphertexts (decrypts.go) have rules of
+// their own. The checkers do not evaluate policies, so AccessDeniedException tells them nothing.
+// Package protocol checks the Regions' logs. This package is deterministic except for the timeouts of
+// the search.
 package clients

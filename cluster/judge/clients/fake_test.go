@@ -21,6 +21,12 @@ type fakeService struct {
 	h     history.History
 }
 
+const (
+	stateEnabled  = "Enabled"
+	stateDisabled = "Disabled"
+	statePending  = "PendingDeletion"
+)
+
 type fakeKey struct{ state, text, material string }
 
 func newFakeService(seed uint64) *fakeService {
@@ -88,13 +94,16 @@ func (s *fakeService) do(n int, e *history.Entry) string {
 	switch e.Operation {
 	case "CreateKey":
 		id := fmt.Sprint("key-", len(s.keys))
-		s.keys[id] = &fakeKey{state: enabled, text: e.Ask.Description, material: fmt.Sprint("m", n)}
-		e.Answer = history.Response{Key: id, State: enabled, Description: e.Ask.Description, Material: s.keys[id].material}
+		s.keys[id] = &fakeKey{state: stateEnabled, text: e.Ask.Description, material: fmt.Sprint("m", n)}
+		e.Answer = history.Response{Key: id, State: stateEnabled, Description: e.Ask.Description, Material: s.keys[id].material}
 	case "CreateGrant":
+		if code := s.doKey(n, e, s.keys[e.Ask.Key]); code != "" {
+			return code
+		}
 		e.Answer.Grant = fmt.Sprint("grant-", len(s.grant))
 		s.grant[e.Answer.Grant] = e.Ask.Key
 	case "RevokeGrant":
-		if s.grant[e.Ask.Grant] == "" {
+		if s.grant[e.Ask.Grant] != e.Ask.Key {
 			return kmsapi.NotFoundException
 		}
 		s.grant[e.Ask.Grant] = ""
@@ -118,6 +127,8 @@ func (s *fakeService) doAlias(e *history.Entry) string {
 	case e.Operation == "ListAliases":
 		e.Answer.Aliases = map[string]string{}
 		maps.Copy(e.Answer.Aliases, s.alias)
+	case e.Operation != "DeleteAlias" && s.keys[e.Ask.Target].state == statePending:
+		return kmsapi.KMSInvalidStateException
 	case e.Operation == "CreateAlias" && found:
 		return kmsapi.AlreadyExistsException
 	case e.Operation != "CreateAlias" && !found:
@@ -131,7 +142,7 @@ func (s *fakeService) doAlias(e *history.Entry) string {
 }
 
 func (s *fakeService) doKey(n int, e *history.Entry, p *fakeKey) string {
-	pending := p.state == pendingDeletion
+	pending := p.state == statePending
 	e.Answer.Key = e.Ask.Key
 	switch e.Operation {
 	case "DescribeKey":
@@ -141,7 +152,7 @@ func (s *fakeService) doKey(n int, e *history.Entry, p *fakeKey) string {
 		if !pending {
 			return kmsapi.KMSInvalidStateException
 		}
-		p.state = disabled
+		p.state = stateDisabled
 		return ""
 	}
 	if pending {
@@ -149,15 +160,15 @@ func (s *fakeService) doKey(n int, e *history.Entry, p *fakeKey) string {
 	}
 	switch e.Operation {
 	case "EnableKey":
-		p.state = enabled
+		p.state = stateEnabled
 	case "DisableKey":
-		p.state = disabled
+		p.state = stateDisabled
 	case "ScheduleKeyDeletion":
-		p.state = pendingDeletion
+		p.state = statePending
 	case "UpdateKeyDescription":
 		p.text = e.Ask.Description
 	default:
-		if p.state == disabled {
+		if p.state == stateDisabled {
 			return kmsapi.DisabledException
 		}
 		if e.Operation == "RotateKeyOnDemand" {

@@ -2,10 +2,9 @@ package clients
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -17,125 +16,232 @@ import (
 
 const defaultSearch = 30 * time.Second
 
-// Linearizable checks that the history of each key, alias and grant is linearizable. The
-// counterexample comes from the first failing object in sort order.
-func Linearizable(h *history.History, o Options) Verdict {
-	parts, counted := objects(h)
-	v := Verdict{Judge: "linearizable", Checked: counted}
-	var bad, open []object
-	for _, id := range sorted(parts) {
-		switch search(parts[id], o) {
-		case porcupine.Illegal:
-			bad = append(bad, id)
-		case porcupine.Unknown:
-			open = append(open, id)
-		}
-	}
-	v.Notes = []string{fmt.Sprintf("%d keys, aliases and grants", len(parts))}
-	if len(parts) == 1 {
-		v.Notes = []string{"1 key, alias or grant"}
-	}
-	if len(open) > 0 {
-		v.Undecided = fmt.Sprintf("the linearizability check timed out for %s", open[0])
-		if len(open) > 1 {
-			v.Undecided += fmt.Sprintf(" (%d objects timed out in total)", len(open))
-		}
-	}
-	if len(bad) > 0 {
-		v.Violation = fmt.Sprintf("these calls on %s are not linearizable", bad[0])
-		if len(bad) > 1 {
-			v.Violation += fmt.Sprintf(" (%d objects failed in total)", len(bad))
-		}
-		v.Example = entriesOf(shrink(parts[bad[0]], o))
-	}
-	return v
+// chunkSteps is the length from which an object's history is split. Porcupine's memory is quadratic
+// in the length of what it is given.
+const chunkSteps = 128
+
+// state is the state of an object at one point of a linearization.
+type state struct {
+	register
+	lifecycle // unused unless the object is a key
 }
 
-func (o object) String() string { return fmt.Sprintf("%s %s in %s", o.Kind, o.ID, o.Region) }
-
-func sorted(parts map[object][]step) []object {
-	return slices.SortedFunc(maps.Keys(parts), func(a, b object) int {
-		return cmp.Or(cmp.Compare(a.Region, b.Region), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID))
-	})
+func (o *object) initialState() state {
+	s := state{register: register{value: o.initial}}
+	if o.key != nil {
+		s.possible = o.key.initial
+	}
+	return s
 }
 
-// model returns the sequential specification of one key, alias or grant for the Porcupine
-// linearizability checker.
-func model() porcupine.Model {
+// unknownState returns a state that allows whatever any linearization of steps can allow.
+func (o *object) unknownState(steps []*step) state {
+	s := state{register: register{value: anyValue}, lifecycle: lifecycle{possible: anyState}}
+	for _, earlier := range steps {
+		if earlier.optional {
+			s, _ = o.next(s, earlier)
+		}
+	}
+	return s
+}
+
+// next is the model's transition function. It returns false if the response is impossible in state s.
+func (o *object) next(s state, st *step) (state, bool) {
+	var ok bool
+	s.register, ok = s.register.next(o, st)
+	if ok && o.key != nil {
+		s.lifecycle = s.lifecycle.next(o.key, st)
+		ok = s.possible != 0
+	}
+	return s, ok
+}
+
+// checker returns the name of the checker that reports the object's violations of linearizability.
+func (o *object) checker() string {
+	if o.shared {
+		return replicated
+	}
+	return linearizable
+}
+
+func notLinearizable(o *object, conflict string) string {
+	return fmt.Sprintf("these calls on %s are not linearizable: %s", o.name, conflict)
+}
+
+// span returns the interval in which Porcupine must place the step. An optional write only has to be
+// announced, and a gap matters where it ends.
+func (s *step) span() interval {
+	switch {
+	case s.optional:
+		return interval{s.start, s.start}
+	case s.gap:
+		return interval{s.end, s.end}
+	}
+	return s.interval
+}
+
+// linearSteps returns the steps that must be linearizable, by start.
+func (o *object) linearSteps() []*step {
+	exempt := func(s *step) bool { return !s.strong() || s.span().end == never }
+	steps := slices.DeleteFunc(slices.Clone(o.steps), exempt)
+	slices.SortStableFunc(steps, func(a, b *step) int { return cmp.Compare(a.span().start, b.span().start) })
+	return steps
+}
+
+// cuts returns the indexes, at least minLength apart, before which every earlier step has ended. They
+// include 0 and len(steps).
+func cuts(steps []*step, minLength int) []int {
+	found := []int{0}
+	end := always
+	for i, s := range steps {
+		if s.span().start > end && i-found[len(found)-1] >= minLength {
+			found = append(found, i)
+		}
+		end = max(end, s.span().end)
+	}
+	return append(found, len(steps))
+}
+
+// model returns the sequential specification of an object for Porcupine. An operation without a step
+// stores the state in final.
+func (o *object) model(initial state, final *state) porcupine.Model {
 	return porcupine.Model{
-		Init: func() any { return state{} },
+		Init: func() any { return &initial },
 		Step: func(s, in, _ any) (bool, any) {
-			after, ok := next(s.(state), in.(step))
-			return ok, after
+			st := in.(*step)
+			if st == nil {
+				*final = *s.(*state)
+				return true, s
+			}
+			after, ok := o.next(*s.(*state), st)
+			return ok, &after
 		},
-		Equal: func(a, b any) bool { return a == b },
+		Equal: func(a, b any) bool {
+			x, y := a.(*state), b.(*state)
+			return x.value == y.value && x.lifecycle == y.lifecycle && slices.Equal(x.pending, y.pending)
+		},
 		DescribeOperation: func(in, _ any) string {
-			e := in.(step).entry
-			return escape.Sprintf("%s %s %s", e.Operation, e.Outcome, e.Code)
+			r := in.(*step).req
+			if r == nil {
+				return "unrecorded changes"
+			}
+			return escape.Sprintf("%s %s %s", r.Operation, r.Outcome, r.Code)
 		},
 		// Porcupine's page assigns states to innerHTML, but operations and annotations to textContent.
-		DescribeState: func(s any) string { return escape.HTML(fmt.Sprintf("%+v", s)) },
+		DescribeState: func(s any) string {
+			return escape.HTML(fmt.Sprintf("%v %q", s.(*state).possible, s.(*state).value))
+		},
 	}
 }
 
-// operations converts an object's history to Porcupine operations. A request with an unknown
-// outcome gets an infinite end time, so it may take effect at any point after its start, or in
-// effect never.
-func operations(steps []step) []porcupine.Operation {
-	clients, ops := map[string]int{}, make([]porcupine.Operation, 0, len(steps))
+func operations(steps []*step) []porcupine.Operation {
+	clients := map[string]int{}
+	ops := make([]porcupine.Operation, 0, len(steps)+1)
 	for _, s := range steps {
-		if _, ok := clients[s.entry.Client]; !ok {
-			clients[s.entry.Client] = len(clients)
+		name := ""
+		if s.req != nil {
+			name = s.req.Client
 		}
-		end := s.entry.End
-		if s.entry.Outcome == history.Unknown {
-			end = math.MaxInt64
+		if _, ok := clients[name]; !ok {
+			clients[name] = len(clients)
 		}
-		ops = append(ops, porcupine.Operation{
-			ClientId: clients[s.entry.Client], Input: s, Call: s.entry.Start, Output: s, Return: end,
-		})
+		span := s.span()
+		ops = append(ops, porcupine.Operation{ClientId: clients[name], Input: s, Call: span.start, Return: span.end})
 	}
 	return ops
 }
 
-// search runs the linearizability checker on one object's history, with a timeout.
-func search(steps []step, o Options) porcupine.CheckResult {
-	return porcupine.CheckOperationsTimeout(model(), operations(steps), cmp.Or(o.Search, defaultSearch))
+// A search looks for linearizations of one object until a deadline.
+type search struct {
+	*object
+	deadline time.Time
 }
 
-// Visualize writes Porcupine's HTML visualization of one key, alias or grant and returns that
+// run looks for a linearization of steps that starts in a given state, and returns its last state.
+func (x search) run(from state, steps []*step) (state, porcupine.CheckResult) {
+	timeout := time.Until(x.deadline)
+	if timeout <= 0 {
+		return from, porcupine.Unknown
+	}
+	final := new(state)
+	ops := append(operations(steps), porcupine.Operation{Input: (*step)(nil), Call: never, Return: never})
+	result := porcupine.CheckOperationsTimeout(x.model(from, final), ops, timeout)
+	if result != porcupine.Ok {
+		return from, result
+	}
+	return *final, result
+}
+
+// A failure is a part of an object's history that has no linearization.
+type failure struct {
+	from       state // allows everything that the earlier steps can lead to
+	start, end int
+}
+
+// all checks the steps chunk by chunk, each from the state in which a linearization of the earlier
+// ones ended. If a chunk fails, another linearization may have been the right one, so it is tried
+// again with more and more of its predecessors. The history fails only if they fail from every state.
+func (x search) all(steps []*step) (failure, porcupine.CheckResult) {
+	bounds := cuts(steps, chunkSteps)
+	reached := []state{x.initialState()}
+	for i := 1; i < len(bounds); i++ {
+		for back := 1; len(reached) == i; back *= 2 {
+			first := max(0, i-back)
+			part := steps[bounds[first]:bounds[i]]
+			after, result := x.run(reached[first], part)
+			if result == porcupine.Ok {
+				reached = append(reached, after)
+				continue
+			}
+			from := reached[0]
+			if first > 0 && result == porcupine.Illegal {
+				from = x.unknownState(steps[:bounds[first]])
+				_, result = x.run(from, part)
+			}
+			if result != porcupine.Ok {
+				return failure{from, bounds[first], bounds[i]}, result
+			}
+		}
+	}
+	return failure{}, porcupine.Ok
+}
+
+// checkLinearizable searches for a linearization of an object's history.
+func (a *analysis) checkLinearizable(o *object, options Options) {
+	steps := o.linearSteps()
+	x := search{o, time.Now().Add(cmp.Or(options.Search, defaultSearch))}
+	failed, result := x.all(steps)
+	switch {
+	case result == porcupine.Unknown:
+		a.timedOut = append(a.timedOut, o)
+	case result == porcupine.Illegal && a.violated(o.checker()):
+		a.failed = append(a.failed, o)
+	case result == porcupine.Illegal:
+		a.failed = append(a.failed, o)
+		x.deadline = time.Now().Add(shrinkTimeout)
+		a.reportFailure(o, x.shrink(steps, failed))
+	}
+}
+
+// Visualize writes Porcupine's HTML visualization of one key, alias or other object and returns that
 // object's name. It picks the first object that is not linearizable, or else the one with the most
 // requests.
 func Visualize(w io.Writer, h *history.History, o Options) (string, error) {
-	parts, _ := objects(h)
-	var shown object
-	for _, id := range sorted(parts) {
-		if search(parts[id], o) == porcupine.Illegal {
-			shown = id
-			break
-		}
-		if len(parts[id]) > len(parts[shown]) {
-			shown = id
-		}
+	found := check(h, o, true)
+	shown := found.busiest
+	if len(found.failed) > 0 {
+		shown = found.failed[0]
 	}
-	if len(parts) == 0 {
-		return "", fmt.Errorf("nothing to visualize: the history has no writes and no reads at the default or strong consistency level")
+	if shown == nil || len(shown.linearSteps()) == 0 {
+		return "", errors.New("nothing to visualize: " +
+			"the history has no writes and no reads at the default or strong consistency level")
 	}
-	m := model()
-	_, info := porcupine.CheckOperationsVerbose(m, operations(parts[shown]), cmp.Or(o.Search, defaultSearch))
+	m := shown.model(shown.initialState(), nil)
+	_, info := porcupine.CheckOperationsVerbose(m, operations(shown.linearSteps()), cmp.Or(o.Search, defaultSearch))
 	var marks []porcupine.Annotation
 	for _, mark := range h.Marks {
 		marks = append(marks, porcupine.Annotation{Tag: "faults", Start: mark.At, Description: escape.Line(mark.Text)})
 	}
 	info.AddAnnotations(marks)
-	return shown.String(), porcupine.Visualize(m, info, w)
-}
-
-func entriesOf(steps []step) []history.Entry {
-	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.entry.Start, b.entry.Start) })
-	var list []history.Entry
-	for _, s := range steps {
-		list = append(list, *s.entry)
-	}
-	return list
+	return shown.name, porcupine.Visualize(m, info, w)
 }

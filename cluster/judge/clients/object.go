@@ -1,174 +1,229 @@
 package clients
 
 import (
-	"strings"
-
-	"github.com/meridian-kms/meridian/cluster/judge/history"
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
 )
 
-// An object is a key, alias or grant in one Region. Linearizability is checked separately for each
-// object.
-type object struct {
-	Region string
-	Kind   string // "key", "alias" or "grant"
-	ID     string
+// Values of a register besides those that requests write. No KMS string contains a NUL.
+const (
+	unset    = "\x00unset"
+	anyValue = "\x00any"  // may be any value, or unset
+	someSet  = "\x00some" // may be any value, but is set
+)
+
+// A predicate is what a response shows about a register: that it has a value, or does not have it.
+type predicate struct {
+	value string
+	not   bool
 }
 
-// A step is one request in an object's history. If fresh is true, the history includes the object's
-// creation, so the object is initially absent.
-type step struct {
-	object object
-	fresh  bool
-	entry  *history.Entry
-}
+func is(value string) *predicate    { return &predicate{value: value} }
+func isNot(value string) *predicate { return &predicate{value: value, not: true} }
 
-// objects partitions a history by key, alias and grant, and returns the number of requests
-// included. It keeps all writes, but only strongly consistent reads.
-func objects(h *history.History) (map[object][]step, int) {
-	created := map[object]bool{}
-	parts, counted := map[object][]step{}, 0
-	for i := range h.Entries {
-		e := &h.Entries[i]
-		about := touched(e)
-		for _, o := range about {
-			created[o] = created[o] || creates(e, o)
-			parts[o] = append(parts[o], step{object: o, entry: e})
-		}
-		if len(about) > 0 {
-			counted++
-		}
-	}
-	addListReads(h, parts)
-	for o, steps := range parts {
-		for i := range steps {
-			steps[i].fresh = created[o]
-		}
-	}
-	return parts, counted
-}
-
-// creates reports whether request e created object o.
-func creates(e *history.Entry, o object) bool {
-	if e.Outcome != history.OK {
-		return false
-	}
-	switch o.Kind {
-	case "key":
-		return e.Operation == "CreateKey"
-	case "grant":
-		return e.Operation == "CreateGrant"
-	}
-	return false // an alias name may have been in use before the recording
-}
-
-// isRelevant reports whether a request matters for linearizability. Those that do are writes other
-// than dry runs, and strongly consistent reads with a known outcome.
-func isRelevant(e *history.Entry) bool {
-	if e.Ask.DryRun {
-		return false
-	}
-	if op, ok := kmsapi.Lookup(e.Operation); ok && op.Mutating() {
+// admits reports whether a register that holds value can satisfy p.
+func (p *predicate) admits(value string) bool {
+	switch value {
+	case anyValue:
 		return true
+	case someSet:
+		return p.not || p.value != unset
 	}
-	return isStrong(e) && e.Outcome != history.Unknown
+	return (value == p.value) != p.not
 }
 
-// isStrong reports whether the request's consistency level guarantees linearizable reads.
-func isStrong(e *history.Entry) bool {
-	return e.Level == "" || e.Level == "default" || e.Level == "strong"
+// An object is a unit of state that is checked on its own. Each is a register: a policy, tag, alias
+// or grant in one Region, or a shared property of a multi-Region key. The object of a key holds its
+// description, and has a [lifecycle] as well.
+type object struct {
+	name     string // for messages, such as "alias alias/app in us-east-1"
+	property string // for messages, such as "the target"
+	initial  string
+	key      *member // set if the object is a key
+	shared   bool    // the Regions share the object
+	// vanishes returns the time from which the register may lose a value without a request, as an
+	// alias does with its key. It may be nil.
+	vanishes func(value string) int64
+	// isNew reports whether a value cannot be older than the history. It may be nil.
+	isNew func(value string) bool
+	gaps  []interval // while the object may change without a trace in the history
+
+	steps []*step
+
+	values *timeline[string] // built on first use
+	states *timeline[states]
 }
 
-// touched returns the keys, aliases and grants that a request reads or writes. List operations are
-// handled by addListReads.
-func touched(e *history.Entry) []object {
-	if !isRelevant(e) {
-		return nil
+// A step is what one request shows about one object, and does to it.
+type step struct {
+	req *request // nil for a gap
+	interval
+	floor int64 // see request.floor; the step is linearizable if this is start
+
+	need    states     // the key states that explain the response; 0 if the step is not about them
+	effect  effect     // changes the key state
+	becomes states     // replaces the key state, if it is not 0
+	read    *predicate // the register's values that explain the response
+	write   *string
+	// position replaces the request's session token, if that comes from another Region.
+	position string
+
+	optional bool // the write may take effect at any time after start, or never
+	gap      bool // anything may have happened to the object
+	lagging  bool // the read is a replica's view of a shared property
+	delayed  bool // the read may be stale whatever its consistency level and session token
+	view     bool // the read is no older than the earlier views of its Region
+}
+
+func (s *step) strong() bool { return s.floor == s.start }
+func (s *step) changes() bool {
+	return s.effect != noEffect || s.becomes != 0 || s.write != nil || s.gap
+}
+
+// stepOf returns a step of request r that shows nothing and changes nothing.
+func stepOf(r *request) step {
+	return step{req: r, interval: r.interval(), floor: r.floor, optional: r.mayWrite() && !r.ok()}
+}
+
+func (s step) needing(need states) step   { s.need = need; return s }
+func (s step) reading(p *predicate) step  { s.read = p; return s }
+func (s step) writing(value string) step  { s.write = &value; return s }
+func (s step) optionalIf(maybe bool) step { s.optional = s.optional || maybe; return s }
+
+// add appends s to the object's history. A response says nothing if it overlaps a gap.
+func (o *object) add(s step) {
+	if anyOverlaps(o.gaps, s.interval) {
+		s.req.skip("the request overlaps a write that was not recorded, a restore or a takeover")
+		s.optional = true
 	}
-	switch e.Operation {
-	case "CreateAlias", "UpdateAlias", "DeleteAlias":
-		return []object{{e.Region, "alias", aliasID(e, e.Ask.Alias)}}
-	case "CreateGrant":
-		return name(e.Region, "grant", e.Answer.Grant)
-	case "RevokeGrant", "RetireGrant":
-		return name(e.Region, "grant", e.Ask.Grant)
-	case "CreateKey":
-		return name(e.Region, "key", e.Answer.Key)
-	case "EnableKey", "DisableKey", "ScheduleKeyDeletion", "CancelKeyDeletion", "UpdateKeyDescription",
-		"RotateKeyOnDemand", "EnableKeyRotation", "ImportKeyMaterial", "DeleteImportedKeyMaterial",
-		"DescribeKey", "Encrypt", "Decrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext":
+	if s.optional {
+		if !s.changes() {
+			return
+		}
+		s.need = 0
+		s.read = nil
+		s.floor = s.start
+	} else if !s.delayed {
+		s.req.judged = true
+	}
+	o.steps = append(o.steps, &s)
+}
+
+// newObject returns an empty object, and adds it to the analysis.
+func (a *analysis) newObject(o object) *object {
+	for _, gap := range o.gaps {
+		o.steps = append(o.steps, &step{interval: gap, floor: gap.start, gap: true, write: new(anyValue)})
+	}
+	a.objects = append(a.objects, &o)
+	return &o
+}
+
+// mayVanish reports whether the register may have lost value by time t.
+func (o *object) mayVanish(value string, t int64) bool {
+	return o.vanishes != nil && t >= o.vanishes(value)
+}
+
+// explains reports whether a register that was given value can be read as s reads it.
+func (o *object) explains(value string, s *step) bool {
+	return s.read.admits(value) || (s.read.admits(unset) && o.mayVanish(value, s.end))
+}
+
+// A register is the state of an object's register at one point of a linearization. Like a
+// [lifecycle], it applies an uncertain write only when a response needs it.
+type register struct {
+	value   string
+	pending []string // values of uncertain writes, sorted; never modified
+}
+
+// next returns the register after step s, and false if the response contradicts r.
+func (r register) next(o *object, s *step) (register, bool) {
+	ok := true
+	if s.read != nil {
+		r, ok = r.observe(o, s)
+	}
+	switch {
+	case s.write == nil:
+	case s.optional:
+		i, _ := slices.BinarySearch(r.pending, *s.write)
+		r.pending = slices.Insert(slices.Clone(r.pending), i, *s.write)
 	default:
-		return nil
+		r.value = *s.write
 	}
-	key := e.Ask.Key
-	if key == "" {
-		key = e.Answer.Key
-	}
-	about := name(e.Region, "key", key)
-	if e.Ask.Alias != "" && e.Operation == "DescribeKey" {
-		about = append(about, object{e.Region, "alias", aliasID(e, e.Ask.Alias)})
-	}
-	return about
+	return r, ok
 }
 
-// aliasID qualifies an alias name with the caller's account, because each account has its own alias
-// namespace.
-func aliasID(e *history.Entry, alias string) string {
-	if e.Account == "" {
-		return alias
-	}
-	return e.Account + ":" + alias
-}
-
-// accountOfAlias returns the account prefix of an ID built by aliasID, or "" for the default
-// account.
-func accountOfAlias(id string) string {
-	account, _, found := strings.Cut(id, ":alias/")
-	if !found {
-		return ""
-	}
-	return account
-}
-
-func name(region, kind, id string) []object {
-	if id == "" {
-		return nil
-	}
-	return []object{{region, kind, id}}
-}
-
-// addListReads adds each complete ListAliases and ListGrants response to the histories of the
-// objects that it covers, as a read of their existence.
-func addListReads(h *history.History, parts map[object][]step) {
-	lists := map[[2]string][]*history.Entry{} // by Region and object kind
-	for i := range h.Entries {
-		e := &h.Entries[i]
-		if !isStrong(e) || e.Outcome != history.OK || e.Answer.More || e.Ask.Page {
-			continue
-		}
-		switch {
-		case e.Operation == "ListGrants" && e.Ask.Grant == "":
-			lists[[2]string{e.Region, "grant"}] = append(lists[[2]string{e.Region, "grant"}], e)
-		case e.Operation == "ListAliases" && e.Ask.Key == "":
-			lists[[2]string{e.Region, "alias"}] = append(lists[[2]string{e.Region, "alias"}], e)
+func (r register) observe(o *object, s *step) (register, bool) {
+	p := s.read
+	exact := !p.not
+	switch {
+	case p.admits(r.value):
+	case o.explains(r.value, s):
+		r.value = unset
+	case !slices.ContainsFunc(r.pending, func(value string) bool { return o.explains(value, s) }):
+		return r, false
+	default:
+		// If several writes explain the response, none is used up.
+		r.value = anyValue
+		if i, found := slices.BinarySearch(r.pending, p.value); found && exact {
+			r.pending = slices.Delete(slices.Clone(r.pending), i, i+1)
 		}
 	}
-	for o, steps := range parts {
-		for _, e := range lists[[2]string{o.Region, o.Kind}] {
-			if o.Kind == "grant" && !sameKey(steps, e.Ask.Key) || o.Kind == "alias" && e.Account != accountOfAlias(o.ID) {
-				continue
-			}
-			parts[o] = append(parts[o], step{object: o, entry: e})
-		}
+	if exact {
+		r.value = p.value
+	} else if p.value == unset && r.value == anyValue {
+		r.value = someSet
 	}
+	return r, true
 }
 
-// sameKey reports whether the grant with the given history was created on key.
-func sameKey(steps []step, key string) bool {
-	for _, s := range steps {
-		if s.entry.Operation == "CreateGrant" {
-			return s.entry.Ask.Key == key
+// showValue describes a value of the register, such as `the description "one"`.
+func (o *object) showValue(value string) string {
+	switch value {
+	case unset:
+		return "it to be absent"
+	case someSet, "":
+		if o.property == "" || value == someSet {
+			return "it to exist"
 		}
 	}
-	return false // no CreateGrant was recorded, so the grant's key is unknown
+	return o.property + " to be " + strconv.Quote(value)
+}
+
+// showStep describes what a response says about one side of the object: its key state or its register.
+func (o *object) showStep(s *step, keyState bool) string {
+	r := s.req
+	if r == nil {
+		return "a write may be missing from the history"
+	}
+	who := r.Operation
+	if o.shared {
+		who += " in " + r.Region
+	}
+	switch {
+	case keyState && s.changes() && (s.effect != noEffect || s.becomes != 0):
+		return fmt.Sprintf("%s left it %v", who, o.key.result(s, cmp.Or(s.need, anyState)))
+	case keyState && r.Code != "":
+		return fmt.Sprintf("%s failed with %s", who, r.Code)
+	case keyState && r.Operation == "DescribeKey":
+		return fmt.Sprintf("%s showed it to be %s", who, r.Answer.State)
+	case keyState && s.need == missing:
+		return who + " showed it to be absent"
+	case keyState:
+		return who + " succeeded"
+	case s.write != nil:
+		return who + " caused " + o.showValue(*s.write)
+	}
+	return who + " showed " + o.showRead(s.read)
+}
+
+func (o *object) showRead(p *predicate) string {
+	switch {
+	case !p.not:
+		return o.showValue(p.value)
+	case p.value == unset:
+		return o.showValue(someSet)
+	}
+	return o.property + " not to be " + strconv.Quote(p.value)
 }

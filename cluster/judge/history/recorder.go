@@ -16,6 +16,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -160,7 +162,7 @@ func (r *Recorder) Observe(s Exchange) Outcome {
 	}
 	e.setLevel(s.Request.Get("X-Meridian-Consistency"), s.DefaultLevel)
 	e.setResponseHeaders(s.Header)
-	if id := s.Request.Get("Amz-Sdk-Invocation-Id"); id != "" && isWrite(s.Operation) {
+	if id := invocationID(s.Request); id != "" && isWrite(s.Operation) {
 		e.Invocation = r.digest.of(strings.Join([]string{id, s.AccessKey, s.Region, s.Operation, string(s.Body)}, " "))
 	}
 	switch {
@@ -175,6 +177,17 @@ func (r *Recorder) Observe(s Exchange) Outcome {
 	}
 	r.Add(e)
 	return e.Outcome
+}
+
+// invocationID returns the ID by which a Region recognizes a retry of the request, or "". Regions
+// ignore one that is not a UUID in its usual form.
+func invocationID(h http.Header) string {
+	const uuidLength = 36
+	ids := h.Values("Amz-Sdk-Invocation-Id")
+	if len(ids) != 1 || len(ids[0]) != uuidLength || uuid.Validate(ids[0]) != nil {
+		return ""
+	}
+	return ids[0]
 }
 
 func (e *Entry) setLevel(requested, ofCluster string) {

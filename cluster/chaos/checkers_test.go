@@ -1,0 +1,71 @@
+package chaos_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+)
+
+// recordWorkload returns the history of the default workload on a server without faults.
+func recordWorkload(t *testing.T, length time.Duration) *history.History {
+	path := filepath.Join(t.TempDir(), "history")
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.Serve(t, bubbletest.Options{})
+		o := chaos.Options{Seed: 1, For: length, Schedule: chaos.Schedule{}, History: path}
+		_, err := chaos.Run(t.Context(), c.Cluster.Cluster, o)
+		kmstest.OK(t, err)
+	})
+	file, err := os.Open(path)
+	kmstest.OK(t, err)
+	defer file.Close()
+	h, err := history.Read(file)
+	kmstest.OK(t, err)
+	return h
+}
+
+func TestDefaultWorkloadIsJudged(t *testing.T) {
+	t.Parallel()
+	verdicts := clients.All(recordWorkload(t, 10*time.Second), clients.Options{})
+	for _, v := range verdicts {
+		if v.Word() != "ok" {
+			t.Error(v)
+		}
+	}
+	if c := verdicts[0].Coverage; 100*c.Judged < 95*c.Answered {
+		t.Errorf("less than 95%% are judged: %s", clients.Summary(verdicts))
+	}
+}
+
+// TestCheckersScale is a benchmark of the checkers on two histories of the default workload, one ten
+// times as long as the other. It needs a testing.T to record them in virtual time.
+func TestCheckersScale(t *testing.T) {
+	length, _ := time.ParseDuration(os.Getenv("MERIDIAN_SCALE_FOR"))
+	if length == 0 {
+		t.Skip("set MERIDIAN_SCALE_FOR to the length of the shorter run, such as 1m")
+	}
+	var calls, seconds, bytes [2]float64
+	for i, h := range []*history.History{recordWorkload(t, length), recordWorkload(t, 10*length)} {
+		runtime.GC()
+		result := testing.Benchmark(func(b *testing.B) {
+			for b.Loop() {
+				clients.All(h, clients.Options{})
+			}
+		})
+		calls[i] = float64(len(h.Entries))
+		seconds[i] = time.Duration(result.NsPerOp()).Seconds()
+		bytes[i] = float64(result.AllocedBytesPerOp())
+		fmt.Printf("%.0f calls: %.3f s, %.0f MB allocated\n", calls[i], seconds[i], bytes[i]/1e6)
+	}
+	fmt.Printf("ratios: calls %.1f, time %.1f, memory %.1f\n",
+		calls[1]/calls[0], seconds[1]/seconds[0], bytes[1]/bytes[0])
+}

@@ -1,0 +1,251 @@
+package frontdoor
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/faultmarks"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/eventlog/codec"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// Timing of a [monitor].
+const (
+	monitorInterval = 500 * time.Millisecond
+	monitorTimeout  = 3 * time.Second // for reading one Region's log
+)
+
+// A monitor adds to a recording what its requests do not show: the faults and operator actions, and
+// the writes that did not pass through this gateway.
+//
+// Those writes may have gone to a node's own port, through another gateway or through the admin API,
+// and the node that served them may be gone. Only the Regions' logs are sure to have them, so the
+// monitor follows the logs and marks each write whose request ID the gateway did not issue.
+type monitor struct {
+	rec    *history.Recorder
+	client client.Client // its File is stale; see current
+	faults *faultmarks.Writer
+	stop   context.CancelFunc
+	tasks  sync.WaitGroup
+	ctx    context.Context
+
+	mu       sync.Mutex
+	own      map[string]bool       // IDs of the recorded writes that no log has shown yet
+	cursors  map[string]*logCursor // by Region; empty until a request has been answered
+	bypassed bool                  // some write has bypassed the gateway
+}
+
+// A logCursor is how far the monitor has read a Region's log.
+type logCursor struct {
+	log string // identifies the log, as in a session token
+	seq uint64
+	// The records after seq were committed after the time since. That is the start of the last read
+	// but one, because a new leader may not have applied every committed record.
+	since, lastRead int64
+}
+
+func startMonitor(c client.Client, rec *history.Recorder) *monitor {
+	m := &monitor{
+		rec:     rec,
+		client:  c,
+		faults:  faultmarks.New(faultlog.Open(c.Dir, nil), rec),
+		own:     map[string]bool{},
+		cursors: map[string]*logCursor{},
+	}
+	m.ctx, m.stop = context.WithCancel(context.Background())
+	m.faults.Write()
+	m.tasks.Go(func() {
+		for client.Wait(m.ctx, monitorInterval) == nil {
+			m.poll(m.ctx)
+		}
+	})
+	return m
+}
+
+// finish writes the last marks. A Region whose log cannot be read is taken to have had no further
+// unrecorded writes, unless the recording has had some.
+func (m *monitor) finish() {
+	m.stop()
+	m.tasks.Wait()
+	unread := m.poll(context.Background())
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, region := range unread {
+		if cursor := m.cursors[region]; cursor != nil && m.bypassed {
+			m.rec.AddMark(history.Mark{
+				Text:  "writes in " + region + " may have bypassed the gateway",
+				Kind:  history.KindBypass,
+				At:    cursor.since,
+				Until: m.rec.Now(),
+				Place: region,
+			})
+		}
+	}
+}
+
+// expect notes that the gateway is about to forward a write.
+func (m *monitor) expect(requestID string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.own[requestID] = true
+}
+
+// observe notes the session token of a recorded response. The writes before a Region's first token
+// are part of the state with which the recording begins.
+func (m *monitor) observe(region, token string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.cursors[region] != nil {
+		return
+	}
+	if log, seq, ok := history.ParseSessionToken(token); ok {
+		m.cursors[region] = &logCursor{log: log, seq: seq}
+	}
+}
+
+// current returns a client for the nodes that the cluster has now.
+func (m *monitor) current() *client.Client {
+	c := m.client
+	if file, err := layout.ReadCluster(c.Dir); err == nil {
+		c.File = file
+	}
+	return &c
+}
+
+// poll writes the marks for what has happened since the last call. It returns the Regions whose logs
+// it could not read.
+func (m *monitor) poll(ctx context.Context) (unread []string) {
+	reset := m.faults.Write()
+	m.mu.Lock()
+	if reset {
+		clear(m.cursors)
+	}
+	idle := len(m.cursors) == 0
+	m.mu.Unlock()
+	if idle {
+		return nil
+	}
+	c := m.current()
+	errs := make([]error, len(c.File.Regions))
+	var reads sync.WaitGroup
+	for i := range errs {
+		reads.Go(func() { errs[i] = m.readLog(ctx, c, &c.File.Regions[i]) })
+	}
+	reads.Wait()
+	for i, err := range errs {
+		if err != nil {
+			unread = append(unread, c.File.Regions[i].Name)
+		}
+	}
+	return unread
+}
+
+// readLog marks the unrecorded writes among a Region's new log records.
+func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.Region) error {
+	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
+	defer cancel()
+	began := m.rec.Now()
+	statuses := c.Statuses(ctx, region)
+	name, _ := client.LeaderOf(statuses)
+	if name == "" {
+		return fmt.Errorf("%s has no leader", region.Name)
+	}
+	head := statuses[name]
+	cursor := m.cursor(region.Name, head, began)
+	if head.Seq > cursor.seq {
+		leader, err := control.Connect(c.Network, c.Dir, name)
+		if err != nil {
+			return err
+		}
+		for stored, err := range leader.Records(ctx, cursor.seq+1) {
+			if err != nil {
+				return err
+			}
+			record, err := codec.DecodeRecord(stored.Record)
+			if err != nil {
+				return err
+			}
+			cursor.seq = stored.Seq
+			m.markBypasses(region.Name, cursor, record)
+		}
+	}
+	cursor.since = cursor.lastRead
+	cursor.lastRead = began
+	return nil
+}
+
+// cursor returns the cursor of a Region. It starts at the head of a log that the monitor has not seen.
+func (m *monitor) cursor(region string, head control.Status, now int64) *logCursor {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	log := fmt.Sprintf("%s.%d", region, head.Life)
+	if cursor := m.cursors[region]; cursor == nil || cursor.log != log {
+		m.cursors[region] = &logCursor{log: log, seq: head.Seq, since: now, lastRead: now}
+	}
+	return m.cursors[region]
+}
+
+// markBypasses marks the clients' writes in a log record that the gateway did not forward.
+func (m *monitor) markBypasses(region string, at *logCursor, record *eventlog.Record) {
+	foreign := m.foreignWrites(record)
+	if len(foreign) == 0 {
+		return
+	}
+	var last history.Mark
+	for _, e := range control.EventsOf(region, at.seq, record) {
+		operation := foreign[e.RequestID]
+		mark := history.Mark{
+			Kind:      history.KindBypass,
+			At:        at.since,
+			Place:     region,
+			Key:       e.Key,
+			Operation: operation,
+			Position:  fmt.Sprintf("%s.%d", at.log, at.seq),
+		}
+		if strings.HasSuffix(operation, "Alias") {
+			mark.Key = ""
+			mark.Alias = aliasOf(e)
+		}
+		if operation == "" || mark.Key+mark.Alias == "" || mark == last {
+			continue
+		}
+		last = mark
+		mark.Text = fmt.Sprintf("%s of %s in %s bypassed the gateway", operation, mark.Key+mark.Alias, region)
+		mark.Until = m.rec.Now()
+		m.rec.AddMark(mark)
+	}
+}
+
+// foreignWrites returns the KMS operations in a log record that the gateway did not forward, by
+// request ID.
+func (m *monitor) foreignWrites(record *eventlog.Record) map[string]string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	foreign := map[string]string{}
+	for _, command := range record.Commands {
+		_, isKMS := kmsapi.Lookup(command.Operation)
+		if isKMS && !m.own[command.RequestID] {
+			foreign[command.RequestID] = command.Operation
+			m.bypassed = true
+		}
+		delete(m.own, command.RequestID)
+	}
+	return foreign
+}
+
+// aliasOf returns the alias that an event changes, or "".
+func aliasOf(e control.Event) string {
+	var data struct{ Name string }
+	_ = json.Unmarshal(e.Data, &data) // other events lack the field
+	return data.Name
+}

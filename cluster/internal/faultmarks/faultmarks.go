@@ -1,0 +1,109 @@
+// Package faultmarks copies a cluster's history of faults into a recording, as marks.
+package faultmarks
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// slack widens each mark. A recording's times are strictly increasing, so under a virtual clock they
+// run a little ahead of the wall clock that the faults have.
+const slack = int64(100 * time.Microsecond)
+
+// A Writer marks the faults and operator actions that overlap one recording. It is not safe for
+// concurrent use.
+type Writer struct {
+	// AtClients is set if clients make the recording. They cannot tell a response that a fault rule has
+	// made up from a real one, so such a rule counts as a gap in the recording.
+	AtClients bool
+
+	log     *faultlog.Log
+	rec     *history.Recorder
+	ended   map[uint64]bool // has an element for each entry whose beginning is marked
+	checked int64           // when the history was last read
+}
+
+// New returns a Writer from log to rec.
+func New(log *faultlog.Log, rec *history.Recorder) *Writer {
+	return &Writer{log: log, rec: rec, ended: map[uint64]bool{}}
+}
+
+// Write marks what has begun or ended since the last call, and reports whether that includes the end
+// of a reset. If part of the history is missing, it marks a gap, in which anything may have happened.
+func (w *Writer) Write() (reset bool) {
+	previous := w.checked
+	w.checked = w.rec.Now()
+	h, err := w.log.Read()
+	if err != nil {
+		w.markGap(fmt.Sprintf("the history of faults cannot be read: %v", err), previous, w.rec.Now())
+		return false
+	}
+	if !h.CompleteAfter.IsZero() && w.rec.Time(h.CompleteAfter) > previous {
+		w.markGap("the history of faults is incomplete", previous, w.rec.Time(h.CompleteAfter))
+	}
+	for i := range h.Entries {
+		e := &h.Entries[i]
+		ended, begun := w.ended[e.Seq]
+		if ended || (!e.Active() && w.rec.Time(e.End) < 0) {
+			continue
+		}
+		if !begun {
+			w.rec.AddMark(w.beginning(e))
+		}
+		w.ended[e.Seq] = !e.Active()
+		if !e.Active() {
+			at := w.rec.Time(e.End) + slack
+			w.rec.AddMark(history.Mark{Text: "ended: " + e.Text, At: at, Ends: e.Seq, Failed: e.Error != ""})
+			reset = reset || e.Kind == faultlog.Reset
+		}
+	}
+	return reset
+}
+
+func (w *Writer) markGap(text string, from, until int64) {
+	w.rec.AddMark(history.Mark{Text: text, Kind: history.KindBypass, At: from, Until: until})
+}
+
+func (w *Writer) beginning(e *faultlog.Entry) history.Mark {
+	m := history.Mark{
+		Text:    "begun: " + e.Text,
+		At:      max(0, w.rec.Time(e.Begin)),
+		Kind:    string(e.Kind),
+		ID:      e.Seq,
+		Key:     e.Key,
+		Aliases: e.Aliases,
+	}
+	if len(e.Regions) == 1 {
+		m.Place = e.Regions[0]
+	}
+	if e.Kind == faultlog.Clock {
+		m.By = e.Span
+	}
+	if w.AtClients && e.Request != nil && misleads(e.Request) {
+		m.Kind = history.KindBypass
+	}
+	return m
+}
+
+// misleads reports whether a rule can make a response, or a retried write, look like a violation.
+func misleads(r *rules.Rule) bool {
+	switch r.Effect {
+	case rules.Error:
+		apiErr := kmsapi.Error{Code: r.Error}
+		return r.Error != "" && apiErr.StatusCode() < http.StatusInternalServerError
+	case rules.LostResponse:
+		return r.Operation == "" || slices.ContainsFunc(strings.Split(r.Operation, ","), func(name string) bool {
+			op, ok := kmsapi.Lookup(strings.TrimSpace(name))
+			return !ok || op.Mutating()
+		})
+	}
+	return false
+}

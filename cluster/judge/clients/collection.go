@@ -1,0 +1,155 @@
+package clients
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+// A collection holds the objects that one List operation shows, such as the tags of a key.
+type collection struct {
+	collectionID
+	items map[string]*object // by name
+	names []string           // in order of appearance
+	lists []listing
+	// absent returns the step of a complete list for an object that it omits.
+	absent func(step) step
+	owner  *member // set for tags and grants, which begin anew with each birth of their key
+}
+
+type collectionID struct {
+	kind, region, account string
+	key                   string // set if the list is filtered by key
+}
+
+// A listing is a complete list response.
+type listing struct {
+	req       *request
+	shown     map[string]bool
+	latestEnd int64 // of this listing and those before it
+}
+
+func newCollection(id collectionID) *collection {
+	return &collection{
+		collectionID: id,
+		items:        map[string]*object{},
+		absent:       func(s step) step { return s.reading(is(unset)) },
+	}
+}
+
+func (a *analysis) collection(id collectionID) *collection {
+	c := a.collections[id]
+	if c == nil {
+		c = newCollection(id)
+		a.collections[id] = c
+		a.collectionOrder = append(a.collectionOrder, c)
+	}
+	return c
+}
+
+func (c *collection) include(name string, o *object) {
+	if c.items[name] == nil {
+		c.items[name] = o
+		c.names = append(c.names, name)
+	}
+}
+
+// addList notes that a response showed the named items. If it is complete, it shows that the others
+// are absent.
+func (c *collection) addList(r *request, names []string) {
+	r.judged = true
+	if r.Ask.Page || r.Answer.More {
+		return
+	}
+	l := listing{req: r, shown: map[string]bool{}}
+	for _, name := range names {
+		l.shown[name] = true
+	}
+	c.lists = append(c.lists, l)
+}
+
+// completeCollection adds the steps that depend on all of a collection's items being known.
+func (a *analysis) completeCollection(c *collection) {
+	byLevel := map[string][]listing{}
+	for _, l := range c.lists {
+		level := l.req.level
+		if l.req.strong() {
+			level = ""
+		}
+		byLevel[level] = append(byLevel[level], l)
+	}
+	for _, lists := range byLevel {
+		slices.SortStableFunc(lists, func(a, b listing) int { return cmp.Compare(a.req.Start, b.req.Start) })
+		latest := always
+		for i := range lists {
+			latest = max(latest, lists[i].req.End)
+			lists[i].latestEnd = latest
+		}
+	}
+	for _, name := range c.names {
+		o := c.items[name]
+		c.addBirths(name, o)
+		own := slices.SortedFunc(slices.Values(o.steps), func(a, b *step) int { return cmp.Compare(a.start, b.start) })
+		for _, level := range sortedKeys(byLevel) {
+			c.addOmissions(name, o, own, byLevel[level])
+		}
+	}
+}
+
+// addBirths adds the first value of a tag or grant for each creation of its key.
+func (c *collection) addBirths(name string, o *object) {
+	if c.owner == nil {
+		return
+	}
+	for _, birth := range c.owner.births {
+		first := unset
+		if tags := birth.req.Ask.Tags; tags != nil && c.kind == "tags" {
+			if value, ok := tags.Set[name]; ok {
+				first = value
+			}
+		}
+		o.add(birth.ofRegister(first))
+	}
+}
+
+// ofRegister returns a birth of a key as a write to one of its registers. No request can use them
+// before a replica has arrived, so the write can be placed within the ReplicateKey.
+func (s step) ofRegister(value string) step {
+	s.end = s.req.End
+	s.need = 0
+	s.effect = noEffect
+	s.becomes = 0
+	return s.writing(value)
+}
+
+// addOmissions adds a step for the lists that omit an object. The lists have one consistency level,
+// and own holds the object's other steps by start.
+//
+// Between two of those steps, only the first list that must be up to date and the last one can add
+// anything. Leaving out the others keeps the work linear when both lists and objects are many.
+func (c *collection) addOmissions(name string, o *object, own []*step, lists []listing) {
+	next := 0
+	for _, s := range own {
+		from := countWhile(lists, func(l listing) bool { return l.latestEnd < s.start })
+		to := countWhile(lists, func(l listing) bool { return l.freshFrom() <= s.end })
+		if s.end == never {
+			to = from
+		}
+		for i := max(next, from-1); i <= min(to, len(lists)-1); i++ {
+			next = i + 1
+			if l := lists[i]; !l.shown[name] {
+				o.add(c.absent(stepOf(l.req)))
+			}
+		}
+	}
+}
+
+// freshFrom returns a time from which the list is expected to be up to date.
+func (l listing) freshFrom() int64 {
+	if l.req.floor == always {
+		return l.req.Start
+	}
+	return l.req.floor
+}
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -1,0 +1,125 @@
+package clients
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// checkConverged compares the Regions' responses after each mark "quiet", for as long as nothing can
+// have changed the key again.
+func (a *analysis) checkConverged(f *family) {
+	if !f.multi {
+		return
+	}
+	for i, quiet := range f.quiets {
+		rest := interval{quiet.At, a.nextChange(f, quiet.At)}
+		if i+1 < len(f.quiets) {
+			rest.end = min(rest.end, f.quiets[i+1].At)
+		}
+		var described, status *request
+		var notFound []*request
+		for _, r := range f.requests {
+			switch {
+			case r.Start < rest.start || r.End >= rest.end || !r.strong():
+				continue
+			case r.Code == kmsapi.NotFoundException && a.isConclusiveNotFound(r, r.key):
+				notFound = append(notFound, r)
+			case r.ok() && r.Operation == "DescribeKey":
+				described = cmp.Or(described, r)
+				a.compareMetadata(f, described, r, quiet.Since)
+			case r.ok() && showsRotation(r):
+				status = cmp.Or(status, r)
+				a.compareRotation(f, status, r)
+			default:
+				continue
+			}
+			r.judged = true
+			a.counts[converged]++
+		}
+		for _, r := range notFound {
+			if described != nil && lists(described, r.Region) {
+				text := fmt.Sprintf("%s and %s disagree about key %s after the mark \"quiet\": "+
+					"the first lists a key in the second, which has none", described.Region, r.Region, f.id)
+				a.report(converged, text, described, r)
+			}
+		}
+	}
+}
+
+// nextChange returns when the key may change again after the mark "quiet" at time t.
+func (a *analysis) nextChange(f *family, t int64) int64 {
+	next := never
+	note := func(v interval) {
+		if v.end >= t {
+			next = min(next, v.start)
+		}
+	}
+	for _, writes := range f.writes {
+		for _, r := range writes {
+			note(r.interval())
+		}
+	}
+	for _, mark := range slices.Concat(a.clocks, a.restores, a.takeovers, a.bypassed[""], a.bypassed[f.id]) {
+		note(interval{mark.At, max(mark.Until, mark.At)})
+	}
+	return next
+}
+
+func (a *analysis) compareMetadata(f *family, first, r *request, since int64) {
+	if state := r.Answer.State; state == "Creating" || state == "Updating" {
+		a.report(converged, fmt.Sprintf("key %s is still %s in %s after the mark \"quiet\"", f.id, state, r.Region), r)
+		return
+	}
+	x, y := first.Answer, r.Answer
+	property := ""
+	switch {
+	case x.Primary != y.Primary:
+		property = "primary"
+	case !slices.Equal(x.Replicas, y.Replicas):
+		property = "replicas"
+	case x.Material != y.Material && !a.mayRotateAfter(f, since, x.Material, y.Material):
+		property = "key material"
+	default:
+		return
+	}
+	a.reportDisagreement(f, property, first, r)
+}
+
+// mayRotateAfter reports whether one of two materials may have become current after time t. The wait
+// for convergence does not include the duration that a lag profile gives a rotation.
+func (a *analysis) mayRotateAfter(f *family, t int64, materials ...string) bool {
+	if a.firstLag > t || (f.creation != nil && len(f.writes["RotateKeyOnDemand"]) == 0) {
+		return false
+	}
+	return slices.ContainsFunc(materials, func(material string) bool {
+		seenBefore := func(s sighting) bool { return s.material == material && s.req.End < t }
+		return !slices.ContainsFunc(f.materials, seenBefore)
+	})
+}
+
+func (a *analysis) compareRotation(f *family, first, r *request) {
+	x, y := first.Answer.Rotation, r.Answer.Rotation
+	if x.Enabled != y.Enabled || x.Days != y.Days {
+		a.reportDisagreement(f, "automatic rotation", first, r)
+	}
+}
+
+func (a *analysis) reportDisagreement(f *family, property string, first, second *request) {
+	text := fmt.Sprintf("%s and %s disagree about the %s of key %s after the mark \"quiet\"",
+		first.Region, second.Region, property, f.id)
+	a.report(converged, text, first, second)
+}
+
+// checkRole checks that a primary's waiting period has not begun while it still has replicas.
+func (a *analysis) checkRole(f *family) {
+	for _, r := range f.requests {
+		early := r.Answer.State == "PendingDeletion" && r.Answer.Primary == r.Region && len(r.Answer.Replicas) > 0
+		if early && r.End < f.takenOver && !a.anyClient {
+			a.report(replicated, "the waiting period of a primary begins only after its last replica is deleted, "+
+				"but key "+f.id+" is PendingDeletion in "+r.Region+" and has replicas", r)
+		}
+	}
+}

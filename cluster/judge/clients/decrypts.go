@@ -1,0 +1,73 @@
+package clients
+
+import (
+	"cmp"
+
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// checkDecrypts checks the requests that use a ciphertext, signature or MAC from the history.
+func (a *analysis) checkDecrypts() {
+	for _, r := range a.requests {
+		origin := a.origins[cmp.Or(r.Ask.Blob, r.Ask.Signature)]
+		if origin == nil || origin == r {
+			continue
+		}
+		want := a.plaintextOf(origin)
+		switch {
+		case r.ok() && want != "" && r.Answer.Plain != "" && r.Answer.Plain != want && a.mustAccept(origin, r):
+			a.report(decrypts, "a ciphertext decrypted to the wrong plaintext", origin, r)
+		case r.ok():
+		case !a.mustAccept(origin, r):
+			continue
+		case r.Code == kmsapi.InvalidCiphertextException:
+			a.report(decrypts, "a ciphertext must decrypt wherever its key is usable, but "+
+				r.Operation+" rejected a valid ciphertext as invalid", origin, r)
+		case r.Code == kmsapi.KMSInvalidSignatureException || r.Code == kmsapi.KMSInvalidMacException:
+			a.report(decrypts, "a signature or MAC must be valid wherever its key is usable, but "+
+				r.Operation+" rejected one that the key had produced", origin, r)
+		default:
+			continue
+		}
+		r.judged = true
+		a.counts[decrypts]++
+	}
+}
+
+// plaintextOf returns the hash of the plaintext that r encrypted, or "" if it is unknown.
+func (a *analysis) plaintextOf(r *request) string {
+	for r != nil && r.Operation == "ReEncrypt" {
+		source := a.origins[r.Ask.Blob]
+		if source != nil && source.End >= r.End { // only in an edited history
+			return ""
+		}
+		r = source
+	}
+	if r == nil {
+		return ""
+	}
+	return cmp.Or(r.Ask.Plain, r.Answer.Plain)
+}
+
+// mustAccept reports whether r presents the output of origin to the key and the algorithm that
+// produced it, and the key must still have that material.
+func (a *analysis) mustAccept(origin, r *request) bool {
+	if origin.key == nil {
+		return false
+	}
+	f := origin.key.family
+	switch {
+	case r.End >= f.restored:
+		return false
+	case r.Region != origin.Region && (r.End >= f.takenOver || (!f.multi && a.detailed)):
+		return false // the Region may lack the material, or have another key with a chosen ID
+	case r.Ask.Signature != "" || r.Ask.Algorithm != "":
+		sameKey := r.key != nil && r.key.family == f && r.Operation != "ReEncrypt"
+		return sameKey && r.Ask.Algorithm == origin.Ask.Algorithm
+	case a.unmarked: // the algorithms were not recorded, and only an asymmetric one needs a KeyId
+		return r.Operation == "Decrypt" && r.Ask.Key+r.Ask.Alias == "" && f.symmetric
+	case origin.Operation == "ReEncrypt": // its algorithm is that of the source
+		return origin.Answer.Material != ""
+	}
+	return origin.Ask.Algorithm == ""
+}

@@ -1,0 +1,373 @@
+package clients
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/keyengine/customkey"
+)
+
+// A family is one key in all Regions that can have it. It holds what the whole history says about
+// the changes that the key can undergo without a request.
+type family struct {
+	familyID
+	multi    bool
+	members  map[string]*member    // by Region
+	requests []*request            // in order of completion
+	writes   map[string][]*request // those that may have taken effect, by operation
+
+	creation *request // nil unless exactly one CreateKey of the history returned the key
+	complete bool     // the history has the creation and every later write
+
+	imported, mayImport bool  // the origin is EXTERNAL, or may be
+	mayBeInStore        bool  // a custom key store can make the key unavailable
+	symmetric           bool  // a response has named its material, which only a symmetric key does
+	oneMaterial         bool  // no second key material was imported
+	mayLoseMaterial     int64 // from when imported material may expire, or a rotation may need another
+	takenOver           int64 // from when a restore or takeover suspends the multi-Region guarantees
+	restored            int64
+
+	gaps   []interval     // of the shared properties
+	quiets []history.Mark // the marks that cover all earlier writes to the key
+
+	primary, rotation, period *object
+	materials                 []sighting
+}
+
+type familyID struct {
+	owner, id string
+	region    string // empty for a multi-Region key
+}
+
+// A member is a family's key in one Region.
+type member struct {
+	family  *family
+	region  string
+	initial states
+	object  *object
+	gaps    []interval
+
+	policy           *object
+	births           []step     // the requests that give the key its first policy and tags
+	unansweredGrants []*request // CreateGrant requests with an unknown outcome
+
+	deletionDue     int64 // from when a waiting period that began in the history may be over
+	deletable       int64 // from when the key may have been deleted
+	refusable       int64 // from when its Region may have declined to create it
+	mayBeIncomplete bool  // its deletion may have been canceled before it received its key material
+}
+
+func (m *member) String() string { return "key " + m.family.id + " in " + m.region }
+
+// unseenHandoffs reports whether the key can be Updating without a request of the history.
+func (f *family) unseenHandoffs() bool {
+	return f.multi && (!f.complete || (f.mayImport && !f.oneMaterial))
+}
+
+// A directory knows the key IDs and alias names that occur in a history.
+type directory struct {
+	multi    map[string]bool     // by key ID
+	creators map[string][]string // accounts, by key ID
+	users    map[string][]string // accounts, by key ID or alias name
+}
+
+func newDirectory(requests []*request) directory {
+	d := directory{multi: map[string]bool{}, creators: map[string][]string{}, users: map[string][]string{}}
+	note := func(in map[string][]string, name, account string) {
+		if name != "" && !slices.Contains(in[name], account) {
+			in[name] = append(in[name], account)
+		}
+	}
+	for _, r := range requests {
+		for _, name := range []string{r.Ask.Key, r.Ask.Target, r.Ask.Alias, r.Answer.Key} {
+			note(d.users, name, r.account())
+		}
+		if r.Answer.MultiRegion {
+			d.multi[r.Answer.Key] = true
+		}
+		if r.Operation == "CreateKey" {
+			note(d.creators, r.Answer.Key, r.account())
+		}
+	}
+	return d
+}
+
+// canonical returns the ID of the key that a request named. A client that chose an ID in another
+// format than AWS's can still name the key by it.
+func (d *directory) canonical(id string) string {
+	if len(d.creators[id]) > 0 {
+		return id
+	}
+	for _, multi := range []bool{false, true} {
+		if derived := customkey.ID(id, multi); derived != id && len(d.users[derived]) > 0 {
+			return derived
+		}
+	}
+	return id
+}
+
+// member returns the key with the given ID in an account and Region.
+func (a *analysis) member(account, region, name string) *member {
+	id, ok := a.canonicalIDs[name]
+	if !ok {
+		id = a.canonical(name)
+		a.canonicalIDs[name] = id
+	}
+	if creators := a.creators[id]; !a.detailed && len(creators) < 2 {
+		account = "" // the request may have named the owner in an ARN
+	}
+	key := familyID{owner: account, id: id, region: region}
+	multi := strings.HasPrefix(id, "mrk-") || a.multi[id]
+	if multi {
+		key.region = ""
+	}
+	f := a.familyByID[key]
+	if f == nil {
+		f = &family{familyID: key, multi: multi, members: map[string]*member{}, writes: map[string][]*request{}}
+		a.familyByID[key] = f
+		a.families = append(a.families, f)
+	}
+	return a.memberIn(f, region)
+}
+
+func (a *analysis) memberIn(f *family, region string) *member {
+	m := f.members[region]
+	if m == nil {
+		m = &member{family: f, region: region}
+		f.members[region] = m
+		a.members = append(a.members, m)
+	}
+	return m
+}
+
+// assess derives the family's properties from its requests and the history's marks.
+func (a *analysis) assess(f *family) {
+	creations := slices.DeleteFunc(slices.Clone(f.writes["CreateKey"]), func(r *request) bool { return !r.ok() })
+	if len(creations) == 1 {
+		f.creation = creations[0]
+	}
+	f.complete = f.creation != nil
+	a.findGaps(f)
+	if len(creations) > 1 && f.multi { // clients chose one ID for unrelated keys
+		f.gaps = []interval{{always, never}}
+		f.takenOver = always
+	}
+	f.findOrigin(a.detailed)
+	f.mayLoseMaterial = a.earliestMaterialLoss(f)
+	for _, quiet := range a.quiets {
+		wait := interval{quiet.Since, quiet.At}
+		disturbs := func(r *request) bool { return r.mayWrite() && wait.overlaps(r.interval()) }
+		if !slices.ContainsFunc(f.requests, disturbs) {
+			f.quiets = append(f.quiets, quiet)
+		}
+	}
+	for _, m := range f.members {
+		a.assessMember(m)
+	}
+}
+
+// changesShared reports whether an operation can change the shared properties of a key.
+func changesShared(operation string) bool {
+	switch operation {
+	case "", "ReplicateKey", "UpdatePrimaryRegion", "RotateKeyOnDemand", "EnableKeyRotation", "DisableKeyRotation",
+		"ImportKeyMaterial", "DeleteImportedKeyMaterial":
+		return true
+	}
+	return false
+}
+
+// findGaps finds the times at which the key may have changed without a request of the history.
+func (a *analysis) findGaps(f *family) {
+	f.takenOver = never
+	f.restored = never
+	for _, mark := range slices.Concat(a.bypassed[""], a.bypassed[f.id]) {
+		if !f.multi && mark.Place != "" && mark.Place != f.region {
+			continue
+		}
+		f.complete = false
+		createsReplica := mark.Operation == "ReplicateKey" || mark.Operation == ""
+		for _, m := range f.members {
+			if f.multi && createsReplica {
+				m.gaps = append(m.gaps, a.untilQuiet(mark))
+			} else if mark.Place == "" || mark.Place == m.region {
+				m.gaps = append(m.gaps, a.bypassGap(mark))
+			}
+		}
+		if f.multi && changesShared(mark.Operation) {
+			f.gaps = append(f.gaps, a.untilQuiet(mark))
+		}
+	}
+	for _, mark := range a.restores {
+		a.addRestore(f, mark)
+	}
+	for _, mark := range a.takeovers {
+		if f.multi && (mark.Key == "" || mark.Key == f.id) {
+			f.takenOver = min(f.takenOver, mark.At)
+			f.gaps = append(f.gaps, a.untilQuiet(mark))
+		}
+	}
+	if f.multi && a.anyClient {
+		f.gaps = append(f.gaps, interval{always, never})
+	}
+	for _, m := range f.members {
+		m.gaps = merged(m.gaps)
+		if !f.multi {
+			f.gaps = m.gaps
+		}
+	}
+	f.gaps = merged(f.gaps)
+}
+
+// addRestore notes that a Region has lost writes. It then recovers its multi-Region keys from the
+// other Regions, for as long as that takes.
+func (a *analysis) addRestore(f *family, mark history.Mark) {
+	gap := intervalOf(mark)
+	if f.multi {
+		gap = a.untilQuiet(mark)
+		f.gaps = append(f.gaps, gap)
+		f.takenOver = min(f.takenOver, mark.At)
+		f.restored = min(f.restored, mark.At)
+		f.complete = false
+	}
+	for _, m := range f.members {
+		if mark.Place == "" || mark.Place == m.region {
+			m.gaps = append(m.gaps, gap)
+			f.restored = min(f.restored, mark.At)
+			f.complete = false
+		}
+	}
+}
+
+// bypassGap returns when an unrecorded write may have been observed for the first time in its Region.
+// The responses before the first one whose session token covers it cannot have seen it, and later
+// requests must.
+func (a *analysis) bypassGap(mark history.Mark) interval {
+	log, seq, ok := history.ParseSessionToken(mark.Position)
+	seen := a.positions[log]
+	i := countWhile(seen, func(p position) bool { return p.seq < seq })
+	if !ok || i == len(seen) || seen[i].end > mark.Until {
+		return intervalOf(mark)
+	}
+	return interval{seen[i].end, seen[i].end}
+}
+
+// findOrigin determines where the key's material may come from.
+func (f *family) findOrigin(detailed bool) {
+	f.mayImport = true
+	f.mayBeInStore = !f.multi
+	materials := map[string]bool{}
+	for _, r := range f.requests {
+		imports := r.Operation == "ImportKeyMaterial" || r.Operation == "DeleteImportedKeyMaterial"
+		described := r.ok() && (r.Operation == "DescribeKey" || r.Operation == "CreateKey")
+		switch {
+		case (imports && r.ok()) || r.Answer.Origin == "EXTERNAL" || r.Answer.State == "PendingImport":
+			f.imported = true
+			f.mayBeInStore = false
+		case described && detailed:
+			f.mayImport = false
+			f.mayBeInStore = r.Answer.Origin != ""
+		case r.Operation == "CreateKey" && r.ok():
+			f.mayImport = false
+		}
+		if r.Answer.Material != "" {
+			f.symmetric = true
+		}
+		if r.Operation == "ImportKeyMaterial" && r.ok() {
+			materials[r.Answer.Material] = true
+		} else if r.Operation == "ImportKeyMaterial" && r.mayWrite() && (r.Ask.NewMaterial || !detailed) {
+			materials["unknown"] = true
+			materials["another"] = true
+		}
+	}
+	if detailed && f.creation != nil { // no response can change the origin
+		f.imported = f.creation.Answer.Origin == "EXTERNAL"
+	}
+	f.mayBeInStore = f.mayBeInStore && !f.symmetric
+	f.mayImport = f.mayImport || f.imported
+	isNew := func(r *request) bool { return r.Ask.NewMaterial }
+	addsMaterial := slices.ContainsFunc(f.writes["ImportKeyMaterial"], isNew)
+	f.oneMaterial = f.complete && (len(materials) <= 1 || (detailed && !addsMaterial))
+}
+
+// earliestMaterialLoss returns from when a usable key may need an import without a request in its
+// Region.
+func (a *analysis) earliestMaterialLoss(f *family) int64 {
+	switch {
+	case !f.mayImport:
+		return never
+	case !f.complete || !a.detailed:
+		return always
+	}
+	earliest := never
+	for _, r := range f.writes["ImportKeyMaterial"] {
+		if r.Ask.ValidTo != 0 {
+			const rounding = 2
+			seconds := min(r.Ask.ValidTo-f.creation.Answer.Created-rounding, int64(100*365*day/time.Second))
+			earliest = min(earliest, max(r.Start, a.reached(time.Duration(max(seconds, 0))*time.Second)))
+		}
+	}
+	if f.multi { // a replica may lack the material to which the primary rotates
+		earliest = min(earliest, firstStart(f.writes["RotateKeyOnDemand"]))
+	}
+	return earliest
+}
+
+func firstStart(requests []*request) int64 {
+	first := never
+	for _, r := range requests {
+		first = min(first, r.Start)
+	}
+	return first
+}
+
+// writesIn returns the family's writes of one operation that were sent to the member's Region.
+func (m *member) writesIn(operation string) []*request {
+	return slices.DeleteFunc(slices.Clone(m.family.writes[operation]), func(r *request) bool { return r.key != m })
+}
+
+// replications returns the ReplicateKey requests that may have created the member.
+func (m *member) replications() []*request {
+	all := slices.Clone(m.family.writes["ReplicateKey"])
+	return slices.DeleteFunc(all, func(r *request) bool { return r.Ask.ToRegion != m.region })
+}
+
+func (a *analysis) assessMember(m *member) {
+	const shortestDays, defaultDays = 7, 30
+	f := m.family
+	m.initial = absent
+	if f.creation == nil {
+		m.initial = anyState &^ onlyIf(!f.multi, creating|updating|awaitingReplicas)
+	}
+	canceledReplica := len(m.replications()) > 0 && len(m.writesIn("CancelKeyDeletion")) > 0
+	m.mayBeIncomplete = f.multi && (!f.complete || canceledReplica)
+
+	days := defaultDays
+	schedules := m.writesIn("ScheduleKeyDeletion")
+	for _, r := range schedules {
+		days = min(days, cmp.Or(r.Ask.Days, defaultDays))
+	}
+	if !f.complete {
+		days = shortestDays
+	}
+	m.deletionDue = a.reached(time.Duration(days) * day)
+	m.deletable = min(f.takenOver, max(m.deletionDue, firstStart(schedules)))
+	if len(m.gaps) > 0 {
+		m.deletable = min(m.deletable, m.gaps[0].start)
+	}
+	if f.creation == nil && (len(m.replications()) > 0 || !slices.ContainsFunc(f.requests, m.isNotDoomedIn)) {
+		m.deletable = always
+	}
+	m.refusable = never
+	m.unansweredGrants = slices.DeleteFunc(m.writesIn("CreateGrant"), (*request).ok)
+}
+
+// isNotDoomedIn reports whether r shows that the key exists, and that its deletion is not scheduled.
+func (m *member) isNotDoomedIn(r *request) bool {
+	if r.key != m || !r.ok() || !r.strong() {
+		return false
+	}
+	return successStates(r)&doomed == 0
+}

@@ -1,0 +1,184 @@
+package clients
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+)
+
+// Names of the checkers.
+const (
+	linearizable = "linearizable"
+	sessions     = "sessions"
+	fresh        = "fresh"
+	decrypts     = "decrypts"
+	converged    = "converged"
+	replicated   = "replicated"
+)
+
+// checkers lists the checkers in the order of their verdicts.
+var checkers = []string{linearizable, sessions, fresh, decrypts, converged, replicated}
+
+// findings collects the results of all checkers.
+type findings struct {
+	violations map[string]Verdict // the first of each checker
+	counts     map[string]int     // requests, by checker
+
+	reads     map[string]int           // by consistency level
+	staleness map[string]time.Duration // the maximum, by consistency level
+
+	objectCount      int
+	busiest          *object
+	failed, timedOut []*object
+	coverage         Coverage
+}
+
+// check runs the checkers. If linearize is false, it leaves out the search for linearizations.
+func check(h *history.History, o Options, linearize bool) *findings {
+	f := &findings{
+		violations: map[string]Verdict{},
+		counts:     map[string]int{},
+		reads:      map[string]int{},
+		staleness:  map[string]time.Duration{},
+	}
+	parts, requests := analyze(h, f)
+	for _, a := range parts {
+		for _, object := range a.objects {
+			a.checkObject(object, o, linearize)
+		}
+		for _, family := range a.families {
+			a.checkMaterial(family)
+			a.checkConverged(family)
+			a.checkRole(family)
+		}
+		a.checkDecrypts()
+	}
+	f.coverage = f.coverageOf(h, requests)
+	return f
+}
+
+func (a *analysis) checkObject(o *object, options Options, linearize bool) {
+	if len(o.steps) == len(o.gaps) {
+		return
+	}
+	a.objectCount++
+	if a.busiest == nil || len(o.steps) > len(a.busiest.steps) {
+		a.busiest = o
+	}
+	for _, s := range o.steps {
+		if s.req != nil && s.strong() && !o.shared && !s.req.synthetic {
+			a.countOnce(linearizable, s.req)
+		}
+	}
+	if a.checkReads(o) {
+		a.failed = append(a.failed, o)
+	} else if linearize {
+		a.checkLinearizable(o, options)
+	}
+}
+
+// countOnce counts r for a checker, and reports whether it did so for the first time.
+func (f *findings) countOnce(checker string, r *request) bool {
+	bit := uint8(1) << slices.Index(checkers, checker)
+	if r.counted&bit != 0 {
+		return false
+	}
+	r.counted |= bit
+	f.counts[checker]++
+	return true
+}
+
+func (f *findings) violated(checker string) bool { return f.violations[checker].Violation != "" }
+
+// report notes a violation with the requests that show it, unless the checker already has one.
+func (f *findings) report(checker, text string, requests ...*request) {
+	if f.violated(checker) {
+		return
+	}
+	var distinct []*request
+	for _, r := range requests {
+		if r != nil && !slices.Contains(distinct, r) {
+			distinct = append(distinct, r)
+		}
+	}
+	slices.SortStableFunc(distinct, byStart)
+	v := Verdict{Violation: text}
+	for _, r := range distinct {
+		v.Example = append(v.Example, *r.Entry)
+	}
+	f.violations[checker] = v
+}
+
+func byStart(a, b *request) int { return cmp.Compare(a.Start, b.Start) }
+
+func (f *findings) verdict(checker string) Verdict {
+	v := f.violations[checker]
+	v.Judge = checker
+	v.Checked = f.counts[checker]
+	ofChecker := func(objects []*object) []*object {
+		return slices.DeleteFunc(slices.Clone(objects), func(o *object) bool { return o.checker() != checker })
+	}
+	if failed := ofChecker(f.failed); len(failed) > 1 {
+		v.Violation += fmt.Sprintf(" (%d objects failed in total)", len(failed))
+	}
+	if open := ofChecker(f.timedOut); len(open) > 0 {
+		v.Undecided = "the linearizability check timed out for " + open[0].name
+		if len(open) > 1 {
+			v.Undecided += fmt.Sprintf(" (%d objects timed out in total)", len(open))
+		}
+	}
+	switch checker {
+	case linearizable:
+		v.Coverage = &f.coverage
+		v.Notes = []string{fmt.Sprintf("%d keys, aliases, grants, tags and other objects", f.objectCount)}
+		if f.objectCount == 1 {
+			v.Notes = []string{"1 key, alias or grant"}
+		}
+	case fresh:
+		for _, level := range sortedKeys(f.reads) {
+			note := fmt.Sprintf("%s: %d reads, maximum staleness %v", level, f.reads[level], f.staleness[level])
+			v.Notes = append(v.Notes, note)
+		}
+	}
+	return v
+}
+
+// coverageOf counts the responses that the checkers examined.
+func (f *findings) coverageOf(h *history.History, requests []*request) Coverage {
+	for _, o := range f.timedOut {
+		for _, s := range o.steps {
+			if s.req != nil {
+				s.req.judged = false
+				s.req.reason = "the linearizability check timed out"
+			}
+		}
+	}
+	var c Coverage
+	reasons := map[string]int{}
+	for _, r := range requests {
+		switch {
+		case r.Outcome == history.Unknown:
+		case r.judged:
+			c.Judged++
+		case r.Code != "":
+			reasons[cmp.Or(r.reason, r.Code+" does not show the state of a key")]++
+		default:
+			reasons[cmp.Or(r.reason, r.Operation+" does not show the state of a key")]++
+		}
+	}
+	for _, e := range h.Injected {
+		if e.Injected != history.StaleRead && e.Outcome != history.Unknown {
+			reasons["a fault rule made up the response"]++
+		}
+	}
+	c.Answered = c.Judged
+	for _, reason := range sortedKeys(reasons) {
+		c.Answered += reasons[reason]
+		c.Unjudged = append(c.Unjudged, Unjudged{reason, reasons[reason]})
+	}
+	slices.SortStableFunc(c.Unjudged, func(a, b Unjudged) int { return cmp.Compare(b.Requests, a.Requests) })
+	return c
+}

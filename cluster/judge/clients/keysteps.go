@@ -1,0 +1,284 @@
+package clients
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// This file derives the steps of a key's state and description from the requests.
+
+func (a *analysis) addKeyObjects(m *member) {
+	f := m.family
+	m.object = a.newObject(object{
+		name:     m.String(),
+		property: "the description",
+		initial:  m.initialValue(),
+		key:      m,
+		gaps:     m.gaps,
+	})
+	keys := a.collection(collectionID{kind: "keys", region: m.region, account: f.owner})
+	keys.include(f.id, m.object)
+	keys.absent = func(s step) step { return s.needing(missing) }
+}
+
+// initialValue returns the value that the key's registers have when the history begins.
+func (m *member) initialValue() string {
+	if m.family.creation != nil {
+		return unset
+	}
+	return anyValue
+}
+
+// successStates returns the key states that explain a successful response.
+func successStates(r *request) states {
+	if r.Operation == "DescribeKey" {
+		return statesNamed(r.Answer.State)
+	}
+	return accepting(r.Operation)
+}
+
+func (a *analysis) addKeySteps(r *request) {
+	if r.ok() {
+		a.addListedKeys(r)
+	}
+	m := r.key
+	if m == nil {
+		return
+	}
+	s := stepOf(r)
+	switch {
+	case r.Outcome == history.Fault:
+		a.addError(r, m)
+		return
+	case r.Operation == "CreateKey":
+		s = s.needing(missing).writing(r.Ask.Description)
+		s.becomes = statesNamed(r.Answer.State)
+		m.births = append(m.births, s)
+		m.object.add(s)
+		return
+	case !r.ok() && !r.mayWrite():
+		return
+	case r.Operation == "DescribeKey":
+		s = s.reading(is(r.Answer.Description))
+	case r.Operation == "UpdateKeyDescription":
+		s = s.writing(r.Ask.Description)
+	case r.Operation == "ScheduleKeyDeletion" && r.Answer.State != "" && !anyOverlaps(m.gaps, s.interval):
+		s.becomes = statesNamed(r.Answer.State) &^ scheduledEarlier
+	case r.Operation == "UpdatePrimaryRegion" && m.family.multi && r.Ask.ToRegion != r.Region && r.Ask.ToRegion != "":
+		// Each end may show Updating once. The source does so at once, but need not be seen to.
+		begins := step{req: r, interval: s.interval, effect: handOff, optional: true}
+		m.object.add(begins)
+		m.family.members[r.Ask.ToRegion].object.add(begins)
+	}
+	s.effect = a.effectOf(r)
+	m.object.add(s.needing(successStates(r)))
+}
+
+func (a *analysis) effectOf(r *request) effect {
+	switch r.Operation {
+	case "EnableKey":
+		return enable
+	case "DisableKey":
+		return disable
+	case "ScheduleKeyDeletion":
+		return schedule
+	case "CancelKeyDeletion":
+		return cancel
+	case "ImportKeyMaterial":
+		return importMaterial
+	case "DeleteImportedKeyMaterial":
+		if r.key.family.oneMaterial || (a.detailed && r.Ask.Material == "") {
+			return deleteCurrent
+		}
+		return deleteOther
+	}
+	return noEffect
+}
+
+// addListedKeys adds the steps of the keys that r shows besides the one that it is about.
+func (a *analysis) addListedKeys(r *request) {
+	if r.Operation == "ReEncrypt" && a.isSymmetric(r) {
+		if source := a.sourceKey(r); source != nil {
+			source.object.add(stepOf(r).needing(usable))
+		}
+	}
+	for _, name := range sortedKeys(r.Answer.Aliases) {
+		a.member(r.account(), r.Region, r.Answer.Aliases[name]).object.add(stepOf(r).needing(live))
+	}
+	if r.Operation != "ListKeys" || !a.detailed {
+		return
+	}
+	for _, id := range r.Answer.Keys {
+		a.member(r.account(), r.Region, id).object.add(stepOf(r).needing(live))
+	}
+	a.collection(collectionID{kind: "keys", region: r.Region, account: r.account()}).addList(r, r.Answer.Keys)
+}
+
+// addError adds what the error of r shows about the state of key m.
+func (a *analysis) addError(r *request, m *member) {
+	need := m.errorStates(r)
+	if need == missing && !a.isConclusiveNotFound(r, m) {
+		return
+	}
+	if need == 0 {
+		r.skip(r.Code + " does not show the state of a key")
+		return
+	}
+	m.object.add(stepOf(r).needing(need))
+}
+
+// isConclusiveNotFound reports whether the NotFoundException of r means that key m does not exist.
+func (a *analysis) isConclusiveNotFound(r *request, m *member) bool {
+	switch r.Operation {
+	case "RevokeGrant", "RetireGrant", "UpdateAlias", "UpdatePrimaryRegion":
+		r.skip("NotFoundException may concern one of several resources")
+		return false
+	}
+	switch {
+	case r.Ask.PolicyName != "" || (r.Operation == "GetKeyPolicy" && !a.detailed):
+		r.skip("NotFoundException may concern one of several resources")
+	case !a.namesAreExact(m):
+		r.skip(ambiguousName)
+	default:
+		return true
+	}
+	return false
+}
+
+// namesAreExact reports whether each request that seems to name key m did name it.
+func (a *analysis) namesAreExact(m *member) bool {
+	return a.detailed || (!a.anyClient && len(a.users[m.family.id]) <= 1)
+}
+
+const ambiguousName = "a recording of an earlier release does not say which Region and account a request named"
+
+// errorStates returns the key states that explain the error of r, or 0 if it shows nothing.
+func (m *member) errorStates(r *request) states {
+	accepted := accepting(r.Operation)
+	switch r.Code {
+	case kmsapi.NotFoundException:
+		return missing
+	case kmsapi.DisabledException:
+		if r.Operation == "UpdatePrimaryRegion" { // the replica may be the disabled one
+			return live
+		}
+		return disabled
+	case kmsapi.KMSInvalidStateException:
+		return m.invalidStates(r)
+	case kmsapi.DryRunOperationException, kmsapi.KMSInvalidSignatureException, kmsapi.KMSInvalidMacException,
+		kmsapi.AlreadyExistsException, kmsapi.ConflictException:
+		return accepted
+	case kmsapi.InvalidKeyUsageException, kmsapi.LimitExceededException, kmsapi.IncorrectKeyMaterialException:
+		return live
+	case kmsapi.UnsupportedOperationException:
+		return onlyIf(changesShared(r.Operation), live)
+	}
+	return 0
+}
+
+// invalidStates returns the key states that explain a KMSInvalidStateException. Some of its causes
+// do not show in the key state.
+func (m *member) invalidStates(r *request) states {
+	f := m.family
+	rejected := live &^ accepting(r.Operation)
+	if f.mayBeInStore || r.End >= f.restored || r.End >= f.mayLoseMaterial || rejected == 0 {
+		return live
+	}
+	switch r.Operation {
+	case "UpdatePrimaryRegion", "ImportKeyMaterial": // the role, the replica or pending material
+		return live
+	case "RotateKeyOnDemand": // no material is pending
+		return rejected | onlyIf(f.mayImport, live)
+	case "EnableKeyRotation", "DisableKeyRotation": // the role is being handed off
+		return rejected | updating
+	case "EnableKey":
+		return rejected | onlyIf(m.mayBeIncomplete || (f.mayImport && !f.complete), disabled)
+	}
+	return rejected
+}
+
+// addReplications adds the creation of a replica by each ReplicateKey. A replica arrives at some time
+// after the request, and before the first later response that shows it.
+func (a *analysis) addReplications(m *member) {
+	f := m.family
+	requests := m.replications()
+	if len(requests) == 0 {
+		return
+	}
+	shown := m.witnesses(func(s *step) bool { return s.need&missing == 0 })
+	claims := map[*step]int{}
+	for _, r := range requests {
+		if r.ok() {
+			claims[shown.after(r.End)]++
+		}
+	}
+	for _, r := range requests {
+		if r.ok() && r.End < f.takenOver { // the primary knew that any earlier replica was deleted
+			check := stepOf(r).needing(missing)
+			check.position = "none"
+			m.object.add(check)
+		}
+		birth := stepOf(r).writing(r.Ask.Description)
+		birth.effect = replicate
+		proof := shown.after(r.End)
+		if r.ok() && proof != nil && claims[proof] == 1 && proof.end < f.takenOver {
+			birth.need = missing
+			birth.end = proof.end
+			birth.position = cmp.Or(proof.req.Session, "none")
+		} else {
+			birth.optional = true
+		}
+		if birth.optional && a.mayBeUnanswered(r) {
+			m.refusable = min(m.refusable, r.Start)
+		}
+		m.births = append(m.births, birth)
+		m.object.add(birth)
+	}
+}
+
+// mayBeUnanswered reports whether ReplicateKey or UpdatePrimaryRegion may have gone ahead without the
+// consent of the other Region, which can then decline later.
+func (a *analysis) mayBeUnanswered(r *request) bool {
+	const consentTimeout = 900 * time.Millisecond
+	return !r.ok() || anyOverlaps(a.faults, r.interval()) || time.Duration(r.End-r.Start) > consentTimeout
+}
+
+// witnessList holds linearizable steps by start, each replaced by the one that ends first among it and
+// the later ones.
+type witnessList struct {
+	starts []int64
+	first  []*step
+}
+
+// witnesses returns the linearizable responses from the member's own Region that satisfy shows.
+func (m *member) witnesses(shows func(*step) bool) witnessList {
+	var w witnessList
+	for _, s := range m.object.steps {
+		if s.need != 0 && s.strong() && s.req.Region == m.region && shows(s) {
+			w.first = append(w.first, s)
+		}
+	}
+	slices.SortStableFunc(w.first, func(a, b *step) int { return cmp.Compare(a.start, b.start) })
+	for _, s := range w.first {
+		w.starts = append(w.starts, s.start)
+	}
+	for i := len(w.first) - 2; i >= 0; i-- {
+		if w.first[i+1].end < w.first[i].end {
+			w.first[i] = w.first[i+1]
+		}
+	}
+	return w
+}
+
+// after returns the witness that ends first among those that start after t, or nil.
+func (w witnessList) after(t int64) *step {
+	i := countWhile(w.starts, func(start int64) bool { return start <= t })
+	if i == len(w.starts) {
+		return nil
+	}
+	return w.first[i]
+}

@@ -1,0 +1,206 @@
+package clients
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+)
+
+// Times before and after every request.
+const (
+	always int64 = math.MinInt64
+	never  int64 = math.MaxInt64
+)
+
+const day = 24 * time.Hour
+
+// An interval is a closed range of times in a history.
+type interval struct{ start, end int64 }
+
+func (a interval) overlaps(b interval) bool { return a.start <= b.end && b.start <= a.end }
+
+func intervalOf(m history.Mark) interval { return interval{m.At, m.Until} }
+
+// merged returns the union of list as sorted, disjoint intervals.
+func merged(list ...[]interval) []interval {
+	all := slices.Concat(list...)
+	slices.SortFunc(all, func(a, b interval) int { return cmp.Compare(a.start, b.start) })
+	var union []interval
+	for _, next := range all {
+		if last := len(union) - 1; last >= 0 && next.start <= union[last].end {
+			union[last].end = max(union[last].end, next.end)
+		} else {
+			union = append(union, next)
+		}
+	}
+	return union
+}
+
+// anyOverlaps reports whether v overlaps one of the intervals that [merged] returned.
+func anyOverlaps(union []interval, v interval) bool {
+	i := countWhile(union, func(u interval) bool { return u.end < v.start })
+	return i < len(union) && union[i].overlaps(v)
+}
+
+// countWhile returns the length of the prefix of list for which in is true. in must be false for all
+// later elements.
+func countWhile[T any](list []T, in func(T) bool) int {
+	n, _ := slices.BinarySearchFunc(list, true, func(item T, _ bool) int {
+		if in(item) {
+			return -1
+		}
+		return 1
+	})
+	return n
+}
+
+// conditions holds what a history says about the cluster, apart from the requests.
+type conditions struct {
+	// detailed is set if the history has the fields and marks of [history.Detail].
+	detailed bool
+	// unmarked is set for a recording of an earlier release, which says nothing of lag or of the
+	// cluster's consistency level. A history that was written by hand has neither flag.
+	unmarked bool
+	// anyClient is set if such a recording was made at the gateway. Its requests may have named
+	// another Region or account, and an operator may have promoted a replica.
+	anyClient bool
+
+	quiets    []history.Mark // sorted
+	clocks    []history.Mark // sorted
+	resets    []interval
+	restores  []history.Mark
+	takeovers []history.Mark // force-promote and fence
+	bypasses  []history.Mark
+
+	advances []interval // while the clock was being advanced
+	faults   []interval // while any fault, lag or operator action was active
+	identity []interval // while the identity file was being replaced
+	aliasLag []interval
+	firstLag int64
+}
+
+func newConditions(h *history.History) *conditions {
+	c := &conditions{detailed: h.Header.Detail > 0, firstLag: never}
+	c.unmarked = !c.detailed && h.Header.About != ""
+	c.anyClient = c.unmarked && strings.HasPrefix(h.Header.About, "recorded at")
+	for _, m := range h.Marks {
+		if m.Text == history.Quiet {
+			m.Since = cmp.Or(m.Since, m.At)
+			c.quiets = append(c.quiets, m)
+		}
+	}
+	for _, m := range h.Spans() {
+		c.add(m)
+	}
+	if c.unmarked {
+		for _, m := range inferredMarks(h.Entries) {
+			c.add(m)
+		}
+		c.add(history.Mark{Kind: history.KindLag, At: always, Until: never, Aliases: true})
+	}
+	byTime := func(a, b history.Mark) int { return cmp.Compare(a.At, b.At) }
+	slices.SortFunc(c.quiets, byTime)
+	slices.SortFunc(c.clocks, byTime)
+	c.resets = merged(c.resets)
+	c.advances = merged(c.advances)
+	c.faults = merged(c.faults)
+	c.identity = merged(c.identity)
+	c.aliasLag = merged(c.aliasLag)
+	return c
+}
+
+func (c *conditions) add(m history.Mark) {
+	span := intervalOf(m)
+	switch m.Kind {
+	case history.KindBypass:
+		c.bypasses = append(c.bypasses, m)
+		return
+	case history.KindClock:
+		c.clocks = append(c.clocks, m)
+		c.advances = append(c.advances, span)
+	case history.KindReset:
+		c.resets = append(c.resets, span)
+	case history.KindRestore, history.KindRecover:
+		c.restores = append(c.restores, m)
+	case history.KindFence, history.KindForcePromote:
+		c.takeovers = append(c.takeovers, m)
+	case "identity":
+		c.identity = append(c.identity, span)
+	case history.KindLag:
+		c.firstLag = min(c.firstLag, m.At)
+		if m.Aliases {
+			c.aliasLag = append(c.aliasLag, span)
+		}
+	}
+	c.faults = append(c.faults, span)
+}
+
+// inferredMarks finds the resets and recoveries in a recording that has no marks for them. A node's
+// session tokens start again after a reset, and name another log after a recovery.
+func inferredMarks(entries []history.Entry) []history.Mark {
+	var marks []history.Mark
+	several := withSeveralNodes(entries)
+	previous := map[string]*history.Entry{} // by node
+	for i := range entries {
+		e := &entries[i]
+		log, seq, ok := history.ParseSessionToken(e.Session)
+		if !ok {
+			continue
+		}
+		last := previous[e.Node]
+		previous[e.Node] = e
+		if last == nil || last.End >= e.Start {
+			continue
+		}
+		between := history.Mark{At: last.End + 1, Until: max(last.End+1, e.Start-1), Place: e.Region}
+		lastLog, lastSeq, _ := history.ParseSessionToken(last.Session)
+		switch {
+		case e.Region != last.Region:
+		case log != lastLog:
+			between.Kind = history.KindRecover
+			marks = append(marks, between)
+		case seq < lastSeq && !several[e.Region]: // a follower also returns its leader's tokens
+			between.Kind = history.KindReset
+			marks = append(marks, between)
+		}
+	}
+	return marks
+}
+
+// reached returns the earliest time by which d of Region time may have passed since the history began.
+// It counts every advance of the clock, because a Region that was down applies one late.
+func (c *conditions) reached(d time.Duration) int64 {
+	if !c.detailed {
+		return always
+	}
+	at := int64(d)
+	for _, m := range c.clocks {
+		if m.At >= at {
+			break
+		}
+		d = max(0, d-m.By)
+		at = max(m.At, int64(d))
+	}
+	return at
+}
+
+// mayJump reports whether some Region's clock may have been advanced during v.
+func (c *conditions) mayJump(v interval) bool {
+	return !c.detailed || slices.ContainsFunc(c.clocks, func(m history.Mark) bool {
+		return m.At <= v.end && (m.Failed || m.Until >= v.start)
+	})
+}
+
+// untilQuiet returns the interval from the start of m until its effects have reached every Region.
+func (c *conditions) untilQuiet(m history.Mark) interval {
+	for _, quiet := range c.quiets {
+		if quiet.Since >= m.Until {
+			return interval{m.At, max(m.Until, quiet.At-1)}
+		}
+	}
+	return interval{m.At, never}
+}

@@ -1,0 +1,216 @@
+package clients
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// This file checks a key's current material. Only the server chooses its values, so they cannot be
+// matched with writes. They can be counted and ordered instead.
+
+// A sighting is a response that shows which key material is current.
+type sighting struct {
+	req       *request
+	material  string
+	atPrimary bool
+}
+
+// firstMaterial stands for the material of a key that has never been rotated.
+const firstMaterial = "of the key's creation"
+
+func (a *analysis) addSighting(f *family, r *request) {
+	if !r.ok() || (len(f.gaps) > 0 && r.End >= f.gaps[0].start) {
+		return
+	}
+	material := r.Answer.Material
+	switch r.Operation {
+	case "Decrypt", "ImportKeyMaterial", "DeleteImportedKeyMaterial": // these name any material
+		return
+	case "ListKeyRotations":
+		if a.detailed {
+			material = f.listedMaterial(r)
+		}
+	}
+	if material != "" {
+		r.judged = true
+		f.materials = append(f.materials, sighting{r, material, r.strong() && f.atPrimary(r)})
+	}
+}
+
+// listedMaterial returns the current material according to ListKeyRotations, or "".
+func (f *family) listedMaterial(r *request) string {
+	switch rotations := r.Answer.Rotations; {
+	case r.Answer.More:
+		return ""
+	case len(rotations) > 0:
+		return rotations[len(rotations)-1]
+	case r.Ask.Page:
+		return ""
+	case f.creation != nil && f.creation.Answer.Material != "":
+		return f.creation.Answer.Material
+	}
+	return firstMaterial
+}
+
+// A lifetime holds the earliest and the latest evidence that a material was current.
+type lifetime struct {
+	material string
+	first    *request            // the response that ended first
+	firstIn  map[string]*request // the same, by Region
+	lastIn   map[string]*request // the response with the latest floor, by Region; "" is the acting primary
+}
+
+// lifetimes returns the key's materials in the order in which they were first shown.
+func (f *family) lifetimes() []*lifetime {
+	var all []*lifetime
+	byMaterial := map[string]*lifetime{}
+	for _, s := range f.materials {
+		l := byMaterial[s.material]
+		if l == nil {
+			l = &lifetime{material: s.material, first: s.req, lastIn: map[string]*request{}}
+			l.firstIn = map[string]*request{"": s.req}
+			byMaterial[s.material] = l
+			all = append(all, l)
+		}
+		l.firstIn[s.req.Region] = cmp.Or(l.firstIn[s.req.Region], s.req)
+		places := []string{s.req.Region}
+		if s.atPrimary {
+			places = append(places, "")
+		}
+		for _, place := range places {
+			if last := l.lastIn[place]; last == nil || s.req.floor > last.floor {
+				l.lastIn[place] = s.req
+			}
+		}
+	}
+	return slices.DeleteFunc(all, func(l *lifetime) bool { return l.material == firstMaterial })
+}
+
+// precedes returns two responses that show that material l was current before other, or nil.
+func (l *lifetime) precedes(other *lifetime) []*request {
+	for _, place := range sortedKeys(other.lastIn) {
+		earlier, later := l.firstIn[place], other.lastIn[place]
+		if earlier != nil && (earlier.End < later.floor || earlier.Operation == "CreateKey") {
+			return []*request{earlier, later}
+		}
+	}
+	return nil
+}
+
+func (a *analysis) checkMaterial(f *family) {
+	checker := linearizable
+	if f.multi {
+		checker = replicated
+	}
+	all := f.lifetimes()
+	for i, l := range all {
+		for _, earlier := range all[:i] {
+			forward, backward := earlier.precedes(l), l.precedes(earlier)
+			if forward != nil && backward != nil {
+				text := fmt.Sprintf("a rotation cannot be undone, but key %s went from %.12s to %.12s and back",
+					f.id, earlier.material, l.material)
+				a.report(checker, text, slices.Concat(forward, backward)...)
+			}
+		}
+		if !a.mayHaveRotated(f, i, l.first) {
+			text := fmt.Sprintf("key material changes only by rotation, but none explains material %.12s of key %s",
+				l.material, f.id)
+			a.report(checker, text, all[i-1].first, l.first)
+		}
+	}
+	for _, r := range f.requests {
+		if !a.explainsListedRotations(f, r) {
+			a.report(checker, "key "+f.id+" shows a rotation that no request or schedule explains", f.creation, r)
+		}
+	}
+	a.checkRotationsEnd(f, checker)
+}
+
+// mayHaveRotated reports whether n rotations may have ended by the end of r.
+func (a *analysis) mayHaveRotated(f *family, n int, r *request) bool {
+	const shortestDays = 90
+	for _, rotation := range f.writes["RotateKeyOnDemand"] {
+		if rotation.Start <= r.End {
+			n--
+		}
+	}
+	days := 0
+	for _, enable := range f.writes["EnableKeyRotation"] {
+		if enable.Start <= r.End {
+			period := cmp.Or(enable.Ask.Days, 365)
+			days = min(cmp.Or(days, period), period)
+		}
+	}
+	if f.creation == nil {
+		if f.multi || slices.ContainsFunc(f.materials, func(s sighting) bool { return !s.req.strong() }) {
+			return true // a lagging read can show any earlier material
+		}
+		n -= 2 // one rotation may be in progress, and another one due
+		days = shortestDays
+	}
+	const longestDays = 100_000 // more would overflow a Duration
+	return n <= 0 || (days > 0 && a.reached(time.Duration(min(n*days, longestDays))*day) <= r.End)
+}
+
+// explainsListedRotations reports whether the rotations that r lists, or shows to be in progress, may
+// have been started.
+func (a *analysis) explainsListedRotations(f *family, r *request) bool {
+	if !f.complete || len(f.gaps) > 0 {
+		return true
+	}
+	if status := r.Answer.Rotation; status != nil && status.InProgress {
+		return firstStart(f.writes["RotateKeyOnDemand"]) <= r.End
+	}
+	return len(r.Answer.Rotations) == 0 || a.mayHaveRotated(f, len(r.Answer.Rotations), r)
+}
+
+// checkRotationsEnd checks that an acknowledged rotation replaces the material. That takes time, so it
+// is due only once the primary shows no rotation in progress, or after the mark "quiet".
+func (a *analysis) checkRotationsEnd(f *family, checker string) {
+	rotations := slices.DeleteFunc(slices.Clone(f.writes["RotateKeyOnDemand"]), func(r *request) bool {
+		return !r.ok() || f.mayAbandon(r)
+	})
+	if len(rotations) == 0 {
+		return
+	}
+	var idle []*request // the responses that show no rotation in progress, by end
+	for _, r := range f.requests {
+		if status := r.Answer.Rotation; status != nil && !status.InProgress && r.strong() && f.atPrimary(r) {
+			idle = append(idle, r)
+		}
+	}
+	first := map[string]*request{}
+	for _, s := range f.materials {
+		first[s.material] = cmp.Or(first[s.material], s.req)
+	}
+	for _, rotation := range rotations {
+		var status *request
+		if i := slices.IndexFunc(idle, func(r *request) bool { return r.Start > rotation.End }); i >= 0 {
+			status = idle[i]
+		}
+		for _, s := range f.materials {
+			isOld := s.material == firstMaterial || first[s.material].End < rotation.Start
+			if !isOld || !s.req.strong() {
+				continue
+			}
+			text := fmt.Sprintf("an acknowledged rotation of key %s is lost: %s shows the old material after ",
+				f.id, s.req.Operation)
+			quiet := f.quietBefore(s.req.Start)
+			if status != nil && status.End < s.req.Start && (s.atPrimary || status.End < quiet) {
+				a.report(checker, text+"the rotation has ended", first[s.material], rotation, status, s.req)
+			} else if quiet > rotation.End && rotation.End < a.firstLag && f.complete { // lag gives it a duration
+				a.report(converged, text+`the mark "quiet"`, first[s.material], rotation, s.req)
+			}
+		}
+	}
+}
+
+// mayAbandon reports whether the rotation that r began can end without new material. That happens if
+// pending imported material is deleted, or a new replica lacks it.
+func (f *family) mayAbandon(r *request) bool {
+	mayFollow := func(w *request) bool { return !w.ok() || w.End >= r.Start }
+	addsReplica := slices.ContainsFunc(f.writes["ReplicateKey"], mayFollow)
+	return f.mayImport && (!f.complete || addsReplica || len(f.writes["DeleteImportedKeyMaterial"]) > 0)
+}

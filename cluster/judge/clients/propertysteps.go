@@ -1,0 +1,191 @@
+package clients
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// This file derives the steps of a key's policy, tags and grants.
+
+func (a *analysis) addPropertySteps(r *request) {
+	switch r.Operation {
+	case "CreateGrant", "RevokeGrant", "RetireGrant", "ListGrants", "ListRetirableGrants":
+		a.addGrantSteps(r)
+		return
+	}
+	m := r.key
+	if m == nil || !a.detailed || (!r.ok() && !r.mayWrite()) {
+		return
+	}
+	s := stepOf(r)
+	switch r.Operation {
+	case "PutKeyPolicy":
+		a.policy(m).add(s.writing(policyValue(r.Ask.Policy)))
+	case "GetKeyPolicy":
+		if r.Ask.PolicyName == "" && policyValue(r.Answer.Policy) != anyValue {
+			a.policy(m).add(s.reading(is(r.Answer.Policy)))
+		}
+	case "ListResourceTags":
+		names := sortedKeys(r.Answer.Tags)
+		for _, name := range names {
+			a.tag(m, name).add(s.reading(is(r.Answer.Tags[name])))
+		}
+		a.tagsOf(m).addList(r, names)
+	default:
+		a.addTagChange(r)
+	}
+}
+
+func (a *analysis) addTagChange(r *request) {
+	change, m := r.Ask.Tags, r.key
+	if change == nil {
+		return
+	}
+	for _, name := range sortedKeys(change.Set) {
+		switch r.Operation {
+		case "TagResource":
+			a.tag(m, name).add(stepOf(r).writing(change.Set[name]))
+		case "CreateKey": // the key's birth writes the tag
+			a.tag(m, name)
+		case "ReplicateKey":
+			if replica := m.family.members[r.Ask.ToRegion]; replica != nil {
+				a.tag(replica, name)
+			}
+		}
+	}
+	if r.Operation != "UntagResource" {
+		return
+	}
+	for _, name := range change.Remove {
+		a.tag(m, name).add(stepOf(r).writing(unset))
+	}
+}
+
+func policyValue(recorded string) string {
+	if recorded == "" || recorded == history.UnknownPolicy {
+		return anyValue
+	}
+	return recorded
+}
+
+func (a *analysis) policy(m *member) *object {
+	if m.policy == nil {
+		m.policy = a.newObject(object{
+			name:     "the policy of " + m.String(),
+			property: "the policy",
+			initial:  m.initialValue(),
+			gaps:     m.gaps,
+		})
+	}
+	return m.policy
+}
+
+// addFirstPolicies adds the policy that each creation of the key gives it.
+func (m *member) addFirstPolicies() {
+	if m.policy == nil {
+		return
+	}
+	for _, birth := range m.births {
+		first := cmp.Or(birth.req.Ask.Policy, history.DefaultPolicy(m.family.owner))
+		m.policy.add(birth.ofRegister(policyValue(first)))
+	}
+}
+
+func (a *analysis) ownCollection(kind string, m *member) *collection {
+	c := a.collection(collectionID{kind: kind, region: m.region, account: m.family.owner, key: m.family.id})
+	c.owner = m
+	return c
+}
+
+func (a *analysis) tagsOf(m *member) *collection   { return a.ownCollection("tags", m) }
+func (a *analysis) grantsOf(m *member) *collection { return a.ownCollection("grants", m) }
+
+func (a *analysis) tag(m *member, name string) *object {
+	tags := a.tagsOf(m)
+	if tags.items[name] == nil {
+		tags.include(name, a.newObject(object{
+			name:     "tag " + name + " of " + m.String(),
+			property: "the value",
+			initial:  m.initialValue(),
+			gaps:     m.gaps,
+		}))
+	}
+	return tags.items[name]
+}
+
+// grant returns the object of a grant, a register that holds "" while the grant exists.
+func (a *analysis) grant(m *member, id string) *object {
+	grants := a.grantsOf(m)
+	if o := grants.items[id]; o != nil {
+		return o
+	}
+	o := a.newObject(object{
+		name:    "grant " + id + " of " + m.String(),
+		initial: m.initialValue(),
+		gaps:    m.gaps,
+		vanishes: func(string) int64 {
+			if retired, ok := a.retiredUnknown[m.region]; ok {
+				return min(retired, m.deletable)
+			}
+			return m.deletable
+		},
+	})
+	grants.include(id, o)
+	// A CreateGrant without a response may have created this grant, unless another one returned it.
+	// The ID of a named grant is the same each time.
+	for _, r := range m.unansweredGrants {
+		if a.grantKeys[id] == nil || r.Ask.GrantName != "" || !a.detailed {
+			o.add(stepOf(r).writing(""))
+		}
+	}
+	return o
+}
+
+func (a *analysis) addGrantSteps(r *request) {
+	m, s := r.key, stepOf(r)
+	id := r.Ask.Grant
+	if created := a.grantTokens[r.Ask.Token]; created != nil {
+		id = created.Answer.Grant
+	}
+	removes := r.Operation == "RevokeGrant" || r.Operation == "RetireGrant"
+	switch {
+	case r.Operation == "ListRetirableGrants":
+		for _, listed := range r.Answer.Grants {
+			if key := a.grantKeys[listed]; key != nil && key.region == r.Region {
+				a.grant(key, listed).add(s.reading(is("")))
+			}
+		}
+	case removes && r.mayWrite() && (m == nil || id == ""):
+		r.skip("the grant token is not from this recording")
+		if first, ok := a.retiredUnknown[r.Region]; !ok || r.Start < first {
+			a.retiredUnknown[r.Region] = r.Start
+		}
+	case m == nil:
+	case removes && r.mayWrite():
+		a.grant(m, id).add(s.reading(is("")).writing(unset))
+	case r.Operation == "RevokeGrant" && r.Code == kmsapi.NotFoundException && a.namesAreExact(m):
+		a.grant(m, id).add(s.reading(is(unset)))
+	case !r.ok():
+	case r.Operation == "CreateGrant" && r.Answer.Grant != "":
+		a.grant(m, r.Answer.Grant).add(s.writing(""))
+	case r.Operation == "ListGrants":
+		a.addGrantList(r)
+	}
+}
+
+func (a *analysis) addGrantList(r *request) {
+	m, s := r.key, stepOf(r)
+	for _, id := range r.Answer.Grants {
+		a.grant(m, id).add(s.reading(is("")))
+	}
+	switch {
+	case r.Ask.Filtered || a.anyClient: // earlier releases did not record the filter
+	case r.Ask.Grant == "":
+		a.grantsOf(m).addList(r, r.Answer.Grants)
+	case !r.Ask.Page && !slices.Contains(r.Answer.Grants, r.Ask.Grant):
+		a.grant(m, r.Ask.Grant).add(s.reading(is(unset)))
+	}
+}

@@ -1,0 +1,250 @@
+package clients
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// A request is an entry of the history with what the checkers have derived from it.
+type request struct {
+	*history.Entry
+	mutating bool
+	level    string // the consistency level in force
+	// floor is the earliest time whose state the response may show. It is Start for a linearizable
+	// request.
+	floor int64
+
+	key *member // the key that the request is about, if that is known
+
+	// Each checker that uses the response sets judged. Otherwise reason says why none could.
+	judged  bool
+	reason  string
+	counted uint8 // a bit for each checker that has counted the request
+
+	synthetic bool // a copy that is not in the history
+}
+
+func (r *request) interval() interval { return interval{r.Start, r.End} }
+func (r *request) strong() bool       { return r.floor == r.Start }
+func (r *request) ok() bool           { return r.Outcome == history.OK }
+func (r *request) account() string    { return cmp.Or(r.Account, history.DefaultAccount) }
+
+// mayWrite reports whether r is a write that may have taken effect.
+func (r *request) mayWrite() bool { return r.mutating && r.Outcome != history.Fault && !r.Ask.DryRun }
+
+// skip notes why the response tells the checkers nothing. The first reason counts.
+func (r *request) skip(reason string) { r.reason = cmp.Or(r.reason, reason) }
+
+// uncertain returns a copy of write r that may take effect at any time after its start, or never.
+func (r *request) uncertain() *request {
+	e := *r.Entry
+	e.Outcome = history.Unknown
+	e.Code = ""
+	e.Answer = history.Response{}
+	return &request{Entry: &e, mutating: true, level: r.level, floor: r.floor, synthetic: true}
+}
+
+// requestsOf returns the history's requests in order of completion, including injected stale reads.
+func requestsOf(h *history.History, c *conditions) []*request {
+	assumed := ""
+	if c.unmarked && showsLaggingNode(h.Entries) {
+		assumed = "eventual"
+	}
+	requests := make([]*request, 0, len(h.Entries))
+	for i := range h.Entries {
+		requests = append(requests, newRequest(&h.Entries[i], assumed))
+	}
+	for i := range h.Injected {
+		if e := &h.Injected[i]; e.Injected == history.StaleRead {
+			requests = append(requests, newRequest(e, assumed))
+		}
+	}
+	slices.SortStableFunc(requests, func(a, b *request) int { return cmp.Compare(a.End, b.End) })
+	return requests
+}
+
+func newRequest(e *history.Entry, assumedLevel string) *request {
+	r := &request{Entry: e, level: cmp.Or(e.Level, e.DefaultLevel, assumedLevel, "default"), floor: e.Start}
+	op, known := kmsapi.Lookup(e.Operation)
+	r.mutating = known && op.Mutating()
+	name, parameter, _ := strings.Cut(r.level, "=")
+	switch {
+	case e.Injected == history.StaleRead:
+		r.level = history.StaleRead
+		r.floor = always
+	case r.mutating, name == "default", name == "strong":
+	case name == "flapping" && known && op.Kind == kmsapi.DataPlane:
+	case name == "bounded":
+		r.floor = always
+		if ms, err := strconv.ParseUint(parameter, 10, 31); err == nil {
+			r.floor = e.Start - max(1, int64(ms)*int64(time.Millisecond))
+		}
+	default:
+		r.floor = always
+	}
+	return r
+}
+
+// showsLaggingNode reports whether a request that named no level was served from an older state than
+// another node had already shown. In a recording that does not state the cluster's level, that level
+// may then be eventual.
+func showsLaggingNode(entries []history.Entry) bool {
+	several := withSeveralNodes(entries)
+	newest := map[string][]position{} // by log, with increasing end and seq
+	for i := range entries {
+		e := &entries[i]
+		log, seq, ok := history.ParseSessionToken(e.Session)
+		if !ok {
+			continue
+		}
+		seen := newest[log]
+		n := countWhile(seen, func(p position) bool { return p.end < e.Start })
+		if n > 0 && e.Level == "" && seq < seen[n-1].seq && several[e.Region] {
+			return true
+		}
+		if len(seen) == 0 || seq > seen[len(seen)-1].seq {
+			newest[log] = append(seen, position{e.End, seq})
+		}
+	}
+	return false
+}
+
+// withSeveralNodes returns the Regions in which more than one node has responded.
+func withSeveralNodes(entries []history.Entry) map[string]bool {
+	first := map[string]string{}
+	several := map[string]bool{}
+	for i := range entries {
+		if e := &entries[i]; e.Node != "" {
+			first[e.Region] = cmp.Or(first[e.Region], e.Node)
+			several[e.Region] = several[e.Region] || first[e.Region] != e.Node
+		}
+	}
+	return several
+}
+
+// splitAtResets returns the requests between one reset and the next. No state survives a reset, so
+// each part is a history of its own. A write that overlaps a reset may belong to either part.
+func splitAtResets(requests []*request, resets []interval) [][]*request {
+	parts := make([][]*request, len(resets)+1)
+	for _, r := range requests {
+		first := countWhile(resets, func(v interval) bool { return v.end < r.Start })
+		last := countWhile(resets, func(v interval) bool { return v.start <= r.End })
+		if first == last {
+			parts[first] = append(parts[first], r)
+			continue
+		}
+		r.skip("the request overlaps a reset")
+		for i := first; i <= last && r.mayWrite(); i++ {
+			parts[i] = append(parts[i], r.uncertain())
+		}
+	}
+	return parts
+}
+
+// retryWindow is how long a Region remembers the response to a write, in Region time.
+const retryWindow = 15 * time.Minute
+
+// mergeRetries returns requests with each retried write as one request. Where the guarantee of safe
+// retries does not hold, it adds an uncertain copy instead.
+func (a *analysis) mergeRetries(requests []*request) []*request {
+	attempts := map[string][]*request{}
+	for _, r := range requests {
+		if r.Invocation != "" {
+			attempts[r.Invocation] = append(attempts[r.Invocation], r)
+		}
+	}
+	replaced := map[*request]*request{}
+	for _, r := range requests {
+		if group := attempts[r.Invocation]; len(group) > 1 && group[0] == r {
+			a.mergeAttempts(group, replaced)
+		}
+	}
+	var result []*request
+	for _, r := range requests {
+		if substitute, ok := replaced[r]; ok {
+			r = substitute
+		}
+		if r == nil {
+			continue
+		}
+		result = append(result, r)
+		if r.mutating && r.Outcome != history.Unknown && a.mayRepeat(r) {
+			result = append(result, r.uncertain())
+		}
+	}
+	return result
+}
+
+// mayRepeat reports whether an advance of the clock may have made the Region forget write r between
+// two attempts that the history does not show. Only a slow request leaves an attempt behind, for
+// example in a paused node.
+func (a *analysis) mayRepeat(r *request) bool {
+	attempts := r.interval()
+	if time.Duration(r.End-r.Start) > time.Second {
+		attempts.end = max(r.End, r.End+int64(time.Minute))
+	}
+	return anyOverlaps(a.advances, attempts)
+}
+
+// mergeAttempts notes in replaced what becomes of the attempts of one write; nil removes an attempt.
+func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*request) {
+	first := slices.IndexFunc(group, (*request).ok)
+	lost := slices.ContainsFunc(group, func(r *request) bool { return r.Injected == "lost-response" })
+	if first < 0 || lost { // that fault rule turns deduplication off
+		return
+	}
+	applied := group[first]
+	backdated := *applied.Entry
+	for _, r := range group {
+		if r.Outcome != history.Fault {
+			backdated.Start = min(backdated.Start, r.Start)
+		}
+	}
+	applied.Entry = &backdated
+	applied.floor = backdated.Start
+	for _, r := range group {
+		if r == applied || r.Outcome == history.Fault {
+			continue
+		}
+		span := interval{backdated.Start, r.End}
+		if !r.ok() {
+			span.end = never
+		}
+		late := time.Duration(r.End-backdated.Start) >= retryWindow
+		if late || a.mayJump(span) || len(a.restores) > 0 {
+			r.skip("the write was retried too late to be recognized")
+			replaced[r] = r.uncertain()
+			continue
+		}
+		replaced[r] = nil
+		r.judged = true
+		if r.ok() && (r.Answer.Key != applied.Answer.Key || r.Answer.Grant != applied.Answer.Grant) {
+			a.report(linearizable, "a retried write must be applied once, but two attempts of one "+
+				r.Operation+" returned different results", applied, r)
+		}
+	}
+}
+
+// scope returns the account in which the request's identifier is looked up. ok is false if no key or
+// alias of the request's Region can have that identifier.
+func (r *request) scope() (account string, ok bool) {
+	if r.Ask.Named == "" {
+		return r.account(), true
+	}
+	parts := strings.SplitN(r.Ask.Named, ":", 6)
+	if len(parts) < 6 {
+		return "", false
+	}
+	resource := parts[5]
+	wellFormed := parts[0] == "arn" && parts[1] == arn.PartitionOf(r.Region) && parts[2] == "kms" &&
+		arn.ValidAccount(parts[4]) && !strings.Contains(resource, ":") &&
+		(strings.HasPrefix(resource, "key/") || strings.HasPrefix(resource, "alias/"))
+	return parts[4], wellFormed && parts[3] == r.Region
+}

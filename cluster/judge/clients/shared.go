@@ -1,0 +1,285 @@
+package clients
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// This file derives the steps of the properties that the Regions of a multi-Region key share.
+//
+// Only the primary writes them, so each is one register for all Regions. What the acting primary shows
+// is linearizable. A replica shows a lagging view: some earlier value, never older than what it has
+// shown before, and the current one after the mark "quiet". A single-Region key is its own primary.
+
+func (a *analysis) addSharedSteps(f *family) {
+	if f.multi {
+		a.addPrimarySteps(f)
+		a.addMemberSteps(f)
+	}
+	for _, r := range f.requests {
+		if r.ok() || r.mayWrite() {
+			a.addRotationSteps(f, r)
+			a.addSighting(f, r)
+		}
+	}
+}
+
+func (a *analysis) sharedObject(f *family, name, property string) *object {
+	initial := anyValue
+	if f.creation != nil {
+		initial = unset
+	}
+	name += " of key " + f.id
+	if !f.multi {
+		name += " in " + f.region
+	}
+	return a.newObject(object{name: name, property: property, initial: initial, shared: f.multi, gaps: f.gaps})
+}
+
+// quietBefore returns the time of the last mark "quiet" before t that applies to the key.
+func (f *family) quietBefore(t int64) int64 {
+	n := countWhile(f.quiets, func(quiet history.Mark) bool { return quiet.At <= t })
+	if n == 0 {
+		return always
+	}
+	return f.quiets[n-1].At
+}
+
+// showsRole reports whether r itself shows that its Region acted as the primary. The roles that a
+// Region shows while it is Updating may be those of a handoff that is later aborted.
+func (f *family) showsRole(r *request) bool {
+	switch r.Operation {
+	case "CreateKey", "ReplicateKey", "RotateKeyOnDemand", "EnableKeyRotation", "DisableKeyRotation":
+		return r.ok()
+	}
+	return r.Answer.Primary == r.Region && !f.mayBeHandingOff(r)
+}
+
+// mayBeHandingOff reports whether r may show the roles of an unfinished handoff.
+func (f *family) mayBeHandingOff(r *request) bool {
+	return r.Answer.State == "Updating" || (f.mayImport && r.Answer.State == "PendingImport")
+}
+
+// atPrimary reports whether r was served by the acting primary.
+func (f *family) atPrimary(r *request) bool {
+	if !f.multi || f.showsRole(r) {
+		return true
+	}
+	region, ok := f.primary.onlyValue(r.interval())
+	return ok && region == r.Region
+}
+
+// readStep returns the step of a response that shows a shared property.
+func (f *family) readStep(r *request, atPrimary bool) step {
+	s := stepOf(r)
+	if !f.multi {
+		return s
+	}
+	s.view = r.strong()
+	if !atPrimary || !r.strong() {
+		s.lagging = true
+		s.floor = always
+		if r.strong() {
+			s.floor = min(f.quietBefore(r.Start), r.Start-1)
+		}
+	}
+	return s
+}
+
+func (a *analysis) addPrimarySteps(f *family) {
+	f.primary = a.sharedObject(f, "the primary", "the primary")
+	a.addHandoffs(f)
+	for _, r := range f.requests {
+		switch {
+		case !r.ok():
+		case r.Operation == "CreateKey":
+			f.primary.add(stepOf(r).writing(r.Region))
+		case f.showsRole(r):
+			f.primary.add(f.readStep(r, true).reading(is(r.Region)))
+		case r.Answer.Primary != "":
+			s := f.readStep(r, false)
+			s.view = s.view && !f.mayBeHandingOff(r)
+			f.primary.add(s.reading(is(r.Answer.Primary)))
+		}
+	}
+}
+
+// addHandoffs adds a write of the primary for each UpdatePrimaryRegion. It is optional unless the
+// handoff is known to have ended, and nothing can have aborted it.
+func (a *analysis) addHandoffs(f *family) {
+	ends := map[*member]witnessList{}
+	busyUntil := map[string]int64{} // by target; a request may join the handoff of an earlier one
+	requests := slices.Clone(f.writes["UpdatePrimaryRegion"])
+	slices.SortStableFunc(requests, byStart)
+	for i, r := range requests {
+		target := r.Ask.ToRegion
+		if target == r.Region || target == "" {
+			continue
+		}
+		if _, ok := ends[r.key]; !ok {
+			ends[r.key] = r.key.witnesses(func(s *step) bool { return s.need&updating == 0 })
+		}
+		s := stepOf(r).writing(target)
+		s.end = f.handoffEnd(r, ends[r.key])
+		previous, repeated := busyUntil[target]
+		busyUntil[target] = max(previous, s.end)
+		joins := (repeated && previous >= r.Start) || (i+1 < len(requests) && requests[i+1].Start <= r.End)
+		if joins || a.mayAbort(f, r, s.interval) {
+			s.end = r.End
+			s.optional = true
+		}
+		f.primary.add(s)
+		witness := ends[r.key].after(r.End)
+		isLast := witness != nil && (i+1 == len(requests) || requests[i+1].Start > witness.end+1)
+		if !s.optional && isLast && f.showsRole(witness.req) {
+			// The witness follows the end of the handoff, although their intervals overlap.
+			t := witness.end + 1
+			after := step{req: witness.req, interval: interval{t, t}, floor: t}
+			f.primary.add(after.reading(is(r.Region)))
+		}
+	}
+}
+
+// handoffEnd returns a time by which the handoff that r began has been completed or aborted.
+func (f *family) handoffEnd(r *request, notUpdating witnessList) int64 {
+	end := never
+	if !r.ok() {
+		return end
+	}
+	if witness := notUpdating.after(r.End); witness != nil {
+		end = witness.end
+	}
+	for _, quiet := range f.quiets {
+		if quiet.Since > r.End {
+			end = min(end, quiet.At-1)
+		}
+	}
+	return end
+}
+
+// mayAbort reports whether the handoff that r began can have been aborted during v.
+func (a *analysis) mayAbort(f *family, r *request, v interval) bool {
+	const handoffTimeout = 29 * time.Second
+	target := f.members[r.Ask.ToRegion]
+	if v.end == never || time.Duration(v.end-v.start) > handoffTimeout || a.mayJump(v) {
+		return true
+	}
+	mayBeDenied := a.mayBeUnanswered(r) || len(target.writesIn("PutKeyPolicy")) > 0 || anyOverlaps(a.identity, v)
+	return mayBeDenied || f.unseenHandoffs() || v.end >= f.takenOver || target.mayBe(disabled|pendingImport|doomed, v)
+}
+
+// addMemberSteps adds, for each Region, a register that holds "" while the key has a member there.
+func (a *analysis) addMemberSteps(f *family) {
+	regions := sortedKeys(f.members)
+	listed := map[string]*object{}
+	for _, region := range regions {
+		m := f.members[region]
+		listed[region] = a.sharedObject(f, "the member in "+region, "")
+		listed[region].vanishes = func(string) int64 { return min(m.deletable, m.refusable) }
+	}
+	for _, r := range f.requests {
+		added := ""
+		switch {
+		case r.Operation == "CreateKey":
+			added = r.Region
+		case r.Operation == "ReplicateKey" && r.mayWrite():
+			added = r.Ask.ToRegion
+		case a.isMissingAfterQuiet(f, r):
+			s := f.readStep(r, false)
+			s.view = false
+			listed[r.Region].add(s.reading(is(unset)))
+		}
+		if listed[added] != nil {
+			listed[added].add(stepOf(r).writing(""))
+		}
+		if !r.ok() || r.Answer.Primary == "" {
+			continue
+		}
+		s := f.readStep(r, f.showsRole(r))
+		for _, region := range regions {
+			switch {
+			case region == added:
+			case lists(r, region):
+				listed[region].add(s.reading(is("")))
+			default:
+				listed[region].add(s.reading(is(unset)))
+			}
+		}
+	}
+}
+
+// lists reports whether a response names region as the key's primary or as a replica.
+func lists(r *request, region string) bool {
+	return r.Answer.Primary == region || slices.Contains(r.Answer.Replicas, region)
+}
+
+// isMissingAfterQuiet reports whether r shows that its Region lacks the key although no replica can
+// be in flight.
+func (a *analysis) isMissingAfterQuiet(f *family, r *request) bool {
+	if r.Code != kmsapi.NotFoundException || !r.strong() || !a.isConclusiveNotFound(r, r.key) {
+		return false
+	}
+	quiet := f.quietBefore(r.Start)
+	isLater := func(w *request) bool { return w.End >= quiet }
+	return quiet != always && !slices.ContainsFunc(r.key.replications(), isLater)
+}
+
+// Values of the register for automatic rotation.
+const (
+	rotationOn  = "on"
+	rotationOff = "off"
+)
+
+func (a *analysis) addRotationSteps(f *family, r *request) {
+	status := r.Answer.Rotation
+	sets := r.Operation == "EnableKeyRotation" || r.Operation == "DisableKeyRotation"
+	if !a.detailed || (status == nil && !sets) {
+		return
+	}
+	if f.rotation == nil {
+		a.addRotationObjects(f)
+	}
+	s := stepOf(r)
+	switch {
+	case r.Operation == "DisableKeyRotation":
+		f.rotation.add(s.writing(rotationOff))
+	case r.Operation == "EnableKeyRotation" && r.Ask.Days == 0: // keeps the period, if there is one
+		f.rotation.add(s.writing(rotationOn))
+		f.period.add(s.writing(showDays(365)).optionalIf(true))
+	case r.Operation == "EnableKeyRotation":
+		f.rotation.add(s.writing(rotationOn))
+		f.period.add(s.writing(showDays(r.Ask.Days)))
+	case status.Enabled:
+		s = f.readStep(r, f.atPrimary(r))
+		f.rotation.add(s.reading(is(rotationOn)))
+		f.period.add(s.reading(is(showDays(status.Days))))
+	case showsRotation(r):
+		f.rotation.add(f.readStep(r, f.atPrimary(r)).reading(is(rotationOff)))
+	}
+}
+
+// showsRotation reports whether r shows the key's rotation setting. A key that is pending deletion
+// shows rotation as off, and so does an AWS managed key for its first day.
+func showsRotation(r *request) bool {
+	status, f := r.Answer.Rotation, r.key.family
+	if status == nil || status.Enabled {
+		return status != nil
+	}
+	mayBeManaged := !f.multi && f.creation == nil &&
+		len(f.writes["EnableKeyRotation"])+len(f.writes["DisableKeyRotation"]) == 0
+	return !mayBeManaged && !r.key.mayBe(pendingDeletion, interval{r.floor, r.End})
+}
+
+func (a *analysis) addRotationObjects(f *family) {
+	f.rotation = a.sharedObject(f, "the automatic rotation", "rotation")
+	f.period = a.sharedObject(f, "the rotation period", "the period")
+	if f.creation != nil {
+		f.rotation.initial = rotationOff
+	}
+}
+
+func showDays(days int) string { return strconv.Itoa(days) + " days" }

@@ -149,7 +149,7 @@ func faultSentences(f *faultlog.Fault) (beginning, end string) {
 		if strings.Contains(f.A, "/") {
 			return "Node " + f.Text, "Node " + f.A + " is running again"
 		}
-		return f.A + " is unavailable", f.A + " is available again"
+		return f.A + " is unavailable", f.A + " is no longer " + string(f.Kind) // it may still lack a quorum
 	case faultlog.Request:
 		return "Fault " + f.Text, "Fault rule " + f.ID + " has ended"
 	}

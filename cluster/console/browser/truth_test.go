@@ -59,9 +59,11 @@ func TestRegionThatIsDownKeepsItsKeys(t *testing.T) {
 
 	p = inspector{open(t, address+"/_meridian/#/overview", 1280, 900)}
 	p.waitText(`[data-cell="eu-west-1 there"]`, "single-Region")
-	cells := value[[]string](p.page, `[...document.querySelectorAll('.cell')].map((e) => e.dataset.cell + ': ' + e.textContent)`)
+	cells := value[[]string](p.page, `[...document.querySelectorAll('.cell')]
+		.map((e) => e.dataset.cell + ': ' + e.textContent)`)
 	want := []string{
-		"us-east-1 here: last known: single-Region", "eu-west-1 here: ", "us-east-1 there: ", "eu-west-1 there: single-Region",
+		"us-east-1 here: last known: single-Region", "eu-west-1 here: ",
+		"us-east-1 there: ", "eu-west-1 there: single-Region",
 	}
 	if !slices.Equal(cells, want) {
 		t.Errorf("the cells are %q, want %q", cells, want)

@@ -157,7 +157,8 @@ class Drawing {
     for (const region of this.regions) this.closeBand(region);
     const lifelines = [clientX, ...this.regions.map((r) => this.x(r))].map((x) => path({ class: 'lifeline', d: `M${x} ${this.top}V${this.y}` }));
     this.y += 10;
-    const legend = "Time runs down, counted from the request's arrival. Bands show the key's state. Arrows between Regions are NATS messages.";
+    const legend = "Time runs down, counted from the request's arrival. Bands show the key's state. "
+      + "Arrows between Regions are NATS messages.";
     for (const line of wrap(legend, Math.floor(this.width / 6.8))) this.line(line, 'soft', 18);
     this.y += 10;
     return [rect({ class: 'paper', width: this.width, height: this.y, rx: 12 }), ...lifelines, ...this.bands, ...this.shapes];

@@ -26,17 +26,19 @@ func (a api) history(since time.Time) []faultlog.Entry {
 func TestHistoryHasTheTimesOfEveryFault(t *testing.T) {
 	withServe(t, bubbletest.Options{}, func(t *testing.T, _ *bubbletest.Cluster, a api) {
 		const link = `"a": "us-east-1", "b": "eu-west-1"`
+		const pair = "eu-west-1,us-east-1"
+		const stopped = "stopped:eu-west-1/1 stopped:eu-west-1"
 		for _, c := range []struct{ begin, body, end, want string }{
-			{"POST /partitions", `{"regions": ["us-east-1", "eu-west-1"]}`, "POST /heal", "partition:eu-west-1,us-east-1"},
-			{"POST /faults", `{"kind": "drop", "probability": 1, "for": "3s", ` + link + `}`, "", "drop:eu-west-1,us-east-1"},
+			{"POST /partitions", `{"regions": ["us-east-1", "eu-west-1"]}`, "POST /heal", "partition:" + pair},
+			{"POST /faults", `{"kind": "drop", "probability": 1, "for": "3s", ` + link + `}`, "", "drop:" + pair},
 			{"POST /rules", `{"effect": "error"}`, "DELETE /rules/r1", "r1"},
 			{"POST /rules", `{"effect": "error", "for": "3s"}`, "", "r2"},
 			{"PUT /lag", `{"latency": "1s"}`, "DELETE /lag", "lag"},
 			{"PUT /throttle", `{"profile": "aws"}`, "DELETE /faults/throttle", "throttle"},
 			{"PUT /consistency", `{"window": "1s"}`, "DELETE /consistency", "consistency"},
 			{"POST /replication/pause", `{"region": "eu-west-1"}`, "POST /replication/resume", "sync-paused:eu-west-1"},
-			{"POST /nodes/kill", `{"nodes": ["eu-west-1/1"]}`, "POST /regions/eu-west-1/start", "stopped:eu-west-1/1 stopped:eu-west-1"},
-			{"POST /regions/eu-west-1/stop", `{}`, "POST /heal", "stopped:eu-west-1/1 stopped:eu-west-1"},
+			{"POST /nodes/kill", `{"nodes": ["eu-west-1/1"]}`, "POST /regions/eu-west-1/start", stopped},
+			{"POST /regions/eu-west-1/stop", `{}`, "POST /heal", stopped},
 		} {
 			send := func(route, body string) {
 				method, path, _ := strings.Cut(route, " ")

@@ -26,7 +26,7 @@ type Call struct {
 	Account      string    `json:"account"` // empty if the caller is unknown
 	Operation    string    `json:"operation"`
 	KeyID        string    `json:"keyId"`                // as sent, or else as in the response; may be empty
-	ImpliedKey   string    `json:"impliedKey,omitempty"` // without keyId: the key of a failed request's ciphertext, or the one created
+	ImpliedKey   string    `json:"impliedKey,omitempty"` // without keyId: of a failed request's ciphertext, or new
 	Status       int       `json:"status"`               // 0 if the client got no response
 	Error        string    `json:"error"`                // error code; empty on success
 	Injected     Effect    `json:"injected"`             // empty if no rule changed the outcome

@@ -51,10 +51,11 @@ function naturalCause({ status, error, region, keyId, impliedKey }, record, key)
     return paragraph(el('b', null, `No node of ${region} served the request.`),
       ' The Region was stopped or had no leader, or the client gave up. See its ', link('Raft nodes', 'nodes', { region }), '.');
   }
+  const name = record?.resources?.[0]?.ARN ?? (keyId || impliedKey);
   const aboutState = ['DisabledException', 'KMSInvalidStateException', 'NotFoundException'].includes(error);
   return [
     paragraph(el('b', null, error), record?.errorMessage ? `: ${record.errorMessage}` : null),
-    aboutState && key && (keyId || key.state) ? paragraph('At that time, ', keyLink(record?.resources?.[0]?.ARN ?? (keyId || impliedKey)),
+    aboutState && key && (keyId || key.state) ? paragraph('At that time, ', keyLink(name),
       key.state ? ` was ${key.state}` : ' did not exist', ` in ${region}.`) : null,
     !keyId && impliedKey && key && !key.state ? missingKey(impliedKey, region) : null,
     error === 'ThrottlingException' ? paragraph('The request exceeded a quota. No fault rule throttled it.') : null,

@@ -164,7 +164,7 @@ export async function loadSequence(id, call, record, effects, previous) {
   const own = commits.findLast((commit) => commit.some((e) => e.region === region && e.requestId === id && !e.from));
   const waited = own && start ? start - arrived : 0;
   if (waited >= waitMillis) {
-    const why = call?.injected === 'latency' ? [`delayed by fault rule ${call.rule}`] : [];
+    const why = call?.injected === 'latency' ? [`includes the delay of rule ${call.rule}`] : [];
     rows.push({ kind: 'commit', region, label: `Waited ${duration(waited)} before its commit`, events: why });
   }
   // The response follows the request's own commit, and every commit that was made before it was sent.

@@ -85,3 +85,21 @@ func (r *Ring) destroyedSpans() (spans []span) {
 	walk(r.tree, allLeaves)
 	return spans
 }
+
+// Merge gives the ring back each key-encryption key that it has destroyed and other still has. It
+// does nothing unless both are distinct copies of the same generation that no longer have a legacy
+// master key. It must not run concurrently with other.Merge.
+func (r *Ring) Merge(other *Ring) {
+	if r == other || r.Generation() != other.Generation() {
+		return
+	}
+	r.treeMu.Lock()
+	defer r.treeMu.Unlock()
+	other.treeMu.RLock()
+	defer other.treeMu.RUnlock()
+	if r.master.Len() > 0 || other.master.Len() > 0 {
+		return
+	}
+	r.tree = r.tree.union(other.tree)
+	r.changes.Add(1)
+}

@@ -162,3 +162,21 @@ func randomSeeds(rand io.Reader, err *error) func() *tree {
 		return &tree{seed: &seed}
 	}
 }
+
+// union returns a tree that has the keys of both t and other, which must derive from the same seeds.
+// It modifies t, and shares no memory with other.
+func (t *tree) union(other *tree) *tree {
+	switch {
+	case other == nil, t != nil && t.seed != nil:
+		return t
+	case other.seed != nil:
+		t.erase()
+		return &tree{seed: new(*other.seed)}
+	case t == nil:
+		t = new(tree)
+	}
+	for i := range t.children {
+		t.children[i] = t.children[i].union(other.children[i])
+	}
+	return t
+}

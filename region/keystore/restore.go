@@ -116,7 +116,7 @@ func (s *Store) loadSnapshot(in *streamReader) (*generation, error) {
 	if err != nil {
 		return nil, errors.Join(err, remove())
 	}
-	if err := fill(g.db, in); err != nil {
+	if err := fill(g.db, in, pebble.Sync); err != nil {
 		return nil, errors.Join(err, g.db.Close(), remove())
 	}
 	return g, nil
@@ -125,7 +125,8 @@ func (s *Store) loadSnapshot(in *streamReader) (*generation, error) {
 // maxBatch is the size in bytes above which a bulk-load batch is committed.
 const maxBatch = 1 << 20
 
-func fill(db *pebble.DB, in *streamReader) error {
+// fill loads a snapshot's rows into db. last applies to the final batch.
+func fill(db *pebble.DB, in *streamReader, last *pebble.WriteOptions) error {
 	b := db.NewBatch()
 	defer func() { _ = b.Close() }()
 	err := newAudit(in.header.Meta).read(in, func(key, value []byte) error {
@@ -143,7 +144,7 @@ func fill(db *pebble.DB, in *streamReader) error {
 	if err := b.Set(metaKey(), in.header.Meta.encode(), nil); err != nil {
 		return err
 	}
-	if err := b.Commit(pebble.Sync); err != nil {
+	if err := b.Commit(last); err != nil {
 		return err
 	}
 	return db.Flush()

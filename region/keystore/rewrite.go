@@ -32,6 +32,9 @@ type RewriteOptions struct {
 	Opens func(leaf uint64) bool
 	// Look, if set, is called with the rebuilt state before the new snapshot is written.
 	Look func(rows.Reader)
+	// Check, if set, is called often, from several goroutines, and before each write to the disk.
+	// Its first error ends the rewrite.
+	Check func() error
 }
 
 // Rewritten is the result of [Rewrite].
@@ -89,8 +92,15 @@ func Rewrite(in io.Reader, scratch string, o RewriteOptions, out io.Writer) (don
 		return Rewritten{}, fmt.Errorf("rewrite state: %w", err)
 	}
 	defer os.RemoveAll(scratch) // best-effort cleanup
-	w := rewriter{origin: o, head: newQueueHead(o.Domain)}
-	if err := w.run(in, scratch, out); err != nil {
+	files := &scratchFS{FS: vfs.NewMem(), disk: vfs.Default, check: o.Check}
+	if o.Check == nil {
+		files.check = func() error { return nil }
+	}
+	w := rewriter{origin: o, files: files, head: newQueueHead(o.Domain)}
+	if err := w.run(checkedReader{in, files}, scratch, checkedWriter{out, files}); err != nil {
+		if first := files.failed.Load(); first != nil { // err may describe it as a damaged stream
+			err = *first
+		}
 		return Rewritten{}, fmt.Errorf("rewrite state: %w", err)
 	}
 	return w.Rewritten, nil
@@ -100,6 +110,7 @@ func Rewrite(in io.Reader, scratch string, o RewriteOptions, out io.Writer) (don
 type rewriter struct {
 	Rewritten
 	origin RewriteOptions
+	files  *scratchFS
 	old    *pebble.DB
 	new    *pebble.DB
 	head   *queueHead // cached queue head of the new database
@@ -114,12 +125,13 @@ func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) 
 		return err
 	}
 	for name, db := range map[string]**pebble.DB{"old": &w.old, "new": &w.new} {
-		if *db, err = openScratch(vfs.Default.PathJoin(scratch, name)); err != nil {
+		*db, err = w.files.openDB(vfs.Default.PathJoin(scratch, name))
+		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, (*db).Close()) }()
 	}
-	if err := fill(w.old, stream); err != nil {
+	if err := fill(w.old, stream, pebble.NoSync); err != nil {
 		return fmt.Errorf("in the frame at byte %d: %w", stream.at, err)
 	}
 	w.From = stream.header.Meta
@@ -138,12 +150,6 @@ func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) 
 		o.Look(reader{w.new, panicOnRead})
 	}
 	return w.stream(out)
-}
-
-func openScratch(dir string) (*pebble.DB, error) {
-	return pebble.Open(dir, &pebble.Options{
-		MemTableSize: 16 << 20, Logger: quietLogger{}, FormatMajorVersion: pebble.FormatTableFormatV6,
-	})
 }
 
 // initMeta sets the output's identity and the start of its hash chain.
@@ -172,6 +178,9 @@ func (w *rewriter) copyRows() error {
 			return err
 		}
 		if b.Len() > maxBatch {
+			if err := w.files.err(); err != nil {
+				return err
+			}
 			if err := b.Commit(pebble.NoSync); err != nil {
 				return err
 			}
@@ -190,6 +199,9 @@ func (w *rewriter) replay() error {
 	for e, err := range (reader{w.old, panicOnRead}).history(w.From, o.Past, 1) {
 		if err != nil {
 			return fmt.Errorf("replaying to the restore point requires the complete event log: %w", err)
+		}
+		if err := w.files.err(); err != nil {
+			return err
 		}
 		record, err := o.Domain.Decode(e.Record)
 		if err != nil {

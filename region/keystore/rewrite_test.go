@@ -2,9 +2,12 @@ package keystore
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -144,6 +147,26 @@ func TestInspectDetectsCorruption(t *testing.T) {
 		}
 		if _, err := Inspect(bytes.NewReader(snap[:i]), nil); err == nil {
 			t.Errorf("cut after %d bytes unnoticed", i)
+		}
+	}
+}
+
+// TestRewriteEndsAfterAnyFailedWrite fails each check in turn, which includes every write of a table.
+func TestRewriteEndsAfterAnyFailedWrite(t *testing.T) {
+	snap := stream(t, filled(t, vfs.NewMem(), 11, 10))
+	for failAt := int64(1); ; failAt++ {
+		var calls atomic.Int64
+		_, _, err := rewrite(t, snap, RewriteOptions{Check: func() error {
+			if calls.Add(1) >= failAt {
+				return syscall.ENOSPC
+			}
+			return nil
+		}})
+		if calls.Load() < failAt && failAt > 10 && err == nil {
+			return
+		}
+		if !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("after check %d failed, the error is %v", failAt, err)
 		}
 	}
 }

@@ -69,15 +69,20 @@ type PrunedFile struct {
 	Path      string `json:"path"`
 	ClusterID string `json:"clusterId"` // of the cluster that wrote the file
 	Region    string `json:"region"`
-	// Keys are the IDs of the keys with material that the file stops recovering. A deletion lists only
-	// material that the running Region lacks. Material of an unknown key appears as "material:HEX".
+	// Keys are the IDs of the keys with material that the file stops recovering. A deletion leaves out
+	// material that both the running Region and its own backup have. Material of an unknown key appears
+	// as "material:HEX".
 	Keys []string `json:"keys"`
+	// Incomplete means that the key ring may also decrypt keys that were created after it was saved, in
+	// backups that this cluster does not know. Keys cannot list those.
+	Incomplete bool `json:"incomplete,omitempty"`
 }
 
 // PruneBackups expires and crypto-shreds the inherited backups and key ring copies, which the cluster
 // never changes by itself: chiefly those of the clusters that it was restored from. With all, it
 // deletes them whatever their age. It first passes the list of changes to confirm, and makes them
-// only if that returns true.
+// only if that returns true. It deletes nothing unless each affected Region has a backup and a saved key
+// ring of its own that pass a trial restore.
 func (c *Cluster) PruneBackups(ctx context.Context, all bool, confirm func([]PrunedFile) (bool, error)) error {
 	var plans []*backup.PrunePlan
 	files := []PrunedFile{}
@@ -104,6 +109,28 @@ func (c *Cluster) PruneBackups(ctx context.Context, all bool, confirm func([]Pru
 		}
 	}
 	return nil
+}
+
+// AdoptedFiles counts the files that [Cluster.AdoptBackups] has taken over.
+type AdoptedFiles struct {
+	Backups  int `json:"backups"`
+	KeyRings int `json:"keyRings"`
+}
+
+// AdoptBackups makes the cluster the owner of the backups and key ring copies that it inherited because
+// its data directory was copied, or its schedule's locations changed. It then expires and shreds them
+// like its own. Without force, it fails if the original data directory still exists.
+func (c *Cluster) AdoptBackups(force bool) (AdoptedFiles, error) {
+	backups, rings, err := backup.Catalog{Dir: c.Dir}.Adopt(force)
+	return AdoptedFiles{Backups: backups, KeyRings: rings}, asUsage(err)
+}
+
+// claimBackups records that this data directory owns the backups that it writes; see [backup.Claim].
+func (c *Cluster) claimBackups() error {
+	if c.snapshot().Ephemeral {
+		return nil // nobody copies its directory, and the first backup claims it
+	}
+	return backup.Claim(c.Dir, c.Note)
 }
 
 // InspectBackup reads a backup to its end. The error for a damaged file gives the position.

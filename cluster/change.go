@@ -14,6 +14,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/datadir"
 	"github.com/meridian-kms/meridian/cluster/internal/membership"
+	"github.com/meridian-kms/meridian/cluster/internal/settings"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -33,12 +34,12 @@ func (c *Cluster) applyOptions(o Options) error {
 	}
 	c.NoteUpgrade(context.Background())
 	if !o.Exclusive {
-		return c.writeOptions(o, c.anyRunning)
+		return c.storeOptions(o, c.anyRunning)
 	}
 	if err := c.claimExclusive(); err != nil {
 		return err
 	}
-	if err := c.writeOptions(o, func() bool { return false }); err != nil {
+	if err := c.storeOptions(o, func() bool { return false }); err != nil {
 		return errors.Join(err, process.Supervisor(c.Dir).Release())
 	}
 	return nil
@@ -125,14 +126,38 @@ func (c *Cluster) checkOptions(o Options) error {
 	return datadir.CheckUnlocked(c.Dir)
 }
 
-// writeOptions stores options that checkOptions has accepted. running reports whether another
-// command has started the cluster since.
+// storeOptions stores options that checkOptions has accepted, and undoes that if it fails. running
+// reports whether another command has started the cluster since.
+func (c *Cluster) storeOptions(o Options, running func() bool) error {
+	if err := c.claimBackups(); err != nil { // under the former schedule, if nothing has recorded that
+		return err
+	}
+	files, err := readFlagFiles(c.Dir)
+	if err != nil {
+		return err
+	}
+	u := &undo{before: c.snapshot(), files: files, running: running()}
+	err = c.writeOptions(o, running)
+	u.after = c.snapshot()
+	if err != nil {
+		if now, readErr := readFlagFiles(c.Dir); readErr == nil && u.hasEffect(now) {
+			err = errors.Join(err, c.revert(context.Background(), u, now))
+		}
+		return err
+	}
+	c.undo = u
+	return nil
+}
+
 func (c *Cluster) writeOptions(o Options, running func() bool) error {
 	before := c.snapshot()
 	if err := c.changeRootKey(o.RootKey, running); err != nil { // first, because a wrong secret shows only here
 		return err
 	}
 	if err := c.change(running, c.changes(o, running())...); err != nil {
+		return err
+	}
+	if err := c.claimBackups(); err != nil {
 		return err
 	}
 	if port := c.snapshot().Port; port != before.Port {
@@ -185,9 +210,10 @@ func (c *Cluster) changes(o Options, running bool) []change {
 		}},
 		{"--log-format or --log-level", o.Logging.apply},
 		{"--allow-stale-reads or --eventual-consistency", func(f *layout.Cluster) error {
-			// These do not carry over from an earlier start, because they weaken DisableKey and
-			// RevokeGrant.
-			if !running || o.StaleReads != (layout.StaleReads{}) {
+			if !running {
+				settings.Restart(f)
+			}
+			if o.StaleReads != (layout.StaleReads{}) {
 				f.StaleReads = o.StaleReads
 			}
 			return nil

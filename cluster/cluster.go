@@ -29,6 +29,8 @@ type Cluster struct {
 
 	fileMu sync.RWMutex // held only to load or store the File pointer
 
+	undo *undo // set by Prepare
+
 	// beforeStep, if set, is called before each file change of a backup or recovery. Tests return an
 	// error to simulate a crash.
 	beforeStep func(name string) error

@@ -446,7 +446,8 @@ func TestEmptyDirectoryIsFilledInPlace(t *testing.T) {
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}
-	if want := []string{"authority.key", "authority.pem", "cluster.json", west, east}; !slices.Equal(names, want) {
+	want := []string{"authority.key", "authority.pem", "cluster.json", west, "owner.json", "owner.mark", east}
+	if !slices.Equal(names, want) {
 		t.Errorf("the folder holds %v, want %v", names, want)
 	}
 }

@@ -179,7 +179,8 @@ func (c *Cluster) create(o Options) (err error) {
 		return err
 	}
 	c.Note("created a cluster in %s: %s, %s each", c.Dir, strings.Join(c.File.Names(), ", "), view.Count(len(c.File.Regions[0].Nodes), "node"))
-	return nil
+	c.undo = undoCreation(c.File)
+	return c.claimBackups()
 }
 
 // plan returns the validated layout of a new cluster. It writes nothing.

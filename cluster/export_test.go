@@ -1,6 +1,11 @@
 package cluster
 
-import "context"
+import (
+	"context"
+	"errors"
+
+	"github.com/meridian-kms/meridian/cluster/internal/backup"
+)
 
 // AdmissionLoop and RemoteSyncLoop return the supervisor's loops for node admission and remote
 // machines, each on its own Cluster handle.
@@ -15,3 +20,16 @@ func (o *RestoreOptions) SetBeforeStep(hook func(step string) error) { o.beforeS
 
 // ShredderLoop returns the supervisor's loop that shreds key ring copies.
 func (c *Cluster) ShredderLoop() func(context.Context) { return c.reloaded().runShredder }
+
+// Shred runs the first poll of that loop.
+func (c *Cluster) Shred(ctx context.Context) (err error) {
+	now := c.reloaded()
+	for _, region := range now.File.Names() {
+		m, openErr := now.backups(region)
+		if openErr != nil {
+			return openErr
+		}
+		err = errors.Join(err, new(backup.Shredder).Poll(ctx, m, now.File))
+	}
+	return err
+}

@@ -231,23 +231,40 @@ func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
 	s.rings = backup.NewRings(ctx, r.from.Keys)
 	s.rings.Partial = r.from.Partial
 	chosen, _, err := backup.Select(ctx, r.from.Backup, r.region.Name, s.rings, accept, r.Note)
-	if err == nil && chosen[0].ClusterID != r.snapshot().ID {
-		// Another cluster that shares the directory can have newer backups than this one.
-		acceptOwn := func(b backup.Info) error {
-			if b.ClusterID != r.snapshot().ID {
-				return errors.New("another cluster wrote it")
-			}
-			return accept(b)
-		}
-		if own, _, err := backup.Select(ctx, r.from.Backup, r.region.Name, s.rings, acceptOwn, func(string, ...any) {}); err == nil {
-			chosen = own
-		}
+	isOwn := func(b backup.Info) bool {
+		return b.ClusterID == r.snapshot().ID && backup.Catalog{Dir: r.Dir}.Wrote(b.Region, b.File)
+	}
+	if err == nil && !isOwn(chosen[0]) {
+		// Another cluster or a copy that shares the directory can have newer backups than this one.
+		chosen[0] = r.newestOwn(ctx, s.rings, chosen[0], accept, isOwn)
 	}
 	if err != nil {
 		return s, err
 	}
 	s.backup = chosen[0]
 	return s, accept(s.backup)
+}
+
+// newestOwn returns the newest usable backup that this data directory wrote, or else that has its cluster
+// ID, or else the given one.
+func (r *recoverer) newestOwn(
+	ctx context.Context, rings *backup.Rings, newest backup.Info, accept func(backup.Info) error,
+	isOwn func(backup.Info) bool,
+) backup.Info {
+	sameID := func(b backup.Info) bool { return b.ClusterID == r.snapshot().ID }
+	for _, wanted := range []func(backup.Info) bool{isOwn, sameID} {
+		acceptWanted := func(b backup.Info) error {
+			if !wanted(b) {
+				return errors.New("another cluster wrote it")
+			}
+			return accept(b)
+		}
+		own, _, err := backup.Select(ctx, r.from.Backup, r.region.Name, rings, acceptWanted, func(string, ...any) {})
+		if err == nil {
+			return own[0]
+		}
+	}
+	return newest
 }
 
 // bestSurvivor extracts the state of every readable node and returns the one with the most recent
@@ -370,6 +387,9 @@ func (r *recoverer) rebuild(best survivor, until keystore.RewriteOptions) error 
 	next.RingLineage = restored.Lineage
 	if next.ShredsFromLife, err = restored.ShredsFromLife(r.region, file); err != nil {
 		return err
+	}
+	if restored.MayBeOfTwin(r.Dir, r.snapshot()) {
+		next.ShredsFromLife = 0
 	}
 	next.NewLife(restored.Life)
 	if public := restored.Ring.Public(); !bytes.Equal(public.Signing, next.SigningKey) {

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -20,7 +21,7 @@ import (
 
 const (
 	// searchSteps is the number of random steps in one history.
-	searchSteps = 14
+	searchSteps = 12
 	// searchKeep is the retention period. A backup outlives one searchDowntime, but not two.
 	searchKeep     = 3 * time.Minute
 	searchDowntime = 100 * time.Second
@@ -28,7 +29,8 @@ const (
 
 // backupSearch runs one random history of several clusters that share their backup and key ring
 // directories, and compares the files with a model after every step. The clusters take turns. Some
-// are unrelated, and others are restored from any earlier backup. The search checks that:
+// are unrelated, some are restored from any earlier backup, and some are copies or clones of another's
+// data directory, with its cluster ID. The search checks that:
 //
 //   - a backup that was reported successful, is intact and has not expired restores, and decrypts
 //     each of its keys that its own cluster has not deleted since, and that no prune has listed;
@@ -50,7 +52,9 @@ type backupSearch struct {
 	backups     []*knownBackup     // oldest first
 	ringUses    []ringUse
 	shredded    []shredding
-	foreign     map[string]string // see foreignFiles; nil while a step may change those files
+	writers     map[string]*searchCluster // see writerOf
+	dirs        int                       // number of directories from newDir
+	foreign     map[string]string         // see foreignFiles; nil while a step may change those files
 }
 
 // searchCluster is the model of one cluster.
@@ -62,6 +66,13 @@ type searchCluster struct {
 	pending  []regionKey // scheduled for deletion
 	epoch    int         // number of recoveries
 
+	manualRings          string // the --keyring directory of manual backups, besides the schedule's
+	avoidsScheduledRings bool   // no manual backup may name the schedule's directory
+	hasTwin              bool   // another cluster has the same ID
+	// unsure has the generations from before a recovery of a cluster with a twin. The cluster spares
+	// them if the backup may be the twin's.
+	unsure map[string]bool
+
 	// spared has the generations of the key rings from before a recovery that brought back a pending
 	// deletion. The cluster must not shred them.
 	spared map[string]bool
@@ -72,6 +83,7 @@ type searchCluster struct {
 
 // shredding requires that no copy of a key ring generation unwraps some material.
 type shredding struct {
+	writer     *searchCluster
 	generation string
 	material   wrappedMaterial
 }
@@ -79,6 +91,7 @@ type shredding struct {
 // knownBackup is the model of one backup file.
 type knownBackup struct {
 	file       string
+	rings      string // the directory that its key ring was saved to
 	region     string
 	clusterID  string
 	generation string // of the key ring
@@ -108,8 +121,9 @@ type ringUse struct {
 	manual     bool
 }
 
-// searchBackups runs the history of one seed.
-func searchBackups(t *testing.T, r *rand.Rand) {
+// searchBackups runs the history of one seed. Any three consecutive seeds include a copy, a clone and a
+// rename.
+func searchBackups(t *testing.T, r *rand.Rand, seed int) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &backupSearch{
 			Rand: r, t: t, store: nodetest.TempDir(t), ciphertexts: map[string][]byte{}, deleted: map[regionKey]bool{},
@@ -124,10 +138,15 @@ func searchBackups(t *testing.T, r *rand.Rand) {
 			s.deleteKey, s.deleteKey, s.cancelledDeletion, s.cancelledDeletion, s.reimport, s.downtime, s.downtime,
 			s.recoverAsAdvised, s.recoverAsAdvised, s.recoverEmpty, s.recoverFromAnyBackup, s.recoverFromAnyBackup,
 			s.restoreNewest, s.restoreAnyBackup, s.restoreAnyBackup, s.createCluster, s.switchCluster, s.switchCluster,
-			s.prune,
+			s.prune, s.copyDirectory, s.copyToNewLocations, s.cloneMachine, s.renameDirectory, s.moveDirectory,
 		}
-		for range searchSteps {
-			steps[s.IntN(len(steps))]()
+		certain, at := []func(){s.copyDirectory, s.cloneMachine, s.renameDirectory}[seed%3], s.IntN(searchSteps)
+		for i := range searchSteps {
+			if i == at {
+				certain()
+			} else {
+				steps[s.IntN(len(steps))]()
+			}
 			s.checkFiles()
 		}
 		s.scheduledBackup()
@@ -177,7 +196,8 @@ func (s *backupSearch) addBackup(file string) *knownBackup {
 	must(s.t, err)
 	elsewhere := func(key regionKey) bool { return key.region != meta.Region }
 	b := &knownBackup{
-		file: file, region: meta.Region, clusterID: meta.ClusterID, generation: s.generation(meta.Region),
+		rings: s.c.File.Backups.Keyring,
+		file:  file, region: meta.Region, clusterID: meta.ClusterID, generation: s.generation(meta.Region),
 		from: s.searchCluster, epoch: s.epoch, made: time.Now(), materials: materials, lost: map[regionKey]bool{},
 		live:    slices.DeleteFunc(slices.Clone(s.live), elsewhere),
 		pending: slices.DeleteFunc(slices.Clone(s.pending), elsewhere),
@@ -192,11 +212,13 @@ func (s *backupSearch) addBackup(file string) *knownBackup {
 }
 
 // report adds a successful backup to the model.
-func (s *backupSearch) report(info cluster.BackupInfo, manual bool) {
+func (s *backupSearch) report(info cluster.BackupInfo, manual bool) *knownBackup {
+	must(s.t, s.c.Shred(s.t.Context())) // for the directories that the backup did not write to
 	b := s.addBackup(info.File)
 	b.manual, b.reported = manual, true
 	s.shredded = append(s.shredded, s.toShred[b.region]...)
 	delete(s.toShred, b.region)
+	return b
 }
 
 // scheduledBackup runs the supervisor's scheduled backup and checks retention.
@@ -214,20 +236,24 @@ func (s *backupSearch) scheduledBackup() {
 	s.checkRetention(began)
 }
 
-// manualBackup runs `meridian backup REGION FILE --keyring` with the schedule's key ring directory.
+// manualBackup runs `meridian backup REGION FILE --keyring` with one of two key ring directories.
 // The file may look like a scheduled backup that has long expired.
 func (s *backupSearch) manualBackup() {
 	region := s.randomRegion()
 	file := filepath.Join(s.dir("manual"), fmt.Sprint(len(s.backups), ".backup"))
 	if s.IntN(2) == 0 {
-		file = filepath.Join(s.dir("backups"), fmt.Sprintf("%s.%d0101T000000Z", region, 1800+len(s.backups)))
+		file = filepath.Join(s.c.File.Backups.To, fmt.Sprintf("%s.%d0101T000000Z", region, 1800+len(s.backups)))
 	}
 	s.t.Logf("manual backup to %s", file)
 	s.beforeBackup(true, region)
 	info, err := s.c.Backup(s.t.Context(), region, file)
 	must(s.t, err)
-	must(s.t, s.c.BackupRing(region, filepath.Join(s.dir("rings"), region)))
-	s.report(info, true)
+	rings := s.c.File.Backups.Keyring
+	if s.IntN(2) == 0 || s.avoidsScheduledRings {
+		rings = cmp.Or(s.manualRings, s.dir("manual-rings"))
+	}
+	must(s.t, s.c.BackupRing(region, filepath.Join(rings, region)))
+	s.report(info, true).rings = rings
 }
 
 // crash runs an operation and checks the files at each of its steps. It then resets the given paths

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
@@ -21,9 +22,9 @@ import (
 
 // This file holds the checks of backupSearch.
 
-func (s *backupSearch) restore(dir string, beforeStep func(string) error, backups ...string) {
+func (s *backupSearch) restore(dir string, beforeStep func(string) error, rings []string, backups ...string) {
 	s.t.Helper()
-	o := cluster.RestoreOptions{Backups: backups, Keys: []string{s.dir("rings")}, Nodes: 1}
+	o := cluster.RestoreOptions{Backups: backups, Keys: rings, Nodes: 1}
 	o.SetBeforeStep(beforeStep)
 	if _, _, err := cluster.Restore(s.t.Context(), dir, o, process.Program{Network: memnet.New().Host()}, s.t.Logf); err != nil {
 		s.t.Fatalf("restore %q: %v", backups, err)
@@ -34,7 +35,7 @@ func (s *backupSearch) restore(dir string, beforeStep func(string) error, backup
 // key ring unwraps its keys.
 func (s *backupSearch) restoreOne(b *knownBackup) (dir string) {
 	dir = filepath.Join(nodetest.TempDir(s.t), "data")
-	s.restore(dir, nil, b.file)
+	s.restore(dir, nil, []string{b.rings}, b.file)
 	must(s.t, s.checkUnwraps(b, findRings(s.t, dir)))
 	return dir
 }
@@ -75,6 +76,7 @@ func (s *backupSearch) checkFiles() {
 	for _, b := range s.backups {
 		b.gone = b.gone || isMissing(b.file)
 	}
+	s.noteWriters()
 	s.foreign = s.foreignFiles()
 }
 
@@ -88,7 +90,7 @@ func (s *backupSearch) foreignFiles() map[string]string {
 		}
 	}
 	for _, ring := range findRings(s.t, s.store) {
-		if ring.ClusterID() != s.c.File.ID {
+		if !s.wrote(s.searchCluster, ring) {
 			paths = append(paths, ring.path)
 		}
 	}
@@ -109,7 +111,9 @@ func (s *backupSearch) fileViolation() error {
 		switch {
 		case !b.guaranteed():
 		case !isMissing(b.file):
-			own := slices.DeleteFunc(slices.Clone(rings), func(r ringCopy) bool { return r.ClusterID() != b.clusterID })
+			own := slices.DeleteFunc(slices.Clone(rings), func(r ringCopy) bool {
+				return !s.wrote(b.from, r) || !strings.HasPrefix(r.path, b.rings+"/")
+			})
 			if err := s.checkUnwraps(b, own); err != nil {
 				return err
 			}
@@ -120,7 +124,7 @@ func (s *backupSearch) fileViolation() error {
 	for _, ring := range rings {
 		generation := ring.Generation()
 		for _, gone := range s.shredded {
-			if gone.generation == generation && ring.unwraps(gone.material) {
+			if gone.generation == generation && s.wrote(gone.writer, ring) && ring.unwraps(gone.material) {
 				return fmt.Errorf("%s unwraps the destroyed material of %v", ring.path, gone.material.key)
 			}
 		}
@@ -155,11 +159,16 @@ func (s *backupSearch) checkRetention(began time.Time) {
 			s.t.Fatalf("%s is still there after %s", b.file, began.Sub(b.made))
 		}
 	}
-	for _, ring := range findRings(s.t, s.store) {
+	// A twin's backups have the same cluster ID, so they may keep a key ring copy too.
+	ofTwin := func(b *knownBackup) bool { return b.clusterID == s.c.File.ID && b.from != s.searchCluster }
+	if slices.ContainsFunc(s.backups, ofTwin) {
+		return
+	}
+	for _, ring := range findRings(s.t, s.c.File.Backups.Keyring) {
 		needed := slices.ContainsFunc(s.ringUses, func(u ringUse) bool {
 			return u.generation == ring.Generation() && (u.manual || !expired(u.at))
 		})
-		if !needed && ring.ClusterID() == s.c.File.ID {
+		if !needed && s.wrote(s.searchCluster, ring) {
 			s.t.Fatalf("%s is still there although all of its backups have expired", ring.path)
 		}
 	}

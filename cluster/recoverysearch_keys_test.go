@@ -60,9 +60,12 @@ func (s *backupSearch) finishDeletions() {
 	for _, key := range s.pending {
 		s.awaitDestroyed(key, 1)
 		s.deleted[key] = true
-		s.destroyed(key, func(generation string) bool { return !s.spared[generation] })
+		s.destroyed(key, func(generation string) bool { return !s.spared[generation] && !s.unsure[generation] })
 	}
 	s.pending = nil
+	if s.IntN(2) == 0 {
+		must(s.t, s.c.Shred(s.t.Context()))
+	}
 }
 
 // destructions counts the times that a key's material was destroyed.
@@ -109,7 +112,7 @@ func (s *backupSearch) destroyed(key regionKey, mustShred func(generation string
 	for _, generation := range s.ownGenerations(key.region) {
 		for _, m := range materials {
 			if mustShred(generation) {
-				s.toShred[key.region] = append(s.toShred[key.region], shredding{generation, m})
+				s.toShred[key.region] = append(s.toShred[key.region], shredding{s.searchCluster, generation, m})
 			}
 		}
 	}
@@ -118,7 +121,7 @@ func (s *backupSearch) destroyed(key regionKey, mustShred func(generation string
 // ownGenerations returns the generations of the running cluster's saved key rings of a Region.
 func (s *backupSearch) ownGenerations(region string) (generations []string) {
 	for _, ring := range findRings(s.t, s.store) {
-		if ring.ClusterID() == s.c.File.ID && ring.Region() == region {
+		if s.wrote(s.searchCluster, ring) && ring.Region() == region {
 			generations = append(generations, ring.Generation())
 		}
 	}

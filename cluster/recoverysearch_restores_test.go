@@ -19,6 +19,9 @@ import (
 
 // run makes next the running cluster.
 func (s *backupSearch) run(next *searchCluster) {
+	if s.searchCluster != nil {
+		s.noteWriters()
+	}
 	s.searchCluster = next
 	s.foreign = s.foreignFiles()
 }
@@ -32,7 +35,7 @@ func (s *backupSearch) suspend() {
 }
 
 func newSearchCluster(c *bubbletest.Cluster) *searchCluster {
-	return &searchCluster{c: c, spared: map[string]bool{}, toShred: map[string][]shredding{}}
+	return &searchCluster{c: c, spared: map[string]bool{}, unsure: map[string]bool{}, toShred: map[string][]shredding{}}
 }
 
 // createCluster starts a cluster that is unrelated to the others.
@@ -94,6 +97,9 @@ func (s *backupSearch) recovered(region string, from *knownBackup) {
 	if from != nil {
 		s.inherit(from)
 	}
+	for _, generation := range s.ownGenerations(region) {
+		s.unsure[generation] = s.hasTwin
+	}
 	if len(s.pending) > 0 {
 		for _, generation := range s.ownGenerations(region) {
 			s.spared[generation] = true
@@ -142,7 +148,8 @@ func (s *backupSearch) recoverAsAdvised() {
 	args := strings.Fields(advice.Next)
 	advised := slices.IndexFunc(s.backups, func(b *knownBackup) bool { return slices.Contains(args, b.file) })
 	// A newer backup whose command crashed may be advised too, provided that it works.
-	if want := s.newest(func(b *knownBackup) bool { return b.region == region && b.clusterID == s.c.File.ID }); advised < want {
+	want := s.newest(func(b *knownBackup) bool { return b.region == region && b.from == s.searchCluster })
+	if advised < want {
 		s.t.Fatalf("the advice is %q, but the newest usable backup is %s", advice.Next, s.backups[want].file)
 	}
 	if s.IntN(3) == 0 {
@@ -209,7 +216,8 @@ func (s *backupSearch) recoverFromAnyBackup() {
 	}
 	s.loseRegion(b.region)
 	s.t.Logf("recover-region %s --backup %s", b.region, b.file)
-	must(s.t, second(s.c.RecoverRegion(s.t.Context(), b.region, cluster.RecoverOptions{Backup: b.file, Keys: []string{s.dir("rings")}})))
+	from := cluster.RecoverOptions{Backup: b.file, Keys: []string{b.rings}}
+	must(s.t, second(s.c.RecoverRegion(s.t.Context(), b.region, from)))
 	s.recovered(b.region, b)
 	s.scheduledBackup()
 }
@@ -227,7 +235,7 @@ func (s *backupSearch) restoreAnyBackup() {
 		return
 	}
 	s.suspend()
-	s.restoreCluster(first.file, other.file)
+	s.restoreCluster([]string{first.rings, other.rings}, first.file, other.file)
 	s.deleteKey()
 	s.scheduledBackup()
 }
@@ -244,7 +252,7 @@ func (s *backupSearch) restoreNewest() {
 		return
 	}
 	must(s.t, s.c.Close())
-	for _, b := range s.restoreCluster(s.dir("backups")) {
+	for _, b := range s.restoreCluster([]string{s.c.File.Backups.Keyring}, s.c.File.Backups.To) {
 		if slices.Index(s.backups, b) < want[b.region] {
 			s.t.Fatalf("restored %s, but the newest usable backup is %s", b.file, s.backups[want[b.region]].file)
 		}
@@ -253,12 +261,11 @@ func (s *backupSearch) restoreNewest() {
 
 // restoreCluster restores a cluster and runs it, and returns the backups that it used. The first
 // attempt may crash. The new cluster backs up to the same directories.
-func (s *backupSearch) restoreCluster(names ...string) (used []*knownBackup) {
+func (s *backupSearch) restoreCluster(rings []string, names ...string) (used []*knownBackup) {
 	s.t.Logf("restore %q", names)
-	schedule := s.c.File.Backups
 	parent := nodetest.TempDir(s.t)
 	dir := filepath.Join(parent, "data")
-	restore := func(beforeStep func(string) error) { s.restore(dir, beforeStep, names...) }
+	restore := func(beforeStep func(string) error) { s.restore(dir, beforeStep, rings, names...) }
 	if s.IntN(2) == 0 {
 		s.crash(restore, parent)
 	}
@@ -270,8 +277,11 @@ func (s *backupSearch) restoreCluster(names ...string) (used []*knownBackup) {
 	if got := s.c.File.Names(); !slices.Equal(got, []string{east, west}) {
 		s.t.Fatalf("the restored cluster has the Regions %q", got)
 	}
-	if got := s.c.File.Backups; got == nil || *got != *schedule {
-		s.t.Fatalf("the restored cluster has the schedule %+v, want %+v", got, schedule)
+	hadSchedule := func(b *knownBackup) bool {
+		return b.clusterID == s.c.File.RestoredFrom[0] && *b.from.c.File.Backups == *s.c.File.Backups
+	}
+	if s.c.File.Backups == nil || !slices.ContainsFunc(s.backups, hadSchedule) {
+		s.t.Fatalf("the restored cluster has the schedule %+v, which its parent had not", s.c.File.Backups)
 	}
 	s.converge()
 	catalog, err := s.c.Client().Backups()
@@ -321,7 +331,7 @@ func (s *backupSearch) pruned(f cluster.PrunedFile) {
 			}
 			b.gone = true
 		}
-		if f.Action == "shred key ring" && strings.Contains(f.Path, b.generation) {
+		if f.Action == "shred key ring" && strings.Contains(f.Path, b.generation) && s.writerOf(f.Path) == b.from {
 			for _, id := range f.Keys {
 				b.lost[regionKey{f.Region, id}] = true
 			}

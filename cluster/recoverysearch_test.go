@@ -64,16 +64,16 @@ func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err 
 
 // TestRecoverySearch checks that following the repair advice always recovers the cluster. It runs
 // seeded random histories of two kinds: "nodes" loses processes, disks and machines (see disaster),
-// and "backups" mixes several clusters' backups with deletions, damage, crashes and restores (see
-// backupSearch).
+// and "backups" mixes several clusters' backups with deletions, damage, crashes, restores, and copies
+// of data directories (see backupSearch).
 // MERIDIAN_LOSSES sets the number of seeds of each kind, and MERIDIAN_LOSS_SEED the first seed.
 func TestRecoverySearch(t *testing.T) {
 	first := clustertest.Setting(t, "MERIDIAN_LOSS_SEED", 4) // seeds 4 to 6 cover the three layouts of searchNodeLosses
 	count := clustertest.Setting(t, "MERIDIAN_LOSSES", 3)
-	run := func(name string, search func(*testing.T, *rand.Rand)) {
+	run := func(name string, search func(*testing.T, *rand.Rand, int)) {
 		t.Run(name, func(t *testing.T) {
 			for seed := first; seed < first+count; seed++ {
-				t.Run(fmt.Sprint(seed), func(t *testing.T) { search(t, rand.New(rand.NewPCG(uint64(seed), 0))) })
+				t.Run(fmt.Sprint(seed), func(t *testing.T) { search(t, rand.New(rand.NewPCG(uint64(seed), 0)), seed) })
 			}
 		})
 	}
@@ -82,7 +82,7 @@ func TestRecoverySearch(t *testing.T) {
 }
 
 // searchNodeLosses runs one disaster on a randomly chosen layout.
-func searchNodeLosses(t *testing.T, r *rand.Rand) {
+func searchNodeLosses(t *testing.T, r *rand.Rand, _ int) {
 	d := &disaster{Rand: r}
 	regions := []string{east, west}
 	switch d.IntN(4) {

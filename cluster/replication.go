@@ -12,9 +12,9 @@ import (
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
-// checkLag rejects a lag profile (a set of replication delays) that is invalid or has a link rule
+// CheckLag rejects a lag profile (a set of replication delays) that is invalid or has a link rule
 // for a Region outside this cluster, since that rule would never apply.
-func (c *Cluster) checkLag(p *lagprofile.Profile) error {
+func (c *Cluster) CheckLag(p *lagprofile.Profile) error {
 	if err := p.Validate(); err != nil {
 		return fmt.Errorf("%w: lag profile: %w", ErrUsage, err)
 	}
@@ -22,7 +22,9 @@ func (c *Cluster) checkLag(p *lagprofile.Profile) error {
 	for _, r := range p.Links {
 		for _, name := range []string{r.From, r.To} {
 			if !slices.Contains(known, name) {
-				return fmt.Errorf("%w: the lag profile names the Region %q, which the cluster does not have: %s", ErrUsage, name, strings.Join(c.snapshot().Names(), ", "))
+				return fmt.Errorf("%w: the lag profile names the Region %q, which the cluster does not have: %s. "+
+					"List it in --regions, or correct the profile",
+					ErrUsage, name, strings.Join(c.snapshot().Names(), ", "))
 			}
 		}
 	}
@@ -59,7 +61,7 @@ func (c *Cluster) UpdateReplicationSettings(ctx context.Context, change func(*re
 	if err == nil {
 		d.Version++
 		change(&d)
-		if err = c.checkLag(&d.Lag); err == nil {
+		if err = c.CheckLag(&d.Lag); err == nil {
 			err = d.Validate()
 		}
 		if err == nil {

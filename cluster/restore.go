@@ -23,7 +23,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/datadir"
 	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/membership"
+	"github.com/meridian-kms/meridian/cluster/internal/settings"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/region/archive"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -72,7 +74,7 @@ func Restore(ctx context.Context, dir string, o RestoreOptions, p process.Progra
 	if err != nil {
 		return nil, nil, err
 	}
-	r := &restorer{options: o, program: p, note: note, rings: backup.NewRings(ctx, o.Keys)}
+	r := &restorer{dir: d, options: o, program: p, note: note, rings: backup.NewRings(ctx, o.Keys)}
 	r.rings.Partial = o.Partial
 	err = datadir.Create(d, func(staged layout.Dir) error {
 		r.staged = staged
@@ -87,11 +89,13 @@ func Restore(ctx context.Context, dir string, o RestoreOptions, p process.Progra
 		return nil, r.results, asUsage(err)
 	}
 	faultlog.Open(d, note).During(faultlog.Action(faultlog.Restore, "", "the cluster is restored from backups"))(nil)
-	return &Cluster{Dir: d, File: r.file, Program: p, Note: note}, r.results, nil
+	c := &Cluster{Dir: d, File: r.file, Program: p, Note: note}
+	return c, r.results, c.claimBackups()
 }
 
 // restorer holds the state of one Restore call.
 type restorer struct {
+	dir      layout.Dir
 	options  RestoreOptions
 	program  process.Program
 	note     func(string, ...any)
@@ -126,7 +130,9 @@ func (r *restorer) run(ctx context.Context) error {
 	if !kept {
 		return fmt.Errorf("%w: no Region has a log record at or before that time", ErrUsage)
 	}
-	r.report()
+	if err := r.report(); err != nil {
+		return err
+	}
 	if err := c.step("create authority"); err != nil {
 		return err
 	}
@@ -141,10 +147,19 @@ func (r *restorer) run(ctx context.Context) error {
 
 // report adopts the clock offset of the Region that is furthest ahead, which the others catch up
 // with when they start, and then reports what each Region has lost or is about to delete.
-func (r *restorer) report() {
+func (r *restorer) report() error {
 	var offset time.Duration
 	for _, s := range r.surveys {
 		offset = max(offset, s.ClockOffset)
+	}
+	if r.original != nil && r.original.Fixed.Clock != nil {
+		// Region time never goes back, so it would stand still until it reaches a fixed clock in the future.
+		fixed := r.original.Fixed.Clock.Add(offset)
+		offset = max(offset, time.Until(fixed).Truncate(time.Second))
+		if offset.Milliseconds() > keyengine.MaxClockOffset {
+			return fmt.Errorf("%w: the backup has the fixed clock %s, which is too far ahead for a running clock",
+				ErrUsage, fixed.Format(time.DateOnly))
+		}
 	}
 	r.file.ClockOffsetSeconds = int64(offset / time.Second)
 	for i, s := range r.surveys {
@@ -152,6 +167,7 @@ func (r *restorer) report() {
 		r.results[i].DueDeletions = s.DueDeletions(offset)
 		s.Report(offset, r.note)
 	}
+	return nil
 }
 
 // plan selects the backups and lays out the cluster.
@@ -164,8 +180,8 @@ func (r *restorer) plan(ctx context.Context) (backups []backup.Info, points map[
 			return nil, nil, err
 		}
 	}
-	var settings layout.Files
-	r.original, settings = r.rings.Settings(backups...)
+	var saved layout.Files
+	r.original, saved = r.rings.Settings(backups...)
 	for i, b := range backups {
 		if b.ClusterID != backups[0].ClusterID && r.original == nil {
 			return nil, nil, fmt.Errorf("%w: %s and %s are backups of different clusters", ErrUsage, backups[0].File, b.File)
@@ -194,7 +210,7 @@ func (r *restorer) plan(ctx context.Context) (backups []backup.Info, points map[
 	if r.original != nil {
 		r.file.RestoredFrom = append([]string{r.original.ID}, r.original.RestoredFrom...)
 		r.inheritSettings()
-		if err := r.staged.Install(settings); err != nil {
+		if err := r.installFiles(saved); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -276,9 +292,7 @@ func (r *restorer) inheritAccess(o *Options) {
 // handles, to the new cluster.
 func (r *restorer) inheritSettings() {
 	f, original := r.file, r.original
-	f.Consistency, f.Authorization, f.Explain, f.DropIn = original.Consistency, original.Authorization, original.Explain, original.DropIn
-	f.DropInAccount, f.DropInHost = original.DropInAccount, original.DropInHost
-	f.GrantDelayMillis, f.LogFormat, f.LogLevel, f.Fixed = original.GrantDelayMillis, original.LogFormat, original.LogLevel, original.Fixed
+	settings.Restore(f, original)
 	if h := original.History; h != nil {
 		f.History = &layout.History{Millis: h.Millis, Bytes: h.Bytes, Archive: h.Archive}
 		if h.Archive == "" && len(r.options.Hosts) > 0 {
@@ -296,6 +310,17 @@ func (r *restorer) inheritSettings() {
 		f.Backups = s
 		r.note("scheduled backups continue to %s; `meridian up --backup-to %s` turns them off", s.To, NoBackups)
 	}
+}
+
+// installFiles installs the settings files that were saved beside the key ring.
+func (r *restorer) installFiles(saved layout.Files) error {
+	if shares := saved[backup.SharesFile]; shares != nil {
+		delete(saved, backup.SharesFile)
+		r.file.Identity = r.dir.IdentityFile()
+		saved[filepath.Base(r.file.Identity)] = shares
+		r.note("the key shares were restored; `meridian up --identity` replaces them with those in its file")
+	}
+	return r.staged.Install(saved)
 }
 
 func (r *restorer) tryListen(addr string) error {

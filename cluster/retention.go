@@ -2,12 +2,10 @@ package cluster
 
 import (
 	"fmt"
-	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/storage"
 )
 
 // Retention configures how long nodes keep event log records. Zero fields keep the stored settings;
@@ -43,14 +41,8 @@ func (r Retention) apply(f *layout.Cluster) error {
 			h.Millis = age.Milliseconds()
 		}
 	}
-	if r.Archive != "" {
-		h.Archive = r.Archive
-		if !storage.Remote(r.Archive) {
-			var err error
-			if h.Archive, err = filepath.Abs(r.Archive); err != nil {
-				return err
-			}
-		}
+	if err := setPlace(&h.Archive, "--event-archive", r.Archive); err != nil {
+		return err
 	}
 	if f.History = &h; h == (layout.History{}) {
 		f.History = nil

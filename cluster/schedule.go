@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
@@ -44,20 +47,11 @@ func (s Schedule) apply(f *layout.Cluster) error {
 	if f.Backups != nil {
 		b = *f.Backups
 	}
-	for _, flag := range []struct {
-		path string
-		to   *string
-	}{{s.BackupTo, &b.To}, {s.BackupKeyring, &b.Keyring}} {
-		path, to := flag.path, flag.to
-		if path == "" {
-			continue
-		}
-		if *to = path; !storage.Remote(path) {
-			var err error
-			if *to, err = filepath.Abs(path); err != nil {
-				return err
-			}
-		}
+	if err := setPlace(&b.To, "--backup-to", s.BackupTo); err != nil {
+		return err
+	}
+	if err := setPlace(&b.Keyring, "--backup-keyring", s.BackupKeyring); err != nil {
+		return err
 	}
 	for _, flag := range []struct {
 		text string
@@ -82,6 +76,26 @@ func (s Schedule) apply(f *layout.Cluster) error {
 	}
 	f.Backups = &b
 	return nil
+}
+
+// setPlace validates a directory or S3 URL and stores it in *to, unless it is empty.
+func setPlace(to *string, flag, place string) (err error) {
+	if place == "" {
+		return nil
+	}
+	if storage.Remote(place) {
+		if bucket, _, _ := strings.Cut(strings.TrimPrefix(place, "s3://"), "/"); bucket == "" {
+			return fmt.Errorf("%w: %s %.100q has no bucket name: use s3://BUCKET/PREFIX", ErrUsage, flag, place)
+		}
+		*to = place
+		return nil
+	}
+	info, err := os.Stat(place)
+	if errors.Is(err, syscall.ENOTDIR) || (err == nil && !info.IsDir()) {
+		return fmt.Errorf("%w: %s %.200q is not a directory", ErrUsage, flag, place)
+	}
+	*to, err = filepath.Abs(place)
+	return err
 }
 
 // BackUpAll runs the backup schedule once for every Region: it copies the key ring, writes a backup,

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/rows"
 	"github.com/meridian-kms/meridian/region/keystore"
@@ -32,8 +33,15 @@ func (c *Cluster) upgradeWarning(ctx context.Context) string {
 	if !c.anyRunning() {
 		back = fmt.Sprintf("copy %s while the cluster is stopped", c.Dir)
 	}
-	return fmt.Sprintf("the data of %s was written by an earlier release. Once all nodes run this release, the feature level rises from %d to %d, and the earlier release can no longer open the data. To be able to roll back, %s",
-		strings.Join(old, " and "), least, keyengine.FeatureLevel, back)
+	text := fmt.Sprintf("the data of %s was written by an earlier release. Once all nodes run this release, "+
+		"the feature level rises from %d to %d, and the earlier release can no longer open the data. "+
+		"To be able to roll back, %s", strings.Join(old, " and "), least, keyengine.FeatureLevel, back)
+	if c.snapshot().Backups != nil && process.Supervisor(c.Dir).Alive() {
+		text += ".\nwarning: a supervisor of the earlier release cannot verify backups of the new level, so " +
+			"scheduled backups then fail until you finish the upgrade with `meridian down` and `meridian up`. " +
+			"Until then, run `meridian backup` with this release"
+	}
+	return text
 }
 
 // NoteUpgrade warns the operator if starting the cluster will irreversibly raise its feature level,

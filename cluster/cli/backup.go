@@ -61,7 +61,33 @@ them. A cluster changes only the backups and key rings that it wrote itself.`,
 		}),
 	}
 	cmd.Flags().StringVar(&keyring, "keyring", "", "also copy the Region's key ring to this directory")
-	cmd.AddCommand(a.pruneBackups())
+	cmd.AddCommand(a.pruneBackups(), a.adoptBackups())
+	return cmd
+}
+
+func (a *app) adoptBackups() *cobra.Command {
+	var force bool
+	cmd := &cobra.Command{
+		Use:   "adopt",
+		Short: "Take over the backups and key rings from before a move or a change of location",
+		Long: `A data directory that was copied, or moved to another file system, never changes the backups and
+saved key rings of the original. Neither does a cluster change those from before its --backup-to or
+--backup-keyring changed, because it could be a clone of another machine.
+
+This command declares that no such original exists. The cluster then expires those files, and
+crypto-shreds its deleted keys in them, including those that it has already deleted.`,
+		Example: `  meridian backup adopt`,
+		Args:    exactly(0),
+		RunE: with(a.open, func(_ context.Context, c *cluster.Cluster, _ []string) error {
+			adopted, err := c.AdoptBackups(force)
+			if err != nil {
+				return err
+			}
+			return a.show(adopted, fmt.Sprintf("adopted %s and %s\n",
+				view.Count(adopted.Backups, "backup"), view.Count(adopted.KeyRings, "saved key ring")))
+		}),
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "adopt the files even if the original data directory still exists")
 	return cmd
 }
 
@@ -72,11 +98,13 @@ func (a *app) pruneBackups() *cobra.Command {
 		Short: "Expire and shred the backups and key rings that this cluster inherited",
 		Long: `A restored cluster never changes the backups and saved key rings of the clusters that it was
 restored from, so they do not expire and still recover keys that it deletes. The same holds for
-scheduled backups from earlier releases, and for some key rings from before a recovery.
+the files from before a data directory was copied or its backup locations changed, for scheduled
+backups from earlier releases, and for some key rings from before a recovery.
 
 This command deletes those files that are older than --backup-keep, and crypto-shreds this
 cluster's deleted keys in the key rings that remain. It first lists each file with the keys that
-it would no longer recover, and changes nothing without --accept-data-loss.
+it would no longer recover, and changes nothing without --accept-data-loss. It deletes nothing
+unless the Region's own backup and saved key ring pass a trial restore.
 
 Deleting a key ring makes every backup that needs it useless, wherever that backup is stored. Do
 not prune in a restore drill: the files belong to the original cluster, which still needs them.`,
@@ -114,6 +142,10 @@ func prunedText(files []cluster.PrunedFile) string {
 		escape.Fprintf(&b, "%s %s (%s of cluster %s)\n", f.Action, f.Path, f.Region, f.ClusterID)
 		for _, key := range f.Keys {
 			escape.Fprintf(&b, "  no longer recovers %s\n", key)
+		}
+		if f.Incomplete {
+			b.WriteString("  may also lose keys created after it was saved, " +
+				"in later backups that this cluster does not know\n")
 		}
 	}
 	return b.String()

@@ -77,6 +77,10 @@ Exit codes:
 			return a.upDetached(cmd.Context(), c, timeout, &o)
 		},
 	}
+	start := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return revertIfRejected(cmd.Context(), start(cmd, args))
+	}
 	o.Register(cmd.Flags())
 	f := cmd.Flags()
 	f.StringVar(&o.ListenPeers, "listen-peers", "", "host name or IP address at which nodes on other machines reach this one; see invite and join (default "+cluster.DefaultHost+")")
@@ -118,7 +122,26 @@ func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*cluster.Clus
 	for _, text := range o.Warnings(c.File) {
 		a.note("warning: %s", text)
 	}
-	return c, o.Apply(ctx, c)
+	if err := o.Apply(ctx, c); err != nil {
+		return nil, rejection{err, c}
+	}
+	return c, nil
+}
+
+// rejection is the failure of a flag that shows only after the other flags have been stored.
+type rejection struct {
+	error
+	cluster *cluster.Cluster
+}
+
+func (r rejection) Unwrap() error { return r.error }
+
+// revertIfRejected returns err, after undoing the command's settings if err is a rejection.
+func revertIfRejected(ctx context.Context, err error) error {
+	if r, ok := errors.AsType[rejection](err); ok {
+		return errors.Join(err, r.cluster.Revert(ctx))
+	}
+	return err
 }
 
 // upDetached starts the cluster under a background supervisor and waits until it is ready. On
@@ -209,7 +232,11 @@ func (a *app) finishStartup(ctx context.Context, c *cluster.Cluster, o *clusterf
 	if err := c.AwaitReady(ctx); err != nil {
 		return err
 	}
-	return o.Finish(ctx, c)
+	err := o.Finish(ctx, c)
+	if err != nil && ctx.Err() == nil {
+		return rejection{err, c}
+	}
+	return err
 }
 
 // followStatus displays the cluster's status until ctx is canceled: full-screen if screen is not

@@ -34,6 +34,9 @@ func (c *Client) inheritedFiles() (backups, rings int) {
 	return backup.Catalog{Dir: c.Dir}.Inherited(c.File)
 }
 
+// adoptable returns the value of [view.Status.Adoptable].
+func (c *Client) adoptable() string { return backup.Catalog{Dir: c.Dir}.Adoptable(c.File) }
+
 // BackupDue reports whether any Region has no backup, or none newer than the given interval.
 func (c *Client) BackupDue(every time.Duration) bool {
 	file, err := c.Backups()

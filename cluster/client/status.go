@@ -79,6 +79,7 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 		s.BackupsLate = c.BackupDue(2 * time.Duration(b.Every) * time.Millisecond)
 	}
 	s.InheritedBackups, s.InheritedKeyRings = c.inheritedFiles()
+	s.Adoptable = c.adoptable()
 	s.Diagnosis = s.Advice()
 	return s, nil
 }

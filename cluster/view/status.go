@@ -51,6 +51,9 @@ type Status struct {
 	// or crypto-shreds.
 	InheritedBackups  int `json:"inheritedBackups,omitempty"`
 	InheritedKeyRings int `json:"inheritedKeyRings,omitempty"`
+	// Adoptable is set if `meridian backup adopt` would take over some of them. It is "copy" if the data
+	// directory was copied, and "location" if its backup schedule's locations changed.
+	Adoptable string `json:"adoptable,omitempty"`
 	// Binary name to use in suggested commands; empty means "meridian".
 	Program string `json:"-"`
 	// OtherFaults describes the injected faults that no other field shows, such as fault rules.
@@ -207,8 +210,19 @@ func (s *Status) inherited() []string {
 	if len(files) == 0 {
 		return nil
 	}
-	return []string{strings.Join(files, " and ") + " from before a restore, recovery or upgrade may still recover deleted keys; " +
-		"unless another cluster still needs them, see `" + s.program() + " backup prune`"}
+	subject := strings.Join(files, " and ")
+	adopt := "`" + s.program() + " backup adopt` takes them over"
+	prune := "`" + s.program() + " backup prune`"
+	switch s.Adoptable {
+	case "":
+		return []string{subject + " from before a restore, recovery or upgrade may still recover deleted keys; " +
+			"unless another cluster still needs them, see " + prune}
+	case "copy":
+		return []string{subject + " from before this data directory was copied or moved may still recover " +
+			"deleted keys; if the original is gone for good, " + adopt}
+	}
+	return []string{subject + " from before the backup locations changed may still recover deleted keys; " +
+		"unless a clone of this machine still needs them, " + adopt + ", or see " + prune}
 }
 
 // hostPort strips the scheme from an endpoint URL so that the table fits a terminal.

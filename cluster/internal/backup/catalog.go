@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/keyring"
-	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/rebirth"
 )
@@ -107,7 +106,8 @@ func (c Catalog) AddOrigin(b Info, keyring string) error {
 // NewestUsable returns the newest known backup of a Region that is intact and has a key ring, or
 // nil. It reads the files, unless it has done so recently. If none is usable, it returns the newest
 // that could not be checked, because its storage is unreachable or the location of its key ring is
-// unknown. An ancestor that still runs can have newer backups, so the cluster's own come first.
+// unknown. An ancestor or a copy that still runs can have newer backups, so the
+// cluster's own come first.
 func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, region string) (*layout.Backup, error) {
 	known, ringDirs, err := c.known(ctx, cluster, region)
 	if err != nil {
@@ -129,7 +129,7 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 			unjudged = cmp.Or(unjudged, &b)
 			continue
 		}
-		own := info.ClusterID == cluster.ID
+		own := info.ClusterID == cluster.ID && c.Wrote(region, b.File)
 		if !own && inherited != nil {
 			continue
 		}
@@ -201,12 +201,25 @@ func (c Catalog) decrypts(rings *Rings, b Info) bool {
 	}
 	wrongRing := func(err error) bool { return errors.Is(err, rebirth.ErrWrongRing) }
 	_, err = checks.do(rings.ctx, b.File, variant.String(), wrongRing, func() (Info, error) {
-		return b, withScratch(string(c.Dir), func(to string) error {
-			_, err := rings.Restore(b, to, keystore.RewriteOptions{Domain: rebirth.Domain(b.Region)})
-			return err
-		})
+		_, err := rings.trial(string(c.Dir), b)
+		return b, err
 	})
-	return err == nil
+	return err == nil || layout.IsDiskFull(err) // a lack of space says nothing against the backup
+}
+
+// Wrote reports whether a backup of a Region is known to come from this data directory, and not from a
+// copy that shares its cluster ID and its schedule's place.
+func (c Catalog) Wrote(region, file string) bool {
+	file, err := absolute(file)
+	if err != nil {
+		return false
+	}
+	if l, _ := readLedger(c.Dir, region); l.Files[file].Scheduled || l.Files[file].Manual {
+		return true
+	}
+	f, _ := c.Read()
+	isFile := func(b layout.Backup) bool { return b.File == file }
+	return isFile(f.Newest[region]) || slices.ContainsFunc(f.Earlier[region], isFile)
 }
 
 func locked(dir string) bool {

@@ -26,19 +26,20 @@ import (
 func TestOnlyDestroyChangesFiles(t *testing.T) {
 	harmless := map[string][]string{ // all else in these packages counts as destructive
 		"os": {
-			"Open", "ReadFile", "ReadDir", "Stat", "Lstat", "TempDir", "ErrNotExist",
+			"Open", "ReadFile", "ReadDir", "Stat", "Lstat", "TempDir", "ErrNotExist", "PathError", "SameFile",
 			"Mkdir", "MkdirAll", "Link", "O_CREATE", "O_EXCL", "O_WRONLY", // these never replace a file
 		},
-		"syscall": {"ENOSPC", "ENOTDIR"},
+		"syscall": {"ENOSPC", "ENOTDIR", "Statfs", "Statfs_t"},
 		"exec":    nil,
-		"unix":    nil,
+		"unix":    {"Lstat", "Stat_t", "Statx", "Statx_t", "AT_FDCWD", "AT_SYMLINK_NOFOLLOW", "STATX_BTIME"},
 	}
 	destructive := []string{"Delete", "Erase", "Save", "Sweep", "Install", "WriteFile", "WriteText", "WriteCluster"}
 	exceptions := map[string][]string{
-		"createFiles":  {"os.OpenFile"},            // with O_EXCL
-		"Restore":      {"os.Remove", "os.Rename"}, // its scratch files
-		"update":       {"layout.WriteFile"},       // the catalog
-		"updateLedger": {"layout.WriteFile"},
+		"createFiles":      {"os.OpenFile"},            // with O_EXCL
+		"Restore":          {"os.Remove", "os.Rename"}, // its scratch files
+		"update":           {"layout.WriteFile"},       // the catalog
+		"updateLedger":     {"layout.WriteFile"},
+		"updateSuccession": {"layout.WriteFile"},
 	}
 	paths, err := filepath.Glob("*.go")
 	must(t, err)

@@ -26,7 +26,7 @@ func (m *Manager) expire(ctx context.Context, cutoff time.Time) error {
 	}
 	var remaining []storedBackup
 	for _, b := range backups {
-		if !b.time.Before(cutoff) || !o.mayExpire(b.origin) {
+		if !b.time.Before(cutoff) || !o.ofBackups().mayExpire(b.origin) {
 			remaining = append(remaining, b)
 			continue
 		}
@@ -63,11 +63,11 @@ func (m *Manager) ringExpired(c ringCopy, copies []ringCopy, remaining []storedB
 	if c.Region != m.Name || c.Pinned || c.Place != m.Schedule.To || !c.Last.Before(cutoff) {
 		return false
 	}
-	// A backup needs the copy unless the same cluster copied a later generation before the backup.
+	// A backup needs the copy unless the same owner copied a later generation before the backup.
 	return !slices.ContainsFunc(remaining, func(b storedBackup) bool {
 		supersedes := func(next ringCopy) bool {
-			sameRegion := next.ClusterID == c.ClusterID && next.Region == c.Region
-			return sameRegion && next.key != c.key && !next.First.Before(c.Last) && !next.First.After(b.time)
+			sameWriter := next.ClusterID == c.ClusterID && next.Owner == c.Owner && next.Region == c.Region
+			return sameWriter && next.key != c.key && !next.First.Before(c.Last) && !next.First.After(b.time)
 		}
 		sameCluster := b.ClusterID == c.ClusterID || b.unreadable
 		// A manual backup pins its own generation, and its name need not be its time.

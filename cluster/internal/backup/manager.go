@@ -10,14 +10,11 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
-	"strings"
-	"syscall"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
-	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/node/rebirth"
 	"github.com/meridian-kms/meridian/region/storage"
 )
 
@@ -53,7 +50,10 @@ type Manager struct {
 	// simulate a crash.
 	BeforeStep func(name string) error
 
-	pruning bool // see owner
+	// These fields extend its authority; see Manager.owner.
+	pruning bool   // the operator has confirmed a prune
+	ringDir string // the ring directory that is being changed
+	named   bool   // the operator has named ringDir for a backup
 }
 
 func (m *Manager) step(name string) error {
@@ -84,7 +84,7 @@ func (m *Manager) Backup(ctx context.Context, file string) (Info, error) {
 	ring, err := m.Region.Ring()
 	if err == nil {
 		err = m.trial(ctx, info, ring)
-		if err != nil && !isStorageError(err) && !strings.Contains(err.Error(), syscall.ENOSPC.Error()) {
+		if err != nil && !inconclusive(err) {
 			return Info{}, m.setAside(ctx, info, err)
 		}
 	}
@@ -136,7 +136,18 @@ func (m *Manager) RunScheduled(ctx context.Context) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	if err := m.trial(ctx, info, ring); err != nil {
+	switch err := m.trial(ctx, info, ring); {
+	case errors.Is(err, format.ErrNewer):
+		// The nodes were upgraded before this process. The backup counts, but nothing expires.
+		m.Logf("warning: %s was not verified by a trial restore: %v; "+
+			"finish the upgrade with `meridian down` and `meridian up`", info.File, err)
+		return info, m.record(info.File, ringDir)
+	case layout.IsDiskFull(err):
+		// Keeping the file of every retry could fill the same disk.
+		err = fmt.Errorf("backup of %s was removed, because its trial restore cannot run: %w; "+
+			"make room, or run `meridian backup %[1]s FILE` for an unverified one", m.Name, err)
+		return Info{}, errors.Join(err, m.discard(ctx, info))
+	case err != nil:
 		return Info{}, m.setAside(ctx, info, err)
 	}
 	if err := m.record(info.File, ringDir); err != nil {
@@ -165,7 +176,7 @@ func (m *Manager) writeScheduled(ctx context.Context, at time.Time) (info Info, 
 		claimed := false
 		err = m.updateLedger(func(files map[string]ledgerEntry) {
 			if files[file].ClusterID == "" {
-				files[file] = ledgerEntry{origin: origin{ClusterID: o.clusterID, Scheduled: true}}
+				files[file] = ledgerEntry{origin: origin{ClusterID: o.clusterID, Owner: o.ID, Scheduled: true}}
 				claimed = true
 			}
 		})
@@ -197,7 +208,8 @@ func (m *Manager) scheduledRingDir() string {
 	return filepath.Join(m.Schedule.Keyring, m.Name)
 }
 
-// CopyRing copies the key ring to a ring directory for use with manual backups.
+// CopyRing copies the key ring to a ring directory for use with manual backups. It takes back the
+// copies there that a change of the schedule's locations has made inherited.
 func (m *Manager) CopyRing(ctx context.Context, dir string) error {
 	if storage.Remote(dir) {
 		return usagef("%s is not a local directory: key rings must be kept apart from backups", dir)
@@ -206,7 +218,9 @@ func (m *Manager) CopyRing(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := m.copyRing(ctx, dir, manifest{Last: now(), Pinned: true}); err != nil {
+	named := *m
+	named.named = true
+	if _, err := named.copyRing(ctx, dir, manifest{Last: now(), Pinned: true}); err != nil {
 		return err
 	}
 	if err := m.step("record key ring"); err != nil {
@@ -256,7 +270,7 @@ func (m *Manager) snapshot(ctx context.Context) (s snapshot, err error) {
 	if s.lock, err = m.Region.Lock(); err != nil {
 		return s, err
 	}
-	s.settings, err = readFiles(string(m.Dir), settingsFiles()...)
+	s.settings, err = m.liveSettings()
 	return s, err
 }
 
@@ -270,7 +284,7 @@ func (m *Manager) PackRing() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	files, err := readFiles(string(m.Dir), settingsFiles()...)
+	files, err := m.liveSettings()
 	if err != nil {
 		return nil, err
 	}
@@ -358,23 +372,6 @@ func (m *Manager) write(ctx context.Context, file string) (info Info, err error)
 	return info, err
 }
 
-// trial restores the stored file into a scratch directory. The event log must replay to the state,
-// and ring must decrypt the key material.
-func (m *Manager) trial(ctx context.Context, b Info, ring *keyring.Ring) error {
-	if err := m.step("trial restore"); err != nil {
-		return err
-	}
-	return withScratch(string(m.Dir), func(to string) error {
-		return withFile(ctx, b.File, func(in io.Reader) error {
-			begun, err := rebirth.Begin(in, to, ring, keystore.RewriteOptions{Domain: rebirth.Domain(b.Region)})
-			if err == nil && len(begun.Lost) > 0 {
-				m.Logf("%s: %d key materials were deleted during the backup", b.File, len(begun.Lost))
-			}
-			return err
-		})
-	})
-}
-
 // setAside renames a backup that failed its trial restore so that it is never selected, and returns
 // the error to report.
 func (m *Manager) setAside(ctx context.Context, b Info, cause error) error {
@@ -391,12 +388,21 @@ func (m *Manager) setAside(ctx context.Context, b Info, cause error) error {
 		if err := withFile(ctx, file, func(in io.Reader) error { return place.Put(ctx, name+failedSuffix, in) }); err != nil {
 			return err
 		}
-		return m.destroy(ctx, change{op: discardBackup, path: file, origin: origin{ClusterID: b.ClusterID}})
+		return m.discard(ctx, b)
 	}
 	if err := rename(); err != nil {
 		return fmt.Errorf("backup %s failed its trial restore: %w; remove the file, which could not be set aside: %w", file, cause, err)
 	}
 	return fmt.Errorf("backup %s failed its trial restore and was renamed to %[1]s%s: %w", file, failedSuffix, cause)
+}
+
+// discard deletes a backup that the caller has just written.
+func (m *Manager) discard(ctx context.Context, b Info) error {
+	o, err := m.owner()
+	if err != nil {
+		return err
+	}
+	return m.destroy(ctx, change{op: discardBackup, path: b.File, origin: origin{ClusterID: b.ClusterID, Owner: o.ID}})
 }
 
 func (m *Manager) record(file, ringDir string) error {

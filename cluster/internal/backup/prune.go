@@ -1,10 +1,7 @@
 package backup
 
 import (
-	"cmp"
 	"context"
-	"encoding/hex"
-	"io"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -23,11 +20,12 @@ const (
 // Loss is a change to an inherited file. It converts to cluster.PrunedFile, which documents the
 // fields.
 type Loss struct {
-	Action    string
-	Path      string
-	ClusterID string
-	Region    string
-	Keys      []string
+	Action     string
+	Path       string
+	ClusterID  string
+	Region     string
+	Keys       []string
+	Incomplete bool
 }
 
 // PrunePlan lists the changes to a Region's inherited files: those that it may not expire or shred
@@ -40,8 +38,11 @@ type PrunePlan struct {
 	all     bool
 	cutoff  time.Time
 	live    snapshot
+	catalog layout.BackupsFile
+	states  map[string]*inventory // of the backups that were read, by path; nil for a damaged one
 	keys    map[materialID]string // key IDs from the Region and from the inherited backups
 	backups []storedBackup        // that remain
+	doomed  [][]materialID        // parallel to Losses: the material that each file stops recovering
 	steps   []pruneStep
 }
 
@@ -54,7 +55,7 @@ type pruneStep func(context.Context) error
 func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err error) {
 	pruner := *m
 	pruner.pruning = true
-	p = &PrunePlan{m: &pruner, all: all}
+	p = &PrunePlan{m: &pruner, all: all, states: map[string]*inventory{}}
 	if p.live, err = m.snapshot(ctx); err != nil {
 		return nil, err
 	}
@@ -66,6 +67,7 @@ func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err er
 	if err != nil {
 		return nil, err
 	}
+	p.catalog = catalog
 	if m.Schedule != nil {
 		p.cutoff = m.cutoff(now())
 		if err := p.planBackups(ctx); err != nil {
@@ -80,11 +82,7 @@ func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err er
 	if err := p.planLostDirs(ctx); err != nil {
 		return nil, err
 	}
-	deletes := slices.ContainsFunc(p.Losses, func(l Loss) bool { return l.Action != actionShredRing })
-	if deletes && catalog.Newest[m.Name].File == "" {
-		return nil, usagef("%s has no backup of its own, so the inherited ones are all it has: run `meridian backup` first", m.Name)
-	}
-	return p, nil
+	return p, p.listLosses(ctx)
 }
 
 // Apply makes the planned changes, backups first, so that no backup outlives its key ring.
@@ -101,19 +99,16 @@ func (p *PrunePlan) Apply(ctx context.Context) error {
 	return err
 }
 
-func (p *PrunePlan) add(action, path string, f origin, materials []materialID, step pruneStep) {
-	keys := []string{}
-	for _, id := range materials {
-		keys = append(keys, cmp.Or(p.keys[id], "material:"+hex.EncodeToString(id[:])))
-	}
-	slices.Sort(keys)
-	p.Losses = append(p.Losses, Loss{action, path, f.ClusterID, p.m.Name, slices.Compact(keys)})
+func (p *PrunePlan) add(action, path string, f origin, materials []materialID, step pruneStep) *Loss {
+	p.Losses = append(p.Losses, Loss{Action: action, Path: path, ClusterID: f.ClusterID, Region: p.m.Name})
+	p.doomed = append(p.doomed, materials)
 	p.steps = append(p.steps, step)
+	return &p.Losses[len(p.Losses)-1]
 }
 
 // inheritedBackup reports whether a backup expires only through a prune.
 func (o owner) inheritedBackup(e ledgerEntry) bool {
-	return o.related(e.origin) && !o.mayExpire(e.origin) && !e.Manual
+	return o.related(e.origin) && !o.ofBackups().mayExpire(e.origin) && !e.Manual
 }
 
 // inheritedRing reports whether a key ring copy is shredded only by a prune.
@@ -130,18 +125,13 @@ func (p *PrunePlan) planBackups(ctx context.Context) error {
 			p.backups = append(p.backups, b)
 			continue
 		}
-		var state *inventory
-		err := withFile(ctx, b.path, func(in io.Reader) (err error) {
-			state, err = readInventory(in)
-			return err
-		})
-		if isStorageError(err) {
+		state, err := p.stateOf(ctx, b.path)
+		if err != nil {
 			return err
 		}
 		var materials []materialID
-		if err == nil { // a damaged backup has no keys to lose
-			maps.Copy(p.keys, state.keys)
-			materials = slices.DeleteFunc(slices.Collect(maps.Keys(state.leaves)), p.live.state.holds)
+		if state != nil { // a damaged backup has no keys to lose
+			materials = slices.Collect(maps.Keys(state.leaves))
 		}
 		p.add(actionDeleteBackup, b.path, b.origin, materials, func(ctx context.Context) error {
 			return p.m.expireBackup(ctx, b)
@@ -155,16 +145,17 @@ func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
+	o := p.owner.inRingDir(dir)
 	for _, c := range slices.Concat(copies, looseCopies(ctx, dir, copies)) {
-		duplicate := c.key == "" && containsGeneration(copies, c.Generation)
-		if duplicate || !p.concerns(c) {
+		duplicate := c.key == "" && containsGeneration(copies, c.manifest)
+		if duplicate || !o.mayInherit(c) {
 			continue
 		}
 		if c.key == "" { // adopt gives it this name
-			c.key = c.name()
+			c.key = (&ringDir{copies: copies}).newKey(c.manifest)
 			copies = append(copies, c)
 		}
-		r, ok, err := p.open(ctx, c)
+		r, ok, err := p.open(ctx, o, c)
 		if err != nil {
 			return err
 		}
@@ -173,43 +164,48 @@ func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
 		}
 		expired := p.m.Schedule != nil && p.m.ringExpired(c, copies, p.backups, p.cutoff)
 		if p.all || expired {
-			lost := slices.DeleteFunc(r.materials(), p.live.state.holds)
-			p.add(actionDeleteRing, c.path, r.origin(), lost, p.inRingDir(dir, c.key, r.Generation, (*ringDir).remove))
+			lost, err := p.decryptedBy(ctx, r)
+			if err != nil {
+				return err
+			}
+			remove := p.inRingDir(dir, c.key, r.manifest, (*ringDir).remove)
+			loss := p.add(actionDeleteRing, c.path, r.origin(), lost, remove)
+			loss.Incomplete = true
 			continue
 		}
-		err = p.planShred(r, p.inRingDir(dir, c.key, r.Generation, func(d *ringDir, ctx context.Context, c ringCopy) error {
-			return d.shred(ctx, c, p.live)
-		}))
-		if err != nil {
+		shred := func(d *ringDir, ctx context.Context, c ringCopy) error { return d.shred(ctx, c, p.live) }
+		if err := p.planShred(ctx, r, p.inRingDir(dir, c.key, r.manifest, shred)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// concerns reports whether a key ring copy may be an inherited one of the Region. Only opening a copy
+// mayInherit reports whether a key ring copy may be an inherited one of the Region. Only opening a copy
 // without a manifest can tell, and the operator must learn if that fails.
-func (p *PrunePlan) concerns(c ringCopy) bool {
+func (o owner) mayInherit(c ringCopy) bool {
 	if c.Region == "" {
-		return c.key != "" || (p.owner.related(c.origin()) && exists(c.file(keystoreFile)))
+		return c.key != "" || (o.related(c.origin()) && exists(c.file(keystoreFile)))
 	}
-	return c.Region == p.m.Name && p.owner.inheritedRing(c.origin())
+	return c.Region == o.region && o.inheritedRing(c.origin())
 }
 
 // open opens a key ring copy, and reports whether it is an inherited one of the Region.
-func (p *PrunePlan) open(ctx context.Context, c ringCopy) (r retainedRing, ok bool, err error) {
+func (p *PrunePlan) open(ctx context.Context, o owner, c ringCopy) (r retainedRing, ok bool, err error) {
 	r, ok, err = p.m.openRetained(ctx, c, p.live)
-	return r, ok && p.owner.inheritedRing(r.origin()), err
+	return r, ok && o.inheritedRing(r.origin()), err
 }
 
 // inRingDir returns a step that locks a ring directory and changes the copy with the given key. It
-// first absorbs the loose rings of the same generation, which would otherwise keep decrypting what
+// first absorbs the loose rings of the same generation and owner, which would otherwise keep decrypting what
 // the copy no longer does.
-func (p *PrunePlan) inRingDir(dir, key, generation string, change func(*ringDir, context.Context, ringCopy) error) pruneStep {
+func (p *PrunePlan) inRingDir(
+	dir, key string, of manifest, change func(*ringDir, context.Context, ringCopy) error,
+) pruneStep {
 	return func(ctx context.Context) error {
 		return p.m.withRingDir(ctx, dir, func(d *ringDir) error {
 			for _, loose := range looseCopies(ctx, dir, d.copies) {
-				if loose.Generation != generation {
+				if loose.Generation != of.Generation || loose.Owner != of.Owner {
 					continue
 				}
 				if err := d.absorb(ctx, loose); err != nil {
@@ -231,9 +227,9 @@ func (p *PrunePlan) planLostDirs(ctx context.Context) error {
 		return err
 	}
 	for _, dir := range dirs {
-		r, ok, err := p.open(ctx, ringCopy{path: dir})
+		r, ok, err := p.open(ctx, p.owner, p.owner.lostDir(dir))
 		if err == nil && ok {
-			err = p.planShred(r, func(ctx context.Context) error { return p.m.shredLost(ctx, dir, p.live) })
+			err = p.planShred(ctx, r, func(ctx context.Context) error { return p.m.shredLost(ctx, dir, p.live) })
 		}
 		if err != nil {
 			return err
@@ -243,15 +239,11 @@ func (p *PrunePlan) planLostDirs(ctx context.Context) error {
 }
 
 // planShred shreds r in memory, and adds step if that changes the ring.
-func (p *PrunePlan) planShred(r retainedRing, step pruneStep) error {
-	// Copies from earlier releases have no index, but the log lists the material of the shared history.
-	entries, end := slices.Clone(r.index), p.live.divergence(r)
-	for _, e := range p.live.state.wrapped {
-		if e.Leaf < end {
-			entries = append(entries, e)
-		}
+func (p *PrunePlan) planShred(ctx context.Context, r retainedRing, step pruneStep) error {
+	entries, err := p.wrappedBy(ctx, r)
+	if err != nil {
+		return err
 	}
-	entries = slices.DeleteFunc(entries, func(e indexEntry) bool { return !r.ring.HasLeaf(e.Leaf) })
 	if err := p.live.destroyIn(r); err != nil || r.ring.Changes() == 0 {
 		return err
 	}
@@ -261,7 +253,9 @@ func (p *PrunePlan) planShred(r retainedRing, step pruneStep) error {
 			lost = append(lost, e.ID)
 		}
 	}
-	p.add(actionShredRing, r.path, r.origin(), lost, step)
+	loss := p.add(actionShredRing, r.path, r.origin(), lost, step)
+	// A copy of the data directory gives the same leaves to keys of its own.
+	loss.Incomplete = r.ClusterID == p.owner.clusterID && r.Owner != p.owner.ID
 	return nil
 }
 
@@ -285,9 +279,15 @@ func (m *Manager) knownRingDirs(catalog layout.BackupsFile) (dirs []string) {
 // enough for every status request: it reads local files only, opens no key ring, and skips what it
 // cannot read.
 func (c Catalog) Inherited(cluster *layout.Cluster) (backups, rings int) {
+	s, _ := currentSuccession(c.Dir)
+	return c.inherited(cluster, s)
+}
+
+func (c Catalog) inherited(cluster *layout.Cluster, s succession) (backups, rings int) {
 	catalog, _ := c.Read()
 	for _, region := range cluster.Names() {
-		m, o := &Manager{Dir: c.Dir, Name: region, Schedule: cluster.Backups}, ownerOf(cluster, region)
+		m := &Manager{Dir: c.Dir, Name: region, Schedule: cluster.Backups}
+		o := ownerOf(cluster, s, region)
 		if m.Schedule != nil {
 			l, _ := readLedger(c.Dir, region)
 			for _, e := range l.Files {
@@ -298,8 +298,8 @@ func (c Catalog) Inherited(cluster *layout.Cluster) (backups, rings int) {
 		}
 		lostDirs, _ := m.lostDirs()
 		for _, dir := range slices.Concat(m.knownRingDirs(catalog), lostDirs) {
-			for _, f := range recordedOrigins(dir, region, slices.Contains(lostDirs, dir)) {
-				if o.inheritedRing(f) {
+			for _, f := range o.recordedOrigins(dir, slices.Contains(lostDirs, dir)) {
+				if o.inRingDir(dir).inheritedRing(f) {
 					rings++
 				}
 			}
@@ -310,10 +310,10 @@ func (c Catalog) Inherited(cluster *layout.Cluster) (backups, rings int) {
 
 // recordedOrigins returns the origins of a Region's key rings in a ring directory or an old node
 // directory, according to the manifests or else to cluster.json.
-func recordedOrigins(dir, region string, lost bool) (origins []origin) {
+func (o owner) recordedOrigins(dir string, lost bool) (origins []origin) {
 	copies, _, _ := readCopies(dir)
 	for _, c := range copies {
-		if c.Region == region {
+		if c.Region == o.region {
 			origins = append(origins, c.origin())
 		}
 	}
@@ -322,20 +322,17 @@ func recordedOrigins(dir, region string, lost bool) (origins []origin) {
 	if savedWith == nil || !exists(filepath.Join(dir, keystoreFile)) || (!lost && isDataDir(dir)) {
 		return origins
 	}
-	r, ok := savedWith.Region(region)
-	linked := slices.ContainsFunc(copies, func(c ringCopy) bool { return c.ClusterID == savedWith.ID })
+	r, ok := savedWith.Region(o.region)
+	top := origin{ClusterID: savedWith.ID, Owner: topLevelOwner(dir)}
+	if lost {
+		top.Owner = o.ID
+	}
+	linked := slices.ContainsFunc(copies, func(c ringCopy) bool {
+		return c.ClusterID == top.ClusterID && c.Owner == top.Owner
+	})
 	if ok && !linked {
-		origins = append(origins, origin{ClusterID: savedWith.ID, life: r.Life})
+		top.life = r.Life
+		origins = append(origins, top)
 	}
 	return origins
-}
-
-// materials returns the indexed materials whose wrapping keys the ring still has.
-func (r retainedRing) materials() (ids []materialID) {
-	for _, e := range r.index {
-		if r.ring.HasLeaf(e.Leaf) {
-			ids = append(ids, e.ID)
-		}
-	}
-	return ids
 }

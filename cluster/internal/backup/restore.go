@@ -23,6 +23,8 @@ type Restored struct {
 	Keyring string              // the place that had the ring
 
 	ringOfOtherLife bool // than the backup's
+	backup          Info
+	writers         []origin // of the key ring copies that the ring was read from
 }
 
 // Find returns an error unless a key ring of the backup's cluster and Region can be opened.
@@ -42,7 +44,7 @@ func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Rest
 		parent  source
 		nearest mismatch
 	)
-	for _, s := range candidates {
+	for i, s := range candidates {
 		restored, err := r.replay(b, to+".candidate", s, o)
 		switch {
 		case errors.Is(err, rebirth.ErrWrongRing):
@@ -61,9 +63,11 @@ func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Rest
 			return best, fmt.Errorf("%s: %w", b.File, err)
 		}
 		// If the key ring is from the backup's own life (recovery epoch), any material that it
-		// cannot decrypt was deleted, so stop searching.
-		complete := len(best.Lost) == 0
-		if complete || (parent.Life == max(b.Life, 1) && best.Unwrapped > 0) {
+		// cannot decrypt was deleted, so stop searching. Copies of a data directory can each have a
+		// ring of that life, however.
+		ofSameLife := func(s source) bool { return s.Life == max(b.Life, 1) }
+		conclusive := ofSameLife(parent) && best.Unwrapped > 0 && !slices.ContainsFunc(candidates[i+1:], ofSameLife)
+		if len(best.Lost) == 0 || conclusive {
 			break
 		}
 	}
@@ -104,7 +108,12 @@ func (r *Rings) restorePartially(b Info, to string, m mismatch, o keystore.Rewri
 
 // replay restores b with one key ring.
 func (r *Rings) replay(b Info, to string, s source, o keystore.RewriteOptions) (Restored, error) {
-	restored := Restored{Keyring: s.place, ringOfOtherLife: max(s.Life, 1) != max(b.Life, 1)}
+	restored := Restored{
+		Keyring:         s.place,
+		ringOfOtherLife: max(s.Life, 1) != max(b.Life, 1),
+		backup:          b,
+		writers:         s.writers,
+	}
 	o.Look = func(state rows.Reader) { restored.Survey = SurveyState(state, b.Region) }
 	err := withFile(r.ctx, b.File, func(in io.Reader) (err error) {
 		restored.Begun, err = rebirth.BeginWithSavedRing(in, to, s.ring, o, s.cluster)
@@ -125,13 +134,10 @@ func (r *Rings) Try(name string, logf Logf) error {
 	}
 	var failed error
 	for _, b := range chosen {
-		err := withScratch(os.TempDir(), func(to string) error {
-			restored, err := r.Restore(b, to, keystore.RewriteOptions{Domain: rebirth.Domain(b.Region)})
-			if err == nil {
-				restored.Survey.Report(restored.Survey.ClockOffset, logf)
-			}
-			return err
-		})
+		restored, err := r.trial(os.TempDir(), b)
+		if err == nil {
+			restored.Survey.Report(restored.Survey.ClockOffset, logf)
+		}
 		failed = cmp.Or(failed, err)
 	}
 	return failed

@@ -1,14 +1,12 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/settings"
+	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/rootlock"
@@ -24,18 +24,20 @@ import (
 // File names in a directory of key ring copies.
 const (
 	generationsDir = "generations"
-	tempDir        = ".tmp" // followed by "-" and the ID of the cluster that uses it
+	tempDir        = ".tmp" // followed by "-", the ID of the cluster that uses it, and ownerSuffix
 	rootFile       = "root.key"
 	keystoreFile   = "keystore"
 	clusterFile    = "cluster.json"
 	manifestFile   = "manifest.json"
 	indexFile      = "materials"
+	ownerFile      = "owner" // the owner ID of the top level, unless that is empty
 )
 
 // manifest describes a key ring copy, and which backups may need it.
 type manifest struct {
 	Format     int       `json:"format"`
 	ClusterID  string    `json:"clusterId"`
+	Owner      string    `json:"owner,omitempty"` // see origin
 	Region     string    `json:"region"`
 	Life       uint64    `json:"life"`
 	Generation string    `json:"generation"`
@@ -51,10 +53,18 @@ type manifest struct {
 }
 
 func (m manifest) origin() origin {
-	return origin{ClusterID: m.ClusterID, Scheduled: m.Place != "" && !m.Pinned, life: m.Life}
+	return origin{ClusterID: m.ClusterID, Owner: m.Owner, Scheduled: m.Place != "" && !m.Pinned, life: m.Life}
 }
 
 func (m manifest) name() string { return fmt.Sprintf("%s.%d.%s", m.Region, m.Life, m.Generation) }
+
+// ownerSuffix returns what distinguishes an owner's directory names from those of the first owner.
+func ownerSuffix(id string) string {
+	if id == "" {
+		return ""
+	}
+	return "+" + id
+}
 
 // ringCopy is one stored copy of a key ring: a subdirectory of "generations" in the ring directory.
 type ringCopy struct {
@@ -79,7 +89,9 @@ func readCopies(dir string) (copies, stale []ringCopy, err error) {
 			c.manifest = manifest{}
 		}
 		if user, ok := strings.CutPrefix(e.Name(), tempDir); ok {
-			c.ClusterID = cmp.Or(strings.TrimPrefix(user, "-"), c.ClusterID)
+			if user != "" {
+				c.ClusterID, c.Owner, _ = strings.Cut(strings.TrimPrefix(user, "-"), "+")
+			}
 			stale = append(stale, c)
 			continue
 		}
@@ -87,6 +99,9 @@ func readCopies(dir string) (copies, stale []ringCopy, err error) {
 		c.key = strings.TrimSuffix(e.Name(), suffix)
 		if c.version, err = strconv.Atoi(strings.TrimPrefix(suffix, ".")); err != nil || !e.IsDir() {
 			continue // not written by Meridian
+		}
+		if c.ClusterID == "" {
+			_, c.Owner, _ = strings.Cut(c.key, "+")
 		}
 		i := slices.IndexFunc(copies, func(other ringCopy) bool { return other.key == c.key })
 		if i < 0 {
@@ -96,14 +111,24 @@ func readCopies(dir string) (copies, stale []ringCopy, err error) {
 		if c.version > copies[i].version {
 			c, copies[i] = copies[i], c
 		}
-		c.ClusterID = cmp.Or(c.ClusterID, copies[i].ClusterID) // its removal may have been interrupted
 		stale = append(stale, c)
+	}
+	// An old version belongs to whoever replaced it. Its own manifest may name a predecessor, or be gone
+	// after an interrupted removal.
+	for i, c := range stale {
+		latest := slices.IndexFunc(copies, func(other ringCopy) bool { return other.key == c.key })
+		if latest >= 0 && copies[latest].ClusterID != "" {
+			stale[i].ClusterID, stale[i].Owner = copies[latest].ClusterID, copies[latest].Owner
+		}
 	}
 	return copies, stale, nil
 }
 
-func containsGeneration(copies []ringCopy, generation string) bool {
-	return generation != "" && slices.ContainsFunc(copies, func(c ringCopy) bool { return c.Generation == generation })
+// containsGeneration reports whether one of copies has the generation and the owner of m.
+func containsGeneration(copies []ringCopy, m manifest) bool {
+	return m.Generation != "" && slices.ContainsFunc(copies, func(c ringCopy) bool {
+		return c.Generation == m.Generation && c.Owner == m.Owner
+	})
 }
 
 // openRing opens the key ring in a directory, and also returns the lock that encrypts its root key.
@@ -116,10 +141,28 @@ func openRing(ctx context.Context, dir string) (*keyring.Ring, *keyring.Lock, er
 	return ring, safe.Lock, err
 }
 
-// settingsFiles are the names of the files that hold a cluster's settings.
-func settingsFiles() []string {
-	d := layout.Dir("")
-	return []string{clusterFile, d.ThrottleFile(), d.AttestationRoots(), d.DialsFile()}
+// settingsFiles are the names of the files with a cluster's settings that are saved beside a key ring.
+func settingsFiles() []string { return append(settings.Restored(), clusterFile, SharesFile) }
+
+// SharesFile is the saved form of a cluster's cross-account key shares: an identity file without
+// anything else. The cluster's own identity file is not saved, because it has secrets.
+const SharesFile = "shares.yaml"
+
+// liveSettings returns the files to save beside a key ring.
+func (m *Manager) liveSettings() (layout.Files, error) {
+	files, err := readFiles(string(m.Dir), settingsFiles()...)
+	if err != nil {
+		return nil, err
+	}
+	principals, err := layout.Load(m.Dir.IdentityFile(), identity.MaxBytes, nil, identity.Parse)
+	if err == nil && len(principals.Shares()) > 0 {
+		files[SharesFile], err = identity.WithShares(nil, principals.Shares())
+	}
+	if err != nil { // the key ring matters more
+		delete(files, SharesFile)
+		m.Logf("warning: the key shares are not saved with the key ring: %v", err)
+	}
+	return files, nil
 }
 
 // readFiles reads those of the named files that exist in dir.
@@ -149,8 +192,14 @@ func parseCluster(files layout.Files) *layout.Cluster {
 }
 
 // describe derives a manifest for a key ring that was saved without one.
-func describe(ring *keyring.Ring, savedWith *layout.Cluster) manifest {
-	m := manifest{Format: layout.Format, ClusterID: ring.ClusterID(), Region: ring.Region(), Generation: ring.Generation()}
+func describe(ring *keyring.Ring, savedWith *layout.Cluster, ownerID string) manifest {
+	m := manifest{
+		Format:     layout.Format,
+		ClusterID:  ring.ClusterID(),
+		Owner:      ownerID,
+		Region:     ring.Region(),
+		Generation: ring.Generation(),
+	}
 	if savedWith != nil && savedWith.ID == m.ClusterID {
 		if r, ok := savedWith.Region(m.Region); ok {
 			m.Life = max(r.Life, 1)
@@ -162,6 +211,7 @@ func describe(ring *keyring.Ring, savedWith *layout.Cluster) manifest {
 // ringDir modifies a directory of key ring copies while holding that directory's lock.
 type ringDir struct {
 	m      *Manager
+	owner  owner // when the directory was locked
 	path   string
 	temp   string // this cluster's temporary directory
 	copies []ringCopy
@@ -170,6 +220,7 @@ type ringDir struct {
 // withRingDir locks a directory of key ring copies, cleans up after interrupted runs, and calls
 // change.
 func (m *Manager) withRingDir(ctx context.Context, path string, change func(*ringDir) error) error {
+	m = m.in(path)
 	o, err := m.owner()
 	if err != nil {
 		return err
@@ -183,11 +234,18 @@ func (m *Manager) withRingDir(ctx context.Context, path string, change func(*rin
 		return err
 	}
 	defer unlock()
-	d := &ringDir{m: m, path: path, temp: filepath.Join(parent, tempDir+"-"+o.clusterID)}
+	d := &ringDir{m: m, owner: o, path: path, temp: filepath.Join(parent, tempDir+"-"+o.clusterID+ownerSuffix(o.ID))}
 	if err := d.sweep(ctx); err != nil {
 		return err
 	}
 	return change(d)
+}
+
+// in returns a Manager with the authority that m has in a ring directory.
+func (m *Manager) in(ringDir string) *Manager {
+	next := *m
+	next.ringDir = ringDir
+	return &next
 }
 
 // create runs one operation that only adds files, at which a test may simulate a crash.
@@ -206,7 +264,7 @@ func (d *ringDir) sweep(ctx context.Context) (err error) {
 	}
 	for _, c := range stale {
 		if c.ClusterID == "" {
-			c.manifest = identify(ctx, c.path, c.path)
+			c.manifest = identify(ctx, c.path, c.path, c.Owner)
 		}
 		if err := unlessNotOwner(d.erase(ctx, c)); err != nil {
 			return err
@@ -229,6 +287,36 @@ func (d *ringDir) find(key string) (ringCopy, bool) {
 		return ringCopy{}, false
 	}
 	return d.copies[i], true
+}
+
+// newKey returns the key for a copy that the directory does not have yet. It replaces one whose
+// manifest is lost, but never another owner's, who may have taken over the name by an adoption.
+func (d *ringDir) newKey(m manifest) string {
+	key := m.name() + ownerSuffix(m.Owner)
+	for {
+		c, taken := d.find(key)
+		if !taken || c.ClusterID == "" || c.Owner == m.Owner {
+			return key
+		}
+		key = "_" + key
+	}
+}
+
+// current returns the Region's own copy of the generation that m describes. That is a predecessor's
+// only if m's owner has written none.
+func (d *ringDir) current(m manifest) (found ringCopy, ok bool) {
+	for _, c := range d.copies {
+		if c.name() != m.name() || !d.owner.owns(c.origin()) {
+			continue
+		}
+		if c.Owner == m.Owner {
+			return c, true
+		}
+		if !ok || c.Last.After(found.Last) {
+			found, ok = c, true
+		}
+	}
+	return found, ok
 }
 
 // commit calls fill to populate the temporary directory, then renames that directory to the next
@@ -261,12 +349,14 @@ func (d *ringDir) commit(ctx context.Context, key string, f origin, fill func() 
 }
 
 // write stores ring and files as the next version of a copy.
-func (d *ringDir) write(ctx context.Context, m manifest, ring *keyring.Ring, lock *keyring.Lock, files layout.Files) error {
+func (d *ringDir) write(
+	ctx context.Context, key string, m manifest, ring *keyring.Ring, lock *keyring.Lock, files layout.Files,
+) error {
 	text, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
 		return err
 	}
-	return d.commit(ctx, m.name(), m.origin(), func() error {
+	return d.commit(ctx, key, m.origin(), func() error {
 		safe := layout.NodeDir(d.temp).Ring()
 		safe.Lock = lock
 		if err := d.create("write ring", func() error { return safe.Create(ring, rand.Reader) }); err != nil {
@@ -280,111 +370,6 @@ func (d *ringDir) write(ctx context.Context, m manifest, ring *keyring.Ring, loc
 	})
 }
 
-// snapshot is a Region's key ring together with its state and settings at about the same time.
-type snapshot struct {
-	ring     *keyring.Ring
-	lock     *keyring.Lock
-	state    *inventory
-	settings layout.Files
-}
-
-// manifest describes a copy of the live key ring.
-func (live snapshot) manifest() manifest {
-	m := describe(live.ring, parseCluster(live.settings))
-	m.Life = max(m.Life, live.state.life)
-	m.Seq, m.Chain = live.state.seq, live.state.chainAt(live.state.seq)
-	return m
-}
-
-// store saves the live Region's key ring as its current copy, and crypto-shreds deleted key
-// material in its older copies. It reads only use.Last, use.Place and use.Pinned. A zero use.Last
-// means that no backup accompanies this copy, so storing it does not postpone its expiry.
-func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error {
-	m := live.manifest()
-	if old, ok := d.find(m.name()); ok && !live.state.continues(old.Seq, old.Chain) {
-		return fmt.Errorf("%s was saved at log record %d, which no responding node of %s has: "+
-			"start the missing nodes or, if this data directory is a copy or was rolled back, use another key ring directory",
-			old.path, old.Seq, m.Region)
-	}
-	topLevel := origin{ClusterID: m.ClusterID} // whoever fills an empty top level owns it
-	for _, c := range looseCopies(ctx, d.path, d.copies) {
-		var err error
-		if c.path == d.path { // publish replaces it
-			topLevel = c.origin()
-			err = d.adopt(ctx, c)
-		} else {
-			err = d.absorb(ctx, c)
-		}
-		if err := unlessNotOwner(err); err != nil {
-			return err
-		}
-	}
-
-	at := cmp.Or(use.Last, now())
-	m.First, m.Last = at, at
-	m.Place, m.Pinned = use.Place, use.Pinned
-	if old, ok := d.find(m.name()); ok {
-		m.Last = cmp.Or(use.Last, old.Last)
-		m.First, m.Place = old.First, cmp.Or(m.Place, old.Place)
-		m.Pinned = m.Pinned || old.Pinned || old.Place != m.Place // retention leaves a former place alone
-		// Treat material that has disappeared since the last copy as destroyed, even if its
-		// deletion event has been archived. Checking the key ring distinguishes it from material
-		// that a lagging node has not stored yet.
-		index, err := readIndex(old.file(indexFile))
-		if err != nil {
-			return err
-		}
-		for _, e := range index {
-			if !live.state.holds(e.ID) && !live.ring.HasLeaf(e.Leaf) {
-				live.state.destroyed[e.ID] = destroyedNow
-			}
-		}
-	}
-	for _, c := range slices.Clone(d.copies) {
-		if c.key != m.name() && (c.Region == m.Region || c.Region == "") {
-			if err := d.shred(ctx, c, live); err != nil {
-				return err
-			}
-		}
-	}
-	files := maps.Clone(live.settings)
-	var err error
-	if files[indexFile], err = live.state.index(); err != nil {
-		return err
-	}
-	if err := d.write(ctx, m, live.ring, live.lock, files); err != nil {
-		return err
-	}
-	current, _ := d.find(m.name())
-	return unlessNotOwner(d.publish(ctx, current, topLevel))
-}
-
-// shred crypto-shreds an older key ring copy, if the Region may: it destroys the wrapping keys of
-// all key material that the live Region has destroyed.
-func (d *ringDir) shred(ctx context.Context, c ringCopy, live snapshot) error {
-	o, err := d.m.owner()
-	if err != nil {
-		return err
-	}
-	if c.Region != "" && !o.mayShred(c.origin()) {
-		return nil // opening the ring could need another cluster's passphrase
-	}
-	r, ok, err := d.m.openRetained(ctx, c, live)
-	if err != nil || !ok || !o.mayShred(r.origin()) {
-		return err
-	}
-	if err := live.destroyIn(r); err != nil {
-		return err
-	}
-	if r.ring.Changes() == 0 && (r.lock != nil || live.lock == nil) {
-		return nil
-	}
-	if err := d.write(ctx, r.manifest, r.ring, cmp.Or(live.lock, r.lock), r.files); err != nil || r.name() == c.key {
-		return err
-	}
-	return d.erase(ctx, r.ringCopy)
-}
-
 // publish hard-links the files of the current key ring copy into the top level of the ring
 // directory, in place of those that topLevel describes.
 func (d *ringDir) publish(ctx context.Context, c ringCopy, topLevel origin) error {
@@ -392,7 +377,7 @@ func (d *ringDir) publish(ctx context.Context, c ringCopy, topLevel origin) erro
 	if err != nil {
 		return err
 	}
-	if err := d.clearTopLevel(ctx, topLevel, text); err != nil {
+	if err := d.clearTopLevel(ctx, topLevel, text, c.Owner); err != nil {
 		return err
 	}
 	for _, name := range []string{rootFile, keystoreFile} {
@@ -403,19 +388,20 @@ func (d *ringDir) publish(ctx context.Context, c ringCopy, topLevel origin) erro
 	return syncDir(d.path)
 }
 
-// clearTopLevel erases the key ring at the top level, and replaces or removes its cluster.json.
-func (d *ringDir) clearTopLevel(ctx context.Context, f origin, settings []byte) error {
+// clearTopLevel erases the key ring at the top level, and replaces or removes its cluster.json and
+// its owner ID.
+func (d *ringDir) clearTopLevel(ctx context.Context, f origin, savedWith []byte, ownerID string) error {
 	if err := d.m.destroy(ctx, change{op: eraseRing, path: d.path, origin: f}); err != nil {
 		return err
 	}
-	return d.m.destroy(ctx, change{op: setSettings, path: d.path, origin: f, text: settings})
+	return d.m.destroy(ctx, change{op: setSettings, path: d.path, origin: f, text: savedWith, owner: []byte(ownerID)})
 }
 
 // remove expires a key ring copy. It renames the copy first, so that a crash cannot leave a partial
 // one in use.
 func (d *ringDir) remove(ctx context.Context, c ringCopy) error {
 	if c.ClusterID == "" {
-		c.manifest = identify(ctx, c.path, c.path)
+		c.manifest = identify(ctx, c.path, c.path, c.Owner)
 	}
 	if err := d.m.destroy(ctx, change{op: expireRing, source: c.path, path: d.temp, origin: c.origin()}); err != nil {
 		return err

@@ -17,7 +17,6 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/rootlock"
-	"github.com/meridian-kms/meridian/region/scratch"
 )
 
 // maxPackedBytes bounds a file written by Manager.PackRing.
@@ -43,6 +42,7 @@ type source struct {
 	ring     *keyring.Ring
 	settings layout.Files
 	cluster  *layout.Cluster // saved with the ring; may be nil
+	writers  []origin        // of the copies that ring combines; see candidates
 }
 
 // NewRings returns the key rings at the given paths. They are read lazily, using ctx.
@@ -70,7 +70,7 @@ func (r *Rings) load(region string) []source {
 			for _, c := range copies {
 				r.addDir(region, source{place: place, manifest: c.manifest}, c.path)
 			}
-			r.addDir(region, source{place: place}, dir)
+			r.addDir(region, source{place: place, manifest: manifest{Owner: topLevelOwner(dir)}}, dir)
 			if leftover := filepath.Join(dir, ".new-old"); hasRing(leftover) { // see ringDir.store
 				r.addDir(region, source{place: place}, leftover)
 			}
@@ -102,7 +102,7 @@ func (r *Rings) add(region string, s source, err error) {
 	}
 	s.cluster = parseCluster(s.settings)
 	if s.Generation != s.ring.Generation() {
-		s.manifest = describe(s.ring, s.cluster)
+		s.manifest = describe(s.ring, s.cluster, s.Owner)
 	}
 	r.byRegion[region] = append(r.byRegion[region], s)
 }
@@ -182,14 +182,27 @@ func (r *Rings) candidates(b Info) (found []source, err error) {
 		return s.Life
 	}
 	slices.SortStableFunc(found, func(a, b source) int { return cmp.Compare(distance(a), distance(b)) })
-	// Keep one copy per key ring generation: copies of a generation differ only in keys that were
-	// deleted.
-	seen := map[string]bool{}
-	return slices.DeleteFunc(found, func(s source) bool {
-		duplicate := seen[s.name()]
-		seen[s.name()] = true
-		return duplicate
-	}), nil
+	return mergeGenerations(found), nil
+}
+
+// mergeGenerations returns one source per key ring generation. One owner's copies of a generation
+// differ only in keys that it has deleted, so the first will do. Different owners delete different
+// keys, and a backup does not record its owner, so their copies are merged.
+func mergeGenerations(sources []source) (merged []source) {
+	for _, s := range sources {
+		i := slices.IndexFunc(merged, func(other source) bool { return other.name() == s.name() })
+		if i < 0 {
+			s.writers = []origin{s.origin()}
+			merged = append(merged, s)
+			continue
+		}
+		first := &merged[i]
+		if !slices.ContainsFunc(first.writers, func(f origin) bool { return f.Owner == s.Owner }) {
+			first.ring.Merge(s.ring)
+			first.writers = append(first.writers, s.origin())
+		}
+	}
+	return merged
 }
 
 // Settings returns the most recent cluster.json that was saved with a key ring and matches all the
@@ -244,14 +257,4 @@ func withFile(ctx context.Context, file string, read func(io.Reader) error) erro
 	}
 	defer in.Close()
 	return read(in)
-}
-
-// withScratch calls use with the path of a file in a temporary directory under dir.
-func withScratch(dir string, use func(file string) error) (err error) {
-	temp, remove, err := scratch.Folder(dir, ".trial-")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, remove()) }()
-	return use(filepath.Join(temp, "state"))
 }

@@ -5,10 +5,12 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -19,20 +21,27 @@ import (
 const LostSuffix = ".lost-"
 
 // Shredder crypto-shreds deleted key material in one Region's key ring copies between backups. The
-// zero value treats every copy as outdated, which also completes the work of an interrupted
-// process.
+// zero value checks every copy, which also completes the work of an interrupted process. It writes
+// only to directories that have something to shred.
 type Shredder struct {
 	keystores string            // keystoreDigest when destroyed was computed
 	destroyed string            // keyring.Ring.DestroyedDigest of the live ring
-	done      map[string]string // by directory, the value of destroyed at its last update
+	done      map[string]string // by directory, destroyed and the owner IDs at its last update
 }
 
 // Poll crypto-shreds the key ring copies and old node directories that have not been updated since
 // the Region last destroyed key material. A directory that fails does not stop the others, and is
 // tried again by the next call.
 func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster) error {
-	ringDirs, catalogErr := m.ownRingDirs(cluster.ID)
 	lostDirs, listErr := m.lostDirs()
+	if len(lostDirs) == 0 && m.Schedule == nil && !exists(m.Dir.BackupsFile()) {
+		return listErr
+	}
+	o, err := m.owner()
+	if err != nil {
+		return err
+	}
+	ringDirs, catalogErr := m.ownRingDirs(o)
 	errs := []error{catalogErr, listErr}
 	if len(ringDirs)+len(lostDirs) == 0 {
 		return errors.Join(errs...)
@@ -46,44 +55,99 @@ func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster
 		}
 		s.keystores, s.destroyed = keystores, ring.DestroyedDigest()
 	}
+	live := sync.OnceValues(func() (snapshot, error) { return m.snapshot(ctx) })
+	wanted := fmt.Sprint(s.destroyed, o.ids) // an adoption adds copies
 	done := map[string]string{}
-	update := func(dir string, shred func() error) {
-		if s.done[dir] != s.destroyed {
-			if err := shred(); err != nil {
-				errs = append(errs, err)
+	update := func(dir string, shred func(context.Context, string, snapshot) error) {
+		if s.done[dir] != wanted {
+			taken, err := live()
+			if err == nil {
+				err = shred(ctx, dir, taken)
+			}
+			if err != nil {
+				errs = append(errs, fmt.Errorf("shred the key ring in %s: %w", dir, err))
 				return
 			}
 		}
-		done[dir] = s.destroyed
+		done[dir] = wanted
 	}
 	for _, dir := range ringDirs {
-		update(dir, func() error {
-			use := manifest{Pinned: true}
-			if dir == m.scheduledRingDir() {
-				use = manifest{Place: m.Schedule.To}
-			}
-			_, err := m.copyRing(ctx, dir, use)
-			return err
-		})
+		update(dir, m.shredRingDir)
 	}
-	var live snapshot
 	for _, dir := range lostDirs {
-		update(dir, func() error {
-			if live.ring == nil {
-				taken, err := m.snapshot(ctx)
-				if err != nil {
-					return err
-				}
-				live = taken
-			}
-			if err := m.shredLost(ctx, dir, live); err != nil {
-				return fmt.Errorf("shred the key ring in %s: %w", dir, err)
-			}
-			return nil
-		})
+		update(dir, m.shredLost)
 	}
 	s.done = done
 	return errors.Join(errs...)
+}
+
+// shredRingDir saves the key ring in a ring directory again, if it has anything to shred.
+func (m *Manager) shredRingDir(ctx context.Context, dir string, live snapshot) error {
+	outdated, err := m.in(dir).outdated(ctx, dir, live)
+	if err != nil || !outdated {
+		return err
+	}
+	use := manifest{Pinned: true}
+	if dir == m.scheduledRingDir() {
+		use = manifest{Place: m.Schedule.To}
+	}
+	_, err = m.copyRing(ctx, dir, use)
+	return err
+}
+
+// outdated reports whether a ring directory has a key ring of the Region's own that decrypts destroyed
+// key material, or may do so. It only reads.
+func (m *Manager) outdated(ctx context.Context, dir string, live snapshot) (bool, error) {
+	o, err := m.owner()
+	if err != nil {
+		return false, err
+	}
+	unlock, err := layout.Dir(filepath.Join(dir, generationsDir)).Lock()
+	if err != nil {
+		return false, err
+	}
+	defer unlock()
+	copies, stale, err := readCopies(dir)
+	if err != nil {
+		return false, err
+	}
+	if slices.ContainsFunc(stale, func(c ringCopy) bool { return o.owns(c.origin()) }) {
+		return true, nil // left by an interrupted run
+	}
+	d := ringDir{owner: o, copies: copies}
+	if current, ok := d.current(live.manifest(o.ID)); ok {
+		ring, _, err := openRing(ctx, current.path)
+		if err != nil {
+			return true, nil // a former passphrase may open it
+		}
+		if err := ring.DestroyMissing(live.ring, math.MaxUint64); err != nil || ring.Changes() > 0 {
+			return true, err
+		}
+	}
+	for _, c := range slices.Concat(copies, looseCopies(ctx, dir, copies)) {
+		isLoose := c.key == ""
+		if isLoose && (c.Generation == "" || slices.ContainsFunc(copies, c.hasFilesOf)) {
+			continue
+		}
+		r, ok, err := m.shredded(ctx, o, c, live)
+		if err != nil || (ok && r.ring.Changes() > 0) {
+			return true, err
+		}
+	}
+	return false, nil
+}
+
+// shredded opens a key ring copy and crypto-shreds it in memory. It reports false if the copy does not
+// open, or o may not shred it.
+func (m *Manager) shredded(ctx context.Context, o owner, c ringCopy, live snapshot) (retainedRing, bool, error) {
+	if c.Region != "" && (c.Region != m.Name || !o.mayShred(c.origin())) {
+		return retainedRing{}, false, nil // opening the ring could need another cluster's passphrase
+	}
+	r, ok, err := m.openRetained(ctx, c, live)
+	if err != nil || !ok || !o.mayShred(r.origin()) {
+		return r, false, err
+	}
+	return r, true, live.destroyIn(r)
 }
 
 // keystoreDigest returns a digest that changes whenever a node saves its key ring. It is empty if a
@@ -104,15 +168,15 @@ func (m *Manager) keystoreDigest(cluster *layout.Cluster) string {
 	return string(h.Sum(nil))
 }
 
-// ownRingDirs returns the known ring directories that hold a copy from this cluster. That excludes
-// directories that were removed or are not mounted, and those that the cluster was only restored
-// from.
-func (m *Manager) ownRingDirs(clusterID string) ([]string, error) {
+// ownRingDirs returns the known ring directories that hold one of the Region's own copies. That
+// excludes directories that were removed or are not mounted, and those with only inherited copies.
+func (m *Manager) ownRingDirs(o owner) ([]string, error) {
 	catalog, err := Catalog{m.Dir}.Read()
 	dirs := slices.DeleteFunc(m.knownRingDirs(catalog), func(dir string) bool {
 		copies, _, readErr := readCopies(dir)
 		err = errors.Join(err, readErr)
-		return !slices.ContainsFunc(copies, func(c ringCopy) bool { return c.ClusterID == clusterID && c.Region == m.Name })
+		own := func(c ringCopy) bool { return c.Region == m.Name && o.inRingDir(dir).owns(c.origin()) }
+		return !slices.ContainsFunc(copies, own)
 	})
 	return dirs, err
 }
@@ -183,19 +247,28 @@ func (m *Manager) openRetained(ctx context.Context, c ringCopy, live snapshot) (
 		return r, false, err
 	}
 	if c.Generation != r.ring.Generation() { // it has no manifest, or that of another ring
-		r.manifest = describe(r.ring, parseCluster(r.files))
+		r.manifest = describe(r.ring, parseCluster(r.files), c.Owner)
 		r.Pinned = true
 		if r.Life == 0 && r.Generation == live.ring.Generation() {
-			r.Life = live.manifest().Life
+			r.Life = live.manifest(c.Owner).Life
 		}
 	}
 	return r, r.Region == m.Name, nil
 }
 
+// lostDir describes an old node directory. It is inside the data directory, so a copy has its own.
+func (o owner) lostDir(dir string) ringCopy {
+	return ringCopy{path: dir, manifest: manifest{Owner: o.ID}}
+}
+
 // shredLost crypto-shreds deleted key material in the key ring of an old node directory. The ring
 // itself is never erased, because it may be the only one that decrypts keys that the recovery lost.
 func (m *Manager) shredLost(ctx context.Context, dir string, live snapshot) error {
-	r, ok, err := m.openRetained(ctx, ringCopy{path: dir}, live)
+	o, err := m.owner()
+	if err != nil {
+		return err
+	}
+	r, ok, err := m.openRetained(ctx, o.lostDir(dir), live)
 	if err != nil || !ok {
 		return err
 	}
@@ -207,7 +280,20 @@ func (m *Manager) shredLost(ctx context.Context, dir string, live snapshot) erro
 
 // divergence returns the first leaf at which r may differ from the live key ring.
 func (live snapshot) divergence(r retainedRing) uint64 {
-	return divergence(ancestors(r.ring, parseCluster(r.files)), ancestors(live.ring, parseCluster(live.settings)))
+	end := divergence(ancestors(r.ring, parseCluster(r.files)), ancestors(live.ring, parseCluster(live.settings)))
+	// Copies of a data directory share a generation, and use the later leaves for different key material.
+	// The retained log shows what the live Region has used each leaf for, from first on.
+	assigned, first := map[uint64]materialID{}, uint64(math.MaxUint64)
+	for _, e := range live.state.wrapped {
+		assigned[e.Leaf] = e.ID
+		first = min(first, e.Leaf)
+	}
+	for _, e := range r.index {
+		if e.Leaf >= max(first, keyring.FirstLeaf) && assigned[e.Leaf] != e.ID {
+			end = min(end, e.Leaf)
+		}
+	}
+	return end
 }
 
 // destroyIn crypto-shreds an older key ring in memory: it destroys the wrapping keys of all key

@@ -30,14 +30,24 @@ func looseCopies(ctx context.Context, dir string, copies []ringCopy) (loose []ri
 			continue
 		}
 		// Comparing the files avoids opening the ring, which can be slow or need a former passphrase.
-		if i := slices.IndexFunc(copies, func(other ringCopy) bool { return other.ClusterID != "" && sameRing(c, other) }); i >= 0 {
+		linked := func(other ringCopy) bool { return other.ClusterID != "" && c.hasFilesOf(other) }
+		if i := slices.IndexFunc(copies, linked); i >= 0 {
 			c.manifest = copies[i].manifest
 		} else {
-			c.manifest = identify(ctx, c.path, dir)
+			c.manifest = identify(ctx, c.path, dir, topLevelOwner(dir))
 		}
 		loose = append(loose, c)
 	}
 	return loose
+}
+
+// topLevelOwner returns the owner ID of the loose key rings in dir.
+func topLevelOwner(dir string) string {
+	id, err := os.ReadFile(filepath.Join(dir, ownerFile))
+	if err != nil && !isMissing(err) {
+		return "unknown"
+	}
+	return string(id)
 }
 
 func exists(path string) bool {
@@ -50,26 +60,27 @@ func isDataDir(dir string) bool {
 	return exists(layout.NodeDir(dir).NodeFile()) || exists(layout.Dir(dir).SessionKey())
 }
 
-func sameRing(a, b ringCopy) bool {
-	x, _ := readFiles(a.path, rootFile, keystoreFile)
+// hasFilesOf reports whether two key ring copies are identical, as hard links are.
+func (c ringCopy) hasFilesOf(other ringCopy) bool {
+	x, _ := readFiles(c.path, rootFile, keystoreFile)
 	defer clear(x[rootFile])
-	y, _ := readFiles(b.path, rootFile, keystoreFile)
+	y, _ := readFiles(other.path, rootFile, keystoreFile)
 	defer clear(y[rootFile])
 	return len(x) == 2 && maps.EqualFunc(x, y, bytes.Equal)
 }
 
 // identify derives a manifest for the key ring in dir, which was saved with the cluster.json in
-// settingsDir. If the ring does not open, only the cluster ID is set, and only if that file exists.
-func identify(ctx context.Context, dir, settingsDir string) manifest {
+// settingsDir. If the ring does not open, only the IDs are set, and only if that file exists.
+func identify(ctx context.Context, dir, settingsDir, ownerID string) manifest {
 	files, _ := readFiles(settingsDir, clusterFile)
 	savedWith := parseCluster(files)
 	if ring, _, err := openRing(ctx, dir); err == nil {
-		return describe(ring, savedWith)
+		return describe(ring, savedWith, ownerID)
 	}
 	if savedWith == nil {
 		return manifest{}
 	}
-	return manifest{ClusterID: savedWith.ID}
+	return manifest{ClusterID: savedWith.ID, Owner: ownerID}
 }
 
 // adopt makes sure that "generations" has a copy of a loose key ring, so that the loose one can be
@@ -87,8 +98,7 @@ func (d *ringDir) adopt(ctx context.Context, c ringCopy) error {
 	if err != nil || len(pair) < 2 {
 		return err
 	}
-	sameFiles := func(other ringCopy) bool { return sameRing(c, other) }
-	if containsGeneration(d.copies, c.Generation) || slices.ContainsFunc(d.copies, sameFiles) {
+	if containsGeneration(d.copies, c.manifest) || slices.ContainsFunc(d.copies, c.hasFilesOf) {
 		return nil
 	}
 	files, err := readFiles(d.path, settingsFiles()...)
@@ -103,9 +113,9 @@ func (d *ringDir) adopt(ctx context.Context, c ringCopy) error {
 			return d.create("write ring", func() error { return createFiles(d.temp, files) })
 		})
 	}
-	m := describe(ring, parseCluster(files))
+	m := describe(ring, parseCluster(files), c.Owner)
 	m.Pinned = true // nothing records which backups need it
-	return d.write(ctx, m, ring, lock, files)
+	return d.write(ctx, d.newKey(m), m, ring, lock, files)
 }
 
 // absorb adopts a loose key ring and then erases it.
@@ -114,7 +124,7 @@ func (d *ringDir) absorb(ctx context.Context, c ringCopy) error {
 		return err
 	}
 	if c.path == d.path {
-		return d.clearTopLevel(ctx, c.origin(), nil)
+		return d.clearTopLevel(ctx, c.origin(), nil, "")
 	}
 	return d.erase(ctx, c)
 }

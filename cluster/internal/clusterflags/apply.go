@@ -31,25 +31,12 @@ func (o *Flags) checkPlan(planned *cluster.Cluster) error {
 		return err
 	}
 	if o.profile != nil {
-		if err := checkLinks(o.profile, planned.File.Names()); err != nil {
+		if err := planned.CheckLag(o.profile); err != nil {
 			return err
 		}
 	}
 	if o.record != "" {
 		return frontdoor.CheckRecording(planned.Client(), o.record)
-	}
-	return nil
-}
-
-// checkLinks rejects a lag profile with a link rule for a Region that is not in regions.
-func checkLinks(p *lagprofile.Profile, regions []string) error {
-	for _, link := range p.Links {
-		for _, name := range []string{link.From, link.To} {
-			if name != lagprofile.Any && !slices.Contains(regions, name) {
-				return fmt.Errorf("%w: the lag profile names the Region %q, which the cluster does not have: %s. "+
-					"List it in --regions, or correct the profile", cluster.ErrUsage, name, strings.Join(regions, ", "))
-			}
-		}
 	}
 	return nil
 }

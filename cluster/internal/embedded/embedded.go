@@ -8,6 +8,7 @@ package embedded
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -21,6 +22,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/internal/datadir"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -35,7 +37,7 @@ import (
 type Config struct {
 	clusterflags.Flags
 	Dir         string // data directory; empty keeps the cluster in memory
-	DefaultPort int    // the gateway's port if no flag sets one; 0 picks a free port
+	DefaultPort int    // a new cluster's port if no flag sets one; 0 picks a free port
 	// WaitForReplicas delays ReplicateKey's response until the replica is usable. It replaces Door.Intercept.
 	WaitForReplicas bool
 
@@ -103,7 +105,8 @@ func (c *Config) load() (err error) {
 	c.Nodes = max(c.Nodes, 1)
 	c.Fleeting = c.Dir == ""
 	c.Exclusive = true
-	if !c.AnyPort {
+	keepsPort := c.Dir != "" && datadir.Exists(layout.Dir(c.Dir).ClusterFile())
+	if !c.AnyPort && !keepsPort {
 		c.Port = cmp.Or(c.Port, c.DefaultPort)
 	}
 	c.AnyPort = c.Port == 0
@@ -133,6 +136,7 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 	var shared node.Machine
 	releaseKeys := shared.ShareKeyPool() // outlives resets and outages
 	var on node.Machine                  // of the latest attempt to start
+	var prepared *cluster.Cluster
 	prepare := func(dataDir string) (*cluster.Cluster, error) {
 		dir, err := client.CanonicalDir(dataDir)
 		if err != nil {
@@ -140,7 +144,8 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 		}
 		on = c.machine(dir)
 		on.Generator = shared.Generator
-		return cluster.Prepare(dataDir, c.Options, process.Program{Network: on.Network, Near: on.Near}, c.Note)
+		prepared, err = cluster.Prepare(dataDir, c.Options, process.Program{Network: on.Network, Near: on.Near}, c.Note)
+		return prepared, err
 	}
 	var ids idSources
 	o := inprocess.Options{
@@ -169,6 +174,9 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 	server, err := inprocess.Start(ctx, prepare, o)
 	if err != nil {
 		releaseKeys()
+	}
+	if err != nil && prepared != nil && ctx.Err() == nil {
+		err = errors.Join(err, prepared.Revert(ctx))
 	}
 	return server, err
 }

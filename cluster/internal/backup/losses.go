@@ -1,0 +1,181 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"slices"
+
+	"github.com/meridian-kms/meridian/keyengine/format"
+)
+
+// This file determines what a prune loses, and what survives it.
+
+// listLosses fills in the keys of each planned change. A deletion loses the key material that the
+// Region's own backup does not recover in a trial restore, or that the Region no longer has.
+func (p *PrunePlan) listLosses(ctx context.Context) error {
+	var survivors map[materialID]bool
+	if slices.ContainsFunc(p.Losses, func(l Loss) bool { return l.Action != actionShredRing }) {
+		var err error
+		if survivors, err = p.survivors(ctx); err != nil {
+			return err
+		}
+	}
+	for i := range p.Losses {
+		keys := []string{}
+		for _, id := range p.doomed[i] {
+			survives := survivors[id] && p.live.state.holds(id)
+			if !survives || p.Losses[i].Action == actionShredRing {
+				keys = append(keys, cmp.Or(p.keys[id], "material:"+hex.EncodeToString(id[:])))
+			}
+		}
+		slices.Sort(keys)
+		p.Losses[i].Keys = slices.Compact(keys)
+	}
+	return nil
+}
+
+// survivors runs a trial restore with only files that are the Region's own, and so outlast both the
+// prune and whatever another owner does. It returns the key material that the newest such backup
+// recovers.
+func (p *PrunePlan) survivors(ctx context.Context) (map[materialID]bool, error) {
+	ledger, err := readLedger(p.m.Dir, p.m.Name)
+	if err != nil {
+		return nil, err
+	}
+	rings := p.ownRings(ctx)
+	var reason error
+	for _, b := range slices.Insert(slices.Clone(p.catalog.Earlier[p.m.Name]), 0, p.catalog.Newest[p.m.Name]) {
+		entry, listed := ledger.Files[b.File]
+		if b.File == "" || (listed && p.owner.inheritedBackup(entry)) {
+			continue
+		}
+		info, err := Inspect(ctx, b.File)
+		if err == nil && info.ClusterID != p.owner.clusterID {
+			continue
+		}
+		var recovered map[materialID]bool
+		if err == nil {
+			recovered, err = p.recovered(ctx, rings, info)
+		}
+		if err == nil {
+			return recovered, nil
+		}
+		if inconclusive(err) && !errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("nothing was pruned, because the trial restore of %s cannot run: %w", b.File, err)
+		}
+		reason = cmp.Or(reason, err)
+	}
+	if reason == nil {
+		return nil, usagef("%s has no backup of its own, so the inherited ones are all it has: "+
+			"run `meridian backup` first", p.m.Name)
+	}
+	return nil, usagef("%s has no backup of its own that restores without the inherited files (%v): "+
+		"run `meridian backup --keyring DIRECTORY` first", p.m.Name, reason)
+}
+
+// ownRings returns the Region's key ring copies that are not inherited.
+func (p *PrunePlan) ownRings(ctx context.Context) *Rings {
+	rings := NewRings(ctx, nil)
+	rings.byRegion[p.m.Name] = nil
+	for _, dir := range p.m.knownRingDirs(p.catalog) {
+		copies, _, _ := readCopies(dir)
+		for _, c := range copies {
+			if c.Region == p.m.Name && p.owner.inRingDir(dir).mayShred(c.origin()) {
+				rings.addDir(p.m.Name, source{place: dir, manifest: c.manifest}, c.path)
+			}
+		}
+	}
+	return rings
+}
+
+// recovered returns the key material that a trial restore of b recovers.
+func (p *PrunePlan) recovered(ctx context.Context, rings *Rings, b Info) (map[materialID]bool, error) {
+	if len(rings.load(b.Region)) == 0 && rings.failure[b.Region] == nil {
+		return nil, errors.New("it has not saved its key ring")
+	}
+	restored, err := rings.trial(string(p.m.Dir), b)
+	if err != nil {
+		return nil, err
+	}
+	state, err := p.stateOf(ctx, b.File)
+	if err != nil || state == nil {
+		return nil, cmp.Or(err, fmt.Errorf("%s changed during its trial restore", b.File))
+	}
+	materials := map[materialID]bool{}
+	for id := range state.leaves {
+		materials[id] = true
+	}
+	for _, id := range restored.Lost {
+		delete(materials, id)
+	}
+	return materials, nil
+}
+
+// stateOf returns the key material in a backup, or nil if the file is damaged or gone.
+func (p *PrunePlan) stateOf(ctx context.Context, file string) (*inventory, error) {
+	if state, ok := p.states[file]; ok {
+		return state, nil
+	}
+	var state *inventory
+	err := withFile(ctx, file, func(in io.Reader) (err error) {
+		state, err = readInventory(in)
+		return err
+	})
+	switch {
+	case err == nil:
+		maps.Copy(p.keys, state.keys)
+		// A prune reads many backups, so keep only what it needs.
+		state = &inventory{life: state.life, leaves: state.leaves}
+	case errors.Is(err, format.ErrNewer), isStorageError(err) && !errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("cannot list the keys in %s: %w", file, err)
+	default:
+		state = nil
+	}
+	p.states[file] = state
+	return state, nil
+}
+
+// wrappedBy returns the key material that a key ring copy is known to decrypt. Its index is not
+// enough: copies from earlier releases have none, and a ring also decrypts the keys that were created
+// after it was saved. The Region's log lists those of the shared history, and the backups that stay
+// at the schedule's place list others.
+func (p *PrunePlan) wrappedBy(ctx context.Context, r retainedRing) ([]indexEntry, error) {
+	entries := slices.Clone(r.index)
+	end := p.live.divergence(r)
+	for _, e := range p.live.state.wrapped {
+		if e.Leaf < end {
+			entries = append(entries, e)
+		}
+	}
+	for _, b := range p.backups {
+		if b.ClusterID != r.ClusterID {
+			continue
+		}
+		state, err := p.stateOf(ctx, b.path)
+		if err != nil {
+			return nil, err
+		}
+		if state == nil || max(state.life, 1) != max(r.Life, 1) {
+			continue
+		}
+		for id, leaf := range state.leaves {
+			entries = append(entries, indexEntry{ID: id, Leaf: leaf})
+		}
+	}
+	return slices.DeleteFunc(entries, func(e indexEntry) bool { return !r.ring.HasLeaf(e.Leaf) }), nil
+}
+
+// decryptedBy returns the IDs of the key material that wrappedBy finds.
+func (p *PrunePlan) decryptedBy(ctx context.Context, r retainedRing) (ids []materialID, err error) {
+	entries, err := p.wrappedBy(ctx, r)
+	for _, e := range entries {
+		ids = append(ids, e.ID)
+	}
+	return ids, err
+}

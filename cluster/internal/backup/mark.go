@@ -1,0 +1,55 @@
+package backup
+
+import (
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// mark identifies one data directory among its copies. It describes the empty subdirectory
+// "owner.mark" by what the file system assigns and no copying tool can set.
+//
+// The inode number alone is not enough, because file systems reuse it. The device number is left out,
+// because it can change when a volume is mounted again. A file would not do, because a copy can
+// hard-link it, and neither would the data directory itself, whose contents can be exchanged.
+type mark struct {
+	Inode uint64 `json:"inode"`
+	Born  int64  `json:"born,omitempty"` // creation time in Unix nanoseconds; 0 if the file system has none
+	// Changed is the time of the inode's last change. It replaces a missing creation time, at the
+	// price that a recursive chown looks like a copy.
+	Changed int64 `json:"changed"`
+}
+
+func markDir(dir layout.Dir) string { return filepath.Join(string(dir), "owner.mark") }
+
+func readMark(dir layout.Dir) (mark, error) {
+	path := markDir(dir)
+	var stat unix.Stat_t
+	if err := unix.Lstat(path, &stat); err != nil {
+		return mark{}, &os.PathError{Op: "lstat", Path: path, Err: err}
+	}
+	return mark{Inode: stat.Ino, Born: birthTime(path), Changed: stat.Ctim.Nano()}, nil
+}
+
+// isAt reports whether dir has the mark.
+func (m mark) isAt(dir layout.Dir) bool {
+	found, err := readMark(dir)
+	return err == nil && m.matches(found)
+}
+
+func (m mark) matches(other mark) bool {
+	if m.Born != 0 && other.Born != 0 {
+		return m.Inode == other.Inode && m.Born == other.Born
+	}
+	return m.Inode == other.Inode && m.Changed == other.Changed
+}
+
+// sameDataDir reports whether two paths lead to one data directory, as with a bind mount.
+func sameDataDir(a, b layout.Dir) bool {
+	x, errX := os.Lstat(markDir(a))
+	y, errY := os.Lstat(markDir(b))
+	return errX == nil && errY == nil && os.SameFile(x, y)
+}

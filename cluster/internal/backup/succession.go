@@ -1,0 +1,260 @@
+package backup
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/keyengine/format"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// A copy of a data directory has the original's cluster ID, catalog and ledger, so those cannot show
+// which of the two wrote a file. Each file therefore also records an owner ID, and a data directory
+// takes a new one whenever it may have a twin. Two independent barriers decide that:
+//
+//  1. Its mark has changed, so it is a copy.
+//  2. Its schedule's locations have changed. A cloned machine has the original's mark, and this is
+//     the only sign of it.
+//
+// The first owner's ID is empty, which is also the owner of every file from a release without owner
+// IDs.
+
+// maxPredecessors bounds owner.json. The files of a forgotten predecessor stay inherited.
+const maxPredecessors = 100
+
+// tenure is the time during which a data directory had one owner ID.
+type tenure struct {
+	ID      string `json:"id"`
+	Path    string `json:"path"` // of the data directory
+	Mark    mark   `json:"mark"`
+	To      string `json:"to,omitempty"`      // the schedule's place
+	Keyring string `json:"keyring,omitempty"` // the schedule's ring directory
+}
+
+// predecessor is an earlier tenure of a data directory, or of one that it was copied from.
+type predecessor struct {
+	tenure
+	Copied  bool `json:"copied,omitempty"`  // barrier 1 has separated it from the current tenure
+	Adopted bool `json:"adopted,omitempty"` // the operator has since declared that it has no twin
+}
+
+// succession is the contents of owner.json.
+type succession struct {
+	Format int `json:"format"`
+	tenure
+	Predecessors []predecessor `json:"predecessors,omitempty"` // oldest first
+
+	unsaved bool // differs from the file
+	renewed bool // has another ID than the file
+	copied  bool // the ID was renewed because of barrier 1
+}
+
+func successionFile(dir layout.Dir) string { return filepath.Join(string(dir), "owner.json") }
+
+// readSuccession reads owner.json and applies both barriers to it, in memory.
+func readSuccession(dir layout.Dir, c *layout.Cluster) (s succession, err error) {
+	to, keyring := locations(c)
+	err = layout.ReadFile(successionFile(dir), &s)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		s = succession{tenure: tenure{To: to, Keyring: keyring}, unsaved: true}
+		if relocatedEarlier(dir, c) {
+			s.renew()
+		}
+	case isStorageError(err), errors.Is(err, format.ErrNewer):
+		return s, err
+	case err != nil: // a damaged record proves nothing
+		s = succession{}
+		s.renewAsCopy()
+	case s.isCopyAt(dir):
+		s.renewAsCopy()
+	case s.To != to || s.Keyring != keyring:
+		s.renew()
+	}
+	s.unsaved = s.unsaved || s.Path != string(dir)
+	s.Format = layout.Format
+	s.Path = string(dir)
+	s.To, s.Keyring = to, keyring
+	return s, nil
+}
+
+// currentSuccession is readSuccession for callers whose cluster.json may be out of date, and would then
+// look like a change of locations.
+func currentSuccession(dir layout.Dir) (succession, error) {
+	c, err := layout.ReadCluster(dir)
+	if err != nil {
+		return succession{}, err
+	}
+	return readSuccession(dir, c)
+}
+
+func locations(c *layout.Cluster) (to, keyring string) {
+	if c.Backups == nil {
+		return "", ""
+	}
+	return strings.TrimRight(c.Backups.To, "/"), c.Backups.Keyring
+}
+
+// isCopyAt reports whether dir is a copy of the tenure's data directory. A snapshot of a file system
+// has the original's mark, and shows only while the original is at its path.
+func (t tenure) isCopyAt(dir layout.Dir) bool { return !t.Mark.isAt(dir) || t.existsBeside(dir) }
+
+// existsBeside reports whether the tenure's data directory is still at its path, and is not dir.
+func (t tenure) existsBeside(dir layout.Dir) bool {
+	original := layout.Dir(t.Path)
+	return t.Mark.isAt(original) && !sameDataDir(original, dir)
+}
+
+// relocatedEarlier reports whether the schedule had another ring directory under a release without
+// owner.json. A copy from that time has no other sign.
+func relocatedEarlier(dir layout.Dir, c *layout.Cluster) bool {
+	catalog, _ := Catalog{dir}.Read()
+	for _, region := range c.Names() {
+		m := &Manager{Dir: dir, Name: region, Schedule: c.Backups}
+		scheduled := func(r ringCopy) bool { return r.ClusterID == c.ID && r.Region == region && r.Place != "" }
+		for _, ringDir := range m.knownRingDirs(catalog) {
+			copies, _, _ := readCopies(ringDir)
+			if ringDir != m.scheduledRingDir() && slices.ContainsFunc(copies, scheduled) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// renew ends the current tenure. It revokes adoptions, because the new twin has them too.
+func (s *succession) renew() {
+	for i := range s.Predecessors {
+		p := &s.Predecessors[i]
+		p.Copied = p.Copied && !p.Adopted
+		p.Adopted = false
+	}
+	s.Predecessors = append(s.Predecessors, predecessor{tenure: s.tenure})
+	s.Predecessors = s.Predecessors[max(0, len(s.Predecessors)-maxPredecessors):]
+	s.ID = strings.ToLower(rand.Text()[:12])
+	s.unsaved, s.renewed = true, true
+}
+
+func (s *succession) renewAsCopy() {
+	s.renew()
+	for i := range s.Predecessors {
+		s.Predecessors[i].Copied = true
+	}
+	s.copied = true
+}
+
+func (s *succession) adoptAll() {
+	s.Predecessors = slices.Clone(s.Predecessors)
+	for i := range s.Predecessors {
+		s.Predecessors[i].Adopted = true
+	}
+	s.unsaved = true
+}
+
+// updateSuccession brings owner.json up to date, after passing it to change.
+func updateSuccession(dir layout.Dir, change func(*succession, *layout.Cluster) error) (s succession, err error) {
+	unlock, err := dir.Lock()
+	if err != nil {
+		return s, err
+	}
+	defer unlock()
+	c, err := layout.ReadCluster(dir)
+	if err != nil {
+		return s, err
+	}
+	s, err = readSuccession(dir, c)
+	if err != nil {
+		return s, err
+	}
+	if err := change(&s, c); err != nil || !s.unsaved {
+		return s, err
+	}
+	if err := os.MkdirAll(markDir(dir), 0o700); err != nil {
+		return s, err
+	}
+	s.Mark, err = readMark(dir)
+	if err != nil {
+		return s, err
+	}
+	if err := layout.WriteFile(successionFile(dir), s, 0o600); err != nil {
+		return s, err
+	}
+	return s, syncDir(string(dir))
+}
+
+// Claim records which data directory owns the files that the cluster writes from now on. Call it
+// when a directory is created or started, and before and after its schedule changes. It reports
+// through logf if the directory has turned out to be a copy.
+func Claim(dir layout.Dir, logf Logf) error {
+	hasFiles := false
+	s, err := updateSuccession(dir, func(_ *succession, c *layout.Cluster) error {
+		hasFiles = c.Backups != nil || exists(dir.BackupsFile())
+		return nil
+	})
+	if err != nil && s.Format != 0 && !s.renewed {
+		return nil // the owner is the same, so a full disk must not stop a start or a backup
+	}
+	if err != nil {
+		return fmt.Errorf("record the owner of the backups: %w", err)
+	}
+	if s.copied && hasFiles {
+		logf("this data directory is a copy, so it does not change the original's backups and saved key rings. " +
+			"Give it its own --backup-to and --backup-keyring or, if it replaces the original, " +
+			"run `meridian backup adopt`")
+	}
+	return nil
+}
+
+// Adopt makes a data directory the owner of the files that it inherited through a copy or a change
+// of its schedule's locations, and returns how many backups and key ring copies those are. Without
+// force, it fails if an original still exists.
+func (c Catalog) Adopt(force bool) (backups, rings int, err error) {
+	_, err = updateSuccession(c.Dir, func(s *succession, cluster *layout.Cluster) error {
+		for _, p := range s.Predecessors {
+			if !force && !p.Adopted && p.existsBeside(c.Dir) {
+				return usagef("the original data directory %s still exists, and keys that you delete here would "+
+					"be lost from its backups: remove it first, or add --force if it will never run again", p.Path)
+			}
+		}
+		backups, rings = c.adoptable(cluster, *s)
+		s.adoptAll()
+		return nil
+	})
+	return backups, rings, err
+}
+
+func (c Catalog) adoptable(cluster *layout.Cluster, s succession) (backups, rings int) {
+	backups, rings = c.inherited(cluster, s)
+	s.adoptAll()
+	stillBackups, stillRings := c.inherited(cluster, s)
+	return backups - stillBackups, rings - stillRings
+}
+
+// Reasons why a data directory has inherited files that Adopt would make its own.
+const (
+	becauseCopied    = "copy"
+	becauseRelocated = "location"
+)
+
+// Adoptable returns why Adopt would take over files, "copy" or "location", or "" if there are none.
+// It is as cheap as [Catalog.Inherited].
+func (c Catalog) Adoptable(cluster *layout.Cluster) string {
+	s, err := currentSuccession(c.Dir)
+	if err != nil || len(s.Predecessors) == 0 {
+		return ""
+	}
+	backups, rings := c.adoptable(cluster, s)
+	switch {
+	case backups+rings == 0:
+		return ""
+	case slices.ContainsFunc(s.Predecessors, func(p predecessor) bool { return p.Copied && !p.Adopted }):
+		return becauseCopied
+	}
+	return becauseRelocated
+}

@@ -1,0 +1,100 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"syscall"
+
+	"github.com/meridian-kms/meridian/keyengine/format"
+	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node/rebirth"
+	"github.com/meridian-kms/meridian/region/scratch"
+)
+
+// A trial restore shares its disk with the live nodes. It starts only if there is room for trialCopies
+// times the backup, and stops as soon as less than a reserve is free: minReserve for the nodes' logs,
+// plus the size of the backup for their next snapshot.
+const (
+	trialCopies = 3
+	minReserve  = 16 << 20
+)
+
+// freeSpace returns the bytes that are available in dir, or false if its file system reports no size.
+// Tests replace it.
+var freeSpace = func(dir string) (bytes int64, ok bool) {
+	var stat syscall.Statfs_t
+	if syscall.Statfs(dir, &stat) != nil || stat.Blocks == 0 {
+		return 0, false
+	}
+	return int64(stat.Bavail) * int64(stat.Bsize), true
+}
+
+// runTrial calls restore with the path of a scratch file under dir, and with options that end the
+// restore when space or time runs out.
+func runTrial(
+	ctx context.Context, dir string, b Info, restore func(context.Context, string, keystore.RewriteOptions) error,
+) (err error) {
+	reserve := minReserve + b.Bytes
+	needed := reserve + trialCopies*b.Bytes
+	require := func(bytes int64) error {
+		if free, ok := freeSpace(dir); ok && free < bytes {
+			return fmt.Errorf("%w: it needs about %d MiB in %s", syscall.ENOSPC, needed>>20+1, dir)
+		}
+		return nil
+	}
+	// This also removes the leftovers of a killed trial, so it comes before the check.
+	temp, remove, err := scratch.Folder(dir, ".trial-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, remove()) }()
+	if err := require(needed); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, SnapshotTimeout)
+	defer cancel()
+	return restore(ctx, filepath.Join(temp, "state"), keystore.RewriteOptions{
+		Domain: rebirth.Domain(b.Region),
+		Check:  func() error { return errors.Join(ctx.Err(), require(reserve)) },
+	})
+}
+
+// inconclusive reports whether a trial restore failed for a reason other than the backup's contents or
+// its key ring.
+func inconclusive(err error) bool {
+	interrupted := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+	return interrupted || isStorageError(err) || layout.IsDiskFull(err) || errors.Is(err, format.ErrNewer)
+}
+
+// trial restores the stored file into a scratch directory. The event log must replay to the state,
+// and ring must decrypt the key material.
+func (m *Manager) trial(ctx context.Context, b Info, ring *keyring.Ring) error {
+	if err := m.step("trial restore"); err != nil {
+		return err
+	}
+	return runTrial(ctx, string(m.Dir), b, func(ctx context.Context, to string, o keystore.RewriteOptions) error {
+		return withFile(ctx, b.File, func(in io.Reader) error {
+			begun, err := rebirth.Begin(in, to, ring, o)
+			if err == nil && len(begun.Lost) > 0 {
+				m.Logf("%s: %d key materials were deleted during the backup", b.File, len(begun.Lost))
+			}
+			return err
+		})
+	})
+}
+
+// trial restores a backup with the key rings into a scratch directory under dir.
+func (r *Rings) trial(dir string, b Info) (restored Restored, err error) {
+	err = runTrial(r.ctx, dir, b, func(ctx context.Context, to string, o keystore.RewriteOptions) error {
+		limited := *r
+		limited.ctx = ctx
+		restored, err = limited.Restore(b, to, o)
+		return err
+	})
+	return restored, err
+}

@@ -1,0 +1,210 @@
+package cluster_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/internal/backup"
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
+)
+
+// This file holds the steps of backupSearch that copy, clone and move data directories.
+
+// copyDirectory starts a copy of the data directory that keeps the original's locations, so that only
+// the detection of copies protects the original's files.
+func (s *backupSearch) copyDirectory() {
+	s.startTwin("copy", cluster.Schedule{}, func(string) {})
+}
+
+// copyToNewLocations follows the manual, which leaves the earlier manual --keyring directory known to both.
+func (s *backupSearch) copyToNewLocations() {
+	s.startTwin("copy", cluster.Schedule{BackupTo: s.newDir("backups"), BackupKeyring: s.newDir("rings")}, func(string) {})
+}
+
+// cloneMachine starts a copy that cannot tell that it is one, so that only its new locations protect
+// the original's files. It may keep the key ring directory.
+func (s *backupSearch) cloneMachine() {
+	schedule := cluster.Schedule{BackupTo: s.newDir("backups")}
+	if s.IntN(3) > 0 {
+		schedule.BackupKeyring = s.newDir("rings")
+	}
+	s.startTwin("clone", schedule, s.disguise)
+}
+
+// disguise gives a copy what a cloned machine has: a record of ownership that matches its path and inode.
+func (s *backupSearch) disguise(dir string) {
+	path := filepath.Join(dir, "owner.json")
+	read := func() (fields map[string]json.RawMessage) {
+		must(s.t, layout.ReadFile(path, &fields))
+		return fields
+	}
+	record := read()
+	must(s.t, os.Remove(path))
+	must(s.t, backup.Claim(layout.Dir(dir), s.t.Logf))
+	here := read()
+	record["path"], record["mark"] = here["path"], here["mark"]
+	must(s.t, layout.WriteFile(path, record, 0o644))
+}
+
+func (s *backupSearch) newDir(kind string) string {
+	s.dirs++
+	dir := s.dir(fmt.Sprint(kind, "-", s.dirs))
+	must(s.t, os.Mkdir(dir, 0o700))
+	return dir
+}
+
+// startTwin copies the running cluster's data directory and deletes a key in the copy. In half of the
+// cases the original runs meanwhile, and then deletes one too.
+func (s *backupSearch) startTwin(kind string, schedule cluster.Schedule, prepare func(dir string)) {
+	s.manualBackup()
+	s.scheduledBackup()
+	s.checkFiles()
+	original, originalRuns := s.searchCluster, s.IntN(2) == 0
+	s.t.Logf("%s with %+v, the original runs: %t", kind, schedule, originalRuns)
+	s.stopNodes()
+	dir := s.copyData()
+	prepare(dir)
+	if originalRuns {
+		s.startNodes()
+	}
+
+	o := bubbletest.Options{Folder: dir, Options: cluster.Options{Schedule: schedule}}
+	twin := newSearchCluster(bubbletest.New(s.t, o))
+	twin.shared, twin.imported = original.shared, original.imported
+	twin.live, twin.pending = slices.Clone(original.live), slices.Clone(original.pending)
+	twin.spared, twin.unsure = maps.Clone(original.spared), maps.Clone(original.unsure)
+	twin.manualRings = original.manualRings
+	if kind == "clone" { // naming one of the original's directories would take it over
+		twin.manualRings = s.newDir("manual-rings")
+		twin.avoidsScheduledRings = schedule.BackupKeyring == ""
+	}
+	original.hasTwin, twin.hasTwin = true, true
+	s.run(twin)
+	s.converge()
+	s.deleteKey()
+	s.scheduledBackup()
+	s.checkFiles()
+
+	if originalRuns {
+		s.run(original)
+		s.deleteKey()
+		s.scheduledBackup()
+		s.checkFiles()
+		s.stopNodes()
+		s.run(twin)
+	}
+	s.stopped = append(s.stopped, original)
+}
+
+// copyData copies the data directory of the running cluster, whose nodes must be stopped.
+func (s *backupSearch) copyData() (dir string) {
+	dir = filepath.Join(nodetest.TempDir(s.t), "data")
+	must(s.t, os.Mkdir(dir, 0o700))
+	var copyTree func(from, to string)
+	copyTree = func(from, to string) {
+		entries, err := os.ReadDir(from)
+		must(s.t, err)
+		for _, e := range entries {
+			// The simulated machines keep the node directories behind links. The files that name this
+			// process would make the copy appear to run in it.
+			skip := strings.HasPrefix(e.Name(), ".machine-") || e.Name() == "supervisor.json" || e.Name() == "front.pid"
+			if skip {
+				continue
+			}
+			source, target := filepath.Join(from, e.Name()), filepath.Join(to, e.Name())
+			info, err := os.Stat(source)
+			must(s.t, err)
+			if info.IsDir() {
+				must(s.t, os.Mkdir(target, 0o700))
+				copyTree(source, target)
+			} else if info.Mode().IsRegular() {
+				data, err := os.ReadFile(source)
+				must(s.t, err)
+				must(s.t, os.WriteFile(target, data, info.Mode().Perm()))
+			}
+		}
+	}
+	copyTree(string(s.c.Dir), dir)
+	return dir
+}
+
+// renameDirectory renames the data directory, which must stay the owner: it shreds its earlier files.
+func (s *backupSearch) renameDirectory() {
+	s.t.Log("rename the data directory")
+	must(s.t, s.c.Close())
+	links, err := filepath.Glob(filepath.Join(string(s.c.Dir), "*", "*"))
+	must(s.t, err)
+	for _, link := range links { // the simulated machines' links are absolute
+		if target, err := os.Readlink(link); err == nil {
+			must(s.t, os.Remove(link))
+			must(s.t, os.Rename(filepath.Join(string(s.c.Dir), filepath.Base(target)), link))
+		}
+	}
+	dir := filepath.Join(nodetest.TempDir(s.t), "renamed")
+	must(s.t, os.Rename(string(s.c.Dir), dir))
+	s.c = bubbletest.New(s.t, bubbletest.Options{Folder: dir})
+	s.converge()
+	s.deleteKey()
+	s.scheduledBackup()
+}
+
+// moveDirectory moves the data directory as mv does between file systems, and follows the advice of
+// `meridian status`.
+func (s *backupSearch) moveDirectory() {
+	if s.hasTwin { // an adoption would be a mistake
+		return
+	}
+	s.t.Log("move the data directory and adopt its files")
+	s.scheduledBackup()
+	must(s.t, s.c.Close())
+	dir := s.copyData()
+	must(s.t, os.RemoveAll(string(s.c.Dir)))
+	s.c = bubbletest.New(s.t, bubbletest.Options{Folder: dir})
+	s.converge()
+	report := status(s.t, s.c.Cluster.Cluster)
+	if text := report.Text(); !strings.Contains(text, "meridian backup adopt") {
+		s.t.Fatalf("status does not name the command that adopts the files:\n%s", text)
+	}
+	must(s.t, second(s.c.AdoptBackups(false)))
+	s.deleteKey()
+	s.scheduledBackup()
+}
+
+// slotOf returns what stays the same when a key ring copy is replaced by its next version.
+func slotOf(dir string) string {
+	if filepath.Base(filepath.Dir(dir)) == "generations" && !strings.HasPrefix(filepath.Base(dir), ".tmp") {
+		return strings.TrimSuffix(dir, filepath.Ext(dir))
+	}
+	return dir
+}
+
+// writerOf returns the cluster that ran when the key ring copy in dir first appeared. The search thus
+// does not depend on the records that it tests.
+func (s *backupSearch) writerOf(dir string) *searchCluster {
+	if writer := s.writers[slotOf(dir)]; writer != nil {
+		return writer
+	}
+	return s.searchCluster
+}
+
+func (s *backupSearch) wrote(c *searchCluster, ring ringCopy) bool {
+	return s.writerOf(filepath.Dir(ring.path)) == c
+}
+
+// noteWriters attributes new key ring copies to the running cluster, and forgets the removed ones.
+func (s *backupSearch) noteWriters() {
+	writers := map[string]*searchCluster{}
+	for _, ring := range findRings(s.t, s.store) {
+		dir := filepath.Dir(ring.path)
+		writers[slotOf(dir)] = s.writerOf(dir)
+	}
+	s.writers = writers
+}

@@ -62,10 +62,10 @@ func (f *clientFactory) client(c history.Client, number int) *kms.Client {
 	})
 }
 
-// loadPrefix starts the invocation ID of every request of the workload, so that the gateway's request
+// LoadPrefix starts the invocation ID of every request of the workload, so that the gateway's request
 // log tells them from those of other programs. The ID must remain a UUID, or Regions do not recognize
 // retries.
-const loadPrefix = "10ad10ad-"
+const LoadPrefix = "10ad10ad-"
 
 func labelInvocations(stack *middleware.Stack) error {
 	const header = "Amz-Sdk-Invocation-Id"
@@ -74,7 +74,7 @@ func labelInvocations(stack *middleware.Stack) error {
 	) {
 		if r, ok := in.Request.(*smithyhttp.Request); ok {
 			_, rest, _ := strings.Cut(r.Header.Get(header), "-")
-			r.Header.Set(header, loadPrefix+rest)
+			r.Header.Set(header, LoadPrefix+rest)
 		}
 		return next.HandleBuild(ctx, in)
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 )
@@ -19,8 +20,6 @@ const (
 	// pollInterval lets the request log keep up with 100,000 requests per second.
 	pollInterval = 50 * time.Millisecond
 	pollTimeout  = 10 * time.Second
-	// loadPrefix starts the invocation IDs of the built-in load.
-	loadPrefix = "10ad10ad-"
 	// noResponse is the error of a request whose connection closed, or whose client gave up.
 	noResponse = "no response"
 )
@@ -86,7 +85,7 @@ func (t *tracker) poll(ctx context.Context) error {
 	t.missed += log.Dropped
 	for _, c := range log.Calls {
 		t.last = c.Seq
-		if !strings.HasPrefix(c.InvocationID, loadPrefix) {
+		if !strings.HasPrefix(c.InvocationID, chaos.LoadPrefix) {
 			t.add(c)
 		}
 	}

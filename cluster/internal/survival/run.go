@@ -216,6 +216,11 @@ func (r *run) startRecording(ctx context.Context) bool {
 
 // checkRecording stops the recording and adds the verdicts on it. It returns the file's name, or "".
 func (r *run) checkRecording(ctx context.Context) string {
+	limit, cancel := context.WithTimeout(ctx, convergeTimeout)
+	defer cancel()
+	if err := frontdoor.ConvergeRecording(limit, r.cluster.Client()); err != nil {
+		r.Note("the final state of your program's keys will not be checked: %v", err)
+	}
 	recording, err := frontdoor.StopRecording(ctx, r.cluster.Client())
 	var h *history.History
 	if err == nil {

@@ -3,9 +3,9 @@
 import sys
 import time
 
-import boto3
-from botocore.config import Config
-from botocore.exceptions import BotoCoreError, ClientError
+import boto3  # type: ignore[import-not-found, import-untyped, unused-ignore]
+from botocore import exceptions  # type: ignore[import-not-found, import-untyped, unused-ignore]
+from botocore.config import Config  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
 
 def main(key: str) -> None:
@@ -16,7 +16,7 @@ def main(key: str) -> None:
     while time.monotonic() < end:
         try:
             primary.encrypt(KeyId=key, Plaintext=b"order")
-        except (BotoCoreError, ClientError):
+        except (exceptions.BotoCoreError, exceptions.ClientError):
             replica.encrypt(KeyId=key, Plaintext=b"order")
         time.sleep(0.05)
 

@@ -195,6 +195,35 @@ func TestCheckers(t *testing.T) {
 	}
 }
 
+// A Region's view of a shared property must not go back, but may stay as its last read as the primary
+// showed it.
+func TestViewsOfSharedProperties(t *testing.T) {
+	const us, eu = "us-east-1", "eu-west-1"
+	shown := func(region, operation, state string, start int64, replicas ...string) history.Entry {
+		response := history.Response{Key: "mrk-1", State: state, MultiRegion: true, Primary: us, Replicas: replicas}
+		return call("c", region, "", operation, start, start+1, history.Request{Key: "mrk-1"}, response)
+	}
+	replicate := func(start int64, replicas ...string) history.Entry {
+		e := shown(us, "ReplicateKey", "Creating", start, replicas...)
+		e.Ask.ToRegion = replicas[len(replicas)-1]
+		return e
+	}
+	create := shown(us, "CreateKey", stateEnabled, 1)
+	move := history.Request{Key: "mrk-1", ToRegion: eu}
+	handOff := call("c", us, "", "UpdatePrimaryRegion", 11, 12, move, history.Response{})
+	for want, h := range map[string]*history.History{
+		"": historyOf(create, replicate(3, eu), shown(us, "DescribeKey", stateEnabled, 5, eu),
+			shown(us, "DescribeKey", stateEnabled, 7, eu), handOff, shown(us, "DescribeKey", "Updating", 13, eu)),
+		"went back": historyOf(create, replicate(3, eu), replicate(5, eu, "sa-east-1"),
+			shown(eu, "DescribeKey", stateEnabled, 7, eu, "sa-east-1"), shown(eu, "DescribeKey", stateEnabled, 9, eu)),
+	} {
+		got := check(h, Options{}, true).verdict(replicated).Violation
+		if (got == "") != (want == "") || !strings.Contains(got, want) {
+			t.Errorf("violation %q, want %q", got, want)
+		}
+	}
+}
+
 // TestVisualize checks that a history renders as HTML and that an empty history is an error.
 func TestVisualize(t *testing.T) {
 	h := newFakeService(3).fill(300)

@@ -18,13 +18,14 @@ type side[V comparable] struct {
 	find func(window[V], *step) (change[V], bool)
 	// seen holds what each session has seen, by end and with increasing horizons. A session is a
 	// client at the level session, or a Region's view of a shared property.
-	seen map[string][]progress
+	seen map[string][]progress[V]
 }
 
-type progress struct {
-	step    *step
-	horizon int64
-	cause   *step // the write that the step made or showed
+// progress is the newest change that a session had made or seen when a step ended. It is the anchor
+// of the session's later reads.
+type progress[V any] struct {
+	step   *step
+	newest change[V]
 }
 
 // checkReads checks every read of o against the oldest state that its consistency level allows. It
@@ -59,7 +60,7 @@ func (o *object) findState(w window[states], s *step) (change[states], bool) {
 }
 
 func (d *side[V]) check(steps []*step) (notLinearizable bool) {
-	d.seen = map[string][]progress{}
+	d.seen = map[string][]progress[V]{}
 	for _, s := range steps {
 		reads, writes := s.read != nil, s.write != nil
 		if d.keyState {
@@ -70,7 +71,8 @@ func (d *side[V]) check(steps []*step) (notLinearizable bool) {
 			notLinearizable = true
 		}
 		if writes && !s.optional && !s.gap && s.position == "" {
-			d.advance(s, s.start, s)
+			// The timeline has the write's value, so this change only has to say when it started.
+			d.advance(s, change[V]{interval: interval{s.start, always}, step: s})
 		}
 	}
 	return notLinearizable
@@ -88,10 +90,10 @@ func (d *side[V]) session(s *step) string {
 	return ""
 }
 
-func (d *side[V]) advance(s *step, horizon int64, cause *step) {
+func (d *side[V]) advance(s *step, c change[V]) {
 	name := d.session(s)
-	if seen := d.seen[name]; name != "" && (len(seen) == 0 || horizon > seen[len(seen)-1].horizon) {
-		d.seen[name] = append(seen, progress{s, horizon, cause})
+	if seen := d.seen[name]; name != "" && (len(seen) == 0 || c.start > seen[len(seen)-1].newest.start) {
+		d.seen[name] = append(seen, progress[V]{s, c})
 	}
 }
 
@@ -114,16 +116,17 @@ func (d *side[V]) checkRead(s *step) bool {
 		return true
 	}
 	seen := d.seen[d.session(s)]
-	n := countWhile(seen, func(p progress) bool { return p.step.end < s.start })
-	if n > 0 && seen[n-1].horizon > w.horizon {
-		w.horizon = seen[n-1].horizon
+	n := countWhile(seen, func(p progress[V]) bool { return p.step.end < s.start })
+	if n > 0 && seen[n-1].newest.start > w.horizon {
+		w.anchor = seen[n-1].newest
+		w.horizon = w.anchor.start
 		source, ok = d.find(w, s)
 		if !ok {
 			d.reportRegress(s, seen[n-1])
 			return false
 		}
 	}
-	d.advance(s, source.start, source.step)
+	d.advance(s, source)
 	return true
 }
 
@@ -237,7 +240,7 @@ func (d *side[V]) reportWindow(s *step, w window[V]) {
 }
 
 // reportRegress reports a read that is older than what its session had seen.
-func (d *side[V]) reportRegress(s *step, seen progress) {
+func (d *side[V]) reportRegress(s *step, seen progress[V]) {
 	checker := sessions
 	if s.view {
 		checker = replicated
@@ -245,7 +248,7 @@ func (d *side[V]) reportRegress(s *step, seen progress) {
 	text := fmt.Sprintf("%s went back to an older state of %s: %s",
 		d.session(s), d.object.name, d.conflict(seen.step, s))
 	if !d.violated(checker) {
-		d.reportSteps(checker, text, d.source(s), seen.cause, seen.step, s)
+		d.reportSteps(checker, text, d.source(s), seen.newest.step, seen.step, s)
 	}
 }
 

@@ -60,8 +60,8 @@ func textInputs(t *testing.T) []textInput {
 // notTextInputs lists the flags whose help mentions a file, but which do not name a text file that
 // users write.
 var notTextInputs = []string{
-	"backup", "keyring", "keys", "root-key", // files that Meridian wrote
-	"junit", "record", "report", "html", "export", // outputs
+	"backup", "keyring", "keys", "root-key", "replay", // files that Meridian wrote
+	"junit", "record", "report", "html", "export", "logs", "trace", // outputs
 }
 
 // mismatchedPair returns a CA certificate and an unrelated private key, in PEM.

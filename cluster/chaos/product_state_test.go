@@ -202,7 +202,8 @@ func (w *world) describeServer() map[string]string {
 	w.must(converges, "POST", "/converge", "", nil)
 	responses := map[string]string{}
 	for _, rt := range w.routes {
-		if rt.method != "GET" || strings.Contains(rt.path, "{") || rt.ID == "getOpenAPI" {
+		unaffected := rt.ID == "getOpenAPI" || rt.ID == "getFaultHistory" // the history includes the reset
+		if rt.method != "GET" || strings.Contains(rt.path, "{") || unaffected {
 			continue
 		}
 		target := rt.path

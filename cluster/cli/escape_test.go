@@ -82,7 +82,8 @@ var textCases = map[string][]textCase{
 // noUserText lists the commands that print only fixed text, validated identifiers and the
 // operator's own arguments. Only their error path is tested.
 var noUserText = []string{
-	"add", "aws-config", "backup", "backup prune", "clock", "clock advance", "clock status", "commands",
+	"add", "aws-config", "backup", "backup adopt", "backup prune",
+	"clock", "clock advance", "clock status", "commands",
 	"completion", "completion bash", "completion fish", "completion powershell", "completion zsh",
 	"console", "delay", "down", "drop", "duplicate", "env", "faults", "fence", "floor",
 	"force-promote", "front", "heal", "holder", "hsm", "hsm create", "hsm down", "hsm kmsuser",

@@ -52,7 +52,10 @@ func (w *Writer) Write() (reset bool) {
 	for i := range h.Entries {
 		e := &h.Entries[i]
 		ended, begun := w.ended[e.Seq]
-		if ended || (!e.Active() && w.rec.Time(e.End) < 0) {
+		// A Region that was taken over before the recording can still return during it.
+		outlasts := e.Kind == faultlog.Fence || e.Kind == faultlog.ForcePromote
+		earlier := !e.Active() && w.rec.Time(e.End) < 0
+		if ended || (earlier && !outlasts) {
 			continue
 		}
 		if !begun {
@@ -60,7 +63,7 @@ func (w *Writer) Write() (reset bool) {
 		}
 		w.ended[e.Seq] = !e.Active()
 		if !e.Active() {
-			at := w.rec.Time(e.End) + slack
+			at := max(0, w.rec.Time(e.End)+slack)
 			w.rec.AddMark(history.Mark{Text: "ended: " + e.Text, At: at, Ends: e.Seq, Failed: e.Error != ""})
 			reset = reset || e.Kind == faultlog.Reset
 		}

@@ -207,7 +207,7 @@ func (a *analysis) decryptingKey(r *request) *member {
 		return a.member(account, r.Region, r.Ask.Key)
 	}
 	source := a.sourceKey(r)
-	mayBeOther := r.Ask.Key+r.Ask.Alias != "" && !a.isSymmetric(r)
+	mayBeOther := r.Ask.Key+r.Ask.Alias != "" && (r.Ask.DryRun || !a.isSymmetric(r)) // a dry run can ignore it
 	if source == nil || mayBeOther || r.Code == kmsapi.NotFoundException {
 		r.skip("the key of the ciphertext is unknown")
 		return nil

@@ -204,7 +204,8 @@ func (a *analysis) findGaps(f *family) {
 		a.addRestore(f, mark)
 	}
 	for _, mark := range a.takeovers {
-		if f.multi && (mark.Key == "" || mark.Key == f.id) {
+		existed := f.creation == nil || f.creation.Start <= mark.Until
+		if f.multi && existed && (mark.Key == "" || mark.Key == f.id) {
 			f.takenOver = min(f.takenOver, mark.At)
 			f.gaps = append(f.gaps, a.untilQuiet(mark))
 		}

@@ -112,6 +112,10 @@ func (a *analysis) addListedKeys(r *request) {
 	if r.Operation != "ListKeys" || !a.detailed {
 		return
 	}
+	if r.Ask.Filtered {
+		r.skip("the list may hold the keys of other accounts")
+		return
+	}
 	for _, id := range r.Answer.Keys {
 		a.member(r.account(), r.Region, id).object.add(stepOf(r).needing(live))
 	}

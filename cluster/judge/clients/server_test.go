@@ -303,6 +303,10 @@ func TestAwkwardRecordingsPass(t *testing.T) {
 				s.want(kmsapi.NotFoundException, west, "DisableKey", input{"KeyId": name})
 			}
 		}},
+		"a list of shared keys": {"", func(s server, _ string, _ input) {
+			s.ok(east, "ListKeys", input{})
+			s.ok(east, "ListKeys", input{"ResourceOwners": []string{"OTHER_ACCOUNTS_VIA_RAM"}})
+		}},
 		"retries after another write": {"", func(s server, _ string, in input) {
 			for _, id := range []string{"00000000-0000-4000-8000-000000000001", "not a UUID, so applied twice"} {
 				s.want("", east, "DisableKey", in, "Amz-Sdk-Invocation-Id", id)

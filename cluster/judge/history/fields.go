@@ -196,6 +196,9 @@ func (d digest) request(f fields) Request {
 	if f["Operations"] != nil { // CreateGrant names a grantee too
 		a.Filtered = false
 	}
+	if owners, _ := f["ResourceOwners"].([]any); len(owners) > 0 {
+		a.Filtered = true
+	}
 	named := cmp.Or(f.text("KeyId"), f.text("DestinationKeyId"))
 	a.Key, a.Alias = parseKeyRef(named)
 	a.Named = unless(cmp.Or(a.Key, a.Alias), named)

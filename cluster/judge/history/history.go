@@ -108,7 +108,7 @@ type Request struct {
 	Signature   string     `json:"signature,omitempty"` // HMAC of a signature or MAC with its message
 	GrantName   string     `json:"grantName,omitempty"`
 	Token       string     `json:"token,omitempty"`    // HMAC of the token of the grant to retire
-	Filtered    bool       `json:"filtered,omitempty"` // ListGrants selects one grantee
+	Filtered    bool       `json:"filtered,omitempty"` // a list selects grantees, or the owners of keys
 }
 
 // TagChange holds the tags that a request sets, and the tag keys that it removes.

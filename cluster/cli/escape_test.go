@@ -92,7 +92,7 @@ var noUserText = []string{
 	"record stop", "recover-region", "remove", "replace", "restart", "resume", "rule", "rule list", "scenario",
 	"scenario list", "scenario show", "seed", "sim", "start", "stop", "supervise", "sync",
 	"sync pause", "sync resume", "token", "unseal", "version", "xks-proxy", "xks-proxy set",
-	"eventual-consistency", "faults remove", "reset",
+	"eventual-consistency", "faults history", "faults remove", "reset",
 }
 
 // TestUserTextStaysText stores hostile text in a cluster, in files and in a server's responses,

@@ -138,7 +138,7 @@ func TestDeferredAuthorizationAfterPartition(t *testing.T) {
 			t.Errorf("denied replica exists: %+v", m)
 		}
 		want := map[string]string{
-			"CreateKey " + *noReplica: "AccessDeniedException", "UpdatePrimaryRegion " + *stays: "AccessDeniedException",
+			"CreateKey " + *noReplica: "AccessDenied", "UpdatePrimaryRegion " + *stays: "AccessDenied",
 			"CreateKey " + *replica: "", "UpdatePrimaryRegion " + *moves: "",
 		}
 		for _, record := range auditRecords(c, west) {

@@ -14,9 +14,13 @@ type Rough struct {
 	mu    sync.Mutex
 	rand  *rand.Rand
 	Kills int // number of crashes injected so far
-	// OnCrash, if not nil, is called for each crash with the write that it interrupts, if any.
-	OnCrash func(op string, powerLost bool)
+
+	onCrash *func(op string, powerLost bool) // a pointer, because Rough was released as a comparable type
 }
+
+// OnCrash makes r call f for each crash, with the write that the crash interrupts, if any. It must be
+// called before r is used.
+func (r *Rough) OnCrash(f func(op string, powerLost bool)) { r.onCrash = &f }
 
 // NewRough returns a crash injector with the given random seed.
 func NewRough(seed uint64) *Rough { return &Rough{rand: rand.New(rand.NewPCG(seed, 0))} }
@@ -55,8 +59,8 @@ func (r *Rough) crash(m *nodetest.Machines, name, op string) error {
 	r.Kills++
 	r.mu.Unlock()
 	powerLost := r.intN(2) > 0
-	if r.OnCrash != nil {
-		r.OnCrash(op, powerLost)
+	if r.onCrash != nil {
+		(*r.onCrash)(op, powerLost)
 	}
 	if !powerLost {
 		return m.Kill(name)

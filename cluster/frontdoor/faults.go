@@ -38,7 +38,7 @@ func (d *Door) initFaults(c Config) {
 	d.eventual = eventual.New(c.File)
 	d.faultLog = faultlog.Open(c.Dir, func(format string, args ...any) { d.log.Warn(fmt.Sprintf(format, args...)) })
 	d.rules.Changed = d.logRule
-	d.eventual.Changed = d.logConsistency
+	d.eventual.OnChange(d.logConsistency)
 }
 
 func (d *Door) logRule(r rules.Rule, expires time.Time, added bool) {

@@ -44,9 +44,7 @@ func (s Settings) Validate() error {
 // A Switch holds the current Settings and generates the lag of each request. It is safe for
 // concurrent use.
 type Switch struct {
-	// Changed, if not nil, is called with the Switch's lock held when the settings are replaced. It
-	// must be set before the Switch is shared.
-	Changed func(Settings)
+	onChange *func(Settings) // a pointer, because released types expose Switch as a comparable type
 
 	allowed bool
 	initial Settings
@@ -91,11 +89,15 @@ func (s *Switch) Set(next Settings) error {
 // Reset restores the start-up settings and restarts the sequence of lags.
 func (s *Switch) Reset() { s.store(s.initial) }
 
+// OnChange makes s call f, with its lock held, whenever the settings are replaced. It must be called
+// before s is shared.
+func (s *Switch) OnChange(f func(Settings)) { s.onChange = &f }
+
 func (s *Switch) store(next Settings) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.Changed != nil {
-		s.Changed(next)
+	if s.onChange != nil {
+		(*s.onChange)(next)
 	}
 	s.settings, s.rand = next, rand.New(rand.NewPCG(next.Seed, 0))
 	s.on.Store(next.Window > 0)

@@ -122,7 +122,7 @@ func (w *world) start() error {
 	}
 	if trial.Tuning.Rough {
 		options.Rough = bubbletest.NewRough(trial.Seed)
-		options.Rough.OnCrash = w.countCrash
+		options.Rough.OnCrash(w.countCrash)
 	}
 	// Invalid options are the user's mistake, but New would report them as a failure.
 	program := process.Program{Network: memnet.New().Host()}

@@ -17,7 +17,7 @@ import (
 func TestManualListsEveryFault(t *testing.T) {
 	const path, begin, end = "../../docs/chaos.md", "<!-- faults -->\n", "<!-- /faults -->"
 	forms := map[targetForm]string{aRegion: " REGION", aNode: " NODE", aPlace: " TARGET", anyTarget: " NODES"}
-	table := "| Fault | Effect |\n|---|---|\n"
+	rows := []string{"| Fault | Effect |\n|---|---|\n"}
 	for _, s := range kindSpecs() {
 		usage := string(s.kind) + strings.Repeat(forms[s.targets], s.places)
 		for _, a := range s.arguments {
@@ -37,8 +37,9 @@ func TestManualListsEveryFault(t *testing.T) {
 			mark += ", or `" + alias + "`"
 		}
 		usage = strings.NewReplacer("DURATION", "D", "PROBABILITY", "P").Replace(usage)
-		table += fmt.Sprintf("| `%s`%s | %s |\n", usage, mark, s.effect)
+		rows = append(rows, fmt.Sprintf("| `%s`%s | %s |\n", usage, mark, s.effect))
 	}
+	table := strings.Join(rows, "")
 	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

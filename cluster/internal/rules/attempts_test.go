@@ -15,15 +15,15 @@ func TestFirstAttemptsSpareRetries(t *testing.T) {
 		"a+":        ".", // the first attempt preceded the rule
 	} {
 		s := newSet(t, Rule{Effect: Throttle, Attempts: AttemptsFirst})
-		got := ""
+		var got strings.Builder
 		for word := range strings.FieldsSeq(requests) {
 			body, retry := strings.CutSuffix(word, "+")
 			req := request(body)
 			req.Retry = retry
-			got += map[bool]string{true: "x", false: "."}[s.Decide(req).Fault != nil]
+			got.WriteString(map[bool]string{true: "x", false: "."}[s.Decide(req).Fault != nil])
 		}
-		if got != want {
-			t.Errorf("%s: got %s, want %s", requests, got, want)
+		if got.String() != want {
+			t.Errorf("%s: got %s, want %s", requests, got.String(), want)
 		}
 	}
 }

@@ -141,7 +141,8 @@ func TestUpgradeWarning(t *testing.T) {
 				warning = f.Says
 			}
 		}
-		level := map[string]uint32{"51b89ae": 2, "bc90720": 12, "ece314d1": 15, "6fb8673d": 15}[filepath.Base(releaseDir)]
+		levels := map[string]uint32{"51b89ae": 2, "bc90720": 12, "ece314d1": 15, "6fb8673d": 15, "442e7668": 16}
+		level := levels[filepath.Base(releaseDir)]
 		if level == keyengine.FeatureLevel {
 			if warning != "" {
 				t.Errorf("got upgrade warning %q for a cluster at the current feature level", warning)

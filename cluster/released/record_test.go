@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -48,6 +49,13 @@ func TestKeep(t *testing.T) {
 	k.store()
 	k.run("record", "stop")
 	k.run("lag", "--wait-converged")
+	// Shredding runs in the background. It must end first, or the backup lacks one of the recorded events.
+	kmstest.Eventually(t, "the deleted key is shredded", func() error {
+		if !bytes.Contains(k.run("events", "-o", "json"), []byte("KeyMaterialDestroyed")) {
+			return errors.New("no KeyMaterialDestroyed event yet")
+		}
+		return nil
+	})
 	k.recordReads()
 	k.run("backup", east, filepath.Join(to, "us.backup"))
 	var events []any

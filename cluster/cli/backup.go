@@ -38,31 +38,43 @@ them. A cluster changes only the backups and key rings that it wrote itself.`,
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			switch len(args) {
 			case 0:
-				made, err := c.BackUpAll(ctx)
-				if keyring != "" {
-					for _, b := range made {
-						err = errors.Join(err, c.BackupRing(b.Region, filepath.Join(keyring, b.Region)))
-					}
-				}
-				return errors.Join(err, a.printBackups(made))
+				return a.backUpAll(ctx, c, keyring)
 			case 1:
-				return fmt.Errorf("%w: missing destination file: run `meridian backup %s FILE`", cluster.ErrUsage, args[0])
+				return fmt.Errorf("%w: missing destination file: run `meridian backup %s FILE`",
+					cluster.ErrUsage, args[0])
 			}
-			info, err := c.Backup(ctx, args[0], args[1])
-			if err != nil {
-				return err
-			}
-			if keyring != "" {
-				if err := c.BackupRing(args[0], keyring); err != nil {
-					return fmt.Errorf("the backup was written, but copying the key ring failed: %w", err)
-				}
-			}
-			return a.printBackups([]cluster.BackupInfo{info})
+			return a.backUpRegion(ctx, c, args[0], args[1], keyring)
 		}),
 	}
 	cmd.Flags().StringVar(&keyring, "keyring", "", "also copy the Region's key ring to this directory")
 	cmd.AddCommand(a.pruneBackups(), a.adoptBackups())
 	return cmd
+}
+
+// backUpAll backs up every Region to the configured destination, and copies the key rings to
+// subdirectories of keyringDir if it is set. It lists the backups that succeeded even if others failed.
+func (a *app) backUpAll(ctx context.Context, c *cluster.Cluster, keyringDir string) error {
+	backups, err := c.BackUpAll(ctx)
+	if keyringDir != "" {
+		for _, b := range backups {
+			err = errors.Join(err, c.BackupRing(b.Region, filepath.Join(keyringDir, b.Region)))
+		}
+	}
+	return errors.Join(err, a.printBackups(backups))
+}
+
+// backUpRegion backs up one Region to file, and copies its key ring to keyringDir if it is set.
+func (a *app) backUpRegion(ctx context.Context, c *cluster.Cluster, region, file, keyringDir string) error {
+	info, err := c.Backup(ctx, region, file)
+	if err != nil {
+		return err
+	}
+	if keyringDir != "" {
+		if err := c.BackupRing(region, keyringDir); err != nil {
+			return fmt.Errorf("the backup was written, but copying the key ring failed: %w", err)
+		}
+	}
+	return a.printBackups([]cluster.BackupInfo{info})
 }
 
 func (a *app) adoptBackups() *cobra.Command {
@@ -117,8 +129,10 @@ not prune in a restore drill: the files belong to the original cluster, which st
 				planned = len(files)
 				return accept, a.show(files, prunedText(files))
 			})
+			if err != nil {
+				return err
+			}
 			switch {
-			case err != nil:
 			case planned == 0 && all:
 				a.note("nothing to prune")
 			case planned == 0:
@@ -128,11 +142,12 @@ not prune in a restore drill: the files belong to the original cluster, which st
 			default:
 				a.note("nothing was changed: confirm with --accept-data-loss")
 			}
-			return err
+			return nil
 		}),
 	}
 	cmd.Flags().BoolVar(&accept, "accept-data-loss", false, "make the listed changes, which cannot be undone")
-	cmd.Flags().BoolVar(&all, "all", false, "delete inherited files of any age, including key rings that manual backups need")
+	cmd.Flags().BoolVar(&all, "all", false,
+		"delete inherited files of any age, including key rings that manual backups need")
 	return cmd
 }
 

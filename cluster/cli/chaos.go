@@ -94,13 +94,17 @@ run was interrupted.`,
 	f.DurationVar(&o.For, "for", chaos.DefaultFor, "duration of the workload and fault injection")
 	f.IntVar(&o.Clients, "clients", chaos.DefaultClients, "number of concurrent clients")
 	f.DurationVar(&o.Pace, "pace", chaos.DefaultPace, "average pause between a client's requests")
-	f.StringVar(&o.lag, "lag", "", "lag profile that delays cross-Region replication during the run: "+strings.Join(lagprofile.Presets(), ", ")+", or a file")
-	f.StringVar(&o.schedule, "schedule", "", "read the fault schedule from this file instead of generating it from the seed")
+	presets := strings.Join(lagprofile.Presets(), ", ")
+	f.StringVar(&o.lag, "lag", "",
+		"lag profile that delays cross-Region replication during the run: "+presets+", or a file")
+	f.StringVar(&o.schedule, "schedule", "",
+		"read the fault schedule from this file instead of generating it from the seed")
 	f.StringVar(&o.report, "report", "", "write an HTML report to this file")
 	f.StringVar(&o.History, "record", "", "record every request to this file, for use with the check command")
 	a.addRenamedFlag(cmd, "history", "record")
 	f.StringSliceVar(&o.place.Regions, "regions", nil, "Regions of the temporary cluster")
-	f.IntVar(&o.place.Nodes, "nodes", 0, fmt.Sprintf("number of nodes per Region in the temporary cluster (default %d)", cluster.DefaultNodes))
+	f.IntVar(&o.place.Nodes, "nodes", 0,
+		fmt.Sprintf("number of nodes per Region in the temporary cluster (default %d)", cluster.DefaultNodes))
 	f.IntVar(&o.place.Port, "port", 0, "port of the temporary cluster's gateway (default: any free port)")
 	f.BoolVar(&o.running, "running", false, "test the running cluster in --data instead of a temporary one")
 	f.BoolVar(&o.Plant, "plant", false, "inject a fake lost write to test the checkers")
@@ -149,7 +153,8 @@ func (o *chaosFlags) validate(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if o.Schedule, err = chaos.ParseSchedule(string(text)); err != nil {
+	o.Schedule, err = chaos.ParseSchedule(string(text))
+	if err != nil {
 		return fmt.Errorf("%s: %w", o.schedule, err)
 	}
 	if len(o.Schedule) == 0 {
@@ -192,7 +197,8 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 		return unchecked(ctx, err)
 	}
 	report, err := chaos.Run(ctx, c, o.Options)
-	if err = errors.Join(err, cleanup()); err != nil {
+	err = errors.Join(err, cleanup())
+	if err != nil {
 		return unchecked(ctx, err)
 	}
 	if o.report != "" {
@@ -211,7 +217,9 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	case report.Undecided():
 		return errors.Join(err, fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported))
 	case report.Stopped != "":
-		return errors.Join(err, fmt.Errorf("%w: stopped after %s of %s; only that part of the run was checked", cluster.ErrUnknown, report.Stopped, o.For))
+		incomplete := fmt.Errorf("%w: stopped after %s of %s; only that part of the run was checked",
+			cluster.ErrUnknown, report.Stopped, o.For)
+		return errors.Join(err, incomplete)
 	}
 	return err
 }
@@ -229,13 +237,18 @@ func unchecked(ctx context.Context, err error) error {
 // cluster that cleanup removes.
 func (a *app) chaosTarget(ctx context.Context, o *chaosFlags) (c *cluster.Cluster, cleanup func() error, err error) {
 	if o.running {
-		if c, err = a.open(); err == nil {
-			err = c.Client().NeedDevelopmentKeys("chaos")
+		c, err := a.open()
+		if err != nil {
+			return nil, nil, err
 		}
-		return c, func() error { return nil }, err
+		if err := c.Client().NeedDevelopmentKeys("chaos"); err != nil {
+			return nil, nil, err
+		}
+		return c, func() error { return nil }, nil
 	}
 	o.place.Note = a.note
-	if o.place.Program, err = process.ThisProgram(); err != nil {
+	o.place.Program, err = process.ThisProgram()
+	if err != nil {
 		return nil, nil, err
 	}
 	return chaos.StartCluster(ctx, o.place)

@@ -53,7 +53,8 @@ Exit codes: 1 a violation was found; 2 the file is not a valid recording; 3 a ch
 		},
 	}
 	cmd.Flags().StringVar(&page, "report", "", "write an HTML report with the verdicts and the requests to this file")
-	cmd.Flags().DurationVar(&o.Search, "timeout", 30*time.Second, "time limit for the linearizability search, per object")
+	cmd.Flags().DurationVar(&o.Search, "timeout", 30*time.Second,
+		"time limit for the linearizability search, per object")
 	a.addRenamedFlag(cmd, "html", "report")
 	a.addRenamedFlag(cmd, "search", "timeout")
 	return cmd
@@ -81,7 +82,8 @@ func (a *app) printVerdicts(verdicts []clients.Verdict) error {
 		case v.Violation != "":
 			result = errReported
 		case v.Undecided != "" && result == nil:
-			result = fmt.Errorf("%w: checker %s was inconclusive: %s; increase --timeout", cluster.ErrUnknown, v.Judge, v.Undecided)
+			result = fmt.Errorf("%w: checker %s was inconclusive: %s; increase --timeout",
+				cluster.ErrUnknown, v.Judge, v.Undecided)
 		}
 	}
 	text.WriteString(clients.Summary(verdicts))

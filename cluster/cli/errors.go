@@ -26,8 +26,9 @@ var errReported = errors.New("see above")
 func message(err error) string {
 	text := err.Error()
 	for _, kind := range []error{cluster.ErrUsage, cluster.ErrUnknown} {
-		if prefix := kind.Error() + ": "; errors.Is(err, kind) && len(text) > len(prefix) && text[:len(prefix)] == prefix {
-			return text[len(prefix):]
+		rest, hasPrefix := strings.CutPrefix(text, kind.Error()+": ")
+		if hasPrefix && rest != "" && errors.Is(err, kind) {
+			return rest
 		}
 	}
 	return text
@@ -50,7 +51,8 @@ func (a *app) unreachableError(unreachable []string) error {
 	if a.targetIsStopped() {
 		return fmt.Errorf("%w: the cluster is not running: start it with `meridian up --detach`", cluster.ErrUnknown)
 	}
-	return fmt.Errorf("%w: no response from %s: run `meridian status` for the cause and next steps", cluster.ErrUnknown, strings.Join(unreachable, ", "))
+	return fmt.Errorf("%w: no response from %s: run `meridian status` for the cause and next steps",
+		cluster.ErrUnknown, strings.Join(unreachable, ", "))
 }
 
 // targetIsStopped reports whether the target is a data directory without a running process.

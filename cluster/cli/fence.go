@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -36,33 +37,43 @@ run again. Exit code 3 means that a surviving Region did not respond.`,
 		ValidArgsFunction: a.targets(false),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !lost {
-				return fmt.Errorf("%w: fence is only for a Region that will never return: confirm with --lost", cluster.ErrUsage)
+				return fmt.Errorf("%w: fence is only for a Region that will never return: confirm with --lost",
+					cluster.ErrUsage)
 			}
-			c, err := a.open()
-			if err != nil {
-				return err
-			}
-			f, err := c.FenceLost(cmd.Context(), args[0], force)
-			if err != nil && !errors.Is(err, cluster.ErrUnknown) {
-				return err
-			}
-			var text strings.Builder
-			for _, k := range f.Keys {
-				fmt.Fprintf(&text, "%s fenced %s -> %s\n", k.Key, k.Before, k.After)
-			}
-			for _, k := range f.Headless {
-				fmt.Fprintf(&text, "%s has its primary in %s\n", k, f.Lost)
-			}
-			if len(f.Keys)+len(f.Headless) == 0 && err == nil && !a.json {
-				a.note("no other Region is waiting for %s", f.Lost)
-			}
-			if len(f.Headless) > 0 && !a.json {
-				defer a.note("choose a new primary for each of these keys with `meridian force-promote KEY --region REGION --accept-data-loss`")
-			}
-			return errors.Join(a.show(f, text.String()), err)
+			return a.runFence(cmd.Context(), args[0], force)
 		},
 	}
 	cmd.Flags().BoolVar(&lost, "lost", false, "confirm that the Region will never return")
 	cmd.Flags().BoolVar(&force, "force", false, "fence the Region even if one of its nodes still responds")
 	return cmd
+}
+
+// runFence declares region lost. It prints the keys that changed, and those left without a primary.
+func (a *app) runFence(ctx context.Context, region string, force bool) error {
+	c, err := a.open()
+	if err != nil {
+		return err
+	}
+	// ErrUnknown means that a surviving Region did not respond. The others' results are still printed.
+	result, fenceErr := c.FenceLost(ctx, region, force)
+	if fenceErr != nil && !errors.Is(fenceErr, cluster.ErrUnknown) {
+		return fenceErr
+	}
+	var text strings.Builder
+	for _, k := range result.Keys {
+		fmt.Fprintf(&text, "%s fenced %s -> %s\n", k.Key, k.Before, k.After)
+	}
+	for _, k := range result.Headless {
+		fmt.Fprintf(&text, "%s has its primary in %s\n", k, result.Lost)
+	}
+	unaffected := len(result.Keys) == 0 && len(result.Headless) == 0
+	if unaffected && fenceErr == nil && !a.json {
+		a.note("no other Region is waiting for %s", result.Lost)
+	}
+	showErr := a.show(result, text.String())
+	if len(result.Headless) > 0 && !a.json {
+		a.note("choose a new primary for each of these keys with " +
+			"`meridian force-promote KEY --region REGION --accept-data-loss`")
+	}
+	return errors.Join(showErr, fenceErr)
 }

@@ -85,7 +85,8 @@ func (f *deprecatedFlag) Type() string { return f.kind }
 func (*deprecatedFlag) String() string { return "" }
 
 func (a *app) addDeprecatedFlag(cmd *cobra.Command, name, kind, advice string, set func(string) error) {
-	f := cmd.Flags().VarPF(&deprecatedFlag{kind: kind, set: set, warn: func() { a.note("--%s %s", name, advice) }}, name, "", "")
+	warn := func() { a.note("--%s %s", name, advice) }
+	f := cmd.Flags().VarPF(&deprecatedFlag{kind: kind, set: set, warn: warn}, name, "", "")
 	f.Hidden = true
 	if kind == "bool" {
 		f.NoOptDefVal = "true"
@@ -95,7 +96,8 @@ func (a *app) addDeprecatedFlag(cmd *cobra.Command, name, kind, advice string, s
 // addRenamedFlag registers name as a deprecated alias of the flag newName.
 func (a *app) addRenamedFlag(cmd *cobra.Command, name, newName string) {
 	kind := cmd.Flags().Lookup(newName).Value.Type()
-	a.addDeprecatedFlag(cmd, name, kind, "is deprecated: use --"+newName, func(value string) error { return cmd.Flags().Set(newName, value) })
+	set := func(value string) error { return cmd.Flags().Set(newName, value) }
+	a.addDeprecatedFlag(cmd, name, kind, "is deprecated: use --"+newName, set)
 }
 
 // addIgnoredFlag registers a deprecated flag that is accepted but has no effect.

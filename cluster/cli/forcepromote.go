@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
@@ -34,35 +35,43 @@ fails if a node in the old primary's Region still responds, unless you add --for
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case region == "":
-				return fmt.Errorf("%w: specify the Region of the replica to promote with --region REGION", cluster.ErrUsage)
+				return fmt.Errorf("%w: specify the Region of the replica to promote with --region REGION",
+					cluster.ErrUsage)
 			case !accept:
-				return fmt.Errorf("%w: changes that the old primary has not replicated will be lost: confirm with --accept-data-loss", cluster.ErrUsage)
+				return fmt.Errorf("%w: changes that the old primary has not replicated will be lost: "+
+					"confirm with --accept-data-loss", cluster.ErrUsage)
 			}
-			c, err := a.open()
-			if err != nil {
-				return err
-			}
-			key, err := c.Client().FindKey(cmd.Context(), args[0], []string{region})
-			if err != nil {
-				return err
-			}
-			result, err := c.ForcePromote(cmd.Context(), key, region, force)
-			if err != nil {
-				return err
-			}
-			a.note("%s is now the primary Region. In the key's new version, @%[1]s marks the forced promotion:", region)
-			var text strings.Builder
-			fmt.Fprintf(&text, "%s primary %s -> %s\n", result.Key, result.Before, result.After)
-			for _, id := range result.Dropped {
-				fmt.Fprintf(&text, "%s dropped material %s\n", result.Key, id)
-			}
-			return a.show(result, text.String())
+			return a.runForcePromote(cmd.Context(), args[0], region, force)
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&region, "region", "", "Region of the replica to promote (required)")
-	f.BoolVar(&accept, "accept-data-loss", false, "confirm that changes the old primary has not replicated will be lost")
+	f.BoolVar(&accept, "accept-data-loss", false,
+		"confirm that changes the old primary has not replicated will be lost")
 	a.addIgnoredFlag(cmd, "account", "string", "the key's ID determines the account")
 	f.BoolVar(&force, "force", false, "promote even if a node in the old primary's Region still responds")
 	return cmd
+}
+
+// runForcePromote makes the key's replica in region the primary, and prints what changed.
+func (a *app) runForcePromote(ctx context.Context, keyName, region string, force bool) error {
+	c, err := a.open()
+	if err != nil {
+		return err
+	}
+	key, err := c.Client().FindKey(ctx, keyName, []string{region})
+	if err != nil {
+		return err
+	}
+	result, err := c.ForcePromote(ctx, key, region, force)
+	if err != nil {
+		return err
+	}
+	a.note("%s is now the primary Region. In the key's new version, @%[1]s marks the forced promotion:", region)
+	var text strings.Builder
+	fmt.Fprintf(&text, "%s primary %s -> %s\n", result.Key, result.Before, result.After)
+	for _, id := range result.Dropped {
+		fmt.Fprintf(&text, "%s dropped material %s\n", result.Key, id)
+	}
+	return a.show(result, text.String())
 }

@@ -25,12 +25,14 @@ file for as long as you keep the earlier backups, which need it.`,
 		ValidArgsFunction: a.targets(false),
 		RunE: with(a.open, func(_ context.Context, c *cluster.Cluster, args []string) error {
 			if _, ok := a.terminal(); ok {
-				return fmt.Errorf("%w: the key ring is secret and cannot be printed to a terminal: redirect the output to a file or a pipe", cluster.ErrUsage)
+				return fmt.Errorf("%w: the key ring is secret and cannot be printed to a terminal: "+
+					"redirect the output to a file or a pipe", cluster.ErrUsage)
 			}
 			packed, err := c.PackRing(args[0])
-			if err == nil {
-				_, err = a.rawOut.Write(packed)
+			if err != nil {
+				return err
 			}
+			_, err = a.rawOut.Write(packed)
 			return err
 		}),
 	}

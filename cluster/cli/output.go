@@ -19,7 +19,9 @@ import (
 // to a terminal by accident. It keeps the original stdout in a.rawOut.
 func (a *app) escapeOutput() {
 	if a.rawOut == nil {
-		a.rawOut, a.out, a.err = a.out, escape.Writer(a.out), escape.Writer(a.err)
+		a.rawOut = a.out
+		a.out = escape.Writer(a.out)
+		a.err = escape.Writer(a.err)
 	}
 }
 
@@ -120,15 +122,17 @@ func (a *app) printEndpoints(c *cluster.Cluster, env string) error {
 	for _, r := range file.Regions {
 		regions = append(regions, endpoint{r.Name, "http://" + file.RegionAddr(&r)})
 	}
-	return a.show(struct {
+	result := struct {
 		ClusterID string     `json:"clusterId"`
 		Folder    string     `json:"folder"`
 		Endpoint  string     `json:"endpoint"`
 		Regions   []endpoint `json:"regions"`
-	}{file.ID, string(c.Dir), frontURL, regions}, view.Table(func(row func(string, ...any)) {
+	}{file.ID, string(c.Dir), frontURL, regions}
+	table := view.Table(func(row func(string, ...any)) {
 		row("gateway\t%s\t(all Regions, routed by the request's signature)", frontURL)
 		for _, r := range regions {
 			row("%s\t%s", r.Region, r.Endpoint)
 		}
-	})+"\nnext: eval \"$("+env+")\"\n")
+	})
+	return a.show(result, table+"\nnext: eval \"$("+env+")\"\n")
 }

@@ -114,5 +114,6 @@ func (a *app) printRecording(r frontdoor.Recording, label string, err error) err
 	case r.Full:
 		suffix = ", full"
 	}
-	return a.show(r, escape.Sprintf("%s %s: %s, %d bytes%s\n", label, r.File, view.Count(int(r.Calls), "call"), r.Bytes, suffix))
+	calls := view.Count(int(r.Calls), "call")
+	return a.show(r, escape.Sprintf("%s %s: %s, %d bytes%s\n", label, r.File, calls, r.Bytes, suffix))
 }

@@ -39,7 +39,8 @@ repair a Region needs. If the command is interrupted, run it again.`,
 		ValidArgsFunction: a.targets(false),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !accept {
-				return fmt.Errorf("%w: writes stored only on the lost nodes will be lost permanently: confirm with --accept-data-loss", cluster.ErrUsage)
+				return fmt.Errorf("%w: writes stored only on the lost nodes will be lost permanently: "+
+					"confirm with --accept-data-loss", cluster.ErrUsage)
 			}
 			c, err := a.open()
 			if err != nil {
@@ -49,16 +50,21 @@ repair a Region needs. If the command is interrupted, run it again.`,
 			if err != nil {
 				return err
 			}
-			return a.show(done, fmt.Sprintf("%s life %d seq %d from %s\n", done.Region, done.Life, done.Seq, cmp.Or(done.Source, "nothing")))
+			source := cmp.Or(done.Source, "nothing")
+			return a.show(done, fmt.Sprintf("%s life %d seq %d from %s\n", done.Region, done.Life, done.Seq, source))
 		},
 	}
 	f := cmd.Flags()
 	f.BoolVar(&accept, "accept-data-loss", false, "confirm that writes stored only on the lost nodes may be lost")
-	f.BoolVar(&from.Force, "force", false, "recover even if a majority of nodes is running or readable, or a node has newer data than the backup")
-	f.StringVar(&from.Backup, "backup", "", "recover from a backup: a file, s3://BUCKET/NAME, or a directory (uses its newest usable backup)")
+	f.BoolVar(&from.Force, "force", false,
+		"recover even if a majority of nodes is running or readable, or a node has newer data than the backup")
+	f.StringVar(&from.Backup, "backup", "",
+		"recover from a backup: a file, s3://BUCKET/NAME, or a directory (uses its newest usable backup)")
 	f.StringSliceVar(&from.Keys, "keyring", nil, "with --backup, the location of the Region's key ring (see restore)")
-	f.StringSliceVar(&from.Until, "until", nil, "with --backup, recover up to a time (RFC 3339) or a log record (REGION=SEQ)")
+	f.StringSliceVar(&from.Until, "until", nil,
+		"with --backup, recover up to a time (RFC 3339) or a log record (REGION=SEQ)")
 	f.BoolVar(&from.Partial, "partial", false, "with --backup, leave out key material that the key ring cannot decrypt")
-	f.BoolVar(&from.Empty, "empty", false, "recover with no keys; multi-Region keys are replicated back from other Regions")
+	f.BoolVar(&from.Empty, "empty", false,
+		"recover with no keys; multi-Region keys are replicated back from other Regions")
 	return cmd
 }

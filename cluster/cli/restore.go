@@ -51,38 +51,52 @@ restore, which gives the same warnings about keys.`,
 			if check {
 				return a.checkBackups(cmd.Context(), args, o)
 			}
-			p, err := process.ThisProgram()
-			if err != nil {
-				return err
-			}
 			o.Backups = args
-			c, done, err := cluster.Restore(cmd.Context(), a.data, o, p, a.note)
-			if err != nil {
-				return err
-			}
-			a.note("created a cluster in %s; start it with `meridian up`", c.Dir)
-			a.note("backups do not include the identity file: pass it with `meridian up --identity FILE`, or the cluster will accept the access key %s", view.DevAccessKey)
-			return a.show(done, view.Table(func(row func(string, ...any)) {
-				row("REGION\tLIFE\tSEQ\tBACKUP SEQ\tTIME\tLOST MATERIALS")
-				for _, r := range done {
-					row("%s\t%d\t%d\t%d\t%s\t%d", r.Region, r.Life, r.Seq, r.From, r.Time, len(r.Lost))
-				}
-			}))
+			return a.runRestore(cmd.Context(), o)
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&o.Keys, "keyring", nil, "key ring source: a node or cluster directory, a directory written by backup --keyring, or a file written by the keyring command (repeatable)")
+	f.StringSliceVar(&o.Keys, "keyring", nil,
+		"key ring source: a node or cluster directory, a directory written by backup --keyring, "+
+			"or a file written by the keyring command (repeatable)")
 	a.addRenamedFlag(cmd, "keys", "keyring")
-	f.StringSliceVar(&o.Until, "until", nil, "restore up to a time (RFC 3339), or up to and including a log record given as REGION=SEQ (repeat for each Region)")
+	f.StringSliceVar(&o.Until, "until", nil,
+		"restore up to a time (RFC 3339), "+
+			"or up to and including a log record given as REGION=SEQ (repeat for each Region)")
 	f.StringVar(&o.RootKey, "root-key", "", clusterflags.RootKeyUsage)
-	f.StringVar(&o.Archive, "event-archive", "", "location of the event archive, which --until needs for archived log records")
+	f.StringVar(&o.Archive, "event-archive", "",
+		"location of the event archive, which --until needs for archived log records")
 	f.IntVar(&o.Nodes, "nodes", 0, "number of nodes per Region (default: same as the original cluster)")
 	f.IntVar(&o.Port, "port", 0, "port of the gateway (default: same as the original cluster)")
-	f.StringVar(&o.ListenPeers, "listen-peers", "", "host name or IP address at which nodes on other machines reach this one")
-	f.StringToStringVar(&o.Hosts, "host", nil, "place a node on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
-	f.BoolVar(&o.Partial, "partial", false, "leave out Regions without a usable backup, and key material that the key ring cannot decrypt")
+	f.StringVar(&o.ListenPeers, "listen-peers", "",
+		"host name or IP address at which nodes on other machines reach this one")
+	f.StringToStringVar(&o.Hosts, "host", nil,
+		"place a node on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
+	f.BoolVar(&o.Partial, "partial", false,
+		"leave out Regions without a usable backup, and key material that the key ring cannot decrypt")
 	f.BoolVar(&check, "check", false, "validate and list the backups without restoring them")
 	return cmd
+}
+
+// runRestore creates a cluster in --data from backups, and prints the point to which each Region was restored.
+func (a *app) runRestore(ctx context.Context, o cluster.RestoreOptions) error {
+	program, err := process.ThisProgram()
+	if err != nil {
+		return err
+	}
+	c, restored, err := cluster.Restore(ctx, a.data, o, program, a.note)
+	if err != nil {
+		return err
+	}
+	a.note("created a cluster in %s; start it with `meridian up`", c.Dir)
+	a.note("backups do not include the identity file: pass it with `meridian up --identity FILE`, "+
+		"or the cluster will accept the access key %s", view.DevAccessKey)
+	return a.show(restored, view.Table(func(row func(string, ...any)) {
+		row("REGION\tLIFE\tSEQ\tBACKUP SEQ\tTIME\tLOST MATERIALS")
+		for _, r := range restored {
+			row("%s\t%d\t%d\t%d\t%s\t%d", r.Region, r.Life, r.Seq, r.From, r.Time, len(r.Lost))
+		}
+	}))
 }
 
 // checkBackups lists the backups. If o names key rings, it also checks that they decrypt the backups
@@ -92,8 +106,11 @@ func (a *app) checkBackups(ctx context.Context, names []string, o cluster.Restor
 	if err != nil {
 		return err
 	}
-	if err := a.printBackups(list); err != nil || len(o.Keys) == 0 {
+	if err := a.printBackups(list); err != nil {
 		return err
+	}
+	if len(o.Keys) == 0 {
+		return nil
 	}
 	rings := backup.NewRings(ctx, o.Keys)
 	rings.Partial = o.Partial

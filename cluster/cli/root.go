@@ -32,16 +32,9 @@ application, to study multi-Region keys, or to run a cluster.`,
 		},
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			a.handlesSignal.Store(handlesSignal(cmd))
-			if output != "text" && output != "json" {
-				return fmt.Errorf("%w: invalid output format %s: must be text or json", cluster.ErrUsage, output)
-			}
-			if a.data == "" { // an empty path would select the working directory
-				return fmt.Errorf("%w: --data must not be empty", cluster.ErrUsage)
-			}
-			if err := a.checkEndpointFlag(cmd); err != nil {
+			if err := a.applyGlobalFlags(cmd, output); err != nil {
 				return err
 			}
-			a.json = output == "json"
 			return checkNumbers(cmd)
 		},
 	}
@@ -50,6 +43,34 @@ application, to study multi-Region keys, or to run a cluster.`,
 	root.PersistentFlags().StringVar(&a.data, "data", process.DefaultDataDir, "data directory of the cluster")
 	root.PersistentFlags().StringVar(&a.endpoint, "endpoint", "", endpointUsage)
 	root.PersistentFlags().StringVarP(&output, "output", "o", output, "output format: text or json")
+	a.addCommands(root)
+	forEachCommand(root, func(cmd *cobra.Command) {
+		acceptDays(cmd)
+		acceptSynonyms(cmd)
+		a.addCompletion(cmd)
+	})
+	a.setRootHelp(root)
+	a.addBashCompletionShim(root)
+	return root
+}
+
+// applyGlobalFlags validates the flags that every command accepts, and selects the output format.
+func (a *app) applyGlobalFlags(cmd *cobra.Command, output string) error {
+	if output != "text" && output != "json" {
+		return fmt.Errorf("%w: invalid output format %s: must be text or json", cluster.ErrUsage, output)
+	}
+	if a.data == "" { // an empty path would select the working directory
+		return fmt.Errorf("%w: --data must not be empty", cluster.ErrUsage)
+	}
+	if err := a.checkEndpointFlag(cmd); err != nil {
+		return err
+	}
+	a.json = output == "json"
+	return nil
+}
+
+// addCommands adds the top-level commands to root, in the groups that the help shows.
+func (a *app) addCommands(root *cobra.Command) {
 	root.AddGroup(
 		&cobra.Group{ID: "test", Title: "Test your application:"},
 		&cobra.Group{ID: "study", Title: "Study multi-Region keys:"},
@@ -149,14 +170,6 @@ application, to study multi-Region keys, or to run a cluster.`,
 		a.baseline(),
 	)
 	root.AddCommand(a.commands(), a.versionCommand())
-	forEachCommand(root, func(cmd *cobra.Command) {
-		acceptDays(cmd)
-		acceptSynonyms(cmd)
-		a.addCompletion(cmd)
-	})
-	a.setRootHelp(root)
-	a.addBashCompletionShim(root)
-	return root
 }
 
 // forEachCommand calls visit for cmd and all commands below it.

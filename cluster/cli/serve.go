@@ -78,8 +78,10 @@ storage and exit codes:
 	o.Register(f)
 	o.upstream.register(cmd)
 	f.BoolVar(&o.dropIn, "drop-in", false, "enable compatibility with LocalStack and local-kms")
-	f.BoolVar(&o.fullDropIn, "full-drop-in", false, "like --drop-in, and also follow the defaults of those emulators' container images")
-	f.BoolVar(&o.healthCheck, "health-check", false, "do not serve, but exit with 0 if a --drop-in server with the same settings is ready")
+	f.BoolVar(&o.fullDropIn, "full-drop-in", false,
+		"like --drop-in, and also follow the defaults of those emulators' container images")
+	f.BoolVar(&o.healthCheck, "health-check", false,
+		"do not serve, but exit with 0 if a --drop-in server with the same settings is ready")
 	f.BoolVar(&o.detach, "detach", false, "run the server in the background and return when it is ready")
 	f.Int32Var(&o.exitWith, "exit-with", 0, "stop when the process with this `PID` ends, even if it is killed")
 	f.IntVar(&o.readyFD, readyFlag, 0, "")
@@ -87,6 +89,8 @@ storage and exit codes:
 	return cmd
 }
 
+// runServe starts the server and blocks until it is told to stop. With --detach it instead starts this
+// command again in the background, and with --health-check it only probes a running server.
 func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 	ctx, stopWatching, err := exitWith(cmd.Context(), o.exitWith)
 	if err != nil {
@@ -108,23 +112,9 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 	if o.healthCheck {
 		return checkDropInHealth(ctx, &o.Flags)
 	}
-	if cmd.Flags().Changed("data") {
-		o.Dir = a.data
-	}
-	if err := a.ensurePassphrase(o.Dir, o.RootKey); err != nil {
+	if err := a.completeServeConfig(cmd, o); err != nil {
 		return err
 	}
-	wait, err := a.boolVar(embedded.WaitForReplicasVar)
-	if err != nil {
-		return err
-	}
-	o.WaitForReplicas = o.WaitForReplicas || wait
-	o.DefaultPort = cluster.DefaultPort
-	o.Output = a.err
-	o.Note = a.note
-	o.Console = console.New
-	o.RunNode = a.runNode
-	o.Door.Version = buildVersion()
 	if err := o.upstream.attach(a, &o.Config, o.fullDropIn); err != nil {
 		return err
 	}
@@ -147,6 +137,28 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 		return errors.Join(a.serveDropIn(ctx, c, o, stages), c.Close())
 	}
 	return errors.Join(a.serveUntilDone(ctx, c, o.readyFD), c.Close())
+}
+
+// completeServeConfig fills in the parts of the server's configuration that serve's own flags do not set.
+func (a *app) completeServeConfig(cmd *cobra.Command, o *serveFlags) error {
+	if cmd.Flags().Changed("data") {
+		o.Dir = a.data
+	}
+	if err := a.ensurePassphrase(o.Dir, o.RootKey); err != nil {
+		return err
+	}
+	wait, err := a.boolVar(embedded.WaitForReplicasVar)
+	if err != nil {
+		return err
+	}
+	o.WaitForReplicas = o.WaitForReplicas || wait
+	o.DefaultPort = cluster.DefaultPort
+	o.Output = a.err
+	o.Note = a.note
+	o.Console = console.New
+	o.RunNode = a.runNode
+	o.Door.Version = buildVersion()
+	return nil
 }
 
 // boolVar returns the value of a Boolean environment variable, which is false if it is not set.

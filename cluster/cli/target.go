@@ -40,8 +40,8 @@ var hintTimeout = 250 * time.Millisecond
 func worksOverHTTP(command string) bool {
 	return slices.Contains([]string{
 		"audit", "calls", "clock", "console", "delay", "describe", "diff", "doctor", "drop", "duplicate", "env",
-		"events", "eventual-consistency", "explain", "faults", "heal", "keys", "kill", "lag", "partition", "pause", "reset",
-		"restart", "resume", "rule", "start", "status", "stop", "sync", "throttle",
+		"events", "eventual-consistency", "explain", "faults", "heal", "keys", "kill", "lag", "partition", "pause",
+		"reset", "restart", "resume", "rule", "start", "status", "stop", "sync", "throttle",
 	}, command)
 }
 
@@ -90,6 +90,7 @@ func (a *app) findTarget(ctx context.Context) (target, error) {
 	return t, err
 }
 
+// searchTarget implements findTarget, which caches its result.
 func (a *app) searchTarget(ctx context.Context) (target, error) {
 	if a.endpoint != "" {
 		return a.connect(ctx, a.endpoint)
@@ -98,7 +99,7 @@ func (a *app) searchTarget(ctx context.Context) (target, error) {
 		a.noteIgnoredServer(ctx)
 		return target{dir: a.data}, nil
 	}
-	var failures []string
+	var failures []string // of the endpoints that the user named in a variable
 	for _, source := range a.endpointSources() {
 		t, err := a.connect(ctx, source.url)
 		if err != nil {
@@ -142,7 +143,8 @@ func (a *app) noteIgnoredServer(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, hintTimeout)
 	defer cancel()
-	if other, err := a.connect(ctx, source.url); err == nil && other.overview.ClusterID != file.ID {
+	other, err := a.connect(ctx, source.url)
+	if err == nil && other.overview.ClusterID != file.ID {
 		a.note("using the cluster in %s; for the server at %s, add --endpoint %[2]s", a.data, other.remote.URL)
 	}
 }
@@ -219,7 +221,7 @@ func fetchOverview(ctx context.Context, api *controlapi.Client) (frontdoor.Overv
 	if resp.StatusCode == http.StatusForbidden { // the body explains a rejected host name
 		return o, fmt.Errorf("status %s: %.300s", resp.Status, strings.TrimSpace(string(body)))
 	}
-	if json.Unmarshal(body, &o) != nil || len(o.Regions) == 0 {
+	if err := json.Unmarshal(body, &o); err != nil || len(o.Regions) == 0 {
 		return o, errors.New("the server is not Meridian")
 	}
 	return o, nil

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,35 +60,43 @@ Exit codes:
   meridian up --detach --identity identity.yaml`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.prepare(cmd.Context(), &o)
-			if err != nil {
-				return err
-			}
-			if !detach {
-				err := c.ClaimSupervision()
-				if err == nil {
-					return a.upForeground(cmd.Context(), c, timeout, &o)
-				}
-				if !errors.Is(err, cluster.ErrSupervised) {
-					return err
-				}
-			}
-			return a.upDetached(cmd.Context(), c, timeout, &o)
+			err := a.runUp(cmd.Context(), &o, detach, timeout)
+			return revertIfRejected(cmd.Context(), err)
 		},
-	}
-	start := cmd.RunE
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return revertIfRejected(cmd.Context(), start(cmd, args))
 	}
 	o.Register(cmd.Flags())
 	f := cmd.Flags()
-	f.StringVar(&o.ListenPeers, "listen-peers", "", "host name or IP address at which nodes on other machines reach this one; see invite and join (default "+cluster.DefaultHost+")")
-	f.StringToStringVar(&o.Hosts, "host", nil, "place a node of a new Region on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
+	f.StringVar(&o.ListenPeers, "listen-peers", "",
+		"host name or IP address at which nodes on other machines reach this one; "+
+			"see invite and join (default "+cluster.DefaultHost+")")
+	f.StringToStringVar(&o.Hosts, "host", nil,
+		"place a node of a new Region on another machine, as NODE=HOST, such as us-east-1/2=b.example.com (repeatable)")
 	f.IntVar(&o.Nodes, "nodes", 0, fmt.Sprintf("number of nodes per Region (default %d)", cluster.DefaultNodes))
 	a.addIgnoredFlag(cmd, "transport", "string", "Regions always communicate over NATS")
 	f.BoolVar(&detach, "detach", false, "run the cluster in the background and return when it is ready")
-	f.DurationVar(&timeout, "timeout", time.Minute, "how long to wait for the cluster to become ready; without --detach, it keeps running after the timeout")
+	f.DurationVar(&timeout, "timeout", time.Minute,
+		"how long to wait for the cluster to become ready; without --detach, it keeps running after the timeout")
 	return cmd
+}
+
+// runUp starts the cluster in --data. Without detach, this process becomes the cluster's supervisor,
+// unless the cluster already has one.
+func (a *app) runUp(ctx context.Context, o *clusterflags.Flags, detach bool, timeout time.Duration) error {
+	c, err := a.prepare(ctx, o)
+	if err != nil {
+		return err
+	}
+	if detach {
+		return a.upDetached(ctx, c, timeout, o)
+	}
+	err = c.ClaimSupervision()
+	if errors.Is(err, cluster.ErrSupervised) {
+		return a.upDetached(ctx, c, timeout, o)
+	}
+	if err != nil {
+		return err
+	}
+	return a.upForeground(ctx, c, timeout, o)
 }
 
 // prepare creates or opens the cluster in --data and applies the flags to it. It does not start the
@@ -99,23 +106,25 @@ func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*cluster.Clus
 		return nil, err
 	}
 	if o.AnyPort {
-		return nil, fmt.Errorf("%w: --port 0 is not a valid port: omit the flag to use %d", cluster.ErrUsage, cluster.DefaultPort)
+		return nil, fmt.Errorf("%w: --port 0 is not a valid port: omit the flag to use %d",
+			cluster.ErrUsage, cluster.DefaultPort)
 	}
-	p, err := process.ThisProgram()
+	program, err := process.ThisProgram()
 	if err != nil {
 		return nil, err
 	}
-	if s, _ := process.Supervisor(layout.Dir(a.data)).Find(); s.Shared { // `serve` must start its own nodes
-		c, err := a.open()
+	supervisor, _ := process.Supervisor(layout.Dir(a.data)).Find()
+	if supervisor.Shared { // the cluster runs under `serve`, which must start its own nodes
+		running, err := a.open()
 		if err != nil {
 			return nil, err
 		}
-		p = c.Program
+		program = running.Program
 	}
 	if err := a.ensurePassphrase(a.data, o.RootKey); err != nil {
 		return nil, err
 	}
-	c, err := cluster.Prepare(a.data, o.Options, p, a.note)
+	c, err := cluster.Prepare(a.data, o.Options, program, a.note)
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +179,9 @@ func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.D
 // upForeground supervises the cluster in this process until ctx is canceled. The caller must have
 // called ClaimSupervision. A cluster that is only partly up, or not ready within timeout, keeps
 // running; any other startup error stops it.
-func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags) error {
+func (a *app) upForeground(
+	ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags,
+) error {
 	a.data = string(c.Dir) // an absolute path keeps printed commands valid in any directory
 	screen := a.screen()
 	if screen != nil {
@@ -187,18 +198,7 @@ func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time
 		supervised <- c.Supervise(ctx)
 		cancel()
 	}()
-	started := make(chan error, 1)
-	go func() { started <- a.finishStartup(ctx, c, o) }()
-	select {
-	case err = <-started:
-	case <-time.After(timeout):
-		a.note("the cluster is not fully ready after %v; leaving it running", timeout)
-		go func() {
-			if err := <-started; ctx.Err() == nil {
-				a.note("%v", cmp.Or(err, errAllReady))
-			}
-		}()
-	}
+	err = a.awaitStartup(ctx, c, timeout, o)
 	releaseClients() // after a timeout, seeding holds them again while it runs
 	if errors.Is(err, cluster.ErrIncomplete) {
 		a.note("%v", err)
@@ -223,8 +223,32 @@ func (a *app) upForeground(ctx context.Context, c *cluster.Cluster, timeout time
 	return err
 }
 
-// errAllReady is the message printed when the cluster becomes ready after --timeout.
-var errAllReady = errors.New("the cluster is now ready")
+// awaitStartup returns the result of finishStartup. After timeout it returns nil instead: startup then
+// continues in the background, and its result is only printed.
+func (a *app) awaitStartup(
+	ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags,
+) error {
+	started := make(chan error, 1)
+	go func() { started <- a.finishStartup(ctx, c, o) }()
+	select {
+	case err := <-started:
+		return err
+	case <-time.After(timeout):
+	}
+	a.note("the cluster is not fully ready after %v; leaving it running", timeout)
+	go func() {
+		err := <-started
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			a.note("%v", err)
+			return
+		}
+		a.note("the cluster is now ready")
+	}()
+	return nil
+}
 
 // finishStartup waits until the cluster is ready and any requested recording has started, then
 // creates the seed file's keys.

@@ -51,8 +51,10 @@ Exit codes: 1 an inconsistency was found; 3 a node or Region could not be read.`
 			return err
 		}),
 	}
-	cmd.Flags().BoolVar(&invariants, "invariants", false, "check the event logs against the invariants of multi-Region keys")
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "with --invariants, keep checking and print violations as they are found")
+	cmd.Flags().BoolVar(&invariants, "invariants", false,
+		"check the event logs against the invariants of multi-Region keys")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false,
+		"with --invariants, keep checking and print violations as they are found")
 	return cmd
 }
 
@@ -68,21 +70,21 @@ func (a *app) checkInvariants(ctx context.Context, inspection *client.Inspection
 	} else if !report.OK {
 		err = errReported
 	}
-	return errors.Join(a.show(report, view.Findings(report.Findings)+view.InspectionSummary(&report)), err)
+	text := view.Findings(report.Findings) + view.InspectionSummary(&report)
+	return errors.Join(a.show(report, text), err)
 }
 
 // followInvariants checks invariants continuously and prints each violation once. With -o json it
 // prints one report per line whenever there is a new violation.
 func (a *app) followInvariants(ctx context.Context, inspection *client.Inspection) error {
-	shown, lastErr := 0, ""
-	var last protocol.Report
+	shown := 0    // number of findings printed; each report repeats the earlier ones
+	lastErr := "" // a read error is printed once for as long as it persists
 	show := func(report protocol.Report, readErr error) error {
-		last = report
-		if msg := fmt.Sprint(readErr); readErr != nil && msg != lastErr {
-			a.note("%s", msg)
-			lastErr = msg
-		} else if readErr == nil {
+		if readErr == nil {
 			lastErr = ""
+		} else if readErr.Error() != lastErr {
+			lastErr = readErr.Error()
+			a.note("%s", lastErr)
 		}
 		if shown == len(report.Findings) {
 			return nil
@@ -94,8 +96,8 @@ func (a *app) followInvariants(ctx context.Context, inspection *client.Inspectio
 	err := inspection.Follow(ctx, show)
 	report, _ := inspection.Finish(ctx) // the final report skips unreadable logs
 	err = errors.Join(err, show(report, nil))
-	err = errors.Join(err, a.showLine(last, view.InspectionSummary(&last)))
-	if err == nil && !last.OK {
+	err = errors.Join(err, a.showLine(report, view.InspectionSummary(&report)))
+	if err == nil && !report.OK {
 		err = errReported
 	}
 	return err

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,6 +24,9 @@ import (
 type simulateFlags struct {
 	on             bool
 	seeds, recheck int
+	jobs           int
+	keepGoing      bool
+	stopAfter      time.Duration
 	replay         string // path of a trial
 	logs, trace    string // paths to write
 	filter         simulator.Filter
@@ -31,7 +35,10 @@ type simulateFlags struct {
 func (s *simulateFlags) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.BoolVar(&s.on, "simulate", false, "run in virtual time, so that the seed replays exactly")
-	f.IntVar(&s.seeds, "seeds", 0, "simulate this many consecutive seeds on all cores, until one fails")
+	f.IntVar(&s.seeds, "seeds", 0, "simulate this many consecutive seeds, until one fails")
+	f.IntVar(&s.jobs, "jobs", 0, "with --seeds, simulate this many seeds at once (default: one per core)")
+	f.BoolVar(&s.keepGoing, "keep-going", false, "with --seeds, continue after a seed has failed")
+	f.DurationVar(&s.stopAfter, "stop-after", 0, "with --seeds, start no further seed after this much real time")
 	f.IntVar(&s.recheck, "recheck", 10, "with --seeds, run every Nth seed twice to check the simulator")
 	f.StringVar(&s.replay, "replay", "", "simulate the run in this file, which --shrink saved")
 	f.StringVar(&s.logs, "logs", "", "write the simulated nodes' logs to this file")
@@ -41,22 +48,29 @@ func (s *simulateFlags) register(cmd *cobra.Command) {
 	f.StringVar(&s.filter.Key, "trace-key", "", "limit the trace's events and requests to this key ID")
 }
 
+// searchFlags lists the flags that require --seeds.
+var searchFlags = []string{"jobs", "keep-going", "stop-after", "recheck"}
+
 // wanted reports whether any flag of a simulation is set.
 func (s *simulateFlags) wanted(cmd *cobra.Command) bool {
-	names := []string{"seeds", "recheck", "replay", "logs", "trace", "trace-from", "trace-to", "trace-key"}
-	return s.on || slices.ContainsFunc(names, cmd.Flags().Changed)
+	names := []string{"seeds", "replay", "logs", "trace", "trace-from", "trace-to", "trace-key"}
+	return s.on || slices.ContainsFunc(append(names, searchFlags...), cmd.Flags().Changed)
 }
 
 // checkSimulateFlags rejects the flags that do not suit a simulation or each other.
 func checkSimulateFlags(cmd *cobra.Command, s *simulateFlags) error {
 	changed := cmd.Flags().Changed
 	switch {
+	case !changed("seeds") && slices.ContainsFunc(searchFlags, changed):
+		return errors.New("--jobs, --keep-going, --stop-after and --recheck require --simulate and --seeds")
 	case !s.on && s.replay == "":
-		return errors.New("--seeds, --recheck, --logs and --trace require --simulate")
+		return errors.New("--seeds, --logs and --trace require --simulate")
 	case cmd.Flags().NArg() > 0:
 		return errors.New("--simulate cannot run a command, which would need real time")
-	case (changed("seeds") && s.seeds < 1) || s.recheck < 0:
-		return errors.New("--seeds must be at least 1, and --recheck at least 0")
+	case changed("seeds") && s.seeds < 1, changed("jobs") && s.jobs < 1:
+		return errors.New("--seeds and --jobs must be at least 1")
+	case s.recheck < 0 || s.stopAfter < 0:
+		return errors.New("--recheck and --stop-after must not be negative")
 	case s.trace == "" && s.filter != simulator.Filter{}:
 		return errors.New("--trace-from, --trace-to and --trace-key require --trace")
 	}
@@ -180,18 +194,20 @@ func simulationText(r *simulator.Result) string {
 
 func (a *app) searchSeeds(ctx context.Context, runner simulator.Runner, s simulator.Settings, o *chaosFlags) error {
 	search := simulator.Search{
-		Runner:   runner,
-		Settings: s,
-		First:    o.Seed,
-		Seeds:    o.simulation.seeds,
-		Recheck:  o.simulation.recheck,
-		Workers:  runtime.GOMAXPROCS(0),
-		Progress: func(r *simulator.Result, sum *simulator.Summary) {
-			a.note("%d/%d seed %d %s, fingerprint %s: %s",
-				sum.Seeds, o.simulation.seeds, r.Seed, r.Word(), r.Fingerprint, r.Trial)
-		},
+		Runner:    runner,
+		Settings:  s,
+		First:     o.Seed,
+		Seeds:     o.simulation.seeds,
+		StopAfter: o.simulation.stopAfter,
+		KeepGoing: o.simulation.keepGoing,
+		Recheck:   o.simulation.recheck,
+		Workers:   cmp.Or(o.simulation.jobs, runtime.GOMAXPROCS(0)),
+		Progress:  func(line string) { a.note("%s", line) },
 	}
 	summary, err := search.Run(ctx)
+	if errors.Is(err, cluster.ErrUsage) {
+		return err
+	}
 	text := summary.String()
 	if summary.Failure != nil {
 		text += "\n" + simulationText(summary.Failure)

@@ -68,25 +68,6 @@ type Result struct {
 	Files map[string][]byte `json:"-"`
 }
 
-// The rare situations that a search is meant to reach.
-const (
-	ElectionInHandoff  = "leader change during a handoff"
-	ElectionInRotation = "leader change during a rotation"
-	SnapshotInRotation = "snapshot install during a rotation"
-	PowerLossInRing    = "power loss while a key ring is saved"
-	CrashInSnapshot    = "crash while a snapshot is taken or installed"
-	CrashInAppend      = "crash while Raft entries are written"
-	ExitOnHungDisk     = "exit of a node whose disk hangs"
-)
-
-// Situations lists the rare situations.
-func Situations() []string {
-	return []string{
-		ElectionInHandoff, ElectionInRotation, SnapshotInRotation, PowerLossInRing,
-		CrashInSnapshot, CrashInAppend, ExitOnHungDisk,
-	}
-}
-
 // Violation returns the first verdict with a violation, or an empty one.
 func (r *Result) Violation() clients.Verdict {
 	for _, v := range r.Verdicts {
@@ -95,6 +76,19 @@ func (r *Result) Violation() clients.Verdict {
 		}
 	}
 	return clients.Verdict{}
+}
+
+// problem returns the first violation or, if there is none, the first checker that could not decide.
+func (r *Result) problem() string {
+	if v := r.Violation(); v.Violation != "" {
+		return v.Judge + ": " + v.Violation
+	}
+	for _, v := range r.Verdicts {
+		if v.Undecided != "" {
+			return v.Judge + " is undecided: " + v.Undecided
+		}
+	}
+	return ""
 }
 
 // A Runner plays trials in processes of the worker.

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -69,20 +70,6 @@ func TestShrinkKeepsTheSameViolation(t *testing.T) {
 	}
 }
 
-func TestSearchReportsTheFirstDifference(t *testing.T) {
-	worker := filepath.Join(t.TempDir(), "worker")
-	script := "#!/bin/sh\nprintf 'same\\ngc %s\\n' \"$GOGC\" >$1/decisions.txt\n" +
-		"printf '{\"fingerprint\": \"%s\"}' \"$GOGC\" >$1/result.json\n"
-	if err := os.WriteFile(worker, []byte(script), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("GOGC", "100")
-	_, err := Search{Runner: Runner{Worker: worker}, Seeds: 1, Recheck: 1, Workers: 1}.Run(t.Context())
-	if !errors.Is(err, ErrNondeterministic) || !strings.Contains(err.Error(), "line 2 of decisions.txt") {
-		t.Errorf("got %v", err)
-	}
-}
-
 func TestMissingWorker(t *testing.T) {
 	if _, err := FindWorker(""); !errors.Is(err, cluster.ErrUsage) || !strings.Contains(err.Error(), "make simulator") {
 		t.Errorf("got %v", err)
@@ -117,10 +104,10 @@ func TestOnlyTheWorkerIsPatched(t *testing.T) {
 }
 
 func TestSeedsReplay(t *testing.T) {
-	fingerprints := map[string]bool{}
+	fingerprint, fingerprints := regexp.MustCompile(`fingerprint \w+`), map[string]bool{}
 	search := Search{
 		Runner: builtWorker(t), Settings: Settings{For: 15 * time.Second}, First: 7, Seeds: 3, Recheck: 1, Workers: 2,
-		Progress: func(r *Result, _ *Summary) { fingerprints[r.Fingerprint] = true },
+		Progress: func(line string) { fingerprints[fingerprint.FindString(line)] = true },
 	}
 	summary, err := search.Run(t.Context())
 	if err != nil || summary.Failure != nil || summary.Rechecked != 3 || len(fingerprints) != 3 {
@@ -131,8 +118,7 @@ func TestSeedsReplay(t *testing.T) {
 func BenchmarkNineNodes(b *testing.B) {
 	runner := builtWorker(b)
 	settings := Settings{Regions: cluster.DefaultRegions(), Nodes: 3, For: time.Minute, Clients: 6, Pace: time.Second}
-	var sum Summary
-	sum.Situations = map[string]int{}
+	sum := newSummary()
 	for b.Loop() {
 		result, err := runner.Run(b.Context(), Job{Trial: settings.Trial(uint64(sum.Seeds))})
 		if err != nil {

@@ -41,6 +41,9 @@ type Trial struct {
 	Faults     []string            `json:"faults"`     // lines of a schedule
 	Lag        *lagprofile.Profile `json:"lag,omitempty"`
 	Plant      bool                `json:"plant,omitempty"`
+
+	// Aim is the rare situation that some of the faults are meant to cause. It does not affect the run.
+	Aim string `json:"aim,omitempty"`
 }
 
 // Tuning varies the nodes' settings. Zero values keep the defaults.
@@ -48,9 +51,11 @@ type Tuning struct {
 	SnapshotEvery uint64   `json:"snapshotEvery,omitempty"` // Raft entries
 	HashEvery     uint64   `json:"hashEvery,omitempty"`     // log records between comparisons of state digests
 	Election      Duration `json:"election,omitempty"`      // Raft's heartbeat and election timeouts
-	Commit        Duration `json:"commit,omitempty"`        // Raft's commit timeout, which sizes followers' batches
+	Commit        Duration `json:"commit,omitempty"`        // Raft's commit timeout
 	// Rough makes killed nodes die in the middle of a write, and often again while they restart.
 	Rough bool `json:"rough,omitempty"`
+	// PowerLossAt delays each power loss, by up to two seconds, until a write whose name has this prefix.
+	PowerLossAt string `json:"powerLossAt,omitempty"`
 }
 
 // Duration is a time.Duration that JSON shows as text, such as "1.5s".
@@ -80,47 +85,30 @@ type Settings struct {
 }
 
 // Trial returns the trial for a seed. Each seed leaves out a random part of the faults and operations
-// (swarm testing), which reaches states that a uniform mix of all does not.
+// (swarm testing), which reaches states that a uniform mix of all does not. Half of the seeds also aim at
+// a rare situation.
 func (s Settings) Trial(seed uint64) Trial {
 	r := rand.New(rand.NewPCG(seed, 1<<32))
-	regions, nodes := cluster.DefaultRegions()[:pick(r, 1, 2, 2, 3)], pick(r, 1, 3, 3, 3, 3, 3, 3, 5)
-	if nodes == 5 {
-		regions = regions[:min(len(regions), 2)]
-	}
-	t := Trial{
-		Format:     format,
-		Seed:       seed,
-		For:        Duration(cmp.Or(s.For, time.Duration(15+r.IntN(46))*time.Second)),
-		Clients:    cmp.Or(s.Clients, 2+r.IntN(7)),
-		Pace:       Duration(cmp.Or(s.Pace, pick[time.Duration](r, 100, 200, 400, 800)*time.Millisecond)),
-		Operations: subset(r, chaos.Operations()),
-		Lag:        s.Lag,
-		Plant:      s.Plant,
-		Tuning: Tuning{
-			SnapshotEvery: pick[uint64](r, 0, 8, 20, 100),
-			HashEvery:     pick[uint64](r, 0, 1, 8),
-			Election:      Duration(pick[time.Duration](r, 0, 0, 300, 800) * time.Millisecond),
-			Commit:        Duration(pick[time.Duration](r, 0, 0, 50) * time.Millisecond),
-			Rough:         r.IntN(3) > 0,
-		},
-	}
+	t := randomTrial(r)
 	if s.Schedule != nil {
-		regions, nodes = cluster.DefaultRegions(), cluster.DefaultNodes
-		t.Tuning, t.Operations = Tuning{}, chaos.Operations()
-		t.For = Duration(cmp.Or(s.For, endOf(s.Schedule)+5*time.Second))
+		t.Regions, t.Nodes = cluster.DefaultRegions(), cluster.DefaultNodes
+		t.Tuning, t.Lag = Tuning{}, nil
+		t.Operations = chaos.Operations()
+		t.For = Duration(endOf(s.Schedule) + 5*time.Second)
 	}
-	t.Regions, t.Nodes = regions, cmp.Or(s.Nodes, nodes)
+	t.Seed, t.Plant = seed, s.Plant
+	t.Nodes = cmp.Or(s.Nodes, t.Nodes)
+	t.For = cmp.Or(Duration(s.For), t.For)
+	t.Clients = cmp.Or(s.Clients, t.Clients)
+	t.Pace = cmp.Or(Duration(s.Pace), t.Pace)
+	t.Lag = cmp.Or(s.Lag, t.Lag)
 	if s.Regions != nil {
 		t.Regions = s.Regions
 	}
 
-	schedule, kinds := s.Schedule, s.Kinds
-	if kinds == nil {
-		kinds = subset(r, chaos.Kinds(true))
-	}
+	schedule := s.Schedule
 	if schedule == nil {
-		shape := chaos.Shape{Regions: t.Regions, Nodes: t.Nodes, Shared: true}
-		schedule = chaos.GenerateFaults(seed, shape, time.Duration(t.For), kinds)
+		schedule = t.generateFaults(r, s.Kinds)
 	}
 	t.Faults = []string{}
 	for _, f := range schedule {
@@ -128,6 +116,51 @@ func (s Settings) Trial(seed uint64) Trial {
 	}
 	return t
 }
+
+// randomTrial returns a cluster and a workload, without faults.
+func randomTrial(r *rand.Rand) Trial {
+	t := Trial{
+		Format:     format,
+		Regions:    cluster.DefaultRegions()[:pick(r, 1, 2, 2, 3)],
+		Nodes:      pick(r, 1, 3, 3, 3, 3, 3, 3, 5),
+		For:        Duration(time.Duration(15+r.IntN(46)) * time.Second),
+		Clients:    2 + r.IntN(7),
+		Pace:       milliseconds(pick(r, 100, 200, 400, 800)),
+		Operations: subset(r, chaos.Operations()),
+		Tuning: Tuning{
+			SnapshotEvery: pick[uint64](r, 0, 8, 20, 100),
+			HashEvery:     pick[uint64](r, 0, 1, 8),
+			Election:      milliseconds(pick(r, 0, 0, 300, 800)),
+			Commit:        milliseconds(pick(r, 0, 0, 50)),
+			Rough:         r.IntN(3) > 0,
+		},
+	}
+	if t.Nodes == 5 {
+		t.Regions = t.Regions[:min(len(t.Regions), 2)]
+	}
+	if r.IntN(4) == 0 {
+		profile, _ := lagprofile.Preset(pick(r, lagprofile.Presets()...))
+		t.Lag = &profile
+	}
+	return t
+}
+
+// generateFaults returns a schedule with the given kinds of fault or, if kinds is nil, with random ones.
+func (t *Trial) generateFaults(r *rand.Rand, kinds []chaos.Kind) chaos.Schedule {
+	allowed := kinds
+	if kinds == nil {
+		allowed = chaos.Kinds(true)
+		kinds = subset(r, allowed)
+	}
+	shape := chaos.Shape{Regions: t.Regions, Nodes: t.Nodes, Shared: true}
+	schedule := chaos.GenerateFaults(t.Seed, shape, time.Duration(t.For), kinds)
+	if r.IntN(2) == 0 {
+		return schedule
+	}
+	return t.aim(r, schedule, allowed)
+}
+
+func milliseconds(n int) Duration { return Duration(time.Duration(n) * time.Millisecond) }
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/simulator"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // countCrash counts a crash in the middle of the write that is named op.
@@ -22,11 +25,41 @@ func (w *world) countCrash(op string, powerLost bool) {
 	}
 }
 
+// powerLossTimeout limits the wait for the write that a power loss is meant to interrupt.
+const powerLossTimeout = 2 * time.Second
+
+// breakAimed is breakHardware, but a power loss first waits for the write that the trial's tuning names.
+func (w *world) breakAimed(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
+	if op := w.job.Trial.Tuning.PowerLossAt; op != "" && f.Kind == powerLoss {
+		select {
+		case <-w.c.Machines.Trap(nodes[0], op):
+			w.countCrash(op, true)
+		case <-time.After(powerLossTimeout):
+			w.c.Machines.Disarm(nodes[0])
+		}
+	}
+	return w.breakHardware(ctx, f, nodes)
+}
+
+// leaderChanges returns the log lines in which a node took over as its Region's leader from another.
+func (w *world) leaderChanges() (changes []logLine) {
+	leaders := map[string]string{} // by Region
+	for _, l := range w.log.lines {
+		if !strings.Contains(l.text, "entering leader state") {
+			continue
+		}
+		region := layout.RegionOf(l.node)
+		if previous, ok := leaders[region]; ok && previous != l.node {
+			changes = append(changes, l)
+		}
+		leaders[region] = l.node
+	}
+	return changes
+}
+
 // countOverlaps counts the elections and snapshot installs that happened during a change of a key.
 func (w *world) countOverlaps() {
-	elections := slices.DeleteFunc(slices.Clone(w.log.lines), func(l logLine) bool {
-		return !strings.Contains(l.text, "entering leader state")
-	})
+	elections := w.leaderChanges()
 	handoffs := w.periods("HandoffBegun", "PrimaryTaken", "HandoffAborted")
 	rotations := w.periods("RotationStarted", "RotationActivated", "RotationAbandoned")
 	w.situations[simulator.ElectionInHandoff] = countWithin(elections, handoffs)

@@ -89,7 +89,7 @@ func (w *world) play() *simulator.Result {
 		Plant:      trial.Plant,
 		History:    filepath.Join(w.dir, simulator.RecordingFile),
 		Version:    w.job.Version,
-		Hardware:   w.breakHardware,
+		Hardware:   w.breakAimed,
 	})
 	if errors.Is(err, cluster.ErrUsage) {
 		return &simulator.Result{Rejected: strings.TrimPrefix(err.Error(), cluster.ErrUsage.Error()+": ")}

@@ -111,7 +111,8 @@ func (d *decision) advanceStatus(before *MemberState) {
 	if before != nil {
 		was = *before
 	}
-	if was.SV == 0 || was.SV < d.minStatusVersion() || was.Shared.Primary == d.env.Region || !sameStatus(&was, &d.local) {
+	unnumbered := was.SV == 0 || was.SV < d.minStatusVersion() // no report yet in this life
+	if unnumbered || was.Shared.Primary == d.env.Region || !sameStatus(&was, &d.local) {
 		d.emit(StatusAdvanced{SV: max(d.local.SV, d.minStatusVersion()) + 1})
 	}
 }

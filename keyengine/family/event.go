@@ -194,7 +194,8 @@ type (
 		Signature    []byte        `cbor:"2,keyasint,omitempty"`
 		Certificates []Certificate `cbor:"3,keyasint,omitempty"`
 		Inc          Version       `cbor:"4,keyasint"`
-		Reason       string        `cbor:"5,keyasint,omitempty"` // why the Region declined to re-create the replica, if it did
+		// Reason is why the Region declined to re-create the replica, if it did.
+		Reason string `cbor:"5,keyasint,omitempty"`
 	}
 	// Returned records that the local key rejoins its multi-Region key after an operator declared
 	// its Region lost or forcibly promoted another Region in its place. It accepts the newer key

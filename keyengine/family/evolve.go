@@ -30,7 +30,9 @@ func Evolve(region string, l *MemberState, e Event) {
 		l.Inc, l.Reason, l.Orphan = e.Inc, e.Reason, true
 	case Returned:
 		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
-		l.Inc, l.Updating, l.Ready, l.Refused, l.Reason = e.Inc, false, 0, 0, ""
+		l.Inc = e.Inc
+		l.Updating, l.Ready = false, 0
+		l.Refused, l.Reason = 0, ""
 	case OrphanReleased:
 		l.Orphan, l.Held = false, nil
 	case ReplicaCompleted:
@@ -46,7 +48,8 @@ func Evolve(region string, l *MemberState, e Event) {
 	case StatusAdvanced:
 		l.SV = e.SV
 	case MaterialPlaced:
-		l.Held, l.Imports = union(l.Held, []MaterialID{e.Import.ID}), withImport(l.Imports, e.Import)
+		l.Held = union(l.Held, []MaterialID{e.Import.ID})
+		l.Imports = withImport(l.Imports, e.Import)
 	case MaterialErased:
 		l.Held = without(l.Held, e.Materials)
 		if !e.Expired {
@@ -65,6 +68,7 @@ func Evolve(region string, l *MemberState, e Event) {
 	}
 }
 
+// evolvePrimary applies what an event that writes the key record changes besides that record.
 func evolvePrimary(region string, l *MemberState, e Event) {
 	switch e := e.(type) {
 	case FamilyCreated:
@@ -78,13 +82,15 @@ func evolvePrimary(region string, l *MemberState, e Event) {
 		l.View, l.HandoffAt = nil, 0
 		l.Certificates = withCertificates(l.Certificates, []Certificate{e.Certificate})
 	case PrimaryTaken:
-		l.Updating, l.Ready, l.View = false, 0, nil
+		clearHandoff(l)
 	case PrimaryForced:
-		l.Updating, l.Ready, l.View, l.HandoffAt = false, 0, nil, 0
+		clearHandoff(l)
+		l.HandoffAt = 0
 		l.Certificates = withCertificates(l.Certificates, []Certificate{e.Certificate})
 	case PrimaryResumed:
 		clearRecovery(l)
-		l.Updating, l.Ready, l.View, l.HandoffAt = false, 0, nil, 0
+		clearHandoff(l)
+		l.HandoffAt = 0
 		l.Certificates = withCertificates(l.Certificates, []Certificate{e.Certificate})
 	case RotationStarted:
 		l.Held = union(l.Held, []MaterialID{e.Record.Pending})
@@ -123,6 +129,13 @@ func applyPeerHeard(l *MemberState, e PeerHeard) {
 }
 
 func clearRecovery(l *MemberState) { l.Suspended, l.Awaits, l.Lost, l.Known = false, nil, nil, 0 }
+
+// clearHandoff resets the state of a key that has just become the primary. It takes part in no
+// handoff, and has no status reports from its replicas yet.
+func clearHandoff(l *MemberState) {
+	l.Updating, l.Ready = false, 0
+	l.View = nil
+}
 
 // replaceRecord stores a received key record. If the record names another Region as primary, it
 // also discards the replicas' status reports and the handoff timer, which only a primary uses.

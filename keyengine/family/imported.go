@@ -101,14 +101,17 @@ func (d *decision) mustBeExternal() error {
 	return nil
 }
 
+// importMaterial stores imported key material in the local Region. New material is first added to the
+// key record. The key is enabled once it holds every material that it needs.
 func (d *decision) importMaterial(c ImportMaterial) error {
 	if err := firstError(d.local.Allows("ImportKeyMaterial"), d.mustBeExternal()); err != nil {
 		return err
 	}
 	known := lists(d.local.Shared.Materials, c.Import.ID)
-	var shared string
+	var shared string // the description, if it belongs in the key record instead of the local metadata
 	if c.Share {
-		shared, c.Import.Description = c.Import.Description, ""
+		shared = c.Import.Description
+		c.Import.Description = ""
 	}
 	switch {
 	case !c.New && !known:
@@ -126,7 +129,7 @@ func (d *decision) importMaterial(c ImportMaterial) error {
 		d.emit(MaterialPlaced{Import: c.Import})
 	}
 	// As at AWS, an import also enables a disabled key, unless it only prepares a rotation.
-	enables := d.local.State == PendingImport || d.local.State == Disabled && d.local.Shared.Permanent(c.Import.ID)
+	enables := d.local.State == PendingImport || (d.local.State == Disabled && d.local.Shared.Permanent(c.Import.ID))
 	if enables && d.local.Complete && holdsPermanent(d.local.Held, &d.local.Shared) {
 		d.emit(KeyEnabled{})
 	}
@@ -154,7 +157,7 @@ func (d *decision) addMaterial(id MaterialID, description string) error {
 		return reject(MaterialPending)
 	}
 	r := d.nextRecord()
-	r.Materials = append(r.Materials[:len(r.Materials):len(r.Materials)],
+	r.Materials = append(slices.Clip(r.Materials),
 		Material{ID: id, Number: nextNumber(r.Materials), CreatedAt: d.env.Now, Description: description})
 	if r.Current.IsZero() {
 		r.Current = id
@@ -202,7 +205,8 @@ func (d *decision) erase(e MaterialErased) {
 // awaitImportIfUnusable moves an Enabled or Disabled key to PendingImport if it has just lost
 // required key material. A key that already lacked material keeps its state.
 func (d *decision) awaitImportIfUnusable(wasUsable bool) {
-	if wasUsable && (d.local.State == Enabled || d.local.State == Disabled) && !holdsPermanent(d.local.Held, &d.local.Shared) {
+	inService := d.local.State == Enabled || d.local.State == Disabled
+	if wasUsable && inService && !holdsPermanent(d.local.Held, &d.local.Shared) {
 		d.emit(ImportAwaited{})
 	}
 }
@@ -270,7 +274,8 @@ func erasedImports(imports []Import, ids []MaterialID, r *Record) []Import {
 	var out []Import
 	for _, m := range imports {
 		if has(ids, m.ID) {
-			if m.Description == "" && len(m.Public) == 0 || !lists(r.Materials, m.ID) {
+			hasMetadata := m.Description != "" || len(m.Public) > 0
+			if !hasMetadata || !lists(r.Materials, m.ID) {
 				continue
 			}
 			m = Import{ID: m.ID, Description: m.Description, Public: m.Public}

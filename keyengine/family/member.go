@@ -48,7 +48,8 @@ func (d *decision) enable() error {
 	if !d.local.Complete { // deletion was scheduled during Creating, then cancelled
 		return &Rejection{Cause: StateCreating, State: d.local.State}
 	}
-	if d.local.Shared.External() && !holdsPermanent(d.local.Held, &d.local.Shared) { // earlier releases left such a key Disabled
+	// Earlier releases left a key Disabled although it lacked imported material.
+	if d.local.Shared.External() && !holdsPermanent(d.local.Held, &d.local.Shared) {
 		return &Rejection{Cause: StatePendingImport, State: d.local.State}
 	}
 	if d.local.State != Enabled {
@@ -82,7 +83,8 @@ func (d *decision) scheduleDeletion(windowDays uint16) error {
 // othersLive reports whether the key still exists in another Region, according to the key record. A
 // replica that is pending deletion still counts, because its deletion can be cancelled (rule R8).
 func (d *decision) othersLive() bool {
-	return slices.ContainsFunc(d.local.Shared.Members, func(m Member) bool { return m.Region != d.env.Region && !m.Gone })
+	otherLive := func(m Member) bool { return m.Region != d.env.Region && !m.Gone }
+	return slices.ContainsFunc(d.local.Shared.Members, otherLive)
 }
 
 func (d *decision) cancelDeletion() error {

@@ -43,7 +43,7 @@ var mutants = []struct {
 		{"receive.go", "!m.Gone && d.local.Inc.Less(m.Inc):", "!m.Gone && (d.local.Inc.Less(m.Inc) || !d.local.Live() && d.local.Reason != \"\"):"},
 	}},
 	{"PendDelIsGone", "pairs", simulation, [][3]string{ // a replica that is pending deletion counts as deleted
-		{"member.go", "m.Region != d.env.Region && !m.Gone })", "m.Region != d.env.Region && !m.Gone && (d.local.status(m.Region) == nil || d.local.status(m.Region).State != PendingDeletion) })"},
+		{"member.go", "m.Region != d.env.Region && !m.Gone }", "m.Region != d.env.Region && !m.Gone && (d.local.status(m.Region) == nil || d.local.status(m.Region).State != PendingDeletion) }"},
 	}},
 	{"UnfreezeAlone", "pairs", "TestHandoffConsentDoesNotExpire", [][3]string{ // a handoff target withdraws its consent after a timeout
 		{"member.go", "	d.expire()\n", "	d.expire()\n	if d.local.Ready > 0 && d.env.Now/d.env.HandoffTimeout%3 == 0 {\n		d.emit(Thawed{})\n	}\n"},
@@ -52,13 +52,13 @@ var mutants = []struct {
 		{"receive.go", "listsAll(d.local.Shared.Materials, d.local.Held)", "true"},
 	}},
 	{"NoReturn", "operator", simulation, [][3]string{ // a fenced member is deleted instead of rejoining
-		{"rejoin.go", "m.Fenced || m.Inc.Less(d.local.Inc))", "false)"},
+		{"rejoin.go", " && !m.Fenced && !m.Inc.Less(d.local.Inc)", ""},
 	}},
 	{"NoReadmission", "operator", simulation, [][3]string{ // the primary never readmits a fenced member
 		{"rejoin.go", "return s.State != Deleted && ", "return false && "},
 	}},
 	{"NoSuspension", "restore-from-backup", simulation, [][3]string{ // a restored Region resumes without waiting for responses
-		{"recovery.go", "return l.Suspended && len(l.Awaits) == 0 && (", "return l.Suspended && ("},
+		{"recovery.go", "allResponded := len(l.Awaits) == 0", "allResponded := true"},
 	}},
 	{"SameEpoch", "restore-from-backup", simulation, [][3]string{ // a restored primary resumes without a new generation
 		{"recovery.go", "r.Version = d.nextGeneration(d.local.Shared.Version)", ""},
@@ -76,7 +76,7 @@ var mutants = []struct {
 		{"imported.go", "	d.eraseUnlisted()\n	d.awaitImportIfUnusable(wasUsable)", "	d.awaitImportIfUnusable(wasUsable)"},
 	}},
 	{"StayEnabled", "imported", simulation, [][3]string{ // a key stays Enabled after its imported material is erased
-		{"imported.go", "if wasUsable && (", "if false && ("},
+		{"imported.go", "if wasUsable && inService", "if false && inService"},
 	}},
 	{"NoAttemptCheck", "triples", "TestStaleHandoffConsentIsIgnored", [][3]string{ // consent to an earlier handoff attempt is accepted
 		{"primary.go", "ready := s.Ready == h.Attempt", "ready := s.Ready > 0"},

@@ -63,7 +63,8 @@ func recoveryQueries(l *MemberState) []Obligation {
 // nil for imported material, and if the record lists no primary or replica in requester.
 func RecoveryMaterials(requester string, l *MemberState, lacks []MaterialID) []MaterialID {
 	m := l.Shared.member(requester)
-	if l.Shared.External() || m == nil || m.Gone || !l.Live() && !l.Orphan {
+	keepsMaterial := l.Live() || l.Orphan
+	if l.Shared.External() || m == nil || m.Gone || !keepsMaterial {
 		return nil
 	}
 	var out []MaterialID
@@ -84,8 +85,10 @@ func needsRecord(l *MemberState, m *Member) bool {
 	if m.Gone {
 		return m.Fenced && (s == nil || s.State != Deleted)
 	}
-	return s == nil || s.Inc != m.Inc || s.Applied.Less(l.Shared.Version) ||
-		!holdsAll(s.Held, l.Shared.Materials) && !l.Shared.External()
+	if s == nil || s.Inc != m.Inc || s.Applied.Less(l.Shared.Version) {
+		return true
+	}
+	return !l.Shared.External() && !holdsAll(s.Held, l.Shared.Materials)
 }
 
 // memberObligations returns the messages that a Region other than the primary must send. Any Region
@@ -98,7 +101,8 @@ func memberObligations(region string, l *MemberState) []Obligation {
 	}
 	// Report to the primary if it must add key material held here to the record (rule R11), or list
 	// this replica again (rule R16).
-	if !listsAll(l.Shared.Materials, l.Held) || l.Live() && !l.Shared.Lists(region, l.Inc) {
+	fenced := l.Live() && !l.Shared.Lists(region, l.Inc)
+	if !listsAll(l.Shared.Materials, l.Held) || fenced {
 		out = append(out, Obligation{To: l.Shared.Primary, What: SendStatus})
 	}
 	return out
@@ -132,22 +136,29 @@ func MaterialsToSend(region string, l *MemberState, o Obligation) []MaterialID {
 		return nil
 	}
 	if o.What == SendStatus {
-		var out []MaterialID
-		for _, id := range l.Held {
-			if !lists(l.Shared.Materials, id) {
-				out = append(out, id)
-			}
-		}
-		return out
+		return l.unlistedMaterials()
 	}
 	m := l.Shared.member(o.To)
 	if m == nil || m.Gone || l.Shared.Primary != region || !l.Live() {
 		return nil
 	}
 	s := l.status(o.To)
+	reported := s != nil && s.Inc == m.Inc // a report from an earlier incarnation does not count
 	var out []MaterialID
 	for _, id := range l.Held {
-		if lists(l.Shared.Materials, id) && (s == nil || s.Inc != m.Inc || !has(s.Held, id)) {
+		delivered := reported && has(s.Held, id)
+		if lists(l.Shared.Materials, id) && !delivered {
+			out = append(out, id)
+		}
+	}
+	return out
+}
+
+// unlistedMaterials returns the key material that the local Region holds but l's record does not list.
+func (l *MemberState) unlistedMaterials() []MaterialID {
+	var out []MaterialID
+	for _, id := range l.Held {
+		if !lists(l.Shared.Materials, id) {
 			out = append(out, id)
 		}
 	}
@@ -165,8 +176,10 @@ func SenderIsStale(l *MemberState, received Version) bool {
 // Completable reports whether FinishCreate would complete the replica without further key material.
 // A replica cannot complete if all of the key's material was lost with a Region's log (rule R13).
 func Completable(l *MemberState) bool {
-	return l.Live() && !l.Complete &&
-		(l.Shared.External() || !l.Shared.Current.IsZero() && holdsAll(l.Held, l.Shared.Materials))
+	if !l.Live() || l.Complete {
+		return false
+	}
+	return l.Shared.External() || (!l.Shared.Current.IsZero() && holdsAll(l.Held, l.Shared.Materials))
 }
 
 // MissingMaterials returns the key material that l's record lists but the local Region does not

@@ -20,6 +20,8 @@ func (d *decision) mustBePrimary() error {
 	return nil
 }
 
+// replicate adds a member to the key record (rule R2). The new record's version is the member's
+// incarnation, which tells it apart from any deleted replica in the same Region.
 func (d *decision) replicate(c *Replicate) error {
 	if err := firstError(d.local.Allows("ReplicateKey"), d.mustBeMulti(), d.mustBePrimary()); err != nil {
 		return err
@@ -47,13 +49,19 @@ func encodeLife(life uint64) uint64 {
 	return life
 }
 
+// updatePrimary proposes moving the primary role to the replica in c.To, which is the first step of a
+// handoff. This Region stays the primary until the target consents; see checkHandoffResponse.
 func (d *decision) updatePrimary(c *UpdatePrimary) error {
 	to := c.To
 	if err := firstError(d.local.Allows("UpdatePrimaryRegion"), d.mustBeMulti()); err != nil {
 		return err
 	}
 	if d.local.Updating {
-		if h := d.local.Shared.Handoff; (h != nil && h.To == to) || (h == nil && d.local.Shared.Primary == to) { // a repeated request
+		// A repeated request succeeds, whether the role is still proposed or already offered.
+		h := d.local.Shared.Handoff
+		proposed := h != nil && h.To == to
+		offered := h == nil && d.local.Shared.Primary == to
+		if proposed || offered {
 			return nil
 		}
 		return reject(StateUpdating)
@@ -204,8 +212,10 @@ func (d *decision) checkHandoffResponse(h *Handoff) {
 		return
 	}
 	ready := s.Ready == h.Attempt
+	r := &d.local.Shared
+	hasMaterial := holdsAll(s.Held, r.Materials) || (r.External() && holdsPermanent(s.Held, r))
 	switch {
-	case ready && (holdsAll(s.Held, d.local.Shared.Materials) || d.local.Shared.External() && holdsPermanent(s.Held, &d.local.Shared)):
+	case ready && hasMaterial:
 		d.relinquish()
 	case s.Refused == h.Attempt:
 		d.abortHandoff(rejectionReason(s))

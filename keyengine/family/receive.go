@@ -1,5 +1,10 @@
 package family
 
+import (
+	"cmp"
+	"slices"
+)
+
 // This file handles the key records and replica status reports that arrive from other Regions.
 
 // receiveRecord applies a key record only if it is newer than the local one (rule R1), so that
@@ -13,7 +18,7 @@ func (d *decision) receiveRecord(c *ReceiveRecord) {
 		}
 		return
 	}
-	if d.forgotFamily(r) {
+	if d.forgotFamily(r) { // the Region lost the key with its log, so recover it (rule R13)
 		d.suspend(r)
 		d.adopt(c)
 		return
@@ -34,7 +39,7 @@ func (d *decision) receiveRecord(c *ReceiveRecord) {
 	switch {
 	case d.survives(r):
 		d.acceptAsLiveMember(c)
-	case m != nil && !m.Gone && d.local.Inc.Less(m.Inc):
+	case m != nil && !m.Gone && d.local.Inc.Less(m.Inc): // the record adds a replica here
 		d.join(c, m.Inc)
 	default:
 		d.handleUnlisted(c, m)
@@ -50,8 +55,9 @@ func (d *decision) receiveRecord(c *ReceiveRecord) {
 // replica. A Region that is recovering from log loss stores none, because it may have lost a newer
 // record that lists its replica as live.
 func (d *decision) handleUnlisted(c *ReceiveRecord, m *Member) {
+	fencedUnaware := m != nil && d.local.Shared.Version.IsZero() && !d.local.Suspended
 	switch {
-	case d.local.Live() || m != nil && d.local.Shared.Version.IsZero() && !d.local.Suspended:
+	case d.local.Live() || fencedUnaware:
 		inc := d.local.Inc
 		if m != nil && inc.Less(m.Inc) {
 			inc = m.Inc
@@ -154,14 +160,26 @@ func (d *decision) join(c *ReceiveRecord, inc Version) {
 	case len(d.local.Held) > 0:
 		d.orphan(c, inc, c.Refuse)
 	default:
-		d.emit(ReplicaRefused{Record: c.Record, Signature: c.Signature, Certificates: d.newCertificates(c), Inc: inc, Reason: c.Refuse})
+		d.emit(ReplicaRefused{
+			Record:       c.Record,
+			Signature:    c.Signature,
+			Certificates: d.newCertificates(c),
+			Inc:          inc,
+			Reason:       c.Refuse,
+		})
 	}
 }
 
 // orphan deletes the local key but keeps its key material, which may be the last copy, until the
 // primary has added it to the key record (rule R11).
 func (d *decision) orphan(c *ReceiveRecord, inc Version, reason string) {
-	d.emit(Orphaned{Record: c.Record, Signature: c.Signature, Certificates: d.newCertificates(c), Inc: inc, Reason: reason})
+	d.emit(Orphaned{
+		Record:       c.Record,
+		Signature:    c.Signature,
+		Certificates: d.newCertificates(c),
+		Inc:          inc,
+		Reason:       reason,
+	})
 	d.releaseOrphan()
 }
 
@@ -176,7 +194,10 @@ func (d *decision) releaseOrphan() {
 	if d.local.Suspended && !d.local.Shared.External() {
 		return
 	}
-	if d.local.Orphan && (d.local.Shared.External() || d.local.Shared.Ended || listsAll(d.local.Shared.Materials, d.local.Held)) {
+	if !d.local.Orphan {
+		return
+	}
+	if d.local.Shared.External() || d.local.Shared.Ended || listsAll(d.local.Shared.Materials, d.local.Held) {
 		d.emit(OrphanReleased{})
 	}
 }
@@ -238,14 +259,15 @@ func (d *decision) receiveStatus(c *ReceiveStatus) {
 		return
 	}
 	s := &c.Status
-	if old := d.local.status(s.From); old != nil {
-		if order := s.Inc.Compare(old.Inc); order < 0 || order == 0 && s.SV < old.SV {
-			return
-		}
-		if s.Inc != old.Inc || s.SV != old.SV {
-			d.emit(StatusReceived{Status: *s})
-		}
-	} else {
+	old := d.local.status(s.From)
+	order := +1
+	if old != nil {
+		order = cmp.Or(s.Inc.Compare(old.Inc), cmp.Compare(s.SV, old.SV))
+	}
+	if order < 0 {
+		return
+	}
+	if order > 0 { // a duplicate is not stored again, but may carry key material
 		d.emit(StatusReceived{Status: *s})
 	}
 	if !d.isPrimary() {
@@ -268,7 +290,8 @@ func (d *decision) salvage(s *Status, carried []MaterialID) {
 	}
 	var fresh []MaterialID
 	for _, id := range s.Held {
-		if has(carried, id) && !lists(d.local.Shared.Materials, id) && len(d.local.Shared.Materials)+len(fresh) < MaxMaterials {
+		hasRoom := len(d.local.Shared.Materials)+len(fresh) < MaxMaterials
+		if has(carried, id) && !lists(d.local.Shared.Materials, id) && hasRoom {
 			fresh = append(fresh, id)
 		}
 	}
@@ -282,13 +305,7 @@ func (d *decision) salvageOwn() {
 	if d.local.Shared.External() {
 		return
 	}
-	var fresh []MaterialID
-	for _, id := range d.local.Held {
-		if !lists(d.local.Shared.Materials, id) {
-			fresh = append(fresh, id)
-		}
-	}
-	d.addSalvaged(fresh)
+	d.addSalvaged(d.local.unlistedMaterials())
 }
 
 // addSalvaged appends key material that a Region held but the key record did not list. That
@@ -299,8 +316,7 @@ func (d *decision) addSalvaged(fresh []MaterialID) {
 		return
 	}
 	r := d.nextRecord()
-	n := len(r.Materials)
-	r.Materials = r.Materials[:n:n]
+	r.Materials = slices.Clip(r.Materials)
 	for _, id := range fresh {
 		r.Materials = append(r.Materials, Material{ID: id, Number: nextNumber(r.Materials), CreatedAt: d.env.Now})
 	}

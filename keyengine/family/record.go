@@ -131,7 +131,8 @@ type Init struct {
 	By           string `cbor:"4,keyasint,omitempty"` // ARN of the client that called ReplicateKey
 	BypassSafety bool   `cbor:"5,keyasint,omitempty"` // the request's BypassPolicyLockoutSafetyCheck
 	Caller       []byte `cbor:"6,keyasint,omitempty"` // encoded client identity, for authorization in the new Region
-	CreatedAt    int64  `cbor:"7,keyasint,omitempty"` // the CreationDate in ReplicateKey's response; 0 below feature level 16
+	// CreatedAt is the CreationDate in ReplicateKey's response. It is 0 below feature level 16.
+	CreatedAt int64 `cbor:"7,keyasint,omitempty"`
 }
 
 // Member is a key record's entry for the primary or replica in one Region.
@@ -179,12 +180,15 @@ type Record struct {
 // reflect.DeepEqual would take a tenth of the simulation's running time.
 func (r *Record) Equal(o *Record) bool {
 	return r.Version == o.Version && r.Partition == o.Partition && r.Account == o.Account && r.KeyID == o.KeyID &&
-		r.Primary == o.Primary && r.Writer == o.Writer && r.Multi == o.Multi && r.Spec == o.Spec && r.Usage == o.Usage && r.Origin == o.Origin &&
+		r.Primary == o.Primary && r.Writer == o.Writer &&
+		r.Multi == o.Multi && r.Spec == o.Spec && r.Usage == o.Usage && r.Origin == o.Origin &&
 		slices.EqualFunc(r.Members, o.Members, sameMember) && slices.Equal(r.Materials, o.Materials) &&
 		r.Current == o.Current && r.Pending == o.Pending && r.PendingAt == o.PendingAt && r.Rotation == o.Rotation &&
 		r.RotateAt == o.RotateAt && r.Confirmed == o.Confirmed &&
-		(r.Handoff == o.Handoff || reflect.DeepEqual(r.Handoff, o.Handoff)) && r.Attempt == o.Attempt && r.Ended == o.Ended
+		sameHandoff(r.Handoff, o.Handoff) && r.Attempt == o.Attempt && r.Ended == o.Ended
 }
+
+func sameHandoff(a, b *Handoff) bool { return a == b || reflect.DeepEqual(a, b) }
 
 func sameMember(m, n Member) bool {
 	same := m.Init == n.Init || reflect.DeepEqual(m.Init, n.Init)
@@ -226,21 +230,21 @@ type MemberState struct {
 	Updating     bool          `cbor:"2,keyasint,omitempty"` // in a handoff; cryptographic operations continue
 	Complete     bool          `cbor:"3,keyasint,omitempty"` // has at some point held all material in its record
 	Orphan       bool          `cbor:"4,keyasint,omitempty"` // deleted, but keeps key material for salvage (rule R11)
-	Inc          Version       `cbor:"5,keyasint"`
+	Inc          Version       `cbor:"5,keyasint"`           // incarnation; see Member.Inc
 	Shared       Record        `cbor:"6,keyasint"`
-	Signature    []byte        `cbor:"7,keyasint,omitempty"` // the writer's signature of Shared; empty if written locally
-	Held         []MaterialID  `cbor:"8,keyasint,omitempty"` // key material stored in this Region, sorted
-	SV           uint64        `cbor:"9,keyasint,omitempty"`
-	Ready        uint32        `cbor:"10,keyasint,omitempty"`
-	Refused      uint32        `cbor:"11,keyasint,omitempty"`
-	Reason       string        `cbor:"12,keyasint,omitempty"`
-	View         []Status      `cbor:"13,keyasint,omitempty"` // primary only: each member's latest status, sorted by From
+	Signature    []byte        `cbor:"7,keyasint,omitempty"`  // the writer's, over Shared; empty if written locally
+	Held         []MaterialID  `cbor:"8,keyasint,omitempty"`  // key material stored in this Region, sorted
+	SV           uint64        `cbor:"9,keyasint,omitempty"`  // status version; see Status.SV
+	Ready        uint32        `cbor:"10,keyasint,omitempty"` // handoff attempt that this replica consents to, or 0
+	Refused      uint32        `cbor:"11,keyasint,omitempty"` // handoff attempt that this replica declined, or 0
+	Reason       string        `cbor:"12,keyasint,omitempty"` // why replica creation or a handoff was declined
+	View         []Status      `cbor:"13,keyasint,omitempty"` // primary only: latest status per member, sorted by From
 	DeletionAt   int64         `cbor:"14,keyasint,omitempty"` // deletion time in Unix milliseconds, in PendingDeletion
 	WindowDays   uint16        `cbor:"15,keyasint,omitempty"` // waiting period, while deletion is pending
-	HandoffAt    int64         `cbor:"16,keyasint,omitempty"` // primary only: start of the handoff, in Unix milliseconds
+	HandoffAt    int64         `cbor:"16,keyasint,omitempty"` // primary only: handoff's start, in Unix milliseconds
 	Certificates []Certificate `cbor:"17,keyasint,omitempty"` // sorted by generation and epoch
 	Halted       string        `cbor:"18,keyasint,omitempty"` // the invariant violation that halted the key (rule R14)
-	Suspended    bool          `cbor:"20,keyasint,omitempty"` // recovering from log loss; changes are rejected (rule R13)
+	Suspended    bool          `cbor:"20,keyasint,omitempty"` // recovering from log loss; rejects changes (rule R13)
 	Awaits       []string      `cbor:"21,keyasint,omitempty"` // during recovery: Regions yet to respond, sorted
 	Lost         []string      `cbor:"22,keyasint,omitempty"` // during recovery: Regions that an operator declared lost
 	Known        uint64        `cbor:"23,keyasint,omitempty"` // during recovery: PeerHeard.Known of the last response

@@ -123,7 +123,8 @@ func (d *decision) forgotFamily(r *Record) bool {
 		return false
 	}
 	m := r.member(d.env.Region)
-	return r.Writer == d.env.Region || r.Primary == d.env.Region || m != nil && max(m.Life, 1) < d.env.Life
+	addedInEarlierLife := m != nil && max(m.Life, 1) < d.env.Life
+	return r.Writer == d.env.Region || r.Primary == d.env.Region || addedInEarlierLife
 }
 
 // suspend blocks changes to the key and starts recovery (rule R13), after the received record r
@@ -165,7 +166,7 @@ func (d *decision) adopt(c *ReceiveRecord) {
 		return
 	}
 	if !d.local.Shared.Version.sameTerm(r.Version) {
-		defer d.awaitAllPeers()
+		defer d.awaitAllPeers() // deferred because the new record determines which Regions must respond
 	}
 	m := r.member(d.env.Region)
 	switch {
@@ -174,7 +175,7 @@ func (d *decision) adopt(c *ReceiveRecord) {
 		if d.local.Updating { // resume reconsiders any handoff that is still pending
 			d.emit(Thawed{})
 		}
-	case m != nil && !m.Gone && d.local.Inc.Less(m.Inc):
+	case m != nil && !m.Gone && d.local.Inc.Less(m.Inc): // the record adds a replica here
 		forgotten := *c
 		forgotten.Refuse = "" // the Region may have accepted this replica before losing its log
 		d.join(&forgotten, m.Inc)
@@ -239,12 +240,16 @@ func Outdated(l *MemberState, from string, version Version) bool {
 // primaryLostData reports whether a recovery response comes from a primary that has lost data held
 // locally: its key record is older, or it lacks key material that the local Region has.
 func (d *decision) primaryLostData(c *Hear) bool {
-	return c.From == d.local.Shared.Primary && (c.Version.Less(d.local.Shared.Version) || len(intersection(d.local.Held, c.Lacks)) > 0)
+	if c.From != d.local.Shared.Primary {
+		return false
+	}
+	return c.Version.Less(d.local.Shared.Version) || len(intersection(d.local.Held, c.Lacks)) > 0
 }
 
 // stopAwaiting ends recovery's wait for a Region that an operator has declared lost.
 func (d *decision) stopAwaiting(region string) error {
-	if !WaitsFor(d.env.Region, &d.local, region) || !slices.Contains(d.local.Awaits, region) && !slices.Contains(d.env.Peers, region) {
+	known := slices.Contains(d.local.Awaits, region) || slices.Contains(d.env.Peers, region)
+	if !known || !WaitsFor(d.env.Region, &d.local, region) {
 		return firstError(d.local.mustExist(), reject(StateSuspended))
 	}
 	d.emit(PeerHeard{Region: region, Lost: true, Known: d.knownRecoveries()})
@@ -262,7 +267,11 @@ func WaitsFor(self string, l *MemberState, region string) bool {
 // command because all other Regions have responded. A replica that still lacks key material keeps
 // waiting until the primary either sends the material or drops it from the record.
 func CanResume(region string, l *MemberState) bool {
-	return l.Suspended && len(l.Awaits) == 0 && (!l.Live() || l.Shared.Primary == region || l.Shared.Ended || l.hasAllMaterials())
+	allResponded := len(l.Awaits) == 0
+	if !l.Suspended || !allResponded {
+		return false
+	}
+	return !l.Live() || l.Shared.Primary == region || l.Shared.Ended || l.hasAllMaterials()
 }
 
 // resume ends a key's suspension if recovery from log loss is complete. A primary starts a new
@@ -271,7 +280,8 @@ func (d *decision) resume() {
 	if !CanResume(d.env.Region, &d.local) {
 		return
 	}
-	if d.local.Live() && d.local.Shared.Ended && !d.local.Complete { // an incomplete replica cannot outlive its family; see survives
+	// An incomplete replica cannot outlive its family; see survives.
+	if d.local.Live() && d.local.Shared.Ended && !d.local.Complete {
 		d.orphan(&ReceiveRecord{Record: d.local.Shared, Signature: d.local.Signature}, d.local.Inc, "")
 	}
 	if d.local.Shared.Primary == d.env.Region && d.local.Live() {
@@ -307,7 +317,8 @@ func unauthorizedReason(h *Handoff) string {
 // primary will adopt the replica's.
 func (l *MemberState) hasAllMaterials() bool {
 	r := &l.Shared
-	return r.External() || holdsAll(l.Held, r.Materials) && !(l.Complete && r.Current.IsZero() && len(l.Held) == 0)
+	lostAll := l.Complete && r.Current.IsZero() && len(l.Held) == 0
+	return r.External() || (holdsAll(l.Held, r.Materials) && !lostAll)
 }
 
 // resumePrimary ends a primary's recovery from log loss by writing a record, in a new generation of
@@ -352,7 +363,8 @@ const (
 // life (recovery epoch) and last, the highest generation that it knows.
 func generationOf(last uint32, life uint64) uint32 {
 	block := last >> blockShift
-	if life <= 1 && (last+1)>>blockShift == 0 || block >= lastBlock {
+	staysInFirstBlock := life <= 1 && (last+1)>>blockShift == 0
+	if staysInFirstBlock || block >= lastBlock {
 		return last + 1
 	}
 	return (block+1)<<blockShift | uint32(max(life, 1)&(1<<blockShift-1))
@@ -365,7 +377,7 @@ func generationOf(last uint32, life uint64) uint32 {
 func (d *decision) dropMissingMaterials(r *Record) {
 	var kept []Material
 	for _, m := range r.Materials {
-		if has(d.local.Held, m.ID) || r.External() && m.ID != r.Pending {
+		if has(d.local.Held, m.ID) || (r.External() && m.ID != r.Pending) {
 			kept = append(kept, m)
 		}
 	}

@@ -39,7 +39,9 @@ func (l *MemberState) EncryptionMaterial() MaterialID {
 //     the Region may have forgotten that it was promoted.
 func (d *decision) survives(r *Record) bool {
 	m := r.member(d.env.Region)
-	return d.local.Live() && (m == nil || !m.Gone || m.Fenced || m.Inc.Less(d.local.Inc)) && (d.local.Complete || !r.Ended || d.local.Suspended)
+	deleted := m != nil && m.Gone && !m.Fenced && !m.Inc.Less(d.local.Inc)
+	cannotComplete := !d.local.Complete && r.Ended && !d.local.Suspended
+	return d.local.Live() && !deleted && !cannotComplete
 }
 
 // CausesRejoin reports whether receiving record r would make region's key rejoin as a replica after
@@ -58,13 +60,16 @@ func (d *decision) rejoins(r *Record) (inc Version, rejoins bool) {
 	if m := r.member(self); m != nil && inc.Less(m.Inc) { // replicated to again while it was fenced
 		return m.Inc, true
 	}
-	return inc, d.local.Shared.Lists(self, inc) && !r.Lists(self, inc) || d.isPrimary() && r.Primary != self
+	delisted := d.local.Shared.Lists(self, inc) && !r.Lists(self, inc)
+	deposed := d.isPrimary() && r.Primary != self
+	return inc, delisted || deposed
 }
 
 // acceptRecord stores a newer key record and the key material sent with it. The record must be one
 // under which the local key continues to exist.
 func (d *decision) acceptRecord(c *ReceiveRecord) {
-	wasUsable, r := holdsPermanent(d.local.Held, &d.local.Shared), &c.Record
+	r := &c.Record
+	wasUsable := holdsPermanent(d.local.Held, &d.local.Shared)
 	if inc, rejoins := d.rejoins(r); rejoins {
 		e := Returned{Record: *r, Signature: c.Signature, Certificates: d.newCertificates(c), Inc: inc}
 		if d.local.Shared.Writer == d.env.Region {

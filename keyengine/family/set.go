@@ -96,7 +96,8 @@ func (r *Record) member(region string) *Member {
 // equal.
 func upsert[T any](list []T, x T, compare func(a, b T) int) []T {
 	i, found := slices.BinarySearchFunc(list, x, compare)
-	if list = slices.Clone(list); !found {
+	list = slices.Clone(list)
+	if !found {
 		return slices.Insert(list, i, x)
 	}
 	list[i] = x

@@ -18,7 +18,9 @@ const (
 	Deleted // tombstone: the key record is kept forever, without key material
 )
 
-var stateNames = [...]string{"None", "Creating", "Enabled", "Disabled", "PendingImport", "PendingDeletion", "PendingReplicaDeletion", "Deleted"}
+var stateNames = [...]string{
+	"None", "Creating", "Enabled", "Disabled", "PendingImport", "PendingDeletion", "PendingReplicaDeletion", "Deleted",
+}
 
 func (s State) String() string {
 	if int(s) < len(stateNames) {
@@ -45,7 +47,8 @@ func rejectedIn(op string) stateSet {
 	switch op {
 	case "Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext",
 		"GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext", "Sign", "Verify", "GenerateMac", "VerifyMac",
-		"DeriveSharedSecret", "Encapsulate", "Decapsulate", "CreateGrant", "UpdatePrimaryRegion", "EnableKeyRotation", "DisableKeyRotation":
+		"DeriveSharedSecret", "Encapsulate", "Decapsulate",
+		"CreateGrant", "UpdatePrimaryRegion", "EnableKeyRotation", "DisableKeyRotation":
 		return onDisabled | onDeletion | onImport | onCreating
 	case "GetPublicKey": // AWS's table allows PendingImport, but AWS rejects it
 		return onDeletion | onImport | onCreating

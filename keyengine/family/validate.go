@@ -41,6 +41,8 @@ func (r *Record) Validate() error {
 	return r.validateMaterials()
 }
 
+// validateMembers checks the member list, and that the primary, the writer and the target of any
+// handoff are live members.
 func (r *Record) validateMembers() error {
 	for i := range r.Members {
 		m := &r.Members[i]
@@ -50,20 +52,23 @@ func (r *Record) validateMembers() error {
 		case i > 0 && strings.Compare(r.Members[i-1].Region, m.Region) >= 0:
 			return errors.New("key record members are unsorted or duplicated")
 		case m.Inc.Epoch == 0 || r.Version.Less(m.Inc):
-			return fmt.Errorf("key record member %s has an incarnation that is unset or newer than the record", m.Region)
+			return fmt.Errorf("key record member %s has an incarnation that is unset or newer than the record",
+				m.Region)
 		case m.Init != nil && (len(m.Init.Caller) > MaxCaller || len(m.Init.By) > MaxReason):
 			return fmt.Errorf("key record member %s has an oversized caller identity", m.Region)
 		case m.Fenced && !m.Gone:
-			return fmt.Errorf("key record member %s is marked fenced (its Region was declared lost) but not gone", m.Region)
+			return fmt.Errorf("key record member %s is marked fenced (its Region was declared lost) but not gone",
+				m.Region)
 		}
 	}
 	primary, writer := r.member(r.Primary), r.member(r.Writer)
+	isOffer := r.Version.Seq == 0 && r.Version.Epoch > 1 // written by the old primary, for the new one
 	switch {
 	case primary == nil || primary.Gone:
 		return errors.New("key record's primary is not a live member of the multi-Region key")
 	case writer == nil || writer.Gone:
 		return errors.New("key record's writer is not a live member of the multi-Region key")
-	case (r.Writer != r.Primary) != (r.Version.Seq == 0 && r.Version.Epoch > 1):
+	case (r.Writer != r.Primary) != isOffer:
 		return errors.New("key record's writer must be its primary, except in a handoff offer")
 	}
 	if h := r.Handoff; h != nil {
@@ -93,7 +98,8 @@ func (r *Record) validateMaterials() error {
 	if len(slices.Compact(ids(r.Materials))) != len(r.Materials) {
 		return errors.New("key record lists the same key material twice")
 	}
-	if !r.Current.IsZero() && !lists(r.Materials, r.Current) || !r.Pending.IsZero() && !lists(r.Materials, r.Pending) {
+	unlisted := func(id MaterialID) bool { return !id.IsZero() && !lists(r.Materials, id) }
+	if unlisted(r.Current) || unlisted(r.Pending) {
 		return errors.New("key record does not list its current or pending key material")
 	}
 	return nil

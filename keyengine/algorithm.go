@@ -29,7 +29,8 @@ func (u *UsableKey) Algorithm(name string) (keyspec.Algorithm, error) {
 	usage, _ := spec.Usage(u.Usage)
 	a, ok := usage.Algorithm(name)
 	if !ok {
-		return a, apiError(kmsapi.InvalidKeyUsageException, "Algorithm %s is incompatible with key spec %s.", name, u.Spec)
+		return a, apiError(kmsapi.InvalidKeyUsageException,
+			"Algorithm %s is incompatible with key spec %s.", name, u.Spec)
 	}
 	return a, nil
 }
@@ -37,7 +38,8 @@ func (u *UsableKey) Algorithm(name string) (keyspec.Algorithm, error) {
 // CheckPlaintext rejects a plaintext of size bytes if it is too long for the algorithm.
 func (u *UsableKey) CheckPlaintext(a keyspec.Algorithm, size int) error {
 	if size > a.MaxBytes {
-		return apiError(kmsapi.ValidationException, "Algorithm %s and key spec %s cannot encrypt data larger than %d bytes.", a.Name, u.Spec, a.MaxBytes)
+		return validationError("Algorithm %s and key spec %s cannot encrypt data larger than %d bytes.",
+			a.Name, u.Spec, a.MaxBytes)
 	}
 	return nil
 }
@@ -54,11 +56,11 @@ func (u *UsableKey) CheckMessage(a keyspec.Algorithm, requested *kmsapi.MessageT
 	case limit == 0:
 		return "", u.messageTypeError(a, kind)
 	case kind == messageRaw && size > limit:
-		return "", apiError(kmsapi.ValidationException, "Message of %d bytes is longer than %d.", size, limit)
+		return "", validationError("Message of %d bytes is longer than %d.", size, limit)
 	case kind == messageDigest && size != limit:
-		return "", apiError(kmsapi.ValidationException, "Digest is invalid length for algorithm %s.", a.Name)
+		return "", validationError("Digest is invalid length for algorithm %s.", a.Name)
 	case kind == messageMu && size != limit:
-		return "", apiError(kmsapi.ValidationException, "External Mu is invalid length for algorithm %s.", a.Name)
+		return "", validationError("External Mu is invalid length for algorithm %s.", a.Name)
 	}
 	return kind, nil
 }
@@ -81,31 +83,40 @@ func messageSize(a keyspec.Algorithm, kind string) int {
 func (u *UsableKey) messageTypeError(a keyspec.Algorithm, kind string) error {
 	spec, _ := keyspec.Lookup(u.Spec)
 	usage, _ := spec.Usage(u.Usage)
-	if slices.ContainsFunc(usage.Algorithms, func(other keyspec.Algorithm) bool { return messageSize(other, kind) > 0 }) {
-		return apiError(kmsapi.ValidationException, "Message type %s is incompatible with algorithm %s.", kind, a.Name)
+	acceptsType := func(other keyspec.Algorithm) bool { return messageSize(other, kind) > 0 }
+	if slices.ContainsFunc(usage.Algorithms, acceptsType) {
+		return validationError("Message type %s is incompatible with algorithm %s.", kind, a.Name)
 	}
-	return apiError(kmsapi.ValidationException, "Message type %s is incompatible with key spec %s.", kind, u.Spec)
+	return validationError("Message type %s is incompatible with key spec %s.", kind, u.Spec)
 }
 
 // DescribePublicKey builds the GetPublicKey response. PublicKey is filled in only for imported
 // keys; for other keys, the caller derives it from the returned key's material.
-func (v *View) DescribePublicKey(f Facts, in *kmsapi.GetPublicKeyRequest) (*kmsapi.GetPublicKeyResponse, *UsableKey, error) {
+func (v *View) DescribePublicKey(
+	f Facts, in *kmsapi.GetPublicKeyRequest,
+) (*kmsapi.GetPublicKeyResponse, *UsableKey, error) {
 	t, err := v.resolve(f, "GetPublicKey", val(in.KeyId), byKeyOrAlias)
 	if err != nil {
 		return nil, nil, err
 	}
 	u, err := t.use(f, "GetPublicKey")
-	if err == nil {
-		err = t.checkPublic()
-	}
 	if err != nil {
+		return nil, nil, err
+	}
+	if err := t.checkPublic(); err != nil {
 		return nil, nil, err
 	}
 	m := sharedMetadata(v.place, v.place.Region, t.ref, &t.local.Shared)
 	return &kmsapi.GetPublicKeyResponse{
-		KeyId: m.Arn, KeyOrigin: m.Origin, KeySpec: m.KeySpec, CustomerMasterKeySpec: m.CustomerMasterKeySpec, KeyUsage: m.KeyUsage,
-		EncryptionAlgorithms: m.EncryptionAlgorithms, SigningAlgorithms: m.SigningAlgorithms,
-		KeyAgreementAlgorithms: m.KeyAgreementAlgorithms, EncapsulationAlgorithms: m.EncapsulationAlgorithms,
-		PublicKey: t.local.ImportOf(u.Current).Public,
+		KeyId:                   m.Arn,
+		KeyOrigin:               m.Origin,
+		KeySpec:                 m.KeySpec,
+		CustomerMasterKeySpec:   m.CustomerMasterKeySpec,
+		KeyUsage:                m.KeyUsage,
+		EncryptionAlgorithms:    m.EncryptionAlgorithms,
+		SigningAlgorithms:       m.SigningAlgorithms,
+		KeyAgreementAlgorithms:  m.KeyAgreementAlgorithms,
+		EncapsulationAlgorithms: m.EncapsulationAlgorithms,
+		PublicKey:               t.local.ImportOf(u.Current).Public,
 	}, u, nil
 }

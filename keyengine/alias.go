@@ -51,7 +51,8 @@ func (c CreateAlias) decide(d *draft) (any, error) {
 	if err := checkNewAlias(name); err != nil {
 		return nil, err
 	}
-	if err := d.AuthorizeResource(d.facts, "CreateAlias", d.place.aliasARN(account, name)); err != nil {
+	aliasARN := d.place.aliasARN(account, name)
+	if err := d.AuthorizeResource(d.facts, "CreateAlias", aliasARN); err != nil {
 		return nil, err
 	}
 	t, err := d.aliasTarget("CreateAlias", c.Request.TargetKeyId)
@@ -59,7 +60,7 @@ func (c CreateAlias) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	if _, exists := d.alias(account, name); exists {
-		return nil, apiError(kmsapi.AlreadyExistsException, "An alias with the name %s already exists", d.place.aliasARN(account, name))
+		return nil, apiError(kmsapi.AlreadyExistsException, "An alias with the name %s already exists", aliasARN)
 	}
 	if err := d.checkAliasQuota(t); err != nil {
 		return nil, err
@@ -71,12 +72,12 @@ func (c CreateAlias) decide(d *draft) (any, error) {
 // checkNewAlias validates the name of a new alias. It is stricter than checkAliasName because
 // existing aliases may contain colons.
 func checkNewAlias(name string) error {
-	err := checkAliasName(name)
-	switch {
-	case err != nil:
+	if err := checkAliasName(name); err != nil {
 		return err
+	}
+	switch {
 	case strings.Contains(name, ":"): // AWS rejects colons although its service model allows them
-		return apiError(kmsapi.ValidationException, "%s contains invalid characters for an alias", name)
+		return validationError("%s contains invalid characters for an alias", name)
 	case !arn.ValidAliasName(name):
 		return apiError(kmsapi.InvalidAliasNameException, "%s is not a valid alias name", name)
 	}
@@ -87,9 +88,13 @@ func checkNewAlias(name string) error {
 func checkAliasName(name string) error {
 	switch {
 	case !strings.HasPrefix(name, "alias/"):
-		return apiError(kmsapi.ValidationException, "Alias must start with the prefix \"alias/\". Please see https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html")
+		return validationError(
+			"Alias must start with the prefix \"alias/\". " +
+				"Please see https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html",
+		)
 	case strings.HasPrefix(name, arn.AWSAliasPrefix): // reserved for AWS managed keys
-		return apiError(kmsapi.NotAuthorizedException, "The alias name for a customer managed CMK cannot begin with alias/aws/.")
+		return apiError(kmsapi.NotAuthorizedException,
+			"The alias name for a customer managed CMK cannot begin with alias/aws/.")
 	}
 	return nil
 }
@@ -97,7 +102,7 @@ func checkAliasName(name string) error {
 // aliasTarget resolves and authorizes the TargetKeyId of an alias request.
 func (d *draft) aliasTarget(op string, id *string) (*target, error) {
 	if name, err := arn.Parse(val(id)); err == nil && name.Form.IsAlias() {
-		return nil, apiError(kmsapi.ValidationException, "Aliases must refer to keys. Not aliases")
+		return nil, validationError("Aliases must refer to keys. Not aliases")
 	}
 	return d.manage(d.facts, op, id)
 }
@@ -106,7 +111,8 @@ func (d *draft) checkAliasQuota(t *target) error {
 	if len(keysWith(d.rows, aliasOfKeyRow(t.ref, ""), MaxAliasesPerKey)) < MaxAliasesPerKey {
 		return nil
 	}
-	return apiError(kmsapi.LimitExceededException, "%s has reached the quota of %d aliases per key.", t.arn, MaxAliasesPerKey)
+	return apiError(kmsapi.LimitExceededException,
+		"%s has reached the quota of %d aliases per key.", t.arn, MaxAliasesPerKey)
 }
 
 // UpdateAlias is the command that points an alias at another key of the same type and usage.
@@ -124,7 +130,8 @@ func (c UpdateAlias) decide(d *draft) (any, error) {
 	}
 	if a.KeyID != t.ref.KeyID {
 		if !sameKind(&old.local.Shared, &t.local.Shared) {
-			return nil, apiError(kmsapi.ValidationException, "Alias %s cannot be moved to a key of another type or usage.", d.place.aliasARN(account, name))
+			aliasARN := d.place.aliasARN(account, name)
+			return nil, validationError("Alias %s cannot be moved to a key of another type or usage.", aliasARN)
 		}
 		if err := d.checkAliasQuota(t); err != nil {
 			return nil, err
@@ -178,7 +185,6 @@ func (v *View) ListAliases(f Facts, in *kmsapi.ListAliasesRequest) (*kmsapi.List
 		return nil, err
 	}
 	account := f.Caller.Account
-	all := v.withPredefined(account)
 	prefix := prefixAlias + account + "/" // row prefix that precedes the alias name
 	if in.KeyId != nil {
 		t, err := v.locate(f, "ListAliases", *in.KeyId, byKey)
@@ -190,7 +196,7 @@ func (v *View) ListAliases(f Facts, in *kmsapi.ListAliasesRequest) (*kmsapi.List
 		}
 		prefix = string(aliasOfKeyRow(t.ref, ""))
 	}
-	page, err := all.page("ListAliases", prefix+"alias/", in.Limit, in.Marker, 50)
+	page, err := v.withPredefined(account).page("ListAliases", prefix+"alias/", in.Limit, in.Marker, 50)
 	if err != nil {
 		return nil, err
 	}
@@ -199,19 +205,26 @@ func (v *View) ListAliases(f Facts, in *kmsapi.ListAliasesRequest) (*kmsapi.List
 		name := string(k[len(prefix):])
 		if in.KeyId != nil { // scanning the per-key index, so load the alias row itself
 			var ok bool
-			if row, ok = v.rows.Get(aliasRow(account, name)); !ok {
+			row, ok = v.rows.Get(aliasRow(account, name))
+			if !ok {
 				panic("keyengine: index refers to missing alias: " + name)
 			}
 		}
-		a := decode[Alias](k, row)
-		entry := kmsapi.AliasListEntry{AliasName: new(name), AliasArn: new(v.place.aliasARN(account, name))}
-		if a.KeyID != "" { // empty for an alias/aws/ alias whose key is not created yet
-			entry.TargetKeyId, entry.CreationDate, entry.LastUpdatedDate = new(a.KeyID), timestamp(a.CreatedAt), timestamp(a.UpdatedAt)
-		}
-		out.Aliases = append(out.Aliases, entry)
+		out.Aliases = append(out.Aliases, v.aliasEntry(account, name, decode[Alias](k, row)))
 	}
 	out.Truncated, out.NextMarker = page.end()
 	return out, nil
+}
+
+// aliasEntry converts an alias to its API representation.
+func (v *View) aliasEntry(account, name string, a *Alias) kmsapi.AliasListEntry {
+	entry := kmsapi.AliasListEntry{AliasName: new(name), AliasArn: new(v.place.aliasARN(account, name))}
+	if a.KeyID != "" { // empty for an alias/aws/ alias whose key is not created yet
+		entry.TargetKeyId = new(a.KeyID)
+		entry.CreationDate = timestamp(a.CreatedAt)
+		entry.LastUpdatedDate = timestamp(a.UpdatedAt)
+	}
+	return entry
 }
 
 func (e AliasCreated) evolve(s state) {

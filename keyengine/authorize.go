@@ -26,19 +26,21 @@ func (t *target) authorize(f Facts, op string) error { return t.checkAccess(f, o
 // of a KeyId parameter.
 func (t *target) authorizeFromCiphertext(f Facts, op string) error { return t.checkAccess(f, op, true) }
 
-func (t *target) checkAccess(f Facts, op string, sealed bool) error {
+// checkAccess evaluates the policies and grants that govern op on the key.
+func (t *target) checkAccess(f Facts, op string, fromCiphertext bool) error {
 	a := f.Asker
 	if a == nil {
 		return nil
 	}
-	i, err := t.authCheck(f, op)
-	if i == nil {
+	check, err := t.authCheck(f, op)
+	if check == nil {
 		return err
 	}
-	i.request.Resource.Sealed = sealed
-	i.grants = keyGrants{t: t, a: a, now: f.Now, child: childOf(op, a.Input)}
-	i.policies.Grants = &i.grants
-	return a.enforce(&i.request, a.evaluate(&i.request, &i.policies), "")
+	check.request.Resource.Sealed = fromCiphertext
+	check.grants = keyGrants{t: t, a: a, now: f.Now, child: childOf(op, a.Input)}
+	check.policies.Grants = &check.grants
+	decision := a.evaluate(&check.request, &check.policies)
+	return a.enforce(&check.request, decision, "")
 }
 
 // authCheck prepares the inputs for evaluating the policies for op on the key; grants are not
@@ -50,7 +52,7 @@ func (t *target) authCheck(f Facts, op string) (*authCheck, error) {
 	if err != nil {
 		return nil, err
 	}
-	i := &authCheck{
+	check := &authCheck{
 		request: policy.Request{
 			Principal: a.Who, Action: action(op), Region: t.view.place.Region, Now: f.Now,
 			Resource:          policy.Resource{ARN: t.arn, Account: t.ref.Account, Tags: key.tags},
@@ -59,13 +61,14 @@ func (t *target) authCheck(f Facts, op string) (*authCheck, error) {
 		policies: *a.Policies,
 		context:  conditionContext{f: f, op: op, view: t.view, target: t, account: t.ref.Account},
 	}
-	i.request.Context = &i.context
-	i.policies.Resource = cmp.Or(a.Instead, key.document)
-	_, i.policies.Shared = t.sharedPolicy(a)
-	if i.policies.Resource == nil {
-		return nil, a.enforce(&i.request, policy.Decision{Reason: policy.NoResource}, "the key policy cannot be read: ")
+	check.request.Context = &check.context
+	check.policies.Resource = cmp.Or(a.Instead, key.document)
+	_, check.policies.Shared = t.sharedPolicy(a)
+	if check.policies.Resource == nil {
+		denial := policy.Decision{Reason: policy.NoResource}
+		return nil, a.enforce(&check.request, denial, "the key policy cannot be read: ")
 	}
-	return i, nil
+	return check, nil
 }
 
 // action returns the IAM action name for op by adding the "kms:" prefix.
@@ -88,19 +91,22 @@ func (t *target) authorizeRetire(f Facts, id string, g *Grant) error {
 	if a == nil {
 		return nil
 	}
-	i, err := t.authCheck(f, "RetireGrant")
-	if i == nil {
+	check, err := t.authCheck(f, "RetireGrant")
+	if check == nil {
 		return err
 	}
 	r := policy.Retirement{
-		Grant: id, Grantee: g.Grantee, Retiring: g.Retiring, ByGrantee: g.Allows("RetireGrant", nil) && a.Who.MatchesID(g.GranteeID),
-		Issuer: "arn:" + t.view.place.Partition + ":iam::" + g.Issuer + ":root",
+		Grant:     id,
+		Grantee:   g.Grantee,
+		Retiring:  g.Retiring,
+		ByGrantee: g.Allows("RetireGrant", nil) && a.Who.MatchesID(g.GranteeID),
+		Issuer:    "arn:" + t.view.place.Partition + ":iam::" + g.Issuer + ":root",
 	}
 	if !a.Who.MatchesID(g.RetiringID) {
 		r.Retiring = ""
 	}
-	d := policy.EvaluateRetire(&i.request, &i.policies, &r)
-	return a.enforce(&i.request, d, "")
+	decision := policy.EvaluateRetire(&check.request, &check.policies, &r)
+	return a.enforce(&check.request, decision, "")
 }
 
 // AuthorizeResource authorizes op on a resource other than a key, so no key policy applies. The
@@ -129,7 +135,8 @@ func (v *View) resourceRequest(f Facts, op string, r policy.Resource) policy.Req
 func (v *View) deniedMissing(f Facts, op string, r policy.Resource) error {
 	a := f.Asker
 	if a == nil {
-		q := policy.Request{Principal: &policy.Principal{ARN: f.Caller.ARN, Account: f.Caller.Account}, Action: "kms:" + op, Resource: r}
+		caller := &policy.Principal{ARN: f.Caller.ARN, Account: f.Caller.Account}
+		q := policy.Request{Principal: caller, Action: "kms:" + op, Resource: r}
 		d := policy.Decision{Reason: policy.NoResource}
 		return apiError(kmsapi.AccessDeniedException, "%s", d.Message(&q))
 	}
@@ -168,7 +175,13 @@ func (a *AuthRequest) enforce(q *policy.Request, d policy.Decision, note string)
 	soft := a.Soft && !d.Allowed && d.Reason != policy.NoCrossAccount
 	if a.Decided != nil {
 		a.Decided(AuthDecision{
-			Action: q.Action, Resource: q.Resource.ARN, Account: q.Resource.Account, Principal: q.Principal.ARN, Decision: d, Message: message, Soft: soft,
+			Action:    q.Action,
+			Resource:  q.Resource.ARN,
+			Account:   q.Resource.Account,
+			Principal: q.Principal.ARN,
+			Decision:  d,
+			Message:   message,
+			Soft:      soft,
 		})
 	}
 	if d.Allowed || soft {
@@ -179,8 +192,11 @@ func (a *AuthRequest) enforce(q *policy.Request, d policy.Decision, note string)
 
 // authorizeCreate checks that the caller may create a key and, if tags are given, tag it.
 func (v *View) authorizeCreate(f Facts, op string, tags []kmsapi.Tag) error {
-	if err := v.AuthorizeResource(f, op, "*"); err != nil || len(tags) == 0 {
+	if err := v.AuthorizeResource(f, op, "*"); err != nil {
 		return err
+	}
+	if len(tags) == 0 {
+		return nil
 	}
 	return v.AuthorizeResource(f, "TagResource", "*")
 }
@@ -193,7 +209,8 @@ func (v *View) authorizeKeyRole(f Facts) error {
 	if f.Asker == nil || f.Asker.Accounts == nil || f.Asker.Accounts.HasMultiRegionKeyRole(account) {
 		return nil
 	}
-	if len(keysWith(v.rows, familyRow(Ref{Account: account, KeyID: "mrk-"}), 1)) > 0 {
+	multiRegionKeys := familyRow(Ref{Account: account, KeyID: "mrk-"})
+	if len(keysWith(v.rows, multiRegionKeys, 1)) > 0 {
 		return nil
 	}
 	const service = "mrk.kms.amazonaws.com"

@@ -17,33 +17,52 @@ func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) e
 	if f.Asker == nil {
 		return nil
 	}
-	a := *f.Asker
-	in := &kmsapi.CreateKeyRequest{Tags: apiTags(init.Tags), MultiRegion: new(true), BypassPolicyLockoutSafetyCheck: new(init.BypassSafety)}
-	if kind.Spec != "" {
-		in.KeySpec, in.KeyUsage, in.Origin = new(kmsapi.KeySpec(kind.Spec)), new(kmsapi.KeyUsageType(kind.Usage)), new(kmsapi.OriginType(kind.Origin))
+	// Authorize the CreateKey request that KMS makes here on the caller's behalf.
+	in := &kmsapi.CreateKeyRequest{
+		Tags:                           apiTags(init.Tags),
+		MultiRegion:                    new(true),
+		BypassPolicyLockoutSafetyCheck: new(init.BypassSafety),
 	}
+	if kind.Spec != "" {
+		in.KeySpec = new(kmsapi.KeySpec(kind.Spec))
+		in.KeyUsage = new(kmsapi.KeyUsageType(kind.Usage))
+		in.Origin = new(kmsapi.OriginType(kind.Origin))
+	}
+	a := *f.Asker
 	a.Given = policy.Values{"kms:multiregionkeytype": {"REPLICA"}}
 	a.ViaService = viaKMS
-	a.Input, f.Asker = in, &a
-	if err := v.authorizeCreate(f, "CreateKey", in.Tags); err != nil || init.Policy == "" {
+	a.Input = in
+	f.Asker = &a
+	if err := v.authorizeCreate(f, "CreateKey", in.Tags); err != nil {
 		return err
+	}
+	if init.Policy == "" { // the default key policy needs no check
+		return nil
 	}
 	return v.checkNewPolicy(f, ref, nil, init.Policy, in.BypassPolicyLockoutSafetyCheck)
 }
 
 // ReplicaAuditEntry returns the CreateKey request and response that the destination Region writes
 // to its audit log when another Region replicates a key to it.
-func ReplicaAuditEntry(p Place, r *family.Record, init family.Init) (*kmsapi.CreateKeyRequest, *kmsapi.CreateKeyResponse) {
+func ReplicaAuditEntry(
+	p Place, r *family.Record, init family.Init,
+) (*kmsapi.CreateKeyRequest, *kmsapi.CreateKeyResponse) {
 	in := &kmsapi.CreateKeyRequest{
-		BypassPolicyLockoutSafetyCheck: new(init.BypassSafety), Description: new(init.Description), MultiRegion: new(true),
-		KeySpec: new(kmsapi.KeySpec(r.Spec)), KeyUsage: new(kmsapi.KeyUsageType(r.Usage)), Origin: new(kmsapi.OriginType(r.Origin)),
-		Tags: apiTags(init.Tags),
+		BypassPolicyLockoutSafetyCheck: new(init.BypassSafety),
+		Description:                    new(init.Description),
+		MultiRegion:                    new(true),
+		KeySpec:                        new(kmsapi.KeySpec(r.Spec)),
+		KeyUsage:                       new(kmsapi.KeyUsageType(r.Usage)),
+		Origin:                         new(kmsapi.OriginType(r.Origin)),
+		Tags:                           apiTags(init.Tags),
 	}
 	if init.Policy != "" {
 		in.Policy = new(init.Policy)
 	}
 	m := sharedMetadata(p, p.Region, Ref{Account: r.Account, KeyID: r.KeyID}, r)
-	m.Description, m.Enabled, m.KeyState = new(init.Description), new(false), new(kmsapi.KeyStateCreating)
+	m.Description = new(init.Description)
+	m.Enabled = new(false)
+	m.KeyState = new(kmsapi.KeyStateCreating)
 	return in, &kmsapi.CreateKeyResponse{KeyMetadata: m}
 }
 
@@ -54,7 +73,8 @@ func (v *View) AuthorizePrimary(f Facts, ref Ref) error {
 	}
 	a := *f.Asker
 	a.ViaService = viaKMS
-	a.Input, f.Asker = &kmsapi.UpdatePrimaryRegionRequest{PrimaryRegion: new(v.place.Region)}, &a
+	a.Input = &kmsapi.UpdatePrimaryRegionRequest{PrimaryRegion: new(v.place.Region)}
+	f.Asker = &a
 	t, err := v.find(ref)
 	if err != nil {
 		return nil // PrecheckPrimary reports the missing key

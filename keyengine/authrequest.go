@@ -86,7 +86,9 @@ type parsedKey struct {
 
 func parseKey(key, row []byte) any {
 	k := decode[Key](key, row)
-	r := &parsedKey{Key: k, tags: tagMap(k.Tags), backing: BackingKey{Store: StoreRef{Account: parseRef(key[len(prefixKey):]).Account, ID: k.StoreID}, ManagerKey: k.ManagerKey}}
+	ref := parseRef(key[len(prefixKey):])
+	backing := BackingKey{Store: StoreRef{Account: ref.Account, ID: k.StoreID}, ManagerKey: k.ManagerKey}
+	r := &parsedKey{Key: k, tags: tagMap(k.Tags), backing: backing}
 	if doc, err := policy.Parse(k.Policy); err == nil {
 		r.document = doc
 		if len(k.PolicyIDs) > 0 {

@@ -4,7 +4,6 @@ import (
 	"iter"
 
 	"github.com/meridian-kms/meridian/keyengine/family"
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // MaxClockOffset is how far, in milliseconds, the Region's adjustable clock (Region time) may run
@@ -26,7 +25,7 @@ type ClockAdvanced struct {
 
 func (c AdvanceClock) decide(d *draft) (any, error) {
 	if c.Offset < 0 || c.Offset > MaxClockOffset {
-		return nil, apiError(kmsapi.ValidationException, "clock offset %d ms is not between 0 and %d", c.Offset, int64(MaxClockOffset))
+		return nil, validationError("clock offset %d ms is not between 0 and %d", c.Offset, int64(MaxClockOffset))
 	}
 	if c.Offset > d.ClockOffset() {
 		d.emit(ClockAdvanced{OffsetMillis: c.Offset})

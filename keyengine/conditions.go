@@ -77,7 +77,8 @@ func (c *conditionContext) keyValues(key string) (values []string, ok bool) {
 	case c.target != nil:
 		kind = c.target.local.Shared
 	case c.op == "CreateKey" || c.op == "TagResource" || c.op == "PutKeyPolicy":
-		if kind, ok = requestedKind(c.view.place, c.f.Asker.Input); !ok {
+		kind, ok = requestedKind(c.view.place, c.f.Asker.Input)
+		if !ok {
 			return nil, false
 		}
 	default:
@@ -196,7 +197,7 @@ func (c *conditionContext) requestValues(key string) (values []string, ok bool) 
 		}
 		return one(cmp.Or(given, m.defaultValue)), true
 	}
-	if create, is := in.(*kmsapi.CreateGrantRequest); is {
+	if create, ok := in.(*kmsapi.CreateGrantRequest); ok {
 		return c.grantValues(create, key)
 	}
 	return nil, false
@@ -294,12 +295,13 @@ func (c *conditionContext) sameKey() []string {
 // daysUnused returns the value of kms:TrailingDaysWithoutKeyUsage: the whole days since the key's
 // last use, or since its creation if it was never used.
 func (c *conditionContext) daysUnused() []string {
-	if c.target == nil || c.op != "DisableKey" && c.op != "ScheduleKeyDeletion" {
+	applies := c.op == "DisableKey" || c.op == "ScheduleKeyDeletion"
+	if c.target == nil || !applies {
 		return nil
 	}
 	since := c.target.key().CreatedAt
 	if u, ok := c.view.lastUse(c.target.ref); ok {
 		since = u.At
 	}
-	return one(strconv.FormatInt(max(c.f.Now-since, 0)/(24*60*60*1000), 10))
+	return one(strconv.FormatInt(max(c.f.Now-since, 0)/day, 10))
 }

@@ -52,10 +52,13 @@ func (v *View) UseForCiphertext(f Facts, op string, keyID *string, ref Ref) (*Us
 		}
 		return named.useToDecrypt(f, op)
 	}
+	// keyID is absent, or does not resolve to the ciphertext's key. Errors about that key come
+	// first, then errors about keyID, and only then IncorrectKeyException.
 	t, err := v.ciphertextKey(f, op, ref)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
+	}
+	switch {
 	case keyID == nil || *keyID == ref.KeyID: // a bare key ID matches a key in any account
 		return t.useToDecrypt(f, op)
 	case v.inOtherRegion(*keyID): // even the ARN of a related multi-Region key
@@ -70,7 +73,8 @@ func (v *View) UseForCiphertext(f Facts, op string, keyID *string, ref Ref) (*Us
 }
 
 func incorrectKeyError() error {
-	return apiError(kmsapi.IncorrectKeyException, "The key ID in the request does not identify a CMK that can perform this operation.")
+	return apiError(kmsapi.IncorrectKeyException,
+		"The key ID in the request does not identify a CMK that can perform this operation.")
 }
 
 // inOtherRegion reports whether id is the ARN of a key in another Region.
@@ -83,8 +87,10 @@ func (v *View) inOtherRegion(id string) bool {
 // the caller may not use produce the same error.
 func (v *View) ciphertextKey(f Facts, op string, ref Ref) (*target, error) {
 	t, err := v.find(ref)
-	if err != nil || f.Asker == nil && ref.Account != f.Caller.Account {
-		return nil, v.deniedMissing(f, op, policy.Resource{ARN: v.place.keyARN(v.place.Region, ref), Account: ref.Account, Sealed: true})
+	internalCrossAccount := f.Asker == nil && ref.Account != f.Caller.Account
+	if err != nil || internalCrossAccount {
+		key := policy.Resource{ARN: v.place.keyARN(v.place.Region, ref), Account: ref.Account, Sealed: true}
+		return nil, v.deniedMissing(f, op, key)
 	}
 	return t, t.authorizeFromCiphertext(f, op)
 }
@@ -112,7 +118,8 @@ func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 	r := &t.local.Shared
 	if _, symmetric := usageFor(op); symmetric && r.Spec != keyspec.SymmetricDefault {
 		if strings.HasPrefix(op, "GenerateDataKeyPair") {
-			return nil, apiError(kmsapi.InvalidKeyUsageException, "You cannot generate a data key pair with an asymmetric CMK")
+			return nil, apiError(kmsapi.InvalidKeyUsageException,
+				"You cannot generate a data key pair with an asymmetric CMK")
 		}
 		return nil, apiError(kmsapi.InvalidKeyUsageException, "You cannot generate a data key with an asymmetric CMK")
 	}
@@ -121,7 +128,14 @@ func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 		return nil, err
 	}
 	return &UsableKey{
-		Ref: t.ref, ARN: t.arn, Spec: r.Spec, Usage: r.Usage, Origin: r.Origin, Current: t.local.EncryptionMaterial(), Held: t.local.Held, Stored: stored,
+		Ref:     t.ref,
+		ARN:     t.arn,
+		Spec:    r.Spec,
+		Usage:   r.Usage,
+		Origin:  r.Origin,
+		Current: t.local.EncryptionMaterial(),
+		Held:    t.local.Held,
+		Stored:  stored,
 	}, nil
 }
 
@@ -129,7 +143,8 @@ func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 func (t *target) checkUsage(op string) error {
 	usage := t.local.Shared.Usage
 	if wanted, _ := usageFor(op); wanted != "" && usage != wanted {
-		return apiError(kmsapi.InvalidKeyUsageException, "%s key usage is %s which is not valid for %s.", t.arn, usage, op)
+		return apiError(kmsapi.InvalidKeyUsageException,
+			"%s key usage is %s which is not valid for %s.", t.arn, usage, op)
 	}
 	return nil
 }

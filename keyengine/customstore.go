@@ -61,7 +61,8 @@ type KeyManager struct {
 type Connection struct {
 	State   ConnectionState `cbor:"1,keyasint,omitempty"`
 	Failure string          `cbor:"2,keyasint,omitempty"` // ConnectionErrorCode if State is Failed
-	Change  uint32          `cbor:"3,keyasint,omitempty"` // counts connect and disconnect requests, to detect stale results
+	// Change counts connect and disconnect requests, to detect stale results.
+	Change uint32 `cbor:"3,keyasint,omitempty"`
 }
 
 // ConnectionState is the ConnectionState of a custom key store in the KMS API.
@@ -164,7 +165,8 @@ func backingKeyRow(r StoreRef, managerKey string) []byte {
 
 // IsStoreRow reports whether row is a custom key store's main row, as opposed to an index row.
 func IsStoreRow(row []byte) bool {
-	return bytes.HasPrefix(row, []byte(prefixStore)) && !bytes.HasPrefix(row, []byte(prefixBackingKey)) && !bytes.HasPrefix(row, []byte(prefixTransitioning))
+	isIndex := bytes.HasPrefix(row, []byte(prefixBackingKey)) || bytes.HasPrefix(row, []byte(prefixTransitioning))
+	return bytes.HasPrefix(row, []byte(prefixStore)) && !isIndex
 }
 
 // CustomStore returns a custom key store. The result may be shared and must not be modified.
@@ -182,8 +184,11 @@ func (v *View) CustomStores(account string) iter.Seq2[StoreRef, *CustomStore] {
 	}
 	return func(yield func(StoreRef, *CustomStore) bool) {
 		for k, value := range v.rows.Scan([]byte(prefix), nil) {
-			ref := StoreRef(parseStore(k[len(prefixStore):]))
-			if ref.Account > "9999" || !yield(ref, decode[CustomStore](k, value)) { // index rows sort after the numeric account IDs
+			ref := parseStore(k[len(prefixStore):])
+			if ref.Account > "9999" { // index rows sort after the numeric account IDs
+				return
+			}
+			if !yield(ref, decode[CustomStore](k, value)) {
 				return
 			}
 		}
@@ -218,21 +223,26 @@ func (v *View) findStore(f Facts, id *string) (StoreRef, *CustomStore, error) {
 }
 
 func storeNotFound(which string) error {
-	return apiError(kmsapi.CustomKeyStoreNotFoundException, "There is no custom key store with the %s in this account and Region.", which)
+	return apiError(kmsapi.CustomKeyStoreNotFoundException,
+		"There is no custom key store with the %s in this account and Region.", which)
 }
 
 // DescribeCustomKeyStores returns a page of the account's custom key stores. It omits XKS proxy
 // access key IDs, which are stored with the encrypted credential.
-func (v *View) DescribeCustomKeyStores(f Facts, in *kmsapi.DescribeCustomKeyStoresRequest) (*kmsapi.DescribeCustomKeyStoresResponse, error) {
+func (v *View) DescribeCustomKeyStores(
+	f Facts, in *kmsapi.DescribeCustomKeyStoresRequest,
+) (*kmsapi.DescribeCustomKeyStoresResponse, error) {
 	if err := v.AuthorizeResource(f, "DescribeCustomKeyStores", "*"); err != nil {
 		return nil, err
 	}
 	if in.CustomKeyStoreId != nil && in.CustomKeyStoreName != nil {
-		return nil, apiError(kmsapi.ValidationException, "CustomKeyStoreId and CustomKeyStoreName cannot both be specified.")
+		return nil, validationError("CustomKeyStoreId and CustomKeyStoreName cannot both be specified.")
 	}
 	all := []kmsapi.CustomKeyStoresListEntry{}
 	for ref, s := range v.CustomStores(f.Caller.Account) {
-		if (in.CustomKeyStoreId == nil || *in.CustomKeyStoreId == ref.ID) && (in.CustomKeyStoreName == nil || *in.CustomKeyStoreName == s.Name) {
+		idMatches := in.CustomKeyStoreId == nil || *in.CustomKeyStoreId == ref.ID
+		nameMatches := in.CustomKeyStoreName == nil || *in.CustomKeyStoreName == s.Name
+		if idMatches && nameMatches {
 			all = append(all, s.entry(ref))
 		}
 	}
@@ -242,8 +252,10 @@ func (v *View) DescribeCustomKeyStores(f Facts, in *kmsapi.DescribeCustomKeyStor
 	case len(all) == 0 && in.CustomKeyStoreName != nil:
 		return nil, storeNotFound("name " + *in.CustomKeyStoreName)
 	}
-	shown, truncated, next, err := pageOf(all, func(e kmsapi.CustomKeyStoresListEntry) string { return *e.CustomKeyStoreId },
-		"DescribeCustomKeyStores", f.Caller.Account+"/"+val(in.CustomKeyStoreId)+"/"+val(in.CustomKeyStoreName), in.Limit, in.Marker, MaxCustomStores)
+	storeID := func(e kmsapi.CustomKeyStoresListEntry) string { return *e.CustomKeyStoreId }
+	scope := f.Caller.Account + "/" + val(in.CustomKeyStoreId) + "/" + val(in.CustomKeyStoreName)
+	shown, truncated, next, err := pageOf(all, storeID,
+		"DescribeCustomKeyStores", scope, in.Limit, in.Marker, MaxCustomStores)
 	if err != nil {
 		return nil, err
 	}
@@ -252,8 +264,11 @@ func (v *View) DescribeCustomKeyStores(f Facts, in *kmsapi.DescribeCustomKeyStor
 
 func (s *CustomStore) entry(ref StoreRef) kmsapi.CustomKeyStoresListEntry {
 	e := kmsapi.CustomKeyStoresListEntry{
-		CustomKeyStoreId: new(ref.ID), CustomKeyStoreName: new(s.Name), CustomKeyStoreType: new(kmsapi.CustomKeyStoreType(s.Type)),
-		CreationDate: timestamp(s.CreatedAt), ConnectionState: new(kmsapi.ConnectionStateType(s.Connection.State.String())),
+		CustomKeyStoreId:   new(ref.ID),
+		CustomKeyStoreName: new(s.Name),
+		CustomKeyStoreType: new(kmsapi.CustomKeyStoreType(s.Type)),
+		CreationDate:       timestamp(s.CreatedAt),
+		ConnectionState:    new(kmsapi.ConnectionStateType(s.Connection.State.String())),
 	}
 	if s.Connection.Failure != "" {
 		e.ConnectionErrorCode = new(kmsapi.ConnectionErrorCodeType(s.Connection.Failure))
@@ -268,7 +283,9 @@ func (s *CustomStore) entry(ref StoreRef) kmsapi.CustomKeyStoresListEntry {
 	}
 	if m.EndpointService != "" {
 		c := e.XksProxyConfiguration
-		c.Connectivity, c.VpcEndpointServiceName, c.VpcEndpointServiceOwner = new(vpcService), new(m.EndpointService), new(m.ServiceOwner)
+		c.Connectivity = new(vpcService)
+		c.VpcEndpointServiceName = new(m.EndpointService)
+		c.VpcEndpointServiceOwner = new(m.ServiceOwner)
 	}
 	return e
 }

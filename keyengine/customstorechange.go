@@ -32,15 +32,18 @@ func (c CreateCustomKeyStore) decide(d *draft) (any, error) {
 	store := CustomStore{Name: *c.Request.CustomKeyStoreName, Type: kind, CreatedAt: d.facts.Now, Manager: manager}
 	ref := StoreRef{Account: d.facts.Caller.Account, ID: c.StoreID}
 	existing, err := d.checkUnique(ref, &store)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
+	}
+	switch {
 	case c.Unfit != nil:
 		return nil, c.Unfit
 	case c.Credential.ID.IsZero():
-		return nil, apiError(kmsapi.KMSInternalException, "A concurrent change interfered with creating the custom key store. Retry the request.")
+		return nil, apiError(kmsapi.KMSInternalException,
+			"A concurrent change interfered with creating the custom key store. Retry the request.")
 	case existing != (StoreRef{}): // repeated request; the password may have changed
-		d.emit(CustomStoreUpdated{Ref: existing, Name: store.Name, Manager: manager, Credential: d.acceptCredential(existing, c.Credential)})
+		credential := d.acceptCredential(existing, c.Credential)
+		d.emit(CustomStoreUpdated{Ref: existing, Name: store.Name, Manager: manager, Credential: credential})
 		d.retireUnusedLeaves()
 		ref = existing
 	default:
@@ -63,7 +66,8 @@ func CredentialOwner(account string) Ref { return Ref{Account: account} }
 // hierarchy) and adds the credential to the secrets to be stored with the command's events.
 func (d *draft) acceptCredential(ref StoreRef, m NewMaterial) NewMaterial {
 	m.Leaf = max(d.NextLeaf(), d.facts.Leaf)
-	d.materials = append(d.materials, AcceptedMaterial{NewMaterial: m, Ref: CredentialOwner(ref.Account), Spec: CredentialSpec})
+	accepted := AcceptedMaterial{NewMaterial: m, Ref: CredentialOwner(ref.Account), Spec: CredentialSpec}
+	d.materials = append(d.materials, accepted)
 	return m
 }
 
@@ -71,13 +75,15 @@ func (d *draft) acceptCredential(ref StoreRef, m NewMaterial) NewMaterial {
 // quota. If s is new and matches a disconnected CloudHSM store, checkUnique returns that store
 // instead, which makes creation idempotent.
 func (d *draft) checkUnique(ref StoreRef, s *CustomStore) (existing StoreRef, err error) {
+	_, exists := d.CustomStore(ref)
 	n := 0
 	for other, o := range d.CustomStores(ref.Account) {
 		if other == ref {
 			continue
 		}
 		n++
-		if _, exists := d.CustomStore(ref); !exists && s.Type == StoreHSM && o.Name == s.Name && o.Manager == s.Manager && o.Connection.State == Disconnected {
+		sameHSMStore := s.Type == StoreHSM && o.Name == s.Name && o.Manager == s.Manager
+		if !exists && sameHSMStore && o.Connection.State == Disconnected {
 			return other, nil
 		}
 		if err := s.checkConflict(other.ID, o); err != nil {
@@ -85,7 +91,8 @@ func (d *draft) checkUnique(ref StoreRef, s *CustomStore) (existing StoreRef, er
 		}
 	}
 	if n >= MaxCustomStores {
-		return existing, apiError(kmsapi.LimitExceededException, "You have reached the quota of %d custom key stores in this Region.", MaxCustomStores)
+		return existing, apiError(kmsapi.LimitExceededException,
+			"You have reached the quota of %d custom key stores in this Region.", MaxCustomStores)
 	}
 	return existing, nil
 }
@@ -97,17 +104,24 @@ func (s *CustomStore) checkConflict(id string, o *CustomStore) error {
 	sameHost := mine.Endpoint != "" && strings.EqualFold(mine.Endpoint, theirs.Endpoint)
 	switch {
 	case s.Name == o.Name:
-		return apiError(kmsapi.CustomKeyStoreNameInUseException, "The custom key store %s already uses the name %s.", id, s.Name)
+		return apiError(kmsapi.CustomKeyStoreNameInUseException,
+			"The custom key store %s already uses the name %s.", id, s.Name)
 	case s.Type != o.Type:
 		return nil
 	case s.Type == StoreHSM && (mine.Cluster == theirs.Cluster || mine.TrustAnchor == theirs.TrustAnchor):
-		return apiError(kmsapi.CloudHsmClusterInUseException, "The custom key store %s already uses CloudHSM cluster %s, which is the requested cluster or shares a backup history with it.", id, theirs.Cluster)
+		return apiError(kmsapi.CloudHsmClusterInUseException,
+			"The custom key store %s already uses CloudHSM cluster %s, "+
+				"which is the requested cluster or shares a backup history with it.", id, theirs.Cluster)
 	case sameHost && mine.Path == theirs.Path:
-		return apiError(kmsapi.XksProxyUriInUseException, "The custom key store %s already uses the proxy at %s%s.", id, theirs.Endpoint, theirs.Path)
+		return apiError(kmsapi.XksProxyUriInUseException,
+			"The custom key store %s already uses the proxy at %s%s.", id, theirs.Endpoint, theirs.Path)
 	case sameHost && mine.EndpointService+theirs.EndpointService != "":
-		return apiError(kmsapi.XksProxyUriEndpointInUseException, "The custom key store %s already uses the endpoint %s. A store that connects through a VPC endpoint service needs a unique endpoint.", id, theirs.Endpoint)
+		return apiError(kmsapi.XksProxyUriEndpointInUseException,
+			"The custom key store %s already uses the endpoint %s. "+
+				"A store that connects through a VPC endpoint service needs a unique endpoint.", id, theirs.Endpoint)
 	case mine.EndpointService != "" && mine.EndpointService == theirs.EndpointService:
-		return apiError(kmsapi.XksProxyVpcEndpointServiceInUseException, "The custom key store %s already uses the VPC endpoint service %s.", id, theirs.EndpointService)
+		return apiError(kmsapi.XksProxyVpcEndpointServiceInUseException,
+			"The custom key store %s already uses the VPC endpoint service %s.", id, theirs.EndpointService)
 	}
 	return nil
 }
@@ -165,12 +179,12 @@ type param struct {
 func checkParams(kind string, required, forbidden []param) error {
 	for _, g := range required {
 		if !g.present {
-			return apiError(kmsapi.ValidationException, "%s is required for %s.", g.field, kind)
+			return validationError("%s is required for %s.", g.field, kind)
 		}
 	}
 	for _, g := range forbidden {
 		if g.present {
-			return apiError(kmsapi.ValidationException, "%s is not valid for %s.", g.field, kind)
+			return validationError("%s is not valid for %s.", g.field, kind)
 		}
 	}
 	return nil
@@ -231,42 +245,58 @@ func updatable(ref StoreRef, was, store *CustomStore, in *kmsapi.UpdateCustomKey
 	case Disconnected:
 		return nil
 	case Connected:
-		same := was.Manager
-		same.Path = store.Manager.Path
-		if same == store.Manager && in.KeyStorePassword == nil {
+		pathOnly := was.Manager
+		pathOnly.Path = store.Manager.Path
+		if pathOnly == store.Manager && in.KeyStorePassword == nil {
 			return nil
 		}
-		return apiError(kmsapi.CustomKeyStoreInvalidStateException, "Custom key store %s is CONNECTED, so only its name, proxy URI path and proxy credential can be changed. Disconnect it first.", ref.ID)
+		return apiError(kmsapi.CustomKeyStoreInvalidStateException,
+			"Custom key store %s is CONNECTED, so only its name, proxy URI path and proxy credential can be changed. "+
+				"Disconnect it first.", ref.ID)
 	}
 	return connectionStateError(ref, was, "It must be DISCONNECTED or CONNECTED to be updated.")
 }
 
 // update applies the parameters of an UpdateCustomKeyStore request to the key manager settings.
 func (m *KeyManager) update(kind, account string, in *kmsapi.UpdateCustomKeyStoreRequest) error {
-	hsm := []param{{"CloudHsmClusterId", in.CloudHsmClusterId != nil}, {"KeyStorePassword", in.KeyStorePassword != nil}}
+	hsm := []param{
+		{"CloudHsmClusterId", in.CloudHsmClusterId != nil},
+		{"KeyStorePassword", in.KeyStorePassword != nil},
+	}
+	proxy := []param{
+		{"XksProxyConnectivity", in.XksProxyConnectivity != nil},
+		{"XksProxyUriEndpoint", in.XksProxyUriEndpoint != nil},
+		{"XksProxyUriPath", in.XksProxyUriPath != nil},
+		{"XksProxyAuthenticationCredential", in.XksProxyAuthenticationCredential != nil},
+	}
 	vpc := []param{
 		{"XksProxyVpcEndpointServiceName", in.XksProxyVpcEndpointServiceName != nil},
 		{"XksProxyVpcEndpointServiceOwner", in.XksProxyVpcEndpointServiceOwner != nil},
 	}
 	if kind == StoreHSM {
 		setIfPresent(&m.Cluster, in.CloudHsmClusterId)
-		return checkParams(kind, nil, append(vpc,
-			param{"XksProxyConnectivity", in.XksProxyConnectivity != nil}, param{"XksProxyUriEndpoint", in.XksProxyUriEndpoint != nil},
-			param{"XksProxyUriPath", in.XksProxyUriPath != nil}, param{"XksProxyAuthenticationCredential", in.XksProxyAuthenticationCredential != nil}))
+		return checkParams(kind, nil, append(vpc, proxy...))
 	}
 	if err := checkParams(kind, nil, hsm); err != nil {
 		return err
 	}
+	return m.updateProxy(account, in, vpc)
+}
+
+// updateProxy is the part of update for an external key store. vpc lists the parameters that apply
+// only to a VPC endpoint service, starting with its name.
+func (m *KeyManager) updateProxy(account string, in *kmsapi.UpdateCustomKeyStoreRequest, vpc []param) error {
 	connectivity := publicEndpoint
 	if m.EndpointService != "" {
 		connectivity = vpcService
 	}
 	if to := in.XksProxyConnectivity; to != nil && *to != connectivity {
-		wanted := []param{{"XksProxyUriEndpoint", in.XksProxyUriEndpoint != nil}}
+		required := []param{{"XksProxyUriEndpoint", in.XksProxyUriEndpoint != nil}}
 		if *to == vpcService {
-			wanted, m.ServiceOwner = append(wanted, vpc[0]), account
+			required = append(required, vpc[0])
+			m.ServiceOwner = account
 		}
-		if err := checkParams("a change to "+string(*to), wanted, nil); err != nil {
+		if err := checkParams("a change to "+string(*to), required, nil); err != nil {
 			return err
 		}
 		connectivity = *to
@@ -307,7 +337,9 @@ func (c DeleteCustomKeyStore) decide(d *draft) (any, error) {
 	}
 	switch {
 	case len(keysWith(d.rows, backingKeyRow(ref, ""), 1)) > 0:
-		return nil, apiError(kmsapi.CustomKeyStoreHasCMKsException, "Custom key store %s still contains KMS keys. Schedule their deletion and retry after their waiting periods end.", ref.ID)
+		return nil, apiError(kmsapi.CustomKeyStoreHasCMKsException,
+			"Custom key store %s still contains KMS keys. "+
+				"Schedule their deletion and retry after their waiting periods end.", ref.ID)
 	case store.Connection.State != Disconnected:
 		return nil, connectionStateError(ref, store, "It must be DISCONNECTED to be deleted.")
 	}

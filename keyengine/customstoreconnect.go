@@ -15,9 +15,10 @@ type ConnectCustomKeyStore struct {
 
 func (c ConnectCustomKeyStore) decide(d *draft) (any, error) {
 	ref, store, err := d.StoreToConnect(d.facts, c.Request)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
+	}
+	switch {
 	case store.Connection.State != Disconnected:
 		return new(kmsapi.ConnectCustomKeyStoreResponse), nil
 	case c.Unfit != nil:
@@ -98,7 +99,8 @@ func (c SettleCustomStore) decide(d *draft) (any, error) {
 }
 
 func connectionStateError(ref StoreRef, s *CustomStore, hint string) error {
-	return apiError(kmsapi.CustomKeyStoreInvalidStateException, "Custom key store %s is %s. %s", ref.ID, s.Connection.State, hint)
+	return apiError(kmsapi.CustomKeyStoreInvalidStateException,
+		"Custom key store %s is %s. %s", ref.ID, s.Connection.State, hint)
 }
 
 // storeForNewKey returns the custom key store named by a CreateKey request, after checking that it
@@ -112,13 +114,15 @@ func (v *View) storeForNewKey(f Facts, in *kmsapi.CreateKeyRequest) (ref StoreRe
 	case err != nil:
 		return ref, nil, err
 	case s.Type != string(val(in.Origin)):
-		return ref, nil, apiError(kmsapi.ValidationException, "Custom key store %s has type %s. Set Origin to the same value.", ref.ID, s.Type)
+		return ref, nil, validationError("Custom key store %s has type %s. Set Origin to the same value.",
+			ref.ID, s.Type)
 	case s.Connection.State != Connected:
 		return ref, nil, connectionStateError(ref, s, "It must be CONNECTED to create keys.")
 	}
 	if in.XksKeyId != nil {
 		if id, used := v.rows.Get(backingKeyRow(ref, *in.XksKeyId)); used {
-			return ref, nil, apiError(kmsapi.XksKeyAlreadyInUseException, "The external key %s is already associated with KMS key %s.", *in.XksKeyId, id)
+			return ref, nil, apiError(kmsapi.XksKeyAlreadyInUseException,
+				"The external key %s is already associated with KMS key %s.", *in.XksKeyId, id)
 		}
 	}
 	return ref, s, nil
@@ -131,7 +135,8 @@ func (v *View) StoreForRandom(f Facts, id *string) (StoreRef, *CustomStore, erro
 	case err != nil:
 		return ref, nil, err
 	case s.Type != StoreHSM:
-		return ref, nil, apiError(kmsapi.UnsupportedOperationException, "Custom key store %s has type %s, which does not support GenerateRandom.", ref.ID, s.Type)
+		return ref, nil, apiError(kmsapi.UnsupportedOperationException,
+			"Custom key store %s has type %s, which does not support GenerateRandom.", ref.ID, s.Type)
 	case s.Connection.State != Connected:
 		return ref, nil, connectionStateError(ref, s, "It must be CONNECTED to generate random bytes.")
 	}
@@ -186,7 +191,10 @@ func (v *View) UsedStore(key BackingKey) *kmsapi.UsedStore {
 // still be managed, and shows its stored state again after the store reconnects.
 func (t *target) unavailable() bool {
 	_, s, _ := t.backing()
-	return s != nil && s.Connection.State != Connected && (t.local.State == family.Enabled || t.local.State == family.Disabled)
+	if s == nil || s.Connection.State == Connected {
+		return false
+	}
+	return t.local.State == family.Enabled || t.local.State == family.Disabled
 }
 
 // describeStore adds the custom key store fields to the key's metadata.
@@ -209,24 +217,25 @@ func (v *View) StoresOf(account string, in kmsapi.Input) (ids []string) {
 	if id := kmsapi.Member[*string](in, "CustomKeyStoreId"); id != nil {
 		return []string{*id}
 	}
-	use := func(ref Ref) {
+	addStoreOf := func(ref Ref) {
 		if key := v.BackingKeyOf(ref); key != nil {
 			ids = append(ids, key.Store.ID)
 		}
 	}
-	named := false
+	sourceNamed := false // if not, a ciphertext identifies the source key
 	for _, field := range [...]string{"KeyId", "SourceKeyId", "DestinationKeyId"} {
 		id := kmsapi.Member[*string](in, field)
 		if id == nil {
 			continue
 		}
-		named = named || field != "DestinationKeyId"
+		sourceNamed = sourceNamed || field != "DestinationKeyId"
 		if key, ok := v.KeyNamed(account, *id); ok {
-			use(Ref{Account: key.Account, KeyID: key.ID})
+			addStoreOf(Ref{Account: key.Account, KeyID: key.ID})
 		}
 	}
-	if b, err := ciphertext.Parse(kmsapi.Member[[]byte](in, "CiphertextBlob")); !named && err == nil {
-		use(Ref{Account: b.Key.Account, KeyID: b.Key.KeyID})
+	blob, err := ciphertext.Parse(kmsapi.Member[[]byte](in, "CiphertextBlob"))
+	if !sourceNamed && err == nil {
+		addStoreOf(Ref{Account: blob.Key.Account, KeyID: blob.Key.KeyID})
 	}
 	return ids
 }

@@ -41,8 +41,7 @@ type AcceptedMaterial struct {
 // Decide turns a command into events, or rejects it with a KMS API error. It does not modify the
 // state: the caller appends the events to the log and applies them with [Evolve].
 func Decide(v *View, f Facts, c Command) (Decision, error) {
-	overlay := rows.NewOverlay(v.rows)
-	d := &draft{View: v.over(overlay), facts: f, state: state{overlay, v.place}}
+	d, overlay := newDraft(v, f)
 	reply, err := c.decide(d)
 	if err != nil {
 		return Decision{}, asAPIError(err)
@@ -54,8 +53,7 @@ func Decide(v *View, f Facts, c Command) (Decision, error) {
 // this Region, the key's primary. Status reports are asynchronous, so a client that has just seen
 // the replica's own state may know better.
 func RejectedByStatus(v *View, f Facts, c Command) bool {
-	overlay := rows.NewOverlay(v.rows)
-	d := &draft{View: v.over(overlay), facts: f, state: state{overlay, v.place}}
+	d, _ := newDraft(v, f)
 	if _, err := c.decide(d); err == nil {
 		return false
 	}
@@ -80,6 +78,12 @@ type draft struct {
 	rejection family.Cause // why package family rejected the command, if it did
 }
 
+// newDraft returns an empty draft on top of v, and the overlay that collects its writes.
+func newDraft(v *View, f Facts) (*draft, *rows.Overlay) {
+	overlay := rows.NewOverlay(v.rows)
+	return &draft{View: v.over(overlay), facts: f, state: state{overlay, v.place}}, overlay
+}
+
 // emit adds an event to the decision and applies it to the draft's overlay.
 func (d *draft) emit(e Event) {
 	d.events = append(d.events, e)
@@ -96,7 +100,9 @@ func (d *draft) family(ref Ref, c family.Command, offered ...NewMaterial) error 
 		HandoffTimeout: d.facts.HandoffTimeout, DeletionDelay: d.facts.DeletionDelay,
 	}
 	// Loading the peers' recovery epochs is a scan, so skip it when unused.
-	if _, creates := c.(family.Create); before.Suspended || len(offered) > 0 && !creates {
+	_, creates := c.(family.Create)
+	receivesMaterial := len(offered) > 0 && !creates
+	if before.Suspended || receivesMaterial {
 		env.Lives = d.Lives()
 	}
 	events, err := family.Decide(env, before, c)
@@ -125,7 +131,8 @@ func (d *draft) acceptMaterials(ref Ref, before, after *family.MemberState, offe
 	for _, m := range offered {
 		_, stored := d.rows.Get(SecretKey(m.ID))
 		needed := slices.Contains(after.Held, m.ID) && (!stored || !slices.Contains(before.Held, m.ID))
-		if needed && !slices.ContainsFunc(d.materials, func(t AcceptedMaterial) bool { return t.ID == m.ID }) {
+		accepted := slices.ContainsFunc(d.materials, func(t AcceptedMaterial) bool { return t.ID == m.ID })
+		if needed && !accepted {
 			m.Leaf = leaf
 			leaf++
 			taken = append(taken, m)
@@ -158,3 +165,8 @@ func val[T any](p *T) (v T) {
 }
 
 func apiError(code, format string, args ...any) error { return kmsapi.Errorf(code, format, args...) }
+
+// validationError returns a ValidationException, the most common API error.
+func validationError(format string, args ...any) error {
+	return kmsapi.Errorf(kmsapi.ValidationException, format, args...)
+}

@@ -45,10 +45,14 @@ type CommandReply struct {
 // keys. Call it once per log record, after applying the events, with the record's time as at.
 func EvolveCommands(w rows.Writer, at int64, responses []CommandReply) {
 	s := state{Writer: w}
-	grants, replies := true, true // whether garbage may remain; this loop creates none
+	moreGrants, moreReplies := true, true // whether garbage may remain; this loop creates none
 	for _, a := range responses {
-		grants = grants && s.sweepGrants()
-		replies = replies && s.expireReplies(at)
+		if moreGrants {
+			moreGrants = s.sweepGrants()
+		}
+		if moreReplies {
+			moreReplies = s.expireReplies(at)
+		}
 		if len(a.Dedup) > 0 {
 			s.cacheReply(at, a)
 		}

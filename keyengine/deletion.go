@@ -27,12 +27,13 @@ func (c ScheduleKeyDeletion) decide(d *draft) (any, error) {
 		days = *c.Request.PendingWindowInDays
 	}
 	if days < minWindowDays || days > maxWindowDays {
-		return nil, apiError(kmsapi.ValidationException, "PendingWindowInDays must be between %d and %d", minWindowDays, maxWindowDays)
+		return nil, validationError("PendingWindowInDays must be between %d and %d", minWindowDays, maxWindowDays)
 	}
 	if err := d.runFamily(t, family.ScheduleDeletion{WindowDays: uint16(days)}); err != nil {
 		return nil, err
 	}
-	if t, err = d.find(t.ref); err != nil {
+	t, err = d.find(t.ref) // reload the key to see its new state
+	if err != nil {
 		return nil, err
 	}
 	out := &kmsapi.ScheduleKeyDeletionResponse{

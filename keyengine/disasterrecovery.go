@@ -24,7 +24,7 @@ type (
 
 func (c FenceLost) decide(d *draft) (any, error) {
 	if !arn.ValidRegion(c.Region) {
-		return nil, apiError(kmsapi.ValidationException, "invalid Region name")
+		return nil, validationError("invalid Region name")
 	}
 	return nil, d.runOperatorCommand(c.Ref, family.FenceLost{Region: c.Region})
 }

@@ -98,7 +98,7 @@ func dueAt(p Place, l *family.MemberState) (at int64, ok bool) {
 			at, ok = t, true
 		}
 	}
-	if l.Suspended {
+	if l.Suspended { // nothing is due during recovery from log loss, except resuming as soon as possible
 		return 0, family.CanResume(p.Region, l)
 	}
 	if !live(l) {

@@ -69,17 +69,9 @@ func (c CreateGrant) decide(d *draft) (any, error) {
 	}
 	id, exists := d.findNamedGrant(t.ref, &g)
 	if !exists {
-		if id = c.GrantID; !ValidGrantID(id) {
-			panic("keyengine: CreateGrant with a malformed id: " + id)
-		}
-		if g.Name != "" {
-			id = namedGrantID(t.arn, &g)
-		}
-		if counter(d.rows, grantCount(t.ref)) >= MaxGrantsPerKey {
-			return nil, apiError(kmsapi.LimitExceededException, "%s has reached the quota of %d grants per key.", t.arn, MaxGrantsPerKey)
-		}
-		if _, taken := d.Grant(GrantRef{t.ref, id}); taken {
-			return nil, apiError(kmsapi.KMSInternalException, "The generated grant ID is already in use. Retry the request.")
+		id, err = d.newGrantID(t, &g, c.GrantID)
+		if err != nil {
+			return nil, err
 		}
 	}
 	if err := dryRun(c.Request.DryRun); err != nil {
@@ -89,6 +81,26 @@ func (c CreateGrant) decide(d *draft) (any, error) {
 		d.emit(GrantCreated{Account: t.ref.Account, KeyID: t.ref.KeyID, GrantID: id, Grant: g})
 	}
 	return &kmsapi.CreateGrantResponse{GrantId: new(id), KeyOrigin: new(kmsapi.OriginType(t.local.Shared.Origin))}, nil
+}
+
+// newGrantID returns the ID under which to store g: generated, or for a named grant an ID derived
+// from its parameters. It fails if the key has reached its grant quota or the ID is in use.
+func (d *draft) newGrantID(t *target, g *Grant, generated string) (string, error) {
+	if !ValidGrantID(generated) {
+		panic("keyengine: CreateGrant with a malformed id: " + generated)
+	}
+	id := generated
+	if g.Name != "" {
+		id = namedGrantID(t.arn, g)
+	}
+	if counter(d.rows, grantCount(t.ref)) >= MaxGrantsPerKey {
+		return "", apiError(kmsapi.LimitExceededException,
+			"%s has reached the quota of %d grants per key.", t.arn, MaxGrantsPerKey)
+	}
+	if _, taken := d.Grant(GrantRef{t.ref, id}); taken {
+		return "", apiError(kmsapi.KMSInternalException, "The generated grant ID is already in use. Retry the request.")
+	}
+	return id, nil
 }
 
 // dryRun returns DryRunOperationException if the request's DryRun flag is set.
@@ -105,13 +117,21 @@ func (d *draft) newGrant(t *target, in *kmsapi.CreateGrantRequest) (Grant, error
 	if err != nil {
 		return Grant{}, err
 	}
-	g := Grant{CreatedAt: d.facts.Now, Issuer: d.facts.Caller.Account, Grantee: grantee, Retiring: retiring, Name: val(in.Name)}
-	g.GranteeID, g.RetiringID = d.idOf(grantee), d.idOf(retiring)
+	g := Grant{
+		CreatedAt:  d.facts.Now,
+		Issuer:     d.facts.Caller.Account,
+		Grantee:    grantee,
+		GranteeID:  d.idOf(grantee),
+		Retiring:   retiring,
+		RetiringID: d.idOf(retiring),
+		Name:       val(in.Name),
+	}
 	if in.Constraints != nil {
 		g.SourceARN = val(in.Constraints.SourceArn)
 	}
 	spec, _ := keyspec.Lookup(t.local.Shared.Spec)
-	if g.Equals, g.Subset, err = grantConstraints(in.Constraints, spec); err != nil {
+	g.Equals, g.Subset, err = grantConstraints(in.Constraints, spec)
+	if err != nil {
 		return Grant{}, err
 	}
 	g.Operations, err = grantOperations(in.Operations, spec, t.local.Shared.Usage)
@@ -152,13 +172,15 @@ func grantOperations(in []kmsapi.GrantOperation, spec keyspec.Spec, usage string
 		if spec.Class == keyspec.Asymmetric {
 			kind = "an asymmetric"
 		}
-		return nil, apiError(kmsapi.ValidationException,
-			"Operations [%s] are not supported when creating a grant for %s KMS key with key usage %s. Valid operations are [%s]",
-			strings.Join(invalid, ", "), kind, usage, strings.Join(valid, ", "))
+		return nil, validationError(
+			"Operations [%s] are not supported when creating a grant for %s KMS key with key usage %s. "+
+				"Valid operations are [%s]",
+			strings.Join(invalid, ", "), kind, usage, strings.Join(valid, ", "),
+		)
 	case len(ops) == 0:
-		return nil, apiError(kmsapi.ValidationException, "A grant needs at least one operation.")
+		return nil, validationError("A grant needs at least one operation.")
 	case len(ops) == 1 && ops[0] == "CreateGrant":
-		return nil, apiError(kmsapi.ValidationException, "Grants must not contain only the CreateGrant operation.")
+		return nil, validationError("Grants must not contain only the CreateGrant operation.")
 	}
 	return ops, nil
 }
@@ -180,7 +202,8 @@ func grantable(op string, class keyspec.Class, usage string) bool {
 		return class == keyspec.Asymmetric
 	case "Encrypt", "Decrypt", "ReEncryptFrom", "ReEncryptTo":
 		return usage == keyspec.EncryptDecrypt
-	case "GenerateDataKey", "GenerateDataKeyWithoutPlaintext", "GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext":
+	case "GenerateDataKey", "GenerateDataKeyWithoutPlaintext",
+		"GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext":
 		return usage == keyspec.EncryptDecrypt && class == keyspec.Symmetric
 	case "Sign", "Verify":
 		return usage == keyspec.SignVerify

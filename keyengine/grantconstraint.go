@@ -31,9 +31,11 @@ func grantConstraints(in *kmsapi.GrantConstraints, spec keyspec.Spec) (equals, s
 	}
 	switch { // treat an empty map as absent, since some clients always send both
 	case len(in.EncryptionContextEquals) > 0 && len(in.EncryptionContextSubset) > 0:
-		return nil, nil, apiError(kmsapi.ValidationException, "More than one constraint supplied")
+		return nil, nil, validationError("More than one constraint supplied")
 	case len(in.EncryptionContextEquals)+len(in.EncryptionContextSubset) > 0 && spec.Class != keyspec.Symmetric:
-		return nil, nil, apiError(kmsapi.ValidationException, "EncryptionContext is supported only when creating a grant for a symmetric encryption KMS key.")
+		return nil, nil, validationError(
+			"EncryptionContext is supported only when creating a grant for a symmetric encryption KMS key.",
+		)
 	}
 	if equals, err = constraintPairs(in.EncryptionContextEquals); err != nil {
 		return nil, nil, err
@@ -44,17 +46,20 @@ func grantConstraints(in *kmsapi.GrantConstraints, spec keyspec.Spec) (equals, s
 
 func constraintPairs(context map[string]string) ([]Pair, error) {
 	if len(context) > maxConstraintPairs {
-		return nil, apiError(kmsapi.ValidationException, "A grant constraint may have at most %d encryption context pairs.", maxConstraintPairs)
+		return nil, validationError("A grant constraint may have at most %d encryption context pairs.",
+			maxConstraintPairs)
 	}
 	size := 0
 	for name, value := range context {
 		size += len(name) + len(value)
 		if utf8.RuneCountInString(value) > maxConstraintChars {
-			return nil, apiError(kmsapi.ValidationException, "An encryption context value in a grant constraint may have at most %d characters.", maxConstraintChars)
+			return nil, validationError(
+				"An encryption context value in a grant constraint may have at most %d characters.", maxConstraintChars,
+			)
 		}
 	}
 	if size > maxConstraintBytes {
-		return nil, apiError(kmsapi.ValidationException, "A grant constraint may have at most %d bytes.", maxConstraintBytes)
+		return nil, validationError("A grant constraint may have at most %d bytes.", maxConstraintBytes)
 	}
 	return pairsOf(context), nil
 }
@@ -122,8 +127,11 @@ func takesContext(op string) bool {
 // compared case-insensitively and values case-sensitively.
 func (g *Grant) matches(context map[string]string) bool {
 	// One request can be checked against many grants, so a large context is neither copied nor sorted.
-	if len(g.Equals) > 0 && (len(context) != len(g.Equals) || !slices.Equal(folded(pairsOf(context)), folded(g.Equals))) {
-		return false
+	if len(g.Equals) > 0 {
+		equal := len(context) == len(g.Equals) && slices.Equal(folded(pairsOf(context)), folded(g.Equals))
+		if !equal {
+			return false
+		}
 	}
 	for _, p := range g.Subset {
 		if !hasPair(context, p) {
@@ -147,6 +155,7 @@ func hasPair(context map[string]string, p Pair) bool {
 	return false
 }
 
+// folded returns a sorted copy of pairs with the names in lower case.
 func folded(pairs []Pair) []Pair {
 	out := slices.Clone(pairs)
 	for i := range out {

@@ -145,7 +145,8 @@ func (x *GrantIndex) Remove(id string) {
 	for b := range s.buckets() {
 		list := x.buckets[b]
 		at, _ := x.find(list, id)
-		if list = slices.Delete(list, at, at+1); len(list) == 0 {
+		list = slices.Delete(list, at, at+1)
+		if len(list) == 0 {
 			delete(x.buckets, b)
 		} else {
 			x.buckets[b] = list
@@ -182,7 +183,8 @@ func (x *GrantIndex) constraintOf(s *grantSlot, g *Grant) (constraint, pairsDige
 	best, fewest := pairsDigest{}, -1
 	for _, p := range folded(g.Subset) {
 		d, n := digestPairs([]Pair{p}), 0
-		for b := range (&grantSlot{operations: s.operations, constraint: subset, digest: d}).buckets() {
+		candidate := grantSlot{operations: s.operations, constraint: subset, digest: d}
+		for b := range candidate.buckets() {
 			n = max(n, len(x.buckets[b]))
 		}
 		if fewest < 0 || n < fewest {
@@ -214,7 +216,8 @@ func (s *grantSlot) buckets() iter.Seq[grantBucket] {
 }
 
 func (x *GrantIndex) find(list []uint32, id string) (int, bool) {
-	return slices.BinarySearchFunc(list, id, func(slot uint32, id string) int { return strings.Compare(x.slots[slot].id, id) })
+	compareID := func(slot uint32, id string) int { return strings.Compare(x.slots[slot].id, id) }
+	return slices.BinarySearchFunc(list, id, compareID)
 }
 
 func (x *GrantIndex) inserted(list []uint32, slot uint32) []uint32 {

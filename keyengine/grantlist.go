@@ -44,31 +44,23 @@ func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGr
 	if err != nil {
 		return nil, err
 	}
-	grantee := cmp.Or(v.principalARN(f, val(in.GranteePrincipal)), val(in.GranteeServicePrincipal))
-	prefix, start := grantRow(t.ref, ""), "" // row prefix before the grant ID, and optional GrantId filter
-	switch {
-	case in.GranteePrincipal != nil && in.GranteeServicePrincipal != nil:
-		return nil, apiError(kmsapi.ValidationException, "Specify either GranteePrincipal or GranteeServicePrincipal, not both.")
-	case in.GranteeServicePrincipal != nil:
-		if err := f.requireService("GranteeServicePrincipal", grantee, false); err != nil {
-			return nil, err
-		}
-	case arn.IsUniqueID(grantee):
-		return nil, apiError(kmsapi.InvalidArnException, "Input does not refer to a valid principal")
-	}
-	if err := f.checkExists(grantee); err != nil {
+	grantee, err := v.granteeFilter(f, in)
+	if err != nil {
 		return nil, err
 	}
+	// Scan the key's grants, narrowed to one ID if possible, or else the index by grantee.
+	prefix := grantRow(t.ref, "") // the part of each row key before the grant ID
+	grantID := ""
 	switch {
 	case in.GrantId != nil:
 		if err := checkGrantID(*in.GrantId); err != nil {
 			return nil, err
 		}
-		start = *in.GrantId
+		grantID = *in.GrantId
 	case grantee != "":
 		prefix = granteeRow(t.ref, grantee, "")
 	}
-	page, err := v.page("ListGrants", string(prefix)+start, in.Limit, in.Marker, 50)
+	page, err := v.page("ListGrants", string(prefix)+grantID, in.Limit, in.Marker, 50)
 	if err != nil {
 		return nil, err
 	}
@@ -83,6 +75,22 @@ func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGr
 	out.Truncated, out.NextMarker = page.end()
 	out.GrantCount = new(int32(len(out.Grants)))
 	return out, nil
+}
+
+// granteeFilter validates and returns the grantee to which a ListGrants request is limited, or "".
+func (v *View) granteeFilter(f Facts, in *kmsapi.ListGrantsRequest) (string, error) {
+	grantee := cmp.Or(v.principalARN(f, val(in.GranteePrincipal)), val(in.GranteeServicePrincipal))
+	switch {
+	case in.GranteePrincipal != nil && in.GranteeServicePrincipal != nil:
+		return "", validationError("Specify either GranteePrincipal or GranteeServicePrincipal, not both.")
+	case in.GranteeServicePrincipal != nil:
+		if err := f.requireService("GranteeServicePrincipal", grantee, false); err != nil {
+			return "", err
+		}
+	case arn.IsUniqueID(grantee):
+		return "", apiError(kmsapi.InvalidArnException, "Input does not refer to a valid principal")
+	}
+	return grantee, f.checkExists(grantee)
 }
 
 // ListRetirableGrants returns a page of the grants in this Region that have the given retiring

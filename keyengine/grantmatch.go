@@ -22,7 +22,8 @@ func (g *keyGrants) To(grantee string) iter.Seq2[string, policy.Grant] {
 
 // Fitting yields the grants that may match a request. It implements policy.Grants.
 func (g *keyGrants) Fitting(grantee, op string, context map[string]string) iter.Seq2[string, policy.Grant] {
-	return g.visible(g.t.view.candidateGrants(g.t.ref, grantee, GrantQuery{Operation: op, Context: context, Source: g.source(), Child: g.child}))
+	query := GrantQuery{Operation: op, Context: context, Source: g.source(), Child: g.child}
+	return g.visible(g.t.view.candidateGrants(g.t.ref, grantee, query))
 }
 
 // source returns aws:SourceArn if the caller is an AWS service, and "" otherwise.
@@ -59,7 +60,10 @@ type boundGrant struct {
 
 // Allows reports whether the grant permits a request. It implements policy.Grant.
 func (g boundGrant) Allows(op string, context map[string]string) bool {
-	return g.Grant.Allows(op, context) && g.request.a.Who.MatchesID(g.GranteeID) && g.sourceMatches() && (g.request.child == nil || g.CanDelegate(g.request.child))
+	if !g.Grant.Allows(op, context) || !g.request.a.Who.MatchesID(g.GranteeID) || !g.sourceMatches() {
+		return false
+	}
+	return g.request.child == nil || g.CanDelegate(g.request.child)
 }
 
 // sourceMatches reports whether the caller satisfies the grant's SourceArn constraint, which
@@ -104,15 +108,19 @@ func (u invisibleGrant) WhyNot(op string, context map[string]string) string {
 // candidateGrants yields a superset of the grants on key to grantee that match the query, using the
 // grant index if one is cached.
 func (v *View) candidateGrants(key Ref, grantee string, query GrantQuery) iter.Seq2[string, *Grant] {
-	switch _, held := grantOperation(query.Operation); {
-	case !held:
+	if _, grantable := grantOperation(query.Operation); !grantable {
 		return func(func(string, *Grant) bool) {}
-	case v.cache == nil:
+	}
+	if v.cache == nil {
 		return v.GrantsTo(key, grantee)
 	}
 	return func(yield func(string, *Grant) bool) {
 		for id := range v.candidates(key, grantee, query) {
-			if g, ok := v.Grant(GrantRef{key, id}); ok && !yield(id, g) { // skip index entries whose grant is not in this View
+			g, ok := v.Grant(GrantRef{key, id})
+			if !ok { // indexed, but not in this View
+				continue
+			}
+			if !yield(id, g) {
 				return
 			}
 		}
@@ -141,12 +149,7 @@ func (v *View) candidates(key Ref, grantee string, query GrantQuery) iter.Seq[st
 	if len(drafted) == 0 {
 		return cached
 	}
-	return slices.Values(slices.Compact(slices.Sorted(func(yield func(string) bool) {
-		for id := range cached {
-			if !yield(id) {
-				return
-			}
-		}
-		slices.Values(drafted)(yield)
-	})))
+	ids := slices.AppendSeq(drafted, cached)
+	slices.Sort(ids)
+	return slices.Values(slices.Compact(ids))
 }

@@ -26,13 +26,13 @@ func (c RetireGrant) decide(d *draft) (any, error) {
 	keyID, grantID := in.KeyId, in.GrantId
 	switch {
 	case in.GrantToken != nil && (keyID != nil || grantID != nil):
-		return nil, apiError(kmsapi.ValidationException, "Specify either a grant token, or a grant ID and a key, not both.")
+		return nil, validationError("Specify either a grant token, or a grant ID and a key, not both.")
 	case in.GrantToken != nil && c.Token == nil:
 		panic("keyengine: RetireGrant has a GrantToken but no decoded Token")
 	case in.GrantToken != nil:
 		keyID, grantID = new(d.place.keyARN(d.place.Region, c.Token.Key)), new(c.Token.ID)
 	case keyID == nil || grantID == nil:
-		return nil, apiError(kmsapi.ValidationException, "Specify either a grant token, or a grant ID and a key.")
+		return nil, validationError("Specify either a grant token, or a grant ID and a key.")
 	}
 	t, err := d.grantToDelete("RetireGrant", keyID, grantID, in.DryRun)
 	if err != nil {
@@ -43,16 +43,19 @@ func (c RetireGrant) decide(d *draft) (any, error) {
 }
 
 // grantToDelete validates and authorizes RevokeGrant or RetireGrant and returns the grant's key.
+// RevokeGrant is authorized on the key, before the grant is read. RetireGrant is authorized
+// afterwards, because the grant itself says who may retire it.
 func (d *draft) grantToDelete(op string, keyID, grantID *string, dry *bool) (*target, error) {
-	names := byKey
-	if op == "RetireGrant" {
-		names = byARN
+	retiring := op == "RetireGrant"
+	forms := byKey
+	if retiring {
+		forms = byARN
 	}
-	t, err := d.locate(d.facts, op, val(keyID), names)
+	t, err := d.locate(d.facts, op, val(keyID), forms)
 	if err != nil {
 		return nil, err
 	}
-	if op != "RetireGrant" {
+	if !retiring {
 		if err := t.authorize(d.facts, op); err != nil {
 			return nil, err
 		}
@@ -62,13 +65,15 @@ func (d *draft) grantToDelete(op string, keyID, grantID *string, dry *bool) (*ta
 	}
 	g, ok := d.Grant(GrantRef{t.ref, *grantID})
 	switch {
-	case !ok && op == "RetireGrant": // AWS denies access here, even to the key's owner
-		return nil, apiError(kmsapi.AccessDeniedException, "User: %s is not authorized to perform: kms:RetireGrant on this resource because the resource does not exist in this Region, "+
-			"no resource-based policies allow access, or a resource-based policy explicitly denies access", d.facts.Caller.ARN)
+	case !ok && retiring: // AWS denies access here, even to the key's owner
+		const denied = "User: %s is not authorized to perform: kms:RetireGrant on this resource " +
+			"because the resource does not exist in this Region, no resource-based policies allow access, " +
+			"or a resource-based policy explicitly denies access"
+		return nil, apiError(kmsapi.AccessDeniedException, denied, d.facts.Caller.ARN)
 	case !ok:
 		return nil, apiError(kmsapi.NotFoundException, "Grant ID %s not found", *grantID)
 	}
-	if op == "RetireGrant" {
+	if retiring {
 		if err := t.authorizeRetire(d.facts, *grantID, g); err != nil {
 			return nil, err
 		}

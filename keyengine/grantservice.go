@@ -32,11 +32,13 @@ func (g *Grant) ServiceGrant() bool {
 // grantPrincipals validates and returns the grantee and the optional retiring principal of a
 // CreateGrant request. Either may be a service.
 func (d *draft) grantPrincipals(in *kmsapi.CreateGrantRequest) (grantee, retiring string, err error) {
-	if grantee, err = d.onePrincipal(d.facts, "Grantee", in.GranteePrincipal, in.GranteeServicePrincipal); err != nil {
+	grantee, err = d.onePrincipal(d.facts, "Grantee", in.GranteePrincipal, in.GranteeServicePrincipal)
+	if err != nil {
 		return "", "", err
 	}
 	if in.RetiringPrincipal != nil || in.RetiringServicePrincipal != nil {
-		if retiring, err = d.onePrincipal(d.facts, "Retiring", in.RetiringPrincipal, in.RetiringServicePrincipal); err != nil {
+		retiring, err = d.onePrincipal(d.facts, "Retiring", in.RetiringPrincipal, in.RetiringServicePrincipal)
+		if err != nil {
 			return "", "", err
 		}
 	}
@@ -51,8 +53,12 @@ func (d *draft) grantPrincipals(in *kmsapi.CreateGrantRequest) (grantee, retirin
 	case arn.IsUniqueID(retiring):
 		return "", "", apiError(kmsapi.InvalidArnException, "RetiringPrincipal does not refer to a valid principal.")
 	}
-	if in.GranteeServicePrincipal != nil && (retiring == "" || in.Constraints == nil || in.Constraints.SourceArn == nil) {
-		return "", "", apiError(kmsapi.ValidationException, "A grant with a GranteeServicePrincipal needs a SourceArn constraint and either a RetiringPrincipal or a RetiringServicePrincipal.")
+	hasSourceARN := in.Constraints != nil && in.Constraints.SourceArn != nil
+	if in.GranteeServicePrincipal != nil && (retiring == "" || !hasSourceARN) {
+		return "", "", validationError(
+			"A grant with a GranteeServicePrincipal needs a SourceArn constraint and either a " +
+				"RetiringPrincipal or a RetiringServicePrincipal.",
+		)
 	}
 	return grantee, retiring, nil
 }
@@ -63,7 +69,7 @@ func (d *draft) grantPrincipals(in *kmsapi.CreateGrantRequest) (grantee, retirin
 func (v *View) onePrincipal(f Facts, role string, principal, service *string) (string, error) {
 	switch {
 	case (principal == nil) == (service == nil):
-		return "", apiError(kmsapi.ValidationException, "Specify either %[1]sPrincipal or %[1]sServicePrincipal, not both.", role)
+		return "", validationError("Specify either %[1]sPrincipal or %[1]sServicePrincipal, not both.", role)
 	case service != nil:
 		return *service, nil // already validated against the service model
 	case isServiceName(*principal): // undocumented, but Terraform's aws_kms_grant relies on it
@@ -77,10 +83,14 @@ func (v *View) onePrincipal(f Facts, role string, principal, service *string) (s
 // requireService returns an error that names the request parameter field unless the caller is an
 // AWS service. If own is true, the caller must be the given service itself.
 func (f Facts) requireService(field, service string, own bool) error {
-	if f.Asker == nil || f.Asker.Who.Kind == policy.Service && (!own || f.Asker.Who.Service == service) {
+	if f.Asker == nil {
 		return nil
 	}
-	return apiError(kmsapi.AccessDeniedException, "User: %s is not authorized to use %s: it is reserved for AWS service principals.", f.Caller.ARN, field)
+	if who := f.Asker.Who; who.Kind == policy.Service && (!own || who.Service == service) {
+		return nil
+	}
+	return apiError(kmsapi.AccessDeniedException,
+		"User: %s is not authorized to use %s: it is reserved for AWS service principals.", f.Caller.ARN, field)
 }
 
 // source returns the request's aws:SourceArn and whether the caller is an AWS service.

@@ -21,7 +21,8 @@ type sweepQueue struct {
 // sweepGrants.
 func (s state) deleteKeyGrants(key Ref) {
 	s.Delete([]byte(grantCount(key)))
-	if !s.dropGrants(key, deleteBatchSize) {
+	done := s.dropGrants(key, deleteBatchSize)
+	if !done {
 		queue := s.loadSweepQueue()
 		queue.Keys = append(queue.Keys, key.String())
 		s.putSweepQueue(queue)
@@ -34,7 +35,8 @@ func (s state) sweepGrants() (more bool) {
 	if len(queue.Keys) == 0 {
 		return false
 	}
-	if s.dropGrants(parseRef([]byte(queue.Keys[0])), sweepBatchSize) {
+	done := s.dropGrants(parseRef([]byte(queue.Keys[0])), sweepBatchSize)
+	if done {
 		queue.Keys = slices.Delete(queue.Keys, 0, 1)
 		s.putSweepQueue(queue)
 	}
@@ -49,7 +51,8 @@ func (s state) finishSweep(key Ref) {
 	if i < 0 {
 		return
 	}
-	for !s.dropGrants(key, deleteBatchSize) {
+	for done := false; !done; {
+		done = s.dropGrants(key, deleteBatchSize)
 	}
 	queue.Keys = slices.Delete(queue.Keys, i, i+1)
 	s.putSweepQueue(queue)

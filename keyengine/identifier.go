@@ -30,8 +30,8 @@ type target struct {
 }
 
 // resolve finds the key for a client-supplied identifier and authorizes op on it.
-func (v *View) resolve(f Facts, op, id string, n idForms) (*target, error) {
-	t, err := v.locate(f, op, id, n)
+func (v *View) resolve(f Facts, op, id string, forms idForms) (*target, error) {
+	t, err := v.locate(f, op, id, forms)
 	if err != nil {
 		return nil, err
 	}
@@ -41,27 +41,17 @@ func (v *View) resolve(f Facts, op, id string, n idForms) (*target, error) {
 // locate finds the key for a client-supplied identifier, without authorizing. It checks syntax,
 // then Region and account, then existence. It never reveals whether a key in another account
 // exists.
-func (v *View) locate(f Facts, op, id string, n idForms) (*target, error) {
-	name, err := arn.Parse(id)
-	switch {
-	case err != nil && strings.HasPrefix(id, "arn:"):
-		return nil, v.malformedARN(f, op, id)
-	case n == byARN && !name.Form.IsARN():
-		return nil, apiError(kmsapi.NotFoundException, "Invalid arn %s", id)
-	case err != nil && arn.ValidKeyID(strings.ToLower(id)): // well formed, but key IDs are lower case
-		return nil, v.keyNotFound(Ref{Account: f.Caller.Account, KeyID: id})
-	case err != nil:
-		return nil, apiError(kmsapi.NotFoundException, "Invalid keyId '%s'", id)
-	case name.Form.IsAlias() && n != byKeyOrAlias:
-		return nil, apiError(kmsapi.InvalidArnException, "Key Aliases are not supported for this operation.")
-	case name.Form.IsARN() && name.Region != v.place.Region:
-		return nil, apiError(kmsapi.NotFoundException, "Invalid arn %s", name.Region)
+func (v *View) locate(f Facts, op, id string, forms idForms) (*target, error) {
+	name, err := v.parseKeyID(f, op, id, forms)
+	if err != nil {
+		return nil, err
 	}
 	ref := Ref{Account: f.Caller.Account, KeyID: name.ID}
 	if name.Form.IsARN() {
 		ref.Account = name.Account
 	}
-	crossAccount, foreign := ref.Account != f.Caller.Account, policy.Resource{ARN: id, Account: ref.Account}
+	crossAccount := ref.Account != f.Caller.Account
+	foreign := policy.Resource{ARN: id, Account: ref.Account}
 	if crossAccount && f.Asker == nil {
 		return nil, v.deniedMissing(f, op, foreign)
 	}
@@ -86,6 +76,27 @@ func (v *View) locate(f Facts, op, id string, n idForms) (*target, error) {
 	return t, nil
 }
 
+// parseKeyID parses a client-supplied identifier, which must have one of the given forms and must
+// not name another Region. The errors and their precedence are AWS's.
+func (v *View) parseKeyID(f Facts, op, id string, forms idForms) (arn.Name, error) {
+	name, err := arn.Parse(id)
+	switch {
+	case err != nil && strings.HasPrefix(id, "arn:"):
+		return name, v.malformedARN(f, op, id)
+	case forms == byARN && !name.Form.IsARN():
+		return name, apiError(kmsapi.NotFoundException, "Invalid arn %s", id)
+	case err != nil && arn.ValidKeyID(strings.ToLower(id)): // well formed, but key IDs are lower case
+		return name, v.keyNotFound(Ref{Account: f.Caller.Account, KeyID: id})
+	case err != nil:
+		return name, apiError(kmsapi.NotFoundException, "Invalid keyId '%s'", id)
+	case name.Form.IsAlias() && forms != byKeyOrAlias:
+		return name, apiError(kmsapi.InvalidArnException, "Key Aliases are not supported for this operation.")
+	case name.Form.IsARN() && name.Region != v.place.Region:
+		return name, apiError(kmsapi.NotFoundException, "Invalid arn %s", name.Region)
+	}
+	return name, nil
+}
+
 // malformedARN returns the error for an identifier that starts with "arn:" but is not a valid key
 // or alias ARN. If all six parts are present, the message names the Region or the key ID, as AWS
 // does.
@@ -95,11 +106,12 @@ func (v *View) malformedARN(f Facts, op, id string) error {
 		return apiError(kmsapi.NotFoundException, "Invalid arn %s", id)
 	}
 	region, account := part[3], part[4]
-	key, ofKey := strings.CutPrefix(part[5], "key/")
-	switch formed := arn.ValidKeyID(strings.ToLower(key)); {
-	case region != v.place.Region || !ofKey || key == "" || part[1] != v.place.Partition || part[2] != "kms":
+	key, isKey := strings.CutPrefix(part[5], "key/")
+	isLocal := part[1] == v.place.Partition && part[2] == "kms" && region == v.place.Region
+	switch {
+	case !isLocal || !isKey || key == "":
 		return apiError(kmsapi.NotFoundException, "Invalid arn %s", region)
-	case !formed:
+	case !arn.ValidKeyID(strings.ToLower(key)):
 		return apiError(kmsapi.NotFoundException, "Invalid keyId %s", key)
 	case account != f.Caller.Account: // includes malformed account IDs
 		return v.deniedMissing(f, op, policy.Resource{ARN: id, Account: account})

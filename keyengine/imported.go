@@ -40,22 +40,17 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch named := val(c.Request.KeyMaterialId); {
-	case c.TokenExpires != 0 && d.facts.Now >= c.TokenExpires:
-		return nil, apiError(kmsapi.ExpiredImportTokenException, "The import token has expired. Use GetParametersForImport to get another.")
-	case c.Unusable != nil:
-		return nil, c.Unusable
-	case c.Material.ID.IsZero():
-		return nil, apiError(kmsapi.KMSInternalException, "A concurrent change interfered with the import. Retry the request.")
-	case named != "" && named != c.Material.ID.String():
-		return nil, wrongMaterialError(named)
+	if err := c.checkMaterial(d.facts.Now); err != nil {
+		return nil, err
 	}
-	settings.ID, t.other = c.Material.ID, c.Material.ID.String()
+	settings.ID = c.Material.ID
+	t.other = c.Material.ID.String()
+	// A multi-Region primary shares the description with its replicas, through the key record.
 	share := t.local.Shared.Multi && isPrimary(d.place, t.local) && d.recordLevel(&t.local.Shared) >= Level16
 	switch {
 	case c.Request.KeyMaterialDescription != nil:
 		settings.Description = *c.Request.KeyMaterialDescription
-	case share:
+	case share: // without a new description, a reimport keeps the old one
 		settings.Description = t.materialDescription(settings.ID)
 	default:
 		settings.Description = t.local.ImportOf(settings.ID).Description
@@ -69,6 +64,25 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	return &kmsapi.ImportKeyMaterialResponse{KeyId: new(t.arn), KeyMaterialId: t.responseMaterialID(settings.ID)}, nil
+}
+
+// checkMaterial rejects an expired import token, and material that could not be unwrapped or is not
+// the one that the request names.
+func (c ImportKeyMaterial) checkMaterial(now int64) error {
+	named := val(c.Request.KeyMaterialId)
+	switch {
+	case c.TokenExpires != 0 && now >= c.TokenExpires:
+		return apiError(kmsapi.ExpiredImportTokenException,
+			"The import token has expired. Use GetParametersForImport to get another.")
+	case c.Unusable != nil:
+		return c.Unusable
+	case c.Material.ID.IsZero():
+		return apiError(kmsapi.KMSInternalException,
+			"A concurrent change interfered with the import. Retry the request.")
+	case named != "" && named != c.Material.ID.String():
+		return wrongMaterialError(named)
+	}
+	return nil
 }
 
 // importable resolves a key, authorizes op and checks the key state, as View.manage does. It also
@@ -88,19 +102,20 @@ func (t *target) importSettings(now int64, in *kmsapi.ImportKeyMaterialRequest) 
 	}
 	if in.ExpirationModel != nil && *in.ExpirationModel == modelForever {
 		if in.ValidTo != nil {
-			return family.Import{}, apiError(kmsapi.ValidationException, "A validTo date cannot be set if the ExpirationModel is %s", modelForever)
+			return family.Import{}, validationError("A validTo date cannot be set if the ExpirationModel is %s",
+				modelForever)
 		}
 		return family.Import{}, nil
 	}
 	if in.ValidTo == nil {
-		return family.Import{}, apiError(kmsapi.ValidationException, "A validTo date must be set if the ExpirationModel is %s", modelExpires)
+		return family.Import{}, validationError("A validTo date must be set if the ExpirationModel is %s", modelExpires)
 	}
 	validTo := int64(*in.ValidTo)
 	switch {
 	case validTo <= now:
-		return family.Import{}, apiError(kmsapi.ValidationException, "ValidTo must be in the future")
+		return family.Import{}, validationError("ValidTo must be in the future")
 	case validTo > now+maxImportValidity:
-		return family.Import{}, apiError(kmsapi.ValidationException, "ValidTo must be less than 365 days in the future")
+		return family.Import{}, validationError("ValidTo must be less than 365 days in the future")
 	}
 	return family.Import{Expires: true, ValidTo: validTo - validTo%1000}, nil // AWS keeps whole seconds
 }
@@ -108,31 +123,32 @@ func (t *target) importSettings(now int64, in *kmsapi.ImportKeyMaterialRequest) 
 // checkImportParameters rejects the parameters for rotation where the key's spec or role does not
 // allow them.
 func (t *target) checkImportParameters(in *kmsapi.ImportKeyMaterialRequest) error {
-	invalid := func(format string, args ...any) error { return apiError(kmsapi.ValidationException, format, args...) }
 	if t.checkRotatable() != nil {
 		const format = "Input parameter %s cannot be used with %s imported keys."
 		switch spec := t.local.Shared.Spec; {
 		case in.ImportType != nil:
-			return invalid(format, "importType", spec)
+			return validationError(format, "importType", spec)
 		case in.KeyMaterialId != nil:
-			return invalid(format, "keyMaterialId", spec)
+			return validationError(format, "keyMaterialId", spec)
 		case in.KeyMaterialDescription != nil:
-			return invalid(format, "keyMaterialDescription", spec)
+			return validationError(format, "keyMaterialDescription", spec)
 		}
 	}
 	isNew := val(in.ImportType) == "NEW_KEY_MATERIAL"
 	needsPrimary := isNew || in.KeyMaterialDescription != nil
 	switch {
 	case isNew && in.KeyMaterialId != nil:
-		return invalid("Input parameter keyMaterialId cannot be used with NEW_KEY_MATERIAL importType.")
+		return validationError("Input parameter keyMaterialId cannot be used with NEW_KEY_MATERIAL importType.")
 	case !needsPrimary || isPrimary(t.view.place, t.local):
 		return nil
 	case t.local.Updating: // a primary handoff is in progress
 		return t.rejectionError(&family.Rejection{Cause: family.StateUpdating})
 	case isNew:
-		return invalid("Input parameter ImportType NEW_KEY_MATERIAL cannot be used on replica Multi-Region keys")
+		return validationError(
+			"Input parameter ImportType NEW_KEY_MATERIAL cannot be used on replica Multi-Region keys",
+		)
 	}
-	return invalid("Key material description can only be specified on primary Multi-Region keys")
+	return validationError("Key material description can only be specified on primary Multi-Region keys")
 }
 
 // materialDescription returns the description of imported material id. The key record has it for a
@@ -176,7 +192,7 @@ func (c DeleteImportedKeyMaterial) decide(d *draft) (any, error) {
 	id := t.local.Shared.Current
 	if named := c.Request.KeyMaterialId; named != nil {
 		if !t.hasMaterialID(*named) {
-			return nil, apiError(kmsapi.ValidationException, "Key material (id: %s) has never been imported into KMS key %s.", *named, t.arn)
+			return nil, validationError("Key material (id: %s) has never been imported into KMS key %s.", *named, t.arn)
 		}
 		_, _ = hex.Decode(id[:], []byte(*named)) // cannot fail: the string matched a known material ID
 	}
@@ -208,11 +224,12 @@ func (v *View) GetParametersForImport(f Facts, in *kmsapi.GetParametersForImport
 // other or with the key's spec.
 func (t *target) checkWrapping(algorithm, wrapper string) error {
 	if w, _ := keyspec.Lookup(wrapper); !w.In(t.view.place.Partition) {
-		return apiError(kmsapi.UnsupportedOperationException, "WrappingKeySpec %s is not supported in this Region.", wrapper)
+		return apiError(kmsapi.UnsupportedOperationException,
+			"WrappingKeySpec %s is not supported in this Region.", wrapper)
 	}
 	if spec := t.local.Shared.Spec; !canWrap(algorithm, wrapper, spec) {
-		return apiError(kmsapi.ValidationException,
-			"Wrapping algorithm %s and wrapping key spec %s cannot be used to import a %s key.", algorithm, wrapper, spec)
+		const format = "Wrapping algorithm %s and wrapping key spec %s cannot be used to import a %s key."
+		return validationError(format, algorithm, wrapper, spec)
 	}
 	return nil
 }

@@ -1,6 +1,8 @@
 package keyengine
 
 import (
+	"cmp"
+
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/keyspec"
@@ -37,6 +39,7 @@ type CreateKey struct {
 	Unfit      *kmsapi.Error
 }
 
+// decide runs all checks in AWS's order, and only then creates the key.
 func (c CreateKey) decide(d *draft) (any, error) {
 	in := c.Request
 	multi := val(in.MultiRegion)
@@ -66,40 +69,65 @@ func (c CreateKey) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	store, _, err := d.storeForNewKey(d.facts, in)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case c.Unfit != nil:
+	}
+	if c.Unfit != nil {
 		return nil, c.Unfit
 	}
 	key.StoreID, key.ManagerKey = store.ID, c.ManagerKey
+
 	if !arn.ValidKeyID(c.KeyID) || arn.IsMultiRegion(c.KeyID) != multi {
 		panic("keyengine: CreateKey key ID is malformed or does not match MultiRegion: " + c.KeyID)
 	}
-	origin := string(val(in.Origin))
-	if origin == "" {
-		origin = family.OriginAWS
-	}
-	externalMaterial := origin == family.OriginExternal || origin == StoreHSM // the material is imported later or stays in the HSM
-	if externalMaterial {
-		c.Material = NewMaterial{}
-	}
-	if !externalMaterial && c.Material.ID.IsZero() || inStore(origin) && c.ManagerKey == "" {
-		return nil, apiError(kmsapi.KMSInternalException, "A concurrent change interfered with creating the key. Retry the request.")
-	}
 	record := family.Record{
-		Partition: d.place.Partition, Account: ref.Account, KeyID: ref.KeyID,
-		Multi: multi, Spec: spec, Usage: usage, Origin: origin,
+		Partition: d.place.Partition,
+		Account:   ref.Account,
+		KeyID:     ref.KeyID,
+		Multi:     multi,
+		Spec:      spec,
+		Usage:     usage,
+		Origin:    cmp.Or(string(val(in.Origin)), family.OriginAWS),
 	}
-	if err := d.family(ref, family.Create{Record: record, Material: c.Material.ID}, c.Material); err != nil {
-		return nil, apiError(kmsapi.KMSInternalException, "The generated key ID is already in use. Retry the request.")
+	material, err := c.initialMaterial(record.Origin)
+	if err != nil {
+		return nil, err
 	}
-	d.emit(KeyCreated{Account: ref.Account, KeyID: ref.KeyID, Key: key})
+	if err := d.createKey(record, key, material); err != nil {
+		return nil, err
+	}
 	t, err := d.find(ref)
 	if err != nil {
 		return nil, err
 	}
 	return &kmsapi.CreateKeyResponse{KeyMetadata: t.customerMetadata()}, nil
+}
+
+// initialMaterial returns the key material with which a key of this origin starts. It fails if the
+// server did not generate the material or the backing key, because it expected the request to fail.
+func (c CreateKey) initialMaterial(origin string) (NewMaterial, error) {
+	external := origin == family.OriginExternal || origin == StoreHSM // imported later, or kept in the HSM
+	lacksMaterial := !external && c.Material.ID.IsZero()
+	lacksBackingKey := inStore(origin) && c.ManagerKey == ""
+	if lacksMaterial || lacksBackingKey {
+		return NewMaterial{}, apiError(kmsapi.KMSInternalException,
+			"A concurrent change interfered with creating the key. Retry the request.")
+	}
+	if external {
+		return NewMaterial{}, nil
+	}
+	return c.Material, nil
+}
+
+// createKey emits the events for a new key: first its key record and material, then its
+// Region-local properties.
+func (d *draft) createKey(record family.Record, key Key, material NewMaterial) error {
+	ref := Ref{Account: record.Account, KeyID: record.KeyID}
+	if err := d.family(ref, family.Create{Record: record, Material: material.ID}, material); err != nil {
+		return apiError(kmsapi.KMSInternalException, "The generated key ID is already in use. Retry the request.")
+	}
+	d.emit(KeyCreated{Account: ref.Account, KeyID: ref.KeyID, Key: key})
+	return nil
 }
 
 // NewKeySpec validates the spec, usage and origin of a CreateKey request and returns the key spec.
@@ -116,16 +144,17 @@ func newSpec(p Place, in *kmsapi.CreateKeyRequest) (spec, usage string, err erro
 	}
 	s, ok := keyspec.Lookup(name)
 	if !ok || !s.In(p.Partition) {
-		return "", "", apiError(kmsapi.UnsupportedOperationException, "KeySpec %s is not supported in this Region", name)
+		return "", "", apiError(kmsapi.UnsupportedOperationException,
+			"KeySpec %s is not supported in this Region", name)
 	}
-	usage = string(val(in.KeyUsage))
+	usage = cmp.Or(string(val(in.KeyUsage)), s.DefaultUsage())
 	if usage == "" {
-		if usage = s.DefaultUsage(); usage == "" {
-			return "", "", apiError(kmsapi.ValidationException, "You must specify a KeyUsage value for all KMS keys except for symmetric encryption keys.")
-		}
+		return "", "", validationError(
+			"You must specify a KeyUsage value for all KMS keys except for symmetric encryption keys.",
+		)
 	}
 	if _, ok := s.Usage(usage); !ok {
-		return "", "", apiError(kmsapi.ValidationException, "KeyUsage %s is not compatible with KeySpec %s", usage, name)
+		return "", "", validationError("KeyUsage %s is not compatible with KeySpec %s", usage, name)
 	}
 	if err := checkOrigin(in, s); err != nil {
 		return "", "", err
@@ -137,7 +166,10 @@ func specName(in *kmsapi.CreateKeyRequest) (string, error) {
 	name, old := string(val(in.KeySpec)), string(val(in.CustomerMasterKeySpec))
 	switch {
 	case name != "" && old != "":
-		return "", apiError(kmsapi.ValidationException, "You cannot specify KeySpec and CustomerMasterKeySpec in the same request. CustomerMasterKeySpec is deprecated.")
+		return "", validationError(
+			"You cannot specify KeySpec and CustomerMasterKeySpec in the same request. " +
+				"CustomerMasterKeySpec is deprecated.",
+		)
 	case name != "":
 		return name, nil
 	case old != "":
@@ -151,19 +183,20 @@ func checkOrigin(in *kmsapi.CreateKeyRequest, s keyspec.Spec) error {
 	stored := inStore(origin)
 	switch {
 	case stored && val(in.CustomKeyStoreId) == "":
-		return apiError(kmsapi.ValidationException, "CustomKeyStoreId is required for Origin %s.", origin)
+		return validationError("CustomKeyStoreId is required for Origin %s.", origin)
 	case !stored && in.CustomKeyStoreId != nil:
-		return apiError(kmsapi.ValidationException, "CustomKeyStoreId is only valid for Origin AWS_CLOUDHSM and EXTERNAL_KEY_STORE.")
+		return validationError("CustomKeyStoreId is only valid for Origin AWS_CLOUDHSM and EXTERNAL_KEY_STORE.")
 	case origin != StoreExternal && in.XksKeyId != nil:
-		return apiError(kmsapi.ValidationException, "XksKeyId is only valid for Origin EXTERNAL_KEY_STORE.")
+		return validationError("XksKeyId is only valid for Origin EXTERNAL_KEY_STORE.")
 	case origin == StoreExternal && in.XksKeyId == nil:
-		return apiError(kmsapi.ValidationException, "XksKeyId is required for Origin EXTERNAL_KEY_STORE.")
+		return validationError("XksKeyId is required for Origin EXTERNAL_KEY_STORE.")
 	case stored && val(in.MultiRegion):
 		return apiError(kmsapi.UnsupportedOperationException, "A multi-Region key cannot be in a custom key store.")
 	case stored && !s.CustomStore:
-		return apiError(kmsapi.UnsupportedOperationException, "KeySpec %s is not supported in a custom key store.", s.Name)
+		return apiError(kmsapi.UnsupportedOperationException,
+			"KeySpec %s is not supported in a custom key store.", s.Name)
 	case origin == family.OriginExternal && !s.Importable:
-		return apiError(kmsapi.ValidationException, "KeySpec %s is not supported for Origin EXTERNAL", s.Name)
+		return validationError("KeySpec %s is not supported for Origin EXTERNAL", s.Name)
 	}
 	return nil
 }
@@ -175,9 +208,10 @@ func (d *draft) newKey(policyText, description string, given []kmsapi.Tag) (Key,
 		return Key{}, err
 	}
 	tags, err := d.requestedTags(given)
-	if err == nil {
-		tags, err = newTags(tags)
+	if err != nil {
+		return Key{}, err
 	}
+	tags, err = newTags(tags)
 	if err != nil {
 		return Key{}, err
 	}
@@ -188,8 +222,11 @@ func (d *draft) newKey(policyText, description string, given []kmsapi.Tag) (Key,
 }
 
 func (v *View) checkKeyQuota(account string) error {
-	if keys := v.Keys(account); keys >= MaxKeysPerAccount && keys-v.managedKeys(account) >= MaxKeysPerAccount {
-		return apiError(kmsapi.LimitExceededException, "You have reached the quota of %d KMS keys in this Region.", MaxKeysPerAccount)
+	// AWS managed keys do not count. Counting them takes a scan, so do that only near the quota.
+	keys := v.Keys(account)
+	if keys >= MaxKeysPerAccount && keys-v.managedKeys(account) >= MaxKeysPerAccount {
+		return apiError(kmsapi.LimitExceededException,
+			"You have reached the quota of %d KMS keys in this Region.", MaxKeysPerAccount)
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package keyengine
 
 import (
 	"github.com/meridian-kms/meridian/keyengine/family"
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // Released feature levels. A feature level gates stored and wire formats during rolling upgrades. A
@@ -56,7 +55,8 @@ type PeerLevelSeen struct {
 
 func (c RaiseLevel) decide(d *draft) (any, error) {
 	if c.Level > FeatureLevel {
-		return nil, apiError(kmsapi.ValidationException, "feature level %d is not supported: this binary supports up to level %d", c.Level, FeatureLevel)
+		return nil, validationError("feature level %d is not supported: this binary supports up to level %d",
+			c.Level, FeatureLevel)
 	}
 	if c.Level > d.Level() {
 		d.emit(LevelRaised(c))

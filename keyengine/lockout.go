@@ -14,8 +14,7 @@ const lockoutMessage = "The new key policy will not allow you to update the key 
 // principals. Unless bypass is set, it also runs the lockout safety check: the policy must let the
 // caller call PutKeyPolicy. The target t is nil for a key that is being created.
 func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *bool) error {
-	a := f.Asker
-	if a == nil {
+	if f.Asker == nil {
 		return nil
 	}
 	doc, err := policy.Parse(text)
@@ -27,7 +26,8 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *
 	}
 	if needsLevel16(doc) && v.Level() < Level16 {
 		return apiError(kmsapi.KMSInternalException,
-			"A key policy without Version, or with a Resource other than *, requires feature level %d, but Region %s is at level %d. Upgrade all of its nodes.",
+			"A key policy without Version, or with a Resource other than *, requires feature level %d, "+
+				"but Region %s is at level %d. Upgrade all of its nodes.",
 			Level16, v.place.Region, v.Level())
 	}
 	if f.Identify != nil {
@@ -40,6 +40,12 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *
 	if val(bypass) {
 		return nil
 	}
+	return v.checkLockout(f, ref, t, doc)
+}
+
+// checkLockout rejects the key policy doc unless it would let the caller call PutKeyPolicy.
+func (v *View) checkLockout(f Facts, ref Ref, t *target, doc *policy.Document) error {
+	a := f.Asker
 	q := policy.Request{
 		Principal: a.Who, Action: "kms:PutKeyPolicy", Region: v.place.Region, Now: f.Now,
 		Resource: policy.Resource{ARN: v.place.keyARN(v.place.Region, ref), Account: ref.Account},
@@ -55,10 +61,13 @@ func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *
 	p := *a.Policies
 	p.Resource = doc
 	d := a.evaluate(&q, &p)
-	if d.Allowed || a.enforce(&q, d, "") == nil {
+	if d.Allowed {
 		return nil
 	}
-	return apiError(kmsapi.MalformedPolicyDocumentException, lockoutMessage)
+	if err := a.enforce(&q, d, ""); err != nil { // nil in audit-only mode
+		return apiError(kmsapi.MalformedPolicyDocumentException, lockoutMessage)
+	}
+	return nil
 }
 
 // needsLevel16 reports whether nodes below Level16 cannot parse a key policy. They would deny every

@@ -31,14 +31,14 @@ func FamilyOfRow(key []byte) (Ref, bool) {
 // PrecheckPrimary returns nil if this Region's replica could become primary now, and otherwise the
 // error for the UpdatePrimaryRegion caller.
 func (v *View) PrecheckPrimary(ref Ref) *kmsapi.Error {
-	err := v.checkRef(ref)
-	if err == nil {
-		var t *target
-		if t, err = v.find(ref); err == nil {
-			err = t.check("UpdatePrimaryRegion")
-		}
+	if err := v.checkRef(ref); err != nil {
+		return asAPIError(err)
 	}
-	return asAPIError(err)
+	t, err := v.find(ref)
+	if err != nil {
+		return asAPIError(err)
+	}
+	return asAPIError(t.check("UpdatePrimaryRegion"))
 }
 
 // KeyNamed resolves a key identifier for the audit log, without authorization or state checks. An
@@ -46,7 +46,7 @@ func (v *View) PrecheckPrimary(ref Ref) *kmsapi.Error {
 // key or alias.
 func (v *View) KeyNamed(account, id string) (arn.Key, bool) {
 	name, err := arn.Parse(id)
-	if err != nil || name.Form.IsARN() && name.Region != v.place.Region {
+	if err != nil || (name.Form.IsARN() && name.Region != v.place.Region) {
 		return arn.Key{}, false
 	}
 	if name.Account != "" {

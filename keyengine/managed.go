@@ -74,7 +74,7 @@ func (c MakeManagedKey) decide(d *draft) (any, error) {
 	service, ok := managedBy(c.Alias)
 	ref := Ref{Account: c.Account, KeyID: c.KeyID}
 	if err := d.checkRef(ref); err != nil || !ok || c.Material.ID.IsZero() || arn.IsMultiRegion(c.KeyID) {
-		return nil, apiError(kmsapi.ValidationException, "invalid alias, account, key ID or key material for an AWS managed key")
+		return nil, validationError("invalid alias, account, key ID or key material for an AWS managed key")
 	}
 	if _, made := d.alias(c.Account, c.Alias); made {
 		return nil, nil
@@ -83,13 +83,15 @@ func (c MakeManagedKey) decide(d *draft) (any, error) {
 		Partition: d.place.Partition, Account: ref.Account, KeyID: ref.KeyID,
 		Spec: keyspec.SymmetricDefault, Usage: keyspec.EncryptDecrypt, Origin: family.OriginAWS,
 	}
-	if err := d.family(ref, family.Create{Record: record, Material: c.Material.ID}, c.Material); err != nil {
-		return nil, apiError(kmsapi.KMSInternalException, "The generated key ID is already in use. Retry the request.")
+	key := Key{
+		CreatedAt:   d.facts.Now,
+		CreatedBy:   d.facts.Caller.ARN,
+		Description: service.description(),
+		Policy:      service.policy(d.place, ref.Account),
 	}
-	d.emit(KeyCreated{Account: ref.Account, KeyID: ref.KeyID, Key: Key{
-		CreatedAt: d.facts.Now, CreatedBy: d.facts.Caller.ARN,
-		Description: service.description(), Policy: service.policy(d.place, ref.Account),
-	}})
+	if err := d.createKey(record, key, c.Material); err != nil {
+		return nil, err
+	}
 	d.emit(AliasCreated{Account: ref.Account, Name: c.Alias, KeyID: ref.KeyID, At: d.facts.Now})
 	return nil, d.family(ref, family.SetRotation{Rotation: rotationFrom(d.facts.Now, managedPeriodDays)})
 }
@@ -134,7 +136,10 @@ func (v *View) missingManagedKey(f Facts, id string) (alias string, ok bool) {
 // managed reports whether the key is an AWS managed key. Such keys always have the same rotation
 // period, so checking the period first avoids an alias scan for most other keys.
 func (t *target) managed() bool {
-	return t.local.Shared.Rotation.PeriodDays == managedPeriodDays && len(keysWith(t.view.rows, aliasOfKeyRow(t.ref, arn.AWSAliasPrefix), 1)) > 0
+	if t.local.Shared.Rotation.PeriodDays != managedPeriodDays {
+		return false
+	}
+	return len(keysWith(t.view.rows, aliasOfKeyRow(t.ref, arn.AWSAliasPrefix), 1)) > 0
 }
 
 // managedKeys returns the number of AWS managed keys in an account. They do not count toward the
@@ -166,7 +171,8 @@ func customerManagedOnly(op string) bool {
 	switch op {
 	case "EnableKey", "DisableKey", "ScheduleKeyDeletion", "CancelKeyDeletion", "UpdateKeyDescription", "PutKeyPolicy",
 		"TagResource", "UntagResource", "CreateAlias", "UpdateAlias", "ReplicateKey", "UpdatePrimaryRegion",
-		"EnableKeyRotation", "DisableKeyRotation", "RotateKeyOnDemand", "ImportKeyMaterial", "DeleteImportedKeyMaterial", "GetParametersForImport":
+		"EnableKeyRotation", "DisableKeyRotation", "RotateKeyOnDemand",
+		"ImportKeyMaterial", "DeleteImportedKeyMaterial", "GetParametersForImport":
 		return true
 	}
 	return false

@@ -20,6 +20,8 @@ type ReplicateKey struct {
 	Caller  []byte
 }
 
+// decide adds the replica to the key record, together with its initial policy, tags and description.
+// The destination Region creates the replica later, when that record reaches it.
 func (c ReplicateKey) decide(d *draft) (any, error) {
 	in := c.Request
 	region := val(in.ReplicaRegion)
@@ -37,27 +39,43 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	init := family.Init{
-		Policy: val(in.Policy), Description: key.Description, Tags: key.Tags,
-		By: d.facts.Caller.ARN, BypassSafety: val(in.BypassPolicyLockoutSafetyCheck),
-		Caller: d.recordableCaller(c.Caller),
-	}
-	if d.sharedLevel() >= Level16 {
-		init.CreatedAt = key.CreatedAt
-	}
+	init := c.replicaInit(d, key)
 	if pendingInit(&t.local.Shared)+initBytes(init) > maxPendingInit {
-		return nil, apiError(kmsapi.LimitExceededException, "%s is being replicated to other Regions with large policies. Try again when those replicas are no longer Creating.", t.arn)
+		return nil, apiError(kmsapi.LimitExceededException,
+			"%s is being replicated to other Regions with large policies. "+
+				"Try again when those replicas are no longer Creating.", t.arn)
 	}
-	if err := d.runFamily(t, family.Replicate{To: region, Init: init, Life: d.Peer(region)}); err != nil {
+	replicate := family.Replicate{To: region, Init: init, Life: d.Peer(region)}
+	if err := d.runFamily(t, replicate); err != nil {
 		return nil, err
 	}
-	l, _ := d.Family(t.ref)
-	out := &kmsapi.ReplicateKeyResponse{ReplicaKeyMetadata: d.replicaMetadata(t.ref, region, key, &l.Shared), ReplicaPolicy: new(key.Policy)}
+	updated, _ := d.Family(t.ref)
+	out := &kmsapi.ReplicateKeyResponse{
+		ReplicaKeyMetadata: d.replicaMetadata(t.ref, region, key, &updated.Shared),
+		ReplicaPolicy:      new(key.Policy),
+	}
 	t.describeImports(out.ReplicaKeyMetadata) // AWS shows the primary's expiration here
 	if len(key.Tags) > 0 {
 		out.ReplicaTags = apiTags(key.Tags)
 	}
 	return out, nil
+}
+
+// replicaInit returns what the destination Region needs to authorize the client and to create a
+// replica with the properties in key.
+func (c ReplicateKey) replicaInit(d *draft, key Key) family.Init {
+	init := family.Init{
+		Policy:       val(c.Request.Policy), // empty selects the default policy
+		Description:  key.Description,
+		Tags:         key.Tags,
+		By:           d.facts.Caller.ARN,
+		BypassSafety: val(c.Request.BypassPolicyLockoutSafetyCheck),
+		Caller:       d.recordableCaller(c.Caller),
+	}
+	if d.sharedLevel() >= Level16 {
+		init.CreatedAt = key.CreatedAt
+	}
+	return init
 }
 
 // maxPendingInit limits the total bytes of the policies, tags and descriptions of replicas that are
@@ -102,17 +120,18 @@ func (d *draft) checkReplicaRegion(region string) error {
 	const unknown = "Region %[1]s is not a valid Region or multi-Region keys are not supported in Region %[1]s."
 	switch {
 	case region == d.place.Region:
-		return apiError(kmsapi.ValidationException, "%s cannot have a replica because it contains the primary.", region)
+		return validationError("%s cannot have a replica because it contains the primary.", region)
 	case !arn.ValidRegion(region):
-		return apiError(kmsapi.ValidationException, unknown, region)
+		return validationError(unknown, region)
 	case arn.PartitionOf(region) != d.place.Partition:
-		return apiError(kmsapi.ValidationException, "The replica key Region must be in the same AWS partition as the primary key Region.")
+		return validationError("The replica key Region must be in the same AWS partition as the primary key Region.")
 	case len(d.facts.Regions) == 0 || slices.Contains(d.facts.Regions, region):
 		return nil
 	case awsregion.Exists(region): // AWS would accept it, so its message alone would mislead
-		return apiError(kmsapi.ValidationException, unknown+" This cluster has %[2]s.", region, strings.Join(d.facts.Regions, ", "))
+		regions := strings.Join(d.facts.Regions, ", ")
+		return validationError(unknown+" This cluster has %[2]s.", region, regions)
 	}
-	return apiError(kmsapi.ValidationException, unknown, region)
+	return validationError(unknown, region)
 }
 
 // multiRegionKey resolves a key, authorizes op and checks the key state, as View.manage does. It
@@ -148,7 +167,7 @@ func (c UpdatePrimaryRegion) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	if !arn.ValidRegion(region) {
-		return nil, apiError(kmsapi.ValidationException, "PrimaryRegion %s is not a valid Region name.", region)
+		return nil, validationError("PrimaryRegion %s is not a valid Region name.", region)
 	}
 	move := family.UpdatePrimary{To: region, Agreed: c.Agreed, Announced: c.Agreed && d.sharedLevel() >= Level16}
 	if caller := d.recordableCaller(c.Caller); len(caller) > 0 {

@@ -99,7 +99,9 @@ func (v *View) page(list, prefix string, wanted *int32, from *string, defaultLim
 }
 
 // pageOf returns one page of an in-memory list, which must be sorted by name.
-func pageOf[T any](items []T, name func(T) string, list, scope string, wanted *int32, from *string, defaultLimit int) (shown []T, truncated *bool, next *string, err error) {
+func pageOf[T any](
+	items []T, name func(T) string, list, scope string, wanted *int32, from *string, defaultLimit int,
+) (shown []T, truncated *bool, next *string, err error) {
 	n := limit(wanted, defaultLimit)
 	after, err := parseMarker(from, list, scope)
 	if err != nil {

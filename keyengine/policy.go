@@ -22,9 +22,9 @@ func (c PutKeyPolicy) decide(d *draft) (any, error) {
 	switch name := c.Request.PolicyName; {
 	case name == nil, *name == policyName:
 	case *name == policy.SharedName:
-		return nil, apiError(kmsapi.ValidationException, "The AWS_RAM policy can only be managed by the RAM service.")
+		return nil, validationError("The AWS_RAM policy can only be managed by the RAM service.")
 	default:
-		return nil, apiError(kmsapi.ValidationException, "The only valid policy name is %s.", policyName)
+		return nil, validationError("The only valid policy name is %s.", policyName)
 	}
 	text, err := checkPolicy(val(c.Request.Policy))
 	if err != nil {
@@ -64,7 +64,9 @@ func (v *View) GetKeyPolicy(f Facts, in *kmsapi.GetKeyPolicyRequest) (*kmsapi.Ge
 		return nil, err
 	}
 	if in.PolicyName == nil || *in.PolicyName == policyName {
-		return &kmsapi.GetKeyPolicyResponse{Policy: new(policy.Layout(t.key().Policy, f.deletedPrincipals(t.key().PolicyIDs))), PolicyName: new(policyName)}, nil
+		key := t.key()
+		text := policy.Layout(key.Policy, f.deletedPrincipals(key.PolicyIDs))
+		return &kmsapi.GetKeyPolicyResponse{Policy: new(text), PolicyName: new(policyName)}, nil
 	}
 	if text, shared := t.sharedPolicy(f.Asker); shared != nil && *in.PolicyName == policy.SharedName {
 		return &kmsapi.GetKeyPolicyResponse{Policy: new(text), PolicyName: new(policy.SharedName)}, nil

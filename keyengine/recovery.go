@@ -2,7 +2,6 @@ package keyengine
 
 import (
 	"github.com/meridian-kms/meridian/keyengine/family"
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // BeginLife is the command that starts a new life (recovery epoch) after the Region was restored
@@ -27,7 +26,7 @@ type LifeBegun struct {
 
 func (c BeginLife) decide(d *draft) (any, error) {
 	if c.Life > MaxLife {
-		return nil, apiError(kmsapi.ValidationException, "life (recovery epoch) %d exceeds the maximum", c.Life)
+		return nil, validationError("life (recovery epoch) %d exceeds the maximum", c.Life)
 	}
 	if c.Life > d.Life() {
 		d.emit(LifeBegun{Life: c.Life, Peers: d.facts.Regions, Alone: d.Level() >= Level12})

@@ -60,6 +60,8 @@ type (
 	AdvanceSealingKey struct{ Step uint64 }
 )
 
+// decide passes a valid key record to the key's state machine. If the record creates a replica here,
+// decide also stores the replica's policy, tags and description.
 func (c ReceiveRecord) decide(d *draft) (any, error) {
 	r := &c.Record
 	ref := Ref{Account: r.Account, KeyID: r.KeyID}
@@ -67,32 +69,40 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	if err := r.Validate(); err != nil {
-		return nil, apiError(kmsapi.ValidationException, "%v", err)
+		return nil, validationError("%v", err)
 	}
 	if r.Partition != d.place.Partition {
-		return nil, apiError(kmsapi.ValidationException, "key record belongs to another AWS partition")
+		return nil, validationError("key record belongs to another AWS partition")
 	}
 	if d.staleSender(c.By) {
 		return nil, nil
 	}
 	if d.Level() < Level12 && family.CausesRejoin(d.place.Region, localOrNew(d.rows, ref), r) {
-		return nil, apiError(kmsapi.KMSInternalException, "%s was declared lost by its primary and cannot rejoin until all nodes in %s are upgraded to feature level %d.", ref, d.place.Region, Level12)
+		const format = "%s was declared lost by its primary and cannot rejoin " +
+			"until all nodes in %s are upgraded to feature level %d."
+		return nil, apiError(kmsapi.KMSInternalException, format, ref, d.place.Region, Level12)
 	}
 	init := d.initFor(r)
+	// Decline a replica that exceeds the quota or has invalid settings. The state machine reports
+	// the reason to the primary.
 	if c.Refuse == "" && !live(localOrNew(d.rows, ref)) {
-		if f := d.validateReplica(ref, init); f != nil {
-			c.Refuse = f.Error()
+		if apiErr := d.validateReplica(ref, init); apiErr != nil {
+			c.Refuse = apiErr.Error()
 		}
 	}
-	err := d.family(ref, family.ReceiveRecord{
-		From:   c.By.Region,
-		Record: c.Record, Signature: c.Signature, Certificates: c.Certificates,
-		Carried: idsOf(c.Carried), Refuse: c.Refuse,
-	}, c.Carried...)
-	if err != nil {
+	receive := family.ReceiveRecord{
+		From:         c.By.Region,
+		Record:       c.Record,
+		Signature:    c.Signature,
+		Certificates: c.Certificates,
+		Carried:      idsOf(c.Carried),
+		Refuse:       c.Refuse,
+	}
+	if err := d.family(ref, receive, c.Carried...); err != nil {
 		return nil, err
 	}
-	if _, has := d.rows.Get(keyRow(ref)); !has && live(localOrNew(d.rows, ref)) {
+	_, hasProperties := d.rows.Get(keyRow(ref))
+	if !hasProperties && live(localOrNew(d.rows, ref)) { // the record has just created the replica
 		return nil, d.createReplica(ref, init)
 	}
 	return nil, nil
@@ -140,18 +150,19 @@ func (v *View) PrecheckReplica(ref Ref, init family.Init) *kmsapi.Error {
 }
 
 func replicaExistsError() *kmsapi.Error {
-	return kmsapi.Errorf(kmsapi.AlreadyExistsException, "You can create only one replica of each primary key in each AWS Region.")
+	return kmsapi.Errorf(kmsapi.AlreadyExistsException,
+		"You can create only one replica of each primary key in each AWS Region.")
 }
 
 // validateReplica checks the account's key quota and a new replica's policy and tags.
 func (v *View) validateReplica(ref Ref, init family.Init) *kmsapi.Error {
-	err := v.checkKeyQuota(ref.Account)
-	if err == nil {
-		_, err = v.policyText(ref.Account, init.Policy)
+	if err := v.checkKeyQuota(ref.Account); err != nil {
+		return asAPIError(err)
 	}
-	if err == nil {
-		_, err = newTags(init.Tags)
+	if _, err := v.policyText(ref.Account, init.Policy); err != nil {
+		return asAPIError(err)
 	}
+	_, err := newTags(init.Tags)
 	return asAPIError(err)
 }
 
@@ -169,7 +180,7 @@ func (v *View) checkRef(ref Ref) error {
 	if arn.ValidAccount(ref.Account) && arn.ValidKeyID(ref.KeyID) {
 		return nil
 	}
-	return apiError(kmsapi.ValidationException, "invalid account ID or key ID")
+	return validationError("invalid account ID or key ID")
 }
 
 func idsOf(materials []NewMaterial) []family.MaterialID {
@@ -185,7 +196,7 @@ func (c ReceiveStatus) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	if err := c.Status.Validate(); err != nil {
-		return nil, apiError(kmsapi.ValidationException, "%v", err)
+		return nil, validationError("%v", err)
 	}
 	if d.staleSender(c.By) {
 		return nil, nil
@@ -200,7 +211,8 @@ func (c FinishCreate) decide(d *draft) (any, error) {
 	if d.staleSender(c.By) {
 		return nil, nil
 	}
-	return nil, d.family(c.Ref, family.FinishCreate{From: c.By.Region, Of: c.Of, Materials: idsOf(c.Materials)}, c.Materials...)
+	finish := family.FinishCreate{From: c.By.Region, Of: c.Of, Materials: idsOf(c.Materials)}
+	return nil, d.family(c.Ref, finish, c.Materials...)
 }
 
 func (c RunDue) decide(d *draft) (any, error) {
@@ -222,12 +234,13 @@ func (v *View) RotationDue(ref Ref, now int64) bool {
 
 func (c SeePeer) decide(d *draft) (any, error) {
 	if !arn.ValidRegion(c.Region) {
-		return nil, apiError(kmsapi.ValidationException, "invalid Region name")
+		return nil, validationError("invalid Region name")
 	}
 	if c.Life > d.Peer(c.Region) {
 		d.emit(PeerSeen{Region: c.Region, Life: c.Life})
 	}
-	if c.Level > 0 && c.Life >= d.Peer(c.Region) && c.Level != d.PeerLevel(c.Region) && d.Level() >= Level2 {
+	levelChanged := c.Level > 0 && c.Life >= d.Peer(c.Region) && c.Level != d.PeerLevel(c.Region)
+	if levelChanged && d.Level() >= Level2 {
 		d.emit(PeerLevelSeen{Region: c.Region, Level: c.Level})
 	}
 	return nil, nil

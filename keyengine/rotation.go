@@ -43,7 +43,7 @@ func (c EnableKeyRotation) decide(d *draft) (any, error) {
 		days = *c.Request.RotationPeriodInDays
 	}
 	if days < minPeriodDays || days > maxPeriodDays {
-		return nil, apiError(kmsapi.ValidationException, "RotationPeriodInDays must be between %d and %d.", minPeriodDays, maxPeriodDays)
+		return nil, validationError("RotationPeriodInDays must be between %d and %d.", minPeriodDays, maxPeriodDays)
 	}
 	if current.Enabled && days == int32(current.PeriodDays) {
 		return nil, nil
@@ -85,7 +85,7 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 	}
 	r := &t.local.Shared
 	out := &kmsapi.RotateKeyOnDemandResponse{KeyId: new(t.arn)}
-	if r.RotatingOnDemand() {
+	if r.RotatingOnDemand() { // join the rotation in progress
 		return out, nil
 	}
 	if r.Origin == family.OriginAWS && !r.Pending.IsZero() {
@@ -95,7 +95,9 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 		return nil, apiError(kmsapi.ConflictException, "An automatic rotation of %s begins within 20 minutes.", t.arn)
 	}
 	if onDemandRotations(r) >= MaxOnDemandRotations {
-		return nil, apiError(kmsapi.LimitExceededException, "The on-demand rotations limit has been reached for the given keyId. No more on-demand rotations can be performed for this key: %s", t.arn)
+		return nil, apiError(kmsapi.LimitExceededException,
+			"The on-demand rotations limit has been reached for the given keyId. "+
+				"No more on-demand rotations can be performed for this key: %s", t.arn)
 	}
 	rotate := family.Rotate{Material: c.Material.ID, Type: family.OnDemand}
 	if d.facts.Seeding { // a seed file's earlier rotations do not count against the on-demand limit
@@ -153,7 +155,9 @@ func (t *target) checkRotatable() error {
 
 // GetKeyRotationStatus returns a key's rotation settings. On a replica they may lag behind the
 // primary.
-func (v *View) GetKeyRotationStatus(f Facts, in *kmsapi.GetKeyRotationStatusRequest) (*kmsapi.GetKeyRotationStatusResponse, error) {
+func (v *View) GetKeyRotationStatus(
+	f Facts, in *kmsapi.GetKeyRotationStatusRequest,
+) (*kmsapi.GetKeyRotationStatusResponse, error) {
 	t, err := v.manage(f, "GetKeyRotationStatus", in.KeyId)
 	if err != nil {
 		return nil, err
@@ -179,22 +183,29 @@ func (v *View) ListKeyRotations(f Facts, in *kmsapi.ListKeyRotationsRequest) (*k
 	if err != nil {
 		return nil, err
 	}
-	if t.checkRotatable() != nil && in.IncludeKeyMaterial != nil { // without IncludeKeyMaterial, return an empty list
-		return nil, apiError(kmsapi.ValidationException, "Input parameter includeKeyMaterial can only be used with symmetric keys.")
+	// A key that cannot rotate has an empty list, but rejects IncludeKeyMaterial.
+	if t.checkRotatable() != nil && in.IncludeKeyMaterial != nil {
+		return nil, validationError("Input parameter includeKeyMaterial can only be used with symmetric keys.")
 	}
 	all := string(val(in.IncludeKeyMaterial)) == "ALL_KEY_MATERIAL"
 	var listed []family.Material
 	for _, m := range t.local.Shared.Materials {
-		if m.RotatedAt != 0 || all && m.Type == family.Initial { // Initial also covers imported material pending rotation
+		// Initial also covers imported material that is pending rotation.
+		if m.RotatedAt != 0 || (all && m.Type == family.Initial) {
 			listed = append(listed, m)
 		}
 	}
-	shown, truncated, next, err := pageOf(listed, func(m family.Material) string { return fmt.Sprintf("%010d%s", m.Number, m.ID) },
-		"ListKeyRotations", t.ref.String()+fmt.Sprint(all), in.Limit, in.Marker, 100)
+	sortKey := func(m family.Material) string { return fmt.Sprintf("%010d%s", m.Number, m.ID) }
+	scope := t.ref.String() + fmt.Sprint(all)
+	shown, truncated, next, err := pageOf(listed, sortKey, "ListKeyRotations", scope, in.Limit, in.Marker, 100)
 	if err != nil {
 		return nil, err
 	}
-	out := &kmsapi.ListKeyRotationsResponse{Rotations: []kmsapi.RotationsListEntry{}, Truncated: truncated, NextMarker: next}
+	out := &kmsapi.ListKeyRotationsResponse{
+		Rotations:  []kmsapi.RotationsListEntry{},
+		Truncated:  truncated,
+		NextMarker: next,
+	}
 	for _, m := range shown {
 		out.Rotations = append(out.Rotations, t.rotation(m, f.Now))
 	}

@@ -50,7 +50,8 @@ func (v *View) overlayKeys(prefix []byte) iter.Seq[[]byte] {
 // decoded returns a row's decoded value, from the cache if possible, or nil if the row does not
 // exist. The value may be shared and must not be modified.
 func (v *View) decoded(key []byte, decode func(key, row []byte) any) any {
-	if o, over := v.rows.(*rows.Overlay); v.cache != nil && v.newest && !(over && o.Modified(key)) {
+	overlay, hasOverlay := v.rows.(*rows.Overlay)
+	if v.cache != nil && v.newest && !(hasOverlay && overlay.Modified(key)) {
 		return v.cache.Row(key, decode).Value
 	}
 	row, ok := v.rows.Get(key)

@@ -49,15 +49,21 @@ func (v *View) ListKeys(f Facts, in *kmsapi.ListKeysRequest) (*kmsapi.ListKeysRe
 	own := len(in.ResourceOwners) == 0 || slices.Contains(in.ResourceOwners, ownersSelf)
 	others := slices.Contains(in.ResourceOwners, ownersRAM)
 	scope := ownersRAM + "/" + f.Caller.Account
-	if _, err := parseMarker(in.Marker, "ListKeys", scope); others && (!own || in.Marker != nil && err == nil) {
+	_, err := parseMarker(in.Marker, "ListKeys", scope)
+	pastOwnKeys := in.Marker != nil && err == nil
+	if others && (!own || pastOwnKeys) {
 		return v.listSharedKeys(f, scope, in)
 	}
 	out, err := v.listOwnKeys(f, in)
-	if err == nil && others && !*out.Truncated {
-		// Start the shared keys on a new page. Every ARN sorts after the marker "arn:".
-		out.Truncated, out.NextMarker = new(true), new(marker{List: "ListKeys", Scope: scope, Last: "arn:"}.String())
+	if err != nil {
+		return nil, err
 	}
-	return out, err
+	if others && !*out.Truncated {
+		// Start the shared keys on a new page. Every ARN sorts after the marker "arn:".
+		out.Truncated = new(true)
+		out.NextMarker = new(marker{List: "ListKeys", Scope: scope, Last: "arn:"}.String())
+	}
+	return out, nil
 }
 
 func (v *View) listOwnKeys(f Facts, in *kmsapi.ListKeysRequest) (*kmsapi.ListKeysResponse, error) {
@@ -85,7 +91,8 @@ func (v *View) listSharedKeys(f Facts, scope string, in *kmsapi.ListKeysRequest)
 	if f.Asker != nil && f.Asker.Shares != nil {
 		names = f.Asker.Shares.SharedWith(f.Caller.Account)
 	}
-	names, truncated, next, err := pageOf(names, func(name string) string { return name }, "ListKeys", scope, in.Limit, in.Marker, 100)
+	sortKey := func(name string) string { return name }
+	names, truncated, next, err := pageOf(names, sortKey, "ListKeys", scope, in.Limit, in.Marker, 100)
 	if err != nil {
 		return nil, err
 	}

@@ -109,8 +109,8 @@ func (s state) eraseSecret(ref Ref, id family.MaterialID) {
 // erased key material. A previous leader may have wrapped that material under one of them in an
 // uncommitted log record, so they must be destroyed too.
 func (d *draft) retireLeavesIfErased(before, after *family.MemberState) {
-	erased := slices.ContainsFunc(before.Held, func(id family.MaterialID) bool { return !slices.Contains(after.Held, id) })
-	if erased {
+	erased := func(id family.MaterialID) bool { return !slices.Contains(after.Held, id) }
+	if slices.ContainsFunc(before.Held, erased) {
 		d.retireUnusedLeaves()
 	}
 }

@@ -44,7 +44,8 @@ func (t *target) checkOriginAllows(op string) error {
 		if origin == family.OriginAWS {
 			return nil
 		}
-	case "GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext", "RotateKeyOnDemand", "GetKeyRotationStatus", "ListKeyRotations":
+	case "GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext",
+		"RotateKeyOnDemand", "GetKeyRotationStatus", "ListKeyRotations":
 		if !inStore(origin) {
 			return nil
 		}
@@ -55,7 +56,8 @@ func (t *target) checkOriginAllows(op string) error {
 	default:
 		return nil
 	}
-	return apiError(kmsapi.UnsupportedOperationException, "%s origin is %s which is not valid for this operation.", t.arn, origin)
+	return apiError(kmsapi.UnsupportedOperationException,
+		"%s origin is %s which is not valid for this operation.", t.arn, origin)
 }
 
 // rejectionErrors maps each rejection cause to an AWS error code and message format, in which %s is
@@ -75,37 +77,43 @@ var rejectionErrors = [family.StateSuspended + 1]struct{ code, format string }{
 	family.NotPendingDeletion: {kmsapi.KMSInvalidStateException, "%s is not pending deletion."},
 	family.RotationInProgress: {kmsapi.ConflictException, "A rotation of %s is already in progress."},
 	family.MaterialUnknown:    {kmsapi.IncorrectKeyMaterialException, "The key material is not associated with %s."},
-	family.NothingToRotate:    {kmsapi.KMSInvalidStateException, "No available key material pending rotation for the key: %s."},
+	family.NothingToRotate: {
+		kmsapi.KMSInvalidStateException, "No available key material pending rotation for the key: %s.",
+	},
 }
 
 // rejectionError converts a rejection from the key's lifecycle state machine (package family) into
-// the error that AWS returns.
+// the error that AWS returns. Errors that depend on the operation, or that name more than the key, are
+// built here. The rest come from rejectionErrors.
 func (t *target) rejectionError(r *family.Rejection) error {
 	cause, key := r.Cause, t.arn
 	switch {
 	case cause == family.AlreadyExists && t.op == "ReplicateKey":
 		return replicaExistsError()
-	case cause == family.TargetNotEnabled:
+	case cause == family.TargetNotEnabled: // report the state of the replica in the target Region
 		key = t.view.place.keyARN(t.other, t.ref)
+		cause = family.CauseOf(r.State)
 	case cause == family.NoReplica:
 		key = t.ref.KeyID
 	case cause == family.MaterialPending:
-		return apiError(kmsapi.KMSInvalidStateException, "New key material (id: %s) cannot be imported into KMS key %s, because another key material (id: %s) is pending rotation.",
-			t.other, key, t.local.Shared.Pending)
+		const format = "New key material (id: %s) cannot be imported into KMS key %s, " +
+			"because another key material (id: %s) is pending rotation."
+		return apiError(kmsapi.KMSInvalidStateException, format, t.other, key, t.local.Shared.Pending)
 	case cause == family.NotEverywhere:
 		return apiError(kmsapi.KMSInvalidStateException,
-			"Cannot perform key material rotation: Key material has not been imported for replicas of the Multi-Region key.")
+			"Cannot perform key material rotation: "+
+				"Key material has not been imported for replicas of the Multi-Region key.")
 	case cause == family.MaterialKnown:
-		return apiError(kmsapi.IncorrectKeyMaterialException, "Key material (id: %s) being imported as NEW_KEY_MATERIAL is already associated with KMS key %s.", t.other, key)
+		return apiError(kmsapi.IncorrectKeyMaterialException,
+			"Key material (id: %s) being imported as NEW_KEY_MATERIAL is already associated with KMS key %s.",
+			t.other, key)
 	case cause == family.MaterialUnknown && !t.local.Shared.Current.IsZero():
 		return wrongMaterialError(t.local.Shared.Current.String())
 	case cause == family.NotPrimary && t.op == "UpdatePrimaryRegion":
 		return apiError(kmsapi.KMSInvalidStateException, "%s is not a multi-Region primary key.", key)
-	case cause == family.NotPrimary && strings.Contains(t.op, "Rotat"):
-		return apiError(kmsapi.UnsupportedOperationException, "%s is a multi-region replica key which is not valid for %s.", key, t.op)
-	}
-	if cause == family.TargetNotEnabled {
-		cause = family.CauseOf(r.State)
+	case cause == family.NotPrimary && strings.Contains(t.op, "Rotat"): // RotateKeyOnDemand or …KeyRotation
+		return apiError(kmsapi.UnsupportedOperationException,
+			"%s is a multi-region replica key which is not valid for %s.", key, t.op)
 	}
 	entry := rejectionErrors[cause]
 	switch {
@@ -119,5 +127,6 @@ func (t *target) rejectionError(r *family.Rejection) error {
 
 // wrongMaterialError returns the error for imported key material whose ID is not the expected id.
 func wrongMaterialError(id string) error {
-	return apiError(kmsapi.IncorrectKeyMaterialException, "Imported key material does not have the expected identifier (%s).", id)
+	return apiError(kmsapi.IncorrectKeyMaterialException,
+		"Imported key material does not have the expected identifier (%s).", id)
 }

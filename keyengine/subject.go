@@ -17,13 +17,13 @@ func keySubject(r Ref) Subject                  { return Subject("key/" + r.Acco
 func aliasSubject(account, name string) Subject { return Subject(account + "/" + name) }
 
 // SubjectOfRow returns the key or alias that a change to row affects, or "" if none. If all is
-// true, the change may affect any request.
+// true, the change may affect any request. rows.go lists the row prefixes.
 func SubjectOfRow(row []byte) (s Subject, all bool) {
 	prefix, tail, _ := bytes.Cut(row, []byte("/"))
 	switch string(prefix) {
-	case "k", "f":
+	case "k", "f": // a key's properties and lifecycle state
 		return keySubject(parseRef(tail)), false
-	case "a":
+	case "a": // an alias, or the index of aliases by key
 		account, rest, _ := strings.Cut(string(tail), "/")
 		if rest, ofKey := strings.CutPrefix(rest, "key/"); ofKey {
 			id, _, _ := strings.Cut(rest, "/")
@@ -36,9 +36,12 @@ func SubjectOfRow(row []byte) (s Subject, all bool) {
 		return "", IsStoreRow(row)
 	case "m", "d", "o", "t": // key material (tracked through the key's own row) and internal bookkeeping
 		return "", false
-	case "c":
-		for _, quiet := range []string{prefixCount, RowLeaf, prefixPeer, prefixPeerLevel, prefixUsed, prefixErased, prefixGrantCount} {
-			if bytes.HasPrefix(row, []byte(quiet)) {
+	case "c": // counters; those not listed here, such as the clock, may affect any request
+		unread := []string{
+			prefixCount, RowLeaf, prefixPeer, prefixPeerLevel, prefixUsed, prefixErased, prefixGrantCount,
+		}
+		for _, name := range unread {
+			if bytes.HasPrefix(row, []byte(name)) {
 				return "", false
 			}
 		}
@@ -68,7 +71,8 @@ func subjectOfGrant(row []byte) Subject {
 // View can serve the request once it has applied every change to those subjects. If all is true,
 // the request may read any row.
 func (v *View) Subjects(f Facts, op string, in kmsapi.Input) (subjects []Subject, all bool) {
-	if op == "GetKeyLastUsage" || op == "ListAliases" { // usage rows have no subject, and ListAliases scans the whole account
+	// Usage rows have no subject, and ListAliases scans the whole account.
+	if op == "GetKeyLastUsage" || op == "ListAliases" {
 		return nil, true
 	}
 	for _, field := range [...]string{"KeyId", "SourceKeyId", "DestinationKeyId"} {

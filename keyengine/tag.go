@@ -21,9 +21,10 @@ func (c TagResource) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	given, err := d.requestedTags(c.Request.Tags)
-	if err == nil {
-		given, err = checkTags(given)
+	if err != nil {
+		return nil, err
 	}
+	given, err = checkTags(given)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +88,8 @@ func invalidTagRune(r rune) bool {
 }
 
 func invalidTag(part, text string) error {
-	return apiError(kmsapi.TagException, "Invalid tag %s '%s': tags may contain only letters, digits, white space and _ . : / = + - @", part, text)
+	return apiError(kmsapi.TagException,
+		"Invalid tag %s '%s': tags may contain only letters, digits, white space and _ . : / = + - @", part, text)
 }
 
 func apiTags(tags []family.Tag) []kmsapi.Tag {

@@ -41,12 +41,13 @@ type KeyUsed struct {
 	Uses []Use `cbor:"1,keyasint"`
 }
 
+// decide emits one event with the latest use of each key, unless the stored use is at least as recent.
 func (c RecordUse) decide(d *draft) (any, error) {
 	if len(c.Uses) > MaxUses {
-		return nil, apiError(kmsapi.ValidationException, "usage report has %d entries, more than the maximum of %d", len(c.Uses), MaxUses)
+		return nil, validationError("usage report has %d entries, more than the maximum of %d", len(c.Uses), MaxUses)
 	}
 	newest := map[Ref]Use{}
-	var order []Ref
+	var order []Ref // keys of newest, in a deterministic order
 	for _, u := range c.Uses {
 		if err := d.checkUse(u); err != nil {
 			return nil, err
@@ -74,7 +75,7 @@ func (c RecordUse) decide(d *draft) (any, error) {
 
 func (d *draft) checkUse(u Use) error {
 	if !TracksUse(u.Operation) || u.RequestID == "" || len(u.RequestID) > maxRequestID {
-		return apiError(kmsapi.ValidationException, "usage report has an untracked operation or an invalid request ID")
+		return validationError("usage report has an untracked operation or an invalid request ID")
 	}
 	return d.checkRef(u.Ref())
 }
@@ -88,7 +89,7 @@ func (v *View) isLatestUse(u Use) bool {
 		return false
 	}
 	known, ok := v.lastUse(u.Ref())
-	return !ok || u.At > known.At || u.At == known.At && u.RequestID != known.RequestID
+	return !ok || u.At > known.At || (u.At == known.At && u.RequestID != known.RequestID)
 }
 
 // usageEntry is a key's last use, stored under the row key prefix "c/used/".

@@ -50,19 +50,19 @@ type NearMiss struct {
 }
 
 // NewExplanation converts an authorization decision to its human-readable form.
-func NewExplanation(j keyengine.AuthDecision) Explanation {
+func NewExplanation(d keyengine.AuthDecision) Explanation {
 	e := Explanation{
-		Action: j.Action, Resource: j.Resource, Principal: j.Principal,
-		Allowed: j.Allowed, Reason: j.Reason.String(), Message: j.Message, Soft: j.Soft,
+		Action: d.Action, Resource: d.Resource, Principal: d.Principal,
+		Allowed: d.Allowed, Reason: d.Reason.String(), Message: d.Message, Soft: d.Soft,
 	}
-	e.noteUnsupported(j.Unsupported)
-	if j.By.Layer != 0 {
-		e.By = j.By.String()
+	e.noteUnsupported(d.Unsupported)
+	if d.By.Layer != 0 {
+		e.By = d.By.String()
 	}
-	if j.Via.Layer != 0 {
-		e.Via = j.Via.String()
+	if d.Via.Layer != 0 {
+		e.Via = d.Via.String()
 	}
-	for _, n := range j.Near {
+	for _, n := range d.Near {
 		e.Near = append(e.Near, NearMiss{Where: n.String(), Deny: n.Deny, Failed: n.Failed})
 	}
 	return e
@@ -71,7 +71,8 @@ func NewExplanation(j keyengine.AuthDecision) Explanation {
 // noteUnsupported adds a note about condition keys that a policy uses but Meridian never sets.
 func (e *Explanation) noteUnsupported(keys []string) {
 	if len(keys) > 0 {
-		e.addNote(fmt.Sprintf("unsupported condition keys, which Meridian treats as absent: %.1024s", strings.Join(keys, ", ")))
+		list := strings.Join(keys, ", ")
+		e.addNote(fmt.Sprintf("unsupported condition keys, which Meridian treats as absent: %.1024s", list))
 	}
 }
 
@@ -89,10 +90,10 @@ type decisionLog struct {
 	list []Explanation
 }
 
-func (l *decisionLog) add(j keyengine.AuthDecision) {
+func (l *decisionLog) add(d keyengine.AuthDecision) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e := NewExplanation(j)
+	e := NewExplanation(d)
 	for i := range l.list { // a request can be authorized more than once: keep the latest decision
 		if l.list[i].Action == e.Action && l.list[i].Resource == e.Resource {
 			l.list[i] = e

@@ -27,30 +27,67 @@ type AccessQuery struct {
 func (r *Region) ExplainAccess(v *keyengine.View, now int64, q AccessQuery) (Explanation, error) {
 	var override *policy.Document
 	if q.Policy != "" {
-		var e Explanation
-		if override, e = r.validatePolicy(q.Policy); override == nil || q.Principal == "" {
-			return e, nil
+		var validation Explanation
+		override, validation = r.validatePolicy(q.Policy)
+		if override == nil || q.Principal == "" { // the policy is invalid, or only validation was requested
+			return validation, nil
 		}
 		if q.Key == "" {
-			return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException, "A key is required to evaluate a policy for a principal.")
+			return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException,
+				"A key is required to evaluate a policy for a principal.")
 		}
 	}
 	permission, ok := strings.CutPrefix(q.Action, "kms:")
 	if !ok || !keyengine.IsPermission(permission) {
-		return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException, "%.80q is not a KMS action. Use a name such as kms:Decrypt; for ReEncrypt, use kms:ReEncryptFrom or kms:ReEncryptTo.", q.Action)
+		return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException,
+			"%.80q is not a KMS action. Use a name such as kms:Decrypt; "+
+				"for ReEncrypt, use kms:ReEncryptFrom or kms:ReEncryptTo.", q.Action)
 	}
 	caller, status, ok := r.directory().LookupPrincipal(r.Place.Partition, q.Principal)
 	switch {
 	case !ok:
-		return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException, "%.256q is not a valid principal. Use the ARN of an account root, user, role or role session, or a service name such as sns.amazonaws.com.", q.Principal)
+		return Explanation{}, kmsapi.Errorf(kmsapi.ValidationException,
+			"%.256q is not a valid principal. "+
+				"Use the ARN of an account root, user, role or role session, "+
+				"or a service name such as sns.amazonaws.com.", q.Principal)
 	case status == identity.Gone:
 		return Explanation{
 			Action: q.Action, Resource: cmp.Or(q.Key, "*"), Principal: q.Principal, Reason: "no-principal",
 			Note: "the identity file has no such user or role: it was deleted, or never made",
 		}, nil
 	}
-	account := caller.Who.Account
-	a := r.authRequestFor(caller)
+	a, account, err := r.queryAuthRequest(v, q, caller)
+	if err != nil {
+		return Explanation{}, err
+	}
+
+	// Authorize as for a real request, and capture the decision.
+	var decision *keyengine.AuthDecision
+	a.Instead = override
+	a.Explain = true
+	a.Decided = func(d keyengine.AuthDecision) { decision = &d }
+	facts := r.systemFacts()
+	facts.Now, facts.Asker = now, a
+	facts.Caller = kmsapi.Principal{Account: account, ARN: caller.Who.ARN}
+	err = v.CheckPermission(facts, permission, q.Key)
+	if decision == nil { // no policy was evaluated, for example because the key does not exist
+		return Explanation{}, err
+	}
+	e := NewExplanation(*decision)
+	if status == identity.Unlisted && decision.Reason == policy.NoIdentity {
+		e.addNote("the result depends on the IAM policies of " + q.Principal +
+			", but no identity file has its account " + account)
+	}
+	return e, nil
+}
+
+// queryAuthRequest builds the input to authorization for a query. It also returns the account in which
+// the simulated request runs: the caller's, or for an AWS service, the key owner's.
+func (r *Region) queryAuthRequest(
+	v *keyengine.View, q AccessQuery, caller *identity.Caller,
+) (a *keyengine.AuthRequest, account string, err error) {
+	account = caller.Who.Account
+	a = r.authRequestFor(caller)
 	a.Given, a.EncryptionContext = splitContext(q.Context)
 	if hosts := a.Given["kms:viaservice"]; len(hosts) > 0 { // implies aws:ViaAWSService and its relatives
 		a.ViaService, _, _ = strings.Cut(hosts[0], ".")
@@ -65,25 +102,11 @@ func (r *Region) ExplainAccess(v *keyengine.View, now int64, q AccessQuery) (Exp
 	for _, text := range q.Tokens {
 		t, err := r.openGrantToken(text)
 		if err != nil {
-			return Explanation{}, err
+			return nil, "", err
 		}
 		a.Tokens = append(a.Tokens, t.ref())
 	}
-	var decision *keyengine.AuthDecision
-	a.Instead = override
-	a.Explain, a.Decided = true, func(j keyengine.AuthDecision) { decision = &j }
-	facts := r.systemFacts()
-	facts.Now, facts.Asker = now, a
-	facts.Caller = kmsapi.Principal{Account: account, ARN: caller.Who.ARN}
-	err := v.CheckPermission(facts, permission, q.Key)
-	if decision == nil {
-		return Explanation{}, err
-	}
-	e := NewExplanation(*decision)
-	if status == identity.Unlisted && decision.Reason == policy.NoIdentity {
-		e.addNote("the result depends on the IAM policies of " + q.Principal + ", but no identity file has its account " + account)
-	}
-	return e, nil
+	return a, account, nil
 }
 
 // addServiceDefaults fills in the request context that an AWS service would send: aws:SourceAccount
@@ -95,8 +118,9 @@ func addServiceDefaults(service, account string, a *keyengine.AuthRequest) {
 			account = part[4]
 		}
 		name, _, _ := strings.Cut(service, ".")
-		if pair := map[string]string{"s3": "aws:s3:arn", "logs": "aws:logs:arn"}[name]; pair != "" && len(a.EncryptionContext) == 0 {
-			a.EncryptionContext = map[string]string{pair: source[0]}
+		contextKeys := map[string]string{"s3": "aws:s3:arn", "logs": "aws:logs:arn"}
+		if key := contextKeys[name]; key != "" && len(a.EncryptionContext) == 0 {
+			a.EncryptionContext = map[string]string{key: source[0]}
 		}
 	}
 	if a.Given["aws:sourceaccount"] == nil {
@@ -108,11 +132,14 @@ func addServiceDefaults(service, account string, a *keyengine.AuthRequest) {
 func splitContext(context map[string]string) (policy.Values, map[string]string) {
 	values, pairs := policy.Values{}, map[string]string{}
 	for name, value := range context {
-		const own = "kms:encryptioncontext:"
-		switch lower := strings.ToLower(name); {
-		case strings.HasPrefix(lower, own):
-			pairs[name[len(own):]] = value
-		case strings.HasPrefix(lower, "aws:") && strings.Count(name, ":") > 1 && !strings.Contains(name, "/"): // an encryption context key such as aws:s3:arn
+		const contextPrefix = "kms:encryptioncontext:"
+		lower := strings.ToLower(name)
+		// Services use encryption context keys such as aws:s3:arn, which no condition key resembles.
+		hasServiceName := strings.Count(name, ":") > 1 && !strings.Contains(name, "/")
+		switch {
+		case strings.HasPrefix(lower, contextPrefix):
+			pairs[name[len(contextPrefix):]] = value
+		case strings.HasPrefix(lower, "aws:") && hasServiceName:
 			pairs[name] = value
 		case strings.HasPrefix(lower, "aws:"), strings.HasPrefix(lower, "kms:"):
 			values[lower] = append(values[lower], value)
@@ -131,7 +158,8 @@ func splitContext(context map[string]string) (policy.Values, map[string]string) 
 func (r *Region) validatePolicy(text string) (*policy.Document, Explanation) {
 	doc, err := policy.Parse(text)
 	if err != nil {
-		return nil, Explanation{Reason: InvalidPolicy, Message: err.Error(), Wrong: []string{policy.Diagnose(text).Error()}}
+		problems := []string{policy.Diagnose(text).Error()}
+		return nil, Explanation{Reason: InvalidPolicy, Message: err.Error(), Wrong: problems}
 	}
 	if err := doc.CheckConditions(); err != nil {
 		apiErr, _ := errors.AsType[*kmsapi.Error](err)
@@ -140,7 +168,8 @@ func (r *Region) validatePolicy(text string) (*policy.Document, Explanation) {
 	var problems []string
 	for s, name := range doc.ARNs() {
 		if _, ok := r.identify(name); !ok {
-			problems = append(problems, fmt.Sprintf("line %d: %s: the identity file has no such user or role", s.Line, name))
+			problem := fmt.Sprintf("line %d: %s: the identity file has no such user or role", s.Line, name)
+			problems = append(problems, problem)
 		}
 	}
 	if len(problems) > 0 {

@@ -66,45 +66,62 @@ func (w *writer) clusterLevel() uint32 {
 // KMSInternalException instead of a denial, so that the sender retries.
 func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *keyengine.Facts) *kmsapi.Error {
 	var caller *identity.Caller
-	t := new(identity.RemoteCaller)
+	sent := new(identity.RemoteCaller)
 	switch {
 	case len(pre.Init.Caller) > 0:
-		var err error
-		t, err = identity.DecodeRemoteCaller(pre.Init.Caller)
-		switch {
-		case errors.Is(err, format.ErrNewer):
-			return kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s cannot decode the caller identity sent by Region %s, which runs a newer release. Upgrade the older Region.", az.Place.Region, pre.From)
-		case err != nil:
-			return kmsapi.Errorf(kmsapi.AccessDeniedException, "Region %s cannot decode the caller identity sent by Region %s.", az.Place.Region, pre.From)
-		case t.ARN != pre.Init.By:
-			return kmsapi.Errorf(kmsapi.AccessDeniedException, "Region %s sent inconsistent caller identities.", pre.From)
-		case t.Authorized && pre.Arrived:
+		var apiErr *kmsapi.Error
+		sent, apiErr = az.decodeRemoteCaller(pre)
+		if apiErr != nil {
+			return apiErr
+		}
+		if sent.Authorized && pre.Arrived {
 			return nil
 		}
-		if caller, err = az.directory().RemoteCaller(az.Place.Partition, t); err != nil {
+		var err error
+		caller, err = az.directory().RemoteCaller(az.Place.Partition, sent)
+		if err != nil {
 			return az.unknownPrincipal(pre.Init.By)
 		}
 	case pre.Init.By != "": // older releases send only the caller's ARN
 		var ok bool
-		if caller, ok = az.directory().Principal(az.Place.Partition, pre.Init.By); !ok {
+		caller, ok = az.directory().Principal(az.Place.Partition, pre.Init.By)
+		if !ok {
 			return az.unknownPrincipal(pre.Init.By)
 		}
 	default:
 		return nil
 	}
 	original := &kmsapi.Call{
-		RequestID:     t.RequestID,
+		RequestID:     sent.RequestID,
 		Caller:        kmsapi.Principal{Account: caller.Who.Account, ARN: caller.Who.ARN},
 		Identity:      caller,
-		SourceIP:      t.SourceIP,
-		UserAgent:     t.UserAgent,
-		SourceARN:     t.SourceARN,
-		SourceAccount: t.SourceAccount,
+		SourceIP:      sent.SourceIP,
+		UserAgent:     sent.UserAgent,
+		SourceARN:     sent.SourceARN,
+		SourceAccount: sent.SourceAccount,
 	}
 	facts.Asker = az.newAuthRequest(original, nil, nil)
 	facts.Caller = original.Caller
-	facts.Now = cmp.Or(t.RequestTime, facts.Now)
+	facts.Now = cmp.Or(sent.RequestTime, facts.Now)
 	return nil
+}
+
+// decodeRemoteCaller decodes the caller identity in a precheck, which must match the ARN sent with it.
+func (az *authorizer) decodeRemoteCaller(pre replication.ConsentRequest) (*identity.RemoteCaller, *kmsapi.Error) {
+	sent, err := identity.DecodeRemoteCaller(pre.Init.Caller)
+	switch {
+	case errors.Is(err, format.ErrNewer):
+		return nil, kmsapi.Errorf(kmsapi.KMSInternalException,
+			"Region %s cannot decode the caller identity sent by Region %s, which runs a newer release. "+
+				"Upgrade the older Region.", az.Place.Region, pre.From)
+	case err != nil:
+		return nil, kmsapi.Errorf(kmsapi.AccessDeniedException,
+			"Region %s cannot decode the caller identity sent by Region %s.", az.Place.Region, pre.From)
+	case sent.ARN != pre.Init.By:
+		return nil, kmsapi.Errorf(kmsapi.AccessDeniedException,
+			"Region %s sent inconsistent caller identities.", pre.From)
+	}
+	return sent, nil
 }
 
 func (az *authorizer) unknownPrincipal(name string) *kmsapi.Error {

@@ -21,9 +21,14 @@ type authState struct {
 
 // newAuthRequest builds the input to authorization for a request: its principal, IAM policies,
 // grant tokens and condition keys.
-func (az *authorizer) newAuthRequest(call *kmsapi.Call, in kmsapi.Input, tokens []keyengine.GrantRef) *keyengine.AuthRequest {
+func (az *authorizer) newAuthRequest(
+	call *kmsapi.Call, in kmsapi.Input, tokens []keyengine.GrantRef,
+) *keyengine.AuthRequest {
 	caller := az.callerOf(call)
-	auth := &authState{AuthRequest: az.baseAuth, requestConditions: requestConditions{az: az, call: call, caller: caller, in: in}}
+	auth := &authState{
+		AuthRequest:       az.baseAuth,
+		requestConditions: requestConditions{az: az, call: call, caller: caller, in: in},
+	}
 	a := &auth.AuthRequest
 	a.Who, a.Policies = &caller.Who, &caller.Policies
 	a.Input, a.Tokens = in, tokens
@@ -35,11 +40,13 @@ func (az *authorizer) newAuthRequest(call *kmsapi.Call, in kmsapi.Input, tokens 
 		a.Explain = true
 		call.Judgements = new(decisionLog)
 	}
-	if decisions, _ := call.Judgements.(*decisionLog); a.Soft || decisions != nil {
-		a.Decided = func(j keyengine.AuthDecision) {
-			az.logSoftDenial(call, j)
-			if decisions != nil && j.Account == call.Caller.Account { // never reveal another account's policies
-				decisions.add(j)
+	// Observe the decisions only to log denials in audit-only mode, or to explain them to the client.
+	decisions, _ := call.Judgements.(*decisionLog)
+	if a.Soft || decisions != nil {
+		a.Decided = func(d keyengine.AuthDecision) {
+			az.logSoftDenial(call, d)
+			if decisions != nil && d.Account == call.Caller.Account { // never reveal another account's policies
+				decisions.add(d)
 			}
 		}
 	}
@@ -90,14 +97,18 @@ func (az *authorizer) grantPending(grant keyengine.GrantRef, age int64) bool {
 // from clients by the configured propagation delay.
 func (az *authorizer) aliasPending(account, name string, age int64) bool {
 	lag := az.Replication.Current().Lag
-	return age < lag.Aliases.Longest().Milliseconds() && age < lag.AliasDelay(az.Place.Region, account, name).Milliseconds()
+	if age >= lag.Aliases.Longest().Milliseconds() { // fast path: older than any possible delay
+		return false
+	}
+	return age < lag.AliasDelay(az.Place.Region, account, name).Milliseconds()
 }
 
 // logSoftDenial logs a request that policies deny but audit-only authorization lets through.
-func (az *authorizer) logSoftDenial(call *kmsapi.Call, j keyengine.AuthDecision) {
-	if j.Soft {
+func (az *authorizer) logSoftDenial(call *kmsapi.Call, d keyengine.AuthDecision) {
+	if d.Soft {
 		az.Logger.Warn("authorization is soft (audit only): allowing a request that policies deny",
-			"request", call.RequestID, "principal", j.Principal, "action", j.Action, "resource", j.Resource, "why", j.Message)
+			"request", call.RequestID, "principal", d.Principal,
+			"action", d.Action, "resource", d.Resource, "why", d.Message)
 	}
 }
 
@@ -173,19 +184,11 @@ func nonEmpty(s string) []string {
 // document in hex, or "" if the document is missing or untrusted. The document is verified at most
 // once per request.
 func (a *requestConditions) attested(register string) string {
-	a.verifyOnce.Do(func() {
-		in := kmsapi.Member[*kmsapi.RecipientInfo](a.in, "Recipient")
-		if in == nil || a.az.Attestation.Len() == 0 {
-			return
-		}
-		if d, err := attestation.Parse(in.AttestationDocument); err == nil && d.Verify(a.az.Attestation, a.az.Wall()) == nil {
-			a.document = d
-		}
-	})
+	a.verifyOnce.Do(func() { a.document = a.trustedDocument() })
 	if a.document == nil {
 		return ""
 	}
-	if register == "imagesha384" {
+	if register == "imagesha384" { // AWS's other name for PCR 0
 		register = "pcr0"
 	}
 	prefix := "pcr"
@@ -198,4 +201,20 @@ func (a *requestConditions) attested(register string) string {
 		}
 	}
 	return ""
+}
+
+// trustedDocument returns the request's attestation document, or nil if it is missing or untrusted.
+func (a *requestConditions) trustedDocument() *attestation.Document {
+	in := kmsapi.Member[*kmsapi.RecipientInfo](a.in, "Recipient")
+	if in == nil || a.az.Attestation.Len() == 0 {
+		return nil
+	}
+	d, err := attestation.Parse(in.AttestationDocument)
+	if err != nil {
+		return nil
+	}
+	if err := d.Verify(a.az.Attestation, a.az.Wall()); err != nil {
+		return nil
+	}
+	return d
 }

@@ -117,7 +117,8 @@ func (r *Region) ReadClock() (c ClockStatus) {
 	})
 	for _, l := range r.Lag() {
 		if l.NextDueMillis > 0 && !l.Paused && l.LinkUp {
-			c.keepEarliest(keyengine.Work{At: l.NextDueMillis, What: "replication to " + l.To + ", delayed by the lag profile"})
+			what := "replication to " + l.To + ", delayed by the lag profile"
+			c.keepEarliest(keyengine.Work{At: l.NextDueMillis, What: what})
 		}
 	}
 	return c

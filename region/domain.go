@@ -56,10 +56,12 @@ func (d Domain) Evolve(w rows.Writer, _ uint64, rec *eventlog.Record) error {
 // that requires a feature level the Region has not reached.
 func (d Domain) checkLevel(r rows.Reader, encoded eventlog.Event, e keyengine.Event) error {
 	if raised, ok := e.(keyengine.LevelRaised); ok && raised.Level > keyengine.FeatureLevel {
-		return fmt.Errorf("upgrade this node: the Region is at feature level %d, but this build supports up to %d: %w", raised.Level, keyengine.FeatureLevel, format.ErrNewer)
+		return fmt.Errorf("upgrade this node: the Region is at feature level %d, but this build supports up to %d: %w",
+			raised.Level, keyengine.FeatureLevel, format.ErrNewer)
 	}
 	if needs := codec.Level(encoded); needs > 1 && needs > d.Level(r) {
-		return fmt.Errorf("event version %d requires feature level %d, but the Region is at level %d", encoded.Version, needs, d.Level(r))
+		return fmt.Errorf("event version %d requires feature level %d, but the Region is at level %d",
+			encoded.Version, needs, d.Level(r))
 	}
 	return nil
 }

@@ -18,8 +18,9 @@ const maxManagerRequests = 450
 
 // errManagerBusy throttles requests beyond maxManagerRequests.
 var errManagerBusy = &kmsapi.Error{
-	Code:    kmsapi.ThrottlingException,
-	Message: "You have exceeded the rate at which you may use the keys of this custom key store. Reduce the frequency of your calls.",
+	Code: kmsapi.ThrottlingException,
+	Message: "You have exceeded the rate at which you may use the keys of this custom key store. " +
+		"Reduce the frequency of your calls.",
 }
 
 // managerPool holds this node's key manager clients, one per custom key store, opened on first use.
@@ -57,7 +58,8 @@ func (st *state) withManager(ref keyengine.StoreRef, s *keyengine.CustomStore, f
 // acquireManager returns a custom key store's key manager client, opening it if needed. The caller
 // must release the client.
 func (st *state) acquireManager(ref keyengine.StoreRef, s *keyengine.CustomStore) (*pooledManager, error) {
-	if m, err := st.managers.acquire(ref, s, nil); m != nil || err != nil {
+	m, err := st.managers.acquire(ref, s, nil)
+	if m != nil || err != nil {
 		return m, err
 	}
 	login, err := st.credential(ref, s) // outside the pool lock, which applying a log record also takes
@@ -73,7 +75,9 @@ func (st *state) acquireManager(ref keyengine.StoreRef, s *keyengine.CustomStore
 
 // acquire takes a reference to the pooled client if it matches s. Otherwise it replaces that client
 // with opened, or returns nil if opened is nil.
-func (p *managerPool) acquire(ref keyengine.StoreRef, s *keyengine.CustomStore, opened keymanager.Manager) (*pooledManager, error) {
+func (p *managerPool) acquire(
+	ref keyengine.StoreRef, s *keyengine.CustomStore, opened keymanager.Manager,
+) (*pooledManager, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.open[ref]
@@ -128,7 +132,9 @@ func (st *state) pruneManagers() {
 	st.managers.mu.Lock()
 	defer st.managers.mu.Unlock()
 	for ref := range st.managers.open {
-		if s, ok := view.CustomStore(ref); !ok || s.Connection.State != keyengine.Connected && s.Connection.State != keyengine.Connecting {
+		s, ok := view.CustomStore(ref)
+		inUse := ok && (s.Connection.State == keyengine.Connected || s.Connection.State == keyengine.Connecting)
+		if !inUse {
 			st.managers.drop(ref)
 		}
 	}
@@ -169,6 +175,8 @@ func (st *state) recoverPanic(task string, f func()) {
 	f()
 }
 
+// checkManager health-checks one connected store's key manager, and logs the result if it differs
+// from the previous one.
 func (st *state) checkManager(ctx context.Context, ref keyengine.StoreRef) {
 	store, ok := st.view().CustomStore(ref)
 	if !ok || store.Connection.State != keyengine.Connected {
@@ -182,14 +190,15 @@ func (st *state) checkManager(ctx context.Context, ref keyengine.StoreRef) {
 		return
 	}
 	defer st.managers.release(m)
-	err = m.Check(ctx, keymanager.Use{Operation: keymanager.HealthCheck, RequestID: ref.ID, Caller: systemPrincipal.ARN})
-	found := keymanager.KindOf(err)
+	use := keymanager.Use{Operation: keymanager.HealthCheck, RequestID: ref.ID, Caller: systemPrincipal.ARN}
+	err = m.Check(ctx, use)
+	failure := keymanager.KindOf(err)
 	st.managers.mu.Lock()
-	was := m.lastFailure
-	m.lastFailure = found
+	previous := m.lastFailure
+	m.lastFailure = failure
 	st.managers.mu.Unlock()
 	switch {
-	case found == was:
+	case failure == previous:
 	case err != nil:
 		st.Logger.Warn("custom key store's key manager is unhealthy", "store", ref.ID, "err", err)
 	default:

@@ -44,5 +44,6 @@ func (r *Region) raiseLevel(ctx context.Context) {
 	if r.relay != nil {
 		r.relay.LevelRaised()
 	}
-	r.Logger.Info("feature level raised: releases that do not support it can no longer run in this Region", "from", current, "to", supported)
+	r.Logger.Info("feature level raised: releases that do not support it can no longer run in this Region",
+		"from", current, "to", supported)
 }

@@ -49,11 +49,12 @@ func (r *Region) newLessor(ctx context.Context, term uint64) *lessor {
 // this leader, and that one (usually the previous leader) has exited, the leader need not wait for
 // read leases from earlier terms to expire.
 func (l *lessor) expireExitedNode() {
-	for ; l.ctx.Err() == nil; sleep(l.ctx, exitPollInterval) {
+	for l.ctx.Err() == nil {
 		l.mu.Lock()
-		settled, missing := l.lease.PriorLeaseWait(l.r.ticks()) == 0, l.lease.Missing()
+		expired := l.lease.PriorLeaseWait(l.r.ticks()) == 0
+		missing := l.lease.Missing()
 		l.mu.Unlock()
-		if settled || l.r.Leases.Gone == nil {
+		if expired || l.r.Leases.Gone == nil {
 			return
 		}
 		if missing != "" && l.r.Leases.Gone(l.ctx, missing) {
@@ -63,6 +64,7 @@ func (l *lessor) expireExitedNode() {
 			l.wakeIfDone(now)
 			l.mu.Unlock()
 		}
+		sleep(l.ctx, exitPollInterval)
 	}
 }
 
@@ -112,7 +114,8 @@ func (l *lessor) wait(remaining func(time.Duration) time.Duration) error {
 	for {
 		l.mu.Lock()
 		d := remaining(l.r.ticks())
-		if l.remaining = remaining; d == 0 {
+		l.remaining = remaining // lets wakeIfDone end the wait early
+		if d == 0 {
 			l.remaining = nil
 		}
 		l.mu.Unlock()
@@ -127,7 +130,8 @@ func (l *lessor) wait(remaining func(time.Duration) time.Duration) error {
 		}
 		timer.Stop()
 		if l.ctx.Err() != nil {
-			return fmt.Errorf("%w: the term ended before all lease holders acknowledged the log record", eventlog.ErrNotLeader)
+			const reason = "the term ended before all lease holders acknowledged the log record"
+			return fmt.Errorf("%w: %s", eventlog.ErrNotLeader, reason)
 		}
 	}
 }
@@ -151,24 +155,31 @@ func (l *lessor) serve(conn *forward.LeaseConn, id string) {
 	stream, msg := l.lease.Open(id, l.r.ticks())
 	l.conns = append(l.conns, conn)
 	l.mu.Unlock()
-	for err := conn.Send(forward.Frame(msg)); err == nil; {
-		var req lease.NodeMessage
-		if err = conn.Receive(&req, time.Now().Add(2*lease.Length)); err != nil {
-			break
-		}
-		l.mu.Lock()
-		now := l.r.ticks()
-		msg, respond := l.lease.Receive(stream, req, now)
-		l.wakeIfDone(now)
-		l.mu.Unlock()
-		if respond {
-			err = conn.Send(forward.Frame(msg))
-		}
+	err := conn.Send(forward.Frame(msg))
+	for err == nil {
+		err = l.serveMessage(conn, stream)
 	}
 	l.mu.Lock()
 	l.conns = slices.DeleteFunc(l.conns, func(other *forward.LeaseConn) bool { return other == conn })
 	l.mu.Unlock()
 	l.watchDisconnected(id)
+}
+
+// serveMessage waits for a node's next lease request or acknowledgment, and responds if needed.
+func (l *lessor) serveMessage(conn *forward.LeaseConn, stream lease.Stream) error {
+	var req lease.NodeMessage
+	if err := conn.Receive(&req, time.Now().Add(2*lease.Length)); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	now := l.r.ticks()
+	msg, respond := l.lease.Receive(stream, req, now)
+	l.wakeIfDone(now)
+	l.mu.Unlock()
+	if !respond {
+		return nil
+	}
+	return conn.Send(forward.Frame(msg))
 }
 
 // watchDisconnected polls whether a disconnected node's process has exited. If so, it ends the
@@ -177,7 +188,7 @@ func (l *lessor) watchDisconnected(id string) {
 	l.mu.Lock()
 	last := l.lease.Newest(id) // read before polling: a restarted process gets a new stream
 	l.mu.Unlock()
-	for gone := false; !gone; sleep(l.ctx, exitPollInterval) {
+	for gone := false; !gone; {
 		gone = l.r.Leases.Gone != nil && l.r.Leases.Gone(l.ctx, id)
 		l.mu.Lock()
 		now := l.r.ticks()
@@ -190,10 +201,12 @@ func (l *lessor) watchDisconnected(id string) {
 		if remaining == 0 || l.ctx.Err() != nil {
 			return
 		}
+		sleep(l.ctx, exitPollInterval)
 	}
 }
 
-// maintainOwnLease renews the leader's own read lease until the term ends.
+// maintainOwnLease renews the leader's own read lease until the term ends. It plays both sides of the
+// lease protocol, passing the messages directly instead of over a connection.
 func (l *lessor) maintainOwnLease(lessee *lease.Lessee) {
 	l.mu.Lock()
 	now := l.r.ticks()
@@ -210,7 +223,7 @@ func (l *lessor) maintainOwnLease(lessee *lease.Lessee) {
 		holder.Receive(msg, now)
 		l.wakeIfDone(now)
 		l.mu.Unlock()
-		if msg.Left > 0 {
+		if msg.Left > 0 { // granted
 			sleepUntilTick(l.ctx, lease.Renew)
 		} else {
 			sleep(l.ctx, backoff)

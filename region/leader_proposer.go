@@ -168,7 +168,8 @@ func (p *proposer) run(ctx context.Context) {
 			}
 		}
 		var err error
-		if next, err = p.round(next); err != nil {
+		next, err = p.round(next)
+		if err != nil {
 			p.logger.Info("proposer stopped after a failed commit", "term", p.term, "err", err)
 			return
 		}
@@ -181,14 +182,13 @@ func (p *proposer) run(ctx context.Context) {
 func (p *proposer) round(first *proposal) (next *proposal, err error) {
 	b := newBatch(p)
 	defer func() { p.clients = len(b.taken) + len(p.queue) }()
-	for pr := first; pr != nil; {
+	for pr := first; pr != nil; pr = p.next(len(b.taken)) {
 		if b.conflicts(pr) {
 			return pr, b.commit()
 		}
 		b.add(pr)
-		pr = nil
-		if len(b.taken) < maxBatch && b.bytes < maxRecordBytes && len(b.secrets) < maxSecrets {
-			pr = p.next(len(b.taken))
+		if b.full() {
+			break
 		}
 	}
 	return nil, b.commit()
@@ -239,6 +239,11 @@ func newBatch(p *proposer) *batch {
 	}
 }
 
+// full reports whether the batch has reached one of the limits on a log record.
+func (b *batch) full() bool {
+	return len(b.taken) >= maxBatch || b.bytes >= maxRecordBytes || len(b.secrets) >= maxSecrets
+}
+
 // conflicts reports whether pr adds key material that an earlier command in the batch added or
 // erased. The store writes all of a record's secrets before applying its events, so material that
 // is re-added within one record would be lost.
@@ -247,7 +252,9 @@ func (b *batch) conflicts(pr *proposal) bool {
 		key := keyengine.SecretKey(s.ID)
 		_, stored := b.p.state.Get(key)
 		_, kept := b.overlay.Get(key)
-		if stored && !kept || slices.ContainsFunc(b.secrets, func(other eventlog.Secret) bool { return other.ID == s.ID }) {
+		erased := stored && !kept
+		added := slices.ContainsFunc(b.secrets, func(other eventlog.Secret) bool { return other.ID == s.ID })
+		if erased || added {
 			return true
 		}
 	}
@@ -261,11 +268,16 @@ func (b *batch) add(pr *proposal) {
 	b.results = append(b.results, b.decide(pr))
 }
 
+// decide runs pr's command and adds its events to the log record. A retry of a command that is already
+// in the log, or in this batch, gets the original response instead.
 func (b *batch) decide(pr *proposal) (o outcome) {
 	defer func() {
 		if v := recover(); v != nil { // an engine bug fails this command only
-			b.p.logger.Error("key engine panicked while deciding a command", "operation", pr.command.Operation(), "requestId", pr.facts.RequestID, panics.Details(v))
-			o = outcome{err: kmsapi.Errorf(kmsapi.KMSInternalException, "%s failed because of an internal error.", pr.command.Operation())}
+			operation := pr.command.Operation()
+			b.p.logger.Error("key engine panicked while deciding a command",
+				"operation", operation, "requestId", pr.facts.RequestID, panics.Details(v))
+			err := kmsapi.Errorf(kmsapi.KMSInternalException, "%s failed because of an internal error.", operation)
+			o = outcome{err: err}
 		}
 	}()
 	if pr.dedup != nil {
@@ -291,28 +303,31 @@ func (b *batch) decide(pr *proposal) (o outcome) {
 // error, the batch is unchanged.
 func (b *batch) include(pr *proposal, d keyengine.Decision) outcome {
 	command := eventlog.Command{
-		RequestID: pr.facts.RequestID, Operation: pr.command.Operation(), Caller: pr.facts.Caller.ARN, Events: len(d.Events),
+		RequestID: pr.facts.RequestID,
+		Operation: pr.command.Operation(),
+		Caller:    pr.facts.Caller.ARN,
+		Events:    len(d.Events),
 	}
 	var reply []byte
-	if pr.dedup != nil {
+	if pr.dedup != nil { // log the response, so that a retry can get it from any later leader
 		var err error
-		if reply, err = encodeReply(d.Reply); err != nil {
-			return outcome{err: fmt.Errorf("encode %s response: %w", pr.command.Operation(), err)}
+		reply, err = encodeReply(d.Reply)
+		if err != nil {
+			return outcome{err: fmt.Errorf("encode %s response: %w", command.Operation, err)}
 		}
 		command.Dedup, command.Reply = pr.dedup, canonical.Marshal(reply)
 	}
-	encoded := make([]eventlog.Event, len(d.Events))
-	for i, e := range d.Events {
-		encoded[i] = codec.Encode(e)
-		if needs, has := codec.Level(encoded[i]), b.view.Level(); needs > 1 && needs > has { // the event would halt nodes that run an older release
-			return outcome{err: kmsapi.Errorf(kmsapi.KMSInternalException, "%s requires feature level %d, but Region %s is at level %d. Upgrade all of its nodes.", pr.command.Operation(), needs, b.p.place.Region, has)}
-		}
+	encoded, err := b.encodeEvents(command.Operation, d.Events)
+	if err != nil {
+		return outcome{err: err}
 	}
 	secrets, err := b.wrap(pr.secrets, d.Materials)
 	if err != nil {
 		return outcome{err: err}
 	}
-	b.overlay.Merge(d.Changes) // nothing below can fail
+
+	// Nothing below can fail.
+	b.overlay.Merge(d.Changes)
 	if pr.dedup != nil {
 		b.replies[string(pr.dedup)] = reply
 	}
@@ -330,6 +345,22 @@ func (b *batch) include(pr *proposal, d keyengine.Decision) outcome {
 	return outcome{reply: d.Reply}
 }
 
+// encodeEvents encodes an operation's events. It rejects an event that the Region's feature level does
+// not allow yet, because that event would halt the nodes that run an older release.
+func (b *batch) encodeEvents(operation string, events []keyengine.Event) ([]eventlog.Event, error) {
+	encoded := make([]eventlog.Event, len(events))
+	for i, e := range events {
+		encoded[i] = codec.Encode(e)
+		needs, has := codec.Level(encoded[i]), b.view.Level()
+		if needs > 1 && needs > has {
+			return nil, kmsapi.Errorf(kmsapi.KMSInternalException,
+				"%s requires feature level %d, but Region %s is at level %d. Upgrade all of its nodes.",
+				operation, needs, b.p.place.Region, has)
+		}
+	}
+	return encoded, nil
+}
+
 // encodeReply encodes a response for the log. The stored format is encoding/json's, with HTML
 // escapes, so the fast encoder is used only when nothing needs escaping.
 func encodeReply(reply any) ([]byte, error) {
@@ -341,7 +372,9 @@ func encodeReply(reply any) ([]byte, error) {
 
 // wrap rewraps each key material that a command accepted under its own wrapping key, the leaf of
 // the key hierarchy assigned to it. Materials that the command did not use are discarded.
-func (b *batch) wrap(secrets []eventlog.Secret, taken []keyengine.AcceptedMaterial) (wrapped []eventlog.Secret, err error) {
+func (b *batch) wrap(
+	secrets []eventlog.Secret, taken []keyengine.AcceptedMaterial,
+) (wrapped []eventlog.Secret, err error) {
 	for _, m := range taken {
 		i := slices.IndexFunc(secrets, func(s eventlog.Secret) bool { return s.ID == m.ID })
 		if i < 0 {
@@ -366,38 +399,53 @@ func (b *batch) wrap(secrets []eventlog.Secret, taken []keyengine.AcceptedMateri
 // could be stale.
 func (b *batch) commit() error {
 	ctx := context.Background() // canceling an append would leave its outcome unknown
-	var seq uint64
-	var err error
 	if len(b.record.Commands) == 0 {
-		if err = b.p.log.VerifyLeader(ctx); err != nil {
-			err = fmt.Errorf("%w: %w", eventlog.ErrNotLeader, err)
+		if err := b.p.log.VerifyLeader(ctx); err != nil {
+			return b.finish(0, fmt.Errorf("%w: %w", eventlog.ErrNotLeader, err))
 		}
-	} else {
-		b.stateHash()
-		if b.view.Level() >= keyengine.Level12 && b.p.archived != nil {
-			b.record.Archived = b.p.archived.Swap(nil)
-		}
-		entry := codec.EncodeEntry(&b.record, b.secrets)
-		// Use the feature level from before this batch. A record that raises the level thus stays
-		// uncompressed, so that an older binary can read it and report why it must stop.
-		if keyengine.NewestView(b.p.state, b.p.place, b.p.cache).Level() >= keyengine.Level15 {
-			entry = codec.Compress(entry)
-		}
-		if decodeErr := checkDecodable(entry); decodeErr != nil {
-			return b.reject(decodeErr)
-		}
-		seq = b.p.applied().Seq + 1
-		if b.p.announce != nil {
-			err = b.p.announce(seq, b.change())
-		}
-		if err == nil {
-			var pos eventlog.Position
-			b.p.newest.Store(seq) // before Append: followers may serve the record before this node applies it
-			pos, err = b.p.log.Append(ctx, entry)
-			seq = pos.Seq
-		}
-		b.endAppendSpans(seq, err)
+		return b.finish(0, nil)
 	}
+	entry := b.encodeEntry()
+	if err := checkDecodable(entry); err != nil {
+		return b.reject(err)
+	}
+	seq, err := b.appendEntry(ctx, entry)
+	b.endAppendSpans(seq, err)
+	return b.finish(seq, err)
+}
+
+// encodeEntry completes the log record and encodes it, with its key material, as a Raft entry.
+func (b *batch) encodeEntry() []byte {
+	b.attachStateHash()
+	if b.view.Level() >= keyengine.Level12 && b.p.archived != nil {
+		b.record.Archived = b.p.archived.Swap(nil)
+	}
+	entry := codec.EncodeEntry(&b.record, b.secrets)
+	// Use the feature level from before this batch. A record that raises the level thus stays
+	// uncompressed, so that an older binary can read it and report why it must stop.
+	if keyengine.NewestView(b.p.state, b.p.place, b.p.cache).Level() >= keyengine.Level15 {
+		return codec.Compress(entry)
+	}
+	return entry
+}
+
+// appendEntry announces the entry to the read lease holders, and only then appends it. No node can
+// therefore serve a read under its lease without knowing that the entry may have committed.
+func (b *batch) appendEntry(ctx context.Context, entry []byte) (seq uint64, err error) {
+	seq = b.p.applied().Seq + 1
+	if b.p.announce != nil {
+		if err := b.p.announce(seq, b.change()); err != nil {
+			return seq, err
+		}
+	}
+	b.p.newest.Store(seq) // before Append: followers may serve the record before this node applies it
+	pos, err := b.p.log.Append(ctx, entry)
+	return pos.Seq, err
+}
+
+// finish delivers every proposal's outcome, and returns err. A failed commit replaces all outcomes
+// with err, because even a rejection may depend on a command that did not commit.
+func (b *batch) finish(seq uint64, err error) error {
 	if err == nil {
 		b.p.last = b.record.At
 	}
@@ -440,14 +488,15 @@ func (b *batch) change() (c lease.Change) {
 // so that their next request sees updated metrics.
 func (b *batch) report(err error) {
 	if b.p.observe != nil {
-		b.p.observe(Round{Commands: len(b.taken), Appended: len(b.record.Commands), Took: time.Since(b.start), Err: err})
+		took := time.Since(b.start)
+		b.p.observe(Round{Commands: len(b.taken), Appended: len(b.record.Commands), Took: took, Err: err})
 	}
 }
 
-// stateHash adds the leader's state hash to every hashEvery-th record, so that followers can detect
-// divergence. With only one record in flight, the applied state is exactly the one preceding this
-// record.
-func (b *batch) stateHash() {
+// attachStateHash adds the leader's state hash to every hashEvery-th record, so that followers can
+// detect divergence. With only one record in flight, the applied state is exactly the one preceding
+// this record.
+func (b *batch) attachStateHash() {
 	if h := b.p.hash(); h.Seq > 0 && h.Seq%b.p.hashEvery == 0 {
 		b.record.Hash = &h
 	}
@@ -457,21 +506,24 @@ func (b *batch) stateHash() {
 // because it would permanently halt every node.
 func checkDecodable(entry []byte) error {
 	record, _, err := codec.SplitEntry(entry)
-	if err == nil {
-		_, err = codec.DecodeRecord(record)
+	if err != nil {
+		return err
 	}
+	_, err = codec.DecodeRecord(record)
 	return err
 }
 
 // reject fails every proposal in a batch that cannot be appended. It returns nil because the log is
 // unchanged and the proposer can continue.
 func (b *batch) reject(err error) error {
-	b.p.logger.Error("discarded a log record that nodes would be unable to decode", "commands", len(b.record.Commands), "bytes", b.bytes, "err", err)
+	b.p.logger.Error("discarded a log record that nodes would be unable to decode",
+		"commands", len(b.record.Commands), "bytes", b.bytes, "err", err)
 	b.report(err)
 	for i, pr := range b.taken {
 		o := b.results[i]
 		if o.err == nil {
-			o = outcome{err: kmsapi.Errorf(kmsapi.KMSInternalException, "%s could not be written to the log.", pr.command.Operation())}
+			const format = "%s could not be written to the log."
+			o = outcome{err: kmsapi.Errorf(kmsapi.KMSInternalException, format, pr.command.Operation())}
 		}
 		pr.done <- o
 	}

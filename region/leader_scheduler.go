@@ -64,7 +64,8 @@ func (r *Region) dueKeys(view *keyengine.View, now int64) (due []keyengine.Ref) 
 		if _, waits := view.HandoffDeadline(ref, now, r.handoffTimeout()); waits {
 			continue
 		}
-		if due = append(due, ref); len(due) == maxDuePerRound {
+		due = append(due, ref)
+		if len(due) == maxDuePerRound {
 			break
 		}
 	}
@@ -90,6 +91,8 @@ func (st *state) handoffTimeout() int64 {
 	return st.Replication.HandoffTimeout(st.HandoffTimeout).Milliseconds()
 }
 
+// runDue commits one key's scheduled work. It does the parts that the engine cannot: generating the
+// material for an automatic rotation, and deleting a deleted key's backing key from its HSM.
 func (r *Region) runDue(ctx context.Context, ref keyengine.Ref, now int64) error {
 	p, err := r.activeProposer()
 	if err != nil {
@@ -105,13 +108,13 @@ func (r *Region) runDue(ctx context.Context, ref keyengine.Ref, now int64) error
 		}
 		command.Material, secrets = material, []eventlog.Secret{secret}
 	}
-	stored := r.view().BackingKeyOf(ref)
+	backing := r.view().BackingKeyOf(ref)
 	if err := r.proposeInternal(ctx, p, command, secrets); err != nil {
 		return err
 	}
-	if stored != nil && r.view().BackingKeyOf(ref) == nil {
+	if backing != nil && r.view().BackingKeyOf(ref) == nil { // the command deleted the key
 		r.background(func() {
-			r.recoverPanic("delete an HSM key", func() { r.deleteHSMKey(stored.Store, stored.ManagerKey) })
+			r.recoverPanic("delete an HSM key", func() { r.deleteHSMKey(backing.Store, backing.ManagerKey) })
 		})
 	}
 	return nil
@@ -128,7 +131,9 @@ func (r *Region) background(f func()) {
 }
 
 // proposeInternal submits a command on behalf of the Region itself and waits for the result.
-func (w *writer) proposeInternal(ctx context.Context, p *proposer, c keyengine.Command, secrets []eventlog.Secret) error {
+func (w *writer) proposeInternal(
+	ctx context.Context, p *proposer, c keyengine.Command, secrets []eventlog.Secret,
+) error {
 	return p.submit(ctx, &proposal{
 		command: c, secrets: secrets,
 		facts: w.systemFacts(),

@@ -20,7 +20,8 @@ func dedupKey(call *kmsapi.Call, operation string) []byte {
 		id = call.RequestID // stable across forwarding retries
 	}
 	h := sha256.New()
-	for _, part := range []string{call.Caller.Account, call.Caller.AccessKeyID, operation, id, string(call.BodyHash[:])} {
+	parts := []string{call.Caller.Account, call.Caller.AccessKeyID, operation, id, string(call.BodyHash[:])}
+	for _, part := range parts {
 		var size [4]byte
 		binary.BigEndian.PutUint32(size[:], uint32(len(part)))
 		h.Write(size[:])
@@ -48,29 +49,43 @@ func (w *writer) activeProposer() (*proposer, error) {
 // seen that record on a follower.
 func (w *writer) syncedProposer(ctx context.Context) (*proposer, error) {
 	p, err := w.activeProposer()
-	if err == nil && w.Store.WaitApplied(ctx, p.newest.Load()) != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := w.Store.WaitApplied(ctx, p.newest.Load()); err != nil {
 		return nil, eventlog.ErrNotLeader
 	}
-	return p, err
+	return p, nil
 }
 
 // propose commits a client's command through the log and returns the engine's response.
-func propose[Reply any](ctx context.Context, w *writer, p *proposer, call *kmsapi.Call, c keyengine.Command, secrets ...eventlog.Secret) (*Reply, error) {
+func propose[Reply any](
+	ctx context.Context, w *writer, p *proposer, call *kmsapi.Call, c keyengine.Command, secrets ...eventlog.Secret,
+) (*Reply, error) {
 	reply, _, err := proposeWithSeq[Reply](ctx, w, p, call, c, secrets...)
 	return reply, err
 }
 
 // proposeWithSeq is like propose, but also returns a log sequence number that covers the command.
-func proposeWithSeq[Reply any](ctx context.Context, w *writer, p *proposer, call *kmsapi.Call, c keyengine.Command, secrets ...eventlog.Secret) (reply *Reply, seq uint64, err error) {
-	if w.past {
+func proposeWithSeq[Reply any](
+	ctx context.Context, w *writer, p *proposer, call *kmsapi.Call, c keyengine.Command, secrets ...eventlog.Secret,
+) (reply *Reply, seq uint64, err error) {
+	if w.past { // a trial run for an injected stale read
 		return nil, 0, w.decideInPast(call, c)
 	}
 	o := p.submit(ctx, &proposal{
-		dedup: dedupKey(call, c.Operation()), command: c, secrets: secrets,
-		facts: keyengine.Facts{
-			Seeding:   call.Seeding,
-			RequestID: call.RequestID, Caller: call.Caller, HandoffTimeout: w.handoffTimeout(), Regions: w.regions(), SameBinary: w.SameBinary,
-			Asker: w.authRequestOf(call), Identify: w.identifyFunc,
+		dedup:   dedupKey(call, c.Operation()),
+		command: c,
+		secrets: secrets,
+		facts: keyengine.Facts{ // the proposer adds the time
+			Seeding:        call.Seeding,
+			RequestID:      call.RequestID,
+			Caller:         call.Caller,
+			HandoffTimeout: w.handoffTimeout(),
+			Regions:        w.regions(),
+			SameBinary:     w.SameBinary,
+			Asker:          w.authRequestOf(call),
+			Identify:       w.identifyFunc,
 		},
 	})
 	if o.err != nil {

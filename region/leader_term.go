@@ -12,7 +12,7 @@ import (
 // watchLeadership starts the leader's goroutines when this node wins a term, and stops them when it
 // loses leadership.
 func (r *Region) watchLeadership(ctx context.Context) {
-	var end func()
+	var end func() // stops the current term's goroutines; nil on a follower
 	defer func() {
 		if end != nil {
 			end()
@@ -28,7 +28,8 @@ func (r *Region) watchLeadership(ctx context.Context) {
 			end = nil
 		}
 		if l.Leader {
-			term, end = l.Term, r.lead(ctx, l.Term)
+			term = l.Term
+			end = r.lead(ctx, l.Term)
 		}
 		r.roleChanged.Broadcast()
 	}
@@ -47,20 +48,11 @@ func (r *Region) lead(ctx context.Context, term uint64) (end func()) {
 		wg.Go(l.expireExitedNode)
 	}
 	r.proposer.Store(p)
-	sample := func() bool { return r.clock.sample(ctx, r.otherClocks, r.neighbours.Load().Voters/2+1) }
 	wg.Go(func() {
 		// Sample a quorum's clocks before proposing anything. If this node's clock were wrong, keys
 		// could be deleted early.
-		for !sample() && ctx.Err() == nil {
-			sleep(ctx, leaderRetryDelay)
-		}
-		wg.Go(func() {
-			every(ctx, clockInterval, func() {
-				if !sample() {
-					r.Logger.Debug("clock not sampled: fewer than a quorum of nodes responded")
-				}
-			})
-		})
+		r.awaitClockSample(ctx)
+		wg.Go(func() { r.resampleClock(ctx) })
 		p.run(ctx)
 		for ctx.Err() == nil { // a commit failed or has an unknown outcome: only a new term can resolve it
 			r.stepDown(ctx)
@@ -72,11 +64,7 @@ func (r *Region) lead(ctx context.Context, term uint64) (end func()) {
 	if r.Opening != nil {
 		wg.Go(func() { r.whilePending(ctx, confirmInterval, func() bool { return r.confirmDestroyed(ctx) }) })
 	}
-	wg.Go(func() {
-		for r.raiseLevel(ctx); r.Level() < keyengine.FeatureLevel && ctx.Err() == nil; r.raiseLevel(ctx) {
-			sleep(ctx, levelInterval)
-		}
-	})
+	wg.Go(func() { r.raiseLevelToLatest(ctx) })
 	if r.relay != nil {
 		wg.Go(func() { r.replicate(ctx, term) })
 	}
@@ -90,12 +78,63 @@ func (r *Region) lead(ctx context.Context, term uint64) (end func()) {
 	}
 }
 
+// sampleClock sets Region time from the voters' clocks, and reports whether a quorum responded.
+func (r *Region) sampleClock(ctx context.Context) bool {
+	quorum := r.neighbours.Load().Voters/2 + 1
+	return r.clock.sample(ctx, r.otherClocks, quorum)
+}
+
+// awaitClockSample retries sampleClock until it succeeds or ctx is done.
+func (r *Region) awaitClockSample(ctx context.Context) {
+	for {
+		sampled := r.sampleClock(ctx)
+		if sampled || ctx.Err() != nil {
+			return
+		}
+		sleep(ctx, leaderRetryDelay)
+	}
+}
+
+// resampleClock calls sampleClock periodically until ctx is done.
+func (r *Region) resampleClock(ctx context.Context) {
+	every(ctx, clockInterval, func() {
+		if sampled := r.sampleClock(ctx); !sampled {
+			r.Logger.Debug("clock not sampled: fewer than a quorum of nodes responded")
+		}
+	})
+}
+
+// raiseLevelToLatest retries raiseLevel until the Region is at this binary's feature level, or ctx is
+// done.
+func (r *Region) raiseLevelToLatest(ctx context.Context) {
+	r.raiseLevel(ctx)
+	for r.Level() < keyengine.FeatureLevel && ctx.Err() == nil {
+		sleep(ctx, levelInterval)
+		r.raiseLevel(ctx)
+	}
+}
+
 func (w *writer) newProposer(term uint64) *proposer {
 	p := &proposer{
-		term: term, place: w.Place, state: w.Store, cache: w.cache, log: w.Log, now: w.clock.Now, last: w.Store.Time(), logger: w.Logger,
-		hash: w.Store.StateHash, applied: w.Store.Applied, hashEvery: cmp.Or(w.HashEvery, hashEvery),
-		queue: make(chan *proposal, maxQueued), stopped: make(chan struct{}), throttled: &w.throttled, archived: &w.archived, observe: w.Observe, linkTrace: w.traceLinker(),
-		ring: w.Ring, binding: w.binding,
+		term:      term,
+		place:     w.Place,
+		state:     w.Store,
+		cache:     w.cache,
+		log:       w.Log,
+		now:       w.clock.Now,
+		last:      w.Store.Time(),
+		logger:    w.Logger,
+		hash:      w.Store.StateHash,
+		applied:   w.Store.Applied,
+		hashEvery: cmp.Or(w.HashEvery, hashEvery),
+		queue:     make(chan *proposal, maxQueued),
+		stopped:   make(chan struct{}),
+		throttled: &w.throttled,
+		archived:  &w.archived,
+		observe:   w.Observe,
+		linkTrace: w.traceLinker(),
+		ring:      w.Ring,
+		binding:   w.binding,
 	}
 	w.beginLife(p)
 	return p
@@ -104,7 +143,8 @@ func (w *writer) newProposer(term uint64) *proposer {
 // replicate runs cross-Region replication for one leadership term, until ctx is done.
 func (r *Region) replicate(ctx context.Context, term uint64) {
 	for r.life() < r.LeastLife { // peers reject messages from an earlier life (recovery epoch)
-		if sleep(ctx, leaderRetryDelay); ctx.Err() != nil {
+		sleep(ctx, leaderRetryDelay)
+		if ctx.Err() != nil {
 			return
 		}
 	}
@@ -114,7 +154,8 @@ func (r *Region) replicate(ctx context.Context, term uint64) {
 			break
 		}
 		r.Logger.Error("failed to start cross-Region replication; will retry", "term", term, "err", err)
-		if sleep(ctx, time.Second); ctx.Err() != nil {
+		sleep(ctx, time.Second)
+		if ctx.Err() != nil {
 			return
 		}
 	}

@@ -20,7 +20,9 @@ func (w *writer) beginLife(p *proposer) {
 	if w.life() >= w.LeastLife {
 		return
 	}
-	w.Logger.Warn("starting a new life (recovery epoch): multi-Region keys cannot change until the other Regions respond", "life", w.LeastLife, "before", w.life())
+	w.Logger.Warn("starting a new life (recovery epoch): "+
+		"multi-Region keys cannot change until the other Regions respond",
+		"life", w.LeastLife, "before", w.life())
 	p.queue <- &proposal{ // cannot block: the queue is new and empty
 		command: keyengine.BeginLife{Life: w.LeastLife}, facts: w.systemFacts(), done: make(chan outcome, 1),
 	}

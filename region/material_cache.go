@@ -131,20 +131,27 @@ func (c *materialCache) clear() {
 	}
 }
 
+// A prepareFunc builds a primitive, such as a cipher or signer, from key material of the given spec.
+type prepareFunc[C any] func(set primitive.Set, spec string, m primitive.Material) (C, error)
+
 // withMaterial calls prepare to build a cipher or signer from key material id, and passes the
 // result to use. If a concurrent change to the key zeroes the cached material, it unwraps the
 // material again and retries.
-func withMaterial[C any](cr *cryptographer, key *keyengine.UsableKey, id family.MaterialID, prepare func(primitive.Set, string, primitive.Material) (C, error), use func(C) error) error {
+func withMaterial[C any](
+	cr *cryptographer, key *keyengine.UsableKey, id family.MaterialID, prepare prepareFunc[C], use func(C) error,
+) error {
 	for {
 		material, err := cr.material(key.Ref, key.Spec, id)
 		if err != nil {
 			return err
 		}
-		capability, err := cachedPrimitive(material, func() (C, error) { return prepare(cr.Primitives, key.Spec, material.Material) })
+		build := func() (C, error) { return prepare(cr.Primitives, key.Spec, material.Material) }
+		built, err := cachedPrimitive(material, build)
 		if err == nil {
-			err = use(capability)
+			err = use(built)
 		}
-		if material.Len() == 0 && (errors.Is(err, primitive.ErrDestroyed) || errors.Is(err, primitive.ErrMaterial)) {
+		zeroed := material.Len() == 0
+		if zeroed && (errors.Is(err, primitive.ErrDestroyed) || errors.Is(err, primitive.ErrMaterial)) {
 			continue
 		}
 		return err
@@ -166,15 +173,16 @@ func cachedPrimitive[C any](m *unwrapped, prepare func() (C, error)) (C, error) 
 
 // withCurrent is withMaterial for the key's current material. If that material was deleted after
 // the key lookup, it returns the matching API error.
-func withCurrent[C any](cr *cryptographer, key *keyengine.UsableKey, prepare func(primitive.Set, string, primitive.Material) (C, error), use func(C) error) error {
+func withCurrent[C any](cr *cryptographer, key *keyengine.UsableKey, prepare prepareFunc[C], use func(C) error) error {
 	err := withMaterial(cr, key, key.Current, prepare, use)
-	if errors.Is(err, errNoMaterial) && key.Origin != family.OriginAWS { // the imported material was concurrently deleted
+	if !errors.Is(err, errNoMaterial) {
+		return err
+	}
+	if key.Origin != family.OriginAWS { // the imported material was concurrently deleted
 		return kmsapi.Errorf(kmsapi.KMSInvalidStateException, "%s is pending import.", key.ARN)
 	}
-	if errors.Is(err, errNoMaterial) { // the key was concurrently deleted
-		return kmsapi.Errorf(kmsapi.NotFoundException, "Key '%s' does not exist", key.ARN)
-	}
-	return err
+	// The key itself was concurrently deleted.
+	return kmsapi.Errorf(kmsapi.NotFoundException, "Key '%s' does not exist", key.ARN)
 }
 
 // material returns a key's plaintext material from the cache, unwrapping it on a miss.

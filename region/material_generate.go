@@ -68,10 +68,10 @@ func (st *state) generate(ctx context.Context, account, spec string) (primitive.
 		m.Destroy()
 		return primitive.Material{}, errKeyGenTimeout
 	}
-	var fault *kmsapi.Error
+	var apiErr *kmsapi.Error
 	switch {
-	case errors.As(err, &fault):
-		return primitive.Material{}, fault
+	case errors.As(err, &apiErr):
+		return primitive.Material{}, apiErr
 	case err != nil:
 		return primitive.Material{}, fmt.Errorf("generate key material: %w", err)
 	}

@@ -58,7 +58,9 @@ func unwrapAll(state rows.Reader, ring *keyring.Ring, report func(owner keyengin
 		if !ok {
 			return // keystore.Verify and keystore.Rewrite report missing materials
 		}
-		binding := keyring.Binding{Partition: place.Partition, Account: owner.Account, KeyID: owner.KeyID, ID: id, Spec: spec}
+		binding := keyring.Binding{
+			Partition: place.Partition, Account: owner.Account, KeyID: owner.KeyID, ID: id, Spec: spec,
+		}
 		m, err := ring.Unwrap(leaf, binding, wrapped)
 		if err == nil {
 			m.Destroy()

@@ -69,7 +69,9 @@ func (r *Region) updateRingForRows(keys [][]byte) {
 		case keyengine.RowLevel:
 			r.requestRingReconcile()
 		case keyengine.RowLeaf: // a term's first leaf retires the unused leaves of earlier terms
-			if term := r.view().NextLeaf() / keyring.FirstLeaf; r.rings.term.Swap(term) != term {
+			term := r.view().NextLeaf() / keyring.FirstLeaf
+			previous := r.rings.term.Swap(term)
+			if previous != term {
 				r.requestRingReconcile()
 			}
 		}
@@ -96,7 +98,9 @@ func (r *Region) maintainRing(ctx context.Context) {
 			if err == nil {
 				break
 			}
-			r.Logger.Error("failed to save the key ring; deleted key material remains recoverable from disk until a retry succeeds", "err", err)
+			r.Logger.Error("failed to save the key ring; "+
+				"deleted key material remains recoverable from disk until a retry succeeds",
+				"err", err)
 			sleep(ctx, saveRetryDelay)
 		}
 		sleep(ctx, max(minSaveInterval, saveDelayFactor*time.Since(start)))
@@ -108,18 +112,7 @@ func (r *Region) maintainRing(ctx context.Context) {
 func (r *Region) syncRing(ctx context.Context) error {
 	requested := r.rings.requested.Load()
 	if requested != r.rings.reconciled.Load() {
-		var leaves []uint64
-		var next uint64
-		r.snapshot(func(v *keyengine.View) {
-			if v.Level() >= keyengine.Level12 {
-				next = v.NextLeaf()
-				for leaf := range v.Leaves() {
-					if leaves = append(leaves, leaf); ctx.Err() != nil {
-						return // do not delay shutdown by scanning millions of leaves
-					}
-				}
-			}
-		})
+		leaves, next := r.leavesInUse(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -139,6 +132,25 @@ func (r *Region) syncRing(ctx context.Context) error {
 	r.rings.shreddedSeq.Store(seq)
 	r.rings.reconciled.Store(requested)
 	return nil
+}
+
+// leavesInUse returns the wrapping keys (leaves) that the key ring must keep: those of the stored
+// secrets, and all from next on, which are not assigned yet. next is 0 if the feature level does not
+// allow crypto-shredding. The result is incomplete if ctx is done.
+func (r *Region) leavesInUse(ctx context.Context) (leaves []uint64, next uint64) {
+	r.snapshot(func(v *keyengine.View) {
+		if v.Level() < keyengine.Level12 {
+			return
+		}
+		next = v.NextLeaf()
+		for leaf := range v.Leaves() {
+			leaves = append(leaves, leaf)
+			if ctx.Err() != nil {
+				return // do not delay shutdown by scanning millions of leaves
+			}
+		}
+	})
+	return leaves, next
 }
 
 // scrubHeap forces garbage collection after a key is erased, so that freed copies of its plaintext
@@ -189,7 +201,8 @@ func (r *Region) ShredBacklog() *ShredBacklog {
 func (r *Region) confirmDestroyed(ctx context.Context) (pending bool) {
 	var erased []keyengine.Erased
 	for m := range r.view().Erased() {
-		if erased = append(erased, m); len(erased) == maxConfirmed {
+		erased = append(erased, m)
+		if len(erased) == maxConfirmed {
 			break
 		}
 	}
@@ -197,9 +210,9 @@ func (r *Region) confirmDestroyed(ctx context.Context) (pending bool) {
 		r.rings.backlog.Store(nil)
 		return false
 	}
-	names, err := r.Opening(ctx, r.Store.Applied().Seq)
-	r.rings.backlog.Store(&ShredBacklog{Materials: len(erased), Nodes: names})
-	if err != nil || len(names) > 0 {
+	unfinished, err := r.Opening(ctx, r.Store.Applied().Seq) // nodes that may still unwrap the materials
+	r.rings.backlog.Store(&ShredBacklog{Materials: len(erased), Nodes: unfinished})
+	if err != nil || len(unfinished) > 0 {
 		return true
 	}
 	p, err := r.activeProposer()
@@ -207,7 +220,8 @@ func (r *Region) confirmDestroyed(ctx context.Context) (pending bool) {
 		err = r.proposeInternal(ctx, p, keyengine.ConfirmDestroyed{Materials: erased}, nil)
 	}
 	if err != nil && ctx.Err() == nil {
-		r.Logger.Warn("failed to commit the confirmation that key material was destroyed; will retry", "materials", len(erased), "err", err)
+		r.Logger.Warn("failed to commit the confirmation that key material was destroyed; will retry",
+			"materials", len(erased), "err", err)
 	}
 	return true
 }

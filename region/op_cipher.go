@@ -32,7 +32,9 @@ type cipherKey struct {
 }
 
 // cipherKey checks that key supports the requested algorithm, which defaults to SYMMETRIC_DEFAULT.
-func (cr *cryptographer) cipherKey(call *kmsapi.Call, op string, key *keyengine.UsableKey, algorithm *kmsapi.EncryptionAlgorithmSpec) (cipherKey, error) {
+func (cr *cryptographer) cipherKey(
+	call *kmsapi.Call, op string, key *keyengine.UsableKey, algorithm *kmsapi.EncryptionAlgorithmSpec,
+) (cipherKey, error) {
 	name := keyspec.SymmetricDefault
 	if algorithm != nil {
 		name = string(*algorithm)
@@ -103,7 +105,9 @@ type encryption struct {
 
 // prepareEncrypt resolves keyID, authorizes the caller, and validates the algorithm and encryption
 // context.
-func (cr *cryptographer) prepareEncrypt(call *kmsapi.Call, op, keyID string, algorithm *kmsapi.EncryptionAlgorithmSpec, context map[string]string) (*encryption, error) {
+func (cr *cryptographer) prepareEncrypt(
+	call *kmsapi.Call, op, keyID string, algorithm *kmsapi.EncryptionAlgorithmSpec, context map[string]string,
+) (*encryption, error) {
 	key, err := cr.useKey(call, op, keyID)
 	if err != nil {
 		return nil, err
@@ -168,63 +172,75 @@ type decryption struct {
 	material family.MaterialID // set by open
 }
 
-// prepareDecrypt resolves the key and authorizes the caller. If keyID is nil, the key comes from
-// the ciphertext header.
-func (cr *cryptographer) prepareDecrypt(call *kmsapi.Call, op string, keyID *string, blob []byte, algorithm *kmsapi.EncryptionAlgorithmSpec, dry *bool, modifiers []kmsapi.DryRunModifierType) (*decryption, error) {
-	if len(modifiers) > 0 {
-		return cr.prepareDryRunDecrypt(call, op, keyID, algorithm, dry)
+// decryptRequest holds the parameters of Decrypt, or those of ReEncrypt that concern the source.
+type decryptRequest struct {
+	op        string  // the permission to check: Decrypt or ReEncryptFrom
+	keyID     *string // if nil, the key comes from the ciphertext header
+	blob      []byte
+	algorithm *kmsapi.EncryptionAlgorithmSpec
+	dryRun    bool
+	modifiers []kmsapi.DryRunModifierType
+}
+
+// prepareDecrypt resolves the key and authorizes the caller.
+func (cr *cryptographer) prepareDecrypt(call *kmsapi.Call, req decryptRequest) (*decryption, error) {
+	if len(req.modifiers) > 0 {
+		return cr.prepareDryRunDecrypt(call, req)
 	}
-	if blob == nil {
-		return nil, kmsapi.Errorf(kmsapi.ValidationException, "1 validation error detected: Value null at 'ciphertextBlob' failed to satisfy constraint: Member must not be null")
+	if req.blob == nil {
+		return nil, kmsapi.Errorf(kmsapi.ValidationException,
+			"1 validation error detected: Value null at 'ciphertextBlob' failed to satisfy constraint: "+
+				"Member must not be null")
 	}
-	if algorithm != nil && *algorithm != keyspec.SymmetricDefault { // asymmetric ciphertexts have no header
-		return cr.prepareAsymmetricDecrypt(call, op, keyID, blob, algorithm)
+	if req.algorithm != nil && *req.algorithm != keyspec.SymmetricDefault { // asymmetric ciphertexts have no header
+		return cr.prepareAsymmetricDecrypt(call, req)
 	}
 	facts, view := cr.facts(call), cr.view()
-	parsed, malformed := ciphertext.Parse(blob)
+	parsed, malformed := ciphertext.Parse(req.blob)
 	if malformed != nil {
-		if keyID != nil { // key and authorization errors take precedence over a malformed ciphertext
-			if _, err := view.Use(facts, op, *keyID); err != nil {
+		if req.keyID != nil { // key and authorization errors take precedence over a malformed ciphertext
+			if _, err := view.Use(facts, req.op, *req.keyID); err != nil {
 				return nil, err
 			}
 		}
 		return nil, errCiphertext
 	}
-	key, err := view.UseForCiphertext(facts, op, keyID, keyengine.Ref{Account: parsed.Key.Account, KeyID: parsed.Key.KeyID})
+	ref := keyengine.Ref{Account: parsed.Key.Account, KeyID: parsed.Key.KeyID}
+	key, err := view.UseForCiphertext(facts, req.op, req.keyID, ref)
 	if err != nil {
 		return nil, err
 	}
-	cr.reportKey(call, op, key)
-	c, err := cr.cipherKey(call, op, key, algorithm)
+	cr.reportKey(call, req.op, key)
+	c, err := cr.cipherKey(call, req.op, key, req.algorithm)
 	return &decryption{cipherKey: c, blob: parsed}, err
 }
 
 // prepareAsymmetricDecrypt is prepareDecrypt for a raw asymmetric ciphertext, which requires keyID.
-func (cr *cryptographer) prepareAsymmetricDecrypt(call *kmsapi.Call, op string, keyID *string, blob []byte, algorithm *kmsapi.EncryptionAlgorithmSpec) (*decryption, error) {
-	if keyID == nil {
+func (cr *cryptographer) prepareAsymmetricDecrypt(call *kmsapi.Call, req decryptRequest) (*decryption, error) {
+	if req.keyID == nil {
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "KeyId must not be null")
 	}
-	key, err := cr.useKey(call, op, *keyID)
+	key, err := cr.useKey(call, req.op, *req.keyID)
 	if err != nil {
 		return nil, err
 	}
-	c, err := cr.cipherKey(call, op, key, algorithm)
-	return &decryption{cipherKey: c, raw: blob}, err
+	c, err := cr.cipherKey(call, req.op, key, req.algorithm)
+	return &decryption{cipherKey: c, raw: req.blob}, err
 }
 
 // prepareDryRunDecrypt is prepareDecrypt for a dry run with the IGNORE_CIPHERTEXT modifier.
-func (cr *cryptographer) prepareDryRunDecrypt(call *kmsapi.Call, op string, keyID *string, algorithm *kmsapi.EncryptionAlgorithmSpec, dry *bool) (*decryption, error) {
+func (cr *cryptographer) prepareDryRunDecrypt(call *kmsapi.Call, req decryptRequest) (*decryption, error) {
 	switch {
-	case !dryRun(dry):
+	case !req.dryRun:
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "DryRunModifiers is only valid when DryRun is true.")
-	case keyID == nil:
+	case req.keyID == nil:
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "A key ID is required when the ciphertext is ignored.")
 	}
-	key, err := cr.useKey(call, op, *keyID)
+	key, err := cr.useKey(call, req.op, *req.keyID)
 	if err != nil {
 		return nil, err
 	}
-	c, err := cr.cipherKey(call, op, key, algorithm)
+	c, err := cr.cipherKey(call, req.op, key, req.algorithm)
 	return &decryption{cipherKey: c}, err
 }
 
@@ -275,10 +291,11 @@ func (dec *decryption) decrypt(ctx context.Context, encryptionContext map[string
 	}
 	switch {
 	case dec.raw != nil:
-		err = withMaterial(dec.cr, dec.key, dec.key.Current, primitive.Set.BareEncrypter, func(e primitive.BareEncrypter) error {
+		decryptRaw := func(e primitive.BareEncrypter) error {
 			plaintext, err = e.Decrypt(dec.algorithm.Name, dec.raw)
 			return err
-		})
+		}
+		err = withMaterial(dec.cr, dec.key, dec.key.Current, primitive.Set.BareEncrypter, decryptRaw)
 	case dec.blob != nil:
 		plaintext, err = dec.open(encryptionContext)
 		dec.reportMaterial(dec.material)

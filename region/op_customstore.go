@@ -3,7 +3,6 @@ package region
 import (
 	"context"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -42,7 +41,12 @@ type credential struct {
 // Format implements fmt.Formatter. It prints "redacted" for every verb.
 func (credential) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "redacted") }
 
-func (sw *customStoreWriter) createCustomKeyStore(ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateCustomKeyStoreRequest) (*kmsapi.CreateCustomKeyStoreResponse, error) {
+// createCustomKeyStore implements CreateCustomKeyStore. It contacts the key manager only for a request
+// that is otherwise valid. Any other request is still proposed, without a credential, so that the
+// engine rejects it on the latest state or replays the response to a retry.
+func (sw *customStoreWriter) createCustomKeyStore(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateCustomKeyStoreRequest,
+) (*kmsapi.CreateCustomKeyStoreResponse, error) {
 	p, err := sw.syncedProposer(ctx)
 	if err != nil {
 		return nil, err
@@ -60,24 +64,30 @@ func (sw *customStoreWriter) createCustomKeyStore(ctx context.Context, call *kms
 	ref := keyengine.StoreRef{Account: call.Caller.Account, ID: command.StoreID}
 	login := credentialOf(in.KeyStorePassword, in.XksProxyAuthenticationCredential)
 	var secret eventlog.Secret
-	if command.Credential, secret, err = sw.newCredential(ref, login); err != nil {
+	command.Credential, secret, err = sw.newCredential(ref, login)
+	if err != nil {
 		return nil, err
 	}
 	manager, _, err := keyengine.RequestedManager(call.Caller.Account, in)
 	if err != nil {
 		return nil, err
 	}
-	command.Unfit = sw.probe(ctx, call, ref, manager, login, keymanager.CreateStore, manager.EndpointService == "")
+	mustReach := manager.EndpointService == "" // a proxy behind a VPC endpoint service may be set up later
+	command.Unfit = sw.probeManager(ctx, call, ref, manager, login, keymanager.CreateStore, mustReach)
 	return propose[kmsapi.CreateCustomKeyStoreResponse](ctx, sw.writer, p, call, command, secret)
 }
 
-func (sw *customStoreWriter) updateCustomKeyStore(ctx context.Context, call *kmsapi.Call, in *kmsapi.UpdateCustomKeyStoreRequest) (*kmsapi.UpdateCustomKeyStoreResponse, error) {
+// updateCustomKeyStore implements UpdateCustomKeyStore. It tests new connection settings, or a new XKS
+// proxy credential, against the key manager before it proposes them.
+func (sw *customStoreWriter) updateCustomKeyStore(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.UpdateCustomKeyStoreRequest,
+) (*kmsapi.UpdateCustomKeyStoreResponse, error) {
 	p, err := sw.syncedProposer(ctx)
 	if err != nil {
 		return nil, err
 	}
 	command := keyengine.UpdateCustomKeyStore{Request: in}
-	if !sw.wouldAccept(call, command) {
+	if !sw.wouldAccept(call, command) { // let the engine report the error or replay its response
 		return propose[kmsapi.UpdateCustomKeyStoreResponse](ctx, sw.writer, p, call, command)
 	}
 	ref, store, err := sw.view().StoreToUpdate(sw.facts(call), in)
@@ -86,38 +96,50 @@ func (sw *customStoreWriter) updateCustomKeyStore(ctx context.Context, call *kms
 	}
 	var secrets []eventlog.Secret
 	login := credentialOf(in.KeyStorePassword, in.XksProxyAuthenticationCredential)
-	if login != (credential{}) {
-		named, secret, err := sw.newCredential(ref, login)
-		if err != nil {
-			return nil, err
-		}
-		command.Credential, secrets = named, []eventlog.Secret{secret}
-	} else if login, err = sw.credential(ref, store); err != nil {
+	replacesLogin := login != (credential{})
+	if replacesLogin {
+		var secret eventlog.Secret
+		command.Credential, secret, err = sw.newCredential(ref, login)
+		secrets = []eventlog.Secret{secret}
+	} else {
+		login, err = sw.credential(ref, store)
+	}
+	if err != nil {
 		return nil, err
 	}
-	if was, ok := sw.view().CustomStore(ref); ok && (was.Manager != store.Manager || len(secrets) > 0 && store.Type == keyengine.StoreExternal) {
+	was, exists := sw.view().CustomStore(ref)
+	newProxyLogin := replacesLogin && store.Type == keyengine.StoreExternal
+	if exists && (was.Manager != store.Manager || newProxyLogin) {
 		mustReach := store.Manager.EndpointService == "" || store.Connection.State == keyengine.Connected
-		command.Unfit = sw.probe(ctx, call, ref, store.Manager, login, keymanager.UpdateStore, mustReach)
+		command.Unfit = sw.probeManager(ctx, call, ref, store.Manager, login, keymanager.UpdateStore, mustReach)
 	}
 	return propose[kmsapi.UpdateCustomKeyStoreResponse](ctx, sw.writer, p, call, command, secrets...)
 }
 
-func (sw *customStoreWriter) connectCustomKeyStore(ctx context.Context, call *kmsapi.Call, in *kmsapi.ConnectCustomKeyStoreRequest) (*kmsapi.ConnectCustomKeyStoreResponse, error) {
+// connectCustomKeyStore implements ConnectCustomKeyStore. It only marks the store as connecting;
+// reconcileStores makes the connection.
+func (sw *customStoreWriter) connectCustomKeyStore(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.ConnectCustomKeyStoreRequest,
+) (*kmsapi.ConnectCustomKeyStoreResponse, error) {
 	p, err := sw.syncedProposer(ctx)
 	if err != nil {
 		return nil, err
 	}
 	command := keyengine.ConnectCustomKeyStore{Request: in}
-	if ref, store, err := sw.view().StoreToConnect(sw.facts(call), in); err == nil && store.Type == keyengine.StoreHSM && store.Connection.State == keyengine.Disconnected {
+	ref, store, err := sw.view().StoreToConnect(sw.facts(call), in) // on error, the engine rejects the command
+	if err == nil && store.Type == keyengine.StoreHSM && store.Connection.State == keyengine.Disconnected {
 		login, err := sw.credential(ref, store)
 		if err != nil {
 			return nil, err
 		}
 		// As in AWS, an inactive or misconfigured HSM cluster fails the request immediately. Other
 		// problems are reported later through the store's connection state.
-		unfit := sw.probe(ctx, call, ref, store.Manager, login, keymanager.HealthCheck, true)
-		if unfit != nil && (unfit.Code == kmsapi.CloudHsmClusterNotActiveException || unfit.Code == kmsapi.CloudHsmClusterInvalidConfigurationException) {
-			command.Unfit = unfit
+		apiErr := sw.probeManager(ctx, call, ref, store.Manager, login, keymanager.HealthCheck, true)
+		if apiErr != nil {
+			switch apiErr.Code {
+			case kmsapi.CloudHsmClusterNotActiveException, kmsapi.CloudHsmClusterInvalidConfigurationException:
+				command.Unfit = apiErr
+			}
 		}
 	}
 	out, err := propose[kmsapi.ConnectCustomKeyStoreResponse](ctx, sw.writer, p, call, command)
@@ -125,13 +147,18 @@ func (sw *customStoreWriter) connectCustomKeyStore(ctx context.Context, call *km
 	return out, err
 }
 
-func (sw *customStoreWriter) disconnectCustomKeyStore(ctx context.Context, call *kmsapi.Call, in *kmsapi.DisconnectCustomKeyStoreRequest) (*kmsapi.DisconnectCustomKeyStoreResponse, error) {
-	out, err := proposeSimple[kmsapi.DisconnectCustomKeyStoreResponse](ctx, sw.writer, call, keyengine.DisconnectCustomKeyStore{Request: in})
+func (sw *customStoreWriter) disconnectCustomKeyStore(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.DisconnectCustomKeyStoreRequest,
+) (*kmsapi.DisconnectCustomKeyStoreResponse, error) {
+	command := keyengine.DisconnectCustomKeyStore{Request: in}
+	out, err := proposeSimple[kmsapi.DisconnectCustomKeyStoreResponse](ctx, sw.writer, call, command)
 	sw.wakeStoreReconciler()
 	return out, err
 }
 
-func (sw *customStoreWriter) describeCustomKeyStores(_ context.Context, call *kmsapi.Call, in *kmsapi.DescribeCustomKeyStoresRequest) (*kmsapi.DescribeCustomKeyStoresResponse, error) {
+func (sw *customStoreWriter) describeCustomKeyStores(
+	_ context.Context, call *kmsapi.Call, in *kmsapi.DescribeCustomKeyStoresRequest,
+) (*kmsapi.DescribeCustomKeyStoresResponse, error) {
 	out, err := runRead(sw.state, call, in, (*state).snapshot, (*keyengine.View).DescribeCustomKeyStores)
 	if err != nil {
 		return nil, err
@@ -183,16 +210,19 @@ func (w *writer) newCredential(ref keyengine.StoreRef, c credential) (keyengine.
 	defer clear(plaintext)
 	secret := primitive.NewMaterial(plaintext)
 	defer secret.Destroy()
-	return w.wrapNew(keyengine.CredentialOwner(ref.Account), keyring.MaterialID(family.OriginAWS, ref.ID, salt), keyengine.CredentialSpec, secret)
+	id := keyring.MaterialID(family.OriginAWS, ref.ID, salt)
+	return w.wrapNew(keyengine.CredentialOwner(ref.Account), id, keyengine.CredentialSpec, secret)
 }
 
 // credential unwraps the stored credential of a custom key store.
 func (st *state) credential(ref keyengine.StoreRef, s *keyengine.CustomStore) (c credential, err error) {
 	leaf, wrapped, ok := st.view().Secret(s.Credential.ID)
 	if !ok { // concurrently replaced or deleted
-		return c, kmsapi.Errorf(kmsapi.KMSInternalException, "Custom key store %s was modified concurrently. Try again.", ref.ID)
+		return c, kmsapi.Errorf(kmsapi.KMSInternalException,
+			"Custom key store %s was modified concurrently. Try again.", ref.ID)
 	}
-	secret, err := st.Ring.Unwrap(leaf, st.binding(keyengine.CredentialOwner(ref.Account), s.Credential.ID, keyengine.CredentialSpec), wrapped)
+	binding := st.binding(keyengine.CredentialOwner(ref.Account), s.Credential.ID, keyengine.CredentialSpec)
+	secret, err := st.Ring.Unwrap(leaf, binding, wrapped)
 	if err == nil {
 		defer secret.Destroy()
 		err = secret.Use(func(b []byte) error { return canonical.Unmarshal(b, &c) })
@@ -203,28 +233,38 @@ func (st *state) credential(ref keyengine.StoreRef, s *keyengine.CustomStore) (c
 	return c, nil
 }
 
-// probe tests a custom key store's settings against its HSM cluster or XKS proxy and returns an API
-// error if they do not work. If mustReach is false, it ignores the backend's errors, except for a
+// probeManager tests a custom key store's settings against its HSM cluster or XKS proxy and returns an
+// API error if they do not work. If mustReach is false, it ignores the backend's errors, except for a
 // missing or unsuitable VPC endpoint service.
-func (st *state) probe(ctx context.Context, call *kmsapi.Call, ref keyengine.StoreRef, m keyengine.KeyManager, c credential, operation string, mustReach bool) *kmsapi.Error {
+func (st *state) probeManager(
+	ctx context.Context, call *kmsapi.Call,
+	ref keyengine.StoreRef, m keyengine.KeyManager, c credential, operation string, mustReach bool,
+) *kmsapi.Error {
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
 	manager, err := st.openManager(ref, m, c)
 	if err == nil {
 		defer manager.Close()
-		err = manager.Check(ctx, keymanager.Use{Operation: operation, RequestID: call.RequestID, Caller: st.principal(call)})
+		use := keymanager.Use{Operation: operation, RequestID: call.RequestID, Caller: st.principal(call)}
+		err = manager.Check(ctx, use)
 	}
-	kind := keymanager.KindOf(err)
-	if err == nil || !mustReach && kind != "" && kind != keymanager.VPCServiceNotFound && kind != keymanager.VPCServiceUnsuitable {
+	if err == nil {
 		return nil
 	}
-	st.Logger.Info("custom key store settings failed the key manager check", "store", ref.ID, "operation", operation, "request", call.RequestID, "err", err)
+	kind := keymanager.KindOf(err)
+	fromBackend := kind != "" && kind != keymanager.VPCServiceNotFound && kind != keymanager.VPCServiceUnsuitable
+	if fromBackend && !mustReach {
+		return nil
+	}
+	st.Logger.Info("custom key store settings failed the key manager check",
+		"store", ref.ID, "operation", operation, "request", call.RequestID, "err", err)
 	return storeError(operation, err)
 }
 
 func (st *state) openManager(ref keyengine.StoreRef, m keyengine.KeyManager, c credential) (keymanager.Manager, error) {
 	if st.KeyManagers == nil {
-		return nil, kmsapi.Errorf(kmsapi.UnsupportedOperationException, "Custom key stores are not configured in this Region.")
+		return nil, kmsapi.Errorf(kmsapi.UnsupportedOperationException,
+			"Custom key stores are not configured in this Region.")
 	}
 	s := keymanager.Settings{
 		Region: st.Place.Region, StoreID: ref.ID, Cluster: m.Cluster, TrustAnchor: m.TrustAnchor,
@@ -250,7 +290,7 @@ func (st *state) wakeStoreReconciler() {
 // done. Pending changes are in the replicated state, so a new leader resumes its predecessor's
 // work.
 func (r *Region) reconcileStores(ctx context.Context) {
-	busy := map[keyengine.StoreRef]bool{}
+	busy := map[keyengine.StoreRef]bool{} // stores with a running goroutine, which ends by sending on done
 	done := make(chan keyengine.StoreRef)
 	for {
 		for ref := range r.view().TransitioningStores() {
@@ -314,18 +354,25 @@ func (r *Region) connect(ctx context.Context, ref keyengine.StoreRef, s *keyengi
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	return r.withManager(ref, s, func(m keymanager.Manager) error {
-		return m.Check(ctx, keymanager.Use{Operation: keymanager.ConnectStore, RequestID: fmt.Sprintf("%s-%d", ref.ID, s.Connection.Change), Caller: systemPrincipal.ARN})
+		requestID := fmt.Sprintf("%s-%d", ref.ID, s.Connection.Change)
+		use := keymanager.Use{Operation: keymanager.ConnectStore, RequestID: requestID, Caller: systemPrincipal.ARN}
+		return m.Check(ctx, use)
 	})
 }
 
-// createKeyInStore implements CreateKey for a key in a custom key store.
-func (w *writer) createKeyInStore(ctx context.Context, call *kmsapi.Call, p *proposer, command keyengine.CreateKey) (*kmsapi.CreateKeyResponse, error) {
-	probe := command
-	probe.ManagerKey, probe.Material.ID[0] = "any", 1
+// createKeyInStore implements CreateKey for a key in a custom key store. It obtains the backing key
+// first, but only if a trial decision shows that the engine would accept the request. If the engine
+// rejects it after all, a backing key that was created for it is deleted again.
+func (w *writer) createKeyInStore(
+	ctx context.Context, call *kmsapi.Call, p *proposer, command keyengine.CreateKey,
+) (*kmsapi.CreateKeyResponse, error) {
+	trial := command // with placeholders for the backing key and the material
+	trial.ManagerKey = "any"
+	trial.Material.ID[0] = 1
 	in := command.Request
 	ref := keyengine.StoreRef{Account: call.Caller.Account, ID: *in.CustomKeyStoreId}
 	store, ok := w.view().CustomStore(ref)
-	if !ok || !w.wouldAccept(call, probe) {
+	if !ok || !w.wouldAccept(call, trial) {
 		return propose[kmsapi.CreateKeyResponse](ctx, w, p, call, command)
 	}
 	var secrets []eventlog.Secret
@@ -337,26 +384,37 @@ func (w *writer) createKeyInStore(ctx context.Context, call *kmsapi.Call, p *pro
 		}
 		command.Material, secrets = material, []eventlog.Secret{secret}
 	}
-	limited, cancel := context.WithTimeout(ctx, managerTimeout)
-	defer cancel()
-	err := w.withManager(ref, store, func(m keymanager.Manager) (err error) {
-		if store.Type == keyengine.StoreHSM {
-			command.ManagerKey, err = m.NewKey(limited)
-			return err
-		}
-		command.ManagerKey = *in.XksKeyId
-		return m.Key(limited, keymanager.Use{Operation: "CreateKey", RequestID: call.RequestID, Caller: w.principal(call), Key: *in.XksKeyId})
-	})
+	var err error
+	command.ManagerKey, err = w.obtainBackingKey(ctx, call, ref, store, in.XksKeyId)
 	if err != nil {
-		w.Logger.Info("key manager failed to provide a key for a custom key store", "store", ref.ID, "request", call.RequestID, "err", err)
+		w.Logger.Info("key manager failed to provide a key for a custom key store",
+			"store", ref.ID, "request", call.RequestID, "err", err)
 		command.Unfit = storeError("CreateKey", err)
 	}
 	out, err := propose[kmsapi.CreateKeyResponse](ctx, w, p, call, command, secrets...)
-	var rejection *kmsapi.Error
-	if store.Type == keyengine.StoreHSM && command.Unfit == nil && errors.As(err, &rejection) {
+	if store.Type == keyengine.StoreHSM && command.Unfit == nil && isAPIError(err) {
 		w.deleteHSMKey(ref, command.ManagerKey)
 	}
 	return out, err
+}
+
+// obtainBackingKey returns the ID of the key that will back a new KMS key. It creates that key in an HSM
+// cluster. In an external key store it checks the existing key xksKeyID.
+func (w *writer) obtainBackingKey(
+	ctx context.Context, call *kmsapi.Call, ref keyengine.StoreRef, store *keyengine.CustomStore, xksKeyID *string,
+) (id string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
+	defer cancel()
+	err = w.withManager(ref, store, func(m keymanager.Manager) (err error) {
+		if store.Type == keyengine.StoreHSM {
+			id, err = m.NewKey(ctx)
+			return err
+		}
+		id = *xksKeyID
+		use := keymanager.Use{Operation: "CreateKey", RequestID: call.RequestID, Caller: w.principal(call), Key: id}
+		return m.Key(ctx, use)
+	})
+	return id, err
 }
 
 // deleteHSMKey deletes an HSM key that no KMS key refers to. It is best effort: on failure, the
@@ -366,10 +424,13 @@ func (w *writer) deleteHSMKey(ref keyengine.StoreRef, managerKey string) {
 	defer cancel()
 	store, ok := w.view().CustomStore(ref)
 	if !ok || store.Type != keyengine.StoreHSM || store.Connection.State != keyengine.Connected {
-		w.Logger.Warn("orphaned key left in HSM cluster: the custom key store is disconnected", "store", ref.ID, "key", managerKey)
+		w.Logger.Warn("orphaned key left in HSM cluster: the custom key store is disconnected",
+			"store", ref.ID, "key", managerKey)
 		return
 	}
-	if err := w.withManager(ref, store, func(m keymanager.Manager) error { return m.DeleteKey(ctx, managerKey) }); err != nil {
-		w.Logger.Warn("orphaned key left in HSM cluster: deletion failed", "store", ref.ID, "key", managerKey, "err", err)
+	err := w.withManager(ref, store, func(m keymanager.Manager) error { return m.DeleteKey(ctx, managerKey) })
+	if err != nil {
+		w.Logger.Warn("orphaned key left in HSM cluster: deletion failed",
+			"store", ref.ID, "key", managerKey, "err", err)
 	}
 }

@@ -25,7 +25,9 @@ const customStoreKeySpec = keyspec.SymmetricDefault
 
 // callManager calls f with the key's HSM or XKS client, under a timeout, and converts failures to
 // API errors.
-func (c cipherKey) callManager(ctx context.Context, f func(context.Context, keymanager.Manager, keymanager.Use) error) error {
+func (c cipherKey) callManager(
+	ctx context.Context, f func(context.Context, keymanager.Manager, keymanager.Use) error,
+) error {
 	store, ok := c.cr.view().CustomStore(c.key.Stored.Store)
 	if !ok {
 		return kmsapi.Errorf(kmsapi.KMSInvalidStateException, "%s is unavailable.", c.key.ARN)
@@ -35,11 +37,16 @@ func (c cipherKey) callManager(ctx context.Context, f func(context.Context, keym
 	defer cancel()
 	err := c.cr.withManager(c.key.Stored.Store, store, func(m keymanager.Manager) error {
 		return f(ctx, m, keymanager.Use{
-			Operation: c.operation, RequestID: c.call.RequestID, Caller: c.cr.principal(c.call), KeyARN: c.key.ARN, Key: c.key.Stored.ManagerKey,
+			Operation: c.operation,
+			RequestID: c.call.RequestID,
+			Caller:    c.cr.principal(c.call),
+			KeyARN:    c.key.ARN,
+			Key:       c.key.Stored.ManagerKey,
 		})
 	})
 	if err != nil {
-		c.cr.Logger.Debug("key manager request failed", "store", c.key.Stored.Store.ID, "request", c.call.RequestID, "err", err)
+		c.cr.Logger.Debug("key manager request failed",
+			"store", c.key.Stored.Store.ID, "request", c.call.RequestID, "err", err)
 	}
 	if keymanager.KindOf(err) == keymanager.InvalidCiphertext && c.key.Origin == keyengine.StoreHSM {
 		return errCiphertext
@@ -60,7 +67,9 @@ func (c cipherKey) managerAAD(head []byte, encryptionContext map[string]string) 
 	}
 	text := strings.Join(pairs, ",")
 	if len(text) > keymanager.MaxAAD {
-		return nil, kmsapi.Errorf(kmsapi.ValidationException, "EncryptionContext is %d bytes long, but an external key store accepts at most %d.", len(text), keymanager.MaxAAD)
+		return nil, kmsapi.Errorf(kmsapi.ValidationException,
+			"EncryptionContext is %d bytes long, but an external key store accepts at most %d.",
+			len(text), keymanager.MaxAAD)
 	}
 	return []byte(text), nil
 }
@@ -68,12 +77,13 @@ func (c cipherKey) managerAAD(head []byte, encryptionContext map[string]string) 
 // encryptInStore encrypts using the key's custom key store.
 func (enc *encryption) encryptInStore(ctx context.Context, plaintext []byte) ([]byte, error) {
 	blob := &ciphertext.Blob{Header: ciphertext.Header{Key: enc.headerKey()}, Sealed: plaintext}
-	if enc.key.Origin == keyengine.StoreExternal {
+	if enc.key.Origin == keyengine.StoreExternal { // double encryption: the key manager gets only ciphertext
 		inner, err := enc.encryptLocal(plaintext)
 		if err != nil {
 			return nil, err
 		}
-		if blob, err = ciphertext.Parse(inner); err != nil {
+		blob, err = ciphertext.Parse(inner)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -93,7 +103,9 @@ func (enc *encryption) encryptInStore(ctx context.Context, plaintext []byte) ([]
 }
 
 // decryptInStore decrypts using the key's custom key store.
-func (dec *decryption) decryptInStore(ctx context.Context, encryptionContext map[string]string) (plaintext []byte, err error) {
+func (dec *decryption) decryptInStore(
+	ctx context.Context, encryptionContext map[string]string,
+) (plaintext []byte, err error) {
 	if dec.blob.Algorithm != ciphertext.Stored { // reject a bare inner ciphertext, which would bypass the key manager
 		return nil, errCiphertext
 	}
@@ -108,6 +120,7 @@ func (dec *decryption) decryptInStore(ctx context.Context, encryptionContext map
 	if err != nil || dec.key.Origin == keyengine.StoreHSM {
 		return plaintext, err
 	}
+	// An external key manager removed only the outer layer. Rebuild the inner ciphertext and open it.
 	inner := *dec.blob
 	inner.Algorithm, inner.Sealed = ciphertext.AES256GCM, plaintext
 	inner.Head = inner.Header.Append(nil)
@@ -115,14 +128,17 @@ func (dec *decryption) decryptInStore(ctx context.Context, encryptionContext map
 		plaintext, err = e.Open(&inner, encryptionContext)
 		return err
 	})
-	if errors.Is(err, primitive.ErrOpen) || errors.Is(err, errNoMaterial) { // report it like the key manager's own rejection
-		return nil, &kmsapi.Error{Code: kmsapi.KMSInvalidStateException, Message: keymanager.InvalidCiphertext.Message()}
+	if errors.Is(err, primitive.ErrOpen) || errors.Is(err, errNoMaterial) {
+		message := keymanager.InvalidCiphertext.Message() // as if the key manager had rejected it
+		return nil, &kmsapi.Error{Code: kmsapi.KMSInvalidStateException, Message: message}
 	}
 	return plaintext, err
 }
 
 // randomFromStore returns n random bytes from a custom key store's HSM cluster.
-func (cr *cryptographer) randomFromStore(ctx context.Context, call *kmsapi.Call, id *string, n int) (random []byte, err error) {
+func (cr *cryptographer) randomFromStore(
+	ctx context.Context, call *kmsapi.Call, id *string, n int,
+) (random []byte, err error) {
 	ref, store, err := cr.view().StoreForRandom(cr.facts(call), id)
 	if err != nil {
 		return nil, err

@@ -45,13 +45,17 @@ func (st *state) extractCustomTags(in *kmsapi.CreateKeyRequest) (id string, mate
 
 // createCustomKey creates a key with a client-chosen ID and base64-encoded material. An empty id or
 // nil material is generated as usual.
-func (w *writer) createCustomKey(ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateKeyRequest, id string, encoded *string) (*kmsapi.CreateKeyResponse, error) {
+func (w *writer) createCustomKey(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateKeyRequest, id string, encoded *string,
+) (*kmsapi.CreateKeyResponse, error) {
 	var material []byte
 	if encoded != nil {
-		raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.Join(strings.Fields(*encoded), ""), "="))
+		compact := strings.Join(strings.Fields(*encoded), "")
+		raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(compact, "=")) // padding is optional
 		defer clear(raw)
 		if err != nil || len(raw) == 0 {
-			return nil, kmsapi.Errorf(kmsapi.ValidationException, "The value of tag %s must be base64-encoded key material.", tagMaterial)
+			return nil, kmsapi.Errorf(kmsapi.ValidationException,
+				"The value of tag %s must be base64-encoded key material.", tagMaterial)
 		}
 		spec, err := keyengine.NewKeySpec(w.Place, in)
 		if err != nil {
@@ -67,11 +71,16 @@ func (w *writer) createCustomKey(ctx context.Context, call *kmsapi.Call, in *kms
 		}
 		id = generated
 	}
-	created, err := w.seed(ctx, call, SeedKey{Request: in, KeyID: customkey.ID(id, in.MultiRegion != nil && *in.MultiRegion), Material: material})
-	if err == nil && created == nil {
-		err = kmsapi.Errorf(kmsapi.AlreadyExistsException, "Key ID %s, requested by tag %s, belongs to an existing or deleted key. Choose another ID.", id, tagID)
+	multiRegion := in.MultiRegion != nil && *in.MultiRegion
+	created, err := w.seed(ctx, call, SeedKey{Request: in, KeyID: customkey.ID(id, multiRegion), Material: material})
+	if err != nil {
+		return nil, err
 	}
-	return created, err
+	if created == nil {
+		return nil, kmsapi.Errorf(kmsapi.AlreadyExistsException,
+			"Key ID %s, requested by tag %s, belongs to an existing or deleted key. Choose another ID.", id, tagID)
+	}
+	return created, nil
 }
 
 // resolveCustomIDs lets requests name a key by a chosen ID that is not in AWS's format. It replaces
@@ -87,19 +96,30 @@ func (st *state) resolveCustomIDs(call *kmsapi.Call, in kmsapi.Input) {
 		if !field.IsValid() || field.IsNil() {
 			continue
 		}
-		prefix, id, account := "", field.Elem().String(), call.Caller.Account
-		if parts := strings.SplitN(id, ":", 6); len(parts) == 6 && strings.HasPrefix(parts[5], "key/") {
-			prefix, id, account = strings.Join(parts[:5], ":")+":key/", parts[5][len("key/"):], parts[4]
-		}
-		if !arn.ValidAccount(account) || strings.HasPrefix(id, "alias/") {
-			continue
-		}
-		multiRegion := arn.IsMultiRegion(id)
-		for _, derived := range [...]string{customkey.ID(id, multiRegion), customkey.ID(id, !multiRegion)} {
-			if _, ok := st.view().Family(keyengine.Ref{Account: account, KeyID: derived}); ok {
-				field.Elem().SetString(prefix + derived)
-				break
-			}
+		if derived, ok := st.derivedKeyID(call.Caller.Account, field.Elem().String()); ok {
+			field.Elem().SetString(derived)
 		}
 	}
+}
+
+// derivedKeyID returns id, a key ID or key ARN, with the key ID replaced by the one derived from it. It
+// returns false if no key has the derived ID. account applies unless id is an ARN.
+func (st *state) derivedKeyID(account, id string) (string, bool) {
+	arnPrefix := ""
+	if parts := strings.SplitN(id, ":", 6); len(parts) == 6 && strings.HasPrefix(parts[5], "key/") {
+		arnPrefix = strings.Join(parts[:5], ":") + ":key/"
+		account = parts[4]
+		id = strings.TrimPrefix(parts[5], "key/")
+	}
+	if !arn.ValidAccount(account) || strings.HasPrefix(id, "alias/") {
+		return "", false
+	}
+	// A chosen ID need not show whether its key is multi-Region, so try both kinds.
+	multiRegion := arn.IsMultiRegion(id)
+	for _, derived := range [...]string{customkey.ID(id, multiRegion), customkey.ID(id, !multiRegion)} {
+		if _, ok := st.view().Family(keyengine.Ref{Account: account, KeyID: derived}); ok {
+			return arnPrefix + derived, true
+		}
+	}
+	return "", false
 }

@@ -8,16 +8,22 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-func (cr *cryptographer) generateDataKey(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyRequest) (*kmsapi.GenerateDataKeyResponse, error) {
+func (cr *cryptographer) generateDataKey(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyRequest,
+) (*kmsapi.GenerateDataKeyResponse, error) {
 	to, err := cr.recipient(call, in.Recipient)
 	if err != nil {
 		return nil, err
 	}
-	plaintext, blob, enc, err := cr.dataKey(ctx, call, "GenerateDataKey", *in.KeyId, in.KeySpec, in.NumberOfBytes, in.EncryptionContext, in.DryRun)
+	plaintext, blob, enc, err := cr.dataKey(ctx, call, "GenerateDataKey", in)
 	if err != nil {
 		return nil, err
 	}
-	out := &kmsapi.GenerateDataKeyResponse{CiphertextBlob: blob, KeyId: new(enc.key.ARN), KeyOrigin: enc.key.KeyOrigin()}
+	out := &kmsapi.GenerateDataKeyResponse{
+		CiphertextBlob: blob,
+		KeyId:          new(enc.key.ARN),
+		KeyOrigin:      enc.key.KeyOrigin(),
+	}
 	if to == nil {
 		out.KeyMaterialId = enc.materialName()
 	}
@@ -25,18 +31,32 @@ func (cr *cryptographer) generateDataKey(ctx context.Context, call *kmsapi.Call,
 	return resultOrError(out, err)
 }
 
-func (cr *cryptographer) generateDataKeyWithoutPlaintext(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyWithoutPlaintextRequest) (*kmsapi.GenerateDataKeyWithoutPlaintextResponse, error) {
-	plaintext, blob, enc, err := cr.dataKey(ctx, call, "GenerateDataKeyWithoutPlaintext", *in.KeyId, in.KeySpec, in.NumberOfBytes, in.EncryptionContext, in.DryRun)
+func (cr *cryptographer) generateDataKeyWithoutPlaintext(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyWithoutPlaintextRequest,
+) (*kmsapi.GenerateDataKeyWithoutPlaintextResponse, error) {
+	params := kmsapi.GenerateDataKeyRequest{
+		KeyId:             in.KeyId,
+		KeySpec:           in.KeySpec,
+		NumberOfBytes:     in.NumberOfBytes,
+		EncryptionContext: in.EncryptionContext,
+		DryRun:            in.DryRun,
+	}
+	plaintext, blob, enc, err := cr.dataKey(ctx, call, "GenerateDataKeyWithoutPlaintext", &params)
 	if err != nil {
 		return nil, err
 	}
 	clear(plaintext)
 	return &kmsapi.GenerateDataKeyWithoutPlaintextResponse{
-		CiphertextBlob: blob, KeyId: new(enc.key.ARN), KeyOrigin: enc.key.KeyOrigin(), KeyMaterialId: enc.materialName(),
+		CiphertextBlob: blob,
+		KeyId:          new(enc.key.ARN),
+		KeyOrigin:      enc.key.KeyOrigin(),
+		KeyMaterialId:  enc.materialName(),
 	}, nil
 }
 
-func (cr *cryptographer) generateRandom(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateRandomRequest) (*kmsapi.GenerateRandomResponse, error) {
+func (cr *cryptographer) generateRandom(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateRandomRequest,
+) (*kmsapi.GenerateRandomResponse, error) {
 	if err := cr.view().AuthorizeResource(cr.facts(call), "GenerateRandom", "*"); err != nil {
 		return nil, err
 	}
@@ -61,20 +81,24 @@ func (cr *cryptographer) generateRandom(ctx context.Context, call *kmsapi.Call, 
 	return resultOrError(out, err)
 }
 
-// dataKey generates a data key and encrypts it under keyID. The requested length is validated
-// before the KMS key is looked up.
-func (cr *cryptographer) dataKey(ctx context.Context, call *kmsapi.Call, op, keyID string, spec *kmsapi.DataKeySpec, size *int32, encryptionContext map[string]string, dry *bool) (plaintext, blob []byte, enc *encryption, err error) {
-	n, err := dataKeyBytes(spec, size)
+// dataKey generates a data key and encrypts it under the request's KMS key, with the permission op. The
+// requested length is validated before the KMS key is looked up.
+func (cr *cryptographer) dataKey(
+	ctx context.Context, call *kmsapi.Call, op string, in *kmsapi.GenerateDataKeyRequest,
+) (plaintext, blob []byte, enc *encryption, err error) {
+	n, err := dataKeyBytes(in.KeySpec, in.NumberOfBytes)
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	if enc, err = cr.prepareEncrypt(call, op, keyID, nil, encryptionContext); err != nil {
+	enc, err = cr.prepareEncrypt(call, op, *in.KeyId, nil, in.EncryptionContext)
+	if err != nil {
 		return nil, nil, nil, err
 	}
-	if dryRun(dry) {
+	if dryRun(in.DryRun) {
 		return nil, nil, nil, errDryRun
 	}
-	if plaintext, err = cr.random(n); err != nil {
+	plaintext, err = cr.random(n)
+	if err != nil {
 		return nil, nil, nil, err
 	}
 	blob, err = enc.encrypt(ctx, plaintext)

@@ -9,32 +9,50 @@ import (
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
-func (cr *cryptographer) generateDataKeyPair(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyPairRequest) (*kmsapi.GenerateDataKeyPairResponse, error) {
+func (cr *cryptographer) generateDataKeyPair(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyPairRequest,
+) (*kmsapi.GenerateDataKeyPairResponse, error) {
 	to, err := cr.recipient(call, in.Recipient)
 	if err != nil {
 		return nil, err
 	}
-	p, err := cr.dataKeyPair(ctx, call, "GenerateDataKeyPair", *in.KeyId, *in.KeyPairSpec, in.EncryptionContext, in.DryRun)
+	p, err := cr.dataKeyPair(ctx, call, "GenerateDataKeyPair", in)
 	if err != nil {
 		return nil, err
 	}
 	out := &kmsapi.GenerateDataKeyPairResponse{
-		KeyId: new(p.key.ARN), KeyOrigin: p.key.KeyOrigin(), KeyPairSpec: in.KeyPairSpec, KeyMaterialId: p.materialName(),
-		PublicKey: p.public, PrivateKeyCiphertextBlob: p.sealed,
+		KeyId:                    new(p.key.ARN),
+		KeyOrigin:                p.key.KeyOrigin(),
+		KeyPairSpec:              in.KeyPairSpec,
+		KeyMaterialId:            p.materialName(),
+		PublicKey:                p.public,
+		PrivateKeyCiphertextBlob: p.sealed,
 	}
 	out.PrivateKeyPlaintext, out.CiphertextForRecipient, err = to.deliver(cr.Random, p.private)
 	return resultOrError(out, err)
 }
 
-func (cr *cryptographer) generateDataKeyPairWithoutPlaintext(ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyPairWithoutPlaintextRequest) (*kmsapi.GenerateDataKeyPairWithoutPlaintextResponse, error) {
-	p, err := cr.dataKeyPair(ctx, call, "GenerateDataKeyPairWithoutPlaintext", *in.KeyId, *in.KeyPairSpec, in.EncryptionContext, in.DryRun)
+func (cr *cryptographer) generateDataKeyPairWithoutPlaintext(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateDataKeyPairWithoutPlaintextRequest,
+) (*kmsapi.GenerateDataKeyPairWithoutPlaintextResponse, error) {
+	params := kmsapi.GenerateDataKeyPairRequest{
+		KeyId:             in.KeyId,
+		KeyPairSpec:       in.KeyPairSpec,
+		EncryptionContext: in.EncryptionContext,
+		DryRun:            in.DryRun,
+	}
+	p, err := cr.dataKeyPair(ctx, call, "GenerateDataKeyPairWithoutPlaintext", &params)
 	if err != nil {
 		return nil, err
 	}
 	clear(p.private)
 	return &kmsapi.GenerateDataKeyPairWithoutPlaintextResponse{
-		KeyId: new(p.key.ARN), KeyOrigin: p.key.KeyOrigin(), KeyPairSpec: in.KeyPairSpec, KeyMaterialId: p.materialName(),
-		PublicKey: p.public, PrivateKeyCiphertextBlob: p.sealed,
+		KeyId:                    new(p.key.ARN),
+		KeyOrigin:                p.key.KeyOrigin(),
+		KeyPairSpec:              in.KeyPairSpec,
+		KeyMaterialId:            p.materialName(),
+		PublicKey:                p.public,
+		PrivateKeyCiphertextBlob: p.sealed,
 	}, nil
 }
 
@@ -44,20 +62,25 @@ type keyPair struct {
 	public, private, sealed []byte // SPKI DER, PKCS #8 DER, CiphertextBlob
 }
 
-// dataKeyPair generates a data key pair and encrypts the private key under keyID.
-func (cr *cryptographer) dataKeyPair(ctx context.Context, call *kmsapi.Call, op, keyID string, pairSpec kmsapi.DataKeyPairSpec, encryptionContext map[string]string, dry *bool) (*keyPair, error) {
-	enc, err := cr.prepareEncrypt(call, op, keyID, nil, encryptionContext)
+// dataKeyPair generates a data key pair and encrypts the private key under the request's KMS key, with
+// the permission op.
+func (cr *cryptographer) dataKeyPair(
+	ctx context.Context, call *kmsapi.Call, op string, in *kmsapi.GenerateDataKeyPairRequest,
+) (*keyPair, error) {
+	enc, err := cr.prepareEncrypt(call, op, *in.KeyId, nil, in.EncryptionContext)
 	if err != nil {
 		return nil, err
 	}
+	pairSpec := *in.KeyPairSpec
 	spec, ok := keyspec.Lookup(string(pairSpec))
 	if !ok || !spec.In(cr.Place.Partition) {
-		return nil, kmsapi.Errorf(kmsapi.UnsupportedOperationException, "KeyPairSpec %s is not supported in this Region.", pairSpec)
+		return nil, kmsapi.Errorf(kmsapi.UnsupportedOperationException,
+			"KeyPairSpec %s is not supported in this Region.", pairSpec)
 	}
-	if dryRun(dry) {
+	if dryRun(in.DryRun) {
 		return nil, errDryRun
 	}
-	httpserver.ReleaseSlot(ctx)
+	httpserver.ReleaseSlot(ctx) // generating an RSA key takes seconds, so let other requests run
 	ctx, cancel := cr.withTimeout(ctx, leaderTimeout+slowKeyGenTimeout)
 	defer cancel()
 	material, err := cr.generate(ctx, call.Caller.Account, spec.Name)
@@ -66,9 +89,12 @@ func (cr *cryptographer) dataKeyPair(ctx context.Context, call *kmsapi.Call, op,
 	}
 	defer material.Destroy()
 	p := &keyPair{encryption: enc, private: primitive.DataKeyPairDER(material)}
-	if p.public, err = cr.Primitives.PublicKey(spec.Name, material); err == nil {
-		p.sealed, err = enc.encrypt(ctx, p.private)
+	p.public, err = cr.Primitives.PublicKey(spec.Name, material)
+	if err != nil {
+		clear(p.private)
+		return nil, err
 	}
+	p.sealed, err = enc.encrypt(ctx, p.private)
 	if err != nil {
 		clear(p.private)
 		return nil, err

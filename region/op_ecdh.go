@@ -11,7 +11,9 @@ import (
 // errPeerPublicKey is returned when the ECDH peer's public key is malformed or on the wrong curve.
 var errPeerPublicKey = &kmsapi.Error{Code: kmsapi.ValidationException}
 
-func (cr *cryptographer) deriveSharedSecret(_ context.Context, call *kmsapi.Call, in *kmsapi.DeriveSharedSecretRequest) (*kmsapi.DeriveSharedSecretResponse, error) {
+func (cr *cryptographer) deriveSharedSecret(
+	_ context.Context, call *kmsapi.Call, in *kmsapi.DeriveSharedSecretRequest,
+) (*kmsapi.DeriveSharedSecretResponse, error) {
 	to, err := cr.recipient(call, in.Recipient)
 	if err != nil {
 		return nil, err

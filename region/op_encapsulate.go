@@ -9,7 +9,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
-func (cr *cryptographer) encapsulate(_ context.Context, call *kmsapi.Call, in *kmsapi.EncapsulateRequest) (*kmsapi.EncapsulateResponse, error) {
+func (cr *cryptographer) encapsulate(
+	_ context.Context, call *kmsapi.Call, in *kmsapi.EncapsulateRequest,
+) (*kmsapi.EncapsulateResponse, error) {
 	key, err := cr.kemKey(call, "Encapsulate", *in.KeyId, *in.EncapsulationAlgorithm)
 	if err != nil {
 		return nil, err
@@ -27,7 +29,9 @@ func (cr *cryptographer) encapsulate(_ context.Context, call *kmsapi.Call, in *k
 
 // decapsulate rejects a ciphertext only if its length is wrong. Any other invalid ciphertext yields
 // a pseudorandom secret (implicit rejection, FIPS 203).
-func (cr *cryptographer) decapsulate(_ context.Context, call *kmsapi.Call, in *kmsapi.DecapsulateRequest) (*kmsapi.DecapsulateResponse, error) {
+func (cr *cryptographer) decapsulate(
+	_ context.Context, call *kmsapi.Call, in *kmsapi.DecapsulateRequest,
+) (*kmsapi.DecapsulateResponse, error) {
 	key, err := cr.kemKey(call, "Decapsulate", *in.KeyId, *in.EncapsulationAlgorithm)
 	if err != nil {
 		return nil, err
@@ -47,7 +51,9 @@ func (cr *cryptographer) decapsulate(_ context.Context, call *kmsapi.Call, in *k
 	return resultOrError(out, err)
 }
 
-func (cr *cryptographer) kemKey(call *kmsapi.Call, op, keyID string, algorithm kmsapi.EncapsulationAlgorithmSpec) (*keyengine.UsableKey, error) {
+func (cr *cryptographer) kemKey(
+	call *kmsapi.Call, op, keyID string, algorithm kmsapi.EncapsulationAlgorithmSpec,
+) (*keyengine.UsableKey, error) {
 	key, err := cr.useKey(call, op, keyID)
 	if err != nil {
 		return nil, err

@@ -12,11 +12,14 @@ var (
 	// message.
 	errCiphertext = &kmsapi.Error{Code: kmsapi.InvalidCiphertextException}
 	errDryRun     = &kmsapi.Error{
-		Code: kmsapi.DryRunOperationException, Message: "The request would have succeeded, but the DryRun option is set.",
+		Code:    kmsapi.DryRunOperationException,
+		Message: "The request would have succeeded, but the DryRun option is set.",
 	}
 )
 
-func (cr *cryptographer) encrypt(ctx context.Context, call *kmsapi.Call, in *kmsapi.EncryptRequest) (*kmsapi.EncryptResponse, error) {
+func (cr *cryptographer) encrypt(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.EncryptRequest,
+) (*kmsapi.EncryptResponse, error) {
 	enc, err := cr.prepareEncrypt(call, "Encrypt", *in.KeyId, in.EncryptionAlgorithm, in.EncryptionContext)
 	if err != nil {
 		return nil, err
@@ -31,15 +34,29 @@ func (cr *cryptographer) encrypt(ctx context.Context, call *kmsapi.Call, in *kms
 	if err != nil {
 		return nil, err
 	}
-	return &kmsapi.EncryptResponse{CiphertextBlob: blob, KeyId: new(enc.key.ARN), EncryptionAlgorithm: enc.algorithmName()}, nil
+	return &kmsapi.EncryptResponse{
+		CiphertextBlob:      blob,
+		KeyId:               new(enc.key.ARN),
+		EncryptionAlgorithm: enc.algorithmName(),
+	}, nil
 }
 
-func (cr *cryptographer) decrypt(ctx context.Context, call *kmsapi.Call, in *kmsapi.DecryptRequest) (*kmsapi.DecryptResponse, error) {
+// decrypt implements Decrypt. A dry run also decrypts, so that it reports an invalid ciphertext.
+func (cr *cryptographer) decrypt(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.DecryptRequest,
+) (*kmsapi.DecryptResponse, error) {
 	to, err := cr.recipient(call, in.Recipient)
 	if err != nil {
 		return nil, err
 	}
-	dec, err := cr.prepareDecrypt(call, "Decrypt", in.KeyId, in.CiphertextBlob, in.EncryptionAlgorithm, in.DryRun, in.DryRunModifiers)
+	dec, err := cr.prepareDecrypt(call, decryptRequest{
+		op:        "Decrypt",
+		keyID:     in.KeyId,
+		blob:      in.CiphertextBlob,
+		algorithm: in.EncryptionAlgorithm,
+		dryRun:    dryRun(in.DryRun),
+		modifiers: in.DryRunModifiers,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +71,11 @@ func (cr *cryptographer) decrypt(ctx context.Context, call *kmsapi.Call, in *kms
 		}
 		return nil, errDryRun
 	}
-	out := &kmsapi.DecryptResponse{KeyId: new(dec.key.ARN), KeyOrigin: dec.key.KeyOrigin(), EncryptionAlgorithm: dec.algorithmName()}
+	out := &kmsapi.DecryptResponse{
+		KeyId:               new(dec.key.ARN),
+		KeyOrigin:           dec.key.KeyOrigin(),
+		EncryptionAlgorithm: dec.algorithmName(),
+	}
 	if to == nil {
 		out.KeyMaterialId = dec.materialName()
 	}
@@ -62,12 +83,23 @@ func (cr *cryptographer) decrypt(ctx context.Context, call *kmsapi.Call, in *kms
 	return resultOrError(out, err)
 }
 
-func (cr *cryptographer) reEncrypt(ctx context.Context, call *kmsapi.Call, in *kmsapi.ReEncryptRequest) (*kmsapi.ReEncryptResponse, error) {
-	dec, err := cr.prepareDecrypt(call, "ReEncryptFrom", in.SourceKeyId, in.CiphertextBlob, in.SourceEncryptionAlgorithm, in.DryRun, in.DryRunModifiers)
+// reEncrypt implements ReEncrypt. It authorizes the use of both keys before it decrypts anything.
+func (cr *cryptographer) reEncrypt(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.ReEncryptRequest,
+) (*kmsapi.ReEncryptResponse, error) {
+	dec, err := cr.prepareDecrypt(call, decryptRequest{
+		op:        "ReEncryptFrom",
+		keyID:     in.SourceKeyId,
+		blob:      in.CiphertextBlob,
+		algorithm: in.SourceEncryptionAlgorithm,
+		dryRun:    dryRun(in.DryRun),
+		modifiers: in.DryRunModifiers,
+	})
 	if err != nil {
 		return nil, err
 	}
-	enc, err := cr.prepareEncrypt(call, "ReEncryptTo", *in.DestinationKeyId, in.DestinationEncryptionAlgorithm, in.DestinationEncryptionContext)
+	enc, err := cr.prepareEncrypt(call, "ReEncryptTo",
+		*in.DestinationKeyId, in.DestinationEncryptionAlgorithm, in.DestinationEncryptionContext)
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,9 @@ import (
 )
 
 // createGrant implements CreateGrant. A retry returns the same grant ID with a new grant token.
-func (w *writer) createGrant(ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateGrantRequest) (*kmsapi.CreateGrantResponse, error) {
+func (w *writer) createGrant(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateGrantRequest,
+) (*kmsapi.CreateGrantResponse, error) {
 	p, err := w.activeProposer()
 	if err != nil {
 		return nil, err
@@ -20,7 +22,8 @@ func (w *writer) createGrant(ctx context.Context, call *kmsapi.Call, in *kmsapi.
 	if err != nil {
 		return nil, err
 	}
-	out, seq, err := proposeWithSeq[kmsapi.CreateGrantResponse](ctx, w, p, call, keyengine.CreateGrant{Request: in, GrantID: hex.EncodeToString(id)})
+	command := keyengine.CreateGrant{Request: in, GrantID: hex.EncodeToString(id)}
+	out, seq, err := proposeWithSeq[kmsapi.CreateGrantResponse](ctx, w, p, call, command)
 	if err != nil {
 		return nil, err
 	}

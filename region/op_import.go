@@ -17,7 +17,9 @@ import (
 
 // getParametersForImport is stateless: the private wrapping key is encrypted into the import token,
 // so the import still works after a leader change.
-func (im *importer) getParametersForImport(ctx context.Context, call *kmsapi.Call, in *kmsapi.GetParametersForImportRequest) (*kmsapi.GetParametersForImportResponse, error) {
+func (im *importer) getParametersForImport(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.GetParametersForImportRequest,
+) (*kmsapi.GetParametersForImportResponse, error) {
 	key, err := runRead(im.state, call, in, (*state).cachedSnapshot, (*keyengine.View).GetParametersForImport)
 	if err != nil {
 		return nil, err
@@ -45,7 +47,9 @@ func (im *importer) getParametersForImport(ctx context.Context, call *kmsapi.Cal
 	}, nil
 }
 
-func (im *importer) importKeyMaterial(ctx context.Context, call *kmsapi.Call, in *kmsapi.ImportKeyMaterialRequest) (*kmsapi.ImportKeyMaterialResponse, error) {
+func (im *importer) importKeyMaterial(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.ImportKeyMaterialRequest,
+) (*kmsapi.ImportKeyMaterialResponse, error) {
 	p, err := im.syncedProposer(ctx)
 	if err != nil {
 		return nil, err
@@ -55,10 +59,10 @@ func (im *importer) importKeyMaterial(ctx context.Context, call *kmsapi.Call, in
 	// If the key lookup fails, skip unwrapping and let the engine report the error.
 	if ref, spec, err := im.view().ImportTarget(im.facts(call), in); err == nil {
 		secret, err := im.openImport(ref, spec, in, &command)
-		var fault *kmsapi.Error
+		var apiErr *kmsapi.Error
 		switch {
-		case errors.As(err, &fault):
-			command.Unusable = fault
+		case errors.As(err, &apiErr):
+			command.Unusable = apiErr
 		case err != nil:
 			return nil, err
 		default:
@@ -68,13 +72,19 @@ func (im *importer) importKeyMaterial(ctx context.Context, call *kmsapi.Call, in
 	return propose[kmsapi.ImportKeyMaterialResponse](ctx, im.writer, p, call, command, secrets...)
 }
 
-func (im *importer) deleteImportedKeyMaterial(ctx context.Context, call *kmsapi.Call, in *kmsapi.DeleteImportedKeyMaterialRequest) (*kmsapi.DeleteImportedKeyMaterialResponse, error) {
-	return proposeSimple[kmsapi.DeleteImportedKeyMaterialResponse](ctx, im.writer, call, keyengine.DeleteImportedKeyMaterial{Request: in})
+func (im *importer) deleteImportedKeyMaterial(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.DeleteImportedKeyMaterialRequest,
+) (*kmsapi.DeleteImportedKeyMaterialResponse, error) {
+	command := keyengine.DeleteImportedKeyMaterial{Request: in}
+	return proposeSimple[kmsapi.DeleteImportedKeyMaterialResponse](ctx, im.writer, call, command)
 }
 
-// openImport decrypts imported key material and rewraps it under the Region's key ring. Invalid
-// input yields a *kmsapi.Error; any other error is internal.
-func (im *importer) openImport(ref keyengine.Ref, spec string, in *kmsapi.ImportKeyMaterialRequest, command *keyengine.ImportKeyMaterial) (eventlog.Secret, error) {
+// openImport decrypts imported key material and rewraps it under the Region's key ring. It fills in
+// command's TokenExpires, Public and Material. Invalid input yields a *kmsapi.Error; any other error is
+// internal.
+func (im *importer) openImport(
+	ref keyengine.Ref, spec string, in *kmsapi.ImportKeyMaterialRequest, command *keyengine.ImportKeyMaterial,
+) (eventlog.Secret, error) {
 	t, private, err := im.openImportToken(in.ImportToken)
 	if err != nil {
 		return eventlog.Secret{}, err
@@ -90,7 +100,8 @@ func (im *importer) openImport(ref keyengine.Ref, spec string, in *kmsapi.Import
 		return eventlog.Secret{}, err
 	}
 	s, _ := keyspec.Lookup(spec)
-	if s.Class == keyspec.Asymmetric && spec != "ECC_NIST_EDWARDS25519" { // AWS requires DER only for Ed25519
+	asymmetric := s.Class == keyspec.Asymmetric
+	if asymmetric && spec != "ECC_NIST_EDWARDS25519" { // AWS accepts BER, and requires DER only for Ed25519
 		der, ok := ber.ToDER(raw)
 		defer clear(der)
 		if !ok {
@@ -106,14 +117,16 @@ func (im *importer) openImport(ref keyengine.Ref, spec string, in *kmsapi.Import
 		return eventlog.Secret{}, fmt.Errorf("import key material: %w", err)
 	}
 	defer material.Destroy()
-	if s.Class == keyspec.Asymmetric {
-		if command.Public, err = im.Primitives.PublicKey(spec, material); err != nil {
+	if asymmetric {
+		command.Public, err = im.Primitives.PublicKey(spec, material)
+		if err != nil {
 			return eventlog.Secret{}, fmt.Errorf("derive public key from imported key material: %w", err)
 		}
 	}
 	canonical := material.Bytes() // normalized, so the material ID does not depend on the encoding
 	defer clear(canonical)
+	id := keyring.MaterialID(family.OriginExternal, ref.KeyID, canonical)
 	var secret eventlog.Secret
-	command.Material, secret, err = im.wrapNew(ref, keyring.MaterialID(family.OriginExternal, ref.KeyID, canonical), spec, material)
+	command.Material, secret, err = im.wrapNew(ref, id, spec, material)
 	return secret, err
 }

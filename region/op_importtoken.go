@@ -69,17 +69,20 @@ func (im *importer) openImportToken(sealed []byte) (*importToken, primitive.Mate
 // openWrapped decrypts imported key material using the token's wrapping algorithm. It returns
 // errWrapped for invalid input; any other error is internal.
 func (im *importer) openWrapped(t *importToken, private primitive.Material, wrapped []byte) ([]byte, error) {
-	algorithm, rest := t.Algorithm, []byte(nil)
-	var bits int
+	algorithm := t.Algorithm // what the private wrapping key decrypts with
 	switch t.Algorithm {
 	case "RSA_AES_KEY_WRAP_SHA_1":
 		algorithm = "RSAES_OAEP_SHA_1"
 	case "RSA_AES_KEY_WRAP_SHA_256":
 		algorithm = "RSAES_OAEP_SHA_256"
 	}
+	// With RSA_AES_KEY_WRAP, wrapped is an RSA-encrypted AES key followed by the AES-wrapped material.
 	combined := algorithm != t.Algorithm
-	if combined { // an RSA-encrypted AES key, followed by the AES-wrapped material
-		if _, err := fmt.Sscanf(t.Wrapper, "RSA_%d", &bits); err != nil || len(wrapped) <= bits/8 {
+	var rest []byte
+	if combined {
+		var bits int
+		_, err := fmt.Sscanf(t.Wrapper, "RSA_%d", &bits)
+		if err != nil || len(wrapped) <= bits/8 {
 			return nil, errWrapped
 		}
 		wrapped, rest = wrapped[:bits/8], wrapped[bits/8:]

@@ -15,7 +15,9 @@ import (
 
 // newMaterial generates and wraps key material for ref. The NewMaterial goes into the command, and
 // the wrapped Secret is stored next to the command's log record.
-func (w *writer) newMaterial(ctx context.Context, ref keyengine.Ref, spec string) (keyengine.NewMaterial, eventlog.Secret, error) {
+func (w *writer) newMaterial(
+	ctx context.Context, ref keyengine.Ref, spec string,
+) (keyengine.NewMaterial, eventlog.Secret, error) {
 	salt, err := w.idBytes(ref.Account, 32)
 	if err != nil {
 		return keyengine.NewMaterial{}, eventlog.Secret{}, err
@@ -31,7 +33,9 @@ func (w *writer) newMaterial(ctx context.Context, ref keyengine.Ref, spec string
 // wrapNew wraps new key material under a temporary key. When the command is committed, the leader
 // rewraps the material under the permanent wrapping key assigned to it, a leaf of the key
 // hierarchy.
-func (w *writer) wrapNew(ref keyengine.Ref, id family.MaterialID, spec string, m primitive.Material) (keyengine.NewMaterial, eventlog.Secret, error) {
+func (w *writer) wrapNew(
+	ref keyengine.Ref, id family.MaterialID, spec string, m primitive.Material,
+) (keyengine.NewMaterial, eventlog.Secret, error) {
 	wrapped, err := w.Ring.Wrap(w.Random, keyring.Transit, w.binding(ref, id, spec), m)
 	if err != nil {
 		return keyengine.NewMaterial{}, eventlog.Secret{}, fmt.Errorf("wrap key material: %w", err)
@@ -44,13 +48,18 @@ func (st *state) binding(ref keyengine.Ref, id family.MaterialID, spec string) k
 	return keyring.Binding{Partition: st.Place.Partition, Account: ref.Account, KeyID: ref.KeyID, ID: id, Spec: spec}
 }
 
-func (w *writer) createKey(ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateKeyRequest) (*kmsapi.CreateKeyResponse, error) {
+// createKey implements CreateKey. The engine is deterministic, so the leader first generates what is
+// random, the key ID and the material, and passes both in the command.
+func (w *writer) createKey(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateKeyRequest,
+) (*kmsapi.CreateKeyResponse, error) {
 	p, err := w.activeProposer()
 	if err != nil {
 		return nil, err
 	}
-	if id, material := w.extractCustomTags(in); id != "" || material != nil {
-		return w.createCustomKey(ctx, call, in, id, material)
+	customID, customMaterial := w.extractCustomTags(in)
+	if customID != "" || customMaterial != nil {
+		return w.createCustomKey(ctx, call, in, customID, customMaterial)
 	}
 	id, err := w.newKeyID(call.Caller.Account, in.MultiRegion)
 	if err != nil {
@@ -77,7 +86,8 @@ func (w *writer) createKey(ctx context.Context, call *kmsapi.Call, in *kmsapi.Cr
 // rejected. Symmetric keys skip that check, which costs more than generating one.
 func (w *writer) needsMaterial(call *kmsapi.Call, c keyengine.CreateKey) (spec string, ok bool) {
 	spec, err := keyengine.NewKeySpec(w.Place, c.Request)
-	if err != nil || c.Request.Origin != nil && *c.Request.Origin == family.OriginExternal {
+	imported := c.Request.Origin != nil && *c.Request.Origin == family.OriginExternal
+	if err != nil || imported {
 		return "", false
 	}
 	if spec == keyspec.SymmetricDefault {

@@ -12,7 +12,9 @@ import (
 // errMAC is returned for any MAC that fails verification.
 var errMAC = &kmsapi.Error{Code: kmsapi.KMSInvalidMacException}
 
-func (cr *cryptographer) generateMac(_ context.Context, call *kmsapi.Call, in *kmsapi.GenerateMacRequest) (*kmsapi.GenerateMacResponse, error) {
+func (cr *cryptographer) generateMac(
+	_ context.Context, call *kmsapi.Call, in *kmsapi.GenerateMacRequest,
+) (*kmsapi.GenerateMacResponse, error) {
 	key, err := cr.macKey(call, "GenerateMac", *in.KeyId, *in.MacAlgorithm)
 	if err != nil {
 		return nil, err
@@ -28,11 +30,18 @@ func (cr *cryptographer) generateMac(_ context.Context, call *kmsapi.Call, in *k
 	if err != nil {
 		return nil, err
 	}
-	return &kmsapi.GenerateMacResponse{KeyId: new(key.ARN), KeyOrigin: key.KeyOrigin(), Mac: code, MacAlgorithm: in.MacAlgorithm}, nil
+	return &kmsapi.GenerateMacResponse{
+		KeyId:        new(key.ARN),
+		KeyOrigin:    key.KeyOrigin(),
+		Mac:          code,
+		MacAlgorithm: in.MacAlgorithm,
+	}, nil
 }
 
 // verifyMac implements VerifyMac. As in AWS, an invalid MAC is an error, never MacValid=false.
-func (cr *cryptographer) verifyMac(_ context.Context, call *kmsapi.Call, in *kmsapi.VerifyMacRequest) (*kmsapi.VerifyMacResponse, error) {
+func (cr *cryptographer) verifyMac(
+	_ context.Context, call *kmsapi.Call, in *kmsapi.VerifyMacRequest,
+) (*kmsapi.VerifyMacResponse, error) {
 	key, err := cr.macKey(call, "VerifyMac", *in.KeyId, *in.MacAlgorithm)
 	if err != nil {
 		return nil, err
@@ -48,10 +57,17 @@ func (cr *cryptographer) verifyMac(_ context.Context, call *kmsapi.Call, in *kms
 	case dryRun(in.DryRun):
 		return nil, errDryRun
 	}
-	return &kmsapi.VerifyMacResponse{KeyId: new(key.ARN), KeyOrigin: key.KeyOrigin(), MacValid: new(true), MacAlgorithm: in.MacAlgorithm}, nil
+	return &kmsapi.VerifyMacResponse{
+		KeyId:        new(key.ARN),
+		KeyOrigin:    key.KeyOrigin(),
+		MacValid:     new(true),
+		MacAlgorithm: in.MacAlgorithm,
+	}, nil
 }
 
-func (cr *cryptographer) macKey(call *kmsapi.Call, op, keyID string, algorithm kmsapi.MacAlgorithmSpec) (*keyengine.UsableKey, error) {
+func (cr *cryptographer) macKey(
+	call *kmsapi.Call, op, keyID string, algorithm kmsapi.MacAlgorithmSpec,
+) (*keyengine.UsableKey, error) {
 	key, err := cr.useKey(call, op, keyID)
 	if err != nil {
 		return nil, err

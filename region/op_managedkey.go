@@ -17,7 +17,9 @@ func (r *Region) missingManagedKeys(op *kmsapi.Operation, call *kmsapi.Call, in 
 
 // createManagedKeys creates the AWS managed keys that a request refers to, on first use. It must
 // run on the leader.
-func (r *Region) createManagedKeys(ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) error {
+func (r *Region) createManagedKeys(
+	ctx context.Context, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input,
+) error {
 	for _, alias := range r.missingManagedKeys(op, call, in) {
 		p, err := r.activeProposer()
 		if err != nil {

@@ -17,7 +17,9 @@ import (
 // replicateKey implements ReplicateKey. It first asks the replica Region whether it would accept
 // the key, waiting up to a second, so that a rejection reaches the client. Without a timely
 // response, that Region accepts or rejects the key later, when replication delivers it.
-func (w *writer) replicateKey(ctx context.Context, call *kmsapi.Call, in *kmsapi.ReplicateKeyRequest) (*kmsapi.ReplicateKeyResponse, error) {
+func (w *writer) replicateKey(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.ReplicateKeyRequest,
+) (*kmsapi.ReplicateKeyResponse, error) {
 	p, err := w.syncedProposer(ctx)
 	if err != nil {
 		return nil, err
@@ -33,10 +35,14 @@ func (w *writer) replicateKey(ctx context.Context, call *kmsapi.Call, in *kmsapi
 	if err != nil {
 		return nil, err
 	}
-	if command.Caller, err = w.remoteCaller(call, agreed); err != nil {
+	// Record the agreement, so that the replica Region does not authorize the request a second time.
+	command.Caller, err = w.remoteCaller(call, agreed)
+	if err != nil {
 		return nil, err
 	}
-	if agreed && w.listsCreatedReplica(call, *in.KeyId, *in.ReplicaRegion) { // which must just have been deleted
+	// If the replica Region agreed although the key record lists a replica there, that replica has just
+	// been deleted. Wait for its status report, without which the engine would reject the command.
+	if agreed && w.listsCreatedReplica(call, *in.KeyId, *in.ReplicaRegion) {
 		w.awaitStatus(ctx, call, command)
 	}
 	return propose[kmsapi.ReplicateKeyResponse](ctx, w, p, call, command)
@@ -58,7 +64,8 @@ func (w *writer) listsCreatedReplica(call *kmsapi.Call, keyID, region string) bo
 
 // replicaInit returns the new replica's own initial settings: its policy, tags and creator.
 func replicaInit(call *kmsapi.Call, in *kmsapi.ReplicateKeyRequest) family.Init {
-	init := family.Init{By: call.Caller.ARN, BypassSafety: in.BypassPolicyLockoutSafetyCheck != nil && *in.BypassPolicyLockoutSafetyCheck}
+	bypass := in.BypassPolicyLockoutSafetyCheck
+	init := family.Init{By: call.Caller.ARN, BypassSafety: bypass != nil && *bypass}
 	if in.Policy != nil {
 		init.Policy = *in.Policy
 	}
@@ -72,7 +79,9 @@ func replicaInit(call *kmsapi.Call, in *kmsapi.ReplicateKeyRequest) family.Init 
 // first asks the target Region whether it would accept. If that query times out, the target decides
 // later, when replication delivers the change. The primary does not move until then, and a
 // rejection cancels the move.
-func (w *writer) updatePrimaryRegion(ctx context.Context, call *kmsapi.Call, in *kmsapi.UpdatePrimaryRegionRequest) error {
+func (w *writer) updatePrimaryRegion(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.UpdatePrimaryRegionRequest,
+) error {
 	p, err := w.syncedProposer(ctx)
 	if err != nil {
 		return err
@@ -82,12 +91,17 @@ func (w *writer) updatePrimaryRegion(ctx context.Context, call *kmsapi.Call, in 
 		return err
 	}
 	command := keyengine.UpdatePrimaryRegion{Request: in, Caller: remoteCaller}
-	pre := replication.ConsentRequest{Operation: replication.PreUpdatePrimary, Init: family.Init{By: call.Caller.ARN, Caller: remoteCaller}}
+	pre := replication.ConsentRequest{
+		Operation: replication.PreUpdatePrimary,
+		Init:      family.Init{By: call.Caller.ARN, Caller: remoteCaller},
+	}
 	command.Agreed, err = w.precheckRemote(ctx, call, command, *in.KeyId, *in.PrimaryRegion, pre)
 	if err != nil {
 		return w.suggestForcePromote(call, *in.KeyId, err)
 	}
-	if command.Caller, err = w.remoteCaller(call, command.Agreed); err != nil {
+	// Record the agreement, so that the target Region does not authorize the request a second time.
+	command.Caller, err = w.remoteCaller(call, command.Agreed)
+	if err != nil {
 		return err
 	}
 	_, err = propose[struct{}](ctx, w, p, call, command)
@@ -97,21 +111,31 @@ func (w *writer) updatePrimaryRegion(ctx context.Context, call *kmsapi.Call, in 
 // suggestForcePromote adds recovery advice to err when UpdatePrimaryRegion was called on a replica
 // whose primary Region is unreachable.
 func (w *writer) suggestForcePromote(call *kmsapi.Call, keyID string, err error) error {
-	var rejection *kmsapi.Error
-	if w.relay == nil || !errors.As(err, &rejection) || rejection.Code != kmsapi.UnsupportedOperationException && rejection.Code != kmsapi.KMSInvalidStateException {
+	rejection, ok := errors.AsType[*kmsapi.Error](err)
+	if w.relay == nil || !ok {
+		return err
+	}
+	if rejection.Code != kmsapi.UnsupportedOperationException && rejection.Code != kmsapi.KMSInvalidStateException {
 		return err
 	}
 	view := w.view()
-	ref, _, failed := view.Resolve(w.facts(call), "UpdatePrimaryRegion", keyID)
-	if failed != nil {
+	ref, _, lookupErr := view.Resolve(w.facts(call), "UpdatePrimaryRegion", keyID)
+	if lookupErr != nil {
 		return err
 	}
 	l, ok := view.Family(ref)
-	if !ok || !l.Shared.Multi || view.PrecheckPrimary(ref) != nil || !slices.ContainsFunc(w.relay.Lag(), func(lag relay.Lag) bool { return lag.To == l.Shared.Primary && !lag.LinkUp }) {
+	promotable := ok && l.Shared.Multi && view.PrecheckPrimary(ref) == nil
+	if !promotable || !w.linkIsDown(l.Shared.Primary) {
 		return err
 	}
-	return kmsapi.Errorf(rejection.Code, "%s Its primary is in %s, which is unreachable. If that Region is lost, `meridian force-promote %s --region %s --accept-data-loss` makes this replica the primary.",
-		rejection.Message, l.Shared.Primary, ref.KeyID, w.Place.Region)
+	const format = "%s Its primary is in %s, which is unreachable. If that Region is lost, " +
+		"`meridian force-promote %s --region %s --accept-data-loss` makes this replica the primary."
+	return kmsapi.Errorf(rejection.Code, format, rejection.Message, l.Shared.Primary, ref.KeyID, w.Place.Region)
+}
+
+// linkIsDown reports whether the relay, which must not be nil, cannot reach the Region peer.
+func (w *writer) linkIsDown(peer string) bool {
+	return slices.ContainsFunc(w.relay.Lag(), func(lag relay.Lag) bool { return lag.To == peer && !lag.LinkUp })
 }
 
 // precheckRemote asks Region dst whether it would accept command, unless the request is a retry of
@@ -122,7 +146,8 @@ func (w *writer) suggestForcePromote(call *kmsapi.Call, keyID string, err error)
 // exception is a rejection based on dst's last status report, which stands only if dst has nothing
 // newer to say.
 func (w *writer) precheckRemote(
-	ctx context.Context, call *kmsapi.Call, command keyengine.Command, keyID, dst string, pre replication.ConsentRequest,
+	ctx context.Context, call *kmsapi.Call,
+	command keyengine.Command, keyID, dst string, pre replication.ConsentRequest,
 ) (agreed bool, err error) {
 	if w.relay == nil {
 		return false, nil
@@ -141,20 +166,23 @@ func (w *writer) precheckRemote(
 	if dst == w.Place.Region { // UpdatePrimaryRegion to the current primary changes nothing
 		return false, nil
 	}
-	pre.Partition, pre.Account, pre.KeyID, pre.Spec = w.Place.Partition, ref.Account, ref.KeyID, spec
+	pre.Partition = w.Place.Partition
+	pre.Account, pre.KeyID = ref.Account, ref.KeyID
+	pre.Spec = spec
 	if l, ok := view.Family(ref); ok {
 		pre.Usage, pre.Origin = l.Shared.Usage, l.Shared.Origin
 	}
-	agreed, fault := w.requestConsent(ctx, dst, pre)
-	// A replica that has not reached dst yet is Creating, as ReplicateKey's response said.
-	uninformed := fault == nil || fault.Code == kmsapi.NotFoundException
+	agreed, refusal := w.requestConsent(ctx, dst, pre)
+	// dst has nothing newer to say if it is silent or does not know the key. A replica that has not
+	// reached dst yet is Creating, as ReplicateKey's response said.
+	nothingNewer := refusal == nil || refusal.Code == kmsapi.NotFoundException
 	switch {
 	case agreed:
 		return true, nil
-	case rejection != nil && uninformed:
+	case rejection != nil && nothingNewer:
 		return false, w.rejectAsLeader(ctx, rejection)
-	case fault != nil:
-		return false, fault
+	case refusal != nil:
+		return false, refusal
 	}
 	return false, nil
 }
@@ -210,7 +238,7 @@ func (w *writer) awaitState(ctx context.Context, timeout time.Duration, done fun
 
 // consenter is a [Relay] that can tell a peer's agreement from its silence.
 type consenter interface {
-	Consent(ctx context.Context, dst string, pre replication.ConsentRequest) (agreed bool, fault *kmsapi.Error)
+	Consent(ctx context.Context, dst string, pre replication.ConsentRequest) (agreed bool, apiErr *kmsapi.Error)
 }
 
 var _ consenter = (*replication.Relay)(nil)
@@ -235,7 +263,7 @@ func (a relayAdapter) Propose(ctx context.Context, c keyengine.Command, secrets 
 
 // Precheck checks whether this Region would now create the requested replica or accept the primary
 // role. It implements replication.Region.
-func (a relayAdapter) Precheck(ctx context.Context, pre replication.ConsentRequest) (fault *kmsapi.Error) {
+func (a relayAdapter) Precheck(ctx context.Context, pre replication.ConsentRequest) (apiErr *kmsapi.Error) {
 	// The requesting Region treats the decision as final, so it must not come from the stale state
 	// of a deposed leader.
 	position, err := a.Position(ctx)
@@ -248,26 +276,29 @@ func (a relayAdapter) Precheck(ctx context.Context, pre replication.ConsentReque
 	ref := keyengine.Ref{Account: pre.Account, KeyID: pre.KeyID}
 	facts := a.systemFacts()
 	facts.Now = a.Now()
-	if fault = a.setRemoteCaller(pre, &facts); fault == nil {
-		a.snapshot(func(v *keyengine.View) { fault = evaluatePrecheck(v, facts, ref, pre) })
+	if apiErr = a.setRemoteCaller(pre, &facts); apiErr != nil {
+		return apiErr
 	}
-	return fault
+	a.snapshot(func(v *keyengine.View) { apiErr = evaluatePrecheck(v, facts, ref, pre) })
+	return apiErr
 }
 
 // evaluatePrecheck returns the error with which this Region would reject a peer's ReplicateKey or
 // UpdatePrimaryRegion, or nil. It checks authorization before key state.
-func evaluatePrecheck(v *keyengine.View, f keyengine.Facts, ref keyengine.Ref, pre replication.ConsentRequest) *kmsapi.Error {
-	var fault *kmsapi.Error
+func evaluatePrecheck(
+	v *keyengine.View, f keyengine.Facts, ref keyengine.Ref, pre replication.ConsentRequest,
+) *kmsapi.Error {
+	var apiErr *kmsapi.Error
 	switch pre.Operation {
 	case replication.PreReplicate:
 		kind := keyengine.Kind{Spec: pre.Spec, Usage: pre.Usage, Origin: pre.Origin}
-		if err := v.AuthorizeReplica(f, ref, kind, pre.Init); errors.As(err, &fault) {
-			return fault
+		if err := v.AuthorizeReplica(f, ref, kind, pre.Init); errors.As(err, &apiErr) {
+			return apiErr
 		}
 		return v.PrecheckReplica(ref, pre.Init)
 	case replication.PreUpdatePrimary:
-		if err := v.AuthorizePrimary(f, ref); errors.As(err, &fault) {
-			return fault
+		if err := v.AuthorizePrimary(f, ref); errors.As(err, &apiErr) {
+			return apiErr
 		}
 		if pre.Arrived { // the key state is checked later, when the key record is applied
 			return nil

@@ -2,7 +2,6 @@ package region
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/meridian-kms/meridian/keyengine"
@@ -57,8 +56,7 @@ func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err err
 	for _, ref := range affected {
 		before, _ := r.view().Family(ref)
 		err := r.proposeInternal(ctx, p, keyengine.FenceLost{Ref: ref, Region: lost}, nil)
-		var fault *kmsapi.Error
-		if errors.As(err, &fault) { // the key changed concurrently and no longer needs fencing
+		if isAPIError(err) { // the key changed concurrently and no longer needs fencing
 			continue
 		}
 		if err != nil {
@@ -104,8 +102,9 @@ func (r *Region) ForcePromote(ctx context.Context, ref keyengine.Ref) (d Declare
 			d.Dropped = append(d.Dropped, m.ID.String())
 		}
 	}
-	r.Logger.Warn("operator force-promoted this Region's replica to primary: fenced the old primary", "old", before.Shared.Primary,
-		"account", ref.Account, "key", ref.KeyID, "before", d.Before, "after", d.After, "dropped", len(d.Dropped))
+	r.Logger.Warn("operator force-promoted this Region's replica to primary: fenced the old primary",
+		"old", before.Shared.Primary, "account", ref.Account, "key", ref.KeyID,
+		"before", d.Before, "after", d.After, "dropped", len(d.Dropped))
 	return d, nil
 }
 
@@ -116,7 +115,13 @@ func (r *Region) overrideResult(ref keyengine.Ref, before *family.Record) (Decla
 	if l, ok := r.view().Family(ref); ok {
 		now = &l.Shared
 	}
-	return Declared{Region: r.Place.Region, Key: r.keyARN(ref), Before: before.Version.String(), After: now.Version.String(), Dropped: []string{}}, now
+	return Declared{
+		Region:  r.Place.Region,
+		Key:     r.keyARN(ref),
+		Before:  before.Version.String(),
+		After:   now.Version.String(),
+		Dropped: []string{},
+	}, now
 }
 
 func (r *Region) keyARN(ref keyengine.Ref) string {

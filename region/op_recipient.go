@@ -22,25 +22,26 @@ func (cr *cryptographer) recipient(call *kmsapi.Call, in *kmsapi.RecipientInfo) 
 		return nil, nil
 	case cr.Attestation.Len() == 0:
 		return nil, kmsapi.Errorf(kmsapi.UnsupportedOperationException,
-			"Recipient is not supported: this cluster has no trusted attestation roots. Start it with --attestation-roots.")
+			"Recipient is not supported: this cluster has no trusted attestation roots. "+
+				"Start it with --attestation-roots.")
 	case in.KeyEncryptionAlgorithm == nil:
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "Recipient.KeyEncryptionAlgorithm is required.")
 	case len(in.AttestationDocument) == 0:
 		return nil, kmsapi.Errorf(kmsapi.ValidationException, "Recipient.AttestationDocument is required.")
 	}
 	d, err := attestation.Parse(in.AttestationDocument)
-	if err == nil {
-		err = d.Verify(cr.Attestation, cr.Wall())
+	if err != nil {
+		return nil, badDocument(err)
 	}
-	to := new(recipient)
-	if err == nil {
-		to.key, err = d.Recipient()
+	if err := d.Verify(cr.Attestation, cr.Wall()); err != nil {
+		return nil, badDocument(err)
 	}
+	key, err := d.Recipient()
 	if err != nil {
 		return nil, badDocument(err)
 	}
 	call.Used.Recipient = &kmsapi.UsedRecipient{ModuleID: d.ModuleID, NitroTPM: d.NitroTPM, PCRs: d.PCRs}
-	return to, nil
+	return &recipient{key: key}, nil
 }
 
 func badDocument(err error) error {

@@ -17,7 +17,9 @@ const rotationWait = 500 * time.Millisecond
 // rotateKeyOnDemand implements RotateKeyOnDemand. The lag profile sets the rotation's duration.
 // Without delays, the response waits briefly for the rotation to end, so that a client's next
 // request sees the new material and does not join this rotation.
-func (w *writer) rotateKeyOnDemand(ctx context.Context, call *kmsapi.Call, in *kmsapi.RotateKeyOnDemandRequest) (*kmsapi.RotateKeyOnDemandResponse, error) {
+func (w *writer) rotateKeyOnDemand(
+	ctx context.Context, call *kmsapi.Call, in *kmsapi.RotateKeyOnDemandRequest,
+) (*kmsapi.RotateKeyOnDemandResponse, error) {
 	p, err := w.syncedProposer(ctx)
 	if err != nil {
 		return nil, err
@@ -39,7 +41,7 @@ func (w *writer) rotateKeyOnDemand(ctx context.Context, call *kmsapi.Call, in *k
 		}
 		command.Material, secrets = material, []eventlog.Secret{secret}
 	}
-	if r.External() && r.Multi {
+	if r.External() && r.Multi { // the client may just have imported the new material into a replica
 		w.awaitStatus(ctx, call, command)
 	}
 	out, err := propose[kmsapi.RotateKeyOnDemandResponse](ctx, w, p, call, command, secrets...)

@@ -34,7 +34,8 @@ func (w *writer) Seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (create
 	}
 	out, err := w.seed(ctx, call, s)
 	op, _ := kmsapi.Lookup("CreateKey")
-	switch created = out != nil; {
+	created = out != nil
+	switch {
 	case err != nil:
 		w.auditRequest(op, call, s.Request, nil, err, w.Now())
 	case created:
@@ -49,13 +50,8 @@ func (w *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsap
 	if err != nil {
 		return nil, err
 	}
-	multi := s.Request.MultiRegion != nil && *s.Request.MultiRegion
-	kind, example := "single-Region", "1234abcd-12ab-34cd-56ef-1234567890ab"
-	if multi {
-		kind, example = "multi-Region", "mrk-1234abcd12ab34cd56ef1234567890ab"
-	}
-	if !arn.ValidKeyID(s.KeyID) || arn.IsMultiRegion(s.KeyID) != multi {
-		return nil, kmsapi.Errorf(kmsapi.ValidationException, "%.80q is not a valid ID for a %s key. Use an ID such as %s.", s.KeyID, kind, example)
+	if err := checkChosenKeyID(s); err != nil {
+		return nil, err
 	}
 	spec, err := keyengine.NewKeySpec(w.Place, s.Request)
 	if err != nil {
@@ -72,7 +68,8 @@ func (w *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsap
 	external := s.Request.Origin != nil && *s.Request.Origin == family.OriginExternal
 	switch {
 	case external && len(s.Material) > 0:
-		return nil, kmsapi.Errorf(kmsapi.ValidationException, "A key with origin EXTERNAL cannot be created with key material. Use ImportKeyMaterial.")
+		return nil, kmsapi.Errorf(kmsapi.ValidationException,
+			"A key with origin EXTERNAL cannot be created with key material. Use ImportKeyMaterial.")
 	case !external:
 		material, secret, err := w.seedMaterial(ctx, ref, spec, s.Material)
 		if err != nil {
@@ -81,6 +78,20 @@ func (w *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsap
 		command.Material, secrets = material, []eventlog.Secret{secret}
 	}
 	return propose[kmsapi.CreateKeyResponse](ctx, w, p, call, command, secrets...)
+}
+
+// checkChosenKeyID rejects a key ID that is malformed, or does not match the request's MultiRegion flag.
+func checkChosenKeyID(s SeedKey) error {
+	multi := s.Request.MultiRegion != nil && *s.Request.MultiRegion
+	if arn.ValidKeyID(s.KeyID) && arn.IsMultiRegion(s.KeyID) == multi {
+		return nil
+	}
+	kind, example := "single-Region", "1234abcd-12ab-34cd-56ef-1234567890ab"
+	if multi {
+		kind, example = "multi-Region", "mrk-1234abcd12ab34cd56ef1234567890ab"
+	}
+	return kmsapi.Errorf(kmsapi.ValidationException,
+		"%.80q is not a valid ID for a %s key. Use an ID such as %s.", s.KeyID, kind, example)
 }
 
 // seedRotation rotates a key to s.Material. It does nothing if the key has already had s.Rotation
@@ -98,20 +109,24 @@ func (w *writer) seedRotation(ctx context.Context, call *kmsapi.Call, s SeedKey)
 	if err != nil {
 		return err
 	}
-	command := keyengine.RotateKeyOnDemand{Request: &kmsapi.RotateKeyOnDemandRequest{KeyId: &s.KeyID}, Material: material}
+	request := &kmsapi.RotateKeyOnDemandRequest{KeyId: &s.KeyID}
+	command := keyengine.RotateKeyOnDemand{Request: request, Material: material}
 	_, err = propose[kmsapi.RotateKeyOnDemandResponse](ctx, w, p, call, command, secret)
 	return err
 }
 
 // seedMaterial validates and wraps the key material in raw, or generates material if raw is empty.
-func (w *writer) seedMaterial(ctx context.Context, ref keyengine.Ref, spec string, raw []byte) (keyengine.NewMaterial, eventlog.Secret, error) {
+func (w *writer) seedMaterial(
+	ctx context.Context, ref keyengine.Ref, spec string, raw []byte,
+) (keyengine.NewMaterial, eventlog.Secret, error) {
 	if len(raw) == 0 {
 		return w.newMaterial(ctx, ref, spec)
 	}
 	var none keyengine.NewMaterial
 	material, err := w.Primitives.Import(spec, raw)
 	if errors.Is(err, primitive.ErrMaterial) {
-		return none, eventlog.Secret{}, kmsapi.Errorf(kmsapi.ValidationException, "The key material is not valid for key spec %s.", spec)
+		return none, eventlog.Secret{}, kmsapi.Errorf(kmsapi.ValidationException,
+			"The key material is not valid for key spec %s.", spec)
 	}
 	if err != nil {
 		return none, eventlog.Secret{}, fmt.Errorf("import key material: %w", err)

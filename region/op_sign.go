@@ -12,7 +12,9 @@ import (
 // errSignature is returned for any signature that fails verification.
 var errSignature = &kmsapi.Error{Code: kmsapi.KMSInvalidSignatureException}
 
-func (cr *cryptographer) sign(_ context.Context, call *kmsapi.Call, in *kmsapi.SignRequest) (*kmsapi.SignResponse, error) {
+func (cr *cryptographer) sign(
+	_ context.Context, call *kmsapi.Call, in *kmsapi.SignRequest,
+) (*kmsapi.SignResponse, error) {
 	s, err := cr.signing(call, "Sign", *in.KeyId, *in.SigningAlgorithm, in.MessageType, in.Message)
 	if err != nil {
 		return nil, err
@@ -28,12 +30,19 @@ func (cr *cryptographer) sign(_ context.Context, call *kmsapi.Call, in *kmsapi.S
 	if err != nil {
 		return nil, err
 	}
-	return &kmsapi.SignResponse{KeyId: new(s.key.ARN), KeyOrigin: s.key.KeyOrigin(), Signature: signature, SigningAlgorithm: in.SigningAlgorithm}, nil
+	return &kmsapi.SignResponse{
+		KeyId:            new(s.key.ARN),
+		KeyOrigin:        s.key.KeyOrigin(),
+		Signature:        signature,
+		SigningAlgorithm: in.SigningAlgorithm,
+	}, nil
 }
 
 // verify implements Verify. As in AWS, an invalid signature is an error, never
 // SignatureValid=false.
-func (cr *cryptographer) verify(_ context.Context, call *kmsapi.Call, in *kmsapi.VerifyRequest) (*kmsapi.VerifyResponse, error) {
+func (cr *cryptographer) verify(
+	_ context.Context, call *kmsapi.Call, in *kmsapi.VerifyRequest,
+) (*kmsapi.VerifyResponse, error) {
 	s, err := cr.signing(call, "Verify", *in.KeyId, *in.SigningAlgorithm, in.MessageType, in.Message)
 	if err != nil {
 		return nil, err
@@ -49,7 +58,12 @@ func (cr *cryptographer) verify(_ context.Context, call *kmsapi.Call, in *kmsapi
 	case dryRun(in.DryRun):
 		return nil, errDryRun
 	}
-	return &kmsapi.VerifyResponse{KeyId: new(s.key.ARN), KeyOrigin: s.key.KeyOrigin(), SignatureValid: new(true), SigningAlgorithm: in.SigningAlgorithm}, nil
+	return &kmsapi.VerifyResponse{
+		KeyId:            new(s.key.ARN),
+		KeyOrigin:        s.key.KeyOrigin(),
+		SignatureValid:   new(true),
+		SigningAlgorithm: in.SigningAlgorithm,
+	}, nil
 }
 
 // signing is an authorized Sign or Verify operation that is ready to run.
@@ -60,7 +74,10 @@ type signing struct {
 }
 
 // signing resolves keyID, authorizes the caller, and validates the algorithm and message.
-func (cr *cryptographer) signing(call *kmsapi.Call, op, keyID string, algorithm kmsapi.SigningAlgorithmSpec, kind *kmsapi.MessageType, message []byte) (*signing, error) {
+func (cr *cryptographer) signing(
+	call *kmsapi.Call, op, keyID string,
+	algorithm kmsapi.SigningAlgorithmSpec, kind *kmsapi.MessageType, message []byte,
+) (*signing, error) {
 	key, err := cr.useKey(call, op, keyID)
 	if err != nil {
 		return nil, err
@@ -75,7 +92,9 @@ func (cr *cryptographer) signing(call *kmsapi.Call, op, keyID string, algorithm 
 
 // getPublicKey returns the public key stored at import, or derives it from the private key
 // material.
-func (cr *cryptographer) getPublicKey(_ context.Context, call *kmsapi.Call, in *kmsapi.GetPublicKeyRequest) (out *kmsapi.GetPublicKeyResponse, err error) {
+func (cr *cryptographer) getPublicKey(
+	_ context.Context, call *kmsapi.Call, in *kmsapi.GetPublicKeyRequest,
+) (out *kmsapi.GetPublicKeyResponse, err error) {
 	var key *keyengine.UsableKey
 	facts := cr.facts(call)
 	cr.cachedSnapshot(func(v *keyengine.View) { out, key, err = v.DescribePublicKey(facts, in) })

@@ -13,8 +13,11 @@ type handler func(ctx context.Context, call *kmsapi.Call, in kmsapi.Input) (any,
 
 // operations returns the handler for every KMS operation, by name.
 func (r *Region) operations() map[string]handler {
+	cancelKeyDeletion := handleCommand[keyengine.CancelKeyDeletion, kmsapi.CancelKeyDeletionResponse](r.writer)
+	deleteCustomKeyStore := handleCommand[keyengine.DeleteCustomKeyStore, kmsapi.DeleteCustomKeyStoreResponse](r.writer)
+	scheduleKeyDeletion := handleCommand[keyengine.ScheduleKeyDeletion, kmsapi.ScheduleKeyDeletionResponse](r.writer)
 	return map[string]handler{
-		"CancelKeyDeletion":                   handleCommand[keyengine.CancelKeyDeletion, kmsapi.CancelKeyDeletionResponse](r.writer),
+		"CancelKeyDeletion":                   cancelKeyDeletion,
 		"ConnectCustomKeyStore":               handle(r.connectCustomKeyStore),
 		"CreateAlias":                         handleVoidCommand[keyengine.CreateAlias](r.writer),
 		"CreateCustomKeyStore":                handle(r.createCustomKeyStore),
@@ -23,7 +26,7 @@ func (r *Region) operations() map[string]handler {
 		"Decapsulate":                         handle(r.decapsulate),
 		"Decrypt":                             handle(r.decrypt),
 		"DeleteAlias":                         handleVoidCommand[keyengine.DeleteAlias](r.writer),
-		"DeleteCustomKeyStore":                handleCommand[keyengine.DeleteCustomKeyStore, kmsapi.DeleteCustomKeyStoreResponse](r.writer),
+		"DeleteCustomKeyStore":                deleteCustomKeyStore,
 		"DeleteImportedKeyMaterial":           handle(r.deleteImportedKeyMaterial),
 		"DeriveSharedSecret":                  handle(r.deriveSharedSecret),
 		"DescribeCustomKeyStores":             handle(r.describeCustomKeyStores),
@@ -60,7 +63,7 @@ func (r *Region) operations() map[string]handler {
 		"RetireGrant":                         handleVoid(r.retireGrant),
 		"RevokeGrant":                         handleVoidCommand[keyengine.RevokeGrant](r.writer),
 		"RotateKeyOnDemand":                   handle(r.rotateKeyOnDemand),
-		"ScheduleKeyDeletion":                 handleCommand[keyengine.ScheduleKeyDeletion, kmsapi.ScheduleKeyDeletionResponse](r.writer),
+		"ScheduleKeyDeletion":                 scheduleKeyDeletion,
 		"Sign":                                handle(r.sign),
 		"TagResource":                         handleVoidCommand[keyengine.TagResource](r.writer),
 		"UntagResource":                       handleVoidCommand[keyengine.UntagResource](r.writer),

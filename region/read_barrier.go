@@ -24,7 +24,12 @@ func (r *Region) readBarrier(ctx context.Context, op *kmsapi.Operation, call *km
 	httpserver.ReleaseSlot(ctx)
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	return leased && r.waitAnnounced(ctx, h, announced, op, call, in) || r.CatchUp(ctx) == nil
+	if leased {
+		if applied := r.waitAnnounced(ctx, h, announced, op, call, in); applied {
+			return true
+		}
+	}
+	return r.CatchUp(ctx) == nil
 }
 
 // waitAnnounced waits until this node has applied the log records that affect the request, among
@@ -32,7 +37,9 @@ func (r *Region) readBarrier(ctx context.Context, op *kmsapi.Operation, call *km
 // returns false if the lease expires or is replaced, because records announced in a term that has
 // ended may never commit. It also returns false when ctx is done: in a one-way partition, a node
 // can reach its leader and still receive no records.
-func (r *Region) waitAnnounced(ctx context.Context, h *lease.Holder, announced uint64, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) bool {
+func (r *Region) waitAnnounced(
+	ctx context.Context, h *lease.Holder, announced uint64, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input,
+) bool {
 	for {
 		applied, need := r.Store.Applied().Seq, announced
 		if subjects, all := r.subjects(op, call, in); !all {
@@ -55,7 +62,9 @@ func (r *Region) waitAnnounced(ctx context.Context, h *lease.Holder, announced u
 
 // subjects returns the request's read set: the keys and aliases that its result depends on. all is
 // true if it may read anything, as a list operation does.
-func (r *Region) subjects(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (subjects []keyengine.Subject, all bool) {
+func (r *Region) subjects(
+	op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input,
+) (subjects []keyengine.Subject, all bool) {
 	return r.view().Subjects(keyengine.Facts{Caller: call.Caller}, op.Name, in)
 }
 

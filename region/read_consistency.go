@@ -60,7 +60,9 @@ func ParseConsistency(s string) (Consistency, error) {
 			return Consistency{Level: Bounded, Age: time.Duration(n) * time.Millisecond}, nil
 		}
 	}
-	return Consistency{}, fmt.Errorf("invalid consistency level %q: use default, eventual, session, bounded=<ms>, strong or flapping[=<seed>]", s)
+	return Consistency{}, fmt.Errorf(
+		"invalid consistency level %q: use default, eventual, session, bounded=<ms>, strong or flapping[=<seed>]", s,
+	)
 }
 
 // Session is a read-your-writes token: the latest log position that a client has observed.

@@ -32,7 +32,9 @@ func (p *nodePicker) pick(seed uint64, node string, n int) int {
 
 // serveOnRandomNode forwards a read to a random node, so that successive reads can go back in time.
 // done is false if this node was picked or the other node did not respond.
-func (r *Region) serveOnRandomNode(ctx context.Context, seed uint64, call *kmsapi.Call) (out any, err error, done bool) {
+func (r *Region) serveOnRandomNode(
+	ctx context.Context, seed uint64, call *kmsapi.Call,
+) (out any, err error, done bool) {
 	others := r.neighbours.Load().Others
 	i := r.picker.pick(seed, r.Node, len(others)+1)
 	if i == len(others) {

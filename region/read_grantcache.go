@@ -36,9 +36,13 @@ type grantList struct {
 	changed   map[string]struct{} // IDs of grants created or deleted since the last refresh
 }
 
+// A loadGrantsFunc brings index, which covers the grant rows under prefix, up to date. changed lists the
+// IDs of the grants that were created or deleted since the last call.
+type loadGrantsFunc func(prefix string, index *keyengine.GrantIndex, changed []string)
+
 // candidates yields the IDs of the grants that may match query. It first calls load if the index is
 // new or has pending changes.
-func (c *grantCache) candidates(prefix string, query keyengine.GrantQuery, load func(string, *keyengine.GrantIndex, []string)) iter.Seq[string] {
+func (c *grantCache) candidates(prefix string, query keyengine.GrantQuery, load loadGrantsFunc) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		l := c.list(prefix)
 		l.mu.RLock()
@@ -62,7 +66,8 @@ func (c *grantCache) list(prefix string) *grantList {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if l = c.lists[prefix]; l == nil {
+	l = c.lists[prefix] // another reader may have created it meanwhile
+	if l == nil {
 		l = &grantList{changed: map[string]struct{}{}}
 		if c.lists == nil {
 			c.lists = map[string]*grantList{}
@@ -81,7 +86,7 @@ func (l *grantList) upToDate() bool {
 }
 
 // refresh applies a grant list's pending changes to its index by calling load.
-func (c *grantCache) refresh(prefix string, l *grantList, load func(string, *keyengine.GrantIndex, []string)) {
+func (c *grantCache) refresh(prefix string, l *grantList, load loadGrantsFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.changedMu.Lock() // clear before reading the rows, so that concurrent changes are not lost
@@ -104,7 +109,8 @@ func (c *grantCache) resize(prefix string, l *grantList, size int) {
 	if c.lists[prefix] != l { // concurrently evicted
 		return
 	}
-	if c.size += size - l.size; c.size > maxGrantCacheBytes {
+	c.size += size - l.size
+	if c.size > maxGrantCacheBytes {
 		clear(c.lists)
 		c.lists[prefix], c.size = l, size
 	}

@@ -48,19 +48,8 @@ func (st *state) ticks() time.Duration { return time.Since(st.started) }
 func (r *Region) maintainLease(ctx context.Context) {
 	lessee, changes := lease.NewLessee(r.ticks()), r.Log.Watch()
 	for backoff := minRenewDelay; ctx.Err() == nil; backoff = min(2*backoff, lease.Renew/2) {
-		l, term := r.Log.Leadership(), r.Log.Term()
-		switch lessor := r.lessor.Load(); {
-		case !r.leasesEnabled():
-		case l.Leader && lessor != nil && lessor.term == l.Term:
-			lessor.maintainOwnLease(lessee)
+		if held := r.holdLease(ctx, lessee); held {
 			backoff = minRenewDelay
-		case !l.Leader && l.Addr != "":
-			if r.leaseFrom(ctx, lessee, l.Addr, term) {
-				backoff = minRenewDelay
-				if r.Log.Term() == term {
-					r.wg.Go(func() { r.campaignIfLeaderExited(ctx, l.ID, term) })
-				}
-			}
 		}
 		timer := time.NewTimer(backoff)
 		select {
@@ -71,6 +60,25 @@ func (r *Region) maintainLease(ctx context.Context) {
 		}
 		timer.Stop()
 	}
+}
+
+// holdLease acquires a read lease from the current leader, which may be this node, and renews it for as
+// long as that works. It returns false if it could not get one.
+func (r *Region) holdLease(ctx context.Context, lessee *lease.Lessee) (held bool) {
+	l, term := r.Log.Leadership(), r.Log.Term()
+	lessor := r.lessor.Load()
+	switch {
+	case !r.leasesEnabled():
+	case l.Leader && lessor != nil && lessor.term == l.Term:
+		lessor.maintainOwnLease(lessee)
+		return true
+	case !l.Leader && l.Addr != "":
+		held = r.leaseFrom(ctx, lessee, l.Addr, term)
+		if held && r.Log.Term() == term { // the connection broke, perhaps because the leader exited
+			r.wg.Go(func() { r.campaignIfLeaderExited(ctx, l.ID, term) })
+		}
+	}
+	return held
 }
 
 // leaseFrom acquires and renews a read lease from the leader of term, until the connection breaks
@@ -87,31 +95,50 @@ func (r *Region) leaseFrom(ctx context.Context, lessee *lease.Lessee, addr strin
 	defer context.AfterFunc(ctx, leaseConn.Interrupt)()
 	holder := lessee.Open(term)
 	r.holder.Store(holder) // before the handshake, which tells the leader that the old lease has ended
-	if leaseConn.Send(forward.Frame(forward.LeaseHello{ID: r.Leases.ID, Term: term})) != nil {
+	hello := forward.LeaseHello{ID: r.Leases.ID, Term: term}
+	if err := leaseConn.Send(forward.Frame(hello)); err != nil {
 		return false
 	}
-	next, backoff := r.ticks()+lease.Renew, minRenewDelay
+	return r.renewLease(ctx, leaseConn, holder, term)
+}
+
+// renewLease runs the holder's side of a lease connection, and reports whether a lease was ever granted.
+// It acknowledges the leader's announcements as they arrive, and requests a lease whenever renewAt has
+// passed. Requests back off exponentially until one is granted, and then repeat every lease.Renew.
+func (r *Region) renewLease(
+	ctx context.Context, conn *forward.LeaseConn, holder *lease.Holder, term uint64,
+) (granted bool) {
+	renewAt := r.ticks() + lease.Renew
+	backoff := minRenewDelay
 	for first := true; r.Log.Term() == term; first = false {
 		var msg lease.LeaderMessage
-		err := leaseConn.Receive(&msg, r.started.Add(next))
-		now, needsAck := r.ticks(), false
+		err := conn.Receive(&msg, r.started.Add(renewAt))
+		now := r.ticks()
+		needsAck := false
 		switch {
 		case ctx.Err() != nil:
-			_ = leaseConn.Send(forward.Frame(holder.End(now))) // if this is lost, the leader waits for the lease to expire
+			// Release the lease. If the message is lost, the leader waits for the lease to expire.
+			_ = conn.Send(forward.Frame(holder.End(now)))
 			return granted
 		case err == nil:
 			needsAck = holder.Receive(msg, now)
-		case !errors.Is(err, os.ErrDeadlineExceeded):
+		case !errors.Is(err, os.ErrDeadlineExceeded): // the deadline only means that it is time to renew
 			return granted
 		}
 		if msg.Left > 0 {
-			granted, backoff, next = true, lease.Renew, now+lease.Renew
+			granted = true
+			backoff = lease.Renew
+			renewAt = now + lease.Renew
 		}
-		renew := first || now >= next
+		renew := first || now >= renewAt
 		if renew {
-			next, backoff = now+backoff, min(2*backoff, lease.Renew)
+			renewAt = now + backoff
+			backoff = min(2*backoff, lease.Renew)
 		}
-		if (renew || needsAck) && leaseConn.Send(forward.Frame(holder.Message(renew, now))) != nil {
+		if !renew && !needsAck {
+			continue
+		}
+		if err := conn.Send(forward.Frame(holder.Message(renew, now))); err != nil {
 			return granted
 		}
 	}
@@ -125,7 +152,9 @@ func (r *Region) campaignIfLeaderExited(ctx context.Context, leader string, term
 	members, _ := r.Leases.Members()
 	rank, isVoter := 0, false
 	for _, m := range members {
-		isVoter = isVoter || m.Voter && m.ID == r.Leases.ID
+		if m.Voter && m.ID == r.Leases.ID {
+			isVoter = true
+		}
 		if m.Voter && m.ID != leader && m.ID < r.Leases.ID {
 			rank++
 		}
@@ -166,12 +195,13 @@ const awaitLeaseTimeout = 250 * time.Millisecond
 func (r *Region) AwaitLease(ctx context.Context, led uint64) {
 	ctx, cancel := context.WithTimeout(ctx, awaitLeaseTimeout)
 	defer cancel()
-	for ; r.Leases != nil && r.leasesEnabled() && ctx.Err() == nil; sleep(ctx, time.Millisecond) {
+	for r.leasesEnabled() && ctx.Err() == nil {
 		if h := r.holder.Load(); h.Term > led && h.Term == r.Log.Term() {
 			if _, has := h.Known(r.ticks); has {
 				return
 			}
 		}
+		sleep(ctx, time.Millisecond)
 	}
 }
 
@@ -188,7 +218,7 @@ func (r *Region) acceptLeases(ctx context.Context) {
 			defer leaseConn.Close()
 			defer context.AfterFunc(ctx, func() { leaseConn.Close() })()
 			var hello forward.LeaseHello
-			if leaseConn.Receive(&hello, time.Now().Add(handshakeTimeout)) != nil {
+			if err := leaseConn.Receive(&hello, time.Now().Add(handshakeTimeout)); err != nil {
 				return
 			}
 			if l := r.lessor.Load(); l != nil && l.term == hello.Term {

@@ -15,7 +15,9 @@ import (
 
 // errNotExecuted means that a trial run of a request against an earlier state would have succeeded,
 // and was stopped before it could change anything or generate key material.
-var errNotExecuted = errors.New("stale read simulation: the request would be accepted on an earlier state, but was not executed")
+var errNotExecuted = errors.New(
+	"stale read simulation: the request would be accepted on an earlier state, but was not executed",
+)
 
 // pastState is the Region's state at an earlier log position: a snapshot with the latest records
 // undone. Key material is never restored, so material that has been destroyed stays unusable.
@@ -54,7 +56,9 @@ func (p *pastState) undo() {
 
 // run executes a request with the usual handler on a throwaway Region that sees only this state. A
 // write that the state would accept returns errNotExecuted.
-func (p *pastState) run(ctx context.Context, generator Generator, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (any, error) {
+func (p *pastState) run(
+	ctx context.Context, generator Generator, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input,
+) (any, error) {
 	c := p.live.Config
 	c.Store, c.Generator = pastStore{p.live.Store, p}, generator
 	c.NewRelay, c.KeyManagers, c.DrawID, c.Record, c.Journal = nil, nil, nil, nil, nil

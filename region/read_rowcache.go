@@ -65,9 +65,10 @@ func sizeOf(key []byte, d keyengine.Decoded) int { return len(key) + 4*len(d.Row
 // Fitting yields the IDs of the grantee's grants on key that may match the query. It implements
 // keyengine.RowCache.
 func (c *rowCache) Fitting(key keyengine.Ref, grantee string, query keyengine.GrantQuery) iter.Seq[string] {
-	return c.grants.candidates(keyengine.GrantsOf(key, grantee), query, func(prefix string, index *keyengine.GrantIndex, changed []string) {
+	load := func(prefix string, index *keyengine.GrantIndex, changed []string) {
 		c.loadGrants(key, prefix, index, changed)
-	})
+	}
+	return c.grants.candidates(keyengine.GrantsOf(key, grantee), query, load)
 }
 
 // loadGrants reloads the changed grants into index, or all grants under prefix if index is empty.

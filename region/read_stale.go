@@ -24,20 +24,29 @@ import (
 const maxProbedStates = 64
 
 // serveStale injects a stale read: it serves a request from the earlier state that the gateway
-// (gateway) selected with q. done is false if the request must be served normally. Log records
-// up to seen, the position in the request's session and grant tokens, stay visible.
-func (r *Region) serveStale(ctx context.Context, q inject.Directive, want Consistency, seen uint64, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) (out any, err error, done bool) {
+// selected with q. done is false if the request must be served normally. Log records up to seen, the
+// position in the request's session and grant tokens, stay visible.
+func (r *Region) serveStale(
+	ctx context.Context, q inject.Directive, want Consistency, seen uint64,
+	op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input,
+) (out any, err error, done bool) {
 	maxAge := stale.MaxAge
 	if q.Lag > 0 {
 		maxAge = min(maxAge, q.Lag, maxLag(want, call))
 	}
+	if maxAge == 0 {
+		return nil, nil, false
+	}
 	// This node may not have applied the change to hide, or a destruction that must stay visible.
-	if maxAge == 0 || r.tryCatchUp(ctx) != nil {
+	if err := r.tryCatchUp(ctx); err != nil {
 		return nil, nil, false
 	}
-	if e := r.Journal.Newest(); e == nil || e.Age(r.Wall(), r.Now()) >= maxAge || !r.mayBeStale(op, call, in) {
+	newest := r.Journal.Newest()
+	hasRecentChange := newest != nil && newest.Age(r.Wall(), r.Now()) < maxAge
+	if !hasRecentChange || !r.mayBeStale(op, call, in) {
 		return nil, nil, false
 	}
+	// RetireGrant has its token in a field of its own, which seen does not cover.
 	if retire, ok := in.(*kmsapi.RetireGrantRequest); ok && retire.GrantToken != nil {
 		if t, err := r.openGrantToken(*retire.GrantToken); err == nil && t.Life == r.life() {
 			seen = max(seen, t.Seq)
@@ -81,7 +90,9 @@ func (r *Region) mayBeStale(op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.I
 
 // probe returns the responses that a request would have received at earlier log positions, newest
 // first, as a []stale.Alternative. It has no side effects.
-func (r *Region) probe(ctx context.Context, want Consistency, seen uint64, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input) any {
+func (r *Region) probe(
+	ctx context.Context, want Consistency, seen uint64, op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input,
+) any {
 	if out, _, done := r.serveStale(ctx, inject.Directive{Probe: true}, want, seen, op, call, in); done {
 		return out
 	}
@@ -121,22 +132,23 @@ type rewinder struct {
 // current state gives.
 func (w *rewinder) serve(ctx context.Context, before uint64) (out any, err error, done bool) {
 	current := w.try(ctx)
-	var oldest uint64
+	var oldest uint64 // the last relevant log record that was undone, or 0 if none
 	for oldest == 0 || oldest > before {
-		change, ok := w.back()
+		change, ok := w.undoNextChange()
 		if !ok {
 			break
 		}
 		oldest = change.Before
 	}
-	if oldest == 0 || before != 0 && oldest != before {
+	missedTarget := before != 0 && oldest != before
+	if oldest == 0 || missedTarget {
 		return nil, nil, false
 	}
 	past := w.try(ctx)
 	if !w.differs(past, current) {
 		return nil, nil, false
 	}
-	if errors.Is(past.err, errNotExecuted) {
+	if errors.Is(past.err, errNotExecuted) { // the trial stopped short of generating a key, so run it in full
 		past.out, past.err = w.run(ctx, w.live.Generator, w.op, w.call, w.in)
 	}
 	w.live.setSession(w.call, w.seq)
@@ -152,7 +164,7 @@ func (w *rewinder) alternatives(ctx context.Context) []stale.Alternative {
 	current := w.try(ctx)
 	newer := current
 	for range maxProbedStates {
-		change, ok := w.back()
+		change, ok := w.undoNextChange()
 		if !ok {
 			break
 		}
@@ -168,10 +180,10 @@ func (w *rewinder) alternatives(ctx context.Context) []stale.Alternative {
 	return list
 }
 
-// back undoes log records up to and including the next one that affects the request, and describes
-// that record. It returns false if there is no such record or if a stale read may not hide it. Any
-// records undone in that case do not affect the request.
-func (w *rewinder) back() (change stale.Alternative, ok bool) {
+// undoNextChange undoes log records up to and including the next one that affects the request, and
+// describes that record. It returns false if there is no such record or if a stale read may not hide
+// it. Any records undone in that case do not affect the request.
+func (w *rewinder) undoNextChange() (change stale.Alternative, ok bool) {
 	affects, mayAffect := w.readSet()
 	for len(w.entries) > 0 {
 		e := w.entries[0]
@@ -234,10 +246,10 @@ func (w *rewinder) transitions(e *journal.Entry) (causes []string, settled bool)
 		after, exists := keyengine.NewView(w.rows, w.live.Place).Family(key.Ref)
 		var cause string
 		switch {
-		case !exists || !after.Live():
+		case !exists || !after.Live(): // deleted
 			continue
 		case !existed && slices.Contains(e.Operations, "CreateKey") && after.Shared.Primary == w.live.Place.Region:
-			continue
+			continue // a new primary key, not a replica
 		case !existed || !before.Live() || before.State == family.Creating:
 			cause = "ReplicateKey"
 		case before.Updating || after.Updating || before.Shared.Primary != after.Shared.Primary:
@@ -293,7 +305,9 @@ func (w *rewinder) differs(past, current trial) bool {
 	case past.summary == current.summary:
 		return false
 	case w.op.Mutating():
-		return isFault(past.err, kmsapi.NotFoundException) || isFault(past.err, kmsapi.KMSInvalidStateException) || isFault(past.err, kmsapi.DisabledException)
+		return hasErrorCode(past.err, kmsapi.NotFoundException) ||
+			hasErrorCode(past.err, kmsapi.KMSInvalidStateException) ||
+			hasErrorCode(past.err, kmsapi.DisabledException)
 	case rejected:
 		return apiErr.StatusCode() < 500 && apiErr.Code != kmsapi.InvalidCiphertextException
 	}

@@ -8,14 +8,26 @@ import (
 
 // facts returns the engine inputs for a read-only request, such as the time and the caller.
 func (st *state) facts(call *kmsapi.Call) keyengine.Facts {
-	return keyengine.Facts{Now: st.Now(), RequestID: call.RequestID, Caller: call.Caller, Regions: st.regions(), SameBinary: st.SameBinary, Asker: st.authRequestOf(call), Identify: st.identifyFunc, Seeding: call.Seeding}
+	return keyengine.Facts{
+		Now:        st.Now(),
+		RequestID:  call.RequestID,
+		Caller:     call.Caller,
+		Regions:    st.regions(),
+		SameBinary: st.SameBinary,
+		Asker:      st.authRequestOf(call),
+		Identify:   st.identifyFunc,
+		Seeding:    call.Seeding,
+	}
 }
 
 // viewFunc calls f with a consistent view. It is either state.cachedSnapshot or state.snapshot.
 type viewFunc func(r *state, f func(*keyengine.View))
 
 // runRead calls read with the request's facts and a consistent view of the applied state.
-func runRead[In, Out any](st *state, call *kmsapi.Call, in In, withView viewFunc, read func(*keyengine.View, keyengine.Facts, In) (Out, error)) (out Out, err error) {
+func runRead[In, Out any](
+	st *state, call *kmsapi.Call, in In, withView viewFunc,
+	read func(*keyengine.View, keyengine.Facts, In) (Out, error),
+) (out Out, err error) {
 	facts := st.facts(call)
 	withView(st, func(v *keyengine.View) { out, err = read(v, facts, in) })
 	return out, err

@@ -41,7 +41,9 @@ type firstUse struct {
 // Forwarding retries are allowed, because they keep their request ID.
 func (c *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Error {
 	var sign signature
-	if n, err := hex.Decode(sign[:], []byte(call.Signature[:min(len(call.Signature), 2*len(sign))])); err != nil || n < len(sign) {
+	prefix := call.Signature[:min(len(call.Signature), hex.EncodedLen(len(sign)))]
+	n, err := hex.Decode(sign[:], []byte(prefix))
+	if err != nil || n < len(sign) {
 		return nil // unsigned, or exempt from replay protection
 	}
 	seen := firstUse{at: now.UnixMilli()}
@@ -50,7 +52,9 @@ func (c *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if first, known := c.minutes[minute][sign]; known || minute <= c.evictedUpTo {
-		if first.request == seen.request || known && seen.at-first.at <= duplicateWindow.Milliseconds() {
+		isRetry := first.request == seen.request
+		isDuplicate := known && seen.at-first.at <= duplicateWindow.Milliseconds()
+		if isRetry || isDuplicate {
 			return nil
 		}
 		return &kmsapi.Error{
@@ -64,7 +68,8 @@ func (c *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Error {
 		c.minutes[minute] = map[signature]firstUse{}
 	}
 	c.minutes[minute][sign] = seen
-	if c.count++; c.count > maxSignatures {
+	c.count++
+	if c.count > maxSignatures {
 		c.evictOldest(now.Unix() / 60)
 	}
 	return nil

@@ -53,7 +53,9 @@ func (r *Region) syncSealingKey() {
 		return
 	}
 	if err := r.Ring.AdvanceTo(step); err != nil {
-		r.Logger.Error("failed to advance the key ring to the logged sealing key step: this node cannot decrypt key material from other Regions", "step", step, "err", err)
+		r.Logger.Error("failed to advance the key ring to the logged sealing key step: "+
+			"this node cannot decrypt key material from other Regions",
+			"step", step, "err", err)
 		return
 	}
 	r.Logger.Info("sealing key advanced", "step", step)

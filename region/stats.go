@@ -30,7 +30,14 @@ type Stats struct {
 
 // Stats returns this node's current statistics.
 func (r *Region) Stats() Stats {
-	s := Stats{Ready: r.Ready(), Staleness: r.staleness(), Life: r.life(), TurnedOff: r.throttled.Load(), Uses: r.usage.count(), Materials: r.materials.size()}
+	s := Stats{
+		Ready:     r.Ready(),
+		Staleness: r.staleness(),
+		Life:      r.life(),
+		TurnedOff: r.throttled.Load(),
+		Uses:      r.usage.count(),
+		Materials: r.materials.size(),
+	}
 	if p := r.proposer.Load(); p != nil {
 		s.Queued = len(p.queue)
 	}

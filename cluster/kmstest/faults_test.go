@@ -54,6 +54,16 @@ func TestRuleForCallerAndDuration(t *testing.T) {
 	})
 }
 
+func TestRuleForFirstAttempts(t *testing.T) {
+	service := kmstest.Start(t)
+	service.AddRule(kmstest.Rule{Effect: kmstest.Throttle, FirstAttempts: true})
+	kmstest.Refused(t, listKeys(t, service, east), "ThrottlingException")
+	kmstest.OK(t, listKeys(t, service, east))
+	wantFailure(t, "both AllAttempts and FirstAttempts", func(t testing.TB) {
+		service.For(t).AddRule(kmstest.Rule{Effect: kmstest.Throttle, AllAttempts: true, FirstAttempts: true})
+	})
+}
+
 func TestFaultsEndWithTheTest(t *testing.T) {
 	service := kmstest.Start(t, kmstest.Regions(east, west))
 	t.Run("faults", func(t *testing.T) {

@@ -51,7 +51,8 @@ type Rule struct {
 	After        string        // for StaleRead: the operation whose latest change is hidden
 	Mode         OutageMode    // for Outage
 
-	Optional bool // do not fail the test if the rule never matches
+	Optional      bool // do not fail the test if the rule never matches
+	FirstAttempts bool // retries never match, so a client that retries succeeds
 }
 
 // ActiveRule is a rule that [KMS.AddRule] has added.
@@ -82,8 +83,13 @@ func (k *KMS) AddRule(r Rule) *ActiveRule {
 	if r.For != 0 {
 		rule.For = r.For.String()
 	}
-	if r.AllAttempts {
+	switch {
+	case r.AllAttempts && r.FirstAttempts:
+		k.t.Fatal("a rule cannot have both AllAttempts and FirstAttempts")
+	case r.AllAttempts:
 		rule.Attempts = rules.AttemptsAll
+	case r.FirstAttempts:
+		rule.Attempts = rules.AttemptsFirst
 	}
 	if r.Latency != 0 {
 		if r.Distribution != "" {

@@ -151,7 +151,7 @@ levels: ## run the feature level tests with a build that supports one more level
 
 .PHONY: drills
 drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed nodes
-	MERIDIAN_DRILLS=1 $(GOTEST) -count=1 -run '^Test(Drill|MixedVersions|Chaos|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
+	MERIDIAN_DRILLS=1 $(GOTEST) -count=1 -run '^Test(Drill|MixedVersions|Chaos|ChaosProgram|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
 # The most concurrent packages, slowest first. `make race` covers all packages.
 RACE_PACKAGES := ./eventlog/raftlog ./cluster/frontdoor ./cluster/internal/controlapi ./cluster/inprocess \

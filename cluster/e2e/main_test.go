@@ -21,6 +21,9 @@ var program string
 const defaultParallel = "2"
 
 func TestMain(m *testing.M) {
+	if len(os.Args) == 4 && os.Args[1] == userProgramArg {
+		os.Exit(userProgram(os.Args[2], os.Args[3]))
+	}
 	if err := flag.Set("test.parallel", defaultParallel); err != nil {
 		panic(err)
 	}

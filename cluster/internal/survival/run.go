@@ -195,7 +195,7 @@ func (r *run) test(ctx context.Context) (err error) {
 	return copyFile(r.Record, history)
 }
 
-// guardRunningCluster tells the janitor what to restore in the user's cluster.
+// guardRunningCluster registers the user's cluster and its lag profile with the janitor.
 func (r *run) guardRunningCluster() error {
 	if r.Running == nil {
 		return nil

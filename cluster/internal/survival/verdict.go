@@ -67,7 +67,7 @@ func (r *Report) programFailure(o *Options) string {
 	return ""
 }
 
-// untested returns why a run without a failure has not tested what the user asked for, or "".
+// untested returns the reason why a run without a failure is inconclusive, or "".
 func (r *Report) untested(o *Options) string {
 	for _, i := range r.Faults {
 		if i.Error != "" {

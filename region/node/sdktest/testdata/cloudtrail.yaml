@@ -5,7 +5,8 @@
 # 2022. A source with * has an older example without that field, and is not in that list either. For
 # RetireGrant, Amazon DataZone's guide shows the field in 2025; the other four have no source for it.
 # ct-decrypt describes the fields of custom key stores for all cryptographic operations, and
-# ct-nitro-enclave the field recipient.
+# ct-nitro-enclave the field recipient. ct-delete-key also has backingKeysDeletionStatus, which Meridian
+# omits: only the leader learns whether the HSM deleted the key, and every node writes this record.
 #
 # request lists fields that requestParameters must be able to show. The other lists are complete.
 # resources lists the possible contents, in order; every key is in the Region that logs the event.

@@ -14,11 +14,12 @@ import (
 func (a *app) addNode() *cobra.Command {
 	var readReplica bool
 	var region string // the deprecated --region flag
+	maxNodes := strconv.Itoa(layout.MaxNodes)
 	cmd := &cobra.Command{
 		Use:   "add REGION|NODE",
 		Short: "Add a node to a running Region",
 		Long: `Adds a node to a running Region, with the lowest free number or the given one (us-east-1/4). A
-Region can have at most ` + strconv.Itoa(layout.MaxNodes) + ` nodes. The new node copies the leader's state and becomes a voter
+Region can have at most ` + maxNodes + ` nodes. The new node copies the leader's state and becomes a voter
 once it has caught up. The Region stays available.
 
 A read replica (--read-replica) serves requests like any node but never votes. Losing one does
@@ -36,7 +37,11 @@ again to resume.`,
 		},
 		ValidArgsFunction: a.targets(false),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
-			done, err := c.Add(ctx, append(args, region)[0], readReplica)
+			target := region
+			if len(args) > 0 {
+				target = args[0]
+			}
+			done, err := c.Add(ctx, target, readReplica)
 			if err != nil {
 				return err
 			}
@@ -44,7 +49,8 @@ again to resume.`,
 		}),
 	}
 	cmd.Flags().BoolVar(&readReplica, "read-replica", false, "add a non-voting read replica")
-	a.addDeprecatedFlag(cmd, "region", "string", "is deprecated: pass the Region as an argument, as in: meridian add us-east-1", func(value string) error {
+	const advice = "is deprecated: pass the Region as an argument, as in: meridian add us-east-1"
+	a.addDeprecatedFlag(cmd, "region", "string", advice, func(value string) error {
 		region = value
 		return nil
 	})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -38,7 +37,7 @@ with --follow.`,
 				q.Failed = true
 				in = failedWith{in, code}
 			}
-			return a.showAudit(cmd, in, q)
+			return a.showAudit(cmd.Context(), in, q)
 		},
 	}
 	f := cmd.Flags()
@@ -65,33 +64,43 @@ func (f failedWith) Audit(ctx context.Context, q client.AuditQuery, show func(*a
 	})
 }
 
-func (a *app) showAudit(cmd *cobra.Command, in controlapi.Inspector, q client.AuditQuery) error {
-	if !a.json || q.Follow {
-		seen := false
-		err := in.Audit(cmd.Context(), q, func(r *audit.Record) error {
-			seen = true
-			return a.printRecord(r)
-		})
-		if err == nil && !seen && !q.Follow {
-			err = checkEmptyAudit(q)
-		}
+// showAudit prints the audit records that match q, as they arrive.
+func (a *app) showAudit(ctx context.Context, in controlapi.Inspector, q client.AuditQuery) error {
+	if a.json && !q.Follow {
+		return a.printCloudTrailFile(ctx, in, q)
+	}
+	seen := false
+	err := in.Audit(ctx, q, func(r *audit.Record) error {
+		seen = true
+		return a.printRecord(r)
+	})
+	if err != nil || seen || q.Follow {
 		return err
 	}
-	separator := `{"Records":[` + "\n"
-	err := in.Audit(cmd.Context(), q, func(r *audit.Record) error {
-		_, err := fmt.Fprint(a.out, separator, r.Line)
-		separator = ",\n"
+	return checkEmptyAudit(q)
+}
+
+// printCloudTrailFile prints the records that match q as one JSON object, {"Records":[...]}. It streams
+// the array, because the log may not fit in memory.
+func (a *app) printCloudTrailFile(ctx context.Context, in controlapi.Inspector, q client.AuditQuery) error {
+	seen := false
+	err := in.Audit(ctx, q, func(r *audit.Record) error {
+		prefix := ",\n"
+		if !seen {
+			prefix = `{"Records":[` + "\n"
+		}
+		seen = true
+		_, err := fmt.Fprint(a.out, prefix, r.Line)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if strings.HasPrefix(separator, "{") {
+	if !seen {
 		_, err = fmt.Fprintln(a.out, `{"Records":[]}`)
-		err = errors.Join(err, checkEmptyAudit(q))
-	} else {
-		_, err = fmt.Fprintln(a.out, "\n]}")
+		return errors.Join(err, checkEmptyAudit(q))
 	}
+	_, err = fmt.Fprintln(a.out, "\n]}")
 	return err
 }
 
@@ -101,7 +110,10 @@ func checkEmptyAudit(q client.AuditQuery) error {
 	if q.Key == "" {
 		return nil
 	}
-	return fmt.Errorf("no audit records found for key %s%s", q.Key, map[bool]string{true: " among failed requests"}[q.Failed])
+	if q.Failed {
+		return fmt.Errorf("no audit records found for key %s among failed requests", q.Key)
+	}
+	return fmt.Errorf("no audit records found for key %s", q.Key)
 }
 
 func (a *app) printRecord(r *audit.Record) error {

@@ -58,7 +58,8 @@ The benchmark creates keys in each cluster.`,
   meridian bench --beside flood,rsa --operation Encrypt`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			kinds, err := selectByName("--operation", o.calls, bench.Kinds(), func(k bench.Kind) string { return k.Name })
+			kindName := func(k bench.Kind) string { return k.Name }
+			kinds, err := selectByName("--operation", o.calls, bench.Kinds(), kindName)
 			if err != nil {
 				return err
 			}
@@ -73,9 +74,13 @@ The benchmark creates keys in each cluster.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&o.against, "against", []string{baselineName}, "servers to compare with: floor (the built-in baseline), data directories of running clusters, or URLs such as http://127.0.0.1:8080")
-	f.StringSliceVar(&o.calls, "operation", nil, "operations to measure (default all: "+strings.Join(kindNames(), ", ")+")")
-	f.StringSliceVar(&o.beside, "beside", nil, "background workloads to run during the benchmark: "+strings.Join(slices.Sorted(maps.Keys(bench.BackgroundLoads())), ", "))
+	f.StringSliceVar(&o.against, "against", []string{baselineName},
+		"servers to compare with: floor (the built-in baseline), data directories of running clusters, "+
+			"or URLs such as http://127.0.0.1:8080")
+	f.StringSliceVar(&o.calls, "operation", nil,
+		"operations to measure (default all: "+strings.Join(kindNames(), ", ")+")")
+	f.StringSliceVar(&o.beside, "beside", nil,
+		"background workloads to run during the benchmark: "+strings.Join(backgroundLoadNames(), ", "))
 	f.BoolVar(&o.front, "gateway", false, "send requests through the gateway and include its cost")
 	a.addRenamedFlag(cmd, "calls", "operation")
 	a.addRenamedFlag(cmd, "front", "gateway")
@@ -93,6 +98,10 @@ func kindNames() (names []string) {
 	return names
 }
 
+func backgroundLoadNames() []string {
+	return slices.Sorted(maps.Keys(bench.BackgroundLoads()))
+}
+
 // selectByName returns the items with the given names, or all items if names is empty.
 func selectByName[T any](flag string, names []string, all []T, name func(T) string) (selected []T, err error) {
 	if len(names) == 0 {
@@ -105,7 +114,8 @@ func selectByName[T any](flag string, names []string, all []T, name func(T) stri
 			for _, t := range all {
 				known = append(known, name(t))
 			}
-			return nil, fmt.Errorf("%w: %s %.80q is not one of %s%s", cluster.ErrUsage, flag, n, strings.Join(known, ", "), typo.Hint(n, known))
+			return nil, fmt.Errorf("%w: %s %.80q is not one of %s%s",
+				cluster.ErrUsage, flag, n, strings.Join(known, ", "), typo.Hint(n, known))
 		}
 		selected = append(selected, all[i])
 	}
@@ -114,7 +124,9 @@ func selectByName[T any](flag string, names []string, all []T, name func(T) stri
 
 // benchTargets returns the servers to benchmark. The first is the reference for ratios. cleanup
 // stops the baseline server if one was started.
-func (a *app) benchTargets(ctx context.Context, o *benchFlags) (servers []bench.Server, cleanup func() error, err error) {
+func (a *app) benchTargets(
+	ctx context.Context, o *benchFlags,
+) (servers []bench.Server, cleanup func() error, err error) {
 	cleanup = func() error { return nil }
 	dir, err := a.requireDataDir()
 	if err != nil {
@@ -125,16 +137,8 @@ func (a *app) benchTargets(ctx context.Context, o *benchFlags) (servers []bench.
 		return nil, nil, err
 	}
 	if len(o.beside) > 0 {
-		names, err := selectByName("--beside", o.beside, slices.Sorted(maps.Keys(bench.BackgroundLoads())), func(s string) string { return s })
-		if err != nil {
-			return nil, nil, err
-		}
-		servers = append(servers, own)
-		for _, name := range names {
-			own.Name, own.Beside = "beside "+name, bench.BackgroundLoads()[name]
-			servers = append(servers, own)
-		}
-		return servers, cleanup, nil
+		servers, err = withBackgroundLoads(own, o.beside)
+		return servers, cleanup, err
 	}
 	startBaseline := sync.OnceValues(func() (bench.Server, error) {
 		program, err := process.ThisProgram()
@@ -153,9 +157,7 @@ func (a *app) benchTargets(ctx context.Context, o *benchFlags) (servers []bench.
 		switch {
 		case isURL:
 			s = bench.Server{Name: other, Addr: strings.TrimSuffix(addr, "/"), Region: own.Region}
-			if host, port, err := net.SplitHostPort(s.Addr); err == nil && host == cluster.DefaultHost {
-				s.Processes = bench.ProcessesAt(port)
-			}
+			s.Processes = localProcessesAt(s.Addr)
 		case other == baselineName:
 			s, err = startBaseline()
 		default:
@@ -189,6 +191,31 @@ func (a *app) runBench(ctx context.Context, o *benchFlags, kinds []bench.Kind, s
 		a.note("wrote the report to %s", o.report)
 	}
 	return a.show(all, text.String())
+}
+
+// withBackgroundLoads returns server, followed by one copy of it for each of the named background loads.
+func withBackgroundLoads(server bench.Server, loads []string) ([]bench.Server, error) {
+	names, err := selectByName("--beside", loads, backgroundLoadNames(), func(s string) string { return s })
+	if err != nil {
+		return nil, err
+	}
+	servers := []bench.Server{server}
+	for _, name := range names {
+		loaded := server
+		loaded.Name = "beside " + name
+		loaded.Beside = bench.BackgroundLoads()[name]
+		servers = append(servers, loaded)
+	}
+	return servers, nil
+}
+
+// localProcessesAt returns the IDs of the processes that listen on addr, or nil if addr is not local.
+func localProcessesAt(addr string) []int {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil || host != cluster.DefaultHost {
+		return nil
+	}
+	return bench.ProcessesAt(port)
 }
 
 // clusterTarget returns the benchmark target for the cluster in dir: the leader of its first

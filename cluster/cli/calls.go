@@ -29,7 +29,8 @@ a reset or a restart of the gateway clears it.`,
 				return err
 			}
 			if log.Dropped > 0 {
-				a.note("the list is incomplete: the log has dropped up to %s", view.Count(int(log.Dropped), "older request"))
+				dropped := view.Count(int(log.Dropped), "older request")
+				a.note("the list is incomplete: the log has dropped up to %s", dropped)
 			}
 			if len(log.Calls) == 0 && !a.json {
 				a.note("no matching requests")
@@ -54,7 +55,8 @@ func callTable(calls []rules.Call) string {
 			if c.Status == 0 {
 				result = "no response"
 			}
-			row("%d\t%s\t%s\t%s\t%s\t%s\t%s\t%.1fms\t%s", c.Seq, c.Time.Format("15:04:05.000"), c.Region, cmp.Or(c.Account, "-"),
+			row("%d\t%s\t%s\t%s\t%s\t%s\t%s\t%.1fms\t%s",
+				c.Seq, c.Time.Format("15:04:05.000"), c.Region, cmp.Or(c.Account, "-"),
 				c.Operation, result, cmp.Or(string(c.Injected), "-"), c.LatencyMs, cmp.Or(c.KeyID, "-"))
 		}
 	})

@@ -101,6 +101,8 @@ func firstChanged(cmd *cobra.Command, names ...string) string {
 	return ""
 }
 
+// testProgram implements `meridian chaos -- COMMAND`. It checks everything that it can before a cluster
+// starts, and then prints the fault schedule or runs the command under it.
 func (a *app) testProgram(cmd *cobra.Command, o *programFlags) (err error) {
 	o.Seeds, err = clusterflags.ReadSeeds(o.seedFile)
 	if err != nil {
@@ -154,16 +156,7 @@ func (o *programFlags) validate(cmd *cobra.Command) error {
 	if err := o.parseFaultLines(cmd); err != nil {
 		return err
 	}
-	o.Seed, o.For, o.Kinds = shared.Seed, shared.For, shared.Kinds
-	o.Schedule, o.Lag, o.Shrink = shared.Schedule, shared.Lag, shared.shrink
-	o.Pace, o.Record, o.Cluster = shared.Pace, shared.History, shared.place
-	if !changed("seed") {
-		o.Seed = rand.Uint64N(1_000_000)
-		shared.Seed = o.Seed
-	}
-	if changed("clients") {
-		o.Clients = shared.Clients
-	}
+	o.copySharedFlags(cmd)
 	var regions []string
 	for _, region := range o.SurviveOutage {
 		if !slices.Contains(regions, region) {
@@ -186,6 +179,26 @@ func (o *programFlags) validate(cmd *cobra.Command) error {
 		return fmt.Errorf("--for %v is too long: the maximum is %v", o.For, survival.MaxFor)
 	}
 	return checkFilePaths(o.junit, shared.report, o.Record)
+}
+
+// copySharedFlags fills in the options from the flags that chaos also has without a command.
+func (o *programFlags) copySharedFlags(cmd *cobra.Command) {
+	shared := o.shared
+	if !cmd.Flags().Changed("seed") {
+		shared.Seed = rand.Uint64N(1_000_000)
+	}
+	o.Seed = shared.Seed
+	o.For = shared.For
+	o.Kinds = shared.Kinds
+	o.Schedule = shared.Schedule
+	o.Lag = shared.Lag
+	o.Shrink = shared.shrink
+	o.Pace = shared.Pace
+	o.Record = shared.History
+	o.Cluster = shared.place
+	if cmd.Flags().Changed("clients") {
+		o.Clients = shared.Clients
+	}
 }
 
 func (o *programFlags) parseFaultLines(cmd *cobra.Command) (err error) {
@@ -285,6 +298,7 @@ func changedFlags(cmd *cobra.Command, names ...string) (words []string) {
 	return words
 }
 
+// runProgram runs the command under faults, writes the reports, and returns the error for the exit code.
 func (a *app) runProgram(ctx context.Context, o *programFlags) (err error) {
 	o.Cluster.Program, err = process.ThisProgram()
 	if err != nil {
@@ -296,7 +310,9 @@ func (a *app) runProgram(ctx context.Context, o *programFlags) (err error) {
 		}
 	}
 	o.Janitor = []string{o.Cluster.Program.Path, "chaos", "--" + janitorFlag}
-	o.Env, o.Version, o.Note = os.Environ(), buildVersion(), a.note
+	o.Env = os.Environ()
+	o.Version = buildVersion()
+	o.Note = a.note
 	report, err := survival.Run(ctx, o.Options)
 	if errors.Is(err, cluster.ErrUsage) {
 		return err

@@ -65,7 +65,8 @@ TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d
 			return a.advanceClock(cmd.Context(), args[0])
 		},
 	}
-	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { // pflag parses a negative duration such as -1d as a flag
+	// pflag takes a negative duration such as -1d for unknown shorthand flags. Report it as a bad duration.
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if strings.ContainsAny(err.Error(), "0123456789") && strings.Contains(err.Error(), "shorthand") {
 			_, negativeErr := cluster.ParseSpan("-")
 			return negativeErr
@@ -75,6 +76,8 @@ TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d
 	return cmd
 }
 
+// advanceClock moves Region time forward and prints the key events that became due. If the clock moved but
+// the request then failed, it prints those events and still returns the error.
 func (a *app) advanceClock(ctx context.Context, by string) error {
 	api, err := a.controlPlane(ctx)
 	if err != nil {

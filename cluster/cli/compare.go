@@ -61,11 +61,14 @@ Exit codes: 0 no new differences; 1 a new difference, a known one that is gone, 
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&o.only, "only", nil, "test only these subjects, operations or claim IDs (default all)")
-	f.StringSliceVar(&o.regions, "regions", nil, "two Regions to use (default: the first two that respond in the endpoint's partition)")
-	f.StringVar(&o.known, "known", "", "file of known differences, with a claim ID, a verdict and a reason on each line")
+	f.StringSliceVar(&o.regions, "regions", nil,
+		"two Regions to use (default: the first two that respond in the endpoint's partition)")
+	f.StringVar(&o.known, "known", "",
+		"file of known differences, with a claim ID, a verdict and a reason on each line")
 	f.BoolVar(&o.update, "update", false, "rewrite the --known file, keeping its reasons")
 	f.BoolVar(&o.words, "words", false, "also count different error messages as differences")
-	f.DurationVar(&o.timeout, "timeout", 0, "how long to wait for a key to appear or reach a state (default 3s, or 90s for a remote address)")
+	f.DurationVar(&o.timeout, "timeout", 0,
+		"how long to wait for a key to appear or reach a state (default 3s, or 90s for a remote address)")
 	f.StringVar(&o.profile, "profile", "", "AWS profile whose credentials are sent to the endpoint")
 	f.StringVar(&o.report, "report", "", "write an HTML report to this file")
 	f.BoolVar(&o.yes, "yes", false, "confirm a run against a remote endpoint")
@@ -73,26 +76,36 @@ Exit codes: 0 no new differences; 1 a new difference, a known one that is gone, 
 	return cmd
 }
 
+// validate rejects a bad endpoint and conflicting flags.
+func (o compareFlags) validate(e endpoint.Endpoint) error {
+	if err := endpoint.CheckURL(e.URL); err != nil {
+		return err
+	}
+	if err := e.CheckRegions(o.regions); err != nil {
+		return err
+	}
+	if o.update && o.known == "" {
+		return errors.New("--update requires --known")
+	}
+	if o.clean && o.report != "" {
+		return errors.New("--report cannot be used with --clean")
+	}
+	return nil
+}
+
+// runCompare tests the endpoint at url against the selected claims about AWS KMS. With --clean it only
+// removes what earlier runs left there.
 func (a *app) runCompare(ctx context.Context, url string, o compareFlags) error {
 	set, err := compare.Builtin()
 	if err != nil {
 		return err
 	}
 	claims, err := set.Choose(o.only...)
-	if err == nil {
-		err = endpoint.CheckURL(url)
+	if err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
 	e := endpoint.Endpoint{URL: url}
-	if err == nil {
-		err = e.CheckRegions(o.regions)
-	}
-	if err == nil && o.update && o.known == "" {
-		err = errors.New("--update requires --known")
-	}
-	if err == nil && o.clean && o.report != "" {
-		err = errors.New("--report cannot be used with --clean")
-	}
-	if err != nil {
+	if err := o.validate(e); err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
 	known, err := readKnown(set, o.known, o.update)
@@ -104,7 +117,8 @@ func (a *app) runCompare(ctx context.Context, url string, o compareFlags) error 
 		fmt.Fprint(a.err, compare.PlanOf(claims).Describe(url, opts))
 		return fmt.Errorf("%w: no request was sent; add --yes to proceed", cluster.ErrUsage)
 	}
-	if e.Key, err = credentials(ctx, e, o.profile); err != nil {
+	e.Key, err = credentials(ctx, e, o.profile)
+	if err != nil {
 		return err
 	}
 	if o.clean {
@@ -126,12 +140,18 @@ func (a *app) runCompare(ctx context.Context, url string, o compareFlags) error 
 		return classifyCompareError(err)
 	}
 	if o.known == "" && report.Meridian {
-		if known, err = set.MeridianKnown(); err != nil {
+		known, err = set.MeridianKnown()
+		if err != nil {
 			return err
 		}
 	}
-	// Print the results first, so that an unwritable report file does not lose a run against AWS.
-	err = a.showComparison(report, known, o)
+	return a.reportComparison(report, known, o)
+}
+
+// reportComparison prints the results and then writes the HTML report, so that an unwritable report file
+// does not lose a run against AWS.
+func (a *app) reportComparison(report *compare.Report, known compare.Known, o compareFlags) error {
+	err := a.showComparison(report, known, o)
 	if o.report != "" {
 		if err := writeReport(o.report, comparisonPage(report, known, o).Write); err != nil {
 			return err
@@ -241,5 +261,6 @@ func (a *app) showComparison(report *compare.Report, known compare.Known, o comp
 		}
 		a.note("%s is %s", r.ID, now)
 	}
-	return fmt.Errorf("%s worse than %s, and %d better; run with --update to accept the changes", view.Count(len(worse), "claim"), o.known, len(better))
+	return fmt.Errorf("%s worse than %s, and %d better; run with --update to accept the changes",
+		view.Count(len(worse), "claim"), o.known, len(better))
 }

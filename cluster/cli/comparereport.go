@@ -12,11 +12,13 @@ import (
 
 // comparisonLabels names each verdict in the HTML report. The note defines it.
 var comparisonLabels = map[compare.Verdict]report.Cell{
-	compare.AsAWS:      {Text: "Matches AWS", Status: report.Pass, Note: "Every response was as claimed"},
-	compare.OtherWords: {Text: "Different message", Status: report.Warn, Note: "The error code matches, but its message does not"},
-	compare.Otherwise:  {Text: "Different behavior", Status: report.Fail, Note: "A response or error code differs"},
-	compare.NotThere:   {Text: "Not implemented", Status: report.Fail, Note: "The endpoint lacks the operation"},
-	compare.NotAsked:   {Text: "Skipped", Note: "Setup failed or access was denied"},
+	compare.AsAWS: {Text: "Matches AWS", Status: report.Pass, Note: "Every response was as claimed"},
+	compare.OtherWords: {
+		Text: "Different message", Status: report.Warn, Note: "The error code matches, but its message does not",
+	},
+	compare.Otherwise: {Text: "Different behavior", Status: report.Fail, Note: "A response or error code differs"},
+	compare.NotThere:  {Text: "Not implemented", Status: report.Fail, Note: "The endpoint lacks the operation"},
+	compare.NotAsked:  {Text: "Skipped", Note: "Setup failed or access was denied"},
 }
 
 // comparisonPage builds the HTML report of `meridian compare`. Its verdict is red if and only if
@@ -25,10 +27,16 @@ func comparisonPage(r *compare.Report, known compare.Known, o compareFlags) *rep
 	worse, better := o.changes(r, known)
 	mismatches := r.Mismatches()
 	p := &report.Page{
-		Title: "Comparison with AWS KMS", Date: r.Date, Status: report.Pass,
+		Title:   "Comparison with AWS KMS",
+		Date:    r.Date,
+		Status:  report.Pass,
 		Verdict: r.Score(),
-		Summary: "A claim is a test of one behavior of AWS KMS, with a source. Those with only a second-hand source are not counted.",
-		Facts:   report.Facts{{Name: "Endpoint", Value: r.Endpoint}, {Name: "Regions", Value: strings.Join(r.Regions, ", ")}},
+		Summary: "A claim is a test of one behavior of AWS KMS, with a source. " +
+			"Those with only a second-hand source are not counted.",
+		Facts: report.Facts{
+			{Name: "Endpoint", Value: r.Endpoint},
+			{Name: "Regions", Value: strings.Join(r.Regions, ", ")},
+		},
 	}
 	switch {
 	case len(worse)+len(better) > 0 && !o.update:
@@ -37,46 +45,55 @@ func comparisonPage(r *compare.Report, known compare.Known, o compareFlags) *rep
 		p.Status = report.Warn
 	}
 	if o.known != "" {
-		p.Summary = fmt.Sprintf("Compared with the known differences in %s: %d worse, %d better. %s", o.known, len(worse), len(better), p.Summary)
+		p.Summary = fmt.Sprintf("Compared with the known differences in %s: %d worse, %d better. %s",
+			o.known, len(worse), len(better), p.Summary)
 	}
 	p.Add("Summary", comparisonTotals(r.Counted())...)
 
-	list := func(title string, results []compare.Result) {
-		var blocks []report.Block
-		for _, result := range results {
-			label := comparisonLabels[result.Verdict]
-			blocks = append(blocks, report.Details{
-				Summary: label.Text + ": " + result.Title, Status: label.Status, Open: len(results) <= 10,
-				Blocks: []report.Block{report.Facts{
-					{Name: "Claim", Value: result.ID},
-					{Name: "Source", Value: result.Source.String()},
-					{Name: "Request", Value: result.Call},
-					{Name: "AWS", Value: result.AWS},
-					{Name: "This endpoint", Value: result.Here},
-					{Name: "Known reason", Value: known[result.ID].Reason},
-				}},
-			})
-		}
-		if len(blocks) > 0 {
-			p.Add(fmt.Sprintf("%s (%d)", title, len(blocks)), blocks...)
-		}
-	}
 	if o.known != "" {
-		list("Worse than known", worse)
-		list("Better than known", better)
+		addResultSection(p, "Worse than known", worse, known)
+		addResultSection(p, "Better than known", better, known)
 	}
 	if len(r.Leftovers) > 0 {
 		p.Add("Keys and aliases that may remain", report.Code(strings.Join(r.Leftovers, "\n")))
 	}
-	list("Differences and skipped claims", mismatches)
+	addResultSection(p, "Differences and skipped claims", mismatches, known)
 
 	all := report.Table{Caption: "Result of each claim", Columns: []string{"Claim", "Result", "Source"}}
 	for _, result := range r.Results {
 		label := comparisonLabels[result.Verdict]
-		all.Add(report.Cell{Text: result.Title, Note: result.ID}, report.Cell{Text: label.Text, Status: label.Status}, result.Source)
+		claim := report.Cell{Text: result.Title, Note: result.ID}
+		verdict := report.Cell{Text: label.Text, Status: label.Status}
+		all.Add(claim, verdict, result.Source)
 	}
 	p.Add("All claims", report.Details{Summary: view.Count(len(r.Results), "claim"), Blocks: []report.Block{all}})
 	return p
+}
+
+// addResultSection adds a section with the details of each result to p, unless there are no results.
+func addResultSection(p *report.Page, title string, results []compare.Result, known compare.Known) {
+	if len(results) == 0 {
+		return
+	}
+	var blocks []report.Block
+	for _, result := range results {
+		label := comparisonLabels[result.Verdict]
+		facts := report.Facts{
+			{Name: "Claim", Value: result.ID},
+			{Name: "Source", Value: result.Source.String()},
+			{Name: "Request", Value: result.Call},
+			{Name: "AWS", Value: result.AWS},
+			{Name: "This endpoint", Value: result.Here},
+			{Name: "Known reason", Value: known[result.ID].Reason},
+		}
+		blocks = append(blocks, report.Details{
+			Summary: label.Text + ": " + result.Title,
+			Status:  label.Status,
+			Open:    len(results) <= 10,
+			Blocks:  []report.Block{facts},
+		})
+	}
+	p.Add(fmt.Sprintf("%s (%d)", title, len(blocks)), blocks...)
 }
 
 // comparisonTotals returns tables that count the results by verdict, and by subject and verdict.

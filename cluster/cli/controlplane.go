@@ -33,7 +33,7 @@ func (a *app) controlPlane(ctx context.Context) (*controlapi.Client, error) {
 }
 
 // withControlPlane is like with for a command that uses controlPlane.
-func (a *app) withControlPlane(do func(context.Context, *controlapi.Client, []string) error) func(*cobra.Command, []string) error {
+func (a *app) withControlPlane(do func(context.Context, *controlapi.Client, []string) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
 		api, err := a.controlPlane(cmd.Context())
 		if err != nil {
@@ -61,7 +61,9 @@ func (a *app) preferGateway(ctx context.Context, do func(*controlapi.Client) err
 	api, err := a.controlAPI(ctx)
 	if err == nil {
 		err = do(api)
-		if e, ok := errors.AsType[*controlapi.Error](err); !ok || !e.IsUnknownRoute() {
+		apiErr, ok := errors.AsType[*controlapi.Error](err)
+		gatewayTooOld := ok && apiErr.IsUnknownRoute()
+		if !gatewayTooOld {
 			return err
 		}
 		err = errors.New("it runs an earlier release")

@@ -20,7 +20,8 @@ import (
 func credentials(ctx context.Context, e endpoint.Endpoint, profile string) (aws.CredentialsProvider, error) {
 	if e.OfAWS() == "" && profile == "" {
 		if number := os.Getenv("AWS_ACCESS_KEY_ID"); arn.ValidAccount(number) {
-			return aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return client.DevelopmentKey(number), nil }), nil
+			retrieve := func(context.Context) (aws.Credentials, error) { return client.DevelopmentKey(number), nil }
+			return aws.CredentialsProviderFunc(retrieve), nil
 		}
 		return nil, nil
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -35,35 +36,45 @@ Sequence numbers and clocks are per Region.`,
   meridian describe mrk-1234abcd12ab34cd56ef1234567890ab --as-of 2026-01-31T12:00:00Z -o json | jq '.states[].own.state'`,
 		Args: exactly(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var at control.Point
-			if asOf != "" {
-				var err error
-				if at, err = a.parsePoint(cmd.Context(), asOf); err != nil {
-					return err
-				}
-			}
-			if name, err := arn.Parse(args[0]); err == nil && at.Seq > 0 && len(regions) == 0 && name.Form.IsARN() {
-				regions = []string{name.Region}
-			}
-			if at.Seq > 0 && len(regions) != 1 {
-				return fmt.Errorf("%w: sequence numbers are per Region: select exactly one Region with --region", cluster.ErrUsage)
-			}
-			in, key, err := a.inspectKey(cmd.Context(), args[0], regions)
-			if err != nil {
-				return err
-			}
-			found, err := in.KeyStates(cmd.Context(), regions, key, at)
-			if err != nil {
-				return err
-			}
-			return a.printComparison(view.CompareRegions(found.States), found.Unreachable, false)
+			return a.runDescribe(cmd.Context(), args[0], regions, asOf)
 		},
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&regions, "region", nil, "limit to these Regions")
 	a.addIgnoredFlag(cmd, "all-regions", "bool", "all Regions are queried unless --region is set")
-	f.StringVar(&asOf, "as-of", "", "show the key as of a log sequence number or a time (RFC 3339, or as printed by events)")
+	f.StringVar(&asOf, "as-of", "",
+		"show the key as of a log sequence number or a time (RFC 3339, or as printed by events)")
 	return cmd
+}
+
+// runDescribe prints a key's state in regions: the current state, or the one at the point asOf.
+func (a *app) runDescribe(ctx context.Context, keyName string, regions []string, asOf string) error {
+	var at control.Point
+	if asOf != "" {
+		var err error
+		at, err = a.parsePoint(ctx, asOf)
+		if err != nil {
+			return err
+		}
+	}
+	if at.Seq > 0 && len(regions) == 0 {
+		if name, err := arn.Parse(keyName); err == nil && name.Form.IsARN() {
+			regions = []string{name.Region}
+		}
+	}
+	if at.Seq > 0 && len(regions) != 1 {
+		return fmt.Errorf("%w: sequence numbers are per Region: select exactly one Region with --region",
+			cluster.ErrUsage)
+	}
+	in, key, err := a.inspectKey(ctx, keyName, regions)
+	if err != nil {
+		return err
+	}
+	found, err := in.KeyStates(ctx, regions, key, at)
+	if err != nil {
+		return err
+	}
+	return a.printComparison(view.CompareRegions(found.States), found.Unreachable, false)
 }
 
 // printComparison prints key states side by side. It returns an error if a Region is unreachable,

@@ -58,9 +58,13 @@ func (a *app) detachServe(cmd *cobra.Command, o *serveFlags) error {
 		return fmt.Errorf("start the server: %w", err)
 	}
 	stop := context.AfterFunc(cmd.Context(), func() { _ = server.Process.Signal(syscall.SIGTERM) })
-	n, _ := ready.Read(make([]byte, 1)) // fails if the server has exited
-	if n == 1 && stop() {
-		return nil
+	// The server writes one byte when it is ready. If it exits first, the pipe closes and the read fails.
+	n, _ := ready.Read(make([]byte, 1))
+	if n == 1 {
+		interrupted := !stop()
+		if !interrupted {
+			return nil
+		}
 	}
 	err = server.Wait()
 	if code := server.ProcessState.ExitCode(); code > 0 {

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,60 +31,72 @@ KEY is a key ID, alias or ARN. Comparing points requires --region unless KEY is 
   meridian diff mrk-1234abcd12ab34cd56ef1234567890ab 2026-01-31T12:00:00Z 2026-01-31T12:05:00Z --region eu-west-1`,
 		Args: exactly(3),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var where []string
-			if region != "" {
-				where = []string{region}
-			}
-			in, key, err := a.inspectKey(cmd.Context(), args[0], where)
-			if err != nil {
-				return err
-			}
-			s, err := in.Summary(cmd.Context())
-			if err != nil {
-				return err
-			}
-			if slices.Contains(s.Regions, args[1]) && slices.Contains(s.Regions, args[2]) {
-				found, err := in.KeyStates(cmd.Context(), args[1:], key, control.Point{})
-				if err != nil {
-					return err
-				}
-				return a.printComparison(view.CompareRegions(found.States), found.Unreachable, true)
-			}
-			for _, point := range args[1:] {
-				_, bad := client.ParsePoint(point, s.Time)
-				if !slices.Contains(s.Regions, point) && point != "now" && bad != nil {
-					return fmt.Errorf("%w: %.80q is neither a Region of this cluster (%s) nor a point in history such as 42, now or 2026-01-31T12:00:00Z",
-						cluster.ErrUsage, point, strings.Join(s.Regions, ", "))
-				}
-			}
-			if region == "" {
-				region = key.Region
-			}
-			if region == "" && len(s.Regions) == 1 {
-				region = s.Regions[0]
-			}
-			if region == "" {
-				return fmt.Errorf("%w: --region is required to compare points in history; choose one of %s", cluster.ErrUsage, strings.Join(s.Regions, ", "))
-			}
-			return a.diffPast(cmd, in, key, region, args[1:])
+			return a.runDiff(cmd.Context(), args[0], args[1:], region)
 		},
 	}
 	cmd.Flags().StringVar(&region, "region", "", "Region whose history to compare, if KEY is not an ARN")
 	return cmd
 }
 
+// runDiff compares a key between two sides, which are either two Regions or two points in the history of
+// one Region. That Region is region if it is set, and otherwise the key's or the cluster's only one.
+func (a *app) runDiff(ctx context.Context, keyName string, sides []string, region string) error {
+	var where []string
+	if region != "" {
+		where = []string{region}
+	}
+	in, key, err := a.inspectKey(ctx, keyName, where)
+	if err != nil {
+		return err
+	}
+	s, err := in.Summary(ctx)
+	if err != nil {
+		return err
+	}
+	if slices.Contains(s.Regions, sides[0]) && slices.Contains(s.Regions, sides[1]) {
+		found, err := in.KeyStates(ctx, sides, key, control.Point{})
+		if err != nil {
+			return err
+		}
+		return a.printComparison(view.CompareRegions(found.States), found.Unreachable, true)
+	}
+
+	allRegions := strings.Join(s.Regions, ", ")
+	for _, side := range sides {
+		if side == "now" || slices.Contains(s.Regions, side) {
+			continue
+		}
+		if _, err := client.ParsePoint(side, s.Time); err != nil {
+			return fmt.Errorf("%w: %.80q is neither a Region of this cluster (%s) "+
+				"nor a point in history such as 42, now or 2026-01-31T12:00:00Z", cluster.ErrUsage, side, allRegions)
+		}
+	}
+	region = cmp.Or(region, key.Region)
+	if region == "" && len(s.Regions) == 1 {
+		region = s.Regions[0]
+	}
+	if region == "" {
+		return fmt.Errorf("%w: --region is required to compare points in history; choose one of %s",
+			cluster.ErrUsage, allRegions)
+	}
+	return a.diffPast(ctx, in, key, region, sides)
+}
+
 // diffPast compares a key's state at two points in one Region's history.
-func (a *app) diffPast(cmd *cobra.Command, in controlapi.Inspector, key client.KeyName, region string, points []string) error {
+func (a *app) diffPast(
+	ctx context.Context, in controlapi.Inspector, key client.KeyName, region string, points []string,
+) error {
 	var two []control.KeyState
 	for _, text := range points {
 		var at control.Point
 		var err error
 		if text != "now" {
-			if at, err = a.parsePoint(cmd.Context(), text); err != nil {
+			at, err = a.parsePoint(ctx, text)
+			if err != nil {
 				return err
 			}
 		}
-		found, err := in.KeyStates(cmd.Context(), []string{region}, key, at)
+		found, err := in.KeyStates(ctx, []string{region}, key, at)
 		if err != nil {
 			return err
 		}

@@ -55,18 +55,25 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 		o.OnDemand = true
 	}
 	if host, _, err := net.SplitHostPort(s.Listen); err == nil && flags.Changed("port") {
-		s.Listen = cmp.Or(host, "0.0.0.0")
+		s.Listen = cmp.Or(host, "0.0.0.0") // --port overrides only the port of the variable's address
 	}
-	for _, f := range [][2]string{{"listen", s.Listen}, {"data", s.Data}, {"log-level", s.LogLevel}, {"seed-file", s.SeedFile}} {
-		if f[1] == "" || flags.Changed(f[0]) {
+	defaults := []struct{ flag, value string }{
+		{"listen", s.Listen},
+		{"data", s.Data},
+		{"log-level", s.LogLevel},
+		{"seed-file", s.SeedFile},
+	}
+	for _, d := range defaults {
+		if d.value == "" || flags.Changed(d.flag) {
 			continue
 		}
-		if err := flags.Set(f[0], f[1]); err != nil {
+		if err := flags.Set(d.flag, d.value); err != nil {
 			return err
 		}
 	}
 	for _, name := range s.Ignored {
-		a.note("ignoring the environment variable %s: it is unsupported or its value is unusable (see docs/migrating.md)", name)
+		a.note("ignoring the environment variable %s: "+
+			"it is unsupported or its value is unusable (see docs/migrating.md)", name)
 	}
 	return nil
 }
@@ -213,7 +220,8 @@ func checkDropInHealth(ctx context.Context, o *clusterflags.Flags) error {
 	if o.Listen != nil && *o.Listen != "" && !net.ParseIP(*o.Listen).IsUnspecified() {
 		host = *o.Listen
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(host, strconv.Itoa(port))+"/_localstack/init/ready", nil)
+	readyURL := "http://" + net.JoinHostPort(host, strconv.Itoa(port)) + "/_localstack/init/ready"
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, readyURL, nil)
 	if err != nil {
 		return err
 	}

@@ -47,7 +47,8 @@ container, as another user or on another machine.`,
 // clientEnv returns the environment variables that point AWS clients at the target.
 func (a *app) clientEnv(ctx context.Context, secure bool) ([][2]string, error) {
 	if secure && a.endpoint != "" {
-		return nil, fmt.Errorf("%w: --tls needs the certificate in the cluster's data directory and cannot be used with --endpoint", cluster.ErrUsage)
+		return nil, fmt.Errorf("%w: --tls needs the certificate in the cluster's data directory and cannot be used "+
+			"with --endpoint", cluster.ErrUsage)
 	}
 	t, err := a.findTarget(ctx)
 	if err != nil {
@@ -64,7 +65,8 @@ func (a *app) clientEnv(ctx context.Context, secure bool) ([][2]string, error) {
 	frontURL, bundle := "http://"+c.File.Addr(c.File.Port), ""
 	if secure {
 		if len(c.File.Authority) == 0 {
-			return nil, errors.New("this cluster was created by an earlier version and has no TLS certificate: run `meridian down` and `meridian up` to generate one")
+			return nil, errors.New("this cluster was created by an earlier version and has no TLS certificate: " +
+				"run `meridian down` and `meridian up` to generate one")
 		}
 		frontURL, bundle = "https://"+c.File.Addr(c.File.Port), c.Dir.AuthorityBundle()
 	}
@@ -74,10 +76,12 @@ func (a *app) clientEnv(ctx context.Context, secure bool) ([][2]string, error) {
 // noteDevelopmentKeys warns if the cluster rejects the development access key that `env` and
 // `aws-config` print.
 func (a *app) noteDevelopmentKeys(c *cluster.Cluster) {
-	switch keys, err := c.Client().DevelopmentKeys(); {
+	keys, err := c.Client().DevelopmentKeys()
+	switch {
 	case err != nil:
 		a.note("%v", err)
 	case !keys.Work:
-		a.note("the cluster rejects the access key %s: %s. Replace it with a valid access key", view.DevAccessKey, keys.Why)
+		a.note("the cluster rejects the access key %s: %s. Replace it with a valid access key",
+			view.DevAccessKey, keys.Why)
 	}
 }

@@ -56,9 +56,11 @@ per line) or shiviz (a log for the ShiViz viewer).`,
 				h.file = args[0]
 			}
 			if h.file != "" && h.export == "" {
-				return fmt.Errorf("%w: FILE requires --export with one of these formats: %s", cluster.ErrUsage, timeline.Formats)
+				return fmt.Errorf("%w: FILE requires --export with one of these formats: %s",
+					cluster.ErrUsage, timeline.Formats)
 			}
-			if _, ok := timeline.NewExport(nil, h.export, nil, false); h.export != "" && !ok {
+			_, knownFormat := timeline.NewExport(nil, h.export, nil, false)
+			if h.export != "" && !knownFormat {
 				return fmt.Errorf("%w: --export %.40q is not one of %s", cluster.ErrUsage, h.export, timeline.Formats)
 			}
 			in, err := a.inspectWithKeyFilter(cmd.Context(), &h.query.Key, h.regions)
@@ -73,7 +75,8 @@ per line) or shiviz (a log for the ShiViz viewer).`,
 	f.StringVar(&h.query.Key, "key", "", "filter by key ID, alias or ARN")
 	f.Uint64Var(&h.query.From, "from", 0, "start at this sequence number in each Region's log")
 	f.BoolVarP(&h.query.Follow, "follow", "f", false, "stream new events as they occur")
-	f.BoolVar(&h.overruled, "overruled", false, "show only changes that were discarded because their Region was declared lost")
+	f.BoolVar(&h.overruled, "overruled", false,
+		"show only changes that were discarded because their Region was declared lost")
 	f.StringVar(&h.cause, "cause", "", "show only events caused by this request ID or log record (REGION/SEQ)")
 	f.StringVar(&h.export, "export", "", "export format: "+timeline.Formats)
 	f.IntVar(&h.width, "width", 0, "output width in columns (default: the terminal's width, $COLUMNS, or 120)")
@@ -89,7 +92,7 @@ func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, h *events
 		}
 		h.regions = s.Regions
 	}
-	all, seen := []timeline.Entry{}, 0
+	all := []timeline.Entry{} // for -o json, which prints one array at the end
 	stdout, color := a.colorOut(a.out)
 	show := timeline.NewDiagram(stdout, h.regions, a.width(h.width), color, h.query.Key == "").Draw
 	switch {
@@ -109,10 +112,41 @@ func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, h *events
 			return nil
 		}
 	}
-	found, overruled, consequences := timeline.NewOverruled(), 0, timeline.NewConsequences(h.cause)
+	seen, overruled, err := h.readEvents(ctx, in, show)
+	if a.json && h.export == "" && !h.query.Follow {
+		err = errors.Join(a.printJSON(all), err)
+	}
+	if err != nil {
+		return err
+	}
+	regions := strings.Join(h.regions, ", ")
+	switch {
+	case seen == 0 && h.cause != "":
+		return fmt.Errorf("no events in %s were caused by %.80q: "+
+			"--cause takes a request ID or a REGION/SEQ from `meridian events -o json`", regions, h.cause)
+	case seen == 0 && h.query.Key != "":
+		return fmt.Errorf("no events found in %s for key %s", regions, h.query.Key)
+	case h.overruled && overruled == 0:
+		a.note("no overruled changes found")
+	case h.file != "":
+		a.note("wrote %d events to %s", seen, h.file)
+	}
+	return nil
+}
+
+// readEvents passes the events that the flags select to show. It returns the number of events that
+// matched the query and --cause and, with --overruled, the number of overruled changes among them.
+func (h *eventsFlags) readEvents(
+	ctx context.Context, in controlapi.Inspector, show func(*timeline.Entry) error,
+) (seen, overruled int, err error) {
+	found := timeline.NewOverruled()
+	consequences := timeline.NewConsequences(h.cause)
 	err = in.Events(ctx, h.regions, h.query, func(e *timeline.Entry) error {
-		if h.cause != "" && !consequences.Add(e) {
-			return nil
+		if h.cause != "" {
+			caused := consequences.Add(e)
+			if !caused {
+				return nil
+			}
 		}
 		seen++
 		if !h.overruled {
@@ -127,18 +161,5 @@ func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, h *events
 		}
 		return nil
 	})
-	if a.json && h.export == "" && !h.query.Follow {
-		err = errors.Join(a.printJSON(all), err)
-	}
-	switch {
-	case err == nil && seen == 0 && h.cause != "":
-		return fmt.Errorf("no events in %s were caused by %.80q: --cause takes a request ID or a REGION/SEQ from `meridian events -o json`", strings.Join(h.regions, ", "), h.cause)
-	case err == nil && seen == 0 && h.query.Key != "":
-		return fmt.Errorf("no events found in %s for key %s", strings.Join(h.regions, ", "), h.query.Key)
-	case err == nil && h.overruled && overruled == 0:
-		a.note("no overruled changes found")
-	case err == nil && h.file != "":
-		a.note("wrote %d events to %s", seen, h.file)
-	}
-	return err
+	return seen, overruled, err
 }

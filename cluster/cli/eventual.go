@@ -33,7 +33,8 @@ directory must have been started with --allow-stale-reads.`,
 		case args[0] == "off":
 			err = api.Do(ctx, http.MethodPut, "/consistency", controlapi.Consistency{Window: "0s"}, &active)
 		default:
-			err = api.Do(ctx, http.MethodPut, "/consistency", controlapi.Consistency{Window: args[0], Seed: seed}, &active)
+			wanted := controlapi.Consistency{Window: args[0], Seed: seed}
+			err = api.Do(ctx, http.MethodPut, "/consistency", wanted, &active)
 		}
 		if err != nil {
 			return err

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -16,10 +17,7 @@ import (
 )
 
 func (a *app) explain() *cobra.Command {
-	var q control.Question
-	var region, asOf, file string
-	var context []string
-	var via string
+	var o explainFlags
 	cmd := &cobra.Command{
 		Use:   "explain --principal ARN --action kms:ACTION [--key KEY] | explain --policy FILE",
 		Short: "Explain why a request would be allowed or denied",
@@ -44,71 +42,108 @@ Exit codes: 0 allowed; 1 denied, or the --policy file is invalid.`,
   meridian explain --policy policy.json`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if (q.Principal == "" || q.Action == "") && (file == "" || q.Principal+q.Action != "") {
+			hasRequest := o.query.Principal != "" && o.query.Action != ""
+			onlyPolicy := o.policyFile != "" && o.query.Principal == "" && o.query.Action == ""
+			if !hasRequest && !onlyPolicy {
 				return missingArgs(cmd)
 			}
-			if file != "" {
-				text, err := textfile.ReadFile(os.Open, file, policy.MaxIAMBytes)
-				if err != nil {
-					return err
-				}
-				if q.Policy, err = textfile.Decode(text); err != nil {
-					return fmt.Errorf("%s: %w", file, err)
-				}
-			}
-			if asOf != "" {
-				at, err := a.parsePoint(cmd.Context(), asOf)
-				if err != nil {
-					return err
-				}
-				q.Seq, q.AtMillis = at.Seq, at.AtMillis
-			}
-			q.Context = map[string]string{}
-			if via != "" {
-				q.Context["kms:ViaService"] = via
-			}
-			for _, pair := range context {
-				name, value, ok := strings.Cut(pair, "=")
-				if !ok || name == "" {
-					return fmt.Errorf("%w: --context %.80q is not NAME=VALUE", cluster.ErrUsage, pair)
-				}
-				q.Context[name] = value
-			}
-			in, err := a.inspector(cmd.Context())
-			if err != nil {
-				return err
-			}
-			if region == "" {
-				s, err := in.Summary(cmd.Context())
-				if err != nil {
-					return err
-				}
-				region = s.Regions[0]
-				if name, err := arn.Parse(q.Key); err == nil && name.Form.IsARN() {
-					region = name.Region
-				}
-			}
-			r, err := in.Explain(cmd.Context(), region, q)
-			if err != nil {
-				return err
-			}
-			err = a.show(r, view.Reasons(r))
-			if err == nil && !r.Allowed {
-				return errReported
-			}
-			return err
+			return a.runExplain(cmd.Context(), &o)
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&q.Principal, "principal", "", "caller to evaluate: an ARN, a unique ID or a service name")
-	f.StringVar(&q.Action, "action", "", "action to evaluate, such as kms:Decrypt")
-	f.StringVar(&q.Key, "key", "", "key ID, alias or ARN")
-	f.StringVar(&via, "via-service", "", "evaluate the request as made for the principal by this service, such as s3")
-	f.StringArrayVar(&context, "context", nil, "condition key or encryption context entry, as NAME=VALUE (repeatable)")
-	f.StringArrayVar(&q.Tokens, "grant-token", nil, "grant token to include in the request (repeatable)")
-	f.StringVar(&file, "policy", "", "key policy file to validate and to use instead of the key's stored policy")
-	f.StringVar(&region, "region", "", "Region that evaluates the request (default: the Region in the key's ARN, or the first Region)")
-	f.StringVar(&q.Consistency, "consistency", "strong", "strong reflects all acknowledged writes; eventual uses any node's local state")
-	f.StringVar(&asOf, "as-of", "", "evaluate as of a log sequence number or a time (RFC 3339)")
+	f.StringVar(&o.query.Principal, "principal", "", "caller to evaluate: an ARN, a unique ID or a service name")
+	f.StringVar(&o.query.Action, "action", "", "action to evaluate, such as kms:Decrypt")
+	f.StringVar(&o.query.Key, "key", "", "key ID, alias or ARN")
+	f.StringVar(&o.viaService, "via-service", "",
+		"evaluate the request as made for the principal by this service, such as s3")
+	f.StringArrayVar(&o.context, "context", nil,
+		"condition key or encryption context entry, as NAME=VALUE (repeatable)")
+	f.StringArrayVar(&o.query.Tokens, "grant-token", nil, "grant token to include in the request (repeatable)")
+	f.StringVar(&o.policyFile, "policy", "",
+		"key policy file to validate and to use instead of the key's stored policy")
+	f.StringVar(&o.region, "region", "",
+		"Region that evaluates the request (default: the Region in the key's ARN, or the first Region)")
+	f.StringVar(&o.query.Consistency, "consistency", "strong",
+		"strong reflects all acknowledged writes; eventual uses any node's local state")
+	f.StringVar(&o.asOf, "as-of", "", "evaluate as of a log sequence number or a time (RFC 3339)")
 	return cmd
+}
+
+// explainFlags holds the flags of `meridian explain`.
+type explainFlags struct {
+	query      control.Question // the fields that flags set directly; see explainQuery
+	region     string
+	asOf       string
+	policyFile string
+	viaService string
+	context    []string // NAME=VALUE
+}
+
+// runExplain asks a Region to evaluate a request, and prints the reasons for the decision. It fails
+// if the request would be denied.
+func (a *app) runExplain(ctx context.Context, o *explainFlags) error {
+	q, err := a.explainQuery(ctx, o)
+	if err != nil {
+		return err
+	}
+	in, err := a.inspector(ctx)
+	if err != nil {
+		return err
+	}
+	region := o.region
+	if region == "" {
+		s, err := in.Summary(ctx)
+		if err != nil {
+			return err
+		}
+		region = s.Regions[0]
+		if name, err := arn.Parse(q.Key); err == nil && name.Form.IsARN() {
+			region = name.Region
+		}
+	}
+	decision, err := in.Explain(ctx, region, q)
+	if err != nil {
+		return err
+	}
+	if err := a.show(decision, view.Reasons(decision)); err != nil {
+		return err
+	}
+	if !decision.Allowed {
+		return errReported
+	}
+	return nil
+}
+
+// explainQuery returns o.query with the policy, the point in history and the context that the flags give.
+func (a *app) explainQuery(ctx context.Context, o *explainFlags) (control.Question, error) {
+	q := o.query
+	if o.policyFile != "" {
+		text, err := textfile.ReadFile(os.Open, o.policyFile, policy.MaxIAMBytes)
+		if err != nil {
+			return q, err
+		}
+		q.Policy, err = textfile.Decode(text)
+		if err != nil {
+			return q, fmt.Errorf("%s: %w", o.policyFile, err)
+		}
+	}
+	if o.asOf != "" {
+		at, err := a.parsePoint(ctx, o.asOf)
+		if err != nil {
+			return q, err
+		}
+		q.Seq, q.AtMillis = at.Seq, at.AtMillis
+	}
+	q.Context = map[string]string{}
+	if o.viaService != "" {
+		q.Context["kms:ViaService"] = o.viaService
+	}
+	for _, pair := range o.context {
+		name, value, ok := strings.Cut(pair, "=")
+		if !ok || name == "" {
+			return q, fmt.Errorf("%w: --context %.80q is not NAME=VALUE", cluster.ErrUsage, pair)
+		}
+		q.Context[name] = value
+	}
+	return q, nil
 }

@@ -70,7 +70,8 @@ even without faults, a fault could not be injected, or the search was interrupte
   meridian explore --fault lost-response:CreateAlias -- ./provision.sh`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return fmt.Errorf("%w: missing the command to explore, as in `meridian explore -- pytest`", cluster.ErrUsage)
+				return fmt.Errorf("%w: missing the command to explore, as in `meridian explore -- pytest`",
+					cluster.ErrUsage)
 			}
 			return nil
 		},
@@ -80,7 +81,10 @@ even without faults, a fault could not be injected, or the search was interrupte
 				return err
 			}
 			o.Command, o.Seeds = args, cmp.Or(seeds, new(seed.File))
-			if err := cmp.Or(o.validate(cmd), o.readKnown()); err != nil {
+			if err := o.validate(cmd); err != nil {
+				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			}
+			if err := o.readKnown(); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
 			o.Flags = changedFlags(cmd, // those that can affect a verdict
@@ -91,19 +95,26 @@ even without faults, a fault could not be injected, or the search was interrupte
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.seedFile, "seed-file", "", "YAML file of keys that exist before each run")
-	f.StringSliceVar(&o.Regions, "regions", nil, "Regions of the server; the first is the command's default (default: us-east-1, and any other on demand)")
+	f.StringSliceVar(&o.Regions, "regions", nil,
+		"Regions of the server; the first is the command's default (default: us-east-1, and any other on demand)")
 	f.StringVar(&o.Setup, "setup", "", "shell command to run before each run, without faults")
-	f.StringVar(&o.Check, "check", "", "shell command that must succeed after each success of the command; it gets no faults")
-	f.StringVar(&o.forwardTo, "forward-to", "", "URL of a moto server for other AWS services; all its data is deleted before each run")
-	f.BoolVar(&o.enforceKeys, "enforce-keys", false, "with --forward-to, make S3, Secrets Manager, SSM and log groups obey their KMS keys")
+	f.StringVar(&o.Check, "check", "",
+		"shell command that must succeed after each success of the command; it gets no faults")
+	f.StringVar(&o.forwardTo, "forward-to", "",
+		"URL of a moto server for other AWS services; all its data is deleted before each run")
+	f.BoolVar(&o.enforceKeys, "enforce-keys", false,
+		"with --forward-to, make S3, Secrets Manager, SSM and log groups obey their KMS keys")
 	f.StringSliceVar(&o.only, "only", nil, "try only these kinds of fault")
 	f.StringSliceVar(&o.exclude, "exclude", nil, "do not try these kinds of fault")
-	f.DurationVar(&o.HangLimit, "hang-limit", explore.DefaultHangLimit, "total time that the command may wait for a Region that never responds")
+	f.DurationVar(&o.HangLimit, "hang-limit", explore.DefaultHangLimit,
+		"total time that the command may wait for a Region that never responds")
 	f.StringSliceVar(&o.SurviveOutage, "survive-outage", nil, "Regions whose outage the command must survive")
 	f.StringArrayVar(&o.faults, "fault", nil, "try only this fault, as printed in a finding; may be repeated")
 	f.BoolVar(&o.All, "all", false, "try every fault at every call, including equivalent calls such as those of a loop")
-	f.DurationVar(&o.Timeout, "timeout", explore.DefaultTimeout, "time limit of one run; with a fault, usually at most three times the normal time plus a minute")
-	f.StringVar(&o.knownFile, "known", "", "file of accepted findings, with a fault, a verdict and a reason on each line")
+	f.DurationVar(&o.Timeout, "timeout", explore.DefaultTimeout,
+		"time limit of one run; with a fault, usually at most three times the normal time plus a minute")
+	f.StringVar(&o.knownFile, "known", "",
+		"file of accepted findings, with a fault, a verdict and a reason on each line")
 	f.BoolVar(&o.update, "update", false, "rewrite the --known file to accept all findings, keeping its reasons")
 	f.StringVar(&o.junit, "junit", "", "write a JUnit XML report to this file")
 	f.StringVar(&o.report, "report", "", "write an HTML report to this file")
@@ -130,10 +141,13 @@ func (o *exploreFlags) validate(cmd *cobra.Command) error {
 	case o.enforceKeys && o.forwardTo == "":
 		return errors.New("--enforce-keys requires --forward-to")
 	}
-	var onlyErr, excludeErr error
-	o.Only, onlyErr = parseKinds(o.only)
-	o.Exclude, excludeErr = parseKinds(o.exclude)
-	if err := cmp.Or(onlyErr, excludeErr); err != nil {
+	var err error
+	o.Only, err = parseKinds(o.only)
+	if err != nil {
+		return err
+	}
+	o.Exclude, err = parseKinds(o.exclude)
+	if err != nil {
 		return err
 	}
 	served := o.Regions
@@ -146,7 +160,8 @@ func (o *exploreFlags) validate(cmd *cobra.Command) error {
 		if err != nil {
 			return err
 		}
-		o.Faults, regions = append(o.Faults, f), append(regions, cmp.Or(f.Region, served[0]))
+		o.Faults = append(o.Faults, f)
+		regions = append(regions, cmp.Or(f.Region, served[0]))
 	}
 	for _, region := range regions {
 		if !slices.Contains(served, region) {
@@ -176,7 +191,8 @@ func parseKinds(names []string) (kinds []explore.Kind, err error) {
 func (a *app) forwardRuns(o *exploreFlags) func(context.Context, *embedded.Config) error {
 	quiet := &app{err: io.Discard, env: func(string) string { return "" }}
 	warn := sync.OnceFunc(func() {
-		a.note("warning: the emulator at --forward-to has no %s, so its data outlasts each run; reset it with --setup", motoResetPath)
+		a.note("warning: the emulator at --forward-to has no %s, so its data outlasts each run; reset it with --setup",
+			motoResetPath)
 	})
 	return func(ctx context.Context, server *embedded.Config) error {
 		f := &forwarding{url: o.forwardTo, enforce: o.enforceKeys}
@@ -229,6 +245,7 @@ func (o *exploreFlags) readKnown() error {
 	return nil
 }
 
+// runExplore runs the search and reports it. Only a finding leads to exit code 1.
 func (a *app) runExplore(ctx context.Context, o *exploreFlags) error {
 	for _, n := range o.Seeds.Notes {
 		a.note("seed: %s", n)
@@ -243,14 +260,12 @@ func (a *app) runExplore(ctx context.Context, o *exploreFlags) error {
 	report, err := explore.Explore(ctx, o.Options)
 	if errors.Is(err, cluster.ErrUsage) {
 		return err
-	} else if err != nil { // exit code 1 would claim a finding
+	}
+	if err != nil { // exit code 1 would claim a finding
 		return fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
 	}
 	if o.update && report.Finished() {
-		text := o.known.Updated(report)
-		if err = os.WriteFile(o.knownFile, []byte(text), 0o666); err == nil {
-			o.known, err = explore.ParseKnown(text)
-		}
+		err = o.updateKnown(report)
 	}
 	report.Accept(o.known)
 	err = errors.Join(err, a.show(report, report.String()))
@@ -271,4 +286,15 @@ func (a *app) runExplore(ctx context.Context, o *exploreFlags) error {
 		return fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported)
 	}
 	return nil
+}
+
+// updateKnown rewrites the --known file, and o.known, to accept every finding of report.
+func (o *exploreFlags) updateKnown(report *explore.Report) error {
+	text := o.known.Updated(report)
+	err := os.WriteFile(o.knownFile, []byte(text), 0o666)
+	if err != nil {
+		return err
+	}
+	o.known, err = explore.ParseKnown(text)
+	return err
 }

@@ -14,7 +14,9 @@ import (
 
 // faultCommand builds a command that injects a network fault between two Regions or nodes. addFlags
 // registers the flags specific to that kind of fault.
-func (a *app) faultCommand(kind fault.Kind, short, long, example string, addFlags func(*cobra.Command, *fault.Rule)) *cobra.Command {
+func (a *app) faultCommand(
+	kind fault.Kind, short, long, example string, addFlags func(*cobra.Command, *fault.Rule),
+) *cobra.Command {
 	r := fault.Rule{Kind: kind}
 	var duration time.Duration
 	cmd := &cobra.Command{
@@ -29,6 +31,7 @@ A and B are Regions (us-east-1), nodes (us-east-1/2) or a Region's current leade
 		Args:              exactly(2),
 		ValidArgsFunction: a.targets(true),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			// Whichever of these flags addFlags defined is required.
 			for _, needed := range []string{"latency", "probability"} {
 				if f := cmd.Flags().Lookup(needed); f != nil && !f.Changed {
 					return missingArgs(cmd)

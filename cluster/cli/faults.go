@@ -91,7 +91,8 @@ func (a *app) faultsRemove() *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove ID",
 		Short: "Remove one fault and leave the others",
-		Long: `Removes one fault of any kind. ID is the id that ` + "`meridian faults -o json`" + ` shows. Removing the lag
+		Long: `Removes one fault of any kind. ID is the id that ` + "`meridian faults -o json`" +
+			` shows. Removing the lag
 profile, the quotas or eventual consistency turns it off, even if the server started with it.`,
 		Example: `  meridian faults remove delay:eu-west-1,us-east-1
   meridian faults remove throttle`,

@@ -41,9 +41,12 @@ type forwarding struct {
 }
 
 func (f *forwarding) register(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.url, "forward-to", "", "URL of an emulator, such as moto, that serves all services except KMS and STS and whose IAM is mirrored (default $"+stack.EnvVar+")")
+	cmd.Flags().StringVar(&f.url, "forward-to", "",
+		"URL of an emulator, such as moto, that serves all services except KMS and STS "+
+			"and whose IAM is mirrored (default $"+stack.EnvVar+")")
 	cmd.Flags().BoolVar(&f.enforce, "enforce-keys", false,
-		"with --forward-to, make S3, Secrets Manager, SSM and log groups obey their KMS keys (default $"+stack.EnforceEnvVar+")")
+		"with --forward-to, make S3, Secrets Manager, SSM and log groups obey their KMS keys "+
+			"(default $"+stack.EnforceEnvVar+")")
 }
 
 // attach adds the --forward-to proxy to the gateway, and copies the upstream emulator's IAM entities
@@ -81,7 +84,8 @@ func (f *forwarding) attach(a *app, server *embedded.Config, startMoto bool) err
 		if err := f.firstSync(ctx, a, proxy); err != nil {
 			return fmt.Errorf("--forward-to: %w", err)
 		}
-		a.note("Forwarding all services except KMS and STS to %s. To assume roles, use the access key %s with the secret %s.", f.url, stack.AdminAccessKey, stack.AdminSecret)
+		a.note("Forwarding all services except KMS and STS to %s. To assume roles, "+
+			"use the access key %s with the secret %s.", f.url, stack.AdminAccessKey, stack.AdminSecret)
 		return nil
 	}
 	return nil
@@ -149,7 +153,8 @@ func (f *forwarding) CheckDevelopmentKeys() error {
 		return err
 	}
 	if !keys.Work {
-		return fmt.Errorf("--forward-to does not authenticate requests, so it requires the development access key, which is disabled: %s", keys.Why)
+		return fmt.Errorf("--forward-to does not authenticate requests, so it requires the development access key, "+
+			"which is disabled: %s", keys.Why)
 	}
 	f.checked = info
 	return nil

@@ -23,25 +23,36 @@ interrupted. ` + "`meridian up`" + ` normally starts it for you.`,
 		Example: `  meridian front --data .meridian`,
 		Args:    exactly(0),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, _ []string) error {
-			if err := process.Front(c.Dir).Claim(); err != nil {
-				return err
-			}
-			log := cluster.Logger(c.File, a.err)
-			if err := node.DisableCoreDumps(); err != nil {
-				log.Warn("cannot disable core dumps; a core dump could expose plaintext", "err", err)
-			}
-			tracer, shutdown := a.tracer(ctx, "front", "", log)
-			defer shutdown()
-			ctx, cancel := process.Front(c.Dir).WatchDir(ctx)
-			defer cancel()
-			go node.TuneGC(ctx)
-			server, _, err := controlapi.NewDoor(frontdoor.Config{
-				File: c.File, Dir: c.Dir, Version: buildVersion(), Tracer: tracer, Log: log, Console: console.New(ctx, c.Dir, c.Program),
-			}, c.Program, nil, nil)
-			if err != nil {
-				return err
-			}
-			return errors.Join(server.Run(ctx), process.Removed(ctx))
+			return a.runGateway(ctx, c)
 		}),
 	}
+}
+
+// runGateway runs c's gateway in this process until ctx is canceled or the data directory is removed.
+func (a *app) runGateway(ctx context.Context, c *cluster.Cluster) error {
+	if err := process.Front(c.Dir).Claim(); err != nil {
+		return err
+	}
+	log := cluster.Logger(c.File, a.err)
+	if err := node.DisableCoreDumps(); err != nil {
+		log.Warn("cannot disable core dumps; a core dump could expose plaintext", "err", err)
+	}
+	tracer, shutdown := a.tracer(ctx, "front", "", log)
+	defer shutdown()
+	ctx, cancel := process.Front(c.Dir).WatchDir(ctx)
+	defer cancel()
+	go node.TuneGC(ctx)
+	config := frontdoor.Config{
+		File:    c.File,
+		Dir:     c.Dir,
+		Version: buildVersion(),
+		Tracer:  tracer,
+		Log:     log,
+		Console: console.New(ctx, c.Dir, c.Program),
+	}
+	server, _, err := controlapi.NewDoor(config, c.Program, nil, nil)
+	if err != nil {
+		return err
+	}
+	return errors.Join(server.Run(ctx), process.Removed(ctx))
 }

@@ -17,7 +17,8 @@ func (a *app) holder() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   process.Holder + " --name NODE --pid PID",
 		Short: "Hold a remote node paused until it is resumed (internal)",
-		Long: `A node on another machine starts this process to implement ` + "`meridian pause`" + `. It freezes the node
+		Long: `A node on another machine starts this process to implement ` + "`meridian pause`" +
+			`. It freezes the node
 and listens on the node's internal port for the request to resume.`,
 		Args: exactly(0),
 		RunE: with(a.openPartial, func(_ context.Context, c *client.Client, _ []string) error {

@@ -95,25 +95,37 @@ a kmsuser account. Prints the AWS CLI command that creates a custom key store fo
 			if err := os.WriteFile(anchor, []byte(created.TrustAnchor), 0o644); err != nil {
 				return err
 			}
-			return a.show(map[string]string{"id": created.ID, "region": created.Region, "password": password, "trustAnchor": anchor}, fmt.Sprintf(
-				"aws kms create-custom-key-store --region %s --custom-key-store-name %s --cloud-hsm-cluster-id %s \\\n  --key-store-password %s --trust-anchor-certificate file://%s\n",
+			nextCommand := fmt.Sprintf(
+				"aws kms create-custom-key-store --region %s --custom-key-store-name %s --cloud-hsm-cluster-id %s \\\n"+
+					"  --key-store-password %s --trust-anchor-certificate file://%s\n",
 				created.Region, created.ID, created.ID, password, anchor,
-			))
+			)
+			return a.show(map[string]string{
+				"id":          created.ID,
+				"region":      created.Region,
+				"password":    password,
+				"trustAnchor": anchor,
+			}, nextCommand)
 		}),
 	}
 	cmd.Flags().IntVar(&count, "hsms", count, "number of HSMs")
-	cmd.Flags().StringVar(&backupOf, "backup-of", "", "clone this CloudHSM cluster and its keys, as if restoring its backup")
+	cmd.Flags().StringVar(&backupOf, "backup-of", "",
+		"clone this CloudHSM cluster and its keys, as if restoring its backup")
 	cmd.Flags().StringVar(&password, "password", "", "password for kmsuser, 7 to 32 characters (default: random)")
 	return cmd
 }
 
 // switchHSMs builds the `hsm down` or `hsm up` subcommand.
 func (a *app) switchHSMs(name string, down bool) *cobra.Command {
-	short := map[bool]string{true: "Take HSMs offline", false: "Bring HSMs back online"}[down]
+	short := "Bring HSMs back online"
+	if down {
+		short = "Take HSMs offline"
+	}
 	return &cobra.Command{
-		Use:     name + " HSM|CLUSTER|ZONE...",
-		Short:   short,
-		Long:    short + ". Each argument is an HSM ID (hsm-...), a CloudHSM cluster ID\n(cluster-...) or an Availability Zone (us-east-1a).",
+		Use:   name + " HSM|CLUSTER|ZONE...",
+		Short: short,
+		Long: short + ". Each argument is an HSM ID (hsm-...), a CloudHSM cluster ID\n" +
+			"(cluster-...) or an Availability Zone (us-east-1a).",
 		Example: "  meridian hsm " + name + " us-east-1a",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: with(a.client, func(_ context.Context, c *client.Client, args []string) error {
@@ -121,27 +133,38 @@ func (a *app) switchHSMs(name string, down bool) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			found := map[string]bool{}
-			for _, one := range all {
-				err = errors.Join(err, hsm.Change(c.Dir.HSMs(), one.ID, func(one *hsm.Cluster) error {
-					for i, h := range one.HSMs {
-						for _, name := range []string{one.ID, h.ID, h.Zone} {
-							if slices.Contains(args, name) {
-								found[name], one.HSMs[i].Down = true, down
-							}
-						}
-					}
-					return nil
-				}))
-			}
-			for _, name := range args {
-				if !found[name] {
-					err = errors.Join(err, fmt.Errorf("%w: no HSM, cluster or zone %q found; list them with `meridian hsm`", cluster.ErrUsage, name))
-				}
-			}
+			err = setHSMsDown(c.Dir.HSMs(), all, args, down)
 			return errors.Join(err, a.showHSMs(c))
 		}),
 	}
+}
+
+// setHSMsDown takes offline or online every HSM whose ID, cluster ID or zone is among names. It continues
+// after an error, and returns an error for each name that matches nothing.
+func setHSMsDown(dir string, clusters []*hsm.Cluster, names []string, down bool) error {
+	matched := map[string]bool{}
+	change := func(c *hsm.Cluster) error {
+		for i, h := range c.HSMs {
+			for _, name := range []string{c.ID, h.ID, h.Zone} {
+				if slices.Contains(names, name) {
+					matched[name] = true
+					c.HSMs[i].Down = down
+				}
+			}
+		}
+		return nil
+	}
+	var errs []error
+	for _, c := range clusters {
+		errs = append(errs, hsm.Change(dir, c.ID, change))
+	}
+	for _, name := range names {
+		if !matched[name] {
+			errs = append(errs, fmt.Errorf("%w: no HSM, cluster or zone %q found; list them with `meridian hsm`",
+				cluster.ErrUsage, name))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 func (a *app) hsmUser() *cobra.Command {
@@ -183,6 +206,7 @@ reset the password before re-creating a key store.`,
 	}
 	cmd.Flags().StringVar(&password, "password", "", "new password for kmsuser, 7 to 32 characters")
 	cmd.Flags().BoolVar(&remove, "remove", false, "delete the kmsuser account")
-	cmd.Flags().BoolVar(&loggedIn, "logged-in", false, "simulate another client being logged in as kmsuser; --logged-in=false clears it")
+	cmd.Flags().BoolVar(&loggedIn, "logged-in", false,
+		"simulate another client being logged in as kmsuser; --logged-in=false clears it")
 	return cmd
 }

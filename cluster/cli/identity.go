@@ -42,11 +42,16 @@ Exits with code 1 if the file is invalid.`,
 				return err
 			}
 			accounts, users, roles, keys := d.Counts()
-			return a.show(
-				map[string]any{"accounts": accounts, "users": users, "roles": roles, "accessKeys": keys, "digest": d.Digest()},
-				escape.Sprintf("%s is valid: %s, %s, %s, %s\n", args[0],
-					view.Count(accounts, "account"), view.Count(users, "user"), view.Count(roles, "role"), view.Count(keys, "access key")),
-			)
+			text := escape.Sprintf("%s is valid: %s, %s, %s, %s\n", args[0],
+				view.Count(accounts, "account"), view.Count(users, "user"),
+				view.Count(roles, "role"), view.Count(keys, "access key"))
+			return a.show(map[string]any{
+				"accounts":   accounts,
+				"users":      users,
+				"roles":      roles,
+				"accessKeys": keys,
+				"digest":     d.Digest(),
+			}, text)
 		},
 	}
 }
@@ -78,11 +83,12 @@ Nodes also reload identity.yaml in the data directory within a second of any cha
 			if results == nil && err != nil {
 				return err
 			}
-			return errors.Join(err, a.show(results, view.Table(func(row func(string, ...any)) {
+			table := view.Table(func(row func(string, ...any)) {
 				for _, s := range results {
 					row("%s\t%.12s\t%s", s.Node, s.Digest, s.Error)
 				}
-			})))
+			})
+			return errors.Join(err, a.show(results, table))
 		}),
 	}
 }

@@ -30,7 +30,8 @@ func handlesSignal(cmd *cobra.Command) bool {
 	switch name := commandName(cmd); name {
 	case "up":
 		return !set("detach")
-	case "bench", "chaos", "compare", "console", "explore", "floor", "invite", "join", "scenario run", "sim", "xks-proxy":
+	case "bench", "chaos", "compare", "console", "explore", "floor", "invite", "join",
+		"scenario run", "sim", "xks-proxy":
 		return true
 	default:
 		return slices.Contains(daemons, name) || set("follow") || set("watch")
@@ -58,7 +59,9 @@ func (a *app) execute(ctx context.Context, root *cobra.Command, args []string) (
 		if a.env("GOTRACEBACK") == "" && !slices.Contains(daemons, commandName(found)) {
 			defer func() {
 				if p := recover(); p != nil {
-					done <- result{found, fmt.Errorf("internal error: %v. Run `meridian verify` to check for corrupt files; otherwise rerun with GOTRACEBACK=all and report this bug with the output", p)}
+					err := fmt.Errorf("internal error: %v. Run `meridian verify` to check for corrupt files; "+
+						"otherwise rerun with GOTRACEBACK=all and report this bug with the output", p)
+					done <- result{found, err}
 				}
 			}()
 		}
@@ -70,7 +73,7 @@ func (a *app) execute(ctx context.Context, root *cobra.Command, args []string) (
 		return r.cmd, r.err
 	case <-ctx.Done():
 	}
-	var overdue <-chan time.Time
+	var overdue <-chan time.Time // stays nil, and so never fires, for a command that handles the signal itself
 	if !a.handlesSignal.Load() {
 		overdue = time.After(interruptGrace)
 	}

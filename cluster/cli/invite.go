@@ -32,7 +32,8 @@ cluster.`,
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			done, err := c.Invite(ctx, args[0], readReplica, within, func(token string) {
 				a.note("run this on the other machine within %v:", within)
-				_ = a.showLine(map[string]string{"token": token}, "meridian join "+token+"\n") // if printing fails, the unused token expires
+				// If printing fails, the unused token expires.
+				_ = a.showLine(map[string]string{"token": token}, "meridian join "+token+"\n")
 			})
 			if err != nil {
 				return err

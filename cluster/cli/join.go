@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -32,40 +33,56 @@ Run administrative commands on the machine that has the cluster's data directory
   ` + cluster.TokenVariable + `=m2Zm9v... meridian join --region us-east-1 --address b.example.com`,
 		Args: between(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p, err := process.ThisProgram()
-			if err != nil {
-				return err
-			}
-			text := append(args, a.env(cluster.TokenVariable))[0]
-			if text == "" {
-				return fmt.Errorf("%w: missing token: pass one from `meridian invite`, or set %s to one from `meridian token`", cluster.ErrUsage, cluster.TokenVariable)
-			}
-			token, err := trust.ParseToken(text)
-			if err != nil {
-				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
-			}
-			if req.Host != "" {
-				if err := cluster.CheckHost(req.Host); err != nil {
-					return fmt.Errorf("%w: --address: %w", cluster.ErrUsage, err)
-				}
-			}
-			var d layout.Dir
-			var name string
-			if len(args) > 0 {
-				d, name, err = cluster.Join(cmd.Context(), a.data, token, req)
-			} else if req.Region == "" {
-				return fmt.Errorf("%w: --region is required when the token comes from %s", cluster.ErrUsage, cluster.TokenVariable)
-			} else {
-				d, name, err = cluster.JoinWithRetry(cmd.Context(), a.data, token, req, a.note)
-			}
-			if err != nil {
-				return err
-			}
-			a.note("running as node %s with data in %s", name, d)
-			return process.Node(d, name).Exec(p)
+			return a.runJoin(cmd.Context(), args, req)
 		},
 	}
 	cmd.Flags().StringVar(&req.Region, "region", "", "Region of the node; not needed with a token from invite")
-	cmd.Flags().StringVar(&req.Host, "address", "", "host name or IP address at which other machines reach this one (default: the source address of the join request)")
+	cmd.Flags().StringVar(&req.Host, "address", "",
+		"host name or IP address at which other machines reach this one (default: "+
+			"the source address of the join request)")
 	return cmd
+}
+
+// runJoin joins the cluster and replaces this process with the node. A token in args is a one-time
+// invitation. Without one, it uses the reusable token from the environment and waits for the cluster.
+func (a *app) runJoin(ctx context.Context, args []string, req cluster.JoinRequest) error {
+	program, err := process.ThisProgram()
+	if err != nil {
+		return err
+	}
+	invited := len(args) > 0
+	text := a.env(cluster.TokenVariable)
+	if invited {
+		text = args[0]
+	}
+	if text == "" {
+		return fmt.Errorf("%w: missing token: pass one from `meridian invite`, or set %s to one from `meridian token`",
+			cluster.ErrUsage, cluster.TokenVariable)
+	}
+	token, err := trust.ParseToken(text)
+	if err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	if req.Host != "" {
+		if err := cluster.CheckHost(req.Host); err != nil {
+			return fmt.Errorf("%w: --address: %w", cluster.ErrUsage, err)
+		}
+	}
+	if !invited && req.Region == "" {
+		return fmt.Errorf("%w: --region is required when the token comes from %s",
+			cluster.ErrUsage, cluster.TokenVariable)
+	}
+
+	var dir layout.Dir
+	var name string
+	if invited {
+		dir, name, err = cluster.Join(ctx, a.data, token, req)
+	} else {
+		dir, name, err = cluster.JoinWithRetry(ctx, a.data, token, req, a.note)
+	}
+	if err != nil {
+		return err
+	}
+	a.note("running as node %s with data in %s", name, dir)
+	return process.Node(dir, name).Exec(program)
 }

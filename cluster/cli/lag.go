@@ -23,10 +23,7 @@ import (
 )
 
 func (a *app) lag() *cobra.Command {
-	var wait, keys bool
-	var timeout time.Duration
-	var key string
-	limit := defaultRowLimit
+	var o lagFlags
 	cmd := &cobra.Command{
 		Use:   "lag",
 		Short: "Show replication lag between Regions",
@@ -46,50 +43,74 @@ shows what is pending and exits with code 3.`,
   meridian lag --keys -o json | jq -r '.[].key'`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			switch {
-			case key != "" && keys:
-				return fmt.Errorf("%w: --key and --keys cannot be used together", cluster.ErrUsage)
-			case wait && keys:
-				return fmt.Errorf("%w: --wait-converged cannot be used with --keys: omit --keys to wait for all keys, or use --key for one", cluster.ErrUsage)
-			case key != "":
-				if err := client.CheckKeyName(key); err != nil {
-					return err
-				}
-			}
-			ctx := cmd.Context()
-			api, err := a.controlPlane(ctx)
-			if err != nil {
+			if err := o.validate(); err != nil {
 				return err
 			}
-			account := a.env("MERIDIAN_ACCOUNT")
-			var waitErr error
-			if wait {
-				waitErr = awaitConverged(ctx, api, controlapi.Converge{Key: key, Account: account}, timeout)
-			}
-			switch {
-			case waitErr != nil && !isTimeout(waitErr):
-				return waitErr
-			case wait && waitErr == nil && !a.json:
-				return a.show(nil, "converged\n")
-			case key != "" || keys:
-				err = a.showKeyLag(ctx, api, url.Values{"key": {key}, "account": {account}}, limit)
-			default:
-				err = a.showLag(ctx, api)
-			}
-			return cmp.Or(waitErr, err) // the wait's error already names any unreachable Region
+			return a.runLag(cmd.Context(), o)
 		},
 	}
 	cmd.AddCommand(a.lagSet(), a.lagShow())
-	cmd.Flags().StringVar(&key, "key", "", "show the lag of one key, given by ID, alias or ARN")
-	cmd.Flags().BoolVar(&keys, "keys", false, "list every multi-Region key with pending replication")
-	cmd.Flags().IntVar(&limit, "limit", limit, "maximum number of rows for --keys, or 0 for no limit")
-	cmd.Flags().BoolVar(&wait, "wait-converged", false, "wait until all earlier writes have replicated")
-	cmd.Flags().DurationVar(&timeout, "timeout", 30*time.Second, "time limit for --wait-converged")
+	f := cmd.Flags()
+	f.StringVar(&o.key, "key", "", "show the lag of one key, given by ID, alias or ARN")
+	f.BoolVar(&o.allKeys, "keys", false, "list every multi-Region key with pending replication")
+	f.IntVar(&o.limit, "limit", defaultRowLimit, "maximum number of rows for --keys, or 0 for no limit")
+	f.BoolVar(&o.wait, "wait-converged", false, "wait until all earlier writes have replicated")
+	f.DurationVar(&o.timeout, "timeout", 30*time.Second, "time limit for --wait-converged")
 	return cmd
 }
 
+// lagFlags holds the flags of `meridian lag`.
+type lagFlags struct {
+	key     string
+	allKeys bool
+	limit   int
+	wait    bool
+	timeout time.Duration
+}
+
+func (o lagFlags) validate() error {
+	switch {
+	case o.key != "" && o.allKeys:
+		return fmt.Errorf("%w: --key and --keys cannot be used together", cluster.ErrUsage)
+	case o.wait && o.allKeys:
+		return fmt.Errorf("%w: --wait-converged cannot be used with --keys: omit --keys to wait for all keys, "+
+			"or use --key for one", cluster.ErrUsage)
+	case o.key != "":
+		return client.CheckKeyName(o.key)
+	}
+	return nil
+}
+
+// runLag prints the replication lag, after waiting for convergence if that was requested. If the wait
+// times out, it still prints the remaining lag.
+func (a *app) runLag(ctx context.Context, o lagFlags) error {
+	api, err := a.controlPlane(ctx)
+	if err != nil {
+		return err
+	}
+	account := a.env("MERIDIAN_ACCOUNT")
+	var waitErr error
+	if o.wait {
+		waitErr = awaitConverged(ctx, api, controlapi.Converge{Key: o.key, Account: account}, o.timeout)
+		if waitErr != nil && !isTimeout(waitErr) {
+			return waitErr
+		}
+		if waitErr == nil && !a.json {
+			return a.show(nil, "converged\n")
+		}
+	}
+	if o.key != "" || o.allKeys {
+		err = a.showKeyLag(ctx, api, url.Values{"key": {o.key}, "account": {account}}, o.limit)
+	} else {
+		err = a.showLag(ctx, api)
+	}
+	return cmp.Or(waitErr, err) // the wait's error already names any unreachable Region
+}
+
 // awaitConverged waits for up to timeout, which may exceed the limit of one request.
-func awaitConverged(ctx context.Context, api *controlapi.Client, request controlapi.Converge, timeout time.Duration) error {
+func awaitConverged(
+	ctx context.Context, api *controlapi.Client, request controlapi.Converge, timeout time.Duration,
+) error {
 	for left := timeout; ; left -= controlapi.MaxWait {
 		request.Timeout = min(left, controlapi.MaxWait).String()
 		err := api.Do(ctx, http.MethodPost, "/converge", request, nil)
@@ -144,6 +165,27 @@ type lagChange struct {
 	oneWay  bool
 }
 
+// validate checks that the command line either names a profile or describes one change to the active one.
+func (c lagChange) validate(cmd *cobra.Command, hasProfile bool) error {
+	hasLatency := cmd.Flags().Changed("latency")
+	if hasProfile == hasLatency {
+		return errors.New("specify either a profile or --latency")
+	}
+	if flag := firstChanged(cmd, "link", "class", "one-way"); hasProfile && flag != "" {
+		return fmt.Errorf("--%s requires --latency and cannot be used with a profile", flag)
+	}
+	if len(c.link) != 0 && len(c.link) != 2 {
+		return errors.New("--link takes two Regions, such as us-east-1,eu-west-1")
+	}
+	if len(c.link) > 0 && slices.Contains(lagprofile.LocalClasses(), lagprofile.Class(c.class)) {
+		return fmt.Errorf("--class %s applies within a Region and cannot be used with --link", c.class)
+	}
+	if c.latency < 0 || c.latency > lagprofile.MaxDelay {
+		return fmt.Errorf("--latency %v must be between 0s and %v", c.latency, lagprofile.MaxDelay)
+	}
+	return nil
+}
+
 func (a *app) lagSet() *cobra.Command {
 	var change lagChange
 	cmd := &cobra.Command{
@@ -178,22 +220,8 @@ Classes of delay within a Region:
 		Args:      between(0, 1),
 		ValidArgs: lagprofile.Presets(),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if (len(args) == 1) == cmd.Flags().Changed("latency") {
-				return fmt.Errorf("%w: specify either a profile or --latency", cluster.ErrUsage)
-			}
-			for _, flag := range []string{"link", "class", "one-way"} {
-				if len(args) == 1 && cmd.Flags().Changed(flag) {
-					return fmt.Errorf("%w: --%s requires --latency and cannot be used with a profile", cluster.ErrUsage, flag)
-				}
-			}
-			if n := len(change.link); n != 0 && n != 2 {
-				return fmt.Errorf("%w: --link takes two Regions, such as us-east-1,eu-west-1", cluster.ErrUsage)
-			}
-			if len(change.link) > 0 && slices.Contains(lagprofile.LocalClasses(), lagprofile.Class(change.class)) {
-				return fmt.Errorf("%w: --class %s applies within a Region and cannot be used with --link", cluster.ErrUsage, change.class)
-			}
-			if l := change.latency; l < 0 || l > lagprofile.MaxDelay {
-				return fmt.Errorf("%w: --latency %v must be between 0s and %v", cluster.ErrUsage, l, lagprofile.MaxDelay)
+			if err := change.validate(cmd, len(args) == 1); err != nil {
+				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
 			return a.changeLag(cmd.Context(), args, change)
 		},

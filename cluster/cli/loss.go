@@ -42,7 +42,7 @@ Exit codes: 0 no multi-Region key data would be lost; 1 some would; 3 a Region d
 		ValidArgsFunction: a.targets(false),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			if _, err := a.inspectWithKeyFilter(ctx, &key, nil); err != nil {
+			if _, err := a.inspectWithKeyFilter(ctx, &key, nil); err != nil { // replaces key with its ID
 				return err
 			}
 			c, err := a.client()
@@ -54,8 +54,9 @@ Exit codes: 0 no multi-Region key data would be lost; 1 some would; 3 a Region d
 				return err
 			}
 			err = a.show(losses, losses.Text(limit))
-			if s, failed := a.fetchStatus(ctx, c); failed == nil && len(unreachable) > 0 {
-				for _, advice := range s.Advice() {
+			status, statusErr := a.fetchStatus(ctx, c)
+			if statusErr == nil && len(unreachable) > 0 {
+				for _, advice := range status.Advice() {
 					a.note("%s", advice.Text("meridian"))
 				}
 			}

@@ -102,12 +102,13 @@ func (a *app) main(args []string) int {
 	}
 	switch {
 	case errors.Is(err, errReported) && !a.aborted():
+		// The command has already printed the failure.
 	case ctx.Err() != nil:
 		fmt.Fprintln(a.err, "meridian:", indent(a.expandCommands(a.interruption(cmd, err))))
 	default:
 		fmt.Fprintln(a.err, "meridian:", indent(a.expandCommands(message(err)+diskAdvice(err))))
 	}
-	if cmd.Name() == "env" && !a.json {
+	if cmd.Name() == "env" && !a.json { // keep `eval "$(meridian env)"` from leaving the old endpoint in place
 		fmt.Fprint(a.out, view.FailureExports())
 	}
 	switch {

@@ -23,25 +23,31 @@ the nodes for you.`,
 		Example: `  meridian node --data .meridian --name us-east-1/1`,
 		Args:    exactly(0),
 		RunE: with(a.openPartial, func(ctx context.Context, c *client.Client, _ []string) error {
-			if _, ok := c.File.Node(name); !ok {
-				return fmt.Errorf("%w: the cluster has no node %q", cluster.ErrUsage, name)
-			}
-			if err := a.promptPassphrase(c.File.RootKey, false); err != nil {
-				return err
-			}
-			if err := process.Node(c.Dir, name).Claim(); err != nil {
-				return err
-			}
-			out, closeLog, err := process.Node(c.Dir, name).TeeLog(a.err)
-			if err != nil {
-				return err
-			}
-			defer closeLog()
-			ctx, cancel := process.Node(c.Dir, name).WatchDir(ctx)
-			defer cancel()
-			return errors.Join(a.runNode(ctx, c.Dir, name, node.Machine{}, cluster.Logger(c.File, out)), process.Removed(ctx))
+			return a.runNodeProcess(ctx, c, name)
 		}),
 	}
 	cmd.Flags().StringVar(&name, "name", "", "name of the node, such as us-east-1/1 (required)")
 	return cmd
+}
+
+// runNodeProcess runs a node in this process until ctx is canceled or the data directory is removed.
+func (a *app) runNodeProcess(ctx context.Context, c *client.Client, name string) error {
+	if _, ok := c.File.Node(name); !ok {
+		return fmt.Errorf("%w: the cluster has no node %q", cluster.ErrUsage, name)
+	}
+	if err := a.promptPassphrase(c.File.RootKey, false); err != nil {
+		return err
+	}
+	if err := process.Node(c.Dir, name).Claim(); err != nil {
+		return err
+	}
+	out, closeLog, err := process.Node(c.Dir, name).TeeLog(a.err)
+	if err != nil {
+		return err
+	}
+	defer closeLog()
+	ctx, cancel := process.Node(c.Dir, name).WatchDir(ctx)
+	defer cancel()
+	err = a.runNode(ctx, c.Dir, name, node.Machine{}, cluster.Logger(c.File, out))
+	return errors.Join(err, process.Removed(ctx))
 }

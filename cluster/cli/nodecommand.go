@@ -15,7 +15,8 @@ func (a *app) nodeCommand(verb, short, long string, leader bool) *cobra.Command 
 	example := fmt.Sprintf("  meridian %[1]s us-east-1/2\n  meridian %[1]s us-east-1", verb)
 	if leader {
 		example += fmt.Sprintf("\n  meridian %s us-east-1/leader", verb)
-		long += "\n\nNODE is a node (us-east-1/2), a Region's current leader (us-east-1/leader), or a Region\n(us-east-1) for all of its nodes."
+		long += "\n\nNODE is a node (us-east-1/2), a Region's current leader (us-east-1/leader), or a Region\n" +
+			"(us-east-1) for all of its nodes."
 	}
 	return &cobra.Command{
 		Use:               verb + " NODE...",

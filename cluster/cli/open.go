@@ -18,8 +18,11 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 )
 
-// with returns a cobra RunE function that opens a cluster or client and passes it to do.
-func with[C any](open func() (C, error), do func(context.Context, C, []string) error) func(*cobra.Command, []string) error {
+// runFunc is the type of [cobra.Command.RunE].
+type runFunc = func(cmd *cobra.Command, args []string) error
+
+// with returns a runFunc that opens a cluster or client and passes it to do.
+func with[C any](open func() (C, error), do func(context.Context, C, []string) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
 		c, err := open()
 		if err != nil {
@@ -96,7 +99,7 @@ func controlClient(ctx context.Context, c *client.Client) (*controlapi.Client, e
 }
 
 // withControl is like with for a command that uses the control API.
-func (a *app) withControl(do func(context.Context, *controlapi.Client, []string) error) func(*cobra.Command, []string) error {
+func (a *app) withControl(do func(context.Context, *controlapi.Client, []string) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
 		api, err := a.controlAPI(cmd.Context())
 		if err != nil {
@@ -117,7 +120,8 @@ func fromControlAPI(err error) error {
 	case http.StatusBadRequest:
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	case http.StatusGatewayTimeout:
-		return fmt.Errorf("%w: %s", cluster.ErrUnknown, strings.TrimPrefix(err.Error(), cluster.ErrUnknown.Error()+": "))
+		text := strings.TrimPrefix(err.Error(), cluster.ErrUnknown.Error()+": ")
+		return fmt.Errorf("%w: %s", cluster.ErrUnknown, text)
 	case http.StatusUnauthorized:
 		return errors.New("the server requires a valid access code: run \"meridian console\" on its machine, " +
 			"and set MERIDIAN_ACCESS_CODE to the code in the URL")

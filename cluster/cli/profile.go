@@ -25,7 +25,8 @@ func (a *app) profile() *cobra.Command {
 		ValidArgsFunction: a.targets(true),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, ok := a.terminal(); ok {
-				return fmt.Errorf("%w: cannot print a binary profile to a terminal: redirect the output with > FILE", cluster.ErrUsage)
+				return fmt.Errorf("%w: cannot print a binary profile to a terminal: redirect the output with > FILE",
+					cluster.ErrUsage)
 			}
 			c, err := a.client()
 			if err != nil {
@@ -34,7 +35,10 @@ func (a *app) profile() *cobra.Command {
 			return c.Profile(cmd.Context(), args[0], args[1], duration, a.rawOut)
 		},
 	}
-	cmd.Flags().DurationVar(&duration, "for", duration, fmt.Sprintf("duration of a cpu or trace profile, from 1s to %ds", control.MaxProfileSeconds))
-	a.addDeprecatedFlag(cmd, "seconds", "int", "is deprecated: use --for with a duration, such as --for 30s", func(value string) error { return cmd.Flags().Set("for", value+"s") })
+	cmd.Flags().DurationVar(&duration, "for", duration,
+		fmt.Sprintf("duration of a cpu or trace profile, from 1s to %ds", control.MaxProfileSeconds))
+	setSeconds := func(value string) error { return cmd.Flags().Set("for", value+"s") }
+	a.addDeprecatedFlag(cmd, "seconds", "int", "is deprecated: use --for with a duration, such as --for 30s",
+		setSeconds)
 	return cmd
 }

@@ -46,7 +46,9 @@ the running cluster.`,
 
 func (a *app) scenarioList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the built-in scenarios", Args: exactly(0),
+		Use:     "list",
+		Short:   "List the built-in scenarios",
+		Args:    exactly(0),
 		Example: "  meridian scenario list -o json",
 		RunE: func(*cobra.Command, []string) error {
 			all, err := scenario.Library()
@@ -111,7 +113,8 @@ timed out, or a scenario was skipped or interrupted.`,
 		Args: between(1, 1000),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains(backends[:], o.backend) {
-				return fmt.Errorf("%w: --world %s is not one of %s", cluster.ErrUsage, o.backend, strings.Join(backends[:], ", "))
+				return fmt.Errorf("%w: --world %s is not one of %s",
+					cluster.ErrUsage, o.backend, strings.Join(backends[:], ", "))
 			}
 			var all []*scenario.Scenario
 			for _, arg := range args {
@@ -128,8 +131,10 @@ timed out, or a scenario was skipped or interrupted.`,
 	cmd.Flags().Uint64Var(&o.seed, "seed", o.seed, "random seed for the sim backend")
 	cmd.Flags().BoolVar(&o.events, "events", false, "also show the events of the scenario's keys")
 	cmd.Flags().BoolVar(&o.responses, "responses", false, "also show the response to each request")
-	cmd.Flags().StringVar(&o.export, "export", "", "write a scenario that reproduces each outcome of a together block into this `directory`")
-	cmd.Flags().BoolVar(&o.fencing, "fencing", false, "allow scenarios to fence a Region of the running cluster, which affects all of its keys")
+	cmd.Flags().StringVar(&o.export, "export", "",
+		"write a scenario that reproduces each outcome of a together block into this `directory`")
+	cmd.Flags().BoolVar(&o.fencing, "fencing", false,
+		"allow scenarios to fence a Region of the running cluster, which affects all of its keys")
 	return cmd
 }
 
@@ -205,27 +210,31 @@ func (a *app) runScenarios(ctx context.Context, all []*scenario.Scenario, o scen
 	return err
 }
 
-func (a *app) runScenario(ctx context.Context, s *scenario.Scenario, o scenarioFlags, out io.Writer) (scenarioResult, error) {
-	w, err := a.newBackend(ctx, s, o)
+// runScenario runs s on a new backend, and writes its steps and the requested extras to out.
+func (a *app) runScenario(
+	ctx context.Context, s *scenario.Scenario, o scenarioFlags, out io.Writer,
+) (scenarioResult, error) {
+	backend, err := a.newBackend(ctx, s, o)
 	if err != nil {
 		return scenarioResult{}, err
 	}
-	p := scenarioResult{Report: scenario.RunWith(ctx, s, w, out, scenario.Options{Responses: o.responses})}
+	report := scenario.RunWith(ctx, s, backend, out, scenario.Options{Responses: o.responses})
+	result := scenarioResult{Report: report}
 	if o.events {
 		out, color := a.colorOut(out)
-		diagram := timeline.NewDiagram(out, w.Regions(), a.width(0), color, true)
-		err = w.(eventSource).Events(ctx, func(e *timeline.Entry) error {
-			if _, ours := p.Keys[e.Key]; !ours {
+		diagram := timeline.NewDiagram(out, backend.Regions(), a.width(0), color, true)
+		err = backend.(eventSource).Events(ctx, func(e *timeline.Entry) error {
+			if _, ours := report.Keys[e.Key]; !ours {
 				return nil
 			}
-			p.Events = append(p.Events, *e)
+			result.Events = append(result.Events, *e)
 			return diagram.Draw(e)
 		})
 	}
 	if o.export != "" {
-		err = errors.Join(err, exportOutcomes(o.export, p.Report, out))
+		err = errors.Join(err, exportOutcomes(o.export, report, out))
 	}
-	return p, errors.Join(err, w.Close())
+	return result, errors.Join(err, backend.Close())
 }
 
 // exportOutcomes writes a reproducing scenario for each outcome of concurrent requests in the
@@ -242,7 +251,8 @@ func exportOutcomes(dir string, report scenario.Report, out io.Writer) error {
 		}
 		for i, o := range step.Race.Outcomes {
 			if o.Scenario == "" {
-				fmt.Fprintf(out, "outcome %d of line %d was not exported: scenario steps cannot force its schedule\n", i+1, step.Line)
+				fmt.Fprintf(out, "outcome %d of line %d was not exported: scenario steps cannot force its schedule\n",
+					i+1, step.Line)
 				continue
 			}
 			path := filepath.Join(dir, fmt.Sprintf("%s-%d-%d.txt", report.Scenario, step.Line, i+1))

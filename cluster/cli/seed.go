@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -24,7 +24,8 @@ func (a *app) seedCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "seed",
 		Short: "Export an account's keys as a seed file",
-		Long: `A seed file lists keys that ` + "`up`" + ` and ` + "`serve`" + ` create at startup (--seed-file). This command
+		Long: `A seed file lists keys that ` + "`up`" + ` and ` + "`serve`" +
+			` create at startup (--seed-file). This command
 generates one from an existing account.`,
 		Example: `  meridian seed from https://kms.us-east-1.amazonaws.com keys.yaml`,
 		Args:    exactly(0),
@@ -38,8 +39,7 @@ generates one from an existing account.`,
 const maxRegions = 100
 
 func (a *app) seedFrom() *cobra.Command {
-	var regions []string
-	var account, profile string
+	var o seedFromFlags
 	cmd := &cobra.Command{
 		Use:   "from URL FILE",
 		Short: "Export an account's keys from AWS, an emulator or Meridian",
@@ -60,47 +60,75 @@ interrupted, it writes no file.`,
 		Args: exactly(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			e := endpoint.Endpoint{URL: args[0], Retries: seed.DefaultRetries}
-			err := endpoint.CheckURL(e.URL)
-			if err == nil && account != "" && !arn.ValidAccount(account) {
-				err = fmt.Errorf("--account %.20q must be a 12-digit account ID", account)
-			}
-			if err := cmp.Or(err, e.CheckRegions(regions), checkNewSeedFile(args[1])); err != nil {
+			if err := o.validate(e, args[1]); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 			}
-			if e.Key, err = credentials(cmd.Context(), e, profile); err != nil {
-				return err
-			}
-			if awsRegion := e.OfAWS(); awsRegion != "" && len(regions) == 0 {
-				regions = []string{awsRegion}
-			}
-			if len(regions) == 0 {
-				if regions, err = e.AvailableRegions(cmd.Context(), nil, maxRegions); err != nil {
-					return fmt.Errorf("%w: %s: %w", cluster.ErrUnknown, e.URL, err)
-				}
-			}
-			export, err := seed.From(cmd.Context(), e, regions, account, builtin.Set())
-			if err != nil {
-				return err
-			}
-			// Check again: exporting a large account takes minutes, and the file may have been
-			// created since.
-			if err := cmp.Or(cmd.Context().Err(), checkNewSeedFile(args[1])); err != nil {
-				return err
-			}
-			if err := layout.WriteText(args[1], export.File, 0o600); err != nil {
-				return err
-			}
-			a.note("wrote %s with %s; %d omitted and %d changed, as listed at the top of the file", args[1], view.Count(export.Keys, "key"), len(export.Left), len(export.Changed))
-			if export.Keys > 0 {
-				a.note("load it with: meridian serve --regions %s --seed-file %s", strings.Join(export.Regions, ","), args[1])
-			}
-			return nil
+			return a.exportSeedFile(cmd.Context(), e, args[1], o)
 		},
 	}
-	cmd.Flags().StringSliceVar(&regions, "regions", nil, "Regions to read (default: the Region in an AWS URL, otherwise the common Regions that respond)")
-	cmd.Flags().StringVar(&account, "account", "", "account ID that replaces the original in account fields and ARNs")
-	cmd.Flags().StringVar(&profile, "profile", "", "AWS profile whose credentials are sent to the endpoint")
+	cmd.Flags().StringSliceVar(&o.regions, "regions", nil,
+		"Regions to read (default: the Region in an AWS URL, otherwise the common Regions that respond)")
+	cmd.Flags().StringVar(&o.account, "account", "", "account ID that replaces the original in account fields and ARNs")
+	cmd.Flags().StringVar(&o.profile, "profile", "", "AWS profile whose credentials are sent to the endpoint")
 	return cmd
+}
+
+// seedFromFlags holds the flags of `seed from`.
+type seedFromFlags struct {
+	regions []string
+	account string
+	profile string
+}
+
+func (o seedFromFlags) validate(e endpoint.Endpoint, path string) error {
+	if err := endpoint.CheckURL(e.URL); err != nil {
+		return err
+	}
+	if o.account != "" && !arn.ValidAccount(o.account) {
+		return fmt.Errorf("--account %.20q must be a 12-digit account ID", o.account)
+	}
+	if err := e.CheckRegions(o.regions); err != nil {
+		return err
+	}
+	return checkNewSeedFile(path)
+}
+
+// exportSeedFile reads the keys of the caller's account at e and writes them to a new seed file at path.
+func (a *app) exportSeedFile(ctx context.Context, e endpoint.Endpoint, path string, o seedFromFlags) (err error) {
+	e.Key, err = credentials(ctx, e, o.profile)
+	if err != nil {
+		return err
+	}
+	regions := o.regions
+	if awsRegion := e.OfAWS(); awsRegion != "" && len(regions) == 0 {
+		regions = []string{awsRegion}
+	}
+	if len(regions) == 0 {
+		regions, err = e.AvailableRegions(ctx, nil, maxRegions)
+		if err != nil {
+			return fmt.Errorf("%w: %s: %w", cluster.ErrUnknown, e.URL, err)
+		}
+	}
+	export, err := seed.From(ctx, e, regions, o.account, builtin.Set())
+	if err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	// Check again: exporting a large account takes minutes, and the file may have been created since.
+	if err := checkNewSeedFile(path); err != nil {
+		return err
+	}
+	if err := layout.WriteText(path, export.File, 0o600); err != nil {
+		return err
+	}
+	a.note("wrote %s with %s; %d omitted and %d changed, as listed at the top of the file",
+		path, view.Count(export.Keys, "key"), len(export.Left), len(export.Changed))
+	if export.Keys > 0 {
+		a.note("load it with: meridian serve --regions %s --seed-file %s", strings.Join(export.Regions, ","), path)
+	}
+	return nil
 }
 
 // checkNewSeedFile checks that path does not exist and that its directory does.

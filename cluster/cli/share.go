@@ -41,12 +41,14 @@ overwrites them.`,
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			if len(args) == 0 {
 				if len(principals)+len(actions)+len(regions) > 0 || unshare {
-					return fmt.Errorf("%w: --with, --allow, --region and --end require a KEY argument", cluster.ErrUsage)
+					return fmt.Errorf("%w: --with, --allow, --region and --end require a KEY argument",
+						cluster.ErrUsage)
 				}
 				return a.showShares(c)
 			}
 			if !unshare && len(principals) == 0 {
-				return fmt.Errorf("%w: specify --with ACCOUNT to share the key, or --end to stop sharing it", cluster.ErrUsage)
+				return fmt.Errorf("%w: specify --with ACCOUNT to share the key, or --end to stop sharing it",
+					cluster.ErrUsage)
 			}
 			keys, err := keyARNs(ctx, c.Client(), args[0], regions)
 			if err != nil {
@@ -67,7 +69,8 @@ overwrites them.`,
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&principals, "with", nil, "account IDs, or user or role ARNs, to share the key with")
-	f.StringSliceVar(&actions, "allow", nil, "actions to allow, such as kms:Sign (default: those of AWS RAM's default permission)")
+	f.StringSliceVar(&actions, "allow", nil,
+		"actions to allow, such as kms:Sign (default: those of AWS RAM's default permission)")
 	f.StringSliceVar(&regions, "region", nil, "limit to these Regions")
 	f.BoolVar(&unshare, "end", false, "stop sharing the key with the principals in --with, or with everyone")
 	return cmd
@@ -90,11 +93,18 @@ func keyARNs(ctx context.Context, c *client.Client, text string, regions []strin
 	case err != nil:
 		return nil, err
 	case len(unreachable) > 0:
-		return nil, fmt.Errorf("%w: no response from %s: use --region to select only reachable Regions", cluster.ErrUnknown, strings.Join(unreachable, ", "))
+		return nil, fmt.Errorf("%w: no response from %s: use --region to select only reachable Regions",
+			cluster.ErrUnknown, strings.Join(unreachable, ", "))
 	}
 	for _, s := range states {
 		if s.Own != nil && s.Own.State != "Deleted" {
-			keys = append(keys, arn.Key{Partition: arn.PartitionOf(s.Region), Region: s.Region, Account: s.Shared.Account, ID: s.KeyID}.String())
+			name := arn.Key{
+				Partition: arn.PartitionOf(s.Region),
+				Region:    s.Region,
+				Account:   s.Shared.Account,
+				ID:        s.KeyID,
+			}
+			keys = append(keys, name.String())
 		}
 	}
 	if len(keys) == 0 {

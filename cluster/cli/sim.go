@@ -29,21 +29,24 @@ Ctrl-C ends the run early, and the exit code then covers the seeds that ran.`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("seeds") && o.Seeds == 0 {
-				return fmt.Errorf("%w: --seeds must be at least 1; omit it to run one seed, or to run until --for expires", cluster.ErrUsage)
+				return fmt.Errorf("%w: --seeds must be at least 1; omit it to run one seed, "+
+					"or to run until --for expires", cluster.ErrUsage)
 			}
-			if o.Key != "" && (!trace || o.Key != "0" && o.Key != "1") {
+			validKey := o.Key == "0" || o.Key == "1"
+			if o.Key != "" && (!trace || !validKey) {
 				return fmt.Errorf("%w: --key requires --trace and must be 0 or 1", cluster.ErrUsage)
 			}
-			if trace {
-				if o.Seeds > 1 || o.For > 0 {
-					return fmt.Errorf("%w: --trace shows one seed and cannot be used with --seeds or --for; select the seed with --seed", cluster.ErrUsage)
-				}
-				if f := sim.Trace(o.Base, o, a.out); f != nil {
-					return f
-				}
-				return nil
+			if !trace {
+				return a.printSim(sim.Run(cmd.Context(), o))
 			}
-			return a.printSim(sim.Run(cmd.Context(), o))
+			if o.Seeds > 1 || o.For > 0 {
+				return fmt.Errorf("%w: --trace shows one seed and cannot be used with --seeds or --for; "+
+					"select the seed with --seed", cluster.ErrUsage)
+			}
+			if failure := sim.Trace(o.Base, o, a.out); failure != nil {
+				return failure
+			}
+			return nil
 		},
 	}
 	f := cmd.Flags()
@@ -51,7 +54,8 @@ Ctrl-C ends the run early, and the exit code then covers the seeds that ran.`,
 	f.Uint64Var(&o.Seeds, "seeds", 0, "number of seeds to simulate (default 1, or unlimited with --for)")
 	f.DurationVar(&o.For, "for", 0, "stop starting new seeds after this duration")
 	f.IntVar(&o.Steps, "steps", 0, "number of fault-injection steps per seed (default 400)")
-	f.BoolVar(&o.Hostile, "hostile", false, "simulate operator mistakes: force-promote despite a live primary, and fence live Regions")
+	f.BoolVar(&o.Hostile, "hostile", false,
+		"simulate operator mistakes: force-promote despite a live primary, and fence live Regions")
 	f.BoolVar(&trace, "trace", false, "print every step of one seed's simulation")
 	f.StringVar(&o.Key, "key", "", "with --trace, show only this simulated key: 0 or 1")
 	return cmd

@@ -32,7 +32,8 @@ next steps. With --watch and -o json, prints one object per line.`,
 			if err != nil {
 				return err
 			}
-			switch screen := a.screen(); {
+			screen := a.screen()
+			switch {
 			case watch && screen != nil:
 				defer screen.close()
 				return a.watch(ctx, in, func(s *view.Status) { screen.show(a.withInjected(ctx, s).Text()) })

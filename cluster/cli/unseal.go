@@ -27,30 +27,36 @@ there with the same --data as ` + "`meridian join`" + `.`,
 		Args:              between(0, 1),
 		ValidArgsFunction: a.targets(false),
 		RunE: with(a.openPartial, func(ctx context.Context, from *client.Client, args []string) error {
-			c := &cluster.Cluster{Dir: from.Dir, File: from.File, Note: from.Note}
-			names, err := c.File.LocalNodes(), error(nil)
-			if client.RequireCoordinator(c.Dir) != nil { // a joined machine, whose directory holds only its own node
-				names = c.File.Nodes()
-			}
-			if len(args) > 0 {
-				names, err = from.Resolve(ctx, args[0])
-			}
-			if err == nil {
-				err = a.promptPassphrase(c.File.RootKey, false)
-			}
-			if err != nil {
-				return err
-			}
-			opened, err := c.Unseal(ctx, rootlock.SecretsFromEnv(), names...)
-			if err != nil {
-				return err
-			}
-			if len(opened) == 0 {
-				a.note("no nodes are sealed")
-				return nil
-			}
-			a.note("unsealed %s", strings.Join(opened, ", "))
-			return nil
+			return a.runUnseal(ctx, from, args)
 		}),
 	}
+}
+
+// runUnseal unseals the node or Region in args, or without an argument the nodes on this machine.
+func (a *app) runUnseal(ctx context.Context, from *client.Client, args []string) error {
+	c := &cluster.Cluster{Dir: from.Dir, File: from.File, Note: from.Note}
+	names := c.File.LocalNodes()
+	if client.RequireCoordinator(c.Dir) != nil { // a joined machine, whose directory holds only its own node
+		names = c.File.Nodes()
+	}
+	if len(args) > 0 {
+		var err error
+		names, err = from.Resolve(ctx, args[0])
+		if err != nil {
+			return err
+		}
+	}
+	if err := a.promptPassphrase(c.File.RootKey, false); err != nil {
+		return err
+	}
+	opened, err := c.Unseal(ctx, rootlock.SecretsFromEnv(), names...)
+	if err != nil {
+		return err
+	}
+	if len(opened) == 0 {
+		a.note("no nodes are sealed")
+		return nil
+	}
+	a.note("unsealed %s", strings.Join(opened, ", "))
+	return nil
 }

@@ -23,10 +23,12 @@ func noSuchCommand(parent *cobra.Command, name string) error {
 		}
 	}
 	if hint := typo.Hint(name, names); hint != "" {
-		return fmt.Errorf("%w: unknown command %q%s", cluster.ErrUsage, strings.TrimSpace(parentPath(parent)+name), hint)
+		typed := strings.TrimSpace(parentPath(parent) + name)
+		return fmt.Errorf("%w: unknown command %q%s", cluster.ErrUsage, typed, hint)
 	}
 	if parent.HasParent() {
-		return fmt.Errorf("%w: unknown command %q; available subcommands: %s", cluster.ErrUsage, parentPath(parent)+name, strings.Join(names, ", "))
+		return fmt.Errorf("%w: unknown command %q; available subcommands: %s",
+			cluster.ErrUsage, parentPath(parent)+name, strings.Join(names, ", "))
 	}
 	return fmt.Errorf("%w: unknown command %q; run `meridian commands` for a list", cluster.ErrUsage, name)
 }
@@ -41,34 +43,51 @@ func parentPath(c *cobra.Command) string {
 // badFlag turns a pflag parse error into a usage error that suggests a flag name or describes the
 // expected value.
 func badFlag(cmd *cobra.Command, err error) error {
-	var unknown *pflag.NotExistError
-	var value *pflag.InvalidValueError
-	switch {
-	case errors.As(err, &unknown):
-		var names []string
-		cmd.Flags().VisitAll(func(f *pflag.Flag) {
-			if !f.Hidden {
-				names = append(names, "--"+f.Name)
-			}
-		})
-		// For an unknown shorthand such as -d, suggest the long flags that start with that letter.
-		if short := unknown.GetSpecifiedShortnames(); short != "" {
-			names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "--"+unknown.GetSpecifiedName()) })
-			if len(names) > 0 {
-				return fmt.Errorf("%w: unknown flag: -%s; did you mean %s?", cluster.ErrUsage, unknown.GetSpecifiedName(), strings.Join(names, " or "))
-			}
-		}
-		return fmt.Errorf("%w: %w%s", cluster.ErrUsage, err, typo.Hint("--"+unknown.GetSpecifiedName(), names))
-	case errors.As(err, &value):
-		wants := map[string]string{
-			"duration": "a duration such as 500ms, 10s, 2m or 7d", "float64": "a number such as 0.3", "int": "an integer", "int64": "an integer",
-			"uint": "an integer", "uint64": "an integer", "bool": "true or false",
-		}[value.GetFlag().Value.Type()]
-		if wants != "" {
-			return fmt.Errorf("%w: --%s %.80q is not %s", cluster.ErrUsage, value.GetFlag().Name, value.GetValue(), wants)
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		return noSuchFlag(cmd, unknown)
+	}
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+		flag := invalid.GetFlag()
+		if expected := describeFlagType(flag.Value.Type()); expected != "" {
+			return fmt.Errorf("%w: --%s %.80q is not %s", cluster.ErrUsage, flag.Name, invalid.GetValue(), expected)
 		}
 	}
 	return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+}
+
+// noSuchFlag returns the usage error for an unknown flag, with a suggestion if one of cmd's flags is close.
+func noSuchFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
+	var names []string
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			names = append(names, "--"+f.Name)
+		}
+	})
+	typed := err.GetSpecifiedName()
+	// For an unknown shorthand such as -d, suggest the long flags that start with that letter.
+	if err.GetSpecifiedShortnames() != "" {
+		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "--"+typed) })
+		if len(names) > 0 {
+			suggestions := strings.Join(names, " or ")
+			return fmt.Errorf("%w: unknown flag: -%s; did you mean %s?", cluster.ErrUsage, typed, suggestions)
+		}
+	}
+	return fmt.Errorf("%w: %w%s", cluster.ErrUsage, err, typo.Hint("--"+typed, names))
+}
+
+// describeFlagType describes the values of a pflag type, or returns "" if it has no description.
+func describeFlagType(name string) string {
+	switch name {
+	case "duration":
+		return "a duration such as 500ms, 10s, 2m or 7d"
+	case "float64":
+		return "a number such as 0.3"
+	case "int", "int64", "uint", "uint64":
+		return "an integer"
+	case "bool":
+		return "true or false"
+	}
+	return ""
 }
 
 // exactly returns a validator that requires n positional arguments.

@@ -26,7 +26,9 @@ const defaultXKSHost = "xks.example.com"
 // xksProxy builds `meridian xks-proxy`, which runs a simulated external key store (XKS) proxy with
 // fault injection.
 func (a *app) xksProxy() *cobra.Command {
-	host, listen, quiet := defaultXKSHost, "127.0.0.1:0", false
+	host := defaultXKSHost
+	listen := "127.0.0.1:0"
+	var quiet bool
 	cmd := &cobra.Command{
 		Use:   "xks-proxy",
 		Short: "Run a simulated external key store (XKS) proxy",
@@ -45,7 +47,8 @@ several proxies.`,
 			if quiet {
 				level = slog.LevelWarn
 			}
-			p, err := xksproxy.Open(c.Dir.XKSProxy(host), host, slog.New(slog.NewTextHandler(a.err, &slog.HandlerOptions{Level: level})))
+			log := slog.New(slog.NewTextHandler(a.err, &slog.HandlerOptions{Level: level}))
+			p, err := xksproxy.Open(c.Dir.XKSProxy(host), host, log)
 			if err != nil {
 				return err
 			}
@@ -72,9 +75,7 @@ several proxies.`,
 // setXKSProxy builds `xks-proxy set`, which changes a proxy's settings whether or not it is
 // running.
 func (a *app) setXKSProxy(host *string) *cobra.Command {
-	var fault, client string
-	var delay time.Duration
-	var add, disable, enable, rotate []string
+	var change xksChange
 	cmd := &cobra.Command{
 		Use:   "set",
 		Short: "Inject faults into an XKS proxy or change its keys",
@@ -88,53 +89,19 @@ Available faults:
   meridian xks-proxy set --disable key-1 --add key-4`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.client()
-			if err != nil {
-				return err
-			}
-			if _, err := c.Region(client); err != nil && cmd.Flags().Changed("client") && client != "anyone" {
-				return err
-			}
-			dir := c.Dir.XKSProxy(*host)
-			err = xksproxy.Change(dir, func(s *xksproxy.Settings) error {
-				if cmd.Flags().Changed("fault") {
-					s.Fault = xksproxy.Fault(strings.TrimPrefix(fault, "none"))
-				}
-				if cmd.Flags().Changed("latency") {
-					s.DelayMillis = int(delay.Milliseconds())
-				}
-				if cmd.Flags().Changed("client") {
-					s.ClientAuthority, s.ClientName = "", ""
-					if client != "anyone" {
-						s.ClientAuthority, s.ClientName = c.Dir.AuthorityBundle(), xks.KMSName(client)
-					}
-				}
-				for _, id := range add {
-					s.Keys = append(s.Keys, xksproxy.NewKey(id))
-				}
-				return errors.Join(
-					eachKey(s, disable, func(k *xksproxy.Key) { k.Disabled = true }),
-					eachKey(s, enable, func(k *xksproxy.Key) { k.Disabled = false }),
-					eachKey(s, rotate, (*xksproxy.Key).Rotate),
-				)
-			})
-			if errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("no XKS proxy exists for %s: start one with `meridian xks-proxy --host %s`", *host, *host)
-			}
-			if err != nil {
-				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
-			}
-			return a.showXKSProxy(dir)
+			return a.changeXKSProxy(cmd, *host, &change)
 		},
 	}
-	cmd.Flags().StringVar(&fault, "fault", "", "fault to inject, or none to clear it")
-	cmd.Flags().DurationVar(&delay, "latency", 0, "delay before each response; KMS times out after 250ms")
+	cmd.Flags().StringVar(&change.fault, "fault", "", "fault to inject, or none to clear it")
+	cmd.Flags().DurationVar(&change.delay, "latency", 0, "delay before each response; KMS times out after 250ms")
 	a.addRenamedFlag(cmd, "delay", "latency")
-	cmd.Flags().StringVar(&client, "client", "", "require the TLS client certificate of KMS in this Region, or anyone to require no certificate")
-	cmd.Flags().StringSliceVar(&add, "add", nil, "create keys with these IDs")
-	cmd.Flags().StringSliceVar(&disable, "disable", nil, "disable the keys with these IDs")
-	cmd.Flags().StringSliceVar(&enable, "enable", nil, "enable the keys with these IDs")
-	cmd.Flags().StringSliceVar(&rotate, "rotate", nil, "rotate the keys with these IDs; existing ciphertexts remain decryptable")
+	cmd.Flags().StringVar(&change.client, "client", "",
+		"require the TLS client certificate of KMS in this Region, or anyone to require no certificate")
+	cmd.Flags().StringSliceVar(&change.add, "add", nil, "create keys with these IDs")
+	cmd.Flags().StringSliceVar(&change.disable, "disable", nil, "disable the keys with these IDs")
+	cmd.Flags().StringSliceVar(&change.enable, "enable", nil, "enable the keys with these IDs")
+	cmd.Flags().StringSliceVar(&change.rotate, "rotate", nil,
+		"rotate the keys with these IDs; existing ciphertexts remain decryptable")
 	return cmd
 }
 
@@ -165,14 +132,73 @@ type xksKeyState struct {
 	Materials int      `json:"materials"`
 }
 
+// xksChange holds the flags of `xks-proxy set`.
+type xksChange struct {
+	fault  string
+	delay  time.Duration
+	client string // a Region, or "anyone"
+
+	add, disable, enable, rotate []string // key IDs
+}
+
+// changeXKSProxy applies the flags that were set to the stored settings of the proxy for host.
+func (a *app) changeXKSProxy(cmd *cobra.Command, host string, change *xksChange) error {
+	c, err := a.client()
+	if err != nil {
+		return err
+	}
+	changed := cmd.Flags().Changed
+	var clientAuthority, clientName string // empty if the proxy requires no client certificate
+	if changed("client") && change.client != "anyone" {
+		if _, err := c.Region(change.client); err != nil {
+			return err
+		}
+		clientAuthority = c.Dir.AuthorityBundle()
+		clientName = xks.KMSName(change.client)
+	}
+	dir := c.Dir.XKSProxy(host)
+	err = xksproxy.Change(dir, func(s *xksproxy.Settings) error {
+		if changed("fault") {
+			s.Fault = xksproxy.Fault(strings.TrimPrefix(change.fault, "none"))
+		}
+		if changed("latency") {
+			s.DelayMillis = int(change.delay.Milliseconds())
+		}
+		if changed("client") {
+			s.ClientAuthority, s.ClientName = clientAuthority, clientName
+		}
+		for _, id := range change.add {
+			s.Keys = append(s.Keys, xksproxy.NewKey(id))
+		}
+		return errors.Join(
+			eachKey(s, change.disable, func(k *xksproxy.Key) { k.Disabled = true }),
+			eachKey(s, change.enable, func(k *xksproxy.Key) { k.Disabled = false }),
+			eachKey(s, change.rotate, (*xksproxy.Key).Rotate),
+		)
+	})
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("no XKS proxy exists for %s: start one with `meridian xks-proxy --host %s`", host, host)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	return a.showXKSProxy(dir)
+}
+
 func (a *app) showXKSProxy(dir string) error {
 	s, err := xksproxy.Read(dir)
 	if err != nil {
 		return err
 	}
-	state := xksProxyState{Fault: string(s.Fault), DelayMillis: s.DelayMillis, Client: s.ClientName, Keys: []xksKeyState{}}
+	state := xksProxyState{
+		Fault:       string(s.Fault),
+		DelayMillis: s.DelayMillis,
+		Client:      s.ClientName,
+		Keys:        []xksKeyState{},
+	}
 	var text strings.Builder
-	escape.Fprintf(&text, "fault %s, delay %d ms, client %s\n", cmp.Or(state.Fault, "none"), s.DelayMillis, cmp.Or(s.ClientName, "anyone"))
+	escape.Fprintf(&text, "fault %s, delay %d ms, client %s\n",
+		cmp.Or(state.Fault, "none"), s.DelayMillis, cmp.Or(s.ClientName, "anyone"))
 	for _, k := range s.Keys {
 		state.Keys = append(state.Keys, xksKeyState{k.ID, !k.Disabled, k.Usage, len(k.Materials)})
 		status := "enabled"

@@ -35,9 +35,10 @@ func (s seeder) call(ctx context.Context, region, operation string, in, out any)
 	if err != nil {
 		return err
 	}
+	request := control.Call{Account: s.account, Operation: operation, Input: input, Seeding: true}
 	var resp control.CallResponse
 	err = s.leaders.do(ctx, region, func(ctx context.Context, leader *control.Client) (err error) {
-		resp, err = leader.Call(ctx, control.Call{Account: s.account, Operation: operation, Input: input, Seeding: true})
+		resp, err = leader.Call(ctx, request)
 		return err
 	})
 	if err == nil {
@@ -50,32 +51,38 @@ func (s seeder) call(ctx context.Context, region, operation string, in, out any)
 }
 
 // seedKey creates and configures k if necessary, and reports whether it created or completed the
-// key.
+// key. A key is in one of three states:
+//
+//   - missing: it is created and gets all its settings;
+//   - unfinished: it still has the temporary setup policy of an interrupted run, and gets all its settings;
+//   - finished: it gets only the aliases and replicas that it lacks.
 func (s seeder) seedKey(ctx context.Context, k *Key) (created bool, err error) {
-	known, err := s.exists(ctx, k)
+	exists, err := s.exists(ctx, k)
 	if err != nil {
 		return false, err
 	}
-	if !known {
-		if created, err = s.create(ctx, k); err != nil {
+	if !exists {
+		created, err = s.create(ctx, k)
+		if err != nil {
 			return false, err
 		}
 	}
-	unfinished, staged := created, created && k.needsSetupPolicy()
-	if !created {
-		if staged, err = s.hasSetupPolicy(ctx, k.Region, k.ID); err != nil {
-			return false, err
-		}
-		unfinished = staged
+	if created {
+		return true, s.configure(ctx, k, true, k.needsSetupPolicy())
 	}
-	err = s.configure(ctx, k, unfinished, staged)
+	unfinished, err := s.hasSetupPolicy(ctx, k.Region, k.ID)
+	if err != nil {
+		return false, err
+	}
 	if unfinished {
-		return true, err
+		return true, s.configure(ctx, k, true, true)
 	}
+
 	// Since the key was seeded, callers may have changed it or blocked its replication. A seed file does
-	// not undo that.
-	if fault, ok := errors.AsType[*control.Fault](err); ok {
-		err = fault
+	// not undo that, so those failures are only noted.
+	err = s.configure(ctx, k, false, false)
+	if apiErr, ok := errors.AsType[*control.Fault](err); ok {
+		err = apiErr
 	} else if !errors.Is(err, errNoReplica) {
 		return false, err
 	}
@@ -139,7 +146,8 @@ func (s seeder) finish(ctx context.Context, k *Key, m member, staged bool) (err 
 	done := 0
 	if staged && len(m.grants) > 0 {
 		// Grants are created in order, so their number shows where an interrupted run stopped.
-		if done, err = s.countGrants(ctx, m.region, k.ID); err != nil {
+		done, err = s.countGrants(ctx, m.region, k.ID)
+		if err != nil {
 			return err
 		}
 	}
@@ -298,7 +306,8 @@ func (s seeder) alias(ctx context.Context, region, keyID, name string) error {
 		return err
 	}
 	var d kmsapi.DescribeKeyResponse
-	if describeErr := s.call(ctx, region, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: &name}, &d); describeErr != nil {
+	describeErr := s.call(ctx, region, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: &name}, &d)
+	if describeErr != nil {
 		return describeErr
 	}
 	if target := *d.KeyMetadata.KeyId; target != keyID {
@@ -308,31 +317,35 @@ func (s seeder) alias(ctx context.Context, region, keyID, name string) error {
 }
 
 // replica creates and configures a replica. It waits until the replica exists, because CreateAlias
-// needs its target.
+// needs its target. As in seedKey, a replica that an earlier run finished gets only missing aliases, and
+// one that still has the temporary setup policy gets all its settings.
 func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 	request := *x.Replicate
 	request.BypassPolicyLockoutSafetyCheck = new(true)
-	m, staged := x.member(), x.needsSetupPolicy(k)
+	m := x.member()
+	staged := x.needsSetupPolicy(k) // whether the replica has the setup policy
 	if staged {
 		request.Policy = s.setupPolicy(x.Region)
 	}
 	err := s.call(ctx, k.Region, "ReplicateKey", &request, nil)
-	unfinished := err == nil
-	if err != nil && !client.IsAPIError(err, kmsapi.AlreadyExistsException) {
+	existed := client.IsAPIError(err, kmsapi.AlreadyExistsException)
+	if err != nil && !existed {
 		return err
 	}
-	if err := s.replicas.await(ctx, s, k, x.Region, !unfinished); err != nil {
+	if err := s.replicas.await(ctx, s, k, x.Region, existed); err != nil {
 		return err
 	}
-	if !unfinished {
-		if staged, err = s.hasSetupPolicy(ctx, x.Region, k.ID); err != nil {
+	if existed {
+		staged, err = s.hasSetupPolicy(ctx, x.Region, k.ID)
+		if err != nil {
 			return err
 		}
-		unfinished = staged
 	}
+	finished := existed && !staged
 	for _, name := range x.Aliases {
 		err := s.alias(ctx, x.Region, k.ID, name)
-		if !unfinished && client.IsAPIError(err, kmsapi.AccessDeniedException) { // must not keep the primary from being finished
+		if finished && client.IsAPIError(err, kmsapi.AccessDeniedException) {
+			// The replica's own policy must not keep the primary from being finished.
 			s.note("seed: line %d: the replica in %s is left as it is: %v", x.Line, x.Region, err)
 			return nil
 		}
@@ -340,7 +353,7 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 			return err
 		}
 	}
-	if !unfinished {
+	if finished {
 		return nil
 	}
 	if err := s.activate(ctx, k, m, staged); err != nil {

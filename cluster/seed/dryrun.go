@@ -27,8 +27,12 @@ func newDryRun(region, account, id string, in kmsapi.CreateKeyRequest) (*dryRun,
 	in.Origin = nil // a key that waits for an import would reject grants
 	state := new(rows.Memory)
 	keyengine.Evolve(state, place, keyengine.LevelRaised{Level: keyengine.FeatureLevel})
-	d := &dryRun{keyengine.NewView(state, place), keyengine.Facts{Caller: kmsapi.Principal{Account: account}, Seeding: true}}
-	created, err := keyengine.Decide(d.view, d.facts, keyengine.CreateKey{Request: &in, KeyID: id, Material: keyengine.NewMaterial{ID: family.MaterialID{1}}})
+	d := &dryRun{
+		view:  keyengine.NewView(state, place),
+		facts: keyengine.Facts{Caller: kmsapi.Principal{Account: account}, Seeding: true},
+	}
+	create := keyengine.CreateKey{Request: &in, KeyID: id, Material: keyengine.NewMaterial{ID: family.MaterialID{1}}}
+	created, err := keyengine.Decide(d.view, d.facts, create)
 	if err != nil {
 		return nil, err
 	}

@@ -62,6 +62,7 @@ func (e *encoder) field(depth int, name, value string) {
 	}
 }
 
+// member writes the settings that a primary or replica has in its own Region, indented by depth.
 func (e *encoder) member(depth int, m member) {
 	e.field(depth, "description", text(m.description))
 	if m.disabled {
@@ -145,7 +146,8 @@ var (
 // scalar returns s as a YAML scalar on one line. Go's escapes are a subset of YAML's, and they leave
 // no control character or unusual space for a terminal or an editor to alter.
 func scalar(s string) string {
-	if !plainScalar.MatchString(s) || strings.Contains(s, ": ") || (&yaml.Node{Kind: yaml.ScalarNode, Value: s}).ShortTag() != "!!str" {
+	unquoted := yaml.Node{Kind: yaml.ScalarNode, Value: s}
+	if !plainScalar.MatchString(s) || strings.Contains(s, ": ") || unquoted.ShortTag() != "!!str" {
 		return strconv.Quote(s)
 	}
 	return s

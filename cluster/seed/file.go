@@ -78,11 +78,29 @@ type member struct {
 }
 
 func (k *Key) member() member {
-	return member{k.Region, k.Create.Description, k.Create.Policy, k.Create.Tags, k.Aliases, k.Grants, k.Disabled, k.PendingImport}
+	return member{
+		region:        k.Region,
+		description:   k.Create.Description,
+		policy:        k.Create.Policy,
+		tags:          k.Create.Tags,
+		aliases:       k.Aliases,
+		grants:        k.Grants,
+		disabled:      k.Disabled,
+		pendingImport: k.PendingImport,
+	}
 }
 
 func (x *Replica) member() member {
-	return member{x.Region, x.Replicate.Description, x.Replicate.Policy, x.Replicate.Tags, x.Aliases, x.Grants, x.Disabled, x.PendingImport}
+	return member{
+		region:        x.Region,
+		description:   x.Replicate.Description,
+		policy:        x.Replicate.Policy,
+		tags:          x.Replicate.Tags,
+		aliases:       x.Aliases,
+		grants:        x.Grants,
+		disabled:      x.Disabled,
+		pendingImport: x.PendingImport,
+	}
 }
 
 // Parse parses and validates a seed file. It uses primitives to check that key material matches its

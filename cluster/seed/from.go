@@ -35,12 +35,22 @@ type Export struct {
 // e.Retries is zero. A non-empty account replaces the account ID in account fields and ARNs.
 //
 // Keys and settings that cannot be read, or that a cluster would reject, are omitted and reported.
-func From(ctx context.Context, e endpoint.Endpoint, regions []string, account string, primitives primitive.Set) (*Export, error) {
+func From(
+	ctx context.Context, e endpoint.Endpoint, regions []string, account string, primitives primitive.Set,
+) (*Export, error) {
 	if err := e.CheckRegions(regions); err != nil {
 		return nil, err
 	}
 	e.Retries = cmp.Or(e.Retries, DefaultRetries)
-	s := &scanner{Endpoint: e, account: account, found: map[string][]*source{}, skipped: map[string]bool{}, listed: map[location]bool{}, left: report{}, changed: report{}}
+	s := &scanner{
+		Endpoint: e,
+		account:  account,
+		found:    map[string][]*source{},
+		skipped:  map[string]bool{},
+		listed:   map[location]bool{},
+		left:     report{},
+		changed:  report{},
+	}
 	for _, region := range regions {
 		if slices.Contains(s.regions, region) {
 			continue
@@ -50,8 +60,13 @@ func From(ctx context.Context, e endpoint.Endpoint, regions []string, account st
 			return nil, fmt.Errorf("%s: %w", region, err)
 		}
 	}
+	return s.export(ctx, primitives)
+}
+
+// export converts the scanned keys to a seed file, with new key material.
+func (s *scanner) export(ctx context.Context, primitives primitive.Set) (*Export, error) {
 	var keys []Key
-	used := map[string]bool{}
+	used := map[string]bool{} // the Regions that have an exported key
 	for _, id := range s.order {
 		if err := ctx.Err(); err != nil { // generating RSA keys takes a while
 			return nil, err
@@ -63,7 +78,8 @@ func From(ctx context.Context, e endpoint.Endpoint, regions []string, account st
 		if err := addMaterial(k, primitives); err != nil {
 			return nil, fmt.Errorf("key %s: %w", id, err)
 		}
-		keys, used[k.Region] = append(keys, *k), true
+		keys = append(keys, *k)
+		used[k.Region] = true
 		for _, x := range k.Replicas {
 			used[x.Region] = true
 		}
@@ -71,7 +87,7 @@ func From(ctx context.Context, e endpoint.Endpoint, regions []string, account st
 	t := &Export{Keys: len(keys), Left: s.left.lines(), Changed: s.changed.lines()}
 	t.Regions = slices.DeleteFunc(slices.Clone(s.regions), func(region string) bool { return !used[region] })
 	body := encode(keys)
-	t.File = append(t.header(e.URL, s.regions), body...)
+	t.File = append(t.header(s.URL, s.regions), body...)
 	if err := t.verify(body, primitives); err != nil {
 		return nil, err
 	}
@@ -96,7 +112,8 @@ func (t *Export) header(url string, regions []string) []byte {
 // encoded in body.
 func (t *Export) verify(body []byte, primitives primitive.Set) error {
 	if len(t.File) > MaxFileBytes || t.Keys > maxKeys || len(t.Regions) > layout.MaxRegions {
-		return fmt.Errorf("found %d keys in %d Regions (%d MiB), but a seed file holds at most %d keys in %d Regions (%d MiB): read fewer Regions",
+		return fmt.Errorf("found %d keys in %d Regions (%d MiB), "+
+			"but a seed file holds at most %d keys in %d Regions (%d MiB): read fewer Regions",
 			t.Keys, len(t.Regions), len(t.File)>>20, maxKeys, layout.MaxRegions, MaxFileBytes>>20)
 	}
 	parsed, err := Parse(t.File, primitives)
@@ -114,41 +131,37 @@ func (t *Export) verify(body []byte, primitives primitive.Set) error {
 
 // assemble joins the primary and replicas of one key ID. It returns nil if the key is omitted.
 func (s *scanner) assemble(sources []*source) *Key {
-	i := slices.IndexFunc(sources, func(x *source) bool { return !x.replica })
-	if i < 0 {
-		i = 0
-		first := sources[0]
-		if !s.skipped[first.id] && !slices.Contains(s.regions, first.primaryRegion) {
-			for _, x := range sources {
-				s.left.add(x.id, x.region, "its primary is in a Region that was not read%s", aliasSuffix(x.aliases))
-			}
-			return nil
-		}
-		// Replicas keep working while their primary is pending deletion. A seed file needs a
-		// primary, so promote a replica.
-		s.changed.add(first.id, first.region, "this replica becomes the primary, because the account has no primary that can be copied")
+	p := s.choosePrimary(sources)
+	if p == nil {
+		return nil
 	}
-	p := sources[i]
 	create := p.kind
-	create.Description, create.Policy, create.Tags = p.description, p.policy, p.tags
+	create.Description = p.description
+	create.Policy = p.policy
+	create.Tags = p.tags
 	k := &Key{
-		Account: p.to, Region: p.region, ID: p.id, Create: &create, RotationDays: p.rotationDays,
-		Aliases: p.aliases, Grants: p.grants, Disabled: p.disabled, PendingImport: p.pendingImport,
+		Account:       p.to,
+		Region:        p.region,
+		ID:            p.id,
+		Create:        &create,
+		RotationDays:  p.rotationDays,
+		Aliases:       p.aliases,
+		Grants:        p.grants,
+		Disabled:      p.disabled,
+		PendingImport: p.pendingImport,
 	}
 	for _, x := range sources {
 		switch {
 		case x == p:
 			continue
-		case !arn.IsMultiRegion(x.id) || x.partition != p.partition: // some emulators serve the same keys in every Region
+		case !arn.IsMultiRegion(x.id) || x.partition != p.partition:
+			// Some emulators serve the same keys in every Region.
 			s.left.add(x.id, x.region, "a key with the same ID is in %s%s", p.region, aliasSuffix(x.aliases))
 			continue
 		case !x.replica: // both Regions claim the role during UpdatePrimaryRegion
 			s.changed.add(x.id, x.region, "this primary becomes a replica, because %s also reports a primary", p.region)
 		}
-		k.Replicas = append(k.Replicas, Replica{
-			Region: x.region, Replicate: &kmsapi.ReplicateKeyRequest{Description: x.description, Policy: x.policy, Tags: x.tags},
-			Aliases: x.aliases, Grants: x.grants, Disabled: x.disabled, PendingImport: x.pendingImport,
-		})
+		k.Replicas = append(k.Replicas, x.asReplica())
 	}
 	for _, region := range p.replicaRegions {
 		switch {
@@ -159,6 +172,39 @@ func (s *scanner) assemble(sources []*source) *Key {
 		}
 	}
 	return k
+}
+
+// choosePrimary returns the source that becomes the primary in the seed file. If the real primary is in a
+// Region that was not read, it reports all sources as omitted and returns nil.
+func (s *scanner) choosePrimary(sources []*source) *source {
+	for _, x := range sources {
+		if !x.replica {
+			return x
+		}
+	}
+	first := sources[0]
+	if !s.skipped[first.id] && !slices.Contains(s.regions, first.primaryRegion) {
+		for _, x := range sources {
+			s.left.add(x.id, x.region, "its primary is in a Region that was not read%s", aliasSuffix(x.aliases))
+		}
+		return nil
+	}
+	// Replicas keep working while their primary is pending deletion. A seed file needs a primary, so
+	// promote a replica.
+	s.changed.add(first.id, first.region,
+		"this replica becomes the primary, because the account has no primary that can be copied")
+	return first
+}
+
+func (x *source) asReplica() Replica {
+	return Replica{
+		Region:        x.region,
+		Replicate:     &kmsapi.ReplicateKeyRequest{Description: x.description, Policy: x.policy, Tags: x.tags},
+		Aliases:       x.aliases,
+		Grants:        x.grants,
+		Disabled:      x.disabled,
+		PendingImport: x.pendingImport,
+	}
 }
 
 // addMaterial generates material for an imported key. Even a key in the state PendingImport needs

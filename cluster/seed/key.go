@@ -19,15 +19,25 @@ func (r *reader) key(n *yaml.Node) {
 	k := Key{Line: n.Line, Account: DefaultAccount, Create: new(kmsapi.CreateKeyRequest)}
 	var material secretText
 	var pem *yaml.Node
+	addReplica := func(n *yaml.Node) { r.replica(n, &k) }
 	r.Fields(n, "a key", strictyaml.Members{
-		"keyId": r.Text(&k.ID), "region": r.Text(&k.Region), "accountId": r.Text(&k.Account),
-		"description": strictyaml.Optional(&r.Reader, &k.Create.Description), "keySpec": strictyaml.Optional(&r.Reader, &k.Create.KeySpec),
-		"keyUsage": strictyaml.Optional(&r.Reader, &k.Create.KeyUsage), "origin": strictyaml.Optional(&r.Reader, &k.Create.Origin),
-		"policy": r.policy(&k.Create.Policy), "tags": r.tags(&k.Create.Tags),
-		"rotationPeriodInDays": r.Number(&k.RotationDays), "aliases": r.aliases(&k.Aliases),
-		"disabled": r.Bool(&k.Disabled), "grants": r.grants(&k.Grants), "pendingImport": r.Bool(&k.PendingImport),
-		"material": material.read, "privateKeyPem": func(n *yaml.Node) { pem = n },
-		"replicas": func(n *yaml.Node) { r.List(n, "replicas", maxReplicas, func(n *yaml.Node) { r.replica(n, &k) }) },
+		"keyId":                r.Text(&k.ID),
+		"region":               r.Text(&k.Region),
+		"accountId":            r.Text(&k.Account),
+		"description":          strictyaml.Optional(&r.Reader, &k.Create.Description),
+		"keySpec":              strictyaml.Optional(&r.Reader, &k.Create.KeySpec),
+		"keyUsage":             strictyaml.Optional(&r.Reader, &k.Create.KeyUsage),
+		"origin":               strictyaml.Optional(&r.Reader, &k.Create.Origin),
+		"policy":               r.policy(&k.Create.Policy),
+		"tags":                 r.tags(&k.Create.Tags),
+		"rotationPeriodInDays": r.Number(&k.RotationDays),
+		"aliases":              r.aliases(&k.Aliases),
+		"disabled":             r.Bool(&k.Disabled),
+		"grants":               r.grants(&k.Grants),
+		"pendingImport":        r.Bool(&k.PendingImport),
+		"material":             material.read,
+		"privateKeyPem":        func(n *yaml.Node) { pem = n },
+		"replicas":             func(n *yaml.Node) { r.List(n, "replicas", maxReplicas, addReplica) },
 	})
 	switch {
 	case material.node != nil && pem != nil:
@@ -127,21 +137,26 @@ func (r *reader) add(k Key) {
 			r.FailAt(x.Line, "%v", err)
 		}
 	}
-	if !k.External() && (k.PendingImport || slices.ContainsFunc(k.Replicas, func(x Replica) bool { return x.PendingImport })) {
+	replicaPendingImport := slices.ContainsFunc(k.Replicas, func(x Replica) bool { return x.PendingImport })
+	if (k.PendingImport || replicaPendingImport) && !k.External() {
 		r.FailAt(k.Line, "pendingImport requires origin: EXTERNAL")
 	}
 	if d := k.RotationDays; d != 0 && (d < 90 || d > 2560) {
 		r.FailAt(k.Line, "rotationPeriodInDays %d is not between 90 and 2560", d)
 	}
-	if k.Material == nil {
-		return
+	if k.Material != nil {
+		r.checkMaterial(&k)
 	}
-	m, err := r.primitives.Import(spec(&k), k.Material)
+}
+
+// checkMaterial reports an error unless k's material suits its key spec.
+func (r *reader) checkMaterial(k *Key) {
+	m, err := r.primitives.Import(spec(k), k.Material)
 	switch {
 	case errors.Is(err, primitive.ErrSpec):
-		r.FailAt(k.Line, "unknown key spec %.40q", spec(&k))
+		r.FailAt(k.Line, "unknown key spec %.40q", spec(k))
 	case err != nil:
-		r.FailAt(k.Line, "key material is not valid for key spec %s", spec(&k))
+		r.FailAt(k.Line, "key material is not valid for key spec %s", spec(k))
 	}
 	m.Destroy()
 }

@@ -24,20 +24,7 @@ const aesKeyBytes = 32
 func (r *reader) localKMS(n *yaml.Node) {
 	var aliases []*yaml.Node
 	r.localFields(n, "the file", strictyaml.Members{
-		"Keys": func(n *yaml.Node) {
-			if n.Kind == yaml.SequenceNode { // the legacy format, which has only AES keys
-				r.localKeys(r.localAES)(n)
-				return
-			}
-			r.localFields(n, "Keys", strictyaml.Members{
-				"Symmetric": func(n *yaml.Node) {
-					r.localFields(n, "Symmetric", strictyaml.Members{"Aes": r.localKeys(r.localAES), "Hmac": r.localKeys(r.localHMAC)})
-				},
-				"Asymmetric": func(n *yaml.Node) {
-					r.localFields(n, "Asymmetric", strictyaml.Members{"Rsa": r.localKeys(r.localPair), "Ecc": r.localKeys(r.localPair)})
-				},
-			})
-		},
+		"Keys": r.localKeyGroups,
 		"Aliases": func(n *yaml.Node) {
 			r.List(n, "Aliases", maxKeys, func(n *yaml.Node) {
 				aliases = append(aliases, n)
@@ -51,6 +38,20 @@ func (r *reader) localKMS(n *yaml.Node) {
 	for _, n := range aliases { // read last, because an alias may precede its key
 		r.localAlias(n, keys, defined)
 	}
+}
+
+// localKeyGroups parses the Keys field, in which local-kms groups keys by type.
+func (r *reader) localKeyGroups(n *yaml.Node) {
+	if n.Kind == yaml.SequenceNode { // the legacy format, which has only AES keys
+		r.localKeys(r.localAES)(n)
+		return
+	}
+	symmetric := strictyaml.Members{"Aes": r.localKeys(r.localAES), "Hmac": r.localKeys(r.localHMAC)}
+	asymmetric := strictyaml.Members{"Rsa": r.localKeys(r.localPair), "Ecc": r.localKeys(r.localPair)}
+	r.localFields(n, "Keys", strictyaml.Members{
+		"Symmetric":  func(n *yaml.Node) { r.localFields(n, "Symmetric", symmetric) },
+		"Asymmetric": func(n *yaml.Node) { r.localFields(n, "Asymmetric", asymmetric) },
+	})
 }
 
 // localFields is like Fields, but only warns about an unknown field, because local-kms ignores it.
@@ -70,7 +71,8 @@ func (r *reader) localFields(n *yaml.Node, label string, known strictyaml.Member
 // it skips a repeated ID.
 func (r *reader) addLocal(k Key) {
 	if id := localID(k.ID); id != k.ID {
-		r.note(k.Line, "KeyId %.60q is not in AWS's format, so the key gets the ID %s; with --drop-in, requests can use either", k.ID, id)
+		r.note(k.Line, "KeyId %.60q is not in AWS's format, so the key gets the ID %s; with --drop-in, "+
+			"requests can use either", k.ID, id)
 		k.ID = id
 	}
 	if first, duplicate := r.seen[k.Account+"/"+k.ID]; duplicate {
@@ -96,9 +98,11 @@ func (r *reader) localKeys(read func(*yaml.Node)) func(*yaml.Node) {
 func (r *reader) metadata(k *Key) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		r.localFields(n, "Metadata", strictyaml.Members{
-			"KeyId": r.Text(&k.ID), "Description": strictyaml.Optional(&r.Reader, &k.Create.Description),
-			"Origin": strictyaml.Optional(&r.Reader, &k.Create.Origin), "KeyUsage": strictyaml.Optional(&r.Reader, &k.Create.KeyUsage),
-			"KeySpec": strictyaml.Optional(&r.Reader, &k.Create.KeySpec),
+			"KeyId":       r.Text(&k.ID),
+			"Description": strictyaml.Optional(&r.Reader, &k.Create.Description),
+			"Origin":      strictyaml.Optional(&r.Reader, &k.Create.Origin),
+			"KeyUsage":    strictyaml.Optional(&r.Reader, &k.Create.KeyUsage),
+			"KeySpec":     strictyaml.Optional(&r.Reader, &k.Create.KeySpec),
 		})
 	}
 }
@@ -140,7 +144,8 @@ func (r *reader) localSymmetric(n *yaml.Node, isAES bool) Key {
 	}
 	if next != "" {
 		k.RotationDays = 365
-		r.note(k.Line, "key %s: NextKeyRotation enables rotation, but the first rotation is a year from now, not on %s", k.ID, next)
+		r.note(k.Line, "key %s: NextKeyRotation enables rotation, but the first rotation is a year from now, not on %s",
+			k.ID, next)
 	}
 	return k
 }
@@ -165,7 +170,10 @@ func (r *reader) prependMaterials(k *Key, earlier []*yaml.Node) {
 func (r *reader) localPair(n *yaml.Node) {
 	k := Key{Line: n.Line, Account: DefaultAccount, Create: new(kmsapi.CreateKeyRequest)}
 	var pem *yaml.Node
-	r.localFields(n, "a key", strictyaml.Members{"Metadata": r.metadata(&k), "PrivateKeyPem": func(n *yaml.Node) { pem = n }})
+	r.localFields(n, "a key", strictyaml.Members{
+		"Metadata":      r.metadata(&k),
+		"PrivateKeyPem": func(n *yaml.Node) { pem = n },
+	})
 	if pem == nil {
 		r.Fail(n, "PrivateKeyPem is missing")
 		return

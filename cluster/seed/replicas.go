@@ -41,7 +41,8 @@ type replicaWaits struct {
 func (w *replicaWaits) await(ctx context.Context, s seeder, k *Key, region string, mayBeFinished bool) error {
 	link := lagprofile.Link{From: k.Region, To: region}
 	deadline := time.Now().Add(replicaTimeout)
-	for backoff := client.NewBackoff(); ; {
+	backoff := client.NewBackoff()
+	for {
 		var d kmsapi.DescribeKeyResponse
 		err := s.call(ctx, region, "DescribeKey", &kmsapi.DescribeKeyRequest{KeyId: new(k.ID)}, &d)
 		switch {
@@ -58,7 +59,7 @@ func (w *replicaWaits) await(ctx context.Context, s seeder, k *Key, region strin
 			return fmt.Errorf("%w: the replica in %s is not available after %v: %w",
 				client.ErrUnknown, region, replicaTimeout, errNoReplica)
 		}
-		if backoff.Wait(ctx) != nil {
+		if err := backoff.Wait(ctx); err != nil {
 			return fmt.Errorf("%w: the replica in %s is not available yet", client.ErrUnknown, region)
 		}
 	}

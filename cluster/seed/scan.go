@@ -49,20 +49,29 @@ type source struct {
 // unsupported is the reason why a cluster cannot hold a key.
 type unsupported struct{ error }
 
-func (s *scanner) scanRegion(ctx context.Context, region string) error {
-	aliases := map[string][]string{} // by key ID
+// listAliases returns the names of a Region's customer aliases by key ID.
+func (s *scanner) listAliases(ctx context.Context, region string) (map[string][]string, error) {
+	aliases := map[string][]string{}
 	err := s.List(ctx, region, "ListAliases", map[string]any{}, "Aliases", func(item any) error {
-		name, id := endpoint.Text(item, "AliasName"), keyID(endpoint.Text(item, "TargetKeyId"))
+		name := endpoint.Text(item, "AliasName")
+		id := keyID(endpoint.Text(item, "TargetKeyId"))
 		switch {
 		case strings.HasPrefix(name, arn.AWSAliasPrefix): // created on demand, like their keys
 		case id == "":
 			s.left.add(name, region, "the alias has no target key")
 		case !s.listed[location{name, region}]: // pages can overlap while aliases change
-			s.listed[location{name, region}], aliases[id] = true, append(aliases[id], name)
+			s.listed[location{name, region}] = true
+			aliases[id] = append(aliases[id], name)
 		}
 		return nil
 	})
-	if err := s.tolerate("aliases", region, "", err); err != nil {
+	return aliases, s.tolerate("aliases", region, "", err)
+}
+
+// scanRegion adds a Region's keys to s.found, and reports those that cannot be copied as omitted.
+func (s *scanner) scanRegion(ctx context.Context, region string) error {
+	aliases, err := s.listAliases(ctx, region)
+	if err != nil {
 		return err
 	}
 	// List all keys before reading any, so that a pagination marker cannot expire meanwhile.
@@ -104,10 +113,16 @@ func keyID(s string) string { return s[strings.LastIndex(s, "/")+1:] }
 // unreadable reports whether err concerns one key or permission. Any other error, such as expired
 // credentials or lasting throttling, ends the scan, because it would leave the file arbitrarily incomplete.
 func unreadable(err error) bool {
-	var e *endpoint.APIError
-	return errors.As(err, &e) && (e.Answer.Missing() || slices.Contains([]string{
-		kmsapi.AccessDeniedException, kmsapi.NotFoundException, kmsapi.KMSInvalidStateException, kmsapi.UnsupportedOperationException,
-	}, e.Answer.Code))
+	e, ok := errors.AsType[*endpoint.APIError](err)
+	if !ok {
+		return false
+	}
+	switch e.Answer.Code {
+	case kmsapi.AccessDeniedException, kmsapi.NotFoundException,
+		kmsapi.KMSInvalidStateException, kmsapi.UnsupportedOperationException:
+		return true
+	}
+	return e.Answer.Missing()
 }
 
 // tolerate reports an unreadable setting as omitted, and returns any other error.
@@ -124,7 +139,9 @@ func (s *scanner) tolerate(name, region, setting string, err error) error {
 func untilFound(ctx context.Context, read func() error) error {
 	for delay := time.Second; ; delay *= 2 {
 		err := read()
-		if e := new(endpoint.APIError); !errors.As(err, &e) || e.Answer.Code != kmsapi.NotFoundException || delay > 4*time.Second {
+		e, ok := errors.AsType[*endpoint.APIError](err)
+		notFound := ok && e.Answer.Code == kmsapi.NotFoundException
+		if !notFound || delay > 4*time.Second {
 			return err
 		}
 		if err := client.Wait(ctx, delay); err != nil {
@@ -199,16 +216,8 @@ func (s *scanner) readKey(ctx context.Context, x *source, aliases []string) erro
 	if m.ValidTo != nil {
 		s.left.add(x.id, x.region, "expiry of the imported key material: seeded material does not expire")
 	}
-	description := &kmsapi.UpdateKeyDescriptionRequest{KeyId: &x.id, Description: new(x.arns(text(m.Description)))}
-	if s.accept(x, "description", x.engine.try(description, keyengine.UpdateKeyDescription{Request: description})) {
-		x.description = description.Description
-	}
-	for _, name := range aliases {
-		in := &kmsapi.CreateAliasRequest{AliasName: &name, TargetKeyId: &x.id}
-		if s.accept(x, name, cmp.Or(checkLimit(len(x.aliases), maxAliases), x.engine.try(in, keyengine.CreateAlias{Request: in}))) {
-			x.aliases = append(x.aliases, name)
-		}
-	}
+	s.copyDescription(x, text(m.Description))
+	s.copyAliases(x, aliases)
 	if err := s.tolerate(x.id, x.region, "tags: ", s.readTags(ctx, x)); err != nil {
 		return err
 	}
@@ -218,12 +227,9 @@ func (s *scanner) readKey(ctx context.Context, x *source, aliases []string) erro
 	return s.tolerate(x.id, x.region, "rotation: ", s.readRotation(ctx, x))
 }
 
-// accept reports whether err is nil, and lists the setting as omitted if it is not.
-func (s *scanner) accept(x *source, setting string, err error) bool {
-	if err != nil {
-		s.left.add(x.id, x.region, "%s: %v", setting, err)
-	}
-	return err == nil
+// omit lists a setting of x as omitted from the seed file, because of err.
+func (s *scanner) omit(x *source, setting string, err error) {
+	s.left.add(x.id, x.region, "%s: %v", setting, err)
 }
 
 func checkLimit(used, limit int) error {
@@ -231,6 +237,27 @@ func checkLimit(used, limit int) error {
 		return fmt.Errorf("over the limit of %d per key", limit)
 	}
 	return nil
+}
+
+func (s *scanner) copyDescription(x *source, description string) {
+	in := &kmsapi.UpdateKeyDescriptionRequest{KeyId: &x.id, Description: new(x.arns(description))}
+	if err := x.engine.try(in, keyengine.UpdateKeyDescription{Request: in}); err != nil {
+		s.omit(x, "description", err)
+		return
+	}
+	x.description = in.Description
+}
+
+func (s *scanner) copyAliases(x *source, aliases []string) {
+	for _, name := range aliases {
+		in := &kmsapi.CreateAliasRequest{AliasName: &name, TargetKeyId: &x.id}
+		err := cmp.Or(checkLimit(len(x.aliases), maxAliases), x.engine.try(in, keyengine.CreateAlias{Request: in}))
+		if err != nil {
+			s.omit(x, name, err)
+			continue
+		}
+		x.aliases = append(x.aliases, name)
+	}
 }
 
 // readMetadata takes the kind and state of a key from m, or returns why the key cannot be copied.
@@ -298,13 +325,17 @@ func (s *scanner) readTags(ctx context.Context, x *source) error {
 	for _, tag := range tags {
 		tag.TagValue = new(x.arns(text(tag.TagValue)))
 		in := &kmsapi.TagResourceRequest{KeyId: &x.id, Tags: []kmsapi.Tag{tag}}
-		if s.accept(x, fmt.Sprintf("tag %q", text(tag.TagKey)), cmp.Or(checkLimit(len(x.tags), maxTags), x.engine.try(in, keyengine.TagResource{Request: in}))) {
-			x.tags = append(x.tags, tag)
+		err := cmp.Or(checkLimit(len(x.tags), maxTags), x.engine.try(in, keyengine.TagResource{Request: in}))
+		if err != nil {
+			s.omit(x, fmt.Sprintf("tag %q", text(tag.TagKey)), err)
+			continue
 		}
+		x.tags = append(x.tags, tag)
 	}
 	return nil
 }
 
+// readGrants copies the grants of x that a cluster would accept, and reports the others as omitted.
 func (s *scanner) readGrants(ctx context.Context, x *source) error {
 	grants, err := list[kmsapi.GrantListEntry](ctx, s, x, "ListGrants", "Grants")
 	if err != nil {
@@ -312,7 +343,8 @@ func (s *scanner) readGrants(ctx context.Context, x *source) error {
 	}
 	try := func(in *kmsapi.CreateGrantRequest) error {
 		in.KeyId = &x.id
-		return cmp.Or(checkLimit(len(x.grants), maxGrants), x.engine.try(in, keyengine.CreateGrant{Request: in, GrantID: strings.Repeat("0", 64)}))
+		create := keyengine.CreateGrant{Request: in, GrantID: strings.Repeat("0", 64)}
+		return cmp.Or(checkLimit(len(x.grants), maxGrants), x.engine.try(in, create))
 	}
 	for i := range grants {
 		in := x.grant(&grants[i])
@@ -320,14 +352,19 @@ func (s *scanner) readGrants(ctx context.Context, x *source) error {
 		// If the grant is rejected, try it without its retiring principal, which may be a name that
 		// no caller can have, such as "AWS Internal".
 		if retiring := in.RetiringPrincipal; err != nil && retiring != nil {
-			if in.RetiringPrincipal = nil; try(in) == nil {
-				s.changed.add(x.id, x.region, "the grant for %s loses its retiring principal %q, which CreateGrant rejects", grantee(in), *retiring)
+			in.RetiringPrincipal = nil
+			if try(in) == nil {
+				s.changed.add(x.id, x.region,
+					"the grant for %s loses its retiring principal %q, which CreateGrant rejects",
+					grantee(in), *retiring)
 				err = nil
 			}
 		}
-		if s.accept(x, "grant for "+grantee(in), err) {
-			x.grants = append(x.grants, in)
+		if err != nil {
+			s.omit(x, "grant for "+grantee(in), err)
+			continue
 		}
+		x.grants = append(x.grants, in)
 	}
 	return nil
 }
@@ -337,12 +374,18 @@ func (s *scanner) readRotation(ctx context.Context, x *source) error {
 		return nil
 	}
 	var out kmsapi.GetKeyRotationStatusResponse
-	if err := s.get(ctx, x, "GetKeyRotationStatus", &out); err != nil || out.KeyRotationEnabled == nil || !*out.KeyRotationEnabled {
+	if err := s.get(ctx, x, "GetKeyRotationStatus", &out); err != nil {
 		return err
 	}
-	in := &kmsapi.EnableKeyRotationRequest{KeyId: &x.id, RotationPeriodInDays: cmp.Or(out.RotationPeriodInDays, new(int32(365)))}
-	if s.accept(x, "rotation", x.engine.try(in, keyengine.EnableKeyRotation{Request: in})) {
-		x.rotationDays = *in.RotationPeriodInDays
+	if out.KeyRotationEnabled == nil || !*out.KeyRotationEnabled {
+		return nil
 	}
+	days := cmp.Or(out.RotationPeriodInDays, new(int32(365)))
+	in := &kmsapi.EnableKeyRotationRequest{KeyId: &x.id, RotationPeriodInDays: days}
+	if err := x.engine.try(in, keyengine.EnableKeyRotation{Request: in}); err != nil {
+		s.omit(x, "rotation", err)
+		return nil
+	}
+	x.rotationDays = *days
 	return nil
 }

@@ -43,7 +43,8 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 	schedule(workers, dependencies(f.Keys), func(i int) bool {
 		k, r := &f.Keys[i], &results[i]
 		note := func(format string, args ...any) { r.notes = append(r.notes, fmt.Sprintf(format, args...)) }
-		r.created, r.err = seeder{leaders, replicas, k.Account, note}.seedKey(ctx, k)
+		worker := seeder{leaders: leaders, replicas: replicas, account: k.Account, note: note}
+		r.created, r.err = worker.seedKey(ctx, k)
 		r.done = r.err == nil
 		return r.done
 	})
@@ -111,9 +112,11 @@ func schedule(workers int, after [][]int, run func(i int) (ok bool)) {
 	for i := range finished {
 		finished[i] = make(chan struct{})
 	}
-	runnable := func(i int) bool {
+	// Jobs start in order and depend only on earlier ones, so this wait cannot deadlock.
+	awaitDependencies := func(i int) (ok bool) {
 		for _, earlier := range after[i] {
-			if <-finished[earlier]; !succeeded[earlier] {
+			<-finished[earlier]
+			if !succeeded[earlier] {
 				return false
 			}
 		}
@@ -129,7 +132,11 @@ func schedule(workers int, after [][]int, run func(i int) (ok bool)) {
 				if i >= len(after) {
 					return
 				}
-				if succeeded[i] = runnable(i) && run(i); !succeeded[i] {
+				ready := awaitDependencies(i)
+				if ready {
+					succeeded[i] = run(i)
+				}
+				if !succeeded[i] {
 					failed.Store(true)
 				}
 				close(finished[i])

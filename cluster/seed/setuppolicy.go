@@ -45,7 +45,7 @@ func (k *Key) needsSetupPolicy() bool {
 // also deny waiting for it.
 func (x *Replica) needsSetupPolicy(k *Key) bool {
 	if x.Replicate.Policy == nil {
-		return len(x.Grants) > 0 || x.Disabled || k.External() && k.Material != nil
+		return len(x.Grants) > 0 || x.Disabled || (k.External() && k.Material != nil)
 	}
 	return validPolicy(x.Replicate.Policy)
 }

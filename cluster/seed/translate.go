@@ -105,8 +105,9 @@ func (t translator) grant(g *kmsapi.GrantListEntry) *kmsapi.CreateGrantRequest {
 	in.RetiringPrincipal, in.RetiringServicePrincipal = t.principal(g.RetiringPrincipal, g.RetiringServicePrincipal)
 	if c := g.Constraints; c != nil {
 		in.Constraints = &kmsapi.GrantConstraints{
-			EncryptionContextEquals: t.context(c.EncryptionContextEquals), EncryptionContextSubset: t.context(c.EncryptionContextSubset),
-			SourceArn: optional[string](t.arns(text(c.SourceArn))),
+			EncryptionContextEquals: t.context(c.EncryptionContextEquals),
+			EncryptionContextSubset: t.context(c.EncryptionContextSubset),
+			SourceArn:               optional[string](t.arns(text(c.SourceArn))),
 		}
 	}
 	return in

@@ -68,6 +68,7 @@ func userProgram(behavior, observer string) (exitCode int) {
 		panic("the environment names no endpoint")
 	}
 	client := kms.NewFromConfig(settings)
+	pace := time.Tick(20 * time.Millisecond)
 	for ctx.Err() == nil {
 		_, err := client.GenerateRandom(ctx, &kms.GenerateRandomInput{NumberOfBytes: aws.Int32(1)})
 		if err != nil && behavior == failsOnError {
@@ -76,7 +77,7 @@ func userProgram(behavior, observer string) (exitCode int) {
 		if err != nil && behavior == endsOnError {
 			return 0
 		}
-		time.Sleep(20 * time.Millisecond)
+		<-pace
 	}
 	must(os.WriteFile(filepath.Join(os.Getenv("MERIDIAN_CHAOS_DIR"), "stopped"), nil, 0o600))
 	return 0

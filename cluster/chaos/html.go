@@ -1,112 +1,135 @@
 package chaos
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/checkreport"
 	"github.com/meridian-kms/meridian/cluster/internal/report"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
 // WriteHTML writes the report as a self-contained HTML page with no scripts or external resources.
 func (r *Report) WriteHTML(w io.Writer) error {
+	requests := checkreport.NewRequests(cmp.Or(r.history, &history.History{}))
+	p := r.newPage(requests)
+	if failures := requests.Failures(); len(failures) > 0 {
+		p.Add("Failed requests", append(failures, requests.FailureList()...)...)
+	}
+	lanes := r.lanes()
+	p.Add("Requests and faults", requests.Plots(lanes...)...)
+	p.Sections = append(p.Sections, checkreport.Checkers(r.Verdicts))
+	if rejections := requests.Rejections(); len(rejections) > 0 {
+		why := report.Text("The workload provokes these on purpose, with or without faults: " +
+			"for example, it uses disabled keys and deleted aliases.")
+		p.AddCollapsed("Rejected requests", append([]report.Block{why}, rejections...)...)
+	}
+	p.AddCollapsed("Replication lag",
+		report.Text("A line has a gap where its link could not be sampled."),
+		report.Stack{
+			Title: "Pending replication, by link",
+			X:     requests.Window.Axis(),
+			Lanes: append(requests.Lanes(), lanes...),
+			Plots: []report.Plot{
+				r.lagPlot("Keys with pending replication", pendingKeys),
+				r.lagPlot("Oldest pending update (s)", oldestSeconds),
+			},
+		})
+	p.AddCollapsed("Fault schedule", r.faultBlocks()...)
+	p.AddCollapsed("Availability", r.availabilityBlocks()...)
+	p.AddCollapsed("Request counts",
+		requests.Counts("By client and consistency level", "Client", clientOf),
+		requests.Counts("By operation", "Operation", func(e *history.Entry) string { return e.Operation }))
+	if out, _ := w.(report.Output); out.Rerun != nil {
+		p.AddCollapsed("Rerun", out.Rerun...)
+	} else {
+		p.AddCollapsed("Rerun", r.rerunBlocks()...)
+	}
+	return p.Write(w)
+}
+
+// newPage returns a page with the verdict, the violations and the settings of the run.
+func (r *Report) newPage(requests *checkreport.Requests) *report.Page {
 	p := checkreport.NewPage(fmt.Sprintf("Chaos test, seed %d", r.Seed), r.Verdicts)
-	p.Version, p.Date = r.Version, r.Began
-	p.Summary += fmt.Sprintf(" %s, %s and %s in %s.",
-		view.Count(r.Calls, "request"), view.Count(r.Writes, "acknowledged write"), r.faultsText(), r.durationText())
+	p.Version = r.Version
+	p.Date = r.Began
+	p.Totals = fmt.Sprintf("%s The schedule injected %s in %s.", requests.Summary(), r.faultsText(), r.durationText())
+	if failed := len(r.Faults) - r.Worked; failed > 0 {
+		p.Totals += fmt.Sprintf(" %s failed: see the fault schedule.", view.Count(failed, "more fault"))
+	}
 	if r.Planted {
 		p.Summary += " A fake lost write was injected, so a checker must report a violation."
 	}
 	if r.Stopped != "" && p.Status == report.Pass {
-		p.Status, p.Verdict = report.Warn, "Interrupted, with no violations so far"
+		p.Status = report.Warn
+		p.Verdict = "Interrupted, with no violations so far"
 	}
+	regions := strings.Join(r.Shape.Regions, ", ")
 	p.Facts = report.Facts{
-		{Name: "Cluster", Value: fmt.Sprintf("%s: %s, with %s each", r.Cluster, strings.Join(r.Shape.Regions, ", "), view.Count(r.Shape.Nodes, "node"))},
-		{Name: "Workload", Value: fmt.Sprintf("%s, pausing %s on average", view.Count(r.Clients, "client"), r.Pace)},
+		{Name: "Cluster", Value: fmt.Sprintf("%s: %s, with %s each", r.Cluster, regions, view.Count(r.Shape.Nodes, "node"))},
+		{Name: "Workload", Value: fmt.Sprintf("%s, pausing %s on average; %s",
+			view.Count(r.Clients, "client"), r.Pace, view.Count(r.Writes, "acknowledged write"))},
 		{Name: "Lag profile", Value: r.Lag},
 	}
-
-	// When every checker passed, the verdict says enough, and the timeline comes first.
-	var checkers []report.Section
-	if p.Status == report.Pass {
-		checkers, p.Sections = p.Sections, nil
-	}
-	p.Add("Requests and faults", append([]report.Block{report.Text(
-		"Time is measured from the start of the load. The bars and the shading show when faults were active. " +
-			"A rejected request returned an API error and had no effect; the random workload causes some even without faults. " +
-			"A request with an unknown outcome may have taken effect.",
-	)}, r.plots...)...)
-	for _, section := range checkers {
-		p.AddCollapsed(section.Title, section.Blocks...)
-	}
-	p.AddCollapsed("Replication lag",
-		report.Text("A line has a gap where its link could not be sampled."),
-		report.Stack{Title: "Pending replication, by link", X: r.window().Axis(), Lanes: r.lanes(), Plots: []report.Plot{
-			r.lagPlot("Keys with pending replication", func(l relay.Lag) float64 { return float64(l.PendingKeys) }),
-			r.lagPlot("Oldest pending update (s)", func(l relay.Lag) float64 { return float64(l.OldestMillis) / 1000 }),
-		}})
-	p.AddCollapsed("Faults", r.faultBlocks()...)
-	p.AddCollapsed("Availability", r.availabilityBlocks()...)
-	p.AddCollapsed("Request counts", r.countBlocks()...)
-	p.AddCollapsed("Rerun",
-		report.Text("The seed fixes the faults and each client's operations, but not their timing or number."),
-		report.Code(r.rerunCommand()),
-		report.Details{Summary: "Fault schedule, for --schedule FILE", Blocks: []report.Block{report.Code(r.Schedule)}})
-	return p.Write(w)
+	return p
 }
 
 // Clock formats a history timestamp as seconds since the start of the load.
-func (r *Report) Clock(at int64) string { return fmt.Sprintf("%.2f s", r.window().Seconds(at)) }
+func (r *Report) Clock(at int64) string { return timeText(at - r.LoadBegin) }
 
-func (r *Report) window() checkreport.Window {
-	return checkreport.Window{Begin: r.LoadBegin, End: r.End}
-}
+// seconds converts a history timestamp for the page. Like the checkers' messages and `meridian check`,
+// the page measures time from the start of the recording.
+func seconds(at int64) float64 { return time.Duration(at).Seconds() }
 
-// lanes returns the intervals of the faults, and those in which a Region had no leader.
-func (r *Report) lanes() []report.Lane {
-	var faults []checkreport.Fault
-	for _, a := range r.Faults {
-		text := a.Text + resolvedSuffix(a.Nodes, a.Fault.Places)
-		if a.Error != "" {
-			text += " (failed)"
-		}
-		faults = append(faults, checkreport.Fault{Text: text, Begin: a.Begin, End: a.End})
-	}
-	w := r.window()
-	lanes := w.FaultLanes(faults)
+func timeText(at int64) string { return fmt.Sprintf("%.2f s", seconds(at)) }
+
+func clientOf(e *history.Entry) string { return strings.TrimSpace(e.Client + " " + e.Level) }
+
+// lanes returns the intervals in which a Region had no leader, and that of the load.
+func (r *Report) lanes() (lanes []report.Lane) {
 	for _, region := range r.Shape.Regions {
 		lane := report.Lane{Name: "no leader: " + region}
 		for i, s := range r.Samples {
-			if s.At >= r.LoadBegin && slices.Contains(s.Silent, region) {
-				next := r.Samples[min(i+1, len(r.Samples)-1)]
-				lane.Intervals = append(lane.Intervals, report.Interval{From: w.Seconds(s.At), To: w.Seconds(next.At), Tooltip: lane.Name, Status: report.Fail})
+			if !slices.Contains(s.Silent, region) {
+				continue
 			}
+			next := r.Samples[min(i+1, len(r.Samples)-1)]
+			if i == 0 || !slices.Contains(r.Samples[i-1].Silent, region) {
+				bar := report.Interval{From: seconds(s.At), Tooltip: lane.Name, Status: report.Fail}
+				lane.Intervals = append(lane.Intervals, bar)
+			}
+			lane.Intervals[len(lane.Intervals)-1].To = seconds(next.At)
 		}
 		if len(lane.Intervals) > 0 {
 			lanes = append(lanes, lane)
 		}
 	}
-	return lanes
+	load := report.Interval{From: seconds(r.LoadBegin), To: seconds(r.LoadEnd), Status: report.Muted}
+	load.Tooltip = "Keys are created before the workload, and read once more after it"
+	return append(lanes, report.Lane{Name: "workload", Intervals: []report.Interval{load}})
 }
 
+func pendingKeys(l relay.Lag) float64   { return float64(l.PendingKeys) }
+func oldestSeconds(l relay.Lag) float64 { return float64(l.OldestMillis) / 1000 }
+
 func (r *Report) lagPlot(axis string, value func(relay.Lag) float64) report.Plot {
-	w, links := r.window(), map[string][]report.Point{}
+	links := map[string][]report.Point{}
 	for _, s := range r.Samples {
-		if s.At < r.LoadBegin || s.At > r.End {
-			continue
-		}
+		x := seconds(s.At)
 		for _, l := range s.Lags {
 			link := l.From + " → " + l.To
-			links[link] = append(links[link], report.Point{X: w.Seconds(s.At), Y: value(l)})
+			links[link] = append(links[link], report.Point{X: x, Y: value(l)})
 		}
 		for link, points := range links {
-			if x := w.Seconds(s.At); points[len(points)-1].X != x { // not sampled: the Region was down
+			if points[len(points)-1].X != x { // not sampled: the Region was down
 				links[link] = append(points, report.Point{X: x, Y: math.NaN()})
 			}
 		}
@@ -119,17 +142,21 @@ func (r *Report) lagPlot(axis string, value func(relay.Lag) float64) report.Plot
 }
 
 func (r *Report) faultBlocks() []report.Block {
-	table := report.Table{Caption: "Faults in order of start time", Columns: []string{"Fault", "Start", "End", "Targets"}}
+	table := report.Table{
+		Caption: "Scheduled faults, from the start of their injection to the end of their removal",
+		Columns: []string{"Fault", "Start", "End", "Targets"},
+	}
 	var kinds report.Facts
 	for _, a := range r.Faults {
 		fault := report.Cell{Text: a.Text}
 		switch {
 		case a.Error != "":
-			fault.Status, fault.Note = report.Warn, "failed: "+a.Error
+			fault.Status = report.Warn
+			fault.Note = "failed: " + a.Error
 		case a.Late != "":
 			fault.Note = "took longer than planned: " + a.Late
 		}
-		table.Add(fault, report.Number("%s", r.Clock(a.Begin)), report.Number("%s", r.Clock(a.End)), strings.Join(a.Nodes, " "))
+		table.Add(fault, timeCell(a.Begin), timeCell(a.End), strings.Join(a.Nodes, " "))
 		kind, _, _ := strings.Cut(a.Text, " ")
 		if fact := (report.Fact{Name: kind, Value: Kind(kind).effect()}); !slices.Contains(kinds, fact) {
 			kinds = append(kinds, fact)
@@ -138,51 +165,52 @@ func (r *Report) faultBlocks() []report.Block {
 	return []report.Block{table, kinds}
 }
 
+func timeCell(at int64) report.Cell { return report.Number("%s", timeText(at)) }
+
 func (r *Report) availabilityBlocks() []report.Block {
 	table := report.Table{
-		Caption: "One client per Region calls Decrypt in a loop, with default SDK retries and keys that were replicated before the first fault",
+		Caption: "One client per Region calls Decrypt in a loop, " +
+			"with default SDK retries and keys that were replicated before the first fault",
 		Columns: []string{"Region", "Decrypt requests", "Failed", "Maximum latency", "Longest without a leader"},
 	}
 	var failures strings.Builder
 	for _, l := range r.Loops {
-		table.Add(l.Region, l.Calls, len(l.Failures), report.Number("%d ms", l.Slowest.Milliseconds()), report.Number("%.1f s", r.Leadless[l.Region].Seconds()))
+		slowest := report.Number("%d ms", l.Slowest.Milliseconds())
+		leaderless := report.Number("%.1f s", r.Leadless[l.Region].Seconds())
+		table.Add(l.Region, l.Calls, len(l.Failures), slowest, leaderless)
 		for _, f := range l.Failures {
 			cause := "VIOLATION"
 			if f.Excused {
-				cause = "no quorum"
+				cause = "a fault explains it"
 			}
-			fmt.Fprintf(&failures, "%s, %s to %s (%s): %s\n", l.Region, r.Clock(f.Start), r.Clock(f.End), cause, f.Says)
+			fmt.Fprintf(&failures, "%s, %s to %s (%s): %s\n", l.Region, timeText(f.Start), timeText(f.End), cause, f.Says)
 		}
 	}
 	if failures.Len() == 0 {
 		return []report.Block{table}
 	}
-	return []report.Block{table, report.Details{Summary: "Failed Decrypt requests", Blocks: []report.Block{report.Code(failures.String())}}}
+	list := []report.Block{report.Code(failures.String())}
+	return []report.Block{table, report.Details{Summary: "Failed Decrypt requests", Blocks: list}}
 }
 
-func (r *Report) countBlocks() []report.Block {
-	table := func(caption, column string, counts []Count) report.Table {
-		t := report.Table{Caption: caption, Columns: []string{column, "Succeeded", "Rejected", "Outcome unknown", "Maximum latency"}}
-		for _, c := range counts {
-			t.Add(c.Name, c.OK, c.Refused, c.Unknown, report.Number("%d ms", c.Slowest.Milliseconds()))
-		}
-		return t
+func (r *Report) rerunBlocks() []report.Block {
+	schedule := []report.Block{report.Code(r.Schedule)}
+	return []report.Block{
+		report.Text("The seed fixes the faults and each client's operations, but not their timing or number."),
+		report.Code(r.rerunCommand()),
+		report.Details{Summary: "Fault schedule, to save as faults.txt", Blocks: schedule},
 	}
-	blocks := []report.Block{table("By client and consistency level", "Client", r.ByClient), table("By operation", "Operation", r.ByOp)}
-	if len(r.unknown) == 0 {
-		return blocks
-	}
-	var unknown strings.Builder
-	for _, e := range r.unknown {
-		fmt.Fprintln(&unknown, e)
-	}
-	summary := fmt.Sprintf("Requests with an unknown outcome (at most the first %d)", maxUnknown)
-	return append(blocks, report.Details{Summary: summary, Blocks: []report.Block{report.Code(unknown.String())}})
 }
 
 func (r *Report) rerunCommand() string {
 	command := fmt.Sprintf("meridian chaos --seed %d --for %s --clients %d --pace %s --regions %s --nodes %d",
 		r.Seed, r.For, r.Clients, r.Pace, strings.Join(r.Shape.Regions, ","), r.Shape.Nodes)
+	// With --faults or --schedule, or on a running cluster, the seed alone gives other faults.
+	duration, _ := time.ParseDuration(r.For)
+	temporary := Shape{Regions: r.Shape.Regions, Nodes: r.Shape.Nodes}
+	if GenerateSchedule(r.Seed, temporary, duration).String() != r.Schedule {
+		command += " --schedule faults.txt"
+	}
 	if r.Lag != "" {
 		command += " --lag " + report.CommandLine(r.Lag)
 	}

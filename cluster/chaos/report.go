@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/internal/report"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -70,8 +69,7 @@ type Report struct {
 	Loops     []*Loop                  `json:"loops"`
 	Verdicts  []clients.Verdict        `json:"verdicts"`
 
-	plots   []report.Block // of latency, errors and throughput
-	unknown []history.Entry
+	history *history.History // for the HTML page; nil if the run had no workload
 }
 
 func newReport(c *cluster.Cluster, o Options) *Report {
@@ -105,9 +103,6 @@ func (r *Report) check(h *history.History, o clients.Options) {
 	r.count(h)
 }
 
-// maxUnknown caps the number of requests with an unknown outcome that the report lists.
-const maxUnknown = 100
-
 func (r *Report) count(h *history.History) {
 	clients, ops := map[string]*Count{}, map[string]*Count{}
 	at := func(m map[string]*Count, name string) *Count {
@@ -125,12 +120,9 @@ func (r *Report) count(h *history.History) {
 		if e.Outcome == history.OK && isWrite(e.Operation) {
 			r.Writes++
 		}
-		if e.Outcome == history.Unknown && len(r.unknown) < maxUnknown {
-			r.unknown = append(r.unknown, *e)
-		}
 	}
 	r.ByClient, r.ByOp = sortedCounts(clients), sortedCounts(ops)
-	r.plots = r.window().Plots(h.Entries, r.lanes())
+	r.history = h
 }
 
 // isWrite reports whether a KMS operation modifies state.

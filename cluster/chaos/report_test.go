@@ -21,6 +21,7 @@ func sampleRun() (*history.History, *Report) {
 			Client: "c1", Region: "us-east-1", Level: "strong", Operation: op, Start: at * 1e9, End: at*1e9 + 1e7, Outcome: history.OK, Ask: ask, Answer: answer,
 		})
 	}
+	h.Marks = []history.Mark{{Text: "begun: kill us-east-1/leader for 2s (us-east-1/2)", At: 2e9}}
 	key := history.Response{Key: "k1", State: "Enabled", Description: "one", Material: "m"}
 	call("CreateKey", 1, history.Request{Description: "one"}, key)
 	call("DescribeKey", 2, history.Request{Key: "k1"}, key)
@@ -87,14 +88,34 @@ func TestReport(t *testing.T) {
 	r.Lag = "adversarial"
 	page := renderHTML(t, r)
 	for _, want := range []string{
-		"<title>Chaos test, seed 7: No violations</title>", "v &lt;1&gt;", "cut us-east-1 eu-west-1 for 2s", "us-east-1 → eu-west-1",
-		"kill us-east-1/leader for 2s (us-east-1/2)</text>", "Latency of each request (ms, log scale)", "succeeded (3)",
-		"prefers-color-scheme: dark", `role="img"`, "no leader: us-east-1",
-		"Each client gets read-your-writes and monotonic reads.", "<dt>cut</dt><dd>Partitions the targets</dd>", "--lag adversarial</pre>",
+		"<title>Chaos test, seed 7: No violations</title>", "v &lt;1&gt;", "cut us-east-1 eu-west-1 for 2s", "Pending replication",
+		`<i style="width:10.00%"></i><span>kill `, "Latency of each request (ms, log scale)", "succeeded (3)",
+		"prefers-color-scheme: dark", `role="img"`, "no leader: <span", "3 requests: 3 succeeded.",
+		"Each client gets read-your-writes and monotonic reads.", "<dt>cut</dt><dd>Partitions the targets</dd>", "--schedule faults.txt --lag adversarial</pre>",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)
 		}
+	}
+}
+
+// The rerun command names the schedule only if the seed does not generate it.
+func TestRerunOmitsAGeneratedSchedule(t *testing.T) {
+	_, r := sampleRun()
+	r.Shape = Shape{Regions: r.Shape.Regions, Nodes: 3}
+	r.Schedule = GenerateSchedule(r.Seed, r.Shape, 20*time.Second).String()
+	if command := r.rerunCommand(); !strings.HasSuffix(command, "--nodes 3") {
+		t.Errorf("the command is %q", command)
+	}
+}
+
+func TestLeaderlessSamplesFormOneBar(t *testing.T) {
+	_, r := sampleRun()
+	silent := []string{"us-east-1"}
+	r.Samples = []Sample{{At: 1e9, Silent: silent}, {At: 2e9, Silent: silent}, {At: 3e9}, {At: 4e9, Silent: silent}}
+	bars := r.lanes()[0].Intervals
+	if len(bars) != 2 || bars[0].From != 1 || bars[0].To != 3 || bars[1].From != 4 {
+		t.Errorf("the bars are %+v, want one from 1 s to 3 s and one at 4 s", bars)
 	}
 }
 
@@ -113,7 +134,7 @@ func TestReportShowsLostWrite(t *testing.T) {
 		t.Fatalf("no checker found the lost write:\n%s", r)
 	}
 	page := renderHTML(t, r)
-	for _, want := range []string{"Violation found: linearizable", `class="verdict fail"`, "Counterexample: linearizable", "UpdateKeyDescription in us-east-1"} {
+	for _, want := range []string{"Violation found: linearizable", `class="verdict fail"`, "Violation: linearizable", "UpdateKeyDescription in "} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)
 		}

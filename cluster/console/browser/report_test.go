@@ -44,9 +44,10 @@ func TestReports(t *testing.T) {
 		meridian(t, wantCode, append([]string{command, "--report", file}, args...)...)
 		p := &page{T: t, ctx: tab.ctx}
 		p.do("open the report", chromedp.Navigate("file://"+file))
-		p.waitText("h1 + .verdict + dl", "meridian "+command)
+		p.waitText("footer dl", "meridian "+command)
 		p.screenshot("collapsed")
 		p.until("expand all details", `(document.querySelectorAll('details').forEach((d) => { d.open = true; }), true)`)
+		p.checkLabelsAtBars()
 		p.audit("light")
 		p.dark(true)
 		defer p.dark(false)
@@ -74,6 +75,29 @@ func TestReports(t *testing.T) {
 		}
 		report(t, 1, "explore", "--", "sh", "-c", unsafeScript)
 	})
+}
+
+// checkLabelsAtBars checks, at phone and desktop width, that each lane's name is right above the start
+// of its first bar, and that each plot is followed by an axis.
+func (p *page) checkLabelsAtBars() {
+	p.Helper()
+	for _, width := range []int64{390, 1440} {
+		p.do("resize", chromedp.EmulateViewport(width, 900))
+		astray := value[[]string](p, `[...document.querySelectorAll('.lane:has(rect)')].filter((lane) => {
+			const text = new Range();
+			text.selectNodeContents(lane.querySelector('.label > span'));
+			const name = text.getBoundingClientRect(), bar = lane.querySelector('rect').getBoundingClientRect();
+			const wrapped = name.height > 24;
+			const beside = bar.left < name.left - 2 || (!wrapped && bar.left > name.right + 2);
+			return beside || Math.abs(bar.top - name.bottom) > 4;
+		}).map((lane) => lane.textContent)`)
+		if len(astray) > 0 {
+			p.Errorf("at %d pixels, these names are not at their bars: %q", width, astray)
+		}
+	}
+	if n := value[int](p, `document.querySelectorAll('.plot:not(.axis, :has(+ .axis))').length`); n > 0 {
+		p.Errorf("%d plots have no axis", n)
+	}
 }
 
 // withoutOperation returns the URL of a proxy for endpoint that does not implement one operation.

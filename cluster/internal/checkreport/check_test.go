@@ -3,7 +3,9 @@ package checkreport
 import (
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -12,127 +14,149 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
-func checkPage(t *testing.T, h *history.History, want ...string) {
+// checkPage renders the report of a history, and expects the texts in the given order.
+func checkPage(t *testing.T, h *history.History, want ...string) string {
 	t.Helper()
-	var page strings.Builder
-	if err := Check("run.jsonl", h, clients.All(h, clients.Options{})).Write(&page); err != nil {
+	var b strings.Builder
+	if err := Check("run.jsonl", h, clients.All(h, clients.Options{})).Write(&b); err != nil {
 		t.Fatal(err)
 	}
+	_, page, _ := strings.Cut(b.String(), "<main>")
+	rest := page
 	for _, text := range want {
-		if !strings.Contains(page.String(), text) {
-			t.Errorf("the page lacks %q", text)
+		var found bool
+		_, rest, found = strings.Cut(rest, text)
+		if !found {
+			t.Fatalf("%q is missing or out of order in %.6000s", text, page)
 		}
 	}
-	if rows := strings.Count(page.String(), "<tr>"); rows > maxRows+20 {
-		t.Errorf("the page has %d rows", rows)
-	}
+	return page
 }
 
 func TestCheckShowsEveryRequest(t *testing.T) {
-	created := history.Response{Key: "k", State: "Enabled", Material: "8f79"}
+	created := history.Response{Key: "k", State: "Enabled", Material: strings.Repeat("8f79", 16)}
 	checkPage(t, &history.History{
 		Entries: []history.Entry{
 			{Operation: "CreateKey", Region: "r", Start: 1, End: 2, Outcome: history.OK, Answer: created},
 			{Operation: "ListKeys", Region: "r", Start: 5, End: 2e9, Outcome: history.OK, Level: "strong"},
 		},
-		Injected: []history.Entry{
-			{Operation: "Sign", Region: "r", Start: 3, End: 4, Outcome: history.Fault, Code: "ThrottlingException", Injected: "throttle"},
-		},
-	}, "No violations", "1. CreateKey in r", "2. Sign in r: ThrottlingException", "3. ListKeys in r", "fault rule: throttle",
-		"ListKeys (strong)", "The recording has 3 requests in 2.0 s. The checkers ignore 1 response from fault rules.",
-		"<dd>run.jsonl</dd>", "Skipped: sessions, fresh, decrypts, converged, replicated.", "skipped: no request uses a ciphertext",
-		"&#34;materialId&#34;: &#34;8f79", "&#34;materialId&#34;:&#34;8f79") // the table and the tooltip
+		Injected: []history.Entry{{
+			Operation: "Sign", Region: "r", Start: 3, End: 4,
+			Outcome: history.Fault, Code: "ThrottlingException", Injected: "throttle",
+		}},
+	},
+		"No violations", "Skipped: sessions, fresh, decrypts, converged, replicated.",
+		"They judged 1 of the 3 requests with a known outcome.",
+		"3 requests: 1 failed because of a fault, 2 succeeded. The checkers ignore 1 response from fault rules.",
+		"<h2>Failed requests", "ThrottlingException in r", "injected throttle", "fault rule: throttle",
+		"1. CreateKey in r", "&#34;materialId&#34;:&#34;8f79", "2. Sign in r: ThrottlingException", "3. ListKeys in r",
+		"skipped: no request uses a ciphertext",
+		"All requests (3)", `<td class="" data-label="Request"><div>CreateKey`,
+		"&#34;materialId&#34;: &#34;8f798f798f79…&#34;", "ListKeys (strong)", "<dd>run.jsonl</dd>")
 }
 
 func TestEmptyRecordingDoesNotPass(t *testing.T) {
-	checkPage(t, &history.History{}, `class="verdict warn"`, "Nothing to check")
+	checkPage(t, &history.History{}, `class="verdict warn"`, "Nothing to check", "No requests.")
 }
 
-func TestLargeRecordingIsTruncated(t *testing.T) {
-	h := &history.History{Marks: []history.Mark{{Text: "begun: kill r/leader (r/1)", At: 1e9}, {Text: "ended: kill r/leader", At: 2e9}}}
+func TestLargeRecordingIsSplitAndTruncated(t *testing.T) {
+	h := &history.History{Marks: []history.Mark{
+		{Text: "begun: kill r/leader (r/1)", At: 1e9},
+		{Text: "ended: kill r/leader", At: 2e9},
+	}}
 	for i := range int64(maxRows + 100) {
-		h.Entries = append(h.Entries, history.Entry{Operation: "ListKeys", Start: i * 1e6, End: i*1e6 + 5e5, Outcome: history.OK})
+		e := history.Entry{Operation: "ListKeys", Start: i * 1e6, End: i*1e6 + 5e5, Outcome: history.OK}
+		h.Entries = append(h.Entries, e)
 	}
-	checkPage(t, h, "the first 2000 of 2100", "succeeded (2100)", "kill r/leader (r/1): 1.00 s to 2.00 s", "No request failed.",
+	page := checkPage(t, h, "kill r/leader (r/1): 1.00 s to 2.00 s", "succeeded (5100)",
+		"the first 5000 of 5100", "No. 1 at 0.00 s to No. 100 at 0.10 s", "No. 4901 at 4.90 s to No. 5000 at 5.00 s",
 		"<h2>Marks</h2>", `ended: kill r/leader</th><td class=" n">2.000<`)
+	if rows := strings.Count(page, "<tr>"); rows > maxRows+100 {
+		t.Errorf("the page has %d rows", rows)
+	}
 }
 
-func TestManyFaultsAreGroupedByKind(t *testing.T) {
-	var faults []Fault
-	for i := range maxLanes {
-		faults = append(faults, Fault{Text: "cut a " + strings.Repeat("b", i)})
+// mixedHistory has requests with every result, and more errors than a table has rows.
+func mixedHistory() *history.History {
+	h := &history.History{Marks: []history.Mark{
+		{Text: "begun: r is killed", Kind: "stopped", ID: 1, Place: "r", At: 20e9},
+	}}
+	for i := range int64(300) {
+		e := history.Entry{Operation: "ListKeys", Region: "r", Start: i * 1e8, End: i*1e8 + 1, Outcome: history.Fault}
+		switch i % 3 {
+		case 0:
+			e.Outcome = history.OK
+		case 1:
+			e.Code = "KMSInternalException"
+		default:
+			e.Code = fmt.Sprint("Code", i%20)
+		}
+		h.Entries = append(h.Entries, e)
 	}
-	if lanes := (Window{}).FaultLanes(faults); len(lanes) != maxLanes {
-		t.Errorf("got %d lanes, want one per fault", len(lanes))
+	return h
+}
+
+func TestTotalsAgree(t *testing.T) {
+	h := mixedHistory()
+	checkPage(t, h,
+		"300 requests: 67 failed without a fault, 33 failed because of a fault, 100 rejected, 100 succeeded.",
+		"67 requests failed without a fault", "0.1–19.9", "33 requests failed because of a fault", "r is killed",
+		"100 requests rejected", "Each request that failed (100)", "Each request that was rejected (100)")
+	r := NewRequests(h)
+
+	var legends []int
+	for _, plot := range r.Plots()[0].(report.Stack).Plots {
+		sum := 0
+		for _, s := range plot.Series {
+			n, _ := strconv.Atoi(regexp.MustCompile(`\d+`).FindString(s.Name))
+			sum += n
+		}
+		legends = append(legends, sum)
 	}
-	lanes := Window{}.FaultLanes(append(faults, Fault{Text: "kill a"}))
-	if len(lanes) != 2 || lanes[0].Name != "cut" || len(lanes[0].Intervals) != maxLanes {
-		t.Errorf("got %+v, want one lane per kind", lanes)
+	if want := []int{300, 100, 100}; !slices.Equal(legends, want) {
+		t.Errorf("the legends add up to %d, want %d", legends, want)
+	}
+
+	rows, sum := r.Rejections()[0].(report.Table).Rows, 0
+	for _, row := range rows {
+		n, _ := strconv.Atoi(row[1].Text)
+		sum += n
+	}
+	if sum != 100 || len(rows) != maxGroups || rows[maxGroups-1][0].Text != "other" {
+		t.Errorf("the table has %d rejections in the rows %v", sum, rows)
+	}
+
+	var got []string
+	for _, row := range r.Counts("", "", func(e *history.Entry) string { return string(e.Outcome) }).Rows {
+		for _, cell := range row[:len(row)-1] {
+			got = append(got, cell.Text)
+		}
+	}
+	if want := strings.Fields("fault 200 67 33 100 0  ok 100 0 0 0 100  Total 300 67 33 100 100"); !slices.Equal(got, want) {
+		t.Errorf("the counts are %q, want %q", got, want)
+	}
+}
+
+func TestCommonest(t *testing.T) {
+	for names, want := range map[string]string{"b a b c": "b, a, c", "d c b a d e": "d, a, b and 2 more"} {
+		if got := commonest(strings.Fields(names), ", "); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }
 
 func TestRates(t *testing.T) {
-	entries := []*history.Entry{{Code: "A", End: 1.1e9}, {Code: "A", End: 1.2e9}, {Code: "B", End: 2e9}}
+	var requests []request
+	for _, e := range []*history.Entry{{Code: "A", End: 1.1e9}, {Code: "A", End: 1.2e9}, {Code: "B", End: 2e9}} {
+		requests = append(requests, request{Entry: e})
+	}
 	want := []report.Series{
-		{Name: "A", Points: []report.Point{{X: 0.25, Y: 4}, {X: 0.75}}},
-		{Name: "B", Points: []report.Point{{X: 0.25}, {X: 0.75, Y: 2}}},
+		{Name: "A (2)", Points: []report.Point{{X: 0.25, Y: 4}, {X: 0.75}}},
+		{Name: "B (1)", Points: []report.Point{{X: 0.25}, {X: 0.75, Y: 2}}},
 	}
-	if got := (Window{1e9, 2e9}).rates(entries, errorName); !reflect.DeepEqual(got, want) {
+	got := Window{1e9, 2e9}.rates(requests, func(r request) string { return r.Code })
+	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
-	}
-}
-
-func TestRareErrorsShareOneSeries(t *testing.T) {
-	var entries []*history.Entry
-	for code := range strings.FieldsSeq("G G A B C D E F") {
-		entries = append(entries, &history.Entry{Code: code})
-	}
-	var got []string
-	for _, s := range (Window{End: 2e9}).rates(entries, errorName) {
-		got = append(got, fmt.Sprint(s.Name, " ", s.Points[0].Y)) // per second, in a bucket of half a second
-	}
-	if want := []string{"G 4", "A 2", "B 2", "C 2", "D 2", "other 4"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-func TestPlotsShowTheRequestsOfTheWindow(t *testing.T) {
-	blocks := Window{Begin: 10, End: 20}.Plots([]history.Entry{
-		{Region: "before", Start: 9, End: 11, Outcome: history.OK},
-		{Region: "us-east-1", Start: 10, End: 12, Outcome: history.OK},
-		{Region: "eu-west-1", Start: 11, End: 13, Outcome: history.Fault, Code: "NotFoundException"},
-		{Region: "eu-west-1", Start: 12, End: 20, Outcome: history.Unknown},
-	}, nil)
-	var got []string
-	for _, plot := range blocks[0].(report.Stack).Plots {
-		for _, s := range plot.Series {
-			got = append(got, plot.Y.Title+": "+s.Name)
-		}
-	}
-	want := []string{
-		"Latency of each request (ms, log scale): succeeded (1)",
-		"Latency of each request (ms, log scale): rejected (1)",
-		"Latency of each request (ms, log scale): outcome unknown (1)",
-		"Errors per second, by code: NotFoundException",
-		"Errors per second, by code: outcome unknown",
-		"Successful requests per second, by Region: us-east-1",
-	}
-	if len(blocks) != 1 || !slices.Equal(got, want) {
-		t.Errorf("got %d blocks with the series %q, want one with %q", len(blocks), got, want)
-	}
-}
-
-func TestOverlappingFaultsEndAtTheirOwnMarks(t *testing.T) {
-	got := faultsOf([]history.Mark{
-		{Text: "begun: cut a b", At: 1},
-		{Text: "begun: kill a/leader (a/1)", At: 2},
-		{Text: "ended: kill a/leader", At: 3},
-		{Text: "begun: kill a/leader (a/2)", At: 4},
-		{Text: "ended: kill a/leader", At: 5},
-	}, 9)
-	want := []Fault{{"cut a b", 1, 9}, {"kill a/leader (a/1)", 2, 3}, {"kill a/leader (a/2)", 4, 5}}
-	if !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
@@ -144,28 +168,46 @@ func TestWorstResultIsTheVerdict(t *testing.T) {
 		{Judge: "sessions", Checked: 2, Violation: "a stale read"},
 	}
 	for i, want := range []string{
-		"warn: Nothing to check. 0 of 1 checker passed. Skipped: decrypts. [skipped ]",
-		"pass: No violations. 1 of 2 checkers passed. Skipped: decrypts. [passed 3 nodes]",
-		"warn: Inconclusive: fresh. 1 of 3 checkers passed. Skipped: decrypts. [inconclusive 1 request]",
-		"fail: Violation found: sessions. 1 of 4 checkers passed. Skipped: decrypts. [violated 2 requests]",
+		"warn: Nothing to check. 0 of 1 checker passed. Skipped: decrypts. [skipped ] []",
+		"pass: No violations. 1 of 2 checkers passed. Skipped: decrypts. [passed 3 nodes] []",
+		"warn: Inconclusive: fresh. 1 of 3 checkers passed. Skipped: decrypts. [inconclusive 1 request] " +
+			"[Inconclusive: fresh]",
+		"fail: Violation found: sessions. 1 of 4 checkers passed. Skipped: decrypts. [violated 2 requests] " +
+			"[Violation: sessions Inconclusive: fresh]",
 	} {
 		p := NewPage("Test", verdicts[:i+1])
-		result := p.Sections[0].Blocks[0].(report.Table).Rows[i][1]
-		if got := fmt.Sprintf("%s: %s. %s [%s %s]", p.Status, p.Verdict, p.Summary, result.Text, result.Note); got != want {
+		var titles []string
+		for _, s := range p.Sections {
+			titles = append(titles, s.Title)
+		}
+		result := Checkers(verdicts[:i+1]).Blocks[0].(report.Table).Rows[i][1]
+		got := fmt.Sprintf("%s: %s. %s [%s %s] %s", p.Status, p.Verdict, p.Summary, result.Text, result.Note, titles)
+		if got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
 }
 
-func TestLongCounterexampleIsListedInFull(t *testing.T) {
-	example := slices.Repeat([]history.Entry{{Operation: "DescribeKey", Outcome: history.OK}}, maxTimeline+1)
-	p := NewPage("Test", []clients.Verdict{{Judge: "sessions", Violation: "a stale read", Example: example}})
-	section := p.Sections[len(p.Sections)-1]
-	if section.Title != "Counterexample: sessions" {
-		t.Fatalf("the last section is %q", section.Title)
+func TestUnjudgedRequestsAreExplained(t *testing.T) {
+	c := &clients.Coverage{Answered: 9, Judged: 7, Unjudged: []clients.Unjudged{{Reason: "no model", Requests: 2}}}
+	verdicts := []clients.Verdict{{Judge: "logs"}, {Judge: "linearizable", Coverage: c}}
+	if got := NewPage("Test", verdicts).Summary; !strings.Contains(got, "judged 7 of the 9 requests") {
+		t.Errorf("the summary is %q", got)
 	}
-	plot, table := section.Blocks[1].(report.Plot), section.Blocks[2].(report.Table)
+	if row := Checkers(verdicts).Blocks[1].(report.Table).Rows[0]; row[0].Text != "no model" || row[1].Text != "2" {
+		t.Errorf("the reason is %v", row)
+	}
+}
+
+func TestLongCounterexampleIsListedInFull(t *testing.T) {
+	read := history.Entry{Operation: "DescribeKey", Start: 5e6, End: 7e6, Outcome: history.OK}
+	example := slices.Repeat([]history.Entry{read}, maxTimeline+1)
+	p := NewPage("Test", []clients.Verdict{{Judge: "sessions", Violation: "a stale read", Example: example}})
+	plot, table := p.Sections[0].Blocks[1].(report.Plot), p.Sections[0].Blocks[2].(report.Table)
 	if len(plot.Lanes) != 40 || !strings.HasSuffix(plot.Title, ": the first 40 of 41") || len(table.Rows) != 41 {
 		t.Errorf("got %d lanes in %q, and %d rows", len(plot.Lanes), plot.Title, len(table.Rows))
+	}
+	if bar := plot.Lanes[0].Intervals[0]; bar.From != 0 || bar.To != 2 || bar.Status != report.Pass {
+		t.Errorf("the first request is drawn as %+v", bar)
 	}
 }

@@ -1,138 +1,124 @@
 package checkreport
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/report"
-	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
 const (
-	maxLanes   = 16 // more faults than this are grouped by kind
-	maxSeries  = 6  // lines in a rate plot
+	maxSeries  = 6 // lines in a rate plot
 	maxBuckets = 120
+	maxFaults  = 500 // lanes in the timeline of each fault
 )
 
-// A Window is the part of a history that plots show, in nanoseconds since recording began.
+// A Window is a part of a history, in nanoseconds since recording began.
 type Window struct{ Begin, End int64 }
 
 // Seconds returns the position of a history timestamp on the window's axis.
-func (w Window) Seconds(at int64) float64 { return float64(at-w.Begin) / 1e9 }
+func (w Window) Seconds(at int64) float64 { return seconds(at - w.Begin) }
 
 // Axis returns the time axis that the window's plots share.
 func (w Window) Axis() report.Axis { return report.Axis{Title: "Time (s)", Max: w.Seconds(w.End)} }
 
-// A Fault is an injected fault and the period in which it was active.
-type Fault struct {
-	Text       string // starts with the fault's kind, such as "kill us-east-1/leader for 2s"
-	Begin, End int64
+func seconds(nanos int64) float64      { return float64(nanos) / 1e9 }
+func milliseconds(nanos int64) float64 { return float64(nanos) / 1e6 }
+
+// Lanes returns the lanes of the faults.
+func (r *Requests) Lanes() []report.Lane { return r.Window.FaultLanes(r.faults) }
+
+// Plots returns the latency, errors and throughput of all requests, below the faults and more lanes.
+func (r *Requests) Plots(more ...report.Lane) []report.Block {
+	lanes := r.Lanes()
+	stack := report.Stack{
+		Title: "Faults, latency, errors and throughput",
+		X:     r.Window.Axis(),
+		Lanes: slices.Concat(lanes, more),
+		Plots: []report.Plot{r.latencyPlot()},
+	}
+	addRates := func(title string, requests []request, nameOf func(request) string) {
+		if len(requests) > 0 {
+			series := r.Window.rates(requests, nameOf)
+			stack.Plots = append(stack.Plots, report.Plot{Y: report.Axis{Title: title}, Series: series})
+		}
+	}
+	failed := slices.Concat(r.byResult[unexplained], r.byResult[faulted])
+	addRates("Failures per second, without rejections", failed, func(r request) string { return errorName(r.Entry) })
+	addRates("Successes per second, by Region", r.byResult[succeeded], func(r request) string { return r.Region })
+
+	each := r.Window.lanesBy(r.faults, faultText)
+	if len(each) <= maxLanes {
+		return []report.Block{stack}
+	}
+	title := truncated("Each fault", maxFaults, len(each))
+	plot := report.Plot{Title: title, X: stack.X, Lanes: each[:min(len(each), maxFaults)]}
+	return []report.Block{stack, report.Details{Summary: "Each fault on its own line", Blocks: []report.Block{plot}}}
 }
 
-// FaultLanes returns a named lane for each fault, or for each kind if there are many faults.
-func (w Window) FaultLanes(faults []Fault) []report.Lane {
-	var lanes []report.Lane
-	for _, f := range faults {
-		name := f.Text
-		if len(faults) > maxLanes {
-			name, _, _ = strings.Cut(name, " ")
+// latencyPlot has a dot for each request. Failures are drawn last, so that nothing hides them.
+func (r *Requests) latencyPlot() report.Plot {
+	plot := report.Plot{Y: report.Axis{Title: "Latency of each request (ms, log scale)", Log: true}}
+	for result, requests := range slices.Backward(r.byResult[:]) {
+		if len(requests) == 0 {
+			continue
 		}
-		i := slices.IndexFunc(lanes, func(l report.Lane) bool { return l.Name == name })
-		if i < 0 {
-			i, lanes = len(lanes), append(lanes, report.Lane{Name: name, Shade: true})
+		dots := report.Series{
+			Name:   fmt.Sprintf("%s (%d)", results[result].Text, len(requests)),
+			Status: results[result].Status,
+			Dots:   true,
 		}
-		from, to := w.Seconds(f.Begin), w.Seconds(f.End)
-		tooltip := fmt.Sprintf("%s: %.2f s to %.2f s", f.Text, from, to)
-		lanes[i].Intervals = append(lanes[i].Intervals, report.Interval{From: from, To: to, Tooltip: tooltip})
+		for _, e := range requests {
+			dots.Points = append(dots.Points, report.Point{X: seconds(e.Start), Y: milliseconds(e.End - e.Start)})
+		}
+		plot.Series = append(plot.Series, dots)
+	}
+	return plot
+}
+
+// rates returns the requests completed per second in each group.
+func (w Window) rates(requests []request, nameOf func(request) string) (all []report.Series) {
+	// Buckets of equal width, so that a partial last bucket does not look like a drop.
+	span := max(w.End-w.Begin, 1)
+	buckets := min(max(span/int64(time.Second/2), 2), maxBuckets)
+	width := seconds(span) / float64(buckets)
+	for _, g := range groupBy(requests, maxSeries, nameOf) {
+		series := report.Series{Name: fmt.Sprintf("%s (%d)", g.name, len(g.requests))}
+		for b := range buckets {
+			series.Points = append(series.Points, report.Point{X: (float64(b) + 0.5) * width})
+		}
+		for _, r := range g.requests {
+			bucket := min(int64(w.Seconds(r.End)/width), buckets-1)
+			series.Points[bucket].Y += 1 / width
+		}
+		all = append(all, series)
+	}
+	return all
+}
+
+// requestLanes draws each request as an interval, in units of that many nanoseconds since origin.
+func requestLanes(requests []request, origin int64, unit time.Duration) (lanes []report.Lane) {
+	for _, r := range requests {
+		name := fmt.Sprintf("%d. %s in %s", r.number, r.Operation, r.Region)
+		if r.result != succeeded {
+			name += ": " + errorName(r.Entry)
+		}
+		bar := report.Interval{
+			From:    float64(r.Start-origin) / float64(unit),
+			To:      float64(r.End-origin) / float64(unit),
+			Tooltip: r.String(),
+			Status:  results[r.result].Status,
+		}
+		lanes = append(lanes, report.Lane{Name: name, Intervals: []report.Interval{bar}})
 	}
 	return lanes
 }
 
-// Plots returns plots of the latency, errors and throughput of the requests that start in the
-// window, on one time axis with the given lanes.
-func (w Window) Plots(entries []history.Entry, lanes []report.Lane) []report.Block {
-	dots := map[history.Outcome][]report.Point{}
-	var succeeded, failed []*history.Entry
-	for i := range entries {
-		e := &entries[i]
-		if e.Start < w.Begin {
-			continue
-		}
-		dots[e.Outcome] = append(dots[e.Outcome], report.Point{X: w.Seconds(e.Start), Y: float64(e.End-e.Start) / 1e6})
-		if e.Outcome == history.OK {
-			succeeded = append(succeeded, e)
-		} else {
-			failed = append(failed, e)
-		}
+// truncated adds to a title that only the first items are shown, if that is so.
+func truncated(title string, limit, items int) string {
+	if items > limit {
+		return fmt.Sprintf("%s: the first %d of %d", title, limit, items)
 	}
-	stack := report.Stack{Title: "Latency, errors and throughput over time", X: w.Axis(), Lanes: lanes}
-	plot := func(y report.Axis, series []report.Series) {
-		stack.Plots = append(stack.Plots, report.Plot{Y: y, Series: series})
-	}
-	var latency []report.Series
-	for _, o := range []history.Outcome{history.OK, history.Fault, history.Unknown} {
-		name := fmt.Sprintf("%s (%d)", outcomes[o].Text, len(dots[o]))
-		latency = append(latency, report.Series{Name: name, Status: outcomes[o].Status, Dots: true, Points: dots[o]})
-	}
-	plot(report.Axis{Title: "Latency of each request (ms, log scale)", Log: true}, latency)
-	if len(failed) > 0 {
-		plot(report.Axis{Title: "Errors per second, by code"}, w.rates(failed, errorName))
-	}
-	if len(succeeded) > 0 {
-		byRegion := w.rates(succeeded, func(e *history.Entry) string { return e.Region })
-		plot(report.Axis{Title: "Successful requests per second, by Region"}, byRegion)
-	}
-	if len(failed) == 0 {
-		return []report.Block{stack, report.Text("No request failed.")}
-	}
-	return []report.Block{stack}
-}
-
-var outcomes = map[history.Outcome]report.Cell{
-	history.OK:      {Text: "succeeded", Status: report.Pass},
-	history.Fault:   {Text: "rejected", Status: report.Warn},
-	history.Unknown: {Text: "outcome unknown", Status: report.Fail},
-}
-
-func errorName(e *history.Entry) string {
-	if e.Outcome == history.Unknown {
-		return outcomes[history.Unknown].Text
-	}
-	return e.Code
-}
-
-// rates returns the requests completed per second in each group. The smallest groups are merged
-// if there are more than maxSeries.
-func (w Window) rates(entries []*history.Entry, group func(*history.Entry) string) []report.Series {
-	totals := map[string]int{}
-	for _, e := range entries {
-		totals[group(e)]++
-	}
-	names := slices.SortedFunc(maps.Keys(totals), func(a, b string) int { return cmp.Or(totals[b]-totals[a], cmp.Compare(a, b)) })
-	if len(names) > maxSeries {
-		names = append(names[:maxSeries-1], "other")
-	}
-	// Buckets of equal width, so that a partial last bucket does not look like a drop.
-	span := max(w.End-w.Begin, 1)
-	buckets := min(max(span/int64(time.Second/2), 2), maxBuckets)
-	width := float64(span) / 1e9 / float64(buckets)
-	series := make([]report.Series, len(names))
-	for i, name := range names {
-		series[i].Name = name
-		for b := range buckets {
-			series[i].Points = append(series[i].Points, report.Point{X: (float64(b) + 0.5) * width})
-		}
-	}
-	for _, e := range entries {
-		i := slices.Index(names, group(e))
-		if i < 0 {
-			i = len(names) - 1
-		}
-		series[i].Points[min(int64(w.Seconds(e.End)/width), buckets-1)].Y += 1 / width
-	}
-	return series
+	return title
 }

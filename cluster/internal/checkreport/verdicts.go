@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/report"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
@@ -27,18 +29,14 @@ var properties = map[string]string{
 	"secrets":      "No file or unauthenticated endpoint exposes key material or plaintext.",
 }
 
-// NewPage returns a page with the overall verdict, the result of each checker, and a section for
-// each violation.
+// NewPage returns a page with the overall verdict, and a section for each checker that found a
+// violation or was inconclusive.
 func NewPage(title string, verdicts []clients.Verdict) *report.Page {
 	p := &report.Page{Title: title}
-	table := report.Table{Caption: "Result of each checker", Columns: []string{"Checker", "Result", "Details"}}
 	names := map[string][]string{} // of checkers, by result
 	for _, v := range verdicts {
-		result := resultOf(v)
-		names[result.Text] = append(names[result.Text], v.Judge)
-		details := append([]string{v.Violation, v.Undecided}, v.Notes...)
-		details = slices.DeleteFunc(details, func(s string) bool { return s == "" })
-		table.Add(v.Judge, result, report.Cell{Text: properties[v.Judge], Note: strings.Join(details, "; ")})
+		result := resultOf(v).Text
+		names[result] = append(names[result], v.Judge)
 	}
 	switch {
 	case len(names["violated"]) > 0:
@@ -54,15 +52,76 @@ func NewPage(title string, verdicts []clients.Verdict) *report.Page {
 	if skipped := names["skipped"]; len(skipped) > 0 {
 		p.Summary += " Skipped: " + strings.Join(skipped, ", ") + "."
 	}
+	if c := coverage(verdicts); c.Answered > 0 {
+		p.Summary += fmt.Sprintf(" They judged %d of the %s with a known outcome.",
+			c.Judged, view.Count(c.Answered, "request"))
+	}
 
-	p.Add("Checkers", table)
 	for _, v := range verdicts {
-		if len(v.Example) > 0 {
-			p.Add("Counterexample: "+v.Judge, report.Text("Violation: "+v.Violation+"."),
-				timeline(v.Example), requestTable("Conflicting requests", v.Example))
+		if v.Violation != "" {
+			p.Add("Violation: "+v.Judge, violation(v)...)
+		}
+	}
+	for _, v := range verdicts {
+		if v.Violation == "" && v.Undecided != "" {
+			p.Add("Inconclusive: "+v.Judge, report.Facts{{Name: "Reason", Value: v.Undecided}})
 		}
 	}
 	return p
+}
+
+// violation presents what a checker found, with its counterexample if it has one.
+func violation(v clients.Verdict) []report.Block {
+	facts := report.Facts{{Name: "Expected", Value: properties[v.Judge]}, {Name: "Found", Value: v.Violation}}
+	if len(v.Example) == 0 {
+		return []report.Block{facts}
+	}
+	requests := make([]request, len(v.Example))
+	first := v.Example[0].Start
+	for i := range v.Example {
+		e := &v.Example[i]
+		requests[i] = request{Entry: e, number: i + 1, result: rejected}
+		if e.Outcome == history.OK {
+			requests[i].result = succeeded
+		}
+		first = min(first, e.Start)
+	}
+	timeline := report.Plot{
+		Title: truncated("Each request from start to response", maxTimeline, len(requests)),
+		X:     report.Axis{Title: "Time since the first request (ms)"},
+		Lanes: requestLanes(requests[:min(len(requests), maxTimeline)], first, time.Millisecond),
+	}
+	return []report.Block{facts, timeline, requestTable("Conflicting requests", requests)}
+}
+
+// Checkers returns a collapsed section with the result of each checker, and the reasons why some
+// requests were not judged.
+func Checkers(verdicts []clients.Verdict) report.Section {
+	table := report.Table{Caption: "Result of each checker", Columns: []string{"Checker", "Result", "Details"}}
+	for _, v := range verdicts {
+		details := append([]string{v.Violation, v.Undecided}, v.Notes...)
+		details = slices.DeleteFunc(details, func(s string) bool { return s == "" })
+		table.Add(v.Judge, resultOf(v), report.Cell{Text: properties[v.Judge], Note: strings.Join(details, "; ")})
+	}
+	section := report.Section{Title: "Checkers", Blocks: []report.Block{table}, Collapsed: true}
+
+	unjudged := report.Table{Caption: "Requests that were not judged", Columns: []string{"Reason", "Requests"}}
+	for _, u := range coverage(verdicts).Unjudged {
+		unjudged.Add(u.Reason, u.Requests)
+	}
+	if len(unjudged.Rows) > 0 {
+		section.Blocks = append(section.Blocks, unjudged)
+	}
+	return section
+}
+
+func coverage(verdicts []clients.Verdict) clients.Coverage {
+	for _, v := range verdicts {
+		if v.Coverage != nil {
+			return *v.Coverage
+		}
+	}
+	return clients.Coverage{}
 }
 
 func resultOf(v clients.Verdict) report.Cell {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// A Plot is an inline SVG chart. Lanes are drawn above the series and share their x axis. A plot
-// with lanes but no series is a timeline.
+// A Plot is an inline SVG chart. Lanes are drawn above the series, on the same scale. A plot with
+// lanes but no series is a timeline.
 type Plot struct {
 	Title  string
 	X, Y   Axis
@@ -17,7 +17,7 @@ type Plot struct {
 	Lanes  []Lane
 }
 
-// A Stack draws lanes and several plots above one x axis. It ignores the Title, X and Lanes of the
+// A Stack draws lanes and several plots on one x scale. It ignores the Title, X and Lanes of the
 // plots, so their Y titles must say what they show.
 type Stack struct {
 	Title string
@@ -52,7 +52,7 @@ type Series struct {
 // A Point is a pair of finite values, except that a Y of NaN leaves a gap in a line.
 type Point struct{ X, Y float64 }
 
-// A Lane is a named row of intervals.
+// A Lane is a row of intervals, in ascending order. Its name stands above the first.
 type Lane struct {
 	Name      string
 	Shade     bool // also shade the intervals behind the series
@@ -72,14 +72,8 @@ const (
 	gridWidth   = 1000
 	gridHeight  = 200 // also the height in pixels of a plot on its own
 	panelHeight = 110 // pixels, of a plot in a Stack
+	titleHeight = 28  // pixels above the series, for the title of the y axis
 	lineStyles  = 6   // classes s0 to s5
-)
-
-// A lane's name has its own line above the bars. The width of the text relative to the x axis
-// depends on the browser, so no position beside a bar is sure to be free.
-const (
-	labelHeight = 18 // pixels
-	laneHeight  = 32 // pixels, including the label
 )
 
 // A scale maps the values of an axis to the range from 0 to 1.
@@ -95,7 +89,8 @@ func newScale(a Axis, values []float64) scale {
 		most = max(most, t.Value)
 	}
 	for _, v := range values {
-		if most = max(most, v); v > 0 {
+		most = max(most, v)
+		if v > 0 {
 			least = min(least, v)
 		}
 	}
@@ -141,15 +136,31 @@ func (s scale) at(v float64) float64 {
 	return min(max((v-s.low)/(s.high-s.low), 0), 1)
 }
 
-// plotView is a Plot in screen coordinates.
-type plotView struct {
-	Plot
-	Top, Bottom, Height int  // of the series area, and of the whole picture, in pixels
-	Area                int  // Bottom - Top
-	ShowAxis            bool // label the x axis
-	XTicks, YTicks      []shape
-	Labels, Bars, Bands []shape
-	Paths               []shape
+// figureView is a [Stack] in screen coordinates.
+type figureView struct {
+	Title  string
+	XTitle string
+	XTicks []shape
+	Lanes  []laneView
+	Bands  []shape // the shaded intervals
+	Panels []panelView
+}
+
+// laneView is a [Lane] in screen coordinates. Only the browser knows the width of the name, so the
+// template moves it left of Start if it would not fit.
+type laneView struct {
+	Name  string
+	Start string // of the first bar, as a percentage
+	Bars  []shape
+}
+
+// panelView is the series of a [Plot] in screen coordinates.
+type panelView struct {
+	Title       string
+	Top, Bottom int // of the series area, in pixels
+	Area        int // Bottom - Top
+	YTicks      []shape
+	Paths       []shape
 }
 
 type shape struct {
@@ -157,6 +168,7 @@ type shape struct {
 	Y           int
 	Text, Class string
 	Path        string
+	Dots        bool
 }
 
 func percent(fraction float64) string { return fmt.Sprintf("%.2f%%", 100*fraction) }
@@ -166,7 +178,8 @@ func (p Plot) scales() (x, y scale) {
 	for _, s := range p.Series {
 		for _, point := range s.Points {
 			if !math.IsNaN(point.Y) {
-				xs, ys = append(xs, point.X), append(ys, point.Y)
+				xs = append(xs, point.X)
+				ys = append(ys, point.Y)
 			}
 		}
 	}
@@ -179,87 +192,70 @@ func (p Plot) scales() (x, y scale) {
 }
 
 func (p Plot) view() (string, any) {
-	return "figure", figureView{p.Title, []plotView{p.layOut(gridHeight, true)}}
+	stack := Stack{Title: p.Title, X: p.X, Lanes: p.Lanes}
+	if len(p.Series) > 0 {
+		stack.Plots = []Plot{p}
+	}
+	return "figure", stack.layOut(gridHeight)
 }
 
-// figureView is a titled group of plots.
-type figureView struct {
-	Title  string
-	Panels []plotView
-}
+func (s Stack) view() (string, any) { return "figure", s.layOut(panelHeight) }
 
-func (s Stack) view() (string, any) {
-	var panels []Plot
-	if len(s.Lanes) > 0 {
-		panels = append(panels, Plot{Lanes: s.Lanes})
+// layOut converts s to screen coordinates, with series areas of the given height.
+func (s Stack) layOut(height int) figureView {
+	everything := Plot{X: s.X, Lanes: s.Lanes}
+	for _, p := range s.Plots {
+		everything.Series = append(everything.Series, p.Series...)
+	}
+	x, _ := everything.scales()
+
+	figure := figureView{Title: s.Title, XTitle: s.X.Title}
+	for _, t := range x.ticks {
+		figure.XTicks = append(figure.XTicks, shape{X: percent(x.at(t.Value)), Text: t.Label})
+	}
+	for _, lane := range s.Lanes {
+		v := lane.layOut(x)
+		figure.Lanes = append(figure.Lanes, v)
+		if lane.Shade {
+			figure.Bands = append(figure.Bands, v.Bars...)
+		}
 	}
 	for _, p := range s.Plots {
-		panels = append(panels, Plot{Y: p.Y, Series: p.Series})
+		figure.Panels = append(figure.Panels, p.layOut(x, height))
 	}
-	axis := s.X
-	for _, p := range panels {
-		p.X = axis
-		x, _ := p.scales()
-		axis.Max = x.high
-	}
-	figure := figureView{Title: s.Title}
-	for i, p := range panels {
-		p.Title, p.X = cmp.Or(p.Y.Title, s.Title), axis
-		v := p.layOut(panelHeight, i == len(panels)-1)
-		if len(p.Series) > 0 {
-			v.Bands = figure.bands()
-		}
-		figure.Panels = append(figure.Panels, v)
-	}
-	return "figure", figure
+	return figure
 }
 
-// bands returns the shaded intervals of the first panel.
-func (f figureView) bands() []shape {
-	if len(f.Panels) == 0 {
-		return nil
+func (l Lane) layOut(x scale) laneView {
+	const minWidth = 0.003 // keeps an instant visible
+	v := laneView{Name: l.Name, Start: percent(0)}
+	for _, in := range l.Intervals {
+		v.Bars = append(v.Bars, shape{
+			X:     percent(x.at(in.From)),
+			Width: percent(max(x.at(in.To)-x.at(in.From), minWidth)),
+			Text:  in.Tooltip,
+			Class: string(in.Status),
+		})
 	}
-	return f.Panels[0].Bands
+	if len(v.Bars) > 0 {
+		v.Start = v.Bars[0].X
+	}
+	return v
 }
 
-// layOut converts p to screen coordinates, with a series area of the given height.
-func (p Plot) layOut(height int, showAxis bool) plotView {
-	x, y := p.scales()
-	v := plotView{Plot: p, ShowAxis: showAxis}
-	for _, lane := range p.Lanes {
-		v.Labels = append(v.Labels, shape{Y: v.Top, Text: lane.Name})
-		for _, in := range lane.Intervals {
-			width := max(x.at(in.To)-x.at(in.From), 0.003) // keep an instant visible
-			bar := shape{X: percent(x.at(in.From)), Width: percent(width), Y: v.Top + labelHeight, Text: in.Tooltip, Class: string(in.Status)}
-			v.Bars = append(v.Bars, bar)
-			if lane.Shade {
-				v.Bands = append(v.Bands, bar)
-			}
-		}
-		v.Top += laneHeight
-	}
-	v.Bottom = v.Top
-	if len(p.Series) > 0 {
-		v.Top += 28 // room for the title of the y axis
-		v.Area = height
-		v.Bottom = v.Top + height
-		for _, t := range y.ticks {
-			v.YTicks = append(v.YTicks, shape{Y: v.Bottom - int(math.Round(float64(height)*y.at(t.Value))), Text: t.Label})
-		}
-	}
-	v.Height = v.Bottom + 6
-	if showAxis {
-		v.Height = v.Bottom + 40
-	}
-	for _, t := range x.ticks {
-		v.XTicks = append(v.XTicks, shape{X: percent(x.at(t.Value)), Text: t.Label})
+func (p Plot) layOut(x scale, height int) panelView {
+	_, y := p.scales()
+	v := panelView{Title: p.Y.Title, Top: titleHeight, Bottom: titleHeight + height, Area: height}
+	for _, t := range y.ticks {
+		above := int(math.Round(float64(height) * y.at(t.Value)))
+		v.YTicks = append(v.YTicks, shape{Y: v.Bottom - above, Text: t.Label})
 	}
 	for i, s := range p.Series {
 		class := cmp.Or(string(s.Status), fmt.Sprint("s", i%lineStyles))
 		if s.Dots {
 			class += " dots"
 		}
-		v.Paths = append(v.Paths, shape{Text: s.Name, Class: class, Path: s.path(x, y)})
+		v.Paths = append(v.Paths, shape{Text: s.Name, Class: class, Path: s.path(x, y), Dots: s.Dots})
 	}
 	return v
 }
@@ -273,8 +269,10 @@ func (s Series) path(x, y scale) string {
 		if math.IsNaN(p.Y) {
 			continue
 		}
-		px, py := int(math.Round(gridWidth*x.at(p.X))), int(math.Round(gridHeight*(1-y.at(p.Y))))
-		switch cell := [2]int{px / 2, py / 2}; {
+		px := int(math.Round(gridWidth * x.at(p.X)))
+		py := int(math.Round(gridHeight * (1 - y.at(p.Y))))
+		cell := [2]int{px / 2, py / 2}
+		switch {
 		case i > 0 && !s.Dots && !math.IsNaN(s.Points[i-1].Y):
 			fmt.Fprintf(&b, "L%d %d", px, py)
 		case !s.Dots || !drawn[cell]:

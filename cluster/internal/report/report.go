@@ -1,5 +1,5 @@
 // Package report renders the HTML reports of the meridian commands in one layout: the verdict,
-// then the command, version, date and machine, then sections of text, tables and plots.
+// then sections of text, tables and plots, then the command, version, date and machine.
 //
 // A report is a single file without scripts or external resources. Callers pass plain text, never
 // markup, so text from users and other servers cannot be interpreted by the browser.
@@ -31,6 +31,8 @@ const (
 	Pass Status = "pass"
 	Warn Status = "warn"
 	Fail Status = "fail"
+	// Muted is for what is expected, and should not draw the eye.
+	Muted Status = "muted"
 )
 
 // A Page is one report.
@@ -39,6 +41,7 @@ type Page struct {
 	Status   Status
 	Verdict  string    // a few words, such as "No violations"
 	Summary  string    // one or two sentences that support the verdict
+	Totals   string    // an optional second paragraph
 	Version  string    // of Meridian; defaults to Output.Version
 	Date     time.Time // defaults to now
 	Facts    Facts     // shown after the command, version, date and machine
@@ -93,6 +96,7 @@ type Table struct {
 	Caption string // required: it also names the table for screen readers
 	Columns []string
 	Rows    [][]Cell
+	Wide    bool // on a narrow screen, each row becomes a block of labeled values
 }
 
 // A Cell is a table cell.
@@ -132,7 +136,10 @@ func (d Details) view() (string, any) { return "details", d }
 func (t Table) view() (string, any) {
 	header := make([]Cell, len(t.Columns))
 	for i, name := range t.Columns {
-		header[i] = Cell{Text: name, Numeric: len(t.Rows) > 0 && i < len(t.Rows[0]) && t.Rows[0][i].Numeric}
+		header[i].Text = name
+		if len(t.Rows) > 0 && i < len(t.Rows[0]) {
+			header[i].Numeric = t.Rows[0][i].Numeric
+		}
 	}
 	return "table", struct {
 		Table
@@ -141,14 +148,15 @@ func (t Table) view() (string, any) {
 }
 
 // Output is a destination that also identifies the command that writes to it. It lets a command
-// fill in the header of a report that a public package writes to a plain io.Writer.
+// fill in the facts of a report that a public package writes to a plain io.Writer.
 type Output struct {
 	io.Writer
 	Args    []string // the command line
 	Version string
+	Rerun   []Block // how to repeat the run, if the command knows better than the package
 }
 
-// Write renders the page. The header includes the command only if w is an [Output].
+// Write renders the page. The facts include the command only if w is an [Output].
 func (p *Page) Write(w io.Writer) error {
 	out, _ := w.(Output)
 	date := p.Date
@@ -198,7 +206,8 @@ var shellSafe = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 func CommandLine(args ...string) string {
 	words := make([]string, len(args))
 	for i, arg := range args {
-		if words[i] = arg; !shellSafe.MatchString(arg) {
+		words[i] = arg
+		if !shellSafe.MatchString(arg) {
 			words[i] = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 		}
 	}

@@ -14,7 +14,7 @@ import (
 func render(t *testing.T, p Page, args ...string) string {
 	t.Helper()
 	var b strings.Builder
-	if err := p.Write(Output{&b, args, "v1.2.3"}); err != nil {
+	if err := p.Write(Output{Writer: &b, Args: args, Version: "v1.2.3"}); err != nil {
 		t.Fatal(err)
 	}
 	return b.String()
@@ -25,7 +25,8 @@ func TestVerdictComesFirst(t *testing.T) {
 	p.Add("Body", Text("text"))
 	rest := render(t, p, "meridian", "check", "it's here")
 	for _, want := range []string{
-		`class="verdict fail"`, "Broken", `meridian check &#39;it&#39;\&#39;&#39;s here&#39;`, "v1.2.3", "Date", "Machine", "<h2>Body",
+		`class="verdict fail"`, "Broken", "<h2>Body",
+		`meridian check &#39;it&#39;\&#39;&#39;s here&#39;`, "v1.2.3", "Date", "Machine",
 	} {
 		var found bool
 		if _, rest, found = strings.Cut(rest, want); !found {
@@ -93,36 +94,16 @@ func TestOverlappingDotsAreDrawnOnce(t *testing.T) {
 	}
 }
 
-func TestLaneNamesDoNotOverlapBars(t *testing.T) {
-	lane := Lane{Name: "lane", Intervals: []Interval{{From: 0, To: 1}}}
+func TestLaneNameStartsAtItsFirstBar(t *testing.T) {
+	lane := Lane{Name: "flap", Intervals: []Interval{{From: 6, To: 7}, {From: 8, To: 10}}}
 	var p Page
-	p.Add("Timeline", Plot{Lanes: []Lane{lane, lane}})
-	page := render(t, p)
-	// find returns the two numbers that the pattern captures in each lane.
-	find := func(pattern string) (pairs [][2]int) {
-		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(page, -1) {
-			a, _ := strconv.Atoi(m[1])
-			b, _ := strconv.Atoi(m[2])
-			pairs = append(pairs, [2]int{a, b})
-		}
-		if len(pairs) != 2 {
-			t.Fatalf("%s matches %d elements, want 2", pattern, len(pairs))
-		}
-		return pairs
-	}
-	const ascent, descent = 12, 3 // of the 12-pixel font
-	bars := find(`<rect [^>]* y="(\d+)" height="(\d+)"`)
-	for _, name := range find(` y="(\d+)" dy="(\d+)"[^>]*>lane<`) {
-		baseline := name[0] + name[1]
-		for _, bar := range bars {
-			if top, bottom := bar[0], bar[0]+bar[1]; top < baseline+descent && bottom > baseline-ascent {
-				t.Errorf("the name at y=%d overlaps the bar from y=%d to %d", baseline, top, bottom)
-			}
-		}
-	}
+	p.Add("Timeline", Plot{Lanes: []Lane{lane, {Name: "idle"}}})
+	wantParts(t, render(t, p),
+		`<i style="width:60.00%"></i><span>flap<`, `x="60.00%" width="10.00%"`, `x="80.00%" width="20.00%"`,
+		`<i style="width:0.00%"></i><span>idle<`)
 }
 
-func TestStackSharesOneAxis(t *testing.T) {
+func TestStackRepeatsOneAxis(t *testing.T) {
 	plot := func(x float64) Plot { return Plot{Series: []Series{{Points: []Point{{x, 1}}}}} }
 	var p Page
 	p.Add("Timeline", Stack{
@@ -132,11 +113,12 @@ func TestStackSharesOneAxis(t *testing.T) {
 	})
 	page := render(t, p)
 	for text, want := range map[string]int{
-		">Time (s)<":                      1,
+		">Time (s)<": 3,
+		`x="100.00%" y="16" text-anchor="middle">10<`: 3,
 		">fault<":                         1,
 		`d="M1000 0h0"`:                   1,
 		`d="M500 0h0"`:                    1,
-		`<rect x="10.00%" width="10.00%"`: 3, // the shading of each panel
+		`<rect x="10.00%" width="10.00%"`: 2, // the shading of each panel
 	} {
 		if got := strings.Count(page, text); got != want {
 			t.Errorf("the page has %s %d times, want %d", text, got, want)
@@ -202,23 +184,15 @@ func TestScatterPlotOnLogAxis(t *testing.T) {
 	wantParts(t, render(t, p), `<path class="pass dots" d="M0 200h0M500 100h0M1000 0h0">`, `text-anchor="end">10</text>`)
 }
 
-// TestPlotPartsDoNotOverlap checks the room for the parts that the template draws, from top to bottom.
-func TestPlotPartsDoNotOverlap(t *testing.T) {
-	const barHeight, textHeight = 10, 15
-	lane := Lane{Intervals: []Interval{{To: 1}}}
-	plot := Plot{Lanes: []Lane{lane, lane}}
-	if v := plot.layOut(100, false); v.Labels[1].Y < v.Bars[0].Y+barHeight || v.Bottom < v.Bars[1].Y+barHeight {
-		t.Errorf("the lanes overlap or end below the grid: %+v", v)
-	}
-	plot.Series = []Series{{Points: []Point{{1, 1}}}}
-	v := plot.layOut(100, false)
-	if v.Top < v.Bars[1].Y+barHeight+textHeight {
-		t.Errorf("the title of the y axis has no room: %+v", v)
-	}
-	if v.Area != 100 || v.YTicks[0].Y != v.Bottom || v.YTicks[len(v.YTicks)-1].Y != v.Top || v.Height < v.Bottom {
+func TestYAxisSpansTheSeries(t *testing.T) {
+	const textHeight = 15
+	plot := Plot{Series: []Series{{Points: []Point{{1, 1}}}}}
+	v := Stack{Plots: []Plot{plot}}.layOut(100).Panels[0]
+	lowest, highest := v.YTicks[0], v.YTicks[len(v.YTicks)-1]
+	if v.Area != 100 || v.Bottom-v.Top != 100 || lowest.Y != v.Bottom || highest.Y != v.Top {
 		t.Errorf("the y axis does not span the series: %+v", v)
 	}
-	if v := plot.layOut(100, true); v.Height < v.Bottom+2*textHeight {
-		t.Errorf("the ticks and title of the x axis have no room: %+v", v)
+	if v.Top < textHeight {
+		t.Errorf("the title of the y axis has no room: %+v", v)
 	}
 }

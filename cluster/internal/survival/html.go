@@ -53,7 +53,7 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	schedule := []report.Block{report.Code(r.Schedule)}
 	details := report.Details{Summary: "Fault schedule, for --schedule FILE", Blocks: schedule}
 	p.Add("Rerun", append(rerun, report.Code(r.Reproduce), details)...)
-	for _, section := range checkreport.NewPage("", r.Checkers).Sections {
+	for _, section := range append(checkreport.NewPage("", r.Checkers).Sections, checkreport.Checkers(r.Checkers)) {
 		section.Title = "Meridian: " + strings.ToLower(section.Title)
 		section.Collapsed = r.Verdict != MeridianFailed
 		p.Sections = append(p.Sections, section)

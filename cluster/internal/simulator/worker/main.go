@@ -80,7 +80,8 @@ func work(t *testing.T, dir string) {
 			return w.writeAccount(out, result.Report, *job.Account)
 		})
 		save(played && job.Report, simulator.ReportFile, func(out io.Writer) error {
-			return result.WriteHTML(report.Output{Writer: out, Args: job.Args, Version: job.Version})
+			page := report.Output{Writer: out, Args: job.Args, Version: job.Version, Rerun: job.Trial.Rerun()}
+			return result.WriteHTML(page)
 		})
 		save(true, simulator.ResultFile, func(out io.Writer) error { return json.NewEncoder(out).Encode(result) })
 	})

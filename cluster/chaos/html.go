@@ -73,8 +73,9 @@ func (r *Report) newPage(requests *checkreport.Requests) *report.Page {
 		p.Verdict = "Interrupted, with no violations so far"
 	}
 	regions := strings.Join(r.Shape.Regions, ", ")
+	nodes := view.Count(r.Shape.Nodes, "node")
 	p.Facts = report.Facts{
-		{Name: "Cluster", Value: fmt.Sprintf("%s: %s, with %s each", r.Cluster, regions, view.Count(r.Shape.Nodes, "node"))},
+		{Name: "Cluster", Value: fmt.Sprintf("%s: %s, with %s each", r.Cluster, regions, nodes)},
 		{Name: "Workload", Value: fmt.Sprintf("%s, pausing %s on average; %s",
 			view.Count(r.Clients, "client"), r.Pace, view.Count(r.Writes, "acknowledged write"))},
 		{Name: "Lag profile", Value: r.Lag},
@@ -183,7 +184,8 @@ func (r *Report) availabilityBlocks() []report.Block {
 			if f.Excused {
 				cause = "a fault explains it"
 			}
-			fmt.Fprintf(&failures, "%s, %s to %s (%s): %s\n", l.Region, timeText(f.Start), timeText(f.End), cause, f.Says)
+			period := timeText(f.Start) + " to " + timeText(f.End)
+			fmt.Fprintf(&failures, "%s, %s (%s): %s\n", l.Region, period, cause, f.Says)
 		}
 	}
 	if failures.Len() == 0 {

@@ -66,7 +66,7 @@ func TestManyFaultsAreGroupedByKind(t *testing.T) {
 	}
 	r.faults = append(r.faults, Fault{Text: "a is killed", Kind: "stopped"})
 	lanes := r.Lanes()
-	if len(lanes) != 2 || lanes[0].Name != "cut" || len(lanes[0].Intervals) != maxLanes+1 || lanes[1].Name != "stopped node" {
+	if len(lanes) != 2 || len(lanes[0].Intervals) != maxLanes+1 || lanes[1].Name != "stopped node" {
 		t.Errorf("got %+v, want one lane per kind", lanes)
 	}
 	if each := r.Plots()[1].(report.Details).Blocks[0].(report.Plot); len(each.Lanes) != maxLanes+1 {

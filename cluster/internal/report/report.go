@@ -163,12 +163,13 @@ func (p *Page) Write(w io.Writer) error {
 	if date.IsZero() {
 		date = time.Now()
 	}
+	machine := fmt.Sprintf("%s/%s, %d-CPU, %s", runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), runtime.Version())
 	page := *p
 	page.Facts = append(Facts{
 		{"Command", CommandLine(out.Args...)},
 		{"Version", cmp.Or(p.Version, out.Version)},
 		{"Date", date.UTC().Format("2006-01-02 15:04:05 UTC")},
-		{"Machine", fmt.Sprintf("%s/%s, %d-CPU, %s", runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), runtime.Version())},
+		{"Machine", machine},
 	}, p.Facts...)
 
 	t := template.New("page")

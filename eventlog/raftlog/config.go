@@ -34,6 +34,7 @@ type Config struct {
 
 	Timeouts  Timeouts
 	Snapshots Snapshots
+	Batch     int // entries per AppendEntries RPC and per applied batch; the default and maximum is 64
 
 	// Stores replaces the files in Dir, for tests on an in-memory file system. The caller closes
 	// the stores after the log.
@@ -47,6 +48,10 @@ type Config struct {
 	// OnWrite, if set, is called before and after each disk write and each applied batch. Tests use
 	// it to inject delays and crashes.
 	OnWrite func(op string)
+
+	// Intercept, if set, is called in place of each read and write of the log and each write of a
+	// snapshot, which do performs. Tests use it to inject disk errors and torn writes.
+	Intercept func(op string, do func() error) error
 
 	// Wrote, if set, is called after each durable write of log entries, for metrics. It must not
 	// block.
@@ -143,7 +148,7 @@ func (c *Config) raft() *raft.Config {
 	r.SnapshotThreshold = c.Snapshots.Threshold
 	r.SnapshotInterval = c.Snapshots.Interval
 	r.TrailingLogs = c.Snapshots.Trailing
-	r.MaxAppendEntries = maxAppendEntries
+	r.MaxAppendEntries = min(cmp.Or(c.Batch, maxAppendEntries), maxAppendEntries)
 	r.BatchApplyCh = true
 	r.ShutdownOnRemove = false        // would stop Raft but leave the process running
 	r.NoSnapshotRestoreOnStart = true // Open restores the snapshot itself, only if the state is behind

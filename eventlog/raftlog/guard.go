@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,12 +25,28 @@ type guard struct {
 	logs   raft.LogStore
 	stable raft.StableStore
 	fatal  func(error)
-	failed atomic.Pointer[error]
+	failed atomic.Pointer[failure]
+	stalls stallDetector
 	// wrote, if set, is called after each durable write of log entries.
 	wrote        func(entries int, elapsed time.Duration)
 	bytes        atomic.Int64    // size of the log entries written since the last snapshot
 	needSnapshot chan struct{}   // signaled when bytes reaches snapshotBytes
 	onWrite      func(op string) // see Config.OnWrite
+
+	intercept func(op string, do func() error) error // see Config.Intercept
+}
+
+// A failure is the error that ended the use of the stores.
+type failure struct {
+	err      error
+	reported sync.WaitGroup // done when guard.fatal has returned
+}
+
+// wait returns the error once guard.fatal has returned, which in production is never. Raft panics on some
+// errors, and must not do so while the process reports the failure and exits with the proper code.
+func (f *failure) wait() error {
+	f.reported.Wait()
+	return f.err
 }
 
 // write runs the disk write f with the guard's fail-stop error handling, calling the OnWrite test
@@ -45,9 +62,9 @@ func (g *guard) write(op string, f func() error) error {
 const writeTimeout = 30 * time.Second
 
 // writeWithWatchdog is like write but fails the node after writeTimeout. It is for writes that
-// block Raft's main loop: other goroutines send the heartbeats, so a leader with a hung disk would
-// otherwise keep leadership forever without committing anything.
+// block Raft's main loop. A leader makes way for another much sooner; see stallTransport.
 func (g *guard) writeWithWatchdog(op string, f func() error) error {
+	defer g.stalls.watch(op, writeStallTimeout)()
 	var done atomic.Bool
 	watchdog := time.AfterFunc(writeTimeout/2, func() {
 		// The timeout is split into two waits. If the process is suspended for a long time, only
@@ -71,8 +88,8 @@ func (g *guard) callHook(op string) {
 }
 
 func (g *guard) do(op string, f func() error) (err error) {
-	if e := g.failed.Load(); e != nil {
-		return *e
+	if failed := g.failed.Load(); failed != nil {
+		return failed.wait()
 	}
 	// bbolt mmaps its file, so I/O errors arrive as memory faults.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
@@ -84,12 +101,20 @@ func (g *guard) do(op string, f func() error) (err error) {
 			err = g.fail(fmt.Errorf("raft log: %s: %w", op, err))
 		}
 	}()
+	if g.intercept != nil {
+		return g.intercept(op, f)
+	}
 	return f()
 }
 
 func (g *guard) fail(err error) error {
-	if g.failed.CompareAndSwap(nil, &err) {
+	first := &failure{err: err}
+	first.reported.Add(1)
+	defer first.reported.Done()
+	if g.failed.CompareAndSwap(nil, first) {
 		g.fatal(err)
+	} else {
+		g.failed.Load().reported.Wait()
 	}
 	return err
 }

@@ -32,12 +32,16 @@ func (l *Log) watchLeadership() {
 	}
 }
 
-// publishLeader announces the current leader. It returns true, asking for a retry, if this node is
-// the Raft leader but its barrier has not succeeded yet.
+// publishLeader announces the current leader. It returns true, asking for a retry, if Raft has yet to
+// learn of a newer term, or if this node is the Raft leader but its barrier has not succeeded yet.
 func (l *Log) publishLeader() (again bool) {
 	addr, id := l.raft.LeaderWithID()
 	current := eventlog.Leadership{ID: string(id), Addr: string(addr)}
 	term := l.raft.CurrentTerm()
+	if term < l.heardTerm.Load() {
+		l.leader.Announce(eventlog.Leadership{})
+		return true
+	}
 	if l.raft.State() != raft.Leader {
 		l.leader.Announce(current)
 		return false

@@ -46,9 +46,11 @@ type Log struct {
 	verifySem    chan struct{}         // semaphore for in-flight VerifyLeader calls
 	counters     *counters
 	applied      atomic.Pointer[[]Member] // membership from the last configuration entry applied since Open
+	heardTerm    atomic.Uint64            // the highest term of a heartbeat that had to wait for Raft
 
 	ctx         context.Context // canceled when Close starts
 	cancel      context.CancelFunc
+	started     chan struct{} // closed when raft is set
 	watcherDone chan struct{} // closed when watchLeadership returns
 	stopped     chan struct{} // closed after Raft has shut down
 	once        sync.Once
@@ -105,6 +107,7 @@ func Open(cfg Config) (*Log, error) {
 		stateChanged: make(chan raft.Observation, 1),
 		appendSem:    make(chan struct{}, maxInFlight),
 		verifySem:    make(chan struct{}, maxVerifying),
+		started:      make(chan struct{}),
 		watcherDone:  make(chan struct{}),
 		stopped:      make(chan struct{}),
 		counters:     new(counters),
@@ -136,14 +139,16 @@ func (l *Log) start(cfg *Config) error {
 		l.stores.snapshots.progress,
 		l.stores.reconcileLog,
 	}
-	gated := gatedTransport{cfg.Transport, &l.heartbeats}
-	deduplicated := dedupTransport{gated, cfg.Timeouts.Commit}
+	heartbeats := heartbeatTransport{cfg.Transport, l}
+	stalling := stallTransport{heartbeats, func() { l.stores.guard.stalls.wait(l.ctx) }}
+	deduplicated := dedupTransport{stalling, cfg.Timeouts.Commit}
 	transport := trimTransport{deduplicated, l.rpcs}
 	r, err := raft.NewRaft(cfg.raft(), state, l.stores.log, l.stores.guard, l.stores.snapshots, transport)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	l.raft = r
+	close(l.started)
 	go transport.forward(l.stores, l.stopped)
 	l.observer = raft.NewObserver(l.stateChanged, false, func(o *raft.Observation) bool {
 		l.counters.observe(o)

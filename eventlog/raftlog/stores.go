@@ -113,6 +113,8 @@ func newStores(cfg *Config, s Stores, bolt *raftboltdb.BoltStore) *stores {
 		fatal:        cfg.Fatal,
 		wrote:        cfg.Wrote,
 		onWrite:      cfg.OnWrite,
+		intercept:    cfg.Intercept,
+		stalls:       stallDetector{log: cfg.Logger},
 		needSnapshot: make(chan struct{}),
 	}
 	return &stores{
@@ -126,7 +128,7 @@ func newStores(cfg *Config, s Stores, bolt *raftboltdb.BoltStore) *stores {
 // close closes the log store. Raft does not wait for some of its goroutines, such as the metrics
 // emitter, so late reads get errClosed instead of triggering a fatal disk error.
 func (s *stores) close() error {
-	s.guard.failed.CompareAndSwap(nil, &errClosed)
+	s.guard.failed.CompareAndSwap(nil, &failure{err: errClosed})
 	if s.bolt == nil {
 		return nil
 	}

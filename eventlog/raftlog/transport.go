@@ -19,23 +19,6 @@ type Transport interface {
 	raft.WithClose
 }
 
-// gatedTransport lets Close wait for in-flight heartbeat handlers. They run on transport goroutines
-// and may persist a new term, but Raft's shutdown does not wait for them.
-type gatedTransport struct {
-	Transport
-	gate *gate
-}
-
-// SetHeartbeatHandler implements raft.Transport.
-func (g gatedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
-	g.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		if g.gate.enter() {
-			defer g.gate.leave()
-			handle(rpc)
-		}
-	})
-}
-
 // maxPipelinedRPCs limits the RPCs to one follower whose responses have not been consumed. It far
 // exceeds normal use. After a rejection Raft stops reading responses but may send several more
 // RPCs, one of which may be split per entry. Without room for those responses, replication to the

@@ -72,6 +72,7 @@ type Config struct {
 	Consistency region.Consistency
 	Timeouts    raftlog.Timeouts  // zero selects the defaults for a local cluster
 	Snapshots   raftlog.Snapshots // zero selects the defaults
+	RaftBatch   int               // see raftlog.Config.Batch
 	Archive     *archive.Archive  // destination for old log records; nil disables archiving
 	Leaving     ArchivePace       // archiving pace; zero selects the defaults
 	HashEvery   uint64            // log records between state digest checks; 0 selects the default

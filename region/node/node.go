@@ -237,6 +237,7 @@ func (n *Node) openLog() (err error) {
 		Dir: c.Dir.Raft(), ID: c.Node.ID, Addr: c.Node.Internal, Transport: transport, StateMachine: n.store, Where: n.addrOf,
 		Bootstrap: bootstrap, Join: c.Joining, Logger: c.Logger, Fatal: c.Fatal,
 		NoSync: c.Cluster.Ephemeral, Timeouts: c.Timeouts, Snapshots: c.Snapshots, Wrote: n.metrics.ObserveLogWrite, OnWrite: c.Machine.OnWrite,
+		Intercept: c.Machine.InterceptLog, Batch: c.RaftBatch,
 	})
 	if err != nil {
 		transport.Close()

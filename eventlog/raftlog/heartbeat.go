@@ -1,0 +1,62 @@
+package raftlog
+
+import "github.com/hashicorp/raft"
+
+// heartbeatTransport passes incoming heartbeats through [Log.receiveHeartbeat].
+type heartbeatTransport struct {
+	Transport
+	log *Log
+}
+
+// SetHeartbeatHandler implements raft.Transport.
+func (t heartbeatTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
+	t.Transport.SetHeartbeatHandler(func(rpc raft.RPC) { t.log.receiveHeartbeat(rpc, handle) })
+}
+
+// receiveHeartbeat runs on a transport goroutine, where hashicorp/raft handles heartbeats so that a slow
+// disk does not delay them.
+//
+// That is safe only for a heartbeat that changes neither the term nor the role. Otherwise it races with
+// Raft's main loop: a deposed leader could append an entry under its successor's term, and two stalled
+// writes of the term could finish in the wrong order. Such a heartbeat goes to the main loop instead.
+func (l *Log) receiveHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
+	if !l.heartbeats.enter() { // Raft's shutdown does not wait for these goroutines
+		return
+	}
+	defer l.heartbeats.leave()
+	select {
+	case <-l.started:
+	case <-l.ctx.Done():
+		return
+	}
+	term := rpc.Command.(*raft.AppendEntriesRequest).Term
+	current := l.raft.CurrentTerm()
+	if term < current || (term == current && l.raft.State() == raft.Follower) {
+		handle(rpc)
+		return
+	}
+	select {
+	case l.rpcs <- rpc:
+		return
+	default:
+	}
+	l.noteTerm(term) // the main loop is busy, and may be waiting for a stalled disk
+	select {
+	case l.rpcs <- rpc:
+	case <-l.ctx.Done():
+	}
+}
+
+// noteTerm records that term has a leader, so that this node stops announcing that of an earlier term.
+func (l *Log) noteTerm(term uint64) {
+	for {
+		old := l.heardTerm.Load()
+		if term <= old || l.heardTerm.CompareAndSwap(old, term) {
+			break
+		}
+	}
+	select {
+	case l.stateChanged <- raft.Observation{}:
+	default: // a wake-up is pending
+	}
+}

@@ -21,6 +21,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -49,6 +50,9 @@ type Options struct {
 	// error fails the test.
 	Failed func(name string, err error)
 	Log    *slog.Logger // receives the logs of the nodes and the gateway; nil means the test's log
+	// Halt makes a fatal error end a node as an exit would: the goroutine that reports it never
+	// continues, and the node logs nothing more. Those goroutines leak; see [Cluster.Halted].
+	Halt bool
 }
 
 // Cluster is an in-process cluster running in a synctest bubble. It embeds the management commands
@@ -63,7 +67,12 @@ type Cluster struct {
 	options Options
 	keys    rsatest.Generator
 	closing sync.WaitGroup // tracks the shutdown of killed nodes
+	halted  atomic.Bool
 }
+
+// Halted reports whether Options.Halt has taken effect. If so, synctest.Test ends with a panic about
+// blocked goroutines, which the caller may recover.
+func (c *Cluster) Halted() bool { return c.halted.Load() }
 
 // New starts a cluster and waits until every Region serves requests. The cluster is closed when the
 // test ends.
@@ -87,7 +96,12 @@ func New(t testing.TB, o Options) *Cluster {
 	}
 	var err error
 	c.Cluster, err = inprocess.Start(context.Background(), prepare, inprocess.Options{
-		Folder: dir, Door: o.Door, Run: c.run, Kill: c.kill, Ended: c.recordStartFailure, Log: func(*layout.Cluster) *slog.Logger { return c.log },
+		Folder: dir,
+		Door:   o.Door,
+		Run:    c.run,
+		Kill:   c.kill,
+		Ended:  c.recordStartFailure,
+		Log:    func(*layout.Cluster) *slog.Logger { return c.log },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -129,60 +143,6 @@ func (c *Cluster) kill(name string) error {
 
 // restartDelay is how long a crashed node stays down before it is restarted.
 const restartDelay = 100 * time.Millisecond
-
-// runOnce starts a node and waits for it to stop. It returns true if the node crashed and should be
-// restarted.
-func (c *Cluster) runOnce(ctx context.Context, machines *nodetest.Machines, dir layout.Dir, name string, log *slog.Logger, change func(*node.Config)) (again bool, err error) {
-	on, err := machines.Start(name)
-	if err != nil {
-		return false, err
-	}
-	config, err := node.Load(dir, name, on.Machine, log.With("node", name))
-	if err != nil {
-		return false, err
-	}
-	failed := make(chan error, 1)
-	config.Fatal = func(err error) {
-		if !on.Ended() {
-			on.Crash()
-			failed <- err
-		}
-	}
-	config.Generator = &c.keys
-	change(&config)
-	if c.options.Change != nil {
-		c.options.Change(&config)
-	}
-	if c.options.Rough != nil {
-		go c.options.Rough.crashOnRestart(machines, on, name)
-	}
-	n, err := node.Start(config)
-	if err != nil && !on.Ended() {
-		return false, err
-	}
-	end := func() {
-		if n != nil {
-			c.closing.Go(n.Close)
-		}
-	}
-	select {
-	case <-ctx.Done():
-		if on.Ended() {
-			end()
-		} else {
-			n.Close()
-		}
-		return false, nil
-	case err := <-failed:
-		c.failed(name, err)
-		err = machines.Kill(name)
-		end()
-		return true, err
-	case <-on.Gone: // crash injection, or a kill command that also cancels ctx
-		end()
-		return true, nil
-	}
-}
 
 func (c *Cluster) failed(name string, err error) {
 	if c.options.Failed == nil {

@@ -21,7 +21,7 @@ type argument struct {
 
 // isKeyword reports whether word begins an argument of any kind of fault.
 func isKeyword(word string) bool {
-	return slices.Contains([]string{"for", "by", "ahead", "p", "mode", "attempts"}, word)
+	return slices.Contains([]string{"for", "by", "ahead", "p", "mode", "attempts", "file"}, word)
 }
 
 // durationArgument is a required, nonzero Fault.By. Errors call it noun.
@@ -85,6 +85,18 @@ func probabilityArgument(required bool) argument {
 	}
 }
 
+// nodeFiles returns the values of Fault.File. The first is the default.
+func nodeFiles() []string { return []string{"key-ring", "raft-log", "snapshot", "state"} }
+
+func fileArgument() argument {
+	return wordArgument("file", func(f *Fault) *string { return &f.File }, func(f Fault) error {
+		if f.File == "" || slices.Contains(nodeFiles(), f.File) {
+			return nil
+		}
+		return fmt.Errorf("unknown file %.40q: use one of %s", f.File, strings.Join(nodeFiles(), ", "))
+	})
+}
+
 func modeArgument() argument {
 	return ruleArgument("mode", func(f *Fault) *string { return &f.Mode })
 }
@@ -95,6 +107,14 @@ func attemptsArgument() argument {
 
 // ruleArgument is an optional word that the fault passes on to its rule, which also validates it.
 func ruleArgument(keyword string, field func(*Fault) *string) argument {
+	return wordArgument(keyword, field, func(f Fault) error {
+		rule := rules.Rule{Effect: rules.Outage, Mode: f.Mode, Attempts: f.Attempts}
+		return rule.Validate()
+	})
+}
+
+// wordArgument is an optional string field.
+func wordArgument(keyword string, field func(*Fault) *string, check func(Fault) error) argument {
 	return argument{
 		keyword: keyword,
 		usage:   "[" + keyword + " " + strings.ToUpper(keyword) + "]",
@@ -103,9 +123,6 @@ func ruleArgument(keyword string, field func(*Fault) *string) argument {
 			return nil
 		},
 		format: func(f Fault) string { return *field(&f) },
-		check: func(f Fault) error {
-			rule := rules.Rule{Effect: rules.Outage, Mode: f.Mode, Attempts: f.Attempts}
-			return rule.Validate()
-		},
+		check:  check,
 	}
 }

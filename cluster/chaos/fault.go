@@ -23,6 +23,7 @@ type Fault struct {
 	P        float64       `json:"p,omitempty"`
 	Mode     string        `json:"mode,omitempty"`     // of an outage, as in a fault rule
 	Attempts string        `json:"attempts,omitempty"` // as in a fault rule
+	File     string        `json:"file,omitempty"`     // the kind of file to corrupt
 }
 
 // String formats the fault in schedule file syntax, without its start time.
@@ -117,10 +118,9 @@ func (f Fault) quorumLostIn(nodes int) string {
 	return ""
 }
 
-// failsRequestsIn returns the Region in which the fault may make requests fail, or "". A leader whose disk
-// hangs stays the leader until it exits.
+// failsRequestsIn returns the Region in which the fault may make requests fail, or "".
 func (f Fault) failsRequestsIn() string {
-	if slices.Contains([]Kind{Outage, Latency, Throttle, Error, LostResponse, "hung-disk"}, f.Kind) {
+	if slices.Contains([]Kind{Outage, Latency, Throttle, Error, LostResponse}, f.Kind) {
 		return regionOf(f.Places[0])
 	}
 	return ""

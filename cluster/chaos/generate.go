@@ -93,7 +93,8 @@ func (l *lane) generate(length time.Duration) (s Schedule) {
 			f := l.generators[i](l)
 			f.At = at
 			needs := cmp.Or(f.For, expectedDuration(f.Kind))
-			if f.Kind == "hung-disk" && at+needs > length-quietMargin {
+			mayBeLong := f.Kind == "hung-disk" || f.Kind == "skew"
+			if mayBeLong && at+needs > length-quietMargin {
 				f.For = l.between(1000, 5000) // a long one would end the lane of a short run
 				needs = f.For
 			}
@@ -181,8 +182,20 @@ func generateOutage(l *lane) Fault {
 	return f
 }
 
+func generateFailingDisk(l *lane) Fault {
+	f := lasting("failing-disk", 1000, 5000, oneNode)(l)
+	f.P = []float64{0.01, 0.05, 0.3, 1}[l.r.IntN(4)]
+	return f
+}
+
+func generateCorruption(l *lane) Fault {
+	files := nodeFiles()
+	return Fault{Kind: "corrupt", Places: oneNode(l), File: files[l.r.IntN(len(files))]}
+}
+
+// generateSkew returns faults that are often long enough for the leader to sample the clock.
 func generateSkew(l *lane) Fault {
-	f := lasting("skew", 1000, 6000, oneNode)(l)
+	f := lasting("skew", 1000, 35_000, oneNode)(l)
 	f.By = []time.Duration{time.Second, time.Minute, time.Hour, 40 * 24 * time.Hour}[l.r.IntN(4)]
 	if l.r.IntN(2) == 0 {
 		f.By = -f.By

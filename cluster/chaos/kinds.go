@@ -182,7 +182,7 @@ func kindSpecs() []kindSpec {
 		generate: func(l *lane) Fault { return Fault{Kind: MovePrimary, Places: oneRegion(l)} },
 	}, {
 		kind: "power-loss", places: 1, targets: anyTarget, lasts: true, stops: true, exclusive: true, simulated: true,
-		effect: "Cuts the power: the state store keeps only some unsynced blocks, and peers get no replies",
+		effect: "Cuts the power. Unsynced writes of the Raft log and the state store are torn and reordered",
 		inject: (*injector).hardware, generate: lasting("power-loss", 500, 5000, nodeOrRegion),
 	}, {
 		kind: "slow-disk", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
@@ -194,14 +194,23 @@ func kindSpecs() []kindSpec {
 		effect: "Blocks all writes; the node exits after 30 seconds",
 		inject: (*injector).hardware, generate: lasting("hung-disk", 1000, 40_000, oneNode),
 	}, {
+		kind: "full-disk", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
+		effect: "Fails writes with `ENOSPC`; the node exits",
+		inject: (*injector).hardware, generate: lasting("full-disk", 1000, 5000, oneNode),
+	}, {
+		kind: "failing-disk", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
+		arguments: []argument{probabilityArgument(false)},
+		effect:    "Fails reads, writes and syncs with `EIO`; the node exits",
+		inject:    (*injector).hardware, generate: generateFailingDisk,
+	}, {
 		kind: "corrupt", places: 1, targets: aNode, exclusive: true, simulated: true,
-		effect:   "Kills the node, damages its key ring and restarts it. Five seconds later, replaces it",
-		inject:   (*injector).corrupt,
-		generate: func(l *lane) Fault { return Fault{Kind: "corrupt", Places: oneNode(l)} },
+		arguments: []argument{fileArgument()},
+		effect:    "Kills the node, damages a file and restarts it. Five seconds later, replaces it",
+		inject:    (*injector).corrupt, generate: generateCorruption,
 	}, {
 		kind: "skew", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
 		arguments: []argument{durationArgument("by", "clock skew", -maxJump, maxJump)},
-		effect:    "Makes the node's clock jump ahead or, with a negative duration, back",
+		effect:    "Makes the node's wall clock jump ahead or, with a negative duration, back",
 		inject:    (*injector).hardware, generate: generateSkew,
 	}}
 }

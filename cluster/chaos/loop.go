@@ -33,7 +33,7 @@ type LoopFailure struct {
 	Start   int64  `json:"start"` // nanoseconds since recording began
 	End     int64  `json:"end"`
 	Says    string `json:"says"`
-	Excused bool   `json:"excused"` // the Region had no Raft quorum, a fault rule or a hung disk at the time
+	Excused bool   `json:"excused"` // the Region had no Raft quorum, or a fault rule, at the time
 }
 
 // maxFailures caps the failures that a Decrypt availability probe records. Later failures count

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/network/memnet"
@@ -34,7 +35,13 @@ type Machines struct {
 // NewMachines returns simulated machines for the nodes in a cluster directory. Crashable machines
 // keep their state stores in memory and support CutPower.
 func NewMachines(dir layout.Dir, crashable bool) *Machines {
-	return &Machines{Net: memnet.New(), dir: dir, crashable: crashable, swapLock: make(chan struct{}, 1), all: map[string]*Machine{}}
+	return &Machines{
+		Net:       memnet.New(),
+		dir:       dir,
+		crashable: crashable,
+		swapLock:  make(chan struct{}, 1),
+		all:       map[string]*Machine{},
+	}
 }
 
 // OnSameNetwork returns machines that share the network of s but use another directory, such as
@@ -53,11 +60,14 @@ type Machine struct {
 	node.Machine
 	Gone <-chan struct{} // closed when the machine is killed
 
-	host    *memnet.Host
-	disk    *vfs.MemFS // holds the state store; nil if the store is in Folder
-	gone    chan struct{}
-	dead    bool // killed and not restarted since
-	latency *diskLatency
+	host   *memnet.Host
+	disk   *vfs.MemFS // holds the state store; nil if the store is in Folder
+	gone   chan struct{}
+	dead   bool // killed and not restarted since
+	faults *diskFaults
+
+	commitLock chan struct{} // held during a transaction of the Raft log
+	tornLog    *[]byte       // if not empty, what the next crash leaves of the Raft log
 }
 
 // Ended reports whether the machine was killed. Errors from its remaining goroutines should be
@@ -89,7 +99,12 @@ func (s *Machines) Start(name string) (*Machine, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.all[name]
-	next := &Machine{host: s.Net.HostAt(s.addr), gone: make(chan struct{})}
+	next := &Machine{
+		host:       s.Net.HostAt(s.addr),
+		gone:       make(chan struct{}),
+		commitLock: make(chan struct{}, 1),
+		tornLog:    new([]byte),
+	}
 	switch {
 	case info.IsDir():
 		if next.Folder, err = s.newDir(); err != nil {
@@ -102,18 +117,19 @@ func (s *Machines) Start(name string) (*Machine, error) {
 			return nil, err
 		}
 		err = link(next.Folder, path)
-		next.latency = &diskLatency{changed: make(chan struct{}), traps: map[string]chan struct{}{}}
+		next.faults = &diskFaults{changed: make(chan struct{}), traps: map[string]chan struct{}{}}
 		if s.crashable {
 			next.disk = vfs.NewCrashableMem()
 		}
 	default:
-		next.Folder, next.latency, next.disk = old.Folder, old.latency, old.disk
+		next.Folder, next.faults, next.disk = old.Folder, old.faults, old.disk
 	}
 	next.Network, next.Gone = next.host, next.gone
 	if next.disk != nil {
-		next.Disk = next.disk
+		next.Disk = errorfs.Wrap(next.disk, errorfs.InjectorFunc(next.stateError))
+		next.InterceptLog = next.interceptLog
 	}
-	next.OnWrite = func(op string) { next.latency.write(op, next.gone) }
+	next.OnWrite = func(op string) { next.faults.write(op, next.gone) }
 	s.all[name] = next
 	return next, err
 }
@@ -155,6 +171,9 @@ func (s *Machines) crash(name string, kept int, r *rand.Rand, end func(*memnet.H
 	var err error
 	if next.Folder, err = s.newDir(); err == nil {
 		err = copyDir(string(next.Folder), string(old.Folder))
+	}
+	if err == nil && len(*old.tornLog) > 0 {
+		err = os.WriteFile(next.raftFile(), *old.tornLog, 0o600)
 	}
 	if err != nil {
 		return err
@@ -202,19 +221,21 @@ func copyDir(to, from string) error {
 	})
 }
 
-// diskLatency injects delays into a node's disk writes.
-type diskLatency struct {
+// diskFaults injects delays and errors into a node's disk operations.
+type diskFaults struct {
 	mu      sync.Mutex
 	delay   func(op string) time.Duration // delay for each operation; nil means none
 	changed chan struct{}                 // closed when delay is replaced
 	traps   map[string]chan struct{}
+	fail    func(write bool) error // see Machines.FailDisk
+	tear    *tear                  // see Machines.TearWrite
 }
 
 // trapDuration is how long [Machines.Trap] blocks a disk write. A node would treat a much longer
 // stall as a hung disk.
 const trapDuration = 20 * time.Second
 
-func (d *diskLatency) write(op string, gone <-chan struct{}) {
+func (d *diskFaults) write(op string, gone <-chan struct{}) {
 	d.mu.Lock()
 	var delay time.Duration
 	if d.delay != nil {
@@ -243,7 +264,7 @@ func (d *diskLatency) write(op string, gone <-chan struct{}) {
 // that node.Machine.OnWrite receives. A nil function removes the delay. Delays in progress end
 // immediately.
 func (s *Machines) SetDisk(name string, delay func(op string) time.Duration) {
-	d := s.Of(name).latency
+	d := s.Of(name).faults
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.delay = delay
@@ -255,7 +276,7 @@ func (s *Machines) SetDisk(name string, delay func(op string) time.Duration) {
 // returned channel is closed at that moment, so that the test can kill the node in the middle of
 // the write.
 func (s *Machines) Trap(name, op string) <-chan struct{} {
-	d, fired := s.Of(name).latency, make(chan struct{})
+	d, fired := s.Of(name).faults, make(chan struct{})
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.traps[op] = fired
@@ -265,16 +286,17 @@ func (s *Machines) Trap(name, op string) <-chan struct{} {
 // State returns a private copy of the file system that holds a node's state store, and the store's
 // directory in it. The machines must be crashable.
 func (s *Machines) State(name string) (disk vfs.FS, dir string) {
-	return s.Of(name).disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(0, 0))}), "state"
+	everything := vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(0, 0))}
+	return s.Of(name).disk.CrashClone(everything), "state"
 }
 
-// Disarm cancels the disk stalls that [Machines.Trap] set for a node and that have not happened
-// yet.
+// Disarm cancels a node's calls of [Machines.Trap] and [Machines.TearWrite] that have not fired yet.
 func (s *Machines) Disarm(name string) {
-	d := s.Of(name).latency
+	d := s.Of(name).faults
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	clear(d.traps)
+	d.tear = nil
 }
 
 // LimitBandwidth limits each connection into a node to bytesPerSecond until the node exits. Zero

@@ -1,73 +1,144 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
-	"os"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/simulator"
+	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // The kinds of fault that only a simulation has.
 const (
-	powerLoss chaos.Kind = "power-loss"
-	slowDisk  chaos.Kind = "slow-disk"
-	hungDisk  chaos.Kind = "hung-disk"
-	corrupt   chaos.Kind = "corrupt"
-	skew      chaos.Kind = "skew"
+	powerLoss   chaos.Kind = "power-loss"
+	slowDisk    chaos.Kind = "slow-disk"
+	hungDisk    chaos.Kind = "hung-disk"
+	fullDisk    chaos.Kind = "full-disk"
+	failingDisk chaos.Kind = "failing-disk"
+	corrupt     chaos.Kind = "corrupt"
+	skew        chaos.Kind = "skew"
 )
 
 // breakHardware implements chaos.Hardware.
 func (w *world) breakHardware(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
-	name := nodes[0]
+	name, machines := nodes[0], w.c.Machines
 	w.mu.Lock()
 	r := rand.New(rand.NewPCG(w.random.Uint64(), 0))
 	w.broken[name] = f
 	w.mu.Unlock()
-	undo := func() {}
 	switch f.Kind {
 	case powerLoss:
-		err = w.c.CutPower(ctx, r.IntN(101), r, nodes...)
+		err = w.cutPower(ctx, nodes, r)
 	case slowDisk:
-		w.c.Machines.SetDisk(name, func(string) time.Duration { return rand.N(f.By) })
-		undo = func() { w.c.Machines.SetDisk(name, nil) }
+		machines.SetDisk(name, func(string) time.Duration { return rand.N(f.By) })
 	case hungDisk:
-		w.c.Machines.SetDisk(name, func(string) time.Duration { return f.For + time.Hour })
-		undo = func() { w.c.Machines.SetDisk(name, nil) }
+		machines.SetDisk(name, func(string) time.Duration { return f.For + time.Hour })
+	case fullDisk:
+		machines.FailDisk(name, noSpace)
+	case failingDisk:
+		machines.FailDisk(name, ioErrors(cmp.Or(f.P, 1)))
 	case corrupt:
-		err = w.damage(name, r)
-	case skew: // see skewOf
+		err = w.damage(name, f.File, r)
+	case skew: // see clockOf
 	default:
 		err = fmt.Errorf("the simulator has no fault %s", f.Kind)
 	}
 	return func() {
-		undo()
+		machines.SetDisk(name, nil)
+		machines.FailDisk(name, nil)
+		time.Sleep(time.Millisecond) // a node may be exiting at this very moment
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		delete(w.broken, name)
 	}, err
 }
 
-// skewOf returns how far a node's clock is ahead.
-func (w *world) skewOf(name string) time.Duration {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if f := w.broken[name]; f.Kind == skew {
-		return f.By
+func noSpace(write bool) error {
+	if write {
+		return syscall.ENOSPC
 	}
-	return 0
+	return nil
 }
 
-// damage flips a bit in the key ring of a stopped node. It spares the Raft log, because Raft panics when a
-// node survives a failed read, and a simulated node cannot exit at once as a process does.
-func (w *world) damage(name string, r *rand.Rand) error {
-	path := w.c.Dir.Node(name).Keystore()
-	content, err := os.ReadFile(path)
-	if err != nil {
-		return err
+// ioErrors fails each disk operation with probability p.
+func ioErrors(p float64) func(write bool) error {
+	return func(bool) error {
+		if rand.Float64() < p {
+			return syscall.EIO
+		}
+		return nil
 	}
-	content[r.IntN(len(content))] ^= 1 << r.IntN(8)
-	return os.WriteFile(path, content, 0o600)
+}
+
+// tearTimeout limits how long a power loss waits for a write to interrupt.
+const tearTimeout = 500 * time.Millisecond
+
+// cutPower cuts the power of all nodes at once, if possible while one of them writes its Raft log.
+func (w *world) cutPower(ctx context.Context, nodes []string, r *rand.Rand) error {
+	kept := min(r.IntN(121), 100) // often everything, but without an acknowledgment
+	writer := nodes[r.IntN(len(nodes))]
+	select {
+	case <-w.c.Machines.TearWrite(writer, kept, r):
+		w.logFault(writer, "the power failed during a write of the Raft log")
+	case <-time.After(tearTimeout):
+	}
+	w.c.Machines.Disarm(writer)
+	return w.c.CutPower(ctx, kept, r, nodes...)
+}
+
+// damage corrupts a file of a stopped node.
+func (w *world) damage(name, part string, r *rand.Rand) error {
+	change, err := w.c.Machines.Damage(name, cmp.Or(part, "key-ring"), r)
+	if err == nil {
+		w.logFault(name, "damaged "+change)
+	}
+	return err
+}
+
+// logFault adds what a fault did to the nodes' logs.
+func (w *world) logFault(name, text string) {
+	slog.New(slog.NewTextHandler(w.log, nil)).Info("simulator: "+text, "node", name)
+}
+
+// clockOf returns a node's wall clock.
+func (w *world) clockOf(name string) func() time.Time {
+	return func() time.Time {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if f := w.broken[name]; f.Kind == skew {
+			return skewedNow(f.By)
+		}
+		return skewedNow(0)
+	}
+}
+
+// nodeFailed judges a node's exit. Only a bad disk or a damaged file may cause one, and the error must
+// name the cause.
+func (w *world) nodeFailed(name string, err error) {
+	w.logFault(name, "the node exited: "+err.Error())
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch kind := w.broken[name].Kind; {
+	case kind == hungDisk:
+		w.situations[simulator.ExitOnHungDisk]++
+	case kind == fullDisk && layout.IsDiskFull(err):
+	case kind == failingDisk && isIOError(err):
+	case kind == corrupt: // usually, the node refuses to start instead
+	default:
+		text := strings.ReplaceAll(err.Error(), w.dir, "")
+		w.exits.Violation = cmp.Or(w.exits.Violation, fmt.Sprintf("node %s exited by itself: %s", name, text))
+	}
+}
+
+// isIOError also checks the text, because Pebble formats some errors instead of wrapping them.
+func isIOError(err error) bool {
+	return errors.Is(err, syscall.EIO) || strings.Contains(err.Error(), syscall.EIO.Error())
 }

@@ -54,13 +54,15 @@ func work(t *testing.T, dir string) {
 		traced = maxDecisions
 	}
 	seeded.Arm(job.Trial.Seed+job.Trial.Interleaving<<32, traced)
+	var w *world
+	defer ignoreLeaks(&w)
 	// The files are written inside the bubble, because a goroutine that a node leaks ends the process.
 	synctest.Test(t, func(t *testing.T) {
 		nodetest.PrepareBubble(t)
 		if percent, err := strconv.Atoi(os.Getenv("GOGC")); err == nil { // PrepareBubble overrides it
 			debug.SetGCPercent(percent)
 		}
-		w := newWorld(t, dir, job)
+		w = newWorld(t, dir, job)
 		result := w.play()
 		sum, decisions := seeded.Fingerprint()
 		result.Fingerprint, result.Decisions = fmt.Sprintf("%x", sum), decisions

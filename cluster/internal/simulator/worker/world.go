@@ -116,6 +116,7 @@ func (w *world) start() error {
 		Options:   cluster.Options{Regions: trial.Regions, Nodes: trial.Nodes, Port: cluster.DefaultPort},
 		Folder:    filepath.Join(w.dir, "cluster"),
 		Crashable: true,
+		Halt:      true,
 		Change:    w.configure,
 		Failed:    w.nodeFailed,
 		Log:       slog.New(slog.NewTextHandler(w.log, nil)),
@@ -144,9 +145,7 @@ func (w *world) configure(c *node.Config) {
 	c.Timeouts.Heartbeat = time.Duration(tuning.Election)
 	c.Timeouts.Election = time.Duration(tuning.Election)
 	c.Timeouts.Commit = time.Duration(tuning.Commit)
-	// Only Region time is skewed. A node measures durations with the monotonic part of its wall clock, which
-	// a bubble's clock lacks.
-	c.RegionTime = func() time.Time { return time.Now().Add(w.skewOf(name)) }
+	c.Wall = w.clockOf(name)
 	write := c.Machine.OnWrite
 	c.Machine.OnWrite = func(op string) {
 		if op == "restored" {
@@ -159,20 +158,6 @@ func (w *world) configure(c *node.Config) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.exits.Checked++
-}
-
-// nodeFailed judges a node's exit, which only a hung disk or a damaged file may cause.
-func (w *world) nodeFailed(name string, err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	switch w.broken[name].Kind {
-	case hungDisk:
-		w.situations[simulator.ExitOnHungDisk]++
-	case corrupt: // usually, the node refuses to start instead
-	default:
-		text := strings.ReplaceAll(err.Error(), w.dir, "")
-		w.exits.Violation = cmp.Or(w.exits.Violation, fmt.Sprintf("node %s exited by itself: %s", name, text))
-	}
 }
 
 // verifyStates replays each node's event log, and compares the result with its state and with the other
@@ -226,4 +211,12 @@ func (w *world) readEvents(report *chaos.Report) error {
 		w.events = append(w.events, event{new(*e), at})
 		return err
 	})
+}
+
+// ignoreLeaks must be deferred around the bubble. It recovers from synctest's panic about blocked
+// goroutines if a node has exited, because its goroutines then stay blocked by design.
+func ignoreLeaks(w **world) {
+	if *w != nil && (*w).c != nil && (*w).c.Halted() {
+		_ = recover()
+	}
 }

@@ -24,8 +24,10 @@ func TestHardwareFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	settings := simulator.Settings{Regions: []string{"us-east-1"}, Clients: 2, Pace: time.Second, Schedule: schedule}
+	var w *world
+	defer ignoreLeaks(&w)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, nodetest.TempDir(t), simulator.Job{Trial: settings.Trial(1)})
+		w = newWorld(t, nodetest.TempDir(t), simulator.Job{Trial: settings.Trial(1)})
 		result := w.play()
 		w.log.close()
 		if result.Report == nil {

@@ -1,0 +1,166 @@
+package bubbletest
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
+)
+
+// A nodeRun stands in for one process of a node.
+type nodeRun struct {
+	c      *Cluster
+	on     *nodetest.Machine
+	failed chan error    // receives the error that ended the run
+	halted chan struct{} // closed when a goroutine has stopped for good; see Options.Halt
+	halt   func()        // closes halted
+
+	started  chan struct{} // closed when node.Start has returned node and startErr
+	node     *node.Node
+	startErr error
+
+	closeOnce sync.Once
+	closed    chan struct{}
+}
+
+// runOnce starts a node and waits for it to stop. It returns true if the node crashed and should be
+// restarted.
+func (c *Cluster) runOnce(
+	ctx context.Context,
+	machines *nodetest.Machines,
+	dir layout.Dir,
+	name string,
+	log *slog.Logger,
+	change func(*node.Config),
+) (again bool, err error) {
+	on, err := machines.Start(name)
+	if err != nil {
+		return false, err
+	}
+	r := &nodeRun{
+		c:       c,
+		on:      on,
+		failed:  make(chan error, 1),
+		halted:  make(chan struct{}),
+		started: make(chan struct{}),
+		closed:  make(chan struct{}),
+	}
+	r.halt = sync.OnceFunc(func() { close(r.halted) })
+	if c.options.Halt {
+		log = slog.New(liveHandler{log.Handler(), on})
+	}
+	config, err := node.Load(dir, name, on.Machine, log.With("node", name))
+	if err != nil {
+		return false, err
+	}
+	config.Fatal = r.fatal
+	config.Generator = &c.keys
+	change(&config)
+	if c.options.Change != nil {
+		c.options.Change(&config)
+	}
+	if c.options.Rough != nil {
+		go c.options.Rough.crashOnRestart(machines, on, name)
+	}
+	go func() {
+		defer close(r.started)
+		r.node, r.startErr = node.Start(config)
+	}()
+	if r.await(r.started) && r.startErr != nil && !on.Ended() {
+		if c.options.Halt { // the files may still be open
+			err = machines.Kill(name)
+		}
+		return false, errors.Join(r.startErr, err)
+	}
+
+	select {
+	case <-ctx.Done():
+		if !on.Ended() && r.close() {
+			return false, nil
+		}
+		if len(r.failed) > 0 {
+			c.failed(name, <-r.failed)
+			err = machines.Kill(name)
+		}
+	case failure := <-r.failed:
+		c.failed(name, failure)
+		again, err = true, machines.Kill(name)
+		if c.options.Halt {
+			defer sleep(ctx, exitDelay)
+		}
+	case <-on.Gone: // crash injection, or a kill command that also cancels ctx
+		again = true
+	}
+	c.closing.Go(func() { r.close() })
+	return again, err
+}
+
+// exitDelay slows down the restarts of a node that keeps exiting, as a service manager would.
+const exitDelay = time.Second
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+// fatal implements node.Config.Fatal.
+func (r *nodeRun) fatal(err error) {
+	if !r.on.Ended() {
+		r.on.Crash()
+		r.failed <- err
+	}
+	if r.c.options.Halt {
+		r.c.halted.Store(true)
+		r.halt()
+		select {}
+	}
+}
+
+// await waits until done is closed. It returns false if the node halts, because that may then never happen.
+func (r *nodeRun) await(done <-chan struct{}) bool {
+	select {
+	case <-done:
+		return true
+	case <-r.halted:
+		return false
+	}
+}
+
+// close shuts the node down, and reports whether that finished.
+func (r *nodeRun) close() bool {
+	r.closeOnce.Do(func() {
+		go func() {
+			defer close(r.closed)
+			<-r.started
+			if r.node != nil {
+				r.node.Close()
+			}
+		}()
+	})
+	return r.await(r.closed)
+}
+
+// liveHandler drops what the remaining goroutines of a killed node log.
+type liveHandler struct {
+	slog.Handler
+	on *nodetest.Machine
+}
+
+func (h liveHandler) Enabled(ctx context.Context, level slog.Level) bool {
+	return !h.on.Ended() && h.Handler.Enabled(ctx, level)
+}
+
+func (h liveHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return liveHandler{h.Handler.WithAttrs(attrs), h.on}
+}
+
+func (h liveHandler) WithGroup(name string) slog.Handler {
+	return liveHandler{h.Handler.WithGroup(name), h.on}
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/command"
+	"github.com/meridian-kms/meridian/cluster/internal/report"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 )
 
@@ -155,6 +156,27 @@ func TestShrink(t *testing.T) {
 		if got := r.String(); !strings.Contains(got, "chaos "+want) && !strings.HasSuffix(r.Summary, want) {
 			t.Errorf("want %q in:\n%s", want, got)
 		}
+	}
+}
+
+func TestRequestLanes(t *testing.T) {
+	r := analyzed(t, eastDown,
+		sent(0, east, "k", ""),
+		sent(1100, east, "k", ""), sent(1500, east, "k", noResponse),
+		sent(2500, east, "k", noResponse), sent(2600, west, "k", ""))
+	var got []string
+	for _, lane := range r.requestLanes(time.Second) {
+		got = append(got, lane.Name)
+		for _, bar := range lane.Intervals {
+			got = append(got, fmt.Sprint(bar.From, " ", bar.Status))
+		}
+	}
+	want := []string{
+		"requests to eu-west-1 (green: succeeded, amber: some failed, red: all failed)", fmt.Sprint("2 ", report.Pass),
+		"requests to us-east-1", fmt.Sprint("0 ", report.Pass), fmt.Sprint("1 ", report.Warn), fmt.Sprint("2 ", report.Fail),
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("lanes %q, want %q", got, want)
 	}
 }
 

@@ -33,6 +33,10 @@ type recipe struct {
 }
 
 func recipes() []recipe {
+	// The first key material of a Raft term makes every node save its ring.
+	const saveRing = `0s power-loss A for 500ms
+		5s power-loss A/N for 2s
+		5300ms rotate`
 	return []recipe{{
 		situation: ElectionInHandoff, regions: 2, nodes: 3,
 		faults: `0s lag by 2s for 6s
@@ -51,11 +55,12 @@ func recipes() []recipe {
 		tuning: Tuning{SnapshotEvery: 8},
 	}, {
 		situation: PowerLossInRing, regions: 1, nodes: 1,
-		// The first key material of a Raft term makes every node save its ring.
-		faults: `0s power-loss A for 500ms
-			5s power-loss A/N for 2s
-			5300ms rotate`,
-		tuning: Tuning{PowerLossAt: "save "},
+		faults: saveRing,
+		tuning: Tuning{PowerLossAt: "save keystore"},
+	}, {
+		situation: PowerLossInRing, regions: 1, nodes: 1,
+		faults: saveRing,
+		tuning: Tuning{PowerLossAt: "save root.key"}, // the second of the ring's two files
 	}, {
 		situation: CrashInSnapshot, regions: 1, nodes: 1,
 		faults: `0s power-loss A/N for 2s
@@ -79,7 +84,7 @@ func Situations() []string {
 	for _, r := range recipes() {
 		names = append(names, r.situation)
 	}
-	return names
+	return slices.Compact(names)
 }
 
 // aimMargin is the least time before and after a recipe's faults.

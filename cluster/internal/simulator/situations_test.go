@@ -56,7 +56,7 @@ func TestRecipesReachTheirSituations(t *testing.T) {
 			}
 			for seed, tries := uint64(0), 0; tries < 3; seed++ {
 				trial := settings.Trial(seed)
-				if trial.Aim != c.situation {
+				if trial.Aim != c.situation || trial.Tuning.PowerLossAt != c.tuning.PowerLossAt {
 					continue
 				}
 				tries++

@@ -52,6 +52,7 @@ type Tuning struct {
 	HashEvery     uint64   `json:"hashEvery,omitempty"`     // log records between comparisons of state digests
 	Election      Duration `json:"election,omitempty"`      // Raft's heartbeat and election timeouts
 	Commit        Duration `json:"commit,omitempty"`        // Raft's commit timeout
+	Batch         int      `json:"batch,omitempty"`         // Raft entries per message and per applied batch
 	// Rough makes killed nodes die in the middle of a write, and often again while they restart.
 	Rough bool `json:"rough,omitempty"`
 	// PowerLossAt delays each power loss, by up to two seconds, until a write whose name has this prefix.
@@ -132,6 +133,7 @@ func randomTrial(r *rand.Rand) Trial {
 			HashEvery:     pick[uint64](r, 0, 1, 8),
 			Election:      milliseconds(pick(r, 0, 0, 300, 800)),
 			Commit:        milliseconds(pick(r, 0, 0, 50)),
+			Batch:         pick(r, 0, 0, 1, 4),
 			Rough:         r.IntN(3) > 0,
 		},
 	}
@@ -216,6 +218,8 @@ func (t Trial) Validate() error {
 		return errors.New("election must be between 250ms and 2s")
 	case commit != 0 && (commit < time.Millisecond || commit > time.Second):
 		return errors.New("commit must be between 1ms and 1s")
+	case t.Tuning.Batch < 0 || t.Tuning.Batch > 64:
+		return errors.New("batch must be between 1 and 64")
 	}
 	for _, op := range t.Operations {
 		if !slices.Contains(chaos.Operations(), op) {

@@ -45,7 +45,7 @@ func (w *world) breakAimed(ctx context.Context, f chaos.Fault, nodes []string) (
 func (w *world) leaderChanges() (changes []logLine) {
 	leaders := map[string]string{} // by Region
 	for _, l := range w.log.lines {
-		if !strings.Contains(l.text, "entering leader state") {
+		if !strings.Contains(l.text, "msg=leading ") {
 			continue
 		}
 		region := layout.RegionOf(l.node)

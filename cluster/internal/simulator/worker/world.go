@@ -142,6 +142,7 @@ func (w *world) configure(c *node.Config) {
 		c.Snapshots = raftlog.Snapshots{Threshold: n, Trailing: max(n/2, 1), Interval: time.Second}
 	}
 	c.HashEvery = tuning.HashEvery
+	c.RaftBatch = tuning.Batch
 	c.Timeouts.Heartbeat = time.Duration(tuning.Election)
 	c.Timeouts.Election = time.Duration(tuning.Election)
 	c.Timeouts.Commit = time.Duration(tuning.Commit)

@@ -213,7 +213,7 @@ func (s *backupSearch) addBackup(file string) *knownBackup {
 
 // report adds a successful backup to the model.
 func (s *backupSearch) report(info cluster.BackupInfo, manual bool) *knownBackup {
-	must(s.t, s.c.Shred(s.t.Context())) // for the directories that the backup did not write to
+	s.shred() // for the directories that the backup did not write to
 	b := s.addBackup(info.File)
 	b.manual, b.reported = manual, true
 	s.shredded = append(s.shredded, s.toShred[b.region]...)

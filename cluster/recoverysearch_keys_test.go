@@ -64,7 +64,22 @@ func (s *backupSearch) finishDeletions() {
 	}
 	s.pending = nil
 	if s.IntN(2) == 0 {
-		must(s.t, s.c.Shred(s.t.Context()))
+		s.shred()
+	}
+}
+
+// shred runs the supervisor's shredding task. That saves the current key ring beside the older ones that
+// it shreds, so a generation may get its first copy here, which then stays for one retention period.
+func (s *backupSearch) shred() {
+	saved := map[string]bool{}
+	for _, ring := range findRings(s.t, s.c.File.Backups.Keyring) {
+		saved[ring.Generation()] = true
+	}
+	must(s.t, s.c.Shred(s.t.Context()))
+	for _, region := range s.c.File.Names() {
+		if generation := s.generation(region); !saved[generation] {
+			s.ringUses = append(s.ringUses, ringUse{generation: generation, at: time.Now()})
+		}
 	}
 }
 

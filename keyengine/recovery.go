@@ -93,6 +93,10 @@ type Hear struct {
 	Version family.Version
 	Held    []family.MaterialID
 	Lacks   []family.MaterialID // materials in the sender's key record that it does not hold
+
+	// These two fields matter only if this Region holds material whose bytes it does not store.
+	Carried     []NewMaterial       // key material that came with the response
+	Undelivered []family.MaterialID // see family.Hear
 }
 
 func (c Hear) decide(d *draft) (any, error) {
@@ -105,7 +109,25 @@ func (c Hear) decide(d *draft) (any, error) {
 	if c.By.Life > d.Peer(c.By.Region) {
 		d.emit(PeerSeen{Region: c.By.Region, Life: c.By.Life})
 	}
-	return nil, d.family(c.Ref, family.Hear{
-		From: c.By.Region, Life: c.Life, Lives: c.Lives, Version: c.Version, Held: c.Held, Lacks: c.Lacks,
-	})
+	response := family.Hear{
+		From:        c.By.Region,
+		Life:        c.Life,
+		Lives:       c.Lives,
+		Version:     c.Version,
+		Held:        c.Held,
+		Lacks:       c.Lacks,
+		Undelivered: c.Undelivered,
+	}
+	return nil, d.family(c.Ref, response, c.Carried...)
+}
+
+// Unstored returns those of ids whose bytes this Region does not store. A restored key holds such
+// material if it was crypto-shredded after the backup.
+func (v *View) Unstored(ids []family.MaterialID) (missing []family.MaterialID) {
+	for _, id := range ids {
+		if _, stored := v.rows.Get(SecretKey(id)); !stored {
+			missing = append(missing, id)
+		}
+	}
+	return missing
 }

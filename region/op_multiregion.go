@@ -171,6 +171,11 @@ func (w *writer) precheckRemote(
 	pre.Spec = spec
 	if l, ok := view.Family(ref); ok {
 		pre.Usage, pre.Origin = l.Shared.Usage, l.Shared.Origin
+		// The replica would stay Creating forever.
+		if pre.Operation == replication.PreReplicate && !l.Shared.External() && len(view.Unstored(l.Held)) > 0 {
+			return false, kmsapi.Errorf(kmsapi.KMSInvalidStateException,
+				"Key %s cannot be replicated, because it was restored without some of its key material.", ref.KeyID)
+		}
 	}
 	agreed, refusal := w.requestConsent(ctx, dst, pre)
 	// dst has nothing newer to say if it is silent or does not know the key. A replica that has not

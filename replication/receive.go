@@ -279,7 +279,7 @@ func (s *session) encodeResponse(m *relay.Message, a *relay.Answer) (out *Answer
 		Version: a.Version,
 		Inc:     a.Inc,
 		SV:      a.SV,
-		Lacks:   a.Lacks,
+		Lacks:   append(s.unstored(a.Held), a.Lacks...),
 		Held:    a.Held,
 		Lives:   a.Lives,
 	}

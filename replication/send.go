@@ -104,7 +104,7 @@ func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *
 			Account:   m.Ref.Account,
 			KeyID:     m.Ref.KeyID,
 			Applied:   b.Applied,
-			Held:      b.Held,
+			Held:      s.stored(b.Held),
 		}
 	case *family.ReceiveRecord:
 		kind, body = KindRecord, s.recordBody(b)
@@ -184,6 +184,9 @@ func (s *session) unpack(
 	}
 	record := &family.ReceiveRecord{From: e.Src, Record: b.Record, Signature: b.Signature, Certificates: b.Certificates}
 	held := s.local(keyengine.Ref{Account: b.Record.Account, KeyID: b.Record.KeyID}).Held
+	if e.Sealed != nil {
+		held = s.stored(held)
+	}
 	received, err := s.open(ctx, e, &b.Record, b.Record.Version, held)
 	if err != nil {
 		return record, nil, err

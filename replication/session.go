@@ -192,7 +192,11 @@ func (s *session) submit(p *relay.Proposal) (err error) {
 		p.Command = c
 	}
 	materials, secrets := received.pick(p.Carried())
-	return s.config.Region.Propose(ctx, p.Engine(materials), secrets)
+	command := p.Engine(materials)
+	if response, ok := command.(keyengine.Hear); ok {
+		command, secrets = s.addMaterials(response, received)
+	}
+	return s.config.Region.Propose(ctx, command, secrets)
 }
 
 // denialReason returns why the local Region declines the replica creation or handoff that key

@@ -120,7 +120,8 @@ type (
 	}
 	// Hear delivers Region From's response to a query that the local Region sent after losing part
 	// of its log (rule R13). Version is the version of From's key record, or zero if it has none,
-	// and Held lists key material that From has.
+	// and Held lists key material that From has. Material that is in both Held and Lacks lost its
+	// bytes in a restore of From.
 	//
 	// Life is the local Region's life (recovery epoch) when it sent the query. Lives holds the life
 	// that From knew for each Region when it responded; from then on, From rejects messages sent in
@@ -132,6 +133,9 @@ type (
 		Version Version
 		Held    []MaterialID
 		Lacks   []MaterialID // key material that From's record lists but From does not have
+		// Undelivered is the key material whose bytes From stores and the local Region does not, even if
+		// the local key holds its ID.
+		Undelivered []MaterialID
 	}
 	// Tick runs whatever is due at [Env.Now]: key deletion, the handoff timeout, the end of a
 	// rotation and the expiry of imported key material.

@@ -195,11 +195,17 @@ func (d *decision) handleQueryResponse(c *Hear) {
 	if !d.livesMatch(c) || Outdated(&d.local, c.From, c.Version) {
 		return // the responder may still receive key material; query it again
 	}
+	// The responder can never send material whose bytes it lost, so hold the ID alone, as it does.
+	if d.local.Live() {
+		lost := intersection(c.Held, c.Lacks)
+		d.importMaterials(d.admissibleMaterials(c.From, &Record{Version: c.Version}, lost))
+	}
 	listed := d.local.Live() && d.local.Shared.Lists(d.env.Region, d.local.Inc)
 	// Obtain the responder's key material first, unless a recovering primary will supply it.
 	if listed && (d.local.Shared.Primary == d.env.Region || !d.primaryRecovering()) {
 		for _, id := range c.Held {
-			if !d.local.Shared.External() && lists(d.local.Shared.Materials, id) && !has(d.local.Held, id) {
+			missing := !has(d.local.Held, id) || has(c.Undelivered, id)
+			if missing && !d.local.Shared.External() && lists(d.local.Shared.Materials, id) {
 				return
 			}
 		}
@@ -243,7 +249,8 @@ func (d *decision) primaryLostData(c *Hear) bool {
 	if c.From != d.local.Shared.Primary {
 		return false
 	}
-	return c.Version.Less(d.local.Shared.Version) || len(intersection(d.local.Held, c.Lacks)) > 0
+	canReceive := without(c.Lacks, c.Held)
+	return c.Version.Less(d.local.Shared.Version) || len(intersection(d.local.Held, canReceive)) > 0
 }
 
 // stopAwaiting ends recovery's wait for a Region that an operator has declared lost.

@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"strconv"
+	"time"
 
 	"github.com/meridian-kms/meridian/region/httpserver"
 )
@@ -18,17 +19,31 @@ import (
 const (
 	// maxControlBody limits a body that is read into memory.
 	maxControlBody = 16 << 20
-	// maxDecoded limits a body together with its decoded form. The largest request that AWS accepts for
-	// these services is a CloudFormation template of 1 MB.
-	maxDecoded = httpserver.MemoryLimit * 3 / 4
+	// maxValueBytes limits the memory for a decoded body's objects, arrays and parameters, apart from
+	// their text. That allows tens of thousands, far more than AWS accepts for these services.
+	maxValueBytes = 24 << 20
+	// maxSharedDecode is the largest decoded form that counts toward the gateway's memory limit. Larger
+	// ones, such as that of an email with attachments, might never fit, so their requests take turns.
+	maxSharedDecode = httpserver.MemoryLimit / 2
+	// largeDecodeWait limits the wait for such a turn. It is below the timeouts of the AWS SDKs.
+	largeDecodeWait = 20 * time.Second
 )
 
-// readRequest reads the request's body, and reserves the memory to decode it.
-func (c *call) readRequest() ([]byte, error) {
+// Estimates of the bytes that decoding allocates. Small values dominate: the seven bytes `{"":0},`
+// become a map of hundreds.
+const (
+	textCopies = 4 // the decoder's buffer while it grows, and the strings
+	perMap     = 400
+	perValue   = 64
+)
+
+// readRequest reads the request's body, and reserves the memory to decode it. valueBytes is
+// jsonValueBytes or formValueBytes.
+func (c *call) readRequest(valueBytes func([]byte) int) ([]byte, error) {
 	c.r.Body = io.NopCloser(c.r.Body) // after an error, discardBody reads the rest
 	body, err := peek(c.r.Context(), &c.r.Body)
 	if err == nil {
-		err = reserveDecoded(c.r.Context(), body)
+		err = c.reserveDecoded(len(body), valueBytes(body))
 	}
 	if err == nil || errors.Is(err, httpserver.ErrBodyEvicted) {
 		return body, err
@@ -65,34 +80,59 @@ func (r reservingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// reserveDecoded reserves the memory to decode a JSON document or a form.
-func reserveDecoded(ctx context.Context, body []byte) error {
-	size := decodedSize(body)
-	if len(body)+size > maxDecoded {
-		return fmt.Errorf("the decoded body would be larger than %d MiB", maxDecoded>>20)
+// reserveDecoded reserves the memory to decode a body of the given length, until c ends.
+func (c *call) reserveDecoded(length, valueBytes int) error {
+	if valueBytes > maxValueBytes {
+		return fmt.Errorf("the body has too many values: they would take more than %d MiB", maxValueBytes>>20)
 	}
-	return httpserver.Reserve(ctx, size)
+	size := textCopies*length + valueBytes
+	if size <= maxSharedDecode {
+		return httpserver.Reserve(c.r.Context(), size)
+	}
+	if c.hasLargeDecode {
+		return nil
+	}
+	httpserver.ReleaseSlot(c.r.Context())
+	ctx, cancel := context.WithTimeout(c.r.Context(), largeDecodeWait)
+	defer cancel()
+	select {
+	case c.largeDecode <- struct{}{}:
+		c.hasLargeDecode = true
+		return nil
+	case <-ctx.Done():
+		return httpserver.ErrBodyEvicted
+	}
 }
 
-// decodedSize estimates the bytes that decoding body allocates. Small values dominate: the seven bytes
-// `{"":0},` become a map of hundreds. Punctuation inside strings counts too, which errs on the safe side.
-func decodedSize(body []byte) int {
-	const (
-		copies   = 4 // the decoder's buffer while it grows, and the strings
-		perMap   = 400
-		perValue = 64
-	)
-	size := copies * len(body)
-	for _, b := range body {
-		switch b {
-		case '{':
+// endDecoding lets the next request with a large decoded form proceed.
+func (c *call) endDecoding() {
+	if c.hasLargeDecode {
+		<-c.largeDecode
+	}
+}
+
+// jsonValueBytes estimates the memory for the objects, arrays and values of a JSON document.
+func jsonValueBytes(body []byte) (size int) {
+	inString := false
+	for i := 0; i < len(body); i++ {
+		switch b := body[i]; {
+		case b == '"':
+			inString = !inString
+		case inString:
+			if b == '\\' {
+				i++ // the escaped character
+			}
+		case b == '{':
 			size += perMap
-		case '[', ',', ':', '&', '=':
+		case b == '[', b == ',', b == ':':
 			size += perValue
 		}
 	}
 	return size
 }
+
+// formValueBytes estimates the memory for the parameters of a form.
+func formValueBytes(body []byte) int { return 2 * perValue * bytes.Count(body, []byte("&")) }
 
 // replaceBody replaces the body of a response that has been read.
 func replaceBody(resp *http.Response, body []byte) {

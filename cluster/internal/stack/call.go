@@ -29,6 +29,8 @@ type call struct {
 	form url.Values // the parameters of a Query request, if they were read
 	in   object     // the body of a JSON request, if it was read
 
+	hasLargeDecode bool // the call holds Proxy.largeDecode
+
 	// after holds the steps that inspect or edit the backend's response, in order.
 	after []func(*http.Response) error
 }
@@ -104,7 +106,7 @@ func (c *call) onSuccess(step func(out object) (edited bool, err error)) {
 		if err != nil {
 			return err
 		}
-		if err := reserveDecoded(c.r.Context(), body); err != nil {
+		if err := c.reserveDecoded(len(body), jsonValueBytes(body)); err != nil {
 			return err
 		}
 		out := decodeObject(body)
@@ -121,7 +123,7 @@ func (c *call) onSuccess(step func(out object) (edited bool, err error)) {
 
 // readForm reads the parameters of a Query request, and sets c.operation to its action.
 func (c *call) readForm() error {
-	body, err := c.readRequest()
+	body, err := c.readRequest(formValueBytes)
 	if err != nil {
 		return err
 	}
@@ -132,7 +134,7 @@ func (c *call) readForm() error {
 
 // readJSON reads the body of a JSON request. The backend reports a malformed one.
 func (c *call) readJSON() error {
-	body, err := c.readRequest()
+	body, err := c.readRequest(jsonValueBytes)
 	if err != nil {
 		return err
 	}

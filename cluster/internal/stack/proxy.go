@@ -43,6 +43,8 @@ type Proxy struct {
 	mirror  *mirror
 	log     *slog.Logger
 
+	largeDecode chan struct{} // a semaphore for one call; see maxSharedDecode
+
 	uploads        memo[objectEncryption] // by multipart upload ID
 	uploaded       memo[objectEncryption] // of completed multipart uploads; see uploadedID
 	accounts       memo[string]           // by access key, for use while KMS is down
@@ -61,7 +63,13 @@ func NewProxy(backendURL string, c Cluster, log *slog.Logger) (*Proxy, error) {
 		return nil, errors.New("must be an http or https URL without a path or credentials, such as http://127.0.0.1:5000")
 	}
 	b := backend{url: &url.URL{Scheme: u.Scheme, Host: u.Host}, transport: newTransport()}
-	return &Proxy{backend: b, cluster: c, log: log, mirror: newMirror(b, c, log)}, nil
+	return &Proxy{
+		backend:     b,
+		cluster:     c,
+		log:         log,
+		mirror:      newMirror(b, c, log),
+		largeDecode: make(chan struct{}, 1),
+	}, nil
 }
 
 func newTransport() *http.Transport {
@@ -98,6 +106,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r = r.Clone(r.Context()) // the server still uses the original Body and Header
 	r.Body = httpserver.Stream(w, r)
 	c := p.newCall(r)
+	defer c.endDecoding()
 	err := c.identify()
 	if err == nil {
 		err = p.backend.start()

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"mime"
 	"net/http"
 	"net/url"
@@ -26,6 +27,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
@@ -89,8 +91,25 @@ func NewDoor(config frontdoor.Config, program process.Program, owner *lifecycle.
 		}
 	}
 	s.door = frontdoor.New(config)
+	s.door.Gate().Repair = func() { s.resumeLag(config.Log) }
 	s.startConsistency = s.door.EventualConsistency().Get()
 	return s.door, s, nil
+}
+
+// resumeLag sends the stored lag profile to the nodes again. Seeding suspends it, and cannot put it back
+// if it is killed.
+func (s *Server) resumeLag(log *slog.Logger) {
+	const timeout = 5 * time.Second
+	log.Warn("a start with --seed-file was interrupted: repeat it to apply the rest of the file")
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	c, err := s.open(discard)
+	if err == nil {
+		err = c.UpdateReplicationSettings(ctx, func(*replication.Settings) {})
+	}
+	if err != nil {
+		log.Warn("the lag profile may still be suspended: repeat `meridian lag set`", "err", err)
+	}
 }
 
 // withRegions starts the named Regions, or those of the named nodes, if the cluster adds Regions on

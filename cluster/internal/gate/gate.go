@@ -21,6 +21,10 @@ var ErrClosed = errors.New("the server is being reset or is applying its seed fi
 
 // A Gate is open while nobody holds it. The zero value is open.
 type Gate struct {
+	// Repair, if set before the first use, runs behind the closed gate after a holder of the [Lock] was
+	// killed.
+	Repair func()
+
 	mu      sync.Mutex
 	holds   int
 	locked  bool // another process holds the gate
@@ -35,7 +39,25 @@ func (g *Gate) Hold() (release func()) {
 }
 
 // Follow closes or opens the gate according to whether a process now holds the [Lock] of dir.
-func (g *Gate) Follow(dir layout.Dir) { g.update(func() { g.locked = isLocked(dir) }) }
+func (g *Gate) Follow(dir layout.Dir) {
+	g.update(func() {
+		var abandoned bool
+		g.locked, abandoned = probe(dir)
+		if abandoned && g.Repair != nil {
+			g.holds++
+			g.inside++ // the next holder waits for the repair as it does for a request
+			go g.repair()
+		}
+	})
+}
+
+func (g *Gate) repair() {
+	g.Repair()
+	g.update(func() {
+		g.holds--
+		g.inside--
+	})
+}
 
 func (g *Gate) update(change func()) {
 	g.mu.Lock()

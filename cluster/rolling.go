@@ -18,10 +18,19 @@ func (c *Cluster) RollingRestart(ctx context.Context, regions ...string) error {
 	if err := c.claimBackups(); err != nil { // in an upgrade, this is the first use of the directory
 		return err
 	}
-	for _, name := range regions {
+	for i, name := range regions {
 		r, err := c.Client().Region(name)
 		if err != nil {
 			return err
+		}
+		if voters := len(r.Voters()); voters < 3 {
+			return fmt.Errorf("%w: %s has %d voting node(s), too few to stay available during a restart; "+
+				"use restart without --rolling", ErrUsage, r.Name, voters)
+		}
+		if i == 0 {
+			if err := c.upgradeSupervisor(ctx); err != nil {
+				return err
+			}
 		}
 		if err := c.rollRegion(ctx, *r); err != nil {
 			return err
@@ -31,9 +40,6 @@ func (c *Cluster) RollingRestart(ctx context.Context, regions ...string) error {
 }
 
 func (c *Cluster) rollRegion(ctx context.Context, r layout.Region) error {
-	if voters := len(r.Voters()); voters < 3 {
-		return fmt.Errorf("%w: %s has %d voting node(s), too few to stay available during a restart; use restart without --rolling", ErrUsage, r.Name, voters)
-	}
 	unlock, err := c.membership().LockRegion(ctx, r.Name)
 	if err != nil {
 		return err
@@ -73,7 +79,8 @@ func (c *Cluster) awaitAllReady(ctx context.Context, r layout.Region) (leader st
 			return leader, nil
 		}
 		if client.Wait(ctx, 100*time.Millisecond) != nil {
-			return "", fmt.Errorf("%w: not all nodes of %s are ready (waiting for %v): the rolling restart was aborted", ErrUnknown, r.Name, missing)
+			return "", fmt.Errorf("%w: not all nodes of %s are ready (waiting for %v): "+
+				"the rolling restart was aborted", ErrUnknown, r.Name, missing)
 		}
 	}
 }

@@ -54,7 +54,12 @@ func TestMixedVersions(t *testing.T) {
 	u.awaitLevels(east, oldLevel, oldLevel, nextLevel, oldLevel)
 	u.checkDescriptionMark(east, "")
 
+	u.do(t, "up", "--detach", "--backup-to", t.TempDir())
+	supervisor := u.status(t).SupervisorPID
 	u.next.do(t, "restart", east, "--rolling")
+	if now := u.status(t).SupervisorPID; now == supervisor || now == 0 {
+		t.Errorf("the supervisor is process %d, want a new one, which can verify backups of the next level", now)
+	}
 	u.awaitLevels(east, nextLevel, nextLevel, nextLevel, nextLevel)
 	u.checkDescriptionMark(east, nextMark)
 	u.checkOldBinaryRejected(layout.NodeName(east, 3))

@@ -55,9 +55,10 @@ type Config struct {
 	// Network, if not nil, replaces TCP and the socket for commands. Virtual-time tests set it.
 	Network network.Network
 
-	clock, ids string
-	nodePorts  bool
-	cluster    *cluster.Cluster // set before the gateway starts
+	clock, ids   string
+	nodePorts    bool
+	formerListen string           // the stored address that this start replaces with the default
+	cluster      *cluster.Cluster // set before the gateway starts
 }
 
 // Register adds the server's flags to f.
@@ -110,7 +111,10 @@ func (c *Config) load() (err error) {
 		c.Port = cmp.Or(c.Port, c.DefaultPort)
 	}
 	c.AnyPort = c.Port == 0
-	c.Listen = cmp.Or(c.Listen, new(cluster.DefaultHost))
+	if c.Listen == nil { // a server is never exposed unless this start asks for it
+		c.Listen = new(cluster.DefaultHost)
+		c.formerListen = storedListen(c.Dir)
+	}
 	c.Door.Near = new(forward.LocalNodes)
 	if c.WaitForReplicas {
 		c.Door.Intercept = c.waitForReplicas
@@ -125,6 +129,18 @@ func (c *Config) load() (err error) {
 		c.RunNode = RunNode(func(*node.Config) {})
 	}
 	return nil
+}
+
+// storedListen returns the --listen address of the cluster in dir, if that is not the default.
+func storedListen(dir string) string {
+	if dir == "" {
+		return ""
+	}
+	file, err := layout.ReadCluster(layout.Dir(dir))
+	if err != nil { // Prepare reports it
+		return ""
+	}
+	return file.Listen
 }
 
 // Start starts a server and returns when all Regions are ready. It modifies c, which must not be
@@ -210,6 +226,10 @@ func (c *Config) prepared(ctx context.Context, cl *cluster.Cluster) error {
 	}
 	for _, text := range c.Warnings(cl.File) {
 		c.warn(text)
+	}
+	if c.formerListen != "" {
+		c.warn(fmt.Sprintf("the cluster now listens on %s instead of %s, also under `meridian up`: "+
+			"give --listen %[2]s to keep that address", cluster.DefaultHost, c.formerListen))
 	}
 	keys, err := cl.Client().DevelopmentKeys()
 	if err == nil && keys.Work && keys.Why != "" && nodenet.Supports(cl.File) { // otherwise the nodes report it

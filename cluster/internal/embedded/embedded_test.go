@@ -89,3 +89,20 @@ func TestRejectedArguments(t *testing.T) {
 		}
 	}
 }
+
+func TestReplacedListenAddressIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodetest.PrepareBubble(t)
+		dir := nodetest.TempDir(t)
+		warns := func(args ...string) bool {
+			config := &Config{Network: oneInterface{memnet.New().Host()}, DefaultPort: 5200, Dir: dir}
+			s := startServer(t, config, append(args, "--regions", east)...)
+			s.must(s.Close())
+			return strings.Contains(s.output(), "give --listen 0.0.0.0 to keep")
+		}
+		exposed := []string{"--listen", "0.0.0.0", "--public-credentials"}
+		if warns(exposed...) || warns(exposed...) || !warns() || warns() {
+			t.Error("want a warning only from the start that replaces the address")
+		}
+	})
+}

@@ -2,6 +2,10 @@ package embedded
 
 import (
 	"errors"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -35,5 +39,31 @@ func TestResetWastesNothing(t *testing.T) {
 		s.must(s.Close())
 		_, err = keys.Generate(t.Context(), "", "RSA_2048")
 		s.want(errors.Is(err, rsa.ErrClosed), "the RSA pool to close with the server")
+	})
+}
+
+// A reset that cannot apply the seed file reports it, shows no part of the file, and can be repeated.
+func TestResetWithFailingSeedFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodetest.PrepareBubble(t)
+		const first, second = "11111111-1111-4111-8111-111111111111", "22222222-2222-4222-8222-222222222222"
+		file := filepath.Join(t.TempDir(), "keys.yaml")
+		text := "keys: [{keyId: " + first + ", aliases: [alias/a]}, {keyId: " + second + "}]"
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		config := &Config{Network: memnet.New().Host(), DefaultPort: 5200}
+		s := startServer(t, config, "--regions", east, "--seed-file", file)
+
+		config.Seeds.Keys[1].Aliases = []string{"alias/aws/reserved"}
+		status, body := s.do(http.MethodPost, "/reset", "")
+		s.want(status == http.StatusInternalServerError && strings.Contains(body, "is empty"), "an error, got "+body)
+		status, body = s.do(http.MethodGet, "/v1/keys", "")
+		s.want(status == http.StatusOK && !strings.Contains(body, first), "no keys, got "+body)
+
+		config.Seeds.Keys[1].Aliases = nil
+		status, body = s.do(http.MethodPost, "/reset", "")
+		s.want(status < http.StatusMultipleChoices, "a reset, got "+body)
+		s.wantGet("/v1/keys", first, second)
 	})
 }

@@ -155,3 +155,16 @@ test("setup marks its callback", async (t) => {
   const query = `?account=${meridian.account}`;
   assert.deepEqual(events, [`POST /setup/begin${query}`, "explored", `POST /setup/end${query}`]);
 });
+
+test("a wait reports a rotation in progress", async (t) => {
+  const meridian = await forTest(t);
+  const stderr = t.mock.method(console, "error", () => {}).mock;
+  const kms = client(meridian);
+  const { KeyId } = (await kms.createKey({})).KeyMetadata;
+  await meridian.waitConverged();
+  assert.equal(stderr.callCount(), 0);
+  await meridian.setLag({ profile: "aws-like" });
+  await kms.rotateKeyOnDemand({ KeyId });
+  await meridian.waitConverged();
+  assert.match(stderr.calls[0].arguments[0], new RegExp(`rotation is still in progress \\(${KeyId}\\)`));
+});

@@ -215,3 +215,14 @@ def test_setup_marks_its_block(meridian, monkeypatch):
         server.shutdown()
     query = f"?account={meridian.account}"
     assert events == ["not explored", f"/setup/begin{query}", "explored", f"/setup/end{query}"]
+
+
+def test_wait_reports_a_rotation_in_progress(meridian, capsys):
+    kms = client(meridian)
+    key = kms.create_key()["KeyMetadata"]["KeyId"]
+    meridian.wait_converged()
+    assert capsys.readouterr().err == ""
+    meridian.set_lag("aws-like")
+    kms.rotate_key_on_demand(KeyId=key)
+    meridian.wait_converged()
+    assert f"rotation is still in progress ({key})" in capsys.readouterr().err

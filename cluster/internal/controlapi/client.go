@@ -86,14 +86,22 @@ func (c *Client) send(ctx context.Context, method, path string, in any) (*http.R
 	}
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		defer resp.Body.Close()
-		failure := &Error{Status: resp.StatusCode}
-		if json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(failure) != nil || failure.Message == "" {
-			failure.foreign = true
-			failure.Message = fmt.Sprintf("%s %s: status %s; is this a Meridian server with the control API?", method, r.URL.Redacted(), resp.Status)
-		}
-		return nil, failure
+		return nil, readError(r, resp)
 	}
 	return resp, nil
+}
+
+// readError returns the error in a failed response to r. Any other body means that the server is not the
+// control API.
+func readError(r *http.Request, resp *http.Response) *Error {
+	failure := &Error{Status: resp.StatusCode}
+	err := json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(failure)
+	if err != nil || failure.Message == "" {
+		failure.foreign = true
+		failure.Message = fmt.Sprintf("%s %s: status %s; is this a Meridian server with the control API?",
+			r.Method, r.URL.Redacted(), resp.Status)
+	}
+	return failure
 }
 
 // call is Client.Do with a typed result.
@@ -126,7 +134,12 @@ func (c *Client) RemoveRule(ctx context.Context, id string) (rules.Rule, error) 
 
 // Calls returns the logged KMS requests that match f, with one entry per SDK attempt.
 func (c *Client) Calls(ctx context.Context, f rules.Filter) (Calls, error) {
-	query := url.Values{"account": {f.Account}, "operation": {f.Operation}, "region": {f.Region}, "after": {strconv.FormatUint(f.After, 10)}}
+	query := url.Values{
+		"account":   {f.Account},
+		"operation": {f.Operation},
+		"region":    {f.Region},
+		"after":     {strconv.FormatUint(f.After, 10)},
+	}
 	return call[Calls](ctx, c, http.MethodGet, "/calls?"+query.Encode(), nil)
 }
 

@@ -10,10 +10,13 @@ import (
 
 // Clock is the current time on the Regions' adjustable clock, which drives key dates.
 type Clock struct {
-	Now           time.Time       `json:"now"`
-	OffsetSeconds int64           `json:"offsetSeconds"`     // the sum of all advances
-	Due           []view.DueEvent `json:"due,omitempty"`     // of an advance: the deletions, rotations and expiries that it ran
-	Warning       string          `json:"warning,omitempty"` // of an advance: names the Regions that will catch up when they return
+	Now time.Time `json:"now"`
+	// the sum of all advances
+	OffsetSeconds int64 `json:"offsetSeconds"`
+	// of an advance: the deletions, rotations and expiries that it ran
+	Due []view.DueEvent `json:"due,omitempty"`
+	// of an advance: names the Regions that will catch up when they return
+	Warning string `json:"warning,omitempty"`
 }
 
 // RegionClocks is the time of each Region, with its next scheduled action.

@@ -37,13 +37,20 @@ const (
 // node in a; request for a fault rule; or lag, throttle or consistency for a setting.
 type Fault struct {
 	fault.Rule
-	Request *rules.Rule `json:"rule,omitempty"`    // the fault rule, also of a Region that was stopped with one
-	ID      string      `json:"id"`                // DELETE /faults/{id} removes the fault
-	Text    string      `json:"text"`              // a one-line description
-	Regions []string    `json:"regions,omitempty"` // the Regions affected; absent if all are
-	AtStart bool        `json:"atStart,omitempty"` // the server started with this setting, so heal keeps it even with all
-	Remove  string      `json:"remove"`            // the path of the DELETE request that removes the fault
-	Command string      `json:"command"`           // the command that removes the fault
+	// the fault rule, also of a Region that was stopped with one
+	Request *rules.Rule `json:"rule,omitempty"`
+	// DELETE /faults/{id} removes the fault
+	ID string `json:"id"`
+	// a one-line description
+	Text string `json:"text"`
+	// the Regions affected; absent if all are
+	Regions []string `json:"regions,omitempty"`
+	// the server started with this setting, so heal keeps it even with all
+	AtStart bool `json:"atStart,omitempty"`
+	// the path of the DELETE request that removes the fault
+	Remove string `json:"remove"`
+	// the command that removes the fault
+	Command string `json:"command"`
 
 	remove func(request) error
 }
@@ -56,8 +63,10 @@ type Faults struct {
 // Heal selects what to heal. By default, that is all network faults, fault rules and Regions that
 // were stopped with POST /regions/{region}/stop.
 type Heal struct {
-	Between []string `json:"between,omitempty"` // remove only the network faults between these two Regions or nodes
-	All     bool     `json:"all,omitempty"`     // also start and resume all nodes and replication, and restore the settings from startup
+	// remove only the network faults between these two Regions or nodes
+	Between []string `json:"between,omitempty"`
+	// also start and resume all nodes and replication, and restore the settings from startup
+	All bool `json:"all,omitempty"`
 }
 
 // IsNetwork reports whether f is a network fault.
@@ -250,6 +259,7 @@ func (s *Server) consistencyFaults(request) ([]Fault, error) {
 	return []Fault{f}, nil
 }
 
+// heal serves POST /heal; see [Heal] for what it removes. It continues after an error, to heal all it can.
 func (s *Server) heal(r request, h Heal) (none, error) {
 	if len(h.Between) > 0 {
 		if len(h.Between) != 2 || h.All {
@@ -268,7 +278,7 @@ func (s *Server) heal(r request, h Heal) (none, error) {
 	}
 	err = errors.Join(err, s.healNodes(r, h.All))
 	switch {
-	case s.door == nil:
+	case s.door == nil: // only the gateway has fault rules
 	case h.All:
 		s.door.Rules().Reset()
 	default:

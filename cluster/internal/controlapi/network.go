@@ -27,10 +27,15 @@ type NetworkFault struct {
 func (f NetworkFault) rule(now time.Time) (fault.Rule, error) {
 	rule := fault.Rule{Kind: f.Kind, A: f.A, B: f.B, OneWay: f.OneWay, P: f.Probability}
 	var lifetime time.Duration
-	for _, field := range []struct {
+	durations := []struct {
 		name, text string
 		into       *time.Duration
-	}{{"latency", f.Latency, &rule.Latency}, {"jitter", f.Jitter, &rule.Jitter}, {"for", f.For, &lifetime}} {
+	}{
+		{"latency", f.Latency, &rule.Latency},
+		{"jitter", f.Jitter, &rule.Jitter},
+		{"for", f.For, &lifetime},
+	}
+	for _, field := range durations {
 		if field.text == "" {
 			continue
 		}
@@ -49,7 +54,7 @@ func (f NetworkFault) rule(now time.Time) (fault.Rule, error) {
 	switch {
 	case f.For != "" && lifetime == 0:
 		return rule, invalid("for must be greater than zero")
-	case f.Kind != fault.Delay && f.Latency+f.Jitter != "":
+	case f.Kind != fault.Delay && (f.Latency != "" || f.Jitter != ""):
 		return rule, invalid("latency and jitter apply only to the kind delay")
 	case f.Kind != fault.Drop && f.Kind != fault.Duplicate && f.Probability != 0:
 		return rule, invalid("probability applies only to the kinds drop and duplicate")
@@ -92,7 +97,8 @@ func (s *Server) addPartition(r request, p Partition) (Partition, error) {
 	if len(p.Regions) != 2 || p.Regions[0] == p.Regions[1] {
 		return p, invalid("regions must list two different Regions")
 	}
-	_, err := s.addNetworkFault(r, NetworkFault{Kind: fault.Partition, A: p.Regions[0], B: p.Regions[1], OneWay: p.OneWay})
+	partition := NetworkFault{Kind: fault.Partition, A: p.Regions[0], B: p.Regions[1], OneWay: p.OneWay}
+	_, err := s.addNetworkFault(r, partition)
 	return p, err
 }
 

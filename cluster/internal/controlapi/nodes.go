@@ -147,7 +147,8 @@ func (s *Server) stopRegion(r request, o Outage) (none, error) {
 		return none{}, err
 	}
 	next := &outage{dir: s.dir, nodes: region.LocalNodes()}
-	rule, err := s.door.Rules().AddWhile(rules.Rule{Effect: rules.Outage, Region: region.Name, Mode: o.Mode}, next.lasts)
+	rule := rules.Rule{Effect: rules.Outage, Region: region.Name, Mode: o.Mode}
+	rule, err = s.door.Rules().AddWhile(rule, next.lasts)
 	if err != nil {
 		return none{}, invalid("%v", err)
 	}

@@ -41,6 +41,8 @@ func rotatingKeys(ctx context.Context, c *client.Client) map[string]bool {
 	horizon := c.RegionTime().Add(longest)
 
 	rotating := map[string]bool{}
+	// A Region's clock shows only its next scheduled action. If that falls within the longest rotation
+	// delay, the end of a rotation may be scheduled behind it.
 	possible := false
 	clocks, _ := c.Clock(ctx)
 	for _, region := range clocks.Regions {
@@ -51,7 +53,9 @@ func rotatingKeys(ctx context.Context, c *client.Client) map[string]bool {
 			rotating[region.Next.Key] = true
 		}
 		at, err := time.Parse(time.RFC3339, region.Next.Time)
-		possible = possible || (err == nil && longest > 0 && !at.After(horizon))
+		if err == nil && longest > 0 && !at.After(horizon) {
+			possible = true
+		}
 	}
 	if !possible && len(rotating) == 0 {
 		return nil

@@ -34,10 +34,12 @@ func (s *Server) routes() []route {
 		newRoute("GET", "/calls", "listCalls", "List the attempts received, oldest first",
 			s.listCalls, "account", "operation", "region", "after").inGateway(),
 
-		newRoute("GET", "/faults", "listFaults", "List everything that was injected, and how to remove it", s.listFaults),
+		newRoute("GET", "/faults", "listFaults", "List everything that was injected, and how to remove it",
+			s.listFaults),
 		newRoute("POST", "/faults", "addNetworkFault", "Partition, delay, drop or duplicate network traffic",
 			exclusively(s, s.addNetworkFault)).created().afterSeeding(),
-		newRoute("DELETE", "/faults/{id}", "removeFault", "Remove one fault of any kind", exclusively(s, s.removeFault)),
+		newRoute("DELETE", "/faults/{id}", "removeFault", "Remove one fault of any kind",
+			exclusively(s, s.removeFault)),
 		newRoute("GET", "/fault-history", "getFaultHistory", "List past and active faults and operator actions",
 			getFaultHistory, "since"),
 		newRoute("POST", "/heal", "heal", "Remove all rules, network faults and outages", exclusively(s, s.heal)),
@@ -48,7 +50,8 @@ func (s *Server) routes() []route {
 			exclusively(s, s.removePartitions), "regions"),
 
 		newRoute("GET", "/regions", "listRegions", "List the Regions and their nodes", s.listRegions),
-		newRoute("POST", "/regions/{region}/stop", "stopRegion", "Stop a Region's nodes, so that it neither serves nor replicates",
+		newRoute("POST", "/regions/{region}/stop", "stopRegion",
+			"Stop a Region's nodes, so that it neither serves nor replicates",
 			exclusively(s, s.stopRegion)).inGateway().afterSeeding(),
 		newRoute("POST", "/regions/{region}/start", "startRegion", "Start a Region and wait until it serves",
 			exclusively(s, s.startRegion)),
@@ -56,7 +59,8 @@ func (s *Server) routes() []route {
 			s.onNodes(killNodes)).afterSeeding(),
 		newRoute("POST", "/nodes/stop", "stopNodes", "Stop nodes gracefully",
 			s.onNodes(stopNodes)).afterSeeding(),
-		newRoute("POST", "/nodes/start", "startNodes", "Start nodes and wait until they respond", s.onNodes(s.startNodes)),
+		newRoute("POST", "/nodes/start", "startNodes", "Start nodes and wait until they respond",
+			s.onNodes(s.startNodes)),
 		newRoute("POST", "/nodes/restart", "restartNodes", "Stop and start nodes, one at a time",
 			s.onNodes(s.restartNodes)).afterSeeding(),
 		newRoute("POST", "/nodes/pause", "pauseNodes", "Freeze nodes that run in their own processes",
@@ -79,8 +83,10 @@ func (s *Server) routes() []route {
 		newRoute("DELETE", "/consistency", "restoreConsistency", "Restore the eventual consistency window from startup",
 			s.restoreConsistency).inGateway(),
 
-		newRoute("GET", "/replication", "getReplication", "Get the pending replication between Regions", getReplication),
-		newRoute("GET", "/replication/keys", "getKeyReplication", "Get the replication of one key, or of all that are behind",
+		newRoute("GET", "/replication", "getReplication", "Get the pending replication between Regions",
+			getReplication),
+		newRoute("GET", "/replication/keys", "getKeyReplication",
+			"Get the replication of one key, or of all that are behind",
 			getKeyReplication, "key", "account").afterSeeding(),
 		newRoute("POST", "/replication/pause", "pauseReplication", "Pause replication",
 			s.setSync(true)).afterSeeding(),
@@ -100,8 +106,19 @@ func (s *Server) routes() []route {
 
 // newRoute derives a route's body types from its handler, so that the OpenAPI document cannot
 // disagree with the code.
-func newRoute[In, Out any](method, path, id, summary string, handle func(request, In) (Out, error), query ...string) route {
-	rt := route{method: method, path: path, id: id, summary: summary, query: query, status: http.StatusOK, in: reflect.TypeFor[In](), out: reflect.TypeFor[Out]()}
+func newRoute[In, Out any](
+	method, path, id, summary string, handle func(request, In) (Out, error), query ...string,
+) route {
+	rt := route{
+		method:  method,
+		path:    path,
+		id:      id,
+		summary: summary,
+		query:   query,
+		status:  http.StatusOK,
+		in:      reflect.TypeFor[In](),
+		out:     reflect.TypeFor[Out](),
+	}
 	if rt.out == reflect.TypeFor[none]() {
 		rt.status = http.StatusNoContent
 	}

@@ -35,7 +35,8 @@ func (s *Server) setLag(r request, l Lag) (Lag, error) {
 	if err != nil {
 		return Lag{}, err
 	}
-	if err := r.cluster.UpdateReplicationSettings(r.Context(), func(s *replication.Settings) { s.Lag = change(s.Lag) }); err != nil {
+	update := func(settings *replication.Settings) { settings.Lag = change(settings.Lag) }
+	if err := r.cluster.UpdateReplicationSettings(r.Context(), update); err != nil {
 		return Lag{}, err
 	}
 	return getLag(r, none{})
@@ -47,17 +48,20 @@ func (s *Server) restoreLag(r request, _ none) (Lag, error) {
 
 // change returns the function that applies l to the active lag profile.
 func (l Lag) change() (func(lagprofile.Profile) lagprofile.Profile, error) {
+	onlyDefinition := l.Definition != nil && l == Lag{Definition: l.Definition}
+	onlyProfile := l.Profile != "" && l == Lag{Profile: l.Profile}
 	switch {
-	case l.Definition != nil && l == Lag{Definition: l.Definition}:
+	case onlyDefinition:
 		return func(lagprofile.Profile) lagprofile.Profile { return *l.Definition }, nil
-	case l.Profile != "" && l == Lag{Profile: l.Profile}:
+	case onlyProfile:
 		p, err := lagprofile.Preset(l.Profile)
 		if err != nil {
 			return nil, invalid("%v", err)
 		}
 		return func(lagprofile.Profile) lagprofile.Profile { return p }, nil
 	case l.Latency == "" || l.Profile != "" || l.Definition != nil:
-		return nil, invalid("specify exactly one of profile, latency and definition; class, from, to and both require latency")
+		return nil, invalid("specify exactly one of profile, latency and definition; " +
+			"class, from, to and both require latency")
 	}
 	latency, err := parseDuration("latency", l.Latency, lagprofile.MaxDelay)
 	if err != nil {

@@ -36,9 +36,12 @@ type Rules struct {
 // Calls lists the KMS requests that the gateway received, oldest first, with one entry per SDK
 // attempt.
 type Calls struct {
-	Calls   []rules.Call `json:"calls"`
-	Dropped uint64       `json:"dropped"` // 0 if the list is complete; otherwise the bounded log has lost at most this many entries of the requested range and account
-	Last    uint64       `json:"last"`    // seq of the latest call, whether or not it matches; pass it as after to skip earlier calls
+	Calls []rules.Call `json:"calls"`
+	// 0 if the list is complete; otherwise the bounded log has lost at most this many entries of the requested
+	// range and account
+	Dropped uint64 `json:"dropped"`
+	// seq of the latest call, whether or not it matches; pass it as after to skip earlier calls
+	Last uint64 `json:"last"`
 }
 
 // Partition blocks replication between two Regions. Clients can still use both.
@@ -59,19 +62,28 @@ type Outage struct {
 
 // Lag sets replication delays. Exactly one of profile, latency and definition must be present.
 type Lag struct {
-	Profile    string              `json:"profile,omitempty"`    // name of a built-in lag profile, which replaces the active one
-	Latency    string              `json:"latency,omitempty"`    // fixed delay in Region time, applied on top of the active profile
-	Class      string              `json:"class,omitempty"`      // with latency: the class of updates to delay; default all between Regions
-	From       string              `json:"from,omitempty"`       // with latency: the sending Region; default any
-	To         string              `json:"to,omitempty"`         // with latency: the receiving Region; default any
-	Both       bool                `json:"both,omitempty"`       // with latency: also delay the opposite direction
-	Definition *lagprofile.Profile `json:"definition,omitempty"` // a complete lag profile, as returned by GET
+	// name of a built-in lag profile, which replaces the active one
+	Profile string `json:"profile,omitempty"`
+	// fixed delay in Region time, applied on top of the active profile
+	Latency string `json:"latency,omitempty"`
+	// with latency: the class of updates to delay; default all between Regions
+	Class string `json:"class,omitempty"`
+	// with latency: the sending Region; default any
+	From string `json:"from,omitempty"`
+	// with latency: the receiving Region; default any
+	To string `json:"to,omitempty"`
+	// with latency: also delay the opposite direction
+	Both bool `json:"both,omitempty"`
+	// a complete lag profile, as returned by GET
+	Definition *lagprofile.Profile `json:"definition,omitempty"`
 }
 
 // Throttle sets request quotas per account and Region.
 type Throttle struct {
-	Profile string             `json:"profile,omitempty" yaml:"base,omitempty"` // aws or off (the default): the quotas that rates does not list
-	Rates   map[string]float64 `json:"rates,omitempty" yaml:"rates,omitempty"`  // requests per second, by quota or operation name
+	// aws or off (the default): the quotas that rates does not list
+	Profile string `json:"profile,omitempty" yaml:"base,omitempty"`
+	// requests per second, by quota or operation name
+	Rates map[string]float64 `json:"rates,omitempty" yaml:"rates,omitempty"`
 }
 
 // Consistency sets eventual consistency inside each Region.

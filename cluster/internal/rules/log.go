@@ -173,9 +173,15 @@ func (l *Log) Append(req *Request, resp Response, start time.Time) {
 		code = resp.Error.Code
 	}
 	call := Call{
-		Time: start, Region: req.Region, Operation: req.Operation, Status: resp.Status, Injected: resp.Injected,
+		Time:       start,
+		Region:     req.Region,
+		Operation:  req.Operation,
+		Status:     resp.Status,
+		Injected:   resp.Injected,
 		ImpliedKey: implied,
-		Rule:       resp.Rule, RequestID: req.RequestID, LatencyMs: float64(time.Since(start).Microseconds()) / 1000,
+		Rule:       resp.Rule,
+		RequestID:  req.RequestID,
+		LatencyMs:  float64(time.Since(start).Microseconds()) / 1000,
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

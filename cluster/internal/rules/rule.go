@@ -82,9 +82,11 @@ type Rule struct {
 	Probability Probability `json:"probability,omitempty"` // 0 means 1
 	Seed        uint64      `json:"seed,omitempty"`        // seeds Probability and Latency
 	Attempts    string      `json:"attempts,omitempty"`    // empty means AttemptsOne
-	For         string      `json:"for,omitempty"`         // real time after which the rule expires, such as 30s; empty means never
+	// real time after which the rule expires, such as 30s; empty means never
+	For string `json:"for,omitempty"`
 
-	Error   string `json:"error,omitempty"`   // error code; empty means KMSInternalException, or any response for StaleRead
+	// error code; empty means KMSInternalException, or any response for StaleRead
+	Error   string `json:"error,omitempty"`
 	Message string `json:"message,omitempty"` // empty means a message typical of the error
 	Latency Delay  `json:"latency,omitempty"`
 	After   string `json:"after,omitempty"` // StaleRead: the operation whose latest change is hidden
@@ -136,11 +138,13 @@ func (d Delay) MarshalJSON() ([]byte, error) {
 // Validate returns an error if the rule is malformed. It does not check that its Regions exist.
 func (r *Rule) Validate() error {
 	if !slices.Contains(Effects(), r.Effect) {
-		return fmt.Errorf("unknown effect %.40q: use error, throttle, latency, lost-response, stale-read, outage or short-page",
-			r.Effect)
+		return fmt.Errorf("unknown effect %.40q: "+
+			"use error, throttle, latency, lost-response, stale-read, outage or short-page", r.Effect)
 	}
-	if max(len(r.Operation), len(r.Region), len(r.Caller), len(r.Key), len(r.For), len(r.Message), len(r.Latency)) > maxText {
-		return fmt.Errorf("each field must be at most %d bytes", maxText)
+	for _, text := range []string{r.Operation, r.Region, r.Caller, r.Key, r.For, r.Message, string(r.Latency)} {
+		if len(text) > maxText {
+			return fmt.Errorf("each field must be at most %d bytes", maxText)
+		}
 	}
 	_, err := r.lifetime()
 	return cmp.Or(r.validateMatch(), r.validateCaller(), r.validateEffect(), err)
@@ -174,7 +178,8 @@ func (r *Rule) validateMatch() error {
 	case r.Account != "" && !arn.ValidAccount(r.Account):
 		return fmt.Errorf("account must be 12 digits, not %.40q", r.Account)
 	case r.Key != "" && !parseKey(r.Key).valid():
-		return fmt.Errorf("key must be a key ID, a key ARN, an alias name such as alias/app or an alias ARN, not %.100q", r.Key)
+		return fmt.Errorf("key must be a key ID, a key ARN, "+
+			"an alias name such as alias/app or an alias ARN, not %.100q", r.Key)
 	case r.Skip < 0 || r.Count < 0:
 		return errors.New("skip and count must not be negative")
 	case !(r.Probability >= 0 && r.Probability <= 1):
@@ -185,8 +190,9 @@ func (r *Rule) validateMatch() error {
 	return nil
 }
 
+// validateEffect checks the fields that configure an effect: each must belong to r's effect and be valid.
 func (r *Rule) validateEffect() error {
-	for _, field := range []struct {
+	fields := []struct {
 		name, value string
 		effects     []Effect
 	}{
@@ -195,7 +201,8 @@ func (r *Rule) validateEffect() error {
 		{"latency", string(r.Latency), []Effect{Latency}},
 		{"after", r.After, []Effect{StaleRead}},
 		{"mode", r.Mode, []Effect{Outage}},
-	} {
+	}
+	for _, field := range fields {
 		if field.value != "" && !slices.Contains(field.effects, r.Effect) {
 			return fmt.Errorf("%s does not apply to the effect %s: remove it, or use the effect %s",
 				field.name, r.Effect, field.effects[0])

@@ -91,7 +91,44 @@ func replaceAccount(text []byte, accountID string, update func(previous account)
 	if len(file.Content) == 0 {
 		file = yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{{Kind: yaml.MappingNode}}}
 	}
-	root := file.Content[0]
+	accounts, err := accountList(file.Content[0])
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(accounts.Content, func(n *yaml.Node) bool {
+		id := field(n, "id")
+		return id != nil && id.Value == accountID
+	})
+	var previous account
+	if at < 0 {
+		at = len(accounts.Content)
+		accounts.Content = append(accounts.Content, new(yaml.Node))
+	} else {
+		err := accounts.Content[at].Decode(&previous)
+		if err != nil || !previous.Mirrored {
+			return nil, fmt.Errorf("the identity file defines account %s, which would be overwritten: %w",
+				accountID, errDefinedByUser)
+		}
+	}
+	next, err := update(previous)
+	if err != nil {
+		return nil, err
+	}
+	if err := accounts.Content[at].Encode(next); err != nil {
+		return nil, err
+	}
+	text, err = yaml.Marshal(&file)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := identity.Parse(text); err != nil {
+		return nil, fmt.Errorf("the identity file would become invalid: %w", err)
+	}
+	return text, nil
+}
+
+// accountList returns the "accounts" sequence of an identity file, which it adds to root if necessary.
+func accountList(root *yaml.Node) (*yaml.Node, error) {
 	if root.Kind != yaml.MappingNode {
 		return nil, errors.New("the identity file must be a mapping")
 	}
@@ -101,30 +138,7 @@ func replaceAccount(text []byte, accountID string, update func(previous account)
 		root.Content = append(root.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: "accounts"}, accounts)
 	}
 	accounts.Kind, accounts.Tag = yaml.SequenceNode, "" // the value may have been null
-	var previous account
-	at := slices.IndexFunc(accounts.Content, func(n *yaml.Node) bool {
-		id := field(n, "id")
-		return id != nil && id.Value == accountID
-	})
-	if at < 0 {
-		at, accounts.Content = len(accounts.Content), append(accounts.Content, new(yaml.Node))
-	} else if accounts.Content[at].Decode(&previous) != nil || !previous.Mirrored {
-		return nil, fmt.Errorf("the identity file defines account %s, which would be overwritten: %w", accountID, errDefinedByUser)
-	}
-	next, err := update(previous)
-	if err != nil {
-		return nil, err
-	}
-	if err := accounts.Content[at].Encode(next); err != nil {
-		return nil, err
-	}
-	if text, err = yaml.Marshal(&file); err != nil {
-		return nil, err
-	}
-	if _, err := identity.Parse(text); err != nil {
-		return nil, fmt.Errorf("the identity file would become invalid: %w", err)
-	}
-	return text, nil
+	return accounts, nil
 }
 
 // field returns the value of a key in a YAML mapping, or nil.

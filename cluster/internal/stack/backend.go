@@ -61,7 +61,8 @@ func (b backend) do(ctx context.Context, l lookup) (*http.Response, []byte, erro
 	r.Header.Set(accountHeader, l.account)
 	sum := sha256.Sum256(l.body)
 	key := aws.Credentials{AccessKeyID: sigv4.DevelopmentAccessKeyID, SecretAccessKey: sigv4.DevelopmentSecret}
-	if err := v4.NewSigner().SignHTTP(ctx, key, r, hex.EncodeToString(sum[:]), l.service, l.region, time.Now()); err != nil {
+	err = v4.NewSigner().SignHTTP(ctx, key, r, hex.EncodeToString(sum[:]), l.service, l.region, time.Now())
+	if err != nil {
 		return nil, nil, err
 	}
 	resp, err := b.transport.RoundTrip(r)

@@ -124,7 +124,8 @@ func (c *call) proxyKey(keyARN string) (string, error) {
 		return "", err
 	}
 	key := keyMetadata(created)
-	_, err = owner.backendKMS("CreateAlias", object{"AliasName": proxyAliasPrefix + id, "TargetKeyId": key.text("KeyId")})
+	alias := object{"AliasName": proxyAliasPrefix + id, "TargetKeyId": key.text("KeyId")}
+	_, err = owner.backendKMS("CreateAlias", alias)
 	return key.text("Arn"), err
 }
 
@@ -153,6 +154,9 @@ func (c *call) translateResponse(resp *http.Response) error {
 
 // standsFor returns the ARN of Meridian's key for a key in the backend. It returns keyARN if there is
 // none, or if the key's Region is down, because the backend has already executed the request.
+//
+// The backend key's alias gives the answer: a proxy key's alias contains the ID of Meridian's key, and an
+// AWS managed key has the same alias on both sides.
 func (c *call) standsFor(keyARN string) string {
 	prefix, id, _ := strings.Cut(keyARN, ":key/")
 	alias, known := c.backendAliases.get(keyARN)
@@ -193,6 +197,7 @@ func (c *call) explainStackAlias(resp *http.Response) error {
 	if resp.StatusCode < http.StatusInternalServerError && !bytes.Contains(body, []byte("NotFound")) {
 		return err
 	}
-	return &serviceError{http.StatusBadRequest, "ValidationError", "CloudFormation runs in the emulator behind " +
-		"--forward-to, which cannot create an AWS::KMS::Alias for a key in Meridian. Create the alias with kms:CreateAlias."}
+	const message = "CloudFormation runs in the emulator behind --forward-to, " +
+		"which cannot create an AWS::KMS::Alias for a key in Meridian. Create the alias with kms:CreateAlias."
+	return &serviceError{http.StatusBadRequest, "ValidationError", message}
 }

@@ -117,7 +117,7 @@ func (c *converter) convertPolicies(policies []iamPolicy) {
 // convertUsers converts the users, and lists every known access key that is not usable as revoked.
 // groups holds the names of the converted groups.
 func (c *converter) convertUsers(users []iamEntity, groups map[string]bool) {
-	revoked := maps.Clone(c.secrets)
+	revoked := maps.Clone(c.secrets) // a set of access key IDs; the usable ones are deleted below
 	for _, u := range users {
 		e := baseEntity(u)
 		e.ID = uniqueID("AIDA", u.UserID)
@@ -136,8 +136,10 @@ func (c *converter) convertUsers(users []iamEntity, groups map[string]bool) {
 		}
 		e = c.attach(e, u)
 		e.Groups = u.Groups
-		if len(e.Groups) > maxGroups || slices.ContainsFunc(e.Groups, func(g string) bool { return !groups[g] }) {
-			c.warn("user %s is denied everything, because it is in a skipped group or in more than %d groups", e.Name, maxGroups)
+		inSkippedGroup := slices.ContainsFunc(e.Groups, func(g string) bool { return !groups[g] })
+		if inSkippedGroup || len(e.Groups) > maxGroups {
+			c.warn("user %s is denied everything, because it is in a skipped group or in more than %d groups",
+				e.Name, maxGroups)
 			e.Groups, e.Policies = nil, []string{denyAllARN}
 		}
 		c.out.Users = append(c.out.Users, e)
@@ -191,7 +193,8 @@ func (c *converter) attach(e entity, in iamEntity) entity {
 	if in.Boundary != "" {
 		e.Boundary = c.policyReference(in.Boundary)
 		if e.Boundary == "" {
-			c.warn("%s is denied everything, because the text of its permissions boundary %s is unavailable", e.Name, in.Boundary)
+			c.warn("%s is denied everything, because the text of its permissions boundary %s is unavailable",
+				e.Name, in.Boundary)
 			e.Boundary = denyAllARN
 		}
 	}

@@ -118,7 +118,8 @@ func (c iamClient) list(ctx context.Context, action string, form url.Values) (al
 			return all, nil
 		}
 		if page.Marker == form.Get("Marker") {
-			return all, fmt.Errorf("iam:%s at %s: a truncated response has no new marker for the next page", action, c.backend.url)
+			return all, fmt.Errorf("iam:%s at %s: a truncated response has no new marker for the next page",
+				action, c.backend.url)
 		}
 		form.Set("Marker", page.Marker)
 	}
@@ -158,7 +159,8 @@ func (c iamClient) call(ctx context.Context, action string, form url.Values) (_ 
 	case out.ErrorCode == "NoSuchEntity":
 		return iamPage{}, errNoSuchEntity
 	case err != nil || resp.StatusCode != http.StatusOK || out.XMLName.Local != action+"Response":
-		return iamPage{}, fmt.Errorf("the emulator must provide IAM, but responded with status %d and %.200q", resp.StatusCode, body)
+		return iamPage{}, fmt.Errorf("the emulator must provide IAM, but responded with status %d and %.200q",
+			resp.StatusCode, body)
 	}
 	return out.Result, nil
 }

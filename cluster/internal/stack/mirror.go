@@ -76,8 +76,9 @@ func (c *call) mirrorChange(resp *http.Response) error {
 		}
 		m.secrets[created.Key.ID] = created.Key.Secret
 	}
-	err = m.sync(c.r.Context(), c.service != "iam" || strings.Contains(c.operation, "AccessKey"))
-	if failed {
+	keysMayHaveChanged := c.service != "iam" || strings.Contains(c.operation, "AccessKey")
+	err = m.sync(c.r.Context(), keysMayHaveChanged)
+	if failed { // let the client see the backend's error
 		return nil
 	}
 	return mirrorFailed(err)
@@ -133,12 +134,22 @@ type accountMirror struct {
 }
 
 func newMirror(b backend, c Cluster, log *slog.Logger) *mirror {
-	return &mirror{backend: b, cluster: c, log: log, accounts: map[string]*accountMirror{}, awsManaged: map[string]string{}}
+	return &mirror{
+		backend:    b,
+		cluster:    c,
+		log:        log,
+		accounts:   map[string]*accountMirror{},
+		awsManaged: map[string]string{},
+	}
 }
 
 func (m *mirror) of(account string) *accountMirror {
 	if m.accounts[account] == nil {
-		m.accounts[account] = &accountMirror{mirror: m, iam: iamClient{m.backend, account}, secrets: map[string]string{}}
+		m.accounts[account] = &accountMirror{
+			mirror:  m,
+			iam:     iamClient{m.backend, account},
+			secrets: map[string]string{},
+		}
 	}
 	return m.accounts[account]
 }
@@ -184,9 +195,9 @@ func (m *accountMirror) sync(ctx context.Context, relistKeys bool) error {
 		})
 	})
 	if errors.Is(err, errDefinedByUser) && m.iam.account != sigv4.DevelopmentAccount {
-		m.warn([]string{
-			"the identity file defines account " + m.iam.account + ", so its IAM in the other emulator does not apply to KMS",
-		})
+		warning := "the identity file defines account " + m.iam.account +
+			", so its IAM in the other emulator does not apply to KMS"
+		m.warn([]string{warning})
 		return nil
 	}
 	return err
@@ -198,7 +209,7 @@ func (m *accountMirror) fetch(ctx context.Context, relistKeys bool) (iamPage, er
 		return iamPage{}, nil
 	}
 	cached, keys := m.keys, map[string][]accessKey{}
-	m.keys = nil
+	m.keys = nil // after an error, the next call lists all keys again
 	details, err := m.iam.authorizationDetails(ctx)
 	if err != nil {
 		return details, err
@@ -207,23 +218,35 @@ func (m *accountMirror) fetch(ctx context.Context, relistKeys bool) (iamPage, er
 		list, ok := cached[u.UserID]
 		if !ok || relistKeys {
 			_, name := splitARN(u.ARN)
-			if list, err = m.iam.accessKeys(ctx, name); err != nil {
+			list, err = m.iam.accessKeys(ctx, name)
+			if err != nil {
 				return details, err
 			}
 		}
 		keys[u.UserID] = list
 	}
-	for _, e := range slices.Concat(details.Users, details.Groups, details.Roles) {
-		for _, arn := range append(slices.Clip(e.Attached), e.Boundary) {
-			if isAWSManaged(arn) && !isBuiltIn(arn) && m.awsManaged[arn] == "" {
-				if m.awsManaged[arn], err = m.iam.managedPolicy(ctx, arn); err != nil {
-					return details, err
-				}
-			}
-		}
+	if err := m.fetchAWSManaged(ctx, slices.Concat(details.Users, details.Groups, details.Roles)); err != nil {
+		return details, err
 	}
 	m.keys = keys
 	return details, nil
+}
+
+// fetchAWSManaged adds to m.awsManaged the AWS managed policies that the entities use and Meridian lacks.
+func (m *accountMirror) fetchAWSManaged(ctx context.Context, entities []iamEntity) error {
+	for _, e := range entities {
+		for _, arn := range append(slices.Clip(e.Attached), e.Boundary) {
+			if !isAWSManaged(arn) || isBuiltIn(arn) || m.awsManaged[arn] != "" {
+				continue
+			}
+			var err error
+			m.awsManaged[arn], err = m.iam.managedPolicy(ctx, arn)
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // warn logs the warnings that the previous sync did not have.

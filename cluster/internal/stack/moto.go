@@ -88,7 +88,8 @@ func (b backend) start() error {
 		}
 	}
 	if err := m.run(); err != nil {
-		return &serviceError{http.StatusBadGateway, "BadGateway", fmt.Sprintf("Meridian cannot start %s: %v", m.program, err)}
+		message := fmt.Sprintf("Meridian cannot start %s: %v", m.program, err)
+		return &serviceError{http.StatusBadGateway, "BadGateway", message}
 	}
 	return nil
 }

@@ -29,9 +29,10 @@ func Service(r *http.Request) string {
 	switch {
 	case hasOperation && r.Header.Get("Authorization") == "": // such as Cognito's public operations
 		return target
-	case r.URL.Query().Has("AWSAccessKeyId"), strings.HasPrefix(r.Header.Get("Authorization"), "AWS "), // Signature Version 2
-		strings.HasPrefix(r.Header.Get("Content-Type"), "multipart/form-data"): // presigned POST
-		return "s3"
+	case r.URL.Query().Has("AWSAccessKeyId"), strings.HasPrefix(r.Header.Get("Authorization"), "AWS "):
+		return "s3" // Signature Version 2
+	case strings.HasPrefix(r.Header.Get("Content-Type"), "multipart/form-data"):
+		return "s3" // presigned POST
 	}
 	return ""
 }
@@ -76,9 +77,11 @@ func writeError(w http.ResponseWriter, r *http.Request, status int, code, messag
 	case service == "s3" || service == "s3express" || service == "":
 		body = fmt.Appendf(nil, "<Error>%s<RequestId>%s</RequestId></Error>", fields, id)
 	case service == "ec2":
-		body = fmt.Appendf(nil, "<Response><Errors><Error>%s</Error></Errors><RequestID>%s</RequestID></Response>", fields, id)
+		const format = "<Response><Errors><Error>%s</Error></Errors><RequestID>%s</RequestID></Response>"
+		body = fmt.Appendf(nil, format, fields, id)
 	case service == "route53" || service == "cloudfront" || isQuery(r):
-		body = fmt.Appendf(nil, "<ErrorResponse><Error><Type>Sender</Type>%s</Error><RequestId>%s</RequestId></ErrorResponse>", fields, id)
+		const format = "<ErrorResponse><Error><Type>Sender</Type>%s</Error><RequestId>%s</RequestId></ErrorResponse>"
+		body = fmt.Appendf(nil, format, fields, id)
 	default: // the JSON and REST-JSON protocols
 		w.Header().Set("X-Amzn-Errortype", code)
 		contentType = "application/json"
@@ -92,5 +95,6 @@ func writeError(w http.ResponseWriter, r *http.Request, status int, code, messag
 
 // isQuery reports whether r uses the AWS query protocol.
 func isQuery(r *http.Request) bool {
-	return strings.HasPrefix(r.Header.Get("Content-Type"), "application/x-www-form-urlencoded") || r.URL.Query().Has("Action")
+	isForm := strings.HasPrefix(r.Header.Get("Content-Type"), "application/x-www-form-urlencoded")
+	return isForm || r.URL.Query().Has("Action")
 }

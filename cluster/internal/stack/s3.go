@@ -32,11 +32,13 @@ func HostBucket(host string) string {
 		return host[:end]
 	}
 	first, _, dotted := strings.Cut(host, ".")
-	pathStyle := slices.ContainsFunc([]string{"s3.", "localhost", "localstack", "host.docker.internal"}, func(prefix string) bool {
+	pathStylePrefixes := []string{"s3.", "localhost", "localstack", "host.docker.internal"}
+	pathStyle := slices.ContainsFunc(pathStylePrefixes, func(prefix string) bool {
 		return strings.HasPrefix(host, prefix)
 	})
 	isAWSEndpoint := strings.HasPrefix(host, "s3-") && strings.Contains(host, ".amazonaws.")
-	if !dotted || pathStyle || isAWSEndpoint || net.ParseIP(host) != nil || strings.HasSuffix(host, ".svc.cluster.local") {
+	isKubernetesService := strings.HasSuffix(host, ".svc.cluster.local")
+	if !dotted || pathStyle || isAWSEndpoint || isKubernetesService || net.ParseIP(host) != nil {
 		return ""
 	}
 	return first
@@ -55,7 +57,9 @@ func s3Address(r *http.Request) (bucket, key string) {
 // s3Operation names the operations that read or write an object's data, and returns "" for others.
 func s3Operation(r *http.Request) string {
 	query := r.URL.Query()
-	subresources := []string{"acl", "attributes", "legal-hold", "renameObject", "restore", "retention", "tagging", "torrent"}
+	subresources := []string{
+		"acl", "attributes", "legal-hold", "renameObject", "restore", "retention", "tagging", "torrent",
+	}
 	if _, key := s3Address(r); key == "" || slices.ContainsFunc(subresources, query.Has) {
 		return ""
 	}
@@ -198,7 +202,8 @@ func (c *call) applyBucketEncryption() error {
 			h.Set(keyHeader, config.Key)
 		}
 	}
-	if h.Get(encryptionHeader) == "aws:kms" && h.Get(bucketKeyHeader) == "" && strings.EqualFold(config.BucketKey, "true") {
+	bucketKeyByDefault := strings.EqualFold(config.BucketKey, "true")
+	if bucketKeyByDefault && h.Get(encryptionHeader) == "aws:kms" && h.Get(bucketKeyHeader) == "" {
 		h.Set(bucketKeyHeader, "true")
 	}
 	return nil

@@ -73,7 +73,8 @@ func (c *call) checkOwner(key string) error {
 	if key == defaultSecretKey && c.account != c.callerAccount {
 		return &serviceError{
 			http.StatusBadRequest, "InvalidRequestException",
-			"You can't access a secret from a different AWS account if you encrypt the secret with the default KMS service key.",
+			"You can't access a secret from a different AWS account " +
+				"if you encrypt the secret with the default KMS service key.",
 		}
 	}
 	return nil
@@ -88,9 +89,14 @@ func (c *call) lookUpSecret(id string) (secretARN, key string, err error) {
 // keyOfSecret returns the configured key of a secret, given the backend's description of it.
 func (c *call) keyOfSecret(secret object) string {
 	key := secret.text("KmsKeyId")
-	if replica, ok := c.replicas.get(secret.text("ARN")); ok && secret.text("PrimaryRegion") != "" {
+	primaryRegion := secret.text("PrimaryRegion")
+	keyRegion := arnField(key, arnRegion)
+	replica, isKnownReplica := c.replicas.get(secret.text("ARN"))
+	switch {
+	case primaryRegion == "": // the secret is not replicated
+	case isKnownReplica:
 		key = replica.key
-	} else if region := arnField(key, arnRegion); region != "" && region == secret.text("PrimaryRegion") && region != c.region {
+	case keyRegion == primaryRegion && keyRegion != c.region:
 		key = "" // moto reports the primary's key for a replica that Meridian did not see created
 	}
 	return cmp.Or(key, defaultSecretKey)
@@ -222,7 +228,8 @@ func (c *call) decryptVersion(secretARN, version string, keys []string) (first *
 func (c *call) decryptSecret(value object) error {
 	secretARN, version := value.text("ARN"), value.text("VersionId")
 	if replica, _ := c.replicas.get(secretARN); replica.failure != "" {
-		return &serviceError{http.StatusBadRequest, "ResourceNotFoundException", "Secrets Manager can't find the specified secret."}
+		const message = "Secrets Manager can't find the specified secret."
+		return &serviceError{http.StatusBadRequest, "ResourceNotFoundException", message}
 	}
 	_, key, err := c.lookUpSecret(secretARN)
 	if err != nil {
@@ -252,7 +259,8 @@ func (c *call) batchGetSecretValue() error {
 			case err == nil:
 				readable = append(readable, value)
 			case isAPIError:
-				failures = append(failures, object{"SecretId": value["ARN"], "ErrorCode": apiErr.code, "Message": apiErr.message})
+				failure := object{"SecretId": value["ARN"], "ErrorCode": apiErr.code, "Message": apiErr.message}
+				failures = append(failures, failure)
 			default:
 				return false, err
 			}

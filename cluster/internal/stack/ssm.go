@@ -49,6 +49,8 @@ func (c *call) lookUpParameter(name string) (object, error) {
 	return nil, err
 }
 
+// putParameter makes the KMS request that SSM makes to store a SecureString. An overwrite inherits the
+// type, key and tier that it does not give from the existing parameter.
 func (c *call) putParameter() error {
 	name := c.in.text("Name")
 	var previous object
@@ -56,7 +58,8 @@ func (c *call) putParameter() error {
 	mayInherit := c.in.text("Type") == "" || (c.in.text("Type") == secureString && !complete)
 	if c.in["Overwrite"] == true && mayInherit {
 		var err error
-		if previous, err = c.lookUpParameter(name); err != nil {
+		previous, err = c.lookUpParameter(name)
+		if err != nil {
 			return err
 		}
 	}

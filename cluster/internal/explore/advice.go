@@ -27,7 +27,8 @@ var (
 	abandonedKey = Cause{
 		Title:         "A failed run leaves a new key behind",
 		Documentation: apiReference + "API_CreateKey.html",
-		Fix:           "Schedule the key's deletion if a later step fails, or record its ID so that the next run can use it.",
+		Fix: "Schedule the key's deletion if a later step fails, " +
+			"or record its ID so that the next run can use it.",
 	}
 	undeletedReplica = Cause{
 		Title:         "A primary key waits for the deletion of its replicas",
@@ -37,12 +38,14 @@ var (
 	unreplicatedAlias = Cause{
 		Title:         "A replica lacks an alias of its primary",
 		Documentation: developerGuide + "mrk-how-it-works.html",
-		Fix:           "AWS does not replicate aliases. If callers use the alias, create it in the replica's Region too.",
+		Fix: "AWS does not replicate aliases. If callers use the alias, " +
+			"create it in the replica's Region too.",
 	}
 	unreplicatedGrant = Cause{
 		Title:         "A replica lacks a grant of its primary",
 		Documentation: developerGuide + "mrk-how-it-works.html",
-		Fix:           "AWS does not replicate grants. If the grantee may fail over, create the grant in the replica's Region too.",
+		Fix: "AWS does not replicate grants. If the grantee may fail over, " +
+			"create the grant in the replica's Region too.",
 	}
 )
 
@@ -70,14 +73,15 @@ func causeOf(f Fault) Cause {
 		return Cause{
 			Title:         f.Operation + " fails on every attempt",
 			Documentation: operationPage(f.Operation),
-			Fix:           "Report the error, and undo or record the earlier steps. Only NotFoundException means that something is missing.",
+			Fix: "Report the error, and undo or record the earlier steps. " +
+				"Only NotFoundException means that something is missing.",
 		}
 	case SilentRegion:
 		return Cause{
 			Title:         f.Region + " accepts requests, but does not respond",
 			Documentation: developerGuide + "multi-region-keys-overview.html",
-			Fix: "Set connection and request timeouts of a few seconds, limit retries, and fall back to another Region " +
-				"after a timeout. Most SDKs wait for a minute or forever by default.",
+			Fix: "Set connection and request timeouts of a few seconds, limit retries, " +
+				"and fall back to another Region after a timeout. Most SDKs wait for a minute or forever by default.",
 		}
 	case ShortPage:
 		return Cause{
@@ -90,16 +94,17 @@ func causeOf(f Fault) Cause {
 		return Cause{
 			Title:         "A rotation or a change of a multi-Region key takes time",
 			Documentation: developerGuide + "programming-eventual-consistency.html",
-			Fix: "Poll with backoff until the change is complete: DescribeKey after ReplicateKey and UpdatePrimaryRegion, " +
-				"and GetKeyRotationStatus or the key material ID after a rotation.",
+			Fix: "Poll with backoff until the change is complete: DescribeKey after ReplicateKey and " +
+				"UpdatePrimaryRegion, and GetKeyRotationStatus or the key material ID after a rotation.",
 		}
 	case AliasMoved:
 		return Cause{
 			Title:         "An alias moves to a new key",
 			Documentation: developerGuide + "rotate-keys-manually.html",
-			Fix: "Store the key ARN from the response with each ciphertext or signature, and use it to decrypt or verify. " +
-				"Do not cache what an alias resolved to and then keep using the alias.",
-			OperatorAction: "Someone must point the alias to another key with UpdateAlias, as in a manual key rotation.",
+			Fix: "Store the key ARN from the response with each ciphertext or signature, and use it to " +
+				"decrypt or verify. Do not cache what an alias resolved to and then keep using the alias.",
+			OperatorAction: "Someone must point the alias to another key with UpdateAlias, " +
+				"as in a manual key rotation.",
 		}
 	case PrimaryMoved:
 		return Cause{
@@ -115,7 +120,8 @@ func causeOf(f Fault) Cause {
 			Documentation: operationPage("CreateAlias"),
 			Fix: "On AlreadyExistsException, use the key that the alias names, and schedule the deletion of your own " +
 				"if it is another one.",
-			OperatorAction: "Someone must run two instances at the same time, as when a service starts on several hosts.",
+			OperatorAction: "Someone must run two instances at the same time, " +
+				"as when a service starts on several hosts.",
 		}
 	}
 	if f.Mode != "" {
@@ -129,7 +135,8 @@ func causeOf(f Fault) Cause {
 	return Cause{
 		Title:         f.Region + " is unavailable",
 		Documentation: developerGuide + "multi-region-keys-overview.html",
-		Fix:           "Limit retries and report the error, or fall back to a replica in another Region for every call, including key lookups.",
+		Fix: "Limit retries and report the error, " +
+			"or fall back to a replica in another Region for every call, including key lookups.",
 	}
 }
 
@@ -139,7 +146,8 @@ func staleCause(after string) Cause {
 	c := Cause{
 		Title:         fmt.Sprintf("The effect of %s is not visible yet", cmp.Or(after, "a recent change")),
 		Documentation: developerGuide + "programming-eventual-consistency.html",
-		Fix:           "Use the values that you wrote instead of reading them back, or poll with backoff until the change is visible.",
+		Fix: "Use the values that you wrote instead of reading them back, " +
+			"or poll with backoff until the change is visible.",
 	}
 	switch after {
 	case "CreateKey":
@@ -149,8 +157,8 @@ func staleCause(after string) Cause {
 		c.Fix = "Use the key ID instead of the alias, or retry with backoff until the alias resolves to the key."
 	case "CreateGrant":
 		c.Documentation = developerGuide + "using-grant-token.html"
-		c.Fix = "Pass the GrantToken from CreateGrant in the requests that depend on the grant, or retry with backoff. " +
-			"To delete a new grant, pass its token to RetireGrant."
+		c.Fix = "Pass the GrantToken from CreateGrant in the requests that depend on the grant, " +
+			"or retry with backoff. To delete a new grant, pass its token to RetireGrant."
 	case "ReplicateKey", "UpdatePrimaryRegion":
 		c.Documentation = operationPage(after)
 		c.Fix = "Poll DescribeKey with backoff, for minutes if necessary, until the key is Enabled. " +
@@ -162,15 +170,19 @@ func staleCause(after string) Cause {
 func lostResponseFix(operation string) string {
 	switch operation {
 	case "CreateKey":
-		return "CreateKey has no idempotency token. Tag each key with a unique value, and delete duplicates after a retry."
+		return "CreateKey has no idempotency token. Tag each key with a unique value, " +
+			"and delete duplicates after a retry."
 	case "RotateKeyOnDemand":
-		return "RotateKeyOnDemand has no idempotency token. Turn off retries for it, and check ListKeyRotations after an error."
+		return "RotateKeyOnDemand has no idempotency token. Turn off retries for it, " +
+			"and check ListKeyRotations after an error."
 	case "CreateGrant":
 		return "Set the grant's Name, which makes a repeated CreateGrant return the same grant."
 	case "RetireGrant":
-		return "RetireGrant gives AccessDeniedException for a grant that no longer exists. Continue if ListGrants confirms that it is gone."
+		return "RetireGrant gives AccessDeniedException for a grant that no longer exists. " +
+			"Continue if ListGrants confirms that it is gone."
 	case "CreateAlias", "ReplicateKey":
 		return "On AlreadyExistsException, describe what exists, and adopt it if it is what you asked for."
 	}
-	return "The retry finds the change already made. On an error, read the current state, and continue if it is the intended one."
+	return "The retry finds the change already made. On an error, read the current state, " +
+		"and continue if it is the intended one."
 }

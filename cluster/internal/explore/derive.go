@@ -27,68 +27,106 @@ type callSite struct {
 
 // derive returns every fault that is possible at the calls, in call order. The outage of a Region in
 // surviveOutage is possible even if no call goes there.
-func derive(calls []Call, surviveOutage []string) (all []candidate) {
-	matched := map[Fault]int{} // number of requests that each fault's rule has matched so far
+func derive(calls []Call, surviveOutage []string) []candidate {
+	d := deriver{calls: calls, matched: map[Fault]int{}}
 	lastWrite := ""
 	for i, c := range calls {
-		site := callSite{c.Operation, strings.Join(c.fields, ","), lastWrite}
+		d.index = i
+		d.site = callSite{operation: c.Operation, fields: strings.Join(c.fields, ","), lastWrite: lastWrite}
+		d.offerStaleReads(c)
+		d.offerFailures(c, slices.Contains(surviveOutage, c.Region))
+		d.offerEnvironmentChanges(c)
 		if c.mutating() && c.Error == "" {
 			lastWrite = c.Operation
 		}
-		offer := func(possible bool, f Fault) {
-			key := f
-			f.Skip = matched[key]
-			matched[key]++
-			if possible && c.Injected == "" { // the command's own fault rules are left alone
-				all = append(all, candidate{f, i, site})
-			}
-		}
-		offerOnce := func(possible bool, f Fault) {
-			if possible && c.Injected == "" && matched[f] == 0 {
-				offer(true, f)
-			}
-		}
-		at := func(kind Kind, code string) Fault {
-			return Fault{Kind: kind, Operation: c.Operation, Region: c.Region, Error: code}
-		}
-		var offered []Fault
-		for n, alt := range c.alternatives {
-			for _, cause := range causes(alt) {
-				// A rule without an error code matches any alternative and takes the newest.
-				for _, code := range []string{alt.Error, ""} {
-					f := at(StaleRead, code)
-					f.After = cause
-					if !slices.Contains(offered, f) {
-						offered = append(offered, f)
-						offer(code == alt.Error && f.selects(c.alternatives) == n, f)
-					}
-				}
-			}
-		}
-		offer(c.mutating() && c.Error == "", at(LostResponse, ""))
-		offer(true, at(TransientError, kmsapi.ThrottlingException))
-		offer(true, at(TransientError, kmsapi.KMSInternalException))
-		offer(true, at(LastingError, ""))
-		offer(true, Fault{Kind: Outage, Region: c.Region})
-		offer(slices.Contains(surviveOutage, c.Region), Fault{Kind: Outage, Region: c.Region, Mode: rules.ModeRefuse})
-		offerOnce(slices.Contains(surviveOutage, c.Region), Fault{Kind: SilentRegion, Region: c.Region})
-
-		succeeded := c.Error == ""
-		if c.aliases != nil {
-			offer(succeeded && aliasMoveMatters(calls, i), Fault{Kind: AliasMoved, Operation: c.Operation})
-		}
-		offerOnce(succeeded && c.startsLongList(), Fault{Kind: ShortPage, Operation: c.Operation})
-		offerOnce(succeeded && c.canLag, Fault{Kind: Lag})
-		offerOnce(c.seesRole, Fault{Kind: PrimaryMoved})
-		createsAlias := succeeded && c.Operation == "CreateAlias"
-		offerOnce(createsAlias && slices.ContainsFunc(calls[:i], createsKey), Fault{Kind: TwoInstances})
 	}
 	for _, region := range slices.Compact(slices.Sorted(slices.Values(surviveOutage))) {
-		if f := (Fault{Kind: Outage, Region: region}); matched[f] == 0 {
-			all = append(all, candidate{Fault: f, call: -1})
+		outage := Fault{Kind: Outage, Region: region}
+		if d.matched[outage] == 0 {
+			d.candidates = append(d.candidates, candidate{Fault: outage, call: -1})
 		}
 	}
-	return all
+	return d.candidates
+}
+
+// A deriver collects the candidates of a baseline, one call at a time.
+//
+// A fault selects its call by skipping a number of matching requests. The deriver must therefore count
+// every request that a fault's rule matches, including those at which the fault is impossible.
+type deriver struct {
+	calls      []Call
+	index      int           // of the current call
+	site       callSite      // of the current call
+	matched    map[Fault]int // number of requests that each fault's rule has matched so far
+	candidates []candidate
+}
+
+// offer counts the current call as a match of f, and adds f as a candidate there if it is possible.
+func (d *deriver) offer(possible bool, f Fault) {
+	skip := d.matched[f]
+	d.matched[f]++
+	if possible && !d.injectedByCommand() {
+		f.Skip = skip
+		d.candidates = append(d.candidates, candidate{Fault: f, call: d.index, site: d.site})
+	}
+}
+
+// offerOnce adds f as a candidate only at the first call at which it is possible.
+func (d *deriver) offerOnce(possible bool, f Fault) {
+	if possible && !d.injectedByCommand() && d.matched[f] == 0 {
+		d.offer(true, f)
+	}
+}
+
+// injectedByCommand reports whether one of the command's own fault rules hit the current call. Such a call
+// is left alone.
+func (d *deriver) injectedByCommand() bool { return d.calls[d.index].Injected != "" }
+
+// offerStaleReads offers a stale read for each earlier state that c could have seen.
+func (d *deriver) offerStaleReads(c Call) {
+	offered := map[Fault]bool{}
+	for n, alt := range c.alternatives {
+		for _, cause := range causes(alt) {
+			// A rule without an error code matches any alternative and takes the newest.
+			for _, code := range []string{alt.Error, ""} {
+				f := Fault{Kind: StaleRead, Operation: c.Operation, Region: c.Region, Error: code, After: cause}
+				if offered[f] {
+					continue
+				}
+				offered[f] = true
+				servesAlt := code == alt.Error && f.selects(c.alternatives) == n
+				d.offer(servesAlt, f)
+			}
+		}
+	}
+}
+
+// offerFailures offers the errors and outages at c. mustSurvive is set if the command must survive an
+// outage of c's Region.
+func (d *deriver) offerFailures(c Call, mustSurvive bool) {
+	atCall := func(kind Kind, code string) Fault {
+		return Fault{Kind: kind, Operation: c.Operation, Region: c.Region, Error: code}
+	}
+	d.offer(c.mutating() && c.Error == "", atCall(LostResponse, ""))
+	d.offer(true, atCall(TransientError, kmsapi.ThrottlingException))
+	d.offer(true, atCall(TransientError, kmsapi.KMSInternalException))
+	d.offer(true, atCall(LastingError, ""))
+	d.offer(true, Fault{Kind: Outage, Region: c.Region})
+	d.offer(mustSurvive, Fault{Kind: Outage, Region: c.Region, Mode: rules.ModeRefuse})
+	d.offerOnce(mustSurvive, Fault{Kind: SilentRegion, Region: c.Region})
+}
+
+// offerEnvironmentChanges offers the faults at c in which KMS works, but differs from the baseline.
+func (d *deriver) offerEnvironmentChanges(c Call) {
+	succeeded := c.Error == ""
+	if c.aliases != nil {
+		d.offer(succeeded && aliasMoveMatters(d.calls, d.index), Fault{Kind: AliasMoved, Operation: c.Operation})
+	}
+	d.offerOnce(succeeded && c.startsLongList(), Fault{Kind: ShortPage, Operation: c.Operation})
+	d.offerOnce(succeeded && c.canLag, Fault{Kind: Lag})
+	d.offerOnce(c.seesRole, Fault{Kind: PrimaryMoved})
+	createsAlias := succeeded && c.Operation == "CreateAlias"
+	d.offerOnce(createsAlias && slices.ContainsFunc(d.calls[:d.index], createsKey), Fault{Kind: TwoInstances})
 }
 
 func createsKey(c Call) bool { return c.Operation == "CreateKey" && c.Error == "" }
@@ -181,16 +219,23 @@ func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []c
 	}
 	isRetry := func(x Call) bool { return x.invocationID == hit.invocationID }
 	retriedBySDK := hit.invocationID != "" && slices.ContainsFunc(calls[first+1:], isRetry)
+	passedByRepeating := r.Verdict == Passed && count(calls) > count(baseline)
 	switch {
-	case c.Kind == StaleRead && !c.Repeat && r.Verdict == Passed && count(calls) > count(baseline):
+	case c.Kind == StaleRead && !c.Repeat && passedByRepeating:
 		c.Repeat = true
 		return []candidate{c}
-	case c.Kind == LastingError && r.Verdict == Passed && count(calls) > count(baseline):
-		return slices.DeleteFunc(slices.Clone(all), func(x candidate) bool { return x.Kind != Outage || x.call != c.call })
+	case c.Kind == LastingError && passedByRepeating:
+		return filter(all, func(x candidate) bool { return x.Kind == Outage && x.call == c.call })
 	case c.Kind == TransientError && !retriedBySDK:
-		return slices.DeleteFunc(firstOfEach(all, func(*candidate) {}), func(x candidate) bool {
-			return x.Kind != TransientError || (x.Error != c.Error && x.call != c.call)
+		perCallSite := firstOfEach(all, func(*candidate) {})
+		return filter(perCallSite, func(x candidate) bool {
+			return x.Kind == TransientError && (x.Error == c.Error || x.call == c.call)
 		})
 	}
 	return nil
+}
+
+// filter returns a new slice with the items for which keep returns true.
+func filter[T any](items []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !keep(item) })
 }

@@ -112,8 +112,11 @@ func (s *search) recordBaseline(ctx context.Context) error {
 			if !t.exit.OK() || len(t.calls) == 0 {
 				return nil
 			}
-			if err := t.inspect(ctx); err != nil || i == 0 {
+			if err := t.inspect(ctx); err != nil {
 				return err
+			}
+			if i == 0 {
+				return nil
 			}
 			return s.learnExpectation(ctx, t, runs[0].state)
 		})
@@ -208,11 +211,14 @@ func (s *search) plan(all []candidate) (queue []candidate) {
 	return prune(all, s.SurviveOutage)
 }
 
+// tryFaults runs the command once with each planned fault. A run may add follow-up faults to the queue,
+// unless the user listed the faults to try.
 func (s *search) tryFaults(ctx context.Context) error {
-	all := slices.DeleteFunc(derive(s.report.Calls, s.SurviveOutage), func(c candidate) bool { return !s.wanted(c.Kind) })
+	all := filter(derive(s.report.Calls, s.SurviveOutage), func(c candidate) bool { return s.wanted(c.Kind) })
 	queue := s.plan(all)
 	s.report.PossibleFaults = len(all)
-	s.Progress("%s, %s, %d to try", view.Count(len(s.report.Calls), "call"), view.Count(len(all), "possible fault"), len(queue))
+	s.Progress("%s, %s, %d to try",
+		view.Count(len(s.report.Calls), "call"), view.Count(len(all), "possible fault"), len(queue))
 	if len(queue) == 0 {
 		return &inconclusive{reason: "no fault of the selected kinds is possible at the command's calls"}
 	}

@@ -106,6 +106,8 @@ func ParseFault(id string) (Fault, error) {
 	return f, nil
 }
 
+// parseFault parses KIND, KIND:REGION or KIND:OPERATION. The last two may be followed by options, each
+// after a comma.
 func parseFault(id string) (f Fault, err error) {
 	parts := strings.Split(id, ",")
 	kind, target, _ := strings.Cut(parts[0], ":")

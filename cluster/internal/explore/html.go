@@ -34,7 +34,8 @@ func (r *Report) WriteHTML(w io.Writer) error {
 		p.Add("Findings and notes", details...)
 	}
 	p.Add("Calls and faults",
-		report.Text("Each row is a call of the run without faults. An empty cell means that the fault is impossible there or was not tried."),
+		report.Text("Each row is a call of the run without faults. "+
+			"An empty cell means that the fault is impossible there or was not tried."),
 		r.matrix())
 	return p.Write(w)
 }
@@ -83,12 +84,14 @@ func (r *Report) matrix() report.Table {
 	addRow := func(call int, header report.Cell) {
 		row := []report.Cell{header}
 		for _, kind := range tried {
-			row = append(row, cell(slices.DeleteFunc(slices.Clone(r.Runs), func(run *Run) bool { return run.Call != call || run.Kind != kind })))
+			runs := filter(r.Runs, func(run *Run) bool { return run.Call == call && run.Kind == kind })
+			row = append(row, cell(runs))
 		}
 		t.Rows = append(t.Rows, row)
 	}
 	for i, c := range r.Calls {
-		addRow(i, report.Cell{Text: fmt.Sprintf("%d. %s", i+1, c.Operation), Note: strings.TrimPrefix(c.String(), c.Operation+" ")})
+		details := strings.TrimPrefix(c.String(), c.Operation+" ")
+		addRow(i, report.Cell{Text: fmt.Sprintf("%d. %s", i+1, c.Operation), Note: details})
 	}
 	if slices.ContainsFunc(r.Runs, func(run *Run) bool { return run.Call < 0 }) {
 		addRow(-1, report.Cell{Text: "Other faults"})

@@ -102,11 +102,13 @@ func executeTwice(
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// An instance that made no request is ignored, unless neither made one.
+	firstCalled, secondCalled := l.served[0] > 0, l.served[1] > 0
 	exit = exits[0]
-	if l.served[1] > 0 && (exit.OK() || l.served[0] == 0) {
+	if secondCalled && (exit.OK() || !firstCalled) {
 		exit = exits[1]
 	}
-	return exit, l.served[0] > 0 && l.served[1] > 0, errors.Join(errs[:]...)
+	return exit, firstCalled && secondCalled, errors.Join(errs[:]...)
 }
 
 func runBehindProxy(target *url.URL, t http.RoundTripper, run func(endpoint string) (Exit, error)) (Exit, error) {

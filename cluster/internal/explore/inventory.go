@@ -44,7 +44,7 @@ func (v inventory) with(m member) inventory {
 // runningRegions returns the Regions that the command has not stopped.
 func (s *server) runningRegions() []string {
 	stopped := s.stoppedRegions()
-	return slices.DeleteFunc(slices.Clone(s.regions()), func(name string) bool { return slices.Contains(stopped, name) })
+	return filter(s.regions(), func(name string) bool { return !slices.Contains(stopped, name) })
 }
 
 func (s *server) leader(ctx context.Context, region string) (*control.Client, error) {
@@ -69,6 +69,7 @@ func (s *server) readInventory(ctx context.Context, account string) (all invento
 	return all, nil
 }
 
+// readMembers returns an account's existing customer managed keys in one Region, with all their settings.
 func (s *server) readMembers(ctx context.Context, region, account string) (members inventory, err error) {
 	node, err := s.leader(ctx, region)
 	if err != nil {
@@ -80,11 +81,11 @@ func (s *server) readMembers(ctx context.Context, region, account string) (membe
 			return nil, err
 		}
 		k := line.Key
-		switch {
-		case k == nil, k.Own.State == "None", k.Own.State == "Deleted":
-		case account != anyAccount && k.Shared.Account != account:
-		case slices.ContainsFunc(k.Own.Aliases, isAWSManaged):
-		default:
+		if k == nil || k.Own.State == "None" || k.Own.State == "Deleted" {
+			continue
+		}
+		inAccount := account == anyAccount || k.Shared.Account == account
+		if inAccount && !slices.ContainsFunc(k.Own.Aliases, isAWSManaged) {
 			members = append(members, member{*k})
 		}
 	}

@@ -13,7 +13,8 @@ func (r *Report) WriteJUnit(w io.Writer) error {
 	var cases []junit.Case
 	for _, run := range r.Runs {
 		c := junit.Case{Class: "explore." + string(run.Kind), Name: run.Fault.String(), Seconds: run.Exit.Seconds}
-		switch f := group(nil, run)[0]; {
+		f := group(nil, run)[0] // a finding that consists of this run alone
+		switch {
 		case run.Accepted:
 			c.Skipped = &junit.Message{Message: "accepted finding: " + string(run.Verdict)}
 		case run.Verdict == NotReached:

@@ -36,7 +36,8 @@ func ParseKnown(text string) (Known, error) {
 			return nil, fmt.Errorf("line %d: %w", i+1, err)
 		}
 		if len(fields) < 2 || (!Verdict(fields[1]).isFinding() && Verdict(fields[1]) != NotReached) {
-			return nil, fmt.Errorf("line %d: the fault must be followed by rerun-fails, wrong-state, hang, failure, leak or not-reached", i+1)
+			return nil, fmt.Errorf("line %d: the fault must be followed by rerun-fails, wrong-state, hang, failure, "+
+				"leak or not-reached", i+1)
 		}
 		known[f] = Acceptance{Verdict(fields[1]), strings.Join(fields[2:], " ")}
 	}

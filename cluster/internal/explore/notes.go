@@ -30,14 +30,16 @@ func (v inventory) flaws() (found []flaw) {
 				found = append(found, flaw{cause, primary.key(), replica.Region, text + fmt.Sprintf(format, args...)})
 			}
 			if primary.deleting() {
-				add(undeletedReplica, "is never deleted, because its replica in %s stays %s.", replica.Region, replica.Own.State)
+				add(undeletedReplica, "is never deleted, because its replica in %s stays %s.",
+					replica.Region, replica.Own.State)
 				continue
 			}
 			if len(replica.Own.Aliases) < len(primary.Own.Aliases) {
 				missing := slices.DeleteFunc(slices.Clone(primary.Own.Aliases), func(name string) bool {
 					return slices.Contains(replica.Own.Aliases, name)
 				})
-				add(unreplicatedAlias, "has %s, but its replica in %s does not.", strings.Join(missing, " and "), replica.Region)
+				add(unreplicatedAlias, "has %s, but its replica in %s does not.",
+					strings.Join(missing, " and "), replica.Region)
 			}
 			if replica.Own.Grants < primary.Own.Grants {
 				add(unreplicatedGrant, "has more grants than its replica in %s: %d and %d.",

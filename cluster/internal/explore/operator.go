@@ -70,21 +70,24 @@ func (s *server) replacement(ctx context.Context, r *recording, old ref) (string
 		return id, nil
 	}
 	family := s.setup.existing.family(old)
-	home := family[max(0, slices.IndexFunc(family, func(m member) bool { return m.Own.Role == "PRIMARY" }))]
+	primary := family[0] // a single-Region key has no role
+	if i := slices.IndexFunc(family, func(m member) bool { return m.Own.Role == "PRIMARY" }); i >= 0 {
+		primary = family[i]
+	}
 	var created kmsapi.CreateKeyResponse
-	err := s.operate(ctx, home.Region, old.account, "CreateKey", &kmsapi.CreateKeyRequest{
-		KeySpec:     new(kmsapi.KeySpec(home.Shared.Spec)),
-		KeyUsage:    new(kmsapi.KeyUsageType(home.Shared.Usage)),
-		MultiRegion: &home.Shared.MultiRegion,
-		Description: &home.Own.Description,
-		Tags:        home.Own.TagList,
+	err := s.operate(ctx, primary.Region, old.account, "CreateKey", &kmsapi.CreateKeyRequest{
+		KeySpec:     new(kmsapi.KeySpec(primary.Shared.Spec)),
+		KeyUsage:    new(kmsapi.KeyUsageType(primary.Shared.Usage)),
+		MultiRegion: &primary.Shared.MultiRegion,
+		Description: &primary.Own.Description,
+		Tags:        primary.Own.TagList,
 	}, &created)
 	if err != nil {
 		return "", err
 	}
 	id := created.KeyMetadata.KeyId
 	for _, m := range family {
-		if m.Region == home.Region {
+		if m.Region == primary.Region {
 			continue
 		}
 		in := &kmsapi.ReplicateKeyRequest{
@@ -93,7 +96,7 @@ func (s *server) replacement(ctx context.Context, r *recording, old ref) (string
 			Description:   &m.Own.Description,
 			Tags:          m.Own.TagList,
 		}
-		if err := s.operate(ctx, home.Region, old.account, "ReplicateKey", in, nil); err != nil {
+		if err := s.operate(ctx, primary.Region, old.account, "ReplicateKey", in, nil); err != nil {
 			return "", err
 		}
 	}
@@ -168,6 +171,9 @@ func (s *server) copyPermissions(ctx context.Context, family inventory, id strin
 			continue
 		}
 		for _, g := range m.Own.GrantList {
+			if g.GranteePrincipal == nil { // no client can act as a service principal
+				continue
+			}
 			in := &kmsapi.CreateGrantRequest{
 				KeyId:             &id,
 				Name:              g.Name,
@@ -175,9 +181,6 @@ func (s *server) copyPermissions(ctx context.Context, family inventory, id strin
 				RetiringPrincipal: g.RetiringPrincipal,
 				Operations:        g.Operations,
 				Constraints:       g.Constraints,
-			}
-			if g.GranteePrincipal == nil { // no client can act as a service principal
-				continue
 			}
 			if in.Name != nil && *in.Name == "" { // as listed for a grant without a name
 				in.Name = nil

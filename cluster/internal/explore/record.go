@@ -94,6 +94,10 @@ func (s *server) cutReplication(ctx context.Context, r *recording) error {
 }
 
 // serveRecorded serves one of the command's requests, with the fault if it applies.
+//
+// The caller holds the server's lock, so that a new hit of the fault's rule belongs to this request. If a
+// rule delays the request, the lock is released meanwhile. The call is recorded before that, because the
+// command may end while the request is held.
 func (s *server) serveRecorded(
 	ctx context.Context, r *recording, req *rules.Request, call Call, next func() rules.Response,
 ) rules.Response {
@@ -105,22 +109,22 @@ func (s *server) serveRecorded(
 	if index < maxCalls {
 		r.calls = append(r.calls, call)
 	}
-	update := func() {
+	save := func() {
 		r.claimHit(&call)
 		if index < maxCalls {
 			r.calls[index] = call
 		}
 	}
 	req.Waiting = func() func() {
-		update()
-		stop := func() {}
+		save()
+		stopHangTimer := func() {}
 		if call.Faulted && r.fault.Kind == SilentRegion {
-			stop = r.waiting.start()
+			stopHangTimer = r.waiting.start()
 		}
-		resume := s.unlockWhileWaiting()
+		relock := s.unlockWhileWaiting()
 		return func() {
-			resume()
-			stop()
+			relock()
+			stopHangTimer()
 		}
 	}
 	resp := next()
@@ -130,20 +134,24 @@ func (s *server) serveRecorded(
 	call.setOutcome(resp)
 	r.claimHit(&call)
 	r.noteOutcome(&call)
-	update()
+	save()
 	if call.Faulted && r.fault.Kind == Outage {
 		r.obstacle = s.cutReplication(ctx, r)
 	}
 	return resp
 }
 
-// survey notes which faults are possible at a call.
+// survey notes in call which faults are possible at it: the stale responses that it could get
+// (alternatives), the existing aliases that an operator could move (aliases), whether it could notice a
+// change of the primary (seesRole), and whether its effect could be delayed (canLag).
 func (s *server) survey(r *recording, req *rules.Request, call *Call) {
 	if r.fault.Kind == "" || r.fault.Kind == StaleRead {
 		all, _ := req.Alternatives() // an invalid request has none
 		call.alternatives = s.setup.hideable(all, req.Account, req.Region)
-		if r.fault.matches(*call) && r.fault.selects(all) >= 0 && r.fault.selects(call.alternatives) < 0 {
-			r.ruledOut = "The command waited for convergence or made the change in set-up code, which rules the fault out."
+		prevented := r.fault.selects(all) >= 0 && r.fault.selects(call.alternatives) < 0
+		if prevented && r.fault.matches(*call) {
+			r.ruledOut = "The command waited for convergence or made the change in set-up code, " +
+				"which rules the fault out."
 		}
 	}
 	if name := req.Fields.AliasName; name != nil && call.mutating() {
@@ -170,7 +178,8 @@ func (s *server) survey(r *recording, req *rules.Request, call *Call) {
 	}
 }
 
-// inject acts before a request is served, or attaches the fault's rule to it.
+// inject applies the run's fault to a request that is about to be served. Some faults change the cluster
+// now. The others have a fault rule, which inject attaches to the request if the fault can affect it.
 func (s *server) inject(ctx context.Context, r *recording, req *rules.Request, call *Call) error {
 	switch r.fault.Kind {
 	case AliasMoved:
@@ -195,7 +204,8 @@ func (s *server) inject(ctx context.Context, r *recording, req *rules.Request, c
 	}
 	if r.ruleID != "" {
 		req.Rules = &r.rules
-		req.StopRetries = !s.options.mustSurvive(r.fault) && r.faultedAttempts[req.InvocationID] >= maxSDKAttempts-1
+		lastAttempt := r.faultedAttempts[req.InvocationID] >= maxSDKAttempts-1
+		req.StopRetries = lastAttempt && !s.options.mustSurvive(r.fault)
 	}
 	return nil
 }

@@ -69,7 +69,8 @@ func (r *Run) cause() Cause {
 // sameStep reports whether two runs went wrong alike while reading back the same change. A program
 // usually handles the errors of all those reads in one place.
 func (r *Run) sameStep(other *Run) bool {
-	return r.readAfter != "" && r.readAfter == other.readAfter && r.Fault.Region == other.Fault.Region && r.Verdict == other.Verdict
+	sameChange := r.readAfter != "" && r.readAfter == other.readAfter
+	return sameChange && r.Fault.Region == other.Fault.Region && r.Verdict == other.Verdict
 }
 
 // A Finding groups the runs that went wrong for the same cause.
@@ -91,8 +92,8 @@ func (r *Report) Accept(known Known) {
 	slices.SortStableFunc(runs, func(a, b *Run) int { return cmp.Compare(a.Verdict.rank(), b.Verdict.rank()) })
 	accepted, unreached := 0, 0
 	for _, run := range runs {
-		_, listed := known[run.Fault]
-		switch run.Accepted = known.accepts(run); {
+		run.Accepted = known.accepts(run)
+		switch {
 		case run.Accepted:
 			accepted++
 		case run.Verdict.isFinding():
@@ -102,6 +103,8 @@ func (r *Report) Accept(known Known) {
 		case run.Verdict == NotReached:
 			unreached++
 		}
+		// A line of the known file is obsolete if none of the runs that it covers still needs it.
+		_, listed := known[run.Fault]
 		needsLine := func(other *Run) bool {
 			return known.lineFor(other.Fault) == run.Fault && (other.Verdict.isFinding() || other.Verdict == NotReached)
 		}
@@ -115,22 +118,29 @@ func (r *Report) Accept(known Known) {
 	if r.unreached {
 		r.Problem = view.Count(unreached, "fault") + " could not be injected"
 	}
-	r.Summary = "No findings"
-	if len(r.Findings) > 0 {
-		r.Summary = view.Count(len(r.Findings), "finding")
-	}
-	r.Summary += " in " + view.Count(len(r.Runs), "run")
-	if accepted > 0 {
-		r.Summary += fmt.Sprintf(", apart from %d accepted", accepted)
-	}
+	r.Summary = r.summary(accepted)
+}
+
+// summary returns the report's result in one line, given the number of accepted runs.
+func (r *Report) summary(accepted int) string {
 	switch {
 	case r.Problem != "" && len(r.Runs) == 0:
-		r.Summary = "Inconclusive: " + r.Problem
+		return "Inconclusive: " + r.Problem
 	case r.unreached && len(r.Findings) == 0:
-		r.Summary = fmt.Sprintf("Inconclusive: %s, out of %d", r.Problem, len(r.Runs))
-	case r.Problem != "":
-		r.Summary += ", but " + r.Problem
+		return fmt.Sprintf("Inconclusive: %s, out of %d", r.Problem, len(r.Runs))
 	}
+	text := "No findings"
+	if len(r.Findings) > 0 {
+		text = view.Count(len(r.Findings), "finding")
+	}
+	text += " in " + view.Count(len(r.Runs), "run")
+	if accepted > 0 {
+		text += fmt.Sprintf(", apart from %d accepted", accepted)
+	}
+	if r.Problem != "" {
+		text += ", but " + r.Problem
+	}
+	return text
 }
 
 func group(findings []*Finding, run *Run) []*Finding {
@@ -218,7 +228,8 @@ func (f *Finding) fields() []field {
 		check = command.LastLines(run.Check.Output, 4)
 	}
 	if run.Kind == StaleRead {
-		lag = []string{fmt.Sprintf("AWS would have to lag by %.3f s. It documents a few seconds, at times minutes.", run.StaleSeconds)}
+		lag = append(lag, fmt.Sprintf("AWS would have to lag by %.3f s. It documents a few seconds, at times minutes.",
+			run.StaleSeconds))
 		if run.AlreadySeen {
 			lag = append(lag, "An earlier response already reflected the change, which makes this less likely.")
 		}

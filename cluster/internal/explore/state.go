@@ -32,7 +32,9 @@ const (
 type state map[fact]int
 
 // generated matches UUIDs, dates, times of day, account numbers and other long numbers.
-var generated = regexp.MustCompile(`(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\d{4}-\d\d-\d\d|\d\d:\d\d(:\d\d)?|[0-9a-f]{8,}`)
+var generated = regexp.MustCompile(
+	`(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\d{4}-\d\d-\d\d|\d\d:\d\d(:\d\d)?|[0-9a-f]{8,}`,
+)
 
 func scrub(text string) string { return generated.ReplaceAllString(text, "*") }
 
@@ -168,9 +170,10 @@ type difference struct{ missing, extra []fact }
 
 func (d difference) empty() bool { return len(d.missing)+len(d.extra) == 0 }
 
+// compare returns the facts that got has more often, and less often, than expected.
 func (e *expectation) compare(got state) (d difference) {
 	surplus := map[fact]int{}
-	for sign, s := range map[int]state{1: got, -1: e.state} {
+	tally := func(s state, sign int) {
 		for f, n := range s {
 			if e.countOnly[f.kind] {
 				f.text = "one " + f.kind + " of " + f.owner
@@ -180,7 +183,10 @@ func (e *expectation) compare(got state) (d difference) {
 			}
 		}
 	}
-	for _, f := range slices.SortedFunc(maps.Keys(surplus), func(a, b fact) int { return strings.Compare(a.text, b.text) }) {
+	tally(got, +1)
+	tally(e.state, -1)
+	byText := func(a, b fact) int { return strings.Compare(a.text, b.text) }
+	for _, f := range slices.SortedFunc(maps.Keys(surplus), byText) {
 		if surplus[f] > 0 {
 			d.extra = append(d.extra, f)
 		} else if surplus[f] < 0 {

@@ -111,6 +111,7 @@ func classifyState(o *observation, want *expectation) (Verdict, string) {
 	if len(d.missing) > 0 {
 		return WrongState, "the final state lacks " + d.missing[0].text
 	}
+	// An extra key or grant is a leak, and a key takes precedence.
 	verdict, extra := WrongState, d.extra[0]
 	for _, kind := range []string{grantFact, keyFact} {
 		if i := slices.IndexFunc(d.extra, func(x fact) bool { return x.kind == kind }); i >= 0 {
@@ -123,9 +124,9 @@ func classifyState(o *observation, want *expectation) (Verdict, string) {
 		return WrongState, "the final state still has " + extra.text
 	}
 	noIdempotencyToken := f.Kind == LostResponse && (f.Operation == "CreateKey" || f.Operation == "RotateKeyOnDemand")
-	cleanupBlocked := f.Kind.regional() ||
-		f.Kind == LastingError && slices.Contains([]string{"ScheduleKeyDeletion", "RevokeGrant", "RetireGrant"}, f.Operation)
-	if noIdempotencyToken || cleanupBlocked && verdict == Leak {
+	isCleanup := slices.Contains([]string{"ScheduleKeyDeletion", "RevokeGrant", "RetireGrant"}, f.Operation)
+	cleanupBlocked := f.Kind.regional() || (f.Kind == LastingError && isCleanup)
+	if noIdempotencyToken || (cleanupBlocked && verdict == Leak) { // the fault made the surplus hard to avoid
 		verdict = Note
 	}
 	return verdict, "the final state has a surplus: " + extra.text

@@ -112,12 +112,15 @@ func (r *region) command(c Call) keyengine.Command {
 	imported := family.MaterialID{c.material}
 	// Derive the ID of generated key material from where and when it is generated, so that equal
 	// histories give equal states.
-	generated := keyengine.NewMaterial{ID: family.MaterialID{byte(len(r.key.Shared.Materials) + 1), byte(r.index), byte(r.life)}}
+	generation := len(r.key.Shared.Materials) + 1
+	generated := keyengine.NewMaterial{ID: family.MaterialID{byte(generation), byte(r.index), byte(r.life)}}
 	switch c.Operation {
 	case Create:
-		return keyengine.CreateKey{Request: &kmsapi.CreateKeyRequest{MultiRegion: new(true)}, KeyID: keyID, Material: generated}
+		request := &kmsapi.CreateKeyRequest{MultiRegion: new(true)}
+		return keyengine.CreateKey{Request: request, KeyID: keyID, Material: generated}
 	case createExternal:
-		request := &kmsapi.CreateKeyRequest{MultiRegion: new(true), Origin: new(kmsapi.OriginType(family.OriginExternal))}
+		origin := kmsapi.OriginType(family.OriginExternal)
+		request := &kmsapi.CreateKeyRequest{MultiRegion: new(true), Origin: &origin}
 		return keyengine.CreateKey{Request: request, KeyID: keyID}
 	case Update:
 		request := &kmsapi.UpdatePrimaryRegionRequest{KeyId: id, PrimaryRegion: &c.Target}
@@ -136,7 +139,9 @@ func (r *region) command(c Call) keyengine.Command {
 		return keyengine.RotateKeyOnDemand{Request: &kmsapi.RotateKeyOnDemandRequest{KeyId: id}, Material: generated}
 	case rotateSlowly:
 		return keyengine.RotateKeyOnDemand{
-			Request: &kmsapi.RotateKeyOnDemandRequest{KeyId: id}, Material: generated, Duration: handoffTimeout.Milliseconds(),
+			Request:  &kmsapi.RotateKeyOnDemandRequest{KeyId: id},
+			Material: generated,
+			Duration: handoffTimeout.Milliseconds(),
 		}
 	case importMaterial:
 		request := &kmsapi.ImportKeyMaterialRequest{

@@ -20,7 +20,8 @@ type message struct {
 // message interns a request or, if response is not nil, that response to it.
 func (m *model) message(request relay.Message, response *relay.Answer) *message {
 	request.ID, request.Patience = 0, 0
-	id := fmt.Sprintf("%s %s %d %T %s", request.From, request.To, request.Life, request.Body, canonical.Marshal(request.Body))
+	body := canonical.Marshal(request.Body)
+	id := fmt.Sprintf("%s %s %d %T %s", request.From, request.To, request.Life, request.Body, body)
 	from, to := m.index(request.From), m.index(request.To)
 	if response != nil {
 		id += string(canonical.Marshal(response))
@@ -34,7 +35,8 @@ func (m *model) message(request relay.Message, response *relay.Answer) *message 
 
 func (m *message) String() string {
 	if m.response != nil {
-		return fmt.Sprintf("the response to a query of life %d, reporting key record %v", m.request.Life, m.response.Version)
+		return fmt.Sprintf("the response to a query of life %d, reporting key record %v",
+			m.request.Life, m.response.Version)
 	}
 	switch body := m.request.Body.(type) {
 	case *family.ReceiveRecord:
@@ -62,9 +64,8 @@ type outboxKey struct {
 // includes the repairs that anti-entropy finds for the peer in that state.
 func (r *region) outbox(peer int, compared *region) []*message {
 	key := outboxKey{peer, compared}
-	all, known := r.outboxes[key]
-	if known {
-		return all
+	if cached, ok := r.outboxes[key]; ok {
+		return cached
 	}
 	peerName := r.model.names[peer]
 	events := []relay.Event{relay.Changed{keyRef()}}
@@ -77,36 +78,41 @@ func (r *region) outbox(peer int, compared *region) []*message {
 		}
 		events = append(events, relay.Mismatch{From: peerName, Families: repairs})
 	}
-	// The relay sends one message per key at a time, so acknowledge each to obtain the next. A query
-	// comes last.
-	for leader := r.newRelay(peer, relayState{r}); len(events) > 0; {
+	r.outboxes[key] = r.drainRelay(peer, events)
+	return r.outboxes[key]
+}
+
+// drainRelay gives events to a new relay of r, and returns every message that it then sends to a peer.
+// The relay sends one message per key at a time, so each is acknowledged to obtain the next. A query
+// comes last.
+func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
+	peerName := r.model.names[peer]
+	state := relayState{r}
+	leader := r.newRelay(peer, state)
+	for len(events) > 0 {
 		work := leader.Step(0, events...)
 		events = nil
 		for _, m := range work.Messages {
-			switch body := m.Body.(type) {
-			case relay.Probe:
-				if r.life > 1 { // otherwise it tells the peer nothing new
-					all = append(all, r.model.message(*m, nil))
-				}
+			_, isProbe := m.Body.(relay.Probe)
+			if isProbe && r.life <= 1 { // it tells the peer nothing new
 				continue
-			case relay.Question:
-				all = append(all, r.model.message(*m, nil))
-				continue
-			case *family.ReceiveRecord:
-				all = append(all, r.model.message(*m, nil))
-				if len(body.Carried) > 0 {
-					bare, record := *m, *body
-					record.Carried, bare.Body = nil, &record
-					all = append(all, r.model.message(bare, nil))
-				}
-			default:
-				all = append(all, r.model.message(*m, nil))
 			}
-			ack := &relay.Answer{From: peerName, ID: m.ID, Life: relayState{r}.Life(peerName), Version: r.key.Shared.Version}
+			all = append(all, r.model.message(*m, nil))
+			if _, isQuery := m.Body.(relay.Question); isQuery || isProbe {
+				continue
+			}
+			if record, ok := m.Body.(*family.ReceiveRecord); ok && len(record.Carried) > 0 {
+				// The key record may also arrive without its key material.
+				bareRecord := *record
+				bareRecord.Carried = nil
+				bare := *m
+				bare.Body = &bareRecord
+				all = append(all, r.model.message(bare, nil))
+			}
+			ack := &relay.Answer{From: peerName, ID: m.ID, Life: state.Life(peerName), Version: r.key.Shared.Version}
 			events = append(events, ack)
 		}
 	}
-	r.outboxes[key] = all
 	return all
 }
 
@@ -139,6 +145,8 @@ func (r *region) deny(m *message) *transition {
 	return r.denials[m]
 }
 
+// receive gives m to a new relay of r, and runs the commands that the relay proposes. It returns the first
+// transition that changes r's state or, if there is none, one with the messages that r sends in reply.
 func (r *region) receive(m *message, state relay.State) *transition {
 	leader := r.newRelay(m.from, state)
 	events := []relay.Event{new(m.request)}
@@ -161,7 +169,8 @@ func (r *region) receive(m *message, state relay.State) *transition {
 		}
 		for _, next := range work.Messages {
 			if _, isRecord := next.Body.(*family.ReceiveRecord); isRecord && m.response != nil {
-				unchanged.sends = append(unchanged.sends, r.model.message(*next, nil)) // the response may have asked for it
+				// The response may have asked for this key record.
+				unchanged.sends = append(unchanged.sends, r.model.message(*next, nil))
 			}
 		}
 	}
@@ -192,7 +201,8 @@ func (r *region) responses(m *message, a *relay.Answer) (all []*message) {
 		return nil
 	}
 	if !m.isQuery() && a.Record != nil {
-		all = append(all, r.model.message(relay.Message{From: a.From, To: a.To, Life: a.Life, Ref: keyRef(), Body: a.Record}, nil))
+		record := relay.Message{From: a.From, To: a.To, Life: a.Life, Ref: keyRef(), Body: a.Record}
+		all = append(all, r.model.message(record, nil))
 		a.Record = nil
 	}
 	a.Inc, a.SV = family.Version{}, 0 // the relay ignores them, and they would only multiply messages

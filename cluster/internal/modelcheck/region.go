@@ -104,9 +104,18 @@ func (m *model) intern(index int, store rows.Reader) *region {
 		flat.Put(bytes.Clone(k), v) // values are never modified, so states can share them
 	}
 	r := &region{
-		model: m, index: index, rows: flat, view: keyengine.NewView(flat, m.place(index)), key: key, life: life, lives: lives,
-		calls: map[Call]*transition{}, prechecks: map[string]*transition{},
-		deliveries: map[*message]*transition{}, denials: map[*message]*transition{}, outboxes: map[outboxKey][]*message{},
+		model:      m,
+		index:      index,
+		rows:       flat,
+		view:       keyengine.NewView(flat, m.place(index)),
+		key:        key,
+		life:       life,
+		lives:      lives,
+		calls:      map[Call]*transition{},
+		prechecks:  map[string]*transition{},
+		deliveries: map[*message]*transition{},
+		denials:    map[*message]*transition{},
+		outboxes:   map[outboxKey][]*message{},
 	}
 	m.regions[id] = r
 	return r
@@ -114,10 +123,14 @@ func (m *model) intern(index int, store rows.Reader) *region {
 
 // decide runs a command through the key engine at the given time after now.
 func (r *region) decide(c keyengine.Command, after time.Duration) *transition {
-	d, err := keyengine.Decide(r.view, keyengine.Facts{
-		Now: now + after.Milliseconds(), Caller: kmsapi.Principal{Account: account},
-		HandoffTimeout: handoffTimeout.Milliseconds(), Regions: r.model.names, SameBinary: true,
-	}, c)
+	facts := keyengine.Facts{
+		Now:            now + after.Milliseconds(),
+		Caller:         kmsapi.Principal{Account: account},
+		HandoffTimeout: handoffTimeout.Milliseconds(),
+		Regions:        r.model.names,
+		SameBinary:     true,
+	}
+	d, err := keyengine.Decide(r.view, facts, c)
 	t := &transition{operation: c.Operation()}
 	if apiErr, ok := errors.AsType[*kmsapi.Error](err); ok {
 		t.response = errorResponse(apiErr)

@@ -76,15 +76,18 @@ func (p *replay) hold() {
 // findReplays sets the scenario and trace of each outcome that a scenario can reproduce. It uses
 // Dijkstra's algorithm with a bucket queue.
 func (x *search) findReplays(ctx context.Context) error {
-	byCost := [][]*replay{{{replayKey: replayKey{regions: x.initial.regions}}}}
+	start := &replay{replayKey: replayKey{regions: x.initial.regions}}
+	byCost := [][]*replay{{start}} // the queue, indexed by the cost of the schedule
 	visited := map[replayKey]bool{}
-	for cost, missing := 0, len(x.outcomes); cost < len(byCost) && missing > 0 && len(visited) < x.MaxStates; cost++ {
+	missing := len(x.outcomes) // outcomes without a scenario
+	for cost := 0; cost < len(byCost) && missing > 0 && len(visited) < x.MaxStates; cost++ {
 		for _, p := range byCost[cost] {
 			if visited[p.replayKey] {
 				continue
 			}
 			visited[p.replayKey] = true
-			if p.mode == flowing && x.allDone(p.calls) && x.nextStep(&p.regions) == nil {
+			finished := p.mode == flowing && x.allDone(p.calls) && x.nextStep(&p.regions) == nil
+			if finished {
 				text := x.outcomeText(p.calls, x.keys(&p.regions))
 				o := x.outcomes[text]
 				if o == nil {
@@ -133,35 +136,41 @@ func (x *search) replaySteps(p *replay) []*replay {
 // does not respond.
 func (x *search) replayCall(p *replay, i int) []*replay {
 	c := x.Calls[i]
-	finish := func(next *replay, e edge) *replay {
-		t := e.transition
-		if t.to != nil {
-			next.regions[t.to.index] = t.to
-		}
-		next.calls[i], next.responses[i], next.trace = progress(t.response.String()), t.response, x.describe(e)
-		next.edges = []edge{e}
-		next.lines = append(next.lines, requestLines(c, t.response)...)
-		return next
-	}
 	source := p.regions[x.model.index(c.Region)]
-	unanswered := edge{call: &x.Calls[i], transition: source.call(c)}
-	answered := unanswered
+	withoutPrecheck := edge{call: &x.Calls[i], transition: source.call(c)}
+	withPrecheck := withoutPrecheck
 	if p.mode != paused && x.needsPrecheck(&p.regions, c) {
 		accepted, rejection := x.precheck(&p.regions, c)
-		answered.transition = cmp.Or(rejection, source.call(c.withAgreement(accepted)))
-		answered.prechecked = rejection != nil
+		withPrecheck.transition = cmp.Or(rejection, source.call(c.withAgreement(accepted)))
+		withPrecheck.prechecked = rejection != nil
 	}
 	next := p.next(costStep)
 	next.hold()
-	if answered.transition == unanswered.transition {
-		return []*replay{finish(next, answered)}
+	x.recordCall(next, i, withPrecheck)
+	if withPrecheck.transition == withoutPrecheck.transition {
+		return []*replay{next}
 	}
+
 	silent := p.next(costNoPrecheck)
 	silent.hold()
 	silent.emit("sync pause %s", c.Target)
-	finish(silent, unanswered).emit("sync resume %s", c.Target)
+	x.recordCall(silent, i, withoutPrecheck)
+	silent.emit("sync resume %s", c.Target)
 	silent.trace += ", with no response to the precheck"
-	return []*replay{finish(next, answered), silent}
+	return []*replay{next, silent}
+}
+
+// recordCall applies e, the transition of call i, to p and adds the call to p's scenario.
+func (x *search) recordCall(p *replay, i int, e edge) {
+	t := e.transition
+	if t.to != nil {
+		p.regions[t.to.index] = t.to
+	}
+	p.calls[i] = progress(t.response.String())
+	p.responses[i] = t.response
+	p.trace = x.describe(e)
+	p.edges = []edge{e}
+	p.lines = append(p.lines, requestLines(x.Calls[i], t.response)...)
 }
 
 // replayLink opens one direction of a link until the receiver has caught up.
@@ -200,17 +209,20 @@ func (x *search) replayAppearance(p *replay, from, to int) *replay {
 	if t.to == nil || t.to.key.State != family.Creating {
 		return nil
 	}
-	next, sender, receiver := p.next(costStep+1), x.Regions[from], x.Regions[to]
+	sender, receiver := x.Regions[from], x.Regions[to]
+	next := p.next(costStep + 1)
 	next.regions[to] = t.to
 	next.edges = []edge{{message: outbox[0], transition: t}}
-	next.trace = fmt.Sprintf("%s: receives the key record from %s, but no key material%s", receiver, sender, eventNames(t.events))
+	next.trace = fmt.Sprintf("%s: receives the key record from %s, but no key material%s",
+		receiver, sender, eventNames(t.events))
 	next.emit("lag appearance 0s %s -> %s", sender, receiver)
 	next.emit("wait until %s $key is Creating", receiver)
 	next.emit("lag appearance %s %s -> %s", holdLag, sender, receiver)
 	return next
 }
 
-// replayConverge releases all messages.
+// replayConverge returns the successor in which all held messages have been delivered, or nil if p holds
+// none.
 func (x *search) replayConverge(p *replay) *replay {
 	if p.mode == flowing {
 		return nil
@@ -316,16 +328,20 @@ func (x *search) export(o *Outcome, last *replay) {
 	}
 	lines := []string{"title Race outcome: " + o.Text, "regions " + strings.Join(x.Regions, " "), ""}
 	for _, c := range x.Setup {
-		lines = append(append(lines, requestLines(c, Response{})...), "wait until converged")
+		lines = append(lines, requestLines(c, Response{})...)
+		lines = append(lines, "wait until converged")
 	}
-	o.Responses, o.Timeout, o.Trace = last.responses[:len(x.Calls)], last.timeout, nil
+	o.Responses = last.responses[:len(x.Calls)]
+	o.Timeout = last.timeout
+	o.Trace = nil
 	o.Steps = nil
 	for _, p := range slices.Backward(steps) {
 		for _, e := range p.edges {
 			o.Steps = append(o.Steps, x.step(e))
 		}
 		o.Trace = append(o.Trace, p.trace)
-		lines = append(append(lines, "", "# "+p.trace), p.lines...)
+		lines = append(lines, "", "# "+p.trace)
+		lines = append(lines, p.lines...)
 	}
 	lines = append(lines, "")
 	for _, k := range o.Keys {

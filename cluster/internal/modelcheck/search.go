@@ -103,7 +103,10 @@ func newSearch(c Config) *search {
 		c.model = newModel(c.Regions)
 	}
 	return &search{
-		Config: c, visited: map[stateKey][][]*message{}, quiescent: map[convergenceKey]bool{}, outcomes: map[string]*Outcome{},
+		Config:    c,
+		visited:   map[stateKey][][]*message{},
+		quiescent: map[convergenceKey]bool{},
+		outcomes:  map[string]*Outcome{},
 	}
 }
 
@@ -132,10 +135,12 @@ func (x *search) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// expand visits the successors of s, which has the given index.
+// expand visits the successors of s, which has the given index. The next step can be one of the racing
+// calls, a call from the alphabet while the budget lasts, the delivery of a message, or a timer.
 func (x *search) expand(s *state, index int) {
 	for i := range x.Calls {
-		if !s.calls[i].done() && (!x.Ordered || i == 0 || s.calls[i-1].done()) {
+		mayStart := !x.Ordered || i == 0 || s.calls[i-1].done()
+		if mayStart && !s.calls[i].done() {
 			x.expandCall(*s, index, i)
 		}
 	}
@@ -234,7 +239,8 @@ func (x *search) visit(s state, e edge) {
 		}
 		return
 	}
-	s.network = slices.DeleteFunc(x.send(&s.regions, s.network), func(m *message) bool { return x.obsolete(&s, m) })
+	s.network = x.send(&s.regions, s.network)
+	s.network = slices.DeleteFunc(s.network, func(m *message) bool { return x.obsolete(&s, m) })
 	slices.SortFunc(s.network, func(a, b *message) int { return cmp.Compare(a.id, b.id) })
 	key := stateKey{convergenceKey{s.regions, s.checker.Fingerprint()}, s.backups, s.calls, s.spent}
 	for _, network := range x.visited[key] {
@@ -244,8 +250,10 @@ func (x *search) visit(s state, e edge) {
 	}
 	s.network = slices.Clone(s.network) // releases the unused capacity
 	x.visited[key] = append(x.visited[key], s.network)
-	x.queue, x.edges = append(x.queue, new(s)), append(x.edges, e)
-	switch quiescent := x.checkConvergence(s); {
+	x.queue = append(x.queue, new(s))
+	x.edges = append(x.edges, e)
+	quiescent := x.checkConvergence(s)
+	switch {
 	case x.violation != "":
 		x.trace = append(x.describePath(e), "all messages in flight are lost, and the Regions try to converge")
 	case quiescent && len(x.Calls) > 0 && x.allDone(s.calls):
@@ -295,10 +303,13 @@ func (x *search) describe(e edge) string {
 		return fmt.Sprintf("%v → %v, from the precheck in %s", e.call, t.response, e.call.Target)
 	case e.call != nil:
 		return fmt.Sprintf("%v → %v", e.call, t.response)
-	case e.denied:
-		return fmt.Sprintf("%s: denies %v from %s%s", t.to.name(), e.message, x.Regions[e.message.from], eventNames(t.events))
 	case e.message != nil:
-		return fmt.Sprintf("%s: receives %v from %s%s", t.to.name(), e.message, x.Regions[e.message.from], eventNames(t.events))
+		verb := "receives"
+		if e.denied {
+			verb = "denies"
+		}
+		sender := x.Regions[e.message.from]
+		return fmt.Sprintf("%s: %s %v from %s%s", t.to.name(), verb, e.message, sender, eventNames(t.events))
 	}
 	return fmt.Sprintf("%s: %v%s", t.to.name(), e.timer, eventNames(t.events))
 }

@@ -52,21 +52,30 @@ func (x *search) initialState() (*state, error) {
 			isolated = x.model.index(c.Region)
 			continue
 		}
-		if r := x.perform(s, c).response; r.Code != "" {
-			return nil, fmt.Errorf("setup call %q failed with %s: %s", c, r.Code, r.Message)
+		response := x.perform(s, c).response
+		if response.Code != "" {
+			return nil, fmt.Errorf("setup call %q failed with %s: %s", c, response.Code, response.Message)
 		}
-		for steps := 0; x.violation == ""; steps++ {
-			s.network = slices.DeleteFunc(x.send(&s.regions, s.network), func(m *message) bool { return m.to != isolated })
-			t := x.nextDelivery(&s.regions, isolated)
-			if t == nil {
-				break
-			}
-			if x.apply(s, t); steps == maxConvergenceSteps {
-				x.violation = livelock
-			}
-		}
+		x.convergeSetup(s, isolated)
 	}
 	return s, nil
+}
+
+// convergeSetup delivers messages until no delivery changes s. Messages to the isolated Region, if that
+// is not -1, stay in the network instead.
+func (x *search) convergeSetup(s *state, isolated int) {
+	for steps := 0; x.violation == ""; steps++ {
+		s.network = x.send(&s.regions, s.network)
+		s.network = slices.DeleteFunc(s.network, func(m *message) bool { return m.to != isolated })
+		t := x.nextDelivery(&s.regions, isolated)
+		if t == nil {
+			return
+		}
+		x.apply(s, t)
+		if steps == maxConvergenceSteps {
+			x.violation = livelock
+		}
+	}
 }
 
 // perform makes a call in its own Region, without first consulting the target Region.
@@ -128,7 +137,7 @@ func (x *search) send(at *regions, network []*message) []*message {
 			}
 		}
 	}
-	for i := 0; i < len(network); i++ {
+	for i := 0; i < len(network); i++ { // add may append responses, which this loop then visits too
 		add(at[network[i].to].deliver(network[i]).sends)
 	}
 	return network

@@ -15,6 +15,7 @@ type Step struct {
 	Key      *Key      `json:"key,omitempty"`    // in Region after the events
 }
 
+// step converts an edge of the search to its exported description: its cause, and its effect if it has one.
 func (x *search) step(e edge) (s Step) {
 	t := e.transition
 	switch {

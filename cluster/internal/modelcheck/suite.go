@@ -16,6 +16,28 @@ func SuiteRegions() []string {
 // a cache, so they must not run concurrently.
 func Suite(n, members int, replicate bool) (all []Config) {
 	names := SuiteRegions()
+	// choose extends chosen in every way with calls from rest, which may repeat but keep their order.
+	var choose func(chosen, rest []Call)
+	choose = func(chosen, rest []Call) {
+		if len(chosen) == n {
+			all = append(all, suiteConfigs(chosen, members)...)
+			return
+		}
+		for i, c := range rest {
+			choose(append(slices.Clip(chosen), c), rest[i:])
+		}
+	}
+	choose(nil, suiteCalls(members, replicate))
+	models := map[int]*model{members: newModel(names[:members]), members + 1: newModel(names[:members+1])}
+	for i := range all {
+		all[i].model = models[len(all[i].Regions)]
+	}
+	return all
+}
+
+// suiteCalls returns the calls that can race in a [Suite].
+func suiteCalls(members int, replicate bool) []Call {
+	names := SuiteRegions()
 	var alphabet []Call
 	for _, replica := range names[1:members] {
 		alphabet = append(
@@ -34,22 +56,7 @@ func Suite(n, members int, replicate bool) (all []Config) {
 			}
 		}
 	}
-	var choose func(chosen, rest []Call)
-	choose = func(chosen, rest []Call) {
-		if len(chosen) == n {
-			all = append(all, suiteConfigs(chosen, members)...)
-			return
-		}
-		for i, c := range rest {
-			choose(append(slices.Clip(chosen), c), rest[i:])
-		}
-	}
-	choose(nil, alphabet)
-	models := map[int]*model{members: newModel(names[:members]), members + 1: newModel(names[:members+1])}
-	for i := range all {
-		all[i].model = models[len(all[i].Regions)]
-	}
-	return all
+	return alphabet
 }
 
 func suiteConfigs(calls []Call, members int) []Config {

@@ -77,8 +77,11 @@ type step struct {
 	input          map[string]any
 	material       string // name of the key material to import; empty for other requests
 	assertions     []assertion
-	saved          [][2]string // variable name and response path of each "save"
+	saved          []savedVariable
 }
+
+// savedVariable is a "save" line, which assigns the value at a path of the response to a variable.
+type savedVariable struct{ name, path string }
 
 // variables returns the variables that the step's request and assertions refer to.
 func (st *step) variables() []string {
@@ -126,10 +129,12 @@ func Read(files fs.FS) (*Set, error) {
 	}
 	s := &Set{shared: map[string]*sharedKey{}, texts: map[string]any{}}
 	slices.SortFunc(names, func(a, b string) int { // keysFile first, because other files use it
-		if (a == keysFile) != (b == keysFile) {
-			if a == keysFile {
-				return -1
-			}
+		switch {
+		case a == b:
+			return 0
+		case a == keysFile:
+			return -1
+		case b == keysFile:
 			return 1
 		}
 		return strings.Compare(a, b)
@@ -173,7 +178,9 @@ func (s *Set) Choose(names ...string) ([]*Claim, error) {
 // tests reports whether the claim (a conformance test case) checks a response of the given
 // operation, as opposed to using that operation only for setup.
 func (c *Claim) tests(operation string) bool {
-	return slices.ContainsFunc(c.steps, func(st step) bool { return st.operation == operation && len(st.assertions) > 0 })
+	return slices.ContainsFunc(c.steps, func(st step) bool {
+		return st.operation == operation && len(st.assertions) > 0
+	})
 }
 
 // names returns all subjects, operations and test case IDs, for spelling suggestions.

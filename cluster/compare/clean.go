@@ -42,7 +42,8 @@ func Clean(ctx context.Context, e endpoint.Endpoint, o Options) (keys int, err e
 		left = append(left, r.scan(ctx, region)...)
 	}
 	keys, more := r.removeAll(ctx, r.created.resources)
-	if left = append(left, more...); len(left) > 0 {
+	left = append(left, more...)
+	if len(left) > 0 {
 		return keys, r.leftoverError(left)
 	}
 	return keys, nil

@@ -25,6 +25,7 @@ func (r *runner) wrap(ctx context.Context, region, material string, input map[st
 	if err != nil {
 		return endpoint.Response{Code: "unusable", Message: err.Error()}, nil
 	}
-	input["ImportToken"], input["EncryptedKeyMaterial"] = endpoint.Text(a.Output, "ImportToken"), base64.StdEncoding.EncodeToString(wrapped)
+	input["ImportToken"] = endpoint.Text(a.Output, "ImportToken")
+	input["EncryptedKeyMaterial"] = base64.StdEncoding.EncodeToString(wrapped)
 	return a, nil
 }

@@ -142,12 +142,13 @@ func (r *runner) finish(ctx context.Context) (left []string) {
 	known := len(inv.resources)
 	for _, region := range slices.Sorted(maps.Keys(inv.lostKeys)) {
 		if missing := r.findLostKeys(ctx, region); missing > 0 {
-			left = append(left, fmt.Sprintf("up to %s in %s with the description %s: the outcome of CreateKey is unknown",
-				view.Count(missing, "key"), region, r.run))
+			left = append(left, fmt.Sprintf("up to %s in %s with the description %s: "+
+				"the outcome of CreateKey is unknown", view.Count(missing, "key"), region, r.run))
 		}
 	}
 	_, more := r.removeAll(ctx, inv.resources[known:])
-	if left = append(left, more...); len(left) > 0 {
+	left = append(left, more...)
+	if len(left) > 0 {
 		r.Note("%v", r.leftoverError(left))
 	}
 	return left
@@ -175,8 +176,8 @@ func (r *runner) findLostKeys(ctx context.Context, region string) (missing int) 
 
 // leftoverError lists what may remain, and the command that removes it.
 func (r *runner) leftoverError(left []string) error {
-	return fmt.Errorf("cleanup is incomplete, and AWS bills keys until their deletion is scheduled:\n  %s\nto retry, run `%s`",
-		strings.Join(left, "\n  "), cleanCommand(r.URL, r.Options))
+	return fmt.Errorf("cleanup is incomplete, and AWS bills keys until their deletion is scheduled:\n  %s\n"+
+		"to retry, run `%s`", strings.Join(left, "\n  "), cleanCommand(r.URL, r.Options))
 }
 
 // removeAll removes resources. It returns the number of keys whose deletion it scheduled, and a
@@ -206,7 +207,14 @@ func (r *runner) removeAll(ctx context.Context, resources []*resource) (schedule
 				reasons = append(reasons, fmt.Sprintf("%s: %v", res, err))
 			}
 		}
-		if pending = again; len(pending) > 0 && (time.Since(progress) > r.Patience || client.Wait(ctx, pause) != nil) {
+		pending = again
+		if len(pending) == 0 {
+			break
+		}
+		if time.Since(progress) > r.Patience {
+			return scheduled, append(left, reasons...)
+		}
+		if err := client.Wait(ctx, pause); err != nil {
 			return scheduled, append(left, reasons...)
 		}
 	}
@@ -227,8 +235,11 @@ func (r *runner) remove(ctx context.Context, res *resource) (changed bool, err e
 		operation, input = "DeleteAlias", map[string]any{"AliasName": res.name}
 	}
 	a, err := r.Call(ctx, res.region, operation, input)
-	if err != nil || a.Code == "" {
-		return err == nil, err
+	if err != nil {
+		return false, err
+	}
+	if a.Code == "" {
+		return true, nil
 	}
 	err = fmt.Errorf("%s: %s", operation, a)
 	if a.Code == kmsapi.ThrottlingException || a.Code == kmsapi.NotFoundException {
@@ -237,8 +248,8 @@ func (r *runner) remove(ctx context.Context, res *resource) (changed bool, err e
 	if res.kind != aliasResource && !res.deletionCanceled {
 		// Error messages differ between endpoints, so use DescribeKey to detect a key that is
 		// already pending deletion.
-		d, failed := r.Call(ctx, res.region, "DescribeKey", map[string]any{"KeyId": res.name})
-		if failed == nil && pendingDeletion(d.Output) {
+		d, describeErr := r.Call(ctx, res.region, "DescribeKey", map[string]any{"KeyId": res.name})
+		if describeErr == nil && pendingDeletion(d.Output) {
 			return false, nil
 		}
 	}

@@ -85,6 +85,8 @@ func (p *parser) end() error {
 	return nil
 }
 
+// line parses line n of a file. It handles the declarations (claim, source, text, and key outside a
+// claim), and passes any other line to parseStep.
 func (p *parser) line(n int, text string) error {
 	if text == "" || text[0] == '#' {
 		return nil
@@ -108,20 +110,27 @@ func (p *parser) line(n int, text string) error {
 			return err
 		}
 		name, _, _ := strings.Cut(rest, " ")
-		p.key = &sharedKey{name: name}
+		p.key = &sharedKey{name: name} // the line is also the key's first step, CreateKey
 	case p.claim == nil && p.key == nil:
 		return language.Unknown("word", verb, []string{"claim", "source", "text", "key"})
 	}
 	if p.claim != nil {
 		fmt.Fprintln(&p.text, text)
 	}
+	return p.parseStep(n, text, verb, rest)
+}
+
+// parseStep adds a request to the current claim or shared key, or an assertion to its last request. text
+// is the whole line, which consists of verb and rest.
+func (p *parser) parseStep(n int, text, verb, rest string) error {
 	steps := p.steps()
 	switch verb {
 	case "expect", "until", "refused", "save":
 		if len(*steps) == 0 {
 			return fmt.Errorf("%s must follow a request: move this line below the KMS request that it applies to", verb)
 		}
-		return p.parseAssertion(&(*steps)[len(*steps)-1], verb, rest)
+		last := &(*steps)[len(*steps)-1]
+		return p.parseAssertion(last, verb, rest)
 	}
 	words, err := language.Split(text)
 	if err != nil {
@@ -160,7 +169,8 @@ func (p *parser) startClaim(rest string) error {
 	case p.find(id) != nil:
 		return fmt.Errorf("claim %s is already defined", id)
 	case p.source.Rank == "":
-		return errors.New("claim has no source: cite the evidence for this test case in a line before it, such as `source measured 2026`")
+		return errors.New("claim has no source: cite the evidence for this test case in a line before it, " +
+			"such as `source measured 2026`")
 	}
 	p.claim = &Claim{ID: id, Title: strings.TrimSpace(title), Subject: p.subject, Source: p.source, set: p.Set}
 	p.text.Reset()
@@ -239,25 +249,28 @@ func (p *parser) parseRequest(words []string) (st step, err error) {
 			return st, fmt.Errorf("invalid key name %q", words[0])
 		}
 		p.vars[name] = true
-		st.operation, st.saved, words = "CreateKey", [][2]string{{name, "KeyMetadata.KeyId"}}, words[1:]
+		st.operation = "CreateKey"
+		st.saved = []savedVariable{{name, "KeyMetadata.KeyId"}}
+		words = words[1:]
 	case st.operation == "import" && len(words) > 2 && words[1] == "material":
 		st.operation, st.material = "ImportKeyMaterial", words[2]
-		st.input["KeyId"], st.input["ExpirationModel"] = words[0], "KEY_MATERIAL_DOES_NOT_EXPIRE"
+		st.input["KeyId"] = words[0]
+		st.input["ExpirationModel"] = "KEY_MATERIAL_DOES_NOT_EXPIRE"
 		words = words[3:]
 	case st.operation == "key" || st.operation == "import":
 		return st, errors.New("expected key NAME [Field=value...], or import $key material NAME [Field=value...]")
 	}
 	rest, err := language.Fields(st.operation, st.input, words)
-	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("invalid argument %q: expected Field=value", rest[0])
+	if err != nil {
+		return st, err
 	}
-	if err == nil {
-		err = p.checkVariables(st.input)
+	if len(rest) > 0 {
+		return st, fmt.Errorf("invalid argument %q: expected Field=value", rest[0])
 	}
-	if err == nil {
-		err = checkIsolated(st)
+	if err := p.checkVariables(st.input); err != nil {
+		return st, err
 	}
-	return st, err
+	return st, checkIsolated(st)
 }
 
 // checkIsolated rejects a request that could touch keys, aliases or key stores that the run did not
@@ -268,9 +281,13 @@ func checkIsolated(st step) error {
 	}
 	for _, field := range []string{"KeyId", "TargetKeyId", "SourceKeyId", "DestinationKeyId", "AliasName"} {
 		name, _ := st.input[field].(string)
-		named := arn.ValidKeyID(name) || strings.HasPrefix(name, "arn:") || strings.HasPrefix(name, "alias/") && name != "alias/"
-		if named && !strings.Contains(name, "$") && (field != "AliasName" || !strings.HasPrefix(name, "alias/aws/")) {
-			return fmt.Errorf("%s=%s could name an existing resource; use a variable such as $nobody, or $run in an alias", field, name)
+		isAlias := strings.HasPrefix(name, "alias/") && name != "alias/"
+		namesResource := arn.ValidKeyID(name) || strings.HasPrefix(name, "arn:") || isAlias
+		hasVariable := strings.Contains(name, "$")
+		reserved := field == "AliasName" && strings.HasPrefix(name, "alias/aws/") // no caller can change it
+		if namesResource && !hasVariable && !reserved {
+			return fmt.Errorf("%s=%s could name an existing resource; use a variable such as $nobody, "+
+				"or $run in an alias", field, name)
 		}
 	}
 	return nil
@@ -298,10 +315,11 @@ func (p *parser) parseAssertion(st *step, verb, rest string) error {
 			return err
 		}
 		p.vars[name] = true
-		st.saved = append(st.saved, [2]string{name, path})
+		st.saved = append(st.saved, savedVariable{name, path})
 		return nil
 	}
-	if s.Expectation, err = language.Expect(words); err != nil {
+	s.Expectation, err = language.Expect(words)
+	if err != nil {
 		return err
 	}
 	if s.Code != "" {
@@ -314,11 +332,18 @@ func (p *parser) parseAssertion(st *step, verb, rest string) error {
 // checkVariables returns an error if v refers to an undefined variable.
 func (p *parser) checkVariables(v any) error {
 	for _, name := range language.Variables(v) {
-		if !p.vars[name] && p.shared[name] == nil && p.texts[name] == nil && !slices.Contains(predefinedVariables(), name) {
-			known := slices.Concat(predefinedVariables(), slices.Collect(maps.Keys(p.vars)), slices.Collect(maps.Keys(p.shared)), slices.Collect(maps.Keys(p.texts)))
-			slices.Sort(known)
-			return language.Unknown("variable", name, known)
+		defined := p.vars[name] || p.shared[name] != nil || p.texts[name] != nil
+		if defined || slices.Contains(predefinedVariables(), name) {
+			continue
 		}
+		known := slices.Concat(
+			predefinedVariables(),
+			slices.Collect(maps.Keys(p.vars)),
+			slices.Collect(maps.Keys(p.shared)),
+			slices.Collect(maps.Keys(p.texts)),
+		)
+		slices.Sort(known)
+		return language.Unknown("variable", name, known)
 	}
 	return nil
 }

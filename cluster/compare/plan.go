@@ -72,6 +72,8 @@ func (p *planner) add(set *Set, steps []step, own *sharedKey) {
 	}
 }
 
+// addStep adds to the plan what st needs: its requests, its IAM actions, and the keys that it creates or
+// leaves pending deletion.
 func (p *planner) addStep(st step) {
 	p.Calls++
 	if st.material != "" {
@@ -124,7 +126,8 @@ func (p Plan) Describe(url string, o Options) string {
 	actions := slices.Clone(p.Actions)
 	if p.MultiRegion {
 		actions = append(actions, "iam:CreateServiceLinkedRole")
-		b.WriteString("AWS also creates the role AWSServiceRoleForKeyManagementServiceMultiRegionKeys, which stays in the account.\n")
+		b.WriteString("AWS also creates the role AWSServiceRoleForKeyManagementServiceMultiRegionKeys, " +
+			"which stays in the account.\n")
 	}
 	policy, err := json.Marshal(map[string]any{
 		"Version":   "2012-10-17",
@@ -133,8 +136,9 @@ func (p Plan) Describe(url string, o Options) string {
 	if err != nil {
 		panic(err) // strings always marshal
 	}
-	fmt.Fprintf(&b, `The run changes only keys that it creates. Use a dedicated account anyway: request quotas are shared.
-If the run is killed, its keys cost up to %d US dollars a month until you run
+	b.WriteString("The run changes only keys that it creates. " +
+		"Use a dedicated account anyway: request quotas are shared.\n")
+	fmt.Fprintf(&b, `If the run is killed, its keys cost up to %d US dollars a month until you run
   %s
 
 The caller needs this policy:

@@ -42,7 +42,8 @@ func (r *Report) Mismatches() (results []Result) {
 // Counted returns the results that count towards the report's figures: all but those of rank
 // [SecondHand], whose evidence is too weak to rate an endpoint.
 func (r *Report) Counted() []Result {
-	return slices.DeleteFunc(slices.Clone(r.Results), func(result Result) bool { return result.Source.Rank == SecondHand })
+	isSecondHand := func(result Result) bool { return result.Source.Rank == SecondHand }
+	return slices.DeleteFunc(slices.Clone(r.Results), isSecondHand)
 }
 
 // Score returns the report's headline figure, such as "318 of 320 claims match AWS".
@@ -179,7 +180,8 @@ func (s *Set) MeridianKnown() (Known, error) { return s.ParseKnown(meridianKnown
 // String formats the list for [Set.ParseKnown], sorted by claim ID.
 func (k Known) String() string {
 	var b strings.Builder
-	b.WriteString("# Known differences from AWS KMS: the id of a claim, a verdict, and a reason. `meridian compare` reads this list.\n")
+	b.WriteString("# Known differences from AWS KMS: the id of a claim, a verdict, and a reason. " +
+		"`meridian compare` reads this list.\n")
 	for _, id := range slices.Sorted(maps.Keys(k)) {
 		fmt.Fprintln(&b, strings.TrimSpace(id+" "+string(k[id].Verdict)+" "+k[id].Reason))
 	}

@@ -34,7 +34,9 @@ func (r *runner) perform(ctx context.Context, region string, st step, input map[
 // request sends a request, with backoff while it is throttled or the key is being created or
 // updated. It never repeats a request whose outcome is unknown, because CreateKey is not
 // idempotent.
-func (r *runner) request(ctx context.Context, region, operation string, input map[string]any) (endpoint.Response, error) {
+func (r *runner) request(
+	ctx context.Context, region, operation string, input map[string]any,
+) (endpoint.Response, error) {
 	if _, described := input["Description"]; operation == "CreateKey" && !described {
 		input = maps.Clone(input)
 		input["Description"] = r.run
@@ -46,7 +48,10 @@ func (r *runner) request(ctx context.Context, region, operation string, input ma
 		case ctx.Err() != nil:
 			return a, ctx.Err()
 		case err != nil:
-			if r.lostResponses++; r.lostResponses == maxLostResponses || errors.Is(err, endpoint.ErrNotKMS) && r.region == "" {
+			// A lost response fails only its claim, unless the endpoint seems to be down or is not KMS at all.
+			r.lostResponses++
+			wrongService := errors.Is(err, endpoint.ErrNotKMS) && r.region == ""
+			if r.lostResponses == maxLostResponses || wrongService {
 				return a, err
 			}
 			return endpoint.Response{Code: "unavailable", Message: err.Error()}, nil
@@ -54,7 +59,8 @@ func (r *runner) request(ctx context.Context, region, operation string, input ma
 		r.lostResponses = 0
 		transitional := a.Code == kmsapi.KMSInvalidStateException &&
 			(strings.HasSuffix(a.Message, " is creating.") || strings.HasSuffix(a.Message, " is updating."))
-		if a.Code != kmsapi.ThrottlingException && !transitional || time.Since(start) > r.Patience {
+		retryable := a.Code == kmsapi.ThrottlingException || transitional
+		if !retryable || time.Since(start) > r.Patience {
 			return a, nil
 		}
 		if err := client.Wait(ctx, pause); err != nil {

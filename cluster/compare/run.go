@@ -93,17 +93,51 @@ type runner struct {
 	run           string
 	meridian      bool // the endpoint is a Meridian cluster
 	region        string
-	secondRegion  string         // second Region, or "" if there is none
-	in, out       map[string]any // variable values for requests (in) and assertions (out)
+	secondRegion  string // second Region, or "" if there is none
+	vars          variables
 	setupErrors   map[string]string
 	ids           map[string]string // ARNs of created keys, by key ID
 	created       inventory
 	lostResponses int // consecutive requests without a response
 }
 
+// variables holds the values of the claims' variables. Each has two, because a key is written as its ID in
+// a request but appears as its ARN in a response.
+type variables struct {
+	inRequests   map[string]any
+	inAssertions map[string]any
+}
+
+func (v variables) clone() variables {
+	return variables{maps.Clone(v.inRequests), maps.Clone(v.inAssertions)}
+}
+
+func (v variables) set(name string, inRequests, inAssertions any) {
+	v.inRequests[name] = inRequests
+	v.inAssertions[name] = inAssertions
+}
+
+// copyFrom sets name to the values that source has for sourceName, if any.
+func (v variables) copyFrom(name string, source variables, sourceName string) {
+	if value, ok := source.inRequests[sourceName]; ok {
+		v.set(name, value, source.inAssertions[sourceName])
+	}
+}
+
+func (v variables) delete(name string) {
+	delete(v.inRequests, name)
+	delete(v.inAssertions, name)
+}
+
 // newRunner returns a runner with a fresh run name and default options. It sends no requests.
 func newRunner(e endpoint.Endpoint, o Options) *runner {
-	r := &runner{Endpoint: e, Options: o, run: prefix + uuid.NewString()[:8], setupErrors: map[string]string{}, ids: map[string]string{}}
+	r := &runner{
+		Endpoint:    e,
+		Options:     o,
+		run:         prefix + uuid.NewString()[:8],
+		setupErrors: map[string]string{},
+		ids:         map[string]string{},
+	}
 	if r.Note == nil {
 		r.Note = func(string, ...any) {}
 	}
@@ -129,7 +163,8 @@ func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (
 		if err != nil && ctx.Err() != nil {
 			err = fmt.Errorf("%w: interrupted: %w", ErrNoResults, ctx.Err())
 		}
-		if left := r.finish(ctx); report != nil {
+		left := r.finish(ctx)
+		if report != nil {
 			report.Leftovers = left
 		}
 	}()
@@ -174,15 +209,24 @@ func (r *runner) discover(ctx context.Context) error {
 	if len(parts) < 6 {
 		return fmt.Errorf("cannot create a key to identify the account: %s", a)
 	}
-	if len(regions) == 2 && parts[3] == r.region && !r.keyVisibleIn(ctx, regions[1], parts[5]) {
+	partition, keyRegion, account, resource := parts[1], parts[3], parts[4], parts[5]
+	// Some emulators ignore the Region of a request. They have no second Region to test.
+	if len(regions) == 2 && keyRegion == r.region && !r.keyVisibleIn(ctx, regions[1], resource) {
 		r.secondRegion = regions[1]
 	}
-	r.region = parts[3]
+	r.region = keyRegion
 	r.meridian = a.Node != ""
-	nobody := uuid.NewString()
-	r.in = map[string]any{"$region": parts[3], "$away": r.secondRegion, "$account": parts[4], "$partition": parts[1], "$run": r.run, "$caller": "…"}
-	maps.Copy(r.in, r.set.texts)
-	r.out = maps.Clone(r.in)
+	predefined := map[string]any{
+		"$region":    keyRegion,
+		"$away":      r.secondRegion,
+		"$account":   account,
+		"$partition": partition,
+		"$run":       r.run,
+		"$caller":    "…",
+	}
+	maps.Copy(predefined, r.set.texts)
+	r.vars = variables{inRequests: predefined, inAssertions: maps.Clone(predefined)}
+	nobody := uuid.NewString() // the ID of a key that does not exist
 	r.bindKey("$nobody", nobody, strings.Join(parts[:5], ":")+":key/"+nobody)
 	return nil
 }
@@ -197,8 +241,9 @@ func (r *runner) keyVisibleIn(ctx context.Context, region, resource string) bool
 // bindKey defines a key variable, which expands to the key ID in requests and to the ARN in
 // assertions.
 func (r *runner) bindKey(variable, id, name string) {
-	r.in[variable], r.in[variable+".id"], r.in[variable+".arn"] = id, id, name
-	r.out[variable], r.out[variable+".id"], r.out[variable+".arn"] = name, id, name
+	r.vars.set(variable, id, name)
+	r.vars.set(variable+".id", id, id)
+	r.vars.set(variable+".arn", name, name)
 }
 
 // runClaim runs a claim. After a mismatch at a remote endpoint it waits and retries once, because
@@ -217,22 +262,21 @@ func (r *runner) runClaim(ctx context.Context, c *Claim) (Result, error) {
 // runOnce runs the steps of a claim and stops at the first mismatch that is more than a different
 // error message.
 func (r *runner) runOnce(ctx context.Context, c *Claim) (Result, error) {
-	in, out := maps.Clone(r.in), maps.Clone(r.out)
-	defer func() { r.in, r.out = in, out }()
+	lasting := r.vars.clone() // shared keys outlive the claim; its own variables do not
+	defer func() { r.vars = lasting }()
 	worst := Result{Claim: *c, Verdict: AsAWS}
 	for _, st := range c.steps {
 		reason, err := r.ensureSharedKeys(ctx, st)
 		if err != nil {
 			return worst, err
 		}
-		for name := range r.in { // shared keys outlive the claim; its own variables do not
+		for name := range r.vars.inRequests {
 			if r.set.shared[base(name)] != nil {
-				in[name], out[name] = r.in[name], r.out[name]
+				lasting.copyFrom(name, r.vars, name)
 			}
 		}
 		if reason != "" {
-			worst.Verdict, worst.AWS, worst.Here, worst.Call = NotAsked, "", reason, ""
-			return worst, nil
+			return Result{Claim: *c, Verdict: NotAsked, Here: reason}, nil
 		}
 		a, found, err := r.step(ctx, st)
 		if err != nil {
@@ -243,7 +287,7 @@ func (r *runner) runOnce(ctx context.Context, c *Claim) (Result, error) {
 			worst = found
 		}
 		if found.Verdict != AsAWS && found.Verdict != OtherWords {
-			r.discardShared(st, a, in, out)
+			r.discardShared(st, a, lasting)
 			return worst, nil
 		}
 	}
@@ -265,7 +309,7 @@ func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, 
 	}
 	for _, name := range names {
 		key := r.set.shared[name]
-		if _, exists := r.in[name]; key == nil || exists {
+		if _, exists := r.vars.inRequests[name]; key == nil || exists {
 			continue
 		}
 		state := key.state(name)
@@ -293,15 +337,16 @@ func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, 
 // variable suffix that selects the enabled, disabled or pending-deletion variant. If a setup step
 // fails, it returns the reason.
 func (r *runner) createShared(ctx context.Context, key *sharedKey, state string) (failure string, err error) {
-	in, out := r.in, r.out
-	r.in, r.out = maps.Clone(in), maps.Clone(out)
+	// The steps define the key's variables without the suffix, so they run on a copy.
+	outer := r.vars
+	r.vars = outer.clone()
 	for _, st := range key.stepsTo(state) {
 		if st.inSecondRegion && r.secondRegion == "" {
 			failure = noSecondRegion
 			break
 		}
-		var found Result
-		if _, found, err = r.step(ctx, st); err != nil {
+		_, found, err := r.step(ctx, st)
+		if err != nil {
 			return "", err
 		}
 		if found.Verdict != AsAWS && found.Verdict != OtherWords {
@@ -316,16 +361,14 @@ func (r *runner) createShared(ctx context.Context, key *sharedKey, state string)
 			return "", err
 		}
 	}
-	made, shown := r.in, r.out
-	r.in, r.out = in, out
+	defined := r.vars
+	r.vars = outer
 	if failure != "" {
 		return failure, nil
 	}
 	for _, name := range key.defines {
 		for _, part := range []string{"", ".id", ".arn"} {
-			if v, ok := made[name+part]; ok {
-				r.in[name+state+part], r.out[name+state+part] = v, shown[name+part]
-			}
+			r.vars.copyFrom(name+state+part, defined, name+part)
 		}
 	}
 	return "", nil
@@ -338,7 +381,8 @@ func (k *sharedKey) stepsTo(state string) []step {
 	case disabledSuffix:
 		steps = append(steps, step{operation: "DisableKey", input: map[string]any{"KeyId": "$" + k.name}})
 	case deletingSuffix:
-		steps = append(steps, step{operation: "ScheduleKeyDeletion", input: map[string]any{"KeyId": "$" + k.name, "PendingWindowInDays": minWindowDays}})
+		input := map[string]any{"KeyId": "$" + k.name, "PendingWindowInDays": minWindowDays}
+		steps = append(steps, step{operation: "ScheduleKeyDeletion", input: input})
 	}
 	return steps
 }
@@ -349,12 +393,16 @@ func (k *sharedKey) awaitState(state string) step {
 	if state == deletingSuffix {
 		want.Value = "Pending…Deletion"
 	}
-	return step{operation: "DescribeKey", input: map[string]any{"KeyId": "$" + k.name}, assertions: []assertion{{Expectation: want, until: true}}}
+	return step{
+		operation:  "DescribeKey",
+		input:      map[string]any{"KeyId": "$" + k.name},
+		assertions: []assertion{{Expectation: want, until: true}},
+	}
 }
 
 // discardShared drops the shared fixture keys used by a request that succeeded but did not match
 // AWS, because the request may have modified them. Later test cases create new ones.
-func (r *runner) discardShared(st step, a endpoint.Response, in, out map[string]any) {
+func (r *runner) discardShared(st step, a endpoint.Response, vars variables) {
 	if a.Code != "" {
 		return
 	}
@@ -367,8 +415,7 @@ func (r *runner) discardShared(st step, a endpoint.Response, in, out map[string]
 		delete(r.setupErrors, "$"+key.name+state)
 		for _, given := range key.defines {
 			for _, part := range []string{"", ".id", ".arn"} {
-				delete(in, given+state+part)
-				delete(out, given+state+part)
+				vars.delete(given + state + part)
 			}
 		}
 	}
@@ -378,7 +425,8 @@ func (r *runner) discardShared(st step, a endpoint.Response, in, out map[string]
 // disabled variant, or "Dying" for the one pending deletion.
 func (k *sharedKey) state(name string) string {
 	for _, given := range k.defines {
-		if rest, ok := strings.CutPrefix(name, given); ok && slices.Contains([]string{"", disabledSuffix, deletingSuffix}, rest) {
+		rest, ok := strings.CutPrefix(name, given)
+		if ok && slices.Contains([]string{"", disabledSuffix, deletingSuffix}, rest) {
 			return rest
 		}
 	}
@@ -392,16 +440,19 @@ func (r *runner) step(ctx context.Context, st step) (a endpoint.Response, found 
 	if st.inSecondRegion {
 		region = r.secondRegion
 	}
-	input, _ := language.Resolve(st.input, r.in).(map[string]any)
+	input, _ := language.Resolve(st.input, r.vars.inRequests).(map[string]any)
 	waits := slices.ContainsFunc(st.assertions, func(s assertion) bool { return s.until })
 	start := time.Now()
 	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
-		if a, err = r.perform(ctx, region, st, input); err != nil {
+		a, err = r.perform(ctx, region, st, input)
+		if err != nil {
 			return a, found, err
 		}
 		found = r.evaluate(st, a)
 		stale := found.Verdict == Otherwise && r.mayBeStale(a, input)
-		if !waits && !stale || found.Verdict == AsAWS || found.Verdict == NotThere || time.Since(start) > r.Patience {
+		final := found.Verdict == AsAWS || found.Verdict == NotThere
+		retry := !final && (waits || stale)
+		if !retry || time.Since(start) > r.Patience {
 			break
 		}
 		if err := client.Wait(ctx, pause); err != nil {
@@ -412,13 +463,13 @@ func (r *runner) step(ctx context.Context, st step) (a endpoint.Response, found 
 		return a, found, nil
 	}
 	for _, s := range st.saved {
-		v, ok := language.At(a.Output, s[1])
+		v, ok := language.At(a.Output, s.path)
 		if !ok {
-			return a, Result{Verdict: Otherwise, AWS: s[1] + " exists", Here: language.Show(a.Output, nil)}, nil
+			return a, Result{Verdict: Otherwise, AWS: s.path + " exists", Here: language.Show(a.Output, nil)}, nil
 		}
-		r.in[s[0]], r.out[s[0]] = v, v
-		if id, isText := v.(string); isText && r.ids[id] != "" {
-			r.bindKey(s[0], id, r.ids[id])
+		r.vars.set(s.name, v, v)
+		if id, isText := v.(string); isText && r.ids[id] != "" { // a key that this run created
+			r.bindKey(s.name, id, r.ids[id])
 		}
 	}
 	return a, found, nil
@@ -428,7 +479,7 @@ func (r *runner) step(ctx context.Context, st step) (a endpoint.Response, found 
 // truncated.
 func (r *runner) requestText(st step) string {
 	const limit = 120 // enough for an ARN
-	values := maps.Clone(r.in)
+	values := maps.Clone(r.vars.inRequests)
 	for name, value := range values {
 		text, isText := value.(string)
 		if !isText {
@@ -439,7 +490,8 @@ func (r *runner) requestText(st step) string {
 	return fmt.Sprint(language.Resolve(st.text, values))
 }
 
-// evaluate checks a response against the step's assertions.
+// evaluate checks a response against the step's assertions. It returns the first mismatch, except that a
+// different error message is returned only if nothing else differs.
 func (r *runner) evaluate(st step, a endpoint.Response) Result {
 	wantError := st.expectsError()
 	switch {
@@ -453,13 +505,14 @@ func (r *runner) evaluate(st step, a endpoint.Response) Result {
 	worst := Result{Verdict: AsAWS}
 	for _, s := range st.assertions {
 		if s.Code == "" {
-			s.Value = language.Resolve(s.Value, r.out) // Check would show variables in place of their values
+			// Resolve first, because Check would show variables in place of their values.
+			s.Value = language.Resolve(s.Value, r.vars.inAssertions)
 			if m := s.Check(a.Output, nil); m != nil {
 				return Result{Verdict: Otherwise, AWS: m.Want, Here: m.Got}
 			}
 			continue
 		}
-		want := fmt.Sprint(language.Resolve(s.Said, r.out))
+		want := fmt.Sprint(language.Resolve(s.Said, r.vars.inAssertions))
 		aws := s.Code
 		switch {
 		case want == "(none)":

@@ -18,7 +18,9 @@ func (c *Client) Backups() (layout.BackupsFile, error) {
 // newestBackup returns the backup to show in a Region's status, or nil. If the Region has no node
 // to recover from, the repair advice will recommend this backup, so newestBackup reads the files to
 // find one that is usable.
-func (c *Client) newestBackup(ctx context.Context, r view.RegionStatus, recorded layout.Backup) (*layout.Backup, error) {
+func (c *Client) newestBackup(
+	ctx context.Context, r view.RegionStatus, recorded layout.Backup,
+) (*layout.Backup, error) {
 	survives := func(n view.NodeStatus) bool { return !n.Lost && n.State != view.Silent }
 	switch {
 	case !slices.ContainsFunc(r.Nodes, survives):

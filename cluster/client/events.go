@@ -85,7 +85,8 @@ func (c *Client) streamRegion(ctx context.Context, r *layout.Region, q control.E
 				if delivered && isOld {
 					continue
 				}
-				if !w.push(ctx, e) {
+				pushed := w.push(ctx, e)
+				if !pushed { // ctx is done
 					return nil
 				}
 				lastSeq = e.Seq
@@ -150,6 +151,10 @@ func (m *streamMerger) send(ctx context.Context, a arrival) bool {
 }
 
 // run shows events in causal order until all open streams have ended or ctx is done.
+//
+// An event is normally shown once every open stream has one buffered. While following, an idle Region
+// would block that forever, so the longer an event has waited, the less the merger waits for: first only
+// for the event's causes, and then for nothing.
 func (m *streamMerger) run(ctx context.Context, open int) error {
 	tick := make(<-chan time.Time) // never fires unless following
 	if m.follow {

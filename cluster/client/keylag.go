@@ -18,7 +18,8 @@ import (
 // KeyLags returns the replication lag of one key, or of all multi-Region keys if key is nil, for
 // every pair of Regions that replicate it. Regions that do not respond are listed in silent.
 func (c *Client) KeyLags(ctx context.Context, key *KeyName) (lags view.KeyLags, silent []string, err error) {
-	if lags, silent, err = c.keyLags(ctx, key); err != nil {
+	lags, silent, err = c.keyLags(ctx, key)
+	if err != nil {
 		return nil, silent, err
 	}
 	now := map[string]int64{} // each Region's time, in Unix milliseconds
@@ -120,7 +121,7 @@ func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (lags view.
 	err = converge.Wait(ctx, func(ctx context.Context, previous converge.Round) (converge.Round, bool, error) {
 		round := reports.poll(ctx, previous)
 		seen, unreachable, err := c.reloaded().keyLags(ctx, &key)
-		if ctx.Err() == nil {
+		if ctx.Err() == nil { // keep the last complete round for the error message
 			lags, silent = seen, round.Silent()
 		}
 		for region, report := range round {

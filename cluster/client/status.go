@@ -7,9 +7,8 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -39,11 +38,14 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 		keys.Why = err.Error()
 	}
 	s := view.Status{
-		DevelopmentKeys: keys,
-		LagProfile:      settings.Lag.Name, SyncPaused: settings.Paused,
-		ClusterID: c.File.ID, ClockOffsetSeconds: c.File.ClockOffsetSeconds,
-		Endpoint: "http://" + c.File.Addr(c.File.Port), Faults: append([]fault.Rule{}, faults...),
-		Regions: make([]view.RegionStatus, len(c.File.Regions)), Waiting: view.Lags{}, DiskFull: c.Dir.DiskFull(),
+		DevelopmentKeys:    keys,
+		LagProfile:         settings.Lag.Name,
+		SyncPaused:         settings.Paused,
+		ClusterID:          c.File.ID,
+		ClockOffsetSeconds: c.File.ClockOffsetSeconds,
+		Endpoint:           "http://" + c.File.Addr(c.File.Port),
+		Faults:             append([]fault.Rule{}, faults...),
+		DiskFull:           c.Dir.DiskFull(),
 	}
 	if p, ok := process.Front(c.Dir).Find(); ok {
 		s.FrontPID = p.PID
@@ -51,28 +53,45 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 	if p, ok := process.Supervisor(c.Dir).Find(); ok {
 		s.SupervisorPID = p.PID
 	}
-	lags := make([]view.Lags, len(s.Regions))
-	var g errgroup.Group
-	for i := range s.Regions {
-		g.Go(func() error {
-			s.Regions[i] = c.regionStatus(ctx, &c.File.Regions[i])
-			lags[i] = c.lagsOf(ctx, s.Regions[i].Leader)
-			return nil
-		})
-	}
-	_ = g.Wait()
-	for _, l := range slices.Concat(lags...) {
-		if l.PendingKeys > 0 {
-			s.Waiting = append(s.Waiting, l)
-		}
-	}
-	backups, err := c.Backups()
-	if err != nil {
+	s.Regions, s.Waiting = c.regionStatuses(ctx)
+	if err := c.addBackupStatus(ctx, &s); err != nil {
 		return s, err
 	}
+	s.Diagnosis = s.Advice()
+	return s, nil
+}
+
+// regionStatuses queries all Regions concurrently. It also returns the links with pending replication.
+func (c *Client) regionStatuses(ctx context.Context) (regions []view.RegionStatus, pending view.Lags) {
+	regions = make([]view.RegionStatus, len(c.File.Regions))
+	lags := make([]view.Lags, len(regions))
+	var wg sync.WaitGroup
+	for i := range regions {
+		wg.Go(func() {
+			regions[i] = c.regionStatus(ctx, &c.File.Regions[i])
+			lags[i] = c.lagsOf(ctx, regions[i].Leader)
+		})
+	}
+	wg.Wait()
+	pending = view.Lags{}
+	for _, l := range slices.Concat(lags...) {
+		if l.PendingKeys > 0 {
+			pending = append(pending, l)
+		}
+	}
+	return regions, pending
+}
+
+// addBackupStatus fills in the fields of s that concern backups.
+func (c *Client) addBackupStatus(ctx context.Context, s *view.Status) error {
+	backups, err := c.Backups()
+	if err != nil {
+		return err
+	}
 	for i, r := range s.Regions {
-		if s.Regions[i].Backup, err = c.newestBackup(ctx, r, backups.Newest[r.Region]); err != nil {
-			return s, err
+		s.Regions[i].Backup, err = c.newestBackup(ctx, r, backups.Newest[r.Region])
+		if err != nil {
+			return err
 		}
 	}
 	if b := c.File.Backups; b != nil {
@@ -80,8 +99,7 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 	}
 	s.InheritedBackups, s.InheritedKeyRings = c.inheritedFiles()
 	s.Adoptable = c.adoptable()
-	s.Diagnosis = s.Advice()
-	return s, nil
+	return nil
 }
 
 // lagsOf fetches the outgoing replication lag from a leader. It returns nil if leader is empty or
@@ -100,32 +118,42 @@ func (c *Client) lagsOf(ctx context.Context, leader string) view.Lags {
 	return lags
 }
 
+// regionStatus combines what this machine knows of a Region's nodes with what the nodes report.
 func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.RegionStatus {
 	statuses := c.Statuses(ctx, r)
 	s := view.RegionStatus{Region: r.Name, Endpoint: "http://" + c.File.RegionAddr(r), Awaited: r.Awaits}
 	s.Leader, s.Term = LeaderOf(statuses)
 	for _, n := range r.Nodes {
 		node := c.nodeStatus(n)
-		node.Unregistered = !n.Remote && unregistered(c.Dir.Node(n.Name), n.ID)
-		node.Lost = node.Lost || node.Unregistered || !n.Remote && nodeFilesMissing(c.Dir.Node(n.Name))
-		if s, responses := statuses[n.Name]; responses && n.Remote {
+		reported, responded := statuses[n.Name]
+		switch {
+		case !n.Remote:
+			dir := c.Dir.Node(n.Name)
+			node.Unregistered = unregistered(dir, n.ID)
+			node.Lost = node.Lost || node.Unregistered || nodeFilesMissing(dir)
+		case responded && reported.Paused:
+			node.State = view.Paused
+		case responded:
 			node.State = view.Running
-			if s.Paused {
-				node.State = view.Paused
-			}
 		}
-		if st, ok := statuses[n.Name]; ok && node.State == view.Running {
-			node.Role, node.Ready, node.Seq, node.Digest = st.Role, st.Ready, st.Seq, st.Digest
-			node.Identity, node.IdentityError = st.Identity.Digest, st.Identity.Error
-			node.Version, node.KnownLevel = st.Version, st.KnownLevel
+		if responded && node.State == view.Running {
+			node.Role = reported.Role
+			node.Ready = reported.Ready
+			node.Seq = reported.Seq
+			node.Digest = reported.Digest
+			node.Identity = reported.Identity.Digest
+			node.IdentityError = reported.Identity.Error
+			node.Version = reported.Version
+			node.KnownLevel = reported.KnownLevel
 			if n.Name == s.Leader {
-				s.Undestroyed = st.Undestroyed
+				s.Undestroyed = reported.Undestroyed
 			}
-			s.Life, s.FeatureLevel = max(s.Life, st.Life), max(s.FeatureLevel, st.FeatureLevel)
-			if s.Leader != "" && n.Name != s.Leader && st.Role == control.Leader {
+			s.Life = max(s.Life, reported.Life)
+			s.FeatureLevel = max(s.FeatureLevel, reported.FeatureLevel)
+			if s.Leader != "" && n.Name != s.Leader && reported.Role == control.Leader {
 				node.Role = control.Follower // a deposed leader that has not seen the newer term yet
 			}
-			if n.ReadReplica && st.Role == control.Nonvoter {
+			if n.ReadReplica && reported.Role == control.Nonvoter {
 				node.Role = view.ReadReplica
 			}
 		}
@@ -155,7 +183,13 @@ func unregistered(d layout.NodeDir, id string) bool {
 
 // nodeStatus derives a node's status from its process and exit file, without contacting the node.
 func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
-	s := view.NodeStatus{Name: n.Name, ID: n.ID, State: view.Stopped, ReadReplica: n.ReadReplica, Endpoint: "http://" + n.KMS}
+	s := view.NodeStatus{
+		Name:        n.Name,
+		ID:          n.ID,
+		State:       view.Stopped,
+		ReadReplica: n.ReadReplica,
+		Endpoint:    "http://" + n.KMS,
+	}
 	if r, ok := c.File.Region(layout.RegionOf(n.Name)); ok && nodenet.InMemory(c.Network) {
 		s.Endpoint = "http://" + c.File.RegionAddr(r) // the node has no port of its own
 	}
@@ -171,7 +205,9 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 			s.State = view.Paused
 		}
 		d := c.Dir.Node(n.Name)
-		if sealed, is := (rootlock.Unsealer{Pipe: d.Unseal(), State: d.Sealed()}).Status(); is && sealed.PID == p.PID {
+		unsealer := rootlock.Unsealer{Pipe: d.Unseal(), State: d.Sealed()}
+		sealed, isSealed := unsealer.Status()
+		if isSealed && sealed.PID == p.PID {
 			s.Role, s.Sealed = view.Sealed, sealed.Reason
 		}
 		return s
@@ -181,7 +217,8 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 	}
 	s.State = view.Failed
 	code, ok := r.ExitCode()
-	if info, err := os.Stat(c.Dir.Node(n.Name).Exit()); err == nil && info.Size() == 0 { // the disk was too full for the node to write its exit code
+	info, err := os.Stat(c.Dir.Node(n.Name).Exit())
+	if err == nil && info.Size() == 0 { // the disk was too full for the node to write its exit code
 		code, ok = node.ExitFatal, true
 	}
 	if ok {

@@ -33,7 +33,8 @@ func ScrapeConfig(file *layout.Cluster) string {
 		for _, n := range r.Nodes {
 			host, _, _ := net.SplitHostPort(n.KMS)
 			if n.Remote && net.ParseIP(host).IsLoopback() {
-				fmt.Fprintf(&b, "      # %s is omitted because it accepts connections only from its own host, %s. Use `up --listen` to expose its port.\n", n.Name, n.Host())
+				fmt.Fprintf(&b, "      # %s is omitted because it accepts connections only from its own host, %s. "+
+					"Use `up --listen` to expose its port.\n", n.Name, n.Host())
 				continue
 			}
 			addrs = append(addrs, fmt.Sprintf("%q", n.KMS))
@@ -49,7 +50,9 @@ func SingleProcessScrapeConfig(file *layout.Cluster) string {
 	var b strings.Builder
 	b.WriteString(scrapeHeader(file))
 	for _, name := range file.Nodes() {
-		fmt.Fprintf(&b, "      - targets: [%q]\n        labels: {instance: %q, __metrics_path__: %q}\n", file.Addr(file.Port), name, "/_meridian/nodes/"+name+"/metrics")
+		path := "/_meridian/nodes/" + name + "/metrics"
+		fmt.Fprintf(&b, "      - targets: [%q]\n", file.Addr(file.Port))
+		fmt.Fprintf(&b, "        labels: {instance: %q, __metrics_path__: %q}\n", name, path)
 	}
 	return b.String()
 }

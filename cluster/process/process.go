@@ -206,16 +206,28 @@ func (r Role) WatchDir(ctx context.Context) (context.Context, context.CancelFunc
 	name, isNode := flagValue(r.args, "--name")
 	own, err := layout.ReadNode(r.dir.Node(name))
 	isNode = isNode && err == nil
+	checkRemoved := func() error {
+		if _, err := os.Stat(r.dir.ClusterFile()); errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%s was removed while the cluster ran", r.dir)
+		}
+		if !isNode {
+			return nil
+		}
+		current, err := layout.ReadNode(r.dir.Node(name))
+		replaced := err == nil && current.ID != own.ID
+		if replaced || errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%s was removed while the node ran", r.dir.Node(name))
+		}
+		return nil
+	}
 	go func() {
 		for {
 			select {
 			case <-ctx.Done():
 				return
 			case <-wake.Tick(watchInterval):
-				if _, err := os.Stat(r.dir.ClusterFile()); errors.Is(err, fs.ErrNotExist) {
-					cancel(removedError{fmt.Errorf("%s was removed while the cluster ran", r.dir)})
-				} else if now, err := layout.ReadNode(r.dir.Node(name)); isNode && (errors.Is(err, fs.ErrNotExist) || err == nil && now.ID != own.ID) {
-					cancel(removedError{fmt.Errorf("%s was removed while the node ran", r.dir.Node(name))})
+				if err := checkRemoved(); err != nil {
+					cancel(removedError{err})
 				}
 				_ = r.trimLog() // retried on the next tick
 			}
@@ -457,9 +469,12 @@ func (r Role) Hold(port *os.File) error {
 		return err
 	}
 	name, _ := flagValue(r.args, "--name")
+	pid := strconv.Itoa(os.Getpid())
 	cmd := &exec.Cmd{
-		Path: p.Path, Args: []string{p.Name, Holder, "--name", name, "--pid", strconv.Itoa(os.Getpid()), "--data", string(r.dir)},
-		Stderr: os.Stderr, ExtraFiles: []*os.File{port},
+		Path:        p.Path,
+		Args:        []string{p.Name, Holder, "--name", name, "--pid", pid, "--data", string(r.dir)},
+		Stderr:      os.Stderr,
+		ExtraFiles:  []*os.File{port},
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	if err := cmd.Start(); err != nil {

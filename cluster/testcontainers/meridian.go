@@ -1,7 +1,8 @@
 // Package meridian is a Testcontainers module that runs Meridian, a multi-Region key service with
 // the AWS KMS API, for the duration of a test.
 //
-//	kms, err := meridian.Run(ctx, "meridian:latest", meridian.WithFixedClock(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)))
+//	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+//	kms, err := meridian.Run(ctx, "meridian:latest", meridian.WithFixedClock(start))
 //	testcontainers.CleanupContainer(t, kms)
 //	url, err := kms.URL(ctx) // for BaseEndpoint or AWS_ENDPOINT_URL_KMS
 //
@@ -34,9 +35,10 @@ type Container struct {
 // ready, the seed file is loaded and the init scripts have run. The Container may be non-nil even on
 // error, so always pass it to testcontainers.CleanupContainer.
 func Run(ctx context.Context, img string, opts ...testcontainers.ContainerCustomizer) (*Container, error) {
+	ready := wait.ForHTTP("/_localstack/init/ready").WithPort(port).WithResponseMatcher(isCompleted)
 	defaults := []testcontainers.ContainerCustomizer{
 		testcontainers.WithExposedPorts(port),
-		testcontainers.WithWaitStrategy(wait.ForHTTP("/_localstack/init/ready").WithPort(port).WithResponseMatcher(isCompleted)),
+		testcontainers.WithWaitStrategy(ready),
 	}
 	c, err := testcontainers.Run(ctx, img, append(defaults, opts...)...)
 	if err != nil {
@@ -65,7 +67,8 @@ func WithRegions(names ...string) testcontainers.CustomizeRequestOption {
 
 // WithSeedFile creates the keys listed in a YAML file, with the given key IDs.
 func WithSeedFile(path string) testcontainers.CustomizeRequestOption {
-	return testcontainers.WithFiles(testcontainers.ContainerFile{HostFilePath: path, ContainerFilePath: "/init/seed.yaml", FileMode: 0o644})
+	file := testcontainers.ContainerFile{HostFilePath: path, ContainerFilePath: "/init/seed.yaml", FileMode: 0o644}
+	return testcontainers.WithFiles(file)
 }
 
 // WithFixedClock freezes the Regions' clock at t. Only AdvanceClock moves it.

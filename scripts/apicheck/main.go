@@ -40,6 +40,8 @@ func main() {
 	}
 }
 
+// run compares the API of the module in dir with the released one in the file snapshot, and returns an
+// error that lists the incompatible changes. If write is set, it replaces the snapshot instead.
 func run(dir, snapshot string, write bool) error {
 	m, err := loadModule(dir)
 	if err != nil {
@@ -53,7 +55,8 @@ func run(dir, snapshot string, write bool) error {
 	if write {
 		return os.WriteFile(snapshot, source, 0o644)
 	}
-	if source, err = os.ReadFile(snapshot); err != nil {
+	source, err = os.ReadFile(snapshot)
+	if err != nil {
 		return err
 	}
 	released, err := typeCheck(snapshot, source, m.importer)

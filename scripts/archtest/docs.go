@@ -25,10 +25,13 @@ func PackagesAreDocumented(t *Tree) []string {
 			if name == "main" {
 				start = ""
 			}
-			documented = documented || s.Syntax.Doc != nil && strings.HasPrefix(s.Syntax.Doc.Text(), start)
+			if s.Syntax.Doc != nil && strings.HasPrefix(s.Syntax.Doc.Text(), start) {
+				documented = true
+			}
 		}
 		if !documented && !onlyTests {
-			violations = append(violations, fmt.Sprintf("%s: no package comment: describe the package's purpose, guarantees and usage", p.Folder))
+			violations = append(violations,
+				fmt.Sprintf("%s: no package comment: describe the package's purpose, guarantees and usage", p.Folder))
 		}
 	}
 	return violations
@@ -52,12 +55,14 @@ func ExportedNamesAreDocumented(t *Tree) []string {
 					violations = append(violations, undocumented(s, d.(*ast.GenDecl))...)
 					continue
 				}
-				run := prev != nil && s.line(prev.End())+1 == s.line(f.Pos())
-				if f.Doc == nil && !run && needsDoc(f) {
-					violations = append(violations, fmt.Sprintf("%s: exported %s has no comment", s.At(f), f.Name.Name))
+				continuesRun := prev != nil && s.line(prev.End())+1 == s.line(f.Pos())
+				if f.Doc != nil || continuesRun {
+					prev = f
+					continue
 				}
-				if prev = f; f.Doc == nil && !run {
-					prev = nil
+				prev = nil
+				if needsDoc(f) {
+					violations = append(violations, fmt.Sprintf("%s: exported %s has no comment", s.At(f), f.Name.Name))
 				}
 			}
 		}
@@ -129,7 +134,8 @@ func FilesAreShort(t *Tree) []string {
 	for _, p := range t.Packages {
 		for _, s := range p.Sources {
 			if !s.Generated && s.Lines > maxLines {
-				violations = append(violations, fmt.Sprintf("%s: %d lines, limit is %d: split the file by subject", s.Path, s.Lines, maxLines))
+				violations = append(violations,
+					fmt.Sprintf("%s: %d lines, limit is %d: split the file by subject", s.Path, s.Lines, maxLines))
 			}
 		}
 	}
@@ -163,7 +169,9 @@ func LinksResolve(t *Tree) []string {
 			if file != "" {
 				target = path.Join(path.Dir(name), file)
 			}
-			if _, err := fs.Stat(t.fsys, target); err != nil || anchor != "" && !slices.Contains(t.anchors(target), anchor) {
+			_, err := fs.Stat(t.fsys, target)
+			resolves := err == nil && (anchor == "" || slices.Contains(t.anchors(target), anchor))
+			if !resolves {
 				violations = append(violations, fmt.Sprintf("%s: link target %s not found", name, found[1]))
 			}
 		}

@@ -16,7 +16,8 @@ func GlobPatternsAreLiteral(t *Tree) []string {
 		for s, call := range t.callsTo(importPath, "Glob") {
 			if _, ok := call.Args[len(call.Args)-1].(*ast.BasicLit); !ok {
 				violations = append(violations, fmt.Sprintf(
-					"%s: glob pattern is not a literal; use fs.Glob(os.DirFS(dir), \"literal\") or os.ReadDir", s.At(call),
+					"%s: glob pattern is not a literal; use fs.Glob(os.DirFS(dir), \"literal\") or os.ReadDir",
+					s.At(call),
 				))
 			}
 		}
@@ -46,9 +47,10 @@ func FileStepsStopAtFirstError(t *Tree) []string {
 			if sel, ok := call.Fun.(*ast.SelectorExpr); ok {
 				name = sel.Sel.Name
 			}
-			if slices.Contains(creates, name) || afterStep && slices.Contains(destroys, name) {
+			if slices.Contains(creates, name) || (afterStep && slices.Contains(destroys, name)) {
 				violations = append(violations, fmt.Sprintf(
-					"%s: %s inside errors.Join, which runs every step; check each error before the next step", s.At(call), name,
+					"%s: %s inside errors.Join, which runs every step; check each error before the next step",
+					s.At(call), name,
 				))
 			}
 			afterStep = afterStep || !slices.Contains(harmless, name)

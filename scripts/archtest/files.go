@@ -25,7 +25,8 @@ func TopLevelIsFixed(t *Tree) []string {
 	var violations []string
 	for _, name := range t.Files {
 		if top, _, _ := strings.Cut(name, "/"); !slices.Contains(topLevel(), top) {
-			violations = append(violations, fmt.Sprintf("%s: %q is not allowed in the repository root: move it or add it to topLevel", name, top))
+			violations = append(violations,
+				fmt.Sprintf("%s: %q is not allowed in the repository root: move it or add it to topLevel", name, top))
 		}
 	}
 	return violations
@@ -33,8 +34,13 @@ func TopLevelIsFixed(t *Tree) []string {
 
 // nonPortable matches machine-specific paths and package registry hosts. The pattern is assembled
 // from pieces so that it does not match this file.
-var nonPortable = regexp.MustCompile(`(?:^|[^\w./-])/(?:` + strings.Join([]string{"work", "root", "home/[a-z]+", "Users/[a-z]+"}, "|") + `)/` +
-	`|` + strings.Join([]string{`proxy\.golang`, `sum\.golang`, `registry\.npmjs`, `pypi`, `files\.pythonhosted`, `crates`}, `\.(?:org|io)|`) + `\.(?:org|io)`)
+var nonPortable = func() *regexp.Regexp {
+	dirs := strings.Join([]string{"work", "root", "home/[a-z]+", "Users/[a-z]+"}, "|")
+	hosts := strings.Join([]string{
+		`proxy\.golang`, `sum\.golang`, `registry\.npmjs`, `pypi`, `files\.pythonhosted`, `crates`,
+	}, "|")
+	return regexp.MustCompile(`(?:^|[^\w./-])/(?:` + dirs + `)/|(?:` + hosts + `)\.(?:org|io)`)
+}()
 
 // NoLocalPathsOrRegistries rejects machine-specific paths and package registry hosts in any text
 // file.
@@ -51,7 +57,10 @@ func NoLocalPathsOrRegistries(t *Tree) []string {
 		}
 		for i, line := range bytes.Split(text, []byte("\n")) {
 			if word := nonPortable.Find(line); word != nil {
-				violations = append(violations, fmt.Sprintf("%s:%d: %q is a machine-specific path or a package registry host", name, i+1, bytes.TrimSpace(word)))
+				violations = append(violations, fmt.Sprintf(
+					"%s:%d: %q is a machine-specific path or a package registry host",
+					name, i+1, bytes.TrimSpace(word),
+				))
 			}
 		}
 	}

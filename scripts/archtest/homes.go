@@ -37,7 +37,8 @@ func packagesHaveOneHome(t *Tree) []string {
 		namePrefix := " X_" + strings.ReplaceAll(p.Folder, "/", "_") + "__"
 		if !bytes.Contains(released, []byte(namePrefix)) {
 			violations = append(violations, fmt.Sprintf(
-				"%s: no higher layer imports this new package; move it to %s/internal", p.Folder, dirPrefix(p.Folder, 1),
+				"%s: no higher layer imports this new package; move it to %s/internal",
+				p.Folder, dirPrefix(p.Folder, 1),
 			))
 		}
 	}

@@ -32,8 +32,10 @@ func ImportsGoDown(t *Tree) []string {
 			dir, ours := strings.CutPrefix(path, Module+"/")
 			toLayer := slices.Index(Layers(), dirPrefix(dir, 1))
 			if ours && fromLayer >= 0 && toLayer < fromLayer {
-				violations = append(violations, fmt.Sprintf("%s: %s imports %s: a package may import only its own or a lower layer (%s)",
-					at, p.Folder, dir, strings.Join(Layers(), " → ")))
+				violations = append(violations, fmt.Sprintf(
+					"%s: %s imports %s: a package may import only its own or a lower layer (%s)",
+					at, p.Folder, dir, strings.Join(Layers(), " → "),
+				))
 			}
 		}
 	}
@@ -62,7 +64,8 @@ func ComponentsAreAcyclic(t *Tree) []string {
 	for from, imported := range uses {
 		for to, at := range imported {
 			if reaches(uses, to, from, map[string]bool{}) {
-				violations = append(violations, fmt.Sprintf("%s: import cycle between components %s and %s", at, from, to))
+				violations = append(violations,
+					fmt.Sprintf("%s: import cycle between components %s and %s", at, from, to))
 			}
 		}
 	}

@@ -45,14 +45,13 @@ func allowedTimeNames() []string {
 // except keyring and primitive, which handle key material.
 func isEngine(dir string) bool {
 	component := dirPrefix(dir, 2)
-	return strings.HasPrefix(dir+"/", "keyengine/") && component != "keyengine/keyring" && component != "keyengine/primitive"
+	handlesMaterial := component == "keyengine/keyring" || component == "keyengine/primitive"
+	return strings.HasPrefix(dir+"/", "keyengine/") && !handlesMaterial
 }
 
 // EngineIsPure keeps the key engine deterministic by forbidding I/O, clocks, randomness and
 // concurrency. Test files and test helper packages are exempt.
 func EngineIsPure(t *Tree) []string {
-	banned, allowed := bannedImports(), allowedTimeNames()
-	prefixes := slices.Sorted(maps.Keys(banned))
 	var violations []string
 	for _, p := range t.Packages {
 		if !isEngine(p.Folder) || p.isTestHelper() {
@@ -62,22 +61,34 @@ func EngineIsPure(t *Tree) []string {
 			if s.Test {
 				continue
 			}
-			for path, at := range s.imports() {
-				for _, prefix := range prefixes {
-					if path == "net/netip" { // value types only, no I/O
-						continue
-					}
-					if path == prefix || strings.HasPrefix(path, prefix+"/") {
-						violations = append(violations, fmt.Sprintf("%s: the engine imports %s: %s", at, path, banned[prefix]))
-					}
-				}
+			violations = slices.Concat(violations, impureImports(s), clockUses(s), concurrency(s))
+		}
+	}
+	return violations
+}
+
+// impureImports reports a file's imports of bannedImports and of the packages below them.
+func impureImports(s *Source) (violations []string) {
+	banned := bannedImports()
+	for path, at := range s.imports() {
+		if path == "net/netip" { // value types only, no I/O
+			continue
+		}
+		for _, prefix := range slices.Sorted(maps.Keys(banned)) {
+			if path == prefix || strings.HasPrefix(path, prefix+"/") {
+				violations = append(violations, fmt.Sprintf("%s: the engine imports %s: %s", at, path, banned[prefix]))
 			}
-			for name, n := range s.calls("time") {
-				if !slices.Contains(allowed, name) {
-					violations = append(violations, fmt.Sprintf("%s: the engine uses time.%s: the caller must supply the time", s.At(n), name))
-				}
-			}
-			violations = append(violations, concurrency(s)...)
+		}
+	}
+	return violations
+}
+
+// clockUses reports a file's uses of package time, apart from allowedTimeNames.
+func clockUses(s *Source) (violations []string) {
+	for name, n := range s.calls("time") {
+		if !slices.Contains(allowedTimeNames(), name) {
+			violations = append(violations, fmt.Sprintf("%s: the engine uses time.%s: the caller must supply the time",
+				s.At(n), name))
 		}
 	}
 	return violations
@@ -96,7 +107,8 @@ func concurrency(s *Source) (violations []string) {
 			kind = "a channel"
 		}
 		if kind != "" {
-			violations = append(violations, fmt.Sprintf("%s: the engine has %s: it must be single-threaded", s.At(n), kind))
+			violations = append(violations,
+				fmt.Sprintf("%s: the engine has %s: it must be single-threaded", s.At(n), kind))
 		}
 		return true
 	})
@@ -110,7 +122,8 @@ func NoInit(t *Tree) []string {
 		for _, s := range p.Sources {
 			for _, d := range s.Syntax.Decls {
 				if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name == "init" {
-					violations = append(violations, fmt.Sprintf("%s: func init is not allowed: use an explicit constructor", s.At(f)))
+					violations = append(violations,
+						fmt.Sprintf("%s: func init is not allowed: use an explicit constructor", s.At(f)))
 				}
 			}
 		}
@@ -132,7 +145,8 @@ func TestsDoNotSleep(t *Tree) []string {
 			}
 			for name, n := range s.calls("time") {
 				if name == "Sleep" {
-					violations = append(violations, fmt.Sprintf("%s: time.Sleep in a test: wait for an event, or use testing/synctest", s.At(n)))
+					violations = append(violations,
+						fmt.Sprintf("%s: time.Sleep in a test: wait for an event, or use testing/synctest", s.At(n)))
 				}
 			}
 		}

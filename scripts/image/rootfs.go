@@ -11,9 +11,9 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-const rootsHeader = `# Root certificates of Mozilla's NSS, under the Mozilla Public License 2.0 (https://mozilla.org/MPL/2.0/).
-# Source: the Go module golang.org/x/crypto/x509roots/fallback.
-`
+const rootsHeader = "# Root certificates of Mozilla's NSS, under the Mozilla Public License 2.0 " +
+	"(https://mozilla.org/MPL/2.0/).\n" +
+	"# Source: the Go module golang.org/x/crypto/x509roots/fallback.\n"
 
 // rootCertificates returns Mozilla's trusted roots as PEM. It omits roots that are trusted only under
 // a constraint, such as a distrust date, which PEM cannot express.
@@ -38,10 +38,11 @@ func rootFiles(binary string) ([]byte, error) {
 		"licenses/LICENSE":             filepath.Join(filepath.Dir(binary), "LICENSE"),
 		"licenses/THIRD_PARTY_NOTICES": filepath.Join(filepath.Dir(binary), "THIRD_PARTY_NOTICES"),
 	} {
-		var err error
-		if contents[name], err = os.ReadFile(source); err != nil {
+		data, err := os.ReadFile(source)
+		if err != nil {
 			return nil, err
 		}
+		contents[name] = data
 	}
 	dir := func(name string, mode int64, owner int) tar.Header {
 		return tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: mode, Uid: owner, Gid: owner}

@@ -38,14 +38,16 @@ func capture(url, text, file string) error {
 		chromedp.Flag("no-sandbox", os.Geteuid() == 0), // Chromium's sandbox does not run as root
 	)...)
 	defer stopBrowser()
-	ctx, closeTab := chromedp.NewContext(ctx, chromedp.WithErrorf(func(string, ...any) {})) // chromedp logs unknown events from newer browsers
+	quiet := chromedp.WithErrorf(func(string, ...any) {}) // chromedp logs unknown events from newer browsers
+	ctx, closeTab := chromedp.NewContext(ctx, quiet)
 	defer closeTab()
+	loaded := fmt.Sprintf("document.fonts.status === 'loaded' && document.body.innerText.includes(%q)", text)
 	var png []byte
 	err := chromedp.Run(
 		ctx,
 		chromedp.EmulateViewport(1280, 800),
 		chromedp.Navigate(url),
-		chromedp.Poll(fmt.Sprintf("document.fonts.status === 'loaded' && document.body.innerText.includes(%q)", text), nil),
+		chromedp.Poll(loaded, nil),
 		chromedp.Sleep(2*time.Second), // let the event list load
 		chromedp.CaptureScreenshot(&png),
 	)

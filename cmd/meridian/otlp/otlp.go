@@ -41,18 +41,19 @@ type Identity struct {
 
 // FromEnvironment returns a Tracer configured by the OTEL_* variables, and a function that flushes
 // and stops it. The Tracer is nil if tracing is not enabled. shutdown is never nil.
-func FromEnvironment(ctx context.Context, env func(string) string, id Identity, log *slog.Logger) (t *trace.Tracer, shutdown func(), err error) {
+func FromEnvironment(
+	ctx context.Context, env func(string) string, id Identity, log *slog.Logger,
+) (t *trace.Tracer, shutdown func(), err error) {
 	shutdown = func() {}
 	if !enabled(env) {
 		return nil, shutdown, nil
 	}
-	for _, name := range []string{"OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL"} {
-		if p := env(name); p != "" {
-			if p != "http/protobuf" {
-				return nil, shutdown, fmt.Errorf("%s=%s is not supported: use http/protobuf", name, p)
-			}
-			break
-		}
+	variable := "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"
+	if env(variable) == "" {
+		variable = "OTEL_EXPORTER_OTLP_PROTOCOL"
+	}
+	if protocol := env(variable); protocol != "" && protocol != "http/protobuf" {
+		return nil, shutdown, fmt.Errorf("%s=%s is not supported: use http/protobuf", variable, protocol)
 	}
 	exporter, err := otlptracehttp.New(ctx)
 	if err != nil {

@@ -13,7 +13,8 @@ func (a *app) keyring() *cobra.Command {
 	return &cobra.Command{
 		Use:   "keyring REGION",
 		Short: "Export a Region's key ring for safekeeping",
-		Long: `Writes a running Region's key ring to stdout as one file, for use with ` + "`restore --keyring`" + `. This
+		Long: `Writes a running Region's key ring to stdout as one file, for use with ` + "`restore --keyring`" +
+			`. This
 is useful where copying a directory is impractical, such as from a Kubernetes pod.
 
 Anyone who has this file and a backup can use every key in the Region. After deleting keys,

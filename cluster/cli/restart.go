@@ -24,11 +24,13 @@ at least three voting nodes.`, true)
 		case rolling:
 			return a.restartRolling(cmd.Context(), args)
 		case len(args) == 0:
-			return fmt.Errorf("%w: specify the nodes to restart, or restart all of them one at a time with `meridian restart --rolling`", cluster.ErrUsage)
+			return fmt.Errorf("%w: specify the nodes to restart, "+
+				"or restart all of them one at a time with `meridian restart --rolling`", cluster.ErrUsage)
 		}
 		return restartNodes(cmd, args)
 	}
-	cmd.Flags().BoolVar(&rolling, "rolling", false, "restart one node at a time, waiting until all of the Region's nodes are ready after each")
+	cmd.Flags().BoolVar(&rolling, "rolling", false,
+		"restart one node at a time, waiting until all of the Region's nodes are ready after each")
 	return cmd
 }
 

@@ -111,16 +111,19 @@ func (a *app) ruleAdd() *cobra.Command {
 	f.Var((*namesFlag)(&r.Operation), "operation", "match only these operations, such as Encrypt,Decrypt")
 	f.Var((*namesFlag)(&r.Region), "region", "match only requests to these Regions")
 	f.StringVar(&r.Account, "account", "", "match only callers from this account")
-	f.StringVar(&r.Caller, "caller", "", "match only this caller: the ARN of a user, role or session, or an access key ID")
+	f.StringVar(&r.Caller, "caller", "",
+		"match only this caller: the ARN of a user, role or session, or an access key ID")
 	f.StringVar(&r.Key, "key", "", "match only requests that name this key ID, ARN or alias")
 	f.IntVar(&r.Skip, "skip", 0, "let this many matching requests pass first")
 	f.IntVar(&r.Count, "count", 0, "stop after this many hits (default unlimited)")
-	f.DurationVar(&lifetime, "for", 0, "let the rule expire after this long; the command returns at once (default never)")
+	f.DurationVar(&lifetime, "for", 0,
+		"let the rule expire after this long; the command returns at once (default never)")
 	f.Float64Var((*float64)(&r.Probability), "probability", 1, "chance of hitting a matching request")
 	f.Uint64Var(&r.Seed, "seed", 0, "random seed for --probability and --latency")
 	f.StringVar(&r.Attempts, "attempts", "",
 		"one: count each attempt separately (default); all: also hit the SDK's retries; first: spare retries")
-	f.StringVar(&r.Error, "error", "", "error code (default KMSInternalException); for stale-read: the error that the earlier state must give")
+	f.StringVar(&r.Error, "error", "",
+		"error code (default KMSInternalException); for stale-read: the error that the earlier state must give")
 	f.StringVar(&r.Message, "message", "", "error message (default a typical one)")
 	f.StringVar((*string)(&r.Latency), "latency", "", "a duration, or a distribution as in a lag profile")
 	f.StringVar(&r.After, "after", "", "for stale-read: hide the latest change made by this operation")

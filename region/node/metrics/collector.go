@@ -25,7 +25,13 @@ type Parts struct {
 
 // Watch registers a collector for the statistics in p. Call it only once.
 func (n *Node) Watch(p Parts) {
-	n.registerer.MustRegister(&collector{parts: p, perNode: nodeMetrics(), perRegion: perRegion(), roles: roles(), members: members()})
+	n.registerer.MustRegister(&collector{
+		parts:     p,
+		perNode:   nodeMetrics(),
+		perRegion: perRegion(),
+		roles:     roles(),
+		members:   members(),
+	})
 }
 
 // sample holds the component statistics read in one scrape.
@@ -72,7 +78,12 @@ func (c *collector) Describe(to chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(to chan<- prometheus.Metric) {
 	now := sample{
-		log: c.parts.Log(), region: c.parts.Region(), store: c.parts.Store(), audit: c.parts.Audit(), relay: c.parts.Relay(), ready: c.parts.Ready(),
+		log:    c.parts.Log(),
+		region: c.parts.Region(),
+		store:  c.parts.Store(),
+		audit:  c.parts.Audit(),
+		relay:  c.parts.Relay(),
+		ready:  c.parts.Ready(),
 	}
 	for _, m := range c.perNode {
 		m.collect(to, &now)
@@ -96,11 +107,13 @@ func (m *metric[T]) collect(to chan<- prometheus.Metric, from *T, labels ...stri
 }
 
 func roles() *prometheus.Desc {
-	return prometheus.NewDesc("meridian_raft_role", "1 for this node's current Raft role, 0 for the other roles.", []string{"role"}, nil)
+	const help = "1 for this node's current Raft role, 0 for the other roles."
+	return prometheus.NewDesc("meridian_raft_role", help, []string{"role"}, nil)
 }
 
 func members() *prometheus.Desc {
-	return prometheus.NewDesc("meridian_raft_members", "Number of voters and non-voters in this node's Raft configuration.", []string{"suffrage"}, nil)
+	const help = "Number of voters and non-voters in this node's Raft configuration."
+	return prometheus.NewDesc("meridian_raft_members", help, []string{"suffrage"}, nil)
 }
 
 // boolValue returns 1 for true and 0 for false.

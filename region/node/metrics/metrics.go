@@ -55,7 +55,8 @@ func NewRegisterer(r *prometheus.Registry, labels prometheus.Labels, version str
 		ConstLabels: prometheus.Labels{"version": version, "go_version": runtime.Version()},
 	})
 	info.Set(1)
-	registerer.MustRegister(info, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	process := collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})
+	registerer.MustRegister(info, collectors.NewGoCollector(), process)
 	return registerer
 }
 
@@ -76,7 +77,9 @@ func (n *Node) Registry() *prometheus.Registry { return n.registry }
 // initLogMetrics creates the metrics for the proposer and for Raft log writes.
 func (n *Node) initLogMetrics() {
 	n.rounds = prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name: "meridian_proposer_round_duration_seconds", Help: "Duration of one group commit on the leader: evaluating commands, then appending and applying one log record.",
+		Name: "meridian_proposer_round_duration_seconds",
+		Help: "Duration of one group commit on the leader: " +
+			"evaluating commands, then appending and applying one log record.",
 		Buckets: DurationBuckets(),
 	})
 	n.batches = prometheus.NewHistogram(prometheus.HistogramOpts{
@@ -84,7 +87,9 @@ func (n *Node) initLogMetrics() {
 		Buckets: prometheus.ExponentialBuckets(1, 2, 8),
 	})
 	n.commands = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "meridian_proposer_commands_total", Help: "Commands processed by the leader, by outcome: logged, answered (rejected or duplicate) or failed (the append failed or its result is unknown).",
+		Name: "meridian_proposer_commands_total",
+		Help: "Commands processed by the leader, by outcome: " +
+			"logged, answered (rejected or duplicate) or failed (the append failed or its result is unknown).",
 	}, []string{"outcome"})
 	n.writes = prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "meridian_raft_log_write_duration_seconds", Help: "Duration of one synced write to this node's Raft log.",

@@ -20,10 +20,13 @@ const maxCodes = 100
 
 func (n *Node) initRequestMetrics() {
 	n.calls = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "meridian_calls_total", Help: "KMS API requests served by this node, by operation, error code (OK on success) and source (a client, or a node that forwarded the request).",
+		Name: "meridian_calls_total",
+		Help: "KMS API requests served by this node, " +
+			"by operation, error code (OK on success) and source (a client, or a node that forwarded the request).",
 	}, []string{"operation", "code", "from"})
 	n.duration = prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "meridian_call_duration_seconds", Help: "Latency of KMS API requests that clients sent to this node, including any forwarding to the leader.",
+		Name:    "meridian_call_duration_seconds",
+		Help:    "Latency of KMS API requests that clients sent to this node, including any forwarding to the leader.",
 		Buckets: DurationBuckets(),
 	}, []string{"operation"})
 	n.sts = prometheus.NewCounterVec(prometheus.CounterOpts{

@@ -49,51 +49,71 @@ func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOption
 // nothing to unwrap, so even an unrelated ring would pass. In that case savedWith decides whether
 // the ring belongs to the snapshot's history. savedWith is ignored if it is nil or describes
 // another ring.
-func BeginWithSavedRing(in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOptions, savedWith *layout.Cluster) (b Begun, err error) {
+func BeginWithSavedRing(
+	in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOptions, savedWith *layout.Cluster,
+) (b Begun, err error) {
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return b, err
 	}
 	defer func() {
-		if err = errors.Join(err, out.Close()); err != nil {
+		err = errors.Join(err, out.Close())
+		if err != nil {
 			err = errors.Join(err, os.Remove(to))
 		}
 	}()
-	var (
-		nextLeaf  uint64
-		check     region.RingCheck
-		destroyed int // Rewrite drops these materials before it calls Look
-	)
+	var found inspection
+	b.Rewritten, err = keystore.Rewrite(in, to+".scratch", found.observe(o, ring), out)
+	b.Life, b.WrongLeaves = found.life, found.wrongLeaves
+	if err != nil {
+		return b, err
+	}
+	b.Life = max(b.Life, b.From.Life)
+	b.Unwrapped = found.check.Unwrapped
+	check := found.check
+	check.Destroyed += found.dropped
+	if err := b.acceptRing(ring, check, savedWith); err != nil {
+		return b, err
+	}
+	b.Ring, err = ring.Fork(b.Meta.ClusterID, found.nextLeaf, rand.Reader)
+	if err != nil {
+		return b, err
+	}
+	return b, out.Sync()
+}
+
+// inspection is what Begin learns about a snapshot while keystore.Rewrite copies it.
+type inspection struct {
+	life        uint64
+	nextLeaf    uint64
+	check       region.RingCheck
+	wrongLeaves map[uint64]keyengine.Ref
+	dropped     int // key materials that Rewrite left out before check was made
+}
+
+// observe returns o with hooks that fill in i, and that leave out the key material whose wrapping key
+// ring has destroyed. The hooks that o already has still run.
+func (i *inspection) observe(o keystore.RewriteOptions, ring *keyring.Ring) keystore.RewriteOptions {
 	wanted, look := o.Opens, o.Look
 	o.Opens = func(leaf uint64) bool {
 		held := ring.HasLeaf(leaf) && (wanted == nil || wanted(leaf))
 		if !held {
-			destroyed++
+			i.dropped++
 		}
 		return held
 	}
 	o.Look = func(r rows.Reader) {
 		v := keyengine.NewView(r, keyengine.Place{})
-		b.Life, nextLeaf, check = v.Life(), v.NextLeaf(), region.CheckRing(r, ring)
-		if check.Failed > 0 {
-			b.WrongLeaves = region.WrongLeaves(r, ring)
+		i.life, i.nextLeaf = v.Life(), v.NextLeaf()
+		i.check = region.CheckRing(r, ring)
+		if i.check.Failed > 0 {
+			i.wrongLeaves = region.WrongLeaves(r, ring)
 		}
 		if look != nil {
 			look(r)
 		}
 	}
-	if b.Rewritten, err = keystore.Rewrite(in, to+".scratch", o, out); err != nil {
-		return b, err
-	}
-	b.Life, b.Unwrapped = max(b.Life, b.From.Life), check.Unwrapped
-	check.Destroyed += destroyed
-	if err := b.acceptRing(ring, check, savedWith); err != nil {
-		return b, err
-	}
-	if b.Ring, err = ring.Fork(b.Meta.ClusterID, nextLeaf, rand.Reader); err != nil {
-		return b, err
-	}
-	return b, out.Sync()
+	return o
 }
 
 // acceptRing returns an error unless ring belongs to the snapshot, judging by how much of the
@@ -104,10 +124,13 @@ func (b Begun) acceptRing(ring *keyring.Ring, check region.RingCheck, savedWith 
 	case ring.Region() != name:
 		return fmt.Errorf("%w: it belongs to %s, not to %s; %s", ErrWrongRing, ring.Region(), name, wrongRingAdvice)
 	case check.Failed > 0 && check.Unwrapped > 0:
-		return fmt.Errorf("%w: it cannot decrypt %d of the %d key materials of %s, because the Region was recovered or restored between the copy of the ring and the backup; %s",
+		return fmt.Errorf("%w: it cannot decrypt %d of the %d key materials of %s, "+
+			"because the Region was recovered or restored between the copy of the ring and the backup; %s",
 			ErrWrongRing, check.Failed, check.Total(), name, wrongRingAdvice)
 	case check.Failed > 0, check.Unwrapped == 0 && check.Destroyed > 0 && b.fromOtherHistory(ring, savedWith):
-		return fmt.Errorf("%w: it decrypts none of the %d key materials of %s; `recover-region --empty` replaces a Region's ring, and a ring copied before a recovery cannot decrypt keys created after it; %s",
+		return fmt.Errorf("%w: it decrypts none of the %d key materials of %s; "+
+			"`recover-region --empty` replaces a Region's ring, "+
+			"and a ring copied before a recovery cannot decrypt keys created after it; %s",
 			ErrWrongRing, check.Total(), name, wrongRingAdvice)
 	}
 	return nil
@@ -125,5 +148,5 @@ func (b Begun) fromOtherHistory(ring *keyring.Ring, c *layout.Cluster) bool {
 		return false
 	}
 	ringLife := max(r.Life, 1)
-	return ringLife < b.Life || ringLife > b.Life && len(r.FormerKeys) > 0
+	return ringLife < b.Life || (ringLife > b.Life && len(r.FormerKeys) > 0)
 }

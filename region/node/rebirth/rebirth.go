@@ -40,11 +40,18 @@ func Extract(d layout.NodeDir, clusterID, name, scratch string, out io.Writer) (
 }
 
 // ExtractLive is like [Extract] for a running node. disk is the file system that holds store.
-func ExtractLive(disk vfs.FS, store *keystore.Store, log *raftlog.Log, clusterID, name, scratch string, out io.Writer) (m keystore.Meta, err error) {
+func ExtractLive(
+	disk vfs.FS, store *keystore.Store, log *raftlog.Log, clusterID, name, scratch string, out io.Writer,
+) (m keystore.Meta, err error) {
 	return extract(disk, clusterID, name, scratch, out, store.Checkpoint, log.Replay)
 }
 
-func extract(disk vfs.FS, clusterID, name, scratch string, out io.Writer, copyState func(to string) error, replay func(eventlog.StateMachine) error) (m keystore.Meta, err error) {
+// extract copies a node's state into scratch with copyState, applies the node's Raft log to that copy
+// with replay, and writes a snapshot of the result to out.
+func extract(
+	disk vfs.FS, clusterID, name, scratch string, out io.Writer,
+	copyState func(to string) error, replay func(eventlog.StateMachine) error,
+) (m keystore.Meta, err error) {
 	if err := os.Mkdir(scratch, 0o700); err != nil {
 		return m, err
 	}
@@ -79,7 +86,10 @@ func Empty(clusterID, name, scratch string, out io.Writer) (m keystore.Meta, err
 	}
 	defer os.RemoveAll(scratch)
 	var fatal firstError
-	store, err := keystore.Open(keystore.Config{Dir: filepath.Join(scratch, "state"), ClusterID: clusterID, Region: name, Domain: Domain(name), Fatal: fatal.set})
+	dir := filepath.Join(scratch, "state")
+	store, err := keystore.Open(keystore.Config{
+		Dir: dir, ClusterID: clusterID, Region: name, Domain: Domain(name), Fatal: fatal.set,
+	})
 	if err != nil {
 		return m, err
 	}
@@ -94,7 +104,9 @@ func write(store *keystore.Store, out io.Writer) (keystore.Meta, error) {
 	}
 	defer s.Release()
 	m := store.Meta()
-	keystore.Reads{Store: store}.View(func(r rows.Reader) { m.Life = max(m.Life, keyengine.NewView(r, keyengine.Place{}).Life()) })
+	keystore.Reads{Store: store}.View(func(r rows.Reader) {
+		m.Life = max(m.Life, keyengine.NewView(r, keyengine.Place{}).Life())
+	})
 	_, err = s.WriteTo(out)
 	return m, err
 }

@@ -53,7 +53,7 @@ func (n *Node) adminHandler() http.Handler {
 	mux.HandleFunc("POST /v1/ring", n.copyRing)
 	mux.HandleFunc("GET /v1/ring/check", n.checkRing)
 	mux.HandleFunc("POST /v1/identity", n.reloadIdentity)
-	mux.HandleFunc("GET /v1/dials", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.replicationSettings().Current()) })
+	mux.HandleFunc("GET /v1/dials", n.getSettings)
 	mux.HandleFunc("PUT /v1/dials", n.putSettings)
 	mux.HandleFunc("GET /v1/events", n.getEvents)
 	mux.HandleFunc("GET /v1/records", n.getRecords)
@@ -88,7 +88,8 @@ func (n *Node) requireToken(h http.Handler) http.Handler {
 	want := []byte("Bearer " + n.config.Token)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), want) != 1 {
-			writeError(w, http.StatusUnauthorized, errors.New("missing or invalid admin token; use the token in admin.json"))
+			err := errors.New("missing or invalid admin token; use the token in admin.json")
+			writeError(w, http.StatusUnauthorized, err)
 			return
 		}
 		h.ServeHTTP(w, r)
@@ -97,13 +98,30 @@ func (n *Node) requireToken(h http.Handler) http.Handler {
 
 // Status returns the node's identity, Raft role, readiness and applied log position.
 func (n *Node) Status() control.Status {
-	c, meta, lead := &n.config, n.store.Meta(), n.log.Leadership()
+	c := &n.config
+	meta := n.store.Meta()
+	lead := n.log.Leadership()
 	s := control.Status{
-		ClusterID: c.Cluster.ID, Region: c.Region.Name, Name: c.Node.Name, ID: c.Node.ID, PID: os.Getpid(), Version: c.Version,
-		Role: control.Follower, Term: n.log.Term(), Ready: n.ready(),
-		Seq: meta.Seq, Digest: hex.EncodeToString(meta.Digest[:]), Chain: hex.EncodeToString(meta.Chain[:]), Life: n.region.Life(), Archived: meta.Archived.Seq,
-		FeatureLevel: n.region.Level(), KnownLevel: keyengine.FeatureLevel,
-		Endpoint: "http://" + c.Node.KMS, FaultVersion: c.Faults.Version(), Identity: control.Identity(n.identities.State()), StartedAt: n.started.UnixMilli(),
+		ClusterID:    c.Cluster.ID,
+		Region:       c.Region.Name,
+		Name:         c.Node.Name,
+		ID:           c.Node.ID,
+		PID:          os.Getpid(),
+		Version:      c.Version,
+		Role:         control.Follower,
+		Term:         n.log.Term(),
+		Ready:        n.ready(),
+		Seq:          meta.Seq,
+		Digest:       hex.EncodeToString(meta.Digest[:]),
+		Chain:        hex.EncodeToString(meta.Chain[:]),
+		Life:         n.region.Life(),
+		Archived:     meta.Archived.Seq,
+		FeatureLevel: n.region.Level(),
+		KnownLevel:   keyengine.FeatureLevel,
+		Endpoint:     "http://" + c.Node.KMS,
+		FaultVersion: c.Faults.Version(),
+		Identity:     control.Identity(n.identities.State()),
+		StartedAt:    n.started.UnixMilli(),
 	}
 	raft := n.log.Stats()
 	s.CommitIndex, s.AppliedIndex = raft.Commit, raft.Applied
@@ -219,17 +237,23 @@ func (n *Node) writeMembershipResult(w http.ResponseWriter, err error, action, i
 
 func (n *Node) shutdown(w http.ResponseWriter, _ *http.Request) {
 	if n.config.Stop == nil {
-		writeError(w, http.StatusNotImplemented, errors.New("this node cannot be shut down through the admin API; stop the process that hosts it"))
+		err := errors.New("this node cannot be shut down through the admin API; stop the process that hosts it")
+		writeError(w, http.StatusNotImplemented, err)
 		return
 	}
 	w.WriteHeader(http.StatusAccepted)
 	n.config.Stop()
 }
 
+// errSharedProcess rejects a request that would affect the other nodes in this node's process too.
+var errSharedProcess = errors.New(
+	"this node shares its process with other nodes, so it cannot be killed or paused on its own",
+)
+
 // kill terminates the process with SIGKILL to simulate a crash. The client gets no response.
 func (n *Node) kill(w http.ResponseWriter, _ *http.Request) {
 	if n.config.Stop == nil {
-		writeError(w, http.StatusNotImplemented, errors.New("this node shares its process with other nodes, so it cannot be killed or paused on its own"))
+		writeError(w, http.StatusNotImplemented, errSharedProcess)
 		return
 	}
 	n.config.Logger.Warn("killing this node at an operator's request")
@@ -251,7 +275,7 @@ func (n *Node) getEvents(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
-	flush := http.NewResponseController(w)
+	controller := http.NewResponseController(w)
 	for {
 		for stored := range n.history(r.Context(), from, missingTrailer(w)) {
 			for _, e := range n.describe(stored) {
@@ -261,13 +285,19 @@ func (n *Node) getEvents(w http.ResponseWriter, r *http.Request) {
 				if q.Has("raft") {
 					e.Term, e.Index = stored.Term, stored.Index
 				}
-				if out.Encode(e) != nil {
+				if err := out.Encode(e); err != nil { // the client disconnected
 					return
 				}
 			}
 			from = stored.Seq + 1
 		}
-		if q.Get("follow") == "" || flush.Flush() != nil || n.store.WaitApplied(r.Context(), from) != nil {
+		if q.Get("follow") == "" {
+			return
+		}
+		if err := controller.Flush(); err != nil {
+			return
+		}
+		if err := n.store.WaitApplied(r.Context(), from); err != nil {
 			return
 		}
 	}
@@ -283,7 +313,7 @@ func (n *Node) getRecords(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
 	for stored := range n.history(r.Context(), from, missingTrailer(w)) {
-		if out.Encode(control.Record{Seq: stored.Seq, Record: stored.Record}) != nil {
+		if err := out.Encode(control.Record{Seq: stored.Seq, Record: stored.Record}); err != nil {
 			return
 		}
 	}
@@ -312,7 +342,8 @@ func parseSeq(text string) (uint64, error) {
 // writeAdminFile writes the admin listener's address and token to admin.json, which only the file's
 // owner can read.
 func (c *Config) writeAdminFile() error {
-	return layout.WriteFile(c.Dir.Admin(), layout.AdminFile{Format: layout.Format, Addr: c.Admin.Addr().String(), Token: c.Token}, 0o600)
+	f := layout.AdminFile{Format: layout.Format, Addr: c.Admin.Addr().String(), Token: c.Token}
+	return layout.WriteFile(c.Dir.Admin(), f, 0o600)
 }
 
 func writeJSON(w http.ResponseWriter, v any) {

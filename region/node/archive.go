@@ -29,30 +29,33 @@ type archiver struct {
 // startArchiver starts the archiving goroutine if the cluster has a retention limit and an archive.
 func (n *Node) startArchiver() error {
 	retention := n.config.Cluster.History
-	if retention == nil || retention.Millis == 0 && retention.Bytes == 0 || n.config.Archive == nil {
+	limited := retention != nil && (retention.Millis != 0 || retention.Bytes != 0)
+	if !limited || n.config.Archive == nil {
 		return nil
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	pace := n.config.Leaving
-	a := archiver{node: n, retention: *retention, pace: ArchivePace{cmp.Or(pace.Bytes, 16<<20), cmp.Or(pace.Every, 10*time.Second)}}
-	go func() {
-		defer close(done)
-		tick := time.NewTicker(a.pace.Every)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-			}
-			if err := a.archiveOldest(ctx); err != nil && ctx.Err() == nil {
-				n.config.Logger.Warn("failed to archive old log records; will retry", "err", err)
-			}
-		}
-	}()
-	n.addCleanup(func() { cancel(); <-done })
+	pace := ArchivePace{
+		Bytes: cmp.Or(n.config.Leaving.Bytes, 16<<20),
+		Every: cmp.Or(n.config.Leaving.Every, 10*time.Second),
+	}
+	a := &archiver{node: n, retention: *retention, pace: pace}
+	n.runUntilClose(a.run)
 	return nil
+}
+
+// run enforces retention periodically until ctx is done.
+func (a *archiver) run(ctx context.Context) {
+	tick := time.NewTicker(a.pace.Every)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if err := a.archiveOldest(ctx); err != nil && ctx.Err() == nil {
+			a.node.config.Logger.Warn("failed to archive old log records; will retry", "err", err)
+		}
+	}
 }
 
 // archiveOldest archives the oldest batch of log records if it exceeds the retention limits. While
@@ -63,8 +66,8 @@ func (a *archiver) archiveOldest(ctx context.Context) error {
 	}
 	view := a.node.store.View()
 	defer view.Close()
-	if a.stored.Seq <= view.Meta().Archived.Seq {
-		if !a.due(view, view.OldestRecordTime()) {
+	if a.stored.Seq <= view.Meta().Archived.Seq { // the previous batch has been deleted
+		if !a.due(view, view.OldestRecordTime()) { // a cheap check before reading the batch
 			return nil
 		}
 		oldest, ok := view.OldestSegment(a.pace.Bytes)
@@ -75,7 +78,8 @@ func (a *archiver) archiveOldest(ctx context.Context) error {
 			return err
 		}
 		a.stored = oldest.Last
-		a.node.config.Logger.Info("archived log records", "from", oldest.Behind.Seq+1, "to", oldest.Last.Seq, "archive", a.node.config.Archive)
+		a.node.config.Logger.Info("archived log records",
+			"from", oldest.Behind.Seq+1, "to", oldest.Last.Seq, "archive", a.node.config.Archive)
 	}
 	a.node.region.Archived(a.stored)
 	return nil
@@ -84,7 +88,10 @@ func (a *archiver) archiveOldest(ctx context.Context) error {
 // due reports whether records written at Region time at are past the age limit, or the log exceeds
 // its size limit.
 func (a *archiver) due(view *keystore.View, at int64) bool {
-	return a.retention.Millis > 0 && at < a.node.region.Now()-a.retention.Millis || a.retention.Bytes > 0 && view.HistoryBytes() > a.retention.Bytes
+	if a.retention.Millis > 0 && at < a.node.region.Now()-a.retention.Millis {
+		return true
+	}
+	return a.retention.Bytes > 0 && view.HistoryBytes() > a.retention.Bytes
 }
 
 // history yields the Region's log records starting at from, including archived ones. If the archive

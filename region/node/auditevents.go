@@ -36,7 +36,7 @@ const (
 // the same IDs.
 func (n *Node) auditEvents(ctx context.Context) {
 	cursorPath := filepath.Join(n.config.Dir.Audit(), "position")
-	from := readCursor(cursorPath) + 1
+	from := readCursor(cursorPath) + 1 // the next log record to audit
 	saved, savedAt := from, time.Time{}
 	save := func() {
 		if saved == from {
@@ -49,12 +49,13 @@ func (n *Node) auditEvents(ctx context.Context) {
 	}
 	defer save()
 	for {
-		if seq := n.store.Applied().Seq; n.lastAuditable.Load() < from { // no auditable record is pending, so skip the scan
-			from = max(from, seq+1)
+		// Skip the scan if no auditable record is pending. The position is read first, because a record
+		// updates lastAuditable before it counts as applied.
+		applied := n.store.Applied().Seq
+		if n.lastAuditable.Load() < from {
+			from = max(from, applied+1)
 		}
-		for stored := range n.history(ctx, from, func(err error) {
-			n.config.Logger.Warn("cannot read archived log records; their service-initiated events are missing from this node's audit log", "err", err)
-		}) {
+		for stored := range n.history(ctx, from, n.warnNotAudited) {
 			for _, e := range n.eventsOf(stored) {
 				n.audit.NoteEvent(e)
 			}
@@ -66,7 +67,7 @@ func (n *Node) auditEvents(ctx context.Context) {
 		if time.Since(savedAt) >= auditCursorInterval {
 			save()
 		}
-		if n.store.WaitApplied(ctx, from) != nil {
+		if err := n.store.WaitApplied(ctx, from); err != nil {
 			return
 		}
 		select {
@@ -75,6 +76,11 @@ func (n *Node) auditEvents(ctx context.Context) {
 		case <-time.After(auditBatchDelay):
 		}
 	}
+}
+
+func (n *Node) warnNotAudited(err error) {
+	n.config.Logger.Warn("cannot read archived log records; "+
+		"their service-initiated events are missing from this node's audit log", "err", err)
 }
 
 // auditTracker wraps region.Domain to note what the audit log needs to know of each log record as it
@@ -116,7 +122,8 @@ func (t auditTracker) noteStore(v *keyengine.View, e eventlog.Event) {
 func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
 	defer func() {
 		if p := recover(); p != nil {
-			n.config.Logger.Error("panic while auditing a log record; its events are missing from the audit log", "seq", stored.Seq, panics.Details(p))
+			n.config.Logger.Error("panic while auditing a log record; its events are missing from the audit log",
+				"seq", stored.Seq, panics.Details(p))
 		}
 	}()
 	record, err := codec.DecodeRecord(stored.Record)
@@ -124,9 +131,10 @@ func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
 		n.config.Logger.Error("failed to decode an event log record", "seq", stored.Seq, "err", err)
 		return nil
 	}
-	i := -1
+	// The record's events are one list, of which each command owns the next command.Events.
+	i := -1 // index in that list
 	for _, command := range record.Commands {
-		var accepted *family.Record
+		var accepted *family.Record // the key record that this command received, if any
 		for range command.Events {
 			i++
 			if !audited(record.Events[i]) {
@@ -137,7 +145,7 @@ func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
 			if err != nil || !ok {
 				continue
 			}
-			if a, is := fe.Event.(family.RecordAccepted); is {
+			if a, ok := fe.Event.(family.RecordAccepted); ok {
 				accepted = &a.Record
 			}
 			if e, ok := n.auditEvent(&command, fe, accepted); ok {
@@ -188,7 +196,9 @@ func (n *Node) eventID(record *eventlog.Record, seq uint64, i int) string {
 // not audited, including those caused by an API request to this Region, since the request has its
 // own audit record. accepted is the multi-Region key state that the same command received from
 // another Region, or nil.
-func (n *Node) auditEvent(command *eventlog.Command, fe keyengine.FamilyEvent, accepted *family.Record) (audit.Event, bool) {
+func (n *Node) auditEvent(
+	command *eventlog.Command, fe keyengine.FamilyEvent, accepted *family.Record,
+) (audit.Event, bool) {
 	e := audit.Event{Key: n.arnOf(fe.Ref, n.config.Region.Name)}
 	switch event := fe.Event.(type) {
 	case family.ReplicaCreated:

@@ -15,13 +15,15 @@ import (
 // knownRegion reports whether a Region is in the cluster or could be started on demand.
 func (n *Node) knownRegion(name string) bool {
 	_, ok := n.currentLayout().Region(name)
-	return ok || n.config.Machine.Colocated && awsregion.Exists(name)
+	return ok || (n.config.Machine.Colocated && awsregion.Exists(name))
 }
 
 // withAuthenticateOnly wraps the handler for requests from the gateway. For a request with
 // [inject.Directive.Authenticate], it verifies the signature like own, but for any known Region, and
 // responds with an empty 200 or the authentication error. It never executes such a request.
-func (n *Node) withAuthenticateOnly(next http.Handler, own *sigv4.Verifier, api *awsjson.Handler, tokens http.Handler) http.Handler {
+func (n *Node) withAuthenticateOnly(
+	next http.Handler, own *sigv4.Verifier, api *awsjson.Handler, tokens http.Handler,
+) http.Handler {
 	verifierFor := func(service string) *sigv4.Verifier {
 		return &sigv4.Verifier{
 			Credentials: own.Credentials, Now: own.Now, UnsignedRegion: own.UnsignedRegion,
@@ -35,16 +37,17 @@ func (n *Node) withAuthenticateOnly(next http.Handler, own *sigv4.Verifier, api 
 			return
 		}
 		body, apiErr := awsjson.ReadBody(w, r, awsjson.DefaultMaxBody)
-		if apiErr == nil && sts.Matches(r) {
-			if _, apiErr = stsVerifier.Verify(r, body); apiErr != nil {
+		if apiErr != nil {
+			api.Reject(w, apiErr)
+			return
+		}
+		if sts.Matches(r) {
+			if _, apiErr := stsVerifier.Verify(r, body); apiErr != nil {
 				r.Body = io.NopCloser(bytes.NewReader(body))
 				tokens.ServeHTTP(w, r) // fails the same check, and reports it in STS's protocol
 				return
 			}
-		} else if apiErr == nil {
-			_, apiErr = kmsVerifier.Verify(r, body)
-		}
-		if apiErr != nil {
+		} else if _, apiErr := kmsVerifier.Verify(r, body); apiErr != nil {
 			api.Reject(w, apiErr)
 			return
 		}

@@ -34,15 +34,18 @@ func (n *Node) getFullLogBackup(w http.ResponseWriter) {
 	disk, _ := n.config.Machine.state(n.config.Dir)
 	dir := n.newCheckpointPath()
 	file, err := os.OpenFile(dir+".state", os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
-	if err == nil {
-		defer os.Remove(file.Name())
-		defer file.Close()
-		_, err = rebirth.ExtractLive(disk, n.store, n.log, n.config.Cluster.ID, n.config.Region.Name, dir, file)
-	}
-	if err == nil {
-		_, err = file.Seek(0, io.SeekStart)
-	}
 	if err != nil {
+		writeError(w, http.StatusInternalServerError, err)
+		return
+	}
+	defer os.Remove(file.Name())
+	defer file.Close()
+	_, err = rebirth.ExtractLive(disk, n.store, n.log, n.config.Cluster.ID, n.config.Region.Name, dir, file)
+	if err != nil {
+		writeError(w, http.StatusInternalServerError, err)
+		return
+	}
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		writeError(w, http.StatusInternalServerError, err)
 		return
 	}

@@ -22,14 +22,20 @@ func (n *Node) openBus() error {
 		}
 	}
 	settings := natsbus.ServerConfig{
-		Node: c.Node.Name, Region: c.Region.Name, Addr: layout.Bind(c.Node.NATS), Users: natsUsers(&c.Cluster), Logger: c.Logger, TLS: n.gate(trust.Node).Config(),
+		Node:   c.Node.Name,
+		Region: c.Region.Name,
+		Addr:   layout.Bind(c.Node.NATS),
+		Users:  natsUsers(&c.Cluster),
+		Logger: c.Logger,
+		TLS:    n.gate(trust.Node).Config(),
 		Silent: n.allRegionsUseTLSFirst(),
 	}
 	if _, ok := c.Machine.Network.(*network.TCP); !ok { // NATS can open only real TCP ports itself
-		var err error
-		if settings.Listener, err = c.Machine.Network.Listen(settings.Addr); err != nil {
+		listener, err := c.Machine.Network.Listen(settings.Addr)
+		if err != nil {
 			return err
 		}
+		settings.Listener = listener
 	}
 	server, err := natsbus.StartServer(settings)
 	if err != nil {
@@ -69,7 +75,8 @@ func (n *Node) enableTLSFirst() bool {
 	defer func() { <-n.reloadLock }()
 	err := n.natsServer.RequireTLSFirst()
 	if err != nil {
-		n.config.Logger.Warn("failed to enable TLS-first on the NATS port; it still sends a plaintext greeting", "err", err)
+		n.config.Logger.Warn("failed to enable TLS-first on the NATS port; it still sends a plaintext greeting",
+			"err", err)
 	}
 	return err == nil
 }

@@ -115,42 +115,73 @@ func load(dir layout.Dir, name string, machine Machine, safe keyring.Store, log 
 	}
 	nodeRegion, _ := cluster.Region(layout.RegionOf(name))
 	c.Cluster, c.Region, c.Node = *cluster, *nodeRegion, *node
-	c.Dir, c.Layout, c.Machine, c.Logger, c.Safe = machine.nodeDir(dir, name), dir, machine, log, safe
-	c.Machine.Network, c.Safe.OnWrite = network.Or(machine.Network), machine.OnWrite
+	c.Dir = machine.nodeDir(dir, name)
+	c.Layout = dir
+	c.Logger = log
+	c.Machine = machine
+	c.Machine.Network = network.Or(machine.Network)
+	c.Safe = safe
+	c.Safe.OnWrite = machine.OnWrite
 	if err := checkNodeFile(&c); err != nil {
 		return c, err
 	}
-	if c.Consistency, err = region.ParseConsistency(c.Cluster.Consistency); err != nil {
+	c.Consistency, err = region.ParseConsistency(c.Cluster.Consistency)
+	if err != nil {
 		return c, fmt.Errorf("%s: %w", dir.ClusterFile(), err)
 	}
-	if c.Ring, err = openRing(&c); err != nil {
-		return c, c.startupError(fmt.Errorf("open the key ring of %s: %w", name, err))
+	if err := c.loadSecrets(dir, cluster); err != nil {
+		return c, err
 	}
-	if c.Trust, err = trust.Load(dir, cluster, trust.Name{Role: trust.Node, Node: name, ID: node.ID}); err != nil {
-		return c, fmt.Errorf("node %s cannot load its certificate: %w", name, err)
+	if err := c.loadOptionalFiles(dir, cluster); err != nil {
+		return c, err
+	}
+	c.setClockAndIDs()
+	c.Token = rand.Text()
+	err = c.listen()
+	return c, err
+}
+
+// loadSecrets opens the node's key ring and TLS identity, and the key that encrypts STS sessions.
+func (c *Config) loadSecrets(dir layout.Dir, cluster *layout.Cluster) (err error) {
+	name := c.Node.Name
+	c.Ring, err = openRing(c)
+	if err != nil {
+		return c.startupError(fmt.Errorf("open the key ring of %s: %w", name, err))
+	}
+	c.Trust, err = trust.Load(dir, cluster, trust.Name{Role: trust.Node, Node: name, ID: c.Node.ID})
+	if err != nil {
+		return fmt.Errorf("node %s cannot load its certificate: %w", name, err)
 	}
 	c.Identity = dir.IdentityFile()
-	if c.Sessions, err = keyring.OpenSessions(dir.SessionKey(), c.Cluster.ID, rand.Reader); err != nil {
-		return c, err
-	}
+	c.Sessions, err = keyring.OpenSessions(dir.SessionKey(), c.Cluster.ID, rand.Reader)
+	return err
+}
+
+// loadOptionalFiles configures the features that a cluster need not use: attestation, custom key
+// stores, the archive, request quotas, injected faults and replication delays.
+func (c *Config) loadOptionalFiles(dir layout.Dir, cluster *layout.Cluster) (err error) {
 	if c.Attestation, err = loadRoots(dir); err != nil {
-		return c, err
+		return err
 	}
 	if c.KeyManagers, err = loadKeyManagers(dir, c.Region.Name, c.Trust, c.Machine.Network); err != nil {
-		return c, err
+		return err
 	}
 	if c.Archive, err = archive.Open(context.Background(), dir.Archive(cluster), c.Region.Name); err != nil {
-		return c, err
+		return err
 	}
 	if c.Throttle, err = loadThrottle(dir, c.Region.Name); err != nil {
-		return c, err
+		return err
 	}
-	if c.Faults, err = loadFaults(dir, &c); err != nil {
-		return c, err
+	if c.Faults, err = loadFaults(dir, c); err != nil {
+		return err
 	}
-	if c.Replication, err = loadSettings(dir); err != nil {
-		return c, err
-	}
+	c.Replication, err = loadSettings(dir)
+	return err
+}
+
+// setClockAndIDs selects the real clock and random IDs, unless cluster.json fixes them for
+// reproducible tests.
+func (c *Config) setClockAndIDs() {
 	c.Wall, c.Random = time.Now, rand.Reader
 	if at := c.Cluster.Fixed.Clock; at != nil {
 		c.RegionTime = func() time.Time { return *at }
@@ -159,8 +190,6 @@ func load(dir layout.Dir, name string, machine Machine, safe keyring.Store, log 
 	if seed := c.Cluster.Fixed.IDs; seed != "" && c.DrawID == nil {
 		c.DrawID = region.SeededIDs(c.Region.Name + "/" + seed)
 	}
-	c.Token = rand.Text()
-	return c, c.listen()
 }
 
 // openRing opens the node's key ring and checks that it belongs to this cluster and Region.
@@ -170,7 +199,8 @@ func openRing(c *Config) (*keyring.Ring, error) {
 		return nil, err
 	}
 	if ring.ClusterID() != c.Cluster.ID || ring.Region() != c.Region.Name {
-		return nil, fmt.Errorf("wrong key ring: %s belongs to Region %s of cluster %s", c.Dir.Keystore(), ring.Region(), ring.ClusterID())
+		return nil, fmt.Errorf("wrong key ring: %s belongs to Region %s of cluster %s",
+			c.Dir.Keystore(), ring.Region(), ring.ClusterID())
 	}
 	return ring, nil
 }
@@ -193,27 +223,26 @@ func loadRoots(dir layout.Dir) (*attestation.Roots, error) {
 
 // listen opens the node's listeners. If one fails, it closes the others.
 func (c *Config) listen() (err error) {
-	var decrypted []net.Listener
-	open := func(addr string) net.Listener {
+	var opened []net.Listener
+	open := func(addr string) (net.Listener, error) {
+		l, err := c.Machine.Network.Listen(layout.Bind(addr))
 		if err != nil {
-			return nil
+			for _, l := range opened {
+				l.Close()
+			}
+			return nil, fmt.Errorf("node %s cannot listen on %s: %w", c.Node.Name, addr, err)
 		}
-		l, listenErr := c.Machine.Network.Listen(layout.Bind(addr))
-		if listenErr != nil {
-			err = fmt.Errorf("node %s cannot listen on %s: %w", c.Node.Name, addr, listenErr)
-			return nil
-		}
-		decrypted = append(decrypted, l)
-		return l
+		opened = append(opened, l)
+		return l, nil
 	}
-	c.KMS, c.Internal = open(c.Node.KMS), open(c.Node.Internal)
+	if c.KMS, err = open(c.Node.KMS); err != nil {
+		return err
+	}
+	if c.Internal, err = open(c.Node.Internal); err != nil {
+		return err
+	}
 	if c.Trust == nil {
-		c.Admin = open("127.0.0.1:0")
-	}
-	if err != nil {
-		for _, l := range decrypted {
-			l.Close()
-		}
+		c.Admin, err = open("127.0.0.1:0")
 	}
 	return err
 }
@@ -225,8 +254,9 @@ func checkNodeFile(c *Config) error {
 		return c.startupError(fmt.Errorf("node %s: %w", c.Node.Name, err))
 	}
 	if f.ClusterID != c.Cluster.ID || f.ID != c.Node.ID || f.Name != c.Node.Name {
-		err := fmt.Errorf("%s belongs to node %s (%s) of cluster %s, not to node %s (%s) of cluster %s; nothing was changed",
-			c.Dir, f.Name, f.ID, f.ClusterID, c.Node.Name, c.Node.ID, c.Cluster.ID)
+		const format = "%s belongs to node %s (%s) of cluster %s, not to node %s (%s) of cluster %s; " +
+			"nothing was changed"
+		err := fmt.Errorf(format, c.Dir, f.Name, f.ID, f.ClusterID, c.Node.Name, c.Node.ID, c.Cluster.ID)
 		if f.ClusterID == c.Cluster.ID && f.Name == c.Node.Name { // the directory predates this node's replacement
 			return c.startupError(err)
 		}

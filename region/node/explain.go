@@ -15,7 +15,9 @@ import (
 )
 
 // errBehind indicates that the read barrier failed, so the node's state may be stale.
-var errBehind = errors.New("the node could not catch up with its Region's leader; --consistency eventual uses the node's own state")
+var errBehind = errors.New(
+	"the node could not catch up with its Region's leader; --consistency eventual uses the node's own state",
+)
 
 // explain reports whether a principal is authorized for an action, and why, against the current
 // state or a past one. Principals and identity policies are always the current ones, because they
@@ -40,6 +42,7 @@ func (n *Node) explain(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// reasons evaluates an explain query, on the current state or on one rebuilt from the event log.
 func (n *Node) reasons(r *http.Request, q control.Question) (control.ExplainResponse, error) {
 	switch q.Consistency {
 	case "", "default", "strong":
@@ -53,21 +56,23 @@ func (n *Node) reasons(r *http.Request, q control.Question) (control.ExplainResp
 	view := n.store.View()
 	defer view.Close()
 	out := control.ExplainResponse{Region: n.config.Region.Name, Seq: view.Meta().Seq}
-	now, from := n.region.Now(), rows.Reader(view)
+	now := n.region.Now()
+	var state rows.Reader = view
 	if q.Seq > 0 || q.AtMillis > 0 {
 		name, err := arn.Parse(q.Key)
 		if err != nil || name.Form.IsAlias() {
 			return out, errors.New("explaining a past state requires a key ID or key ARN")
 		}
-		p := replayState{keyID: name.ID, place: n.place()}
-		if err := p.replay(r.Context(), n.fullHistory(r.Context(), 1), control.Point{Seq: q.Seq, AtMillis: q.AtMillis}); err != nil {
+		past, err := n.replayUntil(r.Context(), name.ID, control.Point{Seq: q.Seq, AtMillis: q.AtMillis})
+		if err != nil {
 			return out, err
 		}
-		out.Seq, now, from = p.seq, p.at, &p.rows
+		out.Seq, now = past.seq, past.at
+		state = &past.rows
 	}
 	out.Time = timeOf(now)
 	var err error
-	out.Explanation, err = n.region.ExplainAccess(keyengine.NewView(from, n.place()), now, region.AccessQuery{
+	out.Explanation, err = n.region.ExplainAccess(keyengine.NewView(state, n.place()), now, region.AccessQuery{
 		Principal: q.Principal, Action: q.Action, Key: q.Key, Context: q.Context, Tokens: q.Tokens, Policy: q.Policy,
 	})
 	return out, err

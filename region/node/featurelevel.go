@@ -95,5 +95,6 @@ func (c *Config) startupError(err error) error {
 
 // upgradeAdvice returns the advice for a node whose binary is too old for its data.
 func (c *Config) upgradeAdvice() string {
-	return fmt.Sprintf("nothing is wrong with its files: start node %s with the program that the other nodes of %s run", c.Node.Name, c.Region.Name)
+	const format = "nothing is wrong with its files: start node %s with the program that the other nodes of %s run"
+	return fmt.Sprintf(format, c.Node.Name, c.Region.Name)
 }

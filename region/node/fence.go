@@ -19,7 +19,8 @@ func (n *Node) fenceLost(w http.ResponseWriter, r *http.Request) {
 	}
 	result, err := n.region.FenceLost(r.Context(), req.Lost)
 	resp := control.Fenced{Fencing: result}
-	if resp.Fault, err = splitAPIError(err); err != nil {
+	resp.Fault, err = splitAPIError(err)
+	if err != nil {
 		n.writeOperatorError(w, err)
 		return
 	}
@@ -36,7 +37,8 @@ func (n *Node) forcePromote(w http.ResponseWriter, r *http.Request) {
 	}
 	result, err := n.region.ForcePromote(r.Context(), keyengine.Ref{Account: req.Account, KeyID: req.Key})
 	resp := control.Promoted{Declared: result}
-	if resp.Fault, err = splitAPIError(err); err != nil {
+	resp.Fault, err = splitAPIError(err)
+	if err != nil {
 		n.writeOperatorError(w, err)
 		return
 	}

@@ -37,19 +37,7 @@ func (n *Node) getFiles(w http.ResponseWriter, r *http.Request) {
 	defer root.Close()
 	path := r.PathValue("path")
 	if path == "" {
-		list := []control.File{}
-		err := fs.WalkDir(root.FS(), ".", func(path string, e fs.DirEntry, err error) error {
-			switch {
-			case path == ".":
-			case !n.readable(path) && e.IsDir():
-				return fs.SkipDir
-			case err == nil && n.readable(path) && e.Type().IsRegular():
-				if info, statErr := e.Info(); statErr == nil {
-					list = append(list, control.File{Path: path, Size: info.Size()})
-				}
-			}
-			return nil // ignore files deleted during the walk
-		})
+		list, err := n.readableFiles(root.FS())
 		if err != nil {
 			writeError(w, http.StatusInternalServerError, err)
 			return
@@ -61,7 +49,7 @@ func (n *Node) getFiles(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusForbidden, fmt.Errorf("file %.100q cannot be read through the admin API", path))
 		return
 	}
-	from, err := strconv.ParseInt("0"+r.URL.Query().Get("from"), 10, 64)
+	from, err := strconv.ParseInt("0"+r.URL.Query().Get("from"), 10, 64) // the zero makes it optional and unsigned
 	if err != nil {
 		writeError(w, http.StatusBadRequest, err)
 		return
@@ -78,6 +66,24 @@ func (n *Node) getFiles(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	_, _ = io.Copy(w, f) // the client detects truncation from the listed size
+}
+
+// readableFiles lists the files in the node directory dir that the files API may serve.
+func (n *Node) readableFiles(dir fs.FS) ([]control.File, error) {
+	list := []control.File{}
+	err := fs.WalkDir(dir, ".", func(path string, e fs.DirEntry, err error) error {
+		switch {
+		case path == ".":
+		case !n.readable(path) && e.IsDir():
+			return fs.SkipDir
+		case err == nil && n.readable(path) && e.Type().IsRegular():
+			if info, statErr := e.Info(); statErr == nil {
+				list = append(list, control.File{Path: path, Size: info.Size()})
+			}
+		}
+		return nil // ignore files deleted during the walk
+	})
+	return list, err
 }
 
 // deleteCheckpoint removes the named checkpoint from the node directory.

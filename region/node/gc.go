@@ -68,10 +68,14 @@ func TuneGC(ctx context.Context) { tuneProcess(ctx, nodeHeadroom) }
 
 // tuneProcess implements TuneGC.
 func tuneProcess(ctx context.Context, headroom uint64) {
-	if os.Getenv("GOGC") == "" && tuning.CompareAndSwap(false, true) {
-		defer tuning.Store(false)
-		tuneGC(ctx, runtimeCollector(), headroom)
+	if os.Getenv("GOGC") != "" {
+		return
 	}
+	if alreadyTuning := tuning.Swap(true); alreadyTuning {
+		return
+	}
+	defer tuning.Store(false)
+	tuneGC(ctx, runtimeCollector(), headroom)
 }
 
 // tuneGC alternates between busy and idle settings. An idle process runs no timer here: collections
@@ -95,8 +99,9 @@ func whileBusy(ctx context.Context, gc collector, headroom uint64) {
 	_, before := gc.heap()
 	for percent := 0; ctx.Err() == nil; {
 		cycle := gc.nextCycle()
-		if live, _ := gc.heap(); busyPercent(live, headroom) != percent {
-			percent = busyPercent(live, headroom)
+		live, _ := gc.heap()
+		if wanted := busyPercent(live, headroom); wanted != percent {
+			percent = wanted
 			gc.setPercent(percent)
 		}
 		select {
@@ -122,7 +127,10 @@ func whileIdle(ctx context.Context, gc collector) {
 			return
 		case <-gc.nextCycle():
 		}
-		if _, allocated := gc.heap(); float64(allocated-before)/idleBytes > float64(time.Since(start))/float64(idleAfter) {
+		_, allocated := gc.heap()
+		idleBudgets := float64(allocated-before) / idleBytes
+		idlePeriods := float64(time.Since(start)) / float64(idleAfter)
+		if idleBudgets > idlePeriods {
 			return
 		}
 	}

@@ -51,7 +51,8 @@ func (g *generator) Generate(ctx context.Context, account, spec string) (primiti
 	}
 	m, err := g.pool.Generate(ctx, account, spec)
 	if errors.Is(err, rsa.ErrBusy) {
-		return m, kmsapi.Errorf(kmsapi.ThrottlingException, "Too many requests are waiting for RSA key generation. Reduce the frequency of your calls.")
+		return m, kmsapi.Errorf(kmsapi.ThrottlingException,
+			"Too many requests are waiting for RSA key generation. Reduce the frequency of your calls.")
 	}
 	return m, err
 }

@@ -19,18 +19,17 @@ const joinPollInterval = 50 * time.Millisecond
 // openMembers sets up Raft membership changes. On a joining node it also starts the join goroutine.
 func (n *Node) openMembers() error {
 	c := &n.config
-	n.members = &members{self: c.Node.ID, log: n.log, localStatus: peer{node: n}.Standing, remoteStatus: n.peers.MemberStatus, find: n.findNode}
-	n.joining.Store(c.Joining)
-	if !c.Joining {
-		return nil
+	n.members = &members{
+		self:         c.Node.ID,
+		log:          n.log,
+		localStatus:  peer{node: n}.Standing,
+		remoteStatus: n.peers.MemberStatus,
+		find:         n.findNode,
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		n.join(ctx)
-	}()
-	n.addCleanup(func() { cancel(); <-done })
+	n.joining.Store(c.Joining)
+	if c.Joining {
+		n.runUntilClose(n.join)
+	}
 	return nil
 }
 
@@ -51,7 +50,9 @@ func (n *Node) join(ctx context.Context) {
 		case <-tick.C:
 		}
 	}
-	f := layout.NodeFile{Format: layout.Format, ClusterID: c.Cluster.ID, Region: c.Region.Name, Name: c.Node.Name, ID: c.Node.ID}
+	f := layout.NodeFile{ // without Joining
+		Format: layout.Format, ClusterID: c.Cluster.ID, Region: c.Region.Name, Name: c.Node.Name, ID: c.Node.ID,
+	}
 	if err := layout.WriteNode(c.Dir, f); err != nil {
 		c.Fatal(fmt.Errorf("record Raft membership in node.json: %w", err))
 		return
@@ -98,7 +99,13 @@ var _ forward.Peer = peer{}
 // Standing implements forward.Peer. It returns this node's ID, last log index and feature level.
 func (p peer) Standing() forward.MemberStatus {
 	n := p.node
-	s := forward.MemberStatus{ID: n.config.Node.ID, Last: n.log.Status().Last, Joining: n.joining.Load(), Level: keyengine.FeatureLevel, Audit: n.audit.Head()}
+	s := forward.MemberStatus{
+		ID:      n.config.Node.ID,
+		Last:    n.log.Status().Last,
+		Joining: n.joining.Load(),
+		Level:   keyengine.FeatureLevel,
+		Audit:   n.audit.Head(),
+	}
 	if r := n.regionRef.Load(); r != nil {
 		s.Destroyed = r.ShreddedSeq()
 	}

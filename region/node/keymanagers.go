@@ -11,7 +11,9 @@ import (
 
 // loadKeyManagers returns a factory for clients of a Region's custom key store backends. XKS
 // proxies that require mutual TLS get a client certificate issued by the cluster's CA.
-func loadKeyManagers(dir layout.Dir, region string, self *trust.Identity, nw network.Network) (func(keymanager.Settings) keymanager.Manager, error) {
+func loadKeyManagers(
+	dir layout.Dir, region string, self *trust.Identity, nw network.Network,
+) (func(keymanager.Settings) keymanager.Manager, error) {
 	certificate, err := self.Outside(xks.KMSName(region))
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strconv"
 
 	"github.com/meridian-kms/meridian/eventlog/codec"
@@ -16,25 +17,33 @@ import (
 
 // getKey returns a key's state in this Region, either now or at a past sequence number or time.
 func (n *Node) getKey(w http.ResponseWriter, r *http.Request) {
-	q, id := r.URL.Query(), r.PathValue("id")
-	at := control.Point{Account: q.Get("account"), Grants: q.Has("grants")}
-	var err error
-	if s := q.Get("seq"); s != "" {
-		at.Seq, err = strconv.ParseUint(s, 10, 64)
-	}
-	if s := q.Get("at"); s != "" && err == nil {
-		at.AtMillis, err = strconv.ParseInt(s, 10, 64)
-	}
+	at, err := parsePoint(r.URL.Query())
 	if err != nil {
-		writeError(w, http.StatusBadRequest, fmt.Errorf("invalid query parameter: `seq` must be a log sequence number, and `at` a Unix time in milliseconds: %w", err))
+		const want = "`seq` must be a log sequence number, and `at` a Unix time in milliseconds"
+		writeError(w, http.StatusBadRequest, fmt.Errorf("invalid query parameter: %s: %w", want, err))
 		return
 	}
-	state, err := n.keyState(r, id, at)
+	state, err := n.keyState(r, r.PathValue("id"), at)
 	if err != nil {
 		writeError(w, http.StatusBadRequest, err)
 		return
 	}
 	writeJSON(w, state)
+}
+
+// parsePoint parses the query parameters of getKey.
+func parsePoint(q url.Values) (at control.Point, err error) {
+	at = control.Point{Account: q.Get("account"), Grants: q.Has("grants")}
+	if s := q.Get("seq"); s != "" {
+		at.Seq, err = strconv.ParseUint(s, 10, 64)
+		if err != nil {
+			return at, err
+		}
+	}
+	if s := q.Get("at"); s != "" {
+		at.AtMillis, err = strconv.ParseInt(s, 10, 64)
+	}
+	return at, err
 }
 
 func (n *Node) keyState(r *http.Request, id string, at control.Point) (control.KeyState, error) {
@@ -51,14 +60,16 @@ func (n *Node) keyState(r *http.Request, id string, at control.Point) (control.K
 				s.Time = timeOf(record.At)
 			}
 		}
-		return s, fillKeyState(&s, view, n.place(), at)
-	}
-	p := replayState{keyID: id, place: n.place()}
-	if err := p.replay(r.Context(), n.fullHistory(r.Context(), 1), at); err != nil {
+		err := fillKeyState(&s, view, n.place(), at)
 		return s, err
 	}
-	s.Seq, s.Time = p.seq, timeOf(p.at)
-	return s, fillKeyState(&s, &p.rows, n.place(), at)
+	past, err := n.replayUntil(r.Context(), id, at)
+	if err != nil {
+		return s, err
+	}
+	s.Seq, s.Time = past.seq, timeOf(past.at)
+	err = fillKeyState(&s, &past.rows, n.place(), at)
+	return s, err
 }
 
 // fillKeyState fills s from the stored rows of key s.KeyID. It leaves s unchanged if the key is
@@ -79,7 +90,7 @@ func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, 
 	}
 	i, _ := view.Inspect(found[0])
 	s.Fill(&i)
-	if at.Grants && i.Key != nil {
+	if at.Grants && i.Key != nil { // Grants also asks for the tags
 		for _, t := range i.Key.Tags {
 			s.Own.TagList = append(s.Own.TagList, kmsapi.Tag{TagKey: &t.Key, TagValue: &t.Value})
 		}
@@ -108,12 +119,14 @@ func (n *Node) getHoldings(w http.ResponseWriter, r *http.Request) {
 	summary := control.HoldingsSummary{Region: regionName, TimeMillis: n.region.Now()}
 	var from rows.Reader = view
 	if at, _ := strconv.ParseInt(r.URL.Query().Get("at"), 10, 64); at > 0 {
-		p := replayState{place: n.place()}
-		if err := p.replay(r.Context(), n.fullHistory(r.Context(), 1), control.Point{AtMillis: at}); err != nil {
+		past, err := n.replayUntil(r.Context(), "", control.Point{AtMillis: at})
+		if err != nil {
 			writeError(w, http.StatusInternalServerError, err)
 			return
 		}
-		head, summary.TimeMillis, from = p.seq, at, &p.rows
+		head = past.seq
+		summary.TimeMillis = at
+		from = &past.rows
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
@@ -131,7 +144,7 @@ func (n *Node) getHoldings(w http.ResponseWriter, r *http.Request) {
 			i.Aliases = keys.AliasesOf(ref)
 		}
 		s.Fill(&i)
-		if out.Encode(control.Holding{Key: &s}) != nil {
+		if err := out.Encode(control.Holding{Key: &s}); err != nil { // the client disconnected
 			return
 		}
 	}

@@ -61,13 +61,7 @@ func (n *Node) openLayout() error {
 	if near := n.config.Machine.Near; near != nil {
 		n.subscribeToLayout(near)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		n.watchLayout(ctx)
-	}()
-	n.addCleanup(func() { cancel(); <-done })
+	n.runUntilClose(n.watchLayout)
 	return nil
 }
 
@@ -103,7 +97,9 @@ func (n *Node) watchLayout(ctx context.Context) {
 				n.config.Logger.Warn("failed to reload cluster.json; keeping the previous node list", "err", err)
 			}
 		}
-		tlsFirst = tlsFirst || n.allRegionsUseTLSFirst() && n.enableTLSFirst()
+		if !tlsFirst && n.allRegionsUseTLSFirst() {
+			tlsFirst = n.enableTLSFirst()
+		}
 		select {
 		case <-wake.Tick(layoutPollInterval):
 		case <-ctx.Done():
@@ -157,7 +153,8 @@ func (n *Node) applyLayout(next *layout.Cluster) {
 	}
 	n.config.Faults.SetNames(fault.Names(next))
 	if err := n.natsServer.SetUsers(natsUsers(next)); err != nil {
-		n.config.Logger.Error("failed to update NATS logins; a re-created Region cannot connect until this node restarts", "err", err)
+		n.config.Logger.Error("failed to update NATS logins; "+
+			"a re-created Region cannot connect until this node restarts", "err", err)
 	}
 	for _, r := range next.Regions {
 		if r.Name == n.config.Region.Name {

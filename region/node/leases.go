@@ -20,7 +20,11 @@ const probeTimeout = time.Second
 // leases returns the transport and Raft hooks that the Region needs to grant and hold read leases.
 func (n *Node) leases() *region.Leases {
 	return &region.Leases{
-		ID: n.config.Node.ID, Dial: n.port.DialLease, Listener: n.port.Leases(), Gone: n.isDead, Campaign: n.log.Campaign,
+		ID:       n.config.Node.ID,
+		Dial:     n.port.DialLease,
+		Listener: n.port.Leases(),
+		Gone:     n.isDead,
+		Campaign: n.log.Campaign,
 		Members: func() (members []lease.Member, known bool) {
 			list, known := n.log.Committed()
 			for _, m := range list {

@@ -48,19 +48,26 @@ func (h *logHeads) poll(ctx context.Context) {
 		if err := h.node.audit.Sync(); err != nil {
 			h.node.config.Logger.Warn("failed to sync the audit log", "err", err)
 		}
-		if !h.node.log.Leadership().Leader {
+		if h.node.log.Leadership().Leader {
+			h.fetchAuditHeads(ctx)
+		}
+	}
+}
+
+// fetchAuditHeads asks the Region's other nodes for the heads of their audit logs. A node that does
+// not respond keeps its previous head.
+func (h *logHeads) fetchAuditHeads(ctx context.Context) {
+	for _, other := range h.node.currentRegion().Nodes {
+		if other.ID == h.node.config.Node.ID {
 			continue
 		}
-		for _, other := range h.node.currentRegion().Nodes {
-			if other.ID == h.node.config.Node.ID {
-				continue
-			}
-			if s, err := h.node.members.fetchStatus(ctx, other.Internal); err == nil && s.ID == other.ID && s.Audit.Number > 0 {
-				h.mu.Lock()
-				h.auditHeads[s.ID] = s.Audit
-				h.mu.Unlock()
-			}
+		s, err := h.node.members.fetchStatus(ctx, other.Internal)
+		if err != nil || s.ID != other.ID || s.Audit.Number == 0 {
+			continue
 		}
+		h.mu.Lock()
+		h.auditHeads[s.ID] = s.Audit
+		h.mu.Unlock()
 	}
 }
 

@@ -77,7 +77,8 @@ func (m *members) begin(ctx context.Context) (list []raftlog.Member, unlock func
 	if !m.mu.TryLock() {
 		return nil, nil, rejectf(http.StatusServiceUnavailable, "another membership change is in progress; retry later")
 	}
-	if list, err = m.log.Members(ctx); err != nil {
+	list, err = m.log.Members(ctx)
+	if err != nil {
 		m.mu.Unlock()
 		return nil, nil, err
 	}
@@ -96,28 +97,37 @@ func (m *members) add(ctx context.Context, next raftlog.Member) error {
 		return err
 	}
 	defer unlock()
-	i := slices.IndexFunc(list, func(old raftlog.Member) bool { return old.ID == next.ID })
-	switch {
-	case i >= 0 && list[i].Addr != next.Addr:
-		return rejectf(http.StatusBadRequest, "member %s has address %s, which cannot be changed", next.ID, list[i].Addr)
-	case i >= 0 && list[i].Voter == next.Voter:
-		return nil
-	case i >= 0 && !next.Voter:
-		return rejectf(http.StatusBadRequest, "member %s is a voter and cannot be demoted; remove it and add a node with a new ID", next.ID)
-	case i >= 0:
-		return m.promote(ctx, list, next)
-	case next.Voter:
-		return rejectf(http.StatusConflict, "%s is not a member; add it as a non-voter and let it catch up first", next.ID)
+	if i := slices.IndexFunc(list, func(old raftlog.Member) bool { return old.ID == next.ID }); i >= 0 {
+		return m.update(ctx, list, list[i], next)
+	}
+	if next.Voter {
+		return rejectf(http.StatusConflict,
+			"%s is not a member; add it as a non-voter and let it catch up first", next.ID)
 	}
 	for _, old := range list {
 		if old.Addr == next.Addr {
-			return rejectf(http.StatusConflict, "address %s is in use by member %s; remove that member first", next.Addr, old.ID)
+			return rejectf(http.StatusConflict,
+				"address %s is in use by member %s; remove that member first", next.Addr, old.ID)
 		}
 	}
 	if err := m.leases.Steady(ctx); err != nil {
 		return err
 	}
 	return m.log.Add(ctx, next)
+}
+
+// update is add for a server that is already a member. The only possible change is a promotion.
+func (m *members) update(ctx context.Context, list []raftlog.Member, old, next raftlog.Member) error {
+	switch {
+	case old.Addr != next.Addr:
+		return rejectf(http.StatusBadRequest, "member %s has address %s, which cannot be changed", next.ID, old.Addr)
+	case old.Voter == next.Voter:
+		return nil
+	case !next.Voter:
+		return rejectf(http.StatusBadRequest,
+			"member %s is a voter and cannot be demoted; remove it and add a node with a new ID", next.ID)
+	}
+	return m.promote(ctx, list, next)
 }
 
 // check rejects a server with an invalid ID or unknown address, and a read replica that would vote.
@@ -149,7 +159,8 @@ func (m *members) promote(ctx context.Context, list []raftlog.Member, next raftl
 	case s.Joining:
 		return rejectf(http.StatusConflict, "member %s has not finished joining; retry later", next.ID)
 	case s.Last+maxPromotionLag < last:
-		return rejectf(http.StatusConflict, "member %s is %d log entries behind; retry when it has caught up", next.ID, last-s.Last)
+		return rejectf(http.StatusConflict,
+			"member %s is %d log entries behind; retry when it has caught up", next.ID, last-s.Last)
 	}
 	if err := m.checkQuorum(ctx, append(voters(list, next.ID), next)); err != nil {
 		return err
@@ -181,10 +192,12 @@ func (m *members) remove(ctx context.Context, id string) error {
 	}
 	if id == m.self {
 		if err := m.log.Transfer(ctx); err != nil {
-			return rejectf(http.StatusServiceUnavailable, "cannot remove the leader yet: leadership transfer failed: %v", err)
+			return rejectf(http.StatusServiceUnavailable,
+				"cannot remove the leader yet: leadership transfer failed: %v", err)
 		}
 		return rejectf(http.StatusServiceUnavailable, "this node transferred its leadership; retry on the new leader")
 	}
+	// A removed node receives no more writes, so its read lease must end first.
 	if err := m.leases.Steady(ctx); err != nil {
 		return err
 	}
@@ -227,7 +240,8 @@ func (m *members) checkQuorum(ctx context.Context, voters []raftlog.Member) erro
 	}
 	wg.Wait()
 	if n := int(alive.Load()); n < len(voters)/2+1 {
-		return rejectf(http.StatusConflict, "the change would leave no majority: %d voters would remain, with only %d reachable", len(voters), n)
+		return rejectf(http.StatusConflict,
+			"the change would leave no majority: %d voters would remain, with only %d reachable", len(voters), n)
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/node/metrics"
 	"github.com/meridian-kms/meridian/region/sts"
-	"github.com/meridian-kms/meridian/replication"
 )
 
 // registerMetrics registers the node's components as metric sources.
@@ -13,12 +12,6 @@ func (n *Node) registerMetrics() {
 		Log: n.log.Stats, Region: n.region.Stats, Store: n.store.Stats, Audit: n.audit.Stats,
 		Relay: n.relay.Stats, Lag: n.relay.Lag, Ready: n.ready,
 	})
-}
-
-// newRelay creates the cross-Region replication driver and keeps it in n.relay for metrics.
-func (n *Node) newRelay(c replication.Config) *replication.Relay {
-	n.relay = replication.New(c)
-	return n.relay
 }
 
 // observeRequest updates the metrics and the audit log for a completed KMS request.

@@ -82,7 +82,12 @@ type Node struct {
 // Start starts a node and takes ownership of the listeners in c. On error it stops all components
 // that it started and closes the listeners.
 func Start(c Config) (*Node, error) {
-	n := &Node{config: c, reloadLock: make(chan struct{}, 1), started: c.Wall(), fairQueue: httpserver.NewFairQueue(max(2, runtime.GOMAXPROCS(0)))}
+	n := &Node{
+		config:     c,
+		reloadLock: make(chan struct{}, 1),
+		started:    c.Wall(),
+		fairQueue:  httpserver.NewFairQueue(max(2, runtime.GOMAXPROCS(0))),
+	}
 	n.layout.Store(&n.config.Cluster)
 	n.metrics = metrics.New(metrics.Identity{Region: c.Region.Name, Node: c.Node.Name, Version: c.Version})
 	if c.Throttle != nil {
@@ -93,7 +98,24 @@ func Start(c Config) (*Node, error) {
 			n.addCleanup(func() { l.Close() })
 		}
 	}
-	for _, step := range []func() error{n.openStore, n.openPort, n.openLog, c.Safe.Sweep, n.sweepCheckpoints, n.openMembers, n.openBus, n.openIdentity, n.openAudit, n.openRegion, n.startArchiver, n.openLayout, n.startAuditLoops, n.serve} {
+	// Each step may use what the earlier ones opened. Close undoes them in reverse order.
+	steps := []func() error{
+		n.openStore,
+		n.openPort,
+		n.openLog,
+		c.Safe.Sweep,
+		n.sweepCheckpoints,
+		n.openMembers,
+		n.openBus,
+		n.openIdentity,
+		n.openAudit,
+		n.openRegion,
+		n.startArchiver,
+		n.openLayout,
+		n.startAuditLoops,
+		n.serve,
+	}
+	for _, step := range steps {
 		if err := step(); err != nil {
 			n.runCleanups()
 			return nil, fmt.Errorf("start node %s: %w", c.Node.Name, err)
@@ -103,6 +125,20 @@ func Start(c Config) (*Node, error) {
 }
 
 func (n *Node) addCleanup(f func()) { n.cleanups = append(n.cleanups, f) }
+
+// runUntilClose runs f in a goroutine. Close cancels f's context and waits for f to return.
+func (n *Node) runUntilClose(f func(context.Context)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f(ctx)
+	}()
+	n.addCleanup(func() {
+		cancel()
+		<-done
+	})
+}
 
 func (n *Node) runCleanups() {
 	for i := len(n.cleanups) - 1; i >= 0; i-- {
@@ -125,7 +161,7 @@ func (n *Node) Close() {
 		}
 	}
 	for _, s := range n.servers {
-		if s.Shutdown(ctx) != nil {
+		if err := s.Shutdown(ctx); err != nil {
 			s.Close()
 		}
 	}
@@ -148,18 +184,15 @@ func (n *Node) openStore() (err error) {
 		n.journal = new(journal.Journal)
 	}
 	n.store, err = keystore.Open(keystore.Config{
-		FS: disk, Dir: dir, ClusterID: c.Cluster.ID, Region: c.Region.Name,
-		Domain: auditTracker{region.Domain{Place: n.place()}, n}, Fatal: c.Fatal, Logger: c.Logger,
+		FS:           disk,
+		Dir:          dir,
+		ClusterID:    c.Cluster.ID,
+		Region:       c.Region.Name,
+		Domain:       auditTracker{region.Domain{Place: n.place()}, n},
+		Fatal:        c.Fatal,
+		Logger:       c.Logger,
 		BeforeImages: n.journal != nil,
-		OnApply: func(change keystore.Change) {
-			n.journalChange(change)
-			if change.All {
-				n.lastAuditable.Store(change.Seq)
-			}
-			if r := n.regionRef.Load(); r != nil {
-				r.OnApply(change.Keys, change.Erased, change.At, change.All)
-			}
-		},
+		OnApply:      n.onApply,
 	})
 	if err != nil {
 		return c.startupError(fmt.Errorf("%s: %w", c.Dir.State(), err))
@@ -173,12 +206,26 @@ func (n *Node) openStore() (err error) {
 	return nil
 }
 
+// onApply passes a change of the state store to the components that keep derived state. It can run
+// before the Region is open, in which case openRegion catches up.
+func (n *Node) onApply(change keystore.Change) {
+	n.journalChange(change)
+	if change.All { // a snapshot replaced the state, so any of its records may be auditable
+		n.lastAuditable.Store(change.Seq)
+	}
+	if r := n.regionRef.Load(); r != nil {
+		r.OnApply(change.Keys, change.Erased, change.At, change.All)
+	}
+}
+
 // openPort opens the internal port, which carries Raft, leases, forwarded requests and the admin
 // API.
 func (n *Node) openPort() error {
 	c := &n.config
 	self := forward.Hello{Cluster: c.Cluster.ID, Region: c.Region.Name, Node: c.Node.Name}
-	n.port = forward.Listen(c.Internal, self, n.gate(trust.Node, trust.Front, trust.Operator), n.dialer(c.Faults.CallDialer(c.Machine.Network.DialContext)), c.Logger)
+	gate := n.gate(trust.Node, trust.Front, trust.Operator)
+	dial := n.dialer(c.Faults.CallDialer(c.Machine.Network.DialContext))
+	n.port = forward.Listen(c.Internal, self, gate, dial, c.Logger)
 	n.peers = forward.NewClient(n.port)
 	n.addCleanup(func() { n.peers.Close(); n.port.Close() })
 	return nil
@@ -226,7 +273,8 @@ func (n *Node) addrOf(id string) string {
 // openLog opens the Raft log and starts Raft, bootstrapping the group if the Region is new.
 func (n *Node) openLog() (err error) {
 	c := &n.config
-	transport := raftlog.NewTransport(raftStream{n.port.Raft(), n.port, internalAddr(c.Node.Internal)}, n.addrOf, c.Logger)
+	stream := raftStream{Listener: n.port.Raft(), port: n.port, addr: internalAddr(c.Node.Internal)}
+	transport := raftlog.NewTransport(stream, n.addrOf, c.Logger)
 	var bootstrap []raftlog.Member
 	if !c.Region.Bootstrapped {
 		for _, other := range c.Region.Nodes {
@@ -234,19 +282,31 @@ func (n *Node) openLog() (err error) {
 		}
 	}
 	n.log, err = raftlog.Open(raftlog.Config{
-		Dir: c.Dir.Raft(), ID: c.Node.ID, Addr: c.Node.Internal, Transport: transport, StateMachine: n.store, Where: n.addrOf,
-		Bootstrap: bootstrap, Join: c.Joining, Logger: c.Logger, Fatal: c.Fatal,
-		NoSync: c.Cluster.Ephemeral, Timeouts: c.Timeouts, Snapshots: c.Snapshots, Wrote: n.metrics.ObserveLogWrite, OnWrite: c.Machine.OnWrite,
-		Intercept: c.Machine.InterceptLog, Batch: c.RaftBatch,
+		Dir:          c.Dir.Raft(),
+		ID:           c.Node.ID,
+		Addr:         c.Node.Internal,
+		Transport:    transport,
+		StateMachine: n.store,
+		Where:        n.addrOf,
+		Bootstrap:    bootstrap,
+		Join:         c.Joining,
+		Logger:       c.Logger,
+		Fatal:        c.Fatal,
+		NoSync:       c.Cluster.Ephemeral,
+		Timeouts:     c.Timeouts,
+		Snapshots:    c.Snapshots,
+		Batch:        c.RaftBatch,
+		Wrote:        n.metrics.ObserveLogWrite,
+		OnWrite:      c.Machine.OnWrite,
+		Intercept:    c.Machine.InterceptLog,
 	})
 	if err != nil {
 		transport.Close()
-	}
-	switch {
-	case errors.Is(err, raftlog.ErrLostDisk):
-		return c.startupError(fmt.Errorf("%s: %w: this node lost its disk, including its Raft votes, and must not rejoin under its old ID", c.Dir.Raft(), err))
-	case err != nil:
-		return c.startupError(fmt.Errorf("%s: %w: do not repair the Raft log by hand", c.Dir.Raft(), err))
+		advice := "do not repair the Raft log by hand"
+		if errors.Is(err, raftlog.ErrLostDisk) {
+			advice = "this node lost its disk, including its Raft votes, and must not rejoin under its old ID"
+		}
+		return c.startupError(fmt.Errorf("%s: %w: %s", c.Dir.Raft(), err, advice))
 	}
 	n.addCleanup(func() {
 		if err := n.log.Close(); err != nil {
@@ -260,13 +320,7 @@ func (n *Node) openLog() (err error) {
 // openRegion starts the request handling and cross-Region replication of package region.
 func (n *Node) openRegion() error {
 	c := &n.config
-	var regions []string
 	others := neighbours(&c.Region, c.Node.Name)
-	var peers []replication.Peer
-	for _, r := range c.Cluster.Regions {
-		regions = append(regions, r.Name)
-		peers = append(peers, replication.Peer{Region: r.Name, SigningKey: r.SigningKey})
-	}
 	primitives := builtin.Set()
 	if c.Generator == nil {
 		c.Generator = c.Machine.Generator
@@ -278,25 +332,88 @@ func (n *Node) openRegion() error {
 	}
 	n.heads = &logHeads{node: n, auditHeads: map[string]audit.Head{}, savedAt: map[string]time.Time{}}
 	n.region = region.New(region.Config{
-		Place: n.place(), Regions: regions, SameBinary: c.Machine.Colocated, Node: c.Node.Name, Nodes: others.Voters, OtherNodes: others.Others,
-		LeastLife: c.Region.Life, Store: keystore.Reads{Store: n.store}, Log: n.log, Ring: c.Ring, SaveRing: func() error { return c.Safe.Save(c.Ring, c.Random) }, Peers: n.peers, Leases: n.leases(),
-		Primitives: primitives, Generator: c.Generator, Random: c.Random, Wall: c.Wall, RegionTime: c.RegionTime, DrawID: c.DrawID, Consistency: c.Consistency, HashEvery: c.HashEvery,
-		Attestation: c.Attestation, KeyManagers: c.KeyManagers, Directory: n.identities.Directory, Replication: c.Replication, Able: n.members.minFeatureLevel, Opening: n.members.pendingShredders,
-		Soft: c.Cluster.Authorization == "soft", Explain: c.Cluster.Explain, Choosable: c.Cluster.DropIn, GrantDelay: c.Cluster.GrantDelay(),
-		NewRelay: func(of replication.Region) region.Relay {
-			return n.newRelay(replication.Config{
-				Place: n.place(), ClusterID: c.Cluster.ID, Peers: peers, Keys: n.signingKeys, Region: of, Ring: c.Ring, Bus: n.bus, Settings: c.Replication, Head: n.heads.local, Heard: n.heads.receive, Tracer: c.Tracer, Logger: c.Logger,
-				SameBinary: c.Machine.Colocated, Lazy: c.Machine.Colocated && c.Cluster.Ephemeral, Running: n.regionRuns,
-			})
-		},
-		Journal: n.journal,
-		Record:  func(call audit.Call) { n.audit.Note(call) }, Observe: n.metrics.ObserveRound, Logger: c.Logger,
+		Place:      n.place(),
+		Regions:    c.Cluster.Names(),
+		SameBinary: c.Machine.Colocated,
+		Node:       c.Node.Name,
+		Nodes:      others.Voters,
+		OtherNodes: others.Others,
+		LeastLife:  c.Region.Life,
+
+		// Storage and consensus.
+		Store:       keystore.Reads{Store: n.store},
+		Log:         n.log,
+		Peers:       n.peers,
+		Leases:      n.leases(),
+		Consistency: c.Consistency,
+		HashEvery:   c.HashEvery,
+		Able:        n.members.minFeatureLevel,
+		Journal:     n.journal,
+
+		// Key material.
+		Ring:        c.Ring,
+		SaveRing:    func() error { return c.Safe.Save(c.Ring, c.Random) },
+		Opening:     n.members.pendingShredders,
+		Primitives:  primitives,
+		Generator:   c.Generator,
+		KeyManagers: c.KeyManagers,
+		Choosable:   c.Cluster.DropIn,
+
+		// Time and randomness.
+		Wall:       c.Wall,
+		RegionTime: c.RegionTime,
+		Random:     c.Random,
+		DrawID:     c.DrawID,
+
+		// Authorization.
+		Directory:   n.identities.Directory,
+		Attestation: c.Attestation,
+		Soft:        c.Cluster.Authorization == "soft",
+		Explain:     c.Cluster.Explain,
+		GrantDelay:  c.Cluster.GrantDelay(),
+
+		// Cross-Region replication.
+		Replication: c.Replication,
+		NewRelay:    n.newRelay,
+
+		// Observability.
+		Record:  func(call audit.Call) { n.audit.Note(call) },
+		Observe: n.metrics.ObserveRound,
+		Logger:  c.Logger,
 	})
 	n.members.leases = n.region
 	n.regionRef.Store(n.region)
 	n.region.OnApply(nil, nil, 0, true) // invalidate caches: OnApply dropped changes until now
 	n.addCleanup(n.region.Close)
 	return nil
+}
+
+// newRelay creates the Region's cross-Region replicator, and keeps it in n.relay for the admin API and
+// the metrics.
+func (n *Node) newRelay(of replication.Region) region.Relay {
+	c := &n.config
+	var peers []replication.Peer
+	for _, r := range c.Cluster.Regions {
+		peers = append(peers, replication.Peer{Region: r.Name, SigningKey: r.SigningKey})
+	}
+	n.relay = replication.New(replication.Config{
+		Place:      n.place(),
+		ClusterID:  c.Cluster.ID,
+		Peers:      peers,
+		Keys:       n.signingKeys,
+		Region:     of,
+		Ring:       c.Ring,
+		Bus:        n.bus,
+		Settings:   c.Replication,
+		Head:       n.heads.local,
+		Heard:      n.heads.receive,
+		Tracer:     c.Tracer,
+		Logger:     c.Logger,
+		SameBinary: c.Machine.Colocated,
+		Lazy:       c.Machine.Colocated && c.Cluster.Ephemeral,
+		Running:    n.regionRuns,
+	})
+	return n.relay
 }
 
 // openIdentity loads the identity file and starts watching it for changes.
@@ -310,13 +427,7 @@ func (n *Node) openIdentity() (err error) {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	watched := make(chan struct{})
-	go func() {
-		defer close(watched)
-		n.identities.Watch(ctx)
-	}()
-	n.addCleanup(func() { cancel(); <-watched })
+	n.runUntilClose(n.identities.Watch)
 	return nil
 }
 

@@ -31,26 +31,37 @@ const (
 // pause starts a helper process that suspends this node with SIGSTOP. The node may be suspended
 // before it sends the response.
 func (n *Node) pause(w http.ResponseWriter, _ *http.Request) {
-	port, shared := n.config.Internal.(*net.TCPListener)
-	if n.config.Hold == nil || !shared {
-		writeError(w, http.StatusNotImplemented, errors.New("this node shares its process with other nodes, so it cannot be killed or paused on its own"))
+	port, isTCP := n.config.Internal.(*net.TCPListener)
+	if n.config.Hold == nil || !isTCP {
+		writeError(w, http.StatusNotImplemented, errSharedProcess)
 		return
 	}
 	if os.Getpid() == 1 { // the kernel ignores SIGSTOP sent to PID 1 from inside its container
-		writeError(w, http.StatusConflict, errors.New("cannot pause a node that is PID 1 of its container; start the container with an init process, such as `docker run --init`"))
+		err := errors.New("cannot pause a node that is PID 1 of its container; " +
+			"start the container with an init process, such as `docker run --init`")
+		writeError(w, http.StatusConflict, err)
 		return
 	}
-	file, err := port.File()
-	if err == nil {
-		err = errors.Join(n.config.Hold(file), syscall.SetNonblock(int(file.Fd()), true), file.Close())
-	}
-	if err != nil {
-		writeError(w, http.StatusInternalServerError, fmt.Errorf("start the helper process that pauses and later resumes this node: %w", err))
+	if err := n.startPauseHelper(port); err != nil {
+		err = fmt.Errorf("start the helper process that pauses and later resumes this node: %w", err)
+		writeError(w, http.StatusInternalServerError, err)
 		return
 	}
 	n.config.Logger.Warn("pausing this node at an operator's request")
 	w.Header().Set("Connection", "close") // the next request must reach the helper
 	w.WriteHeader(http.StatusAccepted)
+}
+
+// startPauseHelper starts the helper process and passes it a copy of the listener.
+func (n *Node) startPauseHelper(port *net.TCPListener) error {
+	file, err := port.File()
+	if err != nil {
+		return err
+	}
+	startErr := n.config.Hold(file)
+	// Passing the file to a process may leave the socket, which the node shares, in blocking mode.
+	modeErr := syscall.SetNonblock(int(file.Fd()), true)
+	return errors.Join(startErr, modeErr, file.Close())
 }
 
 // RunPauseHelper stops the parent node process, pid, with SIGSTOP. It returns when an operator
@@ -71,29 +82,27 @@ func RunPauseHelper(dir layout.Dir, name string, pid int, port net.Listener, log
 		return err
 	}
 	if self == nil {
-		return errors.New("cannot pause the node: the cluster has no certificate authority to authenticate the resume request")
+		return errors.New(
+			"cannot pause the node: the cluster has no certificate authority to authenticate the resume request",
+		)
 	}
-	h.status = control.Status{ClusterID: file.ID, Region: layout.RegionOf(name), Name: name, ID: node.ID, PID: h.pid, Paused: true}
-	gate := self.Gate(func(peer trust.Name) error {
-		if peer.Role == trust.Operator {
-			return nil
-		}
-		select {
-		case <-h.done:
-		case <-time.After(pausedConnTimeout):
-		}
-		return errors.New("the node is paused")
-	})
-	helperPort := forward.Listen(port, forward.Hello{Cluster: file.ID, Region: h.status.Region, Node: name}, gate, nil, log)
+	h.status = control.Status{
+		ClusterID: file.ID, Region: layout.RegionOf(name), Name: name, ID: node.ID, PID: h.pid, Paused: true,
+	}
+	hello := forward.Hello{Cluster: file.ID, Region: h.status.Region, Node: name}
+	helperPort := forward.Listen(port, hello, self.Gate(h.admitOperator), nil, log)
 	server := httpserver.New(httpserver.Config{Handler: h.handler(), Names: file.CallerNames(), Log: log})
 	go func() { _ = server.Serve(helperPort.Admin()) }() // returns on Shutdown
 	if os.Getppid() != h.pid {
-		return errors.New("this internal command pauses the node that started it, but its parent process is not that node: use `meridian pause` instead")
+		return errors.New(
+			"this internal command pauses the node that started it, but its parent process is not that node: " +
+				"use `meridian pause` instead",
+		)
 	}
 	if err := syscall.Kill(h.pid, syscall.SIGSTOP); err != nil {
 		return fmt.Errorf("pause node %s: %w", name, err)
 	}
-	for os.Getppid() == h.pid {
+	for os.Getppid() == h.pid { // the parent changes when the node exits
 		select {
 		case <-h.done:
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -111,6 +120,19 @@ type pauseHelper struct {
 	status control.Status
 	once   sync.Once
 	done   chan struct{} // closed when the pause ends
+}
+
+// admitOperator accepts an operator's connection. Any other peer is kept waiting, as a stopped process
+// would keep it, and then rejected.
+func (h *pauseHelper) admitOperator(peer trust.Name) error {
+	if peer.Role == trust.Operator {
+		return nil
+	}
+	select {
+	case <-h.done:
+	case <-time.After(pausedConnTimeout):
+	}
+	return errors.New("the node is paused")
 }
 
 func (h *pauseHelper) handler() http.Handler {

@@ -16,7 +16,8 @@ import (
 // putShared stores the shared cluster files pushed by the supervisor and reloads cluster.json.
 func (n *Node) putShared(w http.ResponseWriter, r *http.Request) {
 	if !n.config.Node.Remote || n.config.Layout == "" {
-		writeError(w, http.StatusConflict, errors.New("this node reads the cluster directory directly; only remote nodes accept shared files"))
+		err := errors.New("this node reads the cluster directory directly; only remote nodes accept shared files")
+		writeError(w, http.StatusConflict, err)
 		return
 	}
 	var f layout.Files

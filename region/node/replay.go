@@ -23,6 +23,15 @@ type replayState struct {
 	at    int64  // Region time of the last replayed record
 }
 
+// replayUntil rebuilds the state at a past point, for the key keyID or, if that is empty, for all keys.
+func (n *Node) replayUntil(ctx context.Context, keyID string, until control.Point) (*replayState, error) {
+	p := &replayState{keyID: keyID, place: n.place()}
+	if err := p.replay(ctx, n.fullHistory(ctx, 1), until); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
 // replay applies log records, from the first one up to until. It stops early if ctx is canceled.
 func (p *replayState) replay(ctx context.Context, log iter.Seq2[keystore.Stored, error], until control.Point) error {
 	for stored, err := range log {

@@ -18,6 +18,10 @@ func (n *Node) replicationSettings() *replication.LiveSettings {
 	return n.config.Replication
 }
 
+func (n *Node) getSettings(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, n.replicationSettings().Current())
+}
+
 // putSettings replaces the replication settings. It responds once they are active on this node.
 func (n *Node) putSettings(w http.ResponseWriter, r *http.Request) {
 	var d replication.Settings

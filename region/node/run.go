@@ -69,19 +69,14 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 		return err
 	}
 	stopRequested := make(chan struct{})
-	c.Version, c.Tracer, c.Hold = o.Version, o.Tracer, o.Hold
+	c.Version = o.Version
+	c.Tracer = o.Tracer
+	c.Hold = o.Hold
 	c.Stop = sync.OnceFunc(func() { close(stopRequested) })
-	c.Fatal = func(err error) {
-		code, reason, advice := c.classifyFatal(err)
-		exit(os.Exit, code, func() {
-			o.Logger.Error("node is exiting: "+reason, "node", name, "err", err)
-			fmt.Fprintf(os.Stderr, "meridian: node %s is exiting: %v; %s\n", name, err, advice)
-			writeExitFile(c.Dir, code)
-		})
-	}
+	c.Fatal = c.exitProcess
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if o.Near != nil {
+	if o.Near != nil { // this process hosts the whole cluster
 		go tuneProcess(ctx, clusterHeadroom)
 	} else {
 		go TuneGC(ctx)
@@ -101,11 +96,22 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	return nil
 }
 
+// exitProcess reports a fatal error, in the log, on standard error and in the exit file, and exits.
+func (c *Config) exitProcess(err error) {
+	code, reason, advice := c.classifyFatal(err)
+	exit(os.Exit, code, func() {
+		c.Logger.Error("node is exiting: "+reason, "node", c.Node.Name, "err", err)
+		fmt.Fprintf(os.Stderr, "meridian: node %s is exiting: %v; %s\n", c.Node.Name, err, advice)
+		writeExitFile(c.Dir, code)
+	})
+}
+
 // classifyFatal returns the exit code, the reason and the operator advice for a fatal error.
 func (c *Config) classifyFatal(err error) (code int, reason, advice string) {
 	switch {
 	case errors.Is(err, keystore.ErrDiverged):
-		return ExitDiverged, "its state differs from its leader's", "run `meridian verify` to find the node that diverged from the log, then " + seeStatus
+		advice = "run `meridian verify` to find the node that diverged from the log, then " + seeStatus
+		return ExitDiverged, "its state differs from its leader's", advice
 	case errors.Is(err, format.ErrNewer):
 		return ExitOutdated, "its binary is too old for its Region", c.upgradeAdvice()
 	case layout.IsDiskFull(err):
@@ -123,7 +129,8 @@ func awaitUnseal(ctx context.Context, d layout.NodeDir, log *slog.Logger) (keyri
 	if err != nil || note == "" {
 		return safe, nil
 	}
-	if safe.Lock, err = rootlock.Open(ctx, note, rootlock.SecretsFromEnv()); err == nil {
+	safe.Lock, err = rootlock.Open(ctx, note, rootlock.SecretsFromEnv())
+	if err == nil {
 		return safe, nil
 	}
 	log.Warn("node is sealed; run `meridian unseal` to unlock its key ring", "err", err)
@@ -160,7 +167,7 @@ func recordFailedStart(d layout.NodeDir, err error) {
 // long gone. On a full disk only an empty file can be created, which readers treat as ExitFatal.
 func writeExitFile(d layout.NodeDir, code int) {
 	f := layout.ExitFile{Format: layout.Format, PID: os.Getpid(), Code: code, At: time.Now().UTC().Format(time.RFC3339)}
-	if layout.WriteFile(d.Exit(), f, 0o644) != nil { // the disk may be failing: retry without fsync
+	if err := layout.WriteFile(d.Exit(), f, 0o644); err != nil { // the disk may be failing: retry without fsync
 		text, _ := json.Marshal(f) // cannot fail for numbers and a string
 		_ = os.WriteFile(d.Exit(), text, 0o644)
 	}

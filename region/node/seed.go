@@ -24,23 +24,31 @@ func (n *Node) seedKey(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer clear(req.Material)
-	call, err := n.operatorCall(r, req.Account)
-	in := new(kmsapi.CreateKeyRequest)
-	if err == nil {
-		err = readInput(in, req.Request)
-	}
 	var seeded control.Seeded
-	if err == nil {
-		call.Seeding = true
-		defer n.journal.Clear() // stale reads must not hide seeded data
-		key := region.SeedKey{Request: in, KeyID: req.KeyID, Material: req.Material, Rotation: req.Rotation}
-		seeded.Made, err = n.region.Seed(r.Context(), call, key)
-	}
-	if seeded.Fault, err = splitAPIError(err); err != nil {
+	var err error
+	seeded.Made, err = n.seed(r, req)
+	seeded.Fault, err = splitAPIError(err)
+	if err != nil {
 		n.writeOperatorError(w, err)
 		return
 	}
 	writeJSON(w, seeded)
+}
+
+// seed executes a request to seedKey, and reports whether it created the key.
+func (n *Node) seed(r *http.Request, req control.SeedKey) (created bool, err error) {
+	call, err := n.operatorCall(r, req.Account)
+	if err != nil {
+		return false, err
+	}
+	in := new(kmsapi.CreateKeyRequest)
+	if err := readInput(in, req.Request); err != nil {
+		return false, err
+	}
+	call.Seeding = true
+	defer n.journal.Clear() // stale reads must not hide seeded data
+	key := region.SeedKey{Request: in, KeyID: req.KeyID, Material: req.Material, Rotation: req.Rotation}
+	return n.region.Seed(r.Context(), call, key)
 }
 
 // callAsRoot executes a KMS operation as the root user of an account.
@@ -52,7 +60,8 @@ func (n *Node) callAsRoot(w http.ResponseWriter, r *http.Request) {
 	}
 	out, err := n.dispatch(r, req)
 	var resp control.CallResponse
-	if resp.Fault, err = splitAPIError(err); err == nil && resp.Fault == nil && out != nil {
+	resp.Fault, err = splitAPIError(err)
+	if err == nil && resp.Fault == nil && out != nil {
 		resp.Output, err = json.Marshal(out)
 	}
 	if err != nil {

@@ -34,41 +34,15 @@ func (n *Node) serve() error {
 		Credentials: lookup, Now: time.Now, UnsignedRegion: unsignedRegion,
 		Regions: func(region string) bool { return region == c.Region.Name },
 	}
-	tokens := sts.New(sts.Config{
-		Verifier: &sigv4.Verifier{
-			Credentials: lookup, Now: time.Now, Service: sts.Service, UnsignedRegion: unsignedRegion,
-			Regions: func(region string) bool { return n.knownRegion(region) || region == sts.GlobalRegion },
-		},
-		Sessions: n.identities, Partition: n.place().Partition, Region: c.Region.Name,
-		RequestID: uuid.NewString, Now: time.Now, Logger: c.Logger, Observe: n.observeSTSRequest,
-	})
+	tokens := n.stsHandler(lookup, unsignedRegion)
 	kmsVerifier := requestVerifier{Verifier: verifier, region: c.Region.Name}
 	api := awsjson.New(awsjson.Config{
 		Dispatch: n.region.Dispatch, Verifier: kmsVerifier,
 		RequestID: uuid.NewString, Node: c.Node.Name, Log: c.Logger, Admit: n.beforeDispatch, Observe: n.observeRequest,
 	})
-	mux := http.NewServeMux()
-	calls := n.traced("node", api)
-	services := func(w http.ResponseWriter, r *http.Request) {
-		if sts.Matches(r) {
-			tokens.ServeHTTP(w, r)
-			return
-		}
-		calls.ServeHTTP(w, r)
-	}
-	mux.HandleFunc("/", services)
-	callers := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/" { // fast path: nearly all requests can skip the mux
-			services(w, r)
-			return
-		}
-		mux.ServeHTTP(w, r)
-	})
-	mux.HandleFunc("GET /_meridian/health", n.getHealth)
-	mux.HandleFunc("GET /_meridian/ready", n.getReady)
-	mux.HandleFunc("GET /_meridian/info", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.Status()) })
 	n.registerMetrics()
-	mux.Handle("GET /metrics", n.metrics.Handler())
+	public := n.publicHandler(n.traced("node", api), tokens)
+
 	// Start the admin API first, so that it is reachable by the time the public port reports
 	// readiness.
 	n.startServer("commands", n.port.Admin(), n.adminHandler())
@@ -79,13 +53,51 @@ func (n *Node) serve() error {
 		}
 	}
 	n.startServer("forwarding", n.port.Calls(), forward.Handler(n.traced("leader", forwarded(api)), peer{n.region, n}))
-	directed := n.withProbes(n.withAuthenticateOnly(callers, verifier, api, tokens), kmsVerifier)
+	directed := n.withProbes(n.withAuthenticateOnly(public, verifier, api, tokens), kmsVerifier)
 	front := n.startServer("gateway listener", n.port.Front(), fromFront(directed))
 	if c.Machine.Near != nil {
 		n.addCleanup(c.Machine.Near.Register(c.Node.Name, front))
 	}
-	n.startServer("AWS API listener", c.KMS, callers)
+	n.startServer("AWS API listener", c.KMS, public)
 	return nil
+}
+
+// stsHandler returns the handler for STS requests. Unlike KMS requests, they may be signed for any
+// Region of the cluster, or for STS's global endpoint.
+func (n *Node) stsHandler(lookup credentialLookup, unsignedRegion string) http.Handler {
+	c := &n.config
+	return sts.New(sts.Config{
+		Verifier: &sigv4.Verifier{
+			Credentials: lookup, Now: time.Now, Service: sts.Service, UnsignedRegion: unsignedRegion,
+			Regions: func(region string) bool { return n.knownRegion(region) || region == sts.GlobalRegion },
+		},
+		Sessions: n.identities, Partition: n.place().Partition, Region: c.Region.Name,
+		RequestID: uuid.NewString, Now: time.Now, Logger: c.Logger, Observe: n.observeSTSRequest,
+	})
+}
+
+// publicHandler routes what clients can request: KMS and STS operations, health checks and metrics.
+func (n *Node) publicHandler(kms, tokens http.Handler) http.Handler {
+	services := func(w http.ResponseWriter, r *http.Request) {
+		if sts.Matches(r) {
+			tokens.ServeHTTP(w, r)
+			return
+		}
+		kms.ServeHTTP(w, r)
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc("/", services)
+	mux.HandleFunc("GET /_meridian/health", n.getHealth)
+	mux.HandleFunc("GET /_meridian/ready", n.getReady)
+	mux.HandleFunc("GET /_meridian/info", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.Status()) })
+	mux.Handle("GET /metrics", n.metrics.Handler())
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/" { // fast path: nearly all requests can skip the mux
+			services(w, r)
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
 }
 
 // fromFront wraps h for requests from the gateway, which is trusted to supply the
@@ -123,7 +135,11 @@ func credentials(keys *sessions.Store) credentialLookup {
 		case err != nil:
 			return sigv4.Credential{}, sigv4.ErrUnknown
 		}
-		return sigv4.Credential{Secret: known.Secret.Reveal(), Principal: known.Caller.Principal(), Identity: known.Caller}, nil
+		return sigv4.Credential{
+			Secret:    known.Secret.Reveal(),
+			Principal: known.Caller.Principal(),
+			Identity:  known.Caller,
+		}, nil
 	}
 }
 
@@ -136,7 +152,9 @@ func acceptUnknown(lookup credentialLookup, account string) credentialLookup {
 	root := cmp.Or(account, sigv4.DevelopmentAccessKeyID)
 	return func(accessKeyID, token string, now time.Time) (sigv4.Credential, error) {
 		c, err := lookup(accessKeyID, token, now)
-		if errors.Is(err, sigv4.ErrUnknown) && !errors.Is(err, errRevoked) || account != "" && accessKeyID == sigv4.DevelopmentAccessKeyID {
+		unknown := errors.Is(err, sigv4.ErrUnknown) && !errors.Is(err, errRevoked)
+		otherAccount := account != "" && accessKeyID == sigv4.DevelopmentAccessKeyID
+		if unknown || otherAccount {
 			c, err = lookup(root, "", now)
 			c.Unverified = true
 		} else if _, development := sigv4.DevelopmentAccountOf(accessKeyID); development {
@@ -176,7 +194,12 @@ func forwarded(api *awsjson.Handler) http.Handler {
 // startServer serves h on l in the background until the node closes. name identifies the server in
 // logs.
 func (n *Node) startServer(name string, l net.Listener, h http.Handler) *httpserver.Server {
-	s := httpserver.New(httpserver.Config{Handler: h, Names: n.config.Cluster.CallerNames(), Turns: n.fairQueue, Log: n.config.Logger})
+	s := httpserver.New(httpserver.Config{
+		Handler: h,
+		Names:   n.config.Cluster.CallerNames(),
+		Turns:   n.fairQueue,
+		Log:     n.config.Logger,
+	})
 	n.servers = append(n.servers, s)
 	n.addCleanup(func() { s.Close() })
 	go func() { logServerExit(n.config.Logger, name, s.Serve(l)) }()

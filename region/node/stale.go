@@ -25,7 +25,8 @@ func (n *Node) journalChange(c keystore.Change) {
 		erased := len(c.Erased) > 0 || slices.ContainsFunc(c.Record.Events, func(e eventlog.Event) bool {
 			return codec.Name(e) == "KeyDeleted" // the key may have had no material
 		})
-		n.journal.Append(journal.Change{Seq: c.Seq, Record: c.Record, Keys: c.Keys, Before: c.Before, Erased: erased}, n.config.Wall())
+		change := journal.Change{Seq: c.Seq, Record: c.Record, Keys: c.Keys, Before: c.Before, Erased: erased}
+		n.journal.Append(change, n.config.Wall())
 	}
 }
 
@@ -36,7 +37,12 @@ func (n *Node) withProbes(next http.Handler, verifier awsjson.Verifier) http.Han
 	if n.journal == nil {
 		return next
 	}
-	probes := awsjson.New(awsjson.Config{Dispatch: n.region.Dispatch, Verifier: verifier, RequestID: uuid.NewString, Node: n.config.Node.Name})
+	probes := awsjson.New(awsjson.Config{
+		Dispatch:  n.region.Dispatch,
+		Verifier:  verifier,
+		RequestID: uuid.NewString,
+		Node:      n.config.Node.Name,
+	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if inject.From(r.Context()).Probe {
 			probes.ServeHTTP(w, r)

@@ -27,15 +27,24 @@ func (v requestVerifier) VerifyVia(raw kmsapi.Raw, via inject.Via) (sigv4.Signed
 	credential, err := v.Credentials(accessKey, http.Header(raw.Header).Get("X-Amz-Security-Token"), v.Now())
 	switch {
 	case errors.Is(err, sigv4.ErrExpired):
-		return sigv4.Signed{}, kmsapi.Errorf(kmsapi.ExpiredTokenException, "The security token included in the request is expired")
+		return sigv4.Signed{}, kmsapi.Errorf(kmsapi.ExpiredTokenException,
+			"The security token included in the request is expired")
 	case err != nil:
-		return sigv4.Signed{}, kmsapi.Errorf(kmsapi.UnrecognizedClientException, "The security token included in the request is invalid.")
+		return sigv4.Signed{}, kmsapi.Errorf(kmsapi.UnrecognizedClientException,
+			"The security token included in the request is invalid.")
 	}
-	signed := sigv4.Signed{Caller: credential.Principal, Identity: credential.Identity, Region: v.region, BodyHash: sha256.Sum256(raw.Body)}
+	signed := sigv4.Signed{
+		Caller:   credential.Principal,
+		Identity: credential.Identity,
+		Region:   v.region,
+		BodyHash: sha256.Sum256(raw.Body),
+	}
 	if via.AsService {
 		name := via.Service + "." + v.region + ".amazonaws.com"
 		service := &identity.Caller{
-			Who: policy.Principal{Kind: policy.Service, Account: credential.Principal.Account, ARN: name, UserID: name, Service: name},
+			Who: policy.Principal{
+				Kind: policy.Service, Account: credential.Principal.Account, ARN: name, UserID: name, Service: name,
+			},
 		}
 		signed.Caller, signed.Identity = service.Principal(), service
 	}

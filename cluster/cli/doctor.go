@@ -68,7 +68,7 @@ func (a *app) withFaultFindings(ctx context.Context, findings []cluster.Finding)
 	hasLag := slices.ContainsFunc(findings, func(f cluster.Finding) bool { return f.About == "lag profile" })
 	for _, f := range a.injected(ctx) {
 		if !shownByStatus(f) || (f.Kind == controlapi.KindLag && !hasLag) {
-			warning := cluster.Finding{Grade: cluster.Warning, About: "fault", Says: faultWithRemedy(f)}
+			warning := cluster.Finding{Grade: cluster.Warning, About: "fault", Says: faultWithRemoval(f)}
 			findings = append(findings, warning)
 		}
 	}

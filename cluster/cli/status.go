@@ -66,7 +66,7 @@ func (a *app) withInjected(ctx context.Context, s *view.Status) statusResult {
 	injected := a.injected(ctx)
 	for _, f := range injected {
 		if !shownByStatus(f) {
-			s.OtherFaults = append(s.OtherFaults, a.expandCommands(faultWithRemedy(f)))
+			s.OtherFaults = append(s.OtherFaults, a.expandCommands(faultWithRemoval(f)))
 		}
 	}
 	return statusResult{s, injected}
@@ -77,7 +77,7 @@ func shownByStatus(f controlapi.Fault) bool {
 	return f.Request == nil && f.Kind != controlapi.KindThrottle && f.Kind != controlapi.KindConsistency
 }
 
-func faultWithRemedy(f controlapi.Fault) string { return f.Text + "; `" + f.Command + "` removes it" }
+func faultWithRemoval(f controlapi.Fault) string { return f.Text + "; `" + f.Command + "` removes it" }
 
 // injected lists everything injected into the target. A failure is only a warning, because the rest
 // of a diagnosis is still useful.

@@ -55,11 +55,11 @@ func (r *runner) scan(ctx context.Context, region string) (failures []string) {
 	err := r.reader().List(ctx, region, "ListAliases", map[string]any{}, "Aliases", func(item any) error {
 		if name := endpoint.Text(item, "AliasName"); runName.MatchString(name) {
 			// An emulator that ignores the Region lists the same alias everywhere.
-			home := region
+			aliasRegion := region
 			if parts := strings.SplitN(endpoint.Text(item, "AliasArn"), ":", 6); len(parts) == 6 {
-				home = parts[3]
+				aliasRegion = parts[3]
 			}
-			r.created.add(aliasResource, home, name)
+			r.created.add(aliasResource, aliasRegion, name)
 		}
 		return nil
 	})

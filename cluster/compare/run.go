@@ -313,8 +313,8 @@ func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, 
 			continue
 		}
 		state := key.state(name)
-		made := "$" + key.name + state
-		if _, tried := r.setupErrors[made]; !tried {
+		variant := "$" + key.name + state
+		if _, tried := r.setupErrors[variant]; !tried {
 			failure, err := r.createShared(ctx, key, state)
 			if err == nil && failure != "" && failure != noSecondRegion && !r.IsLocal() {
 				// Retry, because one lost response must not cause every test case that uses the
@@ -324,9 +324,9 @@ func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, 
 			if err != nil {
 				return "", err
 			}
-			r.setupErrors[made] = failure
+			r.setupErrors[variant] = failure
 		}
-		if failure := r.setupErrors[made]; failure != "" {
+		if failure := r.setupErrors[variant]; failure != "" {
 			return "shared key " + key.name + state + " could not be created: " + failure, nil
 		}
 	}

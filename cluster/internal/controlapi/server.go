@@ -62,7 +62,9 @@ type Server struct {
 // NewDoor returns a gateway that also serves the control API of the cluster in config.Dir. The
 // current lag profile and request quotas become the values that DELETE restores. owner is nil
 // unless the caller also starts and stops nodes. reset may be nil.
-func NewDoor(config frontdoor.Config, program process.Program, owner *lifecycle.Owner, reset ResetFunc) (*frontdoor.Door, *Server, error) {
+func NewDoor(
+	config frontdoor.Config, program process.Program, owner *lifecycle.Owner, reset ResetFunc,
+) (*frontdoor.Door, *Server, error) {
 	if owner == nil {
 		owner = lifecycle.New()
 	}
@@ -76,7 +78,8 @@ func NewDoor(config frontdoor.Config, program process.Program, owner *lifecycle.
 		return nil, nil, err
 	}
 	s.startLag = settings.Lag
-	if s.startThrottle, err = faultlog.ReadQuotas(s.dir); err != nil {
+	s.startThrottle, err = faultlog.ReadQuotas(s.dir)
+	if err != nil {
 		return nil, nil, err
 	}
 	if config.Console != nil {
@@ -184,36 +187,20 @@ type request struct {
 // accessRule returns an error if a request may not use the API.
 type accessRule func(*cluster.Cluster, *http.Request) error
 
+// handler returns the control API for the requests that allow admits. It reports an unknown route or
+// method as JSON, like every other error.
 func (s *Server) handler(allow accessRule) http.Handler {
-	mux, allowed := http.NewServeMux(), map[string][]string{}
+	mux := http.NewServeMux()
+	methodsByPath := map[string][]string{}
 	for _, rt := range s.routes() {
-		mux.HandleFunc(rt.method+" "+Prefix+rt.path, func(w http.ResponseWriter, r *http.Request) {
-			// Ignore the error, which only means that the connection has no write deadline to
-			// extend.
-			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(MaxWait + time.Minute))
-			var notes noteList
-			note := notes.add
-			if s.note != nil {
-				note = s.note
-			}
-			result, err := s.serve(rt, r, allow, note)
-			notes.addTo(w.Header())
-			if err != nil {
-				writeError(w, err)
-				return
-			}
-			if lines, ok := result.(stream); ok {
-				lines.writeTo(w)
-				return
-			}
-			writeJSON(w, rt.status, result)
-		})
-		allowed[rt.path] = append(allowed[rt.path], rt.method)
+		mux.HandleFunc(rt.method+" "+Prefix+rt.path, s.routeHandler(rt, allow))
+		methodsByPath[rt.path] = append(methodsByPath[rt.path], rt.method)
 	}
-	for path, methods := range allowed {
+	for path, methods := range methodsByPath {
 		mux.HandleFunc(Prefix+path, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Allow", strings.Join(methods, ", "))
-			writeError(w, errorf(http.StatusMethodNotAllowed, "method %.20s is not allowed: use %s", r.Method, strings.Join(methods, " or ")))
+			choices := strings.Join(methods, " or ")
+			writeError(w, errorf(http.StatusMethodNotAllowed, "method %.20s is not allowed: use %s", r.Method, choices))
 		})
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
@@ -222,6 +209,32 @@ func (s *Server) handler(allow accessRule) http.Handler {
 	return mux
 }
 
+// routeHandler returns the handler that serves rt and writes its result or error. Progress notes go to
+// s.note if it is set, and otherwise into the response's header.
+func (s *Server) routeHandler(rt route, allow accessRule) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		// Ignore the error, which only means that the connection has no write deadline to extend.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(MaxWait + time.Minute))
+		var notes noteList
+		note := notes.add
+		if s.note != nil {
+			note = s.note
+		}
+		result, err := s.serve(rt, r, allow, note)
+		notes.addTo(w.Header())
+		if err != nil {
+			writeError(w, err)
+			return
+		}
+		if lines, ok := result.(stream); ok {
+			lines.writeTo(w)
+			return
+		}
+		writeJSON(w, rt.status, result)
+	}
+}
+
+// serve checks access, the route's preconditions and the query, and then calls the route.
 func (s *Server) serve(rt route, r *http.Request, allow accessRule, note func(string, ...any)) (any, error) {
 	c, err := s.open(note)
 	if err != nil {
@@ -231,7 +244,8 @@ func (s *Server) serve(rt route, r *http.Request, allow accessRule, note func(st
 		return nil, err
 	}
 	if rt.needsGateway && s.door == nil {
-		return nil, errorf(http.StatusServiceUnavailable, "the cluster's gateway is not running: start it with `meridian up --detach`")
+		return nil, errorf(http.StatusServiceUnavailable,
+			"the cluster's gateway is not running: start it with `meridian up --detach`")
 	}
 	if rt.waitsForSeeding && s.door != nil {
 		c, err = s.awaitSeeding(r.Context(), c)
@@ -245,7 +259,8 @@ func (s *Server) serve(rt route, r *http.Request, allow accessRule, note func(st
 	}
 	for name := range query {
 		if !slices.Contains(rt.query, name) {
-			return nil, invalid("unknown query parameter %.40q: this route accepts %s", name, cmp.Or(strings.Join(rt.query, ", "), "none"))
+			accepted := cmp.Or(strings.Join(rt.query, ", "), "none")
+			return nil, invalid("unknown query parameter %.40q: this route accepts %s", name, accepted)
 		}
 	}
 	return rt.serve(request{r, c})
@@ -285,7 +300,8 @@ func checkNotForged(r *http.Request) error {
 		return nil // the method itself forces a preflight
 	}
 	if media, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); media != "application/json" {
-		return errorf(http.StatusUnsupportedMediaType, "%s requests need the header Content-Type: application/json, even without a body", r.Method)
+		return errorf(http.StatusUnsupportedMediaType,
+			"%s requests need the header Content-Type: application/json, even without a body", r.Method)
 	}
 	return nil
 }
@@ -308,7 +324,9 @@ func authorize(c *cluster.Cluster, r *http.Request) error {
 	if code, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok && accesscode.Valid(c.Dir, code) {
 		return nil
 	}
-	return errorf(http.StatusUnauthorized, "missing or expired access code: run `meridian console` on the cluster's machine and send the code from its URL as Authorization: Bearer CODE")
+	return errorf(http.StatusUnauthorized,
+		"missing or expired access code: run `meridian console` on the cluster's machine "+
+			"and send the code from its URL as Authorization: Bearer CODE")
 }
 
 // decode parses a request body strictly. An empty body equals {}.

@@ -9,11 +9,11 @@ import (
 
 // An operator is the state of the faults that change existing keys, as their owner may do at any time.
 type operator struct {
-	skipped      int            // calls that matched an AliasMoved fault and were let pass
-	moved        []ref          // aliases
-	replacements map[ref]string // IDs of the keys to which aliases move, by the key that they replace
-	equipped     []ref          // replaced keys whose grants and policies have been copied
-	promoted     []ref          // keys whose primary has moved
+	skipped           int            // calls that matched an AliasMoved fault and were let pass
+	moved             []ref          // aliases
+	replacements      map[ref]string // IDs of the keys to which aliases move, by the key that they replace
+	permissionsCopied []ref          // replaced keys whose grants and policies have been copied
+	promoted          []ref          // keys whose primary has moved
 }
 
 // handoff returns the Region of a key's primary and of a replica that could take over its role.
@@ -147,8 +147,8 @@ func (s *server) moveAlias(ctx context.Context, r *recording, alias ref) error {
 		if err != nil {
 			return err
 		}
-		if !slices.Contains(r.operator.equipped, m.key()) {
-			r.operator.equipped = append(r.operator.equipped, m.key())
+		if !slices.Contains(r.operator.permissionsCopied, m.key()) {
+			r.operator.permissionsCopied = append(r.operator.permissionsCopied, m.key())
 			if err := s.copyPermissions(ctx, current.family(m.key()), id); err != nil {
 				return err
 			}

@@ -142,7 +142,7 @@ func (c *call) translateResponse(resp *http.Response) error {
 	edited := keyARNPattern.ReplaceAllFunc(body, func(match []byte) []byte {
 		keyARN := string(match)
 		if translated[keyARN] == "" {
-			translated[keyARN] = c.at(keyARN).standsFor(keyARN)
+			translated[keyARN] = c.at(keyARN).meridianKeyFor(keyARN)
 		}
 		return []byte(translated[keyARN])
 	})
@@ -152,12 +152,12 @@ func (c *call) translateResponse(resp *http.Response) error {
 	return nil
 }
 
-// standsFor returns the ARN of Meridian's key for a key in the backend. It returns keyARN if there is
-// none, or if the key's Region is down, because the backend has already executed the request.
+// meridianKeyFor returns the ARN of Meridian's key for a key in the backend. It returns keyARN if there
+// is none, or if the key's Region is down, because the backend has already executed the request.
 //
 // The backend key's alias gives the answer: a proxy key's alias contains the ID of Meridian's key, and an
 // AWS managed key has the same alias on both sides.
-func (c *call) standsFor(keyARN string) string {
+func (c *call) meridianKeyFor(keyARN string) string {
 	prefix, id, _ := strings.Cut(keyARN, ":key/")
 	alias, known := c.backendAliases.get(keyARN)
 	if !known {

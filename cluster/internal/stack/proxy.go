@@ -52,7 +52,7 @@ type Proxy struct {
 	replicas       memo[replicaSecret]    // by replica ARN
 	parameterKeys  memo[string]           // key ARNs, by parameter ARN and version
 	warnedKeys     memo[struct{}]         // keys that exist only in the backend
-	backendAliases memo[string]           // by ARN of a key in the backend; see standsFor
+	backendAliases memo[string]           // by ARN of a key in the backend; see meridianKeyFor
 	proxyKeyMu     sync.Mutex             // serializes the creation of proxy keys
 }
 
@@ -60,7 +60,8 @@ type Proxy struct {
 func NewProxy(backendURL string, c Cluster, log *slog.Logger) (*Proxy, error) {
 	u, err := url.Parse(backendURL)
 	if err != nil || !isOrigin(u) {
-		return nil, errors.New("must be an http or https URL without a path or credentials, such as http://127.0.0.1:5000")
+		return nil, errors.New("must be an http or https URL without a path or credentials, " +
+			"such as http://127.0.0.1:5000")
 	}
 	b := backend{url: &url.URL{Scheme: u.Scheme, Host: u.Host}, transport: newTransport()}
 	return &Proxy{
@@ -107,23 +108,8 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r.Body = httpserver.Stream(w, r)
 	c := p.newCall(r)
 	defer c.endDecoding()
-	err := c.identify()
-	if err == nil {
-		err = p.backend.start()
-	}
-	if err != nil {
-		discardBody(r, c.r.Body)
-		c.fail(w, err)
-		return
-	}
-	release, err := c.mirrorIAM()
+	release, err := p.prepare(c)
 	defer release()
-	if err == nil {
-		err = c.translateKeys()
-	}
-	if err == nil && p.EnforceKeys {
-		err = c.enforceKeys()
-	}
 	if err != nil {
 		discardBody(r, c.r.Body)
 		c.fail(w, err)
@@ -138,6 +124,29 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		ModifyResponse: c.runAfter,
 	}
 	proxy.ServeHTTP(metadataWriter{w}, c.r)
+}
+
+// prepare does everything that precedes forwarding c to the backend. The caller must call release after
+// the response, even if there is an error.
+func (p *Proxy) prepare(c *call) (release func(), err error) {
+	release = func() {}
+	if err := c.identify(); err != nil {
+		return release, err
+	}
+	if err := p.backend.start(); err != nil {
+		return release, err
+	}
+	release, err = c.mirrorIAM()
+	if err != nil {
+		return release, err
+	}
+	if err := c.translateKeys(); err != nil {
+		return release, err
+	}
+	if p.EnforceKeys {
+		return release, c.enforceKeys()
+	}
+	return release, nil
 }
 
 func (c *call) runAfter(resp *http.Response) error {

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -256,41 +257,83 @@ func (kc *keyCache) listKeys(r inspectRequest) (any, error) {
 	}{list, keys.Regions, keys.Silent}, nil
 }
 
+// storedKey is a key's stored state in each Region, compared as by `meridian describe`.
+type storedKey struct {
+	view.Comparison
+	Silent  []string `json:"silent"`
+	Awaited []string `json:"awaited"` // the Regions whose replica was requested and has not arrived
+	Text    string   `json:"text"`    // the output of `meridian describe`
+}
+
+func newStoredKey(regions, silent []string, states []control.KeyState) storedKey {
+	k := storedKey{
+		Comparison: view.CompareRegions(append([]control.KeyState{}, states...)),
+		Silent:     append([]string{}, silent...),
+		Awaited:    []string{},
+	}
+	k.Text = k.Comparison.Text(false)
+	known := slices.DeleteFunc(slices.Clone(states), func(s control.KeyState) bool { return !s.Known })
+	for _, row := range view.KeysOf(regions, silent, known).Rows {
+		for i, member := range row.Members {
+			if member != nil && member.Promised {
+				k.Awaited = append(k.Awaited, regions[i])
+			}
+		}
+	}
+	return k
+}
+
+// keyName parses the parameters "key" and "account".
+func (r inspectRequest) keyName() (client.KeyName, error) {
+	name, err := client.ParseKey(r.query.Get("key"))
+	name.Account = cmp.Or(name.Account, r.query.Get("account"))
+	return name, err
+}
+
 // getKey returns a key's stored state in every Region. With "region" and "seq", it returns that
 // Region's state as of that record, and the other Regions' state at the record's time.
 func getKey(r inspectRequest) (any, error) {
-	name, err := client.ParseKey(r.query.Get("key"))
+	name, err := r.keyName()
 	if err != nil {
 		return nil, err
 	}
-	name.Account = cmp.Or(name.Account, r.query.Get("account"))
 	at := control.Point{Grants: true}
-	var exact []control.KeyState
+	var exact control.KeyState
 	if r.query.Get("seq") != "" {
-		seq, err := r.seq()
+		exact, at.AtMillis, err = r.keyAtRecord(name)
 		if err != nil {
 			return nil, err
 		}
-		region := r.query.Get("region")
-		if exact, _, err = r.cluster.KeyStates(r.Context(), []string{region}, name, control.Point{Seq: seq, Grants: true}); err != nil {
-			return nil, err
-		}
-		if len(exact) == 0 {
-			return nil, fmt.Errorf("no node of %s is responding", region)
-		}
-		recorded, err := time.Parse(time.RFC3339, exact[0].Time)
-		if err != nil {
-			return nil, fmt.Errorf("record %d of %s has no timestamp: select a later record", seq, region)
-		}
-		at.AtMillis = recorded.UnixMilli()
 	}
 	states, silent, err := r.cluster.KeyStates(r.Context(), nil, name, at)
 	for i := range states {
-		if len(exact) > 0 && states[i].Region == exact[0].Region {
-			states[i] = exact[0] // several records can share a timestamp
+		if states[i].Region == exact.Region {
+			states[i] = exact // several records can share a timestamp
 		}
 	}
-	return map[string]any{"states": append([]control.KeyState{}, states...), "silent": append([]string{}, silent...)}, err
+	return newStoredKey(r.cluster.File.Names(), silent, states), err
+}
+
+// keyAtRecord returns a key's state as of the record that "region" and "seq" select, and that record's
+// time in Unix milliseconds.
+func (r inspectRequest) keyAtRecord(name client.KeyName) (state control.KeyState, atMillis int64, err error) {
+	seq, err := r.seq()
+	if err != nil {
+		return state, 0, err
+	}
+	region := r.query.Get("region")
+	states, _, err := r.cluster.KeyStates(r.Context(), []string{region}, name, control.Point{Seq: seq, Grants: true})
+	if err != nil {
+		return state, 0, err
+	}
+	if len(states) == 0 {
+		return state, 0, fmt.Errorf("no node of %s is responding", region)
+	}
+	recorded, err := time.Parse(time.RFC3339, states[0].Time)
+	if err != nil {
+		return state, 0, fmt.Errorf("record %d of %s has no timestamp: select a later record", seq, region)
+	}
+	return states[0], recorded.UnixMilli(), nil
 }
 
 // keyBand is what a sequence diagram shows of a key in one Region. It is zero if the Region has no
@@ -303,11 +346,10 @@ type keyBand struct {
 // getState returns a key's state in one Region as of the record "seq", or else at the Region time
 // "at" in Unix milliseconds.
 func getState(r inspectRequest) (any, error) {
-	name, err := client.ParseKey(r.query.Get("key"))
+	name, err := r.keyName()
 	if err != nil {
 		return nil, err
 	}
-	name.Account = cmp.Or(name.Account, r.query.Get("account"))
 	var point control.Point
 	if r.query.Has("seq") {
 		if point.Seq, err = r.seq(); err != nil {

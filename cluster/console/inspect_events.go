@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"iter"
 	"slices"
@@ -60,17 +59,28 @@ func (cur *logCursor) read(ctx context.Context, node eventSource, head uint64) (
 	}
 	found := last.Seq == 0
 	for e, err := range node.Events(ctx, control.EventQuery{From: max(cur.first, last.Seq), Raft: true}) {
-		if cur.err = err; err != nil {
+		if err != nil {
+			cur.err = err
 			break
 		}
 		if found {
-			events, cur.last = append(events, e), e
-		} else if found = e.Seq == last.Seq && e.I == last.I && e.Time == last.Time && e.Key == last.Key && e.RequestID == last.RequestID; e.Seq > last.Seq {
+			events = append(events, e)
+			cur.last = e
+			continue
+		}
+		if e.Seq > last.Seq {
 			break
 		}
+		found = sameEvent(&e, &last)
 	}
-	cur.stale = !found && cur.err == nil || head > cur.first+2*indexedRecords
+	replaced := !found && cur.err == nil
+	cur.stale = replaced || head > cur.first+2*indexedRecords
 	return events
+}
+
+func sameEvent(a, b *control.Event) bool {
+	samePosition := a.Seq == b.Seq && a.I == b.I
+	return samePosition && a.Time == b.Time && a.Key == b.Key && a.RequestID == b.RequestID
 }
 
 // pull passes the new events of all Regions to the merger and returns their number by Region.
@@ -81,7 +91,8 @@ func (ec *eventCache) pull(ctx context.Context, c *client.Client) map[string]int
 		wg.Go(func() {
 			cur := ec.cursors[region.Name]
 			node, head, err := connect(ctx, c, region)
-			if cur.err = err; err == nil {
+			cur.err = err
+			if err == nil {
 				batches[i] = cur.read(ctx, node, head)
 			}
 		})
@@ -143,7 +154,8 @@ func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []str
 		if cur := ec.cursors[region]; cur.err != nil {
 			gaps = append(gaps, fmt.Sprintf("The log of %s may be incomplete: %v.", region, cur.err))
 		} else if cur.first > 1 {
-			gaps = append(gaps, fmt.Sprintf("Records of %s before %d are not listed. Use `meridian events` to read them.", region, cur.first))
+			unlisted := fmt.Sprintf("Records of %s before %d are not listed.", region, cur.first)
+			gaps = append(gaps, unlisted+" Use `meridian events` to read them.")
 		}
 	}
 	return gaps
@@ -191,9 +203,12 @@ func (s *linkStates) partitioned(from, to string) bool {
 	})
 }
 
+// An indexReader builds a response from the index. gaps has a note for each part that the index lacks.
+type indexReader func(x *eventIndex, links *linkStates, gaps []string) any
+
 // snapshot calls read with the current index, under the cache's lock. Responses must copy messages
 // with linkStates.resolve, because a later refresh updates them.
-func (ec *eventCache) snapshot(r inspectRequest, read func(x *eventIndex, links *linkStates, gaps []string) any) (any, error) {
+func (ec *eventCache) snapshot(r inspectRequest, read indexReader) (any, error) {
 	faults, err := r.cluster.Faults()
 	if err != nil {
 		return nil, err
@@ -227,9 +242,10 @@ func (s *linkStates) resolveEvent(e *indexedEvent) *indexedEvent {
 }
 
 // listEvents lists events, newest first. With "cause", a request ID or REGION/SEQ, it lists the
-// direct and indirect effects of that cause, oldest first.
+// direct and indirect effects of that cause, oldest first. With "plain", it omits internal events.
 func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 	region, cause := r.query.Get("region"), r.query.Get("cause")
+	plain := r.query.Has("plain")
 	key, err := r.keyIDFilter()
 	if err != nil {
 		return nil, err
@@ -239,12 +255,17 @@ func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 		attempts = queryNodes(r.Context(), r.cluster, false, (*control.Client).Attempts)
 	}
 	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
-		list, effects, order := newListPage[*indexedEvent](r.page), timeline.NewConsequences(cause), slices.Backward(x.events)
+		list := newListPage[*indexedEvent](r.page)
+		effects := timeline.NewConsequences(cause)
+		order := slices.Backward(x.events)
 		if cause != "" {
 			order = slices.All(x.events)
 		}
 		for _, e := range order {
-			if (cause == "" || effects.Add(&e.Entry)) && (region == "" || e.Region == region) && strings.Contains(e.Key, key) {
+			caused := cause == "" || effects.Add(&e.Entry)
+			hidden := plain && e.Says == ""
+			inRegion := region == "" || e.Region == region
+			if caused && !hidden && inRegion && strings.Contains(e.Key, key) {
 				list.add(e)
 			}
 		}
@@ -292,8 +313,8 @@ func (ec *eventCache) getRecord(r inspectRequest) (any, error) {
 	return ec.snapshot(r, func(x *eventIndex, links *linkStates, _ []string) any {
 		for _, e := range x.events {
 			if e.Seq == seq && e.Region == region.Name && e.I < len(events) {
-				var payload json.RawMessage
-				payload, events[e.I] = events[e.I].Data, links.resolveEvent(e)
+				payload := events[e.I].Data
+				events[e.I] = links.resolveEvent(e)
 				events[e.I].Data = payload
 			}
 		}

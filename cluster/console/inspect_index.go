@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/meridian-kms/meridian/cluster/view/plain"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 )
 
@@ -46,6 +47,8 @@ type message struct {
 // indexedEvent is an event without its payload, linked to its cause and its effects.
 type indexedEvent struct {
 	timeline.Entry
+	// Says is a sentence with {key} as a placeholder for the key. It is empty for internal events.
+	Says string `json:"says,omitempty"`
 	// Follows is the previous event on the same key in the same Region, if neither a request nor a
 	// message caused this event.
 	Follows *eventRef  `json:"follows,omitempty"`
@@ -65,10 +68,15 @@ type eventIndex struct {
 	streams  map[messageStream][]*message
 	primary  map[regionKey]string // the key's primary Region, as each Region last knew it
 	previous map[regionKey]*eventRef
+	narrator plain.Narrator
 }
 
 func newEventIndex() *eventIndex {
-	return &eventIndex{streams: map[messageStream][]*message{}, primary: map[regionKey]string{}, previous: map[regionKey]*eventRef{}}
+	return &eventIndex{
+		streams:  map[messageStream][]*message{},
+		primary:  map[regionKey]string{},
+		previous: map[regionKey]*eventRef{},
+	}
 }
 
 // add appends the next event in causal order.
@@ -83,8 +91,11 @@ func (x *eventIndex) add(entry timeline.Entry) {
 		}
 	}
 	_ = json.Unmarshal(entry.Data, &payload) // other payloads have no key record
-	entry.Data, entry.Clock = nil, nil
-	e, at := &indexedEvent{Entry: entry}, regionKey{entry.Region, entry.Key}
+	e := &indexedEvent{Entry: entry}
+	e.Data = nil
+	e.Clock = nil
+	e.Says = x.narrator.Event(&entry) // changes entry.From, of which e keeps the original
+	at := regionKey{e.Region, e.Key}
 	ref := &eventRef{e.Region, e.Seq, e.I, e.Time}
 	x.events = append(x.events, e)
 
@@ -104,7 +115,8 @@ func (x *eventIndex) add(entry timeline.Entry) {
 			}
 		}
 	case e.Type == "StatusAdvanced" && x.primary[at] != "" && x.primary[at] != e.Region:
-		e.Sends = append(e.Sends, x.send(e.Region, x.primary[at], e.Key, "status"+strings.TrimPrefix(e.Text, e.Type), ref))
+		name := "status" + strings.TrimPrefix(e.Text, e.Type)
+		e.Sends = append(e.Sends, x.send(e.Region, x.primary[at], e.Key, name, ref))
 	}
 }
 
@@ -114,8 +126,10 @@ func streamOf(from, to, key, name string) messageStream {
 }
 
 func (x *eventIndex) send(from, to, key, name string, sent *eventRef) *message {
-	m, stream := &message{From: from, To: to, Key: key, Name: name, State: messagePending, Sent: sent}, streamOf(from, to, key, name)
-	x.messages, x.streams[stream] = append(x.messages, m), append(x.streams[stream], m)
+	m := &message{From: from, To: to, Key: key, Name: name, State: messagePending, Sent: sent}
+	stream := streamOf(from, to, key, name)
+	x.messages = append(x.messages, m)
+	x.streams[stream] = append(x.streams[stream], m)
 	return m
 }
 
@@ -140,6 +154,8 @@ func (x *eventIndex) deliver(e *indexedEvent, received *eventRef) {
 		}
 	}
 	if m.Received == nil {
-		m.State, m.Reason, m.Received = messageDelivered, "", received
+		m.State = messageDelivered
+		m.Reason = ""
+		m.Received = received
 	}
 }

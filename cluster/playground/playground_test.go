@@ -161,7 +161,8 @@ func TestHistory(t *testing.T) {
 		}
 		want := []string{
 			"us-east-1 created {key}", "The link between us-east-1 and eu-west-1 is partitioned", "us-east-1 began to replicate {key} to eu-west-1",
-			"Decrypt in eu-west-1 failed with AccessDenied", "The link between us-east-1 and eu-west-1 is healed", "The replica of {key} was created in eu-west-1",
+			"Decrypt in eu-west-1 failed with AccessDeniedException",
+			"The link between us-east-1 and eu-west-1 is healed", "The replica of {key} was created in eu-west-1",
 		}
 		slices.Sort(want)
 		if slices.Sort(got); !slices.Equal(got, want) {

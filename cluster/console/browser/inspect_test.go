@@ -22,7 +22,7 @@ func TestInspectorFollowsReplicateKey(t *testing.T) {
 	p.followReplicateKey(key)
 	p.storedState(key)
 
-	p.visit("key?key="+key, "Key mrk-")
+	p.visit("key?key="+key, "alias/orders")
 	p.fill(`#operation [name=operation]`, "ScheduleKeyDeletion")
 	p.submit(`#operation button`)
 	p.waitText("#response", `"KeyState": "PendingReplicaDeletion"`)
@@ -141,13 +141,21 @@ func (p inspector) followReplicateKey(key string) {
 	p.follow("#view tbody", west+" #", "of "+west)
 	p.waitText("#view", "ReplicaCreated 1.1")
 	p.follow("#view", "Stored state after this record", "as of record")
-	p.waitText(regionCard(west), "Creating")
+	p.waitRegion(west, "Creating")
 	p.follow("main", "Show the current state", "Key mrk-")
-	p.waitText(regionCard(west), "Enabled")
-	p.check("4-replica", west+": replica", `"Sid": "Enable IAM User Permissions"`)
+	p.waitRegion(west, "Enabled")
+	p.check("4-replica", "REPLICA", `"Sid": "Enable IAM User Permissions"`)
 }
 
-func regionCard(region string) string { return fmt.Sprintf(`#view [data-region=%q]`, region) }
+// regionText evaluates to all that the key's view shows of one Region.
+func regionText(region string) string {
+	return fmt.Sprintf(`[...document.querySelectorAll('#view [data-region~=%q]')].map((e) => e.textContent).join()`, region)
+}
+
+func (p inspector) waitRegion(region, text string) {
+	p.Helper()
+	p.until(fmt.Sprintf("%s shows %q", region, text), fmt.Sprintf("%s.includes(%q)", regionText(region), text))
+}
 
 // storedState checks that the open key view follows changes, and that an earlier record omits them.
 func (p inspector) storedState(key string) {
@@ -155,7 +163,7 @@ func (p inspector) storedState(key string) {
 	p.kms("TagResource", map[string]any{"KeyId": key, "Tags": []any{map[string]string{"TagKey": "team", "TagValue": "billing"}}}, nil)
 	p.kms("CreateGrant", map[string]any{"KeyId": key, "Name": "reader", "GranteePrincipal": "arn:aws:iam::000000000000:root", "Operations": []string{"Decrypt"}}, nil)
 	for _, text := range []string{"alias/orders", "team=billing", `"Name": "reader"`, markup} {
-		p.waitText(regionCard(east), text)
+		p.waitRegion(east, text)
 	}
 	if value[bool](p.page, `Boolean(document.getElementById('injected'))`) {
 		p.Error("the key's description was parsed as HTML")
@@ -163,8 +171,8 @@ func (p inspector) storedState(key string) {
 	p.visit("events?key="+key, "Event log")
 	p.check("events", "GrantCreated", "FamilyCreated")
 	p.follow("#view tbody tr:last-child", "state", "as of record")
-	p.waitText(regionCard(west), "does not exist")
-	if card := value[string](p.page, fmt.Sprintf("document.querySelector(%q).textContent", regionCard(east))); strings.Contains(card, "reader") {
+	p.waitRegion(west, "does not exist")
+	if card := value[string](p.page, regionText(east)); strings.Contains(card, "reader") {
 		p.Errorf("the key's first record shows a later grant: %s", card)
 	}
 }
@@ -237,6 +245,8 @@ func (p inspector) faultRulesAndDenial(key string) {
 	p.waitText(`[aria-label=requests] tbody tr`, "AccessDeniedException")
 	p.follow(`[aria-label=requests]`, "Encrypt", "Request ")
 	p.waitText("#authorization", "NoEncrypt")
+	p.until("the history has the client's error",
+		`state.lines.some((l) => l.says === 'Encrypt in us-east-1 failed with AccessDeniedException')`)
 	p.check("denial", "Denied (explicit-deny)")
 	if text := value[string](p.page, "document.body.textContent"); strings.Contains(text, "c2VjcmV0") || strings.Contains(text, "secret text") {
 		p.Error("the request view shows plaintext")

@@ -39,7 +39,7 @@ func TestLessonsOnTheSite(t *testing.T) {
 	for _, v := range []visit{{width: 1440, height: 900}, {width: 1024, height: 768, keyboard: true}, {width: 390, height: 844, dark: true}, {width: 390, height: 844, keyboard: true}} {
 		t.Run(v.String(), func(t *testing.T) {
 			t.Parallel()
-			lessons(t, v, site(t))
+			lessons(t, v, site(t), siteAPI)
 		})
 	}
 }
@@ -65,7 +65,7 @@ func TestLessonsOnACluster(t *testing.T) {
 				return a
 			}
 			alias("CreateAlias", `{"AliasName":"alias/orders","TargetKeyId":%q}`)
-			lessons(t, v, w.Address()+"/_meridian/#/lessons")
+			lessons(t, v, w.Address()+"/_meridian/#/lessons", clusterAPI(w))
 			var is struct {
 				KeyMetadata struct{ KeyId, KeyState string }
 			}
@@ -81,9 +81,11 @@ func (v visit) String() string {
 	return fmt.Sprintf("%d-%s", v.width, hand)
 }
 
-// lessons completes all lessons in one browser tab.
-func lessons(t *testing.T, v visit, address string) {
+// lessons completes all lessons in one browser tab, and compares the keys with the API at every step.
+func lessons(t *testing.T, v visit, address string, api kmsAPI) {
 	p := open(t, address, v.width, v.height)
+	cells := &cellChecker{page: p, api: api, existed: map[[2]string]bool{}}
+	defer func() { t.Logf("%d cells were compared with the API", cells.compared) }()
 	p.dark(v.dark)
 	p.until("the lessons are offered", `document.querySelectorAll('.shelf li').length > 10`)
 	for i, name := range scenario.Lessons() {
@@ -97,6 +99,7 @@ func lessons(t *testing.T, v visit, address string) {
 			p.waitText(`#sentence`, part.Says)
 			if !v.keyboard { // keyboard runs deliberately outpace the scenario
 				p.until("its step is played", `state.lesson.at >= state.step && state.lesson.waits || !state.lesson.playing`)
+				cells.check(fmt.Sprintf("step %d of %s", n+1, name))
 			}
 			if n == 0 || len(part.Answers) > 0 || part.Yours {
 				p.screenshot(fmt.Sprint(name, "-", n+1))
@@ -116,6 +119,9 @@ func lessons(t *testing.T, v visit, address string) {
 		}
 		p.waitText(`#tell pre`, "meridian up --detach")
 		p.until("it went as it should", `state.lesson.verdict === 'passed'`)
+		if cells.compared == 0 && !v.keyboard {
+			t.Errorf("no cell was compared in %s", name)
+		}
 		p.accessible("the end of " + name)
 		p.screenshot(name + "-end")
 		if v.width == 390 {

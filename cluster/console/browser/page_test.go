@@ -39,11 +39,16 @@ type page struct {
 	muted    bool     // stop collecting problems
 }
 
+// exposeState evaluates to true once the page's state is the global variable state.
+const exposeState = `(globalThis.module ??= import(new URL('state.js',
+	document.querySelector('[src$="console.js"], [src$="gallery.js"]').src))
+	.then((m) => { globalThis.state = m.state; })) && Boolean(globalThis.state)`
+
 // open loads a console page in a new browser, and exposes its state as the global variable state.
 func open(t *testing.T, address string, width, height int) *page {
 	t.Helper()
 	p := launch(t, address, width, height)
-	p.until("its state can be read", `(globalThis.module ??= import(new URL('state.js', document.querySelector('[src$="console.js"], [src$="gallery.js"]').src)).then((m) => { globalThis.state = m.state; })) && Boolean(globalThis.state)`)
+	p.until("its state can be read", exposeState)
 	return p
 }
 

@@ -68,7 +68,7 @@ func TestManyKeys(t *testing.T) {
 	p.do("open the inspector", chromedp.WaitVisible(`#inspect #view`, chromedp.ByQuery))
 	p.waitText(".pager", "1–1 of 1")
 	p.follow("#view", ids[0], "Key mrk-")
-	p.waitText(regionCard(west), "Enabled")
+	p.waitRegion(west, "Enabled")
 	bounded("key")
 	for _, list := range [][2]string{{"keys", "Keys"}, {"events", "Event log"}, {"messages", "Replication messages"}, {"requests", "Requests"}} {
 		route, heading := list[0], list[1]
@@ -81,6 +81,6 @@ func TestManyKeys(t *testing.T) {
 	p.waitText("#view", "Audit record")
 	bounded("request")
 	p.visit("key?seq=10&region="+east+"&key="+ids[0], "as of record 10")
-	p.waitText(regionCard(east), east) // whether the key exists by then depends on how requests were batched
+	p.waitRegion(east, east) // whether the key exists by then depends on how requests were batched
 	bounded("earlier-key")
 }

@@ -80,7 +80,7 @@ func testServer(t *testing.T, command string) {
 	key := p.createKey()
 	p.kms("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west}, nil)
 	p.load(address + "/_meridian/console/inspect#/key?key=" + key)
-	p.waitText(regionCard(west), "Enabled")
+	p.waitRegion(west, "Enabled")
 	p.load(address + "/_meridian/")
 	p.waitText(currentTab, "Requests")
 

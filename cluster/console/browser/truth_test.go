@@ -44,6 +44,33 @@ func TestArrowKeyLeavesFaultsAlone(t *testing.T) {
 	}
 }
 
+func TestNavigationKeysLeaveFaultsAlone(t *testing.T) {
+	address := startServer(t, "serve", farRegion)
+	p := open(t, address+"/_meridian/#/overview", 1280, 900)
+	control(t, address, farPartition)
+	control(t, address, `POST /rules {"effect": "error", "operation": "Sign"}`)
+	navigate := func(where string) {
+		p.press(kb.ArrowRight, kb.ArrowLeft, kb.ArrowDown, kb.ArrowUp, kb.End, kb.Home, kb.PageDown, kb.PageUp)
+		p.press("[", "]", "n", "/", "1", kb.Tab, kb.Escape)
+		p.until("the lesson is left", `!state.lesson.name && !state.leaving`)
+		var left struct{ Faults []json.RawMessage }
+		if err := json.Unmarshal(control(t, address, "GET /faults"), &left); err != nil || len(left.Faults) != 2 {
+			t.Fatalf("%s, the keys left the faults %s (%v)", where, left.Faults, err)
+		}
+	}
+	p.waitText("#next", "Heal")
+	navigate("in the overview")
+	p.load(address + "/_meridian/#/requests")
+	p.waitText("#banner", "partition")
+	p.until("its state can be read", exposeState)
+	navigate("in the inspector")
+	p.load(address + "/_meridian/?story=one-region-of-an-envelope-is-down")
+	p.until("its state can be read", exposeState)
+	p.until("the lesson waits", `state.lesson.waits && !state.coming`)
+	navigate("in a lesson")
+	p.waitText("#sentence", "partitioned") // not the failure of the step that Escape interrupted
+}
+
 func TestRegionThatIsDownKeepsItsKeys(t *testing.T) {
 	address := startServer(t, "serve")
 	p := inspector{open(t, address+"/_meridian/#/overview", 1280, 900)}
@@ -69,6 +96,42 @@ func TestRegionThatIsDownKeepsItsKeys(t *testing.T) {
 		t.Errorf("the cells are %q, want %q", cells, want)
 	}
 	p.audit("down")
+
+	p.visit("key?key="+value[string](p.page, `document.querySelector('.cell').dataset.key`), "alias/here")
+	p.waitRegion(east, "last known")
+	p.waitRegion(east, "Enabled")
+	p.audit("key")
+}
+
+func TestKeyPageFitsTwoScreens(t *testing.T) {
+	address := startServer(t, "serve", farRegion)
+	p := inspector{open(t, address+"/_meridian/#/keys", 1280, 900)}
+	key := p.createKey()
+	p.kms("CreateAlias", map[string]any{"AliasName": "alias/orders", "TargetKeyId": key}, nil)
+	p.kms("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west}, nil)
+	p.visit("key?key="+key, "alias/orders")
+	p.waitRegion(west, "Enabled")
+	p.kmsIn(west, "DisableKey", map[string]any{"KeyId": key}, nil)
+	control(t, address, farPartition)
+	p.kms("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": farRegion}, nil)
+	p.waitText("#key-status", "A replica is on its way to "+farRegion)
+	p.waitText("#key-history", "us-east-1 began to replicate the key to "+farRegion+".")
+	p.waitText("#key-history", "eu-west-1 disabled the key.")
+
+	marked := value[[]string](p.page, `[...document.querySelectorAll('#properties [scope=row]:has(.sign)')]
+		.map((e) => e.lastChild.textContent)`)
+	if !slices.Contains(marked, "Key state") || !slices.Contains(marked, "Aliases") || slices.Contains(marked, "Key spec") {
+		t.Errorf("the rows marked as different are %q", marked)
+	}
+	if height := value[int](p.page, `document.documentElement.scrollHeight`); height > 2*900 {
+		t.Errorf("the page is %d pixels tall", height)
+	}
+	if history := value[string](p.page, `document.getElementById('key-history').textContent`); strings.Contains(history, "RecordAccepted") {
+		t.Errorf("the history shows internal events: %s", history)
+	}
+	p.audit("key")
+	p.follow("#key-history", "internal", "Event log")
+	p.waitText("#view", "RecordAccepted")
 }
 
 func TestDecryptWithoutTheReplicaIsExplained(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/cluster/view/plain"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/fault"
 )
@@ -59,8 +60,18 @@ func (h *History) Event(e *timeline.Entry) {
 	if e.Type == "KeyUsed" {
 		return
 	}
-	says := h.teller.Event(e)
-	h.Add(HistoryEntry{Time: e.Time, Region: e.Region, Seq: e.Seq, I: e.I, Key: e.Key, Says: says, Record: e.Text, From: e.From, Request: e.RequestID})
+	says := h.teller.Event(e) // can change e.From
+	h.Add(HistoryEntry{
+		Time:    e.Time,
+		Region:  e.Region,
+		Seq:     e.Seq,
+		I:       e.I,
+		Key:     e.Key,
+		Says:    says,
+		Record:  e.Text,
+		From:    e.From,
+		Request: e.RequestID,
+	})
 }
 
 // AddRejected adds an audit record if its request failed. It skips the background polling of the
@@ -71,11 +82,26 @@ func (h *History) AddRejected(r *audit.Record) {
 		return
 	}
 	key := cmp.Or(r.Subject(), e.Parameters.KeyID)
+	code := clientCode(r)
 	h.Add(HistoryEntry{
-		Time: time.UnixMilli(e.Meridian.TimeMillis).UTC().Format(timeLayout), Region: e.Region, Key: key[strings.LastIndexByte(key, '/')+1:], Kind: Refused,
-		Says:   fmt.Sprintf("%s in %s failed with %s", e.Name, e.Region, e.ErrorCode),
-		Record: strings.TrimSpace(fmt.Sprintf("%s %s to %s: %s", e.Name, e.ErrorCode, e.Identity.ARN, e.ErrorText)), Request: e.RequestID,
+		Time:    time.UnixMilli(e.Meridian.TimeMillis).UTC().Format(timeLayout),
+		Region:  e.Region,
+		Key:     key[strings.LastIndexByte(key, '/')+1:],
+		Kind:    Refused,
+		Says:    fmt.Sprintf("%s in %s failed with %s", e.Name, e.Region, code),
+		Record:  strings.TrimSpace(fmt.Sprintf("%s %s to %s: %s", e.Name, code, e.Identity.ARN, e.ErrorText)),
+		Request: e.RequestID,
 	})
+}
+
+// clientCode returns the error code that the client got. CloudTrail records the AccessDeniedException of
+// KMS as AccessDenied, which is also what STS itself returns.
+func clientCode(r *audit.Record) string {
+	_, isKMS := kmsapi.Lookup(r.Event.Name)
+	if isKMS && r.FailedWith(kmsapi.AccessDeniedException) {
+		return kmsapi.AccessDeniedException
+	}
+	return r.Event.ErrorCode
 }
 
 const timeLayout = "2006-01-02T15:04:05.000Z07:00"

@@ -29,6 +29,8 @@ export const first = () => Boolean(globalThis.world) && !done.size && !state.les
 
 // learn takes what the story says of itself.
 export function learn(now) {
+  if (now.name === state.leaving && !state.coming) return undefined; // its interrupted step is no failure
+  if (!now.name && state.lesson.playing && !state.coming) return draw({ ...begun(), bubble: null, lesson: now }); // it was left
   const other = now.name !== state.lesson.name || !now.parts.length;
   if (other && !now.playing && !state.coming) return draw({ lesson: { ...state.lesson, names: now.names } }); // somebody else has played it
   if (other) Object.assign(state, begun());
@@ -59,8 +61,9 @@ function finish() {
 
 export function leave() {
   go(0);
+  draw({ leaving: state.lesson.name || undefined });
   draw({ over: false, back: null, bubble: null, lesson: { ...state.lesson, name: '', parts: [], steps: [] } });
-  ask('leave', {});
+  ask('leave', {}).finally(() => draw({ leaving: undefined }));
 }
 
 // onward goes to the next step, or the one before. What was cannot be undone: the step before is shown as it was, in the past.

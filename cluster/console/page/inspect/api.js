@@ -22,7 +22,7 @@
  */
 /**
  * @typedef {EventRef & {
- *   i: number, type: string, text: string, key?: string, requestId?: string, term?: number, index?: number, data: unknown,
+ *   i: number, type: string, text: string, says?: string, key?: string, requestId?: string, term?: number, index?: number, data: unknown,
  *   from?: { region: string, message: string, seq?: number }, follows?: EventRef, sends?: Message[],
  * }} LogEvent
  */

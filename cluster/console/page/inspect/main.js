@@ -3,7 +3,8 @@ import { inspecting } from '../navigation.js';
 import { draw } from '../state.js';
 import { get } from './api.js';
 import { events, record } from './events.js';
-import { key, keys } from './keys.js';
+import { key } from './key.js';
+import { keys } from './keys.js';
 import { messages } from './messages.js';
 import { nodes } from './nodes.js';
 import { request, requests } from './requests.js';
@@ -61,12 +62,13 @@ export const tab = () => current.view.tab;
 export function page(banner) {
   const { url, view, params, data, error } = current;
   const context = { params, regions, run };
-  document.title = `${view.title(params)} · Meridian`;
+  const title = view.title(params, data);
+  document.title = `${title} · Meridian`;
   return el('div', { id: 'inspect', key: 'inspect' },
     el('main', { id: 'stage', tabIndex: -1 },
       banner,
       el('div', { class: 'title' },
-        el('h1', { tabIndex: -1 }, view.title(params)),
+        el('h1', { tabIndex: -1 }, title),
         el('label', null, el('input', { type: 'checkbox', checked: live, onChange: () => { live = !live; load(); } }), ' Live updates')),
       el('div', { key: url }, // a new URL resets the forms
         regions.length ? view.controls?.(context) : null,

@@ -5,7 +5,7 @@ import { cause } from './cause.js';
 import { eventTable } from './events.js';
 import { failAgainButton, ruleForm } from './rules.js';
 import { loadSequence } from './sequence.js';
-import { clock, el, fields, filters, input, json, keyLink, link, note, pager, select, table } from './ui.js';
+import { clock, el, errorOf, fields, filters, input, json, keyLink, link, note, pager, select, table } from './ui.js';
 
 /**
  * @typedef {{ seq: number, time: string, region: string, account: string, operation: string, keyId: string, status: number,
@@ -13,7 +13,8 @@ import { clock, el, fields, filters, input, json, keyLink, link, note, pager, se
  *   impliedKey?: string, regionTime: string }} Call
  * @typedef {{ allowed: boolean, reason: string, principal: string, action: string, resource: string, by?: string, via?: string,
  *   note?: string, near?: { where: string, failed: string[] }[] }} Explanation
- * @typedef {{ eventName: string, awsRegion: string, errorCode?: string, errorMessage?: string, userAgent?: string,
+ * @typedef {{ eventName: string, awsRegion: string, eventSource?: string,
+ *   errorCode?: string, errorMessage?: string, userAgent?: string,
  *   userIdentity: { arn?: string }, resources?: { ARN: string }[], meridian?: { node: string, timeMillis: number },
  *   requestParameters?: { keyId?: string, encryptionContext?: Record<string, string> } }} AuditRecord
  * @typedef {{ record?: AuditRecord, explanation?: Explanation | string }} Audit explanation is a string if it failed
@@ -133,7 +134,7 @@ function requestDetails({ call, audit: { record }, effects }, { params, run }) {
       ['Caller', record?.userIdentity.arn ?? call?.account],
       ['Key', keyLink(record?.resources?.[0]?.ARN ?? (call?.keyId || call?.impliedKey))],
       ['Latency', call && latency(call)],
-      ['Result', call ? result(call) : record && (record.errorCode ?? 'OK')],
+      ['Result', call ? result(call) : record && (errorOf(record) ?? 'OK')],
       ['Message', record?.errorMessage],
       ['Injected fault', call && injectedFault(call)],
     ]),

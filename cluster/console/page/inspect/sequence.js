@@ -2,6 +2,7 @@
 import { stateName, usable } from '../diagram.js';
 import { span } from '../state.js';
 import { get } from './api.js';
+import { errorOf } from './ui.js';
 
 /**
  * @typedef {import('../diagram.js').KeyState} KeyState
@@ -74,7 +75,7 @@ function arrival(e, messages) {
 /** @type {(region: string, call: Call | undefined, record: import('./requests.js').AuditRecord | undefined) => Row} */
 function response(region, call, record) {
   if (call && !call.status) return { kind: 'response', region, label: 'no response', fate: 'lost', note: call.injected };
-  const error = call ? call.status !== 200 && (call.error || `HTTP ${call.status}`) : record?.errorCode;
+  const error = call ? call.status !== 200 && (call.error || `HTTP ${call.status}`) : errorOf(record);
   const note = [call && `after ${duration(call.latencyMs)}`, call?.rule && `rule ${call.rule}`].filter(Boolean).join(', ');
   return { kind: 'response', region, label: error || 'OK', fate: error ? 'failed' : 'delivered', note };
 }

@@ -12,7 +12,7 @@ import { element } from '../element.js';
  * @template T
  * @typedef {object} View
  * @property {string} tab route of the navigation tab that the view belongs to
- * @property {(params: Params) => string} title
+ * @property {(params: Params, data?: T) => string} title
  * @property {(params: Params, previous?: T) => Promise<T>} load called repeatedly while the view is open
  * @property {(context: Context) => unknown} [controls] shown even if load fails, so that a bad filter can be corrected
  * @property {(data: T, context: Context) => unknown} render
@@ -47,6 +47,16 @@ export function keyLink(key) {
   if (!key) return null;
   const id = key.match(/(?:^|:key\/)(mrk-[0-9a-f]{32}|[0-9a-f-]{36})$/)?.[1];
   return link(el('code', null, id ? shortKey(id) : key), id ? 'key' : 'keys', { key });
+}
+
+/**
+ * Returns the error code that the client got. CloudTrail spells AccessDeniedException of KMS differently.
+ * @param {{ errorCode?: string, eventSource?: string }} [record] an audit record
+ * @returns {string | undefined}
+ */
+export function errorOf(record) {
+  const renamed = record?.errorCode === 'AccessDenied' && record.eventSource === 'kms.amazonaws.com';
+  return renamed ? 'AccessDeniedException' : record?.errorCode;
 }
 
 /** @type {(time: string) => unknown} */

@@ -15,8 +15,10 @@ const Header = "Meridian-Console"
 
 // contentSecurityPolicy restricts the page to same-origin resources and enforces Trusted Types
 // against XSS.
-const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self'; connect-src 'self'; " +
-	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+const contentSecurityPolicy = "default-src 'none'; " +
+	"script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self'; connect-src 'self'; " +
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
+	"require-trusted-types-for 'script'; trusted-types 'none'"
 
 // withSecurityHeaders adds the CSP, cross-origin isolation and no-store headers to every response.
 func withSecurityHeaders(next http.Handler) http.Handler {
@@ -50,7 +52,8 @@ func (c *console) authorize(next http.HandlerFunc) http.HandlerFunc {
 		asPost.Method = http.MethodPost // CrossOriginProtection skips GET, but reads need protection too
 		token := r.Header.Get(Header)
 		if token == "" || origin.Check(asPost) != nil {
-			writeError(w, http.StatusForbidden, "Cross-origin requests are not allowed. API clients must send the header "+Header+": 1.")
+			const text = "Cross-origin requests are not allowed. API clients must send the header " + Header + ": 1."
+			writeError(w, http.StatusForbidden, text)
 			return
 		}
 		cl, err := client.Open(string(c.dir), nil)
@@ -59,7 +62,8 @@ func (c *console) authorize(next http.HandlerFunc) http.HandlerFunc {
 			return
 		}
 		if !AllowsAnonymous(cl) && !accesscode.Valid(c.dir, token) {
-			writeError(w, http.StatusUnauthorized, "This console requires an access code. Run `meridian console` on the cluster's machine to print it.")
+			const hint = "Run `meridian console` on the cluster's machine to print it."
+			writeError(w, http.StatusUnauthorized, "This console requires an access code. "+hint)
 			return
 		}
 		next(w, r)

@@ -72,7 +72,9 @@ func (lc *liveCluster) Keys(ctx context.Context, atMillis int64) (view.Keys, err
 	return cache.abridge(view.KeysOf(lc.Regions(), silent, held.States)), nil
 }
 
-func (lc *liveCluster) Key(ctx context.Context, account, id string, atMillis int64) ([]control.KeyState, []string, error) {
+func (lc *liveCluster) Key(
+	ctx context.Context, account, id string, atMillis int64,
+) ([]control.KeyState, []string, error) {
 	name, err := client.ParseKey(id)
 	if err != nil {
 		return nil, nil, err
@@ -102,7 +104,9 @@ func (lc *liveCluster) Try(ctx context.Context, t *page.Try) (*page.Exchange, er
 	}
 	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()
-	request, err := client.NewSignedRequest(ctx, lc.File.Addr(lc.File.Port), t.Region, t.Call, t.Input, key, "User-Agent", "meridian-console")
+	gateway := lc.File.Addr(lc.File.Port)
+	agent := []string{"User-Agent", "meridian-console"}
+	request, err := client.NewSignedRequest(ctx, gateway, t.Region, t.Call, t.Input, key, agent...)
 	if err != nil {
 		return nil, err
 	}

@@ -38,8 +38,8 @@ func New(ctx context.Context, dir layout.Dir, program process.Program) http.Hand
 	mux.HandleFunc("GET /_meridian/{$}", servePage)
 	mux.HandleFunc("GET "+Path+"live", c.authorize(c.live))
 	for _, route := range []string{
-		"GET key", "GET moment", "GET calls", "GET lessons", "POST act", "POST try", "POST why", "POST play", "POST next", "POST help", "POST leave",
-		"POST scenario",
+		"GET key", "GET moment", "GET calls", "GET lessons",
+		"POST act", "POST try", "POST why", "POST play", "POST next", "POST help", "POST leave", "POST scenario",
 	} {
 		method, name, _ := strings.Cut(route, " ")
 		mux.HandleFunc(method+" "+Path+name, c.authorize(func(w http.ResponseWriter, r *http.Request) {

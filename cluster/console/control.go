@@ -51,5 +51,6 @@ func (lc *liveCluster) Heal(ctx context.Context, a, b string) error {
 }
 
 func (lc *liveCluster) Act(ctx context.Context, act world.Act, targets ...string) error {
-	return lc.console.control(ctx, lc.note, http.MethodPost, "/nodes/"+string(act), controlapi.Nodes{Nodes: targets}, nil)
+	nodes := controlapi.Nodes{Nodes: targets}
+	return lc.console.control(ctx, lc.note, http.MethodPost, "/nodes/"+string(act), nodes, nil)
 }

@@ -47,7 +47,12 @@ func logIdentity(file *layout.Cluster) string {
 func (r *historyTail) follow(ctx context.Context, c *client.Client) (*page.History, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if logs := logIdentity(c.File); r.idleTimer == nil || !r.idleTimer.Reset(idleTimeout) || logs != r.logs {
+	logs := logIdentity(c.File)
+	tailing := false
+	if r.idleTimer != nil {
+		tailing = r.idleTimer.Reset(idleTimeout)
+	}
+	if !tailing || logs != r.logs {
 		if r.idleTimer != nil {
 			r.idleTimer.Stop()
 			r.stop()
@@ -55,7 +60,10 @@ func (r *historyTail) follow(ctx context.Context, c *client.Client) (*page.Histo
 		ctx, cancel := context.WithCancel(ctx)
 		history := page.NewHistory(maxRecent)
 		r.faults = nil
-		r.history, r.logs, r.stop, r.idleTimer = history, logs, cancel, time.AfterFunc(idleTimeout, cancel)
+		r.history = history
+		r.logs = logs
+		r.stop = cancel
+		r.idleTimer = time.AfterFunc(idleTimeout, cancel)
 		go func() {
 			_ = c.Audit(ctx, client.AuditQuery{Follow: true, Failed: true}, func(a *audit.Record) error {
 				history.AddRejected(a)

@@ -95,9 +95,10 @@ func (c *console) inspect(r *http.Request, serve func(inspectRequest) (any, erro
 		return nil, err
 	}
 	req := inspectRequest{Request: r, query: r.URL.Query(), console: c, cluster: cl}
-	number, err := strconv.ParseUint(cmp.Or(req.query.Get("page"), "1"), 10, 24)
+	text := req.query.Get("page")
+	number, err := strconv.ParseUint(cmp.Or(text, "1"), 10, 24)
 	if err != nil || number == 0 {
-		return nil, page.BadRequestError(fmt.Sprintf("page must be a positive number, not %.40q", req.query.Get("page")))
+		return nil, page.BadRequestError(fmt.Sprintf("page must be a positive number, not %.40q", text))
 	}
 	req.page = int(number) - 1
 	if region := req.query.Get("region"); region != "" {
@@ -110,9 +111,11 @@ func (c *console) inspect(r *http.Request, serve func(inspectRequest) (any, erro
 
 // seq parses the query parameter that selects an event log record.
 func (r inspectRequest) seq() (uint64, error) {
-	seq, err := strconv.ParseUint(r.query.Get("seq"), 10, 64)
-	if err != nil || seq == 0 || r.query.Get("region") == "" {
-		return 0, page.BadRequestError(fmt.Sprintf("a log record is selected by a Region and a positive sequence number, not %.40q", r.query.Get("region")+"/"+r.query.Get("seq")))
+	region, text := r.query.Get("region"), r.query.Get("seq")
+	seq, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || seq == 0 || region == "" {
+		const rule = "a log record is selected by a Region and a positive sequence number"
+		return 0, page.BadRequestError(fmt.Sprintf("%s, not %.40q", rule, region+"/"+text))
 	}
 	return seq, nil
 }
@@ -220,7 +223,8 @@ func connect(ctx context.Context, c *client.Client, region layout.Region) (*cont
 	group := raftGroupOf(ctx, c, region)
 	var best *raftNode
 	for i, n := range group.Nodes {
-		if n.Name == group.Leader || group.Leader == "" && n.State == view.Running && (best == nil || n.Seq > best.Seq) {
+		mostAdvanced := n.State == view.Running && (best == nil || n.Seq > best.Seq)
+		if n.Name == group.Leader || (group.Leader == "" && mostAdvanced) {
 			best = &group.Nodes[i]
 		}
 	}

@@ -120,7 +120,9 @@ func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []str
 		ec.idleTimer = time.AfterFunc(indexIdleTimeout, func() {
 			ec.mu.Lock()
 			defer ec.mu.Unlock()
-			ec.index, ec.merger, ec.cursors = nil, nil, nil
+			ec.index = nil
+			ec.merger = nil
+			ec.cursors = nil
 		})
 	}
 	ec.idleTimer.Reset(indexIdleTimeout)
@@ -129,7 +131,9 @@ func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []str
 		ec.pull(ctx, c)
 	}
 	if slices.ContainsFunc(regions, stale) {
-		ec.index, ec.merger, ec.cursors = newEventIndex(), timeline.New(regions...), map[string]*logCursor{}
+		ec.index = newEventIndex()
+		ec.merger = timeline.New(regions...)
+		ec.cursors = map[string]*logCursor{}
 		for _, region := range regions {
 			ec.cursors[region] = &logCursor{window: indexedRecords}
 		}
@@ -143,9 +147,11 @@ func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []str
 	blocked := func(region string) bool { return ec.merger.Waiting(region) > newer[region] }
 	if slices.ContainsFunc(regions, blocked) {
 		newer = ec.pull(ctx, c)
-		for ec.drain(); ctx.Err() == nil && slices.ContainsFunc(regions, blocked); ec.drain() {
+		ec.drain()
+		for ctx.Err() == nil && slices.ContainsFunc(regions, blocked) {
 			e, _ := ec.merger.Next(timeline.WaitNone)
 			ec.index.add(e)
+			ec.drain()
 		}
 	}
 

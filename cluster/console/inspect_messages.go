@@ -15,7 +15,9 @@ import (
 
 // queryNodes concatenates the responses of the running nodes, or only of the leaders. It skips
 // nodes that fail.
-func queryNodes[T any](ctx context.Context, c *client.Client, leadersOnly bool, query func(*control.Client, context.Context) ([]T, error)) []T {
+func queryNodes[T any](
+	ctx context.Context, c *client.Client, leadersOnly bool, query func(*control.Client, context.Context) ([]T, error),
+) []T {
 	responses := make([][]T, len(c.File.Regions))
 	var wg sync.WaitGroup
 	for i, region := range c.File.Regions {
@@ -69,8 +71,15 @@ func withAttempts(messages []*message, attempts []control.Attempt, links *linkSt
 		if a.Result != replication.AttemptAcknowledged {
 			failures[id]++
 			dropped = append(dropped, &message{
-				From: a.From, To: a.To, Key: a.KeyID, Name: a.Name, Subject: a.Subject, State: messageDropped, Reason: dropReasons[a.Result],
-				Time: control.Time(a.SentMillis), Attempt: failures[id],
+				From:    a.From,
+				To:      a.To,
+				Key:     a.KeyID,
+				Name:    a.Name,
+				Subject: a.Subject,
+				State:   messageDropped,
+				Reason:  dropReasons[a.Result],
+				Time:    control.Time(a.SentMillis),
+				Attempt: failures[id],
 			})
 		}
 	}
@@ -96,7 +105,8 @@ func (ec *eventCache) listMessages(r inspectRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	attempts := queryNodes(r.Context(), r.cluster, false, (*control.Client).Attempts) // former leaders have attempts too
+	// Former leaders have attempts too.
+	attempts := queryNodes(r.Context(), r.cluster, false, (*control.Client).Attempts)
 	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
 		list := newListPage[*message](r.page)
 		for _, m := range withAttempts(x.messages, attempts, links) {

@@ -46,7 +46,9 @@ type regionKeys struct {
 
 // refresh brings the mirror up to date with a node whose last record is head. It returns the IDs of
 // the keys that the new events changed, and whether it listed the Region again.
-func (rk *regionKeys) refresh(ctx context.Context, node keySource, head uint64) (changed []string, reloaded bool, err error) {
+func (rk *regionKeys) refresh(
+	ctx context.Context, node keySource, head uint64,
+) (changed []string, reloaded bool, err error) {
 	if rk.states != nil && rk.cursor.last.Seq > 0 {
 		changed = rk.changedKeys(rk.cursor.read(ctx, node, head))
 		few := len(changed) < max(minReloadKeys, len(rk.states)/10)
@@ -68,7 +70,8 @@ func (rk *regionKeys) changedKeys(events []control.Event) (ids []string) {
 	seen, aliases := map[string]bool{"": true}, map[string]bool{}
 	add := func(id string) {
 		if !seen[id] {
-			seen[id], ids = true, append(ids, id)
+			seen[id] = true
+			ids = append(ids, id)
 		}
 	}
 	for _, e := range events {
@@ -142,7 +145,9 @@ func (kc *keyCache) current(ctx context.Context, c *client.Client) view.Keys {
 		kc.idleTimer = time.AfterFunc(indexIdleTimeout, func() {
 			kc.mu.Lock()
 			defer kc.mu.Unlock()
-			kc.regions, kc.table, kc.changedAt = nil, view.Keys{}, nil
+			kc.regions = nil
+			kc.table = view.Keys{}
+			kc.changedAt = nil
 		})
 	}
 	kc.idleTimer.Reset(indexIdleTimeout)
@@ -164,14 +169,17 @@ func (kc *keyCache) current(ctx context.Context, c *client.Client) view.Keys {
 		kc.regions[region.Name] = rk
 		wg.Go(func() {
 			node, head, err := connect(ctx, c, region)
-			if result.err = err; err == nil {
+			result.err = err
+			if err == nil {
 				result.changed, result.reloaded, result.err = rk.refresh(ctx, node, head)
 			}
 		})
 	}
 	wg.Wait()
 
-	names, silent, dirty := c.File.Names(), []string{}, false
+	names := c.File.Names()
+	silent := []string{}
+	dirty := false
 	for i, result := range results {
 		if result.err != nil {
 			silent = append(silent, names[i])

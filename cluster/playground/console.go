@@ -79,7 +79,8 @@ func (c consoleCluster) Try(ctx context.Context, t *page.Try) (*page.Exchange, e
 	if t.Key == "" {
 		t.Key, t.Secret = cmp.Or(t.Account, sigv4.DevelopmentAccessKeyID), sigv4.DevelopmentSecret
 	}
-	r, err := c.Signed(ctx, &sigv4.Signer{AccessKeyID: t.Key, Secret: t.Secret, Region: t.Region, Service: "kms"}, t.Call, t.Input, "User-Agent", "meridian-console")
+	signer := &sigv4.Signer{AccessKeyID: t.Key, Secret: t.Secret, Region: t.Region, Service: "kms"}
+	r, err := c.Signed(ctx, signer, t.Call, t.Input, "User-Agent", "meridian-console")
 	if err != nil {
 		return nil, err
 	}

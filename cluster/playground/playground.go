@@ -76,8 +76,12 @@ func (p *Playground) reset(regions []string) (err error) {
 		}
 	}
 	p.page.Reset()
-	p.merger, p.events, p.snapshots, p.auditRecords = timeline.New(regions...), page.NewHistory(maxEvents), page.NewSnapshots(maxSnapshots), nil
-	p.world, err = virtual.New(virtual.Options{Regions: regions, Nodes: nodes, Logged: p.onLogRecord, Recorded: p.onAuditLines})
+	p.merger = timeline.New(regions...)
+	p.events = page.NewHistory(maxEvents)
+	p.snapshots = page.NewSnapshots(maxSnapshots)
+	p.auditRecords = nil
+	options := virtual.Options{Regions: regions, Nodes: nodes, Logged: p.onLogRecord, Recorded: p.onAuditLines}
+	p.world, err = virtual.New(options)
 	return err
 }
 
@@ -85,7 +89,8 @@ func (p *Playground) reset(regions []string) (err error) {
 // not start empty.
 func (p *Playground) createSampleKey(ctx context.Context) error {
 	primary, replica := p.world.Regions()[0], p.world.Regions()[1]
-	a, err := p.world.Call(ctx, world.Call{Region: primary, Operation: "CreateKey", Input: json.RawMessage(`{"MultiRegion":true}`)})
+	input := json.RawMessage(`{"MultiRegion":true}`)
+	a, err := p.world.Call(ctx, world.Call{Region: primary, Operation: "CreateKey", Input: input})
 	var created struct{ KeyMetadata struct{ KeyId string } }
 	if err == nil {
 		err = json.Unmarshal(a.Output, &created)
@@ -93,15 +98,17 @@ func (p *Playground) createSampleKey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, c := range [][2]string{
-		{"CreateAlias", `{"AliasName":"alias/orders","TargetKeyId":%q}`}, {"ReplicateKey", `{"ReplicaRegion":"` + replica + `","KeyId":%q}`},
+	for _, c := range []struct{ operation, format string }{
+		{"CreateAlias", `{"AliasName":"alias/orders","TargetKeyId":%q}`},
+		{"ReplicateKey", `{"ReplicaRegion":"` + replica + `","KeyId":%q}`},
 	} {
-		a, err := p.world.Call(ctx, world.Call{Region: primary, Operation: c[0], Input: fmt.Appendf(nil, c[1], created.KeyMetadata.KeyId)})
+		input := fmt.Appendf(nil, c.format, created.KeyMetadata.KeyId)
+		a, err := p.world.Call(ctx, world.Call{Region: primary, Operation: c.operation, Input: input})
 		if err != nil {
 			return err
 		}
 		if a.Code != "" {
-			return fmt.Errorf("%s: %s: %s", c[0], a.Code, a.Text)
+			return fmt.Errorf("%s: %s: %s", c.operation, a.Code, a.Text)
 		}
 	}
 	return nil
@@ -190,7 +197,9 @@ func (p *Playground) InitialResponses(ctx context.Context) (map[string]json.RawM
 		if err := json.Unmarshal(live, &parts); err != nil {
 			return nil, err
 		}
-		if keys := string(parts["keys"].Value); len(parts) == 5 && strings.Contains(keys, `"REPLICA"`) && !strings.Contains(keys, `"differs":true`) {
+		keys := string(parts["keys"].Value)
+		replicated := strings.Contains(keys, `"REPLICA"`) && !strings.Contains(keys, `"differs":true`)
+		if len(parts) == 5 && replicated {
 			_, lessons := p.Serve(ctx, "lessons", nil)
 			return map[string]json.RawMessage{"live?": live, "lessons": lessons}, nil
 		}

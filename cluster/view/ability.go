@@ -106,10 +106,12 @@ func (a *Ability) setCryptoOps(s *control.KeyState, inUse []string) {
 // would have no primary.
 func (a *Ability) setManagementOps(f *keyFamily, s, primary *control.KeyState, lost string, all []string) {
 	a.Replicate, a.Rotate = No, defaultRotate(s)
-	isPrimary := s.Own.Role == "PRIMARY" // by the member's own view; after force-promote, two members may claim the role
+	// This is the member's own view. After force-promote, two members may claim the role.
+	isPrimary := s.Own.Role == "PRIMARY"
 	if isPrimary && manageable(s) {
 		a.Replicate = Never
-		if slices.ContainsFunc(all, func(r string) bool { return r != lost && !listed(s.Shared, r) && !live(f.at(r)) }) {
+		available := func(r string) bool { return r != lost && !listed(s.Shared, r) && !live(f.at(r)) }
+		if slices.ContainsFunc(all, available) {
 			a.Replicate = Yes
 		}
 		if a.Rotate == No {
@@ -129,7 +131,8 @@ func (a *Ability) setManagementOps(f *keyFamily, s, primary *control.KeyState, l
 	case isPrimary && !manageable(s):
 		a.Why = "the key is " + s.Own.State
 	case s != primary && a.Promote == No:
-		a.Why = fmt.Sprintf("the primary in %s has not seen this replica as Enabled, or cannot hand off (its state is %s)", primary.Region, primary.Own.State)
+		const why = "the primary in %s has not seen this replica as Enabled, or cannot hand off (its state is %s)"
+		a.Why = fmt.Sprintf(why, primary.Region, primary.Own.State)
 	}
 }
 
@@ -150,7 +153,9 @@ func manageable(s *control.KeyState) bool {
 
 // setPromote fills in Promote: whether the Region could become the key's primary.
 func (a *Ability) setPromote(s, primary *control.KeyState) {
-	eligible := (s.Own.State == "Enabled" || s.Own.State == "Disabled" || s.Own.State == "Updating") && s.Own.Complete && s.Own.Halted == "" && len(s.Own.Awaits) == 0
+	intact := s.Own.Complete && s.Own.Halted == "" && len(s.Own.Awaits) == 0
+	eligible := intact && slices.Contains([]string{"Enabled", "Disabled", "Updating"}, s.Own.State)
+	seenEnabled := func(k control.KnownStatus) bool { return k.From == s.Region && k.State == "Enabled" }
 	switch {
 	case s.Own.Role == "PRIMARY":
 		a.Promote = Is
@@ -160,7 +165,7 @@ func (a *Ability) setPromote(s, primary *control.KeyState) {
 		a.Promote = Yes
 	case primary == nil, !manageable(primary), s.Own.State != "Enabled", !listed(primary.Shared, s.Region):
 		a.Promote = No
-	case slices.ContainsFunc(primary.Own.Knows, func(k control.KnownStatus) bool { return k.From == s.Region && k.State == "Enabled" }):
+	case slices.ContainsFunc(primary.Own.Knows, seenEnabled):
 		a.Promote = Yes
 	default:
 		a.Promote = No

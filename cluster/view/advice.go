@@ -43,7 +43,8 @@ func (s *Status) Advice() []Advice {
 
 // DiskFull returns the advice for a cluster whose disk is full.
 func DiskFull() Advice {
-	return Advice{About: "disk", Says: "the disk is full, so nodes exit with code 3 and cannot start: make room first; no data is lost", Stops: true}
+	const problem = "the disk is full, so nodes exit with code 3 and cannot start: make room first; no data is lost"
+	return Advice{About: "disk", Says: problem, Stops: true}
 }
 
 func (s *Status) clusterAdvice() (list []Advice) {
@@ -69,22 +70,26 @@ func (s *Status) clusterAdvice() (list []Advice) {
 		}
 	}
 	if identityErr := s.identityError(); identityErr != "" {
-		list = append(list, Advice{About: "identity file", Says: "invalid, so the previous version stays active: " + identityErr + ". Fix the file in place"})
+		problem := "invalid, so the previous version stays active: " + identityErr + ". Fix the file in place"
+		list = append(list, Advice{About: "identity file", Says: problem})
 	}
 	if s.BackupsLate {
-		problem := "the scheduled backup is overdue. See supervisor.log in the cluster directory for the cause"
+		const logHint = "supervisor.log in the cluster directory"
+		problem := "the scheduled backup is overdue. See " + logHint + " for the cause"
 		if !slices.ContainsFunc(s.Regions, func(r RegionStatus) bool { return r.Backup != nil }) {
-			problem = "no backup exists yet. If none appears within a minute, see supervisor.log in the cluster directory"
+			problem = "no backup exists yet. If none appears within a minute, see " + logHint
 		}
 		list = append(list, Advice{About: "backups", Says: problem, Next: "backup"})
 	}
-	add(len(sealed) > 0, strings.Join(sealed, " "), "sealed: cannot decrypt their key rings or serve requests", "unseal")
+	const isSealed = "sealed: cannot decrypt their key rings or serve requests"
+	add(len(sealed) > 0, strings.Join(sealed, " "), isSealed, "unseal")
 	var rules []string
 	for _, rule := range s.Faults {
 		rules = append(rules, rule.String())
 	}
 	add(len(rules) > 0, "faults", "active: "+strings.Join(rules, ", "), "heal")
-	add(len(s.SyncPaused) > 0, strings.Join(s.SyncPaused, " "), "cross-Region replication is paused in both directions", "sync resume")
+	const isPaused = "cross-Region replication is paused in both directions"
+	add(len(s.SyncPaused) > 0, strings.Join(s.SyncPaused, " "), isPaused, "sync resume")
 	return list
 }
 
@@ -207,7 +212,8 @@ func (r *RegionStatus) advice() (list []Advice) {
 		}
 	}
 	suggest(NodeStatus.down, "stopped"+r.exitHints(), "start")
-	if i := slices.IndexFunc(r.Nodes, NodeStatus.crashed); i >= 0 { // a crashed node may crash again, so offer a fallback
+	// A crashed node may crash again, so offer a fallback.
+	if i := slices.IndexFunc(r.Nodes, NodeStatus.crashed); i >= 0 {
 		if a := &list[0]; leader != "" {
 			a.Else = "replace " + r.Nodes[i].Name
 		} else if r.voters(func(n NodeStatus) bool { return n.usable() && !n.crashed() }) < majority {
@@ -232,13 +238,15 @@ func (r *RegionStatus) advice() (list []Advice) {
 	}
 	if leader == "" {
 		if len(list) == 0 && !r.any(func(n NodeStatus) bool { return n.Sealed != "" }) {
-			list = append(list, Advice{About: r.Region, Says: "has no leader yet; an election usually takes a few seconds", Else: "restart " + r.Region})
+			const problem = "has no leader yet; an election usually takes a few seconds"
+			list = append(list, Advice{About: r.Region, Says: problem, Else: "restart " + r.Region})
 		}
 		return list
 	}
 	for _, n := range r.Nodes {
 		if !n.silent() && !n.usable() && !n.alive() {
-			list = append(list, Advice{About: n.Name, Says: "its files are lost or corrupt; " + impact, Next: "replace " + n.Name})
+			problem := "its files are lost or corrupt; " + impact
+			list = append(list, Advice{About: n.Name, Says: problem, Next: "replace " + n.Name})
 			break // replace one node at a time
 		}
 	}
@@ -263,10 +271,14 @@ func remoteHostAdvice(nodes []layout.Awaited, problem, impact string) Advice {
 
 // quorumLossAdvice returns the advice for a Region that has permanently lost its Raft quorum.
 func (r *RegionStatus) quorumLossAdvice() Advice {
-	a := Advice{About: r.Region, Says: "lost the files of too many nodes to form a quorum, and cannot accept writes; other Regions are unaffected, and their replicas can still encrypt, decrypt and sign"}
+	const problem = "lost the files of too many nodes to form a quorum, and cannot accept writes; " +
+		"other Regions are unaffected, and their replicas can still encrypt, decrypt and sign"
+	a := Advice{About: r.Region, Says: problem}
 	if r.any(func(n NodeStatus) bool { return n.Unregistered }) {
 		// recover-region rejects --backup and --empty while a node's files can be read.
-		a.Says, a.Next, a.Cost = "its recovery was interrupted; other Regions are unaffected", "recover-region "+r.Region+" --accept-data-loss", costNewest
+		a.Says = "its recovery was interrupted; other Regions are unaffected"
+		a.Next = "recover-region " + r.Region + " --accept-data-loss"
+		a.Cost = costNewest
 		if next, cost := r.recoveryCommand(); next != a.Next {
 			a.Else, a.ElseCost = next, cost
 		}
@@ -286,14 +298,16 @@ func (r *RegionStatus) recoveryCommand() (command, cost string) {
 	case r.any(func(n NodeStatus) bool { return !n.Lost && !n.silent() }):
 		return command, costNewest
 	case r.Backup != nil:
-		return command + " --backup " + Quoted(r.Backup.File) + " --keyring " + cmp.Or(Quoted(r.Backup.Keyring), "FOLDER"), costBackup
+		keyring := cmp.Or(Quoted(r.Backup.Keyring), "FOLDER")
+		return command + " --backup " + Quoted(r.Backup.File) + " --keyring " + keyring, costBackup
 	}
 	return command + " --empty", costEmpty
 }
 
 // Concerns reports whether the advice is about the given Region or any of its nodes.
 func (a *Advice) Concerns(region string) bool {
-	return slices.ContainsFunc(strings.Fields(a.About), func(name string) bool { return layout.RegionOf(name) == region })
+	inRegion := func(name string) bool { return layout.RegionOf(name) == region }
+	return slices.ContainsFunc(strings.Fields(a.About), inRegion)
 }
 
 // Text formats the advice as one line. The program argument is the binary name to use in commands.

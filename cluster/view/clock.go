@@ -12,7 +12,8 @@ import (
 
 // Clocks is the result of `meridian clock status`.
 type Clocks struct {
-	OffsetSeconds int64         `json:"offsetSeconds"` // cluster-wide clock offset; a Region that is down applies it when it returns
+	// OffsetSeconds is the cluster-wide clock offset. A Region that is down applies it when it returns.
+	OffsetSeconds int64         `json:"offsetSeconds"`
 	Regions       []RegionClock `json:"regions"`
 }
 
@@ -36,7 +37,12 @@ type NextDue struct {
 func ClocksOf(clocks []control.Clock, offsetSeconds int64) Clocks {
 	c := Clocks{OffsetSeconds: offsetSeconds, Regions: []RegionClock{}}
 	for _, k := range clocks {
-		r := RegionClock{Region: k.Region, Time: formatMillis(k.TimeMillis), OffsetSeconds: k.OffsetMillis / 1000, Overdue: k.Overdue}
+		r := RegionClock{
+			Region:        k.Region,
+			Time:          formatMillis(k.TimeMillis),
+			OffsetSeconds: k.OffsetMillis / 1000,
+			Overdue:       k.Overdue,
+		}
 		if k.Next != nil {
 			r.Next = &NextDue{Time: formatMillis(k.Next.AtMillis), Key: k.Next.Key, What: k.Next.What}
 		}
@@ -148,7 +154,8 @@ func DueEventOf(e control.Event) (DueEvent, bool) {
 // `meridian clock advance` hides.
 func bookkeepingEvents() []string {
 	return []string{
-		"MaterialsWrapped", "KeyMaterialDestroyed", "LeavesPassed", "StatusReceived", "StatusAdvanced", "RecordAccepted", "ReplicaReported", "MaterialImported", "ReplicaCompleted",
+		"MaterialsWrapped", "KeyMaterialDestroyed", "LeavesPassed", "StatusReceived", "StatusAdvanced",
+		"RecordAccepted", "ReplicaReported", "MaterialImported", "ReplicaCompleted",
 		"MaterialSalvaged", "KeyCreated", "ReplicaCreated", "Frozen", "Thawed",
 		"PrimaryRelinquished", "FamilyEnded", "FamilySuspended", "PeerHeard", "FamilyResumed",
 	}

@@ -31,7 +31,7 @@ type Comparison struct {
 	Heads      []string           `json:"heads"` // column heading for each state
 	States     []control.KeyState `json:"states"`
 	Rows       []Row              `json:"rows"`
-	Lacking    []string           `json:"lacking"`    // one message per Region that does not have the key, with the reason
+	Lacking    []string           `json:"lacking"`    // one message per Region that lacks the key, with the reason
 	Behind     []string           `json:"behind"`     // one message per Region whose key record is out of date
 	Violations []string           `json:"violations"` // shared properties that differ at the same record version
 }
@@ -59,61 +59,56 @@ func compare(states []control.KeyState, all bool, head func(*control.KeyState) s
 		c.Heads = append(c.Heads, head(&states[i]))
 	}
 	for _, p := range properties() {
-		row, some, first := Row{Name: p.name, Kind: Independent}, false, -1
+		row := Row{Name: p.name, Kind: Independent}
 		if p.shared != nil {
 			row.Kind = Shared
 		}
+		var compared []string
 		for i := range states {
 			value := ""
 			if states[i].Known {
 				value = p.value(&states[i])
 			}
 			if states[i].Known || all {
-				if first < 0 {
-					first = i
-				}
-				row.Differ = row.Differ || value != row.value(first, value)
+				compared = append(compared, value)
 			}
 			row.Values = append(row.Values, value)
-			some = some || value != ""
 		}
-		if some {
+		row.Differ = len(slices.Compact(compared)) > 1
+		if slices.ContainsFunc(row.Values, func(value string) bool { return value != "" }) {
 			c.Rows = append(c.Rows, row)
 		}
 	}
 	return c
 }
 
-// value returns the row's i-th value, or fallback if that value has not been appended yet.
-func (r *Row) value(i int, fallback string) string {
-	if i < len(r.Values) {
-		return r.Values[i]
-	}
-	return fallback
-}
-
 // analyze compares the key's per-Region states to fill in the Comparison's Lacking, Behind and
 // Violations fields.
 func (c *Comparison) analyze() {
-	newest := -1
+	var newest *control.KeyState
+	anyLive := false
 	for i := range c.States {
-		if s := &c.States[i]; s.Known && (newest < 0 || timeline.Older(c.States[newest].Shared.Version, s.Shared.Version)) {
-			newest = i
+		s := &c.States[i]
+		anyLive = anyLive || live(s)
+		if s.Known && (newest == nil || timeline.Older(newest.Shared.Version, s.Shared.Version)) {
+			newest = s
 		}
+	}
+	if newest == nil {
+		return
 	}
 	for i := range c.States {
 		s := &c.States[i]
 		if !s.Known {
-			if newest >= 0 {
-				c.Lacking = append(c.Lacking, missingReason(s.Region, &c.States[newest]))
-			}
+			c.Lacking = append(c.Lacking, missingReason(s.Region, newest))
 			continue
 		}
-		if s.Own.State == "Deleted" && slices.ContainsFunc(c.States, func(other control.KeyState) bool { return live(&other) }) {
+		if s.Own.State == "Deleted" && anyLive {
 			c.Lacking = append(c.Lacking, s.Region+" does not have the key: it was deleted in that Region")
 		}
-		if newestState := &c.States[newest]; timeline.Older(s.Shared.Version, newestState.Shared.Version) {
-			c.Behind = append(c.Behind, fmt.Sprintf("%s is behind %s: it has version %s, and the newest is %s", s.Region, newestState.Region, s.Shared.Version, newestState.Shared.Version))
+		if timeline.Older(s.Shared.Version, newest.Shared.Version) {
+			c.Behind = append(c.Behind, fmt.Sprintf("%s is behind %s: it has version %s, and the newest is %s",
+				s.Region, newest.Region, s.Shared.Version, newest.Shared.Version))
 		}
 		for j := range i {
 			c.checkAgreement(&c.States[j], s)
@@ -191,7 +186,8 @@ func (c *Comparison) forText(r Row) Row {
 		if p.name != r.Name {
 			continue
 		}
-		if r.Name = cmp.Or(p.label, p.name); p.user == nil {
+		r.Name = cmp.Or(p.label, p.name)
+		if p.user == nil {
 			break
 		}
 		r.Values = make([]string, len(c.States))

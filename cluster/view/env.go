@@ -34,7 +34,8 @@ func Env(endpoint, region, bundle string) [][2]string {
 
 // conflictingVars lists the environment variables that must be unset because they would override or
 // invalidate the endpoints and credentials from Env.
-const conflictingVars = "AWS_SESSION_TOKEN AWS_SECURITY_TOKEN AWS_PROFILE AWS_DEFAULT_PROFILE AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"
+const conflictingVars = "AWS_SESSION_TOKEN AWS_SECURITY_TOKEN AWS_PROFILE AWS_DEFAULT_PROFILE " +
+	"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"
 
 // Exports renders variables as shell export commands, and unsets the AWS variables that would
 // conflict with them.
@@ -48,9 +49,11 @@ func Exports(vars [][2]string) string {
 
 // Quoted quotes word for a POSIX shell, if it contains special characters.
 func Quoted(word string) string {
-	if strings.ContainsFunc(word, func(r rune) bool {
-		return !strings.ContainsRune("/._-+,:@%", r) && (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z')
-	}) {
+	special := func(r rune) bool {
+		alphanumeric := ('0' <= r && r <= '9') || ('A' <= r && r <= 'Z') || ('a' <= r && r <= 'z')
+		return !alphanumeric && !strings.ContainsRune("/._-+,:@%", r)
+	}
+	if strings.ContainsFunc(word, special) {
 		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 	}
 	return word
@@ -79,9 +82,11 @@ func AWSConfig(c *layout.Cluster) string {
 			b.WriteByte('\n')
 		}
 		name := "kms-" + r.Name
-		fmt.Fprintf(&b, "[profile %s]\nregion = %s\nservices = %s\naws_access_key_id = %s\naws_secret_access_key = %s\n\n",
-			name, r.Name, name, DevAccessKey, DevSecretKey)
-		fmt.Fprintf(&b, "[services %s]\nkms =\n  endpoint_url = http://%s\nsts =\n  endpoint_url = http://%s\n", name, c.RegionAddr(&r), c.RegionAddr(&r))
+		endpoint := "http://" + c.RegionAddr(&r)
+		fmt.Fprintf(&b, "[profile %s]\nregion = %s\nservices = %s\n", name, r.Name, name)
+		fmt.Fprintf(&b, "aws_access_key_id = %s\naws_secret_access_key = %s\n\n", DevAccessKey, DevSecretKey)
+		fmt.Fprintf(&b, "[services %s]\n", name)
+		fmt.Fprintf(&b, "kms =\n  endpoint_url = %s\nsts =\n  endpoint_url = %s\n", endpoint, endpoint)
 	}
 	return b.String()
 }

@@ -29,7 +29,8 @@ func Reasons(r control.ExplainResponse) string {
 	if r.Allowed {
 		word = "allowed"
 	}
-	escape.Fprintf(&b, "%s (%s): %s, %s, on %s in %s at record %d\n", word, r.Reason, r.Principal, r.Action, r.Resource, r.Region, r.Seq)
+	escape.Fprintf(&b, "%s (%s): %s, %s, ", word, r.Reason, r.Principal, r.Action)
+	escape.Fprintf(&b, "on %s in %s at record %d\n", r.Resource, r.Region, r.Seq)
 	for _, line := range [][2]string{{"by:   ", r.By}, {"via:  ", r.Via}, {"error:", r.Message}, {"note: ", r.Note}} {
 		if line[1] != "" {
 			escape.Fprintf(&b, "%s %s\n", line[0], line[1])

@@ -21,13 +21,16 @@ func Findings(findings []protocol.Finding) string {
 
 // InspectionSummary renders the last line of `meridian verify --invariants` output.
 func InspectionSummary(r *protocol.Report) string {
-	text := "every invariant holds"
-	if !r.OK {
-		text = fmt.Sprintf("VIOLATED: %d findings", len(r.Findings)+r.More)
+	var b strings.Builder
+	if r.OK {
+		b.WriteString("every invariant holds")
+	} else {
+		fmt.Fprintf(&b, "VIOLATED: %d findings", len(r.Findings)+r.More)
 	}
-	text += fmt.Sprintf(": %d events of %d keys, %d decisions, %d of them checked without the other Region's log; read up to", r.Events, r.Keys, r.Checked, r.Open)
+	fmt.Fprintf(&b, ": %d events of %d keys, %d decisions, ", r.Events, r.Keys, r.Checked)
+	fmt.Fprintf(&b, "%d of them checked without the other Region's log; read up to", r.Open)
 	for _, region := range slices.Sorted(maps.Keys(r.Seqs)) {
-		text += fmt.Sprintf(" %s:%d", region, r.Seqs[region])
+		fmt.Fprintf(&b, " %s:%d", region, r.Seqs[region])
 	}
-	return text + "\n"
+	return b.String() + "\n"
 }

@@ -79,8 +79,8 @@ func (r *KeyRow) alias() string {
 // row builds the key's row of the key table. It returns false if the key is deleted in every
 // Region.
 func (f *keyFamily) row(regions, silent []string) (row KeyRow, exists bool) {
-	newestState := f.newest(anyRegion)
-	row = KeyRow{Key: f.key, Account: newestState.Shared.Account, Spec: newestState.Shared.Spec, Primary: newestState.Shared.Primary}
+	newest := f.newest(anyRegion).Shared
+	row = KeyRow{Key: f.key, Account: newest.Account, Spec: newest.Spec, Primary: newest.Primary}
 	for _, region := range regions {
 		var cell *KeyCell
 		s := f.at(region)
@@ -89,12 +89,12 @@ func (f *keyFamily) row(regions, silent []string) (row KeyRow, exists bool) {
 			exists = true
 			cell = &KeyCell{
 				Role: s.Own.Role, State: s.Own.State, Version: s.Shared.Version, Aliases: s.Own.Aliases,
-				Behind: timeline.Older(s.Shared.Version, newestState.Shared.Version),
+				Behind: timeline.Older(s.Shared.Version, newest.Version),
 			}
-		case s == nil && listed(newestState.Shared, region) && !slices.Contains(silent, region):
+		case s == nil && listed(newest, region) && !slices.Contains(silent, region):
 			cell = &KeyCell{Promised: true}
 		}
-		row.Differs = row.Differs || cell != nil && (cell.Behind || cell.Promised)
+		row.Differs = row.Differs || (cell != nil && (cell.Behind || cell.Promised))
 		row.Members = append(row.Members, cell)
 	}
 	return row, exists

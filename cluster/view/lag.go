@@ -46,9 +46,13 @@ func (l Lags) Text() string {
 func (l Lags) MarkCuts(faults []fault.Rule) {
 	for i := range l {
 		from, to := l[i].From, l[i].To
-		if slices.ContainsFunc(faults, func(f fault.Rule) bool {
-			return f.Kind == fault.Partition && (f.A == from && f.B == to || f.A == to && f.B == from) // a one-way partition blocks either requests or responses
-		}) {
+		// A one-way partition counts too, because it blocks either requests or responses.
+		cuts := func(f fault.Rule) bool {
+			forward := f.A == from && f.B == to
+			backward := f.A == to && f.B == from
+			return f.Kind == fault.Partition && (forward || backward)
+		}
+		if slices.ContainsFunc(faults, cuts) {
 			l[i].Cut, l[i].LinkUp = true, false
 		}
 	}
@@ -57,7 +61,8 @@ func (l Lags) MarkCuts(faults []fault.Rule) {
 // backlogText describes a link's replication backlog: the number of keys, its age and any known
 // cause.
 func backlogText(l *relay.Lag) string {
-	text := fmt.Sprintf("%s for %v", Count(l.PendingKeys, "key"), (time.Duration(l.OldestMillis) * time.Millisecond).Round(time.Second))
+	age := time.Duration(l.OldestMillis) * time.Millisecond
+	text := fmt.Sprintf("%s for %v", Count(l.PendingKeys, "key"), age.Round(time.Second))
 	switch {
 	case l.Paused:
 		text += " (replication is paused)"
@@ -134,7 +139,8 @@ func (l KeyLags) Text(limit int) string {
 			if l.Behind() && l.Paused {
 				behind += " (paused)"
 			}
-			row("%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s", l.Key, l.From, l.To, orDash(l.Has), orDash(l.Newest), l.Records, l.Statuses, l.Materials, behind)
+			row("%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s",
+				l.Key, l.From, l.To, orDash(l.Has), orDash(l.Newest), l.Records, l.Statuses, l.Materials, behind)
 		}
 	}) + more
 }
@@ -207,7 +213,8 @@ func (f *keyFamily) recordLags(from *control.KeyState) (lags []*KeyLag) {
 		}
 	}
 	for _, region := range to {
-		l := &KeyLag{Key: f.key, From: from.Region, To: region, Newest: from.Shared.Version, Owed: hasPendingUpdate(from, region)}
+		l := &KeyLag{Key: f.key, From: from.Region, To: region, Newest: from.Shared.Version}
+		l.Owed = hasPendingUpdate(from, region)
 		other := f.at(region)
 		if other != nil {
 			l.Has = other.Shared.Version
@@ -215,8 +222,10 @@ func (f *keyFamily) recordLags(from *control.KeyState) (lags []*KeyLag) {
 		if timeline.Older(l.Has, l.Newest) {
 			l.Records = 1 // a lower bound, which Count refines from the event log
 		}
+		sendsMaterial := from.Shared.Origin != external && listed(from.Shared, region)
 		for _, m := range from.Shared.Materials {
-			if from.Shared.Origin != external && slices.Contains(from.Own.Held, m.ID) && (other == nil || !slices.Contains(other.Own.Held, m.ID)) && listed(from.Shared, region) {
+			lacking := other == nil || !slices.Contains(other.Own.Held, m.ID)
+			if sendsMaterial && lacking && slices.Contains(from.Own.Held, m.ID) {
 				l.Materials++
 			}
 		}
@@ -229,10 +238,22 @@ func (f *keyFamily) recordLags(from *control.KeyState) (lags []*KeyLag) {
 // received.
 func (f *keyFamily) statusLags(primary *control.KeyState) (lags []*KeyLag) {
 	for _, s := range f.states {
-		if s == primary || !live(s) || s.Shared.Primary != primary.Region || !listed(primary.Shared, s.Region) || s.Own.Halted != "" || len(s.Own.Awaits) > 0 {
+		if s == primary || !live(s) {
 			continue
 		}
-		l := &KeyLag{Key: f.key, From: s.Region, To: primary.Region, Has: primary.Shared.Version, Newest: s.Shared.Version, Owed: hasPendingUpdate(s, primary.Region)}
+		isMember := s.Shared.Primary == primary.Region && listed(primary.Shared, s.Region)
+		suspended := s.Own.Halted != "" || len(s.Own.Awaits) > 0
+		if !isMember || suspended {
+			continue
+		}
+		l := &KeyLag{
+			Key:    f.key,
+			From:   s.Region,
+			To:     primary.Region,
+			Has:    primary.Shared.Version,
+			Newest: s.Shared.Version,
+			Owed:   hasPendingUpdate(s, primary.Region),
+		}
 		for _, k := range primary.Own.Knows {
 			if k.From == s.Region && k.Inc == s.Own.Inc {
 				l.knownSV = k.SV

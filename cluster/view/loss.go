@@ -70,7 +70,8 @@ func (l *Loss) text(limit int) string {
 	}
 	if l.Single > 0 {
 		verb := map[bool]string{true: "is", false: "are"}[l.Single == 1]
-		fmt.Fprintf(&b, "%s: %s %s not replicated and would be lost\n", l.Region, Count(l.Single, "single-Region key"), verb)
+		keys := Count(l.Single, "single-Region key")
+		fmt.Fprintf(&b, "%s: %s %s not replicated and would be lost\n", l.Region, keys, verb)
 	}
 	if len(l.Without) == 0 {
 		return b.String()
@@ -80,7 +81,8 @@ func (l *Loss) text(limit int) string {
 	b.WriteString(Table(func(row func(string, ...any)) {
 		row("  KEY\tIN\tROLE\tSTATE\tENCRYPT\tDECRYPT\tSIGN\tREPLICATE\tROTATE\tPROMOTE\tWHY")
 		for _, w := range list {
-			row("  %s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", w.Key, w.Region, w.Role, w.State, w.Encrypt, w.Decrypt, w.Sign, w.Replicate, w.Rotate, w.Promote, w.Why)
+			row("  %s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s",
+				w.Key, w.Region, w.Role, w.State, w.Encrypt, w.Decrypt, w.Sign, w.Replicate, w.Rotate, w.Promote, w.Why)
 		}
 	}) + more)
 	return b.String()
@@ -94,8 +96,12 @@ func LossesOf(targets, all, silent []string, states []control.KeyState, single m
 	losses := Losses{}
 	for _, region := range targets {
 		l := Loss{
-			Region: region, Asked: !slices.Contains(silent, region), Single: single[region], Lost: []Lost{}, Without: []Ability{},
-			Silent: slices.DeleteFunc(append([]string{}, silent...), func(r string) bool { return r == region }),
+			Region:  region,
+			Asked:   !slices.Contains(silent, region),
+			Single:  single[region],
+			Lost:    []Lost{},
+			Without: []Ability{},
+			Silent:  slices.DeleteFunc(append([]string{}, silent...), func(r string) bool { return r == region }),
 		}
 		for i := range list {
 			f := &list[i]
@@ -116,17 +122,21 @@ func LossesOf(targets, all, silent []string, states []control.KeyState, single m
 // lost returns the parts of the key that would be lost if region were destroyed.
 func (f *keyFamily) lost(region string) (list []Lost) {
 	local := f.at(region)
-	if !live(local) || local.Own.Role == "ORPHAN" && len(local.Own.Held) == 0 {
+	if !live(local) || (local.Own.Role == "ORPHAN" && len(local.Own.Held) == 0) {
 		return nil
 	}
-	others := slices.DeleteFunc(slices.Clone(f.states), func(s *control.KeyState) bool { return s == local || !live(s) })
+	notAReplica := func(s *control.KeyState) bool { return s == local || !live(s) }
+	others := slices.DeleteFunc(slices.Clone(f.states), notAReplica)
 	if !usableElsewhere(local, others) {
-		return []Lost{{What: LostKey, Says: "no other Region has a usable replica: the key could no longer decrypt or sign"}}
+		const impact = "no other Region has a usable replica: the key could no longer decrypt or sign"
+		return []Lost{{What: LostKey, Says: impact}}
 	}
 	list = append(list, lostMaterials(local, others)...)
-	if newest := f.newest(func(r string) bool { return r != region }); newest != nil && timeline.Older(newest.Shared.Version, local.Shared.Version) {
-		list = append(list, Lost{What: LostVersions, Says: fmt.Sprintf("key record version %s has not been replicated (other Regions have up to %s): %s",
-			local.Shared.Version, newest.Shared.Version, changes(local, newest))})
+	newest := f.newest(func(r string) bool { return r != region })
+	if newest != nil && timeline.Older(newest.Shared.Version, local.Shared.Version) {
+		impact := fmt.Sprintf("key record version %s has not been replicated (other Regions have up to %s): %s",
+			local.Shared.Version, newest.Shared.Version, changes(local, newest))
+		list = append(list, Lost{What: LostVersions, Says: impact})
 	}
 	return append(list, f.lostHandoff(local)...)
 }
@@ -153,9 +163,11 @@ func lostMaterials(local *control.KeyState, others []*control.KeyState) (list []
 		case local.Shared.Current:
 			impact = "it is the current key material: " + impact
 		case local.Shared.Pending:
-			impact = "it belongs to an unfinished rotation: nothing is encrypted under it yet, so only the rotation is lost"
+			impact = "it belongs to an unfinished rotation: " +
+				"nothing is encrypted under it yet, so only the rotation is lost"
 		}
-		list = append(list, Lost{What: LostMaterial, Says: fmt.Sprintf("key material %s exists in no other Region; %s", ShortID(id), impact)})
+		text := fmt.Sprintf("key material %s exists in no other Region; %s", ShortID(id), impact)
+		list = append(list, Lost{What: LostMaterial, Says: text})
 	}
 	return list
 }
@@ -180,7 +192,8 @@ func (f *keyFamily) lostHandoff(local *control.KeyState) []Lost {
 	to := local.Shared.Handoff
 	switch {
 	case local.Own.Role == "PRIMARY" && to != "":
-		return []Lost{{What: LostHandoff, Says: fmt.Sprintf("the handoff to %s is not acknowledged: that Region would stay a replica, and the key would have no primary", to)}}
+		const impact = "that Region would stay a replica, and the key would have no primary"
+		return []Lost{{What: LostHandoff, Says: "the handoff to " + to + " is not acknowledged: " + impact}}
 	case local.Shared.Primary == local.Region || local.Shared.Writer != local.Region:
 		return nil
 	}
@@ -189,5 +202,6 @@ func (f *keyFamily) lostHandoff(local *control.KeyState) []Lost {
 			return nil
 		}
 	}
-	return []Lost{{What: LostHandoff, Says: fmt.Sprintf("the primary role was handed to %s, which has not received the update: the key would have no primary", local.Shared.Primary)}}
+	const text = "the primary role was handed to %s, which has not received the update: the key would have no primary"
+	return []Lost{{What: LostHandoff, Says: fmt.Sprintf(text, local.Shared.Primary)}}
 }

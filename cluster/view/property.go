@@ -55,11 +55,11 @@ func properties() []property {
 		{name: "deletion", own: deletion},
 		{name: "complete", own: func(s *own) string { return textIf(s.Complete, "yes") + textIf(!s.Complete, "no") }},
 		{name: "incarnation", own: func(s *own) string { return s.Inc }},
-		{name: "status no.", label: "status version", own: func(s *own) string { return textIf(s.SV > 0, fmt.Sprint(s.SV)) }},
+		{name: "status no.", label: "status version", own: statusVersion},
 		{name: "holds", label: "materials held", own: func(s *own) string { return lines(s.Held, ShortID) }},
 		{name: "imported", own: func(s *own) string { return lines(s.Imports, imported) }},
 		{name: "owes", label: "unacknowledged", own: func(s *own) string { return lines(s.Owes, formatPending) }},
-		{name: "has heard", label: "peer status", own: func(s *own) string { return lines(s.Knows, formatKnownStatus) }},
+		{name: "has heard", label: "peer status", own: peerStatus},
 		{name: "hand-over", label: "handoff", own: func(s *own) string { return s.Handoff }},
 		{name: "halted", own: func(s *own) string { return s.Halted }},
 		{name: "waits to hear", label: "waiting for", own: func(s *own) string { return strings.Join(s.Awaits, "\n") }},
@@ -99,9 +99,14 @@ func members(s *control.SharedState) string {
 
 func materials(s *control.SharedState) string {
 	return lines(s.Materials, func(m control.Material) string {
-		return fmt.Sprintf("%d: %s", m.Number, ShortID(m.ID)) + textIf(m.ID == s.Current, " current") + textIf(m.ID == s.Pending, " pending")
+		marks := textIf(m.ID == s.Current, " current") + textIf(m.ID == s.Pending, " pending")
+		return fmt.Sprintf("%d: %s%s", m.Number, ShortID(m.ID), marks)
 	})
 }
+
+func statusVersion(s *control.OwnState) string { return textIf(s.SV > 0, fmt.Sprint(s.SV)) }
+
+func peerStatus(s *control.OwnState) string { return lines(s.Knows, formatKnownStatus) }
 
 func rotation(s *control.SharedState) string {
 	if s.Rotation == nil {

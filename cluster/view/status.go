@@ -40,12 +40,12 @@ type Status struct {
 	SupervisorPID      int                  `json:"supervisorPid"` // 0 if the supervisor is not running
 	Regions            []RegionStatus       `json:"regions"`
 	Faults             []fault.Rule         `json:"faults"`
-	LagProfile         string               `json:"lagProfile"`            // name of the active lag profile; empty if none
-	SyncPaused         []string             `json:"syncPaused,omitempty"`  // Regions whose replication is paused in both directions
+	LagProfile         string               `json:"lagProfile"`            // the active one's name; empty if none
+	SyncPaused         []string             `json:"syncPaused,omitempty"`  // Regions whose replication is paused
 	Waiting            Lags                 `json:"waiting"`               // links with pending replication
-	DevelopmentKeys    sessions.Development `json:"developmentKeys"`       // whether the development access key "test" is accepted
+	DevelopmentKeys    sessions.Development `json:"developmentKeys"`       // whether the access key "test" works
 	BackupsLate        bool                 `json:"backupsLate,omitempty"` // scheduled backups are overdue
-	DiskFull           bool                 `json:"diskFull,omitempty"`    // the disk that holds the cluster directory is full
+	DiskFull           bool                 `json:"diskFull,omitempty"`    // the cluster directory's disk is full
 	Diagnosis          []Advice             `json:"diagnosis,omitempty"`   // the result of Status.Advice
 	// InheritedBackups and InheritedKeyRings count the files that only `meridian backup prune` expires
 	// or crypto-shreds.
@@ -145,7 +145,8 @@ func (s *Status) Text() string {
 			row("%s\t%s\t%s\t\t\t\t%s", r.Region, r.state(), strings.Join(group, ", "), hostPort(r.Endpoint))
 			for _, n := range r.Nodes {
 				ready := map[bool]string{true: "yes", false: "no"}[n.Ready]
-				row("  %s\t%s\t%s\t%s\t%s\t%s\t%s", n.Name, n.state(), orDash(n.Role), ready, orDash(n.Seq), n.process(), hostPort(n.Endpoint))
+				row("  %s\t%s\t%s\t%s\t%s\t%s\t%s",
+					n.Name, n.state(), orDash(n.Role), ready, orDash(n.Seq), n.process(), hostPort(n.Endpoint))
 			}
 		}
 	}))
@@ -300,7 +301,8 @@ func (s *Status) levels() (lines []string) {
 			}
 		}
 		if ahead && back {
-			lines = append(lines, fmt.Sprintf("%s is at %d until all of its nodes support a higher level: %s", r.Region, r.FeatureLevel, strings.Join(mixed, ", ")))
+			const text = "%s is at %d until all of its nodes support a higher level: %s"
+			lines = append(lines, fmt.Sprintf(text, r.Region, r.FeatureLevel, strings.Join(mixed, ", ")))
 		}
 	}
 	return lines
@@ -324,7 +326,9 @@ func (s *Status) sealed() (lines []string) {
 func (s *Status) undestroyed() (lines []string) {
 	for _, r := range s.Regions {
 		if u := r.Undestroyed; u != nil {
-			lines = append(lines, fmt.Sprintf("%s: the wrapping keys of %s have not yet been destroyed on %s", r.Region, Count(u.Materials, "deleted key material"), strings.Join(u.Nodes, ", ")))
+			const text = "%s: the wrapping keys of %s have not yet been destroyed on %s"
+			materials := Count(u.Materials, "deleted key material")
+			lines = append(lines, fmt.Sprintf(text, r.Region, materials, strings.Join(u.Nodes, ", ")))
 		}
 	}
 	return lines

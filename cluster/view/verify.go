@@ -103,7 +103,8 @@ func markDivergence(nodes []NodeVerification) {
 			continue
 		}
 		if other.Stored != n.Stored || other.Chain != n.Chain {
-			n.Problems = append(n.Problems, fmt.Sprintf("at seq %d, its state differs from that of %s", n.Seq, other.Name))
+			problem := fmt.Sprintf("at seq %d, its state differs from that of %s", n.Seq, other.Name)
+			n.Problems = append(n.Problems, problem)
 		}
 	}
 }

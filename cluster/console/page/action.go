@@ -53,15 +53,19 @@ func parseAction(in io.Reader) (a Action, err error) {
 	if err := d.Decode(&a); err != nil {
 		return a, BadRequestError(fmt.Sprintf("invalid action: %v", err))
 	}
-	targets := map[string][2]int{
-		"call": {1, 1}, "heal": {0, 2}, "kill": {1, 9}, "start": {1, 9}, "pause": {1, 9}, "resume": {1, 9}, "partition": {2, 2}, "delay": {2, 2}, "drop": {2, 2},
+	targets := map[string]struct{ least, most int }{
+		"call": {1, 1}, "heal": {0, 2},
+		"kill": {1, 9}, "start": {1, 9}, "pause": {1, 9}, "resume": {1, 9},
+		"partition": {2, 2}, "delay": {2, 2}, "drop": {2, 2},
 	}
 	n, known := targets[a.Do]
+	halfALink := a.Do == "heal" && len(a.At) == 1
 	switch {
-	case !known || len(a.At) < n[0] || len(a.At) > n[1] || a.Do == "heal" && len(a.At) == 1:
+	case !known || len(a.At) < n.least || len(a.At) > n.most || halfALink:
 		return a, BadRequestError(fmt.Sprintf("unsupported action %.40q with %d targets", a.Do, len(a.At)))
 	case a.Do == "call" && (!slices.Contains(allowedOperations(), a.Call) || len(a.Input) == 0):
-		return a, BadRequestError(fmt.Sprintf("operation %.40q is not allowed as a console action, or has no input", a.Call))
+		const text = "operation %.40q is not allowed as a console action, or has no input"
+		return a, BadRequestError(fmt.Sprintf(text, a.Call))
 	case a.Latency != "":
 		if a.latency, err = duration.Parse(a.Latency); err != nil {
 			return a, BadRequestError(err.Error())
@@ -95,7 +99,14 @@ func (h *Handler) act(ctx context.Context, c Cluster, body io.Reader) (any, erro
 	case "kill", "start", "pause", "resume":
 		err = c.Act(ctx, world.Act(a.Do), a.At...)
 	default:
-		err = c.Fault(ctx, world.Fault{Kind: world.FaultKind(a.Do), From: a.At[0], To: a.At[1], OneWay: a.OneWay, Latency: a.latency, P: a.P})
+		err = c.Fault(ctx, world.Fault{
+			Kind:    world.FaultKind(a.Do),
+			From:    a.At[0],
+			To:      a.At[1],
+			OneWay:  a.OneWay,
+			Latency: a.latency,
+			P:       a.P,
+		})
 	}
 	done.Said = append([]string{}, c.Said()...)
 	return done, err

@@ -51,11 +51,13 @@ func (h *Handler) runDraft(ctx context.Context, body io.Reader) (*draftResult, e
 	if err != nil {
 		return &draftResult{Errors: []syntaxError{{Message: err.Error()}}}, nil
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, draftTimeout, fmt.Errorf("the editor's time limit is %.0f seconds", draftTimeout.Seconds()))
+	tooSlow := fmt.Errorf("the editor's time limit is %.0f seconds", draftTimeout.Seconds())
+	ctx, cancel := context.WithTimeoutCause(ctx, draftTimeout, tooSlow)
 	defer cancel()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	report := scenario.RunWith(yieldingContext{ctx}, s, backend, &outputLimit{stop: stop}, scenario.Options{Responses: true})
+	output := &outputLimit{stop: stop}
+	report := scenario.RunWith(yieldingContext{ctx}, s, backend, output, scenario.Options{Responses: true})
 	if report.Verdict == scenario.Stopped {
 		report.Reason += fmt.Sprintf(": %v; use `meridian scenario run` instead", context.Cause(ctx))
 	}
@@ -64,7 +66,8 @@ func (h *Handler) runDraft(ctx context.Context, body io.Reader) (*draftResult, e
 
 // syntaxErrors splits an error from scenario.Parse, which has one problem per line of text.
 func syntaxErrors(err error) (all []syntaxError) {
-	for _, m := range regexp.MustCompile(`(?m)^scenario draft: (?:line (\d+): )?(.*)$`).FindAllStringSubmatch(err.Error(), -1) {
+	problem := regexp.MustCompile(`(?m)^scenario draft: (?:line (\d+): )?(.*)$`)
+	for _, m := range problem.FindAllStringSubmatch(err.Error(), -1) {
 		line, _ := strconv.Atoi(m[1]) // 0 if absent
 		all = append(all, syntaxError{line, m[2]})
 	}

@@ -112,14 +112,17 @@ func (h *History) Changed(atMillis int64, after *view.Status) {
 	was, is := h.outages, outages(after, h.outages)
 	h.outages = is
 	at := time.UnixMilli(atMillis).UTC().Format(timeLayout)
+	add := func(kind Kind, id string, ends []string, text string) {
+		h.Add(HistoryEntry{Time: at, Region: ends[0], Kind: kind, What: id, Ends: ends, Says: text, Record: id})
+	}
 	for id, w := range is {
 		if _, old := was[id]; !old {
-			h.Add(HistoryEntry{Time: at, Region: w.ends[0], Kind: Broken, What: id, Ends: w.ends, Says: w.startText, Record: id})
+			add(Broken, id, w.ends, w.startText)
 		}
 	}
 	for id, w := range was {
 		if _, still := is[id]; !still {
-			h.Add(HistoryEntry{Time: at, Region: w.ends[0], Kind: Mended, What: id, Ends: w.ends, Says: w.endText, Record: id})
+			add(Mended, id, w.ends, w.endText)
 		}
 	}
 }
@@ -138,11 +141,14 @@ func outages(s *view.Status, known map[string]outage) map[string]outage {
 	}
 	for _, r := range s.Regions {
 		if r.Leader == "" {
-			all[r.Region+" is unavailable"] = outage{[]string{r.Region}, r.Region + " is unavailable", r.Region + " is available again"}
+			id := r.Region + " is unavailable"
+			all[id] = outage{[]string{r.Region}, id, r.Region + " is available again"}
 		}
 		for _, n := range r.Nodes {
 			id := n.Name + " is down"
-			if _, reported := known[id]; n.State != view.Running && (reported || r.Leader != "") { // report a Region outage once, not per node
+			// Report a Region's outage once, not for each of its nodes.
+			_, reported := known[id]
+			if n.State != view.Running && (reported || r.Leader != "") {
 				node := "Node " + n.Name
 				all[id] = outage{[]string{r.Region}, node + " is " + n.State, node + " is running again"}
 			}
@@ -158,7 +164,11 @@ func faultOutage(f fault.Rule) outage {
 	if f.OneWay {
 		link = fmt.Sprintf("The link from %s to %s", f.A, f.B)
 	}
-	does := map[fault.Kind]string{fault.Partition: "is partitioned", fault.Delay: "delays messages", fault.Drop: "drops messages"}[f.Kind]
+	does := map[fault.Kind]string{
+		fault.Partition: "is partitioned",
+		fault.Delay:     "delays messages",
+		fault.Drop:      "drops messages",
+	}[f.Kind]
 	if does == "" {
 		does = "has a fault"
 	}

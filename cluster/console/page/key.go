@@ -18,7 +18,9 @@ func keyOf(states []control.KeyState, silent []string) Key {
 	k := Key{view.CompareRegions(states), append([]string{}, silent...), map[string]string{}}
 	for _, s := range states {
 		if s.Known {
-			k.ARNs[s.Region] = arn.Key{Partition: arn.PartitionOf(s.Region), Region: s.Region, Account: s.Shared.Account, ID: s.KeyID}.String()
+			partition := arn.PartitionOf(s.Region)
+			name := arn.Key{Partition: partition, Region: s.Region, Account: s.Shared.Account, ID: s.KeyID}
+			k.ARNs[s.Region] = name.String()
 		}
 	}
 	return k

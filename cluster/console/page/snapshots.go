@@ -43,7 +43,8 @@ func (s *Snapshots) Add(atMillis int64, v any) {
 		s.entries[last].until = atMillis
 		return
 	}
-	if s.entries = append(s.entries, snapshot{atMillis, atMillis, text}); len(s.entries) > 2*s.limit { // trim in batches to amortize copying
+	s.entries = append(s.entries, snapshot{atMillis, atMillis, text})
+	if len(s.entries) > 2*s.limit { // trim in batches to amortize copying
 		s.entries = append([]snapshot{}, s.entries[s.limit:]...)
 	}
 }

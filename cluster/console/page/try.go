@@ -59,10 +59,14 @@ func Send(r *http.Request, do func(*http.Request) (*http.Response, error)) (*Exc
 		return nil, err
 	}
 	t := &Exchange{
-		Request: string(requestDump), Answer: string(responseDump), Status: resp.StatusCode, RequestID: resp.Header.Get("X-Amzn-Requestid"),
-		Millis: float64(time.Since(start).Microseconds()) / 1000,
+		Request:   string(requestDump),
+		Answer:    string(responseDump),
+		Status:    resp.StatusCode,
+		RequestID: resp.Header.Get("X-Amzn-Requestid"),
+		Millis:    float64(time.Since(start).Microseconds()) / 1000,
 	}
-	if t.Output, err = io.ReadAll(resp.Body); !json.Valid(t.Output) {
+	t.Output, err = io.ReadAll(resp.Body)
+	if !json.Valid(t.Output) {
 		t.Output = nil
 	}
 	return t, err
@@ -82,10 +86,13 @@ func records(ctx context.Context, c Cluster, q url.Values) ([]json.RawMessage, e
 	defer cancel()
 	found := []json.RawMessage{}
 	err := c.Records(ctx, request != "", func(r *audit.Record) error {
-		if request != "" && r.Event.RequestID != request || key != "" && !r.About(key) || failed && r.Event.ErrorCode == "" {
+		otherRequest := request != "" && r.Event.RequestID != request
+		otherKey := key != "" && !r.About(key)
+		if otherRequest || otherKey || (failed && r.Event.ErrorCode == "") {
 			return nil
 		}
-		if found = append(found, json.RawMessage(r.Line)); len(found) > maxRecords {
+		found = append(found, json.RawMessage(r.Line))
+		if len(found) > maxRecords {
 			found = found[1:]
 		}
 		if request != "" {

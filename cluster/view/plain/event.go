@@ -70,7 +70,8 @@ func (t *Narrator) Event(e *timeline.Entry) string {
 	case "MemberFenced":
 		return fmt.Sprintf("%s fenced the replica of {key} in %s (Meridian only)", local, peer)
 	case "CustomStoreCreated", "CustomStoreUpdated", "CustomStoreDeleted", "StoreConnectionChanged":
-		return strings.TrimSpace(fmt.Sprintf("%s changed the custom key store %s: %s", local, data.Ref.ID, strings.ToLower(strings.TrimPrefix(e.Type, "CustomStore")+" "+data.Connection.State)))
+		change := strings.ToLower(strings.TrimPrefix(e.Type, "CustomStore") + " " + data.Connection.State)
+		return strings.TrimSpace(fmt.Sprintf("%s changed the custom key store %s: %s", local, data.Ref.ID, change))
 	}
 	return strings.ReplaceAll(sentences[e.Type], "{here}", local)
 }
@@ -79,7 +80,8 @@ func (t *Narrator) addPending(e *timeline.Entry, to string) {
 	if t.pending == nil || len(t.pending) > maxPendingReplicas {
 		t.pending = map[[2]string]timeline.Origin{}
 	}
-	t.pending[[2]string{e.Key, to}] = timeline.Origin{Region: e.Region, Message: "ReplicateKey", Seq: e.Seq, I: e.I, Time: e.Time}
+	request := timeline.Origin{Region: e.Region, Message: "ReplicateKey", Seq: e.Seq, I: e.I, Time: e.Time}
+	t.pending[[2]string{e.Key, to}] = request
 }
 
 // sentences maps event types to templates whose only parameters are the Region and the key.

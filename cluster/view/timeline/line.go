@@ -21,7 +21,8 @@ const (
 // styleOf returns the terminal style for an event.
 func styleOf(e *Entry) style {
 	switch e.Type {
-	case "AlarmRaised", "MemberFenced", "PrimaryForced", "Orphaned", "Returned", "FamilySuspended", "HandoffAborted", "HandoffRefused":
+	case "AlarmRaised", "MemberFenced", "PrimaryForced", "Orphaned", "Returned", "FamilySuspended",
+		"HandoffAborted", "HandoffRefused":
 		return alarmStyle
 	case "StatusAdvanced":
 		return dimStyle

@@ -16,7 +16,7 @@ const maxSent = 64
 type Entry struct {
 	control.Event
 	Text  string            `json:"text"`
-	From  *Origin           `json:"from,omitempty"` // the replication message that caused the event; nil for a local event
+	From  *Origin           `json:"from,omitempty"` // the replication message that caused the event, if any
 	Clock map[string]uint64 `json:"clock"`          // vector clock: the number of causally preceding events per Region
 	// Hidden means that the event precedes Merger.From and should not be displayed.
 	Hidden bool `json:"-"`

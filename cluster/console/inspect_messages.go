@@ -87,7 +87,9 @@ func withAttempts(messages []*message, attempts []control.Attempt, links *linkSt
 	for _, m := range slices.Backward(messages) {
 		m = links.resolve(*m)
 		id := messageID{m.From, m.To, m.Key, m.Name}
-		m.Subject, m.Failures, m.Time = subjects[id], failures[id], cmp.Or(m.Sent, m.Received).Time
+		m.Subject = subjects[id]
+		m.Failures = failures[id]
+		m.Time = cmp.Or(m.Sent, m.Received).Time
 		for ; len(dropped) > 0 && dropped[len(dropped)-1].Time >= m.Time; dropped = dropped[:len(dropped)-1] {
 			list = append(list, dropped[len(dropped)-1])
 		}
@@ -99,7 +101,9 @@ func withAttempts(messages []*message, attempts []control.Attempt, links *linkSt
 
 // listMessages lists replication messages, newest first, and the state of the links.
 func (ec *eventCache) listMessages(r inspectRequest) (any, error) {
-	region, state, name := r.query.Get("region"), r.query.Get("state"), r.query.Get("name")
+	region := r.query.Get("region")
+	state := r.query.Get("state")
+	name := r.query.Get("name")
 	from, to := r.query.Get("from"), r.query.Get("to")
 	key, err := r.keyIDFilter()
 	if err != nil {

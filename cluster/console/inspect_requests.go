@@ -57,7 +57,9 @@ func listRequests(r inspectRequest) (any, error) {
 	if err := r.control(http.MethodGet, "/calls?"+filter.Encode(), nil, &log); err != nil {
 		return nil, err
 	}
-	id, key, result := r.query.Get("id"), r.keyFilter(), r.query.Get("result")
+	id := r.query.Get("id")
+	key := r.keyFilter()
+	result := r.query.Get("result")
 	faults, err := r.console.faults.Read()
 	if err != nil {
 		return nil, err

@@ -79,7 +79,9 @@ func (f *keyFamily) inUse() (ids []string) {
 
 // setCryptoOps fills in Encrypt, Decrypt and Sign.
 func (a *Ability) setCryptoOps(s *control.KeyState, inUse []string) {
-	a.Encrypt, a.Decrypt, a.Sign = Never, Never, Never
+	a.Encrypt = Never
+	a.Decrypt = Never
+	a.Sign = Never
 	works := No
 	if s.Own.State == "Enabled" || s.Own.State == "Updating" {
 		works = Yes

@@ -50,7 +50,8 @@ func (v *Verification) Text() string {
 				row("%s\t-\tDAMAGED\t-\t-\t-", n.Name)
 				continue
 			}
-			state, chain, calls := "good", "good", strconv.FormatUint(n.Calls, 10)
+			state, chain := "good", "good"
+			calls := strconv.FormatUint(n.Calls, 10)
 			if len(n.Problems) > 0 || n.Digest != n.Stored {
 				state = "BAD"
 			}

@@ -81,7 +81,9 @@ type AccessQuery struct {
 // records returns the newest audit records that match the filters "key", "failed" and "request" in
 // q. With "request", it waits for that request's record.
 func records(ctx context.Context, c Cluster, q url.Values) ([]json.RawMessage, error) {
-	request, key, failed := q.Get("request"), q.Get("key"), q.Get("failed") == "1"
+	request := q.Get("request")
+	key := q.Get("key")
+	failed := q.Get("failed") == "1"
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	found := []json.RawMessage{}

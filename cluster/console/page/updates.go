@@ -119,6 +119,8 @@ func (p *Part) refresh(ctx context.Context) {
 	now.Mark = hex.EncodeToString(sum[:8])
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.current, p.feed, p.refreshing = now, feed, false
+	p.current = now
+	p.feed = feed
+	p.refreshing = false
 	p.next = time.Now().Add(max(p.Every, cooldownFactor*time.Since(start)))
 }

@@ -57,7 +57,9 @@ func (l localInspector) FindKey(ctx context.Context, account, name string, regio
 }
 
 // Explain also accepts an operation's name as the action, because the audit log shows that.
-func (l localInspector) Explain(ctx context.Context, region string, q control.Question) (control.ExplainResponse, error) {
+func (l localInspector) Explain(
+	ctx context.Context, region string, q control.Question,
+) (control.ExplainResponse, error) {
 	if _, isOperation := kmsapi.Lookup(q.Action); isOperation {
 		q.Action = "kms:" + q.Action
 	}

@@ -52,7 +52,9 @@ func (r remoteInspector) KeyStates(
 	return call[KeyStates](ctx, r.api, http.MethodGet, "/keys/state?"+query.Encode(), nil)
 }
 
-func (r remoteInspector) Explain(ctx context.Context, region string, q control.Question) (control.ExplainResponse, error) {
+func (r remoteInspector) Explain(
+	ctx context.Context, region string, q control.Question,
+) (control.ExplainResponse, error) {
 	return call[control.ExplainResponse](ctx, r.api, http.MethodPost, "/explain?region="+url.QueryEscape(region), q)
 }
 

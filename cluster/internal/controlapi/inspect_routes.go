@@ -20,8 +20,10 @@ import (
 // documents, so the OpenAPI document does not repeat their schemas.
 func (s *Server) inspectRoutes() []route {
 	return []route{
-		newRoute("GET", "/summary", "getSummary", "Get the names of the Regions and an estimate of Region time", getSummary),
-		newRoute("GET", "/status", "getStatus", "Get the state of Regions and nodes, as in `meridian status`", getStatus),
+		newRoute("GET", "/summary", "getSummary",
+			"Get the names of the Regions and an estimate of Region time", getSummary),
+		newRoute("GET", "/status", "getStatus",
+			"Get the state of Regions and nodes, as in `meridian status`", getStatus),
 		newRoute("GET", "/keys", "listKeys", "List every key's state in every Region", listKeys).afterSeeding(),
 		newRoute("GET", "/keys/resolve", "resolveKey", "Resolve a key ID, ARN or alias", s.resolveKey,
 			"name", "account", "regions").afterSeeding(),

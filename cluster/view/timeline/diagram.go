@@ -131,9 +131,11 @@ func (d *Diagram) rows(b *strings.Builder, e *Entry, clock string) {
 // does not overwrite the event's text.
 func (d *Diagram) arrow(l *line, from, to, end int) {
 	a, z := d.lane(from), d.lane(to)
-	step, tail, head, stop := 1, "├", "▶", z-1
+	step, stop := 1, z-1
+	tail, head := "├", "▶"
 	if from > to {
-		step, tail, head, stop = -1, "┤", "◀", max(z, end)+1
+		step, stop = -1, max(z, end)+1
+		tail, head = "┤", "◀"
 	}
 	for x := a + step; x != stop; x += step {
 		stroke := "─"

@@ -129,7 +129,8 @@ func (m *Merger) Next(p WaitMode) (Entry, bool) {
 
 // choose returns the Region whose first buffered event should be merged next.
 func (m *Merger) choose(p WaitMode) (string, bool) {
-	first, blocked, missing := "", "", false
+	var first, blocked string
+	missing := false
 	for _, name := range m.names {
 		q := m.queues[name]
 		if len(q.events) == 0 {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/replication/relay"
@@ -88,4 +89,8 @@ func (r *Relay) noteAttempt(m *relay.Message, sentMillis int64, batched bool, re
 		a.Result = AttemptRejected
 	}
 	r.attempts.add(a)
+	// Region time may have jumped since the message was sent.
+	took := min(time.Duration(r.config.Region.Now()-sentMillis)*time.Millisecond, m.Patience)
+	r.log.Debug("sent a replication message",
+		"to", a.To, "key", a.KeyID, "message", a.Name, "result", a.Result, "took", max(took, 0))
 }

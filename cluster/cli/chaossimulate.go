@@ -42,10 +42,10 @@ func (s *simulateFlags) register(cmd *cobra.Command) {
 	f.IntVar(&s.recheck, "recheck", 10, "with --seeds, run every Nth seed twice to check the simulator")
 	f.StringVar(&s.replay, "replay", "", "simulate the run in this file, which --shrink saved")
 	f.StringVar(&s.logs, "logs", "", "write the simulated nodes' logs to this file")
-	f.StringVar(&s.trace, "trace", "", "write a simulation's faults, logs, events and requests to this file, in order")
+	f.StringVar(&s.trace, "trace", "", "write a simulation's faults, elections, messages, events and requests to this file")
 	f.DurationVar(&s.filter.From, "trace-from", 0, "start the trace this long after the load begins")
 	f.DurationVar(&s.filter.To, "trace-to", 0, "end the trace this long after the load begins")
-	f.StringVar(&s.filter.Key, "trace-key", "", "limit the trace's events and requests to this key ID")
+	f.StringVar(&s.filter.Key, "trace-key", "", "limit the trace's messages, events and requests to this key ID")
 }
 
 // searchFlags lists the flags that require --seeds.
@@ -183,6 +183,9 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 		if err := os.WriteFile(path, result.Files[name], 0o644); err != nil {
 			return err
 		}
+	}
+	if flags.trace != "" && result.Files[simulator.AccountFile] == nil {
+		a.note("the trace is empty, because the run crashed: use --logs")
 	}
 	shown := a.show(result, simulationText(result))
 	return errors.Join(shown, a.concludeSimulation(ctx, runner, result, o))

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"io"
@@ -10,7 +9,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
@@ -18,90 +16,44 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 )
 
-// A nodeLog receives the log lines of all nodes and the gateway. It writes each at once, so that a crash
-// loses none.
-type nodeLog struct {
-	dir string // removed from the lines, because it differs between runs
-
-	mu    sync.Mutex
-	file  *os.File // nil once closed
-	lines []logLine
-}
-
-type logLine struct {
-	at   time.Time
-	node string
-	text string
-}
-
-func newNodeLog(dir string) (*nodeLog, error) {
-	file, err := os.Create(filepath.Join(dir, simulator.LogFile))
-	return &nodeLog{dir: dir, file: file}, err
-}
-
-var nodeAttribute = regexp.MustCompile(` node=(\S+)`)
-
-// Write takes one line from a slog.TextHandler.
-func (l *nodeLog) Write(line []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.file == nil {
-		return len(line), nil
-	}
-	text := bytes.ReplaceAll(line, []byte(l.dir), nil)
-	_, message, _ := strings.Cut(strings.TrimSpace(string(text)), " level=")
-	entry := logLine{at: time.Now(), text: message}
-	if match := nodeAttribute.FindStringSubmatchIndex(message); match != nil {
-		entry.node = message[match[2]:match[3]]
-		entry.text = message[:match[0]] + message[match[1]:]
-	}
-	l.lines = append(l.lines, entry)
-	_, err := l.file.Write(text)
-	return len(line), err
-}
-
-// close ends the log before the cluster shuts down.
-func (l *nodeLog) close() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.file.Close()
-	l.file = nil
-}
-
 // An accountLine is one thing that happened in a run.
 type accountLine struct {
-	at                     time.Duration // since the recording began
-	kind, place, key, text string
+	at                time.Duration // since the recording began
+	kind, place, text string
+	key               string // empty for a line that no key filter omits
+	rank              int    // orders the lines of one millisecond, which is the precision of events
 }
 
-// writeAccount writes the faults, log lines, events and requests of a run in order of time.
+// The ranks of lines, in the order of cause and effect.
+const (
+	rankFault = iota
+	rankRequest
+	rankNode
+	rankSend
+	rankReceive
+	rankResponse
+)
+
+// noKey is the key of a line that every key filter omits.
+const noKey = "-"
+
+// writeAccount writes the faults, elections, log lines, replication messages, events and requests of a run in
+// order of time.
 func (w *world) writeAccount(out io.Writer, report *chaos.Report, filter simulator.Filter) error {
-	lines, err := w.recordedLines()
+	recorded, err := w.recordedLines()
 	if err != nil {
 		return err
 	}
-	for _, l := range w.log.lines {
-		lines = append(lines, accountLine{at: l.at.Sub(w.began), kind: "log", place: l.node, text: l.text})
-	}
-	for _, e := range w.events {
-		line := accountLine{at: e.at.Sub(w.began), kind: "event", place: e.Region, key: cmp.Or(e.Key, "none")}
-		line.text = fmt.Sprintf("%d %s %s: %s", e.Seq, e.Type, e.Key, e.Text)
-		if e.From != nil {
-			line.kind = "replication"
-			line.text += fmt.Sprintf(" (%s from %s)", e.From.Message, e.From.Region)
-		}
-		lines = append(lines, line)
-	}
-	// Events have whole milliseconds. Within one, a request comes before its events, and a response after.
-	rank := map[string]int{"fault": -2, "request": -1, "response": 1}
+	lines := slices.Concat(recorded, w.logLines(), w.messageLines(), w.eventLines())
 	slices.SortStableFunc(lines, func(a, b accountLine) int {
-		return cmp.Or(cmp.Compare(a.at.Milliseconds(), b.at.Milliseconds()), rank[a.kind]-rank[b.kind])
+		return cmp.Or(cmp.Compare(a.at.Milliseconds(), b.at.Milliseconds()), a.rank-b.rank)
 	})
+	key := filter.Key[strings.LastIndex(filter.Key, "/")+1:] // of an ARN, which names only one Region
 	for _, l := range lines {
 		at := l.at.Truncate(time.Millisecond) - time.Duration(report.LoadBegin).Truncate(time.Millisecond)
 		early := filter.From > 0 && at < filter.From
 		late := filter.To > 0 && at > filter.To
-		otherKey := l.key != "" && !strings.Contains(l.key, filter.Key)
+		otherKey := l.key != "" && !strings.Contains(l.key, key)
 		if early || late || otherKey {
 			continue
 		}
@@ -110,6 +62,50 @@ func (w *world) writeAccount(out io.Writer, report *chaos.Report, filter simulat
 		}
 	}
 	return nil
+}
+
+var electionText = regexp.MustCompile(
+	`raft: (entering \w+ state|election won|.*stepping down)|msg=leading |no longer leading`,
+)
+
+func (w *world) logLines() (lines []accountLine) {
+	for _, l := range w.log.lines {
+		line := accountLine{at: l.at.Sub(w.began), kind: "log", place: l.node, text: l.text, rank: rankNode}
+		if electionText.MatchString(l.text) {
+			line.kind = "election"
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// messageLines returns a line for the sending of each replication message, and one for its result.
+func (w *world) messageLines() (lines []accountLine) {
+	for _, m := range w.log.sent {
+		what := fmt.Sprintf("%s of %s to %s", m.name, m.key, m.to)
+		sent := accountLine{kind: "replication", place: m.node, key: m.key, text: "sends " + what, rank: rankSend}
+		sent.at = m.ended.Add(-m.took).Sub(w.began)
+		result := sent
+		result.at = m.ended.Sub(w.began)
+		result.text = m.result + ": " + what
+		result.rank = rankResponse
+		lines = append(lines, sent, result)
+	}
+	return lines
+}
+
+func (w *world) eventLines() (lines []accountLine) {
+	for _, e := range w.events {
+		line := accountLine{at: e.at.Sub(w.began), kind: "event", place: e.Region, rank: rankNode}
+		line.key = cmp.Or(e.Key, noKey)
+		line.text = strings.TrimSpace(fmt.Sprintf("%d %s %s", e.Seq, e.Type, e.Key)) + ": " + e.Text
+		if e.From != nil {
+			line.text += fmt.Sprintf(" (%s from %s)", e.From.Message, e.From.Region)
+			line.rank = rankReceive
+		}
+		lines = append(lines, line)
+	}
+	return lines
 }
 
 // recordedLines returns the faults, requests and responses of the recording.
@@ -124,16 +120,17 @@ func (w *world) recordedLines() (lines []accountLine, err error) {
 		return nil, err
 	}
 	for _, m := range h.Marks {
-		lines = append(lines, accountLine{at: time.Duration(m.At), kind: "fault", text: m.Text})
+		lines = append(lines, accountLine{at: time.Duration(m.At), kind: "fault", text: m.Text, rank: rankFault})
 	}
 	for _, e := range slices.Concat(h.Entries, h.Injected) {
-		key := cmp.Or(e.Ask.Key, e.Answer.Key, e.Ask.Target, "none")
 		named := cmp.Or(e.Ask.Alias, e.Ask.Key, e.Answer.Key)
-		what := strings.TrimSpace(fmt.Sprint(e.Client, " ", e.Operation, " ", named))
-		outcome := fmt.Sprint(what, ": ", cmp.Or(e.Code, string(e.Outcome)))
-		lines = append(lines,
-			accountLine{time.Duration(e.Start), "request", e.Region, key, what},
-			accountLine{time.Duration(e.End), "response", cmp.Or(e.Node, e.Region), key, outcome})
+		request := accountLine{at: time.Duration(e.Start), kind: "request", place: e.Region, rank: rankRequest}
+		request.key = cmp.Or(e.Ask.Key, e.Answer.Key, e.Ask.Target, noKey)
+		request.text = strings.TrimSpace(fmt.Sprint(e.Client, " ", e.Operation, " ", named))
+		response := accountLine{at: time.Duration(e.End), kind: "response", key: request.key, rank: rankResponse}
+		response.place = cmp.Or(e.Node, e.Region)
+		response.text = fmt.Sprint(request.text, ": ", cmp.Or(e.Code, string(e.Outcome)))
+		lines = append(lines, request, response)
 	}
 	return lines, nil
 }

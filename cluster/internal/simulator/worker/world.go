@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -119,7 +118,7 @@ func (w *world) start() error {
 		Halt:      true,
 		Change:    w.configure,
 		Failed:    w.nodeFailed,
-		Log:       slog.New(slog.NewTextHandler(w.log, nil)),
+		Log:       w.log.logger(),
 	}
 	if trial.Tuning.Rough {
 		options.Rough = bubbletest.NewRough(trial.Seed)

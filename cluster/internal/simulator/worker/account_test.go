@@ -1,0 +1,75 @@
+package main
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/internal/simulator"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
+)
+
+// TestAccount plays a handoff that a partition and the loss of a leader interrupt.
+func TestAccount(t *testing.T) {
+	schedule, err := chaos.ParseSchedule(`
+1s lag by 1s for 3s
+1500ms move-primary eu-west-1
+2s partition us-east-1 eu-west-1 for 3s
+3s kill us-east-1/leader for 1s
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings := simulator.Settings{Regions: cluster.DefaultRegions()[:2], Clients: 2, Schedule: schedule}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, nodetest.TempDir(t), simulator.Job{Trial: settings.Trial(1)})
+		result := w.play()
+		w.log.close()
+		if result.Report == nil {
+			t.Fatal(result.Rejected)
+		}
+		if result.Word() != "ok" || result.Situations[simulator.ElectionInHandoff] == 0 {
+			t.Errorf("%s%v", result.Report, result.Situations)
+		}
+		account := func(filter simulator.Filter) string {
+			var text strings.Builder
+			if err := w.writeAccount(&text, result.Report, filter); err != nil {
+				t.Fatal(err)
+			}
+			return text.String()
+		}
+		key := regexp.MustCompile(`HandoffBegun (mrk-\w+): .*eu-west-1`).FindStringSubmatch(account(simulator.Filter{}))[1]
+		arn := "arn:aws:kms:us-east-1:000000000000:key/" + key
+		checkAccount(t, account(simulator.Filter{From: time.Second, To: 20 * time.Second, Key: arn}), key)
+	})
+}
+
+func checkAccount(t *testing.T, account, key string) {
+	story := strings.Join([]string{
+		`fault +begun: lag`,
+		`fault +begun: kill`,
+		`election +us-east-1/. +INFO msg=leading`,
+		`fault +ended: cut`,
+		`replication +\S+ +sends (record|status)`,
+		`event +\S+ +.* from `,
+		`replication +\S+ +acknowledged: `,
+	}, `(?s:.*)`)
+	if !regexp.MustCompile(story).MatchString(account) {
+		t.Errorf("the account does not match %s:\n%s", story, account)
+	}
+	last := 1.0
+	for line := range strings.Lines(account) {
+		fields := strings.Fields(line)
+		at, _ := strconv.ParseFloat(fields[0], 64)
+		aboutKeys := !strings.Contains("fault election log", fields[1])
+		if at < last || at > 20 || (aboutKeys && !strings.Contains(line, key) && !strings.Contains(line, "alias/")) {
+			t.Fatalf("after %.3f s, the account has %s", last, line)
+		}
+		last = at
+	}
+}

@@ -47,24 +47,58 @@ func (s *shrinker) try(orders int, change func(*Trial)) bool {
 	return false
 }
 
+// run first applies the reductions that make the later runs cheapest.
 func (s *shrinker) run() {
-	shrink.List(s.best.Trial.Faults, func(faults []string) bool {
-		return s.try(interleavings, func(t *Trial) { t.Faults = faults })
-	})
-	schedule, _ := s.best.Trial.Schedule() // it has been played
-	if end := Duration(endOf(schedule) + 2*time.Second); end < s.best.Trial.For {
-		s.try(interleavings, func(t *Trial) { t.For = end })
-	}
+	s.shrinkFaults()
+	s.shrinkTime()
+	s.shrinkCluster()
 	for shrunk := true; shrunk && s.best.Trial.Clients > 1; {
 		shrunk = s.try(1, func(t *Trial) { t.Clients /= 2 })
-	}
-	for shrunk := true; shrunk && len(s.best.Trial.Regions) > 1; {
-		shrunk = s.try(1, func(t *Trial) { t.Regions = slices.Clone(t.Regions[:len(t.Regions)-1]) })
-	}
-	if s.best.Trial.Tuning != (Tuning{}) {
-		s.try(1, func(t *Trial) { t.Tuning = Tuning{} })
 	}
 	shrink.List(s.best.Trial.Operations, func(operations []string) bool {
 		return s.try(1, func(t *Trial) { t.Operations = operations })
 	})
+	s.best.Trial.Aim = "" // its faults may be gone
+}
+
+func (s *shrinker) shrinkFaults() {
+	shrink.List(s.best.Trial.Faults, func(faults []string) bool {
+		return s.try(interleavings, func(t *Trial) { t.Faults = faults })
+	})
+}
+
+// shrinkTime removes the load after the last fault, and then the load before the first.
+func (s *shrinker) shrinkTime() {
+	const margin = time.Second
+	schedule, _ := s.best.Trial.Schedule() // it has been played
+	if end := Duration(endOf(schedule) + 2*margin); end < s.best.Trial.For {
+		s.try(interleavings, func(t *Trial) { t.For = end })
+	}
+	if len(schedule) == 0 || schedule[0].At <= margin {
+		return
+	}
+	earlier := schedule[0].At - margin
+	for i := range schedule {
+		schedule[i].At -= earlier
+	}
+	s.try(interleavings, func(t *Trial) {
+		t.Faults = lines(schedule)
+		t.For -= Duration(earlier)
+	})
+}
+
+// shrinkCluster removes Regions and nodes, and restores default settings.
+func (s *shrinker) shrinkCluster() {
+	for i := len(s.best.Trial.Regions) - 1; i >= 0 && len(s.best.Trial.Regions) > 1; i-- {
+		s.try(1, func(t *Trial) { t.Regions = slices.Delete(slices.Clone(t.Regions), i, i+1) })
+	}
+	for shrunk := true; shrunk && s.best.Trial.Nodes > 2; {
+		shrunk = s.try(1, func(t *Trial) { t.Nodes -= 2 })
+	}
+	if s.best.Trial.Lag != nil {
+		s.try(1, func(t *Trial) { t.Lag = nil })
+	}
+	if s.best.Trial.Tuning != (Tuning{}) {
+		s.try(1, func(t *Trial) { t.Tuning = Tuning{} })
+	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 func TestSeedsGiveValidAndVariedTrials(t *testing.T) {
@@ -50,11 +51,16 @@ func FuzzParseTrial(f *testing.F) {
 }
 
 func TestShrinkKeepsTheSameViolation(t *testing.T) {
-	trial := Settings{For: time.Minute, Clients: 8, Kinds: chaos.Kinds(true)}.Trial(1)
-	fault, operation := trial.Faults[2], trial.Operations[1]
+	const fault = " kill eu-west-1/2 for 3s"
+	trial := Settings{For: time.Minute, Clients: 8, Nodes: 5, Regions: cluster.DefaultRegions()}.Trial(1)
+	trial.Faults = append(trial.Faults, "30s"+fault)
+	trial.Lag, trial.Tuning.Rough = new(lagprofile.Profile), true
+	operation := trial.Operations[1]
 	play := func(t Trial) (*Result, error) {
 		judge := "another"
-		if slices.Contains(t.Faults, fault) && slices.Contains(t.Operations, operation) && t.Clients > 1 {
+		killed := slices.ContainsFunc(t.Faults, func(line string) bool { return strings.HasSuffix(line, fault) })
+		hasNode := slices.Contains(t.Regions, "eu-west-1") && t.Nodes >= 2
+		if killed && hasNode && slices.Contains(t.Operations, operation) && t.Clients > 1 {
 			judge = "linearizable"
 		}
 		verdicts := []clients.Verdict{{Judge: judge, Violation: "x"}}
@@ -63,10 +69,19 @@ func TestShrinkKeepsTheSameViolation(t *testing.T) {
 	s := shrinker{play: play, progress: func(Trial) {}}
 	s.best, _ = play(trial)
 	s.run()
-	got := s.best.Trial
-	minimal := slices.Equal(got.Faults, []string{fault}) && slices.Equal(got.Operations, []string{operation})
-	if !minimal || got.Clients != 2 || got.For >= trial.For {
-		t.Errorf("got %+v", got)
+	want := Trial{
+		Format:     format,
+		Seed:       1,
+		Regions:    []string{"eu-west-1"},
+		Nodes:      3,
+		For:        Duration(6 * time.Second),
+		Clients:    2,
+		Pace:       trial.Pace,
+		Operations: []string{operation},
+		Faults:     []string{"1s" + fault},
+	}
+	if got := s.best.Trial; !reflect.DeepEqual(got, want) {
+		t.Errorf("got  %#v\nwant %#v", got, want)
 	}
 }
 

@@ -111,11 +111,17 @@ func (s Settings) Trial(seed uint64) Trial {
 	if schedule == nil {
 		schedule = t.generateFaults(r, s.Kinds)
 	}
-	t.Faults = []string{}
-	for _, f := range schedule {
-		t.Faults = append(t.Faults, fmt.Sprint(f.At, " ", f))
-	}
+	t.Faults = lines(schedule)
 	return t
+}
+
+// lines is the inverse of [Trial.Schedule].
+func lines(schedule chaos.Schedule) []string {
+	all := []string{}
+	for _, f := range schedule {
+		all = append(all, fmt.Sprint(f.At, " ", f))
+	}
+	return all
 }
 
 // randomTrial returns a cluster and a workload, without faults.

@@ -268,9 +268,10 @@ scenarios: ## run every scenario of the library on all three backends
 slowlink: ## hand off a primary over a link with 12 s of latency, on real processes
 	MERIDIAN_SCENARIOS=a-hand-off-over-a-slow-link $(GOTEST) -count=1 -v -run '^TestScenarios$$' $(E2E)
 
-# $(call in_virtual_time,TEST) runs a whole-cluster test in virtual time. Node logs go to bin/nodes.log.
-in_virtual_time = MERIDIAN_SEARCH_SEED=$(SEARCH_SEED) $(GOTEST) -count=1 -v -timeout 0 -parallel 2 -run '^$(1)$$' ./cluster/chaos \
-	| { mkdir -p bin; tee bin/nodes.log; } | grep -v '^=== \| nodetest.go:'
+# $(call in_virtual_time,TEST) runs a whole-cluster test on the patched runtime, so that its seeds replay.
+# The logs of a failed run's nodes go to bin/nodes.log.
+in_virtual_time = MERIDIAN_SEARCH_SEED=$(SEARCH_SEED) $(GO) run ./scripts/simgo test -vet=off -count=1 -v -timeout 0 \
+	-run '^$(1)$$' ./cluster/chaos | { mkdir -p bin; tee bin/nodes.log; } | grep -v '^=== \| nodetest.go:'
 
 .PHONY: replay
 replay: build simulator ## check that seeds of `chaos --simulate` replay exactly (the first build takes minutes)
@@ -278,8 +279,14 @@ replay: build simulator ## check that seeds of `chaos --simulate` replay exactly
 	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator $(GOTEST) -count=1 ./cluster/internal/simulator
 
 .PHONY: search
-search: ## run random clusters, requests and faults in virtual time for SEARCH_TIME, from SEARCH_SEED
-	MERIDIAN_SEARCH_FOR=$(SEARCH_TIME) $(call in_virtual_time,Test(Product)?Search)
+search: build simulator ## search simulated chaos runs and the product, each for SEARCH_TIME, from SEARCH_SEED, on GOMAXPROCS cores
+	cd bin && ./meridian chaos --simulate --seed $(SEARCH_SEED) --seeds 1000000 --stop-after $(SEARCH_TIME) --shrink
+	MERIDIAN_SEARCH_FOR=$(SEARCH_TIME) $(call in_virtual_time,Test(Product|Stability)Search)
+
+.PHONY: search-replay
+search-replay: ## replay the FILE that a failure of the product search, `make linear` or `make fresh` saved
+	MERIDIAN_SEARCH_REPLAY=$(abspath $(or $(FILE),$(error name the saved file: make search-replay FILE=PATH))) \
+		$(call in_virtual_time,Test(ProductSearch|StabilitySearch|Linearizable|ChangesCountAtOnce))
 
 .PHONY: linear
 linear: ## check LINEAR_CALLS requests under faults for linearizability, in virtual time
@@ -298,8 +305,8 @@ chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write
 	bin/meridian chaos --for $(CHAOS_TIME) --report $(CHAOS_REPORT) --record bin/chaos.jsonl $(CHAOS_FLAGS)
 
 .PHONY: chaos-mutants
-chaos-mutants: ## check that the fault injection tests find three injected bugs, in up to five minutes each
-	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./cluster/chaos
+chaos-mutants: ## check that the simulator finds five injected bugs, and that each failure replays and shrinks
+	MERIDIAN_MUTANTS=1 $(GOTEST) -count=1 -v -run '^TestMutants$$' -timeout 60m ./cluster/internal/simulator ./eventlog/raftlog
 
 .PHONY: powerloss
 powerloss: ## simulate 1,000 power-loss histories and 900 damaged files (about 35 minutes)

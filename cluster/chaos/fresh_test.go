@@ -33,32 +33,32 @@ import (
 // MERIDIAN_FRESH_CHANGES sets how many times each change is made and reverted.
 func TestChangesCountAtOnce(t *testing.T) {
 	most := clustertest.Setting(t, "MERIDIAN_FRESH_CHANGES", 10)
-	pause := max(200*time.Millisecond, 10*time.Second/time.Duration(most)) // spreads the changes across the whole run
-	var all totals
-	var mu sync.Mutex
-	made, stale := map[string]int{}, map[string]int{}
-	runSeeds(t, func(int) bool {
-		mu.Lock()
-		defer mu.Unlock()
-		return slices.ContainsFunc(accessChanges, func(l accessChange) bool { return made[l.change] < most || stale[l.change] == 0 })
-	}, func(t *testing.T, seed uint64) {
-		x := oneRegion(t, seed)
+	pause := max(200*time.Millisecond, 10*time.Second/time.Duration(most)) // spreads the changes across the run
+	s := search{more: func(_ int, all *counters) bool {
+		return slices.ContainsFunc(accessChanges, func(l accessChange) bool {
+			return all.get(l.change) < most || all.get("stale responses after "+l.change) == 0
+		})
+	}}
+	s.play = func(t *testing.T, a attempt, stats *counters) *violation {
+		x := oneRegion(t, a.Seed)
 		x.run.Clients = 4 // the access changes generate most of the load
 		// Omit clock jumps: they expire the request deduplication cache, so a retried request could
 		// execute twice.
-		x.run.Schedule = slices.DeleteFunc(chaos.GenerateSchedule(seed, chaos.Shape{Regions: x.cluster.Regions, Nodes: x.cluster.Nodes, Shared: true}, x.run.For),
+		shape := chaos.Shape{Regions: x.cluster.Regions, Nodes: x.cluster.Nodes, Shared: true}
+		x.run.Schedule = slices.DeleteFunc(chaos.GenerateSchedule(a.Seed, shape, x.run.For),
 			func(f chaos.Fault) bool { return f.Kind == chaos.Clock })
 		x.extraChecker = func(ctx context.Context, c *bubbletest.Cluster) clients.Verdict {
 			v := clients.Verdict{Judge: "changes", Unit: "uses"}
+			var mu sync.Mutex
 			var wg sync.WaitGroup
 			for _, l := range accessChanges {
 				wg.Go(func() {
 					d := newAccessProbe(t, c)
 					changes, err := d.toggle(ctx, l, pause)
+					stats.add(l.change, changes)
+					stats.add("stale responses after "+l.change, d.stale)
 					mu.Lock()
 					defer mu.Unlock()
-					made[l.change] += changes
-					stale[l.change] += d.stale
 					v.Checked += d.fresh
 					if err != nil {
 						v.Violation = fmt.Sprintf("%s: %v", l.change, err)
@@ -68,9 +68,9 @@ func TestChangesCountAtOnce(t *testing.T) {
 			wg.Wait()
 			return v
 		}
-		x.mustPass(t, &all)
-	})
-	t.Logf("%v; changes: %v; stale responses at the eventual level: %v", &all, made, stale)
+		return x.check(t, stats)
+	}
+	s.run(t)
 }
 
 // An accessChange is a pair of operations that revoke and restore another account's access to a

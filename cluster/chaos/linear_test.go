@@ -19,15 +19,13 @@ import (
 // MERIDIAN_LINEAR_CALLS sets the minimum number of requests to check.
 func TestLinearizable(t *testing.T) {
 	most := clustertest.Setting(t, "MERIDIAN_LINEAR_CALLS", 1000)
-	var all totals
-	stale := 0
-	runSeeds(t, func(int) bool {
-		all.mu.Lock()
-		defer all.mu.Unlock()
-		return all.checked < most || stale == 0
-	}, func(t *testing.T, seed uint64) {
-		x := oneRegion(t, seed)
-		x.mustPass(t, &all)
+	const stale = "histories with stale reads"
+	s := search{more: func(_ int, all *counters) bool {
+		return all.get(linearizableCalls) < most || all.get(stale) == 0
+	}}
+	s.play = func(t *testing.T, a attempt, stats *counters) *violation {
+		x := oneRegion(t, a.Seed)
+		found := x.check(t, stats)
 		file, err := os.Open(x.run.History)
 		kmstest.OK(t, err)
 		defer file.Close()
@@ -37,12 +35,11 @@ func TestLinearizable(t *testing.T) {
 			h.Entries[i].Level = "strong"
 		}
 		if clients.Linearizable(h, clients.Options{}).Violation != "" {
-			all.mu.Lock()
-			defer all.mu.Unlock()
-			stale++
+			stats.count(stale)
 		}
-	})
-	t.Logf("%v; %d histories with stale reads", &all, stale)
+		return found
+	}
+	s.run(t)
 	x := oneRegion(t, 1)
 	x.run.For, x.run.Plant = time.Second, true
 	if v := x.play(t).Verdicts[0]; v.Violation == "" || !strings.Contains(v.String(), "a write that is lost") {

@@ -1,34 +1,17 @@
 package chaos_test
 
 import (
+	"bytes"
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"testing"
 
+	"github.com/meridian-kms/meridian/cluster/internal/simulator"
 	"github.com/meridian-kms/meridian/keyengine/mutanttest"
 )
-
-// TestMutants injects known bugs into the source and checks that the fault injection tests detect
-// each one.
-func TestMutants(t *testing.T) {
-	found := regexp.MustCompile(`.*(VIOLATED|does not reproduce|hit a fatal error|by itself|was granted|still).*`)
-	for _, planted := range []struct {
-		defect, test, file, text, instead string
-	}{{
-		"state not flushed before log truncation", "TestSearch",
-		"../../region/keystore/snapshot.go", "	if err := s.view.gen.db.Flush(); err != nil {\n		return nil, ", "	if err := error(nil); err != nil {\n		return nil, ",
-	}, {
-		"a node forgets its vote", "../../eventlog/raftlog/TestVoteSurvivesPowerLoss",
-		"../../eventlog/raftlog/guard.go", "func (g *guard) Set(key, value []byte) error {\n", "func (g *guard) Set(key, value []byte) error {\n	if string(key) == \"LastVoteCand\" {\n		return nil\n	}\n",
-	}, {
-		"a lease lasts too long", "TestChangesCountAtOnce",
-		"../../region/lease/holder.go", "int64(w.Sent+w.Left)", "int64(w.Sent+20*w.Left)",
-	}} {
-		t.Run(planted.defect, func(t *testing.T) {
-			mutanttest.Finds(t, planted.test, [][3]string{{planted.file, planted.text, planted.instead}}, found, "MERIDIAN_SEARCH_FOR=5m", "MERIDIAN_FRESH_CHANGES=2000")
-		})
-	}
-}
 
 // productMutants are defects that a release had, each with a seed for which TestProductSearch finds it.
 var productMutants = []struct {
@@ -79,23 +62,32 @@ var productMutants = []struct {
 	},
 }}
 
-// TestProductMutants checks that TestProductSearch finds each of productMutants. The search continues
-// after the recorded seed, because a seed fixes neither scheduling nor the routes of a later API.
+// TestProductMutants checks that TestProductSearch finds each of productMutants on the patched runtime, where
+// it also replays every failure. The search continues after the recorded seed, because any change to the code
+// changes the order of goroutines.
 func TestProductMutants(t *testing.T) {
 	edits := map[string][][3]string{}
 	for _, m := range productMutants {
 		edits[m.defect] = m.edits
 	}
-	suite := mutanttest.Build(t, edits, ".")
+	binary := filepath.Join(t.TempDir(), "chaos.test")
+	build := exec.CommandContext(t.Context(), "go", "run", "../../scripts/simgo",
+		"test", "-c", "-vet=off", "-overlay", mutanttest.Overlay(t, edits), "-o", binary, ".")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("compile the mutants: %v\n%s", err, out)
+	}
 	for _, m := range productMutants {
 		t.Run(m.defect, func(t *testing.T) {
-			pattern := `seed \d+ VIOLATED.*(` + m.symptom + `)`
-			if m.symptom == "" {
-				pattern += `|(?m:^panic: .*)`
+			t.Parallel()
+			run := exec.CommandContext(t.Context(), binary, "-test.run=^TestProductSearch$")
+			run.Env = append(os.Environ(), "GOMAXPROCS=1", "MERIDIAN_MUTANT="+m.defect, "MERIDIAN_SEARCH_SHORTEN=1",
+				fmt.Sprint("MERIDIAN_SEARCH_SEED=", m.seed), "MERIDIAN_SEARCH_FOR=5m")
+			out, err := run.CombinedOutput()
+			found := regexp.MustCompile(`seed \d+ VIOLATED.*(` + m.symptom + `)`).Find(out)
+			if err == nil || found == nil || bytes.Contains(out, []byte(simulator.ErrNondeterministic.Error())) {
+				t.Fatalf("the search did not detect and replay the mutant: %v\n%s", err, out)
 			}
-			found := regexp.MustCompile(pattern)
-			t.Log(suite.Kills(t, m.defect, ".", "^TestProductSearch$", found,
-				fmt.Sprint("MERIDIAN_SEARCH_SEED=", m.seed), "MERIDIAN_SEARCH_FOR=5m", "MERIDIAN_SEARCH_SHORTEN=1"))
+			t.Logf("%s", found)
 		})
 	}
 }

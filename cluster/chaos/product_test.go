@@ -4,22 +4,19 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"maps"
 	"net/http"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/clustertest"
 	"github.com/meridian-kms/meridian/cluster/internal/eventual"
+	"github.com/meridian-kms/meridian/cluster/internal/shrink"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/leak"
 	"github.com/meridian-kms/meridian/region/network"
@@ -46,30 +43,67 @@ const (
 // server is started, and what concurrent clients send to the KMS API and to every route of the control
 // API; see [plan]. The test checks each [property].
 //
-// MERIDIAN_SEARCH_FOR and MERIDIAN_SEARCH_SEED work as for TestSearch. A failure is shortened in at
-// most MERIDIAN_SEARCH_SHORTEN runs, and prints the value of MERIDIAN_SEARCH_STEPS that runs only the
-// remaining steps. A seed does not fix goroutine scheduling, so a race may need -count.
+// It plays a few seeds, or continues for MERIDIAN_SEARCH_FOR. A failure is shrunk in at most
+// MERIDIAN_SEARCH_SHORTEN runs.
 func TestProductSearch(t *testing.T) {
 	t.Parallel()
-	few := 8
-	only := os.Getenv("MERIDIAN_SEARCH_STEPS")
-	if only != "" {
-		few = 1
+	const few, long = 8, 300 // seeds
+	routes, began := loadRoutes(t), time.Now()
+	s := search{more: func(played int, _ *counters) bool {
+		if searchTime() == 0 {
+			return played < few
+		}
+		return time.Since(began) < searchTime()
+	}}
+	s.play = func(t *testing.T, a attempt, stats *counters) *violation {
+		return (&productSearch{routes: routes, stats: stats}).run(t, a.plan(routes))
 	}
-	s := &productSearch{routes: loadRoutes(t), stats: &counters{n: map[string]int{}}}
-	runSeeds(t, fewOrForDuration(few), func(t *testing.T, seed uint64) {
-		p := newPlan(seed, s.routes)
-		if only != "" {
-			p.steps = slices.DeleteFunc(p.steps, func(s step) bool {
-				return !slices.Contains(strings.Split(only, ","), strconv.Itoa(s.number))
-			})
+	s.shrink = func(t *testing.T, a attempt, failure outcome) (attempt, outcome) {
+		budget := clustertest.Setting(t, "MERIDIAN_SEARCH_SHORTEN", 200)
+		a, failure = shrinkPlan(a.plan(routes), a, failure, budget, func(a attempt) outcome { return s.try(t, a) })
+		t.Logf("these steps reproduce it:\n%v", a.plan(routes))
+		return a, failure
+	}
+	all := s.run(t)
+	if all.get("seeds") < long || t.Failed() {
+		return
+	}
+	for _, name := range productSituations(routes) {
+		if all.get(name) == 0 {
+			t.Errorf("the search is too weak: it never counted %q", name)
 		}
-		s.stats.count("seeds")
-		if found := s.run(t, p); found != nil {
-			s.report(t, p, found)
+	}
+}
+
+// plan returns the steps of the seed's plan that the attempt takes.
+func (a attempt) plan(routes []route) plan {
+	p := newPlan(a.Seed, routes)
+	if a.Steps != nil {
+		p.steps = slices.DeleteFunc(p.steps, func(s step) bool { return !slices.Contains(a.Steps, s.number) })
+	}
+	return p
+}
+
+// shrinkPlan removes steps from a, whose plan is p, as long as it violates the same property. It calls try at
+// most budget times.
+func shrinkPlan(p plan, a attempt, failure outcome, budget int, try func(attempt) outcome) (attempt, outcome) {
+	steps := []int{} // not nil, which would mean all
+	for _, s := range p.steps {
+		steps = append(steps, s.number)
+	}
+	a.Steps = shrink.List(steps, func(fewer []int) bool {
+		if budget == 0 {
+			return false
 		}
+		budget--
+		again := try(attempt{Test: a.Test, Seed: a.Seed, Steps: fewer})
+		if again.Violated != failure.Violated {
+			return false
+		}
+		failure = again
+		return true
 	})
-	t.Log(s.stats)
+	return a, failure
 }
 
 type productSearch struct {
@@ -81,46 +115,23 @@ type productSearch struct {
 type violation struct {
 	property property
 	text     string
-	round    int
 	log      []string // the requests and the server's log before it
-}
-
-// report shortens a plan that failed, and fails the test.
-func (s *productSearch) report(t *testing.T, p plan, found *violation) {
-	t.Errorf("seed %d VIOLATED %q: %s", p.seed, found.property, found.text)
-	p.steps = slices.DeleteFunc(p.steps, func(s step) bool { return s.round > found.round })
-	p = shorten(p, clustertest.Setting(t, "MERIDIAN_SEARCH_SHORTEN", 100), func(shorter plan) bool {
-		again := s.run(t, shorter)
-		if again == nil || again.property != found.property {
-			return false
-		}
-		found = again
-		return true
-	})
-	numbers := []string{"0"} // no step has this number, but the variable must not be empty
-	for _, s := range p.steps {
-		numbers = append(numbers, strconv.Itoa(s.number))
-	}
-	const logLines = 40
-	t.Logf("the shortened run ended with:\n%s", strings.Join(found.log[max(len(found.log)-logLines, 0):], "\n"))
-	t.Logf("these steps reproduce it:\n%v\n%s\nMERIDIAN_SEARCH_SEED=%d MERIDIAN_SEARCH_STEPS=%s go test -run '^TestProductSearch$' ./cluster/chaos",
-		p, found.text, p.seed, strings.Join(numbers, ","))
 }
 
 // run executes a plan and returns its first violation, or nil.
 func (s *productSearch) run(t *testing.T, p plan) *violation {
 	if !p.compareModes {
-		return s.inWorld(t, p.mode, func(w *world) { w.play(p) })
+		return s.inWorld(t, p.seed, p.mode, func(w *world) { w.play(p) })
 	}
 	other := defaultMode()
 	if p.mode.String() == other.String() {
 		other = mode{up: true, persistent: true, nodes: 1, regions: p.mode.regions}
 	}
 	var want []string
-	if found := s.inWorld(t, other, func(w *world) { want = w.transcript(p) }); found != nil {
+	if found := s.inWorld(t, p.seed, other, func(w *world) { want = w.transcript(p) }); found != nil {
 		return found
 	}
-	return s.inWorld(t, p.mode, func(w *world) {
+	return s.inWorld(t, p.seed, p.mode, func(w *world) {
 		for i, got := range w.transcript(p) {
 			s.stats.count("responses compared across modes")
 			if got != want[i] {
@@ -135,12 +146,12 @@ func (s *productSearch) run(t *testing.T, p plan) *violation {
 const stallTimeout = 15 * time.Minute
 
 // inWorld starts a server in a new bubble, calls use, and returns the first violation or nil.
-func (s *productSearch) inWorld(t *testing.T, m mode, use func(*world)) *violation {
+func (s *productSearch) inWorld(t *testing.T, seed uint64, m mode, use func(*world)) *violation {
 	watchdog := time.AfterFunc(stallTimeout, func() { panic(t.Name() + " is stuck; SIGQUIT shows where") })
 	defer watchdog.Stop()
 	w := &world{productSearch: s, mode: m, canary: leak.New(), recovered: map[string]time.Time{}}
 	w.round.number = roundsPerPlan
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, seed, func(t *testing.T) {
 		w.t = &serverT{T: t, w: w}
 		w.ctx = t.Context()
 		if m.persistent {
@@ -283,6 +294,7 @@ func (w *world) playRound(steps []step) {
 	}
 	concurrently(clients)
 	stopSeedClients()
+	w.countSituations(steps)
 	w.endRound()
 }
 
@@ -324,7 +336,7 @@ func (w *world) violate(p property, format string, args ...any) {
 	w.logMu.Lock()
 	defer w.logMu.Unlock()
 	if w.violation == nil {
-		w.violation = &violation{property: p, text: fmt.Sprintf(format, args...), round: w.round.number, log: w.log}
+		w.violation = &violation{property: p, text: fmt.Sprintf(format, args...), log: w.log}
 	}
 }
 
@@ -341,7 +353,7 @@ func (w *world) logf(format string, args ...any) {
 }
 
 // serverT passes the server's log and errors to the world, so that a failing run can be repeated while
-// it is shortened.
+// it is shrunk.
 type serverT struct {
 	*testing.T
 	w *world
@@ -365,33 +377,24 @@ func concurrently(tasks []func()) {
 	running.Wait()
 }
 
-// counters counts what a search did, including the successful requests to each route.
-type counters struct {
-	mu sync.Mutex
-	n  map[string]int
-}
-
-func (c *counters) count(name string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.n[name]++
-}
-
-func (c *counters) String() string {
-	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(c.n)) {
-		parts = append(parts, fmt.Sprintf("%s: %d", name, c.n[name]))
+func TestShrinkPlanKeepsTheSameViolation(t *testing.T) {
+	routes, needed := loadRoutes(t), []int{4, 5, 30}
+	tries := 0
+	try := func(a attempt) outcome {
+		tries++
+		if slices.ContainsFunc(needed, func(n int) bool { return !slices.Contains(a.Steps, n) }) {
+			return outcome{Violated: alive}
+		}
+		return outcome{Violated: resets, Text: fmt.Sprint(a.Steps)}
 	}
-	return strings.Join(parts, ", ")
-}
-
-func TestShortenKeepsOnlyNeededSteps(t *testing.T) {
-	p := newPlan(1, loadRoutes(t))
-	needed := []step{p.steps[3], p.steps[4], p.steps[len(p.steps)-2]}
-	short := shorten(p, 100, func(p plan) bool {
-		return !slices.ContainsFunc(needed, func(s step) bool { return !slices.Contains(p.steps, s) })
-	})
-	if !slices.Equal(short.steps, needed) {
-		t.Errorf("got %v, want the steps %v", short, needed)
+	a := attempt{Seed: 1}
+	small, failure := shrinkPlan(a.plan(routes), a, outcome{Violated: resets}, 200, try)
+	if !slices.Equal(small.Steps, needed) || failure.Text != fmt.Sprint(needed) || len(small.plan(routes).steps) != 3 {
+		t.Errorf("got %v and %v, want the steps %v", small, failure, needed)
+	}
+	tries = 0
+	shrinkPlan(a.plan(routes), a, failure, 3, try)
+	if tries != 3 {
+		t.Errorf("%d tries with a budget of 3", tries)
 	}
 }

@@ -2,11 +2,15 @@ package chaos_test
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
-	"math/rand/v2"
+	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,205 +19,220 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
-	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/clustertest"
-	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/internal/seeded"
+	"github.com/meridian-kms/meridian/cluster/internal/simulator"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
-	"github.com/meridian-kms/meridian/eventlog/raftlog"
-	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/keyengine/arn"
-	"github.com/meridian-kms/meridian/region"
-	"github.com/meridian-kms/meridian/region/keystore"
-	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/node"
 )
 
-// TestSearch runs randomized chaos trials on whole clusters in virtual time. A seed fixes the
-// topology, load and faults but not goroutine scheduling, so a failure may not reproduce; turn each
-// one into a deterministic test with nodetest's Trap. Every fourth seed also checks that a Region
-// without faults keeps its leader.
+// This file runs the searches of this package. When scripts/simgo has built the tests, a seed also fixes the
+// order of goroutines, so a failure replays exactly. Each run then needs a child process of its own.
 //
-// MERIDIAN_SEARCH_FOR sets how long to keep trying seeds, and MERIDIAN_SEARCH_SEED sets the first
-// seed.
-func TestSearch(t *testing.T) {
-	t.Parallel()
-	var all totals
-	runSeeds(t, fewOrForDuration(3), func(t *testing.T, seed uint64) {
-		randomTrial(seed).mustPass(t, &all)
-		if seed%4 == 0 {
-			checkRandomStability(t, seed)
-		}
-	})
-	t.Log(&all)
-	if all.calls == 0 || all.faults == 0 || all.kills == 0 {
-		t.Error("the search ran no calls, faults or kills")
-	}
+//	MERIDIAN_SEARCH_SEED    the first seed
+//	MERIDIAN_SEARCH_FOR     how long the product search continues
+//	MERIDIAN_SEARCH_REPLAY  a file that a failed search saved, to run instead of seeds
+
+// childVariable gives a child process the directory for its attempt and its outcome.
+const childVariable = "MERIDIAN_SEARCH_CHILD"
+
+// An attempt is everything that decides one run of a search, apart from the build.
+type attempt struct {
+	Test  string `json:"test"`
+	Seed  uint64 `json:"seed"`
+	Steps []int  `json:"steps"` // the numbers of the plan's steps to take; nil means all
 }
 
-// fewOrForDuration lets runSeeds continue for MERIDIAN_SEARCH_FOR, or for a few seeds if that is unset.
-func fewOrForDuration(few int) func(played int) bool {
-	began := time.Now()
+// An outcome is the result of an attempt.
+type outcome struct {
+	Violated    property // empty if the attempt passed
+	Text        string
+	Log         []string
+	Counts      map[string]int
+	Fingerprint uint64 // of the scheduling decisions; 0 on the ordinary runtime
+}
+
+// A search plays consecutive seeds as subtests, on GOMAXPROCS goroutines, until one fails.
+type search struct {
+	// more reports whether to play another seed.
+	more func(played int, all *counters) bool
+	// play performs an attempt. Its bubbles must come from inBubble.
+	play func(t *testing.T, a attempt, stats *counters) *violation
+	// shrink, if not nil, reduces a failed attempt.
+	shrink func(t *testing.T, a attempt, failure outcome) (attempt, outcome)
+}
+
+// searchTime returns MERIDIAN_SEARCH_FOR, or 0.
+func searchTime() time.Duration {
 	length, _ := time.ParseDuration(os.Getenv("MERIDIAN_SEARCH_FOR"))
-	return func(played int) bool { return (length == 0 && played < few) || time.Since(began) < length }
+	return length
 }
 
-// runSeeds runs consecutive seeds as subtests on GOMAXPROCS goroutines until another returns false
-// or a seed fails.
-func runSeeds(t *testing.T, another func(played int) bool, play func(*testing.T, uint64)) {
+// run performs the search, and returns what it counted.
+func (s *search) run(t *testing.T) *counters {
+	if dir := os.Getenv(childVariable); dir != "" {
+		writeJSON(t, filepath.Join(dir, "outcome.json"), s.playHere(t, readAttempt(t, filepath.Join(dir, "job.json"))))
+		t.SkipNow() // the rest of the test is for the parent
+	}
+	if path := os.Getenv("MERIDIAN_SEARCH_REPLAY"); path != "" {
+		if a := readAttempt(t, path); a.Test == t.Name() {
+			report(t, a, s.try(t, a))
+		}
+		t.SkipNow()
+	}
 	const small = 46 // the seeds from here generate small clusters and short loads
 	first := clustertest.Setting(t, "MERIDIAN_SEARCH_SEED", small)
+	all := new(counters)
 	var begun atomic.Int64
-	var all sync.WaitGroup
+	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
-		all.Go(func() {
-			for n := int(begun.Add(1)) - 1; another(n) && !t.Failed(); n = int(begun.Add(1)) - 1 {
-				t.Run(strconv.Itoa(first+n), func(t *testing.T) {
-					t.Logf("to rerun this seed: MERIDIAN_SEARCH_SEED=%d go test -run '^%s$' ./cluster/chaos", first+n, strings.Split(t.Name(), "/")[0])
-					play(t, uint64(first+n))
-				})
+		workers.Go(func() {
+			for {
+				n := int(begun.Add(1)) - 1
+				if !s.more(n, all) || t.Failed() {
+					return
+				}
+				a := attempt{Test: t.Name(), Seed: uint64(first + n)}
+				t.Run(strconv.Itoa(first+n), func(t *testing.T) { s.runSeed(t, a, all) })
 			}
 		})
 	}
-	all.Wait()
+	workers.Wait()
+	t.Log(all)
+	return all
 }
 
-// totals accumulates statistics across chaos trials.
-type totals struct {
-	mu                            sync.Mutex
-	virtual                       time.Duration
-	calls, checked, faults, kills int // checked counts requests checked for linearizability
-}
-
-func (a *totals) String() string {
-	return fmt.Sprintf("%v of virtual time: %d calls, %d checked for linearizability, %d faults, %d kills", a.virtual.Round(time.Second), a.calls, a.checked, a.faults, a.kills)
-}
-
-// A trial is a cluster configuration and the chaos run to perform on it.
-type trial struct {
-	cluster bubbletest.Options
-	run     chaos.Options
-	disks   *rand.Rand // source of random disk latency; nil for none
-	// extraChecker, if non-nil, runs as an additional auditor during the trial.
-	extraChecker func(context.Context, *bubbletest.Cluster) clients.Verdict
-}
-
-// randomTrial derives a cluster topology and workload from seed.
-func randomTrial(seed uint64) trial {
-	r := rand.New(rand.NewPCG(seed, 1))
-	x := trial{cluster: bubbletest.Options{
-		Options:   cluster.Options{Regions: []string{"us-east-1", "eu-west-1", "ap-southeast-2"}[:1+r.IntN(3)], Nodes: 3},
-		Crashable: true, Rough: bubbletest.NewRough(seed),
-	}}
-	if r.IntN(4) > 0 { // force frequent Raft snapshots
-		x.cluster.Change = func(c *node.Config) {
-			c.Snapshots = raftlog.Snapshots{Threshold: 20, Trailing: 10, Interval: time.Second}
+func (s *search) runSeed(t *testing.T, a attempt, all *counters) {
+	const recheckEvery = 10
+	result := s.try(t, a)
+	all.count("seeds")
+	for name, n := range result.Counts {
+		all.add(name, n)
+	}
+	failed := result.Violated != ""
+	if seeded.Available() && (failed || a.Seed%recheckEvery == 0) {
+		all.count("seeds run twice")
+		if again := s.try(t, a); again.Fingerprint != result.Fingerprint || again.Violated != result.Violated {
+			t.Errorf("%v: seed %d", simulator.ErrNondeterministic, a.Seed)
 		}
 	}
-	x.run = chaos.Options{
-		Seed: seed, For: time.Duration(10+r.IntN(80)) * time.Second, Clients: 3 + r.IntN(6), Pace: time.Duration(50+r.IntN(1500)) * time.Millisecond,
+	if !failed {
+		return
 	}
-	if r.IntN(2) == 0 {
-		x.disks = r
+	if s.shrink != nil {
+		t.Logf("shrinking this failure: %s", result.Text)
+		a, result = s.shrink(t, a, result)
 	}
-	return x
+	report(t, a, result)
+	if os.Getenv("MERIDIAN_MUTANT") != "" { // no other build would replay it
+		return
+	}
+	path := fmt.Sprintf("bin/%s-%d.json", a.Test, a.Seed)
+	kmstest.OK(t, os.MkdirAll("../../bin", 0o755))
+	writeJSON(t, "../../"+path, a)
+	t.Logf("replay it with `make search-replay FILE=%s`", path)
 }
 
-// oneRegion returns a trial with a single three-node Region and many clients.
-func oneRegion(t *testing.T, seed uint64) trial {
-	return trial{
-		cluster: bubbletest.Options{
-			Options: cluster.Options{Regions: []string{"us-east-1"}, Nodes: 3}, Crashable: true, Rough: bubbletest.NewRough(seed),
-		},
-		run: chaos.Options{Seed: seed, For: 20 * time.Second, Clients: 12, Pace: 200 * time.Millisecond, History: filepath.Join(t.TempDir(), "history")},
+// report fails the test if the attempt did.
+func report(t *testing.T, a attempt, result outcome) {
+	t.Logf("seed %d has the fingerprint %016x", a.Seed, result.Fingerprint)
+	if result.Violated != "" {
+		t.Logf("the run ended with:\n%s", strings.Join(result.Log, "\n"))
+		t.Errorf("seed %d VIOLATED %q: %s", a.Seed, result.Violated, result.Text)
 	}
 }
 
-// play runs the trial in a synctest bubble and then checks that replaying each node's event log
-// reproduces its state.
-func (x trial) play(t *testing.T) (report *chaos.Report) {
-	synctest.Test(t, func(t *testing.T) {
-		c := bubbletest.New(t, x.cluster)
-		if x.disks != nil {
-			x.run.Auditors = append(x.run.Auditors, (&slowDisks{c, x.disks, x.run.For}).audit)
-		}
-		if x.extraChecker != nil {
-			x.run.Auditors = append(x.run.Auditors, func(ctx context.Context, _ *cluster.Cluster) clients.Verdict { return x.extraChecker(ctx, c) })
-		}
-		var err error
-		report, err = chaos.Run(t.Context(), c.Cluster.Cluster, x.run)
-		kmstest.OK(t, err)
-		for _, name := range c.File.Nodes() {
-			disk, dir := c.Machines.State(name)
-			place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
-			if leads, err := keystore.Verify(disk, dir, region.Domain{Place: place}, nil); err != nil || !leads.OK() {
-				t.Errorf("replaying the event log of %s does not reproduce its state: %v, %q", name, err, leads.Problems)
-			}
-		}
-	})
-	return report
+// try performs an attempt: in a child process on the patched runtime, and otherwise in this one.
+func (s *search) try(t *testing.T, a attempt) outcome {
+	if !seeded.Available() {
+		return s.playHere(t, a)
+	}
+	dir, err := simulator.NewWorkDir()
+	kmstest.OK(t, err)
+	defer os.RemoveAll(dir)
+	writeJSON(t, filepath.Join(dir, "job.json"), a)
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+a.Test+"$")
+	child.Env = append(os.Environ(), childVariable+"="+dir, "TMPDIR="+dir, "GOMAXPROCS=1")
+	output, failure := child.CombinedOutput()
+	var result outcome
+	text, err := os.ReadFile(filepath.Join(dir, "outcome.json"))
+	if err == nil {
+		err = json.Unmarshal(text, &result)
+	}
+	if err = errors.Join(failure, err); err != nil && result.Violated == "" {
+		result.Violated = alive
+		result.Text = fmt.Sprintf("%v\n%s", err, output)
+	}
+	return result
 }
 
-// mustPass runs the trial, adds its statistics to all, and fails the test if a checker does not
-// pass.
-func (x trial) mustPass(t *testing.T, all *totals) {
-	t.Helper()
-	report := x.play(t)
-	for _, a := range report.Faults {
-		if a.Error != "" {
-			t.Logf("%s: %s", a.Text, a.Error) // slow disks can make fault injection fail
-		}
+func (s *search) playHere(t *testing.T, a attempt) (result outcome) {
+	const logLines = 40
+	stats := new(counters)
+	if found := s.play(t, a, stats); found != nil {
+		result.Violated = found.property
+		result.Text = found.text
+		result.Log = found.log[max(len(found.log)-logLines, 0):]
 	}
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.virtual += time.Duration(report.End)
-	all.calls += report.Calls
-	all.faults += report.Worked
-	all.kills += x.cluster.Rough.Kills
-	for _, v := range report.Verdicts {
-		switch {
-		case v.Judge == "logs": // needs on-disk state; play verifies the in-memory state
-			continue
-		case v.Judge == "decrypt loop" && x.disks != nil: // the loop checker does not excuse hung disks
-			continue
-		case v.Judge == "linearizable":
-			all.checked += v.Checked
-		}
-		if !v.OK() {
-			t.Errorf("%s", v)
-		}
+	result.Counts = stats.n
+	if seeded.Available() {
+		result.Fingerprint, _ = seeded.Fingerprint()
 	}
+	return result
 }
 
-// slowDisks injects random disk latency and stalls, concurrently with the scheduled faults.
-type slowDisks struct {
-	machines *bubbletest.Cluster
-	rand     *rand.Rand
-	length   time.Duration
+// inBubble calls f in virtual time. In a child process, the seed decides the order of its goroutines.
+func inBubble(t *testing.T, seed uint64, f func(*testing.T)) {
+	if os.Getenv(childVariable) != "" {
+		earlier, _ := seeded.Fingerprint() // so that the last fingerprint covers all bubbles
+		seeded.Arm(seed+earlier, 0)
+	}
+	synctest.Test(t, f)
 }
 
-func (d *slowDisks) audit(ctx context.Context, c *cluster.Cluster) clients.Verdict {
-	v := clients.Verdict{Judge: "disks", Unit: "changes"}
-	names := c.File.Nodes()
-	ctx, cancel := context.WithTimeout(ctx, d.length)
-	defer cancel()
-	for ctx.Err() == nil {
-		name := names[d.rand.IntN(len(names))]
-		most := []time.Duration{0, 0, time.Millisecond, 20 * time.Millisecond, 200 * time.Millisecond, 10 * time.Second}[d.rand.IntN(6)] // below the node's disk stall timeout
-		var takes func(string) time.Duration
-		if most > 0 {
-			takes = func(string) time.Duration { return rand.N(most) }
-		}
-		d.machines.Machines.SetDisk(name, takes)
-		v.Checked++
-		wait(ctx, time.Duration(200+d.rand.IntN(5000))*time.Millisecond)
+func readAttempt(t *testing.T, path string) (a attempt) {
+	text, err := os.ReadFile(path)
+	kmstest.OK(t, err)
+	if err := json.Unmarshal(text, &a); err != nil || a.Test == "" {
+		t.Fatalf("%s is not a file that a search of this package saved (%v)", path, err)
 	}
-	for _, name := range names {
-		d.machines.Machines.SetDisk(name, nil)
+	return a
+}
+
+func writeJSON(t *testing.T, path string, v any) {
+	text, err := json.Marshal(v)
+	kmstest.OK(t, err)
+	kmstest.OK(t, os.WriteFile(path, append(text, '\n'), 0o644))
+}
+
+// counters counts what a search did.
+type counters struct {
+	mu sync.Mutex
+	n  map[string]int
+}
+
+func (c *counters) count(name string) { c.add(name, 1) }
+
+func (c *counters) add(name string, n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.n == nil {
+		c.n = map[string]int{}
 	}
-	v.Notes = []string{fmt.Sprintf("injected random disk latency on %d nodes", len(names))}
-	return v
+	c.n[name] += n
+}
+
+func (c *counters) get(name string) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.n[name]
+}
+
+func (c *counters) String() string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(c.n)) {
+		parts = append(parts, fmt.Sprintf("%s: %d", name, c.n[name]))
+	}
+	return strings.Join(parts, ", ")
 }
 
 func wait(ctx context.Context, d time.Duration) {

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
@@ -18,24 +17,30 @@ import (
 // its leader. It is just below Raft's leader lease.
 const maxStableRTT = 240 * time.Millisecond
 
-// TestLeaderIsStableOnSlowLinks runs the stability check of TestSearch at its limit.
+// TestLeaderIsStableOnSlowLinks runs the stability check at its limit.
 func TestLeaderIsStableOnSlowLinks(t *testing.T) {
-	t.Run("idle", func(t *testing.T) { checkLeaderIsStable(t, maxStableRTT, 0) })
-	t.Run("busy", func(t *testing.T) { checkLeaderIsStable(t, maxStableRTT, 2) })
+	t.Run("idle", func(t *testing.T) { checkLeaderIsStable(t, 0, maxStableRTT, 0) })
+	t.Run("busy", func(t *testing.T) { checkLeaderIsStable(t, 0, maxStableRTT, 2) })
 }
 
-// checkRandomStability runs checkLeaderIsStable with a round-trip time and load derived from seed.
-func checkRandomStability(t *testing.T, seed uint64) {
-	r := rand.New(rand.NewPCG(seed, 2))
-	rtt := time.Duration(1+r.Int64N(maxStableRTT.Milliseconds())) * time.Millisecond
-	checkLeaderIsStable(t, rtt, r.IntN(2)*(1+r.IntN(3)))
+// TestStabilitySearch runs the stability check with random round-trip times and loads: once, or once for
+// each minute of MERIDIAN_SEARCH_FOR.
+func TestStabilitySearch(t *testing.T) {
+	s := search{more: func(played int, _ *counters) bool { return played <= int(searchTime().Minutes()) }}
+	s.play = func(t *testing.T, a attempt, _ *counters) *violation {
+		r := rand.New(rand.NewPCG(a.Seed, 2))
+		rtt := time.Duration(1+r.Int64N(maxStableRTT.Milliseconds())) * time.Millisecond
+		checkLeaderIsStable(t, a.Seed, rtt, r.IntN(2)*(1+r.IntN(3)))
+		return nil
+	}
+	s.run(t)
 }
 
 // checkLeaderIsStable checks that a Region keeps its leader while nothing fails. Its nodes are rtt
 // apart, and the given number of clients create keys.
-func checkLeaderIsStable(t *testing.T, rtt time.Duration, writers int) {
+func checkLeaderIsStable(t *testing.T, seed uint64, rtt time.Duration, writers int) {
 	const region, settling, observed = "us-east-1", 10 * time.Second, 20 * time.Second
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, seed, func(t *testing.T) {
 		c := bubbletest.New(t, bubbletest.Options{Options: cluster.Options{Regions: []string{region}, Nodes: 3}})
 		nodes := c.File.Nodes()
 		for i, a := range nodes {

@@ -54,6 +54,9 @@ func newTempDir() (*tempDir, error) {
 
 // roots returns the candidate parents of the temporary directory, in order of preference.
 func roots() []string {
+	if strings.HasPrefix(os.TempDir(), sharedMemory+"/") { // TMPDIR is in memory already
+		return []string{os.TempDir(), sharedMemory}
+	}
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(sharedMemory, &fs); err == nil && fs.Bavail*uint64(fs.Bsize) >= minFreeBytes {
 		return []string{sharedMemory, os.TempDir()}

@@ -25,11 +25,22 @@ type Suite struct{ binaries string }
 // unless MERIDIAN_MUTANTS is set.
 func Build(t *testing.T, mutants map[string][][3]string, dirs ...string) *Suite {
 	t.Helper()
+	overlay, dir := Overlay(t, mutants), t.TempDir()
+	args := append([]string{"test", "-c", "-vet=off", "-overlay", overlay, "-o", dir + "/"}, dirs...)
+	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
+		t.Fatalf("compile the mutants: %v\n%s", err, out)
+	}
+	return &Suite{dir}
+}
+
+// Overlay is like [Build], but only returns a file for the go command's flag -overlay. In a program that is
+// built with it, the environment variable MERIDIAN_MUTANT names the active mutant.
+func Overlay(t *testing.T, mutants map[string][][3]string) (path string) {
+	t.Helper()
 	variants := mutatedBodies(t, mutants)
 	if os.Getenv("MERIDIAN_MUTANTS") == "" {
 		t.Skip("the mutants still apply; use `make mutants` to run them")
 	}
-	dir := t.TempDir()
 	replace := map[string]string{} // the build overlay: source file → file to compile in its place
 	write := func(name, content string) string {
 		path := filepath.Join(t.TempDir(), name)
@@ -53,12 +64,7 @@ func Build(t *testing.T, mutants map[string][][3]string, dirs ...string) *Suite 
 	if err != nil {
 		t.Fatal(err)
 	}
-	overlayFile := write("overlay.json", string(overlay))
-	args := append([]string{"test", "-c", "-vet=off", "-overlay", overlayFile, "-o", dir + "/"}, dirs...)
-	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
-		t.Fatalf("compile the mutants: %v\n%s", err, out)
-	}
-	return &Suite{dir}
+	return write("overlay.json", string(overlay))
 }
 
 // mutatedBodies returns the code to insert at the start of each function that a mutant changes, by

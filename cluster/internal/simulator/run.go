@@ -51,7 +51,7 @@ type Job struct {
 // A Filter selects lines of an account. Its times count from the start of the load.
 type Filter struct {
 	From, To time.Duration // To is 0 for no limit
-	Key      string        // omits the requests and events of other keys
+	Key      string        // omits the requests, messages and events of other keys
 }
 
 // A Result is the outcome of a trial.
@@ -119,7 +119,7 @@ func (r Runner) Run(ctx context.Context, job Job) (*Result, error) {
 	if err := job.Trial.Validate(); err != nil {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
-	dir, err := newWorkDir()
+	dir, err := NewWorkDir()
 	if err != nil {
 		return nil, err
 	}
@@ -156,10 +156,12 @@ func (r Runner) Run(ctx context.Context, job Job) (*Result, error) {
 	return result, nil
 }
 
-// newWorkDir creates a directory in memory if it can, because nodes sync their files constantly. All
+// NewWorkDir creates a directory in memory if it can, because nodes sync their files constantly. All
 // names have the same length, so that messages that contain a path do too.
-func newWorkDir() (string, error) {
-	name := "meridian-simulation-" + crand.Text()
+func NewWorkDir() (string, error) {
+	// On the patched runtime, every process draws the same random text.
+	unique := sha256.Sum256(fmt.Append(nil, crand.Text(), os.Getpid(), time.Now()))
+	name := fmt.Sprintf("meridian-simulation-%.12x", unique[:])
 	dir := filepath.Join("/dev/shm", name)
 	if os.Mkdir(dir, 0o700) == nil {
 		return dir, nil

@@ -33,6 +33,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -159,7 +160,11 @@ func newCluster(t testing.TB, crashable bool, configure func(*node.Config), node
 // TempDir returns a temporary directory for the test, on tmpfs if available, because nodes fsync
 // constantly.
 func TempDir(t testing.TB) string {
-	dir, err := os.MkdirTemp("/dev/shm", "nodetest-")
+	root := "/dev/shm"
+	if strings.HasPrefix(os.TempDir(), root+"/") { // a seeded run needs its own, because its names repeat
+		root = os.TempDir()
+	}
+	dir, err := os.MkdirTemp(root, "nodetest-")
 	if err != nil {
 		return t.TempDir()
 	}

@@ -1,0 +1,92 @@
+package chaos_test
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/chaos"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/arn"
+	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/keystore"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// A trial is a cluster configuration and the chaos run to perform on it. It serves the tests that add a
+// checker of their own; package simulator searches with the usual ones.
+type trial struct {
+	cluster bubbletest.Options
+	run     chaos.Options
+	// extraChecker, if non-nil, runs as an additional auditor during the trial.
+	extraChecker func(context.Context, *bubbletest.Cluster) clients.Verdict
+}
+
+// oneRegion returns a trial with a single three-node Region and many clients.
+func oneRegion(t *testing.T, seed uint64) trial {
+	return trial{
+		cluster: bubbletest.Options{
+			Options:   cluster.Options{Regions: []string{"us-east-1"}, Nodes: 3},
+			Crashable: true,
+			Rough:     bubbletest.NewRough(seed),
+		},
+		run: chaos.Options{
+			Seed:    seed,
+			For:     20 * time.Second,
+			Clients: 12,
+			Pace:    200 * time.Millisecond,
+			History: filepath.Join(t.TempDir(), "history"),
+		},
+	}
+}
+
+// play runs the trial in a synctest bubble and then checks that replaying each node's event log
+// reproduces its state.
+func (x trial) play(t *testing.T) (report *chaos.Report) {
+	inBubble(t, x.run.Seed, func(t *testing.T) {
+		c := bubbletest.New(t, x.cluster)
+		if x.extraChecker != nil {
+			audit := func(ctx context.Context, _ *cluster.Cluster) clients.Verdict { return x.extraChecker(ctx, c) }
+			x.run.Auditors = append(x.run.Auditors, audit)
+		}
+		var err error
+		report, err = chaos.Run(t.Context(), c.Cluster.Cluster, x.run)
+		kmstest.OK(t, err)
+		for _, name := range c.File.Nodes() {
+			disk, dir := c.Machines.State(name)
+			place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
+			found, err := keystore.Verify(disk, dir, region.Domain{Place: place}, nil)
+			if err != nil || !found.OK() {
+				t.Errorf("replaying the event log of %s does not reproduce its state: %v, %q",
+					name, err, found.Problems)
+			}
+		}
+	})
+	return report
+}
+
+// linearizableCalls names the counter of the requests that were checked for linearizability.
+const linearizableCalls = "calls checked for linearizability"
+
+// check runs the trial, counts what it did, and returns the first verdict that does not pass.
+func (x trial) check(t *testing.T, stats *counters) *violation {
+	report := x.play(t)
+	stats.add("virtual seconds", int(time.Duration(report.End).Seconds()))
+	stats.add("calls", report.Calls)
+	stats.add("faults", report.Worked)
+	stats.add("kills", x.cluster.Rough.Kills)
+	for _, v := range report.Verdicts {
+		if v.Judge == "linearizable" {
+			stats.add(linearizableCalls, v.Checked)
+		}
+		if !v.OK() && v.Judge != "logs" { // that one needs on-disk state; play verifies the in-memory state
+			return &violation{property: checkers, text: v.String()}
+		}
+	}
+	return nil
+}

@@ -32,6 +32,7 @@ type options struct {
 	bootstrap   []raftlog.Member
 	join        bool
 	latency     func() time.Duration
+	change      func(*raftlog.Config)
 }
 
 func members(n int) (list []raftlog.Member) {
@@ -70,12 +71,16 @@ func start(net *logtest.Network, addr string, fs *vfs.MemFS, o options) (s *serv
 	if o.forgetful {
 		sm = &forgetful{Store: s.state}
 	}
-	s.log, err = raftlog.Open(raftlog.Config{
+	config := raftlog.Config{
 		ID: addr, Addr: addr, Transport: net.Transport(addr), StateMachine: sm,
 		Bootstrap: o.bootstrap, Join: o.join, Snapshots: o.snapshots,
 		Stores: &raftlog.Stores{Log: s.disk, Stable: s.disk, Snapshots: snapshots},
 		Fatal:  func(err error) { panic(err) },
-	})
+	}
+	if o.change != nil {
+		o.change(&config)
+	}
+	s.log, err = raftlog.Open(config)
 	return s, err
 }
 

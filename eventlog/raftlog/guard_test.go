@@ -4,6 +4,8 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
@@ -65,6 +67,21 @@ func TestGuard(t *testing.T) {
 			t.Errorf("%s: reported more than once: %v", c.name, reported)
 		}
 	}
+}
+
+// TestOperationsWaitForFatal checks that Raft sees no error, on which it might panic, while the process
+// is exiting.
+func TestOperationsWaitForFatal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &faulty{InmemStore: raft.NewInmemStore(), err: errors.New("input/output error")}
+		g := &guard{logs: store, stable: store, fatal: func(error) { time.Sleep(time.Second) }}
+		begun := time.Now()
+		go func() { _ = g.StoreLog(&raft.Log{Index: 1}) }()
+		synctest.Wait()
+		if err := g.SetUint64([]byte("k"), 1); err == nil || time.Since(begun) != time.Second {
+			t.Errorf("the next write returned %v after %v", err, time.Since(begun))
+		}
+	})
 }
 
 // TestReadAfterCloseIsNotFatal covers Raft's metrics goroutine, which may read the log after

@@ -140,7 +140,7 @@ func (l *Log) start(cfg *Config) error {
 		l.stores.reconcileLog,
 	}
 	heartbeats := heartbeatTransport{cfg.Transport, l}
-	stalling := stallTransport{heartbeats, func() { l.stores.guard.stalls.wait(l.ctx) }}
+	stalling := stallTransport{heartbeats, l.stores.guard.stalls.wait}
 	deduplicated := dedupTransport{stalling, cfg.Timeouts.Commit}
 	transport := trimTransport{deduplicated, l.rpcs}
 	r, err := raft.NewRaft(cfg.raft(), state, l.stores.log, l.stores.guard, l.stores.snapshots, transport)
@@ -268,17 +268,29 @@ func (l *Log) await(ctx context.Context, call func() raft.Future) error {
 	}
 }
 
-// Close implements eventlog.Log. It first gives in-flight calls up to drainTimeout to finish,
-// because hashicorp/raft leaves some futures unresolved at shutdown.
+// drain gives in-flight calls time to finish, because hashicorp/raft leaves some futures unresolved at
+// shutdown. It outwaits a stalled disk, which would also block the shutdown.
+func (l *Log) drain(drained <-chan struct{}) {
+	for {
+		select {
+		case <-drained:
+			return
+		case <-time.After(drainTimeout):
+		}
+		if !l.stores.guard.stalls.stalled() {
+			return
+		}
+	}
+}
+
+// Close implements eventlog.Log.
 func (l *Log) Close() error {
 	var err error
 	l.once.Do(func() {
 		drained := l.calls.close()
 		l.cancel()
-		select {
-		case <-drained:
-		case <-time.After(drainTimeout):
-		}
+		l.drain(drained)
+		l.stores.guard.stalls.closed.Store(true)
 		<-l.watcherDone
 		l.raft.DeregisterObserver(l.observer)
 		shutdown := l.raft.Shutdown()

@@ -1,7 +1,6 @@
 package raftlog
 
 import (
-	"context"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -21,6 +20,7 @@ const (
 type stallDetector struct {
 	log     *slog.Logger // may be nil
 	overdue atomic.Int32
+	closed  atomic.Bool // Raft is shutting down
 }
 
 // watch counts the disk as stalled from timeout until done is called.
@@ -38,9 +38,11 @@ func (d *stallDetector) watch(op string, timeout time.Duration) (done func()) {
 	}
 }
 
-// wait blocks while the disk is stalled, unless ctx is done.
-func (d *stallDetector) wait(ctx context.Context) {
-	for d.overdue.Load() > 0 && ctx.Err() == nil {
+func (d *stallDetector) stalled() bool { return d.overdue.Load() > 0 }
+
+// wait blocks while the disk is stalled, unless Raft is shutting down.
+func (d *stallDetector) wait() {
+	for d.stalled() && !d.closed.Load() {
 		time.Sleep(stallPollInterval)
 	}
 }

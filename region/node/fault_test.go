@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -233,25 +234,61 @@ func TestLeaderStopsWhileSendingSnapshot(t *testing.T) {
 	})
 }
 
-// TestHungDisk checks that a leader whose disk hangs without an error exits, so that another node
-// takes over.
+// TestStalledLeaderIsReplaced checks that a Region serves again within seconds when its leader's disk
+// stalls, and that the old leader recovers with its disk.
+func TestStalledLeaderIsReplaced(t *testing.T) {
+	for stalled, limit := range map[string]time.Duration{"write entries": 6 * time.Second, "apply": 9 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			c := nodetest.New(t, 3, "us-east-1")
+			c.Ready()
+			leader, other := c.Leader("us-east-1"), "us-east-1/1"
+			if leader == other {
+				other = "us-east-1/2"
+			}
+			c.SetDisk(leader, func(op string) time.Duration {
+				if op == stalled {
+					return time.Hour
+				}
+				return 0
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			_, _ = c.Client(other).CreateKey(ctx, &kms.CreateKeyInput{}) // begins the stall
+			<-ctx.Done()
+			if after := timeUntilWritable(t, c.Client(other)); after > time.Second {
+				t.Errorf("%s: the Region did not write for %v", stalled, limit+after)
+			}
+			c.SetDisk(leader, nil)
+			c.Ready()
+			if after := timeUntilWritable(t, c.Client(leader)); after > time.Second {
+				t.Errorf("%s: the old leader did not write for %v after its disk recovered", stalled, after)
+			}
+		})
+	}
+}
+
+// TestHungDisk checks that a leader whose disk hangs without an error exits.
 func TestHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := nodetest.New(t, 3, "us-east-1")
 		var failed atomic.Value
 		c.Failed = func(name string, err error) { failed.Store(name); t.Log(err) }
 		c.Ready()
-		leader, other := c.Leader("us-east-1"), "us-east-1/1"
-		if leader == other {
-			other = "us-east-1/2"
-		}
+		leader := c.Leader("us-east-1")
 		c.SetDisk(leader, func(string) time.Duration { return time.Hour })
-		if after := timeUntilWritable(t, c.Client(other)); after > time.Minute || failed.Load() != leader {
-			t.Errorf("the Region did not write for %v, and %v has failed, not %s", after, failed.Load(), leader)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, _ = c.Client(leader).CreateKey(ctx, &kms.CreateKeyInput{}) // begins the stall
+		// Here a node outlives its fatal error, and Raft would panic if it had to store a successor's term.
+		c.Faults(fault.Rule{Kind: fault.Partition, A: leader, B: "us-east-1"})
+		time.Sleep(30 * time.Second)
+		if failed.Load() != leader {
+			t.Errorf("%v has failed, not %s", failed.Load(), leader)
 		}
 		c.SetDisk(leader, nil)
 		c.Kill(leader)
 		c.Start(leader)
+		c.Faults()
 		c.Ready()
 	})
 }

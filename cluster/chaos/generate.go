@@ -235,8 +235,7 @@ func nodeFaults(s Shape) []faultGenerator {
 		lasting(Kill, 500, 4000, func(l *lane) []string { return []string{l.region() + "/majority"} }),
 		lasting(pause, 500, 4000, func(l *lane) []string { return []string{l.region() + "/majority"} }),
 		func(l *lane) Fault {
-			r := l.region()
-			return Fault{Kind: Delay, Places: []string{r + "/leader", r}, By: l.between(10, 150), For: l.between(1000, 5000)}
+			return Fault{Kind: Delay, Places: toRegion(l), By: l.between(10, 150), For: l.between(1000, 5000)}
 		},
 		func(l *lane) Fault { return Fault{Kind: Roll, Places: []string{l.region()}} },
 	)

@@ -45,7 +45,7 @@ const (
 )
 
 // A kindSpec declares a kind of fault. Parsing, validation, injection, generation, the report and the
-// manual's table all derive from it.
+// manual's table derive from it, and the other interfaces are tested against it.
 type kindSpec struct {
 	kind    Kind
 	aliases []string // other names that schedules and --faults accept
@@ -59,6 +59,11 @@ type kindSpec struct {
 	stops     bool // the target's nodes stop serving, so a Region can lose its quorum
 	exclusive bool // waits for other such faults in the target's Region, as any fault on a single node does
 	simulated bool // needs [Options.Hardware]
+
+	// Where else the fault is available, apart from schedules. TestOtherInterfacesMatch checks these.
+	command string // of the CLI, with any flag that selects the fault
+	route   string // of the control API
+	step    bool   // in scenarios
 
 	// inject injects the fault into the resolved targets and undoes it.
 	inject func(inj *injector, f Fault, places []string) error
@@ -84,26 +89,32 @@ func kindSpecs() []kindSpec {
 	someRequests := []argument{probabilityArgument(false), attemptsArgument()}
 	return []kindSpec{{
 		kind: Kill, places: 1, targets: anyTarget, lasts: true, stops: true, exclusive: true,
+		command: "kill", route: "POST /nodes/kill", step: true,
 		effect: "Kills nodes with SIGKILL, and then restarts them",
 		inject: (*injector).kill,
 	}, {
 		kind: Pause, places: 1, targets: anyTarget, lasts: true, stops: true, exclusive: true,
+		command: "pause", route: "POST /nodes/pause", step: true,
 		effect: "Pauses nodes with SIGSTOP",
 		inject: (*injector).pause,
 	}, {
 		kind: Cut, aliases: []string{string(fault.Partition)}, places: 2, targets: aPlace, lasts: true,
+		command: "partition", route: "POST /faults", step: true,
 		effect: "Partitions the targets",
 		inject: networkFault(fault.Rule{Kind: fault.Partition}, (*injector).pair),
 	}, {
 		kind: OneWay, places: 2, targets: aPlace, lasts: true,
+		command: "partition --one-way", route: "POST /faults", step: true,
 		effect: "Blocks traffic from the first target to the second",
 		inject: networkFault(fault.Rule{Kind: fault.Partition, OneWay: true}, (*injector).pair),
 	}, {
 		kind: Flap, places: 2, targets: aPlace, lasts: true,
+		step:   true,
 		effect: "Partitions and heals the targets repeatedly",
 		inject: (*injector).flap,
 	}, {
 		kind: Isolate, places: 1, targets: aPlace, lasts: true,
+		step:   true,
 		effect: "Partitions the target from all others",
 		inject: networkFault(fault.Rule{Kind: fault.Partition}, (*injector).linksOf),
 	}, {
@@ -112,63 +123,78 @@ func kindSpecs() []kindSpec {
 		inject: (*injector).swizzle,
 	}, {
 		kind: Delay, places: 2, targets: aPlace, arguments: []argument{latency}, lasts: true,
+		command: "delay", route: "POST /faults", step: true,
 		effect: "Delays messages",
 		inject: networkFault(fault.Rule{Kind: fault.Delay}, (*injector).pair),
 	}, {
 		kind: Drop, places: 2, targets: aPlace, arguments: []argument{probabilityArgument(true)}, lasts: true,
+		command: "drop", route: "POST /faults", step: true,
 		effect: "Drops messages; inside a Region, resets connections",
 		inject: networkFault(fault.Rule{Kind: fault.Drop}, (*injector).pair),
 	}, {
 		kind: Duplicate, places: 2, targets: aPlace, arguments: []argument{probabilityArgument(true)}, lasts: true,
+		command: "duplicate", route: "POST /faults", step: true,
 		effect: "Duplicates messages; inside a Region, resets connections",
 		inject: networkFault(fault.Rule{Kind: fault.Duplicate}, (*injector).pair),
 	}, {
 		kind: WipeBroker, lasts: true,
+		step:   true,
 		effect: "Drops all messages between Regions",
 		inject: networkFault(fault.Rule{Kind: fault.Drop, P: 1}, (*injector).allLinks),
 	}, {
 		kind: Clock, arguments: []argument{durationArgument("ahead", "clock jump", time.Second, maxJump)},
+		command: "clock advance", route: "POST /clock/advance", step: true,
 		effect: "Advances the clock of every Region",
 		inject: (*injector).advanceClock,
 	}, {
 		kind: Roll, places: 1, targets: aRegion, exclusive: true,
+		command: "restart --rolling", route: "POST /nodes/restart",
 		effect: "Restarts the nodes one at a time",
 		inject: (*injector).roll,
 	}, {
 		kind: Replace, places: 1, targets: aNode, exclusive: true,
-		effect: "Destroys the node's disk and replaces the node",
-		inject: (*injector).replace,
+		command: "replace",
+		effect:  "Destroys the node's disk and replaces the node",
+		inject:  (*injector).replace,
 	}, {
 		kind: Add, places: 1, targets: aRegion, lasts: true, exclusive: true,
-		effect: "Adds a node, and then removes it",
-		inject: (*injector).resize,
+		command: "add",
+		effect:  "Adds a node, and then removes it",
+		inject:  (*injector).resize,
 	}, {
 		kind: Remove, places: 1, targets: aNode, lasts: true, exclusive: true,
-		effect: "Removes the node, and then adds one with its name",
-		inject: (*injector).resize,
+		command: "remove",
+		effect:  "Removes the node, and then adds one with its name",
+		inject:  (*injector).resize,
 	}, {
 		kind: Outage, places: 1, targets: aRegion, arguments: []argument{modeArgument()}, lasts: true,
+		command: "rule add", route: "POST /rules",
 		effect: "Makes the Region unavailable at the gateway",
 		inject: ruleFault(rules.Outage), generate: generateOutage,
 	}, {
 		kind: Latency, places: 1, targets: aRegion, arguments: []argument{latency}, lasts: true,
+		command: "rule add", route: "POST /rules",
 		effect: "Delays requests",
 		inject: ruleFault(rules.Latency), generate: withAmount(lasting(Latency, 1000, 5000, oneRegion), 20, 500),
 	}, {
 		kind: Throttle, places: 1, targets: aRegion, arguments: someRequests, lasts: true,
+		command: "rule add", route: "POST /rules",
 		effect: "Responds with `ThrottlingException`",
 		inject: ruleFault(rules.Throttle), generate: withProbability(lasting(Throttle, 1000, 4000, oneRegion)),
 	}, {
 		kind: Error, places: 1, targets: aRegion, arguments: someRequests, lasts: true,
+		command: "rule add", route: "POST /rules",
 		effect: "Responds with `KMSInternalException`",
 		inject: ruleFault(rules.Error), generate: withProbability(lasting(Error, 1000, 4000, oneRegion)),
 	}, {
 		kind: LostResponse, places: 1, targets: aRegion, arguments: someRequests, lasts: true,
+		command: "rule add", route: "POST /rules",
 		effect:   "Executes reads and cryptographic requests, then closes the connection",
 		inject:   ruleFault(rules.LostResponse),
 		generate: withProbability(lasting(LostResponse, 1000, 4000, oneRegion)),
 	}, {
 		kind: Lag, arguments: []argument{latency}, lasts: true,
+		command: "lag set", route: "PUT /lag", step: true,
 		effect: "Delays replication between all Regions",
 		inject: (*injector).lag, generate: withAmount(lasting(Lag, 2000, 8000, noTarget), 500, 5000),
 	}, {

@@ -8,9 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/meridian-kms/meridian/cluster/internal/rules"
-	"github.com/meridian-kms/meridian/region/fault"
 )
 
 // TestManualListsEveryFault compares the table in docs/chaos.md with kindSpecs.
@@ -52,23 +49,6 @@ func TestManualListsEveryFault(t *testing.T) {
 		}
 	} else if got != table {
 		t.Errorf("%s is out of date (regenerate with -update); its table should be:\n%s", path, table)
-	}
-}
-
-// Schedules accept the names that the commands and the control API have for the same faults.
-func TestSchedulesShareTheVocabulary(t *testing.T) {
-	names := []string{string(fault.Partition), string(fault.Delay), string(fault.Drop), string(fault.Duplicate)}
-	for _, effect := range rules.Effects() {
-		if effect != rules.StaleRead && effect != rules.ShortPage { // these change what a response says
-			names = append(names, string(effect))
-		}
-	}
-	if _, err := ParseKinds(names); err != nil {
-		t.Error(err)
-	}
-	s, err := ParseSchedule("1s partition a b for 2s")
-	if err != nil || s[0].String() != "cut a b for 2s" {
-		t.Errorf("got %v, %v", s, err)
 	}
 }
 

@@ -55,7 +55,8 @@ func ParseSchedule(text string) (Schedule, error) {
 		n++
 		line, _, _ = strings.Cut(line, "#")
 		if len(line) > maxLine {
-			return nil, fmt.Errorf("line %d: the line is larger than the limit of %d KiB: write one fault per line", n, maxLine>>10)
+			const tooLong = "line %d: the line is larger than the limit of %d KiB: write one fault per line"
+			return nil, fmt.Errorf(tooLong, n, maxLine>>10)
 		}
 		words := strings.Fields(line)
 		if len(words) == 0 {
@@ -88,11 +89,13 @@ func parseDuration(word string) (time.Duration, error) {
 // parseFault parses the whitespace-separated fields of one schedule line.
 func parseFault(words []string) (f Fault, err error) {
 	if len(words) < 2 {
-		return f, fmt.Errorf("invalid line %q: expected a start time, a fault and its targets", strings.Join(words, " "))
+		line := strings.Join(words, " ")
+		return f, fmt.Errorf("invalid line %q: expected a start time, a fault and its targets", line)
 	}
 	if f.At, err = parseDuration(words[0]); err != nil {
 		return f, err
 	}
+	words = respell(words)
 	spec, err := specOf(Kind(words[1]))
 	if err != nil {
 		return f, err
@@ -120,6 +123,20 @@ func parseFault(words []string) (f Fault, err error) {
 		}
 	}
 	return f, nil
+}
+
+// respell translates the two-word names of commands and scenario steps in a line with a start time.
+func respell(words []string) []string {
+	if len(words) < 3 {
+		return words
+	}
+	switch words[1] + " " + words[2] {
+	case "clock advance":
+		return slices.Concat(words[:2], []string{"ahead"}, words[3:])
+	case "wipe broker":
+		return slices.Concat(words[:1], []string{string(WipeBroker)}, words[3:])
+	}
+	return words
 }
 
 func byStart(a, b Fault) int { return cmp.Compare(a.At, b.At) }

@@ -47,6 +47,28 @@ func linkFeature(f world.Fault) []world.Feature {
 	return []world.Feature{world.Links}
 }
 
+// isolateAction partitions a node or Region from all others.
+type isolateAction struct {
+	target string
+	faults []world.Fault
+}
+
+func (a *isolateAction) needs() (all []world.Feature) {
+	for _, f := range a.faults {
+		all = append(all, linkFeature(f)...)
+	}
+	return all
+}
+
+func (a *isolateAction) run(ctx context.Context, r *runner) error {
+	for _, f := range a.faults {
+		if err := r.backend.Fault(ctx, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // flapAction repeatedly partitions and heals a network link.
 type flapAction struct {
 	fault world.Fault

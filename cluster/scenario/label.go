@@ -21,6 +21,8 @@ func actionLabel(a action) string {
 		return "import key material in " + placeLabel(a.requestAction.place)
 	case *faultAction:
 		return faultLabel(a.fault)
+	case *isolateAction:
+		return "isolate " + placeLabel(a.target)
 	case *flapAction:
 		return "flap " + linkLabel(a.fault.From, a.fault.To)
 	case *healAction:

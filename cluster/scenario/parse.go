@@ -22,7 +22,7 @@ var verbs = [...]string{
 	"title", "teaches", "aws", "regions", "nodes", "not",
 	"in", "again", "expect", "save", "import", "lose",
 	"partition", "delay", "drop", "duplicate", "flap", "heal", "wipe", "kill", "start", "pause", "resume", "clock",
-	"lag", "sync", "fence", "force-promote", "proxy",
+	"cut", "one-way", "isolate", "lag", "sync", "fence", "force-promote", "proxy",
 	"wait", "check", "hold", "repeat", "meanwhile", "together", "you", "end", "say", "guess", "or", "is",
 	"because", "look",
 }
@@ -227,6 +227,10 @@ func (p *parser) parseHeader(verb, rest string) (handled bool, err error) {
 
 // parseAction parses a step, dispatching on its first word.
 func (p *parser) parseAction(verb string, words []string) (action, error) {
+	verb, words = respell(verb, words)
+	if err := checkFaultStep(verb, words); err != nil {
+		return nil, err
+	}
 	switch verb {
 	case "in":
 		return p.parseRequest(words)
@@ -236,8 +240,8 @@ func (p *parser) parseAction(verb string, words []string) (action, error) {
 		return p.parseImport(words)
 	case "lose":
 		return &loseResponseAction{}, expectWords(words, "the", "next", "answer")
-	case "cut": // as in a chaos schedule
-		return p.parseFault("partition", words)
+	case "isolate":
+		return p.parseIsolate(words)
 	case "partition", "delay", "drop", "duplicate", "flap":
 		return p.parseFault(verb, words)
 	case "heal":
@@ -334,56 +338,6 @@ func (p *parser) checkVariables(v any) error {
 		}
 	}
 	return nil
-}
-
-// parseFault parses "partition A B", "delay A B DURATION", "drop A B PROBABILITY", "duplicate A B
-// PROBABILITY" or "flap A B COUNT". With "A -> B", the fault affects one direction.
-func (p *parser) parseFault(verb string, words []string) (action, error) {
-	f := world.Fault{Kind: world.FaultKind(verb)}
-	if len(words) > 1 && words[1] == "->" {
-		f.OneWay = true
-		words = slices.Delete(slices.Clone(words), 1, 2)
-	}
-	want := 3
-	if verb == "partition" {
-		want = 2
-	}
-	if len(words) != want {
-		return nil, errors.New("usage: partition A B, delay A B 2s, drop A B 0.3, duplicate A B 0.3 or flap A B 5; " +
-			"use A -> B for one direction")
-	}
-	f.From, f.To = words[0], words[1]
-	if err := errors.Join(p.checkPlace(f.From), p.checkPlace(f.To)); err != nil {
-		return nil, err
-	}
-	var err error
-	switch verb {
-	case "delay":
-		f.Latency, err = parseDuration(words[2])
-	case "drop", "duplicate":
-		f.P, err = strconv.ParseFloat(words[2], 64)
-		if err != nil || !(f.P > 0 && f.P <= 1) {
-			err = fmt.Errorf("invalid probability %q: must be greater than 0 and at most 1", words[2])
-		}
-	case "flap":
-		f.Kind = world.Partition
-		n, err := strconv.Atoi(words[2])
-		if err != nil || n < 1 || n > maxRepeat {
-			return nil, fmt.Errorf("invalid count %q: must be 1 to %d", words[2], maxRepeat)
-		}
-		return &flapAction{f, n}, nil
-	}
-	return &faultAction{f}, err
-}
-
-func (p *parser) parseHeal(words []string) (action, error) {
-	switch len(words) {
-	case 0:
-		return &healAction{}, nil
-	case 2:
-		return &healAction{words[0], words[1]}, errors.Join(p.checkPlace(words[0]), p.checkPlace(words[1]))
-	}
-	return nil, errors.New("usage: heal, or heal A B")
 }
 
 // parsePoll parses "wait until CONDITION [within DURATION]", "check CONDITION" or "hold DURATION

@@ -125,6 +125,8 @@ func focusOf(a action) []string {
 		return []string{region(a.place)}
 	case *faultAction:
 		return []string{region(a.fault.From), region(a.fault.To)}
+	case *isolateAction:
+		return []string{region(a.target)}
 	case *healAction:
 		if a.a != "" {
 			return []string{region(a.a), region(a.b)}

@@ -28,8 +28,8 @@ func NewRough(seed uint64) *Rough { return &Rough{rand: rand.New(rand.NewPCG(see
 // crashPoints lists the writes at which a node can be crashed, as prefixes of the names passed to
 // node.Machine.OnWrite.
 var crashPoints = []string{
-	"write entries", "write CurrentTerm", "write LastVote", "delete entries", "apply", "make snapshot", "write snapshot", "restore", "restored",
-	"save keystore", "save root.key",
+	"write entries", "write CurrentTerm", "write LastVote", "delete entries", "apply",
+	"make snapshot", "write snapshot", "restore", "restored", "save keystore", "save root.key",
 }
 
 // crashPointTimeout limits the wait for a node to reach the chosen crash point, which it may never

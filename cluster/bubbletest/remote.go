@@ -115,6 +115,7 @@ func (g *Guest) Wipe() {
 		if err := os.RemoveAll(dir); err != nil {
 			g.coordinator.t.Error(err)
 		}
-		g.services = append(g.services, &service{region: region, dir: dir, machines: g.coordinator.Machines.OnSameNetwork(layout.Dir(dir), g.Addr)})
+		machines := g.coordinator.Machines.OnSameNetwork(layout.Dir(dir), g.Addr)
+		g.services = append(g.services, &service{region: region, dir: dir, machines: machines})
 	}
 }

@@ -125,8 +125,15 @@ func PrepareBubble(t testing.TB) {
 func newCluster(t testing.TB, crashable bool, configure func(*node.Config), nodes int, regions ...string) *Cluster {
 	t.Helper()
 	c := &Cluster{
-		T: t, Dir: layout.Dir(TempDir(t)), Nodes: map[string]*node.Node{}, Network: new(network.TCP), HTTP: http.DefaultClient,
-		Caller: credentials.NewStaticCredentialsProvider("test", "test", ""), configure: configure, reserved: map[string][]net.Listener{}, closing: new(sync.WaitGroup),
+		T:         t,
+		Dir:       layout.Dir(TempDir(t)),
+		Nodes:     map[string]*node.Node{},
+		Network:   new(network.TCP),
+		HTTP:      http.DefaultClient,
+		Caller:    credentials.NewStaticCredentialsProvider("test", "test", ""),
+		configure: configure,
+		reserved:  map[string][]net.Listener{},
+		closing:   new(sync.WaitGroup),
 	}
 	if inBubble() {
 		PrepareBubble(t)
@@ -178,7 +185,8 @@ func (c *Cluster) region(name string, i, nodes int) layout.Region {
 	ring, err := keyring.New(c.File.ID, name, crand.Reader)
 	c.must(err)
 	public := ring.Public()
-	r := layout.Region{Name: name, Port: layout.RegionPort(c.File.Port, i), SigningKey: public.Signing, NKey: public.NKey}
+	port := layout.RegionPort(c.File.Port, i)
+	r := layout.Region{Name: name, Port: port, SigningKey: public.Signing, NKey: public.NKey}
 	for n := 1; n <= nodes; n++ {
 		node := layout.Node{Name: layout.NodeName(name, n), ID: uuid.NewString()}
 		for j, addr := range []*string{&node.KMS, &node.Internal, &node.NATS} {
@@ -216,7 +224,8 @@ func (c *Cluster) Start(name string) {
 	config, err := node.Load(c.Dir, name, machine.Machine, Log(c.T).With("node", name))
 	c.must(err)
 	if c.Machines == nil { // real time: shorten elections
-		config.Timeouts = raftlog.Timeouts{Heartbeat: 200 * time.Millisecond, Election: 200 * time.Millisecond, Lease: 100 * time.Millisecond}
+		const election = 200 * time.Millisecond
+		config.Timeouts = raftlog.Timeouts{Heartbeat: election, Election: election, Lease: election / 2}
 	} else {
 		config.Generator = &c.keys
 	}
@@ -283,7 +292,8 @@ func (c *Cluster) Config(name string, caller aws.CredentialsProvider) aws.Config
 	if !ok {
 		c.T.Fatalf("no node %s", name)
 	}
-	return aws.Config{HTTPClient: c.HTTP, Region: layout.RegionOf(name), BaseEndpoint: aws.String("http://" + n.KMS), Credentials: caller}
+	endpoint := "http://" + n.KMS
+	return aws.Config{HTTPClient: c.HTTP, Region: layout.RegionOf(name), BaseEndpoint: &endpoint, Credentials: caller}
 }
 
 // Client returns a KMS client for the named node.
@@ -303,7 +313,8 @@ func (c *Cluster) Faults(rules ...fault.Rule) {
 	for name := range c.Nodes {
 		admin, err := c.Connect(name)
 		c.must(err)
-		_, err = admin.SetFaults(c.T.Context(), fault.Table{Format: fault.Format, Version: uint64(time.Now().UnixNano()), Rules: rules})
+		table := fault.Table{Format: fault.Format, Version: uint64(time.Now().UnixNano()), Rules: rules}
+		_, err = admin.SetFaults(c.T.Context(), table)
 		c.must(err)
 	}
 }
@@ -323,8 +334,9 @@ func (c *Cluster) Leader(region string) string {
 func (c *Cluster) AwaitFeatureLevel() {
 	c.T.Helper()
 	c.Eventually("every Region has the newest feature level and is connected to its peers", func() bool {
+		unready := func(l relay.Lag) bool { return !l.LinkUp || l.FeatureLevel < keyengine.FeatureLevel }
 		for name, n := range c.Nodes {
-			if n.Status().FeatureLevel < keyengine.FeatureLevel || slices.ContainsFunc(c.lags(name), func(l relay.Lag) bool { return !l.LinkUp || l.FeatureLevel < keyengine.FeatureLevel }) {
+			if n.Status().FeatureLevel < keyengine.FeatureLevel || slices.ContainsFunc(c.lags(name), unready) {
 				return false
 			}
 		}

@@ -67,7 +67,13 @@ func (t *Thief) Open(blob []byte) ([]byte, error) {
 	}
 	const spec = "SYMMETRIC_DEFAULT"
 	for _, ring := range t.rings {
-		binding := keyring.Binding{Partition: arn.PartitionOf(ring.Region()), Account: b.Key.Account, KeyID: b.Key.KeyID, ID: b.Key.Material, Spec: spec}
+		binding := keyring.Binding{
+			Partition: arn.PartitionOf(ring.Region()),
+			Account:   b.Key.Account,
+			KeyID:     b.Key.KeyID,
+			ID:        b.Key.Material,
+			Spec:      spec,
+		}
 		for _, leaf := range leaves() {
 			if !ring.HasLeaf(leaf) {
 				continue

@@ -204,13 +204,21 @@ func (r *Report) rerunBlocks() []report.Block {
 	}
 }
 
+// seedGivesSchedule reports whether the seed alone generates the run's faults on a temporary cluster. It
+// may not after --faults or --schedule, or on a running cluster.
+func (r *Report) seedGivesSchedule() bool {
+	duration, err := time.ParseDuration(r.For)
+	if err != nil || len(r.Shape.Regions) == 0 || r.Shape.Nodes == 0 {
+		return false
+	}
+	temporary := Shape{Regions: r.Shape.Regions, Nodes: r.Shape.Nodes}
+	return GenerateSchedule(r.Seed, temporary, duration).String() == r.Schedule
+}
+
 func (r *Report) rerunCommand() string {
 	command := fmt.Sprintf("meridian chaos --seed %d --for %s --clients %d --pace %s --regions %s --nodes %d",
 		r.Seed, r.For, r.Clients, r.Pace, strings.Join(r.Shape.Regions, ","), r.Shape.Nodes)
-	// With --faults or --schedule, or on a running cluster, the seed alone gives other faults.
-	duration, _ := time.ParseDuration(r.For)
-	temporary := Shape{Regions: r.Shape.Regions, Nodes: r.Shape.Nodes}
-	if GenerateSchedule(r.Seed, temporary, duration).String() != r.Schedule {
+	if !r.seedGivesSchedule() {
 		command += " --schedule faults.txt"
 	}
 	if r.Lag != "" {

@@ -172,3 +172,11 @@ func TestCheckLoops(t *testing.T) {
 		})
 	}
 }
+
+func TestEmptyReportRenders(t *testing.T) {
+	for _, r := range []*Report{{}, {For: "1m0s"}, {For: "1m0s", Shape: Shape{Regions: []string{"us-east-1"}}}} {
+		if page := renderHTML(t, r); !strings.Contains(page, "Nothing to check") {
+			t.Errorf("the page of %+v has another verdict", r)
+		}
+	}
+}

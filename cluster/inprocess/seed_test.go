@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/spf13/pflag"
 
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
 	"github.com/meridian-kms/meridian/cluster/internal/gate"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/region/control"
@@ -72,6 +74,47 @@ func TestPartitionDoesNotHangSeeding(t *testing.T) {
 		c = bubbletest.Serve(t, o, "--seed-file", writeFile(t, replicated))
 		if _, err := c.KMS("eu-west-1").Describe(seededID); err == nil {
 			t.Error("the replica crossed the partition")
+		}
+	})
+}
+
+// A client of a node's own port sees the end of seeding, however long seeding takes.
+func TestNodePortWaitsForSeeding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := bubbletest.Serve(t, bubbletest.Options{}, twoRegions)
+		ctx, direct := t.Context(), c.At("eu-west-1/1")
+		var flags clusterflags.Flags
+		set := pflag.NewFlagSet("", pflag.ContinueOnError)
+		flags.Register(set)
+		file := writeFile(t, "keys: [{keyId: "+seededID+", region: us-east-1, replicas: [{region: eu-west-1}]}]")
+		kmstest.OK(t, set.Parse([]string{"--seed-file", file}))
+		kmstest.OK(t, flags.Load())
+
+		kmstest.OK(t, c.PauseSync(ctx, "", true))
+		seeded := make(chan error)
+		go func() { seeded <- flags.Finish(ctx, c.Cluster.Cluster) }()
+		time.AfterFunc(15*time.Second, func() { kmstest.OK(t, c.PauseSync(ctx, "", false)) }) // outlasts one lease
+		time.Sleep(time.Second)
+		if key, err := direct.Describe(seededID); err != nil || !key.Enabled {
+			t.Errorf("a request during seeding got %+v, %v, want the finished replica", key, err)
+		}
+		kmstest.OK(t, <-seeded)
+
+		node, err := control.Connect(c.Program.Network, c.Dir, "eu-west-1/1")
+		kmstest.OK(t, err)
+		for _, lease := range []time.Duration{0, 5 * time.Second} { // released, and left by a killed seeder
+			if lease > 0 {
+				kmstest.OK(t, node.HoldClients(ctx, lease))
+			}
+			start := time.Now()
+			direct.Keys()
+			if waited := time.Since(start).Truncate(time.Second); waited != lease {
+				t.Errorf("a request waited %v for a lease of %v", waited, lease)
+			}
+		}
+		kmstest.OK(t, node.HoldClients(ctx, time.Minute))
+		if _, err := direct.ListKeys(ctx, nil); err == nil || !strings.Contains(err.Error(), "seed file") {
+			t.Errorf("a request that waited too long got %v", err)
 		}
 	})
 }

@@ -43,6 +43,7 @@ func (n *Node) adminHandler() http.Handler {
 	mux.HandleFunc("GET /v1/clock", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.clock()) })
 	mux.HandleFunc("POST /v1/clock", n.advanceClock)
 	mux.HandleFunc("POST /v1/seed", n.seedKey)
+	mux.HandleFunc("PUT /v1/hold", n.hold.put)
 	mux.HandleFunc("POST /v1/call", n.callAsRoot)
 	mux.HandleFunc("POST /v1/fence", n.fenceLost)
 	mux.HandleFunc("POST /v1/promote", n.forcePromote)

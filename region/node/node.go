@@ -75,6 +75,7 @@ type Node struct {
 	joining    atomic.Bool   // node.json does not yet record Raft membership
 	gates      []*trust.Gate // TLS gates to recheck when cluster.json changes
 
+	hold     clientHold
 	servers  []*httpserver.Server
 	cleanups []func() // run by Close in reverse order
 }

@@ -58,7 +58,7 @@ func (n *Node) serve() error {
 	if c.Machine.Near != nil {
 		n.addCleanup(c.Machine.Near.Register(c.Node.Name, front))
 	}
-	n.startServer("AWS API listener", c.KMS, public)
+	n.startServer("AWS API listener", c.KMS, n.hold.wrap(public, api))
 	return nil
 }
 

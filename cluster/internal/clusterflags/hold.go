@@ -2,12 +2,14 @@ package clusterflags
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/gate"
+	"github.com/meridian-kms/meridian/region/control"
 )
 
 // drainTimeout limits the wait for the requests that a gateway has already passed on. The gateway of an
@@ -24,7 +26,7 @@ func (o *Flags) HoldClients(c *cluster.Cluster) (release func(), err error) {
 	return gate.Lock(c.Dir)
 }
 
-// withoutClients calls seed while the gateway holds client requests.
+// withoutClients calls seed while the gateway and the nodes' own ports hold client requests.
 func (o *Flags) withoutClients(ctx context.Context, c *cluster.Cluster, seed func() error) error {
 	release, err := o.HoldClients(c)
 	if err != nil {
@@ -42,5 +44,52 @@ func (o *Flags) withoutClients(ctx context.Context, c *cluster.Cluster, seed fun
 			break
 		}
 	}
+	releaseNodes := holdNodePorts(ctx, c)
+	defer releaseNodes()
 	return seed()
+}
+
+// A node's hold is a lease, which the seeder renews.
+const (
+	nodeLease        = 10 * time.Second
+	nodeLeaseRenewal = time.Second
+)
+
+// holdNodePorts makes the requests that bypass the gateway wait, until release is called.
+func holdNodePorts(ctx context.Context, c *cluster.Cluster) (release func()) {
+	ctx = context.WithoutCancel(ctx) // a canceled renewal could arrive after the release
+	setLeases(ctx, c, nodeLease)
+	done := make(chan struct{})
+	var renewals sync.WaitGroup
+	renewals.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(nodeLeaseRenewal):
+				setLeases(ctx, c, nodeLease)
+			}
+		}
+	})
+	return func() {
+		close(done)
+		renewals.Wait()
+		setLeases(ctx, c, 0)
+	}
+}
+
+// setLeases sets the hold of every node that responds. The others are stopped, paused or of an older
+// release, and must not prevent seeding.
+func setLeases(ctx context.Context, c *cluster.Cluster, lease time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, 2*nodeLeaseRenewal)
+	defer cancel()
+	var calls sync.WaitGroup
+	for _, name := range c.Client().File.Nodes() {
+		calls.Go(func() {
+			if node, err := control.Connect(c.Program.Network, c.Dir, name); err == nil {
+				_ = node.HoldClients(ctx, lease)
+			}
+		})
+	}
+	calls.Wait()
 }

@@ -1,0 +1,18 @@
+package control
+
+import (
+	"context"
+	"net/http"
+	"time"
+)
+
+// Hold is the request of [Client.HoldClients].
+type Hold struct {
+	Millis int64 `json:"millis"`
+}
+
+// HoldClients makes the requests on the node's own port wait for the next d, and returns once those in
+// progress have ended. A d of 0 ends the hold.
+func (c *Client) HoldClients(ctx context.Context, d time.Duration) error {
+	return c.call(ctx, http.MethodPut, "/v1/hold", Hold{Millis: d.Milliseconds()}, nil)
+}

@@ -11,7 +11,8 @@ func createAuthority(d layout.Dir, c *layout.Cluster) (err error) {
 	if c.Authority, err = trust.Create(d.AuthorityKey()); err != nil {
 		return err
 	}
-	return layout.WriteText(d.AuthorityBundle(), trust.Bundle(c.Authority), 0o600) // other users fetch it from the gateway
+	// Other users fetch the bundle from the gateway.
+	return layout.WriteText(d.AuthorityBundle(), trust.Bundle(c.Authority), 0o600)
 }
 
 // ensureAuthority adds a certificate authority to a cluster that an earlier release created without

@@ -169,7 +169,12 @@ func (c *Cluster) backups(region string) (*backup.Manager, error) {
 		return nil, err
 	}
 	return &backup.Manager{
-		Dir: c.Dir, Name: region, Region: backupSource{c, r}, Schedule: c.snapshot().Backups, Logf: c.Note, BeforeStep: c.beforeStep,
+		Dir:        c.Dir,
+		Name:       region,
+		Region:     backupSource{c, r},
+		Schedule:   c.snapshot().Backups,
+		Logf:       c.Note,
+		BeforeStep: c.beforeStep,
 	}, nil
 }
 
@@ -182,7 +187,8 @@ type backupSource struct {
 func (s backupSource) Nodes(ctx context.Context) []string {
 	statuses := s.c.Client().Statuses(ctx, s.region)
 	return slices.SortedFunc(maps.Keys(statuses), func(a, b string) int {
-		return cmp.Or(cmp.Compare(statuses[b].Life, statuses[a].Life), cmp.Compare(statuses[b].Seq, statuses[a].Seq), cmp.Compare(a, b))
+		x, y := statuses[a], statuses[b]
+		return cmp.Or(cmp.Compare(y.Life, x.Life), cmp.Compare(y.Seq, x.Seq), cmp.Compare(a, b))
 	})
 }
 

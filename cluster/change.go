@@ -90,7 +90,8 @@ func (c *Cluster) checkOptions(o Options) error {
 			return err
 		}
 		if changed && running {
-			return fmt.Errorf("%w: the cluster is running with different %s; stop it with `meridian down` to change them",
+			return fmt.Errorf("%w: the cluster is running with different %s; "+
+				"stop it with `meridian down` to change them",
 				ErrUsage, f.what)
 		}
 	}
@@ -101,7 +102,8 @@ func (c *Cluster) checkOptions(o Options) error {
 		}
 	}
 	if running && len(added) > 0 { // nodes discover Regions only at startup
-		return fmt.Errorf("%w: cannot add Regions (%s) to a running cluster: stop it with `meridian down`, then try again",
+		return fmt.Errorf("%w: cannot add Regions (%s) to a running cluster: stop it with `meridian down`, "+
+			"then try again",
 			ErrUsage, strings.Join(added, ", "))
 	}
 	if running {
@@ -234,7 +236,8 @@ func applyChanges(f *layout.Cluster, changes []change, running bool) error {
 			return err
 		}
 		if running && ch.flags != "" && !reflect.DeepEqual(&before, f) {
-			return fmt.Errorf("%w: the cluster is running; stop it with `meridian down` to change %s", ErrUsage, ch.flags)
+			return fmt.Errorf("%w: the cluster is running; stop it with `meridian down` to change %s",
+				ErrUsage, ch.flags)
 		}
 	}
 	return nil

@@ -50,7 +50,8 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 	}
 	target := base + d.Milliseconds()
 	if target > maxOffset*1000 {
-		return fmt.Errorf("%w: the clock is already %s ahead, and the maximum offset is %s", ErrUsage, view.FormatSeconds(base/1000), view.FormatSeconds(maxOffset))
+		return fmt.Errorf("%w: the clock is already %s ahead, and the maximum offset is %s",
+			ErrUsage, view.FormatSeconds(base/1000), view.FormatSeconds(maxOffset))
 	}
 	action := faultlog.Action(faultlog.Clock, "", "the clock is advanced by "+view.FormatSeconds(int64(d/time.Second)))
 	action.Span = d
@@ -367,7 +368,8 @@ func readEvents(ctx context.Context, rc *regionClock) error {
 func (s *clockStepper) result(ctx context.Context, timeouts []string) error {
 	var errs []error
 	if len(timeouts) > 0 {
-		errs = append(errs, fmt.Errorf("%w: pending work timed out at %d steps of the clock advance, most recently: %s", ErrUnknown, len(timeouts), timeouts[len(timeouts)-1]))
+		errs = append(errs, fmt.Errorf("%w: pending work timed out at %d steps of the clock advance, most recently: %s",
+			ErrUnknown, len(timeouts), timeouts[len(timeouts)-1]))
 	}
 	if err := ctx.Err(); err != nil {
 		errs = append(errs, fmt.Errorf("%w: interrupted while advancing the clock: %w", ErrUnknown, err))

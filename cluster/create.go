@@ -154,33 +154,43 @@ func (c *Cluster) create(o Options) (err error) {
 				return err
 			}
 		}
-		lock, err := datadir.RootLock(c.File)
-		for i := range c.File.Regions {
-			if err == nil {
-				err = writeRegion(staged, c.File, &c.File.Regions[i], lock)
-			}
-		}
-		if err != nil {
-			return err
-		}
-		err = errors.Join(writeText(staged.AttestationRoots(), o.AttestationRoots), writeText(staged.ThrottleFile(), o.Throttle))
-		if err == nil && o.Identity != nil {
-			err = o.Identity.apply(staged, c.File)
-		}
-		if err == nil {
-			err = createAuthority(staged, c.File)
-		}
-		if err != nil {
-			return err
-		}
-		return layout.WriteCluster(staged, c.File)
+		return writeCluster(staged, c.File, o)
 	}, nil)
 	if err != nil {
 		return err
 	}
-	c.Note("created a cluster in %s: %s, %s each", c.Dir, strings.Join(c.File.Names(), ", "), view.Count(len(c.File.Regions[0].Nodes), "node"))
+	size := view.Count(len(c.File.Regions[0].Nodes), "node")
+	c.Note("created a cluster in %s: %s, %s each", c.Dir, strings.Join(c.File.Names(), ", "), size)
 	c.undo = undoCreation(c.File)
 	return c.claimBackups()
+}
+
+// writeCluster writes the files of a new cluster to d. cluster.json comes last.
+func writeCluster(d layout.Dir, file *layout.Cluster, o Options) error {
+	lock, err := datadir.RootLock(file)
+	if err != nil {
+		return err
+	}
+	for i := range file.Regions {
+		if err := writeRegion(d, file, &file.Regions[i], lock); err != nil {
+			return err
+		}
+	}
+	if err := writeText(d.AttestationRoots(), o.AttestationRoots); err != nil {
+		return err
+	}
+	if err := writeText(d.ThrottleFile(), o.Throttle); err != nil {
+		return err
+	}
+	if o.Identity != nil {
+		if err := o.Identity.apply(d, file); err != nil {
+			return err
+		}
+	}
+	if err := createAuthority(d, file); err != nil {
+		return err
+	}
+	return layout.WriteCluster(d, file)
 }
 
 // plan returns the validated layout of a new cluster. It writes nothing.
@@ -203,20 +213,31 @@ func plan(o Options) (*layout.Cluster, error) {
 		return nil, fmt.Errorf("%w: --nodes %d is not between 1 and %d", ErrUsage, o.Nodes, layout.MaxNodes)
 	}
 	c := &layout.Cluster{
-		Format: layout.Format, ID: uuid.NewString(), Host: DefaultHost, Port: o.Port, Consistency: o.Consistency, Fixed: o.Fixed, Ephemeral: o.Fleeting,
-		Level: keyengine.FeatureLevel, StaleReads: o.StaleReads, DropInAccount: o.DropInAccount,
+		Format:        layout.Format,
+		ID:            uuid.NewString(),
+		Host:          DefaultHost,
+		Port:          o.Port,
+		Consistency:   o.Consistency,
+		Fixed:         o.Fixed,
+		Ephemeral:     o.Fleeting,
+		Level:         keyengine.FeatureLevel,
+		StaleReads:    o.StaleReads,
+		DropInAccount: o.DropInAccount,
 	}
 	if err := errors.Join(o.Logging.apply(c), applyRootKey(o.RootKey)(c)); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(o.Decisions.apply(c), o.Access.apply(c), o.Retention.apply(c), o.Schedule.apply(c)); err != nil {
+	err := errors.Join(o.Decisions.apply(c), o.Access.apply(c), o.Retention.apply(c), o.Schedule.apply(c))
+	if err != nil {
 		return nil, err
 	}
 	for _, name := range o.Regions {
-		nodes, port, onDemand := o.Nodes, freePort(c), false
+		nodes, port := o.Nodes, freePort(c)
+		onDemand := false
 		if o.template != nil {
 			was, _ := o.template.Region(name) // the template has every restored Region
-			nodes, port = cmp.Or(asked, len(was.Voters())), c.Port+was.Port-o.template.Port
+			nodes = cmp.Or(asked, len(was.Voters()))
+			port = c.Port + was.Port - o.template.Port
 			onDemand = was.OnDemand && len(c.Regions) >= layout.MaxRegions // the first ones get a port
 		}
 		r := planRegion(c, name, port, nodes, o.Hosts)
@@ -233,7 +254,8 @@ func plan(o Options) (*layout.Cluster, error) {
 func (o *Options) checkHosts(c *layout.Cluster) error {
 	for _, name := range slices.Sorted(maps.Keys(o.Hosts)) {
 		if _, ok := c.Node(name); !ok {
-			return fmt.Errorf("--host %s=%s: no such node; the nodes are %s", name, o.Hosts[name], strings.Join(c.Nodes(), ", "))
+			return fmt.Errorf("--host %s=%s: no such node; the nodes are %s",
+				name, o.Hosts[name], strings.Join(c.Nodes(), ", "))
 		}
 	}
 	return nil

@@ -16,7 +16,9 @@ type Rescue = RecoverOptions
 // JoinPatiently is the former name of [JoinWithRetry].
 //
 // Deprecated: Use [JoinWithRetry].
-func JoinPatiently(ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any)) (layout.Dir, string, error) {
+func JoinPatiently(
+	ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any),
+) (layout.Dir, string, error) {
 	return JoinWithRetry(ctx, dir, token, req, note)
 }
 

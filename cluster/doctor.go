@@ -73,7 +73,8 @@ func DiagnoseServer(endpoint string, status *view.Status, env func(string) strin
 		}
 		return env(name)
 	}
-	return slices.Concat(programs(), []Finding{server}, statusFindings(status), environmentFindings(addr, otherVariables))
+	environment := environmentFindings(addr, otherVariables)
+	return slices.Concat(programs(), []Finding{server}, statusFindings(status), environment)
 }
 
 // hostPort strips the scheme and a final slash from a URL.
@@ -110,14 +111,19 @@ func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 		return append(f, Finding{Warning, "cluster", "not running: start it with `meridian up --detach`"})
 	}
 	for _, name := range c.snapshot().LocalNodes() {
-		if p, ok := c.node(name).Find(); ok && !p.Paused {
-			if _, err := c.Client().NodeStatus(ctx, name); err != nil {
-				f = append(f, Finding{Bad, "node " + name, fmt.Sprintf("runs as process %d but does not respond to admin requests: %v", p.PID, err)})
-			}
+		p, ok := c.node(name).Find()
+		if !ok || p.Paused {
+			continue
+		}
+		if _, err := c.Client().NodeStatus(ctx, name); err != nil {
+			text := fmt.Sprintf("runs as process %d but does not respond to admin requests: %v", p.PID, err)
+			f = append(f, Finding{Bad, "node " + name, text})
 		}
 	}
 	if len(c.snapshot().Authority) == 0 {
-		f = append(f, Finding{Warning, "authority", "this cluster was created by an earlier release, and its processes accept unauthenticated local connections: run `meridian down` and `meridian up` to enable mutual TLS"})
+		text := "this cluster was created by an earlier release, and its processes accept unauthenticated local " +
+			"connections: run `meridian down` and `meridian up` to enable mutual TLS"
+		f = append(f, Finding{Warning, "authority", text})
 	}
 	status, err := c.Client().Status(ctx)
 	if err != nil {
@@ -125,7 +131,8 @@ func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 	}
 	f = append(f, statusFindings(&status)...)
 	if dials, err := c.Client().ReplicationSettings(); err == nil && !dials.Lag.Instant() {
-		f = append(f, Finding{Warning, "lag profile", dials.Lag.Name + " delays cross-Region replication: `meridian lag set instant` removes the delay"})
+		text := dials.Lag.Name + " delays cross-Region replication: `meridian lag set instant` removes the delay"
+		f = append(f, Finding{Warning, "lag profile", text})
 	}
 	return f
 }
@@ -150,21 +157,30 @@ func statusFindings(status *view.Status) (f []Finding) {
 // gateway at addr. An endpoint in the environment overrides the profiles of `meridian aws-config`.
 func environmentFindings(addr string, env func(string) string) (f []Finding) {
 	host := (&url.URL{Host: addr}).Hostname()
+	warn := func(variable, format string, args ...any) {
+		f = append(f, Finding{Warning, variable, fmt.Sprintf(format, args...)})
+	}
 	if v := env("AWS_ENDPOINT_URL"); v != "" {
-		f = append(f, Finding{Warning, "AWS_ENDPOINT_URL", fmt.Sprintf("is %s, which overrides the profiles of `meridian aws-config` for every service: unset it", v)})
+		warn("AWS_ENDPOINT_URL",
+			"is %s, which overrides the profiles of `meridian aws-config` for every service: unset it", v)
 	}
 	if v := env("AWS_ENDPOINT_URL_KMS"); v != "" && hostPort(v) != addr {
-		f = append(f, Finding{Warning, "AWS_ENDPOINT_URL_KMS", fmt.Sprintf("is %s, not this cluster's http://%s, and overrides the profiles: unset it or use `meridian env`", v, addr)})
+		warn("AWS_ENDPOINT_URL_KMS",
+			"is %s, not this cluster's http://%s, and overrides the profiles: unset it or use `meridian env`", v, addr)
 	}
 	if v := env("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"); strings.EqualFold(v, "true") {
-		f = append(f, Finding{Warning, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "is true: clients ignore all configured endpoints and call the real AWS; unset it"})
+		warn("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS",
+			"is true: clients ignore all configured endpoints and call the real AWS; unset it")
 	}
 	if env("AWS_SESSION_TOKEN") != "" {
-		f = append(f, Finding{Warning, "AWS_SESSION_TOKEN", "is set: clients will send it with the credentials of `meridian env`, which have no session token; unset it"})
+		warn("AWS_SESSION_TOKEN", "is set: clients will send it with the credentials of `meridian env`, "+
+			"which have no session token; unset it")
 	}
-	proxy, none := env("HTTP_PROXY")+env("http_proxy"), env("NO_PROXY")+env("no_proxy")
-	if proxy != "" && none != "*" && !strings.Contains(none, host) {
-		f = append(f, Finding{Warning, "HTTP_PROXY", "is set: some clients, including the AWS CLI, will use the proxy for " + host + "; add that address to NO_PROXY"})
+	proxy := env("HTTP_PROXY") + env("http_proxy")
+	exempt := env("NO_PROXY") + env("no_proxy")
+	if proxy != "" && exempt != "*" && !strings.Contains(exempt, host) {
+		warn("HTTP_PROXY", "is set: some clients, including the AWS CLI, will use the proxy for %s; "+
+			"add that address to NO_PROXY", host)
 	}
 	if len(f) == 0 {
 		f = append(f, Finding{Good, "environment", "no variable directs AWS clients away from the cluster"})
@@ -178,7 +194,9 @@ func (c *Cluster) clockFinding() Finding {
 	now := time.Now()
 	info, err := os.Stat(c.Dir.ClusterFile())
 	if err == nil && info.ModTime().After(now.Add(time.Minute)) {
-		return Finding{Bad, "clock", fmt.Sprintf("the time is %s, but cluster.json was written at %s: the system clock moved backward", now.UTC().Format(time.RFC3339), info.ModTime().UTC().Format(time.RFC3339))}
+		text := fmt.Sprintf("the time is %s, but cluster.json was written at %s: the system clock moved backward",
+			now.UTC().Format(time.RFC3339), info.ModTime().UTC().Format(time.RFC3339))
+		return Finding{Bad, "clock", text}
 	}
 	return Finding{Good, "clock", now.UTC().Format(time.RFC3339)}
 }

@@ -47,7 +47,8 @@ func (c *Cluster) RemoveFault(ctx context.Context, id string) error {
 
 func (c *Cluster) removeFaults(ctx context.Context, match func(fault.Rule) bool) error {
 	return c.changeFaults(ctx, func(t fault.Table) fault.Table {
-		return fault.Table{Format: t.Format, Version: t.Version + 1, Rules: slices.DeleteFunc(t.Live(time.Now()), match)}
+		kept := slices.DeleteFunc(t.Live(time.Now()), match)
+		return fault.Table{Format: t.Format, Version: t.Version + 1, Rules: kept}
 	})
 }
 
@@ -81,15 +82,19 @@ func (c *Cluster) pushFaults(ctx context.Context, names []string) error {
 	return c.push(ctx, names, "the injected faults", func(ctx context.Context, node *control.Client) error {
 		version, err := node.SetFaults(ctx, t)
 		if err == nil && version < t.Version {
-			err = fmt.Errorf("the node uses version %d of the fault table (injected network faults), want %d", version, t.Version)
+			err = fmt.Errorf("the node uses version %d of the fault table (injected network faults), want %d",
+				version, t.Version)
 		}
 		return err
 	})
 }
 
+// A nodeUpdate sends a change to one node.
+type nodeUpdate func(context.Context, *control.Client) error
+
 // push calls send for the named nodes concurrently, retrying until each one acknowledges or exits.
 // subject names the change in messages.
-func (c *Cluster) push(ctx context.Context, names []string, subject string, send func(context.Context, *control.Client) error) (err error) {
+func (c *Cluster) push(ctx context.Context, names []string, subject string, send nodeUpdate) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
 	defer cancel()
 	errs := make(chan error)
@@ -105,13 +110,14 @@ func (c *Cluster) push(ctx context.Context, names []string, subject string, send
 // pushTo retries until a node acknowledges, because a starting node may have read the old file but
 // not yet opened its admin socket. Nodes that are stopping (connection refused), paused or on an
 // unreachable machine are skipped.
-func (c *Cluster) pushTo(ctx context.Context, name, subject string, send func(context.Context, *control.Client) error) error {
+func (c *Cluster) pushTo(ctx context.Context, name, subject string, send nodeUpdate) error {
 	for {
 		err := c.pushOnce(ctx, name, send)
 		if err == nil {
 			return nil
 		}
-		if errors.Is(err, syscall.ECONNREFUSED) || !c.isRemote(name) && !c.node(name).Alive() || c.paused(ctx, name) {
+		exited := !c.isRemote(name) && !c.node(name).Alive()
+		if errors.Is(err, syscall.ECONNREFUSED) || exited || c.paused(ctx, name) {
 			return nil
 		}
 		if c.isRemote(name) && isDialError(err) {
@@ -124,7 +130,7 @@ func (c *Cluster) pushTo(ctx context.Context, name, subject string, send func(co
 	}
 }
 
-func (c *Cluster) pushOnce(ctx context.Context, name string, send func(context.Context, *control.Client) error) error {
+func (c *Cluster) pushOnce(ctx context.Context, name string, send nodeUpdate) error {
 	node, err := c.connectSynced(ctx, name)
 	if err != nil {
 		return err

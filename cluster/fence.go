@@ -91,7 +91,9 @@ func (c *Cluster) requireUnreachable(ctx context.Context, r *layout.Region, forc
 // ForcePromote makes the replica of a multi-Region key in region the primary, without the old
 // primary's consent. Unless force is set, it fails with ErrNotLost if a node in the old primary's
 // Region responds.
-func (c *Cluster) ForcePromote(ctx context.Context, key client.KeyName, region string, force bool) (result region.Declared, err error) {
+func (c *Cluster) ForcePromote(
+	ctx context.Context, key client.KeyName, region string, force bool,
+) (result region.Declared, err error) {
 	if !arn.IsMultiRegion(key.ID) {
 		return result, fmt.Errorf("%w: %s is not a multi-Region key (mrk-...)", ErrUsage, key.ID)
 	}

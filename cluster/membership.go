@@ -73,7 +73,9 @@ func (c *Cluster) Replace(ctx context.Context, name string, force bool) (Replace
 // expires after within, or when ctx is canceled.
 //
 // If the node does not become ready, Invite removes it from the cluster before returning.
-func (c *Cluster) Invite(ctx context.Context, place string, readReplica bool, within time.Duration, onToken func(token string)) (Addition, error) {
+func (c *Cluster) Invite(
+	ctx context.Context, place string, readReplica bool, within time.Duration, onToken func(token string),
+) (Addition, error) {
 	return c.membership().Invite(ctx, place, readReplica, within, onToken)
 }
 
@@ -86,7 +88,9 @@ func Join(ctx context.Context, dir string, token trust.Token, req JoinRequest) (
 
 // JoinWithRetry is an idempotent Join for machines that join at every startup. It retries until the
 // cluster accepts it, and reuses the node already in dir if that is still in the cluster.
-func JoinWithRetry(ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any)) (d layout.Dir, name string, err error) {
+func JoinWithRetry(
+	ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any),
+) (d layout.Dir, name string, err error) {
 	return membership.JoinWithRetry(ctx, dir, token, req, note)
 }
 
@@ -100,7 +104,13 @@ func (c *Cluster) runAdmission(ctx context.Context) {
 
 // membership returns a Manager for one membership operation.
 func (c *Cluster) membership() *membership.Manager {
-	return &membership.Manager{Dir: c.Dir, File: c.snapshot(), Cluster: managedCluster{c}, Network: c.Program.Network, Logf: c.Note}
+	return &membership.Manager{
+		Dir:     c.Dir,
+		File:    c.snapshot(),
+		Cluster: managedCluster{c},
+		Network: c.Program.Network,
+		Logf:    c.Note,
+	}
 }
 
 // managedCluster implements membership.Cluster without adding to Cluster's exported methods.

@@ -116,13 +116,16 @@ func (c *Cluster) stopRemote(ctx context.Context, name string, end func(*control
 	}
 	return c.remoteAction(ctx, name, "stop", end, func() bool {
 		now, err := c.Client().NodeStatus(ctx, name)
-		return isDialError(err) || err == nil && !now.Paused && now.StartedAt != before.StartedAt
+		restarted := err == nil && !now.Paused && now.StartedAt != before.StartedAt
+		return isDialError(err) || restarted
 	})
 }
 
 // remoteAction sends an admin request to a remote node and polls until done reports that it took
 // effect.
-func (c *Cluster) remoteAction(ctx context.Context, name, verb string, act func(*control.Client, context.Context) error, done func() bool) error {
+func (c *Cluster) remoteAction(
+	ctx context.Context, name, verb string, act func(*control.Client, context.Context) error, done func() bool,
+) error {
 	node, err := control.Connect(c.Program.Network, c.Dir, name)
 	if err != nil {
 		return err
@@ -133,7 +136,8 @@ func (c *Cluster) remoteAction(ctx context.Context, name, verb string, act func(
 		return fmt.Errorf("%s node %s on its machine: %w", verb, name, err)
 	}
 	if !process.Poll(shutdownTimeout, done) {
-		return fmt.Errorf("%w: %s remote node %s: timed out waiting for the request to take effect", ErrUnknown, verb, name)
+		return fmt.Errorf("%w: %s remote node %s: timed out waiting for the request to take effect",
+			ErrUnknown, verb, name)
 	}
 	return nil
 }
@@ -153,7 +157,8 @@ func (c *Cluster) setRemotePaused(ctx context.Context, name string, paused bool)
 	}
 	timeout := pauseProbeTimeout
 	return c.remoteAction(ctx, name, verb, act, func() bool {
-		pollCtx, cancel := context.WithTimeout(ctx, timeout) // a process that is pausing may accept the request and never respond
+		// A process that is pausing may accept the request and never respond.
+		pollCtx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		now, err := c.Client().NodeStatus(pollCtx, name)
 		if err != nil {
@@ -239,7 +244,8 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 				return nil
 			}
 			if pace.Wait(ctx) != nil {
-				return fmt.Errorf("%w: node %s is not ready: start it on its machine, %s, with `meridian join` or `meridian node --name %s`", ErrUnknown, name, n.Host(), name)
+				return fmt.Errorf("%w: node %s is not ready: start it on its machine, %s, "+
+					"with `meridian join` or `meridian node --name %s`", ErrUnknown, name, n.Host(), name)
 			}
 			continue
 		}
@@ -258,7 +264,8 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 			return fmt.Errorf("%w: node %s is running but sealed: run `meridian unseal`", ErrUnknown, name)
 		}
 		if pace.Wait(ctx) != nil {
-			return fmt.Errorf("%w: node %s is running but does not respond; see `meridian logs %s`", ErrUnknown, name, name)
+			return fmt.Errorf("%w: node %s is running but does not respond; see `meridian logs %s`",
+				ErrUnknown, name, name)
 		}
 	}
 }

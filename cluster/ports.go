@@ -47,7 +47,12 @@ func nodePorts(n layout.Node) []port {
 	if n.Remote {
 		return nil
 	}
-	return []port{{n.KMS, "node " + n.Name, n.Name}, {n.Internal, "node " + n.Name + ", internal", n.Name}, {n.NATS, "node " + n.Name + ", NATS", n.Name}}
+	label := "node " + n.Name
+	return []port{
+		{n.KMS, label, n.Name},
+		{n.Internal, label + ", internal", n.Name},
+		{n.NATS, label + ", NATS", n.Name},
+	}
 }
 
 // allPortsFree reports whether all of the cluster's ports can be bound right now.
@@ -122,7 +127,8 @@ func (c *Cluster) checkPortsWith(ports []port, suggest func(port int) string) er
 			held[0].addr, stop, elsewhere)
 	}
 	_, first, _ := net.SplitHostPort(held[0].addr)
-	return fmt.Errorf("taken by another program: %s; nothing was changed. See which with `ss -ltnp 'sport = :%s'` (or `lsof -i :%s`), or choose another port: %s",
+	return fmt.Errorf("taken by another program: %s; nothing was changed. "+
+		"See which with `ss -ltnp 'sport = :%s'` (or `lsof -i :%s`), or choose another port: %s",
 		what, first, first, elsewhere)
 }
 
@@ -151,7 +157,8 @@ func (c *Cluster) movePorts(f *layout.Cluster, to int) error {
 		return nil
 	}
 	if !nodenet.Supports(f) {
-		return fmt.Errorf("%w: cannot change the ports of the cluster in %s, because other machines depend on them; keep port %d", ErrUsage, c.Dir, f.Port)
+		return fmt.Errorf("%w: cannot change the ports of the cluster in %s, because other machines depend on them; "+
+			"keep port %d", ErrUsage, c.Dir, f.Port)
 	}
 	by := to - f.Port
 	f.Port = to

@@ -80,8 +80,7 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOp
 		return r.result, err
 	}
 	r.region = *region
-	leader := ""
-	if !process.Poll(stepDownTimeout, func() bool { leader, _ = client.LeaderOf(c.Client().Statuses(ctx, region)); return leader == "" }) {
+	if leader := c.lastingLeader(ctx, region); leader != "" {
 		return r.result, c.withAdvice(ctx, fmt.Errorf("%s has a leader (%s) and needs no recovery", name, leader), name)
 	}
 	end := c.history().During(faultlog.Action(faultlog.Recover, name, name+" is recovered"))
@@ -92,6 +91,15 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOp
 
 // stepDownTimeout is how long a leader that has lost its quorum may still report itself as leader.
 const stepDownTimeout = 3 * time.Second
+
+// lastingLeader returns the Region's leader, or "" if it has none within stepDownTimeout.
+func (c *Cluster) lastingLeader(ctx context.Context, region *layout.Region) (leader string) {
+	process.Poll(stepDownTimeout, func() bool {
+		leader, _ = client.LeaderOf(c.Client().Statuses(ctx, region))
+		return leader == ""
+	})
+	return leader
+}
 
 // recoverer holds the state of one RecoverRegion call.
 type recoverer struct {
@@ -105,34 +113,14 @@ type recoverer struct {
 	lostFiles layout.Files // added to each old node directory; see backup.LostFiles
 }
 
-func (r *recoverer) run(ctx context.Context) (err error) {
+func (r *recoverer) run(ctx context.Context) error {
 	r.temp = datadir.NodeStaging(r.Dir, r.region.Name)
 	if err := os.Mkdir(r.temp, 0o700); err != nil {
 		return err
 	}
 	defer datadir.Erase(r.temp) // by then the results have been renamed out of it
-	var alive []string
-	voting, voters := 0, len(r.region.Voters())
-	for _, n := range r.region.Nodes {
-		_, statusErr := r.Client().NodeStatus(ctx, n.Name)
-		if n.Remote && statusErr == nil || r.node(n.Name).Alive() {
-			if !n.Remote { // remote nodes keep running to serve their state
-				alive = append(alive, n.Name)
-			}
-			if !n.ReadReplica {
-				voting++
-			}
-		}
-	}
-	if voting > voters/2 && !r.from.Force {
-		return fmt.Errorf("%d of %d voting nodes of %s are running and may still elect a leader (see `meridian status` and `meridian heal`); use --force to recover anyway",
-			voting, voters, r.region.Name)
-	}
-	if len(alive) > 0 {
-		r.Note("stopping %s", strings.Join(alive, ", "))
-		if err := r.Stop(ctx, alive...); err != nil {
-			return err
-		}
+	if err := r.stopLocalNodes(ctx); err != nil {
+		return err
 	}
 	best, err := r.chooseSource(ctx)
 	if err != nil {
@@ -163,6 +151,32 @@ func (r *recoverer) run(ctx context.Context) (err error) {
 	return r.resume(ctx)
 }
 
+// stopLocalNodes stops the Region's nodes on this machine. Remote nodes keep running to serve their state.
+// Without Force, it fails if enough voters run to elect a leader.
+func (r *recoverer) stopLocalNodes(ctx context.Context) error {
+	var local []string
+	voting, voters := 0, len(r.region.Voters())
+	for _, n := range r.region.Nodes {
+		_, statusErr := r.Client().NodeStatus(ctx, n.Name)
+		running := (n.Remote && statusErr == nil) || r.node(n.Name).Alive()
+		if running && !n.Remote {
+			local = append(local, n.Name)
+		}
+		if running && !n.ReadReplica {
+			voting++
+		}
+	}
+	if voting > voters/2 && !r.from.Force {
+		return fmt.Errorf("%d of %d voting nodes of %s are running and may still elect a leader (see "+
+			"`meridian status` and `meridian heal`); use --force to recover anyway", voting, voters, r.region.Name)
+	}
+	if len(local) == 0 {
+		return nil
+	}
+	r.Note("stopping %s", strings.Join(local, ", "))
+	return r.Stop(ctx, local...)
+}
+
 // survivor is a candidate source for a recovery: a node's extracted state, or a backup.
 type survivor struct {
 	name    string
@@ -181,20 +195,24 @@ type survivor struct {
 func (r *recoverer) chooseSource(ctx context.Context) (best survivor, err error) {
 	best, readable := r.bestSurvivor(ctx)
 	if r.lostFiles, err = backup.LostFiles(r.Dir, best.ring, best.file); err != nil {
-		r.Note("warning: the old key rings of %s may keep decrypting keys that are deleted later: %v", r.region.Name, err)
+		r.Note("warning: the old key rings of %s may keep decrypting keys that are deleted later: %v",
+			r.region.Name, err)
 	}
 	voters := len(r.region.Voters())
 	switch {
 	case readable > voters/2 && !r.from.Force:
-		return best, fmt.Errorf("%d of %d voting nodes of %s can be read, which is a majority: `meridian start %s` loses no data; use --force to recover anyway",
+		return best, fmt.Errorf("%d of %d voting nodes of %s can be read, which is a majority: "+
+			"`meridian start %s` loses no data; use --force to recover anyway",
 			readable, voters, r.region.Name, r.region.Name)
 	case !r.from.Empty && r.from.Backup == "":
 		if best.name == "" {
-			return best, fmt.Errorf("no node of %s can be read, so none can supply the state to recover from", r.region.Name)
+			return best, fmt.Errorf("no node of %s can be read, so none can supply the state to recover from",
+				r.region.Name)
 		}
 		return best, nil
 	case best.name != "" && !r.from.Force:
-		return best, fmt.Errorf("node %s survives with log record %d of %s: `meridian recover-region %s --accept-data-loss` recovers from that node; use --force to ignore it",
+		return best, fmt.Errorf("node %s survives with log record %d of %s: "+
+			"`meridian recover-region %s --accept-data-loss` recovers from that node; use --force to ignore it",
 			best.name, best.meta.Seq, r.region.Name, r.region.Name)
 	case r.from.Empty:
 		return r.emptySource()
@@ -223,7 +241,8 @@ func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
 		case b.Region != r.region.Name:
 			return fmt.Errorf("%w: %s is a backup of %s, not of %s", ErrUsage, b.File, b.Region, r.region.Name)
 		case !backup.BelongsTo(b, r.snapshot()) && !r.from.Force:
-			return fmt.Errorf("%s is a backup of cluster %s, but this is cluster %s: use --force if this cluster was restored from that one",
+			return fmt.Errorf("%s is a backup of cluster %s, but this is cluster %s: "+
+				"use --force if this cluster was restored from that one",
 				b.File, b.ClusterID, r.snapshot().ID)
 		}
 		return nil
@@ -231,17 +250,17 @@ func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
 	s.rings = backup.NewRings(ctx, r.from.Keys)
 	s.rings.Partial = r.from.Partial
 	chosen, _, err := backup.Select(ctx, r.from.Backup, r.region.Name, s.rings, accept, r.Note)
-	isOwn := func(b backup.Info) bool {
-		return b.ClusterID == r.snapshot().ID && backup.Catalog{Dir: r.Dir}.Wrote(b.Region, b.File)
-	}
-	if err == nil && !isOwn(chosen[0]) {
-		// Another cluster or a copy that shares the directory can have newer backups than this one.
-		chosen[0] = r.newestOwn(ctx, s.rings, chosen[0], accept, isOwn)
-	}
 	if err != nil {
 		return s, err
 	}
+	isOwn := func(b backup.Info) bool {
+		return b.ClusterID == r.snapshot().ID && backup.Catalog{Dir: r.Dir}.Wrote(b.Region, b.File)
+	}
 	s.backup = chosen[0]
+	if !isOwn(s.backup) {
+		// Another cluster or a copy that shares the directory can have newer backups than this one.
+		s.backup = r.newestOwn(ctx, s.rings, s.backup, accept, isOwn)
+	}
 	return s, accept(s.backup)
 }
 
@@ -279,15 +298,16 @@ func (r *recoverer) bestSurvivor(ctx context.Context) (best survivor, readable i
 		if err := extract(ctx, &s, n); err != nil {
 			r.result.Unread = append(r.result.Unread, fmt.Sprintf("%s: %v", n.Name, err))
 			r.Note("node %s cannot be read: %v", n.Name, err)
-			if place := r.Dir.Node(n.Name); !n.Remote && datadir.Exists(place.NodeFile()) { // mark the node unusable, so that later advice ignores it
-				_ = r.node(n.Name).Fail(node.ExitUnusable)
+			if !n.Remote && datadir.Exists(r.Dir.Node(n.Name).NodeFile()) {
+				_ = r.node(n.Name).Fail(node.ExitUnusable) // so that later advice ignores the node
 			}
 			continue
 		}
 		if s.current && !n.ReadReplica {
 			readable++
 		}
-		r.Note("node %s has log record %d of life %d (Raft index %d, term %d)", n.Name, s.meta.Seq, s.meta.Life, s.meta.Index, s.meta.Term)
+		r.Note("node %s has log record %d of life %d (Raft index %d, term %d)",
+			n.Name, s.meta.Seq, s.meta.Life, s.meta.Index, s.meta.Term)
 		if best.name == "" || rebirth.Newer(s.meta, best.meta) {
 			best = s
 		}
@@ -314,9 +334,10 @@ func (r *recoverer) fetch(ctx context.Context, s *survivor, n layout.Node) (err 
 	}
 	s.current = true
 	s.meta, err = backup.InspectState(io.TeeReader(state, out), nil)
-	if err = errors.Join(err, out.Close()); err == nil {
-		s.ring, err = r.membership().NodeRing(n)
+	if err := errors.Join(err, out.Close()); err != nil {
+		return err
 	}
+	s.ring, err = r.membership().NodeRing(n)
 	return err
 }
 
@@ -404,7 +425,8 @@ func (r *recoverer) rebuild(best survivor, until keystore.RewriteOptions) error 
 	if err := writeSeededNodes(staged, r.snapshot(), next, restored.Ring, file, restored.Meta); err != nil {
 		return err
 	}
-	r.result.Source, r.result.Life, r.result.Seq = cmp.Or(best.name, best.backup.File), next.Life, restored.Meta.Seq
+	r.result.Source = cmp.Or(best.name, best.backup.File)
+	r.result.Life, r.result.Seq = next.Life, restored.Meta.Seq
 	// Replace the source node last, so that an interrupted recovery can start over from it.
 	for _, last := range []bool{false, true} {
 		for _, n := range next.Nodes {
@@ -444,7 +466,9 @@ func (r *recoverer) keepLocalNodes(next *layout.Region) {
 
 // writeSeededNodes creates a Region's node directories under d, each seeded with the snapshot in
 // file.
-func writeSeededNodes(d layout.Dir, c *layout.Cluster, r layout.Region, ring *keyring.Ring, file string, m keystore.Meta) error {
+func writeSeededNodes(
+	d layout.Dir, c *layout.Cluster, r layout.Region, ring *keyring.Ring, file string, m keystore.Meta,
+) error {
 	lock, err := datadir.RootLock(c)
 	if err != nil {
 		return err
@@ -493,10 +517,12 @@ func (c *Cluster) replaceRegion(next layout.Region) error {
 
 // resume reports the recovery and starts the new nodes if the cluster is running.
 func (r *recoverer) resume(ctx context.Context) error {
-	r.Note("recovered %s at log record %d from %s; it is now in life %d", r.region.Name, r.result.Seq, cmp.Or(r.result.Source, "nothing"), r.result.Life)
+	r.Note("recovered %s at log record %d from %s; it is now in life %d",
+		r.region.Name, r.result.Seq, cmp.Or(r.result.Source, "nothing"), r.result.Life)
 	r.pushLayout(ctx)
 	for _, old := range r.result.Aside {
-		r.Note("moved an old node directory to %s; delete it when you no longer need it, because its key ring still decrypts keys that have not been deleted", old)
+		r.Note("moved an old node directory to %s; delete it when you no longer need it, "+
+			"because its key ring still decrypts keys that have not been deleted", old)
 	}
 	if !process.Supervisor(r.Dir).Alive() {
 		r.Note("the cluster is stopped: start it with `meridian up`")

@@ -52,14 +52,15 @@ type RestoreOptions struct {
 
 // Restored describes the outcome of Restore for one Region.
 type Restored struct {
-	Region  string   `json:"region"`
-	From    uint64   `json:"from"` // sequence number of the backup's last log record
-	Seq     uint64   `json:"seq"`  // sequence number of the last log record kept
-	Time    string   `json:"time,omitempty"`
-	Life    uint64   `json:"life"`
-	Digest  string   `json:"digest"`
-	Dropped uint64   `json:"dropped"`        // number of log records after the restore point
-	Lost    []string `json:"lost,omitempty"` // IDs of key material that was crypto-shredded since, or cannot be decrypted
+	Region  string `json:"region"`
+	From    uint64 `json:"from"` // sequence number of the backup's last log record
+	Seq     uint64 `json:"seq"`  // sequence number of the last log record kept
+	Time    string `json:"time,omitempty"`
+	Life    uint64 `json:"life"`
+	Digest  string `json:"digest"`
+	Dropped uint64 `json:"dropped"` // number of log records after the restore point
+	// Lost lists the IDs of key material that was crypto-shredded since, or cannot be decrypted.
+	Lost []string `json:"lost,omitempty"`
 	// LostKeys lists the ARNs of the keys that the material in Lost belongs to.
 	LostKeys []string `json:"lostKeys,omitempty"`
 	// DueDeletions lists the ARNs of the keys that the Region deletes as soon as it starts.
@@ -69,7 +70,9 @@ type Restored struct {
 // Restore creates a stopped cluster in dir from backups, completely or not at all. The cluster gets
 // a new ID, and each Region starts a new life (recovery epoch). The backups and key ring sources
 // are not modified.
-func Restore(ctx context.Context, dir string, o RestoreOptions, p process.Program, note func(string, ...any)) (*Cluster, []Restored, error) {
+func Restore(
+	ctx context.Context, dir string, o RestoreOptions, p process.Program, note func(string, ...any),
+) (*Cluster, []Restored, error) {
 	d, err := client.CanonicalDir(dir)
 	if err != nil {
 		return nil, nil, err
@@ -80,15 +83,20 @@ func Restore(ctx context.Context, dir string, o RestoreOptions, p process.Progra
 		r.staged = staged
 		return r.run(ctx)
 	}, o.beforeStep)
+	// The storage engine does not wrap the errno.
+	diskFull := err != nil && strings.Contains(err.Error(), syscall.ENOSPC.Error())
 	switch {
 	case errors.Is(err, datadir.ErrExists):
-		return nil, nil, fmt.Errorf("%w: %s already holds a cluster: restore to another directory with --data", ErrUsage, d)
-	case err != nil && strings.Contains(err.Error(), syscall.ENOSPC.Error()): // the storage engine does not wrap the errno
-		return nil, r.results, fmt.Errorf("%w: the partial restore was removed; free up space for %s, or choose another directory with --data", err, d)
+		return nil, nil, fmt.Errorf("%w: %s already holds a cluster: restore to another directory with --data",
+			ErrUsage, d)
+	case diskFull:
+		return nil, r.results, fmt.Errorf("%w: the partial restore was removed; free up space for %s, "+
+			"or choose another directory with --data", err, d)
 	case err != nil:
 		return nil, r.results, asUsage(err)
 	}
-	faultlog.Open(d, note).During(faultlog.Action(faultlog.Restore, "", "the cluster is restored from backups"))(nil)
+	end := faultlog.Open(d, note).During(faultlog.Action(faultlog.Restore, "", "the cluster is restored from backups"))
+	end(nil)
 	c := &Cluster{Dir: d, File: r.file, Program: p, Note: note}
 	return c, r.results, c.claimBackups()
 }
@@ -108,7 +116,11 @@ type restorer struct {
 }
 
 func (r *restorer) run(ctx context.Context) error {
-	backups, points, err := r.plan(ctx)
+	backups, err := r.plan(ctx)
+	if err != nil {
+		return err
+	}
+	points, err := parsePoints(r.options.Until, r.file.Names())
 	if err != nil {
 		return err
 	}
@@ -171,26 +183,29 @@ func (r *restorer) report() error {
 }
 
 // plan selects the backups and lays out the cluster.
-func (r *restorer) plan(ctx context.Context) (backups []backup.Info, points map[string]keystore.RewriteOptions, err error) {
-	if backups, err = r.selectBackups(ctx); err != nil {
-		return nil, nil, err
+func (r *restorer) plan(ctx context.Context) ([]backup.Info, error) {
+	backups, err := r.selectBackups(ctx)
+	if err != nil {
+		return nil, err
 	}
 	for _, b := range backups { // before the settings, which are saved with the key rings
 		if err := r.rings.Find(b); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	var saved layout.Files
 	r.original, saved = r.rings.Settings(backups...)
-	for i, b := range backups {
-		if b.ClusterID != backups[0].ClusterID && r.original == nil {
-			return nil, nil, fmt.Errorf("%w: %s and %s are backups of different clusters", ErrUsage, backups[0].File, b.File)
-		}
-		if j := slices.IndexFunc(backups[:i], func(other backup.Info) bool { return other.Region == b.Region }); j >= 0 {
-			return nil, nil, fmt.Errorf("%w: %s and %s are both backups of %s: name one of them", ErrUsage, backups[j].File, b.File, b.Region)
-		}
+	if err := r.checkOnePerRegion(backups); err != nil {
+		return nil, err
 	}
-	o := Options{Nodes: r.options.Nodes, Port: r.options.Port, RootKey: r.options.RootKey, Hosts: r.options.Hosts, Access: r.options.Access, template: r.original}
+	o := Options{
+		Nodes:    r.options.Nodes,
+		Port:     r.options.Port,
+		RootKey:  r.options.RootKey,
+		Hosts:    r.options.Hosts,
+		Access:   r.options.Access,
+		template: r.original,
+	}
 	if r.original != nil {
 		place := func(b backup.Info) int { return slices.Index(r.original.Names(), b.Region) }
 		slices.SortStableFunc(backups, func(a, b backup.Info) int { return place(a) - place(b) })
@@ -198,27 +213,45 @@ func (r *restorer) plan(ctx context.Context) (backups []backup.Info, points map[
 		r.suggestHosts(r.original)
 		r.inheritAccess(&o)
 	} else {
-		r.note("warning: no cluster.json was saved with the key rings, so the cluster has default settings and no backup schedule: give `meridian up` its flags again, such as --backup-to")
+		r.note("warning: no cluster.json was saved with the key rings, " +
+			"so the cluster has default settings and no backup schedule: give `meridian up` its flags again, " +
+			"such as --backup-to")
 	}
 	for _, b := range backups {
 		o.Regions = append(o.Regions, b.Region)
 	}
-	if r.file, err = plan(o); err != nil {
-		return nil, nil, err
+	r.file, err = plan(o)
+	if err != nil {
+		return nil, err
 	}
 	r.file.RestoredFrom = []string{backups[0].ClusterID}
 	if r.original != nil {
 		r.file.RestoredFrom = append([]string{r.original.ID}, r.original.RestoredFrom...)
 		r.inheritSettings()
 		if err := r.installFiles(saved); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	for i := range r.file.Regions {
 		awaitRemoteNodes(r.file, &r.file.Regions[i])
 	}
-	points, err = parsePoints(r.options.Until, o.Regions)
-	return backups, points, err
+	return backups, nil
+}
+
+// checkOnePerRegion rejects two backups of one Region, and backups of unrelated clusters.
+func (r *restorer) checkOnePerRegion(backups []backup.Info) error {
+	files := map[string]string{} // by Region
+	for _, b := range backups {
+		if b.ClusterID != backups[0].ClusterID && r.original == nil {
+			return fmt.Errorf("%w: %s and %s are backups of different clusters", ErrUsage, backups[0].File, b.File)
+		}
+		if other, ok := files[b.Region]; ok {
+			return fmt.Errorf("%w: %s and %s are both backups of %s: name one of them",
+				ErrUsage, other, b.File, b.Region)
+		}
+		files[b.Region] = b.File
+	}
+	return nil
 }
 
 // selectBackups resolves the named files and directories. In a directory, the newest usable backup
@@ -247,7 +280,8 @@ func (r *restorer) selectBackups(ctx context.Context) (backups []backup.Info, er
 		for _, region := range slices.Sorted(maps.Keys(skipped)) {
 			expected := file == nil || slices.Contains(file.Names(), region)
 			if expected && !r.options.Partial {
-				return nil, fmt.Errorf("%s has no usable backup of %s; add --partial to restore the other Regions without it: %w",
+				return nil, fmt.Errorf("%s has no usable backup of %s; "+
+					"add --partial to restore the other Regions without it: %w",
 					name, region, skipped[region])
 			}
 		}
@@ -262,7 +296,8 @@ func (r *restorer) warnOfMissingRegions(backups []backup.Info) {
 		return slices.ContainsFunc(backups, func(b backup.Info) bool { return b.Region == region })
 	})
 	if len(missing) > 0 {
-		r.note("warning: there is no backup of %s, so the restored cluster has only the other Regions", strings.Join(missing, ", "))
+		r.note("warning: there is no backup of %s, so the restored cluster has only the other Regions",
+			strings.Join(missing, ", "))
 	}
 }
 
@@ -273,17 +308,20 @@ func (r *restorer) inheritAccess(o *Options) {
 	o.RootKey = cmp.Or(o.RootKey, original.RootKey)
 	o.PublicCredentials = cmp.Or(o.PublicCredentials, &original.PublicCredentials)
 	if o.Listen == nil && original.Listen != "" {
-		if r.tryListen(net.JoinHostPort(original.Listen, "0")) == nil {
+		err := r.tryListen(net.JoinHostPort(original.Listen, "0"))
+		if err == nil {
 			o.Listen = &original.Listen
 		} else {
-			r.note("warning: %s is not an address of this machine: give `meridian up` another with --listen", original.Listen)
+			r.note("warning: %s is not an address of this machine: give `meridian up` another with --listen",
+				original.Listen)
 		}
 	}
 	if c := original.Certificate; o.Certificate == nil && c != nil {
 		if datadir.Exists(c.File) && datadir.Exists(c.Key) {
 			o.Certificate = c
 		} else {
-			r.note("warning: the certificate %s or its key is missing: give `meridian up` one with --tls-certificate", c.File)
+			r.note("warning: the certificate %s or its key is missing: give `meridian up` one with --tls-certificate",
+				c.File)
 		}
 	}
 }
@@ -297,7 +335,8 @@ func (r *restorer) inheritSettings() {
 		f.History = &layout.History{Millis: h.Millis, Bytes: h.Bytes, Archive: h.Archive}
 		if h.Archive == "" && len(r.options.Hosts) > 0 {
 			f.History = nil
-			r.note("warning: nodes on other machines need a shared archive: give `meridian up` --keep-events and --event-archive again")
+			r.note("warning: nodes on other machines need a shared archive: " +
+				"give `meridian up` --keep-events and --event-archive again")
 		}
 	}
 	switch s := original.Backups; {
@@ -305,7 +344,8 @@ func (r *restorer) inheritSettings() {
 	case f.Port != original.Port && errors.Is(r.tryListen(original.Addr(original.Port)), syscall.EADDRINUSE):
 		// This is probably a rehearsal. Its backups would be the newest in the shared location, so a
 		// later restore from that location would choose them instead of the original's.
-		r.note("warning: the original cluster seems to run on port %d, so this one makes no backups to %s: give `meridian up` another place with --backup-to and --backup-keyring", original.Port, s.To)
+		r.note("warning: the original cluster seems to run on port %d, so this one makes no backups to %s: "+
+			"give `meridian up` another place with --backup-to and --backup-keyring", original.Port, s.To)
 	default:
 		f.Backups = s
 		r.note("scheduled backups continue to %s; `meridian up --backup-to %s` turns them off", s.To, NoBackups)
@@ -339,7 +379,8 @@ func (r *restorer) suggestHosts(original *layout.Cluster) {
 		}
 	}
 	if len(r.options.Hosts) == 0 && len(flags) > 0 {
-		r.note("all nodes will run on this machine. To keep the original layout, restore with: --listen-peers %s %s", membership.PeersHost(original), strings.Join(flags, " "))
+		r.note("all nodes will run on this machine. To keep the original layout, restore with: --listen-peers %s %s",
+			membership.PeersHost(original), strings.Join(flags, " "))
 	}
 }
 
@@ -372,7 +413,9 @@ func parsePoints(until, regions []string) (map[string]keystore.RewriteOptions, e
 		name, number, _ := strings.Cut(text, "=")
 		seq, err := strconv.ParseUint(number, 10, 64)
 		if err != nil || seq == 0 || !slices.Contains(regions, name) {
-			return nil, fmt.Errorf("%w: %.80q is neither a time such as 2026-01-31T12:00:00Z nor REGION=N, where REGION is being restored and N is the last log record to keep, such as %s=42", ErrUsage, text, regions[0])
+			return nil, fmt.Errorf("%w: %.80q is neither a time such as 2026-01-31T12:00:00Z nor REGION=N, "+
+				"where REGION is being restored and N is the last log record to keep, such as %s=42",
+				ErrUsage, text, regions[0])
 		}
 		o := points[name]
 		o.Seq = seq
@@ -382,7 +425,9 @@ func parsePoints(until, regions []string) (map[string]keystore.RewriteOptions, e
 }
 
 // restoreRegion restores one backup and creates the Region's node directories from it.
-func (r *restorer) restoreRegion(ctx context.Context, region *layout.Region, b backup.Info, o keystore.RewriteOptions) error {
+func (r *restorer) restoreRegion(
+	ctx context.Context, region *layout.Region, b backup.Info, o keystore.RewriteOptions,
+) error {
 	r.note("%s: restoring %s, a backup of cluster %s", region.Name, b.File, b.ClusterID)
 	o.ClusterID, o.Domain = r.file.ID, rebirth.Domain(region.Name)
 	if r.options.Archive != "" {
@@ -399,10 +444,12 @@ func (r *restorer) restoreRegion(ctx context.Context, region *layout.Region, b b
 	}
 	public := restored.Ring.Public()
 	region.RingLineage = restored.Lineage
-	region.SigningKey, region.NKey, region.Bootstrapped = public.Signing, public.NKey, true
+	region.SigningKey, region.NKey = public.Signing, public.NKey
+	region.Bootstrapped = true
 	if r.original != nil { // peers may hold key records signed with the Region's earlier keys
 		original, _ := r.original.Region(region.Name)
-		region.FormerKeys = slices.DeleteFunc(original.SigningKeys(), func(key []byte) bool { return bytes.Equal(key, public.Signing) })
+		isCurrent := func(key []byte) bool { return bytes.Equal(key, public.Signing) }
+		region.FormerKeys = slices.DeleteFunc(original.SigningKeys(), isCurrent)
 	}
 	for i := range region.Nodes {
 		region.Nodes[i].ID = uuid.NewString()
@@ -418,7 +465,11 @@ func (r *restorer) restoreRegion(ctx context.Context, region *layout.Region, b b
 
 func summarizeRestore(region layout.Region, done keystore.Rewritten) Restored {
 	t := Restored{
-		Region: region.Name, From: done.From.Seq, Seq: done.Meta.Seq, Life: region.Life, Digest: done.Meta.Digest.String(),
+		Region:  region.Name,
+		From:    done.From.Seq,
+		Seq:     done.Meta.Seq,
+		Life:    region.Life,
+		Digest:  done.Meta.Digest.String(),
 		Dropped: done.From.Seq - done.Meta.Seq,
 	}
 	if done.Meta.Seq > 0 {

@@ -36,7 +36,8 @@ func (r Retention) apply(f *layout.Cluster) error {
 			}
 			age, err := ParseSpan(limit)
 			if err != nil {
-				return fmt.Errorf("%w: --keep-events %.40q is neither %s nor an age or a size such as 90d, 10GiB or 90d,10GiB", ErrUsage, r.KeepEvents, KeepForever)
+				return fmt.Errorf("%w: --keep-events %.40q is neither %s nor an age or a size such as 90d, "+
+					"10GiB or 90d,10GiB", ErrUsage, r.KeepEvents, KeepForever)
 			}
 			h.Millis = age.Milliseconds()
 		}

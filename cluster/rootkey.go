@@ -9,7 +9,6 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/datadir"
-	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/rootlock"
 )
@@ -40,23 +39,40 @@ func applyRootKey(provider string) func(*layout.Cluster) error {
 // changeRootKey re-encrypts the local root keys of a stopped cluster with another provider.
 func (c *Cluster) changeRootKey(provider string, running func() bool) error {
 	before := c.snapshot().RootKey
-	if err := c.change(running, change{"--root-key", applyRootKey(provider)}); err != nil || c.snapshot().RootKey == before {
+	err := c.change(running, change{"--root-key", applyRootKey(provider)})
+	if err != nil || c.snapshot().RootKey == before {
 		return err
 	}
-	lock, err := datadir.RootLock(c.snapshot())
-	for _, name := range c.snapshot().LocalNodes() {
-		if err != nil {
-			break
-		}
-		var safe keyring.Store
-		if safe, err = rootlock.OpenSafe(context.Background(), c.Dir.Node(name).Ring(), rootlock.SecretsFromEnv()); err == nil {
-			err = safe.Relock(lock)
-		}
-	}
-	if err != nil { // keys already converted still open, because each file names its provider
-		return errors.Join(fmt.Errorf("could not change the root key provider; some nodes may already use the new one: %w", err), c.update(func(f *layout.Cluster) error { f.RootKey = before; return nil }))
+	if err := c.relockNodes(); err != nil { // keys already converted still open, because each file names its provider
+		undoErr := c.update(func(f *layout.Cluster) error {
+			f.RootKey = before
+			return nil
+		})
+		err = fmt.Errorf("could not change the root key provider; some nodes may already use the new one: %w", err)
+		return errors.Join(err, undoErr)
 	}
 	c.Note("the root key provider is now %s", provider)
+	if len(c.snapshot().LocalNodes()) < len(c.snapshot().Nodes()) {
+		c.Note("warning: nodes on other machines keep their former root key provider until they are replaced")
+	}
+	return nil
+}
+
+// relockNodes encrypts each local node's root key with the provider in cluster.json.
+func (c *Cluster) relockNodes() error {
+	lock, err := datadir.RootLock(c.snapshot())
+	if err != nil {
+		return err
+	}
+	for _, name := range c.snapshot().LocalNodes() {
+		safe, err := rootlock.OpenSafe(context.Background(), c.Dir.Node(name).Ring(), rootlock.SecretsFromEnv())
+		if err != nil {
+			return err
+		}
+		if err := safe.Relock(lock); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -68,11 +68,14 @@ func (s Schedule) apply(f *layout.Cluster) error {
 	}
 	switch {
 	case b.To == "":
-		return fmt.Errorf("%w: a backup schedule needs a destination: --backup-to DIRECTORY or s3://BUCKET/PREFIX", ErrUsage)
+		return fmt.Errorf("%w: a backup schedule needs a destination: --backup-to DIRECTORY or s3://BUCKET/PREFIX",
+			ErrUsage)
 	case storage.Remote(b.Keyring):
-		return fmt.Errorf("%w: --backup-keyring %s must be a local directory: key rings must be stored separately from backups", ErrUsage, b.Keyring)
+		return fmt.Errorf("%w: --backup-keyring %s must be a local directory: "+
+			"key rings must be stored separately from backups", ErrUsage, b.Keyring)
 	case b.Every < time.Minute.Milliseconds() || b.Keep < b.Every:
-		return fmt.Errorf("%w: --backup-every must be at least 1m, and --backup-keep at least as long as --backup-every", ErrUsage)
+		return fmt.Errorf("%w: --backup-every must be at least 1m, "+
+			"and --backup-keep at least as long as --backup-every", ErrUsage)
 	}
 	f.Backups = &b
 	return nil
@@ -103,7 +106,8 @@ func setPlace(to *string, flag, place string) (err error) {
 // fails keeps its old ones, and does not stop the other Regions.
 func (c *Cluster) BackUpAll(ctx context.Context) (made []BackupInfo, err error) {
 	if c.snapshot().Backups == nil {
-		return nil, fmt.Errorf("%w: no backup schedule is set: run `meridian backup REGION FILE`, or `meridian up --backup-to PLACE` for daily backups of all Regions", ErrUsage)
+		return nil, fmt.Errorf("%w: no backup schedule is set: run `meridian backup REGION FILE`, "+
+			"or `meridian up --backup-to PLACE` for daily backups of all Regions", ErrUsage)
 	}
 	var errs []error
 	for _, region := range c.snapshot().Names() {
@@ -150,7 +154,8 @@ func (c *Cluster) runShredder(ctx context.Context) {
 				p.failure = ""
 			case err.Error() != p.failure:
 				p.failure = err.Error()
-				c.Note("warning: key ring copies of %s may still decrypt deleted keys, retrying every %v: %v", region, backupPollInterval, err)
+				c.Note("warning: key ring copies of %s may still decrypt deleted keys, retrying every %v: %v",
+					region, backupPollInterval, err)
 			}
 			regions[region] = p
 		}
@@ -162,7 +167,11 @@ func (c *Cluster) runBackups(ctx context.Context) {
 	var failed time.Time
 	for client.Wait(ctx, backupPollInterval) == nil {
 		now := c.reloaded()
-		if now.File.Backups == nil || !now.Client().BackupDue(time.Duration(now.File.Backups.Every)*time.Millisecond) || time.Since(failed) < backupRetry {
+		if now.File.Backups == nil || time.Since(failed) < backupRetry {
+			continue
+		}
+		interval := time.Duration(now.File.Backups.Every) * time.Millisecond
+		if !now.Client().BackupDue(interval) {
 			continue
 		}
 		made, err := now.BackUpAll(ctx)

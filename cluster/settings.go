@@ -84,10 +84,12 @@ func (a Access) apply(f *layout.Cluster) error {
 			return fmt.Errorf("%w: --listen-peers: %w", ErrUsage, err)
 		}
 		if len(f.LocalNodes()) < len(f.Nodes()) {
-			return fmt.Errorf("%w: --listen-peers %.100s: remote nodes reach this machine as %s. Point that name at this machine, or rebuild the cluster with `meridian restore --listen-peers %[2]s`",
+			return fmt.Errorf("%w: --listen-peers %.100s: remote nodes reach this machine as %s. "+
+				"Point that name at this machine, or rebuild the cluster with `meridian restore --listen-peers %[2]s`",
 				ErrUsage, a.ListenPeers, membership.PeersHost(f))
 		}
-		if f.ListenPeers = a.ListenPeers; f.ListenPeers == f.Host {
+		f.ListenPeers = a.ListenPeers
+		if f.ListenPeers == f.Host {
 			f.ListenPeers = ""
 		}
 		moveNodes(f, func(n *layout.Node) {
@@ -95,7 +97,8 @@ func (a Access) apply(f *layout.Cluster) error {
 		})
 	}
 	if a.Certificate != nil {
-		if f.Certificate = a.Certificate; a.Certificate.File == "" {
+		f.Certificate = a.Certificate
+		if a.Certificate.File == "" {
 			f.Certificate = nil
 		}
 	}
@@ -146,7 +149,8 @@ func (d Decisions) apply(f *layout.Cluster) error {
 	default:
 		delay, err := duration.Parse(d.GrantDelay)
 		if err != nil || delay < 0 || delay > MaxGrantDelay {
-			return fmt.Errorf("%w: --grant-delay %.40q is neither a duration from 0s to %v nor %s", ErrUsage, d.GrantDelay, MaxGrantDelay, GrantDelayLag)
+			return fmt.Errorf("%w: --grant-delay %.40q is neither a duration from 0s to %v nor %s",
+				ErrUsage, d.GrantDelay, MaxGrantDelay, GrantDelayLag)
 		}
 		f.GrantDelayMillis = new(delay.Milliseconds())
 	}
@@ -183,7 +187,8 @@ func Logger(f *layout.Cluster, out io.Writer) *slog.Logger {
 // ids is a seed for generated IDs. Either may be empty to disable it.
 func ParseFixed(clock, ids string) (f layout.Fixed, err error) {
 	const longest = 100 // bytes
-	if f.IDs = ids; len(ids) > longest {
+	f.IDs = ids
+	if len(ids) > longest {
 		return f, fmt.Errorf("the seed for fixed IDs has %d characters; the maximum is %d", len(ids), longest)
 	}
 	if clock == "" {
@@ -194,7 +199,8 @@ func ParseFixed(clock, ids string) (f layout.Fixed, err error) {
 		at, err = time.Parse(time.DateOnly, clock)
 	}
 	if err != nil || at.Year() < 1970 || at.Year() > 2999 {
-		return f, fmt.Errorf("the fixed clock %.40q must be a date such as 2026-01-31 or a time such as 2026-01-31T12:00:00Z, between 1970 and 2999", clock)
+		return f, fmt.Errorf("the fixed clock %.40q must be a date such as 2026-01-31 or a time such as "+
+			"2026-01-31T12:00:00Z, between 1970 and 2999", clock)
 	}
 	f.Clock = new(at.UTC())
 	return f, nil

@@ -33,7 +33,9 @@ func (c *Cluster) readIdentity() ([]byte, *identity.Directory, error) {
 // ChangeShares edits the cross-account key shares (AWS RAM) and reloads them on every running node.
 // It edits the cluster's copy of the identity file, and records that copy as the source from then
 // on, because the user's original file lacks the change.
-func (c *Cluster) ChangeShares(ctx context.Context, change func([]identity.Share) []identity.Share) ([]NodeIdentity, error) {
+func (c *Cluster) ChangeShares(
+	ctx context.Context, change func([]identity.Share) []identity.Share,
+) ([]NodeIdentity, error) {
 	err := c.update(func(file *layout.Cluster) error {
 		text, d, err := c.readIdentity()
 		if err != nil {

@@ -96,26 +96,36 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 			return err
 		}
 		if len(missing) == 0 {
-			if err := c.markBootstrapped(lost); err != nil {
-				return err
-			}
-			c.awaitLevels(ctx, c.snapshot().Names()...)
-			if err := c.markLevel(ctx); err != nil {
-				return err
-			}
-			return errors.Join(c.incompleteError(ctx, noQuorum), c.syncClocks(ctx, slices.DeleteFunc(c.snapshot().Names(), func(name string) bool { return slices.Contains(noQuorum, name) })...))
+			return c.finishStart(ctx, lost, noQuorum)
 		}
 		if now := strings.Join(missing, ", "); now != lastMessage && time.Since(start) > time.Second {
 			lastMessage = now
 			c.Note("waiting for %s", now)
 		}
-		if lastMessage != "" && c.Dir.DiskFull() && !process.Front(c.Dir).Alive() { // the gateway cannot write its PID file
+		// On a full disk, the gateway cannot write its PID file.
+		if lastMessage != "" && c.Dir.DiskFull() && !process.Front(c.Dir).Alive() {
 			return fmt.Errorf("%w: the gateway cannot start%s", ErrIncomplete, c.diskHint())
 		}
 		if pace.Wait(ctx) != nil {
-			return fmt.Errorf("%w: still waiting for %s%s; see `meridian logs`", ErrUnknown, strings.Join(missing, ", "), c.diskHint())
+			return fmt.Errorf("%w: still waiting for %s%s; see `meridian logs`",
+				ErrUnknown, strings.Join(missing, ", "), c.diskHint())
 		}
 	}
+}
+
+// finishStart records that the cluster has started, and synchronizes the clocks of the Regions that
+// have a quorum.
+func (c *Cluster) finishStart(ctx context.Context, lost map[string]bool, noQuorum []string) error {
+	if err := c.markBootstrapped(lost); err != nil {
+		return err
+	}
+	c.awaitLevels(ctx, c.snapshot().Names()...)
+	if err := c.markLevel(ctx); err != nil {
+		return err
+	}
+	isDown := func(name string) bool { return slices.Contains(noQuorum, name) }
+	serving := slices.DeleteFunc(c.snapshot().Names(), isDown)
+	return errors.Join(c.incompleteError(ctx, noQuorum), c.syncClocks(ctx, serving...))
 }
 
 // diskHint returns an error message suffix if a full disk caused a failed start. The logs cannot
@@ -147,7 +157,9 @@ const featureLevelTimeout = 2 * time.Second
 // awaitLevels briefly waits for the given Regions to raise their feature level (stored and wire
 // format version), so that new features work from the first request.
 func (c *Cluster) awaitLevels(ctx context.Context, regions ...string) {
-	for end, pace := time.Now().Add(featureLevelTimeout), client.NewBackoff(); time.Now().Before(end) && c.levelUpgradePending(ctx, regions); {
+	end := time.Now().Add(featureLevelTimeout)
+	pace := client.NewBackoff()
+	for time.Now().Before(end) && c.levelUpgradePending(ctx, regions) {
 		if pace.Wait(ctx) != nil {
 			return
 		}

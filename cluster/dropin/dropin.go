@@ -31,7 +31,8 @@ func Routes(s *Stages, version, reset string) func(*http.ServeMux) {
 		mux.HandleFunc("GET /_localstack/health", health)
 		mux.HandleFunc("GET /health", health) // the path before LocalStack 1.3
 		mux.HandleFunc("GET /_localstack/info", func(w http.ResponseWriter, _ *http.Request) {
-			writeJSON(w, http.StatusOK, map[string]any{"version": version, "edition": "meridian", "is_license_activated": false})
+			info := map[string]any{"version": version, "edition": "meridian", "is_license_activated": false}
+			writeJSON(w, http.StatusOK, info)
 		})
 		mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.RawQuery == "" && r.Header.Get("Authorization") == "" {
@@ -115,14 +116,18 @@ func FromEnvironment(env func(string) string) (s Settings) {
 		}
 		return ""
 	}
-	if s.SeedFile = usable(exists, "KMS_SEED_PATH", "SEED_PATH"); first("KMS_SEED_PATH", "SEED_PATH") == "" && exists(seedFile) {
+	s.SeedFile = usable(exists, "KMS_SEED_PATH", "SEED_PATH")
+	if first("KMS_SEED_PATH", "SEED_PATH") == "" && exists(seedFile) {
 		s.SeedFile = seedFile
 	}
 	s.Account = usable(arn.ValidAccount, "KMS_ACCOUNT_ID", "ACCOUNT_ID")
 	s.SeedRegion = usable(arn.ValidRegion, "KMS_REGION", "REGION")
 	s.Region = cmp.Or(s.SeedRegion, usable(arn.ValidRegion, "AWS_REGION", "AWS_DEFAULT_REGION", "DEFAULT_REGION"))
 	s.Host, _, _ = strings.Cut(first("LOCALSTACK_HOST", "HOSTNAME_EXTERNAL", "LOCALSTACK_HOSTNAME"), ":")
-	for _, name := range []string{"USE_SSL", "CUSTOM_SSL_CERT_PATH", "EXTRA_CORS_ALLOWED_ORIGINS", "DISABLE_CORS_CHECKS", "INIT_SCRIPTS_PATH"} {
+	unsupported := []string{
+		"USE_SSL", "CUSTOM_SSL_CERT_PATH", "EXTRA_CORS_ALLOWED_ORIGINS", "DISABLE_CORS_CHECKS", "INIT_SCRIPTS_PATH",
+	}
+	for _, name := range unsupported {
 		if env(name) != "" {
 			s.Ignored = append(s.Ignored, name)
 		}

@@ -115,13 +115,32 @@ type timing struct {
 // New returns a gateway. Call [Door.Run] to start listening.
 func New(c Config) *Door {
 	d := &Door{
-		file: c.File, network: network.Or(c.Network), dir: c.Dir, extraRoutes: c.Also, log: slog.New(seldom.Handler(c.Log.Handler())), tracer: c.Tracer, console: c.Console, newRequestID: c.RequestID,
-		startRegions: c.StartRegions, reloads: make(chan chan struct{}), near: c.Near,
-		regions: make(map[string]*pool), recorder: newRecorder(c.File.ID), metrics: newProxyMetrics(c.Version),
-		queue: httpserver.NewFairQueue(8 * runtime.GOMAXPROCS(0)), // many slots per CPU, because a request mostly waits for a node
+		file:         c.File,
+		network:      network.Or(c.Network),
+		dir:          c.Dir,
+		extraRoutes:  c.Also,
+		log:          slog.New(seldom.Handler(c.Log.Handler())),
+		tracer:       c.Tracer,
+		console:      c.Console,
+		newRequestID: c.RequestID,
+		startRegions: c.StartRegions,
+		reloads:      make(chan chan struct{}),
+		near:         c.Near,
+		regions:      make(map[string]*pool),
+		recorder:     newRecorder(c.File.ID),
+		metrics:      newProxyMetrics(c.Version),
+		// Many slots per CPU, because a request mostly waits for a node.
+		queue: httpserver.NewFairQueue(8 * runtime.GOMAXPROCS(0)),
 		timing: timing{
-			probeInterval: 150 * time.Millisecond, idleAfter: time.Second, idleProbeInterval: time.Second, reloadInterval: 200 * time.Millisecond, probeTimeout: time.Second,
-			attemptTimeout: 6 * time.Second, keygenTimeout: 28 * time.Second, readyWait: 3 * time.Second, sticky: 100 * time.Millisecond,
+			probeInterval:     150 * time.Millisecond,
+			idleAfter:         time.Second,
+			idleProbeInterval: time.Second,
+			reloadInterval:    200 * time.Millisecond,
+			probeTimeout:      time.Second,
+			attemptTimeout:    6 * time.Second,
+			keygenTimeout:     28 * time.Second,
+			readyWait:         3 * time.Second,
+			sticky:            100 * time.Millisecond,
 		},
 	}
 	d.initFaults(c)
@@ -224,7 +243,8 @@ func (d *Door) Run(ctx context.Context) (err error) {
 func (d *Door) dial(ctx context.Context, n layout.Node, multiplexed bool) (net.Conn, error) {
 	switch {
 	case d.trust != nil:
-		return forward.DialFront(ctx, d.trust.Dialer(d.network.DialContext, func(string) string { return n.ID }), d.file.ID, n, multiplexed)
+		dial := d.trust.Dialer(d.network.DialContext, func(string) string { return n.ID })
+		return forward.DialFront(ctx, dial, d.file.ID, n, multiplexed)
 	case multiplexed:
 		return nil, forward.ErrMuxUnsupported
 	}
@@ -330,7 +350,12 @@ type RegionOverview struct {
 }
 
 func (d *Door) overview() Overview {
-	o := Overview{ClusterID: d.file.ID, Folder: string(d.dir), Endpoint: "http://" + d.file.Addr(d.file.Port), Recording: d.recorder.state()}
+	o := Overview{
+		ClusterID: d.file.ID,
+		Folder:    string(d.dir),
+		Endpoint:  "http://" + d.file.Addr(d.file.Port),
+		Recording: d.recorder.state(),
+	}
 	d.followLock() // the holder of the lock polls the overview
 	closed, empty := d.gate.State()
 	o.Holding = closed && empty

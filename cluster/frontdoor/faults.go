@@ -180,7 +180,13 @@ func (d *Door) applyRules(x *exchange) response {
 	}
 	if apiErr := hit.Rule.APIError(&x.Request); apiErr != nil {
 		if effect != rules.Outage { // an unavailable Region writes no audit records
-			audit := inject.Directive{DryRun: true, Effect: string(effect), Code: apiErr.Code, Message: apiErr.Message, Status: apiErr.Status}
+			audit := inject.Directive{
+				DryRun:  true,
+				Effect:  string(effect),
+				Code:    apiErr.Code,
+				Message: apiErr.Message,
+				Status:  apiErr.Status,
+			}
 			d.ask(x, audit, d.timing.attemptTimeout, x.pool)
 		}
 		return x.fail(apiErr)

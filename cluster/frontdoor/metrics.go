@@ -26,14 +26,17 @@ type proxyMetrics struct {
 func newProxyMetrics(version string) *proxyMetrics {
 	c := &proxyMetrics{registry: prometheus.NewRegistry()}
 	c.calls = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "meridian_front_calls_total", Help: "Requests served by the gateway, by Region (none if the request could not be routed) and HTTP status.",
+		Name: "meridian_front_calls_total",
+		Help: "Requests served by the gateway, by Region (none if the request could not be routed) and HTTP status.",
 	}, []string{"region", "status"})
 	c.duration = prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "meridian_front_call_duration_seconds", Help: "Latency of requests served by the gateway, by Region.",
 		Buckets: metrics.DurationBuckets(),
 	}, []string{"region"})
 	c.attempts = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "meridian_front_attempts_total", Help: "Attempts to forward a request to a node, by outcome: answered, unsent (not processed, safe to retry) or unknown (no response).",
+		Name: "meridian_front_attempts_total",
+		Help: "Attempts to forward a request to a node, by outcome: " +
+			"answered, unsent (not processed, safe to retry) or unknown (no response).",
 	}, []string{"node", "outcome"})
 	c.ready = prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "meridian_front_node_ready", Help: "1 if the node passes the gateway's readiness probe, otherwise 0.",

@@ -79,7 +79,8 @@ func (d *Door) missingRegions(x *exchange, port string) []string {
 		return nil // the port's Region rejects the request
 	}
 	names := []string{signed}
-	if target := string(x.Fields.ReplicaRegion); x.Operation == "ReplicateKey" && arn.PartitionOf(target) == arn.PartitionOf(signed) {
+	target := string(x.Fields.ReplicaRegion)
+	if x.Operation == "ReplicateKey" && arn.PartitionOf(target) == arn.PartitionOf(signed) {
 		names = append(names, target)
 	}
 	if d.pool(signed) == nil && !awsregion.Exists(signed) {
@@ -115,7 +116,12 @@ func (d *Door) startMissingRegions(x *exchange, port string) (resp response, ok 
 	}
 	if err := d.startRegions(ctx, missing...); err != nil {
 		d.log.Error("cannot start a Region on demand", "regions", missing, "err", err)
-		return x.fail(kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s could not be started; see the server's log.", missing[0])), false
+		return x.fail(startFailure(missing[0])), false
 	}
 	return response{}, true
+}
+
+// startFailure returns the API error for a Region that could not be started on demand.
+func startFailure(region string) *kmsapi.Error {
+	return kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s could not be started; see the server's log.", region)
 }

@@ -85,7 +85,8 @@ func (p *pool) set(nodes []layout.Node) (removed []*backend) {
 	var next []*backend
 	for _, n := range nodes {
 		host, _, _ := net.SplitHostPort(n.KMS)
-		b := &backend{name: n.Name, node: n, host: host, conns: forward.NewConnPool(func(ctx context.Context, multiplexed bool) (net.Conn, error) { return p.dial(ctx, n, multiplexed) })}
+		dial := func(ctx context.Context, multiplexed bool) (net.Conn, error) { return p.dial(ctx, n, multiplexed) }
+		b := &backend{name: n.Name, node: n, host: host, conns: forward.NewConnPool(dial)}
 		if i := slices.IndexFunc(removed, func(was *backend) bool { return was.node == n }); i >= 0 {
 			b = removed[i]
 			removed = slices.Delete(removed, i, i+1)
@@ -159,7 +160,11 @@ func (d *Door) Watch(ctx context.Context) {
 		}
 		// On error, keep the old configuration; the commands that edit the file report errors.
 		info, err := os.Stat(d.dir.ClusterFile())
-		if err != nil || applied == nil && loaded != nil && os.SameFile(loaded, info) && loaded.ModTime().Equal(info.ModTime()) {
+		if err != nil {
+			continue
+		}
+		unchanged := loaded != nil && os.SameFile(loaded, info) && loaded.ModTime().Equal(info.ModTime())
+		if unchanged && applied == nil {
 			continue
 		}
 		if latest, err := layout.ReadCluster(d.dir); err == nil {

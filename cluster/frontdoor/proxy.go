@@ -77,7 +77,8 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 					maps.Copy(w.Header(), unready.Header)
 					return unready
 				}
-				return errorResponse(w, x.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException, "No node in %s is ready to serve requests.", p.region))
+				const format = "No node in %s is ready to serve requests."
+				return errorResponse(w, x.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException, format, p.region))
 			case <-r.Context().Done():
 				return response{}
 			}

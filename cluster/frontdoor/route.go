@@ -45,7 +45,8 @@ func (d *Door) route(x *exchange, port string) (*pool, *kmsapi.Error) {
 	}
 	if p == nil && d.startRegions != nil && awsregion.Exists(region) {
 		// The client's signature is fine, and its retry starts the Region again.
-		return nil, kmsapi.Errorf(kmsapi.KMSInternalException, "A reset removed Region %s. The request can be retried.", region)
+		return nil, kmsapi.Errorf(kmsapi.KMSInternalException, "A reset removed Region %s. The request can be retried.",
+			region)
 	}
 	if p == nil {
 		served := strings.Join(d.file.Names(), ", ")
@@ -75,7 +76,8 @@ func (d *Door) anyReadyPool(ctx context.Context, preferred string) *pool {
 
 // hasSignature reports whether the request carries a signature, valid or not.
 func hasSignature(r *http.Request) bool {
-	return strings.Join(r.Header.Values("Authorization"), "") != "" || strings.Contains(r.URL.RawQuery, "X-Amz-Signature=")
+	hasHeader := strings.Join(r.Header.Values("Authorization"), "") != ""
+	return hasHeader || strings.Contains(r.URL.RawQuery, "X-Amz-Signature=")
 }
 
 // hostRegion extracts the Region from a host name of the form kms.<region>.<domain>, or returns "".

@@ -41,7 +41,7 @@ func (s serviceCalls) Call(client *http.Request, r stack.KMSRequest) ([]byte, *k
 	if missing := d.missingRegions(x, ""); len(missing) > 0 && d.startRegions != nil {
 		if err := d.startRegions(client.Context(), missing...); err != nil {
 			d.log.Error("cannot start a Region on demand", "regions", missing, "err", err)
-			return nil, kmsapi.Errorf(kmsapi.KMSInternalException, "Region %s could not be started; see the server's log.", r.Region)
+			return nil, startFailure(r.Region)
 		}
 	}
 	pool, apiErr := d.route(x, "")

@@ -21,7 +21,9 @@ func (d *Door) forwardStale(x *exchange, matches []rules.Hit) response {
 	alternatives, _ := d.probe(x) // if the probe fails, the request itself reports the cause
 	for _, hit := range matches {
 		i := slices.IndexFunc(alternatives, func(a stale.Alternative) bool {
-			return (hit.Rule.After == "" || slices.Contains(a.Causes, hit.Rule.After)) && (hit.Rule.Error == "" || hit.Rule.Error == a.Error)
+			hasCause := hit.Rule.After == "" || slices.Contains(a.Causes, hit.Rule.After)
+			hasError := hit.Rule.Error == "" || hit.Rule.Error == a.Error
+			return hasCause && hasError
 		})
 		if i >= 0 && d.rules.Fire(hit, &x.Request) {
 			x.staleRule = hit.Rule.ID
@@ -45,7 +47,8 @@ func (d *Door) probe(x *exchange) (alternatives []stale.Alternative, err error) 
 	}
 	resp := d.proxy(scratchWriter{header: http.Header{}}, x, inject.Directive{Probe: true})
 	if resp.Status != http.StatusOK {
-		return nil, fmt.Errorf("ask the node how earlier states would respond (simulated stale read): status %d: %.200s", resp.Status, resp.Body)
+		return nil, fmt.Errorf("ask the node how earlier states would respond (simulated stale read): status %d: "+
+			"%.200s", resp.Status, resp.Body)
 	}
 	if err := json.Unmarshal(resp.Body, &alternatives); err != nil {
 		return nil, fmt.Errorf("ask the node how earlier states would respond (simulated stale read): %w", err)

@@ -34,7 +34,13 @@ type conn struct {
 }
 
 func newConn(s *Server, tc *trackedConn) *conn {
-	c := &conn{trackedConn: tc, server: s, slot: s.config.Turns.newSlot(), remote: tc.RemoteAddr().String(), buf: make([]byte, 0, initialBuffer)}
+	c := &conn{
+		trackedConn: tc,
+		server:      s,
+		slot:        s.config.Turns.newSlot(),
+		remote:      tc.RemoteAddr().String(),
+		buf:         make([]byte, 0, initialBuffer),
+	}
 	c.request.header, c.response.header = http.Header{}, http.Header{}
 	return c
 }

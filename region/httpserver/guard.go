@@ -18,9 +18,12 @@ func Guard(names []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch origin := r.Header["Origin"]; {
 		case !isAllowedHost(r.Host, names):
-			writeError(w, http.StatusForbidden, "AccessDeniedException", fmt.Sprintf("Host %.100q is not allowed, to prevent DNS rebinding. Use an IP address, localhost, or a name given to --listen or --tls-certificate.", r.Host))
+			message := fmt.Sprintf("Host %.100q is not allowed, to prevent DNS rebinding. "+
+				"Use an IP address, localhost, or a name given to --listen or --tls-certificate.", r.Host)
+			writeError(w, http.StatusForbidden, "AccessDeniedException", message)
 		case len(origin) > 0 && !isSameOrigin(origin, r.Host):
-			writeError(w, http.StatusForbidden, "AccessDeniedException", fmt.Sprintf("Cross-origin requests are not allowed (Origin: %.100q).", origin[0]))
+			message := fmt.Sprintf("Cross-origin requests are not allowed (Origin: %.100q).", origin[0])
+			writeError(w, http.StatusForbidden, "AccessDeniedException", message)
 		default:
 			next.ServeHTTP(w, r)
 		}

@@ -20,7 +20,7 @@ const (
 // ErrBodyEvicted means that a request was aborted because of [MemoryLimit].
 var ErrBodyEvicted = errors.New("too many large requests are in progress")
 
-// Memory bounds what requests hold in memory: their headers and bodies, what handlers [Reserve], and
+// Memory bounds the memory of requests: their headers and bodies, the bytes that handlers [Reserve], and
 // responses that the client has not read. At [MemoryLimit], it evicts the oldest request that waits for
 // its client, which penalizes slow clients rather than prompt ones. If there is none, it rejects the
 // request that needs more. The zero value is ready to use.

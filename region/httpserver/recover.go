@@ -25,8 +25,8 @@ func recoverPanics(log *slog.Logger, next http.Handler) http.Handler {
 			if p == http.ErrAbortHandler {
 				panic(p)
 			}
-			log.Error("HTTP handler panicked", "method", r.Method, "path", r.URL.Path, "operation", r.Header.Get("X-Amz-Target"),
-				"from", r.RemoteAddr, panics.Details(p))
+			log.Error("HTTP handler panicked", "method", r.Method, "path", r.URL.Path,
+				"operation", r.Header.Get("X-Amz-Target"), "from", r.RemoteAddr, panics.Details(p))
 			switch {
 			case isBuffered:
 				buffered.reset()
@@ -34,7 +34,8 @@ func recoverPanics(log *slog.Logger, next http.Handler) http.Handler {
 				panic(http.ErrAbortHandler)
 			}
 			w.Header().Set("Connection", "close") // part of the request body may be unread
-			writeError(w, http.StatusInternalServerError, "KMSInternalException", "The request was rejected because of an internal failure. The request can be retried.")
+			writeError(w, http.StatusInternalServerError, "KMSInternalException",
+				"The request was rejected because of an internal failure. The request can be retried.")
 		}()
 		next.ServeHTTP(w, r)
 	})

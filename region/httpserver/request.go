@@ -95,7 +95,8 @@ func parseHeader(rest string, header http.Header, values []string) (length int, 
 		values = append(values, value)
 		header[key] = values[len(values)-1 : len(values) : len(values)]
 	}
-	return length, header["Pragma"] == nil || header["Cache-Control"] != nil // net/http would derive Cache-Control from Pragma
+	// net/http would derive Cache-Control from Pragma.
+	return length, header["Pragma"] == nil || header["Cache-Control"] != nil
 }
 
 // request returns the http.Request that net/http would have built.
@@ -119,8 +120,9 @@ var template = &http.Request{Method: http.MethodPost, Proto: "HTTP/1.1", ProtoMa
 var commonHeaders = func() map[string]string {
 	names := map[string]string{}
 	for _, name := range []string{
-		"Accept", "Accept-Encoding", "Amz-Sdk-Invocation-Id", "Amz-Sdk-Request", "Authorization", "Connection", "Content-Length", "Content-Type",
-		"Host", "User-Agent", "X-Amz-Content-Sha256", "X-Amz-Date", "X-Amz-Security-Token", "X-Amz-Target", "X-Amz-User-Agent",
+		"Accept", "Accept-Encoding", "Amz-Sdk-Invocation-Id", "Amz-Sdk-Request", "Authorization", "Connection",
+		"Content-Length", "Content-Type", "Host", "User-Agent",
+		"X-Amz-Content-Sha256", "X-Amz-Date", "X-Amz-Security-Token", "X-Amz-Target", "X-Amz-User-Agent",
 		"Cache-Control", "Date", "Expires", "Pragma", "X-Amzn-Requestid",
 		"X-Meridian-Account", "X-Meridian-Node", "X-Meridian-Request-Id", "X-Meridian-Session", "X-Meridian-Source",
 	} {

@@ -144,7 +144,8 @@ func ReadResponse(in *bufio.Reader, resp *Response) error {
 	}
 	status := parseDecimal(line[prefixLen-4 : prefixLen-1])
 	length, ok := parseHeader(rest, resp.Header, make([]string, 0, min(strings.Count(rest, "\n"), typicalFields)))
-	if !ok || status < http.StatusOK || status == http.StatusNoContent || status == http.StatusNotModified || length < 0 {
+	bodyless := status < http.StatusOK || status == http.StatusNoContent || status == http.StatusNotModified
+	if !ok || bodyless || length < 0 {
 		clear(resp.Header)
 		return nil
 	}

@@ -115,7 +115,12 @@ func (s *Server) closed(tc *trackedConn) {
 // Serve accepts connections on l until Shutdown or Close, then closes l and returns
 // http.ErrServerClosed.
 func (s *Server) Serve(l net.Listener) error {
-	fallback := &fallbackListener{Listener: l, conns: make(chan net.Conn), errs: make(chan error), closed: make(chan struct{})}
+	fallback := &fallbackListener{
+		Listener: l,
+		conns:    make(chan net.Conn),
+		errs:     make(chan error),
+		closed:   make(chan struct{}),
+	}
 	go func() {
 		for {
 			accepted, err := l.Accept()

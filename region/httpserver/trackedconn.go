@@ -76,7 +76,8 @@ func (s *Server) evictOldest() bool {
 }
 
 // overloadResponse is sent to a new client when no connection can be evicted.
-const overloadResponse = "HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Type: application/x-amz-json-1.1\r\nContent-Length: 86\r\n\r\n" +
+const overloadResponse = "HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\n" +
+	"Content-Type: application/x-amz-json-1.1\r\nContent-Length: 86\r\n\r\n" +
 	`{"__type":"ThrottlingException","message":"Too many connections are open. Try again."}`
 
 func rejectConn(c net.Conn) {

@@ -32,7 +32,9 @@ type checkResult struct {
 // do calls check, or returns its cached result. The cache key is the file's name, size and
 // modification time, plus variant. Successes are cached, and so are errors for which permanent
 // returns true.
-func (c *checkCache) do(ctx context.Context, file, variant string, permanent func(error) bool, check func() (Info, error)) (Info, error) {
+func (c *checkCache) do(
+	ctx context.Context, file, variant string, permanent func(error) bool, check func() (Info, error),
+) (Info, error) {
 	version := fileVersion(ctx, file)
 	if version == "" {
 		return check()

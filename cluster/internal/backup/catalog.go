@@ -165,8 +165,10 @@ func (c Catalog) known(ctx context.Context, cluster *layout.Cluster, region stri
 		ringDirs = append(ringDirs, ringDir)
 		entries, _ := list(ctx, s.To) // if the place is unreachable, the recorded backups remain
 		for _, e := range entries {
-			if e.region == region && !e.failed && !slices.ContainsFunc(backups, func(b layout.Backup) bool { return b.File == e.path }) {
-				backups = append(backups, layout.Backup{File: e.path, Keyring: ringDir, Time: e.time.Format(time.RFC3339)})
+			known := slices.ContainsFunc(backups, func(b layout.Backup) bool { return b.File == e.path })
+			if e.region == region && !e.failed && !known {
+				found := layout.Backup{File: e.path, Keyring: ringDir, Time: e.time.Format(time.RFC3339)}
+				backups = append(backups, found)
 			}
 		}
 	}

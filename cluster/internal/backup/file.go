@@ -63,11 +63,13 @@ func Inspect(ctx context.Context, file string) (Info, error) {
 	info.File = file
 	switch pathErr := (*fs.PathError)(nil); {
 	case errors.Is(err, format.ErrNewer):
-		return info, fmt.Errorf("backup %s: %w: restore it with the version of meridian that wrote it, or a later one", file, err)
+		return info, fmt.Errorf("backup %s: %w: restore it with the version of meridian that wrote it, or a later one",
+			file, err)
 	case errors.As(err, &pathErr):
 		return info, pathErr
 	case err != nil:
-		return info, damagedError{fmt.Errorf("%s is damaged, or no backup: %w; use another backup of that Region", file, err)}
+		err = fmt.Errorf("%s is damaged, or no backup: %w; use another backup of that Region", file, err)
+		return info, damagedError{err}
 	}
 	return info, nil
 }
@@ -203,7 +205,9 @@ func Files(ctx context.Context, names ...string) (files []string, err error) {
 // other files are skipped with a warning. A nonempty only argument restricts the selection to that
 // Region. The second result maps each Region whose files were all skipped to the reason for its
 // newest file.
-func Select(ctx context.Context, name, only string, rings *Rings, accept func(Info) error, logf Logf) ([]Info, map[string]error, error) {
+func Select(
+	ctx context.Context, name, only string, rings *Rings, accept func(Info) error, logf Logf,
+) ([]Info, map[string]error, error) {
 	entries, err := expand(ctx, name)
 	if err != nil {
 		return nil, nil, err
@@ -247,7 +251,7 @@ func Select(ctx context.Context, name, only string, rings *Rings, accept func(In
 		switch i := slices.IndexFunc(chosen, func(b Info) bool { return b.Region == region }); {
 		case i < 0:
 			chosen = append(chosen, info)
-		case info.ClusterID == chosen[i].ClusterID && cmp.Or(cmp.Compare(info.Life, chosen[i].Life), cmp.Compare(info.Seq, chosen[i].Seq)) > 0:
+		case info.ClusterID == chosen[i].ClusterID && isLater(info, chosen[i]):
 			chosen[i] = info
 		}
 	}
@@ -297,4 +301,9 @@ func absolute(path string) (string, error) {
 		return path, nil
 	}
 	return filepath.Abs(path)
+}
+
+// isLater reports whether backup a has a later state than b, which is of the same cluster and Region.
+func isLater(a, b Info) bool {
+	return cmp.Or(cmp.Compare(a.Life, b.Life), cmp.Compare(a.Seq, b.Seq)) > 0
 }

@@ -42,7 +42,8 @@ func readLedger(dir layout.Dir, region string) (ledger, error) {
 		err = json.Unmarshal(text, &l)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return l, fmt.Errorf("read %s: %w; if you remove it, the existing backups expire only through `meridian backup prune`", path, err)
+		return l, fmt.Errorf("read %s: %w; if you remove it, "+
+			"the existing backups expire only through `meridian backup prune`", path, err)
 	}
 	if l.Files == nil {
 		l.Files = map[string]ledgerEntry{}

@@ -31,7 +31,8 @@ func ancestors(ring *keyring.Ring, file *layout.Cluster) map[string]uint64 {
 	if file == nil {
 		return all
 	}
-	if r, ok := file.Region(ring.Region()); ok && r.RingLineage != nil && r.RingLineage.Generation == ring.Generation() {
+	r, ok := file.Region(ring.Region())
+	if ok && r.RingLineage != nil && r.RingLineage.Generation == ring.Generation() {
 		// A key ring that still has a master key keeps its generation ID in a recovery, so it can
 		// be its own ancestor.
 		maps.Copy(all, r.RingLineage.Ancestors)

@@ -14,7 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
-// This file determines what a prune loses, and what survives it.
+// This file determines the keys that a prune loses, and the backups that survive it.
 
 // listLosses fills in the keys of each planned change. A deletion loses the key material that the
 // Region's own backup does not recover in a trial restore, or that the Region no longer has.

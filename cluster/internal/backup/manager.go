@@ -301,7 +301,8 @@ type nodeError struct{ error }
 // fromAnyNode streams each node's state to read in turn, until read returns something other than a
 // nodeError.
 func (m *Manager) fromAnyNode(ctx context.Context, read func(node string, state io.Reader) error) error {
-	reason := fmt.Errorf("no node of %s answers: `meridian up` starts the cluster, `meridian start %[1]s` the Region alone", m.Name)
+	reason := fmt.Errorf("no node of %s answers: `meridian up` starts the cluster, "+
+		"`meridian start %[1]s` the Region alone", m.Name)
 	for _, node := range m.Region.Nodes(ctx) {
 		err := m.fromNode(ctx, node, read)
 		var failed nodeError
@@ -385,13 +386,15 @@ func (m *Manager) setAside(ctx context.Context, b Info, cause error) error {
 		if err != nil {
 			return err
 		}
-		if err := withFile(ctx, file, func(in io.Reader) error { return place.Put(ctx, name+failedSuffix, in) }); err != nil {
+		copyAside := func(in io.Reader) error { return place.Put(ctx, name+failedSuffix, in) }
+		if err := withFile(ctx, file, copyAside); err != nil {
 			return err
 		}
 		return m.discard(ctx, b)
 	}
 	if err := rename(); err != nil {
-		return fmt.Errorf("backup %s failed its trial restore: %w; remove the file, which could not be set aside: %w", file, cause, err)
+		return fmt.Errorf("backup %s failed its trial restore: %w; remove the file, which could not be set aside: %w",
+			file, cause, err)
 	}
 	return fmt.Errorf("backup %s failed its trial restore and was renamed to %[1]s%s: %w", file, failedSuffix, cause)
 }

@@ -96,7 +96,8 @@ func (r *Rings) restorePartially(b Info, to string, m mismatch, o keystore.Rewri
 	}
 	if !r.Partial {
 		keys := keyARNs(b.Region, slices.Collect(maps.Values(m.begun.WrongLeaves)))
-		return Restored{}, fmt.Errorf("%w. If that ring is lost, add --partial to restore everything but the key material of:%s",
+		return Restored{}, fmt.Errorf("%w. If that ring is lost, add --partial to restore everything but the key "+
+			"material of:%s",
 			m.err, listKeys(keys))
 	}
 	o.Opens = func(leaf uint64) bool {

@@ -381,7 +381,8 @@ func (d *ringDir) publish(ctx context.Context, c ringCopy, topLevel origin) erro
 		return err
 	}
 	for _, name := range []string{rootFile, keystoreFile} {
-		if err := d.create("link "+name, func() error { return os.Link(c.file(name), filepath.Join(d.path, name)) }); err != nil {
+		link := func() error { return os.Link(c.file(name), filepath.Join(d.path, name)) }
+		if err := d.create("link "+name, link); err != nil {
 			return err
 		}
 	}

@@ -214,7 +214,7 @@ func (r *Rings) Settings(backups ...Info) (*layout.Cluster, layout.Files) {
 			if s.cluster == nil || s.cluster.ID != s.ClusterID || !covers(s.cluster, backups) {
 				continue
 			}
-			if best.cluster == nil || cmp.Or(cmp.Compare(lives(s.cluster), lives(best.cluster)), s.Last.Compare(best.Last)) > 0 {
+			if best.cluster == nil || s.savedAfter(best) {
 				best = s
 			}
 		}
@@ -226,6 +226,11 @@ func (r *Rings) Settings(backups ...Info) (*layout.Cluster, layout.Files) {
 		}
 	}
 	return best.cluster, files
+}
+
+// savedAfter reports whether s has a later cluster.json than other. Both must have one.
+func (s source) savedAfter(other source) bool {
+	return cmp.Or(cmp.Compare(lives(s.cluster), lives(other.cluster)), s.Last.Compare(other.Last)) > 0
 }
 
 // covers reports whether at least one backup was taken from cluster c, and every backup belongs to

@@ -275,7 +275,8 @@ func (m *Manager) shredLost(ctx context.Context, dir string, live snapshot) erro
 	if err := live.destroyIn(r); err != nil {
 		return err
 	}
-	return unlessNotOwner(m.destroy(ctx, change{op: shredRing, path: dir, origin: r.origin(), ring: r.ring, lock: r.lock}))
+	shred := change{op: shredRing, path: dir, origin: r.origin(), ring: r.ring, lock: r.lock}
+	return unlessNotOwner(m.destroy(ctx, shred))
 }
 
 // divergence returns the first leaf at which r may differ from the live key ring.

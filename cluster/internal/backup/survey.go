@@ -68,7 +68,8 @@ func (s Survey) Report(clockOffset time.Duration, logf Logf) {
 	}
 	if due := s.DueDeletions(clockOffset); len(due) > 0 {
 		logf("warning: %s: the waiting period of these keys has ended, so the Region deletes them when it starts. "+
-			"To keep one, restore a backup in which it is not pending deletion, or go back with --until:%s", s.region, listKeys(due))
+			"To keep one, restore a backup in which it is not pending deletion, or go back with --until:%s",
+			s.region, listKeys(due))
 	}
 }
 

@@ -135,7 +135,8 @@ func ReadProfile(name string) (lagprofile.Profile, error) {
 		return lagprofile.Profile{}, fmt.Errorf("%w: lag profile: %w", cluster.ErrUsage, err)
 	}
 	if err != nil {
-		return lagprofile.Profile{}, fmt.Errorf("%w: lag profile %q is neither a built-in profile (%s) nor a readable file%s",
+		return lagprofile.Profile{}, fmt.Errorf("%w: lag profile %q is neither a built-in profile (%s) nor a readable "+
+			"file%s",
 			cluster.ErrUsage, name, strings.Join(lagprofile.Presets(), ", "), typo.Hint(name, lagprofile.Presets()))
 	}
 	p, err := lagprofile.Parse(text)

@@ -141,7 +141,8 @@ func (s staging) install(beforeStep func(name string) error) error {
 				return err
 			}
 		}
-		if err := os.Rename(filepath.Join(string(s.contents()), name), filepath.Join(string(s.target), name)); err != nil {
+		staged := filepath.Join(string(s.contents()), name)
+		if err := os.Rename(staged, filepath.Join(string(s.target), name)); err != nil {
 			return err
 		}
 	}
@@ -161,7 +162,8 @@ func (s staging) rollBack() error {
 			if Exists(staged) { // not installed, so a target entry with this name is not ours
 				continue
 			}
-			if err := os.Rename(filepath.Join(string(s.target), name), staged); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			err := os.Rename(filepath.Join(string(s.target), name), staged)
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}

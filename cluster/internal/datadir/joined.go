@@ -71,7 +71,8 @@ func JoinedNode(d layout.Dir) (string, error) {
 	}
 	files, _ := fs.Glob(os.DirFS(string(d)), "*/*/node.json") // fails only on a malformed pattern
 	if len(files) != 1 {
-		return "", fmt.Errorf("%s holds %d nodes instead of one: delete it, and the machine will join again", d, len(files))
+		return "", fmt.Errorf("%s holds %d nodes instead of one: delete it, and the machine will join again",
+			d, len(files))
 	}
 	f, err := layout.ReadNode(d.Node(filepath.Dir(files[0])))
 	return f.Name, err

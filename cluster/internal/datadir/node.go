@@ -84,7 +84,8 @@ func ArchiveAuditLog(nodeDir string, at time.Time) error {
 	if err := os.MkdirAll(archive, 0o700); err != nil {
 		return fmt.Errorf("archive the audit log of %s: %w", nodeDir, err)
 	}
-	if err := os.Rename(from, filepath.Join(archive, filepath.Base(nodeDir)+"-"+at.UTC().Format(AsideStamp))); err != nil {
+	name := filepath.Base(nodeDir) + "-" + at.UTC().Format(AsideStamp)
+	if err := os.Rename(from, filepath.Join(archive, name)); err != nil {
 		return fmt.Errorf("archive the audit log of %s: %w", nodeDir, err)
 	}
 	return nil

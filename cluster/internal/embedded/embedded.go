@@ -45,7 +45,8 @@ type Config struct {
 	Log    *slog.Logger         // if not nil, replaces the logger that the flags describe
 	Note   func(string, ...any) // receives progress messages; may be nil
 
-	Door    frontdoor.Config                                                                // Start sets its Near field, and those that inprocess.Start sets
+	// Start sets Door.Near, and the fields that inprocess.Start sets.
+	Door    frontdoor.Config
 	Console func(ctx context.Context, dir layout.Dir, program process.Program) http.Handler // may be nil
 	// Prepared, if not nil, is called when the data directory is taken, before any node starts.
 	Prepared func(context.Context, *cluster.Cluster) error
@@ -69,8 +70,9 @@ func (c *Config) Register(f *pflag.FlagSet) {
 	f.StringVar(&c.ids, inprocess.FixedIDs, "",
 		"seed string that makes the IDs of keys, key material, grants and requests reproducible")
 	f.BoolVar(&c.nodePorts, "node-ports", false, "also open each node's own TCP ports; implied by --data")
-	f.BoolVar(&c.WaitForReplicas, "wait-for-replicas", false, "unlike AWS, respond to ReplicateKey only when the replica "+
-		"is usable, or after "+replicaWait.String()+" (default $"+WaitForReplicasVar+")")
+	f.BoolVar(&c.WaitForReplicas, "wait-for-replicas", false,
+		"unlike AWS, respond to ReplicateKey only when the replica is usable, or after "+
+			replicaWait.String()+" (default $"+WaitForReplicasVar+")")
 }
 
 // Parse sets the flags in args, for a caller that has no command line of its own.

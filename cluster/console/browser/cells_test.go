@@ -36,7 +36,8 @@ func siteAPI(p *page, call world.Call) world.Response {
 	exchange := value[struct {
 		Status int
 		Output json.RawMessage
-	}](p, fmt.Sprintf(`import(new URL('acts.js', location)).then((m) => m.ask('try', %s))`, try))
+	}](p, fmt.Sprintf(`import(new URL('acts.js', location)).then((m) => m.ask('try', %s))
+		.catch((e) => /^no node of/.test(e.message) ? { status: 503 } : Promise.reject(e))`, try))
 	return world.ParseResponse(exchange.Status, exchange.Output)
 }
 

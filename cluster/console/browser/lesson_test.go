@@ -23,6 +23,7 @@ type visit struct {
 	width, height int
 	keyboard      bool
 	dark          bool
+	quick         bool // skip the accessibility audits
 }
 
 // skipUnlessLessons skips the slow lesson tests unless MERIDIAN_LESSONS is set.
@@ -31,6 +32,12 @@ func skipUnlessLessons(t *testing.T) {
 	if os.Getenv("MERIDIAN_LESSONS") == "" {
 		t.Skip("`make lessons` plays them")
 	}
+}
+
+// TestLessonsDrawTheTruth is the part of `make lessons` that always runs.
+func TestLessonsDrawTheTruth(t *testing.T) {
+	t.Parallel()
+	lessons(t, visit{width: 1280, height: 900, quick: true}, site(t), siteAPI)
 }
 
 // TestLessonsOnTheSite completes every lesson on the static site by following the primary button.
@@ -104,7 +111,7 @@ func lessons(t *testing.T, v visit, address string, api kmsAPI) {
 			if n == 0 || len(part.Answers) > 0 || part.Yours {
 				p.screenshot(fmt.Sprint(name, "-", n+1))
 			}
-			if i == 0 {
+			if i == 0 && !v.quick {
 				p.accessible(part.Says)
 			}
 			p.checkOnePrimaryButton()
@@ -122,7 +129,9 @@ func lessons(t *testing.T, v visit, address string, api kmsAPI) {
 		if cells.compared == 0 && !v.keyboard {
 			t.Errorf("no cell was compared in %s", name)
 		}
-		p.accessible("the end of " + name)
+		if !v.quick {
+			p.accessible("the end of " + name)
+		}
 		p.screenshot(name + "-end")
 		if v.width == 390 {
 			if wide := value[int](p, `document.documentElement.scrollWidth`); wide > v.width {

@@ -13,6 +13,12 @@ const uses = {
 };
 const actions = ['Encrypt', 'Decrypt', 'GenerateDataKey', 'Sign', 'Verify', 'GenerateMac', 'VerifyMac', 'CreateGrant', 'DescribeKey', 'PutKeyPolicy', 'DisableKey', 'ScheduleKeyDeletion', 'ReplicateKey', 'UpdatePrimaryRegion'];
 
+// The labels that `meridian describe` prints, where they differ from the names in JSON.
+const labels = {
+  'handing over to': 'handoff target', 'status no.': 'status version', holds: 'materials held', owes: 'unacknowledged',
+  'has heard': 'peer status', 'hand-over': 'handoff', 'waits to hear': 'waiting for', 'role went': 'past handoffs',
+};
+
 let asking = false;
 
 // learn asks the Regions about the chosen key, one question at a time.
@@ -120,6 +126,6 @@ export function keyPage() {
     key.rows?.length ? details({ id: 'details' }, summary('Details by Region'), div({ class: 'wide', tabindex: 0, role: 'group', 'aria-label': 'Details' }, table(
       thead(tr(td(), key.heads.map((r) => th({ key: r, scope: 'col' }, place(r))))),
       [...Map.groupBy(key.rows, (r) => r.kind)].map(([kind, rows]) => tbody({ key: kind }, tr(th({ colspan: key.heads.length + 1, scope: 'rowgroup' }, kind)),
-        rows.map((r) => tr({ key: r.name, class: r.differ ? 'differs' : '' }, th({ scope: 'row' }, r.name), r.values.map((v, i) => td({ key: i }, v)))))),
+        rows.map((r) => tr({ key: r.name, class: r.differ ? 'differs' : '' }, th({ scope: 'row' }, r.differ ? '≠ ' : '', labels[r.name] ?? r.name), r.values.map((v, i) => td({ key: i }, v)))))),
     ))) : null);
 }

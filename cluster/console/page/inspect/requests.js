@@ -135,7 +135,7 @@ function requestDetails({ call, audit: { record }, effects }, { params, run }) {
       ['Key', keyLink(record?.resources?.[0]?.ARN ?? (call?.keyId || call?.impliedKey))],
       ['Latency', call && latency(call)],
       ['Result', call ? result(call) : record && (errorOf(record) ?? 'OK')],
-      ['Message', record?.errorMessage],
+      ['Message', (!call || call.injected) && record?.errorMessage], // otherwise the cause has it
       ['Injected fault', call && injectedFault(call)],
     ]),
     call ? el('div', { class: 'toolbar' }, failAgainButton(run, call)) : null,

@@ -76,7 +76,7 @@ function arrival(e, messages) {
 function response(region, call, record) {
   if (call && !call.status) return { kind: 'response', region, label: 'no response', fate: 'lost', note: call.injected };
   const error = call ? call.status !== 200 && (call.error || `HTTP ${call.status}`) : errorOf(record);
-  const note = [call && `after ${duration(call.latencyMs)}`, call?.rule && `rule ${call.rule}`].filter(Boolean).join(', ');
+  const note = [call && `after ${call.latencyMs < 1 ? '<1 ms' : duration(call.latencyMs)}`, call?.rule && `rule ${call.rule}`].filter(Boolean).join(', ');
   return { kind: 'response', region, label: error || 'OK', fate: error ? 'failed' : 'delivered', note };
 }
 

@@ -108,7 +108,9 @@ func (n *Node) operatorCall(r *http.Request, account string) (*kmsapi.Call, erro
 	return &kmsapi.Call{
 		SourceIP: host, UserAgent: "meridian-operator", // for the audit log
 		RequestID: id.String(), Region: place.Region,
-		Caller: kmsapi.Principal{Account: account, ARN: fmt.Sprintf("arn:%s:iam::%s:root", place.Partition, account)},
+		// The cluster's level could give a stale response, or forward the request, which has no signature.
+		Consistency: "default",
+		Caller:      kmsapi.Principal{Account: account, ARN: fmt.Sprintf("arn:%s:iam::%s:root", place.Partition, account)},
 	}, nil
 }
 

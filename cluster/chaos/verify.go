@@ -32,7 +32,8 @@ func (r *run) heal(ctx context.Context) {
 	case err == nil:
 		r.awaitConvergence(ctx, c)
 	case errors.Is(err, cluster.ErrUnknown):
-		r.settled.Undecided = fmt.Sprintf("some nodes were still not ready %s after all faults were healed: %v", healTimeout, err)
+		const notReady = "some nodes were still not ready %s after all faults were healed: %v"
+		r.settled.Undecided = fmt.Sprintf(notReady, healTimeout, err)
 	default:
 		r.settled.Violation = fmt.Sprintf("could not heal the cluster: %v", err)
 	}
@@ -61,7 +62,8 @@ func (r *run) awaitConvergence(ctx context.Context, c *cluster.Cluster) {
 	if err != nil {
 		r.settled.Violation = fmt.Sprintf("not converged %s after the last fault was healed: %v", convergeTimeout, err)
 	} else {
-		r.settled.Notes = []string{fmt.Sprintf("the Regions converged %s after all faults were healed", time.Since(begun).Round(time.Millisecond))}
+		took := time.Since(begun).Round(time.Millisecond)
+		r.settled.Notes = []string{fmt.Sprintf("the Regions converged %s after all faults were healed", took)}
 	}
 }
 
@@ -120,8 +122,14 @@ func (r *run) injectLostWrite() {
 	now := r.rec.Now()
 	region := r.c.File.Names()[0]
 	r.rec.Add(history.Entry{
-		Client: "planted", Region: region, Level: "strong", Operation: "UpdateKeyDescription", Start: now, End: now, Outcome: history.OK,
-		Ask: history.Request{Key: r.keys.regions[region][Local][0].key, Description: "a write that is lost"},
+		Client:    "planted",
+		Region:    region,
+		Level:     "strong",
+		Operation: "UpdateKeyDescription",
+		Start:     now,
+		End:       now,
+		Outcome:   history.OK,
+		Ask:       history.Request{Key: r.keys.regions[region][Local][0].key, Description: "a write that is lost"},
 	})
 }
 
@@ -148,6 +156,7 @@ func (r *run) verifyLogs(ctx context.Context) clients.Verdict {
 	if err != nil {
 		v.Undecided = err.Error()
 	}
-	v.Notes = []string{fmt.Sprintf("replayed the event logs of %d nodes and compared them with the nodes' states", len(found.Nodes))}
+	const replayed = "replayed the event logs of %d nodes and compared them with the nodes' states"
+	v.Notes = []string{fmt.Sprintf(replayed, len(found.Nodes))}
 	return v
 }

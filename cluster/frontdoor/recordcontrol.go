@@ -53,7 +53,8 @@ func parseRecordConfig(b []byte) (cfg recordConfig, err error) {
 		return recordConfig{}, err
 	}
 	if !filepath.IsAbs(cfg.File) || cfg.MaxBytes <= 0 {
-		return recordConfig{}, errors.New("the recording configuration needs an absolute file path and a positive maxBytes")
+		const invalid = "the recording configuration needs an absolute file path and a positive maxBytes"
+		return recordConfig{}, errors.New(invalid)
 	}
 	return cfg, nil
 }
@@ -97,7 +98,8 @@ func RequestRecording(c *client.Client, file string, maxBytes int64) error {
 		return err
 	}
 	if maxBytes < 1<<10 {
-		return fmt.Errorf("%w: the recording size limit of %d bytes is too small: use at least 1024", client.ErrUsage, maxBytes)
+		return fmt.Errorf("%w: the recording size limit of %d bytes is too small: use at least 1024",
+			client.ErrUsage, maxBytes)
 	}
 	unlock, err := c.Dir.Lock()
 	if err != nil {
@@ -130,7 +132,8 @@ func CheckRecording(c *client.Client, file string) error {
 		return fmt.Errorf("%w: create the directory of the recording first: %w", client.ErrUsage, err)
 	}
 	if cfg, err := loadRecordConfig(c.Dir); err == nil && cfg.File != "" {
-		return fmt.Errorf("%w: requests are already being recorded to %s: run `meridian record stop` first", client.ErrUsage, cfg.File)
+		return fmt.Errorf("%w: requests are already being recorded to %s: run `meridian record stop` first",
+			client.ErrUsage, cfg.File)
 	}
 	return nil
 }
@@ -276,7 +279,8 @@ func await(ctx context.Context, c *client.Client, done func(Recording) bool) (Re
 		}
 		select {
 		case <-ctx.Done():
-			return Recording{}, fmt.Errorf("%w: the gateway did not apply the recording change within %v", client.ErrUnknown, controlTimeout)
+			return Recording{}, fmt.Errorf("%w: the gateway did not apply the recording change within %v",
+				client.ErrUnknown, controlTimeout)
 		case <-time.After(controlPollInterval):
 		}
 	}

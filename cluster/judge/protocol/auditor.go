@@ -27,7 +27,11 @@ type Auditor struct {
 
 // New returns an Auditor that has not read any log records.
 func New() *Auditor {
-	return &Auditor{regions: map[string]*region{}, families: map[keyengine.Ref]*keyAudit{}, waiting: map[*keyAudit]bool{}}
+	return &Auditor{
+		regions:  map[string]*region{},
+		families: map[keyengine.Ref]*keyAudit{},
+		waiting:  map[*keyAudit]bool{},
+	}
 }
 
 // A Report summarizes an Auditor's progress and the invariant violations that it found.
@@ -118,7 +122,8 @@ func (a *Auditor) checkOrder(r *region, seq uint64, record *eventlog.Record) {
 		a.addFinding(Finding{SeqDense, r.name, seq, "", fmt.Sprintf("gap in the log: seq %d follows %d", seq, r.seq)})
 	}
 	if record.At < r.at {
-		a.addFinding(Finding{TimeMonotone, r.name, seq, "", fmt.Sprintf("Region time goes from %d back to %d", r.at, record.At)})
+		text := fmt.Sprintf("Region time goes from %d back to %d", r.at, record.At)
+		a.addFinding(Finding{TimeMonotone, r.name, seq, "", text})
 	}
 	r.seq, r.at = seq, max(r.at, record.At)
 }
@@ -144,12 +149,15 @@ func (a *Auditor) command(r *region, operation string, events []keyengine.Event)
 			for _, k := range a.families {
 				touched = append(touched, k)
 				into := k.decided(r.name, d)
-				into.restored, into.peers, into.alone = true, e.Peers, e.Alone
+				into.restored = true
+				into.peers = e.Peers
+				into.alone = e.Alone
 			}
 		case keyengine.PolicyPut, keyengine.TagsChanged, keyengine.DescriptionUpdated, keyengine.GrantCreated,
 			keyengine.AliasCreated, keyengine.AliasUpdated, keyengine.AliasDeleted:
 			if isMessage(operation) {
-				a.addFinding(Finding{IndependentStaysLocal, r.name, r.seq, codec.KeyOf(e), fmt.Sprintf("%T by %s", e, operation)})
+				text := fmt.Sprintf("%T by %s", e, operation)
+				a.addFinding(Finding{IndependentStaysLocal, r.name, r.seq, codec.KeyOf(e), text})
 			}
 		}
 	}

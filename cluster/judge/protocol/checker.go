@@ -86,10 +86,12 @@ func (c *Checker) Restored(region string, kept *family.MemberState, peers []stri
 	c.restored = true
 	m := c.member(region)
 	m.restores++
-	if m.logGap = kept == nil; !m.logGap {
+	m.logGap = kept == nil
+	if !m.logGap {
 		c.rollBack(m, *kept)
 	}
-	if awaits := family.RecoveryPeers(region, peers, &m.local.Shared); m.local.Shared.Multi && (len(awaits) > 0 || alone) {
+	awaits := family.RecoveryPeers(region, peers, &m.local.Shared)
+	if m.local.Shared.Multi && (len(awaits) > 0 || alone) {
 		family.Evolve(region, &m.local, family.FamilySuspended{Awaits: awaits})
 	}
 }
@@ -168,14 +170,16 @@ func (c *Checker) someHold(id family.MaterialID) bool {
 func (c *Checker) addRecord(m *member, r *family.Record) bool {
 	i, known := c.find(r.Version)
 	if known {
-		if !c.records[i].Equal(r) {
-			c.fail(SingleWriter, m, "two different key records have version %v, written by %s and %s", r.Version, c.records[i].Writer, r.Writer)
+		if other := c.records[i]; !other.Equal(r) {
+			c.fail(SingleWriter, m, "two different key records have version %v, written by %s and %s",
+				r.Version, other.Writer, r.Writer)
 		}
 		return true
 	}
 	for _, o := range c.records[max(i-1, 0):min(i+1, len(c.records))] {
 		if term(o) == term(r) && o.Primary != r.Primary {
-			c.fail(AtMostOnePrimaryPerEpoch, m, "key record %v names primary %s, but %v in the same epoch names %s", o.Version, o.Primary, r.Version, r.Primary)
+			c.fail(AtMostOnePrimaryPerEpoch, m, "key record %v names primary %s, but %v in the same epoch names %s",
+				o.Version, o.Primary, r.Version, r.Primary)
 		}
 	}
 	c.records = slices.Insert(c.records, i, r)
@@ -187,7 +191,8 @@ func (c *Checker) addRecord(m *member, r *family.Record) bool {
 }
 
 func (c *Checker) find(v family.Version) (int, bool) {
-	return slices.BinarySearchFunc(c.records, v, func(r *family.Record, v family.Version) int { return r.Version.Compare(v) })
+	byVersion := func(r *family.Record, v family.Version) int { return r.Version.Compare(v) }
+	return slices.BinarySearchFunc(c.records, v, byVersion)
 }
 
 // term returns the record's version without its sequence number, which identifies one primary's

@@ -27,7 +27,8 @@ func (c *Checker) event(m *member, fromMessage bool, e family.Event) {
 		c.fail(UpdatingIsFrozen, m, "event %s occurred while the key was Updating", family.EventName(e))
 	}
 	if fromMessage && was.Live() && l.State != was.State && !replicationMayCause(&was, e) {
-		c.fail(IndependentStaysLocal, m, "a replication message changed the key state from %v to %v (event %s)", was.State, l.State, family.EventName(e))
+		c.fail(IndependentStaysLocal, m, "a replication message changed the key state from %v to %v (event %s)",
+			was.State, l.State, family.EventName(e))
 	}
 	switch e := e.(type) {
 	case family.ReplicaCreated:
@@ -37,7 +38,8 @@ func (c *Checker) event(m *member, fromMessage bool, e family.Event) {
 	case family.Returned:
 		m.rejoining = true
 		if !was.Live() || e.Inc.Less(was.Inc) {
-			c.fail(NoResurrection, m, "rejoined with incarnation %v from state %v and incarnation %v", e.Inc, was.State, was.Inc)
+			c.fail(NoResurrection, m, "rejoined with incarnation %v from state %v and incarnation %v",
+				e.Inc, was.State, was.Inc)
 		}
 	case family.KeyDeleted:
 		c.checkPrimaryDeletion(m)
@@ -79,7 +81,8 @@ func (c *Checker) checkWrite(m *member, e family.Event, r *family.Record) {
 		c.fail(SingleWriter, m, "wrote key record %v naming %s as the writer", r.Version, r.Writer)
 	}
 	if !mayWrite(m, e) {
-		c.fail(AtMostOnePrimary, m, "wrote key record %v (event %s) while %s was primary", r.Version, family.EventName(e), m.local.Shared.Primary)
+		c.fail(AtMostOnePrimary, m, "wrote key record %v (event %s) while %s was primary",
+			r.Version, family.EventName(e), m.local.Shared.Primary)
 	}
 	if c.addRecord(m, r) && !m.logGap {
 		c.fail(SingleWriter, m, "wrote key record version %v twice", r.Version)
@@ -160,11 +163,14 @@ func (c *Checker) checkPrimaryDeletion(m *member) {
 // the replica's past status reports, because its Region may since have been restored from a backup.
 func (c *Checker) checkGone(m *member, region string) {
 	o := c.member(region)
+	if o.fenced || o.logGap {
+		return
+	}
 	for _, listed := range m.local.Shared.Members {
-		if listed.Region == region && !o.fenced && !o.logGap && !slices.ContainsFunc(o.statuses, func(s family.Status) bool {
-			return s.State == family.Deleted && !s.Inc.Less(listed.Inc)
-		}) {
-			c.fail(GoneIsDead, m, "marked the replica in %s (incarnation %v) as gone, but it was never deleted", region, listed.Inc)
+		isDeleted := func(s family.Status) bool { return s.State == family.Deleted && !s.Inc.Less(listed.Inc) }
+		if listed.Region == region && !slices.ContainsFunc(o.statuses, isDeleted) {
+			c.fail(GoneIsDead, m, "marked the replica in %s (incarnation %v) as gone, but it was never deleted",
+				region, listed.Inc)
 		}
 	}
 }
@@ -187,13 +193,15 @@ func (c *Checker) checkReported(m *member, id family.MaterialID, previous *famil
 		if confirmed && previous.Lists(listed.Region, listed.Inc) {
 			continue
 		}
-		if !slices.ContainsFunc(m.local.View, func(s family.Status) bool {
+		reportsIt := func(s family.Status) bool {
 			return s.From == listed.Region && s.Inc == listed.Inc && slices.Contains(s.Held, id)
-		}) {
+		}
+		if !slices.ContainsFunc(m.local.View, reportsIt) {
 			c.fail(MaterialBeforeUse, m, "activated key material %s before %s reported it", short(id), listed.Region)
 		}
 		o := c.member(listed.Region)
-		if o.local.Live() && o.local.Inc == listed.Inc && !o.local.Suspended && !m.local.Shared.External() && !c.hasLogGaps() && !o.holds(id) {
+		serving := o.local.Live() && o.local.Inc == listed.Inc && !o.local.Suspended
+		if serving && !r.External() && !c.hasLogGaps() && !o.holds(id) {
 			c.fail(MaterialBeforeUse, m, "activated key material %s, which %s does not hold", short(id), listed.Region)
 		}
 	}

@@ -21,12 +21,14 @@ func (c *Checker) LivenessViolations() []Finding {
 		return nil
 	}
 	if len(primaries) != 1 {
-		return []Finding{{Invariant: TokenNotLost, Text: fmt.Sprintf("the key exists but has %d primaries instead of one", len(primaries))}}
+		text := fmt.Sprintf("the key exists but has %d primaries instead of one", len(primaries))
+		return []Finding{{Invariant: TokenNotLost, Text: text}}
 	}
 	p := &primaries[0].local
 	for _, o := range p.Shared.Members {
 		if state := c.member(o.Region).local.State; !o.Gone && (state == family.None || state == family.Deleted) {
-			c.fail(MembersKnown, primaries[0], "still lists the replica in %s (incarnation %v), whose state is %v", o.Region, o.Inc, state)
+			c.fail(MembersKnown, primaries[0], "still lists the replica in %s (incarnation %v), whose state is %v",
+				o.Region, o.Inc, state)
 		}
 	}
 	for _, m := range c.members {
@@ -47,13 +49,15 @@ func (c *Checker) LivenessViolations() []Finding {
 // checkConverged checks that a live copy of the key has caught up with the primary's state p.
 func (c *Checker) checkConverged(m *member, p *family.MemberState) {
 	l := &m.local
+	lacksMaterial := len(l.Held) != len(p.Shared.Materials) && !l.Shared.External()
+	unfinished := !l.Complete || l.State == family.Creating
 	switch {
 	case l.Suspended:
 		c.fail(NothingStuck, m, "the key is still suspended, waiting for Regions %v", l.Awaits)
-	case l.Shared.Version != p.Shared.Version || len(l.Held) != len(p.Shared.Materials) && !m.local.Shared.External():
+	case l.Shared.Version != p.Shared.Version || lacksMaterial:
 		c.fail(SharedPropertiesConverge, m, "has key record %v and %d materials, but the primary has %v and %d",
 			l.Shared.Version, len(l.Held), p.Shared.Version, len(p.Shared.Materials))
-	case l.Updating || (!l.Complete || l.State == family.Creating) && !c.allMaterialLost(p):
+	case l.Updating || (unfinished && !c.allMaterialLost(p)):
 		c.fail(NothingStuck, m, "the key is stuck: state %v, updating %v, complete %v", l.State, l.Updating, l.Complete)
 	}
 	for _, id := range c.used {
@@ -66,5 +70,6 @@ func (c *Checker) checkConverged(m *member, p *family.MemberState) {
 // allMaterialLost reports whether the key has no current material and no Region holds any to
 // recover.
 func (c *Checker) allMaterialLost(p *family.MemberState) bool {
-	return p.Shared.Current.IsZero() && !slices.ContainsFunc(c.members, func(m *member) bool { return m.local.Shared.External() || len(m.local.Held) > 0 })
+	canSupply := func(m *member) bool { return m.local.Shared.External() || len(m.local.Held) > 0 }
+	return p.Shared.Current.IsZero() && !slices.ContainsFunc(c.members, canSupply)
 }

@@ -118,7 +118,8 @@ func (q *queue) hasCause(received family.Event) bool {
 		r, ok := family.WrittenRecord(e)
 		return ok && r.Version == accepted(received).Version
 	}
-	return slices.ContainsFunc(q.decisions, func(d decision) bool { return d.restored || slices.ContainsFunc(d.events, causes) })
+	mayCause := func(d decision) bool { return d.restored || slices.ContainsFunc(d.events, causes) }
+	return slices.ContainsFunc(q.decisions, mayCause)
 }
 
 func (a *Auditor) check(k *keyAudit, region string, d *decision) {

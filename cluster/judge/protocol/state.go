@@ -11,8 +11,8 @@ import (
 func (c *Checker) state(m *member, before *family.MemberState, fromMessage bool) {
 	l := &m.local
 	if l.Shared.Version.Less(before.Shared.Version) || l.Inc.Less(before.Inc) || l.SV < before.SV {
-		c.fail(VersionMonotone, m, "record version, incarnation or status number decreased from %v, %v, %d to %v, %v, %d",
-			before.Shared.Version, before.Inc, before.SV, l.Shared.Version, l.Inc, l.SV)
+		const decreased = "record version, incarnation or status number decreased from %v, %v, %d to %v, %v, %d"
+		c.fail(VersionMonotone, m, decreased, before.Shared.Version, before.Inc, before.SV, l.Shared.Version, l.Inc, l.SV)
 	}
 	c.onePrimary(m)
 	enabled := l.State == family.Enabled
@@ -22,8 +22,9 @@ func (c *Checker) state(m *member, before *family.MemberState, fromMessage bool)
 	if l.Updating && !enabled {
 		c.fail(UpdatingIsFrozen, m, "the key is Updating while in state %v", l.State)
 	}
-	if enabled && !l.Suspended && !m.holds(l.EncryptionMaterial()) && !c.split() && l.Shared.Origin != keyengine.StoreHSM { // CloudHSM keys hold no local key material
-		c.fail(CryptoContinuity, m, "the key is enabled but lacks its encryption key material %s", short(l.EncryptionMaterial()))
+	encryptsLocally := enabled && !l.Suspended && l.Shared.Origin != keyengine.StoreHSM
+	if id := l.EncryptionMaterial(); encryptsLocally && !m.holds(id) && !c.split() {
+		c.fail(CryptoContinuity, m, "the key is enabled but lacks its encryption key material %s", short(id))
 	}
 	if m.local.Shared.External() {
 		c.checkImported(m)
@@ -73,11 +74,13 @@ func (c *Checker) checkImported(m *member) {
 // ever been current.
 func (c *Checker) decrypts(m *member) {
 	l := &m.local
-	if !l.Live() || !l.Complete || l.Suspended || m.rejoining || m.local.Shared.External() || c.split() || c.restoredWithFencedPeer() || c.hasLogGaps() {
+	serving := l.Live() && l.Complete && !l.Suspended && !m.rejoining
+	excused := l.Shared.External() || c.split() || c.restoredWithFencedPeer() || c.hasLogGaps()
+	if !serving || excused {
 		return
 	}
 	for _, id := range c.used {
-		if !m.holds(id) && slices.ContainsFunc(c.newest.Members, func(o family.Member) bool { return o.Region == m.region && o.Inc == l.Inc && !o.Gone }) {
+		if !m.holds(id) && c.newest.Lists(m.region, l.Inc) {
 			c.fail(DecryptAnywhere, m, "lacks key material %s, which may protect ciphertexts", short(id))
 		}
 	}

@@ -2,6 +2,7 @@ package frontdoor
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -62,6 +63,7 @@ type recorder struct {
 	file         *os.File
 	monitor      *monitor // nil unless both rec and nodes are set
 	defaultLevel string   // the cluster's consistency level
+	resetting    bool     // the Regions' logs are being replaced
 	// These maps hold the start time of each request with an unknown outcome, by invocation ID. A
 	// retry is backdated to that time, because it may return the first attempt's result. The maps
 	// are two generations of one bounded cache.
@@ -75,12 +77,18 @@ type pendingCall struct {
 	arrived    time.Time
 	invocation string
 	writeID    string // the request ID, if the request is a write
+	// rec is the recording that was active when the request arrived, or nil. call.Start is on its clock.
+	rec *history.Recorder
 }
 
 func newRecorder(cluster string) *recorder {
 	return &recorder{
-		cluster: cluster, inflight: map[*pendingCall]struct{}{}, clients: map[string]string{}, accounts: map[string]string{},
-		firstAttempts: map[string]time.Time{}, oldFirstAttempts: map[string]time.Time{},
+		cluster:          cluster,
+		inflight:         map[*pendingCall]struct{}{},
+		clients:          map[string]string{},
+		accounts:         map[string]string{},
+		firstAttempts:    map[string]time.Time{},
+		oldFirstAttempts: map[string]time.Time{},
 	}
 }
 
@@ -111,6 +119,10 @@ func (r *recorder) begin(x *exchange) *pendingCall {
 			Body:      x.Body,
 			AccessKey: x.AccessKey,
 		},
+	}
+	if r.rec != nil {
+		pending.rec = r.rec
+		pending.call.Start = r.rec.Now()
 	}
 	if !x.readOnly() {
 		pending.writeID = x.RequestID
@@ -159,11 +171,14 @@ func (r *recorder) write(pending *pendingCall, resp response, injected rules.Eff
 	call.DefaultLevel = r.defaultLevel
 	developmentAccount, _ := sigv4.DevelopmentAccountOf(call.AccessKey)
 	call.Account = cmp.Or(r.accounts[call.AccessKey], developmentAccount) // a response would name the account
-	if r.monitor != nil {
-		r.monitor.observe(call.Region, resp.Header.Get(awsjson.SessionHeader))
+	if r.monitor != nil && !r.resetting {
+		r.monitor.observe(&call)
 	}
 	now := r.rec.Now() // read before time.Since, so that the start time errs early and never late
 	call.Start = max(now-time.Since(arrived).Nanoseconds(), 0)
+	if pending.rec == r.rec { // a virtual clock may have stood still since the request arrived
+		call.Start = min(call.Start, pending.call.Start)
+	}
 	if r.rec.Observe(call) == history.Unknown && pending.invocation != "" {
 		if len(r.firstAttempts) >= maxRemembered {
 			r.oldFirstAttempts, r.firstAttempts = r.firstAttempts, map[string]time.Time{}
@@ -238,7 +253,12 @@ func (r *recorder) open() (err error) {
 	if err != nil {
 		return err
 	}
-	r.rec, err = history.NewRecorder(r.file, history.Header{Cluster: r.cluster, About: "recorded at the gateway"})
+	header := history.Header{Cluster: r.cluster, About: "recorded at the gateway"}
+	if r.nodes != nil {
+		_, err := os.Stat(r.nodes.Dir.IdentityFile())
+		header.NoIdentities = errors.Is(err, fs.ErrNotExist)
+	}
+	r.rec, err = history.NewRecorder(r.file, header)
 	if err != nil || r.nodes == nil {
 		return err
 	}
@@ -281,6 +301,24 @@ func (r *recorder) close(mark string) {
 		defer r.mu.Unlock()
 		finish()
 	})
+}
+
+// BeginReset prepares a recording for the deletion of the Regions' logs, by marking the writes in them
+// that bypassed the gateway. Call end when the new logs are ready for clients.
+func (d *Door) BeginReset(ctx context.Context) (end func()) {
+	if m := d.recorder.setResetting(true); m != nil {
+		m.poll(ctx)
+		m.forgetLogs()
+	}
+	return func() { d.recorder.setResetting(false) }
+}
+
+// setResetting returns the monitor of the active recording, or nil.
+func (r *recorder) setResetting(resetting bool) *monitor {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.resetting = resetting
+	return r.monitor
 }
 
 // account returns the account of the latest authenticated request with this access key, or "".

@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/codec"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -24,6 +25,10 @@ const (
 	monitorInterval = 500 * time.Millisecond
 	monitorTimeout  = 3 * time.Second // for reading one Region's log
 )
+
+// lookBack is how many records before its first position in a Region's log a [monitor] reads. That
+// position is at most one monitorInterval later than the recording's first response.
+const lookBack = 1024
 
 // A monitor adds to a recording what its requests do not show: the faults and operator actions, and
 // the writes that did not pass through this gateway.
@@ -38,9 +43,12 @@ type monitor struct {
 	stop   context.CancelFunc
 	tasks  sync.WaitGroup
 	ctx    context.Context
+	// polling holds an element during a poll. Unlike a mutex, it lets virtual time pass meanwhile.
+	polling chan struct{}
 
 	mu       sync.Mutex
 	own      map[string]bool       // IDs of the recorded writes that no log has shown yet
+	created  map[string]bool       // IDs of the multi-Region keys that recorded requests have created
 	cursors  map[string]*logCursor // by Region; empty until a request has been answered
 	bypassed bool                  // some write has bypassed the gateway
 }
@@ -52,6 +60,18 @@ type logCursor struct {
 	// The records after seq were committed after the time since. That is the start of the last read
 	// but one, because a new leader may not have applied every committed record.
 	since, lastRead int64
+	// The records up to start may be older than the recording. They matter only if they concern a key
+	// that it has created, because the first state of that key's replicas is known without a read.
+	start uint64
+}
+
+// newCursor returns the cursor of a Region's first known position. m.mu must be held.
+func (m *monitor) newCursor(region, log string, seq uint64) *logCursor {
+	cursor := &logCursor{log: log, seq: seq, start: seq}
+	if len(m.created) > 0 && m.cursors[region] == nil {
+		cursor.seq -= min(seq, lookBack)
+	}
+	return cursor
 }
 
 func startMonitor(c client.Client, rec *history.Recorder) *monitor {
@@ -60,7 +80,9 @@ func startMonitor(c client.Client, rec *history.Recorder) *monitor {
 		client:  c,
 		faults:  faultmarks.New(faultlog.Open(c.Dir, nil), rec),
 		own:     map[string]bool{},
+		created: map[string]bool{},
 		cursors: map[string]*logCursor{},
+		polling: make(chan struct{}, 1),
 	}
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	m.faults.Write()
@@ -100,17 +122,33 @@ func (m *monitor) expect(requestID string) {
 	m.own[requestID] = true
 }
 
-// observe notes the session token of a recorded response. The writes before a Region's first token
-// are part of the state with which the recording begins.
-func (m *monitor) observe(region, token string) {
+// observe notes a recorded response. The writes before the first session token of a log are part of the
+// state with which the recording begins.
+func (m *monitor) observe(call *history.Exchange) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.cursors[region] != nil {
+	log, seq, ok := history.ParseSessionToken(call.Header.Get(awsjson.SessionHeader))
+	if cursor := m.cursors[call.Region]; ok && (cursor == nil || cursor.log != log) {
+		m.cursors[call.Region] = m.newCursor(call.Region, log, seq)
+	}
+	if call.Operation != "CreateKey" {
 		return
 	}
-	if log, seq, ok := history.ParseSessionToken(token); ok {
-		m.cursors[region] = &logCursor{log: log, seq: seq}
+	var out kmsapi.CreateKeyResponse
+	_ = json.Unmarshal(call.Answer, &out) // an error has no metadata
+	if key := out.KeyMetadata; key != nil && key.MultiRegionConfiguration != nil {
+		m.created[*key.KeyId] = true
 	}
+}
+
+// forgetLogs stops reading the logs until a response shows a position in a new one.
+func (m *monitor) forgetLogs() {
+	m.polling <- struct{}{}
+	defer func() { <-m.polling }()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	clear(m.cursors)
+	clear(m.created)
 }
 
 // current returns a client for the nodes that the cluster has now.
@@ -125,11 +163,10 @@ func (m *monitor) current() *client.Client {
 // poll writes the marks for what has happened since the last call. It returns the Regions whose logs
 // it could not read.
 func (m *monitor) poll(ctx context.Context) (unread []string) {
-	reset := m.faults.Write()
+	m.polling <- struct{}{}
+	defer func() { <-m.polling }()
+	m.faults.Write()
 	m.mu.Lock()
-	if reset {
-		clear(m.cursors)
-	}
 	idle := len(m.cursors) == 0
 	m.mu.Unlock()
 	if idle {
@@ -161,7 +198,7 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 		return fmt.Errorf("%s has no leader", region.Name)
 	}
 	head := statuses[name]
-	cursor := m.cursor(region.Name, head, began)
+	cursor := m.cursor(region.Name, head)
 	if head.Seq > cursor.seq {
 		leader, err := control.Connect(c.Network, c.Dir, name)
 		if err != nil {
@@ -169,6 +206,7 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 		}
 		for stored, err := range leader.Records(ctx, cursor.seq+1) {
 			if err != nil {
+				cursor.seq = max(cursor.seq, cursor.start) // older records may have been archived
 				return err
 			}
 			record, err := codec.DecodeRecord(stored.Record)
@@ -185,12 +223,12 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 }
 
 // cursor returns the cursor of a Region. It starts at the head of a log that the monitor has not seen.
-func (m *monitor) cursor(region string, head control.Status, now int64) *logCursor {
+func (m *monitor) cursor(region string, head control.Status) *logCursor {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	log := fmt.Sprintf("%s.%d", region, head.Life)
 	if cursor := m.cursors[region]; cursor == nil || cursor.log != log {
-		m.cursors[region] = &logCursor{log: log, seq: head.Seq, since: now, lastRead: now}
+		m.cursors[region] = m.newCursor(region, log, head.Seq)
 	}
 	return m.cursors[region]
 }
@@ -216,7 +254,7 @@ func (m *monitor) markBypasses(region string, at *logCursor, record *eventlog.Re
 			mark.Key = ""
 			mark.Alias = aliasOf(e)
 		}
-		if operation == "" || mark.Key+mark.Alias == "" || mark == last {
+		if operation == "" || mark.Key+mark.Alias == "" || mark == last || !m.noteBypass(at, e.Key) {
 			continue
 		}
 		last = mark
@@ -224,6 +262,15 @@ func (m *monitor) markBypasses(region string, at *logCursor, record *eventlog.Re
 		mark.Until = m.rec.Now()
 		m.rec.AddMark(mark)
 	}
+}
+
+// noteBypass notes an unrecorded write to a key, and reports whether it may be as new as the recording.
+func (m *monitor) noteBypass(at *logCursor, key string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	isNew := at.seq > at.start || m.created[key]
+	m.bypassed = m.bypassed || isNew
+	return isNew
 }
 
 // foreignWrites returns the KMS operations in a log record that the gateway did not forward, by
@@ -236,7 +283,6 @@ func (m *monitor) foreignWrites(record *eventlog.Record) map[string]string {
 		_, isKMS := kmsapi.Lookup(command.Operation)
 		if isKMS && !m.own[command.RequestID] {
 			foreign[command.RequestID] = command.Operation
-			m.bypassed = true
 		}
 		delete(m.own, command.RequestID)
 	}

@@ -297,6 +297,8 @@ func (c *Cluster) reset(ctx context.Context, fixed layout.Fixed) (err error) {
 	defer c.startMaintenance()
 	releaseClients := c.door.Gate().Hold()
 	defer releaseClients()
+	resumeRecording := c.door.BeginReset(ctx)
+	defer resumeRecording()
 	if err := c.restartEmpty(ctx, fixed); err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/fault"
 )
 
 // slack widens each mark. A recording's times are strictly increasing, so under a virtual clock they
@@ -36,15 +37,15 @@ func New(log *faultlog.Log, rec *history.Recorder) *Writer {
 	return &Writer{log: log, rec: rec, ended: map[uint64]bool{}}
 }
 
-// Write marks what has begun or ended since the last call, and reports whether that includes the end
-// of a reset. If part of the history is missing, it marks a gap, in which anything may have happened.
-func (w *Writer) Write() (reset bool) {
+// Write marks what has begun or ended since the last call. If part of the history is missing, it
+// marks a gap, in which anything may have happened.
+func (w *Writer) Write() {
 	previous := w.checked
 	w.checked = w.rec.Now()
 	h, err := w.log.Read()
 	if err != nil {
 		w.markGap(fmt.Sprintf("the history of faults cannot be read: %v", err), previous, w.rec.Now())
-		return false
+		return
 	}
 	if !h.CompleteAfter.IsZero() && w.rec.Time(h.CompleteAfter) > previous {
 		w.markGap("the history of faults is incomplete", previous, w.rec.Time(h.CompleteAfter))
@@ -52,10 +53,8 @@ func (w *Writer) Write() (reset bool) {
 	for i := range h.Entries {
 		e := &h.Entries[i]
 		ended, begun := w.ended[e.Seq]
-		// A Region that was taken over before the recording can still return during it.
-		outlasts := e.Kind == faultlog.Fence || e.Kind == faultlog.ForcePromote
 		earlier := !e.Active() && w.rec.Time(e.End) < 0
-		if ended || (earlier && !outlasts) {
+		if ended || (earlier && !outlasts(e.Kind)) {
 			continue
 		}
 		if !begun {
@@ -65,10 +64,18 @@ func (w *Writer) Write() (reset bool) {
 		if !e.Active() {
 			at := max(0, w.rec.Time(e.End)+slack)
 			w.rec.AddMark(history.Mark{Text: "ended: " + e.Text, At: at, Ends: e.Seq, Failed: e.Error != ""})
-			reset = reset || e.Kind == faultlog.Reset
 		}
 	}
-	return reset
+}
+
+// outlasts reports whether an action can affect a recording that begins after it. A Region that was
+// taken over can still return, and one that was restored may still be recovering its keys.
+func outlasts(kind fault.Kind) bool {
+	switch kind {
+	case faultlog.Fence, faultlog.ForcePromote, faultlog.Restore, faultlog.Recover:
+		return true
+	}
+	return false
 }
 
 func (w *Writer) markGap(text string, from, until int64) {

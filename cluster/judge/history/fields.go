@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/customkey"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // fields is a decoded JSON request or response body, keyed by AWS field name. Binary values remain
@@ -27,8 +28,21 @@ func parse(body []byte) fields {
 	return f
 }
 
-// fieldsOf converts an AWS SDK input or output struct to fields. The SDK's Go field names match the
-// wire names.
+// parseRequest decodes a request body as the server does, so that it has no field that the operation
+// ignores, and one spelling of each binary value.
+func parseRequest(operation string, body []byte) fields {
+	op, known := kmsapi.Lookup(operation)
+	if !known {
+		return parse(body)
+	}
+	in := op.New()
+	if err := in.UnmarshalJSON(body); err != nil {
+		return parse(body)
+	}
+	return fieldsOf(in)
+}
+
+// fieldsOf converts an input or output struct, whose Go field names match the wire names, to fields.
 func fieldsOf(v any) fields {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -115,7 +129,7 @@ func (d digest) ofCiphertext(f, context fields) string {
 	return d.of(text)
 }
 
-// ofSignature fingerprints the signature or MAC in f together with what the request says it covers.
+// ofSignature fingerprints the signature or MAC in f together with the request's message and algorithm.
 func (d digest) ofSignature(f, request fields) string {
 	signature := cmp.Or(f.text("Signature"), f.text("Mac"))
 	if signature == "" {
@@ -191,14 +205,13 @@ func (d digest) request(f fields) Request {
 		Signature:   d.ofSignature(f, f),
 		GrantName:   f.text("Name"),
 		Token:       d.of(f.text("GrantToken")),
-		Filtered:    f.text("GranteePrincipal") != "" || f.text("GranteeServicePrincipal") != "",
+		Grantee:     cmp.Or(f.text("GranteePrincipal"), f.text("GranteeServicePrincipal")),
+		Retiring:    cmp.Or(f.text("RetiringPrincipal"), f.text("RetiringServicePrincipal")),
+		Marker:      d.of(f.text("Marker")),
 	}
-	if f["Operations"] != nil { // CreateGrant names a grantee too
-		a.Filtered = false
-	}
-	if owners, _ := f["ResourceOwners"].([]any); len(owners) > 0 {
-		a.Filtered = true
-	}
+	owners, _ := f["ResourceOwners"].([]any)
+	createsGrant := f["Operations"] != nil
+	a.Filtered = len(owners) > 0 || (a.Grantee != "" && !createsGrant)
 	named := cmp.Or(f.text("KeyId"), f.text("DestinationKeyId"))
 	a.Key, a.Alias = parseKeyRef(named)
 	a.Named = unless(cmp.Or(a.Key, a.Alias), named)
@@ -223,6 +236,7 @@ func (d digest) response(e *Entry, request, f fields) Response {
 		Policy:    d.ofPolicy(f.text("Policy")),
 		Signature: d.ofSignature(f, request),
 		Token:     d.of(f.text("GrantToken")),
+		Next:      d.of(f.text("NextMarker")),
 	}
 	a.Key, _ = parseKeyRef(f.text("KeyId"))
 	for _, field := range []string{"KeyMetadata", "ReplicaKeyMetadata"} {

@@ -43,6 +43,8 @@ type Header struct {
 
 	Detail int       `json:"detail,omitempty"` // see [Detail]; 0 in the recordings of earlier releases
 	Began  time.Time `json:"began,omitzero"`   // wall-clock time of the history's time 0
+	// NoIdentities is set if the cluster had no identity file, so that no user or role could be deleted.
+	NoIdentities bool `json:"noIdentities,omitempty"`
 }
 
 // Outcome is the result of a request from the client's point of view.
@@ -109,6 +111,9 @@ type Request struct {
 	GrantName   string     `json:"grantName,omitempty"`
 	Token       string     `json:"token,omitempty"`    // HMAC of the token of the grant to retire
 	Filtered    bool       `json:"filtered,omitempty"` // a list selects grantees, or the owners of keys
+	Grantee     string     `json:"grantee,omitempty"`  // of a new grant, or of the grants to list
+	Retiring    string     `json:"retiring,omitempty"` // the same for the retiring principal
+	Marker      string     `json:"marker,omitempty"`   // HMAC of the pagination marker
 }
 
 // TagChange holds the tags that a request sets, and the tag keys that it removes.
@@ -143,6 +148,7 @@ type Response struct {
 	Keys      []string          `json:"keys,omitempty"`
 	Signature string            `json:"signature,omitempty"` // HMAC of a signature or MAC with its message
 	Token     string            `json:"token,omitempty"`     // HMAC of the new grant's token
+	Next      string            `json:"next,omitempty"`      // HMAC of the next page's marker
 }
 
 // Rotation is the response of GetKeyRotationStatus.

@@ -94,7 +94,7 @@ func (r *Recorder) setOutcome(e *Entry, request fields, result any, meta middlew
 	e.Outcome, e.Code = outcome(e.Operation, status, apiErr.ErrorCode())
 }
 
-// setResponseHeaders copies what the response headers say about the node, the state and the caller.
+// setResponseHeaders copies the node, session token, account and staleness from the response headers.
 func (e *Entry) setResponseHeaders(h http.Header) {
 	e.Node, e.Session = h.Get("X-Meridian-Node"), h.Get("X-Meridian-Session")
 	if account := h.Get("X-Meridian-Account"); account != "" {

@@ -148,7 +148,7 @@ type Exchange struct {
 
 // Observe records a proxied request and returns its outcome from the client's point of view.
 func (r *Recorder) Observe(s Exchange) Outcome {
-	request := parse(s.Body)
+	request := parseRequest(s.Operation, s.Body)
 	e := Entry{
 		Client:    s.Client,
 		Account:   unless(DefaultAccount, s.Account),

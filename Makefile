@@ -28,6 +28,7 @@ HOSTILE_TIME  ?= 60s
 SEARCH_TIME   ?= 10m
 SEARCH_SEED   ?= $(shell date +%s)
 LINEAR_CALLS  ?= 100000
+RECORDINGS    ?= 200
 FRESH_CHANGES ?= 10000
 FAILOVERS     ?= 50
 REPLICAS      ?= 10000
@@ -289,8 +290,10 @@ search-replay: ## replay the FILE that a failure of the product search, `make li
 		$(call in_virtual_time,Test(ProductSearch|StabilitySearch|Linearizable|ChangesCountAtOnce))
 
 .PHONY: linear
-linear: ## check LINEAR_CALLS requests under faults for linearizability, in virtual time
+linear: ## check LINEAR_CALLS requests under faults for linearizability, and that no correct recording is rejected
 	MERIDIAN_LINEAR_CALLS=$(LINEAR_CALLS) $(call in_virtual_time,TestLinearizable)
+	MERIDIAN_SOUNDNESS=$(RECORDINGS) MERIDIAN_SEARCH_SEED=$(SEARCH_SEED) \
+		$(GOTEST) -count=1 -timeout 0 -run 'Accepted$$' ./cluster/judge/clients ./cluster/chaos
 
 .PHONY: fresh
 fresh: ## check read-your-writes at every node for FRESH_CHANGES changes of each kind, in virtual time

@@ -43,7 +43,7 @@ type Unjudged struct {
 	Requests int    `json:"requests"`
 }
 
-// Summary returns lines that say how much of a history the verdicts cover, or "" if none of them says.
+// Summary formats the coverage of the verdicts as lines of text. It returns "" if none has a [Coverage].
 func Summary(verdicts []Verdict) string {
 	var b strings.Builder
 	for _, v := range verdicts {

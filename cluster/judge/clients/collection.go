@@ -12,6 +12,8 @@ type collection struct {
 	items map[string]*object // by name
 	names []string           // in order of appearance
 	lists []listing
+	// unfinished holds the first pages of paginated lists, by the marker of the page that follows.
+	unfinished map[string]listing
 	// absent returns the step of a complete list for an object that it omits.
 	absent func(step) step
 	owner  *member // set for tags and grants, which begin anew with each birth of their key
@@ -20,11 +22,13 @@ type collection struct {
 type collectionID struct {
 	kind, region, account string
 	key                   string // set if the list is filtered by key
+	principal             string // set if the list is filtered by a grant's principal
 }
 
-// A listing is a complete list response.
+// A listing is a complete list response, or all pages of one. An item that it omits was absent at some
+// point between the start of the first page and the end of the last.
 type listing struct {
-	req       *request
+	step
 	shown     map[string]bool
 	latestEnd int64 // of this listing and those before it
 }
@@ -33,6 +37,7 @@ func newCollection(id collectionID) *collection {
 	return &collection{
 		collectionID: id,
 		items:        map[string]*object{},
+		unfinished:   map[string]listing{},
 		absent:       func(s step) step { return s.reading(is(unset)) },
 	}
 }
@@ -54,18 +59,30 @@ func (c *collection) include(name string, o *object) {
 	}
 }
 
-// addList notes that a response showed the named items. If it is complete, it shows that the others
-// are absent.
+// addList notes that a response showed the named items. If it completes a list, it shows that the
+// others are absent.
 func (c *collection) addList(r *request, names []string) {
 	r.judged = true
-	if r.Ask.Page || r.Answer.More {
-		return
+	l := listing{step: stepOf(r), shown: map[string]bool{}}
+	if r.Ask.Page {
+		earlier, ok := c.unfinished[r.Ask.Marker]
+		if !ok || earlier.req.level != r.level || earlier.req.After != r.After {
+			return
+		}
+		delete(c.unfinished, r.Ask.Marker)
+		l.shown = earlier.shown
+		l.start = min(l.start, earlier.start)
+		l.floor = min(l.floor, earlier.floor)
 	}
-	l := listing{req: r, shown: map[string]bool{}}
 	for _, name := range names {
 		l.shown[name] = true
 	}
-	c.lists = append(c.lists, l)
+	switch {
+	case !r.Answer.More:
+		c.lists = append(c.lists, l)
+	case r.Answer.Next != "":
+		c.unfinished[r.Answer.Next] = l
+	}
 }
 
 // completeCollection adds the steps that depend on all of a collection's items being known.
@@ -79,10 +96,10 @@ func (a *analysis) completeCollection(c *collection) {
 		byLevel[level] = append(byLevel[level], l)
 	}
 	for _, lists := range byLevel {
-		slices.SortStableFunc(lists, func(a, b listing) int { return cmp.Compare(a.req.Start, b.req.Start) })
+		slices.SortStableFunc(lists, func(a, b listing) int { return cmp.Compare(a.start, b.start) })
 		latest := always
 		for i := range lists {
-			latest = max(latest, lists[i].req.End)
+			latest = max(latest, lists[i].end)
 			lists[i].latestEnd = latest
 		}
 	}
@@ -138,7 +155,7 @@ func (c *collection) addOmissions(name string, o *object, own []*step, lists []l
 		for i := max(next, from-1); i <= min(to, len(lists)-1); i++ {
 			next = i + 1
 			if l := lists[i]; !l.shown[name] {
-				o.add(c.absent(stepOf(l.req)))
+				o.add(c.absent(l.step))
 			}
 		}
 	}
@@ -146,10 +163,10 @@ func (c *collection) addOmissions(name string, o *object, own []*step, lists []l
 
 // freshFrom returns a time from which the list is expected to be up to date.
 func (l listing) freshFrom() int64 {
-	if l.req.floor == always {
-		return l.req.Start
+	if l.floor == always {
+		return l.start
 	}
-	return l.req.floor
+	return l.floor
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -10,8 +10,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/customkey"
 )
 
-// A family is one key in all Regions that can have it. It holds what the whole history says about
-// the changes that the key can undergo without a request.
+// A family is one key in all Regions that can have it. Its fields are derived from the whole history,
+// and limit the changes that the key can undergo without a request.
 type family struct {
 	familyID
 	multi    bool
@@ -28,7 +28,8 @@ type family struct {
 	oneMaterial         bool  // no second key material was imported
 	mayLoseMaterial     int64 // from when imported material may expire, or a rotation may need another
 	takenOver           int64 // from when a restore or takeover suspends the multi-Region guarantees
-	restored            int64
+	restored            int64 // from when a restore may have lost key material
+	suspendable         int64 // from when a Region may reject changes until it has recovered the key
 
 	gaps   []interval     // of the shared properties
 	quiets []history.Mark // the marks that cover all earlier writes to the key
@@ -57,6 +58,7 @@ type member struct {
 	deletionDue     int64 // from when a waiting period that began in the history may be over
 	deletable       int64 // from when the key may have been deleted
 	refusable       int64 // from when its Region may have declined to create it
+	mayBeReplaced   bool  // a takeover or restore may have let a second creation replace it without a deletion
 	mayBeIncomplete bool  // its deletion may have been canceled before it received its key material
 }
 
@@ -183,6 +185,7 @@ func changesShared(operation string) bool {
 func (a *analysis) findGaps(f *family) {
 	f.takenOver = never
 	f.restored = never
+	f.suspendable = never
 	for _, mark := range slices.Concat(a.bypassed[""], a.bypassed[f.id]) {
 		if !f.multi && mark.Place != "" && mark.Place != f.region {
 			continue
@@ -225,20 +228,34 @@ func (a *analysis) findGaps(f *family) {
 // addRestore notes that a Region has lost writes. It then recovers its multi-Region keys from the
 // other Regions, for as long as that takes.
 func (a *analysis) addRestore(f *family, mark history.Mark) {
-	gap := intervalOf(mark)
+	if f.multi { // even a new replica is suspended if its primary does not know of the restore yet
+		f.suspendable = min(f.suspendable, mark.At)
+	}
+	if f.creation != nil && f.creation.Start > mark.Until {
+		return
+	}
 	if f.multi {
-		gap = a.untilQuiet(mark)
-		f.gaps = append(f.gaps, gap)
+		f.gaps = append(f.gaps, a.untilQuiet(mark))
 		f.takenOver = min(f.takenOver, mark.At)
 		f.restored = min(f.restored, mark.At)
 		f.complete = false
 	}
+	if mark.Until == 0 { // the restore preceded the history, whose initial state is unknown anyway
+		return
+	}
 	for _, m := range f.members {
-		if mark.Place == "" || mark.Place == m.region {
-			m.gaps = append(m.gaps, gap)
-			f.restored = min(f.restored, mark.At)
-			f.complete = false
+		if mark.Place != "" && mark.Place != m.region {
+			continue
 		}
+		// Recovery may replace a replica that the backup holds with one that was created later.
+		gap := intervalOf(mark)
+		mayBeReplaced := f.creation == nil || len(m.gaps) > 0 || len(m.writesIn("ScheduleKeyDeletion")) > 0
+		if f.multi && mayBeReplaced {
+			gap = a.untilQuiet(mark)
+		}
+		m.gaps = append(m.gaps, gap)
+		f.restored = min(f.restored, mark.At)
+		f.complete = false
 	}
 }
 
@@ -307,7 +324,8 @@ func (a *analysis) earliestMaterialLoss(f *family) int64 {
 		if r.Ask.ValidTo != 0 {
 			const rounding = 2
 			seconds := min(r.Ask.ValidTo-f.creation.Answer.Created-rounding, int64(100*365*day/time.Second))
-			earliest = min(earliest, max(r.Start, a.reached(time.Duration(max(seconds, 0))*time.Second)))
+			expiry := a.reached(f.creation.Start, time.Duration(max(seconds, 0))*time.Second)
+			earliest = min(earliest, max(r.Start, expiry))
 		}
 	}
 	if f.multi { // a replica may lack the material to which the primary rotates
@@ -342,6 +360,8 @@ func (a *analysis) assessMember(m *member) {
 	if f.creation == nil {
 		m.initial = anyState &^ onlyIf(!f.multi, creating|updating|awaitingReplicas)
 	}
+	createdOnce := f.creation != nil && f.creation.Region != m.region && len(m.replications()) == 1
+	m.mayBeReplaced = f.takenOver != never && !createdOnce
 	canceledReplica := len(m.replications()) > 0 && len(m.writesIn("CancelKeyDeletion")) > 0
 	m.mayBeIncomplete = f.multi && (!f.complete || canceledReplica)
 
@@ -350,10 +370,10 @@ func (a *analysis) assessMember(m *member) {
 	for _, r := range schedules {
 		days = min(days, cmp.Or(r.Ask.Days, defaultDays))
 	}
+	m.deletionDue = a.reached(firstStart(schedules), time.Duration(days)*day)
 	if !f.complete {
-		days = shortestDays
+		m.deletionDue = a.reached(0, shortestDays*day)
 	}
-	m.deletionDue = a.reached(time.Duration(days) * day)
 	m.deletable = min(f.takenOver, max(m.deletionDue, firstStart(schedules)))
 	if len(m.gaps) > 0 {
 		m.deletable = min(m.deletable, m.gaps[0].start)

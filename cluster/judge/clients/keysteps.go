@@ -189,7 +189,9 @@ func (m *member) errorStates(r *request) states {
 func (m *member) invalidStates(r *request) states {
 	f := m.family
 	rejected := live &^ accepting(r.Operation)
-	if f.mayBeInStore || r.End >= f.restored || r.End >= f.mayLoseMaterial || rejected == 0 {
+	mayBeSuspended := r.mutating && r.End >= f.suspendable
+	mayLackMaterial := r.End >= min(f.restored, f.mayLoseMaterial)
+	if f.mayBeInStore || mayBeSuspended || mayLackMaterial || rejected == 0 {
 		return live
 	}
 	switch r.Operation {

@@ -141,7 +141,7 @@ func (m *member) apply(e effect, s states) states {
 		return pendingImport | onlyIf(m.mayBeIncomplete, s&disabled)
 	case e == deleteOther && s&(enabled|disabled) != 0:
 		return pendingImport | s
-	case e == replicate && (s&missing != 0 || f.takenOver != never):
+	case e == replicate && (s&missing != 0 || m.mayBeReplaced):
 		return creating
 	case e == handOff && s == enabled:
 		return updating
@@ -174,10 +174,10 @@ func (m *member) drift(s states, t int64) states {
 		return enabled
 	case awaitingReplicas:
 		return scheduled
-	case scheduled:
-		return onlyIf(t >= m.deletionDue, absent)
+	case scheduled: // a replica that was given up can return, and its primary must then outlive it
+		return onlyIf(t >= m.deletionDue, absent) | onlyIf(t >= f.takenOver, awaitingReplicas)
 	case scheduledEarlier:
-		return absent
+		return absent | onlyIf(t >= f.takenOver, awaitingReplicas)
 	}
 	return 0
 }

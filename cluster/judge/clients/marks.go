@@ -58,7 +58,7 @@ func countWhile[T any](list []T, in func(T) bool) int {
 	return n
 }
 
-// conditions holds what a history says about the cluster, apart from the requests.
+// conditions holds the faults, operator actions and settings from a history's header and marks.
 type conditions struct {
 	// detailed is set if the history has the fields and marks of [history.Detail].
 	detailed bool
@@ -68,6 +68,8 @@ type conditions struct {
 	// anyClient is set if such a recording was made at the gateway. Its requests may have named
 	// another Region or account, and an operator may have promoted a replica.
 	anyClient bool
+	// fixedPrincipals is set if no user or role can have been deleted.
+	fixedPrincipals bool
 
 	quiets    []history.Mark // sorted
 	clocks    []history.Mark // sorted
@@ -110,6 +112,7 @@ func newConditions(h *history.History) *conditions {
 	c.faults = merged(c.faults)
 	c.identity = merged(c.identity)
 	c.aliasLag = merged(c.aliasLag)
+	c.fixedPrincipals = h.Header.NoIdentities && len(c.identity) == 0
 	return c
 }
 
@@ -171,19 +174,24 @@ func inferredMarks(entries []history.Entry) []history.Mark {
 	return marks
 }
 
-// reached returns the earliest time by which d of Region time may have passed since the history began.
-// It counts every advance of the clock, because a Region that was down applies one late.
-func (c *conditions) reached(d time.Duration) int64 {
-	if !c.detailed {
+// reached returns the earliest time by which d of Region time may have passed since time from. It also
+// counts the earlier advances of the clock that failed, because a Region that was down applies one late.
+func (c *conditions) reached(from int64, d time.Duration) int64 {
+	switch {
+	case !c.detailed:
 		return always
+	case from == never:
+		return never
 	}
-	at := int64(d)
+	at := from + int64(d)
 	for _, m := range c.clocks {
 		if m.At >= at {
 			break
 		}
-		d = max(0, d-m.By)
-		at = max(m.At, int64(d))
+		if m.Until >= from || m.Failed {
+			d = max(0, d-m.By)
+			at = max(m.At, from+int64(d))
+		}
 	}
 	return at
 }

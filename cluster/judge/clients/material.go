@@ -137,6 +137,7 @@ func (a *analysis) mayHaveRotated(f *family, n int, r *request) bool {
 		}
 	}
 	days := 0
+	since := firstStart(f.writes["EnableKeyRotation"])
 	for _, enable := range f.writes["EnableKeyRotation"] {
 		if enable.Start <= r.End {
 			period := cmp.Or(enable.Ask.Days, 365)
@@ -149,9 +150,10 @@ func (a *analysis) mayHaveRotated(f *family, n int, r *request) bool {
 		}
 		n -= 2 // one rotation may be in progress, and another one due
 		days = shortestDays
+		since = 0
 	}
-	const longestDays = 100_000 // more would overflow a Duration
-	return n <= 0 || (days > 0 && a.reached(time.Duration(min(n*days, longestDays))*day) <= r.End)
+	const longestDays = 50_000 // more would overflow a Duration
+	return n <= 0 || (days > 0 && a.reached(since, time.Duration(min(n*days, longestDays))*day) <= r.End)
 }
 
 // explainsListedRotations reports whether the rotations that r lists, or shows to be in progress, may
@@ -166,43 +168,72 @@ func (a *analysis) explainsListedRotations(f *family, r *request) bool {
 	return len(r.Answer.Rotations) == 0 || a.mayHaveRotated(f, len(r.Answer.Rotations), r)
 }
 
-// checkRotationsEnd checks that an acknowledged rotation replaces the material. That takes time, so it
-// is due only once the primary shows no rotation in progress, or after the mark "quiet".
+// checkRotationsEnd checks that each acknowledged rotation replaces the material.
 func (a *analysis) checkRotationsEnd(f *family, checker string) {
-	rotations := slices.DeleteFunc(slices.Clone(f.writes["RotateKeyOnDemand"]), func(r *request) bool {
-		return !r.ok() || f.mayAbandon(r)
-	})
-	if len(rotations) == 0 {
-		return
-	}
-	var idle []*request // the responses that show no rotation in progress, by end
-	for _, r := range f.requests {
-		if status := r.Answer.Rotation; status != nil && !status.InProgress && r.strong() && f.atPrimary(r) {
-			idle = append(idle, r)
-		}
-	}
-	first := map[string]*request{}
+	first := map[string]*request{} // the first response that shows each material
 	for _, s := range f.materials {
 		first[s.material] = cmp.Or(first[s.material], s.req)
 	}
-	for _, rotation := range rotations {
-		var status *request
-		if i := slices.IndexFunc(idle, func(r *request) bool { return r.Start > rotation.End }); i >= 0 {
-			status = idle[i]
+	var immediate []*request
+	for _, rotation := range f.writes["RotateKeyOnDemand"] {
+		if !rotation.ok() || f.mayAbandon(rotation) {
+			continue
 		}
+		if a.endsAtOnce(f, rotation) {
+			immediate = append(immediate, rotation)
+		}
+		end := a.rotationEnd(f, rotation)
 		for _, s := range f.materials {
 			isOld := s.material == firstMaterial || first[s.material].End < rotation.Start
 			if !isOld || !s.req.strong() {
 				continue
 			}
-			text := fmt.Sprintf("an acknowledged rotation of key %s is lost: %s shows the old material after ",
-				f.id, s.req.Operation)
+			const lost = "an acknowledged rotation of key %s is lost: %s shows the old material after %s"
 			quiet := f.quietBefore(s.req.Start)
-			if status != nil && status.End < s.req.Start && (s.atPrimary || status.End < quiet) {
-				a.report(checker, text+"the rotation has ended", first[s.material], rotation, status, s.req)
-			} else if quiet > rotation.End && rotation.End < a.firstLag && f.complete { // lag gives it a duration
-				a.report(converged, text+`the mark "quiet"`, first[s.material], rotation, s.req)
+			switch {
+			case end != nil && end.End < s.req.Start && (s.atPrimary || end.End < quiet):
+				text := fmt.Sprintf(lost, f.id, s.req.Operation, "the rotation has ended")
+				a.report(checker, text, first[s.material], rotation, end, s.req)
+			case quiet > rotation.End && rotation.End < a.firstLag && f.complete: // lag gives it a duration
+				text := fmt.Sprintf(lost, f.id, s.req.Operation, `the mark "quiet"`)
+				a.report(converged, text, first[s.material], rotation, s.req)
 			}
+		}
+	}
+	a.checkRotationsListed(f, immediate)
+}
+
+// endsAtOnce reports whether a rotation has ended when it is acknowledged. That is so if it has no
+// replica to wait for, and no lag profile has given it, or an earlier one that it joins, a duration.
+func (a *analysis) endsAtOnce(f *family, rotation *request) bool {
+	return a.detailed && !f.multi && f.complete && rotation.End < a.firstLag
+}
+
+// rotationEnd returns the first response that shows that a rotation has ended, or nil.
+func (a *analysis) rotationEnd(f *family, rotation *request) *request {
+	if a.endsAtOnce(f, rotation) {
+		return rotation
+	}
+	for _, r := range f.requests {
+		idle := r.Answer.Rotation != nil && !r.Answer.Rotation.InProgress
+		if idle && r.Start > rotation.End && r.strong() && f.atPrimary(r) {
+			return r
+		}
+	}
+	return nil
+}
+
+// checkRotationsListed checks that ListKeyRotations has an item for each earlier one of rotations, which
+// are in order of completion and have all ended at once.
+func (a *analysis) checkRotationsListed(f *family, rotations []*request) {
+	for _, r := range f.requests {
+		if r.Operation != "ListKeyRotations" || !r.ok() || r.Ask.Page || r.Answer.More {
+			continue
+		}
+		due := countWhile(rotations, func(rotation *request) bool { return rotation.End < r.floor })
+		if listed := len(r.Answer.Rotations); listed < due {
+			const lost = "an acknowledged rotation of key %s is lost: ListKeyRotations shows %d of %d"
+			a.report(linearizable, fmt.Sprintf(lost, f.id, listed, due), append(rotations[:due:due], r)...)
 		}
 	}
 }

@@ -191,7 +191,7 @@ func (o *object) showValue(value string) string {
 	return o.property + " to be " + strconv.Quote(value)
 }
 
-// showStep describes what a response says about one side of the object: its key state or its register.
+// showStep describes the key state, or else the register's value, that a step read or wrote.
 func (o *object) showStep(s *step, keyState bool) string {
 	r := s.req
 	if r == nil {

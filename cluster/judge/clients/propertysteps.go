@@ -3,6 +3,7 @@ package clients
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -152,12 +153,8 @@ func (a *analysis) addGrantSteps(r *request) {
 	}
 	removes := r.Operation == "RevokeGrant" || r.Operation == "RetireGrant"
 	switch {
-	case r.Operation == "ListRetirableGrants":
-		for _, listed := range r.Answer.Grants {
-			if key := a.grantKeys[listed]; key != nil && key.region == r.Region {
-				a.grant(key, listed).add(s.reading(is("")))
-			}
-		}
+	case r.Operation == "ListRetirableGrants" && r.ok():
+		a.addRetirableList(r)
 	case removes && r.mayWrite() && (m == nil || id == ""):
 		r.skip("the grant token is not from this recording")
 		if first, ok := a.retiredUnknown[r.Region]; !ok || r.Start < first {
@@ -170,7 +167,10 @@ func (a *analysis) addGrantSteps(r *request) {
 		a.grant(m, id).add(s.reading(is(unset)))
 	case !r.ok():
 	case r.Operation == "CreateGrant" && r.Answer.Grant != "":
-		a.grant(m, r.Answer.Grant).add(s.writing(""))
+		o := a.grant(m, r.Answer.Grant)
+		o.add(s.writing(""))
+		a.grantsTo(m, r.Ask.Grantee).include(r.Answer.Grant, o)
+		a.retirableBy(r.Region, r.Ask.Retiring).include(r.Answer.Grant, o)
 	case r.Operation == "ListGrants":
 		a.addGrantList(r)
 	}
@@ -182,10 +182,42 @@ func (a *analysis) addGrantList(r *request) {
 		a.grant(m, id).add(s.reading(is("")))
 	}
 	switch {
+	case r.Ask.Grant == "" && a.listsAllGrantsOf(r.Ask.Grantee):
+		a.grantsTo(m, r.Ask.Grantee).addList(r, r.Answer.Grants)
 	case r.Ask.Filtered || a.anyClient: // earlier releases did not record the filter
 	case r.Ask.Grant == "":
 		a.grantsOf(m).addList(r, r.Answer.Grants)
 	case !r.Ask.Page && !slices.Contains(r.Answer.Grants, r.Ask.Grant):
 		a.grant(m, r.Ask.Grant).add(s.reading(is(unset)))
 	}
+}
+
+func (a *analysis) addRetirableList(r *request) {
+	for _, id := range r.Answer.Grants {
+		if m := a.grantKeys[id]; m != nil && m.region == r.Region {
+			a.grant(m, id).add(stepOf(r).reading(is("")))
+		}
+	}
+	if a.listsAllGrantsOf(r.Ask.Retiring) {
+		a.retirableBy(r.Region, r.Ask.Retiring).addList(r, r.Answer.Grants)
+	}
+}
+
+// grantsTo returns the grants of a key that the history has created for a grantee.
+func (a *analysis) grantsTo(m *member, grantee string) *collection {
+	id := a.grantsOf(m).collectionID
+	id.kind = "grants by grantee"
+	id.principal = grantee
+	return a.collection(id)
+}
+
+// retirableBy returns the grants of a Region that the history has created with a retiring principal.
+func (a *analysis) retirableBy(region, principal string) *collection {
+	return a.collection(collectionID{kind: "retirable grants", region: region, principal: principal})
+}
+
+// listsAllGrantsOf reports whether a list that is filtered by a principal must show every grant that
+// named it. Once a user or role has been deleted, its grants no longer match its ARN.
+func (a *analysis) listsAllGrantsOf(principal string) bool {
+	return principal != "" && (a.fixedPrincipals || strings.HasSuffix(principal, ":root"))
 }

@@ -36,32 +36,42 @@ const east, west = "us-east-1", "eu-west-1"
 
 type input = map[string]any
 
-// server is a server in virtual time whose gateway records.
+// server is a server in virtual time.
 type server struct {
 	*bubbletest.Cluster
-	t    *testing.T
-	file string
+	t *testing.T
 }
 
 // record runs use against a new server, and returns the recording, which ends with a sweep.
-func record(t *testing.T, use func(server)) (text []byte) {
-	file := filepath.Join(t.TempDir(), "run.jsonl")
+func record(t *testing.T, o setup, use func(server)) (text []byte) {
+	o.regions = []string{east, west}
 	synctest.Test(t, func(t *testing.T) {
-		s := server{bubbletest.Serve(t, bubbletest.Options{}, "--regions", east+","+west), t, file}
-		_, err := frontdoor.StartRecording(t.Context(), s.Client(), file, frontdoor.DefaultRecordBytes)
-		kmstest.OK(t, err)
-		use(s)
-		kmstest.OK(t, s.sweep())
-		_, err = frontdoor.StopRecording(t.Context(), s.Client())
-		kmstest.OK(t, err)
-		text, err = os.ReadFile(file)
-		kmstest.OK(t, err)
+		s := o.start(t)
+		text = s.recording(func() {
+			use(s)
+			kmstest.OK(t, s.sweep())
+		})
 	})
 	return text
 }
 
-func (s server) sweep() error {
-	ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Second)
+// recording returns what the gateway records while use runs.
+func (s server) recording(use func()) []byte {
+	file := filepath.Join(s.t.TempDir(), "run.jsonl")
+	_, err := frontdoor.StartRecording(s.t.Context(), s.Client(), file, frontdoor.DefaultRecordBytes)
+	kmstest.OK(s.t, err)
+	use()
+	_, err = frontdoor.StopRecording(s.t.Context(), s.Client())
+	kmstest.OK(s.t, err)
+	text, err := os.ReadFile(file)
+	kmstest.OK(s.t, err)
+	return text
+}
+
+func (s server) sweep() error { return s.sweepWithin(5 * time.Second) }
+
+func (s server) sweepWithin(timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
 	defer cancel()
 	return frontdoor.ConvergeRecording(ctx, s.Client())
 }
@@ -95,6 +105,16 @@ func (s server) ok(region, operation string, in input) func(path string) string 
 func (s server) converge() {
 	_, err := s.Client().AwaitConverged(s.t.Context())
 	kmstest.OK(s.t, err)
+}
+
+func (s server) advance(d time.Duration) {
+	kmstest.OK(s.t, s.AdvanceClock(s.t.Context(), d, func(view.DueEvent) error { return nil }))
+	time.Sleep(time.Millisecond) // its mark ends slightly later
+}
+
+// bypass sends a write through the admin API, which the gateway does not record.
+func (s server) bypass(region, operation string, in input) {
+	kmstest.OK(s.t, s.Client().Call(s.t.Context(), region, history.DefaultAccount, operation, in, nil))
 }
 
 func (s server) replicate(key string) {
@@ -235,7 +255,7 @@ func TestEveryLostWriteIsFound(t *testing.T) {
 		changed, twin   subject
 	}
 	var losses []loss
-	text := record(t, func(s server) {
+	text := record(t, setup{}, func(s server) {
 		for op := range kmsapi.Operations() {
 			for _, kind := range []string{"single-Region", "primary", "replica"} {
 				if !op.Mutating() || exemption(op.Name, kind) != "" {
@@ -291,9 +311,6 @@ func isSetup(operation string, x subject, line string) bool {
 // mark is the explanation, the recording must fail without it.
 func TestAwkwardRecordingsPass(t *testing.T) {
 	t.Parallel()
-	advance := func(s server, d time.Duration) {
-		kmstest.OK(s.t, s.AdvanceClock(s.t.Context(), d, func(view.DueEvent) error { return nil }))
-	}
 	for name, tc := range map[string]struct {
 		mark string
 		use  func(s server, key string, in input)
@@ -319,20 +336,45 @@ func TestAwkwardRecordingsPass(t *testing.T) {
 			s.ok(west, "CreateAlias", input{"AliasName": "alias/a", "TargetKeyId": key})
 			s.ok(west, "TagResource", input{"KeyId": key, "Tags": []input{{"TagKey": "a", "TagValue": "1"}}})
 			s.ok(west, "ScheduleKeyDeletion", in)
-			advance(s, 31*24*time.Hour)
+			s.advance(31 * day)
 			s.want(kmsapi.NotFoundException, west, "DescribeKey", input{"KeyId": "alias/a"})
 			s.replicate(key)
 		}},
 		"automatic rotation": {history.KindClock, func(s server, _ string, in input) {
 			s.ok(east, "EnableKeyRotation", in)
-			advance(s, 366*24*time.Hour)
+			s.advance(366 * day)
 		}},
 		"a write through the admin API": {history.KindBypass, func(s server, key string, in input) {
 			s.ok(west, "CreateAlias", input{"AliasName": "alias/a", "TargetKeyId": key})
-			for operation, in := range map[string]input{"DisableKey": in, "DeleteAlias": {"AliasName": "alias/a"}} {
-				kmstest.OK(s.t, s.Client().Call(s.t.Context(), west, history.DefaultAccount, operation, in, nil))
-			}
+			s.bypass(west, "DisableKey", in)
+			s.bypass(west, "DeleteAlias", input{"AliasName": "alias/a"})
 			s.ok(west, "DescribeKey", in)
+		}},
+		"a bypass before the Region's first response": {history.KindBypass, func(s server, _ string, in input) {
+			s.bypass(west, "DisableKey", in)
+		}},
+		"a bypass just before a reset": {history.KindBypass, func(s server, _ string, in input) {
+			s.bypass(east, "DisableKey", in)
+			s.ok(east, "DescribeKey", in)
+			time.Sleep(time.Millisecond)
+			kmstest.OK(s.t, s.api().Reset(s.t.Context()))
+		}},
+		"a bypass just after a reset": {history.KindBypass, func(s server, _ string, _ input) {
+			kmstest.OK(s.t, s.api().Reset(s.t.Context()))
+			time.Sleep(time.Millisecond)
+			key := s.ok(east, "CreateKey", input{})("KeyMetadata.KeyId")
+			s.bypass(east, "DisableKey", input{"KeyId": key})
+		}},
+		"a reset": {history.KindReset, func(s server, _ string, _ input) {
+			time.Sleep(time.Millisecond)
+			kmstest.OK(s.t, s.api().Reset(s.t.Context()))
+			time.Sleep(time.Millisecond)
+		}},
+		"a restore": {history.KindRecover, func(s server, _ string, in input) {
+			kmstest.OK(s.t, s.restore(east, func() { s.ok(east, "DisableKey", in) }))
+		}},
+		"a field that the operation ignores": {"", func(s server, key string, _ input) {
+			s.ok(east, "DisableKey", input{"KeyId": key, "DryRun": true})
 		}},
 		"force-promote": {history.KindForcePromote, func(s server, key string, in input) {
 			_, err := s.ForcePromote(s.t.Context(), client.KeyName{ID: key}, west, true)
@@ -345,13 +387,13 @@ func TestAwkwardRecordingsPass(t *testing.T) {
 			if err := s.sweep(); err == nil || !strings.Contains(err.Error(), "active faults: partition") {
 				s.t.Errorf("a sweep during a partition returned %v, want an error that names it", err)
 			}
-			advance(s, time.Hour)
+			s.advance(time.Hour)
 			s.ok(east, "DescribeKey", in)
 			kmstest.OK(s.t, s.Heal(s.t.Context(), "", ""))
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			text := record(t, func(s server) {
+			text := record(t, setup{persistent: tc.mark == history.KindRecover}, func(s server) {
 				key := s.ok(east, "CreateKey", input{"MultiRegion": true})("KeyMetadata.KeyId")
 				s.replicate(key)
 				tc.use(s, key, input{"KeyId": key})
@@ -366,5 +408,17 @@ func TestAwkwardRecordingsPass(t *testing.T) {
 				t.Errorf("the recording passes without its marks of kind %s:\n%s", tc.mark, text)
 			}
 		})
+	}
+}
+
+// The sweep reads through the admin API, whose requests no node can forward.
+func TestSweepIgnoresClusterLevel(t *testing.T) {
+	t.Parallel()
+	text := record(t, setup{nodes: 3, level: "flapping"}, func(s server) {
+		s.ok(east, "CreateKey", input{"MultiRegion": true})
+	})
+	mustAccept(t, text)
+	if bytes.Contains(text, []byte(kmsapi.UnknownOperationException)) {
+		t.Errorf("a read of the sweep failed:\n%s", text)
 	}
 }

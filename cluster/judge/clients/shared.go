@@ -169,7 +169,8 @@ func (a *analysis) mayAbort(f *family, r *request, v interval) bool {
 		return true
 	}
 	mayBeDenied := a.mayBeUnanswered(r) || len(target.writesIn("PutKeyPolicy")) > 0 || anyOverlaps(a.identity, v)
-	return mayBeDenied || f.unseenHandoffs() || v.end >= f.takenOver || target.mayBe(disabled|pendingImport|doomed, v)
+	disrupted := v.end >= min(f.takenOver, f.suspendable)
+	return mayBeDenied || disrupted || f.unseenHandoffs() || target.mayBe(disabled|pendingImport|doomed, v)
 }
 
 // addMemberSteps adds, for each Region, a register that holds "" while the key has a member there.

@@ -1,0 +1,161 @@
+package clients_test
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/rules"
+	"github.com/meridian-kms/meridian/cluster/judge/clients"
+	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+)
+
+// lose sends a write that a fault rule rejects. [acknowledgeLost] makes it look successful.
+func (s server) lose(region, operation string, in input) {
+	_, err := s.api().AddRule(s.t.Context(), rules.Rule{Effect: rules.Error, Operation: operation, Count: 1})
+	kmstest.OK(s.t, err)
+	s.want(kmsapi.KMSInternalException, region, operation, in)
+}
+
+func acknowledgeLost(h *history.History) {
+	for _, e := range h.Injected {
+		e.Outcome = history.OK
+		e.Code = ""
+		e.Injected = ""
+		if e.Operation == "CreateGrant" {
+			e.Answer.Grant = "lost"
+		}
+		h.Entries = append(h.Entries, e)
+	}
+}
+
+// dropLastAdvance leaves the earlier advances of the clock, which cannot explain a later change.
+func dropLastAdvance(h *history.History) {
+	for i, m := range slices.Backward(h.Marks) {
+		if m.Kind == history.KindClock {
+			h.Marks = slices.Delete(h.Marks, i, i+1)
+			return
+		}
+	}
+}
+
+// TestViolationsAreFoundWithoutSweep edits recordings in which a single kind of read reveals the edit.
+func TestViolationsAreFoundWithoutSweep(t *testing.T) {
+	t.Parallel()
+	const role = "arn:aws:iam::000000000000:role/app"
+	create := func(s server, multiRegion bool) (string, input) {
+		key := s.ok(east, "CreateKey", input{"MultiRegion": multiRegion})("KeyMetadata.KeyId")
+		if multiRegion {
+			s.replicate(key)
+		}
+		return key, input{"KeyId": key}
+	}
+	loseGrant := func(s server) string {
+		key, _ := create(s, false)
+		s.lose(east, "CreateGrant", input{
+			"KeyId": key, "GranteePrincipal": role, "RetiringPrincipal": role, "Operations": []string{"Encrypt"},
+		})
+		return key
+	}
+	loseDisable := func(s server, key string) {
+		time.Sleep(time.Millisecond) // the mark of an action ends slightly after the action
+		s.lose(west, "DisableKey", input{"KeyId": key})
+		s.ok(west, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})
+	}
+	const stillEncrypts = "Encrypt succeeded"
+	for name, tc := range map[string]struct {
+		use  func(server)
+		edit func(*history.History)
+		want string
+	}{
+		"a rotation without lag": {func(s server) {
+			_, in := create(s, false)
+			s.lose(east, "RotateKeyOnDemand", in)
+			s.ok(east, "DescribeKey", in)
+		}, acknowledgeLost, "DescribeKey shows the old material"},
+		"one of two rotations": {func(s server) {
+			_, in := create(s, false)
+			s.lose(east, "RotateKeyOnDemand", in)
+			s.ok(east, "RotateKeyOnDemand", in)
+			s.ok(east, "ListKeyRotations", in)
+		}, acknowledgeLost, "shows 1 of 2"},
+		"a list in pages": {func(s server) {
+			key, _ := create(s, false)
+			s.ok(east, "CreateAlias", input{"AliasName": "alias/a", "TargetKeyId": key})
+			s.lose(east, "CreateAlias", input{"AliasName": "alias/b", "TargetKeyId": key})
+			s.ok(east, "CreateAlias", input{"AliasName": "alias/c", "TargetKeyId": key})
+			marker := s.ok(east, "ListAliases", input{"KeyId": key, "Limit": 1})("NextMarker")
+			s.ok(east, "ListAliases", input{"KeyId": key, "Marker": marker})
+		}, acknowledgeLost, "alias alias/b"},
+		"a list of retirable grants": {func(s server) {
+			loseGrant(s)
+			s.ok(east, "ListRetirableGrants", input{"RetiringPrincipal": role})
+		}, acknowledgeLost, "ListRetirableGrants showed it to be absent"},
+		"a list of one grantee's grants": {func(s server) {
+			s.ok(east, "ListGrants", input{"KeyId": loseGrant(s), "GranteePrincipal": role})
+		}, acknowledgeLost, "ListGrants showed it to be absent"},
+		"an early deletion": {func(s server) {
+			s.advance(40 * day)
+			_, in := create(s, false)
+			s.ok(east, "ScheduleKeyDeletion", in)
+			s.advance(40 * day)
+			s.want(kmsapi.NotFoundException, east, "DescribeKey", in)
+		}, dropLastAdvance, "DescribeKey failed with NotFoundException"},
+		"an early automatic rotation": {func(s server) {
+			_, in := create(s, false)
+			s.advance(400 * day)
+			s.ok(east, "EnableKeyRotation", in)
+			s.advance(400 * day)
+			s.ok(east, "DescribeKey", in)
+		}, dropLastAdvance, "none explains material"},
+		"after a reset": {func(s server) {
+			kmstest.OK(s.t, s.api().Reset(s.t.Context()))
+			time.Sleep(time.Millisecond)
+			key, _ := create(s, true)
+			loseDisable(s, key)
+		}, acknowledgeLost, stillEncrypts},
+		"after a takeover": {func(s server) {
+			key, _ := create(s, true)
+			_, err := s.ForcePromote(s.t.Context(), client.KeyName{ID: key}, west, true)
+			kmstest.OK(s.t, err)
+			loseDisable(s, key)
+		}, acknowledgeLost, stillEncrypts},
+		"after a restore": {func(s server) {
+			key, _ := create(s, true)
+			kmstest.OK(s.t, s.restore(west, func() {}))
+			s.converge()
+			loseDisable(s, key)
+		}, acknowledgeLost, stillEncrypts},
+		"a key that is newer than a restore": {func(s server) {
+			kmstest.OK(s.t, s.restore(west, nil))
+			s.converge()
+			time.Sleep(time.Millisecond)
+			_, in := create(s, true)
+			s.lose(east, "EnableKeyRotation", in)
+			s.ok(east, "GetKeyRotationStatus", in)
+		}, acknowledgeLost, "the automatic rotation"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var text []byte
+			synctest.Test(t, func(t *testing.T) {
+				s := setup{regions: []string{east, west}, persistent: strings.Contains(name, "restore")}.start(t)
+				text = s.recording(func() { tc.use(s) })
+			})
+			mustAccept(t, text)
+			h, err := history.Read(bytes.NewReader(text))
+			kmstest.OK(t, err)
+			tc.edit(h)
+			verdicts := clients.All(h, clients.Options{})
+			found := func(v clients.Verdict) bool { return strings.Contains(v.Violation, tc.want) }
+			if !slices.ContainsFunc(verdicts, found) {
+				t.Errorf("got %v, want a violation with %q in\n%s", verdicts, tc.want, text)
+			}
+		})
+	}
+}

@@ -16,12 +16,13 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 )
 
-// recordWorkload returns the history of the default workload on a server without faults.
-func recordWorkload(t *testing.T, length time.Duration) *history.History {
+// recordWorkload returns the history of the default workload under a schedule of faults. If that is nil,
+// the run generates one.
+func recordWorkload(t *testing.T, length time.Duration, faults chaos.Schedule) *history.History {
 	path := filepath.Join(t.TempDir(), "history")
 	synctest.Test(t, func(t *testing.T) {
 		c := bubbletest.Serve(t, bubbletest.Options{})
-		o := chaos.Options{Seed: 1, For: length, Schedule: chaos.Schedule{}, History: path}
+		o := chaos.Options{Seed: 1, For: length, Schedule: faults, History: path}
 		_, err := chaos.Run(t.Context(), c.Cluster.Cluster, o)
 		kmstest.OK(t, err)
 	})
@@ -33,9 +34,13 @@ func recordWorkload(t *testing.T, length time.Duration) *history.History {
 	return h
 }
 
-func TestDefaultWorkloadIsJudged(t *testing.T) {
+func TestDefaultRunIsJudged(t *testing.T) {
 	t.Parallel()
-	verdicts := clients.All(recordWorkload(t, 10*time.Second), clients.Options{})
+	h := recordWorkload(t, 10*time.Second, nil)
+	if len(h.Spans()) == 0 {
+		t.Error("the run had no faults")
+	}
+	verdicts := clients.All(h, clients.Options{})
 	for _, v := range verdicts {
 		if v.Word() != "ok" {
 			t.Error(v)
@@ -54,7 +59,8 @@ func TestCheckersScale(t *testing.T) {
 		t.Skip("set MERIDIAN_SCALE_FOR to the length of the shorter run, such as 1m")
 	}
 	var calls, seconds, bytes [2]float64
-	for i, h := range []*history.History{recordWorkload(t, length), recordWorkload(t, 10*length)} {
+	for i, length := range []time.Duration{length, 10 * length} {
+		h := recordWorkload(t, length, chaos.Schedule{})
 		runtime.GC()
 		result := testing.Benchmark(func(b *testing.B) {
 			for b.Loop() {

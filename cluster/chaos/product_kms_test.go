@@ -151,7 +151,7 @@ func (w *world) call(account, region, operation string, input map[string]any, he
 	x := &exchange{account: account, region: region, operation: operation, start: time.Now()}
 	record := history.Exchange{
 		Client: id, Account: account, Region: region, Operation: operation,
-		Start: w.recorder.Now(), Request: r.Header, Body: body,
+		Start: w.recorder.Now(), Request: r.Header, Body: body, DefaultLevel: w.mode.level,
 	}
 	resp, err := w.server.HTTP.Do(r)
 	if err == nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // mode is a way to run the server.
@@ -17,8 +18,10 @@ type mode struct {
 	up         bool // a simulated machine per node, as under `meridian up`; otherwise `meridian serve`
 	persistent bool // without it, links between Regions are lazy and the server can be reset
 	onDemand   bool
-	eventual   bool // started with --eventual-consistency
-	seeded     bool // started with a seed file
+	eventual   bool   // started with --eventual-consistency
+	seeded     bool   // started with a seed file
+	lag        string // the lag profile at start, if any
+	level      string // the cluster's consistency level, if any
 	nodes      int
 	regions    []string // those that clients use
 }
@@ -48,6 +51,19 @@ func randomMode(r *rand.Rand) mode {
 	return m
 }
 
+var levels = []string{"default", "eventual", "session", "bounded=50", "strong", "flapping"}
+
+// relaxed returns m with the nth combination of a lag profile and a consistency level. A level matters
+// only with several nodes per Region.
+func (m mode) relaxed(n int) mode {
+	profiles := lagprofile.Presets()
+	m.lag = profiles[n%len(profiles)]
+	if m.nodes > 1 {
+		m.level = levels[n/len(profiles)%len(levels)]
+	}
+	return m
+}
+
 // flags returns the flags of the mode that need no path.
 func (m mode) flags() []string {
 	flags := []string{"--allow-stale-reads"}
@@ -56,6 +72,12 @@ func (m mode) flags() []string {
 	}
 	if m.eventual {
 		flags = append(flags, "--eventual-consistency")
+	}
+	if m.lag != "" {
+		flags = append(flags, "--lag", m.lag)
+	}
+	if m.level != "" {
+		flags = append(flags, "--consistency", m.level)
 	}
 	return flags
 }
@@ -149,6 +171,9 @@ func newPlan(seed uint64, routes []route) plan {
 	r := rand.New(rand.NewPCG(seed, 0))
 	p := plan{seed: seed, mode: randomMode(r), compareModes: seed%8 == 0}
 	p.mode.seeded = seed%2 == 1
+	if seed%3 == 0 && !p.compareModes {
+		p.mode = p.mode.relaxed(int(seed / 3))
+	}
 	for round := 1; round <= roundsPerPlan; round++ {
 		if a := randomAction(r, p.mode); a != "" {
 			p.steps = append(p.steps, step{round: round, client: 1, action: a})
@@ -296,20 +321,4 @@ func uniformHash(n uint64, name string) float64 {
 	h := fnv.New64a()
 	h.Write([]byte(name))
 	return rand.New(rand.NewPCG(n, h.Sum64())).Float64()
-}
-
-// shorten removes steps from p as long as fails reports that the rest still fails. It removes ever
-// smaller chunks (delta debugging), and calls fails at most budget times.
-func shorten(p plan, budget int, fails func(plan) bool) plan {
-	for size := (len(p.steps) + 1) / 2; size > 0; size /= 2 {
-		for end := len(p.steps); end > 0 && budget > 0; end -= size {
-			budget--
-			shorter := p
-			shorter.steps = slices.Delete(slices.Clone(p.steps), max(end-size, 0), end)
-			if fails(shorter) {
-				p = shorter
-			}
-		}
-	}
-	return p
 }

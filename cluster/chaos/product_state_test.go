@@ -42,6 +42,9 @@ func (w *world) checkVisible(wait waitStart, only string, headers ...string) {
 	if w.round.resets || w.round.advancesClock { // these change keys without a KMS request
 		return
 	}
+	if w.mode.level != "" && headers == nil { // the cluster's level may allow a stale response
+		headers = []string{"X-Meridian-Consistency", "strong"}
+	}
 	w.mu.Lock()
 	keys := slices.Clone(w.created)
 	w.mu.Unlock()
@@ -126,7 +129,7 @@ func (w *world) checkHeal() {
 	if left := w.listFaults(); slices.ContainsFunc(left, func(f controlapi.Fault) bool { return !f.AtStart }) {
 		w.violate(converges, "heal --all left the faults %v", left)
 	}
-	if w.atStart.has(controlapi.KindLag) { // a restart made it the setting at start, which heal restores
+	if w.listFaults().has(controlapi.KindLag) { // heal restores the setting at start
 		w.must(converges, "DELETE", "/faults/lag", "", nil)
 	}
 	w.endRound() // the healed faults excuse no later request
@@ -157,7 +160,7 @@ func (w *world) checkVerdict(v clients.Verdict) {
 	}
 }
 
-// checkHistory checks the requests since the last call of newHistory.
+// checkHistory checks all requests of the run, across its resets and restarts.
 func (w *world) checkHistory() {
 	faultmarks.New(faultlog.Open(w.server.Dir, nil), w.recorder).Write()
 	kmstest.OK(w.t, w.recorder.Flush())
@@ -180,7 +183,6 @@ func (w *world) forgetKeys() {
 	w.keys = [keySlots]*key{}
 	w.created = nil
 	w.resets++
-	w.newHistory()
 }
 
 // volatile matches the JSON fields that differ between two new servers: times, identifiers, and

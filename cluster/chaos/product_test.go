@@ -211,12 +211,13 @@ type roundInfo struct {
 func (w *world) start() {
 	o := bubbletest.Options{Folder: w.dir}
 	if w.mode.up {
-		o.Options = cluster.Options{Regions: w.mode.regions, Nodes: w.mode.nodes}
+		o.Options = cluster.Options{Regions: w.mode.regions, Nodes: w.mode.nodes, Consistency: w.mode.level}
 		o.StaleReads.Allow = true
 		if w.mode.eventual {
 			o.StaleReads.WindowMillis = eventual.DefaultWindow.Milliseconds()
 		}
 		w.server = bubbletest.New(w.t, o)
+		w.setInitialLag()
 		if w.mode.seeded {
 			w.seedRunningCluster()
 		}
@@ -275,7 +276,6 @@ func (w *world) playRound(steps []step) {
 		}
 	}
 	if w.round.resets {
-		w.checkHistory()
 		defer w.forgetKeys()
 	}
 	var clients []func()

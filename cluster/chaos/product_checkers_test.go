@@ -1,0 +1,46 @@
+package chaos_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/meridian-kms/meridian/cluster/clustertest"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/replication"
+	"github.com/meridian-kms/meridian/replication/lagprofile"
+)
+
+// setInitialLag does what `meridian up --lag` does.
+func (w *world) setInitialLag() {
+	if w.mode.lag == "" {
+		return
+	}
+	profile, err := lagprofile.Preset(w.mode.lag)
+	kmstest.OK(w.t, err)
+	kmstest.OK(w.t, w.server.UpdateReplicationSettings(w.ctx, func(s *replication.Settings) { s.Lag = profile }))
+}
+
+// TestProductRecordingsAreAccepted runs one plan of the product search under each combination of a lag
+// profile and a consistency level. TestProductSearch samples those combinations.
+func TestProductRecordingsAreAccepted(t *testing.T) {
+	if os.Getenv("MERIDIAN_SOUNDNESS") == "" {
+		t.Skip("slow; run `make linear`")
+	}
+	s := &productSearch{routes: loadRoutes(t), stats: &counters{n: map[string]int{}}}
+	seed := uint64(clustertest.Setting(t, "MERIDIAN_SEARCH_SEED", 1))
+	for n := range len(lagprofile.Presets()) * len(levels) {
+		p := newPlan(seed, s.routes)
+		for p.compareModes || p.mode.nodes == 1 {
+			seed++
+			p = newPlan(seed, s.routes)
+		}
+		seed++
+		p.mode = p.mode.relaxed(n)
+		t.Run(p.mode.lag+" "+p.mode.level, func(t *testing.T) {
+			if found := s.run(t, p); found != nil {
+				t.Errorf("seed %d VIOLATED %q: %s\n%v", p.seed, found.property, found.text, p.mode)
+			}
+		})
+	}
+	t.Log(s.stats)
+}

@@ -17,6 +17,9 @@ import (
 // recoveryTime is how long after its end a fault still explains a failure, as an election may follow.
 const recoveryTime = int64(5 * time.Second)
 
+// replicationTime is more than a replica needs to become usable without a fault.
+const replicationTime = int64(time.Second)
+
 // A result classifies a request. Each request has exactly one, so the counts add up to the total.
 type result int
 
@@ -62,7 +65,8 @@ type replica struct{ key, region string }
 type classifier struct {
 	faults   []Fault           // in order of start time
 	keys     map[string]string // key IDs, by ciphertext
-	underway map[replica]int64 // when ReplicateKey began, for replicas that have not been seen in use
+	underway map[replica]int64 // when ReplicateKey returned, for replicas that have not been seen in use
+	imported map[string]bool   // by key ID; such a replica is unusable until it gets its material
 }
 
 // classify returns the requests of a recording, in order of start time.
@@ -74,7 +78,12 @@ func classify(h *history.History, faults []Fault) []request {
 		}
 	}
 	slices.SortStableFunc(requests, func(a, b request) int { return cmp.Compare(a.Start, b.Start) })
-	c := classifier{faults: faults, keys: map[string]string{}, underway: map[replica]int64{}}
+	c := classifier{
+		faults:   faults,
+		keys:     map[string]string{},
+		underway: map[replica]int64{},
+		imported: map[string]bool{},
+	}
 	for i := range requests {
 		r := &requests[i]
 		r.number = i + 1
@@ -100,10 +109,10 @@ func (c *classifier) classify(e *history.Entry) (result, []string) {
 		}
 		return faulted, causes
 	}
-	if since, late := c.underway[at]; late && lacksKey(e) {
+	if since, late := c.underway[at]; late && c.lacksKey(e, at.key) {
 		// Faults between Regions, which name no single one, are the likeliest to delay a replica.
-		causes := c.causes(e, "", since, func(f Fault) bool { return f.canDelay(e.Region) })
-		if len(causes) > 0 {
+		delays := func(f Fault) bool { return f.Begin <= since+replicationTime && f.canDelay(e.Region) }
+		if causes := c.causes(e, "", since, delays); len(causes) > 0 {
 			return faulted, causes
 		}
 	}
@@ -111,11 +120,14 @@ func (c *classifier) classify(e *history.Entry) (result, []string) {
 }
 
 // lacksKey reports whether a request's error is one that a missing or incomplete replica causes.
-func lacksKey(e *history.Entry) bool {
-	if e.Code == kmsapi.AccessDeniedException {
+func (c *classifier) lacksKey(e *history.Entry, key string) bool {
+	switch e.Code {
+	case kmsapi.AccessDeniedException:
 		return e.Ask.Key == "" // only the ciphertext named the key
+	case kmsapi.KMSInvalidStateException:
+		return !c.imported[key]
 	}
-	return e.Code == kmsapi.NotFoundException || e.Code == kmsapi.KMSInvalidStateException
+	return e.Code == kmsapi.NotFoundException
 }
 
 // observe tracks which key each ciphertext has, and which replicas have yet to become usable.
@@ -123,8 +135,11 @@ func (c *classifier) observe(e *history.Entry, at replica) {
 	if e.Answer.Blob != "" {
 		c.keys[e.Answer.Blob] = at.key
 	}
+	if e.Answer.Origin != "" {
+		c.imported[at.key] = true
+	}
 	if e.Operation == "ReplicateKey" {
-		c.underway[replica{at.key, e.Ask.ToRegion}] = e.Start
+		c.underway[replica{at.key, e.Ask.ToRegion}] = e.End
 	} else if e.Answer.State != "Creating" {
 		delete(c.underway, at)
 	}

@@ -101,7 +101,8 @@ func TestTotalsAgree(t *testing.T) {
 	checkPage(t, h,
 		"300 requests: 67 failed without a fault, 33 failed because of a fault, 100 rejected, 100 succeeded.",
 		"67 requests failed without a fault", "0.1–19.9", "33 requests failed because of a fault", "r is killed",
-		"100 requests rejected", "Each request that failed (100)", "Each request that was rejected (100)")
+		"up to 5 s before", "100 requests rejected",
+		"Each request that failed (100)", "Each request that was rejected (100)")
 	r := NewRequests(h)
 
 	var legends []int

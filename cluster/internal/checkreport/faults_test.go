@@ -79,6 +79,7 @@ func TestCauses(t *testing.T) {
 		second   = int64(1e9)
 		internal = "KMSInternalException"
 		notFound = "NotFoundException"
+		invalid  = "KMSInvalidStateException"
 	)
 	killed := Fault{Text: "a/1 is killed", Kind: "stopped", Region: "a"}
 	partition := Fault{Text: "partition a <-> b", Kind: "partition"}
@@ -109,9 +110,11 @@ func TestCauses(t *testing.T) {
 		{"a replica that a partition delays", partition, 15, "Decrypt", "b", notFound, faulted},
 		{"a ciphertext of that replica", partition, 15, "Decrypt", "b", "AccessDeniedException", faulted},
 		{"a denial for a named key", partition, 15, "Encrypt", "b", "AccessDeniedException", rejected},
-		{"a replica that lag delays", lag, 15, "Decrypt", "b", "KMSInvalidStateException", faulted},
+		{"a replica that lag delays", lag, 15, "Decrypt", "b", invalid, faulted},
 		{"a replica that the fault cannot delay", rule, 15, "Decrypt", "b", notFound, rejected},
 		{"a replica behind another link", partition, 15, "Decrypt", "d", notFound, rejected},
+		{"a replica without its imported material", lag, 15, "GenerateDataKey", "b", invalid, rejected},
+		{"a replica from long before the fault", lag, 15, "Decrypt", "f", invalid, rejected},
 		{"a replica that has arrived", lag, 15, "Decrypt", "c", notFound, rejected},
 		{"a Region without a replica", lag, 15, "Decrypt", "e", notFound, rejected},
 	} {
@@ -121,11 +124,18 @@ func TestCauses(t *testing.T) {
 		h := &history.History{}
 		succeed := func(op, region string, ask history.Request, answer history.Response) {
 			e := history.Entry{Operation: op, Region: region, Outcome: history.OK, Ask: ask, Answer: answer}
+			if region != "early" {
+				e.Start, e.End = 9*second, 9*second+second/2
+			}
 			h.Entries = append(h.Entries, e)
 		}
 		succeed("Encrypt", "a", key, history.Response{Blob: "blob"})
 		for _, to := range []string{"b", "c", "d"} {
 			succeed("ReplicateKey", "a", history.Request{Key: key.Key, ToRegion: to}, history.Response{})
+		}
+		succeed("ReplicateKey", "early", history.Request{Key: key.Key, ToRegion: "f"}, history.Response{})
+		if c.op == "GenerateDataKey" {
+			succeed("DescribeKey", "a", key, history.Response{Origin: "EXTERNAL"})
 		}
 		succeed("DescribeKey", "b", key, history.Response{State: "Creating"})
 		succeed("DescribeKey", "c", key, history.Response{State: "Enabled"})

@@ -83,6 +83,10 @@ func (r *Requests) Failures() (blocks []report.Block) {
 			blocks = append(blocks, errorTable(caption, requests))
 		}
 	}
+	if len(blocks) > 0 {
+		blocks = append(blocks, report.Text(fmt.Sprintf("A failure is attributed to a fault that can cause it, "+
+			"and that was active during the request or up to %.0f s before.", seconds(recoveryTime))))
+	}
 	return blocks
 }
 
@@ -132,11 +136,10 @@ func groupBy(requests []request, limit int, nameOf func(request) string) []group
 
 // errorTable summarizes requests of one result by their error. Failures are also grouped by Region.
 func errorTable(caption string, requests []request) report.Table {
-	table := report.Table{Caption: caption, Columns: []string{"Error", "Requests", "Time (s)"}}
+	table := report.Table{Caption: caption, Columns: []string{"Error", "Requests", "Time (s)"}, Wide: true}
 	result := requests[0].result
 	if result == faulted {
 		table.Columns = append(table.Columns, "Faults")
-		table.Wide = true
 	}
 	nameOf := func(r request) string {
 		if result == rejected {

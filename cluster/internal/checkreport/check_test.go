@@ -71,6 +71,9 @@ func TestLargeRecordingIsSplitAndTruncated(t *testing.T) {
 	page := checkPage(t, h, "kill r/leader (r/1): 1.00 s to 2.00 s", "succeeded (5100)",
 		"the first 5000 of 5100", "No. 1 at 0.00 s to No. 100 at 0.10 s", "No. 4901 at 4.90 s to No. 5000 at 5.00 s",
 		"<h2>Marks</h2>", `ended: kill r/leader</th><td class=" n">2.000<`)
+	if strings.Contains(page, "Failed requests") {
+		t.Error("the page has a section for failures, although there are none")
+	}
 	if rows := strings.Count(page, "<tr>"); rows > maxRows+100 {
 		t.Errorf("the page has %d rows", rows)
 	}

@@ -277,7 +277,7 @@ in_virtual_time = MERIDIAN_SEARCH_SEED=$(SEARCH_SEED) $(GO) run ./scripts/simgo 
 .PHONY: replay
 replay: build simulator ## check that seeds of `chaos --simulate` replay exactly (the first build takes minutes)
 	$(GO) run ./scripts/simgo test -vet=off -count=1 ./cluster/internal/seeded
-	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator $(GOTEST) -count=1 ./cluster/internal/simulator
+	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator $(GOTEST) -count=1 ./cluster/internal/simulator ./scripts/simgo
 
 .PHONY: search
 search: build simulator ## search simulated chaos runs and the product, each for SEARCH_TIME, from SEARCH_SEED, on GOMAXPROCS cores

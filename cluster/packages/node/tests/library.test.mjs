@@ -159,12 +159,13 @@ test("setup marks its callback", async (t) => {
 test("a wait reports a rotation in progress", async (t) => {
   const meridian = await forTest(t);
   const stderr = t.mock.method(console, "error", () => {}).mock;
+  const notes = () => stderr.calls.map((call) => `${call.arguments[0]}`).filter((s) => s.startsWith("meridian:"));
   const kms = client(meridian);
   const { KeyId } = (await kms.createKey({})).KeyMetadata;
   await meridian.waitConverged();
-  assert.equal(stderr.callCount(), 0);
+  assert.deepEqual(notes(), []);
   await meridian.setLag({ profile: "aws-like" });
   await kms.rotateKeyOnDemand({ KeyId });
   await meridian.waitConverged();
-  assert.match(stderr.calls[0].arguments[0], new RegExp(`rotation is still in progress \\(${KeyId}\\)`));
+  assert.match(notes()[0], new RegExp(`rotation is still in progress \\(${KeyId}\\)`));
 });

@@ -193,7 +193,11 @@ func (c *Cluster) start(ctx context.Context) error {
 		return err
 	}
 	door := c.options.Door
-	door.File, door.Network, door.Dir, door.Log, door.RequestID = c.File, c.Program.Network, c.Dir, c.log, c.requestID
+	door.File = c.File
+	door.Network = c.Program.Network
+	door.Dir = c.Dir
+	door.Log = c.log
+	door.RequestID = c.requestID
 	door.Also = func(mux *http.ServeMux) {
 		mux.HandleFunc("GET /_meridian/nodes/{region}/{number}/metrics", c.serveNodeMetrics)
 		if c.options.Door.Also != nil {
@@ -354,7 +358,8 @@ const (
 func (c *Cluster) parseResetQuery(q url.Values) (layout.Fixed, error) {
 	for name := range q {
 		if name != FixedClock && name != FixedIDs {
-			return layout.Fixed{}, fmt.Errorf("reset accepts only the parameters %s and %s, got %.40q", FixedClock, FixedIDs, name)
+			return layout.Fixed{}, fmt.Errorf("reset accepts only the parameters %s and %s, got %.40q",
+				FixedClock, FixedIDs, name)
 		}
 	}
 	f, err := cluster.ParseFixed(q.Get(FixedClock), q.Get(FixedIDs))
@@ -370,7 +375,9 @@ func (c *Cluster) parseResetQuery(q url.Values) (layout.Fixed, error) {
 // resetOnRequest serves ResetPath and the control API's reset. Every error is a [*controlapi.Error].
 func (c *Cluster) resetOnRequest(ctx context.Context, query url.Values) error {
 	if c.options.Folder != "" {
-		return &controlapi.Error{Status: http.StatusConflict, Message: "Nothing was reset: this cluster stores its data in " + c.options.Folder + ". Only a cluster started without --data can be reset."}
+		message := "Nothing was reset: this cluster stores its data in " + c.options.Folder +
+			". Only a cluster started without --data can be reset."
+		return &controlapi.Error{Status: http.StatusConflict, Message: message}
 	}
 	fixed, err := c.parseResetQuery(query)
 	if err != nil {
@@ -383,7 +390,8 @@ func (c *Cluster) resetOnRequest(ctx context.Context, query url.Values) error {
 	}
 	if err != nil {
 		c.fail(fmt.Errorf("reset: %w", err))
-		return &controlapi.Error{Status: http.StatusInternalServerError, Message: "The reset failed and the cluster is shutting down: " + err.Error()}
+		message := "The reset failed and the cluster is shutting down: " + err.Error()
+		return &controlapi.Error{Status: http.StatusInternalServerError, Message: message}
 	}
 	return nil
 }
@@ -518,8 +526,9 @@ func (c *Cluster) removeComponent(name string, p *component, release func() erro
 // stopNodes stops all nodes, including those added after startup.
 func (c *Cluster) stopNodes() error {
 	c.mu.Lock()
-	nodes := slices.DeleteFunc(slices.Collect(maps.Keys(c.components)), func(name string) bool { return name == frontDoor })
+	names := slices.Collect(maps.Keys(c.components))
 	c.mu.Unlock()
+	nodes := slices.DeleteFunc(names, func(name string) bool { return name == frontDoor })
 	return c.stop(nodes...)
 }
 
@@ -532,5 +541,11 @@ func (c *Cluster) shutDown() error {
 	c.owner.Close()
 	c.stopMaintenance()
 	defer control.Disconnect(c.Dir)
-	return errors.Join(c.stopNodes(), c.stop(frontDoor), c.unexpose(), process.Supervisor(c.Dir).Release(), c.removeTemp())
+	return errors.Join(
+		c.stopNodes(),
+		c.stop(frontDoor),
+		c.unexpose(),
+		process.Supervisor(c.Dir).Release(),
+		c.removeTemp(),
+	)
 }

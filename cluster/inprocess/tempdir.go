@@ -43,7 +43,8 @@ func newTempDir() (*tempDir, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot create a temporary data directory: %w; mount a tmpfs on %s, or choose a directory with --data", err, os.TempDir())
+		return nil, fmt.Errorf("cannot create a temporary data directory: %w; mount a tmpfs on %s, "+
+			"or choose a directory with --data", err, os.TempDir())
 	}
 	m := &tempDir{path: path}
 	if m.release, err = scratch.Hold(path); err != nil {

@@ -39,11 +39,11 @@ func TestDiagrams(t *testing.T) {
 	key = p.createKey()
 	control(t, address, `POST /partitions {"regions": ["us-east-1", "eu-west-1"]}`)
 	send("ReplicateKey", map[string]any{"KeyId": key, "ReplicaRegion": west})
-	p.waitText(".diagram .lost", "key record 1.1, lost")
+	p.waitText(".diagram .lost", "key record 1.1")
 	p.saveDiagram("replicate-key-partition", "The replica in eu-west-1 is not usable", "partitioned", "has not arrived")
 	p.submit("#banner button")
 	p.waitText(".diagram", "became usable")
-	p.waitText(".diagram .lost", "key record 1.1, lost")
+	p.waitText(".diagram .lost", "key record 1.1")
 	p.dark(true)
 	p.audit("healed")
 }

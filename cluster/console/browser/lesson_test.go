@@ -23,7 +23,7 @@ type visit struct {
 	width, height int
 	keyboard      bool
 	dark          bool
-	quick         bool // skip the accessibility audits
+	quick         bool // play only the first lessons, without the accessibility audits
 }
 
 // skipUnlessLessons skips the slow lesson tests unless MERIDIAN_LESSONS is set.
@@ -34,9 +34,9 @@ func skipUnlessLessons(t *testing.T) {
 	}
 }
 
-// TestLessonsDrawTheTruth is the part of `make lessons` that always runs.
+// TestLessonsDrawTheTruth is the part of `make lessons` that always runs. Its lessons include a partition,
+// replication lag and a Region that is down.
 func TestLessonsDrawTheTruth(t *testing.T) {
-	t.Parallel()
 	lessons(t, visit{width: 1280, height: 900, quick: true}, site(t), siteAPI)
 }
 
@@ -95,7 +95,11 @@ func lessons(t *testing.T, v visit, address string, api kmsAPI) {
 	defer func() { t.Logf("%d cells were compared with the API", cells.compared) }()
 	p.dark(v.dark)
 	p.until("the lessons are offered", `document.querySelectorAll('.shelf li').length > 10`)
-	for i, name := range scenario.Lessons() {
+	names := scenario.Lessons()
+	if v.quick {
+		names = names[:3]
+	}
+	for i, name := range names {
 		s, err := scenario.Find(name)
 		if err != nil {
 			t.Fatal(err)

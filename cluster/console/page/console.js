@@ -6,7 +6,7 @@ import { banner, faultList, followFaults } from './injected.js';
 import { keyPage, learn as learnKey } from './key.js';
 import { inspecting, inspection, learning, navigation, startNavigation } from './navigation.js';
 import { stage } from './stage.js';
-import { at, beat, chosen, draw, go, show, span, state, tags } from './state.js';
+import { at, beat, chosen, draw, go, now as regionTime, show, span, state, tags } from './state.js';
 import { guess, headline, lastCommands, leave, learn as learnLesson, onward, part, play, shelf, tell } from './tell.js';
 import { happened, learn as learnHistory, present, step } from './time.js';
 
@@ -32,7 +32,7 @@ function withLastKnown(keys) {
 
 // take has what to do with each part of the news.
 const take = {
-  status: (status) => draw({ status, lost: null }),
+  status: (status) => draw({ status, statusAt: state.beats.length ? regionTime() : 0, lost: null }),
   keys: (keys) => { draw({ keys: withLastKnown(keys) }); if (!at()) learnKey(); },
   events: learnHistory,
   pulse({ whole, list }) { beat(); draw({ beats: [...(whole ? [] : state.beats), ...list].slice(-5) }); },

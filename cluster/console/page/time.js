@@ -81,7 +81,7 @@ function picture(lines) {
     svg({ 'aria-hidden': true, viewBox: `0 0 100 ${regions.length * 22}`, preserveAspectRatio: 'none' },
       regions.map((r) => path({ key: r, d: `M0 ${y(r)}H100` })),
       lines.filter((l) => l.sent).map((l) => path({ key: l.id, class: l.t - l.sent > 1500 ? 'late' : 'news', d: `M${x(l.sent)} ${y(l.from.region)}L${x(l.t)} ${y(l.region)}` })),
-      waiting.map((w) => path({ key: w.from + w.to, class: 'late open', d: `M${x(end - w.oldestMillis)} ${y(w.from)}L100 ${y(w.from) + (y(w.to) - y(w.from)) * 0.7}` }))),
+      waiting.map((w) => path({ key: w.from + w.to, class: 'late open', d: `M${x((state.statusAt || end) - w.oldestMillis)} ${y(w.from)}L100 ${y(w.from) + (y(w.to) - y(w.from)) * 0.7}` }))),
     lines.map((l) => a({
       key: l.id, class: l.kind ?? '', href: address(chosen(), l.t), tabindex: l === here ? 0 : -1, 'aria-label': `${clock(l.t)}: ${said(l)}`, title: said(l), style: { left: `${x(l.t)}%`, top: `${y(l.region)}px` },
     })),

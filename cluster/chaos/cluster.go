@@ -36,7 +36,8 @@ func StartCluster(ctx context.Context, p ClusterOptions) (c *cluster.Cluster, en
 	}
 	dir := filepath.Join(tmpDir, "cluster")
 	silent := func(string, ...any) {}
-	c, err = cluster.Prepare(dir, cluster.Options{Regions: p.Regions, Nodes: p.Nodes, Port: p.Port, AnyPort: p.Port == 0}, p.Program, silent)
+	options := cluster.Options{Regions: p.Regions, Nodes: p.Nodes, Port: p.Port, AnyPort: p.Port == 0}
+	c, err = cluster.Prepare(dir, options, p.Program, silent)
 	if err != nil {
 		return nil, nil, errors.Join(err, os.RemoveAll(tmpDir))
 	}

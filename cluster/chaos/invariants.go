@@ -33,7 +33,8 @@ func Invariants(ctx context.Context, c *cluster.Cluster) clients.Verdict {
 		v.Undecided = err.Error()
 	}
 	v.Checked = int(report.Checked)
-	v.Notes = []string{fmt.Sprintf("%d events for %d keys; %d decisions were checked without another Region's log", report.Events, report.Keys, report.Open)}
+	v.Notes = []string{fmt.Sprintf("%d events for %d keys; %d decisions were checked without another Region's log",
+		report.Events, report.Keys, report.Open)}
 	for _, f := range report.Findings {
 		text := fmt.Sprintf("%s: %s seq %d, key %s: %s", f.Invariant, f.Region, f.Seq, f.Key, f.Text)
 		if v.Violation == "" {

@@ -73,12 +73,14 @@ func checkLoops(loops []*Loop, faults []Applied, nodes int) clients.Verdict {
 			if f.Excused {
 				excused++
 			} else if v.Violation == "" {
-				v.Violation = fmt.Sprintf("Decrypt failed in %s although the Region had a quorum, from %.3f s to %.3f s: %s",
-					l.Region, float64(f.Start)/1e9, float64(f.End)/1e9, f.Says)
+				period := fmt.Sprintf("from %.3f s to %.3f s", float64(f.Start)/1e9, float64(f.End)/1e9)
+				v.Violation = fmt.Sprintf("Decrypt failed in %s although the Region had a quorum, %s: %s",
+					l.Region, period, f.Says)
 			}
 		}
-		v.Notes = append(v.Notes, fmt.Sprintf("%s: %d calls, %d failed, %d of them while the Region had no quorum; the slowest success took %s",
-			l.Region, l.Calls, len(l.Failures), excused, l.Slowest.Round(time.Millisecond)))
+		counts := fmt.Sprintf("%s: %d calls, %d failed, %d of them while the Region had no quorum",
+			l.Region, l.Calls, len(l.Failures), excused)
+		v.Notes = append(v.Notes, fmt.Sprint(counts, "; the slowest success took ", l.Slowest.Round(time.Millisecond)))
 	}
 	return v
 }

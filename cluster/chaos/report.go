@@ -188,7 +188,8 @@ func (r *Report) String() string {
 	for _, c := range r.ByClient {
 		refused, unknown = refused+c.Refused, unknown+c.Unknown
 	}
-	fmt.Fprintf(&b, "%d calls: %d writes acknowledged, %d rejected, %d with unknown outcome\n", r.Calls, r.Writes, refused, unknown)
+	fmt.Fprintf(&b, "%d calls: %d writes acknowledged, %d rejected, %d with unknown outcome\n",
+		r.Calls, r.Writes, refused, unknown)
 	fmt.Fprintf(&b, "%s in %s; seed %d\n", r.faultsText(), r.durationText(), r.Seed)
 	if failed := len(r.Faults) - r.Worked; failed > 0 {
 		fmt.Fprintf(&b, "%s failed: see the HTML report\n", view.Count(failed, "more fault"))
@@ -197,7 +198,8 @@ func (r *Report) String() string {
 		fmt.Fprintf(&b, "%s took longer than planned: see the HTML report\n", view.Count(late, "fault"))
 	}
 	for _, region := range slices.Sorted(maps.Keys(r.Leadless)) {
-		fmt.Fprintf(&b, "%s: at most %s without a responsive leader\n", region, r.Leadless[region].Round(100*time.Millisecond))
+		leaderless := r.Leadless[region].Round(100 * time.Millisecond)
+		fmt.Fprintf(&b, "%s: at most %s without a responsive leader\n", region, leaderless)
 	}
 	for _, v := range r.Verdicts {
 		fmt.Fprintln(&b, v)

@@ -54,7 +54,15 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 	if err != nil {
 		return nil, err
 	}
-	r := &run{Options: o, c: c, rec: rec, factory: newClientFactory(c.File, c.Program.Network, rec), keys: newKeyPool(c.File.Names()), canary: leak.New(), report: newReport(c, o)}
+	r := &run{
+		Options: o,
+		c:       c,
+		rec:     rec,
+		factory: newClientFactory(c.File, c.Program.Network, rec),
+		keys:    newKeyPool(c.File.Names()),
+		canary:  leak.New(),
+		report:  newReport(c, o),
+	}
 	if o.unloaded() {
 		if err := errors.Join(r.performUnloaded(ctx), rec.Close()); err != nil {
 			return nil, err
@@ -116,15 +124,16 @@ func (r *run) perform(ctx context.Context) error {
 	after := context.WithoutCancel(ctx)
 	if ctx.Err() != nil {
 		r.report.Stopped = time.Duration(r.report.LoadEnd - r.report.LoadBegin).Round(time.Second).String()
-		r.Note("stopped after %s of %s: healing faults and checking the history; if you exit now, stop the cluster with `meridian down --data %s`",
-			r.report.Stopped, r.For, r.c.Dir)
+		r.Note("stopped after %s of %s: healing faults and checking the history; "+
+			"if you exit now, stop the cluster with `meridian down --data %s`", r.report.Stopped, r.For, r.c.Dir)
 	}
 	r.heal(after)
 	stopWatching()
 	background.Wait()
 	r.finalReads(after)
 	stopAuditors()
-	r.report.Verdicts = append(r.report.Verdicts, checkLoops(r.report.Loops, r.report.Faults, r.report.Shape.Nodes), r.settled, r.verifyLogs(after))
+	loops := checkLoops(r.report.Loops, r.report.Faults, r.report.Shape.Nodes)
+	r.report.Verdicts = append(r.report.Verdicts, loops, r.settled, r.verifyLogs(after))
 	r.report.Verdicts = append(r.report.Verdicts, <-audited...)
 	return nil
 }

@@ -42,7 +42,8 @@ func (s *simulateFlags) register(cmd *cobra.Command) {
 	f.IntVar(&s.recheck, "recheck", 10, "with --seeds, run every Nth seed twice to check the simulator")
 	f.StringVar(&s.replay, "replay", "", "simulate the run in this file, which --shrink saved")
 	f.StringVar(&s.logs, "logs", "", "write the simulated nodes' logs to this file")
-	f.StringVar(&s.trace, "trace", "", "write a simulation's faults, elections, messages, events and requests to this file")
+	f.StringVar(&s.trace, "trace", "",
+		"write a simulation's faults, elections, messages, events and requests to this file")
 	f.DurationVar(&s.filter.From, "trace-from", 0, "start the trace this long after the load begins")
 	f.DurationVar(&s.filter.To, "trace-to", 0, "end the trace this long after the load begins")
 	f.StringVar(&s.filter.Key, "trace-key", "", "limit the trace's messages, events and requests to this key ID")

@@ -39,7 +39,7 @@ func Overlay(t *testing.T, mutants map[string][][3]string) (path string) {
 	t.Helper()
 	variants := mutatedBodies(t, mutants)
 	if os.Getenv("MERIDIAN_MUTANTS") == "" {
-		t.Skip("the mutants still apply; use `make mutants` to run them")
+		t.Skip("the mutants still apply; `make mutants` or `make chaos-mutants` runs them")
 	}
 	replace := map[string]string{} // the build overlay: source file → file to compile in its place
 	write := func(name, content string) string {

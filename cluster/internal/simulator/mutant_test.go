@@ -23,25 +23,24 @@ type mutant struct {
 const root = "../../../"
 
 var mutants = []mutant{{
-	"a node reads under an expired lease", 1, 3, 1, [][3]string{
-		{root + "region/lease/holder.go", "int64(clock()) >= until", "until <= 0"},
+	"a follower ignores the snapshot that it receives", 1, 3, 176, [][3]string{
+		{root + "region/keystore/restore.go", "if s.contains(in.header.Meta) {", "if true {"},
 	},
 }, {
-	"a write that did not commit is acknowledged", 1, 3, 1, [][3]string{{
-		root + "region/leader_proposer.go",
-		"seq, err := b.appendEntry(ctx, entry)", "seq, _ := b.appendEntry(ctx, entry)\nvar err error",
-	}},
-}, {
-	"a retried write takes effect twice", 1, 3, 1, [][3]string{
-		{root + "region/leader_proposer.go", "ok && operation == pr.command.Operation()", `ok && operation == ""`},
+	"a leader that inherits keys does not replicate", 2, 1, 29, [][3]string{
+		{root + "region/leader_term.go", "if r.relay != nil {", "if r.relay != nil && r.Store.Applied().Seq < 10 {"},
 	},
 }, {
-	"the state is not flushed before the Raft log is truncated", 1, 1, 1, [][3]string{{
+	"a restarted node applies entries again", 1, 1, 18, [][3]string{
+		{root + "region/keystore/apply.go", "if e.Index > s.Meta().Index {", "if true {"},
+	},
+}, {
+	"the state is not flushed before the Raft log is truncated", 1, 1, 50, [][3]string{{
 		root + "region/keystore/snapshot.go",
 		"s.view.gen.db.Flush(); err != nil {\n\t\treturn nil, ", "error(nil); err != nil {\n\t\treturn nil, ",
 	}},
 }, {
-	"a half-saved key ring does not open", 1, 1, 1, [][3]string{
+	"a half-saved key ring does not open", 1, 1, 42, [][3]string{
 		{root + "keyengine/keyring/store.go", "Decode(b, after); err == nil", "Decode(b, root); err == nil"},
 	},
 }}

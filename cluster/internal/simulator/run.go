@@ -44,6 +44,7 @@ type Job struct {
 	Report    bool
 	Account   *Filter
 	Decisions bool
+	Profile   string   // path of a CPU profile
 	Args      []string // the command line, for the report
 	Version   string
 }
@@ -184,6 +185,7 @@ func readResult(dir string, t Trial, output []byte, failure error) (*Result, err
 	}
 	crash := bytes.ReplaceAll(bytes.TrimSpace(crashLine.Find(output)), []byte(dir), nil)
 	if text := result.Files[ResultFile]; text != nil {
+		text = bytes.ReplaceAll(text, []byte(dir), nil) // errors name files, and the directory differs between runs
 		if err := json.Unmarshal(text, result); err != nil {
 			return nil, err
 		}

@@ -38,13 +38,13 @@ func TestSearchReportsTheFirstDifference(t *testing.T) {
 func TestSearchStopsOrKeepsGoing(t *testing.T) {
 	runner := fakeWorker(t, `read -r job <job.json
 		case $job in
-		*'"seed":6,'* | *'"seed":9,'*) echo '{"verdicts": [{"judge": "fresh", "violation": "stale"}]}' >result.json ;;
+		*'"seed":6,'* | *'"seed":9,'*) echo '{"verdicts": [{"judge": "fresh", "violation": "'$1'/file"}]}' >result.json ;;
 		*'"seed":8,'*) exit 1 ;;
 		*) echo '{}' >result.json ;;
 		esac`)
 	search := Search{Runner: runner, First: 5, Seeds: 6, Workers: 1}
 	summary, err := search.Run(t.Context())
-	if err != nil || summary.Next != 7 || summary.Failure.Seed != 6 {
+	if err != nil || summary.Next != 7 || summary.Problems[6] != "fresh: /file" {
 		t.Errorf("got %v\n%s", err, summary)
 	}
 

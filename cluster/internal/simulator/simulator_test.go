@@ -130,12 +130,15 @@ func TestSeedsReplay(t *testing.T) {
 	}
 }
 
+// BenchmarkNineNodes simulates a minute of light load and random faults. MERIDIAN_SIMULATOR_PROFILE names a file
+// for the worker's CPU profile.
 func BenchmarkNineNodes(b *testing.B) {
 	runner := builtWorker(b)
 	settings := Settings{Regions: cluster.DefaultRegions(), Nodes: 3, For: time.Minute, Clients: 6, Pace: time.Second}
 	sum := newSummary()
 	for b.Loop() {
-		result, err := runner.Run(b.Context(), Job{Trial: settings.Trial(uint64(sum.Seeds))})
+		job := Job{Trial: settings.Trial(uint64(sum.Seeds)), Profile: os.Getenv("MERIDIAN_SIMULATOR_PROFILE")}
+		result, err := runner.Run(b.Context(), job)
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -53,6 +53,9 @@ type Tuning struct {
 	Election      Duration `json:"election,omitempty"`      // Raft's heartbeat and election timeouts
 	Commit        Duration `json:"commit,omitempty"`        // Raft's commit timeout
 	Batch         int      `json:"batch,omitempty"`         // Raft entries per message and per applied batch
+	// Disk is the longest time that a healthy disk takes for a write. Without it, writes take no virtual time,
+	// so a fault rarely meets one that is in flight.
+	Disk Duration `json:"disk,omitempty"`
 	// Rough makes killed nodes die in the middle of a write, and often again while they restart.
 	Rough bool `json:"rough,omitempty"`
 	// PowerLossAt delays each power loss, by up to two seconds, until a write whose name has this prefix.
@@ -140,6 +143,7 @@ func randomTrial(r *rand.Rand) Trial {
 			Election:      milliseconds(pick(r, 0, 0, 300, 800)),
 			Commit:        milliseconds(pick(r, 0, 0, 50)),
 			Batch:         pick(r, 0, 0, 1, 4),
+			Disk:          milliseconds(pick(r, 0, 2, 10)),
 			Rough:         r.IntN(3) > 0,
 		},
 	}
@@ -224,6 +228,8 @@ func (t Trial) Validate() error {
 		return errors.New("election must be between 250ms and 2s")
 	case commit != 0 && (commit < time.Millisecond || commit > time.Second):
 		return errors.New("commit must be between 1ms and 1s")
+	case t.Tuning.Disk < 0 || t.Tuning.Disk > milliseconds(100):
+		return errors.New("disk must be between 0s and 100ms")
 	case t.Tuning.Batch < 0 || t.Tuning.Batch > 64:
 		return errors.New("batch must be between 1 and 64")
 	}

@@ -30,7 +30,7 @@ const (
 	rankRequest
 	rankNode
 	rankSend
-	rankReceive
+	rankEvent
 	rankResponse
 )
 
@@ -64,9 +64,7 @@ func (w *world) writeAccount(out io.Writer, report *chaos.Report, filter simulat
 	return nil
 }
 
-var electionText = regexp.MustCompile(
-	`raft: (entering \w+ state|election won|.*stepping down)|msg=leading |no longer leading`,
-)
+var electionText = regexp.MustCompile(`raft: [^"]*([Ee]lection|entering|vote|stepping down)|leading`)
 
 func (w *world) logLines() (lines []accountLine) {
 	for _, l := range w.log.lines {
@@ -96,16 +94,33 @@ func (w *world) messageLines() (lines []accountLine) {
 
 func (w *world) eventLines() (lines []accountLine) {
 	for _, e := range w.events {
-		line := accountLine{at: e.at.Sub(w.began), kind: "event", place: e.Region, rank: rankNode}
+		line := accountLine{at: w.timeOf(e).Sub(w.began), kind: "event", place: e.Region, rank: rankEvent}
 		line.key = cmp.Or(e.Key, noKey)
-		line.text = strings.TrimSpace(fmt.Sprintf("%d %s %s", e.Seq, e.Type, e.Key)) + ": " + e.Text
+		line.text = strings.TrimSpace(fmt.Sprint(e.Seq, " ", e.Key)) + ": " + e.Text
 		if e.From != nil {
 			line.text += fmt.Sprintf(" (%s from %s)", e.From.Message, e.From.Region)
-			line.rank = rankReceive
 		}
 		lines = append(lines, line)
 	}
 	return lines
+}
+
+// An applyTime is a millisecond in which a node of a Region applied log records.
+type applyTime struct {
+	region string
+	millis int64
+}
+
+// timeOf returns the time of an event. Region time is rounded, so it can be a millisecond behind, which would
+// put an event before its cause.
+func (w *world) timeOf(e event) time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	millis := e.at.UnixMilli()
+	if !w.applied[applyTime{e.Region, millis}] && w.applied[applyTime{e.Region, millis + 1}] {
+		return e.at.Add(time.Millisecond)
+	}
+	return e.at
 }
 
 // recordedLines returns the faults, requests and responses of the recording.

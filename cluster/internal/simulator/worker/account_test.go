@@ -11,6 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/simulator"
+	"github.com/meridian-kms/meridian/cluster/view/timeline"
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -43,10 +45,22 @@ func TestAccount(t *testing.T) {
 			}
 			return text.String()
 		}
-		key := regexp.MustCompile(`HandoffBegun (mrk-\w+): .*eu-west-1`).FindStringSubmatch(account(simulator.Filter{}))[1]
+		handoff := regexp.MustCompile(`(mrk-\w+): HandoffBegun .*eu-west-1`)
+		key := handoff.FindStringSubmatch(account(simulator.Filter{}))[1]
 		arn := "arn:aws:kms:us-east-1:000000000000:key/" + key
 		checkAccount(t, account(simulator.Filter{From: time.Second, To: 20 * time.Second, Key: arn}), key)
 	})
+}
+
+func TestEventTimeIsCorrected(t *testing.T) {
+	w := &world{applied: map[applyTime]bool{{"a", 5}: true, {"a", 6}: true, {"b", 4}: true}}
+	e := event{Entry: &timeline.Entry{Event: control.Event{Region: "a"}}}
+	for recorded, want := range map[int64]int64{3: 3, 4: 5, 5: 5, 6: 6} {
+		e.at = time.UnixMilli(recorded)
+		if got := w.timeOf(e).UnixMilli(); got != want {
+			t.Errorf("an event of millisecond %d is shown at %d, want %d", recorded, got, want)
+		}
+	}
 }
 
 func checkAccount(t *testing.T, account, key string) {
@@ -56,10 +70,9 @@ func checkAccount(t *testing.T, account, key string) {
 		`election +us-east-1/. +INFO msg=leading`,
 		`fault +ended: cut`,
 		`replication +\S+ +sends (record|status)`,
-		`event +\S+ +.* from `,
 		`replication +\S+ +acknowledged: `,
 	}, `(?s:.*)`)
-	if !regexp.MustCompile(story).MatchString(account) {
+	if !regexp.MustCompile(story).MatchString(account) || !strings.Contains(account, " from us-east-1)") {
 		t.Errorf("the account does not match %s:\n%s", story, account)
 	}
 	last := 1.0

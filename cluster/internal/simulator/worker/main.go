@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"runtime/pprof"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -48,6 +49,9 @@ func work(t *testing.T, dir string) {
 	}
 	if err != nil {
 		t.Fatal(err)
+	}
+	if job.Profile != "" {
+		defer startProfile(t, job.Profile)()
 	}
 	traced := 0
 	if job.Decisions {
@@ -87,6 +91,22 @@ func work(t *testing.T, dir string) {
 		})
 		save(true, simulator.ResultFile, func(out io.Writer) error { return json.NewEncoder(out).Encode(result) })
 	})
+}
+
+func startProfile(t *testing.T, path string) (stop func()) {
+	file, err := os.Create(path)
+	if err == nil {
+		err = pprof.StartCPUProfile(file)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func() {
+		pprof.StopCPUProfile()
+		if err := file.Close(); err != nil {
+			t.Error(err)
+		}
+	}
 }
 
 func writeFile(path string, write func(io.Writer) error) error {

@@ -46,6 +46,7 @@ type world struct {
 	broken     map[string]chaos.Fault // the active hardware fault, by node
 	exits      clients.Verdict
 	restores   []logLine // the times and nodes of snapshot installs
+	applied    map[applyTime]bool
 	situations map[string]int
 }
 
@@ -62,6 +63,7 @@ func newWorld(t *testing.T, dir string, job simulator.Job) *world {
 		random:     rand.New(rand.NewPCG(job.Trial.Seed, 2<<32)),
 		broken:     map[string]chaos.Fault{},
 		exits:      clients.Verdict{Judge: "exits", Unit: "starts"},
+		applied:    map[applyTime]bool{},
 		situations: map[string]int{},
 	}
 }
@@ -148,10 +150,16 @@ func (w *world) configure(c *node.Config) {
 	c.Wall = w.clockOf(name)
 	write := c.Machine.OnWrite
 	c.Machine.OnWrite = func(op string) {
-		if op == "restored" {
-			w.mu.Lock()
+		w.mu.Lock()
+		switch op {
+		case "restored":
 			w.restores = append(w.restores, logLine{at: time.Now(), node: name})
-			w.mu.Unlock()
+		case "apply":
+			w.applied[applyTime{layout.RegionOf(name), time.Now().UnixMilli()}] = true
+		}
+		w.mu.Unlock()
+		if tuning.Disk > 0 && strings.HasPrefix(op, "write ") {
+			time.Sleep(rand.N(time.Duration(tuning.Disk)) / 2) // the hook runs before and after the write
 		}
 		write(op)
 	}

@@ -68,6 +68,8 @@ type fixtureConfig struct {
 	managers *fakeBackend
 	// log, if set, opens node i's log instead of the simulated one.
 	log func(i int, state eventlog.StateMachine) eventlog.Log
+	// choosable lets tags choose a key's ID and material.
+	choosable bool
 }
 
 func (fx *fixture) wall(i int) func() time.Time {
@@ -135,6 +137,7 @@ func newFixtureWith(t testing.TB, in fixtureConfig, skew ...time.Duration) *fixt
 			Store: reads, Log: log, Ring: ring, SaveRing: save, Peers: fx,
 			Primitives: builtin.Set(), Generator: generator{fx, i}, Random: rand.Reader, Wall: fx.wall(i),
 			Logger: in.logger, Able: in.able, NewRelay: in.relay, KeyManagers: in.managers.factory(i),
+			Choosable: in.choosable,
 		})
 		behind[i].Store(r)
 		r.OnApply(nil, nil, 0, true)

@@ -57,6 +57,7 @@ func (w *writer) createKey(
 	if err != nil {
 		return nil, err
 	}
+	in = new(*in) // a retry after a change of leader needs the request with all its tags
 	customID, customMaterial := w.extractCustomTags(in)
 	if customID != "" || customMaterial != nil {
 		return w.createCustomKey(ctx, call, in, customID, customMaterial)

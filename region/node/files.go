@@ -19,11 +19,16 @@ import (
 
 // readable reports whether the files API may serve path, which is relative to the node directory.
 func (n *Node) readable(path string) bool {
+	if !fs.ValidPath(path) { // an element ".." could leave a readable directory
+		return false
+	}
 	d := n.config.Dir
-	first, _, _ := strings.Cut(path, "/")
 	heads := filepath.Base(d.Heads())
-	return filepath.IsLocal(path) && (path == filepath.Base(d.Log()) || path == heads || path == heads+".old" ||
-		first == filepath.Base(d.Audit()) || strings.HasPrefix(first, checkpointPrefix))
+	if path == filepath.Base(d.Log()) || path == heads || path == heads+".old" {
+		return true
+	}
+	first, _, _ := strings.Cut(path, "/")
+	return first == filepath.Base(d.Audit()) || strings.HasPrefix(first, checkpointPrefix)
 }
 
 // getFiles lists the readable files if the path is empty. Otherwise it sends one file, starting at

@@ -519,13 +519,9 @@ func (b *batch) reject(err error) error {
 	b.p.logger.Error("discarded a log record that nodes would be unable to decode",
 		"commands", len(b.record.Commands), "bytes", b.bytes, "err", err)
 	b.report(err)
-	for i, pr := range b.taken {
-		o := b.results[i]
-		if o.err == nil {
-			const format = "%s could not be written to the log."
-			o = outcome{err: kmsapi.Errorf(kmsapi.KMSInternalException, format, pr.command.Operation())}
-		}
-		pr.done <- o
+	for _, pr := range b.taken { // even a rejection may rest on a discarded command
+		const format = "%s could not be written to the log."
+		pr.done <- outcome{err: kmsapi.Errorf(kmsapi.KMSInternalException, format, pr.command.Operation())}
 	}
 	return nil
 }

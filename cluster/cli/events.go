@@ -97,9 +97,9 @@ func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, h *events
 	show := timeline.NewDiagram(stdout, h.regions, a.width(h.width), color, h.query.Key == "").Draw
 	switch {
 	case h.export != "":
-		out, finish, err := a.createOutput(h.file)
-		if err != nil {
-			return err
+		out, finish, createErr := a.createOutput(h.file)
+		if createErr != nil {
+			return createErr
 		}
 		defer func() { err = errors.Join(err, finish()) }()
 		x, _ := timeline.NewExport(out, h.export, h.regions, h.query.Key == "")

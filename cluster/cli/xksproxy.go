@@ -159,7 +159,10 @@ func (a *app) changeXKSProxy(cmd *cobra.Command, host string, change *xksChange)
 	dir := c.Dir.XKSProxy(host)
 	err = xksproxy.Change(dir, func(s *xksproxy.Settings) error {
 		if changed("fault") {
-			s.Fault = xksproxy.Fault(strings.TrimPrefix(change.fault, "none"))
+			s.Fault = xksproxy.Fault(change.fault)
+			if change.fault == "none" {
+				s.Fault = ""
+			}
 		}
 		if changed("latency") {
 			s.DelayMillis = int(change.delay.Milliseconds())

@@ -84,7 +84,7 @@ func TestTableHasTheFaultsOfOtherInterfaces(t *testing.T) {
 		}
 	}
 	for _, effect := range rules.Effects() {
-		if effect != rules.StaleRead && effect != rules.ShortPage { // these change what a response says
+		if effect != rules.StaleRead && effect != rules.ShortPage { // these alter a response's contents
 			names = append(names, string(effect))
 		}
 	}

@@ -118,7 +118,7 @@ func (c *Client) lagsOf(ctx context.Context, leader string) view.Lags {
 	return lags
 }
 
-// regionStatus combines what this machine knows of a Region's nodes with what the nodes report.
+// regionStatus combines the local process state of a Region's nodes with their reported status.
 func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.RegionStatus {
 	statuses := c.Statuses(ctx, r)
 	s := view.RegionStatus{Region: r.Name, Endpoint: "http://" + c.File.RegionAddr(r), Awaited: r.Awaits}

@@ -101,8 +101,19 @@ func TestReplacedListenAddressIsReported(t *testing.T) {
 			return strings.Contains(s.output(), "give --listen 0.0.0.0 to keep")
 		}
 		exposed := []string{"--listen", "0.0.0.0", "--public-credentials"}
-		if warns(exposed...) || warns(exposed...) || !warns() || warns() {
-			t.Error("want a warning only from the start that replaces the address")
+		for _, start := range []struct {
+			name string
+			args []string
+			want bool
+		}{
+			{"stores the address", exposed, false},
+			{"repeats the address", exposed, false},
+			{"replaces the address", nil, true},
+			{"keeps the default", nil, false},
+		} {
+			if got := warns(start.args...); got != start.want {
+				t.Errorf("the start that %s: warned = %t, want %t", start.name, got, start.want)
+			}
 		}
 	})
 }

@@ -91,7 +91,7 @@ func (c *Cluster) PruneBackups(ctx context.Context, all bool, confirm func([]Pru
 		if err != nil {
 			return err
 		}
-		plan, err := m.PlanPrune(ctx, all)
+		plan, err := m.PlanPrune(ctx, all) // includes the trial restore
 		if err != nil {
 			return asUsage(err)
 		}

@@ -69,18 +69,20 @@ func (c *Cluster) claimExclusive() error {
 	return process.Supervisor(c.Dir).Share()
 }
 
-// checkOptions returns the error that applying o and then starting the cluster would cause.
+// checkOptions returns the error that applying o and then starting the cluster would cause. It applies o
+// to a copy of cluster.json and changes no settings. A running cluster rejects any change that needs a
+// restart. For a stopped one, the ports must be free and the nodes' files unused.
 func (c *Cluster) checkOptions(o Options) error {
 	file, running := c.snapshot(), c.anyRunning()
-	hasNodes := func(r layout.Region) bool { return len(r.Nodes) == o.Nodes }
-	if o.Nodes != 0 && !slices.ContainsFunc(file.Regions, hasNodes) {
+	hasRequestedSize := func(r layout.Region) bool { return len(r.Nodes) == o.Nodes }
+	if o.Nodes != 0 && !slices.ContainsFunc(file.Regions, hasRequestedSize) {
 		return fmt.Errorf("%w: the cluster in %s has %s per Region, not %d: resize it with `meridian add` or "+
 			"`meridian remove`, or create a new cluster in another directory with --data",
 			ErrUsage, c.Dir, view.Count(len(file.Regions[0].Nodes), "node"), o.Nodes)
 	}
 	added := o.newRegions(file)
 	next := *file
-	rootKey := change{"--root-key", applyRootKey(o.RootKey)}
+	rootKey := change{"--root-key", applyRootKey(o.RootKey)} // not in c.changes, as it also affects other files
 	if err := applyChanges(&next, append(c.changes(o, running), rootKey), running); err != nil {
 		return err
 	}
@@ -115,17 +117,22 @@ func (c *Cluster) checkOptions(o Options) error {
 	if err := o.checkPlan(c, next, running); err != nil {
 		return err
 	}
-	planned := &Cluster{Dir: c.Dir, File: &next, Program: c.Program, Note: c.Note}
-	var err error
-	if len(added) > 0 || next.Port != file.Port || membership.PeersHost(&next) != membership.PeersHost(file) {
-		err = planned.lockAndCheckPorts(allPorts(&next))
-	} else {
-		err = planned.lockAndCheckPorts(planned.startPorts())
-	}
-	if err != nil {
+	if err := c.checkPlannedPorts(file, &next); err != nil {
 		return err
 	}
 	return datadir.CheckUnlocked(c.Dir)
+}
+
+// checkPlannedPorts checks that a stopped cluster can listen once next has replaced its current layout.
+// Unless next has new addresses, only the ports that a start requires are checked.
+func (c *Cluster) checkPlannedPorts(current, next *layout.Cluster) error {
+	planned := &Cluster{Dir: c.Dir, File: next, Program: c.Program, Note: c.Note}
+	addsRegions := len(next.Regions) > len(current.Regions)
+	moves := next.Port != current.Port || membership.PeersHost(next) != membership.PeersHost(current)
+	if addsRegions || moves {
+		return planned.lockAndCheckPorts(allPorts(next))
+	}
+	return planned.lockAndCheckPorts(planned.startPorts())
 }
 
 // storeOptions stores options that checkOptions has accepted, and undoes that if it fails. running
@@ -151,6 +158,9 @@ func (c *Cluster) storeOptions(o Options, running func() bool) error {
 	return nil
 }
 
+// writeOptions stores o in an existing cluster's data directory and creates the Regions that o adds. It
+// stops at the first error, and the caller undoes what was written. running reports whether the cluster
+// runs; it is a function because another command can start the cluster at any time.
 func (c *Cluster) writeOptions(o Options, running func() bool) error {
 	before := c.snapshot()
 	if err := c.changeRootKey(o.RootKey, running); err != nil { // first, because a wrong secret shows only here
@@ -159,7 +169,7 @@ func (c *Cluster) writeOptions(o Options, running func() bool) error {
 	if err := c.change(running, c.changes(o, running())...); err != nil {
 		return err
 	}
-	if err := c.claimBackups(); err != nil {
+	if err := c.claimBackups(); err != nil { // the backup schedule may have changed
 		return err
 	}
 	if port := c.snapshot().Port; port != before.Port {
@@ -167,17 +177,20 @@ func (c *Cluster) writeOptions(o Options, running func() bool) error {
 	}
 	for _, f := range c.settingsFiles(o) {
 		changed, err := f.changed()
-		if changed {
-			err = writeText(f.path, f.text)
-		}
 		if err != nil {
+			return err
+		}
+		if !changed {
+			continue
+		}
+		if err := writeText(f.path, f.text); err != nil {
 			return err
 		}
 	}
 	if err := c.changeIdentity(o.Identity); err != nil {
 		return err
 	}
-	if err := c.ensureAuthority(running); err != nil {
+	if err := c.ensureAuthority(running); err != nil { // a cluster from an earlier release may have no CA
 		return err
 	}
 	if added := o.newRegions(before); len(added) > 0 {

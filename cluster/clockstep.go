@@ -44,14 +44,15 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 	if len(s.unreachable()) == len(s.regions) {
 		return errkind.Conflict.Errorf("no Region responds, so the clock was not advanced: %w", s.regions[0].err)
 	}
-	base := c.snapshot().ClockOffsetSeconds * 1000
-	for _, k := range s.clocks() {
-		base = max(base, k.OffsetMillis)
+	// Region time is the system clock plus an offset. Start from the largest offset that is known.
+	baseMillis := c.snapshot().ClockOffsetSeconds * 1000
+	for _, clock := range s.clocks() {
+		baseMillis = max(baseMillis, clock.OffsetMillis)
 	}
-	target := base + d.Milliseconds()
-	if target > maxOffset*1000 {
+	targetMillis := baseMillis + d.Milliseconds()
+	if targetMillis > maxOffset*1000 {
 		return fmt.Errorf("%w: the clock is already %s ahead, and the maximum offset is %s",
-			ErrUsage, view.FormatSeconds(base/1000), view.FormatSeconds(maxOffset))
+			ErrUsage, view.FormatSeconds(baseMillis/1000), view.FormatSeconds(maxOffset))
 	}
 	action := faultlog.Action(faultlog.Clock, "", "the clock is advanced by "+view.FormatSeconds(int64(d/time.Second)))
 	action.Span = d
@@ -64,20 +65,21 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 			c.Note("timed out waiting for pending work, continuing: %s", pending)
 		}
 	}
-	awaitIdle() // let a handoff in progress finish before its timeout is skipped over
-	s.started = true
-	for offset := int64(0); offset < target && ctx.Err() == nil; {
-		offset = nextOffset(s.clocks(), target)
-		if err := c.recordOffset(offset / 1000); err != nil {
+	awaitIdle()      // let a change of primary Region finish before its timeout is skipped over
+	s.started = true // stop waiting for links that may still be coming up
+	for offsetMillis := int64(0); offsetMillis < targetMillis && ctx.Err() == nil; {
+		offsetMillis = nextOffset(s.clocks(), targetMillis)
+		// A Region that misses this step catches up with the offset in cluster.json.
+		if err := c.recordOffset(offsetMillis / 1000); err != nil {
 			return err
 		}
-		// Move all clocks close to the target first, so that no Region receives an event with a
+		// Move all clocks close to this offset first, so that no Region receives an event with a
 		// timestamp ahead of its own clock.
-		s.each(ctx, approach(offset))
-		s.each(ctx, advanceTo(offset))
+		s.each(ctx, approach(offsetMillis))
+		s.each(ctx, advanceTo(offsetMillis))
 		awaitIdle()
-		for _, f := range s.dueEvents(ctx) {
-			if err := show(f); err != nil {
+		for _, event := range s.dueEvents(ctx) {
+			if err := show(event); err != nil {
 				return err
 			}
 		}

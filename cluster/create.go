@@ -101,7 +101,8 @@ func (o *Options) checkPlan(c *Cluster, planned layout.Cluster, running bool) er
 }
 
 // Prepare creates a cluster in dir, or opens the existing one and applies o to it, adding any new
-// Regions. It validates options and ports before it creates or changes anything.
+// Regions. It validates options and ports before it creates or changes anything. With o.Exclusive, it
+// also registers this process as the only one of the cluster.
 func Prepare(dir string, o Options, p process.Program, note func(string, ...any)) (*Cluster, error) {
 	d, err := client.CanonicalDir(dir)
 	if err != nil {
@@ -135,7 +136,8 @@ func Prepare(dir string, o Options, p process.Program, note func(string, ...any)
 	return c, c.applyOptions(o)
 }
 
-// create plans a new cluster and writes its data directory.
+// create plans a new cluster and writes its data directory. With o.AnyPort, each plan has random ports,
+// so it plans again until they are free or the attempts run out.
 func (c *Cluster) create(o Options) (err error) {
 	if c.File, err = plan(o); err != nil {
 		return err
@@ -149,7 +151,9 @@ func (c *Cluster) create(o Options) (err error) {
 		return err
 	}
 	err = datadir.Create(c.Dir, func(staged layout.Dir) error {
-		if !o.AnyPort { // a port that was taken since the search above fails to bind, which callers can retry
+		// Random ports are not checked again. One that was taken since fails to bind, which callers can
+		// retry.
+		if !o.AnyPort {
 			if err := c.checkPorts(allPorts(c.File)); err != nil {
 				return err
 			}
@@ -161,18 +165,18 @@ func (c *Cluster) create(o Options) (err error) {
 	}
 	size := view.Count(len(c.File.Regions[0].Nodes), "node")
 	c.Note("created a cluster in %s: %s, %s each", c.Dir, strings.Join(c.File.Names(), ", "), size)
-	c.undo = undoCreation(c.File)
+	c.undo = undoCreation(c.File) // for Revert, if the command fails later
 	return c.claimBackups()
 }
 
 // writeCluster writes the files of a new cluster to d. cluster.json comes last.
 func writeCluster(d layout.Dir, file *layout.Cluster, o Options) error {
-	lock, err := datadir.RootLock(file)
+	rootKeyLock, err := datadir.RootLock(file) // encrypts the Regions' root keys
 	if err != nil {
 		return err
 	}
 	for i := range file.Regions {
-		if err := writeRegion(d, file, &file.Regions[i], lock); err != nil {
+		if err := writeRegion(d, file, &file.Regions[i], rootKeyLock); err != nil {
 			return err
 		}
 	}
@@ -194,6 +198,9 @@ func writeCluster(d layout.Dir, file *layout.Cluster, o Options) error {
 }
 
 // plan returns the validated layout of a new cluster. It writes nothing.
+//
+// In a restore, o.template is the layout of the backed-up cluster. It supplies the gateway's port and
+// the node counts unless o sets them, and each Region keeps the distance of its port from the gateway's.
 func plan(o Options) (*layout.Cluster, error) {
 	if len(o.Regions) == 0 {
 		o.Regions = DefaultRegions()
@@ -201,7 +208,7 @@ func plan(o Options) (*layout.Cluster, error) {
 	if o.Port == 0 && o.template != nil {
 		o.Port = o.template.Port
 	}
-	asked := o.Nodes
+	requestedNodes := o.Nodes // 0 if unset
 	o.Nodes = cmp.Or(o.Nodes, DefaultNodes)
 	switch {
 	case o.AnyPort:
@@ -235,10 +242,12 @@ func plan(o Options) (*layout.Cluster, error) {
 		nodes, port := o.Nodes, freePort(c)
 		onDemand := false
 		if o.template != nil {
-			was, _ := o.template.Region(name) // the template has every restored Region
-			nodes = cmp.Or(asked, len(was.Voters()))
-			port = c.Port + was.Port - o.template.Port
-			onDemand = was.OnDemand && len(c.Regions) >= layout.MaxRegions // the first ones get a port
+			original, _ := o.template.Region(name) // the template has every restored Region
+			nodes = cmp.Or(requestedNodes, len(original.Voters()))
+			port = c.Port + original.Port - o.template.Port
+			// A Region that was started on demand becomes a regular one, with its own port, up to the
+			// limit on those.
+			onDemand = original.OnDemand && len(c.Regions) >= layout.MaxRegions
 		}
 		r := planRegion(c, name, port, nodes, o.Hosts)
 		r.OnDemand = onDemand
@@ -332,7 +341,9 @@ func planRegions(f *layout.Cluster, names []string, hosts map[string]string, onD
 	return nil
 }
 
-// writeRegions creates the directories of the named Regions and adds them to cluster.json.
+// writeRegions creates the directories of the named Regions and adds them to cluster.json. Each
+// directory is staged and then renamed into place, and cluster.json is written last, so an interrupted
+// call can be repeated.
 func (c *Cluster) writeRegions(names []string, hosts map[string]string, onDemand bool) error {
 	unlock, err := c.Dir.Lock()
 	if err != nil {
@@ -347,32 +358,32 @@ func (c *Cluster) writeRegions(names []string, hosts map[string]string, onDemand
 	if err := planRegions(next, names, hosts, onDemand); err != nil {
 		return err
 	}
-	temp := filepath.Join(string(c.Dir), ".new-regions")
-	if err := datadir.Erase(temp); err != nil { // left over from a killed command
+	staging := filepath.Join(string(c.Dir), ".new-regions")
+	if err := datadir.Erase(staging); err != nil { // left over from a killed command
 		return err
 	}
-	if err := os.Mkdir(temp, 0o700); err != nil {
+	if err := os.Mkdir(staging, 0o700); err != nil {
 		return err
 	}
-	defer datadir.Erase(temp)
-	lock, err := datadir.RootLock(next)
+	defer datadir.Erase(staging)
+	rootKeyLock, err := datadir.RootLock(next) // encrypts the Regions' root keys
 	if err != nil {
 		return err
 	}
 	for i := existing; i < len(next.Regions); i++ {
 		r := &next.Regions[i]
-		if err := writeRegion(layout.Dir(temp), next, r, lock); err != nil {
+		if err := writeRegion(layout.Dir(staging), next, r, rootKeyLock); err != nil {
 			return err
 		}
-		place := filepath.Join(string(c.Dir), r.Name)
-		if datadir.Exists(place) { // left by a command that was killed before updating cluster.json
-			aside := place + datadir.LostSuffix + time.Now().UTC().Format(datadir.AsideStamp)
-			if err := os.Rename(place, aside); err != nil {
+		regionDir := filepath.Join(string(c.Dir), r.Name)
+		if datadir.Exists(regionDir) { // left by a command that was killed before updating cluster.json
+			aside := regionDir + datadir.LostSuffix + time.Now().UTC().Format(datadir.AsideStamp)
+			if err := os.Rename(regionDir, aside); err != nil {
 				return err
 			}
 			c.Note("moved a leftover directory to %s", aside)
 		}
-		if err := os.Rename(filepath.Join(temp, r.Name), place); err != nil {
+		if err := os.Rename(filepath.Join(staging, r.Name), regionDir); err != nil {
 			return err
 		}
 	}

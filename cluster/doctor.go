@@ -43,7 +43,7 @@ func Diagnose(ctx context.Context, dir string, env func(string) string) []Findin
 	file, err := layout.ReadCluster(d)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		file, err = plan(Options{})
+		file, err = plan(Options{}) // the checks below use the default layout
 		findings = append(findings, Finding{Good, "folder", fmt.Sprintf("no cluster in %s yet", d)})
 	case err == nil:
 		findings = append(findings, Finding{Good, "folder", fmt.Sprintf("%s holds cluster %s", d, file.ID)})
@@ -103,12 +103,16 @@ func (c *Cluster) portFindings() Finding {
 	return Finding{Good, "ports", fmt.Sprintf("no conflicts with other programs (ports from %d)", c.snapshot().Port)}
 }
 
-func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
+// processFindings diagnoses the cluster's processes. It reports unresponsive local nodes, missing mutual
+// TLS, problems in the cluster's status and configured replication delays. For a stopped cluster, it
+// reports only that it is stopped and whether the disk is full.
+func (c *Cluster) processFindings(ctx context.Context) (findings []Finding) {
 	if !c.anyRunning() {
-		if full := view.DiskFull(); c.Dir.DiskFull() {
-			f = append(f, Finding{Bad, full.About, full.Says})
+		if c.Dir.DiskFull() {
+			full := view.DiskFull()
+			findings = append(findings, Finding{Bad, full.About, full.Says})
 		}
-		return append(f, Finding{Warning, "cluster", "not running: start it with `meridian up --detach`"})
+		return append(findings, Finding{Warning, "cluster", "not running: start it with `meridian up --detach`"})
 	}
 	for _, name := range c.snapshot().LocalNodes() {
 		p, ok := c.node(name).Find()
@@ -117,24 +121,24 @@ func (c *Cluster) processFindings(ctx context.Context) (f []Finding) {
 		}
 		if _, err := c.Client().NodeStatus(ctx, name); err != nil {
 			text := fmt.Sprintf("runs as process %d but does not respond to admin requests: %v", p.PID, err)
-			f = append(f, Finding{Bad, "node " + name, text})
+			findings = append(findings, Finding{Bad, "node " + name, text})
 		}
 	}
 	if len(c.snapshot().Authority) == 0 {
 		text := "this cluster was created by an earlier release, and its processes accept unauthenticated local " +
 			"connections: run `meridian down` and `meridian up` to enable mutual TLS"
-		f = append(f, Finding{Warning, "authority", text})
+		findings = append(findings, Finding{Warning, "authority", text})
 	}
 	status, err := c.Client().Status(ctx)
 	if err != nil {
-		return append(f, Finding{Bad, "cluster", err.Error()})
+		return append(findings, Finding{Bad, "cluster", err.Error()})
 	}
-	f = append(f, statusFindings(&status)...)
-	if dials, err := c.Client().ReplicationSettings(); err == nil && !dials.Lag.Instant() {
-		text := dials.Lag.Name + " delays cross-Region replication: `meridian lag set instant` removes the delay"
-		f = append(f, Finding{Warning, "lag profile", text})
+	findings = append(findings, statusFindings(&status)...)
+	if settings, err := c.Client().ReplicationSettings(); err == nil && !settings.Lag.Instant() {
+		text := settings.Lag.Name + " delays cross-Region replication: `meridian lag set instant` removes the delay"
+		findings = append(findings, Finding{Warning, "lag profile", text})
 	}
-	return f
+	return findings
 }
 
 func statusFindings(status *view.Status) (f []Finding) {

@@ -13,24 +13,24 @@ import (
 // fixed argument replaces the deterministic clock and ID settings. All nodes must be stopped.
 func (c *Cluster) Empty(fixed layout.Fixed) error {
 	return c.update(func(file *layout.Cluster) error {
-		lock, err := datadir.RootLock(file)
+		rootKeyLock, err := datadir.RootLock(file) // encrypts the new root keys
 		if err != nil {
 			return err
 		}
 		if err := c.dropOnDemand(file); err != nil {
 			return err
 		}
-		gone := []string{c.Dir.FaultsFile()}
+		toDelete := []string{c.Dir.FaultsFile()}
 		for _, name := range file.LocalNodes() {
 			d := c.Dir.Node(name)
-			gone = append(gone, d.Raft(), d.State(), d.Audit())
+			toDelete = append(toDelete, d.Raft(), d.State(), d.Audit())
 		}
-		for _, path := range gone {
+		for _, path := range toDelete {
 			if err := os.RemoveAll(path); err != nil {
 				return err
 			}
 		}
-		c.history().EndAll(faultlog.Stopped) // on-demand Regions are gone, and the others start anew
+		c.history().EndAll(faultlog.Stopped) // in the fault history, no node counts as stopped any longer
 		file.ClockOffsetSeconds, file.Fixed = 0, fixed
 		for i := range file.Regions {
 			r := &file.Regions[i]
@@ -42,7 +42,7 @@ func (c *Cluster) Empty(fixed layout.Fixed) error {
 					return err
 				}
 			}
-			if err := writeRegion(c.Dir, file, r, lock); err != nil {
+			if err := writeRegion(c.Dir, file, r, rootKeyLock); err != nil {
 				return err
 			}
 		}

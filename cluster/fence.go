@@ -33,10 +33,13 @@ type Fencing struct {
 // FenceLost tells all other Regions that the Region named by lost is permanently gone. Unless force
 // is set, it fails with ErrNotLost if a node of that Region responds. If some Regions are
 // unreachable, it lists them in the result and returns ErrUnknown. It is safe to retry.
+//
+// The result also lists the keys whose replica in that Region was fenced (Keys), and the replicas whose
+// primary was there (Headless).
 func (c *Cluster) FenceLost(ctx context.Context, lost string, force bool) (f Fencing, err error) {
 	f = Fencing{Lost: lost, Fencing: region.Fencing{Keys: []region.Declared{}, Headless: []string{}}}
-	r, unknown := c.Client().Region(lost) // keys may refer to a Region that was not restored with this cluster
-	if unknown == nil {
+	r, lookupErr := c.Client().Region(lost) // keys may refer to a Region that was not restored with this cluster
+	if lookupErr == nil {
 		if err := c.requireUnreachable(ctx, r, force); err != nil {
 			return f, err
 		}
@@ -48,7 +51,8 @@ func (c *Cluster) FenceLost(ctx context.Context, lost string, force bool) (f Fen
 			continue
 		}
 		resp, err := c.fenceAt(ctx, &r, lost)
-		f.Keys, f.Headless = append(f.Keys, resp.Keys...), append(f.Headless, resp.Headless...)
+		f.Keys = append(f.Keys, resp.Keys...)
+		f.Headless = append(f.Headless, resp.Headless...)
 		if err != nil {
 			c.Note("%s did not fence the lost Region: %v", r.Name, err)
 			f.Silent = append(f.Silent, r.Name)
@@ -57,8 +61,8 @@ func (c *Cluster) FenceLost(ctx context.Context, lost string, force bool) (f Fen
 	if len(f.Silent) > 0 {
 		return f, fmt.Errorf("%w: try again when %s can be reached", ErrUnknown, strings.Join(f.Silent, " and "))
 	}
-	if len(f.Keys)+len(f.Headless) == 0 {
-		return f, unknown
+	if lookupErr != nil && len(f.Keys)+len(f.Headless) == 0 { // neither the cluster nor a key has that Region
+		return f, lookupErr
 	}
 	return f, nil
 }
@@ -97,25 +101,25 @@ func (c *Cluster) ForcePromote(
 	if !arn.IsMultiRegion(key.ID) {
 		return result, fmt.Errorf("%w: %s is not a multi-Region key (mrk-...)", ErrUsage, key.ID)
 	}
-	at, err := c.Client().Region(region)
+	replicaRegion, err := c.Client().Region(region)
 	if err != nil {
 		return result, err
 	}
-	states, silent, err := c.Client().KeyStates(ctx, []string{region}, key, control.Point{})
+	states, unreachable, err := c.Client().KeyStates(ctx, []string{region}, key, control.Point{})
 	switch {
 	case err != nil:
 		return result, err
-	case len(silent) > 0:
+	case len(unreachable) > 0:
 		return result, fmt.Errorf("%w: no node of %s responds", ErrUnknown, region)
 	case !states[0].Known:
 		return result, fmt.Errorf("%s has no key %s", region, key.ID)
 	}
-	if r, ok := c.snapshot().Region(states[0].Shared.Primary); ok && r.Name != region {
-		if err := c.requireUnreachable(ctx, r, force); err != nil {
+	if oldPrimary, ok := c.snapshot().Region(states[0].Shared.Primary); ok && oldPrimary.Name != region {
+		if err := c.requireUnreachable(ctx, oldPrimary, force); err != nil {
 			return result, fmt.Errorf("%w (UpdatePrimaryRegion moves the primary without data loss)", err)
 		}
 	}
-	leader, err := c.Client().Leader(ctx, at)
+	leader, err := c.Client().Leader(ctx, replicaRegion)
 	if err != nil {
 		return result, err
 	}

@@ -52,6 +52,7 @@ func (c *Cluster) Start(ctx context.Context, names ...string) error {
 	if failed != nil {
 		return c.withAdvice(ctx, failed, names...)
 	}
+	// A Region may have missed a clock advance while its nodes were down.
 	var regions []string
 	for _, name := range started {
 		if region := layout.RegionOf(name); !slices.Contains(regions, region) {
@@ -231,6 +232,8 @@ func (c *Cluster) awaitNodes(ctx context.Context, names []string) error {
 	return errors.Join(failed...)
 }
 
+// awaitNode polls a starting node until it is ready, for at most startTimeout. It fails at once if a
+// local node exits or is sealed, that is, waiting for the secret that decrypts its root key.
 func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -238,12 +241,12 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 	if !ok { // possibly removed by a concurrent call
 		return fmt.Errorf("%w: node %s is not in the cluster", ErrUsage, name)
 	}
-	for pace := client.NewBackoff(); ; {
+	for backoff := client.NewBackoff(); ; {
 		if n.Remote {
 			if s, err := c.Client().NodeStatus(ctx, name); err == nil && s.Ready {
 				return nil
 			}
-			if pace.Wait(ctx) != nil {
+			if backoff.Wait(ctx) != nil {
 				return fmt.Errorf("%w: node %s is not ready: start it on its machine, %s, "+
 					"with `meridian join` or `meridian node --name %s`", ErrUnknown, name, n.Host(), name)
 			}
@@ -263,7 +266,7 @@ func (c *Cluster) awaitNode(ctx context.Context, name string) error {
 		if c.sealed(name) {
 			return fmt.Errorf("%w: node %s is running but sealed: run `meridian unseal`", ErrUnknown, name)
 		}
-		if pace.Wait(ctx) != nil {
+		if backoff.Wait(ctx) != nil {
 			return fmt.Errorf("%w: node %s is running but does not respond; see `meridian logs %s`",
 				ErrUnknown, name, name)
 		}

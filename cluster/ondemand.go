@@ -21,8 +21,8 @@ func (c *Cluster) StartOnDemand(ctx context.Context, names ...string) error {
 		return err
 	}
 	// The existing Regions must learn of a new Region before it can replicate to them.
-	if near := c.Program.Near; near != nil {
-		near.SetLayout(c.snapshot())
+	if inProcessNodes := c.Program.Near; inProcessNodes != nil {
+		inProcessNodes.SetLayout(c.snapshot())
 	} else {
 		c.pushLayout(ctx)
 	}
@@ -34,7 +34,8 @@ func (c *Cluster) StartOnDemand(ctx context.Context, names ...string) error {
 	if err := c.Start(ctx, nodes...); err != nil {
 		return err
 	}
-	c.awaitLevels(ctx, names...)
+	c.awaitLevels(ctx, names...) // wait for the current format version, which new features need
+	// From now on, a missing Raft log in these Regions means a lost disk, not a first start.
 	return c.update(func(file *layout.Cluster) error {
 		for i := range file.Regions {
 			r := &file.Regions[i]

@@ -92,44 +92,47 @@ func (c *Cluster) lockAndCheckPorts(ports []port) error {
 	return c.checkPorts(ports)
 }
 
-// checkPortsWith is like checkPorts. suggest returns the commands that choose another port.
+// checkPortsWith waits up to portsGrace until all ports can be bound, ignoring those whose own cluster
+// process is running. Otherwise its error names the cause for the first port: a failure to listen,
+// another cluster or another program. suggest returns the commands that choose another port.
 func (c *Cluster) checkPortsWith(ports []port, suggest func(port int) string) error {
-	var held []port
+	var unavailable []port
 	process.Poll(portsGrace, func() bool {
-		held = slices.DeleteFunc(slices.Clone(ports), func(p port) bool {
+		unavailable = slices.DeleteFunc(slices.Clone(ports), func(p port) bool {
 			return c.portOwner(p).Alive() || c.tryListen(p) == nil // a live owner may be about to bind the port
 		})
-		return len(held) == 0
+		return len(unavailable) == 0
 	})
-	if len(held) == 0 {
+	if len(unavailable) == 0 {
 		return nil
 	}
+	const maxListed = 3
 	var names []string
-	for _, p := range held[:min(len(held), 3)] {
+	for _, p := range unavailable[:min(len(unavailable), maxListed)] {
 		names = append(names, fmt.Sprintf("%s (%s)", p.addr, p.label))
 	}
 	what := strings.Join(names, ", ")
-	if n := len(held) - len(names); n > 0 {
+	if n := len(unavailable) - len(names); n > 0 {
 		what += fmt.Sprintf(" and %d more", n)
 	}
-	free := max(c.snapshot().Port, firstUnprivilegedPort) + suggestedPortOffset
-	elsewhere := suggest(free)
-	err := c.tryListen(held[0])
+	suggestedPort := max(c.snapshot().Port, firstUnprivilegedPort) + suggestedPortOffset
+	suggestion := suggest(suggestedPort)
+	err := c.tryListen(unavailable[0])
 	if err != nil && !errors.Is(err, syscall.EADDRINUSE) {
-		below := ""
+		advice := ""
 		if errors.Is(err, fs.ErrPermission) {
-			below = ". Ports below 1024 require root. Choose another port: " + elsewhere
+			advice = ". Ports below 1024 require root. Choose another port: " + suggestion
 		}
-		return fmt.Errorf("cannot listen on %s: %w; nothing was changed%s", what, err, below)
+		return fmt.Errorf("cannot listen on %s: %w; nothing was changed%s", what, err, advice)
 	}
-	if stop := howToStopServerAt(c.Program.Network, held[0].addr); stop != "" {
+	if stop := howToStopServerAt(c.Program.Network, unavailable[0].addr); stop != "" {
 		return fmt.Errorf("another cluster runs on %s; nothing was changed. Stop it %s, or choose another port: %s",
-			held[0].addr, stop, elsewhere)
+			unavailable[0].addr, stop, suggestion)
 	}
-	_, first, _ := net.SplitHostPort(held[0].addr)
+	_, firstPort, _ := net.SplitHostPort(unavailable[0].addr)
 	return fmt.Errorf("taken by another program: %s; nothing was changed. "+
 		"See which with `ss -ltnp 'sport = :%s'` (or `lsof -i :%s`), or choose another port: %s",
-		what, first, first, elsewhere)
+		what, firstPort, firstPort, suggestion)
 }
 
 // howToStopServerAt returns advice such as "with `meridian down`" if a Meridian gateway listens on

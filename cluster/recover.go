@@ -75,7 +75,7 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOp
 		return r.result, err
 	}
 	defer unlock()
-	region, err := c.Client().Region(name)
+	region, err := c.Client().Region(name) // again, because LockRegion has reloaded cluster.json
 	if err != nil {
 		return r.result, err
 	}
@@ -113,6 +113,10 @@ type recoverer struct {
 	lostFiles layout.Files // added to each old node directory; see backup.LostFiles
 }
 
+// run performs the recovery. It stops the Region's local nodes, chooses the state to recover from,
+// rebuilds the nodes from it, and starts them if the cluster is running. Remote nodes are stopped only
+// after the choice, because they must run to serve their state. The caller holds the Region's membership
+// lock.
 func (r *recoverer) run(ctx context.Context) error {
 	r.temp = datadir.NodeStaging(r.Dir, r.region.Name)
 	if err := os.Mkdir(r.temp, 0o700); err != nil {
@@ -122,7 +126,7 @@ func (r *recoverer) run(ctx context.Context) error {
 	if err := r.stopLocalNodes(ctx); err != nil {
 		return err
 	}
-	best, err := r.chooseSource(ctx)
+	source, err := r.chooseSource(ctx)
 	if err != nil {
 		return err
 	}
@@ -132,11 +136,11 @@ func (r *recoverer) run(ctx context.Context) error {
 	}
 	until := points[r.region.Name]
 	if len(r.from.Until) > 0 { // an earlier state is replayed from the first log record
-		past, err := archive.Open(ctx, r.Dir.Archive(r.snapshot()), r.region.Name)
+		archived, err := archive.Open(ctx, r.Dir.Archive(r.snapshot()), r.region.Name)
 		if err != nil {
 			return err
 		}
-		until.Past = past.Past(ctx)
+		until.Past = archived.Past(ctx)
 	}
 	for _, n := range r.region.Nodes {
 		if n.Remote { // the machine receives a new node when it rejoins
@@ -145,7 +149,7 @@ func (r *recoverer) run(ctx context.Context) error {
 			}
 		}
 	}
-	if err := r.rebuild(best, until); err != nil {
+	if err := r.rebuild(source, until); err != nil {
 		return err
 	}
 	return r.resume(ctx)
@@ -190,27 +194,34 @@ type survivor struct {
 	rings  *backup.Rings
 }
 
-// chooseSource selects the state to recover from. Without Force, it rejects a recovery that would
-// lose data needlessly.
+// chooseSource selects the state to recover from: an empty state or a backup if the options ask for one,
+// and otherwise the surviving node with the most recent log. Without Force, it rejects a recovery that
+// would lose data needlessly.
+//
+// It also sets r.lostFiles, the files that go into the old node directories so that keys deleted later
+// can be crypto-shredded in their key rings too.
 func (r *recoverer) chooseSource(ctx context.Context) (best survivor, err error) {
 	best, readable := r.bestSurvivor(ctx)
-	if r.lostFiles, err = backup.LostFiles(r.Dir, best.ring, best.file); err != nil {
+	r.lostFiles, err = backup.LostFiles(r.Dir, best.ring, best.file)
+	if err != nil {
 		r.Note("warning: the old key rings of %s may keep decrypting keys that are deleted later: %v",
 			r.region.Name, err)
 	}
 	voters := len(r.region.Voters())
+	hasSurvivor := best.name != ""
+	wantsSurvivor := !r.from.Empty && r.from.Backup == ""
 	switch {
 	case readable > voters/2 && !r.from.Force:
 		return best, fmt.Errorf("%d of %d voting nodes of %s can be read, which is a majority: "+
 			"`meridian start %s` loses no data; use --force to recover anyway",
 			readable, voters, r.region.Name, r.region.Name)
-	case !r.from.Empty && r.from.Backup == "":
-		if best.name == "" {
+	case wantsSurvivor:
+		if !hasSurvivor {
 			return best, fmt.Errorf("no node of %s can be read, so none can supply the state to recover from",
 				r.region.Name)
 		}
 		return best, nil
-	case best.name != "" && !r.from.Force:
+	case hasSurvivor && !r.from.Force:
 		return best, fmt.Errorf("node %s survives with log record %d of %s: "+
 			"`meridian recover-region %s --accept-data-loss` recovers from that node; use --force to ignore it",
 			best.name, best.meta.Seq, r.region.Name, r.region.Name)
@@ -234,7 +245,9 @@ func (r *recoverer) emptySource() (s survivor, err error) {
 	return s, errors.Join(err, out.Close())
 }
 
-// backup selects the backup to recover from.
+// backup selects the backup to recover from, and returns it with the key rings to decrypt it. If
+// r.from.Backup is a directory, it takes the Region's newest usable backup there, preferring those that
+// this data directory wrote.
 func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
 	accept := func(b backup.Info) error {
 		switch {
@@ -261,7 +274,7 @@ func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
 		// Another cluster or a copy that shares the directory can have newer backups than this one.
 		s.backup = r.newestOwn(ctx, s.rings, s.backup, accept, isOwn)
 	}
-	return s, accept(s.backup)
+	return s, accept(s.backup) // Select does not call accept for a single file
 }
 
 // newestOwn returns the newest usable backup that this data directory wrote, or else that has its cluster
@@ -286,8 +299,9 @@ func (r *recoverer) newestOwn(
 	return newest
 }
 
-// bestSurvivor extracts the state of every readable node and returns the one with the most recent
-// log. readable counts the readable voters whose IDs match cluster.json.
+// bestSurvivor extracts the state of every readable node and returns the one with the most recent log.
+// readable counts the readable voters whose IDs match cluster.json. Unreadable nodes are added to
+// r.result.Unread. If no node can be read, best.name is empty.
 func (r *recoverer) bestSurvivor(ctx context.Context) (best survivor, readable int) {
 	for i, n := range r.region.Nodes {
 		s := survivor{name: n.Name, file: filepath.Join(r.temp, fmt.Sprintf("state-%d", i+1))}
@@ -395,54 +409,70 @@ func (c *Cluster) step(name string) error {
 	return c.beforeStep(name)
 }
 
-// rebuild creates new directories for all local nodes from the chosen state, swaps them in, and
-// records the new node IDs in cluster.json.
-func (r *recoverer) rebuild(best survivor, until keystore.RewriteOptions) error {
-	file := filepath.Join(r.temp, "reborn")
-	restored, err := r.replay(best, file, until)
+// rebuild replays the source's log up to the recovery point until, creates new directories for all local
+// nodes from the resulting snapshot, and swaps them in. It then updates the Region in cluster.json. The
+// outcome goes into r.result.
+func (r *recoverer) rebuild(source survivor, until keystore.RewriteOptions) error {
+	snapshotFile := filepath.Join(r.temp, "reborn")
+	restored, err := r.replay(source, snapshotFile, until)
 	if err != nil {
 		return err
 	}
+	// Warn of lost key material, and of deletions that are due as soon as the Region starts.
 	restored.Survey.Report(time.Duration(r.snapshot().ClockOffsetSeconds)*time.Second, r.Note)
-	next := r.region
-	next.RingLineage = restored.Lineage
-	if next.ShredsFromLife, err = restored.ShredsFromLife(r.region, file); err != nil {
+	next, err := r.recoveredLayout(restored, snapshotFile)
+	if err != nil {
 		return err
 	}
+	staged := layout.Dir(filepath.Join(r.temp, "nodes"))
+	if err := writeSeededNodes(staged, r.snapshot(), next, restored.Ring, snapshotFile, restored.Meta); err != nil {
+		return err
+	}
+	r.result.Source = cmp.Or(source.name, source.backup.File)
+	r.result.Life, r.result.Seq = next.Life, restored.Meta.Seq
+	// Replace the source node last, so that an interrupted recovery can start over from it.
+	names := next.Names()
+	if i := slices.Index(names, source.name); i >= 0 {
+		names = append(slices.Delete(names, i, i+1), source.name)
+	}
+	for _, name := range names {
+		if err := r.swap(string(staged.Node(name)), name); err != nil {
+			return err
+		}
+		r.result.Nodes = append(r.result.Nodes, name)
+	}
+	if err := r.step("write cluster file"); err != nil {
+		return err
+	}
+	return r.replaceRegion(next)
+}
+
+// recoveredLayout returns the Region's entry in cluster.json for after the recovery. It has a new life
+// (recovery epoch), the public keys of the restored key ring, and only local nodes, with new IDs.
+func (r *recoverer) recoveredLayout(restored backup.Restored, snapshotFile string) (next layout.Region, err error) {
+	next = r.region
+	next.RingLineage = restored.Lineage
+	// Deleting a key also crypto-shreds it in the key rings that were saved since the life
+	// ShredsFromLife. Zero limits that to the current life.
+	next.ShredsFromLife, err = restored.ShredsFromLife(r.region, snapshotFile)
+	if err != nil {
+		return next, err
+	}
 	if restored.MayBeOfTwin(r.Dir, r.snapshot()) {
+		// The backup may be from a copy of this cluster, whose deletions must not reach our earlier key
+		// rings.
 		next.ShredsFromLife = 0
 	}
 	next.NewLife(restored.Life)
 	if public := restored.Ring.Public(); !bytes.Equal(public.Signing, next.SigningKey) {
-		next.FormerKeys = append([][]byte{next.SigningKey}, next.FormerKeys...)
+		next.FormerKeys = append([][]byte{next.SigningKey}, next.FormerKeys...) // to verify earlier signatures
 		next.SigningKey, next.NKey = public.Signing, public.NKey
 	}
 	r.keepLocalNodes(&next)
 	for i := range next.Nodes {
 		next.Nodes[i].ID = uuid.NewString()
 	}
-	staged := layout.Dir(filepath.Join(r.temp, "nodes"))
-	if err := writeSeededNodes(staged, r.snapshot(), next, restored.Ring, file, restored.Meta); err != nil {
-		return err
-	}
-	r.result.Source = cmp.Or(best.name, best.backup.File)
-	r.result.Life, r.result.Seq = next.Life, restored.Meta.Seq
-	// Replace the source node last, so that an interrupted recovery can start over from it.
-	for _, last := range []bool{false, true} {
-		for _, n := range next.Nodes {
-			if (n.Name == best.name) != last {
-				continue
-			}
-			if err := r.swap(string(staged.Node(n.Name)), n.Name); err != nil {
-				return err
-			}
-			r.result.Nodes = append(r.result.Nodes, n.Name)
-		}
-	}
-	if err := r.step("write cluster file"); err != nil {
-		return err
-	}
-	return r.replaceRegion(next)
+	return next, nil
 }
 
 // keepLocalNodes copies the Region's local nodes to next, and marks the remote ones as waiting for

@@ -29,41 +29,51 @@ const remotePollInterval = 500 * time.Millisecond
 // runRemoteSync serves join requests and keeps the shared configuration files of remote nodes up to
 // date, until ctx is canceled.
 func (c *Cluster) runRemoteSync(ctx context.Context) {
-	if text := os.Getenv(TokenVariable); text != "" {
-		token, err := trust.ParseToken(text)
-		if err != nil {
-			c.Note("joining is disabled: invalid %s: %v", TokenVariable, err)
-		} else {
-			end, err := c.membership().ServeJoins(token, func(req JoinRequest) (membership.JoinResponse, error) {
-				return c.reloaded().membership().HandleJoin(ctx, req)
-			})
-			if err != nil {
-				c.Note("joining is disabled: %v", err)
-			} else {
-				defer end(ctx)
-				c.Note("accepting machines with the token in %s at %s", TokenVariable, token.Addr)
-			}
-		}
+	if stop := c.acceptJoins(ctx); stop != nil {
+		defer stop(ctx)
 	}
 	var sent sync.Map // node ID to digest of the files last sent
 	for client.Wait(ctx, remotePollInterval) == nil {
-		now := c.reloaded()
+		current := c.reloaded()
 		files, err := c.Dir.Shared()
 		if err != nil {
 			continue // a concurrent writer; retry at the next poll
 		}
 		digest := files.Digest()
 		var g errgroup.Group
-		for _, name := range now.File.Nodes() {
-			if n, _ := now.File.Node(name); n.Remote {
+		for _, name := range current.File.Nodes() {
+			if n, _ := current.File.Node(name); n.Remote {
 				g.Go(func() error {
-					now.syncRemote(ctx, n, files, digest, &sent)
+					current.syncRemote(ctx, n, files, digest, &sent)
 					return nil
 				})
 			}
 		}
 		_ = g.Wait()
 	}
+}
+
+// acceptJoins starts serving join requests that present the token in TokenVariable. It returns nil if
+// the variable is unset or, after logging the reason, if the server cannot start.
+func (c *Cluster) acceptJoins(ctx context.Context) (stop func(context.Context)) {
+	text := os.Getenv(TokenVariable)
+	if text == "" {
+		return nil
+	}
+	token, err := trust.ParseToken(text)
+	if err != nil {
+		c.Note("joining is disabled: invalid %s: %v", TokenVariable, err)
+		return nil
+	}
+	stop, err = c.membership().ServeJoins(token, func(req JoinRequest) (membership.JoinResponse, error) {
+		return c.reloaded().membership().HandleJoin(ctx, req)
+	})
+	if err != nil {
+		c.Note("joining is disabled: %v", err)
+		return nil
+	}
+	c.Note("accepting machines with the token in %s at %s", TokenVariable, token.Addr)
+	return stop
 }
 
 // reloaded returns a new handle with the current cluster.json, for use by one goroutine. If the

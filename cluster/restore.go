@@ -95,6 +95,7 @@ func Restore(
 	case err != nil:
 		return nil, r.results, asUsage(err)
 	}
+	// Record the restore, as a completed action, in the new cluster's fault history.
 	end := faultlog.Open(d, note).During(faultlog.Action(faultlog.Restore, "", "the cluster is restored from backups"))
 	end(nil)
 	c := &Cluster{Dir: d, File: r.file, Program: p, Note: note}
@@ -115,6 +116,9 @@ type restorer struct {
 	surveys  []backup.Survey // parallel to results
 }
 
+// run builds the restored cluster in r.staged: a Region for each backup, a new certificate authority
+// and, last, cluster.json. It fails if the restore point precedes the whole log of every Region. The
+// calls of c.step let tests simulate a crash.
 func (r *restorer) run(ctx context.Context) error {
 	backups, err := r.plan(ctx)
 	if err != nil {
@@ -129,7 +133,7 @@ func (r *restorer) run(ctx context.Context) error {
 	if err := c.checkPortsWith(allPorts(r.file), suggest); err != nil {
 		return err
 	}
-	kept := false
+	allLogsDropped := true
 	for i, b := range backups {
 		if err := c.step("restore Region"); err != nil {
 			return err
@@ -137,9 +141,12 @@ func (r *restorer) run(ctx context.Context) error {
 		if err := r.restoreRegion(ctx, &r.file.Regions[i], b, points[b.Region]); err != nil {
 			return err
 		}
-		kept = kept || r.results[i].Seq > 0 || r.results[i].From == 0
+		lastInBackup, lastKept := r.results[i].From, r.results[i].Seq
+		if lastKept > 0 || lastInBackup == 0 {
+			allLogsDropped = false
+		}
 	}
-	if !kept {
+	if allLogsDropped {
 		return fmt.Errorf("%w: no Region has a log record at or before that time", ErrUsage)
 	}
 	if err := r.report(); err != nil {
@@ -182,19 +189,23 @@ func (r *restorer) report() error {
 	return nil
 }
 
-// plan selects the backups and lays out the cluster.
+// plan selects one backup per Region and sets r.file to the new cluster's layout. It returns the backups
+// in the order of r.file.Regions.
+//
+// If the backed-up cluster's cluster.json was saved with the key rings, it becomes r.original. The new
+// cluster then inherits its Region order and settings, and its settings files are written to r.staged.
 func (r *restorer) plan(ctx context.Context) ([]backup.Info, error) {
 	backups, err := r.selectBackups(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, b := range backups { // before the settings, which are saved with the key rings
+	for _, b := range backups { // find the key rings first, because the settings are saved with them
 		if err := r.rings.Find(b); err != nil {
 			return nil, err
 		}
 	}
-	var saved layout.Files
-	r.original, saved = r.rings.Settings(backups...)
+	var settingsFiles layout.Files
+	r.original, settingsFiles = r.rings.Settings(backups...)
 	if err := r.checkOnePerRegion(backups); err != nil {
 		return nil, err
 	}
@@ -207,8 +218,8 @@ func (r *restorer) plan(ctx context.Context) ([]backup.Info, error) {
 		template: r.original,
 	}
 	if r.original != nil {
-		place := func(b backup.Info) int { return slices.Index(r.original.Names(), b.Region) }
-		slices.SortStableFunc(backups, func(a, b backup.Info) int { return place(a) - place(b) })
+		originalIndex := func(b backup.Info) int { return slices.Index(r.original.Names(), b.Region) }
+		slices.SortStableFunc(backups, func(a, b backup.Info) int { return originalIndex(a) - originalIndex(b) })
 		r.warnOfMissingRegions(backups)
 		r.suggestHosts(r.original)
 		r.inheritAccess(&o)
@@ -228,12 +239,12 @@ func (r *restorer) plan(ctx context.Context) ([]backup.Info, error) {
 	if r.original != nil {
 		r.file.RestoredFrom = append([]string{r.original.ID}, r.original.RestoredFrom...)
 		r.inheritSettings()
-		if err := r.installFiles(saved); err != nil {
+		if err := r.installFiles(settingsFiles); err != nil {
 			return nil, err
 		}
 	}
 	for i := range r.file.Regions {
-		awaitRemoteNodes(r.file, &r.file.Regions[i])
+		awaitRemoteNodes(r.file, &r.file.Regions[i]) // they are created when their machines join
 	}
 	return backups, nil
 }
@@ -254,21 +265,24 @@ func (r *restorer) checkOnePerRegion(backups []backup.Info) error {
 	return nil
 }
 
-// selectBackups resolves the named files and directories. In a directory, the newest usable backup
-// decides which cluster is restored.
+// selectBackups resolves the named files and directories to backups. In a directory, the newest usable
+// backup decides which cluster is restored; backups of the clusters that it was itself restored from
+// also count. Unless Partial is set, it fails if a Region of that cluster has only unusable backups
+// there.
 func (r *restorer) selectBackups(ctx context.Context) (backups []backup.Info, err error) {
 	if len(r.options.Backups) == 0 {
 		return nil, fmt.Errorf("%w: name at least one backup", ErrUsage)
 	}
 	for _, name := range r.options.Backups {
 		var newest backup.Info
-		var file *layout.Cluster
+		var original *layout.Cluster // cluster.json of newest's cluster; nil if none was saved
 		sameCluster := func(b backup.Info) error {
-			if newest.File == "" {
+			if newest.File == "" { // Select offers the newest backup first
 				newest = b
-				file, _ = r.rings.Settings(b)
+				original, _ = r.rings.Settings(b)
 			}
-			if b.ClusterID != newest.ClusterID && (file == nil || !backup.BelongsTo(b, file)) {
+			related := b.ClusterID == newest.ClusterID || (original != nil && backup.BelongsTo(b, original))
+			if !related {
 				return fmt.Errorf("it is not a backup of a Region of cluster %s", newest.ClusterID)
 			}
 			return nil
@@ -278,7 +292,7 @@ func (r *restorer) selectBackups(ctx context.Context) (backups []backup.Info, er
 			return nil, err
 		}
 		for _, region := range slices.Sorted(maps.Keys(skipped)) {
-			expected := file == nil || slices.Contains(file.Names(), region)
+			expected := original == nil || slices.Contains(original.Names(), region)
 			if expected && !r.options.Partial {
 				return nil, fmt.Errorf("%s has no usable backup of %s; "+
 					"add --partial to restore the other Regions without it: %w",
@@ -424,21 +438,25 @@ func parsePoints(until, regions []string) (map[string]keystore.RewriteOptions, e
 	return points, nil
 }
 
-// restoreRegion restores one backup and creates the Region's node directories from it.
+// restoreRegion replays backup b up to the restore point in o, and creates the Region's node directories
+// from the resulting snapshot. It gives region the public keys of the restored key ring, new node IDs
+// and a new life (recovery epoch). It appends the outcome to r.results and r.surveys, and records b in
+// the new cluster's backup catalog.
 func (r *restorer) restoreRegion(
 	ctx context.Context, region *layout.Region, b backup.Info, o keystore.RewriteOptions,
 ) error {
 	r.note("%s: restoring %s, a backup of cluster %s", region.Name, b.File, b.ClusterID)
-	o.ClusterID, o.Domain = r.file.ID, rebirth.Domain(region.Name)
+	o.ClusterID = r.file.ID
+	o.Domain = rebirth.Domain(region.Name) // the state machine that applies the log records
 	if r.options.Archive != "" {
-		past, err := archive.Open(ctx, r.options.Archive, region.Name)
+		archived, err := archive.Open(ctx, r.options.Archive, region.Name)
 		if err != nil {
 			return err
 		}
-		o.Past = past.Past(ctx)
+		o.Past = archived.Past(ctx) // an earlier restore point may need archived log records
 	}
-	file := filepath.Join(filepath.Dir(string(r.staged)), region.Name)
-	restored, err := r.rings.Restore(b, file, o)
+	snapshotFile := filepath.Join(filepath.Dir(string(r.staged)), region.Name)
+	restored, err := r.rings.Restore(b, snapshotFile, o)
 	if err != nil {
 		return err
 	}
@@ -455,7 +473,7 @@ func (r *restorer) restoreRegion(
 		region.Nodes[i].ID = uuid.NewString()
 	}
 	region.NewLife(restored.Life)
-	if err := writeSeededNodes(r.staged, r.file, *region, restored.Ring, file, restored.Meta); err != nil {
+	if err := writeSeededNodes(r.staged, r.file, *region, restored.Ring, snapshotFile, restored.Meta); err != nil {
 		return err
 	}
 	r.results = append(r.results, summarizeRestore(*region, restored.Rewritten))

@@ -18,18 +18,18 @@ type Retention struct {
 // KeepForever is the KeepEvents value that disables event log truncation.
 const KeepForever = "forever"
 
-// apply validates the retention settings and stores them in f.
+// apply validates the retention settings and stores them in f. KeepEvents is KeepForever, or an age, a
+// size or both, separated by a comma. It replaces both stored limits, unless it is empty.
 func (r Retention) apply(f *layout.Cluster) error {
 	var h layout.History
 	if f.History != nil {
 		h = *f.History
 	}
 	if r.KeepEvents != "" {
-		h.Millis, h.Bytes = 0, 0
+		h.Millis, h.Bytes = 0, 0 // no limits
+	}
+	if r.KeepEvents != "" && r.KeepEvents != KeepForever {
 		for limit := range strings.SplitSeq(r.KeepEvents, ",") {
-			if limit == KeepForever && r.KeepEvents == KeepForever {
-				break
-			}
 			if size, ok := parseSize(limit); ok {
 				h.Bytes = size
 				continue
@@ -45,7 +45,8 @@ func (r Retention) apply(f *layout.Cluster) error {
 	if err := setPlace(&h.Archive, "--event-archive", r.Archive); err != nil {
 		return err
 	}
-	if f.History = &h; h == (layout.History{}) {
+	f.History = &h
+	if h == (layout.History{}) {
 		f.History = nil
 	}
 	return nil

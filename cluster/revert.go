@@ -109,10 +109,12 @@ func (u *undo) hasEffect(files layout.Files) bool {
 	return !reflect.DeepEqual(reverted, after) || !maps.EqualFunc(now, before, bytes.Equal)
 }
 
+// revert restores the settings from before a Prepare, which u holds: the root key provider, cluster.json
+// and the settings files. files holds the settings files that exist now, and is modified.
 func (c *Cluster) revert(ctx context.Context, u *undo, files layout.Files) error {
-	stopped := func() bool { return false }
+	notRunning := func() bool { return false }
 	if u.before.RootKey != u.after.RootKey {
-		if err := c.changeRootKey(cmp.Or(u.before.RootKey, RootInFile), stopped); err != nil {
+		if err := c.changeRootKey(cmp.Or(u.before.RootKey, RootInFile), notRunning); err != nil {
 			return err
 		}
 	}
@@ -128,13 +130,13 @@ func (c *Cluster) revert(ctx context.Context, u *undo, files layout.Files) error
 	if err != nil {
 		return err
 	}
-	maps.Copy(files, u.files) // for the names
+	maps.Copy(files, u.files) // so that the loop also visits the files that were removed
 	for name := range files {
 		if err := c.revertFile(ctx, u, name); err != nil {
 			return err
 		}
 	}
-	return c.claimBackups()
+	return c.claimBackups() // the backup schedule may have changed
 }
 
 func (c *Cluster) revertFile(ctx context.Context, u *undo, name string) error {

@@ -39,28 +39,30 @@ func (c *Cluster) RollingRestart(ctx context.Context, regions ...string) error {
 	return nil
 }
 
+// rollRegion restarts a Region's nodes one at a time, and waits until all are ready before and after
+// each restart. The leader goes last, to avoid repeated elections.
 func (c *Cluster) rollRegion(ctx context.Context, r layout.Region) error {
 	unlock, err := c.membership().LockRegion(ctx, r.Name)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	left := r.Names()
-	for len(left) > 0 {
+	remaining := r.Names()
+	for len(remaining) > 0 {
 		leader, err := c.awaitAllReady(ctx, r)
 		if err != nil {
 			return err
 		}
-		next := left[0]
-		if next == leader && len(left) > 1 {
-			next = left[1]
+		next := remaining[0]
+		if next == leader && len(remaining) > 1 {
+			next = remaining[1]
 		}
 		start := time.Now()
 		if err := c.Restart(ctx, next); err != nil {
 			return err
 		}
 		c.Note("node %s restarted in %s", next, time.Since(start).Round(10*time.Millisecond))
-		left = slices.DeleteFunc(left, func(name string) bool { return name == next })
+		remaining = slices.DeleteFunc(remaining, func(name string) bool { return name == next })
 	}
 	_, err = c.awaitAllReady(ctx, r)
 	return err

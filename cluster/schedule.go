@@ -132,7 +132,8 @@ const (
 	backupRetry        = 10 * time.Minute // delay after a failed backup
 )
 
-// runShredder crypto-shreds destroyed key material in the key ring copies, until ctx is canceled.
+// runShredder crypto-shreds destroyed key material in the key ring copies, until ctx is canceled. The
+// copies are saved to decrypt backups, so they would otherwise still recover deleted keys.
 func (c *Cluster) runShredder(ctx context.Context) {
 	type progress struct {
 		backup.Shredder
@@ -140,12 +141,12 @@ func (c *Cluster) runShredder(ctx context.Context) {
 	}
 	regions := map[string]progress{}
 	for client.Wait(ctx, backupPollInterval) == nil {
-		now := c.reloaded()
-		for _, region := range now.File.Names() {
+		current := c.reloaded()
+		for _, region := range current.File.Names() {
 			p := regions[region]
-			m, err := now.backups(region)
+			manager, err := current.backups(region)
 			if err == nil {
-				err = p.Poll(ctx, m, now.File)
+				err = p.Poll(ctx, manager, current.File)
 			}
 			switch {
 			case ctx.Err() != nil:

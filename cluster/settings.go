@@ -66,7 +66,7 @@ type Access struct {
 }
 
 // apply validates the access settings, stores them in f, and updates the node addresses that depend
-// on them.
+// on them. Unset fields keep the stored settings. An address equal to the default, f.Host, is stored as "".
 func (a Access) apply(f *layout.Cluster) error {
 	if a.Listen != nil {
 		f.Listen = *a.Listen
@@ -74,7 +74,7 @@ func (a Access) apply(f *layout.Cluster) error {
 			f.Listen = ""
 		}
 		moveNodes(f, func(n *layout.Node) {
-			if n.Remote {
+			if n.Remote { // its KMS port is exposed to other machines only if the gateway is
 				n.KMS = withHost(membership.ClientHost(f, n.Host()), n.KMS)
 			}
 		})
@@ -125,7 +125,8 @@ type Decisions struct {
 // (the configured replication delays).
 const GrantDelayLag = "lag"
 
-// apply validates the authorization settings and stores them in f.
+// apply validates the authorization settings and stores them in f. Unset fields keep the stored
+// settings, and a default is stored as the zero value.
 func (d Decisions) apply(f *layout.Cluster) error {
 	switch d.Authorization {
 	case "":
@@ -145,7 +146,7 @@ func (d Decisions) apply(f *layout.Cluster) error {
 	switch d.GrantDelay {
 	case "":
 	case GrantDelayLag:
-		f.GrantDelayMillis = nil
+		f.GrantDelayMillis = nil // the lag profile sets the delay
 	default:
 		delay, err := duration.Parse(d.GrantDelay)
 		if err != nil || delay < 0 || delay > MaxGrantDelay {

@@ -121,21 +121,22 @@ func (s *supervisor) reap(name string, cmd *exec.Cmd) {
 
 // runFrontDoor starts the gateway and restarts it whenever it exits, until ctx is canceled.
 func (s *supervisor) runFrontDoor(ctx context.Context) {
-	r := process.Front(s.c.Dir)
-	var last time.Time
+	gateway := process.Front(s.c.Dir)
+	var lastStart time.Time
 	for {
-		next := wake.Tick(watchInterval) // a gateway that an earlier supervisor started must be polled
+		poll := wake.Tick(watchInterval) // a gateway that an earlier supervisor started must be polled
 		var exited chan struct{}
-		if !r.Alive() && time.Since(last) >= restartInterval {
-			if !last.IsZero() {
+		if !gateway.Alive() && time.Since(lastStart) >= restartInterval {
+			if !lastStart.IsZero() {
 				s.c.Note("the gateway exited; restarting it")
 			}
-			last = time.Now()
-			cmd, err := r.Start(s.c.Program)
+			lastStart = time.Now()
+			cmd, err := gateway.Start(s.c.Program)
 			if err != nil {
 				s.c.Note("cannot start the gateway: %v", err)
 			} else {
-				next, exited = nil, make(chan struct{})
+				poll = nil // this gateway is a child process, so Wait reports its exit
+				exited = make(chan struct{})
 				s.children.Go(func() {
 					_ = cmd.Wait()
 					close(exited)
@@ -145,7 +146,7 @@ func (s *supervisor) runFrontDoor(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-next:
+		case <-poll:
 		case <-exited:
 		}
 	}

@@ -87,7 +87,8 @@ var ErrIncomplete = errors.New("some Regions are unavailable")
 func (c *Cluster) AwaitReady(ctx context.Context) error {
 	lastMessage := ""
 	lost := map[string]bool{} // exited nodes that were already reported
-	for start, pace := time.Now(), client.NewBackoff(); ; {
+	start, backoff := time.Now(), client.NewBackoff()
+	for {
 		if !process.Supervisor(c.Dir).Alive() {
 			return fmt.Errorf("the supervisor exited%s:\n%s", c.diskHint(), process.Supervisor(c.Dir).LogTail())
 		}
@@ -98,15 +99,16 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 		if len(missing) == 0 {
 			return c.finishStart(ctx, lost, noQuorum)
 		}
-		if now := strings.Join(missing, ", "); now != lastMessage && time.Since(start) > time.Second {
-			lastMessage = now
-			c.Note("waiting for %s", now)
+		if message := strings.Join(missing, ", "); message != lastMessage && time.Since(start) > time.Second {
+			lastMessage = message
+			c.Note("waiting for %s", message)
 		}
+		hadTimeToStart := lastMessage != ""
 		// On a full disk, the gateway cannot write its PID file.
-		if lastMessage != "" && c.Dir.DiskFull() && !process.Front(c.Dir).Alive() {
+		if hadTimeToStart && c.Dir.DiskFull() && !process.Front(c.Dir).Alive() {
 			return fmt.Errorf("%w: the gateway cannot start%s", ErrIncomplete, c.diskHint())
 		}
-		if pace.Wait(ctx) != nil {
+		if backoff.Wait(ctx) != nil {
 			return fmt.Errorf("%w: still waiting for %s%s; see `meridian logs`",
 				ErrUnknown, strings.Join(missing, ", "), c.diskHint())
 		}
@@ -189,43 +191,57 @@ func (c *Cluster) everBootstrapped() bool {
 	return slices.ContainsFunc(c.snapshot().Regions, func(r layout.Region) bool { return r.Bootstrapped })
 }
 
-// readiness returns the components that are not ready yet, and the Regions that lack a quorum until
-// an operator intervenes. It records the nodes that have exited in the lost map.
+// readiness returns the components that are not ready yet, and the Regions that lack a quorum until an
+// operator intervenes. It records the nodes that have exited in the lost map. During a cluster's first
+// start, such an exit is an error.
 func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing, noQuorum []string, err error) {
-	ready := "/_meridian/ready?nodes" // the caller may be holding client requests, to seed keys
+	// The gateway is ready when every Region has a ready node, so if a Region is skipped below, only its
+	// liveness is checked. With "?nodes", it is ready even while it holds client requests for the caller
+	// to seed keys.
+	gatewayProbe := "/_meridian/ready?nodes"
 	for _, r := range c.snapshot().Regions {
 		if r.Bootstrapped && len(r.LocalNodes()) == 0 { // all nodes are remote, and their machines may be off
-			ready = "/_meridian/health"
+			gatewayProbe = "/_meridian/health"
 			continue
 		}
-		ended := 0
-		for _, n := range r.Nodes {
-			if n.Remote || !c.node(n.Name).Ended() {
-				continue
-			}
-			if !n.ReadReplica {
-				ended++
-			}
-			if lost[n.Name] {
-				continue
-			}
-			lost[n.Name] = true
-			why := fmt.Errorf("node %s exited during startup%s:\n%s", n.Name, c.diskHint(), c.node(n.Name).LogTail())
-			if !c.everBootstrapped() {
-				return nil, nil, why
-			}
-			c.Note("%v", why)
+		exitedVoters, err := c.reportExits(r, lost)
+		if err != nil {
+			return nil, nil, err
 		}
-		if voters := len(r.Voters()); voters-ended <= voters/2 {
-			noQuorum, ready = append(noQuorum, r.Name), "/_meridian/health"
+		if voters := len(r.Voters()); voters-exitedVoters <= voters/2 {
+			noQuorum = append(noQuorum, r.Name)
+			gatewayProbe = "/_meridian/health"
 			continue
 		}
 		missing = append(missing, c.unreadyOf(ctx, r, lost)...)
 	}
-	if len(missing) == 0 && !c.probe(ctx, c.snapshot().Addr(c.snapshot().Port), ready) {
+	if len(missing) == 0 && !c.probe(ctx, c.snapshot().Addr(c.snapshot().Port), gatewayProbe) {
 		missing = append(missing, "the gateway"+c.portConflictHint())
 	}
 	return missing, noQuorum, nil
+}
+
+// reportExits counts a Region's local voters that have exited. It logs each exited node once, and
+// records it in lost. During the cluster's first start, it returns the exit as an error instead.
+func (c *Cluster) reportExits(r layout.Region, lost map[string]bool) (exitedVoters int, err error) {
+	for _, n := range r.Nodes {
+		if n.Remote || !c.node(n.Name).Ended() {
+			continue
+		}
+		if !n.ReadReplica {
+			exitedVoters++
+		}
+		if lost[n.Name] {
+			continue
+		}
+		lost[n.Name] = true
+		exitErr := fmt.Errorf("node %s exited during startup%s:\n%s", n.Name, c.diskHint(), c.node(n.Name).LogTail())
+		if !c.everBootstrapped() {
+			return 0, exitErr
+		}
+		c.Note("%v", exitErr)
+	}
+	return exitedVoters, nil
 }
 
 // portConflictHint returns a message suffix if the gateway failed because its port was taken

@@ -44,38 +44,39 @@ const (
 	baselineTimeout = 10 * time.Second
 )
 
-// NewBaseline starts a baseline server's Raft nodes, with their logs in dir.
-func NewBaseline(dir string) (f *Baseline, err error) {
-	f = new(Baseline)
+// NewBaseline creates a baseline server, which does only the unavoidable work of a request. It generates
+// the keys for Sign, starts the Raft nodes with their logs in dir, and waits for a leader.
+func NewBaseline(dir string) (b *Baseline, err error) {
+	b = new(Baseline)
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, f.Close())
+			err = errors.Join(err, b.Close())
 		}
 	}()
-	if f.rsa, err = rsa.GenerateKey(rand.Reader, 2048); err != nil {
-		return f, err
+	if b.rsa, err = rsa.GenerateKey(rand.Reader, 2048); err != nil {
+		return b, err
 	}
-	if f.ecdsa, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
-		return f, err
+	if b.ecdsa, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
+		return b, err
 	}
 	var members raft.Configuration
 	var transports []*raft.NetworkTransport
 	for i := range baselineNodes {
 		t, err := raft.NewTCPTransport("127.0.0.1:0", nil, baselineNodes, baselineTimeout, io.Discard)
 		if err != nil {
-			return f, err
+			return b, err
 		}
-		f.stores = append(f.stores, t)
+		b.stores = append(b.stores, t) // for Close
 		transports = append(transports, t)
 		members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(fmt.Sprint(i)), Address: t.LocalAddr()})
 	}
 	for i, t := range transports {
-		if err := f.startNode(filepath.Join(dir, fmt.Sprint(i)), members.Servers[i].ID, t, members); err != nil {
-			return f, err
+		if err := b.startNode(filepath.Join(dir, fmt.Sprint(i)), members.Servers[i].ID, t, members); err != nil {
+			return b, err
 		}
 	}
-	_, err = f.leader()
-	return f, err
+	_, err = b.leader()
+	return b, err
 }
 
 // startNode starts one Raft node with its log at path.

@@ -60,32 +60,34 @@ func (l *load) keepSigned(ctx context.Context, calls *requests) {
 	}
 }
 
-// measure warms up the server and then measures it for one round.
+// measure runs one benchmark round. o.Connections connections send presigned requests back to back, for
+// o.WarmUp and then for o.Turn. It returns the throughput, the latencies and the CPU time per request of
+// the second period. A failure on any connection ends the round.
 func (l *load) measure(ctx context.Context, o *Options) (t Turn, err error) {
-	var calls requests
-	if err := l.sign(ctx, &calls); err != nil {
+	var signed requests
+	if err := l.sign(ctx, &signed); err != nil {
 		return t, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var measuring atomic.Bool
-	took := make([][]time.Duration, o.Connections)
+	latenciesByConn := make([][]time.Duration, o.Connections)
 	failed := make([]error, o.Connections)
-	var all sync.WaitGroup
-	all.Go(func() { l.keepSigned(ctx, &calls) })
+	var wg sync.WaitGroup
+	wg.Go(func() { l.keepSigned(ctx, &signed) })
 	for i := range o.Connections {
-		all.Go(func() {
+		wg.Go(func() {
 			firstRequest := i * len(l.bodies) / o.Connections // spreads the connections over the requests
-			took[i], failed[i] = sendLoop(ctx, l.server.Addr, firstRequest, &calls, &measuring)
+			latenciesByConn[i], failed[i] = sendLoop(ctx, l.server.Addr, firstRequest, &signed, &measuring)
 			if failed[i] != nil {
 				cancel()
 			}
 		})
 	}
-	if beside := l.server.Beside; beside != nil {
+	if backgroundLoad := l.server.Beside; backgroundLoad != nil {
 		other := l.server
 		other.AccessKey = otherAccount
-		all.Go(func() { beside(ctx, other) })
+		wg.Go(func() { backgroundLoad(ctx, other) })
 	}
 
 	wait(ctx, o.WarmUp)
@@ -95,24 +97,30 @@ func (l *load) measure(ctx context.Context, o *Options) (t Turn, err error) {
 	clientBefore := cpuTime([]int{os.Getpid()})
 	wait(ctx, o.Turn)
 	lasted := time.Since(began)
-	server := cpuTime(l.server.Processes) - serverBefore
-	client := cpuTime([]int{os.Getpid()}) - clientBefore
+	serverTime := cpuTime(l.server.Processes) - serverBefore
+	clientTime := cpuTime([]int{os.Getpid()}) - clientBefore
 	measuring.Store(false)
 	cancel()
-	all.Wait()
+	wg.Wait()
 
 	if i := slices.IndexFunc(failed, func(err error) bool { return err != nil }); i >= 0 {
 		return t, failed[i] // the other connections' errors are similar
 	}
-	each := slices.Concat(took...)
-	if len(each) == 0 {
+	latencies := slices.Concat(latenciesByConn...)
+	if len(latencies) == 0 {
 		return t, errNoResponse
 	}
-	slices.Sort(each)
-	n := time.Duration(len(each))
+	slices.Sort(latencies)
+	n := time.Duration(len(latencies))
 	return Turn{
-		Calls: len(each), CPU: server / n, ClientCPU: client / n, PerSecond: float64(len(each)) / lasted.Seconds(),
-		P50: quantile(each, 0.5), P99: quantile(each, 0.99), Slowest: quantile(each, 1), Curve: curve(each),
+		Calls:     len(latencies),
+		CPU:       serverTime / n,
+		ClientCPU: clientTime / n,
+		PerSecond: float64(len(latencies)) / lasted.Seconds(),
+		P50:       quantile(latencies, 0.5),
+		P99:       quantile(latencies, 0.99),
+		Slowest:   quantile(latencies, 1),
+		Curve:     curve(latencies),
 	}, nil
 }
 

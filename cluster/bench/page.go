@@ -11,7 +11,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/report"
 )
 
-// WritePage writes the results as a self-contained HTML page with no scripts or external resources.
+// WritePage writes the results as a self-contained HTML page with no scripts or external resources. Each
+// result has one score per server. The headline compares the last server with the first, the baseline.
 func WritePage(w io.Writer, results []Result) error {
 	p := report.Page{Title: "Benchmark", Status: report.Warn, Verdict: "No results"}
 	if len(results) == 0 {
@@ -20,17 +21,17 @@ func WritePage(w io.Writer, results []Result) error {
 	scores := results[0].Scores
 	reference := scores[0].Server
 	subject := scores[len(scores)-1].Server
-	var speeds []float64
+	var throughputRatios []float64
 	var noisy []string
 	for _, r := range results {
-		speeds = append(speeds, r.Scores[len(r.Scores)-1].Speed.Median)
+		throughputRatios = append(throughputRatios, r.Scores[len(r.Scores)-1].Speed.Median)
 		if r.Noisy {
 			noisy = append(noisy, r.Operation)
 		}
 	}
-	ratio := fmt.Sprintf("%.2f", slices.Min(speeds))
-	if len(speeds) > 1 {
-		ratio += fmt.Sprintf(" to %.2f", slices.Max(speeds))
+	ratio := fmt.Sprintf("%.2f", slices.Min(throughputRatios))
+	if len(throughputRatios) > 1 {
+		ratio += fmt.Sprintf(" to %.2f", slices.Max(throughputRatios))
 	}
 	p.Status, p.Verdict = "", ratio+" times the baseline's throughput"
 	p.Summary = fmt.Sprintf("The server %q is compared with the baseline %q.", subject, reference)
@@ -65,6 +66,7 @@ func WritePage(w io.Writer, results []Result) error {
 	return p.Write(w)
 }
 
+// ratioTable compares each server with the baseline, which has the first score of each result.
 func ratioTable(results []Result) report.Table {
 	t := report.Table{
 		Caption: "Ratio to the baseline in the same round: the median, with the range below",

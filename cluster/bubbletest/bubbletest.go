@@ -74,8 +74,9 @@ type Cluster struct {
 // blocked goroutines, which the caller may recover.
 func (c *Cluster) Halted() bool { return c.halted.Load() }
 
-// New starts a cluster and waits until every Region serves requests. The cluster is closed when the
-// test ends.
+// New starts a cluster and waits until every Region serves requests. The cluster is closed when the test
+// ends. Call New inside a synctest bubble: each node runs in this process, on a simulated machine and
+// network.
 func New(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	dir := o.Folder
@@ -85,14 +86,14 @@ func New(t testing.TB, o Options) *Cluster {
 	nodetest.PrepareBubble(t)
 	c := &Cluster{Machines: nodetest.NewMachines(layout.Dir(dir), o.Crashable), t: t, options: o}
 	c.log = cmp.Or(o.Log, nodetest.Log(t))
-	callers := c.Machines.Net.Host()
-	c.HTTP = &http.Client{Transport: network.HTTP(callers)}
+	clientHost := c.Machines.Net.Host()
+	c.HTTP = &http.Client{Transport: network.HTTP(clientHost)}
 	t.Cleanup(c.HTTP.CloseIdleConnections)
 	if o.Port == 0 {
 		o.Port = cluster.DefaultPort
 	}
 	prepare := func(folder string) (*cluster.Cluster, error) {
-		return cluster.Prepare(folder, o.Options, process.Program{Network: callers}, c.logf)
+		return cluster.Prepare(folder, o.Options, process.Program{Network: clientHost}, c.logf)
 	}
 	var err error
 	c.Cluster, err = inprocess.Start(context.Background(), prepare, inprocess.Options{

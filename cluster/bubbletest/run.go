@@ -28,8 +28,12 @@ type nodeRun struct {
 	closed    chan struct{}
 }
 
-// runOnce starts a node and waits for it to stop. It returns true if the node crashed and should be
-// restarted.
+// runOnce simulates one process of a node. It starts the node on its simulated machine and waits until
+// ctx is canceled, the node reports a fatal error, or the machine crashes. It returns true in the last
+// two cases, for the caller to restart the node.
+//
+// With Options.Halt, a goroutine that reports a fatal error blocks forever, as if the process had
+// exited. Starting and closing the node may then never finish, so both run in their own goroutines.
 func (c *Cluster) runOnce(
 	ctx context.Context,
 	machines *nodetest.Machines,
@@ -37,14 +41,14 @@ func (c *Cluster) runOnce(
 	name string,
 	log *slog.Logger,
 	change func(*node.Config),
-) (again bool, err error) {
-	on, err := machines.Start(name)
+) (restart bool, err error) {
+	machine, err := machines.Start(name)
 	if err != nil {
 		return false, err
 	}
 	r := &nodeRun{
 		c:       c,
-		on:      on,
+		on:      machine,
 		failed:  make(chan error, 1),
 		halted:  make(chan struct{}),
 		started: make(chan struct{}),
@@ -52,9 +56,9 @@ func (c *Cluster) runOnce(
 	}
 	r.halt = sync.OnceFunc(func() { close(r.halted) })
 	if c.options.Halt {
-		log = slog.New(liveHandler{log.Handler(), on})
+		log = slog.New(liveHandler{log.Handler(), machine}) // drops what the node logs after a crash
 	}
-	config, err := node.Load(dir, name, on.Machine, log.With("node", name))
+	config, err := node.Load(dir, name, machine.Machine, log.With("node", name))
 	if err != nil {
 		return false, err
 	}
@@ -64,14 +68,15 @@ func (c *Cluster) runOnce(
 	if c.options.Change != nil {
 		c.options.Change(&config)
 	}
-	if c.options.Rough != nil {
-		go c.options.Rough.crashOnRestart(machines, on, name)
+	if c.options.Rough != nil { // sometimes crash the node soon after it starts
+		go c.options.Rough.crashOnRestart(machines, machine, name)
 	}
 	go func() {
 		defer close(r.started)
 		r.node, r.startErr = node.Start(config)
 	}()
-	if r.await(r.started) && r.startErr != nil && !on.Ended() {
+	startReturned := r.await(r.started)
+	if startReturned && r.startErr != nil && !machine.Ended() { // a crash during startup is handled below
 		if c.options.Halt { // the files may still be open
 			err = machines.Kill(name)
 		}
@@ -80,24 +85,28 @@ func (c *Cluster) runOnce(
 
 	select {
 	case <-ctx.Done():
-		if !on.Ended() && r.close() {
-			return false, nil
+		if !machine.Ended() {
+			closed := r.close()
+			if closed {
+				return false, nil
+			}
 		}
-		if len(r.failed) > 0 {
+		if len(r.failed) > 0 { // a fatal error just before or during the shutdown
 			c.failed(name, <-r.failed)
 			err = machines.Kill(name)
 		}
 	case failure := <-r.failed:
 		c.failed(name, failure)
-		again, err = true, machines.Kill(name)
+		restart = true
+		err = machines.Kill(name)
 		if c.options.Halt {
-			defer sleep(ctx, exitDelay)
+			defer sleep(ctx, exitDelay) // delay the restart, as a service manager would
 		}
-	case <-on.Gone: // crash injection, or a kill command that also cancels ctx
-		again = true
+	case <-machine.Gone: // crash injection, or a kill command that also cancels ctx
+		restart = true
 	}
-	c.closing.Go(func() { r.close() })
-	return again, err
+	c.closing.Go(func() { r.close() }) // stop the crashed node's remaining goroutines
+	return restart, err
 }
 
 // exitDelay slows down the restarts of a node that keeps exiting, as a service manager would.

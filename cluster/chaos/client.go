@@ -133,7 +133,10 @@ func (c *client) step(ctx context.Context, s Step) {
 	}
 }
 
-// call sends the KMS request that a step describes.
+// call sends the KMS request that a step describes, for the key with the given ID. Changes to a key's
+// replicas, primary or rotation go to primary, its last known primary Region, and other requests to
+// s.Region. at is the key's slot in the workload, which holds its account and the results that later
+// requests use.
 func (c *client) call(ctx context.Context, s Step, at *slot, key, primary string) error {
 	k := c.in(s.Region, at)
 	switch s.Operation {
@@ -157,7 +160,7 @@ func (c *client) call(ctx context.Context, s Step, at *slot, key, primary string
 		if s.Class == Churn && s.Region == primary {
 			return nil // delete only replicas, never the primary
 		}
-		in := &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: aws.Int32(7)}
+		in := &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: aws.Int32(7)} // the minimum
 		_, err := k.ScheduleKeyDeletion(ctx, in)
 		return err
 	}
@@ -193,7 +196,7 @@ func cryptoOp(ctx context.Context, k *kms.Client, s Step, at *slot, key string) 
 			return err
 		}
 		blob = out.CiphertextBlob
-	default:
+	default: // Decrypt one of the saved ciphertexts, if there are any
 		in := &kms.DecryptInput{CiphertextBlob: at.blob(s.Pick)}
 		if in.CiphertextBlob == nil {
 			return nil
@@ -259,12 +262,13 @@ func changeTopology(ctx context.Context, k *kms.Client, s Step, key, primary str
 	return err
 }
 
-// createKey creates a key for a slot, and replicates it to every Region if its class requires that. It
-// returns an empty ID if CreateKey failed or its outcome is unknown.
-func (c *client) createKey(ctx context.Context, at *slot, region, text string) (key, primary string) {
+// createKey creates a key in region for a slot of the workload's key pool, and returns its ID and
+// primary Region. Both are empty if CreateKey failed or its outcome is unknown. Importing its material
+// and replicating it are best effort, because faults may be active.
+func (c *client) createKey(ctx context.Context, at *slot, region, description string) (key, primary string) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	in := &kms.CreateKeyInput{Description: &text, MultiRegion: aws.Bool(at.class.multiRegion())}
+	in := &kms.CreateKeyInput{Description: &description, MultiRegion: aws.Bool(at.class.multiRegion())}
 	switch at.class {
 	case Signing:
 		in.KeySpec = types.KeySpecEccNistP256
@@ -281,8 +285,10 @@ func (c *client) createKey(ctx context.Context, at *slot, region, text string) (
 	if at.class == Imported { // only a usable key can be replicated
 		_ = importMaterial(ctx, k, region, at, key)
 	}
+	// The workload itself creates and deletes the replicas of Churn keys.
+	replicateEverywhere := at.class.multiRegion() && at.class != Churn
 	for _, to := range c.regions {
-		if at.class.multiRegion() && at.class != Churn && to != region {
+		if replicateEverywhere && to != region {
 			_, _ = k.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: &to})
 		}
 	}

@@ -23,6 +23,8 @@ import (
 // tagNames is the number of tag keys in use.
 const tagNames = 3
 
+// manage sends a step's key management request. It discards the response, which the SDK client has
+// already recorded for the checkers.
 func manage(ctx context.Context, k *kms.Client, s Step, at *slot, key string) (err error) {
 	tag := fmt.Sprint("tag-", s.Pick%tagNames)
 	switch s.Operation {
@@ -98,7 +100,7 @@ func sign(ctx context.Context, k *kms.Client, s Step, at *slot, key string) erro
 // parameters until they expire, because each request for them generates an RSA key.
 func importMaterial(ctx context.Context, k *kms.Client, region string, at *slot, key string) (err error) {
 	p := at.importParameters(region)
-	if p == nil || !strings.HasSuffix(*p.KeyId, key) {
+	if p == nil || !strings.HasSuffix(*p.KeyId, key) { // none are cached for this key; KeyId is an ARN
 		p, err = k.GetParametersForImport(ctx, &kms.GetParametersForImportInput{
 			KeyId:             &key,
 			WrappingAlgorithm: types.AlgorithmSpecRsaesOaepSha256,
@@ -114,7 +116,7 @@ func importMaterial(ctx context.Context, k *kms.Client, region string, at *slot,
 	if err != nil || !isRSA {
 		return fmt.Errorf("the wrapping key for %s is not an RSA key: %v", key, err)
 	}
-	material := sha256.Sum256([]byte(key))
+	material := sha256.Sum256([]byte(key)) // derived from the key ID, so the same in every Region
 	wrapped, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, wrappingKey, material[:], nil)
 	if err != nil {
 		return err

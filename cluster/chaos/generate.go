@@ -203,10 +203,11 @@ func generateSkew(l *lane) Fault {
 	return f
 }
 
-// nodeFaults returns the generators of faults that affect nodes within one Region.
+// nodeFaults returns the generators of faults that affect nodes within one Region. Each pair of numbers
+// is the range of a random duration, in milliseconds.
 func nodeFaults(s Shape) []faultGenerator {
 	pause := Pause
-	if s.Shared {
+	if s.Shared { // the nodes share a process, so one cannot be paused alone
 		pause = Kill
 	}
 	generators := []faultGenerator{
@@ -215,19 +216,19 @@ func nodeFaults(s Shape) []faultGenerator {
 		lasting(Kill, 500, 5000, oneRegion),
 		func(l *lane) Fault { return Fault{Kind: Clock, By: time.Duration(1+l.r.IntN(72)) * time.Hour} },
 	}
-	if s.Nodes < 3 {
+	if s.Nodes < 3 { // the faults below are for Regions whose quorum survives the loss of a node
 		return generators
 	}
 	leader := func(l *lane) []string { return []string{l.region() + "/leader"} }
-	toRegion := func(l *lane) []string { r := l.region(); return []string{r + "/leader", r} }
-	fromRegion := func(l *lane) []string { r := l.region(); return []string{r, r + "/leader"} }
+	leaderToRegion := func(l *lane) []string { r := l.region(); return []string{r + "/leader", r} }
+	regionToLeader := func(l *lane) []string { r := l.region(); return []string{r, r + "/leader"} }
 	generators = append(
 		generators,
 		lasting(Isolate, 1000, 8000, leader),
 		lasting(Isolate, 1000, 8000, oneNode),
-		lasting(OneWay, 1000, 6000, toRegion),
-		lasting(OneWay, 1000, 6000, fromRegion),
-		lasting(Flap, 2000, 6000, toRegion),
+		lasting(OneWay, 1000, 6000, leaderToRegion),
+		lasting(OneWay, 1000, 6000, regionToLeader),
+		lasting(Flap, 2000, 6000, leaderToRegion),
 		lasting(Cut, 1000, 6000, func(l *lane) []string { // partial partition: the third node still reaches both
 			r, p := l.region(), l.r.Perm(l.shape.Nodes)
 			return []string{r + "/" + strconv.Itoa(1+p[0]), r + "/" + strconv.Itoa(1+p[1])}
@@ -235,11 +236,11 @@ func nodeFaults(s Shape) []faultGenerator {
 		lasting(Kill, 500, 4000, func(l *lane) []string { return []string{l.region() + "/majority"} }),
 		lasting(pause, 500, 4000, func(l *lane) []string { return []string{l.region() + "/majority"} }),
 		func(l *lane) Fault {
-			return Fault{Kind: Delay, Places: toRegion(l), By: l.between(10, 150), For: l.between(1000, 5000)}
+			return Fault{Kind: Delay, Places: leaderToRegion(l), By: l.between(10, 150), For: l.between(1000, 5000)}
 		},
 		func(l *lane) Fault { return Fault{Kind: Roll, Places: []string{l.region()}} },
 	)
-	if s.Machines {
+	if s.Machines { // no membership faults: separate machines re-create their lost nodes automatically
 		return generators
 	}
 	return append(

@@ -48,6 +48,7 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	p.AddCollapsed("Request counts",
 		requests.Counts("By client and consistency level", "Client", clientOf),
 		requests.Counts("By operation", "Operation", func(e *history.Entry) string { return e.Operation }))
+	// The command that writes the page can supply its own instructions through w.
 	if out, _ := w.(report.Output); out.Rerun != nil {
 		p.AddCollapsed("Rerun", out.Rerun...)
 	} else {
@@ -168,6 +169,8 @@ func (r *Report) faultBlocks() []report.Block {
 
 func timeCell(at int64) report.Cell { return report.Number("%s", timeText(at)) }
 
+// availabilityBlocks returns the report's table of Decrypt availability per Region, and a list of the
+// failed requests if there are any. A failure is a violation unless an injected fault explains it.
 func (r *Report) availabilityBlocks() []report.Block {
 	table := report.Table{
 		Caption: "One client per Region calls Decrypt in a loop, " +

@@ -187,7 +187,8 @@ func (f Fault) seed() uint64 {
 const repeatable = "Encrypt,Decrypt,ReEncrypt,GenerateDataKey,GenerateDataKeyWithoutPlaintext,Sign,Verify," +
 	"GenerateMac,VerifyMac,DescribeKey,GetPublicKey,ListKeys,ListAliases,ListGrants"
 
-// ruleFault returns the inject function that adds a fault rule to the gateway.
+// ruleFault returns an inject function that adds a fault rule to the gateway, waits for the fault's
+// duration and removes the rule.
 func ruleFault(effect rules.Effect) func(*injector, Fault, []string) error {
 	return func(inj *injector, f Fault, regions []string) error {
 		api, err := controlapi.ForCluster(inj.c.Client())
@@ -207,7 +208,7 @@ func ruleFault(effect rules.Effect) func(*injector, Fault, []string) error {
 		case rules.Latency:
 			rule.Latency = rules.Delay(f.By.String())
 		case rules.LostResponse:
-			rule.Operation = repeatable
+			rule.Operation = repeatable // no writes: a retried one would take effect twice
 		}
 		err = inj.bounded(func(ctx context.Context) (err error) {
 			rule, err = api.AddRule(ctx, rule)

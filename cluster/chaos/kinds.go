@@ -83,7 +83,12 @@ const (
 	anyTarget = aPlace | aMajority
 )
 
-// kindSpecs returns the table of faults.
+// kindSpecs returns the table of faults, from which schedules are parsed, validated and injected.
+//
+// A fault takes as many targets as places gives, in the forms that targets allows. It may have a
+// duration (lasts), take nodes down (stops), or wait for other such faults in its Region (exclusive).
+// command, route and step give its equivalents in the CLI, the control API and scenarios. generate is
+// set for the kinds that default schedules omit; its numbers are ranges in milliseconds.
 func kindSpecs() []kindSpec {
 	latency := durationArgument("by", "delay", time.Nanosecond, fault.MaxLatency)
 	someRequests := []argument{probabilityArgument(false), attemptsArgument()}

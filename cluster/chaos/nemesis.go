@@ -150,12 +150,13 @@ func (inj *injector) do(f Fault) error {
 	return f.spec().inject(inj, f, places)
 }
 
-// places resolves a fault's targets, such as "us-east-1/leader", to node and Region names. It
-// ignores cancellation of the run, which the report would otherwise show as a missing leader.
+// places resolves a fault's targets, such as "us-east-1/leader", to node and Region names, and records
+// them for the report. "REGION/majority" is the leader and enough other nodes for a quorum. It ignores
+// cancellation of the run, which the report would otherwise show as a missing leader.
 func (inj *injector) places(f Fault) (found []string, err error) {
-	for _, p := range f.Places {
+	for _, target := range f.Places {
 		var names []string
-		region, node, deep := strings.Cut(p, "/")
+		region, node, namesNode := strings.Cut(target, "/")
 		switch {
 		case node == "leader" || node == "majority":
 			leader, err := inj.leader(region)
@@ -166,11 +167,11 @@ func (inj *injector) places(f Fault) (found []string, err error) {
 			if node == "majority" {
 				names = inj.majority(region, leader)
 			}
-		case !deep && f.spec().stops:
-			names, err = inj.c.Client().Resolve(inj.cleanupCtx, p)
-		default:
+		case !namesNode && f.spec().stops: // kill, pause and the like act on nodes, so expand the Region
+			names, err = inj.c.Client().Resolve(inj.cleanupCtx, target)
+		default: // a node or Region name, which ResolveLeader only validates
 			var place string
-			place, err = inj.c.Client().ResolveLeader(inj.cleanupCtx, p)
+			place, err = inj.c.Client().ResolveLeader(inj.cleanupCtx, target)
 			names = []string{place}
 		}
 		if err != nil {

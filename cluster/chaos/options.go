@@ -98,7 +98,7 @@ func ShapeOf(c *cluster.Cluster) Shape {
 // cluster.
 func validateOptions(o Options, c *cluster.Cluster) error {
 	switch {
-	case (o.Clients < 1 && !o.unloaded()) || o.Clients > MaxClients:
+	case (o.Clients < 1 && !o.unloaded()) || o.Clients > MaxClients: // only a run with o.Drive may have none
 		return fmt.Errorf("invalid client count %d: must be between 1 and %d", o.Clients, MaxClients)
 	case o.For < time.Second || o.For > maxAt:
 		return fmt.Errorf("invalid load duration %s: must be between 1s and %s", o.For, maxAt)

@@ -16,17 +16,17 @@ func (r *run) prepare(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
 	defer cancel()
 	c, regions := r.factory.newClient("maker", "", 0, r.keys), r.c.File.Names()
-	n := 0
+	created := 0
 	fill := func(s *slot, class Class, region string) error {
-		n++
-		s.setKey(c.createKey(ctx, s, region, "made first "+strconv.Itoa(n)))
+		created++
+		s.setKey(c.createKey(ctx, s, region, "made first "+strconv.Itoa(created)))
 		if s.key == "" {
 			return fmt.Errorf("could not create a %s key in %s", class, region)
 		}
 		return nil
 	}
 	for _, region := range regions {
-		for _, class := range []Class{Local, Doomed} {
+		for _, class := range []Class{Local, Doomed} { // the classes of single-Region keys
 			for _, s := range r.keys.regions[region][class] {
 				if err := fill(s, class, region); err != nil {
 					return err
@@ -34,14 +34,14 @@ func (r *run) prepare(ctx context.Context) error {
 			}
 		}
 	}
-	for _, class := range classes {
+	for _, class := range classes { // multi-Region keys, with their primaries spread over the Regions
 		for i, s := range r.keys.shared[class] {
 			if err := fill(s, class, regions[i%len(regions)]); err != nil {
 				return err
 			}
 		}
 	}
-	for _, s := range r.keys.shared[Mobile][:permanentKeys] {
+	for _, s := range r.keys.shared[Mobile][:permanentKeys] { // the probes' keys
 		if err := r.encryptEverywhere(ctx, c, s); err != nil {
 			return err
 		}

@@ -63,13 +63,13 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 		canary:  leak.New(),
 		report:  newReport(c, o),
 	}
-	if o.unloaded() {
+	if o.unloaded() { // no built-in workload, so there is no request history to check
 		if err := errors.Join(r.performUnloaded(ctx), rec.Close()); err != nil {
 			return nil, err
 		}
 		return r.report, nil
 	}
-	r.Auditors = append([]Auditor{Invariants, r.canary.Audit}, r.Auditors...)
+	r.Auditors = append([]Auditor{Invariants, r.canary.Audit}, r.Auditors...) // the canary detects leaked secrets
 	if err := r.perform(ctx); err != nil {
 		return nil, errors.Join(err, rec.Close())
 	}
@@ -97,8 +97,9 @@ func historyFile(name string) (f *os.File, keep bool, err error) {
 	return f, false, err
 }
 
-// perform runs every phase before history checking: key creation, load and faults, healing, final
-// reads and log verification.
+// perform runs every phase before history checking: key creation, load and faults, healing, final reads
+// and log verification. It adds the verdicts to r.report. Canceling ctx ends the load early, but the
+// later phases still run.
 func (r *run) perform(ctx context.Context) error {
 	if err := r.prepare(ctx); err != nil {
 		return fmt.Errorf("create the initial keys: %w", err)
@@ -106,35 +107,37 @@ func (r *run) perform(ctx context.Context) error {
 	if err := r.applyLag(ctx); err != nil {
 		return err
 	}
-	quiet, stopAuditors := context.WithCancel(context.WithoutCancel(ctx))
+	// Auditors are the checkers that watch the running cluster. They continue through the final reads.
+	auditing, stopAuditors := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopAuditors()
-	audited := r.audit(quiet)
-	watching, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
-	defer stopWatching()
+	auditVerdicts := r.audit(auditing)
+	// Replication lag and each Region's Decrypt availability are probed until the faults are healed.
+	probing, stopProbing := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopProbing()
 	var background sync.WaitGroup
-	background.Go(func() { r.report.Samples = sampleLag(watching, r.c, r.rec) })
-	for _, l := range r.report.Loops {
-		background.Go(func() { l.run(watching, r.factory, r.Pace, r.blobs) })
+	background.Go(func() { r.report.Samples = sampleLag(probing, r.c, r.rec) })
+	for _, decryptLoop := range r.report.Loops {
+		background.Go(func() { decryptLoop.run(probing, r.factory, r.Pace, r.blobs) })
 	}
-	if r.Drive != nil {
+	if r.Drive != nil { // the caller injects the faults, instead of a schedule
 		r.drive(ctx)
 	} else {
 		r.load(ctx)
 	}
-	after := context.WithoutCancel(ctx)
+	cleanupCtx := context.WithoutCancel(ctx)
 	if ctx.Err() != nil {
 		r.report.Stopped = time.Duration(r.report.LoadEnd - r.report.LoadBegin).Round(time.Second).String()
 		r.Note("stopped after %s of %s: healing faults and checking the history; "+
 			"if you exit now, stop the cluster with `meridian down --data %s`", r.report.Stopped, r.For, r.c.Dir)
 	}
-	r.heal(after)
-	stopWatching()
+	r.heal(cleanupCtx) // also sets r.settled, the verdict on convergence
+	stopProbing()
 	background.Wait()
-	r.finalReads(after)
+	r.finalReads(cleanupCtx)
 	stopAuditors()
-	loops := checkLoops(r.report.Loops, r.report.Faults, r.report.Shape.Nodes)
-	r.report.Verdicts = append(r.report.Verdicts, loops, r.settled, r.verifyLogs(after))
-	r.report.Verdicts = append(r.report.Verdicts, <-audited...)
+	availability := checkLoops(r.report.Loops, r.report.Faults, r.report.Shape.Nodes)
+	r.report.Verdicts = append(r.report.Verdicts, availability, r.settled, r.verifyLogs(cleanupCtx))
+	r.report.Verdicts = append(r.report.Verdicts, <-auditVerdicts...)
 	return nil
 }
 

@@ -86,7 +86,7 @@ func parseDuration(word string) (time.Duration, error) {
 	return d, err
 }
 
-// parseFault parses the whitespace-separated fields of one schedule line.
+// parseFault parses the fields of one schedule line: START KIND [TARGET...] [KEYWORD VALUE]...
 func parseFault(words []string) (f Fault, err error) {
 	if len(words) < 2 {
 		line := strings.Join(words, " ")
@@ -95,7 +95,7 @@ func parseFault(words []string) (f Fault, err error) {
 	if f.At, err = parseDuration(words[0]); err != nil {
 		return f, err
 	}
-	words = respell(words)
+	words = respell(words) // accept two-word kinds, such as "clock advance"
 	spec, err := specOf(Kind(words[1]))
 	if err != nil {
 		return f, err

@@ -70,7 +70,11 @@ type weighted struct {
 	alias  bool
 }
 
-// mix returns the workload's operations and their weights.
+// mix returns the workload's operations. Each row has a relative frequency, a class of keys, an
+// operation, and whether the request names an alias.
+//
+// Local and Doomed keys are single-Region, and Doomed ones get deleted. The others are multi-Region: a
+// Mobile key's primary moves, and a Churn key's replicas are created and deleted.
 func mix() []weighted {
 	return []weighted{
 		{20, Local, "DescribeKey", false},

@@ -35,7 +35,7 @@ with --follow.`,
 			}
 			if code != "" {
 				q.Failed = true
-				in = failedWith{in, code}
+				in = failedWith{in, code} // keeps only the records with this error code
 			}
 			return a.showAudit(cmd.Context(), in, q)
 		},

@@ -122,8 +122,9 @@ func selectByName[T any](flag string, names []string, all []T, name func(T) stri
 	return selected, nil
 }
 
-// benchTargets returns the servers to benchmark. The first is the reference for ratios. cleanup
-// stops the baseline server if one was started.
+// benchTargets returns the servers to benchmark: those in --against and then the cluster in --data or,
+// with --beside, that cluster without and with each background load. The first is the reference for
+// ratios. cleanup stops the baseline server if one was started.
 func (a *app) benchTargets(
 	ctx context.Context, o *benchFlags,
 ) (servers []bench.Server, cleanup func() error, err error) {

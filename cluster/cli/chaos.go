@@ -134,7 +134,8 @@ func (o *chaosFlags) validate(cmd *cobra.Command) error {
 		return fmt.Errorf("--faults: %w", err)
 	}
 	for _, kind := range kinds {
-		if !o.simulation.on && !slices.Contains(chaos.Kinds(false), kind) {
+		simulatedOnly := !slices.Contains(chaos.Kinds(false), kind)
+		if simulatedOnly && !o.simulation.on {
 			return fmt.Errorf("the fault %s requires --simulate", kind)
 		}
 	}
@@ -149,7 +150,8 @@ func (o *chaosFlags) validate(cmd *cobra.Command) error {
 	if o.schedule == "" {
 		return nil
 	}
-	text, err := textfile.ReadFile(os.Open, o.schedule, 16<<20)
+	const maxScheduleBytes = 16 << 20
+	text, err := textfile.ReadFile(os.Open, o.schedule, maxScheduleBytes)
 	if err != nil {
 		return err
 	}
@@ -189,7 +191,9 @@ func (a *app) printSchedule(o *chaosFlags) error {
 	return a.show(s, fmt.Sprintf("# seed %d, for %s\n%s", o.Seed, o.For, s))
 }
 
-// runChaos runs the chaos test, writes the HTML report if requested, and prints the verdicts.
+// runChaos runs the chaos test, writes the HTML report if requested, and prints the verdicts. Its error
+// gives exit code 1 for a violation, and 3 (ErrUnknown) if a checker was undecided or the run was
+// interrupted.
 func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	o.Note, o.Version = a.note, buildVersion()
 	c, cleanup, err := a.chaosTarget(ctx, o)

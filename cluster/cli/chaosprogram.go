@@ -45,7 +45,9 @@ type programFlags struct {
 	janitor         bool
 }
 
-// addProgramMode lets the command `chaos` take a COMMAND to test.
+// addProgramMode extends the command `chaos` with `chaos -- COMMAND`, which tests the user's program
+// under faults. It adds the flags and help, and wraps cmd.RunE, which still handles a run without
+// COMMAND.
 func (a *app) addProgramMode(cmd *cobra.Command, shared *chaosFlags) {
 	o := &programFlags{shared: shared}
 	f := cmd.Flags()
@@ -70,14 +72,14 @@ func (a *app) addProgramMode(cmd *cobra.Command, shared *chaosFlags) {
   meridian chaos --for 1m --service --max-outage 5s --report chaos.html -- ./worker
 ` + cmd.Example
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if cmd.ArgsLenAtDash() != 0 {
+		if cmd.ArgsLenAtDash() != 0 { // arguments are allowed only after "--"
 			return exactly(0)(cmd, args)
 		}
 		return nil
 	}
 	withoutCommand := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if o.janitor {
+		if o.janitor { // this is the child process that cleans up after a run, even a killed one
 			return survival.Janitor(cmd.Context(), os.Stdin)
 		}
 		if len(args) > 0 {
@@ -123,6 +125,8 @@ func (a *app) testProgram(cmd *cobra.Command, o *programFlags) (err error) {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
 	if o.Schedule == nil {
+		// The real schedule depends on the Region of the command's first request. This one only shows
+		// that some fault fits, and serves --print.
 		generated := o.Generate(shape, shape.Regions[0])
 		if len(generated) == 0 {
 			return fmt.Errorf("%w: no fault fits: increase --for, or change --faults or the cluster", cluster.ErrUsage)
@@ -145,10 +149,10 @@ func (a *app) testProgram(cmd *cobra.Command, o *programFlags) (err error) {
 // validate rejects bad flags before a cluster starts, and fills in the options from the shared flags.
 func (o *programFlags) validate(cmd *cobra.Command) error {
 	changed, shared := cmd.Flags().Changed, o.shared
-	name := firstChanged(cmd, "plant", "simulate", "seeds", "recheck", "replay", "logs", "trace",
+	unsupported := firstChanged(cmd, "plant", "simulate", "seeds", "recheck", "replay", "logs", "trace",
 		"trace-from", "trace-to", "trace-key")
-	if name != "" {
-		return fmt.Errorf("--%s cannot be used with a command", name)
+	if unsupported != "" {
+		return fmt.Errorf("--%s cannot be used with a command", unsupported)
 	}
 	if err := shared.validate(cmd); err != nil {
 		return err
@@ -157,13 +161,13 @@ func (o *programFlags) validate(cmd *cobra.Command) error {
 		return err
 	}
 	o.copySharedFlags(cmd)
-	var regions []string
+	var distinctRegions []string
 	for _, region := range o.SurviveOutage {
-		if !slices.Contains(regions, region) {
-			regions = append(regions, region)
+		if !slices.Contains(distinctRegions, region) {
+			distinctRegions = append(distinctRegions, region)
 		}
 	}
-	o.SurviveOutage = regions
+	o.SurviveOutage = distinctRegions
 	switch {
 	case o.Timeout <= 0:
 		return errors.New("--timeout must be positive")
@@ -298,7 +302,9 @@ func changedFlags(cmd *cobra.Command, names ...string) (words []string) {
 	return words
 }
 
-// runProgram runs the command under faults, writes the reports, and returns the error for the exit code.
+// runProgram runs the command under faults and writes the reports. Its error gives exit code 1 if the
+// program or Meridian failed, and otherwise 3 (ErrUnknown) if there is no verdict or it cannot be
+// written.
 func (a *app) runProgram(ctx context.Context, o *programFlags) (err error) {
 	o.Cluster.Program, err = process.ThisProgram()
 	if err != nil {
@@ -309,7 +315,7 @@ func (a *app) runProgram(ctx context.Context, o *programFlags) (err error) {
 			a.note("seed: %s", n)
 		}
 	}
-	o.Janitor = []string{o.Cluster.Program.Path, "chaos", "--" + janitorFlag}
+	o.Janitor = []string{o.Cluster.Program.Path, "chaos", "--" + janitorFlag} // cleans up if this process is killed
 	o.Env = os.Environ()
 	o.Version = buildVersion()
 	o.Note = a.note

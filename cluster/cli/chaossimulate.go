@@ -93,7 +93,8 @@ func checkSimulateFlags(cmd *cobra.Command, s *simulateFlags) error {
 	return nil
 }
 
-// simulationSettings returns what the flags fix. The seed decides the rest.
+// simulationSettings returns the settings that the user chose with flags. The others stay zero, even if
+// their flags have defaults, so that the seed decides them.
 func simulationSettings(cmd *cobra.Command, o *chaosFlags) (s simulator.Settings, err error) {
 	s = simulator.Settings{
 		Regions:  o.place.Regions,
@@ -113,7 +114,7 @@ func simulationSettings(cmd *cobra.Command, o *chaosFlags) (s simulator.Settings
 	}
 	s.Kinds = o.Kinds
 	if slices.Contains(o.faults, "all") {
-		s.Kinds = chaos.Kinds(true)
+		s.Kinds = chaos.Kinds(true) // the kinds that a simulation supports, rather than a real cluster
 	}
 	if slices.Contains(s.Kinds, chaos.Pause) {
 		return s, simulator.ErrPause
@@ -133,7 +134,9 @@ func readTrial(path string) (simulator.Trial, error) {
 	return trial, nil
 }
 
-// simulate runs `meridian chaos --simulate`.
+// simulate runs `meridian chaos --simulate`. It derives a trial (a cluster, workload and fault schedule)
+// from the seed and flags, or reads one from --replay, and runs it in a worker process. With --print it
+// only shows the schedule, and with --seeds it searches many seeds instead.
 func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	ctx, flags := cmd.Context(), &o.simulation
 	if err := checkSimulateFlags(cmd, flags); err != nil {
@@ -166,17 +169,26 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	job := simulator.Job{Trial: trial, Report: o.report != "", Version: buildVersion()}
 	job.Args = append([]string{"meridian"}, os.Args[1:]...)
 	if flags.trace != "" {
-		job.Account = &flags.filter
+		job.Account = &flags.filter // the simulator calls a trace an account of the run
 	}
 	result, err := runner.Run(ctx, job)
 	if err != nil {
 		return unchecked(ctx, err)
 	}
+	if err := a.writeSimulationFiles(result, o); err != nil {
+		return err
+	}
+	showErr := a.show(result, simulationText(result))
+	return errors.Join(showErr, a.concludeSimulation(ctx, runner, result, o))
+}
+
+// writeSimulationFiles writes the files that --record, --report, --logs and --trace ask for.
+func (a *app) writeSimulationFiles(result *simulator.Result, o *chaosFlags) error {
 	for name, path := range map[string]string{
 		simulator.RecordingFile: o.History,
 		simulator.ReportFile:    o.report,
-		simulator.LogFile:       flags.logs,
-		simulator.AccountFile:   flags.trace,
+		simulator.LogFile:       o.simulation.logs,
+		simulator.AccountFile:   o.simulation.trace,
 	} {
 		if path == "" {
 			continue
@@ -185,17 +197,19 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 			return err
 		}
 	}
-	if flags.trace != "" && result.Files[simulator.AccountFile] == nil {
+	if o.simulation.trace != "" && result.Files[simulator.AccountFile] == nil {
 		a.note("the trace is empty, because the run crashed: use --logs")
 	}
-	shown := a.show(result, simulationText(result))
-	return errors.Join(shown, a.concludeSimulation(ctx, runner, result, o))
+	return nil
 }
 
 func simulationText(r *simulator.Result) string {
 	return fmt.Sprintf("fingerprint %s, of %d scheduling decisions\n%s", r.Fingerprint, r.Decisions, r.Report)
 }
 
+// searchSeeds simulates consecutive seeds in parallel, for --seeds, and prints a summary even if the
+// search was cut short. A failing seed determines the exit code. Without one, the result is inconclusive
+// (ErrUnknown) if many seeds aimed at a situation that none reached.
 func (a *app) searchSeeds(ctx context.Context, runner simulator.Runner, s simulator.Settings, o *chaosFlags) error {
 	search := simulator.Search{
 		Runner:    runner,
@@ -216,20 +230,21 @@ func (a *app) searchSeeds(ctx context.Context, runner simulator.Runner, s simula
 	if summary.Failure != nil {
 		text += "\n" + simulationText(summary.Failure)
 	}
-	shown := a.show(summary, text)
+	showErr := a.show(summary, text)
 	switch {
 	case summary.Failure != nil:
 		a.note("to replay the failure, replace --seeds with --seed %d", summary.Failure.Seed)
-		return errors.Join(shown, a.concludeSimulation(ctx, runner, summary.Failure, o))
+		return errors.Join(showErr, a.concludeSimulation(ctx, runner, summary.Failure, o))
 	case err != nil:
 		return unchecked(ctx, err)
 	case len(summary.Unreached) > 0:
-		return errors.Join(shown, fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported))
+		return errors.Join(showErr, fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported))
 	}
-	return shown
+	return showErr
 }
 
-// concludeSimulation shrinks a violation if that was requested, and returns the error for the exit code.
+// concludeSimulation returns the error for a simulation's exit code. With --shrink, it first reduces a
+// violation to a smaller trial that still fails, and saves that in the current directory for --replay.
 func (a *app) concludeSimulation(
 	ctx context.Context, runner simulator.Runner, r *simulator.Result, o *chaosFlags,
 ) error {

@@ -139,7 +139,7 @@ func (a *app) runCompare(ctx context.Context, url string, o compareFlags) error 
 	if err != nil {
 		return classifyCompareError(err)
 	}
-	if o.known == "" && report.Meridian {
+	if o.known == "" && report.Meridian { // the endpoint is Meridian: accept its documented differences
 		known, err = set.MeridianKnown()
 		if err != nil {
 			return err
@@ -221,8 +221,8 @@ func (o compareFlags) changes(report *compare.Report, known compare.Known) (wors
 	return worse, better
 }
 
-// showComparison prints the report of `meridian compare`. It returns an error if the results differ
-// from the known differences, unless --update is set.
+// showComparison prints the report of `meridian compare`. It returns an error if any result is worse or
+// better than the known differences from AWS. With --update, it rewrites the --known file instead.
 func (a *app) showComparison(report *compare.Report, known compare.Known, o compareFlags) error {
 	worse, better := o.changes(report, known)
 	ids := func(results []compare.Result) []string {

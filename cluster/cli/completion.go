@@ -81,33 +81,34 @@ func byPosition(functions ...cobra.CompletionFunc) cobra.CompletionFunc {
 // addCompletion completes cmd's arguments, and its flags by their names, so that a flag offers the
 // same values in every command.
 func (a *app) addCompletion(cmd *cobra.Command) {
-	keys, regions := complete(a.keyNames, false), complete(a.regionNames, false)
-	profiles := complete(fixed(lagprofile.Presets()...), true)
+	const withFiles, noFiles = true, false // whether the shell also offers file names
+	keys, regions := complete(a.keyNames, noFiles), complete(a.regionNames, noFiles)
+	profiles := complete(fixed(lagprofile.Presets()...), withFiles)
 	switch commandName(cmd) {
 	case "describe", "force-promote", "share":
 		cmd.ValidArgsFunction = byPosition(keys)
 	case "diff":
 		cmd.ValidArgsFunction = byPosition(keys, regions, regions)
 	case "rule remove":
-		cmd.ValidArgsFunction = byPosition(complete(a.ruleIDs, false))
+		cmd.ValidArgsFunction = byPosition(complete(a.ruleIDs, noFiles))
 	case "scenario show":
-		cmd.ValidArgsFunction = byPosition(complete(scenarioNames, false))
+		cmd.ValidArgsFunction = byPosition(complete(scenarioNames, noFiles))
 	case "scenario run":
-		cmd.ValidArgsFunction = complete(scenarioNames, true)
+		cmd.ValidArgsFunction = complete(scenarioNames, withFiles)
 	}
 	byFlag := map[string]cobra.CompletionFunc{
-		"action":         complete(operationNames("kms:"), false),
+		"action":         complete(operationNames("kms:"), noFiles),
 		"key":            keys,
 		"lag":            profiles,
 		"link":           regions,
-		"operation":      complete(operationNames(""), false),
+		"operation":      complete(operationNames(""), noFiles),
 		"region":         regions,
-		"regions":        complete(fixed(awsregion.Names()...), false),
-		"survive-outage": complete(fixed(awsregion.Names()...), false),
+		"regions":        complete(fixed(awsregion.Names()...), noFiles),
+		"survive-outage": complete(fixed(awsregion.Names()...), noFiles),
 	}
 	switch commandName(cmd) {
 	case "bench":
-		byFlag["operation"] = complete(fixed(kindNames()...), false)
+		byFlag["operation"] = complete(fixed(kindNames()...), noFiles)
 	case "rule add":
 		byFlag["after"] = byFlag["operation"]
 	case "sim": // its --key names a simulated key

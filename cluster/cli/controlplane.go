@@ -68,7 +68,7 @@ func (a *app) preferGateway(ctx context.Context, do func(*controlapi.Client) err
 		}
 		err = errors.New("it runs an earlier release")
 	}
-	if !errors.Is(err, errNoGateway) {
+	if !errors.Is(err, errNoGateway) { // a gateway that is not running has no rules to warn about
 		a.note("ignoring the gateway's fault rules and stale reads: %v", err)
 	}
 	return do(controlapi.Direct(c))

@@ -47,7 +47,9 @@ Sequence numbers and clocks are per Region.`,
 	return cmd
 }
 
-// runDescribe prints a key's state in regions: the current state, or the one at the point asOf.
+// runDescribe prints a key's state in regions, or in all Regions if there are none. asOf selects a past
+// state by time or by log sequence number. A sequence number needs a single Region, which a key's ARN
+// can supply.
 func (a *app) runDescribe(ctx context.Context, keyName string, regions []string, asOf string) error {
 	var at control.Point
 	if asOf != "" {

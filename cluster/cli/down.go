@@ -23,12 +23,14 @@ as AWS_ENDPOINT_URL_KMS names it. An in-memory server's keys are then gone. --pu
   meridian down --purge`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			found, selected := a.findDataDir()
-			dir := a.data
-			if !cmd.Flags().Changed("data") && isOwnServer(found, selected) {
-				dir = found
+			// serverDir differs from --data only if the default directory holds no cluster and a local
+			// server responds. selected is false if that server was merely found on the default port.
+			serverDir, selected := a.findDataDir()
+			stopDir := a.data
+			if !cmd.Flags().Changed("data") && isOwnServer(serverDir, selected) {
+				stopDir = serverDir
 			}
-			ran, err := cluster.Down(cmd.Context(), dir, a.note)
+			ran, err := cluster.Down(cmd.Context(), stopDir, a.note)
 			if err == nil && purge {
 				err = cluster.Purge(a.data)
 			}
@@ -36,16 +38,16 @@ as AWS_ENDPOINT_URL_KMS names it. An in-memory server's keys are then gone. --pu
 				return err
 			}
 			switch {
-			case dir != a.data:
-				a.note("stopped the server in %s", dir)
+			case stopDir != a.data:
+				a.note("stopped the server in %s", stopDir)
 			case purge:
 				a.note("deleted %s", a.data)
 			case !ran:
 				a.note("the cluster was not running")
 			}
-			if found != dir {
+			if serverDir != stopDir {
 				a.note("another cluster is running in %s: stop it with `meridian down --data %s`",
-					found, view.Quoted(found))
+					serverDir, view.Quoted(serverDir))
 			}
 			return a.show(map[string]bool{"ran": ran, "purged": purge}, "")
 		},

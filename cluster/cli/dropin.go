@@ -37,31 +37,32 @@ const (
 
 // applyEmulatorEnv fills unset flags from the environment variables of LocalStack and local-kms.
 func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
-	s := dropin.FromEnvironment(a.env)
+	emulator := dropin.FromEnvironment(a.env)
 	if o.fullDropIn {
-		s = dropin.FullFromEnvironment(a.env)
+		emulator = dropin.FullFromEnvironment(a.env)
 	}
-	o.emulator = s
+	o.emulator = emulator
 	flags := cmd.Flags()
 	if !flags.Changed("listen") && !flags.Changed("port") {
-		o.Door.ExtraPort = s.ExtraPort
+		o.Door.ExtraPort = emulator.ExtraPort // a second port for the gateway
 	}
-	a.noteUnprefixedVariables(s, flags)
-	o.DropInAccount = s.Account
-	o.DropInHost = s.Host
-	o.SeedRegion = s.SeedRegion
-	if !flags.Changed("regions") && s.Region != "" && !slices.Contains(cluster.DefaultRegions(), s.Region) {
-		o.Regions = append(cluster.DefaultRegions(), s.Region)
-		o.OnDemand = true
+	a.noteUnprefixedVariables(emulator, flags)
+	o.DropInAccount = emulator.Account
+	o.DropInHost = emulator.Host
+	o.SeedRegion = emulator.SeedRegion
+	needsExtraRegion := emulator.Region != "" && !slices.Contains(cluster.DefaultRegions(), emulator.Region)
+	if needsExtraRegion && !flags.Changed("regions") {
+		o.Regions = append(cluster.DefaultRegions(), emulator.Region)
+		o.OnDemand = true // as without --regions, other Regions start on first use
 	}
-	if host, _, err := net.SplitHostPort(s.Listen); err == nil && flags.Changed("port") {
-		s.Listen = cmp.Or(host, "0.0.0.0") // --port overrides only the port of the variable's address
+	if host, _, err := net.SplitHostPort(emulator.Listen); err == nil && flags.Changed("port") {
+		emulator.Listen = cmp.Or(host, "0.0.0.0") // --port overrides only the port of the variable's address
 	}
 	defaults := []struct{ flag, value string }{
-		{"listen", s.Listen},
-		{"data", s.Data},
-		{"log-level", s.LogLevel},
-		{"seed-file", s.SeedFile},
+		{"listen", emulator.Listen},
+		{"data", emulator.Data},
+		{"log-level", emulator.LogLevel},
+		{"seed-file", emulator.SeedFile},
 	}
 	for _, d := range defaults {
 		if d.value == "" || flags.Changed(d.flag) {
@@ -71,7 +72,7 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 			return err
 		}
 	}
-	for _, name := range s.Ignored {
+	for _, name := range emulator.Ignored {
 		a.note("ignoring the environment variable %s: "+
 			"it is unsupported or its value is unusable (see docs/migrating.md)", name)
 	}
@@ -130,8 +131,9 @@ func scriptError(stages *dropin.Stages) error {
 	return nil
 }
 
-// serveDropIn is serveUntilDone for --drop-in. It runs the ready scripts before "Ready.", and the
-// shutdown scripts at the end.
+// serveDropIn prints the endpoint of a started --drop-in server and blocks until shutdown. Like
+// LocalStack, it runs the user's init scripts: those of the ready stage before it prints "Ready.", and
+// those of the shutdown stage at the end.
 func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFlags, stages *dropin.Stages) error {
 	file := c.Client().File
 	endpoint, region := "http://"+file.Addr(file.Port), file.Regions[0].Name
@@ -156,9 +158,9 @@ func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFla
 		a.note("Ready.")
 	}
 	err := awaitShutdown(ctx, c, o.readyFD)
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownHookTimeout)
+	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownHookTimeout)
 	defer cancel()
-	stages.Run(last, dropin.Shutdown, env)
+	stages.Run(shutdownCtx, dropin.Shutdown, env)
 	return err
 }
 

@@ -39,12 +39,14 @@ container, as another user or on another machine.`,
 			return a.showScript(vars, view.Exports(found))
 		},
 	}
-	cmd.Flags().StringVar(&a.endpoint, "endpoint", "", endpointUsage) // released as a flag of this command
+	// This repeats the global --endpoint, because earlier releases had it as a flag of this command.
+	cmd.Flags().StringVar(&a.endpoint, "endpoint", "", endpointUsage)
 	cmd.Flags().BoolVar(&secure, "tls", false, "configure clients to use HTTPS")
 	return cmd
 }
 
-// clientEnv returns the environment variables that point AWS clients at the target.
+// clientEnv returns the environment variables, as name and value, that point AWS clients at the selected
+// cluster. With secure they use HTTPS, which needs the CA certificate in the cluster's data directory.
 func (a *app) clientEnv(ctx context.Context, secure bool) ([][2]string, error) {
 	if secure && a.endpoint != "" {
 		return nil, fmt.Errorf("%w: --tls needs the certificate in the cluster's data directory and cannot be used "+
@@ -62,15 +64,15 @@ func (a *app) clientEnv(ctx context.Context, secure bool) ([][2]string, error) {
 		return nil, err
 	}
 	a.noteDevelopmentKeys(c)
-	frontURL, bundle := "http://"+c.File.Addr(c.File.Port), ""
+	gatewayURL, caBundle := "http://"+c.File.Addr(c.File.Port), ""
 	if secure {
 		if len(c.File.Authority) == 0 {
 			return nil, errors.New("this cluster was created by an earlier version and has no TLS certificate: " +
 				"run `meridian down` and `meridian up` to generate one")
 		}
-		frontURL, bundle = "https://"+c.File.Addr(c.File.Port), c.Dir.AuthorityBundle()
+		gatewayURL, caBundle = "https://"+c.File.Addr(c.File.Port), c.Dir.AuthorityBundle()
 	}
-	return view.Env(frontURL, c.File.Regions[0].Name, bundle), nil
+	return view.Env(gatewayURL, c.File.Regions[0].Name, caBundle), nil
 }
 
 // noteDevelopmentKeys warns if the cluster rejects the development access key that `env` and

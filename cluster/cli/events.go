@@ -83,28 +83,30 @@ per line) or shiviz (a log for the ShiViz viewer).`,
 	return cmd
 }
 
-// showEvents prints or exports the events that the flags select.
-func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, h *eventsFlags) (err error) {
-	if len(h.regions) == 0 {
+// showEvents prints or exports the events that the flags select. The output is a diagram with a column
+// per Region, unless --export or -o json is set. It fails if --cause or --key matches no event.
+func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, flags *eventsFlags) (err error) {
+	if len(flags.regions) == 0 {
 		s, err := in.Summary(ctx)
 		if err != nil {
 			return err
 		}
-		h.regions = s.Regions
+		flags.regions = s.Regions
 	}
 	all := []timeline.Entry{} // for -o json, which prints one array at the end
+	showKeyIDs := flags.query.Key == ""
 	stdout, color := a.colorOut(a.out)
-	show := timeline.NewDiagram(stdout, h.regions, a.width(h.width), color, h.query.Key == "").Draw
+	show := timeline.NewDiagram(stdout, flags.regions, a.width(flags.width), color, showKeyIDs).Draw
 	switch {
-	case h.export != "":
-		out, finish, createErr := a.createOutput(h.file)
+	case flags.export != "":
+		out, finish, createErr := a.createOutput(flags.file)
 		if createErr != nil {
 			return createErr
 		}
 		defer func() { err = errors.Join(err, finish()) }()
-		x, _ := timeline.NewExport(out, h.export, h.regions, h.query.Key == "")
-		show = x.Add
-	case a.json && h.query.Follow:
+		export, _ := timeline.NewExport(out, flags.export, flags.regions, showKeyIDs) // the format was validated
+		show = export.Add
+	case a.json && flags.query.Follow:
 		show = func(e *timeline.Entry) error { return a.showLine(e, "") }
 	case a.json:
 		show = func(e *timeline.Entry) error {
@@ -112,34 +114,37 @@ func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, h *events
 			return nil
 		}
 	}
-	seen, overruled, err := h.readEvents(ctx, in, show)
-	if a.json && h.export == "" && !h.query.Follow {
+	seen, overruled, err := flags.readEvents(ctx, in, show)
+	if a.json && flags.export == "" && !flags.query.Follow {
 		err = errors.Join(a.printJSON(all), err)
 	}
 	if err != nil {
 		return err
 	}
-	regions := strings.Join(h.regions, ", ")
+	regions := strings.Join(flags.regions, ", ")
 	switch {
-	case seen == 0 && h.cause != "":
+	case seen == 0 && flags.cause != "":
 		return fmt.Errorf("no events in %s were caused by %.80q: "+
-			"--cause takes a request ID or a REGION/SEQ from `meridian events -o json`", regions, h.cause)
-	case seen == 0 && h.query.Key != "":
-		return fmt.Errorf("no events found in %s for key %s", regions, h.query.Key)
-	case h.overruled && overruled == 0:
+			"--cause takes a request ID or a REGION/SEQ from `meridian events -o json`", regions, flags.cause)
+	case seen == 0 && flags.query.Key != "":
+		return fmt.Errorf("no events found in %s for key %s", regions, flags.query.Key)
+	case flags.overruled && overruled == 0:
 		a.note("no overruled changes found")
-	case h.file != "":
-		a.note("wrote %d events to %s", seen, h.file)
+	case flags.file != "":
+		a.note("wrote %d events to %s", seen, flags.file)
 	}
 	return nil
 }
 
 // readEvents passes the events that the flags select to show. It returns the number of events that
 // matched the query and --cause and, with --overruled, the number of overruled changes among them.
+//
+// A change is overruled if it was discarded because its Region was declared lost. Only a later event
+// reveals that, so with --overruled each event yields the earlier changes that it overrules.
 func (h *eventsFlags) readEvents(
 	ctx context.Context, in controlapi.Inspector, show func(*timeline.Entry) error,
 ) (seen, overruled int, err error) {
-	found := timeline.NewOverruled()
+	detector := timeline.NewOverruled()
 	consequences := timeline.NewConsequences(h.cause)
 	err = in.Events(ctx, h.regions, h.query, func(e *timeline.Entry) error {
 		if h.cause != "" {
@@ -152,7 +157,7 @@ func (h *eventsFlags) readEvents(
 		if !h.overruled {
 			return show(e)
 		}
-		changes := found.Add(e)
+		changes := detector.Add(e)
 		overruled += len(changes)
 		for i := range changes {
 			if err := show(&changes[i]); err != nil {

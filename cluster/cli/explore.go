@@ -151,19 +151,19 @@ func (o *exploreFlags) validate(cmd *cobra.Command) error {
 		return err
 	}
 	served := o.Regions
-	if len(served) == 0 {
+	if len(served) == 0 { // without --regions, any AWS Region starts on demand
 		served = slices.Concat(cluster.DefaultRegions(), awsregion.Names())
 	}
-	regions := slices.Clone(o.SurviveOutage)
+	namedRegions := slices.Clone(o.SurviveOutage)
 	for _, id := range o.faults {
 		f, err := explore.ParseFault(id)
 		if err != nil {
 			return err
 		}
 		o.Faults = append(o.Faults, f)
-		regions = append(regions, cmp.Or(f.Region, served[0]))
+		namedRegions = append(namedRegions, cmp.Or(f.Region, served[0]))
 	}
-	for _, region := range regions {
+	for _, region := range namedRegions {
 		if !slices.Contains(served, region) {
 			return fmt.Errorf("unknown Region %.40q: check the name, or add it to --regions", region)
 		}
@@ -245,7 +245,9 @@ func (o *exploreFlags) readKnown() error {
 	return nil
 }
 
-// runExplore runs the search and reports it. Only a finding leads to exit code 1.
+// runExplore reruns the user's command under each fault, then prints and writes the reports. Only a
+// finding that --known does not accept leads to exit code 1. Any other failure, apart from a usage
+// error, gives 3 (ErrUnknown).
 func (a *app) runExplore(ctx context.Context, o *exploreFlags) error {
 	for _, n := range o.Seeds.Notes {
 		a.note("seed: %s", n)

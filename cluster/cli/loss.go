@@ -54,6 +54,7 @@ Exit codes: 0 no multi-Region key data would be lost; 1 some would; 3 a Region d
 				return err
 			}
 			err = a.show(losses, losses.Text(limit))
+			// The status has advice on how to repair the unreachable Regions.
 			status, statusErr := a.fetchStatus(ctx, c)
 			if statusErr == nil && len(unreachable) > 0 {
 				for _, advice := range status.Advice() {

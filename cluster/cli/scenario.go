@@ -169,12 +169,13 @@ func findScenario(arg string) (*scenario.Scenario, error) {
 	return s, nil
 }
 
-// runScenarios runs scenarios in order. The worst verdict determines the exit code.
+// runScenarios runs scenarios in order. The worst verdict determines the exit code: 1 for a failure, and
+// otherwise 3 (ErrUnknown) if a scenario timed out, was skipped or was interrupted.
 func (a *app) runScenarios(ctx context.Context, all []*scenario.Scenario, o scenarioFlags) error {
 	reports := []scenarioResult{}
 	out := a.out
 	if a.json {
-		out = a.err
+		out = a.err // keep the steps out of the JSON on stdout
 	}
 	failed, inconclusive := false, false
 	for _, s := range all {
@@ -183,7 +184,7 @@ func (a *app) runScenarios(ctx context.Context, all []*scenario.Scenario, o scen
 			break
 		}
 		report, err := a.runScenario(ctx, s, o, out)
-		if err != nil && ctx.Err() != nil && !failed {
+		if err != nil && ctx.Err() != nil && !failed { // an interruption must not hide an earlier failure
 			return unchecked(ctx, err)
 		}
 		if err != nil {

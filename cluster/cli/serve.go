@@ -97,14 +97,15 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 		return err
 	}
 	defer stopWatching()
-	if o.detach && o.readyFD == 0 && !o.healthCheck {
+	isDetachedChild := o.readyFD != 0 // the parent passes a pipe on which to report readiness
+	if o.detach && !isDetachedChild && !o.healthCheck {
 		return a.detachServe(cmd, o)
 	}
-	if o.readyFD != 0 {
+	if isDetachedChild {
 		syscall.CloseOnExec(o.readyFD) // an init script's child could keep it open
 	}
 	o.dropIn = o.dropIn || o.fullDropIn
-	if o.dropIn || o.healthCheck {
+	if o.dropIn || o.healthCheck { // LocalStack's and local-kms's variables can set the address and more
 		if err := a.applyEmulatorEnv(cmd, o); err != nil {
 			return err
 		}
@@ -115,11 +116,11 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 	if err := a.completeServeConfig(cmd, o); err != nil {
 		return err
 	}
-	if err := o.upstream.attach(a, &o.Config, o.fullDropIn); err != nil {
+	if err := o.upstream.attach(a, &o.Config, o.fullDropIn); err != nil { // the proxy for other AWS services
 		return err
 	}
 	defer o.upstream.close()
-	var stages *dropin.Stages
+	var stages *dropin.Stages // the user's init scripts
 	if o.dropIn {
 		stages, err = a.startDropIn(ctx, o)
 		if err != nil {

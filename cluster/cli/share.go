@@ -97,7 +97,7 @@ func keyARNs(ctx context.Context, c *client.Client, text string, regions []strin
 			cluster.ErrUnknown, strings.Join(unreachable, ", "))
 	}
 	for _, s := range states {
-		if s.Own != nil && s.Own.State != "Deleted" {
+		if s.Own != nil && s.Own.State != "Deleted" { // Own is the Region's own primary or replica, if it has one
 			name := arn.Key{
 				Partition: arn.PartitionOf(s.Region),
 				Region:    s.Region,

@@ -90,7 +90,10 @@ func (a *app) findTarget(ctx context.Context) (target, error) {
 	return t, err
 }
 
-// searchTarget implements findTarget, which caches its result.
+// searchTarget selects the cluster that a command acts on. It tries --endpoint, then the data directory,
+// and then the endpoints in the environment and the default port. A server found in that last step is
+// used through its data directory if this process can read it, because many commands do not work over
+// HTTP.
 func (a *app) searchTarget(ctx context.Context) (target, error) {
 	if a.endpoint != "" {
 		return a.connect(ctx, a.endpoint)
@@ -171,8 +174,8 @@ func (a *app) endpointSources() []endpointSource {
 	return append(sources, endpointSource{url: fmt.Sprintf("http://%s:%d", cluster.DefaultHost, cluster.DefaultPort)})
 }
 
-// connect returns the server at endpoint as a remote target. The access code is not sent until the
-// server has identified itself as Meridian.
+// connect checks that the server at endpoint is Meridian, and returns a target with a client for its
+// control API. For HTTPS, it trusts only the certificates in AWS_CA_BUNDLE if that is set.
 func (a *app) connect(ctx context.Context, endpoint string) (target, error) {
 	u, err := url.Parse(endpoint)
 	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
@@ -194,6 +197,8 @@ func (a *app) connect(ctx context.Context, endpoint string) (target, error) {
 		Note:       a.note,
 		HTTP:       &http.Client{Transport: transport},
 	}
+	// The server could be anything, so fetchOverview omits the access code, the control API's secret.
+	// Only later requests through api send it.
 	o, err := fetchOverview(ctx, api)
 	if err != nil {
 		return target{}, fmt.Errorf("no cluster at %s: %w", api.URL, err)

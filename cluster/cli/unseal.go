@@ -32,7 +32,8 @@ there with the same --data as ` + "`meridian join`" + `.`,
 	}
 }
 
-// runUnseal unseals the node or Region in args, or without an argument the nodes on this machine.
+// runUnseal unseals the node or Region in args, or without an argument the nodes on this machine. A
+// sealed node is waiting for the secret that decrypts its root key.
 func (a *app) runUnseal(ctx context.Context, from *client.Client, args []string) error {
 	c := &cluster.Cluster{Dir: from.Dir, File: from.File, Note: from.Note}
 	names := c.File.LocalNodes()
@@ -46,7 +47,7 @@ func (a *app) runUnseal(ctx context.Context, from *client.Client, args []string)
 			return err
 		}
 	}
-	if err := a.promptPassphrase(c.File.RootKey, false); err != nil {
+	if err := a.promptPassphrase(c.File.RootKey, false); err != nil { // stores it in the environment
 		return err
 	}
 	opened, err := c.Unseal(ctx, rootlock.SecretsFromEnv(), names...)

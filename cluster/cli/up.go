@@ -132,7 +132,7 @@ func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*cluster.Clus
 		a.note("warning: %s", text)
 	}
 	if err := o.Apply(ctx, c); err != nil {
-		return nil, rejection{err, c}
+		return nil, rejection{err, c} // lets the caller revert the settings that Prepare stored
 	}
 	return c, nil
 }
@@ -189,6 +189,7 @@ func (a *app) upForeground(
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	// With a seed file, the gateway holds client requests until its keys exist.
 	releaseClients, err := o.HoldClients(c)
 	if err != nil {
 		return err
@@ -199,7 +200,7 @@ func (a *app) upForeground(
 		cancel()
 	}()
 	err = a.awaitStartup(ctx, c, timeout, o)
-	releaseClients() // after a timeout, seeding holds them again while it runs
+	releaseClients() // if startup timed out, it continues in the background and holds them again to seed
 	if errors.Is(err, cluster.ErrIncomplete) {
 		a.note("%v", err)
 		err = nil

@@ -103,11 +103,13 @@ func (c Catalog) AddOrigin(b Info, keyring string) error {
 	})
 }
 
-// NewestUsable returns the newest known backup of a Region that is intact and has a key ring, or
-// nil. It reads the files, unless it has done so recently. If none is usable, it returns the newest
-// that could not be checked, because its storage is unreachable or the location of its key ring is
-// unknown. An ancestor or a copy that still runs can have newer backups, so the
-// cluster's own come first.
+// NewestUsable returns the backup to recover a Region from, or nil. A backup is usable if it is intact
+// and a known key ring decrypts it. NewestUsable reads the files, unless it has done so recently.
+//
+// It prefers the newest usable backup that this cluster wrote. Next is the newest inherited one, from a
+// cluster that this one was restored or copied from, which may still be running and writing newer
+// backups. The last resort is the newest that could not be checked, because its storage is unreachable
+// or the location of its key ring is unknown.
 func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, region string) (*layout.Backup, error) {
 	known, ringDirs, err := c.known(ctx, cluster, region)
 	if err != nil {
@@ -119,25 +121,28 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 			rings[dir] = NewRings(ctx, []string{dir})
 		}
 	}
-	var inherited, unjudged *layout.Backup
+	var inherited, unchecked *layout.Backup
 	for _, b := range known {
 		info, err := checks.do(ctx, b.File, "", unusable, func() (Info, error) { return Inspect(ctx, b.File) })
-		if unusable(err) || err == nil && (info.Region != region || !BelongsTo(info, cluster)) {
+		if unusable(err) {
 			continue
 		}
 		if err != nil {
-			unjudged = cmp.Or(unjudged, &b)
+			unchecked = cmp.Or(unchecked, &b)
+			continue
+		}
+		if info.Region != region || !BelongsTo(info, cluster) {
 			continue
 		}
 		own := info.ClusterID == cluster.ID && c.Wrote(region, b.File)
-		if !own && inherited != nil {
+		if !own && inherited != nil { // known is newest first
 			continue
 		}
 		dirs := append([]string{b.Keyring}, ringDirs...)
 		i := slices.IndexFunc(dirs, func(dir string) bool { return rings[dir] != nil && c.decrypts(rings[dir], info) })
 		if i < 0 {
 			if rings[b.Keyring] == nil {
-				unjudged = cmp.Or(unjudged, &b)
+				unchecked = cmp.Or(unchecked, &b)
 			}
 			continue
 		}
@@ -147,7 +152,7 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 		}
 		inherited = &b
 	}
-	return cmp.Or(inherited, unjudged), nil
+	return cmp.Or(inherited, unchecked), nil
 }
 
 // known returns a Region's backups, newest first: those in the catalog and those found at the

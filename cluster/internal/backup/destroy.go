@@ -41,8 +41,10 @@ type change struct {
 	owner  []byte        // for setSettings: the same for ownerFile
 }
 
-// destroy carries out a change, or returns errNotOwner. No other function deletes, overwrites or
-// shreds a backup or a saved key ring; TestOnlyDestroyChangesFiles enforces that.
+// destroy carries out one destructive file operation. Clusters can share backup storage, so it first
+// checks from c.origin, the record of who wrote the file, that this cluster may do so, and otherwise
+// returns errNotOwner. No other function deletes, overwrites or shreds a backup or a saved key ring;
+// TestOnlyDestroyChangesFiles enforces that.
 func (m *Manager) destroy(ctx context.Context, c change) error {
 	o, err := m.owner()
 	if err != nil {
@@ -60,11 +62,11 @@ func (m *Manager) destroy(ctx context.Context, c change) error {
 	if !allowed(c.origin) {
 		return fmt.Errorf("%s %s: %w", c.op, c.path, errNotOwner)
 	}
-	if err := m.step(string(c.op)); err != nil {
+	if err := m.step(string(c.op)); err != nil { // tests simulate a crash here
 		return err
 	}
 
-	safe := layout.NodeDir(c.path).Ring()
+	ringFiles := layout.NodeDir(c.path).Ring()
 	switch c.op {
 	case expireBackup, discardBackup:
 		dir, name := storage.Split(c.path)
@@ -76,16 +78,16 @@ func (m *Manager) destroy(ctx context.Context, c change) error {
 	case addRing, supersedeRing, expireRing:
 		return os.Rename(c.source, c.path)
 	case eraseRing:
-		return safe.Erase()
+		return ringFiles.Erase()
 	case removeRingDir:
 		return os.RemoveAll(c.path)
-	case shredRing:
-		safe.Lock = c.lock
-		if err := safe.Sweep(); err != nil || c.ring.Changes() == 0 {
+	case shredRing: // the caller has already destroyed the wrapping keys in c.ring
+		ringFiles.Lock = c.lock
+		if err := ringFiles.Sweep(); err != nil || c.ring.Changes() == 0 {
 			return err
 		}
-		return safe.Save(c.ring, rand.Reader)
-	case setSettings:
+		return ringFiles.Save(c.ring, rand.Reader)
+	case setSettings: // empty contents remove the file
 		for name, text := range map[string][]byte{clusterFile: c.text, ownerFile: c.owner} {
 			var err error
 			if path := filepath.Join(c.path, name); len(text) > 0 {

@@ -219,6 +219,8 @@ func Select(
 	slices.SortStableFunc(entries, func(a, b entry) int { return b.time.Compare(a.time) })
 	var chosen []Info
 	skipped, done := map[string]error{}, map[string]bool{}
+	// Only a scheduled backup has its Region in its name. For other files it is empty until they are
+	// read.
 	wanted := func(region string) bool { return only == "" || region == "" || region == only }
 	for _, e := range entries {
 		if e.failed || done[e.region] || !wanted(e.region) {
@@ -226,7 +228,7 @@ func Select(
 		}
 		info, err := Inspect(ctx, e.path)
 		switch {
-		case err != nil && !unusable(err):
+		case err != nil && !unusable(err): // the file may be intact, so an older backup would lose data needlessly
 			return nil, nil, err
 		case !wanted(info.Region):
 			continue
@@ -259,7 +261,8 @@ func Select(
 		delete(skipped, b.Region)
 	}
 	if len(chosen) == 0 {
-		for _, region := range slices.Sorted(maps.Keys(skipped)) {
+		if len(skipped) > 0 {
+			region := slices.Sorted(maps.Keys(skipped))[0]
 			return nil, nil, fmt.Errorf("%s has no usable backup of %s: %w", name, region, skipped[region])
 		}
 		return nil, nil, usagef("%s has no usable backup", name)

@@ -131,6 +131,9 @@ func (v *inventory) addKey(key, row []byte) error {
 	return nil
 }
 
+// addRecord adds one stored event log record to the inventory. It keeps a prefix of the record's chain
+// hash, which can later show whether a log has diverged. For key material, it notes the KMS key, the
+// time of its latest destruction, and its leaf: the index of its wrapping key in the key ring.
 func (v *inventory) addRecord(row []byte) error {
 	var stored keystore.Stored
 	if err := canonical.UnmarshalTrusted(row, &stored); err != nil {

@@ -74,8 +74,9 @@ type storedBackup struct {
 
 func (b storedBackup) ledgerKey() string { return strings.TrimSuffix(b.path, failedSuffix) }
 
-// survey lists the Region's backups at the schedule's place, and brings the ledger up to date with
-// them. It reads the header of each file only the first time that it sees the file.
+// survey lists the Region's backups at the destination of scheduled backups. It also updates the ledger,
+// the local record of who wrote each file: it adds new files and drops missing ones, except scheduled
+// backups from cutoff or later. It reads a file's header only if the ledger lacks its cluster ID.
 func (m *Manager) survey(ctx context.Context, cutoff time.Time) ([]storedBackup, error) {
 	entries, err := list(ctx, m.Schedule.To)
 	if err != nil {

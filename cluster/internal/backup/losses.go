@@ -40,17 +40,19 @@ func (p *PrunePlan) listLosses(ctx context.Context) error {
 	return nil
 }
 
-// survivors runs a trial restore with only files that are the Region's own, and so outlast both the
-// prune and whatever another owner does. It returns the key material that the newest such backup
-// recovers.
+// survivors returns the key material that can still be restored after a prune, which deletes files
+// inherited from a cluster that this one was restored or copied from. It runs trial restores of the
+// Region's own backups, newest first, with only its own key rings, and returns what the first successful
+// one recovers. It fails if none succeeds, or if a trial cannot run.
 func (p *PrunePlan) survivors(ctx context.Context) (map[materialID]bool, error) {
 	ledger, err := readLedger(p.m.Dir, p.m.Name)
 	if err != nil {
 		return nil, err
 	}
 	rings := p.ownRings(ctx)
-	var reason error
-	for _, b := range slices.Insert(slices.Clone(p.catalog.Earlier[p.m.Name]), 0, p.catalog.Newest[p.m.Name]) {
+	var firstFailure error
+	newestFirst := slices.Insert(slices.Clone(p.catalog.Earlier[p.m.Name]), 0, p.catalog.Newest[p.m.Name])
+	for _, b := range newestFirst {
 		entry, listed := ledger.Files[b.File]
 		if b.File == "" || (listed && p.owner.inheritedBackup(entry)) {
 			continue
@@ -69,14 +71,14 @@ func (p *PrunePlan) survivors(ctx context.Context) (map[materialID]bool, error) 
 		if inconclusive(err) && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("nothing was pruned, because the trial restore of %s cannot run: %w", b.File, err)
 		}
-		reason = cmp.Or(reason, err)
+		firstFailure = cmp.Or(firstFailure, err)
 	}
-	if reason == nil {
+	if firstFailure == nil {
 		return nil, usagef("%s has no backup of its own, so the inherited ones are all it has: "+
 			"run `meridian backup` first", p.m.Name)
 	}
 	return nil, usagef("%s has no backup of its own that restores without the inherited files (%v): "+
-		"run `meridian backup --keyring DIRECTORY` first", p.m.Name, reason)
+		"run `meridian backup --keyring DIRECTORY` first", p.m.Name, firstFailure)
 }
 
 // ownRings returns the Region's key ring copies that are not inherited.

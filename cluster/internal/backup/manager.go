@@ -156,8 +156,9 @@ func (m *Manager) RunScheduled(ctx context.Context) (Info, error) {
 	return info, m.expire(ctx, m.cutoff(at))
 }
 
-// writeScheduled writes a backup that is named by the time at. Clusters can share a place, so if the
-// name is taken it tries those of the following seconds.
+// writeScheduled writes a backup that is named by the time at, and records in the ledger that this
+// cluster's schedule owns it. Clusters can share a destination, so if the name is taken it withdraws the
+// ledger entry and tries the names of the following seconds.
 func (m *Manager) writeScheduled(ctx context.Context, at time.Time) (info Info, err error) {
 	o, err := m.owner()
 	if err != nil {
@@ -169,7 +170,7 @@ func (m *Manager) writeScheduled(ctx context.Context, at time.Time) (info Info, 
 	}
 	for range maxNameAttempts {
 		file := storage.Join(place, m.Name+"."+at.Format(stampLayout))
-		if err := m.step("claim backup name"); err != nil {
+		if err := m.step("claim backup name"); err != nil { // tests simulate a crash here
 			return info, err
 		}
 		// Record the file before writing it, so that it expires even after a crash.
@@ -247,6 +248,9 @@ func (m *Manager) copyRing(ctx context.Context, dir string, use manifest) (*keyr
 	return live.ring, nil
 }
 
+// snapshot reads from the live Region what is needed to save or shred a key ring copy: the inventory of
+// key material in a node's state, the key ring, the lock that encrypts its root key, and the cluster's
+// settings.
 func (m *Manager) snapshot(ctx context.Context) (s snapshot, err error) {
 	err = m.fromAnyNode(ctx, func(_ string, state io.Reader) (err error) {
 		if s.state, err = readInventory(state); err != nil {
@@ -261,7 +265,8 @@ func (m *Manager) snapshot(ctx context.Context) (s snapshot, err error) {
 		return s, err
 	}
 	// A node saves its key ring some time after it applies a key deletion, so destroy the wrapping
-	// keys that the state no longer uses.
+	// keys (leaves) that the state no longer uses, in this in-memory ring. Leaves below FirstLeaf are
+	// legacy keys, which all derive from one master key.
 	if s.state.nextLeaf >= keyring.FirstLeaf {
 		if err := s.ring.DestroyExcept(s.state.usedLeaves(), s.state.nextLeaf); err != nil {
 			return s, err
@@ -343,7 +348,7 @@ func (m *Manager) write(ctx context.Context, file string) (info Info, err error)
 	if err != nil {
 		return info, UsageError{err}
 	}
-	if err := m.step("write backup"); err != nil {
+	if err := m.step("write backup"); err != nil { // tests simulate a crash here
 		return info, err
 	}
 	err = m.fromAnyNode(ctx, func(node string, state io.Reader) (err error) {
@@ -357,7 +362,7 @@ func (m *Manager) write(ctx context.Context, file string) (info Info, err error)
 			stored <- err
 		}()
 		if info, err = inspect(io.TeeReader(state, out)); err != nil {
-			err = nodeError{err}
+			err = nodeError{err} // makes fromAnyNode try the next node
 		}
 		out.CloseWithError(err)
 		info.File, info.Node = file, node

@@ -50,11 +50,13 @@ type PrunePlan struct {
 type pruneStep func(context.Context) error
 
 // PlanPrune plans to delete the inherited backups and key ring copies that are past the retention
-// period, or all of them, and to shred the Region's deleted key material in the other copies. It
-// changes none of those files.
+// period, or all of them, and to shred the Region's deleted key material in the other copies. It changes
+// none of those files. Inherited files are those that the Region may not expire or shred automatically,
+// such as the files of a cluster that it was restored or copied from. The plan lists the keys that each
+// change loses.
 func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err error) {
 	pruner := *m
-	pruner.pruning = true
+	pruner.pruning = true // lets the plan's steps change inherited files
 	p = &PrunePlan{m: &pruner, all: all, states: map[string]*inventory{}}
 	if p.live, err = m.snapshot(ctx); err != nil {
 		return nil, err
@@ -79,7 +81,7 @@ func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err er
 			return nil, err
 		}
 	}
-	if err := p.planLostDirs(ctx); err != nil {
+	if err := p.planLostDirs(ctx); err != nil { // the key rings in old node directories
 		return nil, err
 	}
 	return p, p.listLosses(ctx)
@@ -140,6 +142,9 @@ func (p *PrunePlan) planBackups(ctx context.Context) error {
 	return nil
 }
 
+// planRingDir adds a step to the plan for each inherited key ring copy in dir, that is, each one that
+// only a prune may change. The step deletes the copy if it has expired or p.all is set. Otherwise it
+// shreds the Region's deleted key material in the copy, if there is any.
 func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
 	copies, _, err := readCopies(dir)
 	if err != nil {
@@ -147,19 +152,20 @@ func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
 	}
 	o := p.owner.inRingDir(dir)
 	for _, c := range slices.Concat(copies, looseCopies(ctx, dir, copies)) {
-		duplicate := c.key == "" && containsGeneration(copies, c.manifest)
+		isLoose := c.key == "" // outside the "generations" subdirectory, so it has no name there yet
+		duplicate := isLoose && containsGeneration(copies, c.manifest)
 		if duplicate || !o.mayInherit(c) {
 			continue
 		}
-		if c.key == "" { // adopt gives it this name
+		if isLoose { // the step first moves it into "generations", under this name
 			c.key = (&ringDir{copies: copies}).newKey(c.manifest)
 			copies = append(copies, c)
 		}
-		r, ok, err := p.open(ctx, o, c)
+		r, inherited, err := p.open(ctx, o, c)
 		if err != nil {
 			return err
 		}
-		if !ok {
+		if !inherited {
 			continue
 		}
 		expired := p.m.Schedule != nil && p.m.ringExpired(c, copies, p.backups, p.cutoff)
@@ -170,7 +176,7 @@ func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
 			}
 			remove := p.inRingDir(dir, c.key, r.manifest, (*ringDir).remove)
 			loss := p.add(actionDeleteRing, c.path, r.origin(), lost, remove)
-			loss.Incomplete = true
+			loss.Incomplete = true // the ring may also decrypt keys in backups that this cluster does not know
 			continue
 		}
 		shred := func(d *ringDir, ctx context.Context, c ringCopy) error { return d.shred(ctx, c, p.live) }
@@ -308,29 +314,32 @@ func (c Catalog) inherited(cluster *layout.Cluster, s succession) (backups, ring
 	return backups, rings
 }
 
-// recordedOrigins returns the origins of a Region's key rings in a ring directory or an old node
-// directory, according to the manifests or else to cluster.json.
-func (o owner) recordedOrigins(dir string, lost bool) (origins []origin) {
+// recordedOrigins returns who wrote each of the Region's key rings in dir, without opening any. dir is a
+// directory of key ring copies or, if oldNodeDir is set, that of a node that was taken out of use.
+func (o owner) recordedOrigins(dir string, oldNodeDir bool) (origins []origin) {
 	copies, _, _ := readCopies(dir)
 	for _, c := range copies {
 		if c.Region == o.region {
 			origins = append(origins, c.origin())
 		}
 	}
+	// A ring at the top level of dir has no manifest, so the cluster.json beside it identifies it. The
+	// ring of a live data directory is not a copy.
 	files, _ := readFiles(dir, clusterFile)
 	savedWith := parseCluster(files)
-	if savedWith == nil || !exists(filepath.Join(dir, keystoreFile)) || (!lost && isDataDir(dir)) {
+	if savedWith == nil || !exists(filepath.Join(dir, keystoreFile)) || (!oldNodeDir && isDataDir(dir)) {
 		return origins
 	}
-	r, ok := savedWith.Region(o.region)
+	r, hasRegion := savedWith.Region(o.region)
 	top := origin{ClusterID: savedWith.ID, Owner: topLevelOwner(dir)}
-	if lost {
-		top.Owner = o.ID
+	if oldNodeDir {
+		top.Owner = o.ID // the directory is inside this cluster's data directory
 	}
+	// The top level is normally a hard link to one of the copies, and must not count twice.
 	linked := slices.ContainsFunc(copies, func(c ringCopy) bool {
 		return c.ClusterID == top.ClusterID && c.Owner == top.Owner
 	})
-	if ok && !linked {
+	if hasRegion && !linked {
 		top.life = r.Life
 		origins = append(origins, top)
 	}

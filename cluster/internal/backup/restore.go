@@ -33,16 +33,18 @@ func (r *Rings) Find(b Info) error {
 	return err
 }
 
-// Restore replays a backup into a new snapshot file at the path to, using the key ring that
-// decrypts the most key material.
+// Restore replays a backup into a new snapshot file at the path to, using the key ring that decrypts the
+// most key material. It tries each candidate ring on a temporary file and keeps the best result. If
+// every ring has the wrong wrapping key for some material, it falls back to a partial restore with the
+// nearest match, provided that r.Partial allows it.
 func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Restored, err error) {
 	candidates, err := r.candidates(b)
 	if err != nil {
 		return best, err
 	}
 	var (
-		parent  source
-		nearest mismatch
+		parent  source   // the ring that produced best, from which the restored Region's ring derives
+		nearest mismatch // the wrong ring that decrypted the most
 	)
 	for i, s := range candidates {
 		restored, err := r.replay(b, to+".candidate", s, o)
@@ -52,7 +54,7 @@ func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Rest
 				nearest = mismatch{source: s, begun: restored.Begun, err: err}
 			}
 			continue
-		case err != nil:
+		case err != nil: // returned below
 		case parent.ring != nil && restored.Unwrapped <= best.Unwrapped:
 			err = os.Remove(to + ".candidate")
 		default:

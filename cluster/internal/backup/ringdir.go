@@ -76,8 +76,11 @@ type ringCopy struct {
 
 func (c ringCopy) file(name string) string { return filepath.Join(c.path, name) }
 
-// readCopies returns the latest version of each key ring copy in dir, and the older versions and
-// temporary directories.
+// readCopies lists the key ring copies in dir's "generations" subdirectory. It returns the latest
+// version of each in copies, and the older versions and temporary directories in stale.
+//
+// A copy's directory is named KEY.VERSION, where KEY may end in +OWNER, and a temporary one
+// .tmp[-CLUSTER[+OWNER]]. The owner ID tells apart data directories that share a cluster ID.
 func readCopies(dir string) (copies, stale []ringCopy, err error) {
 	entries, err := os.ReadDir(filepath.Join(dir, generationsDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -88,19 +91,20 @@ func readCopies(dir string) (copies, stale []ringCopy, err error) {
 		if layout.ReadFile(c.file(manifestFile), &c.manifest) != nil {
 			c.manifest = manifest{}
 		}
-		if user, ok := strings.CutPrefix(e.Name(), tempDir); ok {
-			if user != "" {
-				c.ClusterID, c.Owner, _ = strings.Cut(strings.TrimPrefix(user, "-"), "+")
+		if writer, ok := strings.CutPrefix(e.Name(), tempDir); ok {
+			if writer != "" {
+				c.ClusterID, c.Owner, _ = strings.Cut(strings.TrimPrefix(writer, "-"), "+")
 			}
 			stale = append(stale, c)
 			continue
 		}
 		suffix := filepath.Ext(e.Name())
 		c.key = strings.TrimSuffix(e.Name(), suffix)
-		if c.version, err = strconv.Atoi(strings.TrimPrefix(suffix, ".")); err != nil || !e.IsDir() {
+		c.version, err = strconv.Atoi(strings.TrimPrefix(suffix, "."))
+		if err != nil || !e.IsDir() {
 			continue // not written by Meridian
 		}
-		if c.ClusterID == "" {
+		if c.ClusterID == "" { // the manifest is unreadable, so take the owner from the name
 			_, c.Owner, _ = strings.Cut(c.key, "+")
 		}
 		i := slices.IndexFunc(copies, func(other ringCopy) bool { return other.key == c.key })
@@ -319,9 +323,10 @@ func (d *ringDir) current(m manifest) (found ringCopy, ok bool) {
 	return found, ok
 }
 
-// commit calls fill to populate the temporary directory, then renames that directory to the next
-// version of the key ring copy that key identifies.
-func (d *ringDir) commit(ctx context.Context, key string, f origin, fill func() error) error {
+// commit calls fill to populate the temporary directory, then renames that directory to the next version
+// of the key ring copy that key identifies. Once the rename is durable, it erases the previous version.
+// It returns errNotOwner if this cluster may not change the files of writer.
+func (d *ringDir) commit(ctx context.Context, key string, writer origin, fill func() error) error {
 	if err := d.create("create temporary directory", func() error { return os.Mkdir(d.temp, 0o700) }); err != nil {
 		return err
 	}
@@ -337,7 +342,8 @@ func (d *ringDir) commit(ctx context.Context, key string, f origin, fill func() 
 		op = supersedeRing
 	}
 	path := filepath.Join(parent, fmt.Sprintf("%s.%d", key, old.version+1))
-	if err := d.m.destroy(ctx, change{op: op, source: d.temp, path: path, origin: f}); err != nil {
+	// destroy checks the ownership and does the rename.
+	if err := d.m.destroy(ctx, change{op: op, source: d.temp, path: path, origin: writer}); err != nil {
 		return err
 	}
 	for _, dir := range []string{parent, d.path} {

@@ -50,15 +50,18 @@ func NewRings(ctx context.Context, places []string) *Rings {
 	return &Rings{ctx: ctx, places: places, byRegion: map[string][]source{}, failure: map[string]error{}}
 }
 
+// load opens every key ring that may be the Region's in the locations that the operator named, and
+// caches the result. The caller must filter out the rings of other Regions and clusters. A ring that
+// does not open is skipped, with the reason in r.failure.
 func (r *Rings) load(region string) []source {
 	if sources, ok := r.byRegion[region]; ok {
 		return sources
 	}
 	r.byRegion[region] = nil
 	for _, place := range r.places {
-		if files := readPacked(place); files != nil {
+		if files := readPacked(place); files != nil { // a single file from `meridian keyring`
 			ring, err := rootlock.ReadRing(r.ctx, files[rootFile], files[keystoreFile], rootlock.SecretsFromEnv())
-			clear(files[rootFile])
+			clear(files[rootFile]) // do not keep the root key in memory
 			r.add(region, source{place: place, ring: ring, settings: files}, err)
 			continue
 		}
@@ -70,8 +73,10 @@ func (r *Rings) load(region string) []source {
 			for _, c := range copies {
 				r.addDir(region, source{place: place, manifest: c.manifest}, c.path)
 			}
+			// Besides the versioned copies, dir can have a ring at its top level. If an earlier release
+			// crashed while replacing that one, ".new-old" may hold the only intact copy.
 			r.addDir(region, source{place: place, manifest: manifest{Owner: topLevelOwner(dir)}}, dir)
-			if leftover := filepath.Join(dir, ".new-old"); hasRing(leftover) { // see ringDir.store
+			if leftover := filepath.Join(dir, ".new-old"); hasRing(leftover) {
 				r.addDir(region, source{place: place}, leftover)
 			}
 		}
@@ -154,10 +159,10 @@ func ringDirs(place, region string) []string {
 	return dirs
 }
 
-// candidates returns the key rings of a backup's cluster and Region, ordered by how close their
-// life (recovery epoch) is to the backup's. Rings from the backup's life or earlier come first,
-// because later rings may have destroyed the wrapping keys of KMS keys that exist only in the
-// backup.
+// candidates returns the key rings of a backup's cluster and Region, ordered by how close their life
+// (recovery epoch) is to the backup's. Rings from the backup's life or earlier come first, because later
+// rings may have destroyed the wrapping keys of KMS keys that exist only in the backup. Copies of the
+// same ring are merged into one. It is an error if there is none.
 func (r *Rings) candidates(b Info) (found []source, err error) {
 	reason := errors.New("no --keyring was given")
 	for _, s := range r.load(b.Region) {
@@ -179,7 +184,7 @@ func (r *Rings) candidates(b Info) (found []source, err error) {
 		if s.Life <= life {
 			return life - s.Life
 		}
-		return s.Life
+		return s.Life // greater than the distance of any earlier life
 	}
 	slices.SortStableFunc(found, func(a, b source) int { return cmp.Compare(distance(a), distance(b)) })
 	return mergeGenerations(found), nil

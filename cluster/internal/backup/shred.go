@@ -33,8 +33,8 @@ type Shredder struct {
 // the Region last destroyed key material. A directory that fails does not stop the others, and is
 // tried again by the next call.
 func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster) error {
-	lostDirs, listErr := m.lostDirs()
-	if len(lostDirs) == 0 && m.Schedule == nil && !exists(m.Dir.BackupsFile()) {
+	oldNodeDirs, listErr := m.lostDirs()
+	if len(oldNodeDirs) == 0 && m.Schedule == nil && !exists(m.Dir.BackupsFile()) { // no key ring was ever saved
 		return listErr
 	}
 	o, err := m.owner()
@@ -43,7 +43,7 @@ func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster
 	}
 	ringDirs, catalogErr := m.ownRingDirs(o)
 	errs := []error{catalogErr, listErr}
-	if len(ringDirs)+len(lostDirs) == 0 {
+	if len(ringDirs)+len(oldNodeDirs) == 0 {
 		return errors.Join(errs...)
 	}
 	// Reopen the key ring only if it may have changed, because opening it can require a passphrase
@@ -56,10 +56,12 @@ func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster
 		s.keystores, s.destroyed = keystores, ring.DestroyedDigest()
 	}
 	live := sync.OnceValues(func() (snapshot, error) { return m.snapshot(ctx) })
-	wanted := fmt.Sprint(s.destroyed, o.ids) // an adoption adds copies
+	// s.done has the version at which each directory was last shredded. The version changes when key
+	// material is destroyed, and when `meridian backup adopt` takes over the copies of more owner IDs.
+	version := fmt.Sprint(s.destroyed, o.ids)
 	done := map[string]string{}
 	update := func(dir string, shred func(context.Context, string, snapshot) error) {
-		if s.done[dir] != wanted {
+		if s.done[dir] != version {
 			taken, err := live()
 			if err == nil {
 				err = shred(ctx, dir, taken)
@@ -69,12 +71,12 @@ func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster
 				return
 			}
 		}
-		done[dir] = wanted
+		done[dir] = version
 	}
 	for _, dir := range ringDirs {
 		update(dir, m.shredRingDir)
 	}
-	for _, dir := range lostDirs {
+	for _, dir := range oldNodeDirs {
 		update(dir, m.shredLost)
 	}
 	s.done = done
@@ -96,7 +98,8 @@ func (m *Manager) shredRingDir(ctx context.Context, dir string, live snapshot) e
 }
 
 // outdated reports whether a ring directory has a key ring of the Region's own that decrypts destroyed
-// key material, or may do so. It only reads.
+// key material, or may do so. It shreds each copy in memory and checks whether that changes the ring. It
+// modifies no copy on disk.
 func (m *Manager) outdated(ctx context.Context, dir string, live snapshot) (bool, error) {
 	o, err := m.owner()
 	if err != nil {
@@ -114,6 +117,7 @@ func (m *Manager) outdated(ctx context.Context, dir string, live snapshot) (bool
 	if slices.ContainsFunc(stale, func(c ringCopy) bool { return o.owns(c.origin()) }) {
 		return true, nil // left by an interrupted run
 	}
+	// The current copy must not have any wrapping key that the live ring has destroyed.
 	d := ringDir{owner: o, copies: copies}
 	if current, ok := d.current(live.manifest(o.ID)); ok {
 		ring, _, err := openRing(ctx, current.path)
@@ -125,6 +129,7 @@ func (m *Manager) outdated(ctx context.Context, dir string, live snapshot) (bool
 		}
 	}
 	for _, c := range slices.Concat(copies, looseCopies(ctx, dir, copies)) {
+		// A loose ring is one outside "generations". Skip it if it does not open or duplicates a copy.
 		isLoose := c.key == ""
 		if isLoose && (c.Generation == "" || slices.ContainsFunc(copies, c.hasFilesOf)) {
 			continue
@@ -227,8 +232,9 @@ type retainedRing struct {
 	index []indexEntry // nil if none was saved
 }
 
-// openRetained opens a key ring copy or the ring of an old node directory. It reports false if the
-// ring belongs to another Region or, after a warning, if it does not open.
+// openRetained opens a key ring copy or the ring of an old node directory. It reports false if the ring
+// belongs to another Region or, after a warning, if it does not open. It also reads the settings and the
+// index of key material that were saved with the ring, and reconstructs a missing manifest.
 func (m *Manager) openRetained(ctx context.Context, c ringCopy, live snapshot) (r retainedRing, ok bool, err error) {
 	r.ringCopy = c
 	if r.ring, r.lock, err = openRing(ctx, c.path); err != nil {
@@ -241,15 +247,16 @@ func (m *Manager) openRetained(ctx context.Context, c ringCopy, live snapshot) (
 	}
 	index := indexFile
 	if r.files[indexFile] == nil {
-		index = lostIndexFile(r.ring)
+		index = lostIndexFile(r.ring) // its name in an old node directory
 	}
 	if r.index, err = readIndex(c.file(index)); err != nil {
 		return r, false, err
 	}
 	if c.Generation != r.ring.Generation() { // it has no manifest, or that of another ring
 		r.manifest = describe(r.ring, parseCluster(r.files), c.Owner)
-		r.Pinned = true
+		r.Pinned = true // never expire it, because nothing records which backups need it
 		if r.Life == 0 && r.Generation == live.ring.Generation() {
+			// No recovery epoch was saved, but this is a copy of the live ring, so use that ring's.
 			r.Life = live.manifest(c.Owner).Life
 		}
 	}

@@ -29,9 +29,13 @@ func (live snapshot) manifest(ownerID string) manifest {
 	return m
 }
 
-// store saves the live Region's key ring as its current copy, and crypto-shreds deleted key
-// material in its older copies. It reads only use.Last, use.Place and use.Pinned. A zero use.Last
-// means that no backup accompanies this copy, so storing it does not postpone its expiry.
+// store saves the live Region's key ring as its current copy, hard-links that copy into the top level of
+// the directory, and crypto-shreds deleted key material in the older copies. It fails if the Region's
+// log does not continue from where the current copy was saved.
+//
+// use describes the backup that needs the copy: its time (Last), its destination (Place), and whether
+// the copy must never expire (Pinned). A zero use.Last means that no backup accompanies this copy, so
+// storing it does not postpone its expiry.
 func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error {
 	m := live.manifest(d.owner.ID)
 	if old, ok := d.current(m); ok && !live.state.continues(old.Seq, old.Chain) {
@@ -40,18 +44,9 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 			"use another key ring directory",
 			old.path, old.Seq, m.Region)
 	}
-	topLevel := d.owner.own() // whoever fills an empty top level owns it
-	for _, c := range looseCopies(ctx, d.path, d.copies) {
-		var err error
-		if c.path == d.path { // publish replaces it
-			topLevel = c.origin()
-			err = d.adopt(ctx, c)
-		} else {
-			err = d.absorb(ctx, c)
-		}
-		if err := unlessNotOwner(err); err != nil {
-			return err
-		}
+	topLevel, err := d.adoptLooseCopies(ctx)
+	if err != nil {
+		return err
 	}
 
 	at := cmp.Or(use.Last, now())
@@ -62,21 +57,24 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 		key = old.key
 		m.Last = cmp.Or(use.Last, old.Last)
 		m.First, m.Place = old.First, cmp.Or(m.Place, old.Place)
-		m.Pinned = m.Pinned || old.Pinned || old.Place != m.Place // retention leaves a former place alone
+		// Backups at a former destination never expire, so neither may their key ring.
+		m.Pinned = m.Pinned || old.Pinned || old.Place != m.Place
+		// Material that has disappeared since the old copy counts as destroyed in the shredding below.
 		if err := live.noteDisappeared(old); err != nil {
 			return err
 		}
 	}
 	for _, c := range slices.Clone(d.copies) {
-		if c.key != key && (c.Region == m.Region || c.Region == "") {
+		mayBeOfRegion := c.Region == m.Region || c.Region == "" // empty if the manifest is unreadable
+		if c.key != key && mayBeOfRegion {
 			if err := d.shred(ctx, c, live); err != nil {
 				return err
 			}
 		}
 	}
 	files := maps.Clone(live.settings)
-	var err error
-	if files[indexFile], err = live.state.index(); err != nil {
+	files[indexFile], err = live.state.index()
+	if err != nil {
 		return err
 	}
 	if err := d.write(ctx, key, m, live.ring, live.lock, files); err != nil {
@@ -84,6 +82,25 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 	}
 	current, _ := d.find(key)
 	return unlessNotOwner(d.publish(ctx, current, topLevel))
+}
+
+// adoptLooseCopies saves the Region's own key rings that are outside "generations" as copies inside it,
+// and erases the originals except the one at the top level. It returns who wrote that one.
+func (d *ringDir) adoptLooseCopies(ctx context.Context) (origin, error) {
+	topLevel := d.owner.own() // whoever fills an empty top level owns it
+	for _, c := range looseCopies(ctx, d.path, d.copies) {
+		var err error
+		if c.path == d.path { // publish replaces it
+			topLevel = c.origin()
+			err = d.adopt(ctx, c)
+		} else {
+			err = d.absorb(ctx, c)
+		}
+		if err := unlessNotOwner(err); err != nil {
+			return origin{}, err
+		}
+	}
+	return topLevel, nil
 }
 
 // noteDisappeared treats the material that has disappeared since the last copy of the key ring as

@@ -157,7 +157,10 @@ func (s *succession) adoptAll() {
 	s.unsaved = true
 }
 
-// updateSuccession brings owner.json up to date, after passing it to change.
+// updateSuccession does a read-modify-write of owner.json under the data directory's lock, and returns
+// the new contents. That file holds the succession: the directory's current and former owner IDs, which
+// tell its backups from those of its copies. It is written only if readSuccession or change sets
+// s.unsaved, as readSuccession does when it detects a copy and assigns a new ID.
 func updateSuccession(dir layout.Dir, change func(*succession, *layout.Cluster) error) (s succession, err error) {
 	unlock, err := dir.Lock()
 	if err != nil {
@@ -175,6 +178,8 @@ func updateSuccession(dir layout.Dir, change func(*succession, *layout.Cluster) 
 	if err := change(&s, c); err != nil || !s.unsaved {
 		return s, err
 	}
+	// The mark is the inode number and timestamps of an empty subdirectory. Copying cannot preserve
+	// them, so a later mismatch reveals a copy.
 	if err := os.MkdirAll(markDir(dir), 0o700); err != nil {
 		return s, err
 	}

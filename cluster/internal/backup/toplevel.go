@@ -83,8 +83,9 @@ func identify(ctx context.Context, dir, settingsDir, ownerID string) manifest {
 	return manifest{ClusterID: savedWith.ID, Owner: ownerID}
 }
 
-// adopt makes sure that "generations" has a copy of a loose key ring, so that the loose one can be
-// replaced.
+// adopt copies a loose key ring, one that lies outside the "generations" subdirectory, into that
+// subdirectory, so that the loose one can be replaced. It does nothing if the ring is incomplete or
+// already has a copy there. It returns errNotOwner if this cluster may not replace the ring.
 func (d *ringDir) adopt(ctx context.Context, c ringCopy) error {
 	o, err := d.m.owner()
 	if err != nil {
@@ -94,7 +95,7 @@ func (d *ringDir) adopt(ctx context.Context, c ringCopy) error {
 		return errNotOwner
 	}
 	pair, err := readFiles(c.path, rootFile, keystoreFile)
-	defer clear(pair[rootFile])
+	defer clear(pair[rootFile]) // do not keep the root key in memory
 	if err != nil || len(pair) < 2 {
 		return err
 	}
@@ -106,7 +107,7 @@ func (d *ringDir) adopt(ctx context.Context, c ringCopy) error {
 		return err
 	}
 	ring, lock, err := openRing(ctx, c.path)
-	if err != nil { // it may open with another passphrase or release
+	if err != nil { // keep the files as they are: they may open with another passphrase or release
 		sum := sha256.Sum256(pair[keystoreFile])
 		maps.Copy(files, pair)
 		return d.commit(ctx, fmt.Sprintf("unknown-%x", sum[:8]), c.origin(), func() error {
@@ -114,7 +115,7 @@ func (d *ringDir) adopt(ctx context.Context, c ringCopy) error {
 		})
 	}
 	m := describe(ring, parseCluster(files), c.Owner)
-	m.Pinned = true // nothing records which backups need it
+	m.Pinned = true // never expire it, because nothing records which backups need it
 	return d.write(ctx, d.newKey(m), m, ring, lock, files)
 }
 

@@ -35,13 +35,14 @@ var freeSpace = func(dir string) (bytes int64, ok bool) {
 }
 
 // runTrial calls restore with the path of a scratch file under dir, and with options that end the
-// restore when space or time runs out.
+// restore when space or time runs out. The trial shares its disk with the live nodes, so it must leave a
+// reserve free for their logs and their next snapshot.
 func runTrial(
 	ctx context.Context, dir string, b Info, restore func(context.Context, string, keystore.RewriteOptions) error,
 ) (err error) {
 	reserve := minReserve + b.Bytes
 	needed := reserve + trialCopies*b.Bytes
-	require := func(bytes int64) error {
+	requireFree := func(bytes int64) error {
 		if free, ok := freeSpace(dir); ok && free < bytes {
 			return fmt.Errorf("%w: it needs about %d MiB in %s", syscall.ENOSPC, needed>>20+1, dir)
 		}
@@ -53,14 +54,14 @@ func runTrial(
 		return err
 	}
 	defer func() { err = errors.Join(err, remove()) }()
-	if err := require(needed); err != nil {
+	if err := requireFree(needed); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, SnapshotTimeout)
 	defer cancel()
 	return restore(ctx, filepath.Join(temp, "state"), keystore.RewriteOptions{
 		Domain: rebirth.Domain(b.Region),
-		Check:  func() error { return errors.Join(ctx.Err(), require(reserve)) },
+		Check:  func() error { return errors.Join(ctx.Err(), requireFree(reserve)) },
 	})
 }
 

@@ -69,49 +69,51 @@ func (lc *liveCluster) RecordFaults(ctx context.Context, history *page.History, 
 	return withoutFaults(s, entries)
 }
 
-// addFaults adds the beginnings and ends that history lacks.
+// addFaults copies the fault log's entries to the console's history: one line when a fault begins and
+// one when it ends, or a single line for an operator action. It is called repeatedly with the whole log,
+// so r.faults remembers which lines were added. A fault that names no Region affects all regions.
 func (r *historyTail) addFaults(history *page.History, entries []faultlog.Entry, regions []string, clock regionClock) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if history != r.history {
+	if history != r.history { // the history was replaced since the caller got it
 		return
 	}
-	shown := map[uint64]bool{}
+	added := map[uint64]bool{} // the next r.faults: by entry, whether its end was added too
 	for i, e := range entries {
-		ended, begun := r.faults[e.Seq]
-		shown[e.Seq] = !e.Active()
-		if ended || partOfRegionFault(entries, i) {
+		endAdded, beginAdded := r.faults[e.Seq]
+		added[e.Seq] = !e.Active()
+		if endAdded || partOfRegionFault(entries, i) { // a Region's outage is shown once, not per node
 			continue
 		}
-		ends := e.Regions
-		if len(ends) == 0 {
-			ends = regions
+		affected := e.Regions
+		if len(affected) == 0 {
+			affected = regions
 		}
 		add := func(kind page.Kind, at time.Time, says string) {
 			history.Add(page.HistoryEntry{
 				Time:   clock.at(at).Format("2006-01-02T15:04:05.000Z07:00"),
-				Region: ends[0],
+				Region: affected[0],
 				Key:    e.Key,
 				Kind:   kind,
 				What:   fmt.Sprint("fault ", e.Seq),
-				Ends:   ends,
+				Ends:   affected,
 				Says:   says,
 				Record: e.Text,
 			})
 		}
 		beginning, end := faultSentences(&e.Fault)
-		switch {
-		case begun:
-		case e.IsAction():
-			add("", e.Begin, beginning)
-		default:
-			add(page.Broken, e.Begin, beginning)
+		if !beginAdded {
+			if e.IsAction() {
+				add("", e.Begin, beginning)
+			} else {
+				add(page.Broken, e.Begin, beginning)
+			}
 		}
 		if !e.Active() && !e.IsAction() {
 			add(page.Mended, e.End, end)
 		}
 	}
-	r.faults = shown
+	r.faults = added
 }
 
 // partOfRegionFault reports whether entries[i] is a node that went down together with its whole Region,

@@ -50,7 +50,7 @@ func (r *historyTail) follow(ctx context.Context, c *client.Client) (*page.Histo
 	logs := logIdentity(c.File)
 	tailing := false
 	if r.idleTimer != nil {
-		tailing = r.idleTimer.Reset(idleTimeout)
+		tailing = r.idleTimer.Reset(idleTimeout) // false if the timer has fired and stopped the tailing
 	}
 	if !tailing || logs != r.logs {
 		if r.idleTimer != nil {

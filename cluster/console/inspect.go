@@ -187,12 +187,13 @@ func listNodes(r inspectRequest) (any, error) {
 	return groups, nil
 }
 
-// raftGroupOf queries a Region's nodes. It skips paused processes, because waiting for their
-// timeout would hide the election that follows a pause.
+// raftGroupOf returns the leader of a Region and the state and Raft progress of each node. It does not
+// query paused processes, because waiting for their timeout would hide the election that follows a
+// pause.
 func raftGroupOf(ctx context.Context, c *client.Client, region layout.Region) raftGroup {
-	group, running := raftGroup{Region: region.Name}, layout.Region{Name: region.Name}
+	group, toQuery := raftGroup{Region: region.Name}, layout.Region{Name: region.Name}
 	for _, n := range region.Nodes {
-		state := view.Silent
+		state := view.Silent // until the node responds
 		if !n.Remote {
 			if p, ok := process.Node(c.Dir, n.Name).Find(); !ok {
 				state = view.Stopped
@@ -201,11 +202,11 @@ func raftGroupOf(ctx context.Context, c *client.Client, region layout.Region) ra
 			}
 		}
 		if state == view.Silent {
-			running.Nodes = append(running.Nodes, n)
+			toQuery.Nodes = append(toQuery.Nodes, n)
 		}
 		group.Nodes = append(group.Nodes, raftNode{Name: n.Name, State: state})
 	}
-	statuses := c.Statuses(ctx, &running)
+	statuses := c.Statuses(ctx, &toQuery)
 	group.Leader, _ = client.LeaderOf(statuses)
 	for i, n := range group.Nodes {
 		if s, ok := statuses[n.Name]; s.Paused {

@@ -49,21 +49,29 @@ type logCursor struct {
 	err    error         // from the latest read
 }
 
-// read returns the events after the cursor and advances it. It reads the last known record again to
-// detect a log that was reset, restored or truncated.
+// read returns the events after the cursor and advances it. head is the log's newest record; the first
+// read covers only the cur.window records up to it. A failure is stored in cur.err.
+//
+// Later reads start at the last event read, to detect a log that was reset, restored or truncated. If
+// that event is gone, or the range read so far has grown too large, read sets cur.stale, and the caller
+// must start over with a new cursor.
 func (cur *logCursor) read(ctx context.Context, node eventSource, head uint64) (events []control.Event) {
 	cur.err = nil
 	last := cur.last
-	if last.Seq == 0 {
-		cur.first = max(head, cur.window) - cur.window + 1
+	firstRead := last.Seq == 0
+	if firstRead {
+		cur.first = 1
+		if head > cur.window {
+			cur.first = head - cur.window + 1
+		}
 	}
-	found := last.Seq == 0
+	pastLast := firstRead // whether the stream has passed last, so that the following events are new
 	for e, err := range node.Events(ctx, control.EventQuery{From: max(cur.first, last.Seq), Raft: true}) {
 		if err != nil {
 			cur.err = err
 			break
 		}
-		if found {
+		if pastLast {
 			events = append(events, e)
 			cur.last = e
 			continue
@@ -71,10 +79,11 @@ func (cur *logCursor) read(ctx context.Context, node eventSource, head uint64) (
 		if e.Seq > last.Seq {
 			break
 		}
-		found = sameEvent(&e, &last)
+		pastLast = sameEvent(&e, &last)
 	}
-	replaced := !found && cur.err == nil
-	cur.stale = replaced || head > cur.first+2*indexedRecords
+	replaced := !pastLast && cur.err == nil
+	tooLarge := head > cur.first+2*indexedRecords
+	cur.stale = replaced || tooLarge
 	return events
 }
 
@@ -113,7 +122,9 @@ func (ec *eventCache) drain() {
 	}
 }
 
-// refresh brings the index up to date and returns a note for each gap in it. The caller holds mu.
+// refresh adds the Regions' new events to the index in causal order, and returns a note for each gap in
+// it. It rebuilds the index if a log was replaced or the index has grown too large, and restarts the
+// timer that frees an unused index. The caller holds mu.
 func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []string) {
 	regions := c.File.Names()
 	if ec.idleTimer == nil {
@@ -130,7 +141,7 @@ func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []str
 	if !slices.ContainsFunc(regions, stale) {
 		ec.pull(ctx, c)
 	}
-	if slices.ContainsFunc(regions, stale) {
+	if slices.ContainsFunc(regions, stale) { // check again, because pull is what marks a cursor stale
 		ec.index = newEventIndex()
 		ec.merger = timeline.New(regions...)
 		ec.cursors = map[string]*logCursor{}
@@ -140,20 +151,7 @@ func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []str
 		ec.pull(ctx, c)
 	}
 	ec.drain()
-
-	// An event can be read before its cause. The cause was committed first, so a second read finds
-	// it unless its Region is down or it is outside the indexed range.
-	var newer map[string]int
-	blocked := func(region string) bool { return ec.merger.Waiting(region) > newer[region] }
-	if slices.ContainsFunc(regions, blocked) {
-		newer = ec.pull(ctx, c)
-		ec.drain()
-		for ctx.Err() == nil && slices.ContainsFunc(regions, blocked) {
-			e, _ := ec.merger.Next(timeline.WaitNone)
-			ec.index.add(e)
-			ec.drain()
-		}
-	}
+	ec.indexBlocked(ctx, c, regions)
 
 	gaps = []string{}
 	for _, region := range regions {
@@ -165,6 +163,24 @@ func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []str
 		}
 	}
 	return gaps
+}
+
+// indexBlocked indexes the events that wait in the merger because they were read before their causes.
+// A cause was committed first, so a second read finds it unless its Region is down or it is outside the
+// indexed range. The event is then indexed without it.
+func (ec *eventCache) indexBlocked(ctx context.Context, c *client.Client, regions []string) {
+	var newer map[string]int // by Region, the number of events from the second read, which may keep waiting
+	blocked := func(region string) bool { return ec.merger.Waiting(region) > newer[region] }
+	if !slices.ContainsFunc(regions, blocked) {
+		return
+	}
+	newer = ec.pull(ctx, c)
+	ec.drain()
+	for ctx.Err() == nil && slices.ContainsFunc(regions, blocked) {
+		e, _ := ec.merger.Next(timeline.WaitNone)
+		ec.index.add(e)
+		ec.drain()
+	}
 }
 
 // linkStates describes the replication links, to classify messages that were not delivered.
@@ -247,8 +263,9 @@ func (s *linkStates) resolveEvent(e *indexedEvent) *indexedEvent {
 	return &resolved
 }
 
-// listEvents lists events, newest first. With "cause", a request ID or REGION/SEQ, it lists the
-// direct and indirect effects of that cause, oldest first. With "plain", it omits internal events.
+// listEvents lists events, newest first. With "cause", a request ID or REGION/SEQ, it lists the direct
+// and indirect effects of that cause, oldest first. With "plain", it omits internal events. The query
+// parameters "region" and "key" filter the list.
 func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 	region, cause := r.query.Get("region"), r.query.Get("cause")
 	plain := r.query.Has("plain")
@@ -256,7 +273,7 @@ func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var attempts []control.Attempt
+	var attempts []control.Attempt // to send replication messages, from all nodes
 	if cause != "" {
 		attempts = queryNodes(r.Context(), r.cluster, false, (*control.Client).Attempts)
 	}
@@ -268,13 +285,14 @@ func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 			order = slices.All(x.events)
 		}
 		for _, e := range order {
-			caused := cause == "" || effects.Add(&e.Entry)
-			hidden := plain && e.Says == ""
+			caused := cause == "" || effects.Add(&e.Entry) // Add must see every event, to follow the chain
+			hidden := plain && e.Says == ""                // internal events have no description
 			inRegion := region == "" || e.Region == region
 			if caused && !hidden && inRegion && strings.Contains(e.Key, key) {
 				list.add(e)
 			}
 		}
+		// Add the delivery state of the replication messages that each listed event sent.
 		for i, e := range list.Rows {
 			list.Rows[i] = links.resolveEvent(e)
 			for _, m := range list.Rows[i].Sends {
@@ -316,6 +334,8 @@ func (ec *eventCache) getRecord(r inspectRequest) (any, error) {
 		}
 		events = append(events, &indexedEvent{Entry: timeline.Entry{Event: e, Text: e.Type}})
 	}
+	// The index has each event's description, cause and messages, but not its payload, so combine the
+	// two. e.I is the event's position in its record.
 	return ec.snapshot(r, func(x *eventIndex, links *linkStates, _ []string) any {
 		for _, e := range x.events {
 			if e.Seq == seq && e.Region == region.Name && e.I < len(events) {

@@ -79,7 +79,12 @@ func newEventIndex() *eventIndex {
 	}
 }
 
-// add appends the next event in causal order.
+// add appends the next event in causal order, without its payload, and links it to its cause and to the
+// replication messages that it sent.
+//
+// Regions do not store messages, so add infers them. A Region that writes a key record (a multi-Region
+// key's shared state) sends it to the key's other Regions, and a replica reports each new status to the
+// primary.
 func (x *eventIndex) add(entry timeline.Entry) {
 	var payload struct {
 		Record *struct {
@@ -99,9 +104,9 @@ func (x *eventIndex) add(entry timeline.Entry) {
 	ref := &eventRef{e.Region, e.Seq, e.I, e.Time}
 	x.events = append(x.events, e)
 
-	if e.From != nil {
+	if e.From != nil { // a message from another Region caused the event
 		x.deliver(e, ref)
-	} else if e.RequestID == "" && e.Key != "" {
+	} else if e.RequestID == "" && e.Key != "" { // neither a message nor a request did
 		e.Follows = x.previous[at]
 	}
 	x.previous[at] = ref
@@ -109,13 +114,14 @@ func (x *eventIndex) add(entry timeline.Entry) {
 	switch record := payload.Record; {
 	case record != nil:
 		x.primary[at] = record.Primary
+		writtenHere := e.From == nil && record.Writer == e.Region
 		for _, m := range record.Members {
-			if e.From == nil && record.Writer == e.Region && m.Region != e.Region && !m.Gone {
+			if writtenHere && m.Region != e.Region && !m.Gone {
 				e.Sends = append(e.Sends, x.send(e.Region, m.Region, e.Key, "record "+record.Version, ref))
 			}
 		}
 	case e.Type == "StatusAdvanced" && x.primary[at] != "" && x.primary[at] != e.Region:
-		name := "status" + strings.TrimPrefix(e.Text, e.Type)
+		name := "status" + strings.TrimPrefix(e.Text, e.Type) // such as "status 3"
 		e.Sends = append(e.Sends, x.send(e.Region, x.primary[at], e.Key, name, ref))
 	}
 }

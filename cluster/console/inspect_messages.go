@@ -58,8 +58,9 @@ func countDropped(m *message, attempts []control.Attempt) (n int) {
 	return n
 }
 
-// withAttempts lists the messages newest first, with the NATS subject that each was last sent on,
-// and with a dropped message for each attempt that failed. The messages are oldest first.
+// withAttempts merges replication messages, given oldest first, with the nodes' attempts to send them.
+// The result is newest first. Each message gets the NATS subject that it was last sent on and its number
+// of failures, and each failed attempt becomes a row of its own in the state "dropped".
 func withAttempts(messages []*message, attempts []control.Attempt, links *linkStates) []*message {
 	type messageID struct{ from, to, key, name string }
 	slices.SortStableFunc(attempts, func(a, b control.Attempt) int { return cmp.Compare(a.SentMillis, b.SentMillis) })
@@ -83,6 +84,7 @@ func withAttempts(messages []*message, attempts []control.Attempt, links *linkSt
 			})
 		}
 	}
+	// Both lists are oldest first, so merge them from their ends.
 	list := make([]*message, 0, len(messages)+len(dropped))
 	for _, m := range slices.Backward(messages) {
 		m = links.resolve(*m)
@@ -90,8 +92,10 @@ func withAttempts(messages []*message, attempts []control.Attempt, links *linkSt
 		m.Subject = subjects[id]
 		m.Failures = failures[id]
 		m.Time = cmp.Or(m.Sent, m.Received).Time
-		for ; len(dropped) > 0 && dropped[len(dropped)-1].Time >= m.Time; dropped = dropped[:len(dropped)-1] {
-			list = append(list, dropped[len(dropped)-1])
+		for len(dropped) > 0 && dropped[len(dropped)-1].Time >= m.Time {
+			newest := len(dropped) - 1
+			list = append(list, dropped[newest])
+			dropped = dropped[:newest]
 		}
 		list = append(list, m)
 	}
@@ -99,7 +103,8 @@ func withAttempts(messages []*message, attempts []control.Attempt, links *linkSt
 	return append(list, dropped...)
 }
 
-// listMessages lists replication messages, newest first, and the state of the links.
+// listMessages lists replication messages, newest first, and the state of the links. The query can
+// filter by "region", "key" and "state", and select a message by "name", "from" and "to".
 func (ec *eventCache) listMessages(r inspectRequest) (any, error) {
 	region := r.query.Get("region")
 	state := r.query.Get("state")
@@ -109,15 +114,15 @@ func (ec *eventCache) listMessages(r inspectRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Former leaders have attempts too.
+	// Query all nodes, because former leaders have made attempts to send too.
 	attempts := queryNodes(r.Context(), r.cluster, false, (*control.Client).Attempts)
 	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
 		list := newListPage[*message](r.page)
 		for _, m := range withAttempts(x.messages, attempts, links) {
-			switch {
-			case region != "" && m.From != region && m.To != region, !strings.Contains(m.Key, key):
-			case name != "" && (m.Name != name || m.From != from || m.To != to), state != "" && m.State != state:
-			default:
+			inRegion := region == "" || m.From == region || m.To == region
+			selected := name == "" || (m.Name == name && m.From == from && m.To == to)
+			inState := state == "" || m.State == state
+			if inRegion && selected && inState && strings.Contains(m.Key, key) {
 				list.add(m)
 			}
 		}

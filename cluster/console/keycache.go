@@ -65,9 +65,11 @@ func (rk *regionKeys) refresh(
 	return append(changed, recent...), true, rk.list(ctx, node)
 }
 
-// changedKeys returns the distinct IDs of the keys that events changed, in log order.
+// changedKeys returns the distinct IDs of the keys that events changed, in log order. Keys that lost an
+// alias come last.
 func (rk *regionKeys) changedKeys(events []control.Event) (ids []string) {
-	seen, aliases := map[string]bool{"": true}, map[string]bool{}
+	seen := map[string]bool{"": true} // skips events without a key
+	aliases := map[string]bool{}      // that were moved or deleted
 	add := func(id string) {
 		if !seen[id] {
 			seen[id] = true
@@ -137,7 +139,10 @@ type keyCache struct {
 	idleTimer *time.Timer
 }
 
-// current returns the up-to-date table of all keys.
+// current returns the up-to-date table of all keys. It refreshes each Region's cached keys concurrently,
+// records the order in which keys changed, and rebuilds the table only if something differs. A Region
+// that fails is listed as silent and keeps its last known rows. The cache is freed after
+// indexIdleTimeout without a call.
 func (kc *keyCache) current(ctx context.Context, c *client.Client) view.Keys {
 	kc.mu.Lock()
 	defer kc.mu.Unlock()

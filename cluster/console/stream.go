@@ -17,8 +17,9 @@ const streamWriteTimeout = 30 * time.Second
 func (c *console) live(w http.ResponseWriter, r *http.Request) {
 	marks := r.URL.Query()
 	streams := strings.Contains(r.Header.Get("Accept"), "text/event-stream")
-	for out := http.NewResponseController(w); ; {
-		updates := c.page.Next(r.Context(), marks)
+	out := http.NewResponseController(w)
+	for {
+		updates := c.page.Next(r.Context(), marks) // blocks; nil after a disconnect or a shutdown
 		switch {
 		case updates == nil && !streams:
 			writeError(w, http.StatusServiceUnavailable, "The gateway is shutting down.")

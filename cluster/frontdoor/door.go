@@ -165,7 +165,9 @@ func New(c Config) *Door {
 	return d
 }
 
-// Run listens on all ports and serves until ctx is done, then shuts down gracefully.
+// Run listens on all ports and serves until ctx is done, then shuts down gracefully. The ports are the
+// shared one, which routes to all Regions, one per Region that is not started on demand, and an optional
+// second shared port, which alone may fail to open.
 func (d *Door) Run(ctx context.Context) (err error) {
 	if d.trust, err = trust.Load(d.dir, d.file, trust.Name{Role: trust.Front}); err != nil {
 		return fmt.Errorf("the gateway cannot load its certificate: %w", err)
@@ -175,11 +177,11 @@ func (d *Door) Run(ctx context.Context) (err error) {
 	if err := d.startRules(); err != nil {
 		return fmt.Errorf("the gateway cannot load %s: %w", rules.FilePath(d.dir), err)
 	}
-	var given *trust.ExternalCert
+	var externalCert *trust.ExternalCert
 	if c := d.file.Certificate; c != nil {
-		given = &trust.ExternalCert{Certificate: c.File, Key: c.Key, Log: d.log}
+		externalCert = &trust.ExternalCert{Certificate: c.File, Key: c.Key, Log: d.log}
 	}
-	d.followLock()
+	d.followLock() // delay requests from the start if `meridian up` is seeding the cluster
 	host := cmp.Or(d.file.Listen, d.file.Host)
 	var listeners []net.Listener
 	var servers []*httpserver.Server
@@ -189,7 +191,7 @@ func (d *Door) Run(ctx context.Context) (err error) {
 		if err != nil {
 			return fmt.Errorf("the gateway cannot listen: %w", err)
 		}
-		l = d.trust.Callers(l, given)
+		l = d.trust.Callers(l, externalCert)
 		listeners = append(listeners, l)
 		servers = append(servers, httpserver.New(httpserver.Config{
 			Handler: d.Handler(region), Names: d.file.CallerNames(), Turns: d.queue, Memory: memory, Log: d.log,

@@ -153,9 +153,11 @@ func (d *Door) logCall(x *exchange) {
 	d.calls.Append(&x.Request, x.outcome, x.start)
 }
 
-// applyRules serves a request with the faults that the rules select.
+// applyRules serves a request with the injected faults that the rules select: first all delays, and then
+// either a stale read or at most one other fault. It notes the fault in x.outcome. A zero response means
+// that the client gets none, because it has disconnected or the fault withholds it.
 func (d *Door) applyRules(x *exchange) response {
-	d.identify(x)
+	d.identify(x) // rules can match on the account and the caller
 	decision := d.rules.Decide(&x.Request)
 	for _, hit := range decision.Delays {
 		x.outcome.Injected, x.outcome.Rule = rules.Latency, hit.Rule.ID
@@ -168,18 +170,19 @@ func (d *Door) applyRules(x *exchange) response {
 	}
 	hit := decision.Fault
 	if hit == nil {
-		return d.forwardLagged(x)
+		return d.forwardLagged(x) // the normal path
 	}
 	effect := hit.Rule.Effect
 	x.outcome.Injected, x.outcome.Rule = effect, hit.Rule.ID
 	switch effect {
-	case rules.LostResponse:
+	case rules.LostResponse: // the node executes the request, and the caller discards the response
 		return d.forward(x, inject.Directive{})
 	case rules.ShortPage:
 		return d.forwardShortPage(x)
 	}
 	if apiErr := hit.Rule.APIError(&x.Request); apiErr != nil {
 		if effect != rules.Outage { // an unavailable Region writes no audit records
+			// Have a node write the error to its audit log without executing the request.
 			audit := inject.Directive{
 				DryRun:  true,
 				Effect:  string(effect),
@@ -192,8 +195,8 @@ func (d *Door) applyRules(x *exchange) response {
 		return x.fail(apiErr)
 	}
 	if hit.Rule.Mode == rules.ModeHang {
-		d.logCall(x) // now, so that a client that times out finds its request in the log
-		x.wait(nil, hit.Removed)
+		d.logCall(x)             // now, so that a client that times out finds its request in the log
+		x.wait(nil, hit.Removed) // until the rule is removed or the client disconnects
 	}
 	return response{}
 }

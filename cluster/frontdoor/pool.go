@@ -110,34 +110,13 @@ func (p *pool) setReady(b *backend, ready bool) {
 func (d *Door) Watch(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
-	defer d.recorder.apply(recordConfig{})
-	var applied chan struct{} // of a waiting Reload
-	var loaded os.FileInfo    // cluster.json before it was last read
-	for file := d.file; ; {
-		for _, p := range d.setOnDemand(file) {
-			for _, b := range p.nodes() {
-				b.stopProbes()
-			}
-		}
-		d.followLock()
-		d.rotateNodes.Store(file.Consistency != "")
-		for _, r := range file.Regions {
-			p := d.pool(r.Name)
-			if p == nil { // still starting on demand, or added in a way that needs a restart
-				continue
-			}
-			for _, b := range p.set(r.Nodes) {
-				d.log.Info("node removed", "node", b.name)
-				b.stopProbes()
-			}
-			for _, b := range p.nodes() {
-				if b.stopProbes == nil {
-					var watched context.Context
-					watched, b.stopProbes = context.WithCancel(ctx)
-					probes.Go(func() { d.watchNode(watched, p, b) })
-				}
-			}
-		}
+	defer d.recorder.apply(recordConfig{}) // stops any recording
+
+	var reloadDone chan struct{} // if a Reload call is waiting, closed when the files have been applied
+	var loaded os.FileInfo       // cluster.json before it was last read
+	file := d.file
+	for {
+		d.applyCluster(ctx, file, &probes)
 		if d.dir != "" {
 			if o, err := loadRecordConfig(d.dir); err == nil {
 				d.recorder.apply(o)
@@ -145,15 +124,15 @@ func (d *Door) Watch(ctx context.Context) {
 				d.log.Warn("cannot read the recording configuration", "err", err)
 			}
 		}
-		if applied != nil {
-			close(applied)
-			applied = nil
+		if reloadDone != nil {
+			close(reloadDone)
+			reloadDone = nil
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-wake.Tick(d.timing.reloadInterval):
-		case applied = <-d.reloads:
+		case reloadDone = <-d.reloads:
 		}
 		if d.dir == "" {
 			continue
@@ -164,11 +143,41 @@ func (d *Door) Watch(ctx context.Context) {
 			continue
 		}
 		unchanged := loaded != nil && os.SameFile(loaded, info) && loaded.ModTime().Equal(info.ModTime())
-		if unchanged && applied == nil {
+		if unchanged && reloadDone == nil {
 			continue
 		}
 		if latest, err := layout.ReadCluster(d.dir); err == nil {
 			file, loaded = latest, info
+		}
+	}
+}
+
+// applyCluster updates the routing table to match file. It stops the readiness probes of the Regions and
+// nodes that are gone, and starts a goroutine in probes for each new node.
+func (d *Door) applyCluster(ctx context.Context, file *layout.Cluster, probes *sync.WaitGroup) {
+	removedRegions := d.setOnDemand(file)
+	for _, p := range removedRegions {
+		for _, b := range p.nodes() {
+			b.stopProbes()
+		}
+	}
+	d.followLock()                              // delay requests while `meridian up` is seeding the cluster
+	d.rotateNodes.Store(file.Consistency != "") // so that clients can observe stale reads
+	for _, r := range file.Regions {
+		p := d.pool(r.Name)
+		if p == nil { // still starting on demand, or added in a way that needs a restart
+			continue
+		}
+		for _, b := range p.set(r.Nodes) {
+			d.log.Info("node removed", "node", b.name)
+			b.stopProbes()
+		}
+		for _, b := range p.nodes() {
+			if b.stopProbes == nil {
+				var watched context.Context
+				watched, b.stopProbes = context.WithCancel(ctx)
+				probes.Go(func() { d.watchNode(watched, p, b) })
+			}
 		}
 	}
 }
@@ -178,7 +187,8 @@ func (d *Door) Watch(ctx context.Context) {
 const minProbeInterval = 5 * time.Millisecond
 
 // watchNode probes one node's readiness until ctx is done. While the Region gets no requests, it probes
-// a ready node less often; the next request triggers a probe at once.
+// a ready node less often; the next request triggers a probe at once. So does a request that finds no
+// ready node, which signals p.starved.
 func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 	defer b.conns.Close()
 	gauge := d.metrics.ready.WithLabelValues(b.name)
@@ -196,14 +206,18 @@ func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 			d.log.Info("node readiness changed", "node", b.name, "ready", ready)
 		}
 		p.setReady(b, ready)
-		gauge.Set(map[bool]float64{true: 1}[ready])
+		if ready {
+			gauge.Set(1)
+		} else {
+			gauge.Set(0)
+		}
 		select {
-		case <-requested:
+		case <-requested: // a request has arrived since the last check
 			requested, lastRequest = p.requested.Wait(), time.Now()
 		default:
 		}
 		var next <-chan time.Time
-		var resume <-chan struct{}
+		var resume <-chan struct{} // nil unless the Region is idle
 		if ready && time.Since(lastRequest) > d.timing.idleAfter {
 			next, resume = wake.Tick(d.timing.idleProbeInterval), requested
 		} else {

@@ -41,21 +41,17 @@ func errorResponse(w http.ResponseWriter, id string, apiErr *kmsapi.Error) respo
 	return response{Status: apiErr.StatusCode(), Header: w.Header(), Body: apiErr.Body()}
 }
 
-// proxy forwards a request to a ready node, and fails over to another node when a retry is safe. If
-// no node is ready, it waits briefly for one. The response is built in w's header and buffer.
+// proxy forwards a request to a ready node, and fails over to another node when a retry is safe. If no
+// node is ready, it waits briefly for one. The response is built in w's header and buffer. It is zero if
+// the client has disconnected. directive tells the node which faults to inject.
 func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Directive) response {
 	r, p := x.r, x.pool
-	p.requested.Broadcast()
+	p.requested.Broadcast() // ends the slow probing of an idle Region
 	start := time.Now()
 	directive.Via = x.via
 	// The request ID lets the Region recognize a retry through another node.
 	extraHeader := http.Header{forward.RequestIDHeader: directive.Header(x.RequestID)}
-	sticky := d.timing.sticky
-	if d.rotateNodes.Load() || r.Header.Get(awsjson.ConsistencyHeader) != "" {
-		sticky = 0
-	} else if d.pinsNode() {
-		sticky = math.MaxInt64
-	}
+	sticky := d.stickyInterval(r)
 	var tried []*backend
 	var askedForProbe bool
 	var unready response // the last "not ready" response, returned if no other node succeeds
@@ -63,6 +59,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		changed := p.nodeReady.Wait() // before pick, to avoid a lost wakeup
 		b := p.pick(tried, sticky)
 		if b == nil {
+			// Wait for a node to become ready, without holding a fair-queue slot.
 			httpserver.ReleaseSlot(r.Context())
 			if !askedForProbe { // once, because a node can pass its probe and still reject requests
 				askedForProbe = true
@@ -87,13 +84,13 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 			if apiErr := d.awaitGate(r.Context()); apiErr != nil {
 				return errorResponse(w, x.RequestID, apiErr)
 			}
-			p = cmp.Or(d.pool(p.region), p)
+			p = cmp.Or(d.pool(p.region), p) // the reset may have replaced the pool
 			start, tried = time.Now(), nil
 			continue
 		}
 		tried = append(tried, b)
 		resp := response{Header: w.Header(), Body: httpserver.ResponseBuffer(w)}
-		outcome, err := d.attempt(x, b, extraHeader, &resp)
+		outcome, err := d.attempt(x, b, extraHeader, &resp) // leaves the gate
 		d.metrics.attempts.WithLabelValues(b.name, outcome).Inc()
 		if outcome == answered {
 			return resp
@@ -107,7 +104,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		}
 		d.log.Warn("request to node failed", "node", b.name, "err", err, "outcome", outcome)
 		switch {
-		case outcome == unsent:
+		case outcome == unsent: // the node did not execute the request, so a retry is safe
 			p.setReady(b, false) // until its next successful readiness probe
 		case !x.retryable():
 			return errorResponse(w, x.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException,
@@ -116,9 +113,20 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 	}
 }
 
-// attempt forwards a request to one node and returns the outcome. The outcome is unsent only if no
-// byte was written, or if the node responded that it is not ready; in that case resp holds the
-// node's error. The caller must have entered the gate, which attempt leaves.
+// stickyInterval returns for how long one node of a host receives all of that host's requests.
+func (d *Door) stickyInterval(r *http.Request) time.Duration {
+	switch {
+	case d.rotateNodes.Load() || r.Header.Get(awsjson.ConsistencyHeader) != "":
+		return 0 // rotate on every request, so that clients can observe stale reads
+	case d.pinsNode():
+		return math.MaxInt64
+	}
+	return d.timing.sticky
+}
+
+// attempt forwards a request to one node and returns the outcome. The outcome is unsent only if no byte
+// was written, or if the node responded that it is not ready; in that case resp holds the node's error.
+// The caller must have entered d.gate, which keeps requests and resets apart; attempt leaves it.
 func (d *Door) attempt(x *exchange, b *backend, extraHeader http.Header, resp *response) (outcome string, err error) {
 	defer d.gate.Leave()
 	r := x.r
@@ -132,7 +140,7 @@ func (d *Door) attempt(x *exchange, b *backend, extraHeader http.Header, resp *r
 		trace.Inject(ctx, extraHeader)
 	}
 	if !x.readOnly() {
-		httpserver.ReleaseSlot(ctx)
+		httpserver.ReleaseSlot(ctx) // a write waits for the Raft log, and must not hold a fair-queue slot meanwhile
 	}
 	limit := d.timing.attemptTimeout
 	if region.MayTakeLong(x.Operation, x.Body) {

@@ -92,7 +92,9 @@ func newRecorder(cluster string) *recorder {
 	}
 }
 
-// begin registers an in-flight KMS request.
+// begin registers an in-flight KMS request, and returns the value to pass to end. It does so even while
+// recording is off, because a recording may start before the response. Each connection counts as one
+// client in the history.
 func (r *recorder) begin(x *exchange) *pendingCall {
 	req := x.r
 	r.mu.Lock()
@@ -127,7 +129,7 @@ func (r *recorder) begin(x *exchange) *pendingCall {
 	if !x.readOnly() {
 		pending.writeID = x.RequestID
 		if r.monitor != nil {
-			r.monitor.expect(x.RequestID)
+			r.monitor.expect(x.RequestID) // so that it is not marked as a write that bypassed the gateway
 		}
 	}
 	r.inflight[pending] = struct{}{}
@@ -152,7 +154,12 @@ func (r *recorder) end(pending *pendingCall, resp response, injected rules.Effec
 	}
 }
 
-// write appends a request and its response to the history, if recording is enabled.
+// write appends a request and its response to the history, if recording is enabled. The caller holds
+// r.mu.
+//
+// An SDK's retry may return the result of an earlier attempt whose outcome was unknown. write therefore
+// remembers when such an attempt arrived, by the SDK's invocation ID, and backdates its retries to that
+// time. The two maps of first attempts are the generations of a bounded cache.
 func (r *recorder) write(pending *pendingCall, resp response, injected rules.Effect) {
 	if r.rec == nil {
 		return
@@ -170,16 +177,18 @@ func (r *recorder) write(pending *pendingCall, resp response, injected rules.Eff
 	call.Injected = string(injected)
 	call.DefaultLevel = r.defaultLevel
 	developmentAccount, _ := sigv4.DevelopmentAccountOf(call.AccessKey)
-	call.Account = cmp.Or(r.accounts[call.AccessKey], developmentAccount) // a response would name the account
+	call.Account = cmp.Or(r.accounts[call.AccessKey], developmentAccount) // in case the response names none
 	if r.monitor != nil && !r.resetting {
 		r.monitor.observe(&call)
 	}
+	// Convert the arrival time to the recording's clock, which starts at zero.
 	now := r.rec.Now() // read before time.Since, so that the start time errs early and never late
 	call.Start = max(now-time.Since(arrived).Nanoseconds(), 0)
 	if pending.rec == r.rec { // a virtual clock may have stood still since the request arrived
 		call.Start = min(call.Start, pending.call.Start)
 	}
-	if r.rec.Observe(call) == history.Unknown && pending.invocation != "" {
+	outcome := r.rec.Observe(call) // appends to the history
+	if outcome == history.Unknown && pending.invocation != "" {
 		if len(r.firstAttempts) >= maxRemembered {
 			r.oldFirstAttempts, r.firstAttempts = r.firstAttempts, map[string]time.Time{}
 		}
@@ -240,8 +249,9 @@ func (r *recorder) finishSweep(s Sweep) {
 	}
 }
 
-// open creates the history file. If an earlier gateway process already created it, open appends
-// a numeric suffix to the name.
+// open creates the history file. If an earlier gateway process already created it, open appends a
+// numeric suffix to the name. If the recorder has access to the nodes, open also starts the monitor,
+// which adds faults and writes that bypass the gateway to the history. The caller holds r.mu.
 func (r *recorder) open() (err error) {
 	for n := 2; ; n++ {
 		r.file, err = os.OpenFile(r.status.File, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -265,13 +275,14 @@ func (r *recorder) open() (err error) {
 	r.monitor = startMonitor(*r.nodes, r.rec)
 	r.defaultLevel = r.monitor.current().File.Consistency
 	for pending := range r.inflight {
-		r.monitor.expect(pending.writeID)
+		r.monitor.expect(pending.writeID) // these writes did pass through the gateway
 	}
 	return nil
 }
 
-// close logs the in-flight requests with an unknown outcome, writes mark and closes the history
-// file.
+// close logs the in-flight requests with an unknown outcome, writes mark and closes the history file.
+// With a monitor, the last two steps run in the background; r.closing waits for them. The caller holds
+// r.mu.
 func (r *recorder) close(mark string) {
 	if r.rec == nil {
 		return

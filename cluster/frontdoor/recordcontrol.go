@@ -198,17 +198,20 @@ func ConvergeRecording(ctx context.Context, c *client.Client) error {
 	if _, err := c.AwaitConverged(ctx); err != nil {
 		return fmt.Errorf("%w%s", err, activeFaults(c))
 	}
+	// The gateway writes the mark and does the reads (a sweep). since identifies this sweep in its
+	// status.
 	if err := requestSweep(c, since); err != nil {
 		return err
 	}
 	ctx = context.WithoutCancel(ctx) // each read has a timeout of its own
-	now, err := await(ctx, c, func(r Recording) bool { return r.Sweep.Since.Equal(since) })
-	for err == nil && !now.Sweep.Done {
+	hasSweep := func(r Recording) bool { return r.Sweep.Since.Equal(since) }
+	status, err := await(ctx, c, hasSweep)
+	for err == nil && !status.Sweep.Done {
 		time.Sleep(controlPollInterval)
-		now, err = await(ctx, c, func(r Recording) bool { return r.Sweep.Since.Equal(since) })
+		status, err = await(ctx, c, hasSweep)
 	}
-	if err == nil && now.Sweep.Error != "" {
-		err = fmt.Errorf("%w: cannot read every key: %s%s", client.ErrUnknown, now.Sweep.Error, activeFaults(c))
+	if err == nil && status.Sweep.Error != "" {
+		err = fmt.Errorf("%w: cannot read every key: %s%s", client.ErrUnknown, status.Sweep.Error, activeFaults(c))
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 package frontdoor
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -187,7 +188,9 @@ func (m *monitor) poll(ctx context.Context) (unread []string) {
 	return unread
 }
 
-// readLog marks the unrecorded writes among a Region's new log records.
+// readLog reads a Region's new log records from its leader and advances the Region's cursor. For each
+// write that bypassed the gateway, and is therefore missing from the recording, it adds a mark to the
+// recording.
 func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.Region) error {
 	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
 	defer cancel()
@@ -206,7 +209,8 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 		}
 		for stored, err := range leader.Records(ctx, cursor.seq+1) {
 			if err != nil {
-				cursor.seq = max(cursor.seq, cursor.start) // older records may have been archived
+				// Do not retry the records from before monitoring started: they may have been archived.
+				cursor.seq = max(cursor.seq, cursor.start)
 				return err
 			}
 			record, err := codec.DecodeRecord(stored.Record)
@@ -217,6 +221,8 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 			m.markBypasses(region.Name, cursor, record)
 		}
 	}
+	// since is a lower bound on the commit time of the unread records. It stays one read behind, because
+	// a new leader may not have applied every committed record.
 	cursor.since = cursor.lastRead
 	cursor.lastRead = began
 	return nil
@@ -233,32 +239,40 @@ func (m *monitor) cursor(region string, head control.Status) *logCursor {
 	return m.cursors[region]
 }
 
-// markBypasses marks the clients' writes in a log record that the gateway did not forward.
-func (m *monitor) markBypasses(region string, at *logCursor, record *eventlog.Record) {
-	foreign := m.foreignWrites(record)
+// markBypasses adds a mark to the recording for each key or alias that a client changed in this log
+// record without going through the gateway, so that the checkers can allow for the write. Its exact time
+// is unknown, so the mark lasts from cursor.since until now.
+func (m *monitor) markBypasses(region string, cursor *logCursor, record *eventlog.Record) {
+	foreign := m.foreignWrites(record) // operation names, by request ID
 	if len(foreign) == 0 {
 		return
 	}
 	var last history.Mark
-	for _, e := range control.EventsOf(region, at.seq, record) {
+	for _, e := range control.EventsOf(region, cursor.seq, record) {
 		operation := foreign[e.RequestID]
 		mark := history.Mark{
 			Kind:      history.KindBypass,
-			At:        at.since,
+			At:        cursor.since,
 			Place:     region,
 			Key:       e.Key,
 			Operation: operation,
-			Position:  fmt.Sprintf("%s.%d", at.log, at.seq),
+			Position:  fmt.Sprintf("%s.%d", cursor.log, cursor.seq),
 		}
 		if strings.HasSuffix(operation, "Alias") {
 			mark.Key = ""
 			mark.Alias = aliasOf(e)
 		}
-		if operation == "" || mark.Key+mark.Alias == "" || mark == last || !m.noteBypass(at, e.Key) {
+		target := cmp.Or(mark.Key, mark.Alias)
+		duplicate := mark == last // one request can cause several events
+		if operation == "" || target == "" || duplicate {
+			continue
+		}
+		duringRecording := m.noteBypass(cursor, e.Key)
+		if !duringRecording {
 			continue
 		}
 		last = mark
-		mark.Text = fmt.Sprintf("%s of %s in %s bypassed the gateway", operation, mark.Key+mark.Alias, region)
+		mark.Text = fmt.Sprintf("%s of %s in %s bypassed the gateway", operation, target, region)
 		mark.Until = m.rec.Now()
 		m.rec.AddMark(mark)
 	}

@@ -84,7 +84,9 @@ func (s *sweeper) readAll(ctx context.Context, c *client.Client, keys []history.
 	return nil
 }
 
-// read sends one request for a key, and reports whether it succeeded. An API error is not an error.
+// read sends one request for a key to the Region's leader, and adds the request and its response to the
+// recording. It reports whether the request succeeded. An API error is recorded too, and returns false
+// with a nil error.
 func (s *sweeper) read(ctx context.Context, operation string, key history.Key) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, sweepReadTimeout)
 	defer cancel()

@@ -13,12 +13,13 @@ import (
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
-// route selects a request's Region from, in order of precedence, the port, the SigV4 credential
-// scope and the host name. A request with a malformed signature goes to the first Region, whose
-// node returns the proper error.
-func (d *Door) route(x *exchange, port string) (*pool, *kmsapi.Error) {
+// route returns the node pool of a request's Region. It selects the Region from, in order of precedence,
+// the port (portRegion is empty for the shared one), the SigV4 credential scope, the host name and the
+// default for unsigned requests, if one is set. A request with a malformed signature goes to the first
+// Region, whose node returns the proper error.
+func (d *Door) route(x *exchange, portRegion string) (*pool, *kmsapi.Error) {
 	r := x.r
-	region := cmp.Or(port, x.signedRegion)
+	region := cmp.Or(portRegion, x.signedRegion)
 	if region == "" {
 		if host := hostRegion(r.Host); d.pool(host) != nil {
 			region = host
@@ -28,7 +29,8 @@ func (d *Door) route(x *exchange, port string) (*pool, *kmsapi.Error) {
 		return d.anyReadyPool(r.Context(), d.unsignedRegion), nil
 	}
 	if region == "" && d.unsignedRegion != "" {
-		if region = d.unsignedRegion; !slices.Contains(d.file.Names(), region) {
+		region = d.unsignedRegion
+		if !slices.Contains(d.file.Names(), region) {
 			region = d.file.Regions[0].Name
 		}
 	}
@@ -44,7 +46,8 @@ func (d *Door) route(x *exchange, port string) (*pool, *kmsapi.Error) {
 		p = d.anyReadyPool(r.Context(), "")
 	}
 	if p == nil && d.startRegions != nil && awsregion.Exists(region) {
-		// The client's signature is fine, and its retry starts the Region again.
+		// Regions are started on demand before routing, so a reset has removed this one since. The
+		// client's retry starts it again.
 		return nil, kmsapi.Errorf(kmsapi.KMSInternalException, "A reset removed Region %s. The request can be retried.",
 			region)
 	}

@@ -62,6 +62,10 @@ func (s serviceCalls) Call(client *http.Request, r stack.KMSRequest) ([]byte, *k
 	return nil, cmp.Or(kmsapi.ParseError(resp.Status, resp.Body), noResponse)
 }
 
+// newExchange builds the KMS request that another AWS service makes while it serves the request client.
+// The Authorization header only carries the caller's access key and the Region; its date and signature
+// are placeholders. In place of a signature, nodes accept x.via, which names the service and which no
+// client can send.
 func (s serviceCalls) newExchange(client *http.Request, r stack.KMSRequest) *exchange {
 	credential := r.Caller.AccessKey + "/00000000/" + r.Region + "/kms/aws4_request"
 	header := http.Header{

@@ -53,13 +53,13 @@ func parseAction(in io.Reader) (a Action, err error) {
 	if err := d.Decode(&a); err != nil {
 		return a, BadRequestError(fmt.Sprintf("invalid action: %v", err))
 	}
-	targets := map[string]struct{ least, most int }{
+	targetCounts := map[string]struct{ least, most int }{
 		"call": {1, 1}, "heal": {0, 2},
 		"kill": {1, 9}, "start": {1, 9}, "pause": {1, 9}, "resume": {1, 9},
 		"partition": {2, 2}, "delay": {2, 2}, "drop": {2, 2},
 	}
-	n, known := targets[a.Do]
-	halfALink := a.Do == "heal" && len(a.At) == 1
+	n, known := targetCounts[a.Do]
+	halfALink := a.Do == "heal" && len(a.At) == 1 // heal takes both ends of a link, or none for all links
 	switch {
 	case !known || len(a.At) < n.least || len(a.At) > n.most || halfALink:
 		return a, BadRequestError(fmt.Sprintf("unsupported action %.40q with %d targets", a.Do, len(a.At)))
@@ -83,7 +83,7 @@ func (h *Handler) act(ctx context.Context, c Cluster, body io.Reader) (any, erro
 	// Finish the action even if the browser disconnects, so that it is not left half applied.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), actionTimeout)
 	defer cancel()
-	defer h.Expire()
+	defer h.Expire() // invalidate the cached state, so that the next poll shows the change
 	done := ActionResult{}
 	switch a.Do {
 	case "call":
@@ -98,7 +98,7 @@ func (h *Handler) act(ctx context.Context, c Cluster, body io.Reader) (any, erro
 		err = c.Heal(ctx, targets[0], targets[1])
 	case "kill", "start", "pause", "resume":
 		err = c.Act(ctx, world.Act(a.Do), a.At...)
-	default:
+	default: // "partition", "delay" or "drop"
 		err = c.Fault(ctx, world.Fault{
 			Kind:    world.FaultKind(a.Do),
 			From:    a.At[0],
@@ -108,6 +108,6 @@ func (h *Handler) act(ctx context.Context, c Cluster, body io.Reader) (any, erro
 			P:       a.P,
 		})
 	}
-	done.Said = append([]string{}, c.Said()...)
+	done.Said = append([]string{}, c.Said()...) // the cluster's progress messages
 	return done, err
 }

@@ -32,8 +32,9 @@ type syntaxError struct {
 	Message string `json:"message"`
 }
 
-// runDraft parses and runs the scenario in the request. It uses a new simulation, so a scenario
-// cannot affect the cluster that the console shows.
+// runDraft parses and runs the scenario in the request. It uses a new simulation, so a scenario cannot
+// affect the cluster that the console shows. Errors in the scenario are returned in the result. The run
+// stops at a time limit or an output limit.
 func (h *Handler) runDraft(ctx context.Context, body io.Reader) (*draftResult, error) {
 	draft, err := decodeBody[struct{ Text string }](body)
 	if err != nil {

@@ -133,7 +133,9 @@ func withCluster[T any](h *Handler, fn func(Cluster) (T, error)) (result T, err 
 	return fn(c)
 }
 
-// Handle serves one console API request. The name is the URL path relative to the console's prefix.
+// Handle serves one console API request. The name is the URL path relative to the console's prefix. The
+// result is the response body. The first group of routes controls guided scenarios (lessons) and the
+// editor; the others query or change the cluster.
 func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io.Reader) (any, error) {
 	switch name {
 	case "play":
@@ -144,7 +146,7 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 		return nil, h.Play(s)
 	case "scenario":
 		return h.runDraft(ctx, body)
-	case "next", "help":
+	case "next", "help": // advance the lesson to the page "part", by default the next one
 		defer h.Expire()
 		part, err := strconv.Atoi(q.Get("part"))
 		if err != nil {
@@ -165,19 +167,19 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 			defer cancel()
 			states, silent, err := c.Key(ctx, q.Get("account"), q.Get("id"), at)
 			return keyOf(states, silent), err
-		case "moment":
+		case "moment": // the cluster's state at a given time
 			return h.stateAt(ctx, c, at)
 		case "act":
 			return h.act(ctx, c, body)
-		case "try":
+		case "try": // send a KMS request
 			t, err := decodeBody[Try](body)
 			if err != nil {
 				return nil, err
 			}
 			return c.Try(ctx, &t)
-		case "calls":
+		case "calls": // audit records
 			return records(ctx, c, q)
-		case "why":
+		case "why": // explain an authorization decision
 			query, err := decodeBody[AccessQuery](body)
 			if err != nil {
 				return nil, err

@@ -20,8 +20,9 @@ type Health struct {
 // probeTimeout is the latency above which a health probe counts a Region as unavailable.
 const probeTimeout = 1500 * time.Millisecond
 
-// probeHealth probes all Regions concurrently and appends a Health sample to the feed that it
-// returns.
+// probeHealth probes all Regions concurrently and appends a Health sample to the feed that it returns.
+// The sample has each Region's latency in milliseconds (Waits) or its error (Why), and lists the active
+// faults and the nodes that are not running (Broken).
 func (h *Handler) probeHealth(ctx context.Context, c Cluster) (any, error) {
 	s := h.lastStatus.Load()
 	if s == nil {

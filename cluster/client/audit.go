@@ -56,8 +56,8 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 			readers = append(readers, reader)
 		}
 	}
-	isNew := newDeduplicator()
-	wanted := func(r *audit.Record) error {
+	isNew := newDeduplicator() // every node logs the Region's own actions, such as automatic rotation
+	showIfWanted := func(r *audit.Record) error {
 		matches := (q.Key == "" || r.About(q.Key)) && (!q.Failed || r.Event.ErrorCode != "")
 		if !matches {
 			return nil
@@ -67,10 +67,10 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 		}
 		return show(r)
 	}
-	if err := mergeRecords(ctx, readers, wanted); err != nil || !q.Follow {
+	if err := mergeRecords(ctx, readers, showIfWanted); err != nil || !q.Follow {
 		return err
 	}
-	return followRecords(ctx, readers, download, wanted)
+	return followRecords(ctx, readers, download, showIfWanted)
 }
 
 // newDeduplicator returns a filter that accepts each audit event once. A request is logged by one

@@ -53,7 +53,7 @@ func (c *Client) Events(
 		if err != nil {
 			return err
 		}
-		w.slots[name] = make(chan struct{}, maxBuffered)
+		w.slots[name] = make(chan struct{}, maxBuffered) // a semaphore that bounds the Region's buffered events
 		g.Go(func() error { return c.streamRegion(ctx, r, q, &w) })
 	}
 	g.Go(func() error { return w.run(ctx, len(regions)) })

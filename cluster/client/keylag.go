@@ -17,6 +17,9 @@ import (
 
 // KeyLags returns the replication lag of one key, or of all multi-Region keys if key is nil, for
 // every pair of Regions that replicate it. Regions that do not respond are listed in silent.
+//
+// The keys' current states show which pairs are behind. For those, it reads the sender's event log to
+// count the undelivered updates and measure how long they have waited.
 func (c *Client) KeyLags(ctx context.Context, key *KeyName) (lags view.KeyLags, silent []string, err error) {
 	lags, silent, err = c.keyLags(ctx, key)
 	if err != nil {
@@ -112,21 +115,23 @@ func (c *Client) oneKey(ctx context.Context, key KeyName) (known []control.KeySt
 	return known, silent, err
 }
 
-// AwaitKeyConverged waits until every earlier write to the key has taken effect in every Region.
-// Unlike [Client.AwaitConverged], it needs only the links that the key's updates take. It returns
-// ErrUnknown if ctx is done first.
+// AwaitKeyConverged waits until every earlier write to the key has taken effect in every Region. Unlike
+// [Client.AwaitConverged], it needs only the links that the key's updates take. It returns ErrUnknown if
+// ctx is done first. The result is the key's last observed replication lag.
 func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (lags view.KeyLags, err error) {
 	var silent []string
 	reports := reporter{client: c}
+	// Each round polls every Region's replication backlog and narrows it to this key. A round counts
+	// only if the key's state could also be read in every Region.
 	err = converge.Wait(ctx, func(ctx context.Context, previous converge.Round) (converge.Round, bool, error) {
 		round := reports.poll(ctx, previous)
-		seen, unreachable, err := c.reloaded().keyLags(ctx, &key)
+		currentLags, unreachable, err := c.reloaded().keyLags(ctx, &key)
 		if ctx.Err() == nil { // keep the last complete round for the error message
-			lags, silent = seen, round.Silent()
+			lags, silent = currentLags, round.Silent()
 		}
 		for region, report := range round {
 			if report != nil {
-				narrowToKey(report, region, key, seen)
+				narrowToKey(report, region, key, currentLags)
 			}
 		}
 		return round, len(unreachable) == 0, err

@@ -129,8 +129,11 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 		switch {
 		case !n.Remote:
 			dir := c.Dir.Node(n.Name)
+			// A node is unregistered if an interrupted recover-region did not write its new ID to
+			// cluster.json.
 			node.Unregistered = unregistered(dir, n.ID)
 			node.Lost = node.Lost || node.Unregistered || nodeFilesMissing(dir)
+		// A remote node's process is not visible here, so its response determines its state.
 		case responded && reported.Paused:
 			node.State = view.Paused
 		case responded:
@@ -148,7 +151,7 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 			if n.Name == s.Leader {
 				s.Undestroyed = reported.Undestroyed
 			}
-			s.Life = max(s.Life, reported.Life)
+			s.Life = max(s.Life, reported.Life) // the recovery epoch
 			s.FeatureLevel = max(s.FeatureLevel, reported.FeatureLevel)
 			if s.Leader != "" && n.Name != s.Leader && reported.Role == control.Leader {
 				node.Role = control.Follower // a deposed leader that has not seen the newer term yet
@@ -198,12 +201,14 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 		s.Host, _, _ = net.SplitHostPort(n.Internal) // the address was validated when cluster.json was read
 		return s
 	}
-	r := process.Node(c.Dir, n.Name)
-	if p, ok := r.Find(); ok {
+	role := process.Node(c.Dir, n.Name)
+	if p, ok := role.Find(); ok {
 		s.PID, s.State = p.PID, view.Running
 		if p.Paused {
 			s.State = view.Paused
 		}
+		// A sealed node waits for its root key to be unlocked. The PID rules out an earlier process's
+		// file.
 		d := c.Dir.Node(n.Name)
 		unsealer := rootlock.Unsealer{Pipe: d.Unseal(), State: d.Sealed()}
 		sealed, isSealed := unsealer.Status()
@@ -212,11 +217,11 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 		}
 		return s
 	}
-	if !r.Ended() {
+	if !role.Ended() { // no process has exited and left its pid file behind
 		return s
 	}
 	s.State = view.Failed
-	code, ok := r.ExitCode()
+	code, ok := role.ExitCode()
 	info, err := os.Stat(c.Dir.Node(n.Name).Exit())
 	if err == nil && info.Size() == 0 { // the disk was too full for the node to write its exit code
 		code, ok = node.ExitFatal, true

@@ -38,6 +38,8 @@ const slowVerifyThreshold = time.Second
 // If some nodes cannot be read, Verify returns ErrUnknown with a report that covers the others and
 // marks the nodes whose state is damaged.
 func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
+	// Regions exchange signed log heads (position and chain hash). A log that contradicts one was
+	// altered.
 	heads := filepath.Base(c.Dir.Node("").Heads())
 	if err := c.fetch(ctx, c.File.Nodes(), heads); err != nil {
 		c.Note("%v", err) // continue with the log heads that are available locally
@@ -73,7 +75,11 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 	return v, nil
 }
 
-// verifyNode verifies one node's state, audit log and key ring.
+// verifyNode verifies one node. It replays the event log, including archived records, and compares the
+// result with the stored state; checks the event and audit logs against the signed log heads that other
+// Regions received; and unwraps the key material with the node's key ring.
+//
+// Mismatches are listed in the result's Problems. An error means that a check could not be completed.
 func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads) (view.NodeVerification, error) {
 	path, release, err := c.stableState(ctx, name)
 	if err != nil {
@@ -86,46 +92,47 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 			return view.NodeVerification{}, err
 		}
 	}
-	position := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
-	past, err := archive.Open(ctx, c.Dir.Archive(c.File), position.Region)
+	place := keyengine.Place{Partition: arn.PartitionOf(layout.RegionOf(name)), Region: layout.RegionOf(name)}
+	archived, err := archive.Open(ctx, c.Dir.Archive(c.File), place.Region)
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
-	r, err := keystore.Verify(nil, path, region.Domain{Place: position}, past.Past(ctx), signed.of(position.Region)...)
+	heads := signed.of(place.Region)
+	replay, err := keystore.Verify(nil, path, region.Domain{Place: place}, archived.Past(ctx), heads...)
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
 	// The node never flushed its state to disk; its data is only in the Raft log.
-	if !node.Remote && r.Meta.Seq == 0 && !process.Node(c.Dir, name).Alive() {
+	if !node.Remote && replay.Meta.Seq == 0 && !process.Node(c.Dir, name).Alive() {
 		return view.NodeVerification{}, fmt.Errorf(
 			"the node was killed before it flushed its state to disk: run `meridian start %s` first", name,
 		)
 	}
-	calls, err := audit.Check(c.Dir.Node(name).Audit(), signed.audits[node.ID])
+	auditLog, err := audit.Check(c.Dir.Node(name).Audit(), signed.audits[node.ID])
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
 	n := view.NodeVerification{
 		Name:     name,
-		Seq:      r.Meta.Seq,
-		Digest:   r.Digest.String(),
-		Stored:   r.Stored.String(),
-		ChainOK:  r.ChainOK,
-		Calls:    calls.Last,
-		CallsOK:  len(calls.Problems) == 0,
-		Life:     r.Life,
-		Problems: append([]string{}, r.Problems...),
-		Chain:    hex.EncodeToString(r.Meta.Chain[:]),
+		Seq:      replay.Meta.Seq,
+		Digest:   replay.Digest.String(),
+		Stored:   replay.Stored.String(),
+		ChainOK:  replay.ChainOK,
+		Calls:    auditLog.Last,
+		CallsOK:  len(auditLog.Problems) == 0,
+		Life:     replay.Life,
+		Problems: append([]string{}, replay.Problems...),
+		Chain:    hex.EncodeToString(replay.Meta.Chain[:]),
 	}
-	if r.Unread != nil {
-		c.Note("%s: the stored state was not compared with a replay of the event log: %v", name, r.Unread)
+	if replay.Unread != nil {
+		c.Note("%s: the stored state was not compared with a replay of the event log: %v", name, replay.Unread)
 	}
-	for _, p := range calls.Problems {
+	for _, p := range auditLog.Problems {
 		n.Problems = append(n.Problems, "audit log: "+p)
 	}
-	if r.Meta.ClusterID != c.File.ID {
+	if replay.Meta.ClusterID != c.File.ID {
 		n.Problems = append(n.Problems,
-			fmt.Sprintf("the node's state belongs to a different cluster (%q)", r.Meta.ClusterID))
+			fmt.Sprintf("the node's state belongs to a different cluster (%q)", replay.Meta.ClusterID))
 	}
 	return n, c.verifyRing(ctx, &n, path)
 }

@@ -27,6 +27,7 @@ const ringCheckTimeout = 10 * time.Minute
 func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, statePath string) error {
 	node, _ := c.File.Node(n.Name)
 	safe := c.Dir.Node(n.Name).Ring()
+	// The note describes how to unlock the root key. It is empty if that key is not encrypted.
 	lockNote, _ := safe.Note() // Open reports an unreadable root key below
 	if node.Remote || (lockNote != "" && process.Node(c.Dir, n.Name).Alive()) {
 		return c.verifyRingOnNode(ctx, n)

@@ -114,6 +114,8 @@ func (n *node) hasMarker(name string) bool {
 	return err == nil
 }
 
+// serve runs the fake node's listeners until ctx is done or a server fails. The internal port
+// multiplexes the admin API and the KMS requests from the gateway. The KMS port serves clients directly.
 func (n *node) serve(ctx context.Context, log *slog.Logger) error {
 	g, ctx := errgroup.WithContext(ctx)
 	serve := func(l net.Listener, h http.Handler) {

@@ -83,7 +83,8 @@ func resourceName(identifier string) string {
 	return identifier
 }
 
-// record updates the inventory after a request that succeeded or, if unknown is set, may have.
+// record updates the inventory of keys and aliases to clean up, after a request that succeeded or, if
+// unknown is set, may have. In doubt, it assumes that a resource still needs to be removed.
 func (r *runner) record(region, operation string, input map[string]any, output any, unknown bool) {
 	inv := &r.created
 	keyID, alias := resourceName(endpoint.Text(input, "KeyId")), endpoint.Text(input, "AliasName")
@@ -94,6 +95,7 @@ func (r *runner) record(region, operation string, input map[string]any, output a
 			inv.add(keyResource, region, id)
 			return
 		}
+		// The key may exist, but its ID is unknown. Cleanup searches for it by its description.
 		if inv.lostKeys == nil {
 			inv.lostKeys = map[string]int{}
 		}
@@ -116,7 +118,7 @@ func (r *runner) record(region, operation string, input map[string]any, output a
 		}
 	case "CancelKeyDeletion":
 		if res := inv.find(region, keyID); res != nil {
-			res.deletionCanceled = true
+			res.deletionCanceled = true // cleanup must not trust a stale read that shows it pending deletion
 		}
 	case "ScheduleKeyDeletion":
 		if res := inv.find(region, keyID); res != nil && !unknown {
@@ -187,6 +189,7 @@ func (r *runner) leftoverError(left []string) error {
 // has made no progress for Options.Patience.
 func (r *runner) removeAll(ctx context.Context, resources []*resource) (scheduled int, left []string) {
 	pending := slices.Clone(resources)
+	// Aliases come first, then replicas, then the other keys.
 	slices.SortStableFunc(pending, func(a, b *resource) int { return int(a.kind - b.kind) })
 	progress := time.Now()
 	for pause := minBackoff; len(pending) > 0; pause = min(2*pause, maxBackoff) {
@@ -224,36 +227,36 @@ func (r *runner) removeAll(ctx context.Context, resources []*resource) (schedule
 // permanentError is a failure that a retry would repeat.
 type permanentError struct{ error }
 
-// remove makes one attempt to delete an alias or schedule the deletion of a key. It returns false
-// and no error if the key was pending deletion already.
+// remove makes one attempt to delete an alias or schedule the deletion of a key. It returns false and no
+// error if the key was pending deletion already. Any error but a permanentError is worth a retry.
 //
-// NotFoundException is not proof that the resource is gone: AWS also returns it for a new key or
-// alias that is not visible yet.
+// NotFoundException is not proof that the resource is gone: AWS also returns it for a new key or alias
+// that is not visible yet.
 func (r *runner) remove(ctx context.Context, res *resource) (changed bool, err error) {
 	operation, input := "ScheduleKeyDeletion", map[string]any{"KeyId": res.name, "PendingWindowInDays": minWindowDays}
 	if res.kind == aliasResource {
 		operation, input = "DeleteAlias", map[string]any{"AliasName": res.name}
 	}
-	a, err := r.Call(ctx, res.region, operation, input)
+	resp, err := r.Call(ctx, res.region, operation, input)
 	if err != nil {
 		return false, err
 	}
-	if a.Code == "" {
+	if resp.Code == "" {
 		return true, nil
 	}
-	err = fmt.Errorf("%s: %s", operation, a)
-	if a.Code == kmsapi.ThrottlingException || a.Code == kmsapi.NotFoundException {
+	err = fmt.Errorf("%s: %s", operation, resp)
+	if resp.Code == kmsapi.ThrottlingException || resp.Code == kmsapi.NotFoundException {
 		return false, err
 	}
 	if res.kind != aliasResource && !res.deletionCanceled {
 		// Error messages differ between endpoints, so use DescribeKey to detect a key that is
-		// already pending deletion.
+		// already pending deletion. After CancelKeyDeletion, that state could be a stale read.
 		d, describeErr := r.Call(ctx, res.region, "DescribeKey", map[string]any{"KeyId": res.name})
 		if describeErr == nil && pendingDeletion(d.Output) {
 			return false, nil
 		}
 	}
-	if a.Code == kmsapi.KMSInvalidStateException || outcomeUnknown(a, nil) {
+	if resp.Code == kmsapi.KMSInvalidStateException || outcomeUnknown(resp, nil) {
 		return false, err
 	}
 	return false, permanentError{err}

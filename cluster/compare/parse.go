@@ -293,7 +293,9 @@ func checkIsolated(st step) error {
 	return nil
 }
 
-// parseAssertion parses an "expect", "until", "refused" or "save" line and attaches it to st.
+// parseAssertion parses an "expect", "until", "refused" or "save" line and attaches it to st. "expect"
+// checks the response, "until" polls until that check passes, "refused CODE[: TEXT]" expects an API
+// error, and "save" stores a field of the response in a variable.
 func (p *parser) parseAssertion(st *step, verb, rest string) error {
 	s := assertion{text: rest, until: verb == "until"}
 	if verb == "refused" {

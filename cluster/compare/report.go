@@ -144,6 +144,7 @@ func (s *Set) ParseKnown(text string) (Known, error) {
 	if err != nil {
 		return nil, err
 	}
+	differences := Verdicts()[1:] // all but AsAWS
 	known := Known{}
 	n := 0
 	for line := range strings.Lines(text) {
@@ -159,8 +160,8 @@ func (s *Set) ParseKnown(text string) (Known, error) {
 		switch {
 		case s.find(id) == nil:
 			return nil, fmt.Errorf("line %d: %w", n, language.Unknown("claim", id, s.names()))
-		case !slices.Contains(Verdicts()[1:], verdict):
-			return nil, fmt.Errorf("line %d: invalid verdict %q: expected one of %v", n, fields[1], Verdicts()[1:])
+		case !slices.Contains(differences, verdict):
+			return nil, fmt.Errorf("line %d: invalid verdict %q: expected one of %v", n, fields[1], differences)
 		}
 		if _, duplicate := known[id]; duplicate {
 			return nil, fmt.Errorf("line %d: duplicate entry for claim %s", n, id)

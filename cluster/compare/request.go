@@ -31,40 +31,40 @@ func (r *runner) perform(ctx context.Context, region string, st step, input map[
 	return r.request(ctx, region, st.operation, input)
 }
 
-// request sends a request, with backoff while it is throttled or the key is being created or
-// updated. It never repeats a request whose outcome is unknown, because CreateKey is not
-// idempotent.
+// request sends a request, with backoff while it is throttled or the key is being created or updated. It
+// never repeats a request whose outcome is unknown, because CreateKey is not idempotent. An isolated
+// transport error is returned as a response with the code "unavailable".
 func (r *runner) request(
 	ctx context.Context, region, operation string, input map[string]any,
 ) (endpoint.Response, error) {
 	if _, described := input["Description"]; operation == "CreateKey" && !described {
 		input = maps.Clone(input)
-		input["Description"] = r.run
+		input["Description"] = r.run // lets cleanup find the key if the response is lost
 	}
 	start := time.Now()
 	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
-		a, err := r.send(ctx, region, operation, input)
+		resp, err := r.send(ctx, region, operation, input)
 		switch {
 		case ctx.Err() != nil:
-			return a, ctx.Err()
+			return resp, ctx.Err()
 		case err != nil:
 			// A lost response fails only its claim, unless the endpoint seems to be down or is not KMS at all.
 			r.lostResponses++
-			wrongService := errors.Is(err, endpoint.ErrNotKMS) && r.region == ""
+			wrongService := errors.Is(err, endpoint.ErrNotKMS) && r.region == "" // empty until discover sets it
 			if r.lostResponses == maxLostResponses || wrongService {
-				return a, err
+				return resp, err
 			}
 			return endpoint.Response{Code: "unavailable", Message: err.Error()}, nil
 		}
 		r.lostResponses = 0
-		transitional := a.Code == kmsapi.KMSInvalidStateException &&
-			(strings.HasSuffix(a.Message, " is creating.") || strings.HasSuffix(a.Message, " is updating."))
-		retryable := a.Code == kmsapi.ThrottlingException || transitional
+		transitional := resp.Code == kmsapi.KMSInvalidStateException &&
+			(strings.HasSuffix(resp.Message, " is creating.") || strings.HasSuffix(resp.Message, " is updating."))
+		retryable := resp.Code == kmsapi.ThrottlingException || transitional
 		if !retryable || time.Since(start) > r.Patience {
-			return a, nil
+			return resp, nil
 		}
 		if err := client.Wait(ctx, pause); err != nil {
-			return a, err
+			return resp, err
 		}
 	}
 }

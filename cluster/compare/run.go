@@ -215,14 +215,14 @@ func (r *runner) discover(ctx context.Context) error {
 		r.secondRegion = regions[1]
 	}
 	r.region = keyRegion
-	r.meridian = a.Node != ""
+	r.meridian = a.Node != "" // only Meridian names the serving node in a response
 	predefined := map[string]any{
 		"$region":    keyRegion,
 		"$away":      r.secondRegion,
 		"$account":   account,
 		"$partition": partition,
 		"$run":       r.run,
-		"$caller":    "…",
+		"$caller":    "…", // a wildcard in expected messages
 	}
 	maps.Copy(predefined, r.set.texts)
 	r.vars = variables{inRequests: predefined, inAssertions: maps.Clone(predefined)}
@@ -259,26 +259,28 @@ func (r *runner) runClaim(ctx context.Context, c *Claim) (Result, error) {
 	return r.runOnce(ctx, c)
 }
 
-// runOnce runs the steps of a claim and stops at the first mismatch that is more than a different
-// error message.
+// runOnce runs the steps of a claim and stops at the first mismatch that is more than a different error
+// message. It returns the last mismatch, or the verdict AsAWS if there is none. It creates shared
+// fixture keys as the steps need them, and skips the claim (NotAsked) if that fails.
 func (r *runner) runOnce(ctx context.Context, c *Claim) (Result, error) {
-	lasting := r.vars.clone() // shared keys outlive the claim; its own variables do not
-	defer func() { r.vars = lasting }()
+	keptVars := r.vars.clone() // shared keys outlive the claim; its own variables do not
+	defer func() { r.vars = keptVars }()
 	worst := Result{Claim: *c, Verdict: AsAWS}
 	for _, st := range c.steps {
-		reason, err := r.ensureSharedKeys(ctx, st)
+		skipReason, err := r.ensureSharedKeys(ctx, st)
 		if err != nil {
 			return worst, err
 		}
+		// Keep the variables of any shared key that was just created.
 		for name := range r.vars.inRequests {
 			if r.set.shared[base(name)] != nil {
-				lasting.copyFrom(name, r.vars, name)
+				keptVars.copyFrom(name, r.vars, name)
 			}
 		}
-		if reason != "" {
-			return Result{Claim: *c, Verdict: NotAsked, Here: reason}, nil
+		if skipReason != "" {
+			return Result{Claim: *c, Verdict: NotAsked, Here: skipReason}, nil
 		}
-		a, found, err := r.step(ctx, st)
+		resp, found, err := r.step(ctx, st)
 		if err != nil {
 			return worst, err
 		}
@@ -287,7 +289,7 @@ func (r *runner) runOnce(ctx context.Context, c *Claim) (Result, error) {
 			worst = found
 		}
 		if found.Verdict != AsAWS && found.Verdict != OtherWords {
-			r.discardShared(st, a, lasting)
+			r.discardShared(st, resp, keptVars) // the request may have changed the shared keys that it used
 			return worst, nil
 		}
 	}
@@ -300,11 +302,12 @@ func base(name string) string {
 	return name
 }
 
-// ensureSharedKeys creates the shared fixture keys that st needs and that do not exist yet. A
-// non-empty reason means that the test case must be skipped.
+// ensureSharedKeys creates the shared fixture keys that st needs and that do not exist yet. A non-empty
+// reason means that the test case must be skipped. Each key's outcome is cached in r.setupErrors, so a
+// key that failed is not tried for later test cases.
 func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, err error) {
 	names := st.variables()
-	if r.secondRegion == "" && (st.inSecondRegion || slices.Contains(names, "$away")) {
+	if r.secondRegion == "" && (st.inSecondRegion || slices.Contains(names, "$away")) { // $away is the second Region
 		return noSecondRegion, nil
 	}
 	for _, name := range names {
@@ -312,7 +315,7 @@ func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, 
 		if _, exists := r.vars.inRequests[name]; key == nil || exists {
 			continue
 		}
-		state := key.state(name)
+		state := key.state(name) // the suffix that selects the enabled, disabled or pending-deletion variant
 		variant := "$" + key.name + state
 		if _, tried := r.setupErrors[variant]; !tried {
 			failure, err := r.createShared(ctx, key, state)
@@ -434,45 +437,46 @@ func (k *sharedKey) state(name string) string {
 }
 
 // step sends a step's request, checks its assertions and saves its variables. It polls for "until"
-// assertions and on possibly stale reads, for up to Options.Patience.
-func (r *runner) step(ctx context.Context, st step) (a endpoint.Response, found Result, err error) {
+// assertions and on possibly stale reads, for up to Options.Patience. It returns the last response and
+// how that compares with AWS.
+func (r *runner) step(ctx context.Context, st step) (resp endpoint.Response, result Result, err error) {
 	region := r.region
 	if st.inSecondRegion {
 		region = r.secondRegion
 	}
 	input, _ := language.Resolve(st.input, r.vars.inRequests).(map[string]any)
-	waits := slices.ContainsFunc(st.assertions, func(s assertion) bool { return s.until })
+	hasUntil := slices.ContainsFunc(st.assertions, func(s assertion) bool { return s.until })
 	start := time.Now()
 	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
-		a, err = r.perform(ctx, region, st, input)
+		resp, err = r.perform(ctx, region, st, input)
 		if err != nil {
-			return a, found, err
+			return resp, result, err
 		}
-		found = r.evaluate(st, a)
-		stale := found.Verdict == Otherwise && r.mayBeStale(a, input)
-		final := found.Verdict == AsAWS || found.Verdict == NotThere
-		retry := !final && (waits || stale)
+		result = r.evaluate(st, resp)
+		stale := result.Verdict == Otherwise && r.mayBeStale(resp, input)
+		final := result.Verdict == AsAWS || result.Verdict == NotThere // a match, or an unimplemented operation
+		retry := !final && (hasUntil || stale)
 		if !retry || time.Since(start) > r.Patience {
 			break
 		}
 		if err := client.Wait(ctx, pause); err != nil {
-			return a, found, err
+			return resp, result, err
 		}
 	}
-	if a.Code != "" || found.Verdict == Otherwise {
-		return a, found, nil
+	if resp.Code != "" || result.Verdict == Otherwise { // an API error or a mismatch has nothing to save
+		return resp, result, nil
 	}
 	for _, s := range st.saved {
-		v, ok := language.At(a.Output, s.path)
+		v, ok := language.At(resp.Output, s.path)
 		if !ok {
-			return a, Result{Verdict: Otherwise, AWS: s.path + " exists", Here: language.Show(a.Output, nil)}, nil
+			return resp, Result{Verdict: Otherwise, AWS: s.path + " exists", Here: language.Show(resp.Output, nil)}, nil
 		}
 		r.vars.set(s.name, v, v)
 		if id, isText := v.(string); isText && r.ids[id] != "" { // a key that this run created
 			r.bindKey(s.name, id, r.ids[id])
 		}
 	}
-	return a, found, nil
+	return resp, result, nil
 }
 
 // requestText returns the step's request with the values of its variables, of which long ones are
@@ -491,40 +495,42 @@ func (r *runner) requestText(st step) string {
 }
 
 // evaluate checks a response against the step's assertions. It returns the first mismatch, except that a
-// different error message is returned only if nothing else differs.
-func (r *runner) evaluate(st step, a endpoint.Response) Result {
+// different error message is returned only if nothing else differs. In the result, AWS describes the
+// expected response and Here the actual one.
+func (r *runner) evaluate(st step, resp endpoint.Response) Result {
 	wantError := st.expectsError()
 	switch {
-	case a.Missing():
-		return Result{Verdict: NotThere, AWS: "knows " + st.operation, Here: a.String()}
-	case a.Code == kmsapi.AccessDeniedException && !wantError:
-		return Result{Verdict: NotAsked, Here: "access denied: " + a.Message}
-	case a.Code != "" && !wantError:
-		return Result{Verdict: Otherwise, AWS: "accepted", Here: a.String()}
+	case resp.Missing(): // the endpoint does not implement the operation
+		return Result{Verdict: NotThere, AWS: "knows " + st.operation, Here: resp.String()}
+	case resp.Code == kmsapi.AccessDeniedException && !wantError:
+		return Result{Verdict: NotAsked, Here: "access denied: " + resp.Message}
+	case resp.Code != "" && !wantError:
+		return Result{Verdict: Otherwise, AWS: "accepted", Here: resp.String()}
 	}
 	worst := Result{Verdict: AsAWS}
 	for _, s := range st.assertions {
-		if s.Code == "" {
+		if s.Code == "" { // an assertion on the output
 			// Resolve first, because Check would show variables in place of their values.
 			s.Value = language.Resolve(s.Value, r.vars.inAssertions)
-			if m := s.Check(a.Output, nil); m != nil {
+			if m := s.Check(resp.Output, nil); m != nil {
 				return Result{Verdict: Otherwise, AWS: m.Want, Here: m.Got}
 			}
 			continue
 		}
-		want := fmt.Sprint(language.Resolve(s.Said, r.vars.inAssertions))
-		aws := s.Code
+		// The assertion expects an API error. The message "(none)" stands for an empty one.
+		wantMessage := fmt.Sprint(language.Resolve(s.Said, r.vars.inAssertions))
+		expected := s.Code
 		switch {
-		case want == "(none)":
-			want, aws = "", aws+", without a message"
+		case wantMessage == "(none)":
+			wantMessage, expected = "", expected+", without a message"
 		case !s.anyMessage:
-			aws += ": " + want
+			expected += ": " + wantMessage
 		}
 		switch {
-		case a.Code != s.Code:
-			return Result{Verdict: Otherwise, AWS: aws, Here: a.String()}
-		case !s.anyMessage && !language.MatchWildcard(a.Message, want):
-			worst = Result{Verdict: OtherWords, AWS: aws, Here: a.String()}
+		case resp.Code != s.Code:
+			return Result{Verdict: Otherwise, AWS: expected, Here: resp.String()}
+		case !s.anyMessage && !language.MatchWildcard(resp.Message, wantMessage):
+			worst = Result{Verdict: OtherWords, AWS: expected, Here: resp.String()}
 		}
 	}
 	return worst

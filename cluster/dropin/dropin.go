@@ -73,7 +73,8 @@ const (
 	seedFile = "/init/seed.yaml"
 )
 
-// FromEnvironment reads LocalStack's and local-kms's environment variables through env.
+// FromEnvironment reads LocalStack's and local-kms's environment variables through env. It translates
+// them to Meridian's settings, and lists in s.Ignored those that are set but unsupported or unusable.
 func FromEnvironment(env func(string) string) (s Settings) {
 	first := func(names ...string) string {
 		for _, name := range names {
@@ -86,7 +87,7 @@ func FromEnvironment(env func(string) string) (s Settings) {
 	if gateway, _, _ := strings.Cut(env("GATEWAY_LISTEN"), ","); gateway != "" {
 		s.Listen = gateway
 		if !strings.Contains(gateway, ":") {
-			s.Listen += ":4566"
+			s.Listen += ":4566" // LocalStack's default port
 		}
 	} else if port := first("EDGE_PORT", "PORT"); port != "" {
 		s.Listen = "0.0.0.0:" + port
@@ -97,7 +98,7 @@ func FromEnvironment(env func(string) string) (s Settings) {
 		s.Data = filepath.Join(dataDir, "meridian")
 	}
 	switch level := strings.ToLower(env("LS_LOG")); {
-	case strings.HasPrefix(level, "trace") || level == "" && isTrue(env("DEBUG")):
+	case strings.HasPrefix(level, "trace") || (level == "" && isTrue(env("DEBUG"))):
 		s.LogLevel = "debug"
 	case level == "warning":
 		s.LogLevel = "warn"

@@ -21,22 +21,25 @@ const awslocal = "#!/bin/sh\nexec aws --endpoint-url \"$AWS_ENDPOINT_URL\" \"$@\
 var errCRLF = errors.New("the script has Windows (CRLF) line endings: convert them to LF, " +
 	"and add `*.sh text eol=lf` to .gitattributes so that Git keeps them")
 
-// run runs one init script.
+// run runs one LocalStack init script, with env added to the process environment. It chooses an
+// interpreter where needed, puts a temporary awslocal command on the PATH if none is installed, and adds
+// advice to the errors of common mistakes.
 func (s *Stages) run(ctx context.Context, path string, env [][2]string) error {
 	text, _ := os.ReadFile(path) // running the script reports the error
 	firstLine, _, _ := bytes.Cut(text, []byte("\n"))
 	hasInterpreter := bytes.HasPrefix(firstLine, []byte("#!"))
 	crlf := (hasInterpreter || filepath.Ext(path) == ".sh") && bytes.HasSuffix(firstLine, []byte("\r"))
-	_, notExecutable := exec.LookPath(path)
-	runsItself := notExecutable == nil && hasInterpreter && !crlf
+	_, lookErr := exec.LookPath(path)
+	executable := lookErr == nil
+	runsItself := executable && hasInterpreter && !crlf
 
 	cmd := exec.CommandContext(ctx, path)
 	switch {
 	case filepath.Ext(path) == ".py" && !runsItself:
 		cmd = exec.CommandContext(ctx, "python3", path)
-	case crlf: // a shell would run on with a carriage return in every last argument
+	case crlf: // a shell would take each carriage return as part of the line's last argument
 		return errCRLF
-	case filepath.Dir(path) == s.oldDir: // LocalStack's bash sourced these, whatever their mode and #! line
+	case filepath.Dir(path) == s.oldDir: // LocalStack's legacy directory: bash sourced these, even without a #! line
 		cmd = exec.CommandContext(ctx, "bash", path)
 	}
 	cmd.Env = os.Environ()

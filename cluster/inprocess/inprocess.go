@@ -122,6 +122,10 @@ func Start(ctx context.Context, prepare func(dataDir string) (*cluster.Cluster, 
 	}
 }
 
+// startOnce makes one attempt to start a cluster in this process. It calls prepare to create or open the
+// cluster in o.Folder or a temporary directory, registers this process as its supervisor, and starts the
+// nodes and the gateway. ctx bounds only the start. On failure, it stops what it has started and removes
+// the temporary directory.
 func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, error), o Options) (*Cluster, error) {
 	nothing := func() error { return nil }
 	c := &Cluster{
@@ -148,16 +152,16 @@ func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, erro
 	if err := claim(c.Dir); err != nil {
 		return nil, errors.Join(err, c.removeTemp())
 	}
-	c.Program.Keeper = c
+	c.Program.Keeper = c // run nodes as goroutines instead of processes
 	c.options.OnDemand = o.OnDemand && nodenet.Supports(c.File)
-	c.fixed = c.File.Fixed
+	c.fixed = c.File.Fixed // the fixed clock and ID seed, if any
 	c.seedRequestIDs(c.fixed)
 	c.log = o.Log(c.File)
 	c.runCtx, c.fail = context.WithCancelCause(context.WithoutCancel(ctx))
-	if err := c.owner.Do(ctx, c.start); err != nil {
+	if err := c.owner.Do(ctx, c.start); err != nil { // owner serializes all starts and stops of nodes
 		return nil, errors.Join(err, c.Close())
 	}
-	if o.Closed != nil {
+	if o.Closed != nil { // only now, because a failed start must not call it
 		c.close = sync.OnceValue(func() error {
 			defer o.Closed()
 			return c.shutDown()
@@ -176,6 +180,9 @@ func claim(dir layout.Dir) error {
 	return process.Supervisor(dir).Share()
 }
 
+// start starts the nodes, the gateway (door) and the maintenance tasks, waits until every Region is
+// ready, and seeds the cluster with Options.Fill. The gateway delays client requests until start
+// returns. After an error, the caller must close the cluster.
 func (c *Cluster) start(ctx context.Context) error {
 	if c.options.Prepared != nil {
 		if err := c.options.Prepared(ctx, c.Cluster); err != nil {
@@ -183,6 +190,7 @@ func (c *Cluster) start(ctx context.Context) error {
 		}
 	}
 	if nodes, ok := c.Program.Network.(*nodenet.Server); ok {
+		// The nodes' network is in memory, so open a socket through which CLI commands can reach them.
 		stop, err := nodes.Expose()
 		if err != nil {
 			return err
@@ -437,17 +445,19 @@ func (c *Cluster) running(name string) *component {
 	return c.components[name]
 }
 
-// startComponent runs a node or the gateway in a new goroutine, unless it is already running.
+// startComponent runs a node or the gateway in a new goroutine, unless it is already running. If run
+// returns before it is canceled, the whole cluster fails, unless the component is a node and
+// Options.Ended handles its exit.
 func (c *Cluster) startComponent(name string, role process.Role, run func(context.Context) error) error {
 	if p := c.running(name); p != nil && p.ctx.Err() != nil {
-		<-p.removed
+		<-p.removed // the previous instance is still stopping
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.components[name] != nil {
 		return nil
 	}
-	if err := role.Share(); err != nil {
+	if err := role.Share(); err != nil { // writes the component's pid file
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.runCtx))

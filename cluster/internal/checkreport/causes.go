@@ -92,10 +92,14 @@ func classify(h *history.History, faults []Fault) []request {
 	return requests
 }
 
+// classify decides whether a request succeeded, failed because of a fault, failed without explanation,
+// or was rightly rejected. In the second case it also returns the descriptions of the faults. It must
+// get the requests in order of start time, because it learns from the successful ones which key each
+// ciphertext has and which replicas are still being created.
 func (c *classifier) classify(e *history.Entry) (result, []string) {
-	at := replica{cmp.Or(e.Ask.Key, e.Answer.Key, c.keys[e.Ask.Blob]), e.Region}
+	target := replica{cmp.Or(e.Ask.Key, e.Answer.Key, c.keys[e.Ask.Blob]), e.Region}
 	if e.Outcome == history.OK {
-		c.observe(e, at)
+		c.observe(e, target)
 	}
 	switch {
 	case e.Outcome == history.OK && e.Injected != string(rules.LostResponse):
@@ -109,10 +113,12 @@ func (c *classifier) classify(e *history.Entry) (result, []string) {
 		}
 		return faulted, causes
 	}
-	if since, late := c.underway[at]; late && c.lacksKey(e, at.key) {
-		// Faults between Regions, which name no single one, are the likeliest to delay a replica.
-		delays := func(f Fault) bool { return f.Begin <= since+replicationTime && f.canDelay(e.Region) }
-		if causes := c.causes(e, "", since, delays); len(causes) > 0 {
+	// A rejection is also due to a fault if that delayed the creation of the replica that the request needed.
+	replicatedAt, creating := c.underway[target]
+	if creating && c.lacksKey(e, target.key) {
+		delays := func(f Fault) bool { return f.Begin <= replicatedAt+replicationTime && f.canDelay(e.Region) }
+		// The empty Region prefers faults between Regions, which are the likeliest to delay a replica.
+		if causes := c.causes(e, "", replicatedAt, delays); len(causes) > 0 {
 			return faulted, causes
 		}
 	}
@@ -152,12 +158,14 @@ func unavailable(e *history.Entry) bool {
 	return e.Outcome == history.Unknown || err.Retryable() || slices.Contains(common, e.Code)
 }
 
-// causes returns the relevant faults that explain a failure best: those active during the request rather
-// than just before it, and those with the given Region rather than others. None ended before since.
+// causes returns the descriptions of the relevant faults that best explain the failure of request e. It
+// prefers faults that were active during the request to those that ended up to recoveryTime before it,
+// and then faults in the given Region to others. It ignores faults that ended before since.
 func (c *classifier) causes(e *history.Entry, region string, since int64, relevant func(Fault) bool) []string {
-	var ranked [4][]string
+	const otherRegionPenalty, endedPenalty = 1, 2
+	var ranked [otherRegionPenalty + endedPenalty + 1][]string // best first
 	for _, f := range c.faults {
-		if f.Begin > e.End {
+		if f.Begin > e.End { // the faults are in order of start time
 			break
 		}
 		if f.End < max(since, e.Start-recoveryTime) || !relevant(f) {
@@ -165,10 +173,10 @@ func (c *classifier) causes(e *history.Entry, region string, since int64, releva
 		}
 		rank := 0
 		if f.Region != region {
-			rank++
+			rank += otherRegionPenalty
 		}
 		if f.End < e.Start {
-			rank += 2
+			rank += endedPenalty
 		}
 		if !slices.Contains(ranked[rank], f.Text) {
 			ranked[rank] = append(ranked[rank], f.Text)

@@ -29,7 +29,9 @@ func milliseconds(nanos int64) float64 { return float64(nanos) / 1e6 }
 // Lanes returns the lanes of the faults.
 func (r *Requests) Lanes() []report.Lane { return r.Window.FaultLanes(r.faults) }
 
-// Plots returns the latency, errors and throughput of all requests, below the faults and more lanes.
+// Plots returns charts of the latency, errors and throughput of all requests on one time axis. Above
+// them are timeline rows (lanes) for the faults, followed by the lanes in more. If there are too many
+// faults for a lane each, a second, collapsed chart shows them individually.
 func (r *Requests) Plots(more ...report.Lane) []report.Block {
 	lanes := r.Lanes()
 	stack := report.Stack{
@@ -48,12 +50,12 @@ func (r *Requests) Plots(more ...report.Lane) []report.Block {
 	addRates("Failures per second, without rejections", failed, func(r request) string { return errorName(r.Entry) })
 	addRates("Successes per second, by Region", r.byResult[succeeded], func(r request) string { return r.Region })
 
-	each := r.Window.lanesBy(r.faults, faultText)
-	if len(each) <= maxLanes {
+	lanePerFault := r.Window.lanesBy(r.faults, faultText)
+	if len(lanePerFault) <= maxLanes {
 		return []report.Block{stack}
 	}
-	title := truncated("Each fault", maxFaults, len(each))
-	plot := report.Plot{Title: title, X: stack.X, Lanes: each[:min(len(each), maxFaults)]}
+	title := truncated("Each fault", maxFaults, len(lanePerFault))
+	plot := report.Plot{Title: title, X: stack.X, Lanes: lanePerFault[:min(len(lanePerFault), maxFaults)]}
 	return []report.Block{stack, report.Details{Summary: "Each fault on its own line", Blocks: []report.Block{plot}}}
 }
 

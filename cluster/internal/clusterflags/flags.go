@@ -139,8 +139,8 @@ func (o *Flags) LoadAddress() error {
 	invalid := fmt.Errorf("%w: invalid --listen %.80q: must be HOST or HOST:PORT, such as %s:%d",
 		cluster.ErrUsage, o.listen, cluster.DefaultHost, cluster.DefaultPort)
 	host, text, err := net.SplitHostPort(o.listen)
-	if err != nil {
-		if _, err := strconv.Atoi(o.listen); err == nil {
+	if err != nil { // no port, so the value is a host
+		if _, err := strconv.Atoi(o.listen); err == nil { // a bare port number
 			return invalid
 		}
 		o.Listen = &o.listen

@@ -162,7 +162,8 @@ func (s *Server) ruleFaults(request) (list []Fault, _ error) {
 	return list, nil
 }
 
-// nodeFaults lists the stopped and paused nodes, by Region if all of its nodes are in that state.
+// nodeFaults lists the stopped and paused nodes, by Region if all of its nodes are in that state. Each
+// entry includes the action that undoes it.
 func (s *Server) nodeFaults(r request) (list []Fault, _ error) {
 	if !isRunning(r.cluster) {
 		return nil, nil
@@ -172,7 +173,7 @@ func (s *Server) nodeFaults(r request) (list []Fault, _ error) {
 			continue // still starting
 		}
 		states := nodeStates(r, &region)
-		outage := s.outageRule(region.Name)
+		outage := s.outageRule(region.Name) // the gateway's fault rule, if the Region was stopped as a whole
 		if outage != nil || len(states[view.Stopped]) == len(region.Nodes) {
 			states[view.Stopped] = []string{region.Name}
 		}
@@ -259,7 +260,10 @@ func (s *Server) consistencyFaults(request) ([]Fault, error) {
 	return []Fault{f}, nil
 }
 
-// heal serves POST /heal; see [Heal] for what it removes. It continues after an error, to heal all it can.
+// heal serves POST /heal. By default it removes all network faults, fault rules and Region outages.
+// h.Between limits it to the network faults between two Regions or nodes. h.All also starts and resumes
+// all nodes, and restores the settings and rules from startup. It continues after an error, to heal all
+// it can.
 func (s *Server) heal(r request, h Heal) (none, error) {
 	if len(h.Between) > 0 {
 		if len(h.Between) != 2 || h.All {

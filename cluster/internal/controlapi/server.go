@@ -85,15 +85,16 @@ func NewDoor(
 	if config.Console != nil {
 		config.Console = s.withClient(config.Console)
 	}
-	api, also := s.handler(admit), config.Also
+	api, callerRoutes := s.handler(admit), config.Also
 	config.Also = func(mux *http.ServeMux) {
 		mux.Handle(Prefix+"/", api)
 		mux.HandleFunc("POST "+ResetPath, s.serveReset)
-		if also != nil {
-			also(mux)
+		if callerRoutes != nil {
+			callerRoutes(mux)
 		}
 	}
 	s.door = frontdoor.New(config)
+	// Seeding suspends the lag profile. If the seeding process is killed, the gateway must resume it.
 	s.door.Gate().Repair = func() { s.resumeLag(config.Log) }
 	s.startConsistency = s.door.EventualConsistency().Get()
 	return s.door, s, nil

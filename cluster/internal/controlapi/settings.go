@@ -46,7 +46,10 @@ func (s *Server) restoreLag(r request, _ none) (Lag, error) {
 	return s.setLag(r, Lag{Definition: &s.startLag})
 }
 
-// change returns the function that applies l to the active lag profile.
+// change validates l and returns the function that applies it to the active lag profile (the configured
+// replication delays). A Definition or the name of a preset Profile replaces the whole profile, and
+// allows no other field. A Latency sets one fixed delay in it, optionally for only one link or class of
+// update.
 func (l Lag) change() (func(lagprofile.Profile) lagprofile.Profile, error) {
 	onlyDefinition := l.Definition != nil && l == Lag{Definition: l.Definition}
 	onlyProfile := l.Profile != "" && l == Lag{Profile: l.Profile}
@@ -71,9 +74,9 @@ func (l Lag) change() (func(lagprofile.Profile) lagprofile.Profile, error) {
 	if link != (lagprofile.Link{}) && slices.Contains(lagprofile.LocalClasses(), class) {
 		return nil, invalid("class %s applies within a Region and cannot be used with from or to", class)
 	}
-	both := l.Both || link == lagprofile.Link{}
+	bothDirections := l.Both || link == lagprofile.Link{}
 	return func(p lagprofile.Profile) lagprofile.Profile {
-		return p.With(link, both, class, lagprofile.Fixed(latency))
+		return p.With(link, bothDirections, class, lagprofile.Fixed(latency))
 	}, nil
 }
 

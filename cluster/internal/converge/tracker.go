@@ -62,13 +62,21 @@ func (round Round) tasks() map[keyengine.Ref]map[task]uint64 {
 // skip notes a round that does not count.
 func (t *tracker) skip() { t.previous = nil }
 
-// observe takes in a round that counts.
+// observe processes a round in which every Region reported its replication backlog, and removes the keys
+// that have converged from t.unsettled.
+//
+// A key has converged if no Region had work for it in the previous round and none has received an update
+// to it since. A key that clients keep writing may never be that quiet, so observe also counts waves: a
+// wave ends when all the work that was pending at its start is done. After maxSteps waves, the writes
+// from before the wait have had all their effects. The package comment has the proof.
 func (t *tracker) observe(round Round) {
 	previous := t.previous
 	t.previous = round
 	if !follows(round, previous) {
+		// There is a gap between the rounds, so a leader may have changed. Different leaders' progress
+		// counters are not comparable, so restart the current waves.
 		for _, w := range t.unsettled {
-			w.open = nil // marks of different leaders are not comparable, so repeat the wave
+			w.open = nil
 		}
 		return
 	}
@@ -81,7 +89,7 @@ func (t *tracker) observe(round Round) {
 			active[ref] = new(waves)
 		}
 	}
-	if t.unsettled == nil {
+	if t.unsettled == nil { // the first two successive rounds determine the keys to wait for
 		t.unsettled = active
 	}
 	tasks := round.tasks()

@@ -18,6 +18,10 @@ type Poll func(ctx context.Context, previous Round) (round Round, ready bool, er
 
 // Wait polls until the earlier writes have taken effect in every Region. It returns poll's error,
 // or ctx's if ctx is done first.
+//
+// Each poll returns a round: one report of the replication backlog per Region. The reports are not
+// simultaneous, so one empty round proves nothing. A tracker compares successive rounds to decide which
+// keys have converged.
 func Wait(ctx context.Context, poll Poll) error {
 	var t tracker
 	var previous Round
@@ -31,7 +35,7 @@ func Wait(ctx context.Context, poll Poll) error {
 		if err != nil {
 			return err
 		}
-		usable := ready && round.counts() // whether the round is evidence for the tracker
+		usable := ready && round.counts() // every Region has reported all of its pending work
 		if usable {
 			t.observe(round)
 		} else {
@@ -40,8 +44,8 @@ func Wait(ctx context.Context, poll Poll) error {
 		if t.settled() {
 			return nil
 		}
-		// Poll again at once after a round that made progress. Such rounds are few: after the first,
-		// each one settles a key or ends a wave.
+		// Poll again at once if the tracker needs only another round, and no work from the Regions. This
+		// cannot spin: each such round after the first takes a key one of a bounded number of steps further.
 		progressed := usable && (first || follows(round, previous)) && !t.waitsForRegions()
 		previous = round
 		if progressed {

@@ -119,7 +119,8 @@ func (s staging) contents() layout.Dir { return layout.Dir(filepath.Join(s.dir, 
 func (s staging) undoLog() string { return filepath.Join(s.dir, "undo.log") }
 
 // install moves the staged entries to the target. Renaming cluster.json comes last and is the commit
-// point.
+// point. It first lists the other entries in an undo log, so that an interrupted install can be rolled
+// back.
 func (s staging) install(beforeStep func(name string) error) error {
 	entries, err := os.ReadDir(string(s.contents()))
 	if err != nil {

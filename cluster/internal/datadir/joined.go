@@ -30,8 +30,9 @@ func MoveJoinedAside(d layout.Dir) (aside string, err error) {
 	return aside, FinishMoveAside(d)
 }
 
-// FinishMoveAside completes an interrupted MoveJoinedAside by moving the remaining files to the
-// subdirectory that holds the join marker.
+// FinishMoveAside completes MoveJoinedAside, which moves the files of a node that has left the cluster
+// into a subdirectory of d. The join marker moves first, so FinishMoveAside moves the remaining files to
+// the subdirectory that holds it. It does nothing if no move is in progress.
 func FinishMoveAside(d layout.Dir) error {
 	if Exists(d.Joined()) {
 		return nil
@@ -43,7 +44,7 @@ func FinishMoveAside(d layout.Dir) error {
 	var aside string
 	for _, e := range entries { // sorted by name, so the newest wins
 		dir := filepath.Join(string(d), e.Name())
-		// A move has one cluster.json. A second one belongs to a cluster that was created here since.
+		// If both have a cluster.json, the move finished and a new cluster was created in d since.
 		finished := Exists(layout.Dir(dir).ClusterFile()) && Exists(d.ClusterFile())
 		if strings.HasPrefix(e.Name(), asidePrefix) && Exists(layout.Dir(dir).Joined()) && !finished {
 			aside = dir

@@ -94,7 +94,7 @@ func (c *Config) Parse(args []string) error {
 // load validates the configuration and fills in its defaults.
 func (c *Config) load() (err error) {
 	c.OnDemand = c.OnDemand || len(c.Regions) == 0
-	if err := c.Load(); err != nil {
+	if err := c.Load(); err != nil { // the flags shared with `meridian up`
 		return err
 	}
 	c.Fixed, err = cluster.ParseFixed(c.clock, c.ids)
@@ -106,8 +106,9 @@ func (c *Config) load() (err error) {
 			cluster.ErrUsage, inprocess.FixedClock, inprocess.FixedIDs)
 	}
 	c.Nodes = max(c.Nodes, 1)
-	c.Fleeting = c.Dir == ""
-	c.Exclusive = true
+	c.Fleeting = c.Dir == "" // an in-memory cluster ends with this process
+	c.Exclusive = true       // fail if another process is running the cluster
+	// An existing cluster keeps its stored port.
 	keepsPort := c.Dir != "" && datadir.Exists(layout.Dir(c.Dir).ClusterFile())
 	if !c.AnyPort && !keepsPort {
 		c.Port = cmp.Or(c.Port, c.DefaultPort)
@@ -117,7 +118,7 @@ func (c *Config) load() (err error) {
 		c.Listen = new(cluster.DefaultHost)
 		c.formerListen = storedListen(c.Dir)
 	}
-	c.Door.Near = new(forward.LocalNodes)
+	c.Door.Near = new(forward.LocalNodes) // lets the gateway reach the nodes without a socket
 	if c.WaitForReplicas {
 		c.Door.Intercept = c.waitForReplicas
 	}
@@ -145,27 +146,31 @@ func storedListen(dir string) string {
 	return file.Listen
 }
 
-// Start starts a server and returns when all Regions are ready. It modifies c, which must not be
-// used for another server.
+// Start starts a server and returns when all Regions are ready. It modifies c, which must not be used
+// for another server. If the start fails without being canceled, it reverts its changes to the cluster's
+// stored settings.
 func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 	if err := c.load(); err != nil {
 		return nil, err
 	}
+	// All nodes share one pool of pregenerated RSA keys, which outlives resets and outages.
 	var shared node.Machine
-	releaseKeys := shared.ShareKeyPool() // outlives resets and outages
-	var on node.Machine                  // of the latest attempt to start
+	releaseKeys := shared.ShareKeyPool()
+	// inprocess.Start calls prepare once per attempt. These two hold the results of the latest call.
+	var baseMachine node.Machine
 	var prepared *cluster.Cluster
 	prepare := func(dataDir string) (*cluster.Cluster, error) {
 		dir, err := client.CanonicalDir(dataDir)
 		if err != nil {
 			return nil, err
 		}
-		on = c.machine(dir)
-		on.Generator = shared.Generator
-		prepared, err = cluster.Prepare(dataDir, c.Options, process.Program{Network: on.Network, Near: on.Near}, c.Note)
+		baseMachine = c.machine(dir)
+		baseMachine.Generator = shared.Generator
+		program := process.Program{Network: baseMachine.Network, Near: baseMachine.Near}
+		prepared, err = cluster.Prepare(dataDir, c.Options, program, c.Note)
 		return prepared, err
 	}
-	var ids idSources
+	var ids idSources // generators of reproducible IDs, for --fixed-ids
 	o := inprocess.Options{
 		Folder:   c.Dir,
 		Door:     c.Door,
@@ -181,7 +186,7 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 			if err != nil {
 				return err
 			}
-			machine := on
+			machine := baseMachine
 			machine.DrawID = drawID
 			return c.RunNode(ctx, dir, name, machine, log)
 		},
@@ -191,7 +196,7 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 	}
 	server, err := inprocess.Start(ctx, prepare, o)
 	if err != nil {
-		releaseKeys()
+		releaseKeys() // a failed start does not call o.Closed
 	}
 	if err != nil && prepared != nil && ctx.Err() == nil {
 		err = errors.Join(err, prepared.Revert(ctx))

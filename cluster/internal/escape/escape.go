@@ -33,10 +33,12 @@ func Text(s string) string { return escape(s, "\n\t") }
 // a [Writer].
 func HTML(s string) string { return html.EscapeString(Line(s)) }
 
-// escape escapes the unsafe characters of s that are not in keep.
+// escape replaces the characters of s that could disrupt a terminal or a log with backslash escapes,
+// except those in keep. They are control characters, bidirectional controls, line and paragraph
+// separators, and invalid UTF-8.
 func escape(s, keep string) string {
 	var b strings.Builder
-	copied := 0
+	copied := 0 // s[:copied] has been written to b
 	for i, r := range s {
 		if ' ' <= r && r <= '~' {
 			continue

@@ -71,44 +71,20 @@ var (
 	errConnClosed = errors.New("connection closed")
 )
 
-// readRequest reads the next request into c.request. If it returns errFallback, c.buf holds every
-// byte of the request that has been read so far.
+// readRequest waits for the next request, marks the connection busy and reads the request into
+// c.request. It returns errFallback if net/http must serve the request instead; c.buf then holds every
+// byte of it that has been read so far.
 func (c *conn) readRequest() error {
 	for c.skipLineEnds(); len(c.buf) == 0; c.skipLineEnds() {
 		if c.read() != nil {
 			return errConnClosed
 		}
 	}
-	if !c.busy.CompareAndSwap(false, true) {
+	if !c.busy.CompareAndSwap(false, true) { // shutdown or eviction is closing the connection
 		return errConnClosed
 	}
-	const headEnd = "\r\n\r\n"
-	searched := 0 // headEnd does not start before this offset, so a slow client causes no rescans
-	for q, waited := &c.request, false; ; {
-		if q.head == 0 {
-			i := bytes.Index(c.buf[searched:], []byte(headEnd))
-			if i < 0 {
-				searched = max(0, len(c.buf)-len(headEnd))
-			} else if !q.parse(string(c.buf[:searched+i+len(headEnd)])) || q.size() > maxRequest {
-				return errFallback
-			}
-		}
-		if q.head > 0 && len(c.buf) >= q.size() {
-			break
-		}
-		if !waited {
-			waited, c.deadlinesSet = true, time.Time{}
-			_ = c.SetReadDeadline(time.Now().Add(fastPathTimeout))
-		}
-		if len(c.buf) == maxRequest {
-			return errFallback
-		}
-		if err := c.read(); err != nil {
-			if len(c.buf) < c.lineEnds && !isTimeout(err) { // net/http also drops a fragment under four bytes
-				return errConnClosed
-			}
-			return errFallback
-		}
+	if err := c.readRest(); err != nil {
+		return err
 	}
 	now := time.Now()
 	c.since.Store(now.UnixNano())
@@ -118,6 +94,48 @@ func (c *conn) readRequest() error {
 		_ = c.SetWriteDeadline(now.Add(writeTimeout + deadlineStep))
 	}
 	return nil
+}
+
+// readRest reads until c.buf holds all of the request that it starts with, and parses the headers into
+// c.request. It returns errFallback, which hands the request to net/http, if the request is
+// unsupported, too large, too slow or cut off.
+func (c *conn) readRest() error {
+	const headEnd = "\r\n\r\n"
+	req := &c.request
+	searched := 0 // headEnd does not start before this offset, so a slow client causes no rescans
+	timeoutSet := false
+	for {
+		if req.head == 0 { // the headers are not parsed yet
+			i := bytes.Index(c.buf[searched:], []byte(headEnd))
+			if i < 0 {
+				searched = max(0, len(c.buf)-len(headEnd))
+			} else {
+				supported := req.parse(string(c.buf[:searched+i+len(headEnd)]))
+				if !supported || req.size() > maxRequest {
+					return errFallback
+				}
+			}
+		}
+		if req.head > 0 && len(c.buf) >= req.size() {
+			return nil
+		}
+		if !timeoutSet {
+			timeoutSet = true
+			c.deadlinesSet = time.Time{} // makes readRequest restore the idle deadline
+			_ = c.SetReadDeadline(time.Now().Add(fastPathTimeout))
+		}
+		if len(c.buf) == maxRequest {
+			return errFallback
+		}
+		if err := c.read(); err != nil {
+			// Like net/http, do not respond if the connection ends within four bytes of the previous
+			// request. c.lineEnds is what skipLineEnds has left of those four.
+			if len(c.buf) < c.lineEnds && !isTimeout(err) {
+				return errConnClosed
+			}
+			return errFallback
+		}
+	}
 }
 
 // skipLineEnds drops up to four CR or LF bytes, which old clients send after a POST. This matches
@@ -143,8 +161,9 @@ func (c *conn) read() error {
 
 // handle runs the handler, writes the response and reports whether to keep the connection open.
 func (c *conn) handle() (keepAlive bool) {
-	q, ctx := &c.request, &connContext{conn: c}
-	r := q.request(ctx, c.remote, c.buf[q.head:q.size()])
+	req := &c.request
+	ctx := &connContext{conn: c}
+	r := req.request(ctx, c.remote, c.buf[req.head:req.size()])
 	defer func() {
 		if recover() != nil { // http.ErrAbortHandler; recoverPanics handles all others
 			keepAlive = false
@@ -153,13 +172,10 @@ func (c *conn) handle() (keepAlive bool) {
 		c.slot.release()
 	}()
 	c.server.handler.ServeHTTP(&c.response, r)
+	// Free the fair-queue slot before the write, which can block. The deferred calls cover a panic.
 	ctx.finish()
 	c.slot.release()
-	old := c.buf
-	c.buf = append(c.buf[:0], c.buf[q.size():]...)
-	clear(old[len(c.buf):]) // the request may contain secrets
-	c.lineEnds = 4
-	q.reset()
+	c.discardRequest()
 	// If only one account is sending requests, yield to other goroutines before writing, so that
 	// responses go out together and a client with many connections wakes only once. Otherwise write
 	// first, so that the response does not wait behind another account's flood of requests.
@@ -170,9 +186,10 @@ func (c *conn) handle() (keepAlive bool) {
 	}
 	keepAlive = !c.server.closing.Load() && c.response.header.Get("Connection") != "close"
 	wire := c.response.encode(keepAlive)
-	c.chargeResponse(len(wire))
+	c.chargeResponse(len(wire)) // counts toward the server's memory limit until endRequest
 	_, err := c.Write(wire)
-	clear(c.response.body[:cap(c.response.body)]) // the handler may have used the spare capacity
+	// The response may contain secrets, even in the body's spare capacity.
+	clear(c.response.body[:cap(c.response.body)])
 	clear(c.response.wire)
 	c.response.reset()
 	c.endRequest()
@@ -181,6 +198,15 @@ func (c *conn) handle() (keepAlive bool) {
 	}
 	c.busy.Store(false)
 	return keepAlive && !c.server.closing.Load() // Shutdown may have skipped this connection as busy
+}
+
+// discardRequest removes the handled request from c.buf, and keeps any bytes that follow it.
+func (c *conn) discardRequest() {
+	old := c.buf
+	c.buf = append(c.buf[:0], c.buf[c.request.size():]...)
+	clear(old[len(c.buf):]) // the request may contain secrets
+	c.lineEnds = 4          // see skipLineEnds
+	c.request.reset()
 }
 
 // replayConn is a connection handed to net/http. It replays the bytes that the fast path has read.

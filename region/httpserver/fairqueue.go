@@ -108,16 +108,16 @@ func AcquireSlot(r *http.Request) error {
 		q.mu.Unlock()
 		return nil
 	}
-	name := q.keys[sigv4.ScopeAccessKey(r)] // empty for an unknown key
+	accountID := q.keys[sigv4.ScopeAccessKey(r)] // empty for an unknown key
 	sl.queuedAt = time.Now()
-	if first := q.pending.first(name); first != nil && sl.queuedAt.Sub(first.queuedAt) > maxWait {
+	if oldest := q.pending.first(accountID); oldest != nil && sl.queuedAt.Sub(oldest.queuedAt) > maxWait {
 		q.mu.Unlock()
 		return ErrOverloaded
 	}
-	if name != q.lastAccount {
-		q.lastAccount, q.lastSwitch = name, sl.queuedAt
+	if accountID != q.lastAccount { // dispatch raises the limit while only one account is active
+		q.lastAccount, q.lastSwitch = accountID, sl.queuedAt
 	}
-	q.pending.enqueue(name, sl)
+	q.pending.enqueue(accountID, sl)
 	q.dispatch()
 	q.mu.Unlock()
 	<-sl.granted
@@ -143,6 +143,10 @@ func (sl *slot) wasSolo() bool { return sl != nil && sl.solo }
 
 // release frees the slot and charges the account for the time used. It does nothing if the slot is
 // nil or not held.
+//
+// While requests are queued, the CPUs stay busy and the Go runtime polls the network only every 10 ms,
+// so another account's request would wait that long to enter the queue. At most once per pollInterval,
+// release therefore forces a poll before it passes the slot on.
 func (sl *slot) release() {
 	if sl == nil {
 		return
@@ -156,7 +160,8 @@ func (sl *slot) release() {
 	now := time.Now()
 	q.pending.charge(sl.account, min(now.Sub(sl.grantedAt), maxCharge)+requestOverhead)
 	sl.grantedAt = time.Time{}
-	if q.pending.empty() || q.polling || now.Before(q.nextPoll) {
+	pollDue := !q.pending.empty() && !q.polling && !now.Before(q.nextPoll)
+	if !pollDue {
 		q.running--
 		q.dispatch()
 		return

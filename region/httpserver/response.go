@@ -124,25 +124,29 @@ type Response struct {
 // ReadResponse reads a response in the format that the fast path writes. For any other format it
 // consumes no input and leaves Status at 0, so the caller can fall back to net/http.
 func ReadResponse(in *bufio.Reader, resp *Response) error {
-	const prefixLen = len("HTTP/1.1 200 ")
+	const (
+		proto     = "HTTP/1.1 "
+		statusEnd = len(proto + "200")
+		headEnd   = "\r\n\r\n"
+	)
 	var head []byte
 	for head == nil {
-		_, err := in.Peek(in.Buffered() + 1)
+		_, err := in.Peek(in.Buffered() + 1) // wait for more input
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
 			return err
 		}
 		got, _ := in.Peek(in.Buffered()) // Peek may have buffered more than requested
-		if i := bytes.Index(got, []byte("\r\n\r\n")); i >= 0 {
-			head = got[:i+4]
-		} else if err != nil {
+		if i := bytes.Index(got, []byte(headEnd)); i >= 0 {
+			head = got[:i+len(headEnd)]
+		} else if err != nil { // the headers do not fit in the buffer
 			return nil
 		}
 	}
 	line, rest, _ := strings.Cut(string(head), "\r\n")
-	if len(line) < prefixLen || line[:prefixLen-4] != "HTTP/1.1 " || line[prefixLen-1] != ' ' || !printable(line) {
+	if len(line) <= statusEnd || line[:len(proto)] != proto || line[statusEnd] != ' ' || !printable(line) {
 		return nil
 	}
-	status := parseDecimal(line[prefixLen-4 : prefixLen-1])
+	status := parseDecimal(line[len(proto):statusEnd])
 	length, ok := parseHeader(rest, resp.Header, make([]string, 0, min(strings.Count(rest, "\n"), typicalFields)))
 	bodyless := status < http.StatusOK || status == http.StatusNoContent || status == http.StatusNotModified
 	if !ok || bodyless || length < 0 {

@@ -55,7 +55,8 @@ type Server struct {
 	cancel context.CancelFunc
 }
 
-// New returns a Server with the given configuration.
+// New returns a Server with the given configuration. It includes a net/http server as the fallback for
+// connections whose requests the fast path, this package's minimal parser, does not support.
 func New(c Config) *Server {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
@@ -88,7 +89,7 @@ func New(c Config) *Server {
 			switch state {
 			case http.StateIdle:
 				conn.(*replayConn).endRequest()
-				yield()
+				yield() // keep a client that pipelines requests from holding the CPU
 			case http.StateClosed:
 				s.closed(conn.(*replayConn).trackedConn)
 			}

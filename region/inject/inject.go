@@ -73,14 +73,18 @@ type Directive struct {
 // stalePrefix starts the header value that holds Probe, Before and Lag.
 const stalePrefix = "stale-query="
 
-// Header returns the values of the request ID header. Their order and encoding are frozen, because
-// a gateway and a node can be of different releases: a node that did not recognize a probe would
-// execute the request.
+// Header encodes d as the values of the request ID header: requestID, then a URL query with the
+// injected fault and authentication fields, then JSON with the stale-read fields. The last two are
+// omitted if unused.
+//
+// The order and encoding are frozen, because a gateway and a node can be of different releases: a node
+// that did not recognize d.Probe, which only asks for the possible stale responses, would execute the
+// request.
 func (d Directive) Header(requestID string) []string {
 	values := []string{requestID}
 	if d.Effect != "" || d.DryRun || d.Authenticate || d.Via.Service != "" {
 		v := url.Values{"effect": {d.Effect}}
-		if d.DryRun {
+		if d.DryRun { // signaled by the presence of "code", even if it is empty
 			v.Set("code", d.Code)
 			v.Set("message", d.Message)
 		}
@@ -97,7 +101,7 @@ func (d Directive) Header(requestID string) []string {
 		values = append(values, v.Encode())
 	}
 	if d.Probe || d.Before != 0 || d.Lag != 0 {
-		query, _ := json.Marshal(d) // numbers and Booleans always encode
+		query, _ := json.Marshal(d) // encodes only these three fields, and cannot fail
 		values = append(values, stalePrefix+string(query))
 	}
 	return values

@@ -60,8 +60,10 @@ func newBatch(db *pebble.DB, r liveReader, m Meta) *batch {
 	return &batch{w: w, meta: m, prev: m}
 }
 
-// apply stages a log entry in the batch. It returns ErrStale, advancing only the position, if the
-// record was proposed in a different term.
+// apply stages a Raft entry in the batch. It stores the entry's wrapped key material, applies the
+// entry's log record, appends that record to the event log, and deletes the records that the leader
+// has archived. It returns ErrStale, advancing only the position, if the record was proposed in a
+// different term.
 func (b *batch) apply(d Domain, e eventlog.Entry) error {
 	if e.Term < b.meta.Term {
 		return fmt.Errorf("entry's term is lower than the applied term %d", b.meta.Term)
@@ -247,6 +249,8 @@ func (w *writer) secret(key []byte) (value []byte, ok bool) {
 }
 
 // flush moves the changed rows from the overlay into the Pebble batch and updates the state digest.
+// For Config.OnApply, it also lists the changed rows other than key material in w.changed and, if
+// w.beforeImages is set, their old values in w.previous.
 func (w *writer) flush() {
 	for key := range w.Touched() {
 		old, had := w.before.Get(key)
@@ -265,14 +269,15 @@ func (w *writer) flush() {
 		} else {
 			w.remove(key)
 		}
-		if key[0] != secrets {
-			w.changed = append(w.changed, key)
-			if w.beforeImages {
-				if had && old == nil { // distinguish an empty index row from a missing one
-					old = []byte{}
-				}
-				w.previous = append(w.previous, old)
+		if key[0] == secrets {
+			continue
+		}
+		w.changed = append(w.changed, key)
+		if w.beforeImages {
+			if had && old == nil { // distinguish an empty index row from a missing one
+				old = []byte{}
 			}
+			w.previous = append(w.previous, old)
 		}
 	}
 }

@@ -39,6 +39,7 @@ func (g *generation) checkContinuity(m Meta, depth uint64) error {
 		return fmt.Errorf("read event log: %w", err)
 	}
 	defer it.Close() // Close returns the same error as it.Error
+	// Walk the hash chain backward. The placeholder makes checkNext compare the newest record with m.
 	next := Stored{Seq: m.Seq + 1}
 	for ok := it.Last(); ok && depth > 0; ok = it.Prev() {
 		value, err := it.ValueAndErr()
@@ -61,6 +62,7 @@ func (g *generation) checkContinuity(m Meta, depth uint64) error {
 	if depth == 0 {
 		return nil
 	}
+	// The whole event log was read, so its oldest record must follow the archive or start the chain.
 	return m.start().checkNext(next, m)
 }
 

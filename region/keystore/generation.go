@@ -98,6 +98,8 @@ func (s *Store) openGeneration(name string, exists bool) (*generation, error) {
 	return g, nil
 }
 
+// options returns the Pebble options for the state database. Corruption and background errors are
+// fatal.
 func (s *Store) options() *pebble.Options {
 	o := &pebble.Options{
 		FS:                 s.cfg.FS,
@@ -119,7 +121,7 @@ func (s *Store) options() *pebble.Options {
 	// Larger blocks and a higher L0 threshold reduce compaction work, which grows with the number
 	// of keys. In exchange, reads check a few more Bloom filters.
 	for i := range o.Levels {
-		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
+		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10) // bits per key
 		o.Levels[i].BlockSize = 8 << 10
 	}
 	o.L0CompactionThreshold = 24

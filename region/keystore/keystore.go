@@ -91,6 +91,8 @@ func Open(cfg Config) (*Store, error) {
 	return s, nil
 }
 
+// newStore validates cfg, fills in its defaults and returns a Store with no database open yet. It
+// wraps the file system so that I/O errors are fatal once the Store is open.
 func newStore(cfg Config) (*Store, error) {
 	switch {
 	case cfg.Dir == "" || cfg.ClusterID == "" || cfg.Region == "":
@@ -104,7 +106,7 @@ func newStore(cfg Config) (*Store, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	cfg.Life = max(cfg.Life, 1)
+	cfg.Life = max(cfg.Life, 1) // lives (recovery epochs) start at 1
 	if cfg.MemTableBytes == 0 {
 		cfg.MemTableBytes = 4 << 20
 	}
@@ -131,7 +133,7 @@ func (s *Store) load() error {
 	if name == "" {
 		return s.create()
 	}
-	unflushed, err := s.dir.walBytes(name)
+	unflushed, err := s.dir.walBytes(name) // first, because opening the database discards the WAL files
 	if err != nil {
 		return err
 	}
@@ -147,8 +149,10 @@ func (s *Store) load() error {
 	// For a large state, schedule the first full recomputation of the state digest at a random log
 	// position. This staggers the work across nodes, and frequent restarts cannot postpone it
 	// forever.
-	if rows := estimateRows(g.db); rows > 1<<16 {
-		g.nextAudit.Store(m.Seq + rand.Uint64N(uint64(rows/auditRowsPerRecord)))
+	const largeState = 1 << 16 // rows
+	if rows := estimateRows(g.db); rows > largeState {
+		auditInterval := uint64(rows / auditRowsPerRecord) // in log records
+		g.nextAudit.Store(m.Seq + rand.Uint64N(auditInterval))
 	}
 	g.filter.maintain(g.db)
 	s.current.Store(g)

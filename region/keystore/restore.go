@@ -28,19 +28,21 @@ func (s *Store) Check(r io.Reader) error {
 	return nil
 }
 
-// Restore implements eventlog.StateMachine. It loads the snapshot into a new database and switches
-// to that database only after it is validated and durable.
+// Restore implements eventlog.StateMachine. It loads the snapshot into a new database and switches to
+// that database only after it is validated and durable. It changes nothing if the current state
+// already includes the snapshot. A marker, which is a snapshot without rows that refers to this node's
+// own state, is only checked against that state.
 func (s *Store) Restore(r io.Reader) error {
 	buffered := bufio.NewReader(r)
-	magic, mark := stateMagic, false
-	if begin, err := buffered.Peek(len(markerMagic)); err == nil && string(begin) == markerMagic {
-		magic, mark = markerMagic, true
+	magic, isMarker := stateMagic, false
+	if prefix, err := buffered.Peek(len(markerMagic)); err == nil && string(prefix) == markerMagic {
+		magic, isMarker = markerMagic, true
 	}
 	in, err := s.open(buffered, magic)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	if mark {
+	if isMarker {
 		return s.checkMarker(in)
 	}
 	if s.contains(in.header.Meta) {

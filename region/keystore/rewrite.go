@@ -92,11 +92,13 @@ func Rewrite(in io.Reader, scratch string, o RewriteOptions, out io.Writer) (don
 		return Rewritten{}, fmt.Errorf("rewrite state: %w", err)
 	}
 	defer os.RemoveAll(scratch) // best-effort cleanup
+	// Pebble panics or hangs on a full disk. files records the first failure of a write or of o.Check,
+	// so that the rewrite can return it instead.
 	files := &scratchFS{FS: vfs.NewMem(), disk: vfs.Default, check: o.Check}
 	if o.Check == nil {
 		files.check = func() error { return nil }
 	}
-	w := rewriter{origin: o, files: files, head: newQueueHead(o.Domain)}
+	w := rewriter{options: o, files: files, head: newQueueHead(o.Domain)}
 	if err := w.run(checkedReader{in, files}, scratch, checkedWriter{out, files}); err != nil {
 		if first := files.failed.Load(); first != nil { // err may describe it as a damaged stream
 			err = *first
@@ -109,19 +111,21 @@ func Rewrite(in io.Reader, scratch string, o RewriteOptions, out io.Writer) (don
 // rewriter replays the log records of one scratch database into another.
 type rewriter struct {
 	Rewritten
-	origin RewriteOptions
-	files  *scratchFS
-	old    *pebble.DB
-	new    *pebble.DB
-	head   *queueHead // cached queue head of the new database
+	options RewriteOptions
+	files   *scratchFS
+	old     *pebble.DB
+	new     *pebble.DB
+	head    *queueHead // cached queue head of the new database
 }
 
+// run loads the input snapshot into the scratch database w.old, rebuilds the state at the restore
+// point in w.new, and writes w.new to out as a snapshot.
 func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) {
 	stream, err := newStreamReader(in, stateMagic)
 	if err != nil {
 		return err
 	}
-	if err := checkLevel(w.origin.Domain, stream.header.Feature); err != nil {
+	if err := checkLevel(w.options.Domain, stream.header.Feature); err != nil {
 		return err
 	}
 	for name, db := range map[string]**pebble.DB{"old": &w.old, "new": &w.new} {
@@ -136,17 +140,18 @@ func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) 
 	}
 	w.From = stream.header.Meta
 	w.initMeta()
-	evolve := w.replay
-	if w.From.Archived.Seq > 0 && w.origin.Seq == 0 && w.origin.At == 0 {
-		evolve = w.copyRows
+	rebuild := w.replay
+	wantsLatest := w.options.Seq == 0 && w.options.At == 0
+	if wantsLatest && w.From.Archived.Seq > 0 { // unlike a replay, copying does not need the archive
+		rebuild = w.copyRows
 	}
-	if err := evolve(); err != nil {
+	if err := rebuild(); err != nil {
 		return err
 	}
 	if err := w.copySecrets(); err != nil {
 		return err
 	}
-	if o := w.origin; o.Look != nil {
+	if o := w.options; o.Look != nil { // lets the caller inspect the rebuilt state
 		o.Look(reader{w.new, panicOnRead})
 	}
 	return w.stream(out)
@@ -155,11 +160,11 @@ func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) 
 // initMeta sets the output's identity and the start of its hash chain.
 func (w *rewriter) initMeta() {
 	w.Meta = Meta{ClusterID: w.From.ClusterID, Region: w.From.Region, Life: w.From.Life}
-	if w.origin.ClusterID != "" {
-		w.Meta.ClusterID = w.origin.ClusterID
+	if w.options.ClusterID != "" {
+		w.Meta.ClusterID = w.options.ClusterID
 	}
-	if w.origin.Life != 0 {
-		w.Meta.Life = w.origin.Life
+	if w.options.Life != 0 {
+		w.Meta.Life = w.options.Life
 	}
 	w.Meta.Chain = ChainStart(w.Meta.ClusterID, w.Meta.Region, w.Meta.Life)
 }
@@ -193,9 +198,10 @@ func (w *rewriter) copyRows() error {
 	return b.Commit(pebble.NoSync)
 }
 
-// replay applies the log records up to the restore point to the new database.
+// replay applies the log records up to the restore point to the new database. The restore point is a
+// last sequence number (Seq), a last time (At) or both; zero means no limit.
 func (w *rewriter) replay() error {
-	o := w.origin
+	o := w.options
 	for e, err := range (reader{w.old, panicOnRead}).history(w.From, o.Past, 1) {
 		if err != nil {
 			return fmt.Errorf("replaying to the restore point requires the complete event log: %w", err)
@@ -207,7 +213,8 @@ func (w *rewriter) replay() error {
 		if err != nil {
 			return fmt.Errorf("record %d: %w", e.Seq, err)
 		}
-		if o.Seq > 0 && e.Seq > o.Seq || o.At > 0 && record.At > o.At {
+		pastRestorePoint := (o.Seq > 0 && e.Seq > o.Seq) || (o.At > 0 && record.At > o.At)
+		if pastRestorePoint {
 			break
 		}
 		if err := w.evolve(e, record); err != nil {
@@ -217,7 +224,7 @@ func (w *rewriter) replay() error {
 	switch {
 	case o.Seq > w.Meta.Seq && o.At == 0:
 		return fmt.Errorf("the event log ends with record %d, before the requested record %d", w.Meta.Seq, o.Seq)
-	case w.Meta.Seq == w.From.Seq: // include the empty entries after the last record
+	case w.Meta.Seq == w.From.Seq: // all records were replayed; include the empty Raft entries after them
 		w.Meta.Index, w.Meta.Term = w.From.Index, w.From.Term
 	}
 	return nil
@@ -227,7 +234,7 @@ func (w *rewriter) evolve(e Stored, record *eventlog.Record) error {
 	b := newBatch(w.new, liveReader{reader: reader{w.new, panicOnRead}, head: w.head}, w.Meta)
 	defer b.w.b.Close() // only frees memory, so the error is ignored
 	b.meta.Index, b.meta.Term = e.Index, e.Term
-	if err := b.record(w.origin.Domain, e.Record, record); err != nil {
+	if err := b.record(w.options.Domain, e.Record, record); err != nil {
 		return err
 	}
 	b.storeRecord(e.Record)
@@ -245,14 +252,14 @@ func (w *rewriter) evolve(e Stored, record *eventlog.Record) error {
 // unavailable in Lost.
 func (w *rewriter) copySecrets() error {
 	from := reader{w.old, panicOnRead}
-	for id := range w.origin.Domain.Materials(reader{w.new, panicOnRead}) {
+	for id := range w.options.Domain.Materials(reader{w.new, panicOnRead}) {
 		value, ok := from.Get(SecretKey(id))
-		if ok && w.origin.Opens != nil {
+		if ok && w.options.Opens != nil {
 			leaf, err := leafOf(value)
 			if err != nil {
 				return err
 			}
-			ok = w.origin.Opens(leaf)
+			ok = w.options.Opens(leaf)
 		}
 		if !ok {
 			w.Lost = append(w.Lost, id)
@@ -266,7 +273,7 @@ func (w *rewriter) copySecrets() error {
 }
 
 func (w *rewriter) stream(out io.Writer) error {
-	s, err := newStreamWriter(out, stateMagic, w.Meta, levelOf(w.origin.Domain, reader{w.new, panicOnRead}))
+	s, err := newStreamWriter(out, stateMagic, w.Meta, levelOf(w.options.Domain, reader{w.new, panicOnRead}))
 	if err != nil {
 		return err
 	}

@@ -152,6 +152,10 @@ func (quietLogger) Fatalf(format string, args ...any) {
 
 // verify replays the event log of db into an empty in-memory database and compares the result with
 // the stored state. Inconsistencies go into the Report; an error means that it could not check.
+//
+// It also checks the indexes, that exactly the key material in use is stored, and that the hash chain
+// matches witnesses, which are chain values that the Region reported earlier. past reads archived
+// records.
 func verify(db *pebble.DB, d Domain, past ArchiveReader, witnesses []ChainWitness) (Report, error) {
 	stored := reader{db, panicOnRead}
 	raw, ok := stored.Get(metaKey())
@@ -183,12 +187,12 @@ func verify(db *pebble.DB, d Domain, past ArchiveReader, witnesses []ChainWitnes
 	if l, ok := d.(LifeReporter); ok {
 		v.Life = max(v.Life, l.Life(stored))
 	}
-	for _, t := range witnesses { // witnesses from another life (recovery epoch) describe a different history
-		if t.Life == v.Life {
-			v.witnessed[t.Seq] = t.Chain
+	for _, witness := range witnesses { // another life (recovery epoch) has a different history
+		if witness.Life == v.Life {
+			v.witnessed[witness.Seq] = witness.Chain
 		}
 	}
-	if v.replay(empty) {
+	if complete := v.replay(empty); complete {
 		v.compare()
 	}
 	v.secrets()

@@ -80,36 +80,40 @@ func (l *Lessor) Open(id string, now time.Duration) (Stream, LeaderMessage) {
 	return Stream{node: id, opened: w.Stamp}, w
 }
 
-// Receive processes a node's message and, for a renewal request, returns a reply to send. The
-// granted lease expires one lease duration (Length) after the leader sent the latest message that a
-// majority of voters acknowledged.
-func (l *Lessor) Receive(s Stream, a NodeMessage, now time.Duration) (w LeaderMessage, reply bool) {
+// Receive processes message a, which a node sent to the leader on connection s. The message
+// acknowledges the leader's messages, and may give up the node's read lease or ask to renew it. For a
+// renewal, Receive returns the grant to send and true. The granted lease expires one lease duration
+// (Length) after the leader sent the latest message that a majority of voters acknowledged.
+func (l *Lessor) Receive(s Stream, a NodeMessage, now time.Duration) (grant LeaderMessage, ok bool) {
 	n := l.node(s.node)
+	// a.Echo is the timestamp of the latest leader message that the node received. Ignore the message
+	// unless that time is within the stream's lifetime and the node has no newer stream.
 	if a.Echo < s.opened || a.Echo > l.stamp || s.opened < n.stream {
-		return w, false // unconfirmed or superseded stream
+		return grant, false
 	}
 	if s.opened > n.stream { // a new stream proves that the old lease was dropped
 		n.stream = s.opened
 		n.expiry = 0
 		n.unackedExpiry = 0
 	}
-	if !n.joined {
-		n.joined, n.priorContact = true, now-a.Heard
+	if !n.joined { // the node's first message in this term
+		n.joined = true
+		n.priorContact = now - a.Heard // latest possible contact with an earlier leader
 	}
 	n.acked = max(n.acked, a.Echo)
-	if a.Known == l.seq {
+	if a.Known == l.seq { // the node knows of the announced write, which need not wait for its lease to expire
 		n.unackedExpiry = 0
 	}
-	if a.Over {
+	if a.Over { // the node gave up its lease
 		n.expiry, n.unackedExpiry = 0, 0
 	}
-	if a.Sent == 0 {
-		return w, false
+	if a.Sent == 0 { // not a renewal
+		return grant, false
 	}
-	w = l.message(now)
-	w.Sent, w.Left = a.Sent, l.grantDuration(s.node, now)
-	n.expiry = max(n.expiry, now+withDrift(w.Left))
-	return w, true
+	grant = l.message(now)
+	grant.Sent, grant.Left = a.Sent, l.grantDuration(s.node, now)
+	n.expiry = max(n.expiry, now+withDrift(grant.Left))
+	return grant, true
 }
 
 // grantDuration returns the longest lease that can safely be granted to a node now.

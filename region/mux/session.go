@@ -98,12 +98,13 @@ func (sess *Session) register(s *stream) {
 	sess.streams[s.id] = s
 }
 
-// receive reads frames and delivers them to streams until an error occurs. limit is the receive
-// buffer size per stream.
+// receive reads frames and delivers them to streams until an error occurs. limit is the receive buffer
+// size per stream. accept, if set, is called for each stream that the peer opens.
 func (sess *Session) receive(limit int, accept func(net.Conn)) error {
+	const headerSize = 8 // a 32-bit stream ID and a 32-bit length
 	in := bufio.NewReaderSize(sess.conn, 32<<10)
 	for {
-		head, err := in.Peek(8)
+		head, err := in.Peek(headerSize)
 		if err != nil {
 			return err
 		}

@@ -262,7 +262,9 @@ func (n *Node) kill(w http.ResponseWriter, _ *http.Request) {
 	os.Exit(128 + int(syscall.SIGKILL)) // PID 1 in a container cannot send itself SIGKILL
 }
 
-// getEvents streams the event log as JSON lines. With follow=1 it keeps streaming new events.
+// getEvents streams the event log as JSON lines, starting at the record in the parameter "from". "key"
+// selects the events of one key, "raft" adds Raft terms and indexes, and "follow" keeps streaming new
+// events. An HTTP trailer reports records that could not be read.
 func (n *Node) getEvents(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	from, err := parseSeq(q.Get("from"))

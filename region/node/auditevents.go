@@ -216,16 +216,17 @@ func (n *Node) auditEvent(
 		return e, event.Status.State != family.Deleted
 	case family.RotationActivated:
 		fillRotateKey(&e, &event.Record)
-	case family.MemberFenced:
+	case family.MemberFenced: // an operator declared a Region lost
 		e.Name = "FenceLostRegion"
 	case family.PrimaryForced:
 		e.Name = "ForcePromote"
 	case family.KeyDeleted:
 		e.Name = "DeleteKey"
-		store, _ := n.deletedFrom.LoadAndDelete(fe.Ref)
+		store, _ := n.deletedFrom.LoadAndDelete(fe.Ref) // the key's custom key store, if it had one
 		e.Store, _ = store.(*kmsapi.UsedStore)
 	case family.MaterialErased:
 		e.Name = "DeleteExpiredKeyMaterial"
+		// Only expiry is audited here. RunDue is the command for a key's scheduled work.
 		return e, event.Expired || command.Operation == keyengine.RunDue{}.Operation()
 	default:
 		return e, false

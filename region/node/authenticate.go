@@ -18,11 +18,12 @@ func (n *Node) knownRegion(name string) bool {
 	return ok || (n.config.Machine.Colocated && awsregion.Exists(name))
 }
 
-// withAuthenticateOnly wraps the handler for requests from the gateway. For a request with
-// [inject.Directive.Authenticate], it verifies the signature like own, but for any known Region, and
-// responds with an empty 200 or the authentication error. It never executes such a request.
+// withAuthenticateOnly lets the gateway have a request authenticated without executing it. For a
+// request with [inject.Directive.Authenticate], it verifies the signature like own, the node's
+// verifier, but for any known Region, and responds with an empty 200 or the authentication error.
+// Other requests go to next.
 func (n *Node) withAuthenticateOnly(
-	next http.Handler, own *sigv4.Verifier, api *awsjson.Handler, tokens http.Handler,
+	next http.Handler, own *sigv4.Verifier, api *awsjson.Handler, stsHandler http.Handler,
 ) http.Handler {
 	verifierFor := func(service string) *sigv4.Verifier {
 		return &sigv4.Verifier{
@@ -44,7 +45,7 @@ func (n *Node) withAuthenticateOnly(
 		if sts.Matches(r) {
 			if _, apiErr := stsVerifier.Verify(r, body); apiErr != nil {
 				r.Body = io.NopCloser(bytes.NewReader(body))
-				tokens.ServeHTTP(w, r) // fails the same check, and reports it in STS's protocol
+				stsHandler.ServeHTTP(w, r) // fails the same check, and reports it in STS's protocol
 				return
 			}
 		} else if _, apiErr := kmsVerifier.Verify(r, body); apiErr != nil {

@@ -28,7 +28,7 @@ func (n *Node) openBus() error {
 		Users:  natsUsers(&c.Cluster),
 		Logger: c.Logger,
 		TLS:    n.gate(trust.Node).Config(),
-		Silent: n.allRegionsUseTLSFirst(),
+		Silent: n.allRegionsUseTLSFirst(), // no plaintext greeting before the TLS handshake
 	}
 	if _, ok := c.Machine.Network.(*network.TCP); !ok { // NATS can open only real TCP ports itself
 		listener, err := c.Machine.Network.Listen(settings.Addr)
@@ -44,8 +44,15 @@ func (n *Node) openBus() error {
 	n.natsServer = server
 	n.addCleanup(server.Close)
 	n.bus = natsbus.New(natsbus.Config{
-		Region: c.Region.Name, NKey: c.Region.NKey, Sign: c.Ring.SignNonce, Server: server, Peers: peers,
-		Dial: c.Faults.Dialer(n.dialBus), TLS: c.Trust.Client(n.idAt), Fate: c.Faults.Fate, Logger: c.Logger,
+		Region: c.Region.Name,
+		NKey:   c.Region.NKey,
+		Sign:   c.Ring.SignNonce,
+		Server: server,
+		Peers:  peers,
+		Dial:   c.Faults.Dialer(n.dialBus),
+		TLS:    c.Trust.Client(n.idAt),
+		Fate:   c.Faults.Fate,
+		Logger: c.Logger,
 	})
 	n.addCleanup(n.bus.Close)
 	return nil

@@ -103,7 +103,8 @@ func Load(dir layout.Dir, name string, machine Machine, log *slog.Logger) (c Con
 	return load(dir, name, machine, safe, log)
 }
 
-// load is like Load, but takes key ring storage that can already decrypt its root key.
+// load builds the Config of the named node from the cluster directory and opens the node's listeners.
+// Unlike Load, it takes key ring storage, safe, that can already decrypt its root key.
 func load(dir layout.Dir, name string, machine Machine, safe keyring.Store, log *slog.Logger) (c Config, err error) {
 	cluster, err := layout.ReadCluster(dir)
 	if err != nil {
@@ -136,7 +137,7 @@ func load(dir layout.Dir, name string, machine Machine, safe keyring.Store, log 
 		return c, err
 	}
 	c.setClockAndIDs()
-	c.Token = rand.Text()
+	c.Token = rand.Text() // protects the admin API if the cluster has no certificate authority
 	err = c.listen()
 	return c, err
 }

@@ -42,7 +42,9 @@ func (n *Node) explain(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// reasons evaluates an explain query, on the current state or on one rebuilt from the event log.
+// reasons explains why the request described by q would be allowed or denied. It uses the current
+// state, after a read barrier unless q asks for eventual consistency. If q names a past log record or
+// time, it rebuilds the key's state at that point from the event log.
 func (n *Node) reasons(r *http.Request, q control.Question) (control.ExplainResponse, error) {
 	switch q.Consistency {
 	case "", "default", "strong":

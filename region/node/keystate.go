@@ -73,7 +73,8 @@ func (n *Node) keyState(r *http.Request, id string, at control.Point) (control.K
 }
 
 // fillKeyState fills s from the stored rows of key s.KeyID. It leaves s unchanged if the key is
-// absent.
+// absent. at.Account, if set, selects among accounts that have a key with this ID. at.Grants adds the
+// key's tags and its first 100 grants.
 func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, at control.Point) error {
 	view := keyengine.NewView(from, place)
 	var found []keyengine.Ref
@@ -88,19 +89,19 @@ func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, 
 	case len(found) == 0:
 		return nil
 	}
-	i, _ := view.Inspect(found[0])
-	s.Fill(&i)
-	if at.Grants && i.Key != nil { // Grants also asks for the tags
-		for _, t := range i.Key.Tags {
+	info, _ := view.Inspect(found[0])
+	s.Fill(&info)
+	if at.Grants && info.Key != nil {
+		for _, t := range info.Key.Tags {
 			s.Own.TagList = append(s.Own.TagList, kmsapi.Tag{TagKey: &t.Key, TagValue: &t.Value})
 		}
 	}
-	if !at.Grants || i.Grants == 0 || !i.Local.Live() {
+	if !at.Grants || info.Grants == 0 || !info.Local.Live() {
 		return nil
 	}
 	// Facts without an Asker skip authorization: the admin API reads stored state regardless of the
 	// key policy.
-	grants, err := view.ListGrants(keyengine.Facts{Caller: kmsapi.Principal{Account: i.Ref.Account}},
+	grants, err := view.ListGrants(keyengine.Facts{Caller: kmsapi.Principal{Account: info.Ref.Account}},
 		&kmsapi.ListGrantsRequest{KeyId: &s.KeyID, Limit: new(int32(100))})
 	if err != nil {
 		return fmt.Errorf("list the key's grants: %w", err)
@@ -109,8 +110,9 @@ func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, 
 	return nil
 }
 
-// getHoldings streams the state of each multi-Region key in this Region, followed by a summary.
-// With all=1 it includes single-Region keys and aliases.
+// getHoldings streams the state of each multi-Region key in this Region, followed by a summary. With
+// all=1 it includes single-Region keys and aliases. With at=MILLIS it reports the state at that time,
+// rebuilt from the event log.
 func (n *Node) getHoldings(w http.ResponseWriter, r *http.Request) {
 	all := r.URL.Query().Get("all") == "1"
 	view := n.store.View()
@@ -131,19 +133,19 @@ func (n *Node) getHoldings(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
 	keys := keyengine.NewView(from, n.place())
-	for ref, l := range keys.Families() {
-		if !l.Shared.Multi && l.Live() {
-			summary.SingleRegion++
+	for ref, member := range keys.Families() {
+		if !member.Shared.Multi && member.Live() {
+			summary.SingleRegion++ // counted even if not listed
 		}
-		if !l.Shared.Multi && !all {
+		if !member.Shared.Multi && !all {
 			continue
 		}
 		s := control.KeyState{Region: regionName, Seq: head, Head: head, KeyID: ref.KeyID}
-		i := keyengine.Inspection{Ref: ref, Local: l}
+		info := keyengine.Inspection{Ref: ref, Local: member}
 		if all {
-			i.Aliases = keys.AliasesOf(ref)
+			info.Aliases = keys.AliasesOf(ref)
 		}
-		s.Fill(&i)
+		s.Fill(&info)
 		if err := out.Encode(control.Holding{Key: &s}); err != nil { // the client disconnected
 			return
 		}

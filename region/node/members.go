@@ -110,7 +110,7 @@ func (m *members) add(ctx context.Context, next raftlog.Member) error {
 				"address %s is in use by member %s; remove that member first", next.Addr, old.ID)
 		}
 	}
-	if err := m.leases.Steady(ctx); err != nil {
+	if err := m.leases.Steady(ctx); err != nil { // wait until a change is safe for outstanding read leases
 		return err
 	}
 	return m.log.Add(ctx, next)

@@ -179,10 +179,10 @@ func (n *Node) openStore() (err error) {
 	c := &n.config
 	disk, dir := c.Machine.state(c.Dir)
 	if c.Cluster.Ephemeral {
-		disk = unreservedFS{disk}
+		disk = unreservedFS{disk} // skip Pebble's file preallocation
 	}
 	if c.Cluster.AllowsStaleReads() {
-		n.journal = new(journal.Journal)
+		n.journal = new(journal.Journal) // keeps old row values, from which stale reads are served
 	}
 	n.store, err = keystore.Open(keystore.Config{
 		FS:           disk,

@@ -53,7 +53,8 @@ type Options struct {
 }
 
 // Run runs the named node of the cluster in dir until ctx is done or the admin API requests a
-// shutdown. If the node's files cannot be read or written, the process exits with [ExitFatal].
+// shutdown. If the node's files cannot be read or written, the process exits with [ExitFatal]. If the
+// node is sealed, Run first waits until it can decrypt its root key.
 func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	if err := DisableCoreDumps(); err != nil {
 		o.Logger.Warn("failed to disable core dumps; a core file would contain key material", "err", err)
@@ -62,8 +63,14 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	if err != nil {
 		return fmt.Errorf("node %s: %w", name, err)
 	}
-	on := Machine{Near: o.Near, Network: o.Network, Colocated: o.Colocated, Generator: o.Generator, DrawID: o.DrawID}
-	c, err := load(dir, name, on, safe, o.Logger)
+	machine := Machine{
+		Near:      o.Near,
+		Network:   o.Network,
+		Colocated: o.Colocated,
+		Generator: o.Generator,
+		DrawID:    o.DrawID,
+	}
+	c, err := load(dir, name, machine, safe, o.Logger)
 	if err != nil {
 		recordFailedStart(dir.Node(name), err)
 		return err

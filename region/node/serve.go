@@ -27,38 +27,47 @@ func (n *Node) serve() error {
 	c := &n.config
 	lookup := credentials(n.identities)
 	var unsignedRegion string
-	if c.Cluster.DropIn {
+	if c.Cluster.DropIn { // like other KMS emulators, accept unknown access keys and unsigned requests
 		lookup, unsignedRegion = acceptUnknown(lookup, c.Cluster.DropInAccount), c.Region.Name
 	}
 	verifier := &sigv4.Verifier{
-		Credentials: lookup, Now: time.Now, UnsignedRegion: unsignedRegion,
-		Regions: func(region string) bool { return region == c.Region.Name },
+		Credentials:    lookup,
+		Now:            time.Now,
+		UnsignedRegion: unsignedRegion,
+		Regions:        func(region string) bool { return region == c.Region.Name },
 	}
-	tokens := n.stsHandler(lookup, unsignedRegion)
+	stsAPI := n.stsHandler(lookup, unsignedRegion)
 	kmsVerifier := requestVerifier{Verifier: verifier, region: c.Region.Name}
-	api := awsjson.New(awsjson.Config{
-		Dispatch: n.region.Dispatch, Verifier: kmsVerifier,
-		RequestID: uuid.NewString, Node: c.Node.Name, Log: c.Logger, Admit: n.beforeDispatch, Observe: n.observeRequest,
+	kmsAPI := awsjson.New(awsjson.Config{
+		Dispatch:  n.region.Dispatch,
+		Verifier:  kmsVerifier,
+		RequestID: uuid.NewString,
+		Node:      c.Node.Name,
+		Log:       c.Logger,
+		Admit:     n.beforeDispatch,
+		Observe:   n.observeRequest,
 	})
 	n.registerMetrics()
-	public := n.publicHandler(n.traced("node", api), tokens)
+	public := n.publicHandler(n.traced("node", kmsAPI), stsAPI)
 
 	// Start the admin API first, so that it is reachable by the time the public port reports
 	// readiness.
 	n.startServer("commands", n.port.Admin(), n.adminHandler())
-	if c.Trust == nil {
+	if c.Trust == nil { // without certificates, operators authenticate with a token on a separate port
 		n.startServer("admin listener", c.Admin, n.requireToken(n.adminHandler()))
 		if err := c.writeAdminFile(); err != nil {
 			return err
 		}
 	}
-	n.startServer("forwarding", n.port.Calls(), forward.Handler(n.traced("leader", forwarded(api)), peer{n.region, n}))
-	directed := n.withProbes(n.withAuthenticateOnly(public, verifier, api, tokens), kmsVerifier)
-	front := n.startServer("gateway listener", n.port.Front(), fromFront(directed))
-	if c.Machine.Near != nil {
-		n.addCleanup(c.Machine.Near.Register(c.Node.Name, front))
+	fromNodes := forward.Handler(n.traced("leader", forwarded(kmsAPI)), peer{n.region, n})
+	n.startServer("forwarding", n.port.Calls(), fromNodes)
+	// The gateway can also ask for a request's possible stale responses, or for authentication alone.
+	directed := n.withProbes(n.withAuthenticateOnly(public, verifier, kmsAPI, stsAPI), kmsVerifier)
+	gatewayServer := n.startServer("gateway listener", n.port.Front(), fromFront(directed))
+	if c.Machine.Near != nil { // a gateway in this process bypasses the network
+		n.addCleanup(c.Machine.Near.Register(c.Node.Name, gatewayServer))
 	}
-	n.startServer("AWS API listener", c.KMS, n.hold.wrap(public, api))
+	n.startServer("AWS API listener", c.KMS, n.hold.wrap(public, kmsAPI)) // clients wait while a seed file is applied
 	return nil
 }
 

@@ -20,8 +20,9 @@ type requestVerifier struct {
 	region string
 }
 
-// VerifyVia resolves the credentials of a request that a service makes. There is no signature to
-// check, because the service does not have the caller's secret.
+// VerifyVia resolves the credentials of a request that an AWS service, such as S3, makes for a caller.
+// There is no signature to check, because the service does not have the caller's secret. With
+// via.AsService, the principal is the service itself, in the caller's account.
 func (v requestVerifier) VerifyVia(raw kmsapi.Raw, via inject.Via) (sigv4.Signed, *kmsapi.Error) {
 	accessKey := sigv4.ScopeAccessKey(&http.Request{URL: new(url.URL), Header: raw.Header})
 	credential, err := v.Credentials(accessKey, http.Header(raw.Header).Get("X-Amz-Security-Token"), v.Now())

@@ -154,7 +154,9 @@ func dialSocket(ctx context.Context, dir layout.Dir) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "unix", path)
 }
 
-// DialContext implements network.Network.
+// DialContext implements network.Network. If addr belongs to a node whose ports exist only in the
+// memory of the cluster's process, it connects through that process's Unix socket. Otherwise it uses
+// TCP.
 func (c *Client) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := dialSocket(ctx, c.nodes.dir)
 	if err != nil { // no process has the nodes in memory

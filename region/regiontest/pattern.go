@@ -75,9 +75,10 @@ var identifierRE = regexp.MustCompile(
 )
 
 // capture saves a log entry as a template for cloning keys, unless the set of templates is already
-// complete.
+// complete. A template marks the identifiers in the request's events and response, which each clone
+// replaces.
 func (p *pattern) capture(t testing.TB, entry []byte) {
-	if p.keys > 0 {
+	if p.keys > 0 { // set when recording ends
 		return
 	}
 	raw, _, err := codec.SplitEntry(bytes.Clone(entry))
@@ -92,23 +93,25 @@ func (p *pattern) capture(t testing.TB, entry []byte) {
 	if len(command.Dedup) == 0 { // an internal command, not an API request
 		return
 	}
-	n := call{command: command, events: record.Events}
-	var binaries [][]byte
+	captured := call{command: command, events: record.Events}
+	// newTemplate finds textual identifiers itself, but not the key material's ID or the number of its
+	// wrapping key (leaf).
+	var binaryIDs [][]byte
 	for _, encoded := range record.Events {
 		e, err := codec.Decode(encoded)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if wrapped, ok := e.(keyengine.MaterialsWrapped); ok {
-			n.wrapped = &wrapped
-			binaries = append(binaries, wrapped.Materials[0].ID[:], leafBytes(wrapped.Materials[0].Leaf))
+			captured.wrapped = &wrapped
+			binaryIDs = append(binaryIDs, wrapped.Materials[0].ID[:], leafBytes(wrapped.Materials[0].Leaf))
 		}
 	}
 	for _, e := range record.Events {
-		n.bodies = append(n.bodies, p.newTemplate(e.Body, binaries))
+		captured.bodies = append(captured.bodies, p.newTemplate(e.Body, binaryIDs))
 	}
-	n.reply = p.newTemplate(command.Reply, binaries)
-	p.calls = append(p.calls, n)
+	captured.reply = p.newTemplate(command.Reply, binaryIDs)
+	p.calls = append(p.calls, captured)
 }
 
 // leafBytes returns the CBOR encoding of a wrapping key's number (a leaf of the key hierarchy), as

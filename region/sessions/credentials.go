@@ -56,10 +56,12 @@ func (k *Store) findLongTerm(accessKeyID string) (identity.Credential, bool) {
 	return identity.Credential{Secret: sigv4.DevelopmentSecret, Caller: c}, true
 }
 
-// findSession decrypts and validates a session token. It returns ErrExpired only for authentic
-// tokens.
+// findSession decrypts and validates a session token. It returns ErrExpired only for authentic tokens.
+// It returns ErrRevoked if the session depends on something, such as a role or an access key, that has
+// been removed.
 func (k *Store) findSession(accessKeyID, token string, now time.Time) (identity.Credential, error) {
-	if len(token) > base64.StdEncoding.EncodedLen(identity.MaxSessionBytes+64) {
+	const maxSealOverhead = 64 // room for the nonce and the authentication tag
+	if len(token) > base64.StdEncoding.EncodedLen(identity.MaxSessionBytes+maxSealOverhead) {
 		return identity.Credential{}, ErrUnknown
 	}
 	sealed, err := base64.StdEncoding.Strict().DecodeString(token)

@@ -16,24 +16,27 @@ type Development struct {
 // DevelopmentKeys decides whether a cluster accepts the development keys, given its active identity
 // file. Their secret is public, so by default they work only on loopback. All code that accepts the
 // keys or reports their status must use this function.
+//
+// The development keys are the built-in access keys, such as "test". The result's Why explains why
+// they are disabled or, if they work, why that is risky.
 func DevelopmentKeys(c *layout.Cluster, d *identity.Directory) Development {
-	switch open := c.Open(); {
+	switch exposed := c.Open(); {
 	case !d.Development(c.KeepsDevelopmentKeys()):
 		return Development{
 			Why: "the active identity file defines its own access keys or disables this one; set `developmentKeys: " +
 				"true` in the file to enable it",
 		}
-	case open && !c.PublicCredentials:
+	case exposed && !c.PublicCredentials:
 		return Development{
 			Why: "the cluster is reachable from other machines and this key's secret is public; " +
 				"pass `--public-credentials` to enable it anyway",
 		}
-	case open:
+	case exposed:
 		return Development{
 			Work: true,
 			Why:  "the cluster is reachable from other machines and this key's secret is public",
 		}
-	case !d.Development(false):
+	case !d.Development(false): // permitted only because of KeepsDevelopmentKeys
 		return Development{
 			Work: true,
 			Why: "the active identity file defines its own access keys, because the cluster was created by a " +

@@ -52,7 +52,8 @@ func (a *authorization) read(r *http.Request) *kmsapi.Error {
 	return a.readHeader(r, header)
 }
 
-// readHeader parses an Authorization header and the related date, token and payload hash headers.
+// readHeader parses an Authorization header and the related date, token and payload hash headers. None
+// of those three may be repeated.
 func (a *authorization) readHeader(r *http.Request, header string) *kmsapi.Error {
 	scheme, rest, _ := strings.Cut(header, " ")
 	if scheme != algorithm {
@@ -69,26 +70,26 @@ func (a *authorization) readHeader(r *http.Request, header string) *kmsapi.Error
 		}
 	}
 	dateHeader := "X-Amz-Date"
-	date, once := single(r, dateHeader)
-	if date == "" && once {
+	date, atMostOnce := single(r, dateHeader)
+	if date == "" && atMostOnce {
 		dateHeader = "Date"
-		date, once = single(r, dateHeader)
+		date, atMostOnce = single(r, dateHeader)
 	}
-	if date == "" || !once {
+	if date == "" || !atMostOnce {
 		missing = append(missing,
 			"Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' header.")
 	}
 	if len(missing) > 0 {
 		return incomplete("%s", strings.Join(missing, " "))
 	}
-	credential, signature, signedHeaders := parameters[0], parameters[1], parameters[2]
+	credential, signature, signedHeaders := parameters[0], parameters[1], parameters[2] // as in parameterNames
 	a.signature = signature
-	a.payload, once = single(r, "X-Amz-Content-Sha256")
-	if !once {
+	a.payload, atMostOnce = single(r, "X-Amz-Content-Sha256")
+	if !atMostOnce {
 		return mismatchedPayload()
 	}
-	a.token, once = single(r, "X-Amz-Security-Token")
-	if !once {
+	a.token, atMostOnce = single(r, "X-Amz-Security-Token")
+	if !atMostOnce {
 		return unrecognized()
 	}
 	if apiErr := a.readCredential(credential); apiErr != nil {

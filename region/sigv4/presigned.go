@@ -82,12 +82,12 @@ func (a *authorization) readPresigned(r *http.Request, q query) *kmsapi.Error {
 			return incomplete("'%s' is in the query string and among the headers.", truncate(name))
 		}
 	}
-	announced, once := single(r, "X-Amz-Content-Sha256")
-	if !once {
+	headerHash, atMostOnce := single(r, "X-Amz-Content-Sha256")
+	if !atMostOnce {
 		return mismatchedPayload()
 	}
-	if announced != "" {
-		a.payload = announced
+	if headerHash != "" {
+		a.payload = headerHash
 	}
 	if apiErr := a.readCredential(q["X-Amz-Credential"]); apiErr != nil {
 		return apiErr

@@ -76,6 +76,8 @@ type Verifier struct {
 // Headers other than x-amz-* are unauthenticated unless the signer listed them. They may affect how
 // a request is served, but must not grant permissions.
 func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Error) {
+	// In drop-in mode, which imitates other KMS emulators, credentials marked Unverified need no
+	// signature.
 	if signed, ok := v.acceptUnverified(r, body); ok {
 		return signed, nil
 	}
@@ -109,7 +111,7 @@ func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Error) 
 			"The request signature we calculated does not match the signature you provided. Check your AWS Secret "+
 				"Access Key and signing method. Consult the service documentation for details.")
 	}
-	if !a.presigned {
+	if !a.presigned { // a presigned request may be replayed, so its signature does not identify it
 		signed.Signature, signed.At = a.signature, a.signedAt
 	}
 	return signed, nil

@@ -64,6 +64,8 @@ func loadAWSConfig(ctx context.Context) (aws.Config, error) {
 	return c, err
 }
 
+// openBucket returns a client for the objects under prefix in the named bucket, at AWS or at the
+// S3-compatible endpoint in the AWS configuration.
 func openBucket(ctx context.Context, name, prefix string) (*bucket, error) {
 	c, err := loadAWSConfig(ctx)
 	if err != nil {
@@ -127,6 +129,8 @@ func unsignedEncoding(stack *middleware.Stack) error {
 
 func (b *bucket) String() string { return scheme + b.name + "/" + b.prefix }
 
+// Put implements [Place]. It uploads r as a new object, or returns fs.ErrExist if the name is taken.
+// The object's metadata gets a random ID, by which Put recognizes its own upload after an error.
 func (b *bucket) Put(ctx context.Context, name string, r io.Reader) error {
 	if err := check(name); err != nil {
 		return err
@@ -142,8 +146,8 @@ func (b *bucket) Put(ctx context.Context, name string, r io.Reader) error {
 	if err == nil {
 		return nil
 	}
-	if own, ok := errors.AsType[readError](err); ok {
-		return own.error
+	if inputErr, ok := errors.AsType[readError](err); ok { // r failed, not S3
+		return inputErr.error
 	}
 	// The upload may have succeeded with its response lost, so check whether the object is ours.
 	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
@@ -227,7 +231,8 @@ func (u *upload) run(ctx context.Context, r io.Reader) error {
 	})
 }
 
-// parts performs a multipart upload. The object is invisible until the upload completes.
+// parts performs a multipart upload. The object is invisible until the upload completes. part is the
+// first part, which the caller has read; the others are read from r into buf.
 func (u *upload) parts(ctx context.Context, part []byte, buf *bytes.Buffer, r io.Reader) (err error) {
 	created, err := u.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
 		Bucket:   &u.name,
@@ -268,13 +273,13 @@ func (u *upload) parts(ctx context.Context, part []byte, buf *bytes.Buffer, r io
 			return err
 		}
 	}
-	return ifNew(func(none *string) error {
+	return ifNew(func(ifNoneMatch *string) error {
 		_, err := u.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
 			Bucket:          &u.name,
 			Key:             u.key,
 			UploadId:        created.UploadId,
 			MultipartUpload: &types.CompletedMultipartUpload{Parts: done},
-			IfNoneMatch:     none,
+			IfNoneMatch:     ifNoneMatch,
 		})
 		return err
 	})

@@ -20,6 +20,8 @@ func (d localDir) String() string { return string(d) }
 
 func (d localDir) path(name string) string { return filepath.Join(string(d), name) }
 
+// Put implements [Place]. It stores r as a new file, atomically and durably, or returns fs.ErrExist if
+// the name is taken.
 func (d localDir) Put(ctx context.Context, name string, r io.Reader) error {
 	if err := check(name); err != nil {
 		return err

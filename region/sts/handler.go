@@ -23,6 +23,15 @@ const GlobalRegion = "us-east-1"
 // maxBody is the request body limit in bytes. It easily fits a session policy and 50 tags.
 const maxBody = 128 << 10
 
+// Session durations in seconds, as at AWS.
+const (
+	minSessionSeconds  = 900
+	defaultRoleSeconds = 3600
+	defaultUserSeconds = 12 * 3600
+	maxUserSeconds     = 36 * 3600
+	maxRootSeconds     = 3600
+)
+
 // Config configures a Handler.
 type Config struct {
 	// Verifier verifies signatures scoped to the "sts" service.
@@ -118,8 +127,9 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 			Status:  http.StatusNotFound,
 		}
 	}
-	p, malformed := readParameters(r, body)
-	if malformed != nil || p.text("Action") != webIdentityAction { // a web identity has no access key
+	p, parseErr := readParameters(r, body)
+	isWebIdentity := parseErr == nil && p.text("Action") == webIdentityAction
+	if !isWebIdentity { // a web identity has no access key
 		signed, apiErr := h.config.Verifier.Verify(r, body)
 		if apiErr != nil {
 			return nil, apiErr
@@ -130,8 +140,8 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 			return nil, internalError()
 		}
 	}
-	if malformed != nil {
-		return nil, malformed
+	if parseErr != nil { // an authentication error takes precedence
+		return nil, parseErr
 	}
 	caller := outcome.Caller
 	if v := p.text("Version"); v != version {
@@ -164,9 +174,13 @@ func (h *Handler) execute(r *http.Request, body []byte, outcome *Outcome) (out r
 // assumeRole implements the AssumeRole operation.
 func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Outcome) (result, *kmsapi.Error) {
 	in := identity.AssumeRole{
-		RoleARN: p.text("RoleArn"), SessionName: p.text("RoleSessionName"), Policy: p.text("Policy"),
-		ExternalID: p.text("ExternalId"), SourceID: p.text("SourceIdentity"),
-		PolicyARNs: p.list("PolicyArns", "arn"), Transitive: p.list("TransitiveTagKeys", ""),
+		RoleARN:     p.text("RoleArn"),
+		SessionName: p.text("RoleSessionName"),
+		Policy:      p.text("Policy"),
+		ExternalID:  p.text("ExternalId"),
+		SourceID:    p.text("SourceIdentity"),
+		PolicyARNs:  p.list("PolicyArns", "arn"),
+		Transitive:  p.list("TransitiveTagKeys", ""),
 	}
 	var apiErr *kmsapi.Error
 	in.Seconds, apiErr = p.seconds()
@@ -189,7 +203,7 @@ func (h *Handler) assumeRole(caller *identity.Caller, p *parameters, outcome *Ou
 	if apiErr != nil {
 		return nil, apiErr
 	}
-	issued, apiErr := h.issue(session, now, in.Seconds, 3600)
+	issued, apiErr := h.issue(session, now, in.Seconds, defaultRoleSeconds)
 	if apiErr != nil {
 		return nil, apiErr
 	}
@@ -292,19 +306,19 @@ func checkUserSession(
 		return 0, apiErr
 	}
 	outcome.Seconds = seconds
-	defaultSeconds, maxSeconds := int32(43200), int32(129600)
+	defaultSeconds, maxSeconds := int32(defaultUserSeconds), int32(maxUserSeconds)
 	switch {
 	case caller.Temporary:
 		return 0, kmsapi.Errorf(identity.AccessDenied, "Cannot call %s with session credentials", outcome.Operation)
 	case caller.IsService():
 		return 0, kmsapi.Errorf(identity.AccessDenied, "Services cannot call %s", outcome.Operation)
 	case caller.IsRoot():
-		defaultSeconds, maxSeconds = 3600, 3600
+		defaultSeconds, maxSeconds = maxRootSeconds, maxRootSeconds
 	}
-	if seconds != 0 && (seconds < 900 || seconds > maxSeconds) {
+	if seconds != 0 && (seconds < minSessionSeconds || seconds > maxSeconds) {
 		return 0, kmsapi.Errorf(identity.ValidationError,
 			"1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: "+
-				"Member must have value between 900 and %d", seconds, maxSeconds)
+				"Member must have value between %d and %d", seconds, minSessionSeconds, maxSeconds)
 	}
 	return defaultSeconds, nil
 }

@@ -63,7 +63,7 @@ func (h *Handler) assumeRoleWithWebIdentity(p *parameters, outcome *Outcome) (re
 	if apiErr != nil {
 		return nil, apiErr
 	}
-	issued, apiErr := h.issue(session, now, in.Seconds, 3600)
+	issued, apiErr := h.issue(session, now, in.Seconds, defaultRoleSeconds)
 	if apiErr != nil {
 		return nil, apiErr
 	}

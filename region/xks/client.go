@@ -225,6 +225,8 @@ func (c *Client) call(ctx context.Context, path string, request, response any) e
 	return err
 }
 
+// exchange posts request to the XKS proxy as SigV4-signed JSON and decodes the result into response.
+// It reports failures of the network or the proxy as a keymanager.Error.
 func (c *Client) exchange(ctx context.Context, path string, request, response any) error {
 	body, err := json.Marshal(request)
 	if err != nil {

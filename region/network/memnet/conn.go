@@ -132,6 +132,9 @@ func newStream(r *rate) *stream {
 // early data promptly.
 const chunksPerSecond = 100
 
+// read blocks until there is data, an error or an expired deadline. Buffered data comes before any
+// error except net.ErrClosed, which means that the reader closed its own end. Under a bandwidth limit,
+// read returns a small chunk and sleeps for as long as that chunk takes to transfer.
 func (s *stream) read(b []byte) (n int, err error) {
 	s.mu.Lock()
 	for len(s.unread) == 0 || s.readErr == net.ErrClosed {
@@ -148,9 +151,9 @@ func (s *stream) read(b []byte) (n int, err error) {
 		}
 		s.changed.Wait()
 	}
-	limit := int(s.rate.Load())
-	if limit > 0 {
-		b = b[:min(len(b), limit/chunksPerSecond+1)]
+	bytesPerSecond := int(s.rate.Load())
+	if bytesPerSecond > 0 {
+		b = b[:min(len(b), bytesPerSecond/chunksPerSecond+1)]
 	}
 	n = copy(b, s.unread)
 	s.unread = s.unread[n:]
@@ -158,8 +161,8 @@ func (s *stream) read(b []byte) (n int, err error) {
 		s.unread = nil
 	}
 	s.mu.Unlock()
-	if limit > 0 {
-		time.Sleep(time.Duration(n) * time.Second / time.Duration(limit))
+	if bytesPerSecond > 0 {
+		time.Sleep(time.Duration(n) * time.Second / time.Duration(bytesPerSecond))
 	}
 	return n, nil
 }

@@ -82,7 +82,8 @@ func (h *Host) Ended() bool {
 // SetBandwidth limits the inbound rate of each of the host's connections. Zero means unlimited.
 func (h *Host) SetBandwidth(bytesPerSecond int64) { h.rate.Store(bytesPerSecond) }
 
-// Listen implements network.Network.
+// Listen implements network.Network. Listening on an address of a host that lost power counts as that
+// host's reboot: dials to its addresses stop hanging, and its half-open connections are reset.
 func (h *Host) Listen(addr string) (net.Listener, error) {
 	n, addr := h.net, h.resolve(addr)
 	host, port, err := net.SplitHostPort(addr)
@@ -110,7 +111,7 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 		lost, previous.halfOpen = previous.halfOpen, nil
 	}
 	n.mu.Unlock()
-	for _, c := range lost { // a rebooted machine resets its old connections
+	for _, c := range lost {
 		c.reset()
 	}
 	return l, nil
@@ -126,7 +127,8 @@ func (n *Net) ephemeralPort() int {
 // ConnectTimeout is how long dialing a powered-off host takes to fail with ETIMEDOUT.
 const ConnectTimeout = 2 * time.Minute
 
-// DialContext implements network.Network.
+// DialContext implements network.Network. The connection is refused if nothing listens on addr or if h
+// itself has ended. A dial to a host that lost power hangs until ctx is done or ConnectTimeout passes.
 func (h *Host) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
 	n, addr := h.net, h.resolve(addr)
 	n.mu.Lock()
@@ -144,20 +146,20 @@ func (h *Host) DialContext(ctx context.Context, _, addr string) (net.Conn, error
 		}
 	}
 	from := tcpAddr(net.JoinHostPort("127.0.0.1", strconv.Itoa(n.ephemeralPort())))
-	outbound, inbound := newStream(&l.host.rate), newStream(&h.rate)
-	near := &conn{host: h, in: inbound, out: outbound, local: from, remote: tcpAddr(addr)}
-	far := &conn{host: l.host, in: outbound, out: inbound, local: near.remote, remote: from}
-	near.peer, far.peer = far, near
-	h.conns[near], l.host.conns[far] = struct{}{}, struct{}{}
+	outbound, inbound := newStream(&l.host.rate), newStream(&h.rate) // each has its receiver's bandwidth limit
+	client := &conn{host: h, in: inbound, out: outbound, local: from, remote: tcpAddr(addr)}
+	server := &conn{host: l.host, in: outbound, out: inbound, local: client.remote, remote: from}
+	client.peer, server.peer = server, client
+	h.conns[client], l.host.conns[server] = struct{}{}, struct{}{}
 	n.mu.Unlock()
 	select {
-	case l.pending <- far:
-		return near, nil
+	case l.pending <- server:
+		return client, nil
 	case <-l.closed:
-		near.abort()
+		client.abort()
 		return nil, opError("dial", addr, syscall.ECONNREFUSED)
 	case <-ctx.Done():
-		near.abort()
+		client.abort()
 		return nil, opError("dial", addr, ctx.Err())
 	}
 }

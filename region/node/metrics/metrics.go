@@ -99,7 +99,7 @@ func (n *Node) initLogMetrics() {
 		Name: "meridian_raft_log_written_entries_total", Help: "Entries written to this node's Raft log.",
 	})
 	for _, outcome := range []string{"logged", "answered", "failed"} {
-		n.commands.WithLabelValues(outcome)
+		n.commands.WithLabelValues(outcome) // export the series from the start, at zero
 	}
 }
 

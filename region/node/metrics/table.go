@@ -59,6 +59,7 @@ func nodeMetrics() []metric[sample] {
 	return append(all, relayMetrics()...)
 }
 
+// raftMetrics returns the metrics for this node's Raft log, elections and snapshots.
 func raftMetrics() []metric[sample] {
 	return []metric[sample]{
 		gauge("meridian_raft_term",
@@ -95,6 +96,7 @@ func raftMetrics() []metric[sample] {
 	}
 }
 
+// storeMetrics returns the metrics for the state store and its Pebble database.
 func storeMetrics() []metric[sample] {
 	return []metric[sample]{
 		gauge("meridian_store_seq",

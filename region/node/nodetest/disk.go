@@ -91,12 +91,14 @@ func (s *Machines) TearWrite(name string, kept int, r *rand.Rand) <-chan struct{
 	return d.tear.fired
 }
 
-// commit runs a transaction of the Raft log. If it is to be torn, neither it nor a later one returns
-// before the machine is gone.
+// commit runs do, a transaction of the Raft log. If [Machines.TearWrite] has asked for a torn write,
+// commit also computes the file that a power loss during the transaction would leave, for the crash to
+// install. It then signals the test and blocks this and all later transactions until the machine is
+// killed, so that the node cannot acknowledge the write.
 func (m *Machine) commit(do func() error) error {
 	m.commitLock <- struct{}{}
 	defer func() { <-m.commitLock }()
-	if m.Ended() {
+	if m.Ended() { // a killed node's goroutines must not take a tear meant for its next run
 		return do()
 	}
 	m.faults.mu.Lock()
@@ -172,8 +174,9 @@ func (s *Machines) Damage(name, part string, r *rand.Rand) (string, error) {
 	default:
 		return "", fmt.Errorf("a node has no part %q", part)
 	}
-	// Some damage makes bbolt crash the process as it opens the file, which here holds all nodes. The node
-	// therefore starts as it would after that crash.
+	// Some damage makes bbolt crash as it opens the file, which would end the test process with all
+	// its nodes. Leave the sentinel file that such a crash leaves, so that the node starts as it would
+	// afterwards.
 	if err := os.WriteFile(m.raftFile()+".opening", nil, 0o600); err != nil {
 		return "", err
 	}

@@ -89,8 +89,13 @@ func (s *Machines) quiesce() (release func()) {
 
 // Start returns the machine for a node's next process. It has the node's previous disks, unless a
 // command has given the node a new directory.
+//
+// The node's path in the cluster directory is a symlink to the machine's private directory, so that a
+// crash can switch it to a copy that the killed node's goroutines cannot write to. A real directory at
+// that path is therefore new: Start moves it and leaves the symlink in its place.
 func (s *Machines) Start(name string) (*Machine, error) {
-	defer s.quiesce()()
+	release := s.quiesce() // no file may be half written while directories move
+	defer release()
 	path := string(s.dir.Node(name))
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -98,19 +103,18 @@ func (s *Machines) Start(name string) (*Machine, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old := s.all[name]
 	next := &Machine{
 		host:       s.Net.HostAt(s.addr),
 		gone:       make(chan struct{}),
 		commitLock: make(chan struct{}, 1),
 		tornLog:    new([]byte),
 	}
-	switch {
-	case info.IsDir():
-		if next.Folder, err = s.newDir(); err != nil {
+	if info.IsDir() {
+		next.Folder, err = s.newDir()
+		if err != nil {
 			return nil, err
 		}
-		if err := os.Remove(string(next.Folder)); err != nil {
+		if err := os.Remove(string(next.Folder)); err != nil { // only its unique name is needed
 			return nil, err
 		}
 		if err := os.Rename(path, string(next.Folder)); err != nil {
@@ -121,15 +125,18 @@ func (s *Machines) Start(name string) (*Machine, error) {
 		if s.crashable {
 			next.disk = vfs.NewCrashableMem()
 		}
-	default:
-		next.Folder, next.faults, next.disk = old.Folder, old.faults, old.disk
+	} else {
+		old := s.all[name]
+		next.Folder = old.Folder
+		next.faults = old.faults
+		next.disk = old.disk
 	}
 	next.Network, next.Gone = next.host, next.gone
-	if next.disk != nil {
+	if next.disk != nil { // only crashable machines can inject disk errors
 		next.Disk = errorfs.Wrap(next.disk, errorfs.InjectorFunc(next.stateError))
 		next.InterceptLog = next.interceptLog
 	}
-	next.OnWrite = func(op string) { next.faults.write(op, next.gone) }
+	next.OnWrite = func(op string) { next.faults.write(op, next.gone) } // injects disk delays
 	s.all[name] = next
 	return next, err
 }
@@ -157,8 +164,12 @@ func (s *Machines) CutPower(name string, kept int, r *rand.Rand) error {
 	return s.crash(name, kept, r, (*memnet.Host).PowerOff)
 }
 
-func (s *Machines) crash(name string, kept int, r *rand.Rand, end func(*memnet.Host)) error {
-	defer s.quiesce()()
+// crash stops a node's machine with stopHost, unless it has already crashed. The node's goroutines
+// take time to exit and may still write, so crash first copies the disks for the next Start. The copy
+// has keptPercent of the state store's unsynced blocks, and any torn write of the Raft log.
+func (s *Machines) crash(name string, keptPercent int, r *rand.Rand, stopHost func(*memnet.Host)) error {
+	release := s.quiesce() // no file may be half written while it is copied
+	defer release()
 	old := s.Of(name)
 	if old.dead {
 		return nil
@@ -166,26 +177,29 @@ func (s *Machines) crash(name string, kept int, r *rand.Rand, end func(*memnet.H
 	next := *old
 	next.dead = true
 	if old.disk != nil {
-		next.disk = old.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: kept, RNG: r})
+		next.disk = old.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keptPercent, RNG: r})
 	}
-	var err error
-	if next.Folder, err = s.newDir(); err == nil {
-		err = copyDir(string(next.Folder), string(old.Folder))
-	}
-	if err == nil && len(*old.tornLog) > 0 {
-		err = os.WriteFile(next.raftFile(), *old.tornLog, 0o600)
-	}
+	folder, err := s.newDir()
 	if err != nil {
 		return err
 	}
-	path := string(s.dir.Node(name))
+	next.Folder = folder
+	if err := copyDir(string(next.Folder), string(old.Folder)); err != nil {
+		return err
+	}
+	if len(*old.tornLog) > 0 {
+		if err := os.WriteFile(next.raftFile(), *old.tornLog, 0o600); err != nil {
+			return err
+		}
+	}
+	path := string(s.dir.Node(name)) // a symlink to the machine's directory
 	if err := os.Remove(path); err != nil {
 		return err
 	}
 	if err := link(next.Folder, path); err != nil {
 		return err
 	}
-	end(old.host) // last, because it wakes goroutines that would modify the files
+	stopHost(old.host) // last, because it wakes goroutines that would modify the files
 	s.mu.Lock()
 	s.all[name] = &next
 	s.mu.Unlock()

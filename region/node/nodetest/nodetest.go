@@ -122,6 +122,9 @@ func PrepareBubble(t testing.TB) {
 	})
 }
 
+// newCluster starts a cluster with the given number of nodes in each Region, and stops it when the
+// test ends. configure adjusts each node's Config. In a synctest bubble the nodes run on simulated
+// machines, which support power loss if crashable is set; otherwise they use real TCP ports.
 func newCluster(t testing.TB, crashable bool, configure func(*node.Config), nodes int, regions ...string) *Cluster {
 	t.Helper()
 	c := &Cluster{
@@ -180,22 +183,23 @@ func TempDir(t testing.TB) string {
 }
 
 // region creates the directories and key rings for a Region's nodes and returns its cluster.json
-// entry.
-func (c *Cluster) region(name string, i, nodes int) layout.Region {
+// entry. regionNumber counts from 1.
+func (c *Cluster) region(name string, regionNumber, nodes int) layout.Region {
 	ring, err := keyring.New(c.File.ID, name, crand.Reader)
 	c.must(err)
 	public := ring.Public()
-	port := layout.RegionPort(c.File.Port, i)
+	port := layout.RegionPort(c.File.Port, regionNumber)
 	r := layout.Region{Name: name, Port: port, SigningKey: public.Signing, NKey: public.NKey}
 	for n := 1; n <= nodes; n++ {
 		node := layout.Node{Name: layout.NodeName(name, n), ID: uuid.NewString()}
 		for j, addr := range []*string{&node.KMS, &node.Internal, &node.NATS} {
-			if c.Machines != nil {
-				*addr = fmt.Sprintf("127.0.0.1:%d", 10_000+i*100+n*10+j)
+			if c.Machines != nil { // on a simulated network, any unique port will do
+				*addr = fmt.Sprintf("127.0.0.1:%d", 10_000+regionNumber*100+n*10+j)
 				continue
 			}
-			l := reservePort(c.T)
-			*addr, c.reserved[node.Name] = l.Addr().String(), append(c.reserved[node.Name], l)
+			l := reservePort(c.T) // held until the node starts
+			*addr = l.Addr().String()
+			c.reserved[node.Name] = append(c.reserved[node.Name], l)
 		}
 		dir := c.Dir.Node(node.Name)
 		c.must(os.MkdirAll(string(dir), 0o700))
@@ -208,10 +212,11 @@ func (c *Cluster) region(name string, i, nodes int) layout.Region {
 	return r
 }
 
-// Start starts or restarts the named node.
+// Start starts or restarts the named node. A fatal error in the node crashes its machine and is
+// reported to c.Failed, or panics if that is nil.
 func (c *Cluster) Start(name string) {
 	c.T.Helper()
-	for _, l := range c.reserved[name] {
+	for _, l := range c.reserved[name] { // free the ports for the node to bind
 		l.Close()
 	}
 	delete(c.reserved, name)
@@ -232,7 +237,7 @@ func (c *Cluster) Start(name string) {
 	config.HashEvery = 8 // check state digests even in short tests
 	config.Fatal = func(err error) {
 		switch {
-		case c.Machines != nil && machine.Ended():
+		case c.Machines != nil && machine.Ended(): // ignore errors from a killed node's remaining goroutines
 		case c.Failed == nil:
 			panic(fmt.Sprintf("node %s: %v", name, err))
 		default:

@@ -59,9 +59,11 @@ func (t *Thief) AddRing(d layout.NodeDir) error {
 // ErrCannotDecrypt indicates that the collected files and key rings cannot decrypt a ciphertext.
 var ErrCannotDecrypt = errors.New("cannot decrypt the ciphertext with the collected files and key rings")
 
-// Open decrypts a ciphertext with the collected key material, or returns [ErrCannotDecrypt].
+// Open tries to decrypt a symmetric ciphertext from the stolen files alone, or returns
+// [ErrCannotDecrypt]. It searches for the key material by brute force: it tries every wrapping key
+// (leaf) that a collected key ring still has on every candidate for wrapped material.
 func (t *Thief) Open(blob []byte) ([]byte, error) {
-	b, err := ciphertext.Parse(blob)
+	parsed, err := ciphertext.Parse(blob)
 	if err != nil {
 		return nil, err
 	}
@@ -69,9 +71,9 @@ func (t *Thief) Open(blob []byte) ([]byte, error) {
 	for _, ring := range t.rings {
 		binding := keyring.Binding{
 			Partition: arn.PartitionOf(ring.Region()),
-			Account:   b.Key.Account,
-			KeyID:     b.Key.KeyID,
-			ID:        b.Key.Material,
+			Account:   parsed.Key.Account,
+			KeyID:     parsed.Key.KeyID,
+			ID:        parsed.Key.Material,
 			Spec:      spec,
 		}
 		for _, leaf := range leaves() {
@@ -79,15 +81,15 @@ func (t *Thief) Open(blob []byte) ([]byte, error) {
 				continue
 			}
 			for wrapped := range t.wrapped {
-				m, err := ring.Unwrap(leaf, binding, []byte(wrapped))
+				material, err := ring.Unwrap(leaf, binding, []byte(wrapped))
 				if err != nil {
 					continue
 				}
-				e, err := builtin.Set().Encrypter(spec, m)
+				encrypter, err := builtin.Set().Encrypter(spec, material)
 				if err != nil {
 					return nil, err
 				}
-				return e.Open(b, nil)
+				return encrypter.Open(parsed, nil)
 			}
 		}
 	}

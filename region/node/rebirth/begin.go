@@ -42,8 +42,9 @@ func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOption
 	return BeginWithSavedRing(in, to, ring, o, nil)
 }
 
-// BeginWithSavedRing is like [Begin] for a key ring that was saved together with a copy of
-// cluster.json, savedWith.
+// BeginWithSavedRing prepares the state from which a recovered or restored Region starts. Like
+// [Begin], it rewrites the input snapshot to the file named by to, checks that ring unwraps the key material,
+// and returns a fork of ring. savedWith is the copy of cluster.json that was saved with ring.
 //
 // If the ring has destroyed the wrapping keys of all of the snapshot's key material, there is
 // nothing to unwrap, so even an unrelated ring would pass. In that case savedWith decides whether
@@ -62,7 +63,7 @@ func BeginWithSavedRing(
 			err = errors.Join(err, os.Remove(to))
 		}
 	}()
-	var found inspection
+	var found inspection // filled in during Rewrite
 	b.Rewritten, err = keystore.Rewrite(in, to+".scratch", found.observe(o, ring), out)
 	b.Life, b.WrongLeaves = found.life, found.wrongLeaves
 	if err != nil {
@@ -71,10 +72,12 @@ func BeginWithSavedRing(
 	b.Life = max(b.Life, b.From.Life)
 	b.Unwrapped = found.check.Unwrapped
 	check := found.check
-	check.Destroyed += found.dropped
+	check.Destroyed += found.dropped // Rewrite left these materials out before the check saw them
 	if err := b.acceptRing(ring, check, savedWith); err != nil {
 		return b, err
 	}
+	// The fork replaces the wrapping keys (leaves) that the snapshot has not used, because the old
+	// history may since have used or destroyed them.
 	b.Ring, err = ring.Fork(b.Meta.ClusterID, found.nextLeaf, rand.Reader)
 	if err != nil {
 		return b, err

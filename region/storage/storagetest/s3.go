@@ -103,22 +103,25 @@ func (s *Server) Corrupt(name string, change func([]byte) []byte) {
 	s.files[name] = object{bytes: change(slices.Clone(s.files[name].bytes))}
 }
 
+// ServeHTTP serves an S3 request with the access key "writer", without verifying its signature.
+// s.Before can inject an HTTP error status: a positive one replaces the request, and a negative one
+// only its response. s.Google and s.Alibaba imitate the restrictions of those providers.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	status := 0
+	injected := 0
 	if s.Before != nil {
-		status = s.Before(r)
+		injected = s.Before(r)
 	}
-	if status > 0 {
-		writeError(w, status, "SlowDown")
+	if injected > 0 {
+		writeError(w, injected, "SlowDown")
 		return
 	}
 	body, err := io.ReadAll(r.Body)
 	sum := md5.Sum(body)
 	path := r.URL.Path
-	if s.Alibaba {
+	if s.Alibaba { // the bucket is in the host name
 		path = "/" + strings.TrimSuffix(r.Host, "."+AlibabaHost) + path
 	}
-	key, found := strings.CutPrefix(path, "/"+Bucket)
+	key, inBucket := strings.CutPrefix(path, "/"+Bucket)
 	switch {
 	case s.Alibaba && !strings.HasSuffix(r.Host, "."+AlibabaHost):
 		writeError(w, http.StatusForbidden, "SecondLevelDomainForbidden")
@@ -131,15 +134,15 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case !strings.HasPrefix(r.Header.Get("Authorization"), "AWS4-HMAC-SHA256 Credential=writer/"):
 		writeError(w, http.StatusForbidden, "AccessDenied")
 		return
-	case !found:
+	case !inBucket:
 		writeError(w, http.StatusNotFound, "NoSuchBucket")
 		return
 	case r.Method == http.MethodPut && r.Header.Get("Content-MD5") != base64.StdEncoding.EncodeToString(sum[:]):
 		writeError(w, http.StatusBadRequest, "BadDigest")
 		return
 	}
-	if status < 0 { // execute the request, but respond with an error
-		defer writeError(w, -status, "InternalError")
+	if injected < 0 { // execute the request, but respond with an error
+		defer writeError(w, -injected, "InternalError")
 		w = httptest.NewRecorder()
 	}
 	s.mu.Lock()
@@ -186,11 +189,12 @@ func (s *Server) store(w http.ResponseWriter, r *http.Request, key string, o obj
 	}{})
 }
 
+// multipart serves the operations of a multipart upload. The caller must hold s.mu.
 func (s *Server) multipart(w http.ResponseWriter, r *http.Request, key string, body []byte) {
 	id := r.URL.Query().Get("uploadId")
 	up := s.uploads[id]
 	switch {
-	case r.URL.Query().Has("uploads"):
+	case r.URL.Query().Has("uploads"): // CreateMultipartUpload
 		s.lastUploadID++
 		id = strconv.Itoa(s.lastUploadID)
 		s.uploads[id] = &multipart{r.Header.Get("x-amz-meta-meridian-put"), map[int][]byte{}}
@@ -200,15 +204,15 @@ func (s *Server) multipart(w http.ResponseWriter, r *http.Request, key string, b
 		}{UploadId: id})
 	case up == nil:
 		writeError(w, http.StatusNotFound, "NoSuchUpload")
-	case r.Method == http.MethodPut:
+	case r.Method == http.MethodPut: // UploadPart
 		n, _ := strconv.Atoi(r.URL.Query().Get("partNumber"))
 		up.parts[n] = body
 		sum := md5.Sum(body)
 		w.Header().Set("ETag", hex.EncodeToString(sum[:]))
-	case r.Method == http.MethodDelete:
+	case r.Method == http.MethodDelete: // AbortMultipartUpload
 		delete(s.uploads, id)
 		w.WriteHeader(http.StatusNoContent)
-	default:
+	default: // CompleteMultipartUpload
 		var wanted struct {
 			Part []struct{ PartNumber int }
 		}
@@ -228,6 +232,8 @@ func (s *Server) multipart(w http.ResponseWriter, r *http.Request, key string, b
 // pageSize is the number of objects per list response. It is small to exercise pagination.
 const pageSize = 3
 
+// list serves one page of ListObjectsV2, whose continuation token is the page's last key. It omits
+// keys that have the delimiter after the prefix. The caller must hold s.mu.
 func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	type content struct {
 		Key, LastModified string
@@ -242,8 +248,8 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	}{}
 	after := max(q.Get("start-after"), q.Get("continuation-token"))
 	for _, key := range slices.Sorted(maps.Keys(s.files)) {
-		rest, ours := strings.CutPrefix(key, q.Get("prefix"))
-		if !ours || key <= after || strings.Contains(rest, q.Get("delimiter")) {
+		rest, hasPrefix := strings.CutPrefix(key, q.Get("prefix"))
+		if !hasPrefix || key <= after || strings.Contains(rest, q.Get("delimiter")) {
 			continue
 		}
 		out.IsTruncated = len(out.Contents) == pageSize

@@ -222,6 +222,8 @@ func (b *DigestBody) validate() error {
 	return nil
 }
 
+// validate checks that a peer's response has a known code, is within the size limits, and has the
+// payload that its code requires.
 func (b *AnswerBody) validate() error {
 	err := checkBounds(
 		b.Code >= CodeOK, b.Code <= CodeBatch,

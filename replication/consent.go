@@ -45,8 +45,8 @@ func (r *Relay) Consent(ctx context.Context, dst string, p ConsentRequest) (agre
 	}
 }
 
-// requestConsent sends one consent request. It returns dst's denial, if any, or an error if dst did
-// not decide.
+// requestConsent asks Region dst whether it would create the replica or accept the primary role that p
+// describes. It returns dst's denial, or an error if dst did not decide. Both are nil if dst agrees.
 func (r *Relay) requestConsent(ctx context.Context, dst string, p ConsentRequest) (*kmsapi.Error, error) {
 	s := r.currentSession()
 	if s == nil { // a new leader serves clients before replication has started
@@ -55,24 +55,24 @@ func (r *Relay) requestConsent(ctx context.Context, dst string, p ConsentRequest
 	if r.peers()[dst] == nil {
 		return nil, ErrUnreachable
 	}
-	a, _, err := s.request(ctx, dst, KindPre, canonical.Marshal(&ConsentBody{Nonce: newNonce(), Pre: p}), nil)
+	resp, _, err := s.request(ctx, dst, KindPre, canonical.Marshal(&ConsentBody{Nonce: newNonce(), Pre: p}), nil)
 	switch {
 	case err != nil:
 		return nil, err
-	case a.Code == CodeRefused && len(p.Init.Caller) > 0 && s.level(dst) < keyengine.Level2:
+	case resp.Code == CodeRefused && len(p.Init.Caller) > 0 && s.level(dst) < keyengine.Level2:
 		p.Init.Caller = nil // an older Region authorizes by ARN only; retry without the full identity
 		return r.requestConsent(ctx, dst, p)
 	// The peer cannot decode the request, perhaps because it is older, and would reject the key
 	// record too.
-	case a.Code == CodeRefused:
+	case resp.Code == CodeRefused:
 		fault := kmsapi.Errorf(kmsapi.KMSInternalException,
 			"Region %s could not process the %s request: %s. Retry when both Regions run the same version.",
-			dst, p.Operation, a.Reason)
+			dst, p.Operation, resp.Reason)
 		return fault, nil
-	case a.Code != CodeConsent:
+	case resp.Code != CodeConsent:
 		return nil, ErrNotReady
-	case a.FaultCode != "":
-		return &kmsapi.Error{Code: a.FaultCode, Message: a.Reason}, nil
+	case resp.FaultCode != "":
+		return &kmsapi.Error{Code: resp.FaultCode, Message: resp.Reason}, nil
 	}
 	return nil, nil
 }
@@ -93,31 +93,40 @@ func (s *session) serveConsent(ctx context.Context, src string, b *ConsentBody) 
 	}
 }
 
-// ConsentNeeded reports whether received key record r asks region to create a replica or to become
-// the primary, and returns the request that region must authorize. It returns false for a stale
-// record, and if region has already agreed to this attempt to make it the primary.
-func ConsentNeeded(region string, l *family.MemberState, r *family.Record) (p ConsentRequest, needed bool) {
+// ConsentNeeded reports whether received key record r asks region to create a replica or to become the
+// primary, and returns the request that region must authorize. It returns false for a stale record,
+// and if region has already agreed to this attempt to make it the primary. local is region's current
+// state of the key.
+func ConsentNeeded(region string, local *family.MemberState, r *family.Record) (p ConsentRequest, needed bool) {
 	p = ConsentRequest{
-		Partition: r.Partition, Account: r.Account, KeyID: r.KeyID, From: r.Primary,
-		Spec: r.Spec, Usage: r.Usage, Origin: r.Origin, Arrived: true,
+		Partition: r.Partition,
+		Account:   r.Account,
+		KeyID:     r.KeyID,
+		From:      r.Primary,
+		Spec:      r.Spec,
+		Usage:     r.Usage,
+		Origin:    r.Origin,
+		Arrived:   true,
 	}
-	if !l.Shared.Version.Less(r.Version) {
+	if !local.Shared.Version.Less(r.Version) {
 		return p, false
 	}
-	if h := r.Handoff; h != nil && h.To == region && l.Live() {
+	if h := r.Handoff; h != nil && h.To == region && local.Live() {
 		p.Operation = PreUpdatePrimary
 		p.Init = family.Init{By: h.By, Caller: h.Caller}
-		agreed := l.Updating && l.Ready == h.Attempt
+		agreed := local.Updating && local.Ready == h.Attempt
 		return p, !agreed
 	}
 	for i := range r.Members {
 		m := &r.Members[i]
-		isNewReplica := m.Region == region && !m.Gone && !l.Live() && l.Inc.Less(m.Inc)
+		// Only a later incarnation (Inc) is new, so that a delayed record cannot revive a deleted
+		// replica.
+		isNewReplica := m.Region == region && !m.Gone && !local.Live() && local.Inc.Less(m.Inc)
 		if !isNewReplica {
 			continue
 		}
 		p.Operation = PreReplicate
-		if m.Init != nil {
+		if m.Init != nil { // the caller and parameters of ReplicateKey
 			p.Init = *m.Init
 		}
 		return p, true

@@ -31,7 +31,7 @@ func (c *LagSchedule) Note(p *lagprofile.Profile, ref keyengine.Ref, l *family.M
 // Dues returns the earliest times at which Region self may send key ref's record, key material and
 // status report to the peer to. confirmed is the last report that the peer acknowledged. Each delay
 // runs from the oldest unacknowledged change, so that frequent changes cannot postpone sending
-// forever.
+// forever. The delays are sampled from lag profile p, and l is the key's local state.
 func (c *LagSchedule) Dues(
 	p *lagprofile.Profile,
 	self string,
@@ -46,20 +46,22 @@ func (c *LagSchedule) Dues(
 	}
 	link := lagprofile.Link{From: self, To: to}
 	// after adds a sampled delay to base. change names the update, so that it always gets the same delay.
-	after := func(base int64, c lagprofile.Class, change string) int64 {
-		return base + p.Delay(link, c, ref.KeyID, change).Milliseconds()
+	after := func(base int64, class lagprofile.Class, change string) int64 {
+		return base + p.Delay(link, class, ref.KeyID, change).Milliseconds()
 	}
-	member, status := memberOf(l, to), statusOf(l, to)
+	member := memberOf(l, to) // the peer's entry in the key record, or nil
+	status := statusOf(l, to) // the peer's latest status report, or nil
 	class := recordClass(self, l, member, status)
-	isNew := class == lagprofile.Appearance
-	if class == lagprofile.Primary {
+	isNewReplica := class == lagprofile.Appearance
+	if class == lagprofile.Primary { // some steps of moving the primary take a shorter delay
 		class = handoffClass(p, link, &l.Shared)
 	}
+	// member.Inc, the incarnation, is the version of the record that added the peer's replica.
 	switch {
-	case status != nil && member != nil && status.Inc == member.Inc:
+	case status != nil && member != nil && status.Inc == member.Inc: // that replica has reported its record version
 		changedAt := c.changes.firstRecordAfter(ref, l, status.Applied, now)
 		d.Record = after(changedAt, class, "after "+status.Applied.String())
-	case isNew:
+	case isNewReplica:
 		d.Record = after(c.changes.recordTime(ref, l, member.Inc, now), class, "of "+member.Inc.String())
 	default: // the peer's record version is unknown
 		d.Record = after(c.changes.recordTime(ref, l, l.Shared.Version, now), class, "of "+l.Shared.Version.String())

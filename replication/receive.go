@@ -34,14 +34,14 @@ func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte)
 	defer cancel()
 	ctx, span := s.startReceiveSpan(ctx, src, kind)
 	defer span.End(nil)
-	a, sealed := s.verifyAndServe(ctx, src, kind, raw)
-	span.SetInt("meridian.answer", int64(a.Code))
-	a.Request = requestHash(raw)
-	response = s.envelope(src, kindResponse, canonical.Marshal(a), sealed)
+	body, sealed := s.verifyAndServe(ctx, src, kind, raw)
+	span.SetInt("meridian.answer", int64(body.Code))
+	body.Request = requestHash(raw) // binds the signed response to this request
+	response = s.envelope(src, kindResponse, canonical.Marshal(body), sealed)
 	if len(response) > MaxEnvelope {
-		a = rejection("response exceeds the envelope size limit")
-		a.Request = requestHash(raw)
-		response = s.envelope(src, kindResponse, canonical.Marshal(a), nil)
+		body = rejection("response exceeds the envelope size limit")
+		body.Request = requestHash(raw)
+		response = s.envelope(src, kindResponse, canonical.Marshal(body), nil)
 	}
 	return response
 }
@@ -125,13 +125,14 @@ func decodeRequest[T any, P body[T]](b []byte) (*T, error) {
 // serve serves an authenticated request. Anti-entropy requests, and requests to approve a new
 // replica or primary, are handled directly; all others go through the replication state machine.
 func (s *session) serve(ctx context.Context, e *Envelope) (*AnswerBody, *Sealed, error) {
-	var seen uint64
-	s.config.Region.View(func(v *keyengine.View) { seen = v.Peer(e.Src) })
+	var latestLife uint64
+	s.config.Region.View(func(v *keyengine.View) { latestLife = v.Peer(e.Src) })
 	// Heartbeats are accepted even from an earlier life (recovery epoch), because the response is
 	// how a peer restored from a backup learns that it is out of date.
-	if e.SrcLife < seen && e.Kind != KindKey {
+	isHeartbeat := e.Kind == KindKey
+	if e.SrcLife < latestLife && !isHeartbeat {
 		return nil, nil, fmt.Errorf("%w: sent in life %d, but the sender reached life %d (a later recovery epoch)",
-			errStaleLife, e.SrcLife, seen)
+			errStaleLife, e.SrcLife, latestLife)
 	}
 	switch e.Kind {
 	case KindDigest, KindPre:
@@ -143,7 +144,7 @@ func (s *session) serve(ctx context.Context, e *Envelope) (*AnswerBody, *Sealed,
 		return a, nil, err
 	}
 	m, a, err := s.decodeMessage(ctx, e)
-	if m == nil {
+	if m == nil { // decoding alone produced the response or an error
 		return a, nil, err
 	}
 	response, unregister := s.pending.register(m)
@@ -270,10 +271,12 @@ func (s *session) encodeResponse(m *relay.Message, a *relay.Answer) (out *Answer
 	case relay.Refused:
 		return nil, nil, fmt.Errorf("%w: %s", errMalformed, a.Reason)
 	}
-	if _, ok := m.Body.(relay.Probe); ok {
+	if _, ok := m.Body.(relay.Probe); ok { // a heartbeat's response announces this Region's HPKE public key
 		key, err := s.announcement(m.From, a.Probe)
 		return &AnswerBody{Code: CodeKey, Key: key}, nil, err
 	}
+	// A restored key can hold the ID of key material whose bytes were crypto-shredded. Such material
+	// is listed in Lacks as well as Held, so that a recovering peer does not wait for it.
 	out = &AnswerBody{
 		Code:    CodeOK,
 		Version: a.Version,

@@ -95,6 +95,8 @@ func (r *Relay) Start(term uint64) error {
 	return r.start(term)
 }
 
+// start begins a replication session for the leader's term: it creates the state machine, serves
+// peers' requests on the bus and runs the event loop. It returns a panic as an error.
 func (r *Relay) start(term uint64) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -118,7 +120,8 @@ func (r *Relay) start(term uint64) (err error) {
 	r.installSession(s)
 	// Call Serve without holding r.mu: Serve can be slow, and applying log records needs r.mu (see
 	// Changed).
-	if s.stop, err = r.config.Bus.Serve(s.handle); err != nil {
+	s.stop, err = r.config.Bus.Serve(s.handle)
+	if err != nil {
 		s.cancel()
 		r.mu.Lock()
 		defer r.mu.Unlock()

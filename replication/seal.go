@@ -72,7 +72,8 @@ func (r *Relay) binding(rec *family.Record, id family.MaterialID) keyring.Bindin
 var errNoKey = errors.New("the peer has not announced a sealing key yet, so key material cannot be encrypted for it")
 
 // seal unwraps the given key materials and encrypts them to Region dst's HPKE public key. It skips
-// materials that no longer exist, and returns nil if none remain.
+// materials that no longer exist, and returns nil if none remain. The ciphertexts are bound to rec's
+// key and to version. It returns errNoKey if dst has not announced a public key yet.
 func (s *session) seal(
 	dst string, rec *family.Record, version family.Version, ids []family.MaterialID,
 ) (*Sealed, error) {
@@ -148,8 +149,10 @@ func (s *messageSecrets) pick(ids []family.MaterialID) (materials []keyengine.Ne
 	return materials, secrets
 }
 
-// open decrypts the key material in e and rewraps it under the local key ring. Materials in held
-// are discarded, but are still decrypted because an HPKE context must open its messages in order.
+// open decrypts the key material in e and rewraps it under the local key ring. Materials in held are
+// discarded, but are still decrypted because an HPKE context must open its messages in order. If
+// decryption fails, it returns errCannotOpen, and the sender must encrypt the material again (reseal)
+// to this Region's current public key.
 func (r *Relay) open(
 	ctx context.Context, e *Envelope, rec *family.Record, version family.Version, held []family.MaterialID,
 ) (*messageSecrets, error) {

@@ -93,10 +93,10 @@ func (s *session) roundTrip(ctx context.Context, m *relay.Message) (*relay.Answe
 func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *Sealed, err error) {
 	var body any
 	switch b := m.Body.(type) {
-	case relay.Probe:
+	case relay.Probe: // a heartbeat, which announces this Region's HPKE public key
 		kind = KindKey
 		body, err = s.announcement(m.To, b)
-	case relay.Question:
+	case relay.Question: // a recovery query, after this Region lost part of its log
 		kind = KindAsk
 		body = &RecoveryQueryBody{
 			Nonce:     newNonce(),
@@ -104,7 +104,7 @@ func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *
 			Account:   m.Ref.Account,
 			KeyID:     m.Ref.KeyID,
 			Applied:   b.Applied,
-			Held:      s.stored(b.Held),
+			Held:      s.stored(b.Held), // omit material whose bytes are gone, so that the peer sends it
 		}
 	case *family.ReceiveRecord:
 		kind, body = KindRecord, s.recordBody(b)
@@ -140,7 +140,8 @@ func (s *session) level(to string) (level uint32) {
 }
 
 // handleResponse converts a peer's response for the replication state machine, and stores any HPKE
-// public key or signed log checkpoint that the response carries.
+// public key or signed log checkpoint that the response carries. kind is the kind of the request, and
+// e is the envelope in which response a arrived.
 func (s *session) handleResponse(ctx context.Context, kind Kind, a *AnswerBody, e *Envelope) (*relay.Answer, error) {
 	out := &relay.Answer{
 		Life:    e.SrcLife,
@@ -152,13 +153,14 @@ func (s *session) handleResponse(ctx context.Context, kind Kind, a *AnswerBody, 
 		Held:    a.Held,
 		Lives:   a.Lives,
 	}
+	isHeartbeat := kind == KindKey
 	switch {
-	case a.Code == CodeKey && kind == KindKey:
+	case a.Code == CodeKey && isHeartbeat:
 		s.link(e.Src).update(a.Key, e.SrcLife, true)
 		s.recordHead(e.Src, a.Key)
 		out.Probe = relay.Probe{Seen: a.Key.LifeSeen, Level: a.Key.Level}
-	case a.Code == CodeOK && kind != KindKey:
-	case a.Code == CodeNewer:
+	case a.Code == CodeOK && !isHeartbeat: // a plain acknowledgment
+	case a.Code == CodeNewer: // the peer attached its own key record
 		record, received, err := s.unpack(ctx, e, a.Record)
 		if err != nil && !errors.Is(err, errCannotOpen) { // key material that cannot be decrypted will be resent
 			return nil, fmt.Errorf("newer key record from %s: %w", e.Src, err)
@@ -166,7 +168,7 @@ func (s *session) handleResponse(ctx context.Context, kind Kind, a *AnswerBody, 
 		out.Record, out.Secrets = record, received
 	case a.Code == CodeRetry:
 		out.Code = relay.Later
-	default:
+	default: // a rejection, or a code that does not fit the request
 		out.Code = relay.Refused
 		s.counters.refused.Add(1)
 		s.log.Warn("peer rejected a replication request", "by", e.Src, "kind", kind, "reason", a.Reason)

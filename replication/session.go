@@ -171,6 +171,9 @@ func (s *session) propose(p *relay.Proposal) {
 	s.inbox.put(p.Outcome(err))
 }
 
+// submit proposes p to the Region's log, with the key material that came with the peer's message, and
+// waits until it is applied. A key record that asks this Region to create a replica or become the
+// primary is authorized first. If it is denied, the record is still proposed, with the reason.
 func (s *session) submit(p *relay.Proposal) (err error) {
 	defer func() {
 		if p := recover(); p != nil { // fail only this proposal; the peer will resend its message
@@ -184,16 +187,18 @@ func (s *session) submit(p *relay.Proposal) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(received.traced, proposeTimeout)
 	defer cancel()
-	defer context.AfterFunc(s.ctx, cancel)()
+	stop := context.AfterFunc(s.ctx, cancel) // ctx continues the message's trace, but must end with the session
+	defer stop()
 	if c, ok := p.Command.(family.ReceiveRecord); ok {
-		if c.Refuse, err = s.denialReason(ctx, p.Ref, &c.Record); err != nil {
+		c.Refuse, err = s.denialReason(ctx, p.Ref, &c.Record)
+		if err != nil {
 			return err
 		}
 		p.Command = c
 	}
 	materials, secrets := received.pick(p.Carried())
 	command := p.Engine(materials)
-	if response, ok := command.(keyengine.Hear); ok {
+	if response, ok := command.(keyengine.Hear); ok { // a peer's response to a recovery query
 		command, secrets = s.addMaterials(response, received)
 	}
 	return s.config.Region.Propose(ctx, command, secrets)

@@ -92,8 +92,8 @@ func (d Dist) checkPoints() error {
 	return nil
 }
 
-// p99 is the z-score of the 99th percentile of a normal distribution.
-const p99 = 2.3263478740408408
+// zScoreP99 is the z-score of the 99th percentile of a normal distribution.
+const zScoreP99 = 2.3263478740408408
 
 // At returns the delay at quantile u, for u in [0, 1), rounded to milliseconds. It is the inverse
 // of the cumulative distribution function.
@@ -107,20 +107,22 @@ func (d Dist) At(u float64) time.Duration {
 	case Uniform:
 		v = float64(d.Values[0]) + u*float64(d.Values[1]-d.Values[0])
 	case Exponential:
-		v = -float64(d.Values[0]) * math.Log1p(-u)
+		mean := float64(d.Values[0])
+		v = -mean * math.Log1p(-u)
 	case Lognormal:
-		sigma := math.Log(float64(d.Values[1])/float64(d.Values[0])) / p99
-		v = float64(d.Values[0])
+		median, p99Delay := float64(d.Values[0]), float64(d.Values[1])
+		sigma := math.Log(p99Delay/median) / zScoreP99
+		v = median
 		if sigma > 0 {
-			v *= math.Exp(sigma * math.Sqrt2 * math.Erfinv(2*u-1))
+			v *= math.Exp(sigma * math.Sqrt2 * math.Erfinv(2*u-1)) // Sqrt2*Erfinv(2u-1) is the z-score of u
 		}
-	case Percentiles:
+	case Percentiles: // interpolate linearly between the two percentiles around u
 		i := 1
 		for i < len(d.Points)-1 && d.Points[i] <= 100*u {
 			i++
 		}
-		part := (100*u - d.Points[i-1]) / (d.Points[i] - d.Points[i-1])
-		v = float64(d.Values[i-1]) + part*float64(d.Values[i]-d.Values[i-1])
+		fraction := (100*u - d.Points[i-1]) / (d.Points[i] - d.Points[i-1])
+		v = float64(d.Values[i-1]) + fraction*float64(d.Values[i]-d.Values[i-1])
 	}
 	v = min(v, float64(d.Longest())) // cap before converting, to avoid overflowing time.Duration
 	return min(time.Duration(v).Round(time.Millisecond), d.Longest())

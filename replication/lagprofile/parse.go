@@ -163,8 +163,10 @@ func (r *reader) dist(into *Dist) func(*yaml.Node) {
 			r.List(n, "delays", 2, func(n *yaml.Node) { into.Values = append(into.Values, r.duration(n)) })
 		}
 		r.Fields(n, "a distribution", strictyaml.Members{
-			string(Constant): shape(Constant, durations), string(Uniform): shape(Uniform, durations),
-			string(Exponential): shape(Exponential, durations), string(Lognormal): shape(Lognormal, durations),
+			string(Constant):    shape(Constant, durations),
+			string(Uniform):     shape(Uniform, durations),
+			string(Exponential): shape(Exponential, durations),
+			string(Lognormal):   shape(Lognormal, durations),
 			string(Percentiles): shape(Percentiles, r.points(into)),
 			"most":              func(n *yaml.Node) { into.Most = r.duration(n) },
 		})

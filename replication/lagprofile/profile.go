@@ -202,10 +202,10 @@ func (p *Profile) Longest() (longest time.Duration) {
 // timeout, usual, or four times the longest delay if that is greater.
 func (p *Profile) HandoffTimeout(usual time.Duration) time.Duration { return max(usual, 4*p.Longest()) }
 
-// With returns a copy of the profile in which class c has distribution d on link l, and on the
-// reverse link if both is set. An empty c means all cross-Region classes, and an empty Region name
-// means any Region. The link is ignored for [LocalClasses]. The class "rotation" applies to
-// every kind of key.
+// With returns a copy of the profile in which class c has distribution d on link l, and on the reverse
+// link if both is set. An empty c means all cross-Region classes, and an empty Region name means any
+// Region. The link is ignored for [LocalClasses]. The class "rotation" applies to every kind of key.
+// The copy's name is marked as changed.
 func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 	classes := Classes()
 	if c != "" {
@@ -220,9 +220,9 @@ func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 	base = base[:min(len(base), maxName-len(changedSuffix))]
 	out.Name = strings.ToValidUTF8(base, "") + changedSuffix // truncation may have split a character
 	if c == rotation {
-		out.MRKRotation, out.ImportedMRKRotation = Dist{}, Dist{}
+		out.MRKRotation, out.ImportedMRKRotation = Dist{}, Dist{} // these would override it for multi-Region keys
 	}
-	if field, ok := out.local()[c]; ok {
+	if field, ok := out.local()[c]; ok { // a delay within one Region is a field, not a link rule
 		*field = d
 		return out
 	}

@@ -185,7 +185,7 @@ func (s *serving) receive(m *nats.Msg) {
 		return
 	}
 	if r, ok := s.bus.routeTo(src); ok {
-		r.resetBackoff()
+		r.resetBackoff() // the peer reached us, so redialing it may now succeed
 	}
 	select {
 	case s.slots <- struct{}{}:

@@ -125,6 +125,8 @@ func (r *route) request(ctx context.Context, subject string, data []byte, urgent
 			next.Reset(0)
 		}
 	}
+	// Every node failed. ErrNotReady tells the caller that a prompt retry may succeed, because the
+	// Region may only lack a leader or a connection.
 	notReady := errors.Is(failures, nats.ErrNoResponders) ||
 		errors.Is(failures, nats.ErrConnectionClosed) ||
 		errors.Is(failures, errDialing)

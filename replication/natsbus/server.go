@@ -199,6 +199,8 @@ func (s *Server) ready() error {
 	return nil
 }
 
+// options returns the NATS server's options. Each peer Region authenticates with its NKey. The node
+// itself uses a password, which works only in process.
 func (s *Server) options(c ServerConfig) (*server.Options, error) {
 	host, text, err := net.SplitHostPort(c.Addr)
 	if err != nil {

@@ -75,12 +75,16 @@ func (r *Relay) BeginBacklog(since uint64) Backlog {
 	return b
 }
 
-// FinishBacklog adds the links and the pending keys to b, in no particular order. Like Step, it
-// reads State.
+// FinishBacklog completes report b with the replication work that is left: each link's lag, the keys
+// with pending work in no particular order, and the peers that still need a round of anti-entropy. If
+// it cannot list every pending key, it clears b.PendingAll and may stop early. Like Step, it reads
+// State.
 func (r *Relay) FinishBacklog(b *Backlog) {
 	b.Links = r.Lag()
-	// A Region that has just learned of its own log loss has yet to suspend its keys.
-	b.PendingAll = r.outlived <= r.life
+	// If a peer has seen this Region in a later life (recovery epoch), the Region has lost part of its
+	// log. The recovery work for its keys is not known until it starts a new life.
+	recoveryDue := r.outlived > r.life
+	b.PendingAll = !recoveryDue
 	add := func(key PendingKey) {
 		if len(b.Pending) < maxListed {
 			b.Pending = append(b.Pending, key)
@@ -88,11 +92,12 @@ func (r *Relay) FinishBacklog(b *Backlog) {
 			b.PendingAll = false
 		}
 	}
-	for ref := range r.unfinished.items {
+	for ref := range r.unfinished.items { // local replicas that have yet to leave state Creating
 		add(PendingKey{Ref: ref})
 	}
 	for _, l := range r.links {
-		if !l.compared && (l.used || !r.Lazy) {
+		dormant := r.Lazy && !l.used // a dormant link runs no anti-entropy
+		if !l.compared && !dormant {
 			b.Uncompared = append(b.Uncompared, l.peer)
 		}
 		for _, it := range l.queue.items {
@@ -103,7 +108,7 @@ func (r *Relay) FinishBacklog(b *Backlog) {
 				add(PendingKey{Ref: it.ref, To: l.peer, Idle: r.isIdle(it), Delivered: l.acks.get(it.ref).delivered})
 			}
 		}
-		for ref := range r.state.Obligations(l.peer) {
+		for ref := range r.state.Obligations(l.peer) { // keys that need an update but may not be queued yet
 			if l.queue.items[ref] == nil {
 				add(PendingKey{Ref: ref, To: l.peer})
 			}
@@ -114,7 +119,7 @@ func (r *Relay) FinishBacklog(b *Backlog) {
 // hasUpdate reports whether the peer needs an update for a queued key. Any change queues a key on
 // the links to all of its members, and a link that is paused or down does not get to discard it.
 func (r *Relay) hasUpdate(l *link, it *item) bool {
-	if it.index < 0 || it.forceRecord {
+	if it.inFlight() || it.forceRecord {
 		return true
 	}
 	plan := r.planSend(l.peer, r.state.Family(it.ref), l.acks.get(it.ref))
@@ -122,6 +127,6 @@ func (r *Relay) hasUpdate(l *link, it *item) bool {
 }
 
 func (r *Relay) isIdle(it *item) bool {
-	scheduled := it.index >= 0 && it.readyAt > r.now
+	scheduled := !it.inFlight() && it.readyAt > r.now
 	return scheduled && (it.resendAt > 0 || it.delayedUntil != 0)
 }

@@ -6,7 +6,9 @@ import (
 	"strings"
 )
 
-// expr renders a type with flattened names, and queues the defined types that it mentions.
+// expr renders t as Go source for the API snapshot, which declares the types of all the module's
+// packages in one package, under prefixed names. It queues the module's defined types that t mentions
+// for declaration, and records imports for the others.
 func (f *flattener) expr(t types.Type) string {
 	switch t := t.(type) {
 	case *types.Alias:
@@ -44,7 +46,7 @@ func (f *flattener) expr(t types.Type) string {
 	case *types.Signature:
 		return "func" + f.signature(t)
 	case *types.Interface:
-		if isSealed(t) {
+		if isSealed(t) { // one placeholder stands for all unexported methods
 			return f.iface(t, []string{"sealed()"})
 		}
 		return f.iface(t, nil)

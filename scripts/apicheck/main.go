@@ -65,7 +65,9 @@ func run(dir, snapshot string, write bool) error {
 	}
 	var breaks []string
 	for _, change := range apidiff.Changes(released, current).Changes {
-		if message := unmangle(change.Message); !change.Compatible && !strings.HasPrefix(message, levelIncrease) {
+		message := unmangle(change.Message)
+		expected := strings.HasPrefix(message, levelIncrease) // the constant FeatureLevel is meant to change
+		if !change.Compatible && !expected {
 			breaks = append(breaks, message)
 		}
 	}

@@ -34,6 +34,7 @@ func packagesHaveOneHome(t *Tree) []string {
 		if !t.isPublic(p) || importedByOtherLayer[p.Folder] {
 			continue
 		}
+		// In the snapshot of the released API, scripts/apicheck writes a/b.Name as X_a_b__Name.
 		namePrefix := " X_" + strings.ReplaceAll(p.Folder, "/", "_") + "__"
 		if !bytes.Contains(released, []byte(namePrefix)) {
 			violations = append(violations, fmt.Sprintf(

@@ -119,7 +119,8 @@ type archive struct {
 	written map[string]bool
 }
 
-// write creates an image archive at path, with one image for each ARCH=PATH argument in binaries.
+// write creates an image archive at path, with one image for each ARCH=PATH argument in binaries. In
+// the manifest for older engines, the first image gets the plain tag and the others get TAG-ARCH.
 func write(path, tag string, binaries []string) error {
 	if len(binaries) == 0 {
 		return fmt.Errorf("no binaries given: pass each as ARCH=PATH, such as amd64=bin/meridian")
@@ -131,7 +132,7 @@ func write(path, tag string, binaries []string) error {
 	defer f.Close()
 	a := &archive{tar.NewWriter(f), map[string]bool{}}
 	var images []descriptor
-	var list []legacyManifest
+	var legacyList []legacyManifest
 	for i, arg := range binaries {
 		arch, binary, ok := strings.Cut(arg, "=")
 		if !ok {
@@ -146,9 +147,9 @@ func write(path, tag string, binaries []string) error {
 			legacy.RepoTags[0] += "-" + arch
 		}
 		images = append(images, image)
-		list = append(list, legacy)
+		legacyList = append(legacyList, legacy)
 	}
-	if err := a.index(tag, images, list); err != nil {
+	if err := a.index(tag, images, legacyList); err != nil {
 		return err
 	}
 	if err := a.tar.Close(); err != nil {
@@ -187,7 +188,8 @@ func (a *archive) index(tag string, images []descriptor, list []legacyManifest) 
 	return nil
 }
 
-// image writes the layer, configuration and manifest for one architecture.
+// image writes the layer, configuration and manifest for one architecture. It returns the manifest's
+// OCI descriptor and the image's entry for Docker's legacy manifest.json.
 func (a *archive) image(arch, binary string) (d descriptor, legacy legacyManifest, err error) {
 	files, err := rootFiles(binary)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// constraints generates the table of validation rules for request shapes, one shape per line.
+// constraints generates the table of validation rules for request shapes, one shape per line. The
+// rules come from the service model, and from observed where AWS's actual validation differs.
 func (g *generator) constraints(out *bytes.Buffer) error {
 	fmt.Fprintf(out, "import \"regexp\"\n\n")
 	fmt.Fprintf(out, "// constraints holds the validation rules of request shapes, by shape name. It is read-only.\n")
@@ -34,12 +35,12 @@ func (g *generator) constraints(out *bytes.Buffer) error {
 			fmt.Fprintf(out, "source: %q, pattern: regexp.MustCompile(%q), ", pattern, expression)
 		}
 		writeStrings(out, "enum", inMessageOrder(s.Enum))
-		writeStrings(out, "listed", observed[name].listed)
-		writeStrings(out, "also", observed[name].also)
+		writeStrings(out, "listed", observed[name].listed) // shown in error messages instead of enum
+		writeStrings(out, "also", observed[name].also)     // accepted in addition to enum
 		if s.Sensitive {
 			fmt.Fprintf(out, "secret: true, ")
 		}
-		if s.Member != nil {
+		if s.Member != nil { // a list's element
 			fmt.Fprintf(out, "each: %q, ", s.Member.Shape)
 		}
 		fmt.Fprintf(out, "},\n")

@@ -19,7 +19,7 @@ type generator struct {
 	requestShapes []string
 }
 
-// generate returns the generated files by name.
+// generate returns the generated files of package kmsapi by name, given the KMS service model as JSON.
 func generate(input []byte) (map[string][]byte, error) {
 	m, err := parseModel(input)
 	if err != nil {

@@ -33,6 +33,8 @@ func main() {
 	}
 }
 
+// run regenerates package kmsapi in dir from the model file there. If source is set, it first replaces
+// that file with one imported from source, a service-2.json, and its paginators file.
 func run(dir, source, paginators string) error {
 	path := filepath.Join(dir, modelFile)
 	if source != "" {

@@ -63,6 +63,8 @@ func constantName(value string) string {
 	return name.String()
 }
 
+// writeStruct generates the Go struct for a structure shape. The field tags "shape" and "required"
+// tell request validation which constraints apply.
 func (g *generator) writeStruct(out *bytes.Buffer, name string, s shape) error {
 	switch {
 	case g.inputs[name] != "":
@@ -76,11 +78,11 @@ func (g *generator) writeStruct(out *bytes.Buffer, name string, s shape) error {
 	if len(s.Members.names) > 0 {
 		fmt.Fprintln(out)
 	}
-	var failure error
+	var firstErr error
 	s.Members.each(func(member string, r ref) {
 		typ, err := g.goType(r.Shape, true)
-		if err != nil && failure == nil {
-			failure = fmt.Errorf("%s.%s: %w", name, member, err)
+		if err != nil && firstErr == nil {
+			firstErr = fmt.Errorf("%s.%s: %w", name, member, err)
 		}
 		tags := `json:",omitzero"`
 		if slices.Contains(g.requestShapes, name) && g.constrained(r.Shape) {
@@ -95,7 +97,7 @@ func (g *generator) writeStruct(out *bytes.Buffer, name string, s shape) error {
 		fmt.Fprintf(out, "%s `json:\",omitzero\"` // returned by AWS but missing from the service model\n", member)
 	}
 	fmt.Fprintf(out, "}\n\n")
-	return failure
+	return firstErr
 }
 
 // unpublished returns the declarations of response fields that AWS sends but the service model

@@ -113,8 +113,9 @@ func write(out, system, program string) error {
 	return os.WriteFile(filepath.Join(out, "THIRD_PARTY_NOTICES"), notices, 0o644)
 }
 
-// findLicences adds the licence and notice files that apply to p. It searches every directory from
-// the package up to the module root, because code copied from another project keeps its own licence.
+// findLicences adds the licence and notice files that apply to p. It searches every directory from the
+// package up to the module root, because code copied from another project keeps its own licence. files
+// maps the title of each notice to its path. A dependency without a licence is an error.
 func findLicences(p goPackage, files map[string]string) error {
 	for _, name := range p.EmbedFiles {
 		if asset, ok := strings.CutSuffix(path.Base(name), ".LICENSE"); ok {

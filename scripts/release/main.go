@@ -53,7 +53,9 @@ func release(dir, version string, systems []string) error {
 	return os.WriteFile(filepath.Join(dir, "SHA256SUMS"), sums.Bytes(), 0o644)
 }
 
-// pack returns the tar.gz archive for one platform, with all files under the directory name.
+// pack returns the tar.gz archive for one platform, with all files under the directory name. It holds
+// the binary and licences from dir/system, a CycloneDX bill of materials, and everything in
+// dir/common.
 func pack(dir, system, name, version string) ([]byte, error) {
 	binary := filepath.Join(dir, system, "meridian")
 	text, err := os.ReadFile(binary)

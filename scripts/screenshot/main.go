@@ -27,6 +27,8 @@ func main() {
 	}
 }
 
+// capture opens url in headless Chromium, waits until the page shows text, and saves a PNG screenshot
+// to file.
 func capture(url, text, file string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()

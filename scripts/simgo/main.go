@@ -30,6 +30,8 @@ func main() {
 // overlay is the file format of the go command's flag -overlay.
 type overlay struct{ Replace map[string]string }
 
+// run runs the go command with args, under an overlay that replaces parts of the installed runtime and
+// standard library with the simulator's deterministic versions. An -overlay in args is merged into it.
 func run(args []string) error {
 	if len(args) == 0 {
 		return errors.New("usage: simgo build|test [-overlay FILE] [FLAGS] PACKAGES")
@@ -39,7 +41,7 @@ func run(args []string) error {
 		return fmt.Errorf("go env: %w", err)
 	}
 	root, release, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
-	files, err := patchRelease(root, release)
+	patched, err := patchRelease(root, release)
 	if err != nil {
 		return err
 	}
@@ -67,7 +69,7 @@ func run(args []string) error {
 	if err := os.Symlink(root, link); err != nil {
 		return err
 	}
-	for name, text := range files {
+	for name, text := range patched {
 		path := filepath.Join(temp, strings.ReplaceAll(name, "/", "_"))
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			return err

@@ -146,13 +146,15 @@ func (s *Session) inherit(c *Caller, a *account, r *role, seconds int32) *kmsapi
 			"role chaining cannot return to a role that is already in the chain: "+path)
 	}
 	s.Chain = append(slices.Clone(c.chain), key)
-	tags := map[string]string{}
+	// The session gets the caller's transitive tags and the requested tags, which may not override
+	// them.
+	merged := map[string]string{}
 	for _, name := range c.transitive {
-		tags[name] = c.sessionTags[name]
+		merged[name] = c.sessionTags[name]
 		s.Transitive = append(s.Transitive, name)
 	}
 	for i := 0; i+1 < len(s.Tags); i += 2 { // s.Tags alternates keys and values
-		for name := range tags {
+		for name := range merged {
 			if strings.EqualFold(name, s.Tags[i]) {
 				return kmsapi.Errorf(ValidationError,
 					"One of the specified transitive tag keys can't be set because it conflicts with a transitive "+
@@ -161,9 +163,9 @@ func (s *Session) inherit(c *Caller, a *account, r *role, seconds int32) *kmsapi
 		}
 	}
 	for i := 0; i+1 < len(s.Tags); i += 2 {
-		tags[s.Tags[i]] = s.Tags[i+1]
+		merged[s.Tags[i]] = s.Tags[i+1]
 	}
-	s.Tags = sortedTags(tags)
+	s.Tags = sortedTags(merged)
 	if c.SourceIdentity != "" {
 		if s.SourceID != "" && s.SourceID != c.SourceIdentity {
 			return denied(c, "sts:SetSourceIdentity", r.name, "the source identity of a session cannot be changed")
@@ -220,7 +222,7 @@ func parseRole(text string) (account, name string, ok bool) {
 	if err != nil || !strings.HasPrefix(p.Resource, "role/") {
 		return "", "", false
 	}
-	return p.Account, p.Resource[strings.LastIndexByte(p.Resource, '/')+1:], true
+	return p.Account, withoutPath(p.Resource), true
 }
 
 // denied returns an AccessDenied error in AWS's format, followed by the reason if there is one.

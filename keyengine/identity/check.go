@@ -9,7 +9,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
-// check validates cross-references after the whole identity file has been read.
+// check records an error for each reference to an undefined organizational unit, policy, group or
+// account, and for cycles of role trust. It runs after the whole identity file has been read, because a
+// name may be used before its definition.
 func (r *reader) check() {
 	d := r.d
 	r.checkOrganization()
@@ -174,7 +176,7 @@ func trustedRoles(doc *policy.Document) []string {
 			kind, name, _ := strings.Cut(who.Resource, "/")
 			switch kind {
 			case "role":
-				roles = append(roles, roleKey(who.Account, name[strings.LastIndexByte(name, '/')+1:]))
+				roles = append(roles, roleKey(who.Account, withoutPath(name)))
 			case "assumed-role":
 				name, _, _ = strings.Cut(name, "/")
 				roles = append(roles, roleKey(who.Account, name))

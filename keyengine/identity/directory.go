@@ -268,7 +268,7 @@ func (a *account) policy(name string) *policy.Attached {
 	}
 	ownedByAWS := strings.HasPrefix(name, "arn:") && strings.Contains(name, ":iam::aws:policy/")
 	if _, after, ok := strings.Cut(name, ":policy/"); ok && strings.HasPrefix(name, "arn:") {
-		name = after[strings.LastIndexByte(after, '/')+1:]
+		name = withoutPath(after)
 	}
 	if p, ok := a.awsManaged[strings.ToLower(name)]; ok && ownedByAWS {
 		return p

@@ -51,7 +51,7 @@ func (d *Directory) LookupPrincipal(partition, name string) (*Caller, PrincipalS
 func unlistedCaller(name string, p arn.Principal) *Caller {
 	c := &Caller{Who: policy.Principal{Kind: policy.User, Account: p.Account, ARN: name}}
 	kind, rest, _ := strings.Cut(p.Resource, "/")
-	last := rest[strings.LastIndexByte(rest, '/')+1:]
+	last := withoutPath(rest)
 	switch kind {
 	case "user":
 		c.Who.UserName = last

@@ -25,10 +25,11 @@ func (d *Directory) Identify(partition, name string) (id string, ok bool) {
 	return "", err == nil && p.Partition == partition && d.Mirrored(p.Account)
 }
 
-// identify is like Identify, but does not assume that unknown principals exist in accounts copied
-// from another emulator (mirrored accounts).
+// identify returns the unique ID of the user, role or role session with the ARN name, and whether that
+// principal may exist. A principal that the identity file cannot rule out is assumed to exist, with an
+// empty ID. Unlike Identify, it makes no exception for accounts copied from another emulator.
 func (d *Directory) identify(partition, name string) (id string, ok bool) {
-	if d == nil {
+	if d == nil { // no identity file
 		return "", true
 	}
 	p, err := arn.ParsePrincipal(name)
@@ -36,19 +37,20 @@ func (d *Directory) identify(partition, name string) (id string, ok bool) {
 		return "", false
 	}
 	a := d.accounts[p.Account]
-	if a == nil {
+	if a == nil { // the file does not describe this account
 		return "", true
 	}
+	// Users and roles are indexed by lowercase name, but the ARN must match exactly, in case and path.
 	kind, rest, _ := strings.Cut(p.Resource, "/")
 	switch kind {
 	case "user":
-		u := a.users[strings.ToLower(rest[strings.LastIndexByte(rest, '/')+1:])]
+		u := a.users[strings.ToLower(withoutPath(rest))]
 		if u == nil || iamARN(partition, a.id, "user"+u.path+u.name) != name {
 			return "", false
 		}
 		return u.id, true
 	case "role":
-		r := a.roles[strings.ToLower(rest[strings.LastIndexByte(rest, '/')+1:])]
+		r := a.roles[strings.ToLower(withoutPath(rest))]
 		if r == nil || r.arn(partition, a) != name {
 			return "", false
 		}
@@ -64,6 +66,9 @@ func (d *Directory) identify(partition, name string) (id string, ok bool) {
 	return "", true // root user or federated user
 }
 
+// withoutPath returns the name at the end of an IAM path, such as alice in user/staff/alice.
+func withoutPath(resource string) string { return resource[strings.LastIndexByte(resource, '/')+1:] }
+
 // Principal returns the caller for a service name or for the ARN of a root user, user, role or role
 // session. The result has no session tags or session policies. Without an identity file, only root
 // users resolve.
@@ -71,7 +76,7 @@ func (d *Directory) Principal(partition, name string) (*Caller, bool) {
 	p, err := arn.ParsePrincipal(name)
 	_, exists := d.identify(partition, name)
 	switch {
-	case err != nil:
+	case err != nil: // not an ARN
 		return d.service(name)
 	case p.Partition != partition || !exists:
 		return nil, false
@@ -85,12 +90,12 @@ func (d *Directory) Principal(partition, name string) (*Caller, bool) {
 		return nil, false
 	}
 	kind, rest, _ := strings.Cut(p.Resource, "/")
-	last := strings.ToLower(rest[strings.LastIndexByte(rest, '/')+1:])
+	lowerName := strings.ToLower(withoutPath(rest))
 	switch kind {
 	case "user":
-		return d.userCaller(partition, a, a.users[last]), true
-	case "role":
-		return d.roleCaller(partition, a, a.roles[last], "session"), true
+		return d.userCaller(partition, a, a.users[lowerName]), true
+	case "role": // only a session of a role can be a caller, so use a placeholder session name
+		return d.roleCaller(partition, a, a.roles[lowerName], "session"), true
 	case "assumed-role":
 		role, session, _ := strings.Cut(rest, "/")
 		return d.roleCaller(partition, a, a.roles[strings.ToLower(role)], session), true

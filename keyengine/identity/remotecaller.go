@@ -122,13 +122,14 @@ func DecodeRemoteCaller(b []byte) (*RemoteCaller, error) {
 	return rc, nil
 }
 
-// RemoteCaller resolves a caller from another Region and attaches its policies from the local
-// identity file. It does not check session expiry, because the session was valid when the original
-// request was made.
+// RemoteCaller resolves a caller from another Region and attaches its policies from the local identity
+// file. It does not check session expiry, because the session was valid when the original request was
+// made. It returns ErrUnknownCaller if the file has no such principal, and ErrRemoteCaller if the
+// session's attributes are invalid.
 func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, error) {
 	known, ok := d.Principal(partition, cmp.Or(rc.Issuer, rc.ARN))
 	if ok && rc.Issuer != "" { // a federated user, derived from the user who requested its token
-		_, name, _ := strings.Cut(rc.UserID, ":")
+		_, name, _ := strings.Cut(rc.UserID, ":") // ACCOUNT:NAME
 		session := &Session{Name: name, Tags: rc.Tags, Policy: rc.Policy, PolicyNames: rc.PolicyNames}
 		var err error
 		known, err = d.federatedCaller(partition, *known, session)
@@ -136,6 +137,7 @@ func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, e
 			return nil, ErrRemoteCaller
 		}
 	}
+	// The unique ID must match too: the same ARN may belong to a re-created user or role here.
 	if !ok || known.Who.ARN != rc.ARN || known.Who.UserID != rc.UserID || known.Who.Account != rc.Account {
 		return nil, ErrUnknownCaller
 	}
@@ -177,7 +179,7 @@ func (rc *RemoteCaller) AuditCaller() *Caller {
 		c.Who.Kind, c.Who.Service = policy.Service, rc.ARN
 	case kind == "user":
 		c.Who.Kind = policy.User
-		c.Who.UserName = rest[strings.LastIndexByte(rest, '/')+1:]
+		c.Who.UserName = withoutPath(rest)
 	case kind == "assumed-role":
 		c.Who.Kind = policy.RoleSession
 	case kind == "federated-user":

@@ -85,8 +85,9 @@ func DecodeSession(b []byte) (*Session, error) {
 // wireSession is a Session without methods, used for CBOR encoding.
 type wireSession Session
 
-// Caller resolves a session to its caller. The lookupKey function returns the owner of an active
-// access key, or nil.
+// Caller resolves an STS session to its caller, with the current policies of its role or user. It
+// returns ErrSession if the role, or the access key that requested the session, is no longer valid. The
+// lookupKey function returns the owner of an active access key, or nil.
 func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKeyID string) *Caller) (*Caller, error) {
 	if s.Issuer != "" { // a session of GetSessionToken or GetFederationToken, not of a role
 		issuer := lookupKey(s.Issuer)

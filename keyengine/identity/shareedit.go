@@ -33,6 +33,7 @@ func WithShares(text []byte, shares []Share) ([]byte, error) {
 	if err := list.Encode(shares); err != nil {
 		return nil, err
 	}
+	// A mapping's Content alternates keys and values, so a match at an odd index is not a key.
 	at := slices.IndexFunc(root.Content, func(n *yaml.Node) bool { return n.Value == "shares" })
 	if at < 0 || at%2 != 0 {
 		at = len(root.Content)

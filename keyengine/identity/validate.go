@@ -56,9 +56,10 @@ func (in *AssumeRole) checkSession() (*Session, *kmsapi.Error) {
 			return nil, kmsapi.Errorf(MalformedPolicyDocument, "The session policy is invalid: %v", err)
 		}
 	}
-	tags, folded := map[string]string{}, map[string]bool{}
+	tags := map[string]string{}
+	seenKeys := map[string]bool{} // lets checkTag reject keys that differ only in case
 	for _, t := range in.Tags {
-		if err := checkTag(t.Key, t.Value, folded); err != nil {
+		if err := checkTag(t.Key, t.Value, seenKeys); err != nil {
 			return nil, kmsapi.Errorf(ValidationError, "Session tags: %v", err)
 		}
 		tags[t.Key] = t.Value

@@ -31,39 +31,45 @@ func (r *Ring) DestroyedDigest() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// DestroyMissing destroys every key-encryption key, at a leaf of the key tree below end, that the
-// ring other has already destroyed. The caller must ensure that both rings share the same history
-// up to that leaf.
+// DestroyMissing repeats in r the crypto-shredding that the ring other has done. Key-encryption keys
+// are numbered as leaves of a key tree, and it destroys each one below end that other has destroyed.
+// The caller must ensure that both rings share the same history up to that leaf.
 //
-// If the ring still has its legacy master key, that key is destroyed too. If end is below
-// FirstLeaf, however, such a ring cannot tell which later legacy keys are in use, so it destroys
-// nothing.
+// In a legacy ring, the keys below FirstLeaf derive from one master key, which could derive a destroyed
+// key again. The surviving keys are therefore first moved into the tree, and the master key is
+// destroyed. If end is below FirstLeaf, such a ring cannot tell which later legacy keys are in use, so
+// it destroys nothing.
 func (r *Ring) DestroyMissing(other *Ring, end uint64) error {
-	missing := other.destroyedSpans()
+	destroyed := other.destroyedSpans()
 	r.treeMu.Lock()
 	defer r.treeMu.Unlock()
-	if r.master.Len() > 0 {
-		if len(missing) == 0 || end < FirstLeaf {
+	if r.master.Len() > 0 { // a legacy ring
+		if len(destroyed) == 0 || end < FirstLeaf {
 			return nil
 		}
-		var held []uint64
-		next := uint64(0)
-		for _, s := range missing {
-			for ; next < min(s.first, FirstLeaf); next++ {
-				held = append(held, next)
-			}
-			next = s.last + 1
-		}
-		if err := r.migrateFromMaster(held); err != nil {
+		if err := r.migrateFromMaster(survivingLegacyLeaves(destroyed)); err != nil {
 			return err
 		}
 	}
-	for _, s := range missing {
+	for _, s := range destroyed {
 		if s.first < end {
 			r.destroy(span{s.first, min(s.last, end-1)})
 		}
 	}
 	return nil
+}
+
+// survivingLegacyLeaves returns the leaves below FirstLeaf that lie before or between the destroyed
+// spans, which must be in ascending order.
+func survivingLegacyLeaves(destroyed []span) (leaves []uint64) {
+	next := uint64(0)
+	for _, s := range destroyed {
+		for ; next < min(s.first, FirstLeaf); next++ {
+			leaves = append(leaves, next)
+		}
+		next = s.last + 1
+	}
+	return leaves
 }
 
 // destroyedSpans returns the ranges of leaves in the key tree whose keys are destroyed, in

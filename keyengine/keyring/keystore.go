@@ -157,13 +157,15 @@ func decodeContents(b []byte) (*Ring, error) {
 	return c.ring()
 }
 
-// ring validates the keystore contents and builds a Ring from them.
+// ring validates a decrypted keystore and builds a Ring, the Region's secret keys, from it. The
+// key-encryption keys come from either a key tree or, in the legacy format, a master key, never both.
 func (c *contents) ring() (*Ring, error) {
 	for _, secret := range c.secrets() {
 		if len(secret) != keyBytes {
 			return nil, ErrKeystore
 		}
 	}
+	// The ratchet of HPKE keys is at Step, and keeps the seed of a recent step, Oldest.
 	if c.Oldest > c.Step || c.Step-c.Oldest > retainedSteps {
 		return nil, ErrKeystore
 	}

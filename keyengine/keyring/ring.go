@@ -97,7 +97,9 @@ func New(clusterID, region string, rand io.Reader) (*Ring, error) {
 	})
 }
 
-// assemble validates a ring and derives its key pairs and key tree from the seeds.
+// assemble completes a ring whose names and seeds are set. It validates the names and derives the
+// Ed25519 signing key and the NATS credential (nkey). The private keys are captured in closures, so
+// that fmt cannot print them.
 func assemble(r *Ring) (*Ring, error) {
 	if err := checkNames(r.clusterID, r.region); err != nil {
 		return nil, err
@@ -123,9 +125,10 @@ func assemble(r *Ring) (*Ring, error) {
 	if err != nil {
 		return nil, fmt.Errorf("nkey: %w", err)
 	}
-	if r.tree == nil {
+	if r.tree == nil { // the tree of key-encryption keys was not loaded from a keystore
 		r.tree, err = treeFromMaster(r.master)
 	}
+	// An ephemeral cipher wraps new key material until it has a key-encryption key of its own.
 	r.transit = sync.OnceValues(newTransit)
 	return r, err
 }

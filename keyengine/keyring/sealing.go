@@ -59,7 +59,9 @@ func nextSeed(seed primitive.Material) (after primitive.Material, err error) {
 	return after, err
 }
 
-// key returns the HPKE key pair for a ratchet step, deriving and caching it on first use.
+// key returns the HPKE key pair for a ratchet step, deriving and caching it on first use. Each step's
+// seed derives the next one by a one-way function, and c.seed is the seed of step c.oldest, so the keys
+// of earlier steps are unrecoverable.
 func (c *chain) key(step uint64) (hpke.PrivateKey, error) {
 	switch {
 	case step < c.oldest:
@@ -70,7 +72,7 @@ func (c *chain) key(step uint64) (hpke.PrivateKey, error) {
 	if k, ok := c.keys[step]; ok {
 		return k, nil
 	}
-	seed := primitive.NewMaterial(c.seed.Bytes())
+	seed := primitive.NewMaterial(c.seed.Bytes()) // a copy, because the loop destroys each seed that it passes
 	defer func() { seed.Destroy() }()
 	for at := c.oldest; at < step; at++ {
 		after, err := nextSeed(seed)

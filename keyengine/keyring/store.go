@@ -108,34 +108,36 @@ func (s Store) Save(r *Ring, rand io.Reader) error {
 	return nil
 }
 
-// save encrypts r under the successor of the current root key, and then replaces the keystore and
-// the root key, in that order. After a crash between the two, open derives the successor itself.
+// save encrypts r under the successor of the current root key, which a one-way function derives, so
+// that the new root key cannot decrypt leftovers of old keystores. It then replaces the keystore file
+// and the root key file, in that order. After a crash between the two, open derives the successor
+// itself.
 func (s Store) save(r *Ring, rand io.Reader) error {
 	root, err := loadRoot(s.Root, s.Lock)
 	if err != nil {
 		return err
 	}
 	defer root.Destroy()
-	_, used, err := s.open(root)
+	_, current, err := s.open(root) // the key that decrypts the stored keystore: root or its successor
 	if err != nil {
 		return err
 	}
-	defer used.Destroy()
-	if !used.Equal(root.Material) { // finish an interrupted Save, or the keystore could get two root keys ahead
-		if err := used.replace(s.Root, s.OnWrite); err != nil {
+	defer current.Destroy()
+	if !current.Equal(root.Material) { // finish an interrupted Save, or the keystore could get two root keys ahead
+		if err := current.replace(s.Root, s.OnWrite); err != nil {
 			return err
 		}
 	}
-	after, err := used.next()
+	successor, err := current.next()
 	if err != nil {
 		return err
 	}
-	defer after.Destroy()
-	b, err := r.Encode(after, rand)
+	defer successor.Destroy()
+	b, err := r.Encode(successor, rand)
 	if err != nil {
 		return err
 	}
-	decoded, err := openKeystore(b, after)
+	decoded, err := openKeystore(b, successor)
 	clear(decoded)
 	if err != nil {
 		return fmt.Errorf("the new keystore failed verification, so the old one was kept: %w", err)
@@ -143,7 +145,7 @@ func (s Store) save(r *Ring, rand io.Reader) error {
 	if err := replaceFile(s.Keystore, b, s.OnWrite); err != nil {
 		return err
 	}
-	return after.replace(s.Root, s.OnWrite)
+	return successor.replace(s.Root, s.OnWrite)
 }
 
 // Erase deletes and zeroes a decommissioned node's key ring files, as far as the file system

@@ -55,7 +55,7 @@ func appendValue(b []byte, v reflect.Value) []byte {
 		return strconv.AppendBool(b, v.Bool())
 	case reflect.Int32:
 		return strconv.AppendInt(b, v.Int(), 10)
-	case reflect.Int64:
+	case reflect.Int64: // the service model's only int64 type is Timestamp
 		return Timestamp(v.Int()).append(b)
 	case reflect.Map:
 		return appendStringMap(b, v.Interface().(map[string]string))

@@ -47,8 +47,9 @@ func (r *reader) member(into reflect.Value) {
 	r.value(into)
 }
 
-// value decodes a non-null JSON value. List elements and map values cannot be absent, so null is an
-// error here.
+// value decodes the next JSON value according to the type of into, and records any error in r. It
+// rejects null: the caller handles null struct fields, and list elements and map values cannot be
+// absent.
 func (r *reader) value(into reflect.Value) {
 	switch into.Kind() {
 	case reflect.Struct:
@@ -61,7 +62,7 @@ func (r *reader) value(into reflect.Value) {
 		into.SetString(string(s))
 	case reflect.Int32:
 		into.SetInt(r.integer())
-	case reflect.Int64:
+	case reflect.Int64: // the service model's only int64 type is Timestamp
 		into.SetInt(int64(r.timestamp()))
 	case reflect.Bool:
 		into.SetBool(r.boolean())
@@ -72,7 +73,7 @@ func (r *reader) value(into reflect.Value) {
 			into.SetBytes(r.blob())
 			return
 		}
-		into.Set(reflect.MakeSlice(into.Type(), 0, 0))
+		into.Set(reflect.MakeSlice(into.Type(), 0, 0)) // not nil, which would mean absent
 		isList := r.array(func() {
 			n := into.Len()
 			into.Grow(1)

@@ -164,7 +164,8 @@ func (r *reader) skip() {
 	}
 }
 
-// number consumes a JSON number and returns its text.
+// number consumes a JSON number and returns its text. It returns false if the next value is not a valid
+// number.
 func (r *reader) number() (string, bool) {
 	c := r.peek()
 	if c != '-' && (c < '0' || c > '9') {
@@ -174,7 +175,7 @@ func (r *reader) number() (string, bool) {
 	if c == '-' {
 		r.pos++
 	}
-	if !r.digits(true) {
+	if !r.digits(true) { // the integer part, which may not have leading zeros
 		return "", false
 	}
 	if r.pos < len(r.data) && r.data[r.pos] == '.' {
@@ -236,7 +237,9 @@ func (r *reader) text() ([]byte, bool) {
 	return nil, false
 }
 
-// escapedText is the slow path of text. It continues from the string's first backslash.
+// escapedText consumes the rest of a JSON string that has escapes, and returns an unescaped copy of the
+// whole string. The string's content begins at offset start, and r.pos is at its first backslash. If
+// the string is invalid, escapedText records the error in r and returns false.
 func (r *reader) escapedText(start int) ([]byte, bool) {
 	s := append(make([]byte, 0, 2*(r.pos-start)+16), r.data[start:r.pos]...)
 	for r.pos < len(r.data) {
@@ -249,7 +252,7 @@ func (r *reader) escapedText(start int) ([]byte, bool) {
 			}
 			r.pos++
 			return s, true
-		case c < 0x20:
+		case c < 0x20: // JSON requires control characters to be escaped
 			r.malformed()
 			return nil, false
 		case c != '\\':

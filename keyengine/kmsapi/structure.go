@@ -19,11 +19,11 @@ type member struct {
 // structures maps every request, response and nested structure type to its fields. It is read-only.
 var structures = readStructures()
 
-// readStructures returns the fields and validation rules of every struct type in a request or
-// response.
+// readStructures returns the fields and validation rules of every struct type in a request or response.
+// A field's shape tag names its type in AWS's service model, which determines its constraints.
 func readStructures() map[reflect.Type][]member {
 	all := map[reflect.Type][]member{}
-	rules := withPlainBytes(constraints)
+	rules := withPlainBytes(constraints) // by shape name, with lookup tables that speed up simple patterns
 	var add func(t reflect.Type)
 	add = func(t reflect.Type) {
 		for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {
@@ -36,8 +36,12 @@ func readStructures() map[reflect.Type][]member {
 		for f := range t.Fields() {
 			rule := rules[f.Tag.Get("shape")]
 			members = append(members, member{
-				name: f.Name, path: strings.ToLower(f.Name[:1]) + f.Name[1:], field: f.Index[0],
-				required: f.Tag.Get("required") != "", rule: rule, each: rules[rule.each],
+				name:     f.Name,
+				path:     strings.ToLower(f.Name[:1]) + f.Name[1:], // as spelled in validation errors
+				field:    f.Index[0],
+				required: f.Tag.Get("required") != "",
+				rule:     rule,
+				each:     rules[rule.each], // for the elements of a list
 			})
 		}
 		all[t] = members // register before recursing, in case the types form a cycle

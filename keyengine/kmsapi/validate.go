@@ -79,31 +79,32 @@ func (v *violations) structure(s reflect.Value, at string) {
 	}
 }
 
-// value validates a field that is present.
-func (v *violations) value(f reflect.Value, at string, m *member) {
+// value checks f, a request field that is present, against the constraints in m, and adds each
+// violation to v. path names the field in messages, in AWS's notation, such as tags.1.member.tagKey.
+func (v *violations) value(f reflect.Value, path string, m *member) {
 	switch f.Kind() {
 	case reflect.Struct:
-		v.structure(f, at+".")
+		v.structure(f, path+".")
 	case reflect.String:
 		for _, message := range m.rule.violatedBy(f.String()) {
-			v.add(at, m.rule.show(f.String()), message)
+			v.add(path, m.rule.show(f.String()), message)
 		}
 	case reflect.Int32:
 		for _, message := range m.rule.checkBounds(int(f.Int()), "value") {
-			v.add(at, m.rule.show(strconv.FormatInt(f.Int(), 10)), message)
+			v.add(path, m.rule.show(strconv.FormatInt(f.Int(), 10)), message)
 		}
 	case reflect.Slice:
 		switch f.Type().Elem().Kind() {
 		case reflect.Struct:
 			for i := range f.Len() {
-				v.structure(f.Index(i), at+"."+strconv.Itoa(i+1)+".member.")
+				v.structure(f.Index(i), path+"."+strconv.Itoa(i+1)+".member.")
 			}
-		case reflect.Uint8:
+		case reflect.Uint8: // a blob, whose value is never shown
 			for _, message := range m.rule.checkBounds(f.Len(), "length") {
-				v.add(at, "", message)
+				v.add(path, "", message)
 			}
 		case reflect.String:
-			v.stringList(f, at, m)
+			v.stringList(f, path, m)
 		}
 	}
 }

@@ -33,11 +33,15 @@ func Build(t *testing.T, mutants map[string][][3]string, dirs ...string) *Suite 
 	return &Suite{dir}
 }
 
-// Overlay is like [Build], but only returns a file for the go command's flag -overlay. In a program that is
-// built with it, the environment variable MERIDIAN_MUTANT names the active mutant.
+// Overlay returns a file for the go command's -overlay flag that compiles all mutants into one binary.
+// mutants maps each name to its edits: file, old text and new text. Every function that a mutant
+// changes starts with a branch that runs the mutated body if the environment variable MERIDIAN_MUTANT
+// names that mutant.
+//
+// Unless MERIDIAN_MUTANTS is set, Overlay only checks that the edits still apply, and skips the test.
 func Overlay(t *testing.T, mutants map[string][][3]string) (path string) {
 	t.Helper()
-	variants := mutatedBodies(t, mutants)
+	branches := mutatedBodies(t, mutants) // source file → offset → code to insert
 	if os.Getenv("MERIDIAN_MUTANTS") == "" {
 		t.Skip("the mutants still apply; `make mutants` or `make chaos-mutants` runs them")
 	}
@@ -49,11 +53,13 @@ func Overlay(t *testing.T, mutants map[string][][3]string) (path string) {
 		}
 		return path
 	}
-	for path, inserts := range variants {
+	for path, inserts := range branches {
 		file := parse(t, path)
+		// An extra file in the package declares the variable that the branches test.
 		const selectorCode = "\nimport \"os\"\nvar activeMutant = os.Getenv(\"MERIDIAN_MUTANT\")\n"
 		selector := write("activemutant.go", "package "+file.pkg+selectorCode)
 		source := file.source
+		// Insert from the end, so that the remaining offsets stay valid.
 		for _, offset := range slices.Backward(slices.Sorted(maps.Keys(inserts))) {
 			source = source[:offset] + inserts[offset] + source[offset:]
 		}

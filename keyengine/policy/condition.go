@@ -63,7 +63,7 @@ func compileCondition(c *Condition, variables bool) (compiledCondition, error) {
 func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
 	var buf [1]string
 	values := e.lookup(t.key, &buf)
-	if t.compare == absence {
+	if t.compare == absence { // the Null operator
 		return t.isAbsent(len(values) == 0)
 	}
 	if len(values) == 0 {
@@ -75,16 +75,20 @@ func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
 		}
 		return t.negated
 	}
-	any := t.set == forAny || (t.set == noSet && deny)
+	oneSuffices := t.set == forAny || (t.set == noSet && deny)
 	for _, v := range values {
 		if !e.spend(len(t.operands) * t.cost(v)) {
-			return false // the request is denied with TooManySteps
+			return false // over the work budget, so the request is denied with TooManySteps
 		}
-		if t.matches(e, v) == any {
-			return any
+		matched := t.matches(e, v)
+		if oneSuffices && matched {
+			return true
+		}
+		if !oneSuffices && !matched {
+			return false
 		}
 	}
-	return !any
+	return !oneSuffices // all values matched, or none did if one would have sufficed
 }
 
 // matches reports whether a request value matches any of the condition's values. A negated operator

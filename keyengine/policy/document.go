@@ -21,6 +21,8 @@ type grammar struct {
 // defaultVersion is the policy language version of a policy without a Version element.
 const defaultVersion = "2008-10-17"
 
+// document converts a policy's parsed JSON to a Document, and validates it by g, the syntax rules of
+// its policy type. A missing Version gets the default, except in a key policy.
 func (g grammar) document(v any) (*Document, error) {
 	o, ok := v.(object)
 	if !ok {
@@ -96,6 +98,8 @@ func (g grammar) statements(m member) ([]Statement, error) {
 	return statements, nil
 }
 
+// statement converts the parsed JSON of one policy statement, and validates it by g, the syntax rules
+// of its policy type. If an element is invalid, the result's Line locates it for the error message.
 func (g grammar) statement(v any) (Statement, error) {
 	o, ok := v.(object)
 	if !ok || len(o) == 0 {
@@ -301,6 +305,8 @@ func readActions(m member) ([]string, error) {
 	return actions, nil
 }
 
+// readConditions flattens a Condition element, {operator: {key: values}}, into one Condition for each
+// operator and key. compileCondition validates the operators and values later.
 func readConditions(m member) ([]Condition, error) {
 	operators, ok := m.value.(object)
 	if !ok {

@@ -75,27 +75,30 @@ func (e *evaluation) decide() Decision {
 	return v.decide()
 }
 
-// evaluateLayers evaluates every policy type, since any of them can contain a Deny. If the returned
-// Decision has a nonzero Reason, the request is denied regardless of any Allow.
+// evaluateLayers evaluates every policy type (layer), since any of them can contain a Deny. If the
+// returned Decision has a nonzero Reason, the request is denied regardless of any Allow. Otherwise the
+// verdict holds the matching Allow statements, for the caller to combine.
 func (e *evaluation) evaluateLayers() (verdict, Decision) {
-	service, missing := e.serviceControl()
-	if service.denies() {
-		return verdict{}, denied(service.deny)
+	scps, levelWithoutAllow := e.serviceControl()
+	if scps.denies() {
+		return verdict{}, denied(scps.deny)
 	}
 	v := verdict{e: e, resource: e.resource(), identity: e.attached(LayerIdentity, e.policies.Identity)}
 	boundary := e.boundary()
 	session := e.attached(LayerSession, e.policies.Session)
-	if e.steps > maxSteps {
+	if e.steps > maxSteps { // the work budget ran out, so a Deny may have been missed
 		return verdict{}, Decision{Reason: TooManySteps}
 	}
-	for _, f := range [...]*layerResult{&v.resource.layerResult, &v.identity, &boundary, &session} {
-		if f.denies() {
-			return verdict{}, denied(f.deny)
+	for _, layer := range [...]*layerResult{&v.resource.layerResult, &v.identity, &boundary, &session} {
+		if layer.denies() {
+			return verdict{}, denied(layer.deny)
 		}
 	}
-	if missing > 0 {
-		return verdict{}, Decision{Reason: NoService, By: Where{Layer: LayerService, Level: missing}}
+	if levelWithoutAllow > 0 { // each level of the organization needs a service control policy that allows
+		return verdict{}, Decision{Reason: NoService, By: Where{Layer: LayerService, Level: levelWithoutAllow}}
 	}
+	// A boundary or session policy without an Allow is not yet a denial: it does not limit a resource
+	// policy that names the caller directly.
 	switch {
 	case e.policies.Boundary != nil && !boundary.allows():
 		v.capped = NoBoundary
@@ -178,7 +181,11 @@ func (e *evaluation) resource() (o resourceResult) {
 	return o
 }
 
-func (e *evaluation) evaluateResourcePolicy(doc *Document, name string) (o resourceResult) {
+// evaluateResourcePolicy finds the statements of a resource-based policy, such as a key policy, that
+// decide the request. It stops at the first Deny that applies. Otherwise result.allow is the Allow that
+// names the caller most directly, and result.via is the first Allow that names only the caller's
+// account and so delegates to IAM policies. name labels the policy in those statement locations.
+func (e *evaluation) evaluateResourcePolicy(doc *Document, name string) (result resourceResult) {
 	for i := range doc.rules {
 		r := &doc.rules[i]
 		match := r.matchPrincipal(e.Principal) // checked first: most statements in a long policy name other principals
@@ -186,24 +193,24 @@ func (e *evaluation) evaluateResourcePolicy(doc *Document, name string) (o resou
 			continue
 		}
 		// An Allow for the principal matters only if it matches more closely than an earlier one.
-		redundant := !r.deny && match != matchDelegated && match <= o.match
+		redundant := !r.deny && match != matchDelegated && match <= result.match
 		if redundant || !r.covers(e) || !r.conditionsHold(e) {
 			continue
 		}
 		switch {
 		case r.deny:
-			o.deny = doc.where(LayerResource, name, i)
-			return o
+			result.deny = doc.where(LayerResource, name, i)
+			return result
 		case match == matchDelegated:
-			if o.via.Statement == 0 {
-				o.via = doc.where(LayerResource, name, i)
+			if result.via.Statement == 0 { // none yet: statements are numbered from 1
+				result.via = doc.where(LayerResource, name, i)
 			}
 		default:
-			o.allow = doc.where(LayerResource, name, i)
-			o.match = match
+			result.allow = doc.where(LayerResource, name, i)
+			result.match = match
 		}
 	}
-	return o
+	return result
 }
 
 // matchPrincipal returns how the rule's Principal or NotPrincipal element matches the caller.

@@ -12,6 +12,8 @@ import (
 const (
 	anyRun = '\x00' // the * wildcard
 	anyOne = '\x01' // the ? wildcard
+
+	wildcardBytes = string(anyRun) + string(anyOne)
 )
 
 // maxPatternBytes is the maximum length of one value in a policy.
@@ -45,13 +47,15 @@ type part struct {
 	fallback *string
 }
 
-// compile compiles a policy value. The flags enable the * and ? wildcards and ${…} policy
-// variables, which are otherwise literal text.
+// compile compiles a policy value. The flags enable the * and ? wildcards and ${…} policy variables,
+// which are otherwise literal text. Wildcards are encoded as the control bytes anyRun and anyOne, which
+// leaves * and ? free to be literals. A value with variables becomes a list of parts that alternates
+// text and variables.
 func compile(s string, wildcards, variables bool) (pattern, error) {
 	switch {
 	case len(s) > maxPatternBytes:
 		return pattern{}, fmt.Errorf("a value has %d bytes, at most %d are allowed", len(s), maxPatternBytes)
-	case strings.ContainsAny(s, "\x00\x01"):
+	case strings.ContainsAny(s, wildcardBytes):
 		return pattern{}, errors.New("a value contains a control character")
 	}
 	var p pattern
@@ -69,7 +73,7 @@ func compile(s string, wildcards, variables bool) (pattern, error) {
 			if !closed {
 				return pattern{}, fmt.Errorf("the policy variable in %.64q is not closed", s)
 			}
-			i += len(inner) + 2
+			i += len("${") + len(inner)
 			if inner == "*" || inner == "?" || inner == "$" { // ${*}, ${?} and ${$} are escapes for those characters
 				text.WriteString(inner)
 				continue
@@ -110,11 +114,11 @@ func readVariable(inner string) (part, error) {
 	return v, nil
 }
 
-// expand substitutes the request's values for the pattern's policy variables. It returns false if a
-// variable is multivalued, or is missing and has no default. Substituted text is never treated as a
-// wildcard.
+// expand substitutes the request's values for the pattern's policy variables, and charges the copied
+// bytes to the evaluation's work budget. It returns false if the budget runs out, or if a variable is
+// multivalued, is missing and has no default, or contains a byte that would act as a wildcard.
 func (p *pattern) expand(e *evaluation) (string, bool) {
-	if p.parts == nil {
+	if p.parts == nil { // no variables
 		return p.text, true
 	}
 	var b strings.Builder
@@ -133,7 +137,7 @@ func (p *pattern) expand(e *evaluation) (string, bool) {
 			}
 		}
 		switch {
-		case len(values) == 1 && !strings.ContainsAny(values[0], "\x00\x01"):
+		case len(values) == 1 && !strings.ContainsAny(values[0], wildcardBytes):
 			b.WriteString(values[0])
 		case len(values) == 0 && q.fallback != nil:
 			e.spend(len(*q.fallback))

@@ -84,36 +84,38 @@ type operand struct {
 	text    string // decoded bytes for BinaryEquals; "true" or "false" for Null
 }
 
-// operand parses a condition value. A value that the operator could never match is an error,
-// because it would silently disable a Deny.
+// operand parses the condition value s into the form that op compares. If variables is set, text may
+// contain policy variables. A value that the operator could never match is an error, because it would
+// silently disable a Deny.
 func (op operator) operand(s string, variables bool) (o operand, err error) {
+	const withWildcards, noWildcards = true, false
 	ok := true
 	switch op.compare {
 	case sameText, sameFolded:
-		o.pattern, err = compile(s, false, variables)
+		o.pattern, err = compile(s, noWildcards, variables)
 	case likeText:
-		o.pattern, err = compile(s, true, variables)
+		o.pattern, err = compile(s, withWildcards, variables)
 	case likeARN:
 		o.isARN = strings.HasPrefix(s, "arn:") && len(splitARN(s, variables)) == arnParts
 		if o.isARN {
 			o.arn, err = compileResource(s, variables)
 		} else {
-			o.pattern, err = compile(s, true, variables)
+			o.pattern, err = compile(s, withWildcards, variables)
 		}
 	case number:
 		o.number, ok = parseNumber(s)
 	case date:
 		o.date, ok = parseDate(s)
 	case boolean:
-		o.pattern, err = compile(strings.ToLower(s), false, variables)
-		if err == nil && o.pattern.parts == nil {
+		o.pattern, err = compile(strings.ToLower(s), noWildcards, variables)
+		if err == nil && o.pattern.parts == nil { // no variables, so the value is already known
 			ok = o.pattern.text == "true" || o.pattern.text == "false"
 		}
 	case binary:
 		o.text, ok = parseBinary(s)
 	case address:
 		o.network, ok = parseNetwork(s)
-	case absence:
+	case absence: // the Null operator
 		o.text = strings.ToLower(s)
 		ok = o.text == "true" || o.text == "false"
 	}

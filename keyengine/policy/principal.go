@@ -120,10 +120,13 @@ func partitionOf(arn string) string {
 	return partition
 }
 
-// match returns how strongly the pattern matches the caller.
+// match returns how strongly one entry of a Principal element matches the caller p, which determines
+// what else must allow the request. matchDirect names the caller itself. matchLimited covers a session
+// without naming it, so its permissions boundary and session policies still apply. matchDelegated names
+// only the account, so an IAM policy must also allow the request.
 func (pp *principalPattern) match(p *Principal) principalMatch {
 	switch pp.form {
-	case formAll:
+	case formAll: // "*"
 		if p.Kind == RoleSession || p.Kind == FederatedUser {
 			return matchLimited
 		}

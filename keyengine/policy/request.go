@@ -111,6 +111,9 @@ func (e *evaluation) lookup(key string, buf *[1]string) []string {
 	return values
 }
 
+// valuesOf returns the request's values for a lowercase condition key, or nil if the key is absent.
+// Keys that do not follow from the request's own fields are looked up in e.Context. A single value may
+// be returned in buf, to avoid an allocation.
 func (e *evaluation) valuesOf(key string, buf *[1]string) []string {
 	single := func(s string) []string {
 		if s == "" {

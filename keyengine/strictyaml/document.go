@@ -115,10 +115,13 @@ func (c *converter) value(n *yaml.Node, depth int) (v any, err error) {
 	return v, err
 }
 
+// mapping converts a YAML mapping, at the given nesting depth, to a map for encoding as JSON. It
+// expands the merge key (<<), rejects duplicate keys, and enforces the limits on the output's size and
+// depth.
 func (c *converter) mapping(n *yaml.Node, depth int) (any, error) {
 	object := map[string]any{}
-	var merged []any // the mappings named by the merge key, <<
-	for i := 0; i+1 < len(n.Content); i += 2 {
+	var merged []any                           // the mappings named by the merge key, <<
+	for i := 0; i+1 < len(n.Content); i += 2 { // Content alternates keys and values
 		key := Resolve(n.Content[i])
 		if key.Kind != yaml.ScalarNode {
 			return nil, fmt.Errorf("the key in line %d is not a string", key.Line)

@@ -23,13 +23,14 @@ func Decode(b []byte) (string, error) {
 	if !strings.ContainsFunc(text, mayNeedRepair) {
 		return text, nil
 	}
-	// If some lines are indented with spaces, the width of a tab is ambiguous.
-	byTabs := !strings.Contains("\n"+strings.ReplaceAll(text, "\t", ""), "\n ")
+	// Leading tabs are expanded only if no line is indented with spaces, which would make a tab's width
+	// ambiguous.
+	hasSpaceIndent := strings.Contains("\n"+strings.ReplaceAll(text, "\t", ""), "\n ")
 	var out strings.Builder
 	out.Grow(len(text))
-	z := normalizer{parent: -1}
+	z := normalizer{parentColumn: -1} // repairs the no-break spaces and the escapes
 	for line := range strings.Lines(text) {
-		if byTabs {
+		if !hasSpaceIndent {
 			rest := strings.TrimLeft(line, "\t")
 			line = strings.Repeat("  ", len(line)-len(rest)) + rest
 		}
@@ -44,13 +45,13 @@ func Decode(b []byte) (string, error) {
 
 // normalizer follows just enough of YAML's syntax to tell scalars from the white space around them.
 type normalizer struct {
-	parent int  // column of the latest block mapping key or sequence dash
-	flow   int  // number of open brackets
-	quote  rune // quote character of the open quoted scalar, or 0
-	plain  bool // an unquoted scalar is open
-	block  bool // a block scalar is open
-	indent int  // indentation of the block scalar's content; 0 until known
-	pasted bool // the file is indented with no-break spaces
+	parentColumn   int  // column of the latest block mapping key or sequence dash
+	flowDepth      int  // number of open brackets
+	openQuote      rune // quote character of the open quoted scalar, or 0
+	inPlainScalar  bool // an unquoted scalar is open
+	inBlockScalar  bool // a block scalar is open
+	blockIndent    int  // indentation of the block scalar's content; 0 until known
+	noBreakIndents bool // the file is indented with no-break spaces
 }
 
 func isBlank(r rune) bool { return r == ' ' || r == '\t' || textfile.IsNoBreak(r) }
@@ -71,93 +72,103 @@ func toSpaces(runes []rune) {
 	}
 }
 
-// line normalizes the whitespace and escapes of the next line in place and returns it.
+// line repairs the next line of a YAML file in place and returns it. It replaces the no-break spaces
+// that serve as indentation with ordinary ones, and keeps those that are text of a scalar continued
+// from the previous line. Outside block scalars (| and >), tokens then repairs the rest of the line.
 func (z *normalizer) line(line []rune) []rune {
-	spaces := skip(line, 0, func(r rune) bool { return r == ' ' })                         // leading ordinary spaces
-	width := skip(line, 0, func(r rune) bool { return r == ' ' || textfile.IsNoBreak(r) }) // and no-break ones too
-	// If ordinary spaces already indent the line deeper than its parent node, a no-break space
-	// after them is part of the scalar's text, not indentation.
-	indent := width
-	if spaces > z.parent && !z.pasted {
-		indent = spaces
+	ordinarySpaces := skip(line, 0, func(r rune) bool { return r == ' ' })
+	allSpaces := skip(line, 0, func(r rune) bool { return r == ' ' || textfile.IsNoBreak(r) })
+	// If ordinary spaces already indent the line deeper than its parent node, a no-break space after them
+	// is text, unless earlier lines showed that the file is indented with no-break spaces.
+	indent := allSpaces
+	if ordinarySpaces > z.parentColumn && !z.noBreakIndents {
+		indent = ordinarySpaces
 	}
 	empty := indent == len(line)
-	if z.block {
-		if z.indent == 0 && !empty && indent > z.parent {
-			z.indent = indent // a block scalar's first line with text sets its indentation
+	if z.inBlockScalar {
+		if z.blockIndent == 0 && !empty && indent > z.parentColumn {
+			z.blockIndent = indent // a block scalar's first line with text sets its indentation
 		}
-		if z.indent > 0 && width >= z.indent {
-			toSpaces(line[:max(z.indent, indent)])
+		if z.blockIndent > 0 && allSpaces >= z.blockIndent { // the line belongs to the block scalar
+			toSpaces(line[:max(z.blockIndent, indent)])
 			return line
 		}
-		z.block = width == len(line) // a less indented line ends the block scalar, unless it is blank
+		z.inBlockScalar = allSpaces == len(line) // only a blank line may be indented less
 	}
-	if z.plain && z.flow == 0 && !empty && width <= z.parent {
-		z.plain = false // a plain scalar continues only on lines indented deeper than its parent
+	inBrackets := z.flowDepth > 0
+	if z.inPlainScalar && !inBrackets && !empty && allSpaces <= z.parentColumn {
+		z.inPlainScalar = false // a plain scalar continues only on lines indented deeper than its parent
 	}
-	if z.quote == 0 && (!z.plain || z.flow > 0) { // the leading space is not part of a scalar
-		indent = width
-		if width > spaces && width < len(line) {
-			z.pasted = true
+	continuesScalar := z.openQuote != 0 || (z.inPlainScalar && !inBrackets)
+	if !continuesScalar {
+		indent = allSpaces
+		if allSpaces > ordinarySpaces && allSpaces < len(line) { // a no-break space indents a token
+			z.noBreakIndents = true
 		}
 	}
 	toSpaces(line[:indent])
 	return z.tokens(line, indent)
 }
 
-// tokens normalizes the whitespace and escapes of a line, starting at index i. It is a minimal YAML
-// scanner, which tracks only whether each rune is in a scalar, where no-break spaces are data.
+// tokens repairs a line from index i, the end of its indentation, and returns it. No-break spaces
+// between tokens become ordinary spaces, and surrogate pair escapes in double quotes become characters.
+//
+// It is a minimal YAML scanner, which tracks only whether each rune is in a scalar, where no-break
+// spaces are data. For the next line, it leaves in z the open quoted or plain (unquoted) scalar, the
+// depth of flow brackets, and the column of the latest key or dash, past which a continued scalar is
+// indented.
 func (z *normalizer) tokens(line []rune, i int) []rune {
 	var pairs []int // indexes of surrogate pair escapes
-	start := -1     // index of the first token after the line's dashes
-	inValue := z.plain && z.flow == 0
-	first := i
+	keyStart := -1  // index of the first token after the line's dashes, which is a key if ':' follows
+	// inValue is true after the line's key, or if the line continues a plain scalar.
+	inValue := z.inPlainScalar && z.flowDepth == 0
+	indent := i
 	for ; i < len(line); i++ {
 		r := line[i]
 		separated := i+1 == len(line) || isBlank(line[i+1]) // an indicator such as ':' needs a space after it
 		switch {
-		case z.quote == '"' && r == '\\':
+		case z.openQuote == '"' && r == '\\':
 			if _, ok := surrogatePair(line[i:]); ok {
 				pairs = append(pairs, i)
 			}
-			i++
-		case z.quote != 0:
-			if r == z.quote { // a doubled apostrophe closes the scalar and opens it again
-				z.quote = 0
+			i++ // skip the escaped rune, which may be a quote
+		case z.openQuote != 0:
+			if r == z.openQuote { // a doubled apostrophe closes the scalar and opens it again
+				z.openQuote = 0
 			}
 		case isBlank(r):
 			end := skip(line, i, isBlank)
-			continuesScalar := i == first && inValue
+			continuesScalar := i == indent && inValue
 			if !continuesScalar && z.endsToken(line[end:]) {
 				toSpaces(line[i:end])
 			}
 			i = end - 1
 		case r == '#' && (i == 0 || line[i-1] == ' ' || line[i-1] == '\t'): // a comment
-			z.plain = false
+			z.inPlainScalar = false
 			i = len(line)
-		case r == ':' && z.flow > 0 && (separated || !z.plain): // ends a key in a flow mapping
-			z.plain = false
-		case r == ':' && z.flow == 0 && separated && !inValue: // ends a key in a block mapping
-			z.plain = false
-			inValue = true
-			z.parent = start
-			if start < 0 { // the value of an explicit "? key"
-				inValue = false
-				z.parent = i
+		case r == ':' && z.flowDepth > 0 && (separated || !z.inPlainScalar): // ends a key in a flow mapping
+			z.inPlainScalar = false
+		case r == ':' && z.flowDepth == 0 && separated && !inValue: // ends a key in a block mapping
+			z.inPlainScalar = false
+			if keyStart >= 0 {
+				inValue = true
+				z.parentColumn = keyStart
+			} else { // the value of an explicit "? key" on an earlier line
+				z.parentColumn = i
 			}
-		case z.flow > 0 && (r == ',' || r == ']' || r == '}'):
-			z.plain = false
+		case z.flowDepth > 0 && (r == ',' || r == ']' || r == '}'): // ends an item in brackets
+			z.inPlainScalar = false
 			if r != ',' {
-				z.flow--
+				z.flowDepth--
 			}
-		case z.plain: // part of a plain scalar
-		case (r == '-' || r == '?') && separated && z.flow == 0: // starts a list item or an explicit key
-			z.parent = i
-		default:
-			if start < 0 {
-				start = i
+		case z.inPlainScalar: // part of a plain scalar
+		case (r == '-' || r == '?') && separated && z.flowDepth == 0: // starts a list item or an explicit key
+			z.parentColumn = i
+		default: // starts a scalar, a bracket, an anchor, an alias or a tag
+			if keyStart < 0 {
+				keyStart = i
 			}
-			i = z.open(line, i)
+			i = z.startNode(line, i)
 		}
 	}
 	return replacePairs(line, pairs)
@@ -166,35 +177,35 @@ func (z *normalizer) tokens(line []rune, i int) []rune {
 // endsToken reports whether the blanks before rest separate tokens, as opposed to two words of a
 // plain scalar.
 func (z *normalizer) endsToken(rest []rune) bool {
-	if !z.plain || len(rest) == 0 || rest[0] == '#' {
+	if !z.inPlainScalar || len(rest) == 0 || rest[0] == '#' {
 		return true
 	}
-	return z.flow > 0 && strings.ContainsRune(",]}", rest[0])
+	return z.flowDepth > 0 && strings.ContainsRune(",]}", rest[0])
 }
 
-// open handles the first rune of a node and returns the index of the last rune that it consumed.
-func (z *normalizer) open(line []rune, i int) int {
+// startNode handles the first rune of a node and returns the index of the last rune that it consumed.
+func (z *normalizer) startNode(line []rune, i int) int {
 	word := func() int { // an anchor, tag, alias or block scalar header
 		return skip(line, i+1, func(r rune) bool { return !isBlank(r) && !strings.ContainsRune(",:]}", r) })
 	}
 	switch r := line[i]; {
 	case r == '"', r == '\'':
-		z.quote = r
+		z.openQuote = r
 	case r == '[', r == '{':
-		z.flow++
+		z.flowDepth++
 	case r == '&', r == '!', r == '*':
 		return word() - 1
 	case r == '|', r == '>':
-		z.block, z.indent = true, 0
+		z.inBlockScalar, z.blockIndent = true, 0
 		header := line[i:word()]
 		if at := slices.IndexFunc(header, func(r rune) bool { return '1' <= r && r <= '9' }); at >= 0 {
-			z.indent = max(z.parent, 0) + int(header[at]-'0')
+			z.blockIndent = max(z.parentColumn, 0) + int(header[at]-'0')
 		}
 		return i + len(header) - 1
 	case i == 0 && string(line[:word()]) == "---":
 		return len("---") - 1
 	default:
-		z.plain = true
+		z.inPlainScalar = true
 	}
 	return i
 }

@@ -35,8 +35,9 @@ type problem struct {
 	text string
 }
 
-// Open parses a single-document YAML file and returns its root. It rejects a file that is larger
-// than limit bytes or exceeds the alias budget, so callers can follow aliases without counting.
+// Open parses a single-document YAML file and returns its root. It rejects a file that is larger than
+// limit bytes or exceeds the alias budget, so callers can follow aliases without counting. A second
+// document is not returned as an error, but recorded in r with the file's other problems.
 func (r *Reader) Open(file []byte, limit int) (*yaml.Node, error) {
 	if err := textfile.CheckSize(int64(len(file)), int64(limit)); err != nil {
 		return nil, err

@@ -39,14 +39,15 @@ func explain(text string, err error) error {
 	if found == nil {
 		return err
 	}
+	reportedLine, problem := found[1], found[2]
 	line := 1
-	if found[1] != "" {
-		line, _ = strconv.Atoi(found[1]) // the pattern matches only digits
+	if reportedLine != "" {
+		line, _ = strconv.Atoi(reportedLine) // the pattern matches only digits
 	}
-	r := new(Reader)
+	r := new(Reader) // only to format the error like the file's other problems
 	lines := strings.Split(text, "\n")
-	near := []int{line, line + 1, line - 1}          // the lines to search for a known mistake, most likely first
-	if strings.Contains(found[2], "end of stream") { // an unclosed quote or bracket could be on any line
+	near := []int{line, line + 1, line - 1}         // the lines to search for a known mistake, most likely first
+	if strings.Contains(problem, "end of stream") { // an unclosed quote or bracket could be on any line
 		for n := range lines {
 			near = append(near, n+1)
 		}
@@ -55,14 +56,14 @@ func explain(text string, err error) error {
 		if n < 1 || n > len(lines) {
 			continue
 		}
-		for _, c := range syntaxHints {
-			if name := c.pattern.FindStringSubmatch(lines[n-1]); name != nil {
-				r.FailAt(n, c.advice, name[1])
+		for _, hint := range syntaxHints {
+			if match := hint.pattern.FindStringSubmatch(lines[n-1]); match != nil {
+				r.FailAt(n, hint.advice, match[1])
 				return r.Err()
 			}
 		}
 	}
 	r.FailAt(line,
-		"invalid YAML on this or the next line (%s): use NAME: VALUE, and indent sibling entries equally", found[2])
+		"invalid YAML on this or the next line (%s): use NAME: VALUE, and indent sibling entries equally", problem)
 	return r.Err()
 }

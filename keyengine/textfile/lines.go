@@ -13,9 +13,10 @@ import (
 	"unicode/utf8"
 )
 
-// Lines is the streaming form of [Decode], for files too large to hold in memory. It yields each
-// line without its line ending. It stops after the first error, which refers to the next unread
-// line. A line longer than maxLine bytes is an error.
+// Lines is the streaming form of [Decode], for files too large to hold in memory. It yields each line
+// of UTF-8 or UTF-16 text as UTF-8, without its line ending. It removes a byte order mark and blanks
+// out a Markdown code fence around the file. It stops after the first error, which refers to the next
+// unread line. A line longer than maxLine bytes is an error.
 func Lines(r io.Reader, maxLine int) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		in := bufio.NewReader(r)
@@ -104,15 +105,20 @@ type utf16Reader struct {
 	pending []byte
 }
 
+// Read implements io.Reader by converting UTF-16 input to UTF-8. Converted bytes that do not fit in p
+// stay in u.pending for the next call. An unpaired surrogate becomes U+FFFD.
 func (u *utf16Reader) Read(p []byte) (int, error) {
 	for len(u.pending) < len(p) {
 		b, err := u.in.Peek(4) // enough for a surrogate pair
-		if len(b) < 2 || (err != nil && !errors.Is(err, io.EOF)) {
-			if len(u.pending) > 0 && errors.Is(err, io.EOF) {
-				break
+		if err != nil && !errors.Is(err, io.EOF) {
+			return 0, err
+		}
+		if len(b) < 2 { // the input ends before another code unit
+			if len(u.pending) > 0 {
+				break // the next call reports the end
 			}
-			if len(b) == 1 && errors.Is(err, io.EOF) {
-				err = errZeroByte // as in Decode, an odd length means that this is not UTF-16
+			if len(b) == 1 {
+				return 0, errZeroByte // as in Decode, an odd length means that this is not UTF-16
 			}
 			return 0, err
 		}

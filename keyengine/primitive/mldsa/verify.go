@@ -40,31 +40,36 @@ const (
 	dropped   = 13 // d in FIPS 204: low bits of t omitted from the public key
 )
 
-// verify reports whether signature is valid for mu under the public key (FIPS 204, algorithm 8).
+// verify reports whether an ML-DSA signature is valid for the message hash mu under the public key. It
+// follows FIPS 204, algorithm 8, and uses its symbols. It reconstructs the signer's commitment w = A·z
+// − c·t1·2^d, and accepts if mu and the high bits of w hash to the signature's challenge. Polynomials
+// are multiplied in the domain of the number-theoretic transform (NTT).
 func (v verifier) verify(public, mu, signature []byte) bool {
+	// The public key is the seed of the matrix A, followed by the k packed polynomials of t1.
+	const t1Bytes = t1Bits * n / 8
 	challenge, z, hints, ok := v.decode(signature)
-	if !ok || len(public) != seedBytes+v.k*t1Bits*n/8 {
+	if !ok || len(public) != seedBytes+v.k*t1Bytes {
 		return false
 	}
-	c := sampleInBall(challenge, v.tau)
+	c := sampleInBall(challenge, v.tau) // the challenge as a polynomial
 	c.ntt()
 	for i := range z {
 		z[i].ntt()
 	}
 	h := sha3.NewSHAKE256()
 	_, _ = h.Write(mu)
-	for i := range v.k {
-		t1 := unpack(public[seedBytes+i*t1Bits*n/8:], t1Bits)
+	for i := range v.k { // compute and hash row i of w
+		t1 := unpack(public[seedBytes+i*t1Bytes:], t1Bits)
 		for j := range t1 {
-			t1[j] = mod(int64(t1[j]) << dropped)
+			t1[j] = mod(int64(t1[j]) << dropped) // t1·2^d
 		}
 		t1.ntt()
-		w := c.times(t1).minus()
+		w := c.times(t1).minus() // −c·t1·2^d
 		for j := range z {
-			w = w.plus(rejNTT(public[:seedBytes], j, i).times(z[j]))
+			w = w.plus(rejNTT(public[:seedBytes], j, i).times(z[j])) // + A[i][j]·z[j]
 		}
-		w.inverse()
-		_, _ = h.Write(v.highBits(w, hints[i]))
+		w.inverse()                             // leave the NTT domain
+		_, _ = h.Write(v.highBits(w, hints[i])) // the hints make up for the d low bits that t1 lacks
 	}
 	recomputed := make([]byte, len(challenge))
 	_, _ = h.Read(recomputed)

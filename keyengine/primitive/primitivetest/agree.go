@@ -8,6 +8,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
+// testAgreement checks a provider's key agreement: both sides derive the same secret, and malformed
+// peer keys and invalid or destroyed key material are rejected.
 func testAgreement(t *testing.T, p primitive.Provider, a primitive.Agrees) {
 	k, ok := p.(primitive.PublicKeys)
 	if !ok {

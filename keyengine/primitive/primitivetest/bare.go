@@ -10,6 +10,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
+// testBareEncryption checks a provider's public-key encryption, whose ciphertexts are bare: they have
+// no header that identifies the key. It tests each supported algorithm, and that other algorithms and
+// invalid or destroyed key material are rejected.
 func testBareEncryption(t *testing.T, p primitive.Provider, e primitive.EncryptsBare) {
 	enc, other := must(e.BareEncrypter(material(p, 1))), must(e.BareEncrypter(material(p, 2)))
 	for _, a := range algorithms(t, p, keyspec.EncryptDecrypt) {
@@ -50,6 +53,8 @@ func testBareEncryption(t *testing.T, p primitive.Provider, e primitive.Encrypts
 	})
 }
 
+// testBareAlgorithm checks one public-key encryption algorithm: round trips up to the size limit,
+// randomized output, and rejection of altered ciphertexts. other holds a different key than enc.
 func testBareAlgorithm(t *testing.T, enc, other primitive.BareEncrypter, a keyspec.Algorithm) {
 	for _, n := range []int{1, 16, a.MaxBytes} {
 		plaintext := bytes.Repeat([]byte{'p'}, n)
@@ -57,7 +62,7 @@ func testBareAlgorithm(t *testing.T, enc, other primitive.BareEncrypter, a keysp
 		if got, err := enc.Decrypt(a.Name, ciphertext); err != nil || !bytes.Equal(got, plaintext) {
 			t.Fatalf("%d bytes: %q, %v", n, got, err)
 		}
-		if n > 8 && bytes.Contains(ciphertext, plaintext) {
+		if n > 8 && bytes.Contains(ciphertext, plaintext) { // a short plaintext may appear by chance
 			t.Error("the plaintext is in the ciphertext")
 		}
 	}
@@ -76,7 +81,7 @@ func testBareAlgorithm(t *testing.T, enc, other primitive.BareEncrypter, a keysp
 	if got, err := other.Decrypt(a.Name, ciphertext); err != primitive.ErrOpen || got != nil {
 		t.Errorf("decrypted under another key: %v", err)
 	}
-	for i := 0; i < len(ciphertext); i += max(1, len(ciphertext)/32) {
+	for i := 0; i < len(ciphertext); i += max(1, len(ciphertext)/32) { // flip a bit at about 32 positions
 		changed := bytes.Clone(ciphertext)
 		changed[i] ^= 1 << (i % 8)
 		if got, err := enc.Decrypt(a.Name, changed); err != primitive.ErrOpen || got != nil {

@@ -9,6 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
+// testKEM checks a provider's key encapsulation. As ML-KEM specifies, a wrong ciphertext of the right
+// length must yield an unrelated secret instead of an error (implicit rejection).
 func testKEM(t *testing.T, p primitive.Provider, e primitive.Encapsulates) {
 	kem, other := must(e.KEM(material(p, 1))), must(e.KEM(material(p, 2)))
 	secret, ciphertext, err := kem.Encapsulate(Rand(3))

@@ -20,6 +20,8 @@ var (
 	context = map[string]string{"purpose": "test"}
 )
 
+// testEncryption checks a provider's symmetric authenticated encryption: a ciphertext blob opens only
+// if it is unchanged, and only with the same key material and encryption context.
 func testEncryption(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
 	m := material(p, 1)
 	enc := must(e.Encrypter(m))
@@ -129,7 +131,7 @@ func testEncryption(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
 // testConcurrentDestroy destroys key material during concurrent encryption. Each Seal must either
 // fail or use the intact key, because anyone could decrypt a blob encrypted under a zeroed key.
 func testConcurrentDestroy(t *testing.T, p primitive.Provider, e primitive.Encrypts) {
-	victim, keep := material(p, 5), material(p, 5)
+	victim, keep := material(p, 5), material(p, 5) // the same seed gives two copies of one key
 	enc, witness := must(e.Encrypter(victim)), must(e.Encrypter(keep))
 	var wg sync.WaitGroup
 	for g := range 2 {

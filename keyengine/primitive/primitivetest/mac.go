@@ -9,6 +9,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 )
 
+// testMAC checks that a provider's MACs are deterministic and verify only with the same key and
+// message, and that unsupported algorithms and invalid or destroyed key material are rejected.
 func testMAC(t *testing.T, p primitive.Provider, m primitive.MACs) {
 	mac, other := must(m.MAC(material(p, 1))), must(m.MAC(material(p, 2)))
 	spec, _ := keyspec.Lookup(p.Spec())

@@ -77,6 +77,8 @@ func testCapabilities(t *testing.T, p primitive.Provider) {
 			t.Errorf("%s: supported by key spec = %t, by provider = %t", usage, should, can)
 		}
 	}
+	// Only asymmetric keys have public keys and bare (headerless) ciphertexts. Encrypts is for
+	// symmetric keys.
 	asymmetric := spec.Class == keyspec.Asymmetric
 	if public != asymmetric || (encrypts && asymmetric) || (bare && !asymmetric) {
 		t.Errorf("asymmetric %t, has public keys %t, encrypts %t, bare %t", asymmetric, public, encrypts, bare)

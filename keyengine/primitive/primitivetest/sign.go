@@ -27,6 +27,8 @@ func messageTypes(a keyspec.Algorithm) map[string][]byte {
 	return types
 }
 
+// testSigning checks a provider's signatures for every supported algorithm and message type, and that
+// other algorithms and invalid or destroyed key material are rejected.
 func testSigning(t *testing.T, p primitive.Provider, s primitive.Signs) {
 	signer, other := must(s.Signer(material(p, 1))), must(s.Signer(material(p, 2)))
 	for _, a := range algorithms(t, p, keyspec.SignVerify) {
@@ -64,7 +66,7 @@ func testSigning(t *testing.T, p primitive.Provider, s primitive.Signs) {
 		signer := must(s.Signer(victim))
 		a := algorithms(t, p, keyspec.SignVerify)[0]
 		kind := primitive.Raw
-		if a.MaxBytes == 0 {
+		if a.MaxBytes == 0 { // the algorithm does not sign raw messages
 			kind = primitive.Digest
 		}
 		message := messageTypes(a)[kind]
@@ -79,6 +81,8 @@ func testSigning(t *testing.T, p primitive.Provider, s primitive.Signs) {
 	})
 }
 
+// testSignature signs message, whose KMS MessageType is kind, and checks that verification fails if the
+// key, the message or the signature differs. other holds a different key than signer.
 func testSignature(t *testing.T, signer, other primitive.Signer, algorithm, kind string, message []byte) {
 	signature := must(signer.Sign(Rand(3), algorithm, kind, message))
 	verify := func(s primitive.Signer, message, signature []byte) error {
@@ -95,7 +99,7 @@ func testSignature(t *testing.T, signer, other primitive.Signer, algorithm, kind
 	if err := verify(signer, changed, signature); err != primitive.ErrSignature {
 		t.Errorf("verify with the wrong message: %v", err)
 	}
-	step := max(1, len(signature)/64)
+	step := max(1, len(signature)/64) // flip a bit in a sample of the bytes
 	for i := 0; i < len(signature); i += step {
 		changed := bytes.Clone(signature)
 		changed[i] ^= 1 << (i % 8)
@@ -162,7 +166,7 @@ func testDigestOrMessage(t *testing.T, signer primitive.Signer, a keyspec.Algori
 	var digest []byte
 	message := []byte("message")
 	switch {
-	case a.MaxBytes == 0 || a.DigestBytes == 0:
+	case a.MaxBytes == 0 || a.DigestBytes == 0: // the algorithm does not support both message types
 		return
 	case strings.HasSuffix(a.Name, "_SHA_256"):
 		d := sha256.Sum256(message)
@@ -176,12 +180,12 @@ func testDigestOrMessage(t *testing.T, signer primitive.Signer, a keyspec.Algori
 	default:
 		return // SM2 digests also cover the public key; package sm2 tests them
 	}
-	of := must(signer.Sign(Rand(1), a.Name, primitive.Raw, message))
-	if err := signer.Verify(a.Name, primitive.Digest, digest, of); err != nil {
+	signature := must(signer.Sign(Rand(1), a.Name, primitive.Raw, message))
+	if err := signer.Verify(a.Name, primitive.Digest, digest, signature); err != nil {
 		t.Errorf("the message's signature for the digest: %v", err)
 	}
-	of = must(signer.Sign(Rand(1), a.Name, primitive.Digest, digest))
-	if err := signer.Verify(a.Name, primitive.Raw, message, of); err != nil {
+	signature = must(signer.Sign(Rand(1), a.Name, primitive.Digest, digest))
+	if err := signer.Verify(a.Name, primitive.Raw, message, signature); err != nil {
 		t.Errorf("the digest's signature for the message: %v", err)
 	}
 }

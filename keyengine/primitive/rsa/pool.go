@@ -98,8 +98,9 @@ func (p *Pool) Generate(ctx context.Context, owner, spec string) (primitive.Mate
 	}
 }
 
-// takeOrEnqueue returns a spare key if there is one. Otherwise it queues the request and returns
-// its waiter.
+// takeOrEnqueue returns a spare key and a nil waiter if a key is ready. Otherwise it queues the request
+// and returns a waiter, which receives the key or an error. In both cases it wakes the workers, which
+// keep spares of this spec from now on.
 func (p *Pool) takeOrEnqueue(owner, spec string) (*waiter, primitive.Material, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -112,6 +113,13 @@ func (p *Pool) takeOrEnqueue(owner, spec string) (*waiter, primitive.Material, e
 		p.ready[spec] = ready[1:]
 		return nil, ready[0], nil
 	}
+	return p.enqueue(owner, spec), primitive.Material{}, nil
+}
+
+// enqueue queues a request so that owners are served round-robin. The queue is sorted by round, and an
+// owner has at most one request in each round. If the queue overflows, its last request, which may be
+// the new one, fails with ErrBusy. p.mu must be held.
+func (p *Pool) enqueue(owner, spec string) *waiter {
 	w := &waiter{owner: owner, spec: spec, round: p.round, result: make(chan keyResult, 1)}
 	for _, other := range p.waiting {
 		if other.owner == owner {
@@ -128,7 +136,7 @@ func (p *Pool) takeOrEnqueue(owner, spec string) (*waiter, primitive.Material, e
 		p.waiting[last].result <- keyResult{err: ErrBusy}
 		p.waiting = slices.Delete(p.waiting, last, last+1)
 	}
-	return w, primitive.Material{}, nil
+	return w
 }
 
 // cancel removes a waiter from the queue. A key that was already delivered to the waiter returns to

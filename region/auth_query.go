@@ -22,8 +22,9 @@ type AccessQuery struct {
 	Policy    string            // replaces the key policy; only validated if Principal is empty
 }
 
-// ExplainAccess simulates the authorization of q against the state v at Region time now. It returns
-// a *kmsapi.Error if the query is invalid.
+// ExplainAccess simulates the authorization of q against the state v at Region time now, and explains
+// the decision. If q.Policy is set, it is validated and then evaluated in place of the stored key
+// policy; without a principal, it is only validated. An invalid query yields a *kmsapi.Error.
 func (r *Region) ExplainAccess(v *keyengine.View, now int64, q AccessQuery) (Explanation, error) {
 	var override *policy.Document
 	if q.Policy != "" {
@@ -56,18 +57,18 @@ func (r *Region) ExplainAccess(v *keyengine.View, now int64, q AccessQuery) (Exp
 			Note: "the identity file has no such user or role: it was deleted, or never made",
 		}, nil
 	}
-	a, account, err := r.queryAuthRequest(v, q, caller)
+	auth, account, err := r.queryAuthRequest(v, q, caller)
 	if err != nil {
 		return Explanation{}, err
 	}
 
 	// Authorize as for a real request, and capture the decision.
 	var decision *keyengine.AuthDecision
-	a.Instead = override
-	a.Explain = true
-	a.Decided = func(d keyengine.AuthDecision) { decision = &d }
+	auth.Instead = override
+	auth.Explain = true
+	auth.Decided = func(d keyengine.AuthDecision) { decision = &d }
 	facts := r.systemFacts()
-	facts.Now, facts.Asker = now, a
+	facts.Now, facts.Asker = now, auth
 	facts.Caller = kmsapi.Principal{Account: account, ARN: caller.Who.ARN}
 	err = v.CheckPermission(facts, permission, q.Key)
 	if decision == nil { // no policy was evaluated, for example because the key does not exist

@@ -59,10 +59,13 @@ func (w *writer) clusterLevel() uint32 {
 	return w.view().SharedLevel(w.regions())
 }
 
-// setRemoteCaller handles a precheck, in which another Region asks whether this one would accept an
-// operation. It adds the original caller, that caller's IAM policies in this Region and the
-// request's context to facts. It does nothing if this Region has already authorized the request, or
-// if the sender's release is too old to include a caller. A caller encoded in a newer format yields
+// setRemoteCaller prepares this Region to authorize a ReplicateKey or UpdatePrimaryRegion request that
+// a client sent to another Region. It sets facts, the key engine's inputs, to the original caller, that
+// caller's IAM policies in this Region, and the request's context and time.
+//
+// A request is checked when the sender asks in advance, and again when the committed change arrives by
+// replication. facts is left unchanged on arrival if the first check passed, and also if the sender's
+// release is too old to include a caller. A caller encoded in a newer format yields
 // KMSInternalException instead of a denial, so that the sender retries.
 func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *keyengine.Facts) *kmsapi.Error {
 	var caller *identity.Caller
@@ -74,7 +77,7 @@ func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *key
 		if apiErr != nil {
 			return apiErr
 		}
-		if sent.Authorized && pre.Arrived {
+		if sent.Authorized && pre.Arrived { // this Region allowed the request in advance
 			return nil
 		}
 		var err error

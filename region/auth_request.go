@@ -19,13 +19,14 @@ type authState struct {
 	requestConditions
 }
 
-// newAuthRequest builds the input to authorization for a request: its principal, IAM policies,
-// grant tokens and condition keys.
+// newAuthRequest builds the input to authorization for a request: its principal, IAM policies, grant
+// tokens and condition keys. If the client asks for an explanation and the node permits that, the
+// policy decisions are collected in call.Judgements for the response.
 func (az *authorizer) newAuthRequest(
 	call *kmsapi.Call, in kmsapi.Input, tokens []keyengine.GrantRef,
 ) *keyengine.AuthRequest {
 	caller := az.callerOf(call)
-	auth := &authState{
+	auth := &authState{ // one allocation for both parts
 		AuthRequest:       az.baseAuth,
 		requestConditions: requestConditions{az: az, call: call, caller: caller, in: in},
 	}
@@ -40,7 +41,7 @@ func (az *authorizer) newAuthRequest(
 		a.Explain = true
 		call.Judgements = new(decisionLog)
 	}
-	// Observe the decisions only to log denials in audit-only mode, or to explain them to the client.
+	// Observe the decisions only to log denials in audit-only (Soft) mode, or to explain them to the client.
 	decisions, _ := call.Judgements.(*decisionLog)
 	if a.Soft || decisions != nil {
 		a.Decided = func(d keyengine.AuthDecision) {

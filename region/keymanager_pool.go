@@ -73,8 +73,12 @@ func (st *state) acquireManager(ref keyengine.StoreRef, s *keyengine.CustomStore
 	return st.managers.acquire(ref, s, opened)
 }
 
-// acquire takes a reference to the pooled client if it matches s. Otherwise it replaces that client
-// with opened, or returns nil if opened is nil.
+// acquire returns the pooled HSM or XKS client of a custom key store, which the caller must release. It
+// fails with errManagerBusy if the client has too many requests in flight.
+//
+// Clients are opened outside the pool's lock, so acquiring can take two calls. The first passes nil for
+// opened, and gets nil if no client matches the store's current settings s. The caller then opens a
+// client and passes it as opened, and the pool takes ownership of it.
 func (p *managerPool) acquire(
 	ref keyengine.StoreRef, s *keyengine.CustomStore, opened keymanager.Manager,
 ) (*pooledManager, error) {

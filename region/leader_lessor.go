@@ -206,24 +206,27 @@ func (l *lessor) watchDisconnected(id string) {
 }
 
 // maintainOwnLease renews the leader's own read lease until the term ends. It plays both sides of the
-// lease protocol, passing the messages directly instead of over a connection.
+// lease protocol, passing the messages directly instead of over a connection. A granted lease is
+// renewed every lease.Renew; until then, requests back off exponentially.
 func (l *lessor) maintainOwnLease(lessee *lease.Lessee) {
+	// Connect the two sides: holder is this node as a reader, and stream is the leader's record of it.
 	l.mu.Lock()
 	now := l.r.ticks()
 	holder := lessee.Open(l.term)
 	stream, msg := l.lease.Open(l.r.Leases.ID, now)
 	holder.Receive(msg, now)
-	l.own = &ownLease{holder, stream}
-	l.r.holder.Store(holder)
+	l.own = &ownLease{holder, stream} // so that writes are announced to this holder too
+	l.r.holder.Store(holder)          // so that local reads use its lease
 	l.mu.Unlock()
 	for backoff := minRenewDelay; l.ctx.Err() == nil; backoff = min(2*backoff, lease.Renew) {
 		l.mu.Lock()
 		now := l.r.ticks()
-		msg, _ := l.lease.Receive(stream, holder.Message(true, now), now)
-		holder.Receive(msg, now)
-		l.wakeIfDone(now)
+		renewal := holder.Message(true, now)
+		reply, _ := l.lease.Receive(stream, renewal, now)
+		holder.Receive(reply, now)
+		l.wakeIfDone(now) // a renewal is also an acknowledgment, which a write may be waiting for
 		l.mu.Unlock()
-		if msg.Left > 0 { // granted
+		if reply.Left > 0 { // granted for that duration
 			sleepUntilTick(l.ctx, lease.Renew)
 		} else {
 			sleep(l.ctx, backoff)

@@ -125,10 +125,12 @@ func (p *proposer) submit(ctx context.Context, pr *proposal) outcome {
 	return o
 }
 
-// await enqueues pr and waits for its outcome.
+// await queues pr for the next group commit and waits for its outcome. A full queue throttles the
+// command instead of blocking. If ctx ends first, the error is ErrUnknown, because the command may
+// still commit.
 func (p *proposer) await(ctx context.Context, pr *proposal) outcome {
 	pr.done = make(chan outcome, 1)
-	if p.inline {
+	if p.inline { // there is no proposer goroutine, so commit on this one
 		_, _ = p.round(pr) // the error is also delivered in the outcome
 		return <-pr.done
 	}
@@ -268,8 +270,10 @@ func (b *batch) add(pr *proposal) {
 	b.results = append(b.results, b.decide(pr))
 }
 
-// decide runs pr's command and adds its events to the log record. A retry of a command that is already
-// in the log, or in this batch, gets the original response instead.
+// decide runs pr's command in the key engine, against the state that includes the batch's earlier
+// commands, and adds the resulting events to the batch's log record. A retry of a command that is
+// already in the log, or in this batch, is recognized by its idempotency key and gets the original
+// response instead.
 func (b *batch) decide(pr *proposal) (o outcome) {
 	defer func() {
 		if v := recover(); v != nil { // an engine bug fails this command only
@@ -289,6 +293,10 @@ func (b *batch) decide(pr *proposal) (o outcome) {
 		}
 	}
 	pr.facts.Now = b.record.At
+	// Each new key material is wrapped by its own key, a numbered leaf of the key tree. Each Raft term
+	// has its own range of leaves, so that a deposed leader's uncommitted material never shares a
+	// wrapping key with live material. Releases before feature level (format version) 12 do not support
+	// the ranges.
 	if b.view.Level() >= keyengine.Level12 {
 		pr.facts.Leaf = b.p.firstLeaf()
 	}
@@ -327,7 +335,7 @@ func (b *batch) include(pr *proposal, d keyengine.Decision) outcome {
 	}
 
 	// Nothing below can fail.
-	b.overlay.Merge(d.Changes)
+	b.overlay.Merge(d.Changes) // later commands in the batch see this one's changes
 	if pr.dedup != nil {
 		b.replies[string(pr.dedup)] = reply
 	}

@@ -101,8 +101,8 @@ func (r *Region) runDue(ctx context.Context, ref keyengine.Ref, now int64) error
 	command := keyengine.RunDue{Ref: ref}
 	var secrets []eventlog.Secret
 	if view := r.view(); view.RotationDue(ref, now) {
-		l, _ := view.Family(ref)
-		material, secret, err := r.newMaterial(ctx, ref, l.Shared.Spec)
+		key, _ := view.Family(ref)
+		material, secret, err := r.newMaterial(ctx, ref, key.Shared.Spec)
 		if err != nil {
 			return err
 		}

@@ -66,11 +66,13 @@ func propose[Reply any](
 	return reply, err
 }
 
-// proposeWithSeq is like propose, but also returns a log sequence number that covers the command.
+// proposeWithSeq commits a client's command, with the wrapped key material in secrets, and returns the
+// key engine's response. seq is a log position at which the command's effects are visible. It also
+// becomes the response's session token, for read-your-writes consistency.
 func proposeWithSeq[Reply any](
 	ctx context.Context, w *writer, p *proposer, call *kmsapi.Call, c keyengine.Command, secrets ...eventlog.Secret,
 ) (reply *Reply, seq uint64, err error) {
-	if w.past { // a trial run for an injected stale read
+	if w.past { // an injected stale read only tests whether an earlier state rejects the command
 		return nil, 0, w.decideInPast(call, c)
 	}
 	o := p.submit(ctx, &proposal{
@@ -91,7 +93,7 @@ func proposeWithSeq[Reply any](
 	if o.err != nil {
 		return nil, 0, o.err
 	}
-	seq = max(o.seq, w.Store.Applied().Seq)
+	seq = max(o.seq, w.Store.Applied().Seq) // o.seq is 0 if nothing was appended, as for a replayed response
 	w.setSession(call, seq)
 	switch reply := o.reply.(type) {
 	case nil:

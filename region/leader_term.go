@@ -35,17 +35,19 @@ func (r *Region) watchLeadership(ctx context.Context) {
 	}
 }
 
-// lead starts the leader's goroutines for one term and returns a function that stops them.
+// lead starts the goroutines that run only on the Raft leader, for one term: the proposer, which
+// commits commands, the lessor, which grants read leases, maintenance tasks and cross-Region
+// replication. The returned function stops them and waits for them to exit.
 func (r *Region) lead(ctx context.Context, term uint64) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	p := r.newProposer(term)
 	var wg sync.WaitGroup
 	if r.Leases != nil {
 		l := r.newLessor(ctx, term)
-		p.announce = l.announce
+		p.announce = l.announce // lease holders must learn of each write before it is appended
 		r.lessor.Store(l)
 		wg.Go(l.run)
-		wg.Go(l.expireExitedNode)
+		wg.Go(l.expireExitedNode) // spares writes the wait for a dead node's lease
 	}
 	r.proposer.Store(p)
 	wg.Go(func() {
@@ -58,13 +60,7 @@ func (r *Region) lead(ctx context.Context, term uint64) (end func()) {
 			r.stepDown(ctx)
 		}
 	})
-	wg.Go(func() { r.runScheduler(ctx) })
-	wg.Go(func() { r.reconcileStores(ctx) })
-	wg.Go(func() { every(ctx, sealingCheckInterval, func() { r.stepSealingKey(ctx) }) })
-	if r.Opening != nil {
-		wg.Go(func() { r.whilePending(ctx, confirmInterval, func() bool { return r.confirmDestroyed(ctx) }) })
-	}
-	wg.Go(func() { r.raiseLevelToLatest(ctx) })
+	r.startMaintenance(ctx, &wg)
 	if r.relay != nil {
 		wg.Go(func() { r.replicate(ctx, term) })
 	}
@@ -76,6 +72,18 @@ func (r *Region) lead(ctx context.Context, term uint64) (end func()) {
 		wg.Wait()
 		r.Logger.Info("no longer leading", "term", term)
 	}
+}
+
+// startMaintenance starts the leader's background tasks in wg. They stop when ctx is done.
+func (r *Region) startMaintenance(ctx context.Context, wg *sync.WaitGroup) {
+	wg.Go(func() { r.runScheduler(ctx) })    // scheduled deletions and rotations
+	wg.Go(func() { r.reconcileStores(ctx) }) // connects and disconnects of custom key stores
+	// Ratchet the key that protects key material sent from other Regions.
+	wg.Go(func() { every(ctx, sealingCheckInterval, func() { r.stepSealingKey(ctx) }) })
+	if r.Opening != nil { // nodes can be asked whether they have finished crypto-shredding
+		wg.Go(func() { r.whilePending(ctx, confirmInterval, func() bool { return r.confirmDestroyed(ctx) }) })
+	}
+	wg.Go(func() { r.raiseLevelToLatest(ctx) }) // enables newer formats after an upgrade
 }
 
 // sampleClock sets Region time from the voters' clocks, and reports whether a quorum responded.

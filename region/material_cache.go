@@ -98,17 +98,18 @@ func (r *Region) OnApply(keys [][]byte, erased []uint64, at int64, all bool) {
 	if all {
 		r.materials.clear()
 		r.cache.clear()
+		// The key ring is stored outside the replicated state, so it must catch up with the restore.
 		r.syncSealingKey()
 		r.requestRingReconcile()
-		r.pruneManagers()
+		r.pruneManagers() // close the clients of custom key stores that are no longer connected
 		return
 	}
 	r.cache.invalidate(keys)
 	r.updateRingForRows(keys)
-	if slices.ContainsFunc(keys, keyengine.IsStoreRow) {
+	if slices.ContainsFunc(keys, keyengine.IsStoreRow) { // a custom key store changed
 		r.pruneManagers()
 	}
-	var refs []keyengine.Ref
+	var refs []keyengine.Ref // the KMS keys that the rows belong to
 	for _, k := range keys {
 		if ref, ok := keyengine.FamilyOfRow(k); ok && !slices.Contains(refs, ref) {
 			refs = append(refs, ref)

@@ -49,7 +49,9 @@ func WrongLeaves(state rows.Reader, ring *keyring.Ring) map[uint64]keyengine.Ref
 	return wrong
 }
 
-// unwrapAll unwraps every key material in state, discards the plaintext and reports each result.
+// unwrapAll tests whether ring can unwrap each key material and custom key store credential in state,
+// and discards the plaintext. It calls report for each, with its owner, the number (leaf) of its
+// wrapping key, and the error, if any.
 func unwrapAll(state rows.Reader, ring *keyring.Ring, report func(owner keyengine.Ref, leaf uint64, err error)) {
 	place := keyengine.Place{Partition: arn.PartitionOf(ring.Region()), Region: ring.Region()}
 	v := keyengine.NewView(state, place)
@@ -67,10 +69,10 @@ func unwrapAll(state rows.Reader, ring *keyring.Ring, report func(owner keyengin
 		}
 		report(owner, leaf, err)
 	}
-	for ref, store := range v.CustomStores("") {
+	for ref, store := range v.CustomStores("") { // of all accounts
 		check(keyengine.CredentialOwner(ref.Account), store.Credential.ID, keyengine.CredentialSpec)
 	}
-	for ref, member := range v.Families() {
+	for ref, member := range v.Families() { // every KMS key in this Region
 		for _, id := range member.Held {
 			check(ref, id, member.Shared.Spec)
 		}

@@ -196,8 +196,11 @@ func (r *Region) ShredBacklog() *ShredBacklog {
 	return r.rings.backlog.Load()
 }
 
-// confirmDestroyed commits ConfirmDestroyed for erased key materials once every node has
-// crypto-shredded them. It reports whether there were any such materials.
+// confirmDestroyed records in the log that deleted key material is unrecoverable. A material is first
+// erased from the replicated state, and each node then destroys its wrapping key (crypto-shredding).
+// Once all nodes have done so, confirmDestroyed commits ConfirmDestroyed for up to maxConfirmed
+// materials. It also publishes the backlog for status reports. pending is true if it found any erased
+// materials, so that the caller checks again.
 func (r *Region) confirmDestroyed(ctx context.Context) (pending bool) {
 	var erased []keyengine.Erased
 	for m := range r.view().Erased() {

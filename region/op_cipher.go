@@ -182,9 +182,10 @@ type decryptRequest struct {
 	modifiers []kmsapi.DryRunModifierType
 }
 
-// prepareDecrypt resolves the key and authorizes the caller.
+// prepareDecrypt finds the key for a Decrypt or ReEncrypt request and authorizes the caller, without
+// decrypting yet. A symmetric ciphertext names its key in its header, so req.keyID is optional for it.
 func (cr *cryptographer) prepareDecrypt(call *kmsapi.Call, req decryptRequest) (*decryption, error) {
-	if len(req.modifiers) > 0 {
+	if len(req.modifiers) > 0 { // DryRunModifiers, whose only value is IGNORE_CIPHERTEXT
 		return cr.prepareDryRunDecrypt(call, req)
 	}
 	if req.blob == nil {
@@ -210,7 +211,7 @@ func (cr *cryptographer) prepareDecrypt(call *kmsapi.Call, req decryptRequest) (
 	if err != nil {
 		return nil, err
 	}
-	cr.reportKey(call, req.op, key)
+	cr.reportKey(call, req.op, key) // for the audit log
 	c, err := cr.cipherKey(call, req.op, key, req.algorithm)
 	return &decryption{cipherKey: c, blob: parsed}, err
 }

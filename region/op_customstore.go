@@ -41,9 +41,10 @@ type credential struct {
 // Format implements fmt.Formatter. It prints "redacted" for every verb.
 func (credential) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "redacted") }
 
-// createCustomKeyStore implements CreateCustomKeyStore. It contacts the key manager only for a request
-// that is otherwise valid. Any other request is still proposed, without a credential, so that the
-// engine rejects it on the latest state or replays the response to a retry.
+// createCustomKeyStore implements CreateCustomKeyStore. It tests the settings against the key manager
+// (the HSM cluster or XKS proxy), but only if a trial run shows that the request is otherwise valid.
+// Any other request is still proposed, without a credential, so that the engine rejects it on the
+// latest state or replays the response to a retry.
 func (sw *customStoreWriter) createCustomKeyStore(
 	ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateCustomKeyStoreRequest,
 ) (*kmsapi.CreateCustomKeyStoreResponse, error) {
@@ -51,11 +52,12 @@ func (sw *customStoreWriter) createCustomKeyStore(
 	if err != nil {
 		return nil, err
 	}
-	id, err := sw.idBytes(call.Caller.Account, 9)
+	const idDigits = 17 // hexadecimal digits in a custom key store ID
+	id, err := sw.idBytes(call.Caller.Account, (idDigits+1)/2)
 	if err != nil {
 		return nil, err
 	}
-	command := keyengine.CreateCustomKeyStore{Request: in, StoreID: "cks-" + hex.EncodeToString(id)[:17]}
+	command := keyengine.CreateCustomKeyStore{Request: in, StoreID: "cks-" + hex.EncodeToString(id)[:idDigits]}
 	command.Credential.ID[0] = 1 // nonzero placeholder for the trial decision
 	if !sw.wouldAccept(call, command) {
 		command.Credential = keyengine.NewMaterial{}
@@ -73,12 +75,14 @@ func (sw *customStoreWriter) createCustomKeyStore(
 		return nil, err
 	}
 	mustReach := manager.EndpointService == "" // a proxy behind a VPC endpoint service may be set up later
+	// The engine returns the probe's error, if any, after its own checks have passed.
 	command.Unfit = sw.probeManager(ctx, call, ref, manager, login, keymanager.CreateStore, mustReach)
 	return propose[kmsapi.CreateCustomKeyStoreResponse](ctx, sw.writer, p, call, command, secret)
 }
 
 // updateCustomKeyStore implements UpdateCustomKeyStore. It tests new connection settings, or a new XKS
-// proxy credential, against the key manager before it proposes them.
+// proxy credential, against the HSM cluster or XKS proxy before it proposes them. A failure is passed
+// in command.Unfit, which the engine returns if its own checks pass.
 func (sw *customStoreWriter) updateCustomKeyStore(
 	ctx context.Context, call *kmsapi.Call, in *kmsapi.UpdateCustomKeyStoreRequest,
 ) (*kmsapi.UpdateCustomKeyStoreResponse, error) {
@@ -90,7 +94,7 @@ func (sw *customStoreWriter) updateCustomKeyStore(
 	if !sw.wouldAccept(call, command) { // let the engine report the error or replay its response
 		return propose[kmsapi.UpdateCustomKeyStoreResponse](ctx, sw.writer, p, call, command)
 	}
-	ref, store, err := sw.view().StoreToUpdate(sw.facts(call), in)
+	ref, updated, err := sw.view().StoreToUpdate(sw.facts(call), in) // a copy with the new settings
 	if err != nil {
 		return nil, err
 	}
@@ -102,16 +106,17 @@ func (sw *customStoreWriter) updateCustomKeyStore(
 		command.Credential, secret, err = sw.newCredential(ref, login)
 		secrets = []eventlog.Secret{secret}
 	} else {
-		login, err = sw.credential(ref, store)
+		login, err = sw.credential(ref, updated)
 	}
 	if err != nil {
 		return nil, err
 	}
-	was, exists := sw.view().CustomStore(ref)
-	newProxyLogin := replacesLogin && store.Type == keyengine.StoreExternal
-	if exists && (was.Manager != store.Manager || newProxyLogin) {
-		mustReach := store.Manager.EndpointService == "" || store.Connection.State == keyengine.Connected
-		command.Unfit = sw.probeManager(ctx, call, ref, store.Manager, login, keymanager.UpdateStore, mustReach)
+	current, exists := sw.view().CustomStore(ref)
+	newProxyLogin := replacesLogin && updated.Type == keyengine.StoreExternal
+	if exists && (current.Manager != updated.Manager || newProxyLogin) {
+		// A proxy behind a VPC endpoint service may be set up later, unless the store is connected.
+		mustReach := updated.Manager.EndpointService == "" || updated.Connection.State == keyengine.Connected
+		command.Unfit = sw.probeManager(ctx, call, ref, updated.Manager, login, keymanager.UpdateStore, mustReach)
 	}
 	return propose[kmsapi.UpdateCustomKeyStoreResponse](ctx, sw.writer, p, call, command, secrets...)
 }
@@ -138,7 +143,7 @@ func (sw *customStoreWriter) connectCustomKeyStore(
 		if apiErr != nil {
 			switch apiErr.Code {
 			case kmsapi.CloudHsmClusterNotActiveException, kmsapi.CloudHsmClusterInvalidConfigurationException:
-				command.Unfit = apiErr
+				command.Unfit = apiErr // the engine returns it if its own checks pass
 			}
 		}
 	}
@@ -372,7 +377,7 @@ func (w *writer) createKeyInStore(
 	in := command.Request
 	ref := keyengine.StoreRef{Account: call.Caller.Account, ID: *in.CustomKeyStoreId}
 	store, ok := w.view().CustomStore(ref)
-	if !ok || !w.wouldAccept(call, trial) {
+	if !ok || !w.wouldAccept(call, trial) { // let the engine report the error or replay its response
 		return propose[kmsapi.CreateKeyResponse](ctx, w, p, call, command)
 	}
 	var secrets []eventlog.Secret
@@ -389,10 +394,11 @@ func (w *writer) createKeyInStore(
 	if err != nil {
 		w.Logger.Info("key manager failed to provide a key for a custom key store",
 			"store", ref.ID, "request", call.RequestID, "err", err)
-		command.Unfit = storeError("CreateKey", err)
+		command.Unfit = storeError("CreateKey", err) // the engine returns it if its own checks pass
 	}
 	out, err := propose[kmsapi.CreateKeyResponse](ctx, w, p, call, command, secrets...)
-	if store.Type == keyengine.StoreHSM && command.Unfit == nil && isAPIError(err) {
+	createdHSMKey := store.Type == keyengine.StoreHSM && command.Unfit == nil
+	if createdHSMKey && isAPIError(err) { // after any other error, the command may have committed
 		w.deleteHSMKey(ref, command.ManagerKey)
 	}
 	return out, err

@@ -32,7 +32,7 @@ func (c cipherKey) callManager(
 	if !ok {
 		return kmsapi.Errorf(kmsapi.KMSInvalidStateException, "%s is unavailable.", c.key.ARN)
 	}
-	httpserver.ReleaseSlot(ctx)
+	httpserver.ReleaseSlot(ctx) // let other requests run while this one waits
 	ctx, cancel := context.WithTimeout(ctx, managerTimeout)
 	defer cancel()
 	err := c.cr.withManager(c.key.Stored.Store, store, func(m keymanager.Manager) error {
@@ -48,6 +48,8 @@ func (c cipherKey) callManager(
 		c.cr.Logger.Debug("key manager request failed",
 			"store", c.key.Stored.Store.ID, "request", c.call.RequestID, "err", err)
 	}
+	// Only an HSM yields InvalidCiphertextException. An XKS proxy's rejection is
+	// KMSInvalidStateException.
 	if keymanager.KindOf(err) == keymanager.InvalidCiphertext && c.key.Origin == keyengine.StoreHSM {
 		return errCiphertext
 	}
@@ -74,8 +76,11 @@ func (c cipherKey) managerAAD(head []byte, encryptionContext map[string]string) 
 	return []byte(text), nil
 }
 
-// encryptInStore encrypts using the key's custom key store.
+// encryptInStore encrypts with the backing key in the key's custom key store, and returns the
+// ciphertext blob. An HSM encrypts the plaintext itself. For an external key store, the plaintext is
+// first encrypted with local key material, and the XKS proxy then encrypts the body of that ciphertext.
 func (enc *encryption) encryptInStore(ctx context.Context, plaintext []byte) ([]byte, error) {
+	// blob.Sealed holds the key manager's input until its output replaces it.
 	blob := &ciphertext.Blob{Header: ciphertext.Header{Key: enc.headerKey()}, Sealed: plaintext}
 	if enc.key.Origin == keyengine.StoreExternal { // double encryption: the key manager gets only ciphertext
 		inner, err := enc.encryptLocal(plaintext)
@@ -87,7 +92,7 @@ func (enc *encryption) encryptInStore(ctx context.Context, plaintext []byte) ([]
 			return nil, err
 		}
 	}
-	blob.Algorithm = ciphertext.Stored
+	blob.Algorithm = ciphertext.Stored // marks the blob as encrypted by a custom key store
 	aad, err := enc.managerAAD(blob.Header.Append(nil), enc.context)
 	if err != nil {
 		return nil, err

@@ -54,6 +54,8 @@ func (cr *cryptographer) generateDataKeyWithoutPlaintext(
 	}, nil
 }
 
+// generateRandom implements GenerateRandom. If the request has a Recipient, such as a Nitro enclave,
+// the bytes are returned encrypted to it instead of as plaintext.
 func (cr *cryptographer) generateRandom(
 	ctx context.Context, call *kmsapi.Call, in *kmsapi.GenerateRandomRequest,
 ) (*kmsapi.GenerateRandomResponse, error) {

@@ -11,6 +11,9 @@ import (
 // errPeerPublicKey is returned when the ECDH peer's public key is malformed or on the wrong curve.
 var errPeerPublicKey = &kmsapi.Error{Code: kmsapi.ValidationException}
 
+// deriveSharedSecret implements DeriveSharedSecret: key agreement between the KMS key's current
+// material and the peer's public key. If the request has a Recipient, such as a Nitro enclave, the
+// secret is returned encrypted to it instead of as plaintext.
 func (cr *cryptographer) deriveSharedSecret(
 	_ context.Context, call *kmsapi.Call, in *kmsapi.DeriveSharedSecretRequest,
 ) (*kmsapi.DeriveSharedSecretResponse, error) {

@@ -41,7 +41,8 @@ func (cr *cryptographer) encrypt(
 	}, nil
 }
 
-// decrypt implements Decrypt. A dry run also decrypts, so that it reports an invalid ciphertext.
+// decrypt implements Decrypt. A dry run also decrypts, so that it reports an invalid ciphertext. If the
+// request has a Recipient, such as a Nitro enclave, the plaintext is returned encrypted to it.
 func (cr *cryptographer) decrypt(
 	ctx context.Context, call *kmsapi.Call, in *kmsapi.DecryptRequest,
 ) (*kmsapi.DecryptResponse, error) {
@@ -66,7 +67,9 @@ func (cr *cryptographer) decrypt(
 	}
 	if dryRun(in.DryRun) {
 		clear(plaintext)
-		if call.ViaService != "" { // a forwarded service stores no ciphertexts, so this is its real Decrypt
+		// An emulated AWS service, such as S3, stores no KMS ciphertexts. A dry run stands in for the
+		// Decrypt that the real service would send, so it counts as a success.
+		if call.ViaService != "" {
 			return &kmsapi.DecryptResponse{KeyId: new(dec.key.ARN), EncryptionAlgorithm: dec.algorithmName()}, nil
 		}
 		return nil, errDryRun

@@ -24,6 +24,8 @@ func (w *writer) replicateKey(
 	if err != nil {
 		return nil, err
 	}
+	// The replica Region authorizes the client too, so encode the client's identity, as not yet
+	// authorized.
 	remoteCaller, err := w.remoteCaller(call, false)
 	if err != nil {
 		return nil, err
@@ -40,8 +42,8 @@ func (w *writer) replicateKey(
 	if err != nil {
 		return nil, err
 	}
-	// If the replica Region agreed although the key record lists a replica there, that replica has just
-	// been deleted. Wait for its status report, without which the engine would reject the command.
+	// If the replica Region agreed although this Region still lists a replica there, that replica has just
+	// been deleted. Wait for the report of its deletion, without which the engine would reject the command.
 	if agreed && w.listsCreatedReplica(call, *in.KeyId, *in.ReplicaRegion) {
 		w.awaitStatus(ctx, call, command)
 	}
@@ -86,6 +88,8 @@ func (w *writer) updatePrimaryRegion(
 	if err != nil {
 		return err
 	}
+	// The target Region authorizes the client too, so encode the client's identity, as not yet
+	// authorized.
 	remoteCaller, err := w.remoteCaller(call, false)
 	if err != nil {
 		return err
@@ -138,30 +142,32 @@ func (w *writer) linkIsDown(peer string) bool {
 	return slices.ContainsFunc(w.relay.Lag(), func(lag relay.Lag) bool { return lag.To == peer && !lag.LinkUp })
 }
 
-// precheckRemote asks Region dst whether it would accept command, unless the request is a retry of
-// a committed one. agreed is false if dst did not respond in time.
+// precheckRemote asks Region dst whether it would accept command, a ReplicateKey or
+// UpdatePrimaryRegion. It completes the query pre with the key's properties. After an error, the caller
+// must not propose the command. If agreed is false without an error, dst did not respond in time or did
+// not need to be asked, as for the retry of a committed request.
 //
-// If this Region's own state rejects the command, that error is returned immediately, because
+// The command is first tried on this Region's state. A rejection is returned immediately, because
 // proposing the command anyway could succeed on newer state without dst having been asked. The
-// exception is a rejection based on dst's last status report, which stands only if dst has nothing
-// newer to say.
+// exception is a rejection based only on the replica state that dst last reported. That report may be
+// stale, so dst is still asked and can overrule it.
 func (w *writer) precheckRemote(
 	ctx context.Context, call *kmsapi.Call,
 	command keyengine.Command, keyID, dst string, pre replication.ConsentRequest,
 ) (agreed bool, err error) {
-	if w.relay == nil {
+	if w.relay == nil { // replication is not configured
 		return false, nil
 	}
 	view, facts := w.view(), w.facts(call)
 	if _, _, repeated := view.CachedReply(dedupKey(call, command.Operation())); repeated {
 		return false, nil
 	}
-	ref, spec, rejection := view.Resolve(facts, command.Operation(), keyID)
-	if rejection == nil {
-		_, rejection = keyengine.Decide(view, facts, command)
+	ref, spec, localErr := view.Resolve(facts, command.Operation(), keyID)
+	if localErr == nil {
+		_, localErr = keyengine.Decide(view, facts, command)
 	}
-	if rejection != nil && !keyengine.RejectedByStatus(view, facts, command) {
-		return false, w.rejectAsLeader(ctx, rejection)
+	if localErr != nil && !keyengine.RejectedByStatus(view, facts, command) {
+		return false, w.rejectAsLeader(ctx, localErr)
 	}
 	if dst == w.Place.Region { // UpdatePrimaryRegion to the current primary changes nothing
 		return false, nil
@@ -169,25 +175,26 @@ func (w *writer) precheckRemote(
 	pre.Partition = w.Place.Partition
 	pre.Account, pre.KeyID = ref.Account, ref.KeyID
 	pre.Spec = spec
-	if l, ok := view.Family(ref); ok {
-		pre.Usage, pre.Origin = l.Shared.Usage, l.Shared.Origin
-		// The replica would stay Creating forever.
-		if pre.Operation == replication.PreReplicate && !l.Shared.External() && len(view.Unstored(l.Held)) > 0 {
+	if key, ok := view.Family(ref); ok {
+		pre.Usage, pre.Origin = key.Shared.Usage, key.Shared.Origin
+		// A replica gets its material from this Region, unless the material is imported. If some is missing
+		// here, the replica would stay Creating forever.
+		if pre.Operation == replication.PreReplicate && !key.Shared.External() && len(view.Unstored(key.Held)) > 0 {
 			return false, kmsapi.Errorf(kmsapi.KMSInvalidStateException,
 				"Key %s cannot be replicated, because it was restored without some of its key material.", ref.KeyID)
 		}
 	}
-	agreed, refusal := w.requestConsent(ctx, dst, pre)
-	// dst has nothing newer to say if it is silent or does not know the key. A replica that has not
-	// reached dst yet is Creating, as ReplicateKey's response said.
-	nothingNewer := refusal == nil || refusal.Code == kmsapi.NotFoundException
+	agreed, remoteErr := w.requestConsent(ctx, dst, pre)
+	// dst's last report stands if dst did not respond, or does not know the key because its replica is still
+	// being created.
+	reportStands := remoteErr == nil || remoteErr.Code == kmsapi.NotFoundException
 	switch {
 	case agreed:
 		return true, nil
-	case rejection != nil && nothingNewer:
-		return false, w.rejectAsLeader(ctx, rejection)
-	case refusal != nil:
-		return false, refusal
+	case localErr != nil && reportStands:
+		return false, w.rejectAsLeader(ctx, localErr)
+	case remoteErr != nil:
+		return false, remoteErr
 	}
 	return false, nil
 }

@@ -33,6 +33,9 @@ type Fencing struct {
 // excludes (fences) the lost Region's replica, so that rotation and deletion stop waiting for it.
 // Keys that are suspended while this Region recovers from data loss also stop waiting for the lost
 // Region. FenceLost must run on the leader and is safe to retry.
+//
+// The result lists the fenced keys and, as Headless, the local replicas whose primary was in the lost
+// Region. Those are left unchanged: an operator must choose their new primary with ForcePromote.
 func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err error) {
 	f = Fencing{Keys: []Declared{}, Headless: []string{}}
 	if !arn.ValidRegion(lost) || lost == r.Place.Region {
@@ -44,11 +47,11 @@ func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err err
 	}
 	var affected []keyengine.Ref
 	r.snapshot(func(v *keyengine.View) {
-		for ref, l := range v.Families() {
+		for ref, key := range v.Families() {
 			switch {
-			case waitsFor(l, r.Place.Region, lost):
+			case waitsFor(key, r.Place.Region, lost):
 				affected = append(affected, ref)
-			case l.Live() && l.Shared.Primary == lost:
+			case key.Live() && key.Shared.Primary == lost:
 				f.Headless = append(f.Headless, r.keyARN(ref))
 			}
 		}
@@ -62,10 +65,10 @@ func (r *Region) FenceLost(ctx context.Context, lost string) (f Fencing, err err
 		if err != nil {
 			return f, err
 		}
-		d, _ := r.overrideResult(ref, &before.Shared)
-		f.Keys = append(f.Keys, d)
+		change, _ := r.overrideResult(ref, &before.Shared) // the key's version before and after
+		f.Keys = append(f.Keys, change)
 		r.Logger.Warn("operator declared a Region permanently lost: fenced its replica of the key", "lost", lost,
-			"account", ref.Account, "key", ref.KeyID, "before", d.Before, "after", d.After)
+			"account", ref.Account, "key", ref.KeyID, "before", change.Before, "after", change.After)
 	}
 	return f, nil
 }

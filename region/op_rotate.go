@@ -14,9 +14,10 @@ import (
 // material.
 const rotationWait = 500 * time.Millisecond
 
-// rotateKeyOnDemand implements RotateKeyOnDemand. The lag profile sets the rotation's duration.
-// Without delays, the response waits briefly for the rotation to end, so that a client's next
-// request sees the new material and does not join this rotation.
+// rotateKeyOnDemand implements RotateKeyOnDemand. It generates the new key material, unless the key's
+// material is imported. The rotation completes asynchronously, after a duration that the lag profile
+// (the configured delays) sets. Without delays, the response waits briefly for the rotation to end, so
+// that a client's next request sees the new material and does not join this rotation.
 func (w *writer) rotateKeyOnDemand(
 	ctx context.Context, call *kmsapi.Call, in *kmsapi.RotateKeyOnDemandRequest,
 ) (*kmsapi.RotateKeyOnDemandResponse, error) {
@@ -27,21 +28,23 @@ func (w *writer) rotateKeyOnDemand(
 	command := keyengine.RotateKeyOnDemand{Request: in}
 	view := w.view()
 	ref, spec, err := view.Resolve(w.facts(call), command.Operation(), *in.KeyId)
-	l, found := view.Family(ref)
+	member, found := view.Family(ref)
 	if err != nil || !found { // the engine reports the error
 		return propose[kmsapi.RotateKeyOnDemandResponse](ctx, w, p, call, command)
 	}
-	r, lag := &l.Shared, w.Replication.Current().Lag
-	command.Duration = lag.RotationDuration(ref.KeyID, r.Version.String(), r.Multi, r.External()).Milliseconds()
+	key, lag := &member.Shared, w.Replication.Current().Lag
+	command.Duration = lag.RotationDuration(ref.KeyID, key.Version.String(), key.Multi, key.External()).Milliseconds()
 	var secrets []eventlog.Secret
-	if r.Origin == family.OriginAWS {
+	if key.Origin == family.OriginAWS {
 		material, secret, err := w.newMaterial(ctx, ref, spec)
 		if err != nil {
 			return nil, err
 		}
 		command.Material, secrets = material, []eventlog.Secret{secret}
 	}
-	if r.External() && r.Multi { // the client may just have imported the new material into a replica
+	// Every replica must already have the imported material. The client may just have imported it into
+	// one, so wait briefly for that replica's report.
+	if key.External() && key.Multi {
 		w.awaitStatus(ctx, call, command)
 	}
 	out, err := propose[kmsapi.RotateKeyOnDemandResponse](ctx, w, p, call, command, secrets...)

@@ -44,7 +44,8 @@ func (w *writer) Seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (create
 	return created, err
 }
 
-// seed implements Seed and returns the CreateKey response, or nil if the key ID is already taken.
+// seed creates a key with the ID that s chooses and, if s has any, its key material. It returns the
+// CreateKey response, or nil if the key ID is already taken.
 func (w *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsapi.CreateKeyResponse, error) {
 	p, err := w.activeProposer()
 	if err != nil {

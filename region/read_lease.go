@@ -102,13 +102,16 @@ func (r *Region) leaseFrom(ctx context.Context, lessee *lease.Lessee, addr strin
 	return r.renewLease(ctx, leaseConn, holder, term)
 }
 
-// renewLease runs the holder's side of a lease connection, and reports whether a lease was ever granted.
-// It acknowledges the leader's announcements as they arrive, and requests a lease whenever renewAt has
-// passed. Requests back off exponentially until one is granted, and then repeat every lease.Renew.
+// renewLease keeps this node's read lease alive over conn, its connection to the leader, until the Raft
+// term ends, ctx is done or the connection fails. It reports whether a lease was ever granted.
+//
+// The leader announces each write before appending it, and renewLease acknowledges those announcements
+// as they arrive. It also requests a lease after the first message and whenever renewAt has passed.
+// Requests back off exponentially until one is granted, and then repeat every lease.Renew.
 func (r *Region) renewLease(
 	ctx context.Context, conn *forward.LeaseConn, holder *lease.Holder, term uint64,
 ) (granted bool) {
-	renewAt := r.ticks() + lease.Renew
+	renewAt := r.ticks() + lease.Renew // times are durations since r.started
 	backoff := minRenewDelay
 	for first := true; r.Log.Term() == term; first = false {
 		var msg lease.LeaderMessage
@@ -125,7 +128,7 @@ func (r *Region) renewLease(
 		case !errors.Is(err, os.ErrDeadlineExceeded): // the deadline only means that it is time to renew
 			return granted
 		}
-		if msg.Left > 0 {
+		if msg.Left > 0 { // the message grants a lease of that duration
 			granted = true
 			backoff = lease.Renew
 			renewAt = now + lease.Renew

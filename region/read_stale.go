@@ -23,21 +23,24 @@ import (
 // possible stale responses.
 const maxProbedStates = 64
 
-// serveStale injects a stale read: it serves a request from the earlier state that the gateway
-// selected with q. done is false if the request must be served normally. Log records up to seen, the
-// position in the request's session and grant tokens, stay visible.
+// serveStale injects a stale read: it undoes recent log records in a private view of the state, and
+// serves the request from that view. q selects the state by log position (Before) or by age (Lag). With
+// q.Probe, out lists the possible stale responses instead. Log records up to mustSee, the position in
+// the request's session and grant tokens, are never undone. done is false if the request must be served
+// normally.
 func (r *Region) serveStale(
-	ctx context.Context, q inject.Directive, want Consistency, seen uint64,
+	ctx context.Context, q inject.Directive, want Consistency, mustSee uint64,
 	op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input,
 ) (out any, err error, done bool) {
 	maxAge := stale.MaxAge
 	if q.Lag > 0 {
 		maxAge = min(maxAge, q.Lag, maxLag(want, call))
 	}
-	if maxAge == 0 {
+	if maxAge == 0 { // the requested consistency level allows no staleness
 		return nil, nil, false
 	}
-	// This node may not have applied the change to hide, or a destruction that must stay visible.
+	// Catch up first: this node may not have applied the change to hide, or a destruction of key material,
+	// which must never be hidden.
 	if err := r.tryCatchUp(ctx); err != nil {
 		return nil, nil, false
 	}
@@ -46,14 +49,15 @@ func (r *Region) serveStale(
 	if !hasRecentChange || !r.mayBeStale(op, call, in) {
 		return nil, nil, false
 	}
-	// RetireGrant has its token in a field of its own, which seen does not cover.
+	// RetireGrant has its token in a field of its own, which mustSee does not cover. The token's log position
+	// is valid only in the recovery epoch (life) that issued it.
 	if retire, ok := in.(*kmsapi.RetireGrantRequest); ok && retire.GrantToken != nil {
 		if t, err := r.openGrantToken(*retire.GrantToken); err == nil && t.Life == r.life() {
-			seen = max(seen, t.Seq)
+			mustSee = max(mustSee, t.Seq)
 		}
 	}
 	r.withPast(ctx, func(p *pastState) {
-		w := &rewinder{pastState: p, op: op, call: call, in: in, floor: seen, maxAge: maxAge}
+		w := &rewinder{pastState: p, op: op, call: call, in: in, floor: mustSee, maxAge: maxAge}
 		if q.Probe {
 			out, done = w.alternatives(ctx), true
 		} else {
@@ -127,20 +131,21 @@ type rewinder struct {
 	maxAge time.Duration // so do records of at least this age
 }
 
-// serve runs the request on the state just before the log record numbered before, or on the oldest
-// permitted state if before is 0. done is true only if the response differs from the one that the
-// current state gives.
-func (w *rewinder) serve(ctx context.Context, before uint64) (out any, err error, done bool) {
-	current := w.try(ctx)
-	var oldest uint64 // the last relevant log record that was undone, or 0 if none
-	for oldest == 0 || oldest > before {
+// serve produces a stale response. It undoes log records, newest first, through the one numbered
+// target, or as far as permitted if target is 0, and runs the request on that state. If the target is
+// out of reach, or the response is no different from the current one, done is false and the caller must
+// serve the request normally.
+func (w *rewinder) serve(ctx context.Context, target uint64) (out any, err error, done bool) {
+	current := w.try(ctx) // a trial run, without side effects
+	var oldest uint64     // the last relevant log record that was undone, or 0 if none
+	for oldest == 0 || oldest > target {
 		change, ok := w.undoNextChange()
 		if !ok {
 			break
 		}
-		oldest = change.Before
+		oldest = change.Before // the undone record's sequence number
 	}
-	missedTarget := before != 0 && oldest != before
+	missedTarget := target != 0 && oldest != target
 	if oldest == 0 || missedTarget {
 		return nil, nil, false
 	}
@@ -151,6 +156,7 @@ func (w *rewinder) serve(ctx context.Context, before uint64) (out any, err error
 	if errors.Is(past.err, errNotExecuted) { // the trial stopped short of generating a key, so run it in full
 		past.out, past.err = w.run(ctx, w.live.Generator, w.op, w.call, w.in)
 	}
+	// Label the response with the earlier log position, and the audit record with the injected fault.
 	w.live.setSession(w.call, w.seq)
 	w.call.Injected = inject.StaleRead
 	w.call.Set(stale.PositionHeader, strconv.FormatUint(w.seq, 10))
@@ -234,9 +240,11 @@ func accountOf(s keyengine.Subject) string {
 	return account
 }
 
-// transitions returns the API operations that caused e, the next log record to undo. Replication
-// messages that create a replica or move a primary count as ReplicateKey or UpdatePrimaryRegion.
-// settled is true if DescribeKey has already reported such an operation as complete.
+// transitions returns the API operations that caused e, the next log record to undo for a stale read.
+// Replication messages that create a replica or move a primary count as ReplicateKey or
+// UpdatePrimaryRegion, which it detects by comparing each multi-Region key before and after e. settled
+// is true if DescribeKey has already reported such an operation as complete, so that e may no longer be
+// hidden.
 func (w *rewinder) transitions(e *journal.Entry) (causes []string, settled bool) {
 	causes = slices.Clone(e.Operations)
 	for _, key := range e.MultiRegionKeys() {

@@ -37,23 +37,29 @@ type firstUse struct {
 	request [16]byte
 }
 
-// admit records a request's signature and returns an API error if the request is a replay.
-// Forwarding retries are allowed, because they keep their request ID.
+// admit records a request's SigV4 signature and returns an API error if the request is a replay. A
+// signature may be used again in two cases: by a node that retries forwarding, which keeps the request
+// ID, and within duplicateWindow, because SDKs give identical requests in the same second the same
+// signature.
+//
+// Signatures are bucketed by the minute of signing, and a full cache evicts its oldest minute. Requests
+// signed up to minute c.evictedUpTo can no longer be checked, so they count as replays.
 func (c *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Error {
-	var sign signature
+	var sign signature // only a prefix of the signature is stored
 	prefix := call.Signature[:min(len(call.Signature), hex.EncodedLen(len(sign)))]
 	n, err := hex.Decode(sign[:], []byte(prefix))
 	if err != nil || n < len(sign) {
 		return nil // unsigned, or exempt from replay protection
 	}
-	seen := firstUse{at: now.UnixMilli()}
-	copy(seen.request[:], call.RequestID) // a prefix of the random UUID is enough
+	use := firstUse{at: now.UnixMilli()}
+	copy(use.request[:], call.RequestID) // a prefix of the random UUID is enough
 	minute := call.SignedAt.Unix() / 60
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if first, known := c.minutes[minute][sign]; known || minute <= c.evictedUpTo {
-		isRetry := first.request == seen.request
-		isDuplicate := known && seen.at-first.at <= duplicateWindow.Milliseconds()
+	first, known := c.minutes[minute][sign]
+	if known || minute <= c.evictedUpTo {
+		isRetry := first.request == use.request
+		isDuplicate := known && use.at-first.at <= duplicateWindow.Milliseconds()
 		if isRetry || isDuplicate {
 			return nil
 		}
@@ -64,10 +70,10 @@ func (c *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Error {
 		}
 	}
 	if c.minutes[minute] == nil {
-		c.expire(now)
+		c.expire(now) // drop the minutes whose signatures are no longer valid anyway
 		c.minutes[minute] = map[signature]firstUse{}
 	}
-	c.minutes[minute][sign] = seen
+	c.minutes[minute][sign] = use
 	c.count++
 	if c.count > maxSignatures {
 		c.evictOldest(now.Unix() / 60)

@@ -87,7 +87,9 @@ func parse(name string) (f segmentFile, ok bool) {
 }
 
 // findSegments returns, oldest first, the files that hold the records numbered from through
-// archived.Seq. It follows the hash chain backwards through the file names.
+// archived.Seq. A file's name gives its range of records and the first 8 bytes of the hash chain before
+// and after them. Following those hashes backwards from the last record skips the files of any
+// divergent history, which a restored Region may have written to the same place.
 func (a *Archive) findSegments(
 	ctx context.Context, archived keystore.Archived, from uint64,
 ) (files []segmentFile, err error) {
@@ -100,11 +102,12 @@ func (a *Archive) findSegments(
 		if err != nil {
 			return nil, fmt.Errorf("archive %s: %w", a, err)
 		}
-		if known, ok := parse(f.Name); ok {
-			ends[end{known.last, known.after}] = known
+		if segment, ok := parse(f.Name); ok {
+			ends[end{segment.last, segment.after}] = segment
 		}
 	}
-	for at := (end{archived.Seq, fmt.Sprintf("%x", archived.Chain[:8])}); at.seq >= max(from, 1); {
+	at := end{archived.Seq, fmt.Sprintf("%x", archived.Chain[:8])}
+	for at.seq >= max(from, 1) {
 		f, ok := ends[at]
 		if !ok {
 			return nil, fmt.Errorf("records up to %d were archived, "+
@@ -132,6 +135,9 @@ func (a *Archive) Past(ctx context.Context) keystore.ArchiveReader {
 // errStopIteration aborts a walk when the iterator's consumer stops early.
 var errStopIteration = errors.New("enough")
 
+// walk yields the archived log records numbered from through archived.Seq, in order. It returns
+// errStopIteration if yield stops early. a.read verifies the hash chain within each file; walk verifies
+// that each file continues the previous one, and that the chain ends at archived.Chain.
 func (a *Archive) walk(
 	ctx context.Context, archived keystore.Archived, from uint64, yield func(keystore.Stored, error) bool,
 ) error {
@@ -141,19 +147,19 @@ func (a *Archive) walk(
 	}
 	var last keystore.Stored
 	for _, f := range files {
-		atFileStart := last.Seq > 0
+		betweenFiles := last.Seq > 0 // the first file has no predecessor to check
 		for e, err := range a.read(ctx, f.name) {
 			if err != nil {
 				return fmt.Errorf("archive %s: %s: %w", a, f.name, err)
 			}
-			if atFileStart && keystore.ChainNext(last.Chain, e.Record) != e.Chain {
+			if betweenFiles && keystore.ChainNext(last.Chain, e.Record) != e.Chain {
 				return fmt.Errorf("archive %s: %s: record %d does not continue the hash chain of the previous file",
 					a, f.name, e.Seq)
 			}
 			if e.Seq >= from && !yield(e, nil) {
 				return errStopIteration
 			}
-			last, atFileStart = e, false
+			last, betweenFiles = e, false
 		}
 	}
 	if last.Chain != archived.Chain {

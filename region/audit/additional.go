@@ -8,7 +8,8 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// additionalOf returns the additionalEventData of a request, or nil if it has none.
+// additionalOf returns CloudTrail's additionalEventData for a request as JSON, or nil if it has none.
+// The result is valid until the next call, which reuses its buffer.
 func (r *recorder) additionalOf(c *Call) []byte {
 	if denied(c.Fault) { // the caller may not learn anything about the key
 		return nil

@@ -71,8 +71,9 @@ type CheckResult struct {
 const maxProblems = 20
 
 // Check verifies the hash chain of the audit log in dir and reports edited, dropped or reordered
-// records. It also compares the log with heads, which other nodes stored earlier, to detect
-// truncation or a complete rewrite.
+// records. It also compares the log with heads, which other nodes stored earlier, to detect truncation
+// or a complete rewrite. Each record holds its sequence number and the hash of the previous line.
+// Findings go in c.Problems; err is only for I/O failures.
 func Check(dir string, heads []Head) (c CheckResult, err error) {
 	existing, err := fileNumbers(dir)
 	if err != nil {
@@ -83,14 +84,14 @@ func Check(dir string, heads []Head) (c CheckResult, err error) {
 			c.Problems = append(c.Problems, fmt.Sprintf(format, args...))
 		}
 	}
-	known := map[uint64]string{}
+	headHashes := map[uint64]string{}
 	for _, h := range heads {
-		if other, twice := known[h.Number]; twice && other != h.Hash {
+		if other, twice := headHashes[h.Number]; twice && other != h.Hash {
 			problem("other nodes hold conflicting hashes for record %d", h.Number)
 		}
-		known[h.Number] = h.Hash
+		headHashes[h.Number] = h.Hash
 	}
-	var end chain
+	var tip chain     // the last sequence number and line hash so far
 	havePrev := false // whether the previous line is available for comparison
 	for i, n := range existing {
 		if i > 0 && n != existing[i-1]+1 {
@@ -100,19 +101,19 @@ func Check(dir string, heads []Head) (c CheckResult, err error) {
 		err := eachLine(filepath.Join(dir, fileName(n)), func(line []byte) {
 			number, previous := parseLink(line)
 			switch {
-			case number == 0 && end.number > 0 && json.Valid(line):
-				problem("a record after record %d has no sequence number", end.number)
+			case number == 0 && tip.number > 0 && json.Valid(line):
+				problem("a record after record %d has no sequence number", tip.number)
 			case number == 0: // a torn or pre-chaining record; the next record's hash covers it
-			case end.number > 0 && number != end.number+1:
-				problem("record %d follows record %d", number, end.number)
-			case havePrev && previous != end.previous():
+			case tip.number > 0 && number != tip.number+1:
+				problem("record %d follows record %d", number, tip.number)
+			case havePrev && previous != tip.previous():
 				problem("hash chain is broken at record %d: the previous line was edited or removed", number)
 			}
 			if c.First == 0 {
 				c.First = number
 			}
-			end, havePrev = end.next(line), true
-			if hash, ok := known[number]; ok && number > 0 && hash != hex.EncodeToString(end.last[:]) {
+			tip, havePrev = tip.next(line), true
+			if hash, ok := headHashes[number]; ok && number > 0 && hash != hex.EncodeToString(tip.last[:]) {
 				problem("record %d does not match the hash stored by other nodes", number)
 			}
 		})
@@ -120,7 +121,7 @@ func Check(dir string, heads []Head) (c CheckResult, err error) {
 			return c, err
 		}
 	}
-	c.Last = end.number
+	c.Last = tip.number
 	for _, h := range heads {
 		if h.Number > c.Last {
 			problem("record %d is missing although other nodes stored its hash: the log was truncated", h.Number)

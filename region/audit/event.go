@@ -40,13 +40,21 @@ type Event struct {
 // NoteEvent queues an audit record for e. Like [Log.Note], it never blocks.
 func (l *Log) NoteEvent(e Event) { l.enqueue(&queueItem{event: &e, size: 1024}) }
 
-// appendEvent appends the audit record for event to b.
+// appendEvent appends to b the CloudTrail record for an action that had no local API request, such as
+// an automatic rotation. It is an AwsServiceEvent, unless event.API marks an action that CloudTrail
+// logs as an AwsApiCall although KMS initiates it.
 func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	e := &entry{
-		identity: ownIdentity(event.Key.Account), at: event.At, name: event.Name, source: internal, agent: internal,
-		id: event.ID, affected: []resource{{event.Key.Account, keyType, event.Key.String()}}, kind: serviceEvent,
+		identity: ownIdentity(event.Key.Account),
+		at:       event.At,
+		name:     event.Name,
+		source:   internal,
+		agent:    internal,
+		id:       event.ID,
+		affected: []resource{{event.Key.Account, keyType, event.Key.String()}},
+		kind:     serviceEvent,
 	}
-	if event.Caller != nil {
+	if event.Caller != nil { // the action continues a client's request to another Region
 		r.setRemoteCaller(e, event)
 	}
 	if event.Input != nil {
@@ -57,7 +65,7 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 		e.code, e.message = event.Fault.Code, clip(event.Fault.Message, maxMessage)
 	case event.Output != nil:
 		e.elements = r.structure(nil, event.Output)
-	case event.API, event.Name == "DeleteKey":
+	case event.API, event.Name == "DeleteKey": // these records name the key in responseElements
 		var o object
 		o.begin("")
 		o.text("keyId", event.Key.String())
@@ -66,7 +74,7 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	default:
 		e.serviceDetails = serviceDetails(event)
 	}
-	if event.Store != nil {
+	if event.Store != nil { // the custom key store of a deleted key
 		var o object
 		o.begin("")
 		o.store(event.Name, event.Store)

@@ -172,8 +172,9 @@ func (f *files) write(lines []byte, end chain) bool {
 	return !f.failed
 }
 
-// rotate starts a new file if the next write would exceed the size limit, and deletes the oldest
-// files.
+// rotate starts a new file if writing that many more bytes would exceed the size limit, and then
+// deletes all but the newest maxFiles files. If no file is open, it returns the error of the last
+// attempt to open one.
 func (f *files) rotate(more int64) error {
 	if f.file == nil {
 		return f.openErr
@@ -187,7 +188,8 @@ func (f *files) rotate(more int64) error {
 	f.file.Close()
 	f.file = nil
 	f.number++
-	if f.openErr = f.open(); f.openErr != nil {
+	f.openErr = f.open()
+	if f.openErr != nil {
 		return f.openErr
 	}
 	existing, err := fileNumbers(f.dir)

@@ -194,8 +194,9 @@ const (
 	batchDelay = 5 * time.Millisecond
 )
 
-// write is the writer goroutine. It encodes and writes records in batches until the queue is
-// closed.
+// write is the writer goroutine. It encodes and writes records in batches until the queue is closed.
+// Records that were dropped, by a full queue or a failed write, are counted in l.lost. The next batch,
+// or a final write at shutdown, reports that count in an AuditRecordsLost record.
 func (l *Log) write(files *files) {
 	defer close(l.done)
 	defer files.close()
@@ -203,32 +204,35 @@ func (l *Log) write(files *files) {
 	var batch []byte
 	limit := int(min(maxBatch, l.config.MaxFile/4))
 	for first := range l.queue {
-		time.Sleep(batchDelay)
-		r.end = files.chain()
+		time.Sleep(batchDelay) // let more records queue up
+		r.end = files.chain()  // continue the hash chain from what was written, since the last write may have failed
 		batch = l.record(batch[:0], r, first)
-		n := int64(1)
+		batched := int64(1)
 		for len(batch) < limit && len(l.queue) > 0 {
 			next, ok := <-l.queue
 			if !ok {
 				break
 			}
 			batch = l.record(batch, r, next)
-			n++
+			batched++
 		}
 		lost := l.lost.Swap(0)
 		if lost > 0 {
 			batch = r.appendLoss(batch, lost)
 		}
-		if end := r.end; files.write(batch, end) {
-			l.end.Store(&end)
+		tip := r.end
+		written := files.write(batch, tip)
+		if written {
+			l.end.Store(&tip)
 		} else {
-			l.lost.Add(lost + n)
-			l.total.Add(n)
+			l.lost.Add(lost + batched)
+			l.total.Add(batched) // the total of all losses already includes lost
 		}
 	}
 	if lost := l.lost.Swap(0); lost > 0 {
 		r.end = files.chain()
-		if loss := r.appendLoss(nil, lost); !files.write(loss, r.end) {
+		loss := r.appendLoss(nil, lost)
+		if written := files.write(loss, r.end); !written {
 			l.config.Logger.Warn("audit records were lost", "records", lost)
 		}
 	}

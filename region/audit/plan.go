@@ -74,7 +74,10 @@ func createKeyWithDefaults(sent *kmsapi.CreateKeyRequest) kmsapi.Input {
 	return &shown
 }
 
-func (p *planner) of(t reflect.Type) *plan {
+// planFor classifies the fields of the request or response struct t, and caches the result. Fields on
+// the allowlist p.recorded are shown in audit records, under CloudTrail's names. The others may hold
+// secrets, and are listed as withheld so that their values can be redacted from error messages.
+func (p *planner) planFor(t reflect.Type) *plan {
 	if known, ok := p.plans[t]; ok {
 		return known
 	}
@@ -84,11 +87,11 @@ func (p *planner) of(t reflect.Type) *plan {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		switch {
-		case !f.IsExported(), f.Type == reflect.TypeFor[[]byte]():
+		case !f.IsExported(), f.Type == reflect.TypeFor[[]byte](): // neither shown nor redacted
 		case p.recorded[f.Name]:
 			m := member{field: i, name: strings.ToLower(f.Name[:1]) + f.Name[1:]}
 			if isRequest {
-				m.fallback = fallbackFor(f.Type)
+				m.fallback = fallbackFor(f.Type) // CloudTrail shows the default of some omitted fields
 			}
 			if isRequest && f.Name == "CloudHsmClusterId" {
 				m.name = "clusterId"
@@ -107,7 +110,7 @@ func (p *planner) of(t reflect.Type) *plan {
 func (p *planner) appendStruct(b []byte, v reflect.Value) []byte {
 	b = append(b, '{')
 	first := true
-	for _, m := range p.of(v.Type()).shown {
+	for _, m := range p.planFor(v.Type()).shown {
 		f := v.Field(m.field)
 		if f.IsZero() {
 			f = m.fallback
@@ -144,6 +147,7 @@ func recordable(t reflect.Type) bool {
 	return false
 }
 
+// appendValue appends v as JSON for an audit record. The type of v must satisfy recordable.
 func (p *planner) appendValue(b []byte, v reflect.Value) []byte {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -168,13 +172,14 @@ func (p *planner) appendValue(b []byte, v reflect.Value) []byte {
 	case reflect.Int32:
 		return appendInt(b, v.Int())
 	}
-	return appendText(b, time.UnixMilli(v.Int()).UTC().Format(time.RFC3339)) // recordable admits no other type than Timestamp here
+	// The only other recordable type is kmsapi.Timestamp.
+	return appendText(b, time.UnixMilli(v.Int()).UTC().Format(time.RFC3339))
 }
 
 // secretsOf appends the strings in those fields of the struct v that the audit log must not record,
 // so that they can be redacted from error messages.
 func (p *planner) secretsOf(found []string, v reflect.Value) []string {
-	plan := p.of(v.Type())
+	plan := p.planFor(v.Type())
 	for _, i := range plan.withheld {
 		found = textsOf(found, v.Field(i))
 	}

@@ -131,15 +131,25 @@ type entry struct {
 	injected       string // effect of the fault rule that applied to the request
 }
 
+// entryOf collects the fields of the CloudTrail record for the completed request c, which used the
+// given KMS keys. As in CloudTrail, only successful mutations have response elements, and a request for
+// an unknown alias has no parameters. The entry reuses r's buffers, so it is valid until the next call.
 func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 	r.identity = callerIdentity(r.identity[:0], c.Call)
 	e := &r.call
 	*e = entry{
-		identity: r.identity, at: c.At, name: c.Operation.Name,
-		source: c.Call.SourceIP, agent: clip(c.Call.UserAgent, maxAgent), requestID: c.Call.RequestID,
-		readOnly: c.Operation.ReadOnly(), affected: keys, kind: apiCall, injected: c.Call.Injected,
+		identity:  r.identity,
+		at:        c.At,
+		name:      c.Operation.Name,
+		source:    c.Call.SourceIP,
+		agent:     clip(c.Call.UserAgent, maxAgent),
+		requestID: c.Call.RequestID,
+		readOnly:  c.Operation.ReadOnly(),
+		affected:  keys,
+		kind:      apiCall,
+		injected:  c.Call.Injected,
 	}
-	if c.Call.ViaService != "" {
+	if c.Call.ViaService != "" { // an AWS service made the request for the caller
 		e.source = c.Call.ViaService + ".amazonaws.com"
 		e.agent = e.source
 	}
@@ -236,8 +246,9 @@ func (r *recorder) messageOf(c *Call) string {
 	return message
 }
 
-// append appends the audit record for the recipient account as one line and advances the hash
-// chain.
+// append appends the CloudTrail record for the recipient account as one line of JSON. The extra field
+// "meridian" links it into the hash chain with a sequence number and the previous line's hash. append
+// then advances r.end, the tip of that chain.
 func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	o, config := object{b}, r.config
 	o.begin("")

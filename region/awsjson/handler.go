@@ -129,7 +129,9 @@ type Response struct {
 	Body   []byte
 }
 
-// Handle serves one request. A panic in Dispatch becomes an internal error response.
+// Handle authenticates, validates and executes one KMS request, and reports its outcome to the log and
+// the observer. A panic in Dispatch becomes an internal error response. If q provides them, the
+// response reuses the header map q.Answer and the body buffer q.Room.
 func (h *Handler) Handle(ctx context.Context, q Request) Response {
 	start := time.Now()
 	if q.ID == "" {
@@ -137,9 +139,9 @@ func (h *Handler) Handle(ctx context.Context, q Request) Response {
 	}
 	call := &kmsapi.Call{RequestID: q.ID, Forwarded: q.Forwarded, SourceIP: q.SourceIP, Raw: q.Raw}
 	op, ok := kmsapi.Lookup(operationName(q.Raw.Header))
-	directive := inject.From(ctx)
+	directive := inject.From(ctx) // the gateway's instructions for fault injection, if any
 	call.Injected = directive.Effect
-	if ok && directive.DryRun {
+	if ok && directive.DryRun { // only authenticate; unrelated to the DryRun parameter of KMS
 		return h.dryRun(op, call, directive, q.Answer)
 	}
 	if !ok {
@@ -208,6 +210,7 @@ func (h *Handler) decode(op *kmsapi.Operation, call *kmsapi.Call, via inject.Via
 	if err := decoded.UnmarshalJSON(call.Raw.Body); err != nil {
 		return nil, err
 	}
+	// Check a tag that holds custom key material first, because Validate's error would quote its value.
 	if err := checkMaterialTag(decoded); err != nil {
 		return decoded, err
 	}
@@ -296,7 +299,7 @@ func (h *Handler) errorResponse(
 	}
 	status = apiErr.StatusCode()
 	level := slog.LevelDebug
-	// Log once, on the node that the client contacted.
+	// Warn of a 5xx error once, on the node that the client contacted. Internal errors were logged above.
 	if status >= http.StatusInternalServerError && !internal && !call.Forwarded {
 		level = slog.LevelWarn
 	}

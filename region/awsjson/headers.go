@@ -51,7 +51,8 @@ const (
 	maxConditionHeader = 2048
 )
 
-// readHeaders copies the consistency headers and those used in policy conditions into call.
+// readHeaders copies into call the consistency headers, those used in policy conditions, and the SDK's
+// invocation ID, which deduplicates retries.
 func readHeaders(call *kmsapi.Call) error {
 	for _, h := range [...]struct {
 		name  string
@@ -75,7 +76,8 @@ func readHeaders(call *kmsapi.Call) error {
 		}
 	}
 	// Ignore a malformed invocation ID, since non-SDK clients may send anything. Their retries are
-	// then not deduplicated.
+	// then not deduplicated. Also ignore the ID if the response is to be dropped as an injected fault, so that
+	// the SDK's retry executes again, as it would at AWS.
 	ids := call.Raw.Header["Amz-Sdk-Invocation-Id"]
 	if len(ids) == 1 && isUUID(ids[0]) && call.Injected != inject.LostResponse {
 		call.InvocationID = ids[0]

@@ -46,8 +46,12 @@ type Client struct {
 // Connect returns a client for the named node of the cluster in d. A nil network means TCP, or the
 // socket of a cluster whose nodes are in memory. Connect does not dial, so the node need not be
 // running.
+//
+// TLS clients are cached, so that their connections are reused. A cached client is replaced only if the
+// cluster's ID, its CA or the node's entry in cluster.json has changed. A non-nil network also applies
+// to the future dials of a cached client.
 func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
-	// Clients are cached for their connections. An entry is valid as it is while cluster.json is unchanged.
+	// Fast path: skip parsing cluster.json if its hash is unchanged.
 	text, _ := os.ReadFile(d.ClusterFile()) // ReadCluster reports any error below
 	to := target{d, name}
 	version := sha256.Sum256(text)
@@ -64,22 +68,22 @@ func Connect(over network.Network, d layout.Dir, name string) (*Client, error) {
 	if !ok {
 		return nil, fmt.Errorf("the cluster has no node %s", name)
 	}
-	if len(file.Authority) == 0 {
+	if len(file.Authority) == 0 { // no CA, so no TLS
 		return connectPlain(d.Node(name))
 	}
 	peer := peerIdentity{file.ID, string(file.Authority), *node}
-	if cached.peer == peer { // a reset or a clock advance, for example, does not concern the connections
+	if cached.peer == peer { // the file changed in other ways, for example by a clock advance
 		clientCache.Store(to, cachedClient{cached.client, version, peer})
 		return cached.client.over(over), nil
 	}
-	self, err := trust.Load(d, file, trust.Name{Role: trust.Operator})
+	credentials, err := trust.Load(d, file, trust.Name{Role: trust.Operator})
 	if err != nil {
 		return nil, err
 	}
 	if over == nil {
 		over = nodenet.NewClient(d, net.Dialer{Timeout: dialTimeout})
 	}
-	c := newTLSClient(over, self, file.ID, *node)
+	c := newTLSClient(over, credentials, file.ID, *node)
 	if replaced, ok := clientCache.Swap(to, cachedClient{c, version, peer}); ok {
 		replaced.(cachedClient).client.http.CloseIdleConnections()
 	}

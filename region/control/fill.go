@@ -13,6 +13,8 @@ func (s *KeyState) Fill(i *keyengine.Inspection) {
 	s.Known, s.Shared, s.Own = true, sharedState(&i.Local.Shared), ownState(s.Region, i)
 }
 
+// sharedState converts a key record, the state that a key's primary replicates to all of its Regions,
+// to the admin API's format. Empty lists are not nil, so that they encode as [] in JSON.
 func sharedState(r *family.Record) *SharedState {
 	s := &SharedState{
 		Version:     r.Version.String(),
@@ -32,9 +34,9 @@ func sharedState(r *family.Record) *SharedState {
 	for _, m := range r.Members {
 		s.Members = append(s.Members, ListedMember{
 			Region: m.Region,
-			Inc:    m.Inc.String(),
+			Inc:    m.Inc.String(), // incarnation: distinguishes a re-created replica from a deleted one
 			Gone:   m.Gone,
-			Fenced: m.Fenced,
+			Fenced: m.Fenced, // excluded because its Region was declared lost
 		})
 	}
 	for _, m := range r.Materials {
@@ -45,36 +47,48 @@ func sharedState(r *family.Record) *SharedState {
 	if r.Rotation.Enabled {
 		s.Rotation = &Rotation{PeriodDays: r.Rotation.PeriodDays, NextAt: Time(r.Rotation.NextAt)}
 	}
-	if r.Handoff != nil {
+	if r.Handoff != nil { // the primary is moving to another Region
 		s.Handoff = r.Handoff.To
 	}
 	return s
 }
 
+// ownState converts the part of a key's state that is specific to this Region to the admin API's
+// format.
 func ownState(region string, i *keyengine.Inspection) *OwnState {
-	l := i.Local
+	local := i.Local
 	s := &OwnState{
-		Role: roleOf(region, l), State: l.State.String(), Complete: l.Complete, Inc: l.Inc.String(), SV: l.SV,
-		Held: []string{}, DeletionAt: Time(l.DeletionAt), WindowDays: l.WindowDays, Halted: l.Halted, Awaits: l.Awaits,
-		Aliases: i.Aliases, Grants: i.Grants,
+		Role:       roleOf(region, local),
+		State:      local.State.String(),
+		Complete:   local.Complete,     // has at some point held all of the key's material
+		Inc:        local.Inc.String(), // incarnation: distinguishes a re-created replica from a deleted one
+		SV:         local.SV,           // version of the status that it reports to the primary
+		Held:       []string{},         // IDs of the key material stored here
+		DeletionAt: Time(local.DeletionAt),
+		WindowDays: local.WindowDays,
+		Halted:     local.Halted, // the invariant violation that halted the key, if any
+		Awaits:     local.Awaits, // Regions that have yet to respond during recovery
+		Aliases:    i.Aliases,
+		Grants:     i.Grants,
 	}
-	if l.Updating {
+	if local.Updating {
 		s.State = "Updating"
-		if l.State != family.Enabled {
-			s.State += ", " + l.State.String()
+		if local.State != family.Enabled {
+			s.State += ", " + local.State.String()
 		}
 	}
-	for _, id := range l.Held {
+	for _, id := range local.Held {
 		s.Held = append(s.Held, id.String())
 	}
-	for _, m := range l.Imports {
+	for _, m := range local.Imports {
 		s.Imports = append(s.Imports, Imported{ID: m.ID.String(), ValidTo: Time(m.ValidTo)})
 	}
+	// This replica's response to a numbered attempt to make it the primary (a handoff), if any.
 	switch {
-	case l.Ready > 0:
-		s.Handoff = fmt.Sprintf("ready for attempt %d", l.Ready)
-	case l.Refused > 0:
-		s.Handoff = fmt.Sprintf("refused attempt %d: %s", l.Refused, l.Reason)
+	case local.Ready > 0:
+		s.Handoff = fmt.Sprintf("ready for attempt %d", local.Ready)
+	case local.Refused > 0:
+		s.Handoff = fmt.Sprintf("refused attempt %d: %s", local.Refused, local.Reason)
 	}
 	if k := i.Key; k != nil {
 		s.CreatedAt = Time(k.CreatedAt)
@@ -84,7 +98,7 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 			s.Tags = append(s.Tags, t.Key+"="+t.Value)
 		}
 	}
-	fillReplication(region, l, s)
+	fillReplication(region, local, s)
 	return s
 }
 

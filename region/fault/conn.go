@@ -210,22 +210,23 @@ func (c *conn) receive() {
 	}
 }
 
-// send is the outbound pump. After Close, it flushes delayed bytes, discards those blocked by a
-// partition, and closes the underlying connection.
+// send is the goroutine that writes the bytes queued in c.out to the underlying connection, once their
+// injected delay has elapsed. It holds them while the link is partitioned. After Close, it flushes
+// delayed bytes, discards those blocked by a partition, and closes the underlying connection.
 func (c *conn) send() {
 	buf := make([]byte, maxChunk)
 	for {
-		s := c.layer.state.Load()
-		changed := c.out.watch()
+		rules := c.layer.state.Load()
+		queueChanged := c.out.watch() // before reading the queue, so that no change is missed
 		closed := c.isClosed()
-		cut := s.link(c.layer.self, c.dst).partitioned
-		if closed && (cut || c.out.empty()) {
+		partitioned := rules.link(c.layer.self, c.dst).partitioned
+		if closed && (partitioned || c.out.empty()) {
 			c.Conn.Close()
 			return
 		}
-		var wait time.Duration
-		if !cut {
-			n, due, err := c.out.pop(buf)
+		var wait time.Duration // 0 means no timeout
+		if !partitioned {
+			n, untilDue, err := c.out.pop(buf)
 			if err != nil {
 				c.Conn.Close()
 				return
@@ -235,17 +236,17 @@ func (c *conn) send() {
 					_ = c.Conn.SetWriteDeadline(time.Now().Add(flushTimeout))
 				}
 				if _, err := c.Conn.Write(buf[:n]); err != nil {
-					c.out.fail(err)
+					c.out.fail(err) // reported by later calls to Write and pop
 				}
 				continue
 			}
-			wait = due
+			wait = untilDue
 		}
 		done := c.done
 		if closed {
 			done = nil // already closed; selecting on it would spin
 		}
-		waitAny(wait, changed, s.replaced, nil, done)
+		waitAny(wait, queueChanged, rules.replaced, nil, done)
 	}
 }
 

@@ -21,7 +21,9 @@ func (d *deadline) wait() <-chan struct{} {
 	return d.past
 }
 
-// set moves the deadline; the zero time means no deadline.
+// set moves the deadline; the zero time means no deadline. Blocked I/O waits on the channel d.past,
+// which is closed when the deadline expires. The channel is replaced only if it is already closed, so
+// that calls in progress observe the new deadline.
 func (d *deadline) set(t time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -29,23 +31,24 @@ func (d *deadline) set(t time.Time) {
 		<-d.past // the timer has fired; wait for its callback to close the channel
 	}
 	d.timer = nil
-	expired := false
+	wasExpired := false
 	select {
 	case <-d.past:
-		expired = true
+		wasExpired = true
 	default:
 	}
-	if t.IsZero() || time.Until(t) > 0 {
-		if expired {
-			d.past = make(chan struct{})
-		}
-		if past := d.past; !t.IsZero() {
-			d.timer = time.AfterFunc(time.Until(t), func() { close(past) })
+	if !t.IsZero() && time.Until(t) <= 0 {
+		if !wasExpired {
+			close(d.past)
 		}
 		return
 	}
-	if !expired {
-		close(d.past)
+	if wasExpired {
+		d.past = make(chan struct{})
+	}
+	if !t.IsZero() {
+		past := d.past
+		d.timer = time.AfterFunc(time.Until(t), func() { close(past) })
 	}
 }
 

@@ -92,10 +92,11 @@ func (q *queue) pop(b []byte) (n int, wait time.Duration, err error) {
 	defer q.mu.Unlock()
 	now := time.Now()
 	for len(q.chunks) > 0 && n < len(b) && !q.chunks[0].due.After(now) {
-		p := &q.chunks[0]
-		m := copy(b[n:], p.b)
-		n += m
-		if p.b = p.b[m:]; len(p.b) == 0 {
+		head := &q.chunks[0]
+		copied := copy(b[n:], head.b)
+		n += copied
+		head.b = head.b[copied:]
+		if len(head.b) == 0 {
 			q.chunks = q.chunks[1:]
 		}
 	}

@@ -95,13 +95,15 @@ func (p *ConnPool) Exchange(
 	if ctxDeadline, ok := ctx.Deadline(); ok && ctxDeadline.Before(deadline) {
 		deadline = ctxDeadline
 	}
-	short := r.Method == http.MethodPost && r.URL.Path == "/" && len(body) <= maxMuxBody
+	// Small KMS requests share one multiplexed connection, or skip the network if the node runs in this
+	// process.
+	isSmallAPIRequest := r.Method == http.MethodPost && r.URL.Path == "/" && len(body) <= maxMuxBody
 	isReadyCheck := r.Method == http.MethodGet && r.URL.Path == readyPath
-	if s := p.localServer(); s != nil && (short || isReadyCheck) {
+	if s := p.localServer(); s != nil && (isSmallAPIRequest || isReadyCheck) {
 		return exchangeInProcess(ctx, s, deadline, r, body, extra, a)
 	}
 	for {
-		c, err := p.get(ctx, deadline, short)
+		c, err := p.get(ctx, deadline, isSmallAPIRequest)
 		if err != nil {
 			return false, err
 		}
@@ -145,7 +147,9 @@ func (p *ConnPool) roundTrip(c *pooledConn, r *http.Request, body []byte, extra 
 	return nil
 }
 
-// get returns a live idle connection or a new one, prepared for a request with the given deadline.
+// get returns a live idle connection or a new one, prepared for a request with the given deadline. If
+// stream is true, the connection is a stream of the shared multiplexed session, unless the node does
+// not support that.
 func (p *ConnPool) get(ctx context.Context, deadline time.Time, stream bool) (*pooledConn, error) {
 	for {
 		p.mu.Lock()
@@ -177,7 +181,9 @@ func (p *ConnPool) get(ctx context.Context, deadline time.Time, stream bool) (*p
 	return c, nil
 }
 
-// open dials a dedicated connection or, if stream is true, opens a stream on the mux session.
+// open dials a dedicated connection or, if stream is true, opens a stream on the mux session. It
+// replaces a missing or broken session. Before any dial, it releases the request's server slot, so that
+// other requests can run meanwhile.
 func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 	if !stream {
 		httpserver.ReleaseSlot(ctx)
@@ -290,8 +296,8 @@ func (c *pooledConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// readResponse reads one response and reports whether the connection can be reused. It cannot if
-// the node sent trailing data.
+// readResponse reads the response to r into a. It tries httpserver's fast parser for a POST, and falls
+// back to net/http. The connection is not reusable if the node is closing it or sent trailing data.
 func (c *pooledConn) readResponse(r *http.Request, a *Response) (reusable bool, err error) {
 	if r.Method == http.MethodPost { // the fast parser would misread a bodiless HEAD response
 		err := httpserver.ReadResponse(c.in, a)

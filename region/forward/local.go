@@ -56,7 +56,9 @@ func (n *LocalNodes) Lookup(node string) *httpserver.Server {
 // headerPool reuses header maps, whose allocation would dominate the cost of exchangeInProcess.
 var headerPool = sync.Pool{New: func() any { return http.Header{} }}
 
-// exchangeInProcess implements Exchange for a server in this process.
+// exchangeInProcess passes r directly to s, a server in this process, and stores the response in a. As
+// on the network, it drops hop-by-hop headers and adds the client's address and the extra headers. sent
+// is false only if the server was closed and so never saw the request.
 func exchangeInProcess(
 	ctx context.Context,
 	s *httpserver.Server,

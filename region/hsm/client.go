@@ -95,7 +95,9 @@ func (c *Client) Check(_ context.Context, use keymanager.Use) error {
 	return err
 }
 
-// session returns the token, logging in first if needed.
+// session returns the cluster's token, which is its key storage in PKCS#11 terms. It fails if no HSM is
+// active. The first call logs in as kmsuser to obtain the token's PIN, and later calls reuse the open
+// token.
 func (c *Client) session() (token, error) {
 	if _, err := c.requireZones(1); err != nil {
 		return nil, err
@@ -108,16 +110,17 @@ func (c *Client) session() (token, error) {
 	if c.token != nil {
 		return c.token, nil
 	}
+	// Logging in changes the cluster's file: it counts failures and may rotate the password.
 	var pin, kind, lineage string
 	err := Change(c.dir, c.store.Cluster, func(cluster *Cluster) (err error) {
-		kind, lineage = cluster.Token, cluster.Lineage
+		kind, lineage = cluster.Token, cluster.Lineage // the storage backend, and which set of keys in it
 		pin, err = cluster.logIn(c.store.StoreID, c.store.Password)
 		return err
 	})
 	if err != nil {
 		return nil, failed(err)
 	}
-	if kind != tokenKind && kind != fileToken {
+	if kind != tokenKind && kind != fileToken { // tokenKind depends on the build tags
 		return nil, keymanager.Errorf(keymanager.ClusterFailed,
 			"%s stores its keys in a %s token, which this binary does not support: rebuild with -tags %s",
 			c.store.Cluster, kind, kind)

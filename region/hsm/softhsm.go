@@ -52,6 +52,9 @@ type softHSM struct {
 	sessions chan pkcs11.SessionHandle
 }
 
+// openSoftHSM opens the SoftHSM token in dir with a pool of logged-in PKCS#11 sessions. lineage selects
+// the keys of one cluster and of those created from its backups. PKCS#11 state is per process, so the
+// library is loaded once and reference-counted, and all of its users must share one dir.
 func openSoftHSM(dir, pin, lineage string) (_ token, err error) {
 	module.Lock()
 	defer module.Unlock()
@@ -76,6 +79,7 @@ func openSoftHSM(dir, pin, lineage string) (_ token, err error) {
 			return nil, err
 		}
 		t.sessions <- s
+		// A login applies to all sessions of the process, so all but the first report an existing one.
 		err = t.Login(s, pkcs11.CKU_USER, pin)
 		if err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_USER_ALREADY_LOGGED_IN)) {
 			return nil, err

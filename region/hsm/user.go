@@ -97,6 +97,9 @@ func (u *User) cipher(password string) (cipher.AEAD, error) {
 // logIn authenticates kmsuser for a custom key store. Like AWS KMS, it rotates the password on the
 // first login, locking out the customer and other stores. The new password is derived from the old
 // one, so that every node can compute it.
+//
+// It returns the PIN of the cluster's key storage, which is stored encrypted under the current
+// password. It updates c.KMSUser even on failure, so the caller must save c.
 func (c *Cluster) logIn(store, password string) (pin string, err error) {
 	u := c.KMSUser
 	switch {
@@ -108,11 +111,11 @@ func (c *Cluster) logIn(store, password string) (pin string, err error) {
 		return "", keymanager.Errorf(keymanager.UserLockedOut,
 			"%s locked out kmsuser after %d failed logins", c.ID, u.Failures)
 	}
-	own := hmac.New(sha256.New, []byte(password))
-	fmt.Fprintf(own, "password of kmsuser for %s", store)
-	rotated := base64.StdEncoding.EncodeToString(own.Sum(nil))[:32]
+	mac := hmac.New(sha256.New, []byte(password))
+	fmt.Fprintf(mac, "password of kmsuser for %s", store)
+	rotated := base64.StdEncoding.EncodeToString(mac.Sum(nil))[:32] // CloudHSM's maximum password length
 	pin, ok := u.pin(rotated)
-	if ok {
+	if ok { // this store has logged in before
 		u.Failures = 0
 		return pin, nil
 	}

@@ -21,41 +21,42 @@ type savedCiphertext struct {
 	algorithm any
 }
 
-// save stores a response field in a scenario variable. It also tracks saved ciphertexts and created
-// keys, which the decryption and invariant checks need later.
-func (r *runner) save(s capture, v any, req world.Call, out any) {
-	r.vars[s.name] = v
+// save stores value, a field of the decoded response to req, in the scenario variable that s names. It
+// also tracks saved ciphertexts and created keys, which the decryption and invariant checks need
+// later.
+func (r *runner) save(s capture, value any, req world.Call, response any) {
+	r.vars[s.name] = value
 	var in map[string]any
 	_ = json.Unmarshal(req.Input, &in) // cannot fail: the runner marshalled this input
 	switch {
 	case req.Operation == "Encrypt" && s.path == "CiphertextBlob":
 		c := savedCiphertext{
 			account:   req.Account,
-			blob:      v,
+			blob:      value,
 			plaintext: in["Plaintext"],
 			context:   in["EncryptionContext"],
 			algorithm: in["EncryptionAlgorithm"],
 		}
-		if c.algorithm != nil {
+		if c.algorithm != nil { // the key may be asymmetric, and then Decrypt needs its ID
 			c.key = in["KeyId"]
 		}
 		r.ciphers[s.name] = c
-		r.cipherKeys[s.name] = responseKeyID(out)
+		r.cipherKeys[s.name] = responseKeyID(response)
 	case req.Operation == "GenerateDataKey" && s.path == "CiphertextBlob":
-		plaintext, _ := language.At(out, "Plaintext")
+		plaintext, _ := language.At(response, "Plaintext")
 		r.ciphers[s.name] = savedCiphertext{
 			account:   req.Account,
-			blob:      v,
+			blob:      value,
 			plaintext: plaintext,
 			context:   in["EncryptionContext"],
 		}
-		r.cipherKeys[s.name] = responseKeyID(out)
+		r.cipherKeys[s.name] = responseKeyID(response)
 	case req.Operation == "CreateKey" && (s.path == "KeyMetadata.KeyId" || s.path == "KeyMetadata.Arn"):
-		id := bareKeyID(fmt.Sprint(v))
+		id := bareKeyID(fmt.Sprint(value))
 		r.keys = append(r.keys, createdKey{s.name, id, req.Account})
 		if r.report.Keys[id] == "" { // a key keeps the first variable name it was saved under
 			r.report.Keys[id] = s.name
-			r.audience.Made(id, s.name[1:])
+			r.audience.Made(id, s.name[1:]) // announce the key to an interactive viewer, without the "$"
 		}
 	}
 }

@@ -33,18 +33,20 @@ func (p *parser) parseImport(words []string) (action, error) {
 	return a, p.checkVariable(words[0])
 }
 
+// run imports key material as a client would: it fetches a wrapping key, wraps the material and sends
+// ImportKeyMaterial. That request is kept in r.last, so that an "again" step can repeat it.
 func (i *importAction) run(ctx context.Context, r *runner) error {
-	a, err := probe(ctx, r.backend, i.place, i.account, "GetParametersForImport", "", map[string]any{
+	response, err := probe(ctx, r.backend, i.place, i.account, "GetParametersForImport", "", map[string]any{
 		"KeyId": r.vars[i.key], "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048",
 	})
 	if err != nil {
 		return err
 	}
-	if a.Code != "" {
-		return i.checkResponse(r, world.Call{Operation: "ImportKeyMaterial"}, a)
+	if response.Code != "" { // the step's expectations apply to an API error from either request
+		return i.checkResponse(r, world.Call{Operation: "ImportKeyMaterial"}, response)
 	}
 	var parameters struct{ PublicKey, ImportToken []byte }
-	if err := json.Unmarshal(a.Output, &parameters); err != nil {
+	if err := json.Unmarshal(response.Output, &parameters); err != nil {
 		return err
 	}
 	wrapped, err := language.WrapMaterial(parameters.PublicKey, i.material)
@@ -52,7 +54,7 @@ func (i *importAction) run(ctx context.Context, r *runner) error {
 		return err
 	}
 	in := map[string]any{"ExpirationModel": "KEY_MATERIAL_DOES_NOT_EXPIRE"}
-	maps.Copy(in, language.Resolve(i.input, r.vars).(map[string]any))
+	maps.Copy(in, language.Resolve(i.input, r.vars).(map[string]any)) // the step's fields override the default
 	in["ImportToken"] = base64.StdEncoding.EncodeToString(parameters.ImportToken)
 	in["EncryptedKeyMaterial"] = base64.StdEncoding.EncodeToString(wrapped)
 	body, err := json.Marshal(in)

@@ -15,27 +15,30 @@ import (
 // every saved ciphertext decrypts in each Region where its key is enabled.
 type invariantsCondition struct{}
 
+// holds checks two safety properties of every key that the scenario created: at most one Region acts
+// as its primary, and its saved ciphertexts decrypt wherever it is enabled. It skips Regions that lack
+// the key or are unavailable. The string describes the first violation.
 func (invariantsCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
 	for _, k := range r.keys {
 		var primaries []string
 		for _, region := range r.backend.Regions() {
-			a, out, err := r.describe(ctx, region, k.name)
+			response, out, err := r.describe(ctx, region, k.name)
 			if err != nil {
 				return false, "", err
 			}
-			if a.Code == kmsapi.NotFoundException || unavailable(a) {
+			if response.Code == kmsapi.NotFoundException || unavailable(response) {
 				continue
 			}
 			role, _ := language.At(out, "KeyMetadata.MultiRegionConfiguration.MultiRegionKeyType")
 			state, _ := language.At(out, "KeyMetadata.KeyState")
-			if role == "PRIMARY" && state != "Updating" {
+			if role == "PRIMARY" && state != "Updating" { // two Regions may report the role while it moves
 				primaries = append(primaries, region)
 			}
 			if state != "Enabled" {
 				continue
 			}
-			if got, err := r.decryptAll(ctx, k, region); got != "" || err != nil {
-				return false, got, err
+			if failure, err := r.decryptAll(ctx, k, region); failure != "" || err != nil {
+				return false, failure, err
 			}
 		}
 		if len(primaries) > 1 {

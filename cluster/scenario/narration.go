@@ -25,8 +25,10 @@ func (*narration) needs() []world.Feature { return nil }
 
 func (*narration) run(context.Context, *runner) error { return nil }
 
-// parseNarration parses the lesson lines "say SENTENCE", "guess QUESTION", "or ANSWER", "is ANSWER",
-// "because REASON" and "look PLACE [PLACE|$key]". It returns false for any other verb.
+// parseNarration parses line n if it is lesson text, and otherwise returns false. "say SENTENCE" and
+// "guess QUESTION" each add a step. The other lines amend the latest such step: "or ANSWER" adds a
+// wrong answer, "is ANSWER" the correct one, "because REASON" its explanation, and "look PLACE
+// [PLACE|$key]" selects what the console highlights.
 func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, err error) {
 	if !slices.Contains([]string{"say", "guess", "or", "is", "because", "look"}, verb) {
 		return false, nil
@@ -37,7 +39,7 @@ func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, e
 	if verb == "say" || verb == "guess" {
 		p.lastNarration = &narration{text: rest}
 		p.inQuestion = verb == "guess"
-		p.count++
+		p.stepCount++
 		p.add(step{n, line, p.lastNarration})
 		return true, nil
 	}
@@ -62,7 +64,7 @@ func (p *parser) parseNarration(n int, line, verb, rest string) (handled bool, e
 		if p.lastNarration.correct > 0 {
 			return true, errors.New("a guess can have only one `is` answer: start the wrong answers with `or`")
 		}
-		p.lastNarration.correct = len(p.lastNarration.answers)
+		p.lastNarration.correct = len(p.lastNarration.answers) // 1-based, so that 0 means none
 	}
 	return true, nil
 }

@@ -44,7 +44,9 @@ func (r *runner) currentLag() *lagprofile.Profile {
 	return &r.lag
 }
 
-// parseLag parses "lag PROFILE" or "lag CLASS|all DURATION [A B | A -> B]".
+// parseLag parses a step that configures replication delays. "lag PROFILE" selects a preset. "lag
+// CLASS|all DURATION [A B | A -> B]" changes the delay of a class of updates in the current profile:
+// everywhere, between Regions A and B, or only from A to B.
 func (p *parser) parseLag(words []string) (action, error) {
 	errUsage := errors.New("usage: lag aws-like, lag material 30s, lag all 5s A B, or lag status 5s A -> B")
 	if len(words) == 1 {
@@ -63,7 +65,7 @@ func (p *parser) parseLag(words []string) (action, error) {
 	}
 	l := &lagAction{class: class, change: true}
 	var d time.Duration
-	if words[1] != "0s" {
+	if words[1] != "0s" { // parseDuration rejects zero
 		if d, err = parseDuration(words[1]); err != nil {
 			return nil, err
 		}
@@ -76,9 +78,9 @@ func (p *parser) parseLag(words []string) (action, error) {
 	}
 	l.delay = lagprofile.Fixed(d)
 	switch len(words) {
-	case 4:
+	case 4: // CLASS DURATION A B
 		l.link = lagprofile.Link{From: words[2], To: words[3]}
-	case 5:
+	case 5: // CLASS DURATION A -> B
 		if words[3] != "->" {
 			return nil, errUsage
 		}

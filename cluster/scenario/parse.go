@@ -29,10 +29,10 @@ var verbs = [...]string{
 
 // parser holds the state of a line-by-line parse of one scenario.
 type parser struct {
-	s      *Scenario
-	blocks []*block // stack of open blocks
-	count  int
-	vars   map[string]bool
+	s         *Scenario
+	blocks    []*block // stack of open blocks
+	stepCount int
+	vars      map[string]bool
 
 	lastNarration *narration // most recent "say" or "guess" step
 	inQuestion    bool       // whether that step is a "guess"
@@ -92,7 +92,9 @@ func Parse(name, text string) (*Scenario, error) {
 	return p.s, nil
 }
 
-// parseLine parses line n of the file.
+// parseLine adds line n of the file to the scenario. A line is a header, lesson text, the end of a
+// block, a clause of the preceding request, or a step. Lines in a "together" block, which lists
+// concurrent requests, have their own grammar.
 func (p *parser) parseLine(n int, text string) error {
 	if len(text) > maxLine {
 		return fmt.Errorf("the line is larger than the limit of %d KiB: shorten it", maxLine>>10)
@@ -103,10 +105,10 @@ func (p *parser) parseLine(n int, text string) error {
 	verb, rest, _ := strings.Cut(text, " ")
 	rest = strings.TrimSpace(rest)
 	if t := p.openTogether(); t != nil && verb != "end" {
-		p.blocks[len(p.blocks)-1].lines++
+		p.blocks[len(p.blocks)-1].lines++ // so that a block of invalid lines is not also reported as empty
 		return p.parseTogetherLine(t, verb, rest)
 	}
-	if head, err := p.parseHeader(verb, rest); head {
+	if handled, err := p.parseHeader(verb, rest); handled {
 		return err
 	}
 	if handled, err := p.parseNarration(n, text, verb, rest); handled {
@@ -136,8 +138,8 @@ func (p *parser) parseStep(n int, text, verb string, words []string) error {
 		}
 		return err
 	}
-	p.count++
-	if p.count > maxSteps {
+	p.stepCount++
+	if p.stepCount > maxSteps {
 		return fmt.Errorf("the scenario has more than %d steps: split it into several files", maxSteps)
 	}
 	st := step{n, text, a}
@@ -210,7 +212,7 @@ func (p *parser) parseHeader(verb, rest string) (handled bool, err error) {
 		if err != nil || p.s.Nodes < 1 || p.s.Nodes > 7 {
 			return true, fmt.Errorf("invalid node count %q: must be 1 to 7", rest)
 		}
-	case "not":
+	case "not": // names a backend that must skip the scenario
 		name, reason, ok := strings.Cut(strings.TrimPrefix(rest, "in "), ": ")
 		if !ok || !slices.Contains([]string{"sim", "inprocess", "cluster"}, name) {
 			return true, errors.New("usage: not in sim|inprocess|cluster: REASON")
@@ -219,7 +221,7 @@ func (p *parser) parseHeader(verb, rest string) (handled bool, err error) {
 	default:
 		return false, nil
 	}
-	if p.count > 0 {
+	if p.stepCount > 0 {
 		return true, fmt.Errorf("%s must appear before the first step", verb)
 	}
 	return true, nil

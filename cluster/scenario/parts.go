@@ -26,8 +26,8 @@ type Command struct {
 	Typed string `json:"typed"`
 }
 
-// Parts groups the scenario's steps into lesson pages. Steps that only check a condition are
-// omitted.
+// Parts groups the scenario's steps into lesson pages. It omits steps without a visible effect, such
+// as checks, and the setup steps before the first narration.
 func (s *Scenario) Parts() []Part {
 	all := flatten(s.steps)
 	narrated := slices.ContainsFunc(all, func(st step) bool {
@@ -52,7 +52,9 @@ func (s *Scenario) Parts() []Part {
 				Look:    stripSigils(t.focus),
 			})
 			continue
-		case label == "" || (len(parts) == 0 && narrated):
+		case label == "": // no visible effect
+			continue
+		case narrated && len(parts) == 0: // setup
 			continue
 		case isTask:
 			parts = append(parts, Part{
@@ -69,14 +71,16 @@ func (s *Scenario) Parts() []Part {
 		case !narrated:
 			parts = append(parts, Part{Line: st.line, Says: strings.ToUpper(label[:1]) + label[1:] + "."})
 		}
-		p := &parts[len(parts)-1]
-		if p.Next == "" {
-			p.Next = label
+		// A page's first action labels the button that leads to it (Next). Its last action with a
+		// focus selects what the console highlights (Look), unless the narration does.
+		page := &parts[len(parts)-1]
+		if page.Next == "" {
+			page.Next = label
 		}
-		if focus := focusOf(st.action); focus != nil && !hasExplicitFocus(all, p.Line) {
-			p.Look = focus
+		if focus := focusOf(st.action); focus != nil && !hasExplicitFocus(all, page.Line) {
+			page.Look = focus
 		}
-		p.add(st)
+		page.add(st)
 	}
 	for i := range parts { // a part without an action, such as a question, reuses the next part's button label
 		if parts[i].Next == "" && i+1 < len(parts) {

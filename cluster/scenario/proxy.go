@@ -35,7 +35,8 @@ func (p *proxyAction) run(ctx context.Context, r *runner) error {
 }
 
 // parseProxy parses "proxy HOST" followed by "accepts $credential", "works", "fails FAULT", "takes
-// DURATION", "disables KEY" or "enables KEY".
+// DURATION", "disables KEY" or "enables KEY". The step changes the settings of the external key store
+// (XKS) proxy at HOST.
 func (p *parser) parseProxy(words []string) (action, error) {
 	errUsage := errors.New("usage: proxy HOST accepts $credential, proxy HOST works, proxy HOST fails FAULT, " +
 		"proxy HOST takes 1m, or proxy HOST disables|enables KEY")
@@ -55,7 +56,7 @@ func (p *parser) parseProxy(words []string) (action, error) {
 		return nil, errUsage
 	}
 	switch verb {
-	case "accepts":
+	case "accepts": // changes no setting, but saves the proxy's credential in the variable
 		if !strings.HasPrefix(rest[0], "$") {
 			return nil, errUsage
 		}

@@ -36,6 +36,7 @@ func (p *parser) parseRequest(words []string) (action, error) {
 	if err := p.checkPlace(c.place); err != nil {
 		return nil, err
 	}
+	// Each iteration moves the leading Field=value words into c.input, then reads one two-word option.
 	for words = words[2:]; ; words = words[2:] {
 		var err error
 		if words, err = language.Fields(c.operation, c.input, words); err != nil {
@@ -136,24 +137,26 @@ func (c *requestAction) send(ctx context.Context, r *runner, req world.Call) err
 	return c.checkResponse(r, req, a)
 }
 
-// checkResponse checks the response against all expectations, then saves the captured fields.
-func (c *requestAction) checkResponse(r *runner, req world.Call, a world.Response) error {
-	r.summary = Summarize(req.Region, req.Operation, a)
+// checkResponse checks the response against all expectations, then saves the captured fields. It also
+// leaves a summary of the response in r for the step's report, and the whole response if the options
+// ask for it.
+func (c *requestAction) checkResponse(r *runner, req world.Call, response world.Response) error {
+	r.summary = Summarize(req.Region, req.Operation, response)
 	if r.options.Responses {
-		r.summary = summarize(req.Region, a, c.fieldsOfInterest(req.Operation))
-		r.response = &Response{Code: a.Code, Message: a.Text, Output: a.Output}
+		r.summary = summarize(req.Region, response, c.fieldsOfInterest(req.Operation))
+		r.response = &Response{Code: response.Code, Message: response.Text, Output: response.Output}
 	}
-	if a.Code != "" && !c.expectsError {
-		return &mismatchError{want: "success", got: formatOutcome(a)}
+	if response.Code != "" && !c.expectsError {
+		return &mismatchError{want: "success", got: formatOutcome(response)}
 	}
 	var out any
-	if len(a.Output) > 0 {
-		if err := json.Unmarshal(a.Output, &out); err != nil {
+	if len(response.Output) > 0 {
+		if err := json.Unmarshal(response.Output, &out); err != nil {
 			return fmt.Errorf("decode the %s response as JSON: %w", req.Operation, err)
 		}
 	}
 	for _, e := range c.expected {
-		if err := checkExpectation(e, r, a, out); err != nil {
+		if err := checkExpectation(e, r, response, out); err != nil {
 			return err
 		}
 	}

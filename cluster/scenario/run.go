@@ -167,6 +167,9 @@ func RunInteractive(ctx context.Context, s *Scenario, w world.World, a Audience)
 	return report
 }
 
+// run executes scenario s on backend w, unless w cannot support it, and writes a transcript to out.
+// The audience a sets the pace. Besides the report, run returns the runner, so that tests can inspect
+// its final state.
 func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audience, o Options) (*runner, Report) {
 	r := &runner{
 		scenario: s,
@@ -192,6 +195,7 @@ func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audie
 		fmt.Fprintf(out, "skipped: %s\n", reason)
 		return r, *r.report
 	}
+	// errStop means that a failed step has already set the verdict.
 	if err := r.runSteps(ctx, s.steps); err != nil && !errors.Is(err, errStop) {
 		r.report.Verdict, r.report.Reason = Broken, err.Error()
 	}

@@ -95,7 +95,7 @@ func waitCommands(c condition) []string {
 			return until(describe, "KeyMetadata.KeyState", "NotFoundException")
 		case c.role != "":
 			const stateAndRole = "KeyMetadata.[KeyState,MultiRegionConfiguration.MultiRegionKeyType]"
-			return until(describe, stateAndRole, c.state+"."+c.role)
+			return until(describe, stateAndRole, c.state+"."+c.role) // grep's "." matches the tab between them
 		}
 		return until(describe, "KeyMetadata.KeyState", c.state)
 	case rotationsCondition:

@@ -23,7 +23,7 @@ func shellCommand(st step) string {
 	}
 	switch a := st.action.(type) {
 	case *requestAction:
-		return awsCommand(a, words[3:])
+		return awsCommand(a, words[3:]) // the words after "in REGION OPERATION"
 	case *faultAction:
 		return "meridian " + faultCommand(a.fault)
 	case *advanceAction:
@@ -38,7 +38,7 @@ func shellCommand(st step) string {
 		return fmt.Sprintf("meridian force-promote %s --region %s --accept-data-loss%s",
 			shellQuote(a.key), a.region, forceFlag(a.operatorOptions))
 	case *proxyAction:
-		return proxyCommand(a.host, words[2:])
+		return proxyCommand(a.host, words[2:]) // the words after "proxy HOST"
 	}
 	return ""
 }

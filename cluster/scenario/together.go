@@ -53,7 +53,9 @@ func (p *parser) openTogether() *togetherAction {
 	return t
 }
 
-// parseTogetherLine parses a line inside a together block, other than "end".
+// parseTogetherLine parses a line inside a together block, other than "end". Such a block lists
+// concurrent requests for the model checker. With "clock advance", key deletion waiting periods may
+// also end during the race.
 func (p *parser) parseTogetherLine(t *togetherAction, verb, rest string) error {
 	switch verb {
 	case "in", "clock":
@@ -91,7 +93,8 @@ func (p *parser) parseTogetherLine(t *togetherAction, verb, rest string) error {
 	return nil
 }
 
-// addRequest adds c to the block's calls, or explains why the model cannot represent it.
+// addRequest adds c to the concurrent requests of a "together" block, or returns an error that
+// explains why the model checker cannot represent it.
 func (t *togetherAction) addRequest(p *parser, c *requestAction) error {
 	key, _ := c.input["KeyId"].(string)
 	switch {
@@ -111,7 +114,7 @@ func (t *togetherAction) addRequest(p *parser, c *requestAction) error {
 		return fmt.Errorf("a `together` block can have at most %d requests", modelcheck.MaxCalls)
 	}
 	call := modelcheck.Call{Region: c.place, Operation: c.operation}
-	targetField := modelcheck.TargetField(c.operation)
+	targetField := modelcheck.TargetField(c.operation) // the field that names a second Region, if any
 	for _, field := range slices.Sorted(maps.Keys(c.input)) {
 		switch field {
 		case "KeyId", targetField:
@@ -139,7 +142,9 @@ func (t *togetherAction) addRequest(p *parser, c *requestAction) error {
 }
 
 // parseClause parses "expect outcomes N", "expect outcome PATTERN" or "expect no outcome PATTERN".
+// Each becomes a range, min to max, for the number of the race's outcomes that match a pattern.
 func (t *togetherAction) parseClause(verb string, words []string) error {
+	const anyOutcome = "…" // the wildcard
 	usage := errors.New("usage after a together block: expect outcomes N, expect outcome RESPONSES => STATES, " +
 		"or expect no outcome RESPONSES => STATES")
 	e := outcomeExpectation{text: strings.Join(words, " ")}
@@ -151,19 +156,19 @@ func (t *togetherAction) parseClause(verb string, words []string) error {
 		if err != nil || n < 1 {
 			return usage
 		}
-		e.pattern = "…"
+		e.pattern = anyOutcome
 		e.min = n
 		e.max = n
 	case len(words) > 1 && words[0] == "outcome":
 		e.pattern = strings.Join(words[1:], " ")
 		e.min = 1
-		e.max = modelcheck.MaxStates
+		e.max = modelcheck.MaxStates // no upper limit in effect
 	case len(words) > 2 && words[0] == "no" && words[1] == "outcome":
-		e.pattern = strings.Join(words[2:], " ")
+		e.pattern = strings.Join(words[2:], " ") // min and max stay 0
 	default:
 		return usage
 	}
-	if e.pattern != "…" && !strings.Contains(e.pattern, " => ") {
+	if e.pattern != anyOutcome && !strings.Contains(e.pattern, " => ") {
 		return usage
 	}
 	if err := checkPatternWords(e.pattern); err != nil {
@@ -190,6 +195,9 @@ func checkPatternWords(pattern string) error {
 
 func (*togetherAction) needs() []world.Feature { return nil }
 
+// run has the model checker list every outcome of the block's concurrent requests, without sending
+// them to the backend. It leaves the outcomes in r.race for the step's report, and fails if too few or
+// too many match an expectation's pattern.
 func (t *togetherAction) run(ctx context.Context, r *runner) error {
 	config, err := t.config(ctx, r)
 	if err != nil {
@@ -206,17 +214,17 @@ func (t *togetherAction) run(ctx context.Context, r *runner) error {
 		return err
 	}
 	for _, e := range t.expected {
-		var matches []string
+		var matches []string // outcome numbers, as printed in the transcript
 		for i, o := range r.race.Outcomes {
 			if language.MatchWildcard(o.Text, e.pattern) {
 				matches = append(matches, strconv.Itoa(i+1))
 			}
 		}
 		switch n := len(matches); {
-		case n >= e.min && n <= e.max:
+		case n >= e.min && n <= e.max: // as expected
 		case n == 0:
 			return &mismatchError{want: e.text, got: "no such outcome"}
-		case e.max == 0:
+		case e.max == 0: // "expect no outcome"
 			return &mismatchError{want: e.text, got: "outcome " + strings.Join(matches, ", ")}
 		default:
 			return &mismatchError{want: e.text, got: fmt.Sprintf("outcomes %d", n)}
@@ -225,7 +233,9 @@ func (t *togetherAction) run(ctx context.Context, r *runner) error {
 	return nil
 }
 
-// config returns a model checker configuration whose setup calls rebuild the key's current state.
+// config returns a model checker configuration whose setup calls rebuild the key's current state. They
+// create the key, rotate it, replicate it, and then disable it or schedule its deletion where needed.
+// The model includes only the Regions that have the key or that one of the block's requests names.
 func (t *togetherAction) config(ctx context.Context, r *runner) (c modelcheck.Config, err error) {
 	members, err := t.members(ctx, r)
 	if err != nil {
@@ -243,6 +253,7 @@ func (t *togetherAction) config(ctx context.Context, r *runner) (c modelcheck.Co
 		c.Setup = append(c.Setup, modelcheck.Call{Region: primary, Operation: modelcheck.Rotate})
 	}
 	var stateChanges []modelcheck.Call // made last, when all replicas exist
+	// The two lists overlap. The scenario's comes first, so that it sets the order of the Regions.
 	for _, region := range slices.Concat(r.scenario.Regions, r.backend.Regions()) {
 		m, isMember := members[region]
 		isNamed := slices.ContainsFunc(t.calls, func(c modelcheck.Call) bool {

@@ -4,7 +4,7 @@ import "slices"
 
 // inBroker reports whether p is a cross-Region packet held by the message broker, rather than an
 // event within a Region.
-func inBroker(p packet) bool { return p.by == nil }
+func inBroker(p packet) bool { return p.localLeader == nil }
 
 // This file simulates link and message broker faults that span several steps.
 

@@ -10,7 +10,8 @@ import (
 )
 
 // randomStep performs one random action: a client command, a message delivery, a clock tick or a
-// fault.
+// fault. Before that, it may apply a queued partition or heal and, if the run's fault profile allows,
+// back up, restore or fail over a Region.
 func (w *simulation) randomStep() {
 	w.stepLinks()
 	if w.restores && w.rng.IntN(60) == 0 {
@@ -25,12 +26,12 @@ func (w *simulation) randomStep() {
 			w.command(r)
 		}
 	case x < 70:
-		w.next(w.clock + time.Minute)
+		w.next(w.clock + time.Minute) // deliver the next packet or fire the next timer
 	case x < 92:
 		w.tick()
 	case x < 94:
 		w.outage(w.rng.IntN(regionCount))
-	case x < 95 && w.options.Hostile && w.rng.IntN(8) == 0:
+	case x < 95 && w.options.Hostile && w.rng.IntN(8) == 0: // Hostile enables operator errors
 		w.splitBrain(w.rng.IntN(keyCount))
 	case x < 97:
 		a, b := w.rng.IntN(regionCount), w.rng.IntN(regionCount)
@@ -121,8 +122,9 @@ func (w *simulation) create(r, k int) {
 	}
 }
 
-// command issues a random client or operator command. It usually targets the key's primary Region,
-// because replicas reject most commands.
+// command issues a random client or operator command for a random key. It usually targets the key's
+// primary Region instead of Region r, because replicas reject most commands. Only hostile runs, which
+// simulate operator errors, declare a Region lost or force a promotion here.
 func (w *simulation) command(r int) {
 	k := w.rng.IntN(keyCount)
 	if w.rng.IntN(3) > 0 {
@@ -134,7 +136,7 @@ func (w *simulation) command(r int) {
 	}
 	to := regionNames[w.rng.IntN(regionCount)]
 	if w.external(r, k) && w.rng.IntN(3) == 0 {
-		w.handleMaterial(r, k)
+		w.handleMaterial(r, k) // import or delete key material
 		return
 	}
 	switch x := w.rng.IntN(26); { // the ranges are weights; from 18 on, nothing happens
@@ -196,9 +198,10 @@ func (w *simulation) splitBrain(k int) {
 	}
 }
 
-// submit applies a client command to key k in Region r, records the outcome in the coverage
-// counters, and reports whether the command succeeded.
-func (w *simulation) submit(r, k int, name string, c family.Command) bool {
+// submit applies a client command to key k in Region r and counts the outcome under name. If the
+// leader fails meanwhile, the client may retry once. An outcome that the client never learns is not
+// counted. Any error other than a rejection fails the run.
+func (w *simulation) submit(r, k int, name string, c family.Command) {
 	if w.trace != nil {
 		w.tracef("%s key %d: %s %+v", regionNames[r], k, name, c)
 	}
@@ -209,12 +212,12 @@ func (w *simulation) submit(r, k int, name string, c family.Command) bool {
 		givesUp := w.rng.IntN(2) == 0
 		applied := w.local(r, k).Shared.Version != version || w.local(r, k).State != state
 		if givesUp || applied { // a retry of an applied command would be deduplicated
-			return w.local(r, k).Shared.Version != version
+			return
 		}
 		w.count("retried after a lost leader")
 		err = w.apply(r, k, c)
 		if errors.Is(err, errLost) {
-			return w.local(r, k).Shared.Version != version
+			return
 		}
 	}
 	if err != nil {
@@ -225,10 +228,9 @@ func (w *simulation) submit(r, k int, name string, c family.Command) bool {
 		if w.trace != nil {
 			w.tracef("%s key %d: rejected: %v", regionNames[r], k, err)
 		}
-		return false
+		return
 	}
 	w.count("done: " + name)
-	return true
 }
 
 // tick advances the key lifecycle clock by tickMillis and runs due work in every Region that is up.

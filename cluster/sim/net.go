@@ -11,14 +11,14 @@ import (
 // A packet is a scheduled simulation event: delivery of a message or response, commit of a log
 // proposal, or notification of a proposal's outcome.
 type packet struct {
-	at       time.Duration
-	number   uint64 // breaks ties between equal times
-	from, to int8
-	by       *leader // recipient within a Region; nil for cross-Region packets
-	event    relay.Event
-	compares bool            // anti-entropy packet, even if entries is empty
-	entries  []relay.Entry   // the sender's anti-entropy key summaries
-	proposal *relay.Proposal // command to commit in the destination Region's log
+	at          time.Duration
+	number      uint64 // breaks ties between equal times
+	from, to    int8
+	localLeader *leader // recipient within a Region; nil for cross-Region packets
+	event       relay.Event
+	compares    bool            // anti-entropy packet, even if entries is empty
+	entries     []relay.Entry   // the sender's anti-entropy key summaries
+	proposal    *relay.Proposal // command to commit in the destination Region's log
 }
 
 // post schedules delivery of p after the given delay.
@@ -75,28 +75,29 @@ func (w *simulation) runFor(d time.Duration) {
 	w.clock = end
 }
 
-// next processes the earliest packet or relay timer that is due before end, and reports whether
-// there was one.
+// next processes the earliest packet or relay timer that is due before end, and reports whether there
+// was one. It advances the clock to that event, or to end if there is none.
 func (w *simulation) next(end time.Duration) bool {
-	first := end
+	earliest := end
 	var waking *leader // the leader whose timer comes first, if before any packet
-	arrives := len(w.net) > 0 && w.net[0].at < end
-	if arrives {
-		first = w.net[0].at
+	packetDue := len(w.net) > 0 && w.net[0].at < end
+	if packetDue {
+		earliest = w.net[0].at
 	}
+	timersEnabled := !w.options.noAntiEntropy // tests disable them as a deliberate bug
 	for r := range w.regions {
 		for _, l := range w.regions[r].leaders {
-			if l != nil && l.wake < first && !w.options.noAntiEntropy {
-				first, waking = l.wake, l
+			if l != nil && l.wake < earliest && timersEnabled {
+				earliest, waking = l.wake, l
 			}
 		}
 	}
-	w.clock = max(w.clock, first)
+	w.clock = max(w.clock, earliest)
 	if waking != nil {
 		w.advance(waking)
 		return true
 	}
-	if !arrives {
+	if !packetDue {
 		return false
 	}
 	p := w.net.pop()
@@ -104,13 +105,16 @@ func (w *simulation) next(end time.Duration) bool {
 	return true
 }
 
-// deliver hands a packet to the destination Region's leader, unless a partition or outage drops it.
+// deliver hands a packet to the destination Region's leader, unless a partition or outage drops it. A
+// packet within a Region, such as a log proposal or its outcome, goes only to the leader that it
+// names. deliver performs anti-entropy comparisons itself, and passes their results to the leader's
+// relay.
 func (w *simulation) deliver(p *packet) {
-	g := &w.regions[p.to]
-	if p.by != nil { // events within a Region bypass network faults
-		l := p.by
+	current, deposed := w.regions[p.to].leaders[0], w.regions[p.to].leaders[1]
+	if p.localLeader != nil { // events within a Region bypass network faults
+		l := p.localLeader
 		switch {
-		case g.leaders[0] != l && g.leaders[1] != l: // that leader has stopped
+		case l != current && l != deposed: // that leader has stopped
 		case p.proposal != nil:
 			w.propose(int(p.to), l, p.proposal)
 		default:
@@ -118,16 +122,16 @@ func (w *simulation) deliver(p *packet) {
 		}
 		return
 	}
-	l := g.leaders[0]
-	if g.leaders[1] != nil && w.rng.IntN(2) == 0 { // messages may still reach a deposed leader
-		l = g.leaders[1]
+	l := current
+	if deposed != nil && w.rng.IntN(2) == 0 { // messages may still reach a deposed leader
+		l = deposed
 	}
 	if l == nil || w.cut[p.from][p.to] || w.paused[p.from][p.to] {
 		w.traceLost(p, "is undeliverable")
 		return
 	}
 	from := regionNames[p.from]
-	// Anti-entropy: a request and its response each carry the sender's entries.
+	// Anti-entropy: a request and its response each carry the sender's key summaries (entries).
 	if m, ok := p.event.(*relay.Message); ok && m.Body == (relay.Compare{}) {
 		own := l.describe(from)
 		w.advance(l, relay.PeerSeen{From: from, Life: m.Life}, l.compared(from, p.entries))
@@ -135,15 +139,16 @@ func (w *simulation) deliver(p *packet) {
 		w.send(int(p.to), packet{event: response, compares: true, entries: own}, from)
 		return
 	}
-	if p.compares {
+	if p.compares { // the response
 		w.advance(l, l.compared(from, p.entries), p.event)
 		return
 	}
 	w.advance(l, p.event)
 }
 
-// advance passes events to a leader's relay and schedules the resulting messages, responses and log
-// proposals.
+// advance passes events and recently changed keys to a leader's relay, the state machine of
+// cross-Region replication, and schedules the resulting messages, responses and log proposals. It
+// fails the run if the relay is busy-looping.
 func (w *simulation) advance(l *leader, events ...relay.Event) {
 	if len(l.changedKeys) > 0 {
 		events = append(events, relay.Changed(l.changedKeys))
@@ -151,11 +156,12 @@ func (w *simulation) advance(l *leader, events ...relay.Event) {
 	work := l.relay.Step(w.clock, events...)
 	l.changedKeys = l.changedKeys[:0]
 	l.wake = work.Wake
+	const maxSpins = 100 // consecutive steps that request an immediate wakeup
 	l.spins++
 	if l.wake > w.clock {
 		l.spins = 0
 	}
-	if l.spins > 100 {
+	if l.spins > maxSpins {
 		w.fail(protocol.FewMessages,
 			"the relay of %s is busy-looping: it keeps requesting immediate wakeups", regionNames[l.r])
 	}
@@ -166,23 +172,24 @@ func (w *simulation) advance(l *leader, events ...relay.Event) {
 		if a.Record != nil {
 			a.Record = w.maybeStripMaterial(a.Record)
 		}
-		if a.Code == relay.Refused {
+		if a.Code == relay.Refused { // the request was sent before its sender lost part of its log
 			w.count("message of an earlier life")
 		}
 		w.traceResponse(a)
 		w.send(l.r, packet{event: a}, a.To)
 	}
 	for _, p := range work.Proposals {
-		w.post(packet{to: int8(l.r), by: l, proposal: p}, w.logDelay())
+		w.post(packet{to: int8(l.r), localLeader: l, proposal: p}, w.logDelay())
 	}
 }
 
-// sendMessage sends a relay's message, possibly stripping its key material, and checks the limits
-// on message count and send time.
+// sendMessage puts a message from leader l's relay on the simulated network. As an injected fault, it
+// may strip the key material, as if the receiver could not decrypt it. It fails the run if the relays
+// send too many messages, or send one before the configured replication lag has elapsed.
 func (w *simulation) sendMessage(l *leader, m *relay.Message) {
 	var p packet
 	switch body := m.Body.(type) {
-	case relay.Compare:
+	case relay.Compare: // an anti-entropy request, which carries the sender's key summaries
 		p.compares, p.entries = true, l.describe(m.To)
 	case *family.ReceiveRecord:
 		m.Body = w.maybeStripMaterial(body)
@@ -194,10 +201,7 @@ func (w *simulation) sendMessage(l *leader, m *relay.Message) {
 		}
 	}
 	if m.Ref.KeyID != "" {
-		w.sent++
-		if most := 2*(w.events+int(w.clock/time.Second)) + 40; w.sent > most {
-			w.fail(protocol.FewMessages, "too many messages: %d in %v for %d events", w.sent, w.clock, w.events)
-		}
+		w.countKeyMessage()
 	}
 	if w.lag > 0 {
 		w.mustBeDue(l, m)
@@ -205,6 +209,21 @@ func (w *simulation) sendMessage(l *leader, m *relay.Message) {
 	w.traceMessage(m)
 	p.event = m
 	w.send(l.r, p, m.To)
+}
+
+// countKeyMessage counts a message about a key, and fails the run on a message storm. The budget grows
+// with the committed events, which must be replicated, and with time, which allows for retries.
+func (w *simulation) countKeyMessage() {
+	const (
+		perEvent  = 2
+		perSecond = 2
+		slack     = 40
+	)
+	w.sent++
+	budget := perEvent*w.events + perSecond*int(w.clock/time.Second) + slack
+	if w.sent > budget {
+		w.fail(protocol.FewMessages, "too many messages: %d in %v for %d events", w.sent, w.clock, w.events)
+	}
 }
 
 // mustBeDue fails the run if a message is sent before its configured replication lag has elapsed.
@@ -246,31 +265,36 @@ func (w *simulation) logDelay() time.Duration {
 
 // propose commits a relay's proposal to Region r's log and schedules the outcome notification. A
 // deposed leader's proposals are never committed.
+//
+// A Region's life is a counter that increases when it loses part of its log. Region r tracks the
+// highest life seen from each peer, and treats a command from an earlier life as a successful no-op.
 func (w *simulation) propose(r int, l *leader, p *relay.Proposal) {
 	out := relay.Proposed{ID: p.ID, Outcome: relay.Applied}
-	g := &w.regions[r]
+	region := &w.regions[r]
 	switch {
-	case l != g.leaders[0]:
+	case l != region.leaders[0]:
 		out.Outcome = relay.Unknown
 		w.count("proposal of a deposed leader")
 	case p.Command == nil: // the proposal only records a peer's life
-		seen := &g.seen[indexOf(p.Peer.Region)]
+		seen := &region.seen[indexOf(p.Peer.Region)]
 		*seen = max(*seen, p.Peer.Life)
-	case p.By.Region != "" && p.By.Life < g.seen[indexOf(p.By.Region)]: // the sender has since lost its log
+	case p.By.Region != "" && p.By.Life < region.seen[indexOf(p.By.Region)]: // the sender has since lost its log
 		w.count("proposal of an earlier life")
 	default:
-		if c, ok := p.Command.(family.Hear); ok {
-			seen := &g.seen[indexOf(c.From)]
+		if c, ok := p.Command.(family.Hear); ok { // a response to a recovery query also reveals its sender's life
+			seen := &region.seen[indexOf(c.From)]
 			*seen = max(*seen, p.By.Life)
 		}
 		if err := w.apply(r, keyOf(p.Ref), p.Command); err != nil {
 			return // the leader failed, so no relay awaits the outcome
 		}
 	}
+	// Until the run's final convergence phase, hide the outcome from the relay with probability
+	// w.unknown.
 	if w.unknown > 0 && !w.converging && w.rng.Float64() < w.unknown {
 		out.Outcome = relay.Unknown
 	}
-	w.post(packet{to: int8(r), by: l, event: out}, w.logDelay())
+	w.post(packet{to: int8(r), localLeader: l, event: out}, w.logDelay())
 }
 
 func (w *simulation) traceMessage(m *relay.Message) {

@@ -65,13 +65,14 @@ const (
 // runReliable simulates a network that loses messages only in isolated incidents. After each batch
 // of changes, it checks that the Regions converge quickly and with few messages.
 func (w *simulation) runReliable() {
-	w.runFor(4 * w.latency)     // let the relays establish their links
-	var recovered time.Duration // when the Regions must have recovered from the latest incident
+	w.runFor(4 * w.latency)            // let the relays establish their links
+	var recoveryDeadline time.Duration // when the Regions must have recovered from the latest incident
 	for range w.rounds {
 		sentBefore, eventsBefore := w.sent, w.events
 		w.tick()
-		var grace time.Duration
-		if w.gap == 0 && w.rng.IntN(4) == 0 {
+		var grace time.Duration // time allowed for recovery after healing; 0 if this round has no incident
+		unlimitedBandwidth := w.gap == 0
+		if unlimitedBandwidth && w.rng.IntN(4) == 0 {
 			grace = w.incident()
 		}
 		for range 1 + w.rng.IntN(4) {
@@ -81,12 +82,12 @@ func (w *simulation) runReliable() {
 		if grace > 0 {
 			w.runFor(time.Duration(w.rng.Int64N(int64(maxIncident))))
 			w.heal()
-			recovered = w.clock + grace
+			recoveryDeadline = w.clock + grace
 		}
 		timeout := maxHops * w.latency
-		extra := extraMessages // allowed beyond one message per event
-		if recovered > w.clock {
-			timeout = max(timeout, recovered-w.clock)
+		extra := extraMessages          // allowed beyond one message per event
+		if recoveryDeadline > w.clock { // still recovering, so allow for retries
+			timeout = max(timeout, recoveryDeadline-w.clock)
 			extra = 5 * extraMessages
 		}
 		if w.options.Hostile || w.failovers { // a force-promoted replica may need an anti-entropy round

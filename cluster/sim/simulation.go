@@ -221,7 +221,7 @@ func (w *simulation) apply(r, k int, c family.Command) error {
 		return err
 	}
 	lost := w.leaderLost()
-	if lost && w.rng.IntN(2) == 0 {
+	if lost && w.rng.IntN(2) == 0 { // half of the failures precede the commit
 		w.count("fault: leader lost, not applied")
 		w.tracef("%s key %d  %T not applied: the leader failed", regionNames[r], k, c)
 		w.elect(r)
@@ -229,7 +229,8 @@ func (w *simulation) apply(r, k int, c family.Command) error {
 	}
 	w.evolve(r, k, events)
 	w.regions[r].keys[k].changed = w.now
-	w.options.Watch.Decided(regionNames[r], w.now, string(rune('0'+k)), c, events)
+	keyID := string(rune('0' + k))
+	w.options.Watch.Decided(regionNames[r], w.now, keyID, c, events)
 	w.check(r, k, c, events)
 	if lost {
 		w.count("fault: leader lost, applied")

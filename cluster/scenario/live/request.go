@@ -13,7 +13,8 @@ import (
 const maxResponseBytes = 4 << 20
 
 // Call implements world.World. It sends a SigV4-signed HTTP request to the cluster's gateway, or
-// directly to c.Node if that is set.
+// directly to c.Node if that is set. A network failure is returned as a response with the code
+// Unavailable, and is an error only if ctx is done.
 func (w *World) Call(ctx context.Context, c world.Call) (world.Response, error) {
 	addr := w.file.Addr(w.file.Port)
 	if c.Node != "" {

@@ -47,6 +47,8 @@ type node struct {
 	isolated bool // disconnected from the replicated log
 }
 
+// newSimRegion creates a simulated Region and boots its nodes. Each node has its own store, to which
+// it applies one shared in-memory log. The caller must elect a leader.
 func newSimRegion(w *World, name string, ring *keyring.Ring) *simRegion {
 	s := &simRegion{
 		world: w,
@@ -60,16 +62,16 @@ func newSimRegion(w *World, name string, ring *keyring.Ring) *simRegion {
 	var machines []eventlog.StateMachine
 	for i := range w.options.Nodes {
 		n := &node{region: s, index: i, name: fmt.Sprintf("%s/%d", name, i+1)}
-		changed := func(keys [][]byte, seq uint64, record *eventlog.Record) {
-			if n.core.Region != nil {
-				n.core.OnApply(keys, nil, record.At, false)
+		onApply := func(changedRows [][]byte, seq uint64, record *eventlog.Record) {
+			if n.core.Region != nil { // once booted, the node must update its caches and replicate the change
+				n.core.OnApply(changedRows, nil, record.At, false)
 			}
 			if logged := w.options.Logged; logged != nil && seq > s.loggedSeq { // once per Region, not per node
 				s.loggedSeq = seq
 				logged(name, seq, record)
 			}
 		}
-		n.store = &store{domain: region.Domain{Place: s.place}, changed: changed}
+		n.store = &store{domain: region.Domain{Place: s.place}, changed: onApply}
 		s.nodes = append(s.nodes, n)
 		machines = append(machines, n.store)
 	}
@@ -80,7 +82,8 @@ func newSimRegion(w *World, name string, ring *keyring.Ring) *simRegion {
 	return s
 }
 
-// boot simulates a process start. It discards the node's volatile state and keeps its store.
+// boot simulates a process start. It keeps the node's store and log, and discards its volatile state
+// by rebuilding the Region logic (core) and the KMS API handler on top of it.
 func (n *node) boot() {
 	s := n.region
 	var others []string
@@ -89,7 +92,7 @@ func (n *node) boot() {
 			others = append(others, fmt.Sprintf("n%d", other.index+1))
 		}
 	}
-	record := n.auditRecorder()
+	audit := n.auditRecorder()
 	n.core = region.NewManual(region.Config{
 		Place:       s.place,
 		Regions:     s.world.Regions(),
@@ -105,14 +108,14 @@ func (n *node) boot() {
 		Random:      s.world.ids,
 		Wall:        s.world.wall,
 		Logger:      slog.New(slog.DiscardHandler),
-		Record:      record,
+		Record:      audit,
 		KeyManagers: s.world.keyManager,
 		Replication: &s.world.settings,
-		Able: func(context.Context) (uint32, error) {
+		Able: func(context.Context) (uint32, error) { // the highest feature level that all nodes support
 			return keyengine.FeatureLevel, nil
 		},
-		NewRelay: func(of replication.Region) region.Relay {
-			n.repl = of
+		NewRelay: func(source replication.Region) region.Relay { // driveRelay runs cross-Region replication
+			n.repl = source
 			return relayNotifier{n}
 		},
 	}, n.awaitLeader)
@@ -122,8 +125,8 @@ func (n *node) boot() {
 		Node:      n.name,
 		Verifier:  s.verifier,
 		Observe: func(o awsjson.Outcome) {
-			if c, ok := o.AuditRejection(n.core.Now); ok && record != nil {
-				record(c)
+			if c, ok := o.AuditRejection(n.core.Now); ok && audit != nil {
+				audit(c)
 			}
 		},
 	})

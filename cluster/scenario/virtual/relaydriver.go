@@ -34,17 +34,19 @@ type inboundMessage struct {
 // secrets holds unwrapped key material in transit between simulated Regions.
 type secrets map[family.MaterialID]primitive.Material
 
-// driveRelay feeds events to the leader's relay and executes the resulting work until the relay is
-// idle. It does nothing if the Region has no running leader.
+// driveRelay feeds events to the leader's relay, the state machine of cross-Region replication, and
+// performs the I/O that it requests: messages, responses and log proposals. It repeats until no event,
+// changed key or timer is pending. It does nothing if the Region has no running leader.
 func (s *simRegion) driveRelay(ctx context.Context, events ...relay.Event) {
-	l := s.leader()
-	if l == nil || l.inactive() {
+	leader := s.leader()
+	if leader == nil || leader.inactive() {
 		return
 	}
 	if s.relay == nil { // a new leader starts with a new relay
-		fresh := relay.New(s.name, s.world.Regions(), relayState{s, l}, s.world.random.Uint64())
+		fresh := relay.New(s.name, s.world.Regions(), relayState{s, leader}, s.world.random.Uint64())
 		s.relayDriver = relayDriver{relay: fresh, inbound: map[uint64]inboundMessage{}}
-		l.repl.View(func(v *keyengine.View) { s.changed = relay.Unfinished(v.Families()) })
+		// Finish creating the replicas that the previous leader left incomplete.
+		leader.repl.View(func(v *keyengine.View) { s.changed = relay.Unfinished(v.Families()) })
 	}
 	current := s.relay
 	for len(events) > 0 || len(s.changed) > 0 || s.settingsChanged || s.wake <= s.world.time() {
@@ -58,17 +60,17 @@ func (s *simRegion) driveRelay(ctx context.Context, events ...relay.Event) {
 		work := current.Step(s.world.time(), events...)
 		s.wake, events = work.Wake, nil
 		for _, m := range work.Messages {
-			s.send(l, m)
+			s.send(leader, m)
 		}
 		for _, a := range work.Answers {
-			s.respond(l, a)
+			s.respond(leader, a)
 		}
-		if work.Outlived > 0 {
-			_ = l.repl.Outlived(ctx, work.Outlived) // the relay retries after an error
+		if work.Outlived > 0 { // a peer has revealed that this Region lost part of its log, so start recovery
+			_ = leader.repl.Outlived(ctx, work.Outlived) // the relay retries after an error
 		}
 		for _, p := range work.Proposals {
-			materials, wrapped := s.wrap(l, p)
-			err := l.repl.Propose(ctx, p.Engine(materials), wrapped)
+			materials, wrapped := s.wrap(leader, p) // encrypt received key material for storage here
+			err := leader.repl.Propose(ctx, p.Engine(materials), wrapped)
 			if s.relay != current {
 				return // the leader changed during the proposal
 			}
@@ -119,14 +121,14 @@ func (s *simRegion) attachMaterial(l *node, r *family.ReceiveRecord) (*family.Re
 // anti-entropy comparisons itself and gives the relay only the mismatches.
 func (s *simRegion) receive(ctx context.Context, p packet) {
 	mismatch := relay.Mismatch{From: p.src.name}
-	if p.entries != nil {
+	if p.entries != nil { // an anti-entropy request or response, with a summary of each shared key
 		mismatch.Families = s.compareEntries(p.src.name, p.entries)
 	}
 	switch e := p.event.(type) {
 	case *relay.Answer:
 		s.driveRelay(ctx, mismatch, e)
 	case *relay.Message:
-		if _, ok := e.Body.(relay.Compare); ok {
+		if _, ok := e.Body.(relay.Compare); ok { // respond with this Region's summaries
 			l := s.leader()
 			s.world.enqueue(packet{
 				src: s, dst: p.src, entries: s.entries(l, p.src.name),
@@ -136,6 +138,8 @@ func (s *simRegion) receive(ctx context.Context, p packet) {
 			return
 		}
 		s.driveRelay(ctx) // creates the relay if the leader is new
+		// Different senders may use the same message ID, so assign a local one. respond restores the
+		// original.
 		s.lastID++
 		s.inbound[s.lastID] = inboundMessage{from: p.src, id: e.ID}
 		m := *e

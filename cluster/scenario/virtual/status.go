@@ -11,11 +11,12 @@ import (
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
-// Status returns the simulation's state in the format of `meridian status`.
+// Status returns the simulation's state in the format of `meridian status`. The simulation has no
+// processes, so it invents process IDs: zero would mean not running.
 func (w *World) Status(context.Context) (view.Status, error) {
 	s := view.Status{
 		ClusterID:          clusterID,
-		ClockOffsetSeconds: w.offset / 1000,
+		ClockOffsetSeconds: w.offset / 1000, // from milliseconds
 		SupervisorPID:      1,
 		FrontPID:           1,
 		Faults:             []fault.Rule{},
@@ -34,7 +35,7 @@ func (w *World) Status(context.Context) (view.Status, error) {
 		})
 	}
 	for i, r := range w.regions {
-		region := view.RegionStatus{Region: r.name, Life: 1}
+		region := view.RegionStatus{Region: r.name, Life: 1} // the recovery epoch; no log is ever lost here
 		leader := r.leader()
 		if leader != nil {
 			region.Leader = leader.name

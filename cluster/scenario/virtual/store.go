@@ -55,6 +55,12 @@ func (s *store) Apply(entries []eventlog.Entry) []eventlog.Result {
 	return results
 }
 
+// apply applies one Raft entry: it stores the entry's wrapped key material, applies its log record to
+// the rows and reports the changed rows to s.changed.
+//
+// Every entry advances the applied index, but only an applied record gets a sequence number. apply
+// rejects a record that was decided in another term than it was appended in, because it may rest on
+// stale state. A replay of history also rejects records after its cutoff.
 func (s *store) apply(e eventlog.Entry) error {
 	s.applied.Index, s.applied.Term = e.Index, e.Term
 	if e.Data == nil {

@@ -89,7 +89,7 @@ func New(o Options) (*World, error) {
 		ids:     mathrand.NewChaCha8(seed),
 		proxies: xksproxy.NewMemory(),
 	}
-	if o.Remember {
+	if o.Remember { // buffer every event for World.Events
 		w.events = timeline.New(o.Regions...)
 		w.options.Logged = func(region string, seq uint64, record *eventlog.Record) {
 			for _, e := range control.EventsOf(region, seq, record) {

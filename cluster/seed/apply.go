@@ -68,21 +68,24 @@ func (s seeder) seedKey(ctx context.Context, k *Key) (created bool, err error) {
 		}
 	}
 	if created {
-		return true, s.configure(ctx, k, true, k.needsSetupPolicy())
+		return true, s.configure(ctx, k, k.needsSetupPolicy())
 	}
 	unfinished, err := s.hasSetupPolicy(ctx, k.Region, k.ID)
 	if err != nil {
 		return false, err
 	}
 	if unfinished {
-		return true, s.configure(ctx, k, true, true)
+		return true, s.configure(ctx, k, true)
 	}
 
 	// Since the key was seeded, callers may have changed it or blocked its replication. A seed file does
 	// not undo that, so those failures are only noted.
-	err = s.configure(ctx, k, false, false)
+	err = s.addAliasesAndReplicas(ctx, k)
+	if err == nil {
+		return false, nil
+	}
 	if apiErr, ok := errors.AsType[*control.Fault](err); ok {
-		err = apiErr
+		err = apiErr // note the API error without its wrapping
 	} else if !errors.Is(err, errNoReplica) {
 		return false, err
 	}
@@ -90,25 +93,30 @@ func (s seeder) seedKey(ctx context.Context, k *Key) (created bool, err error) {
 	return false, nil
 }
 
-// configure adds the aliases and replicas that k lacks. If unfinished is set, it also applies the
-// key's other settings. staged means that the unfinished key still has the temporary policy used
-// during seeding.
-func (s seeder) configure(ctx context.Context, k *Key, unfinished, staged bool) error {
+// configure applies all settings of a new or unfinished key. staged means that the key still has the
+// temporary policy used during seeding.
+func (s seeder) configure(ctx context.Context, k *Key, staged bool) error {
 	primary := k.member()
-	if unfinished {
-		if err := s.activate(ctx, k, primary, staged); err != nil {
-			return err
-		}
-		if err := s.rotate(ctx, k); err != nil {
-			return err
-		}
+	if err := s.activate(ctx, k, primary, staged); err != nil {
+		return err
 	}
-	if unfinished && k.RotationDays != 0 {
+	if err := s.rotate(ctx, k); err != nil {
+		return err
+	}
+	if k.RotationDays != 0 {
 		in := &kmsapi.EnableKeyRotationRequest{KeyId: &k.ID, RotationPeriodInDays: &k.RotationDays}
 		if err := s.call(ctx, k.Region, "EnableKeyRotation", in, nil); err != nil {
 			return err
 		}
 	}
+	if err := s.addAliasesAndReplicas(ctx, k); err != nil {
+		return err
+	}
+	return s.finish(ctx, k, primary, staged) // last, because only an enabled key can be replicated
+}
+
+// addAliasesAndReplicas adds the aliases and replicas that k lacks.
+func (s seeder) addAliasesAndReplicas(ctx context.Context, k *Key) error {
 	for _, name := range k.Aliases {
 		if err := s.alias(ctx, k.Region, k.ID, name); err != nil {
 			return err
@@ -119,10 +127,7 @@ func (s seeder) configure(ctx context.Context, k *Key, unfinished, staged bool) 
 			return err
 		}
 	}
-	if !unfinished {
-		return nil
-	}
-	return s.finish(ctx, k, primary, staged) // last, because only an enabled key can be replicated
+	return nil
 }
 
 // activate brings an unfinished primary or replica into the state Enabled, which the other steps need.
@@ -163,7 +168,7 @@ func (s seeder) finish(ctx context.Context, k *Key, m member, staged bool) (err 
 			return err
 		}
 	}
-	if m.pendingImport && k.Material != nil {
+	if m.pendingImport && k.Material != nil { // undo the import that the earlier steps needed
 		in := &kmsapi.DeleteImportedKeyMaterialRequest{KeyId: &k.ID}
 		if err := s.call(ctx, m.region, "DeleteImportedKeyMaterial", in, nil); err != nil {
 			return err
@@ -316,9 +321,12 @@ func (s seeder) alias(ctx context.Context, region, keyID, name string) error {
 	return nil
 }
 
-// replica creates and configures a replica. It waits until the replica exists, because CreateAlias
-// needs its target. As in seedKey, a replica that an earlier run finished gets only missing aliases, and
-// one that still has the temporary setup policy gets all its settings.
+// replica creates and configures replica x of k. It waits until the replica exists, because
+// CreateAlias needs its target.
+//
+// A replica may start with a temporary setup policy, which allows the remaining steps and marks it as
+// unfinished until the last step replaces it. A replica from an earlier run gets all its settings if
+// it still has that policy, and otherwise only its missing aliases.
 func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 	request := *x.Replicate
 	request.BypassPolicyLockoutSafetyCheck = new(true)

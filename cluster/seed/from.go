@@ -48,7 +48,7 @@ func From(
 		found:    map[string][]*source{},
 		skipped:  map[string]bool{},
 		listed:   map[location]bool{},
-		left:     report{},
+		omitted:  report{},
 		changed:  report{},
 	}
 	for _, region := range regions {
@@ -84,7 +84,7 @@ func (s *scanner) export(ctx context.Context, primitives primitive.Set) (*Export
 			used[x.Region] = true
 		}
 	}
-	t := &Export{Keys: len(keys), Left: s.left.lines(), Changed: s.changed.lines()}
+	t := &Export{Keys: len(keys), Left: s.omitted.lines(), Changed: s.changed.lines()}
 	t.Regions = slices.DeleteFunc(slices.Clone(s.regions), func(region string) bool { return !used[region] })
 	body := encode(keys)
 	t.File = append(t.header(s.URL, s.regions), body...)
@@ -129,46 +129,49 @@ func (t *Export) verify(body []byte, primitives primitive.Set) error {
 	return nil
 }
 
-// assemble joins the primary and replicas of one key ID. It returns nil if the key is omitted.
+// assemble joins the primary and replicas of one key ID, as scanned in each Region, into one entry of
+// the seed file. It returns nil if the key is omitted. Replicas that it drops or alters are reported
+// in s.omitted and s.changed.
 func (s *scanner) assemble(sources []*source) *Key {
-	p := s.choosePrimary(sources)
-	if p == nil {
+	primary := s.choosePrimary(sources)
+	if primary == nil {
 		return nil
 	}
-	create := p.kind
-	create.Description = p.description
-	create.Policy = p.policy
-	create.Tags = p.tags
+	create := primary.kind
+	create.Description = primary.description
+	create.Policy = primary.policy
+	create.Tags = primary.tags
 	k := &Key{
-		Account:       p.to,
-		Region:        p.region,
-		ID:            p.id,
+		Account:       primary.to, // the account ID after any replacement
+		Region:        primary.region,
+		ID:            primary.id,
 		Create:        &create,
-		RotationDays:  p.rotationDays,
-		Aliases:       p.aliases,
-		Grants:        p.grants,
-		Disabled:      p.disabled,
-		PendingImport: p.pendingImport,
+		RotationDays:  primary.rotationDays,
+		Aliases:       primary.aliases,
+		Grants:        primary.grants,
+		Disabled:      primary.disabled,
+		PendingImport: primary.pendingImport,
 	}
 	for _, x := range sources {
 		switch {
-		case x == p:
+		case x == primary:
 			continue
-		case !arn.IsMultiRegion(x.id) || x.partition != p.partition:
+		case !arn.IsMultiRegion(x.id) || x.partition != primary.partition:
 			// Some emulators serve the same keys in every Region.
-			s.left.add(x.id, x.region, "a key with the same ID is in %s%s", p.region, aliasSuffix(x.aliases))
+			s.omitted.add(x.id, x.region, "a key with the same ID is in %s%s", primary.region, aliasSuffix(x.aliases))
 			continue
 		case !x.replica: // both Regions claim the role during UpdatePrimaryRegion
-			s.changed.add(x.id, x.region, "this primary becomes a replica, because %s also reports a primary", p.region)
+			s.changed.add(x.id, x.region, "this primary becomes a replica, because %s also reports a primary",
+				primary.region)
 		}
 		k.Replicas = append(k.Replicas, x.asReplica())
 	}
-	for _, region := range p.replicaRegions {
+	for _, region := range primary.replicaRegions {
 		switch {
 		case !slices.Contains(s.regions, region):
-			s.left.add(p.id, region, "this replica is in a Region that was not read")
-		case !s.listed[location{p.id, region}]:
-			s.left.add(p.id, region, "ListKeys does not list this replica yet")
+			s.omitted.add(primary.id, region, "this replica is in a Region that was not read")
+		case !s.listed[location{primary.id, region}]:
+			s.omitted.add(primary.id, region, "ListKeys does not list this replica yet")
 		}
 	}
 	return k
@@ -185,7 +188,7 @@ func (s *scanner) choosePrimary(sources []*source) *source {
 	first := sources[0]
 	if !s.skipped[first.id] && !slices.Contains(s.regions, first.primaryRegion) {
 		for _, x := range sources {
-			s.left.add(x.id, x.region, "its primary is in a Region that was not read%s", aliasSuffix(x.aliases))
+			s.omitted.add(x.id, x.region, "its primary is in a Region that was not read%s", aliasSuffix(x.aliases))
 		}
 		return nil
 	}

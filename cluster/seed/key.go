@@ -108,7 +108,9 @@ func (r *reader) policy(into **string) func(*yaml.Node) {
 	}
 }
 
-// add validates a parsed key as a whole and appends it to the file.
+// add validates a parsed key as a whole and appends it to the file. Errors accumulate in r, and even
+// an invalid key is appended. add also fills in the request fields that follow from the key's ID and
+// its replicas' Regions.
 func (r *reader) add(k Key) {
 	defer func() { r.file.Keys = append(r.file.Keys, k) }()
 	if len(k.Account) != 12 || strings.Trim(k.Account, "0123456789") != "" {

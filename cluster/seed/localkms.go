@@ -120,13 +120,16 @@ func (r *reader) localHMAC(n *yaml.Node) {
 	r.addLocal(k)
 }
 
-// localSymmetric parses a key whose material is in BackingKeys.
+// localSymmetric parses a symmetric key in the seed format of the local-kms emulator. BackingKeys
+// lists its materials, oldest first. The last is the current one, and the others become past rotations
+// if the key can rotate.
 func (r *reader) localSymmetric(n *yaml.Node, isAES bool) Key {
 	k := Key{Line: n.Line, Account: DefaultAccount, Create: new(kmsapi.CreateKeyRequest)}
-	var next string
+	var nextRotation string
 	var backing []*yaml.Node
 	r.localFields(n, "a key", strictyaml.Members{
-		"Metadata": r.metadata(&k), "NextKeyRotation": r.Text(&next),
+		"Metadata":        r.metadata(&k),
+		"NextKeyRotation": r.Text(&nextRotation),
 		"BackingKeys": func(n *yaml.Node) {
 			r.List(n, "BackingKeys", maxBackingKeys, func(n *yaml.Node) { backing = append(backing, n) })
 		},
@@ -139,13 +142,13 @@ func (r *reader) localSymmetric(n *yaml.Node, isAES bool) Key {
 	case len(backing) > 1 && !canRotate:
 		r.note(k.Line, "key %s: only the last of %d BackingKeys is used, because this kind of key is not rotated",
 			k.ID, len(backing))
-	case len(backing) > 1 && len(k.Material) == aesKeyBytes: // add rejects any other length
+	case len(backing) > 1 && len(k.Material) == aesKeyBytes: // reader.add later rejects any other length
 		r.prependMaterials(&k, backing[:len(backing)-1])
 	}
-	if next != "" {
+	if nextRotation != "" {
 		k.RotationDays = 365
 		r.note(k.Line, "key %s: NextKeyRotation enables rotation, but the first rotation is a year from now, not on %s",
-			k.ID, next)
+			k.ID, nextRotation)
 	}
 	return k
 }

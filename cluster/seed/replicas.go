@@ -36,8 +36,11 @@ type replicaWaits struct {
 	suspended []*control.Client
 }
 
-// await waits until the replica of key k in region has left the state Creating. If it may have been
-// finished earlier, its policy may deny the request, which also proves that it exists.
+// await polls until the replica of key k in region has left the state Creating. If an earlier run may
+// have finished the replica, its policy may deny DescribeKey, which also proves that it exists.
+//
+// The run's first wait suspends the configured replication delays, which could last hours. After one
+// wait times out, others between the same Regions fail without waiting.
 func (w *replicaWaits) await(ctx context.Context, s seeder, k *Key, region string, mayBeFinished bool) error {
 	link := lagprofile.Link{From: k.Region, To: region}
 	deadline := time.Now().Add(replicaTimeout)

@@ -22,13 +22,14 @@ import (
 // scanner reads the keys of an account.
 type scanner struct {
 	endpoint.Endpoint
-	account       string               // replaces the account ID; empty keeps it
-	regions       []string             // the Regions read so far
-	order         []string             // the keys of found, in the order of discovery
-	found         map[string][]*source // by key ID
-	listed        map[location]bool    // every key and alias seen, whether or not it could be copied
-	skipped       map[string]bool      // IDs of omitted keys that may be primaries
-	left, changed report
+	account string               // replaces the account ID; empty keeps it
+	regions []string             // the Regions read so far
+	order   []string             // the keys of found, in the order of discovery
+	found   map[string][]*source // by key ID
+	listed  map[location]bool    // every key and alias seen, whether or not it could be copied
+	skipped map[string]bool      // IDs of omitted keys that may be primaries
+	omitted report
+	changed report
 }
 
 type location struct{ id, region string }
@@ -58,7 +59,7 @@ func (s *scanner) listAliases(ctx context.Context, region string) (map[string][]
 		switch {
 		case strings.HasPrefix(name, arn.AWSAliasPrefix): // created on demand, like their keys
 		case id == "":
-			s.left.add(name, region, "the alias has no target key")
+			s.omitted.add(name, region, "the alias has no target key")
 		case !s.listed[location{name, region}]: // pages can overlap while aliases change
 			s.listed[location{name, region}] = true
 			aliases[id] = append(aliases[id], name)
@@ -98,8 +99,8 @@ func (s *scanner) scanRegion(ctx context.Context, region string) error {
 			}
 			s.found[id] = append(s.found[id], x)
 		case unreadable(err) || errors.As(err, new(unsupported)):
-			s.left.add(id, region, "%v%s", err, aliasSuffix(aliases[id]))
-			s.skipped[id] = s.skipped[id] || !x.replica
+			s.omitted.add(id, region, "%v%s", err, aliasSuffix(aliases[id]))
+			s.skipped[id] = s.skipped[id] || !x.replica // remember that the primary may be among the omitted
 		default:
 			return fmt.Errorf("key %s: %w", printable(id), err)
 		}
@@ -130,7 +131,7 @@ func (s *scanner) tolerate(name, region, setting string, err error) error {
 	if !unreadable(err) {
 		return err
 	}
-	s.left.add(name, region, "%s%v", setting, err)
+	s.omitted.add(name, region, "%s%v", setting, err)
 	return nil
 }
 
@@ -191,7 +192,9 @@ func decode(operation string, value, out any) error {
 	return nil
 }
 
-// readKey reads a key's metadata and settings from the source account into x.
+// readKey reads a key's metadata and settings from the source account into x. Settings that a seed
+// file cannot reproduce are reported as omitted or changed. Unreadable tags, grants or rotation
+// settings are omitted too, without failing the key.
 func (s *scanner) readKey(ctx context.Context, x *source, aliases []string) error {
 	var described struct{ KeyMetadata *kmsapi.KeyMetadata }
 	if err := s.get(ctx, x, "DescribeKey", &described); err != nil {
@@ -214,7 +217,7 @@ func (s *scanner) readKey(ctx context.Context, x *source, aliases []string) erro
 		s.changed.add(x.id, x.region, "the state %s becomes Enabled", state)
 	}
 	if m.ValidTo != nil {
-		s.left.add(x.id, x.region, "expiry of the imported key material: seeded material does not expire")
+		s.omitted.add(x.id, x.region, "expiry of the imported key material: seeded material does not expire")
 	}
 	s.copyDescription(x, text(m.Description))
 	s.copyAliases(x, aliases)
@@ -229,7 +232,7 @@ func (s *scanner) readKey(ctx context.Context, x *source, aliases []string) erro
 
 // omit lists a setting of x as omitted from the seed file, because of err.
 func (s *scanner) omit(x *source, setting string, err error) {
-	s.left.add(x.id, x.region, "%s: %v", setting, err)
+	s.omitted.add(x.id, x.region, "%s: %v", setting, err)
 }
 
 func checkLimit(used, limit int) error {
@@ -260,7 +263,10 @@ func (s *scanner) copyAliases(x *source, aliases []string) {
 	}
 }
 
-// readMetadata takes the kind and state of a key from m, or returns why the key cannot be copied.
+// readMetadata copies a key's multi-Region role, spec, usage, origin and state from m to x, or returns
+// why the key cannot be copied. It also prepares x for copying the other settings: x.translator
+// replaces the account ID in them, and x.engine tests in a dry run whether a cluster would accept
+// them.
 func (s *scanner) readMetadata(x *source, m *kmsapi.KeyMetadata) (err error) {
 	if c := m.MultiRegionConfiguration; c != nil {
 		x.replica = text(c.MultiRegionKeyType) == "REPLICA"
@@ -341,6 +347,7 @@ func (s *scanner) readGrants(ctx context.Context, x *source) error {
 	if err != nil {
 		return err
 	}
+	// try checks the grant limit and runs CreateGrant as a dry run, with a placeholder grant ID.
 	try := func(in *kmsapi.CreateGrantRequest) error {
 		in.KeyId = &x.id
 		create := keyengine.CreateGrant{Request: in, GrantID: strings.Repeat("0", 64)}

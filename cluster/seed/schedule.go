@@ -70,17 +70,18 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 // another, because a node generates RSA keys serially and throttles a long queue.
 func dependencies(keys []Key) [][]int {
 	type name struct{ account, region, resource string }
-	last := map[name]int{}
+	lastUser := map[name]int{}
 	after := make([][]int, len(keys))
 	for i := range keys {
 		k := &keys[i]
+		// use makes key i wait for the previous user of each name.
 		use := func(account, region string, names ...string) {
 			for _, text := range names {
 				n := name{account, region, text}
-				if earlier, ok := last[n]; ok && earlier != i {
+				if earlier, ok := lastUser[n]; ok && earlier != i {
 					after[i] = append(after[i], earlier)
 				}
-				last[n] = i
+				lastUser[n] = i
 			}
 		}
 		use(k.Account, "", k.ID) // a multi-Region key has its ID in all Regions
@@ -89,7 +90,7 @@ func dependencies(keys []Key) [][]int {
 			use(k.Account, x.Region, x.Aliases...)
 		}
 		if k.generatesRSA() {
-			use("", "", "RSA")
+			use("", "", "RSA") // a pseudo-resource that all such keys share
 		}
 	}
 	return after

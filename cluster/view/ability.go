@@ -104,20 +104,23 @@ func (a *Ability) setCryptoOps(s *control.KeyState, inUse []string) {
 	}
 }
 
-// setManagementOps fills in Replicate, Rotate and Promote. The primary argument is nil if the key
-// would have no primary.
-func (a *Ability) setManagementOps(f *keyFamily, s, primary *control.KeyState, lost string, all []string) {
+// setManagementOps records whether a Region could still replicate key f, rotate it or become its
+// primary if Region lost were destroyed, and if not, why. s is the key's state in the surviving
+// Region, and primary its state in the primary Region, or nil if none would remain. No means that an
+// operation would fail, and Never that it does not apply.
+func (a *Ability) setManagementOps(f *keyFamily, s, primary *control.KeyState, lost string, regions []string) {
 	a.Replicate, a.Rotate = No, defaultRotate(s)
 	// This is the member's own view. After force-promote, two members may claim the role.
 	isPrimary := s.Own.Role == "PRIMARY"
 	if isPrimary && manageable(s) {
-		a.Replicate = Never
-		available := func(r string) bool { return r != lost && !listed(s.Shared, r) && !live(f.at(r)) }
-		if slices.ContainsFunc(all, available) {
+		a.Replicate = Never // unless a Region is left to replicate to
+		canTakeReplica := func(r string) bool { return r != lost && !listed(s.Shared, r) && !live(f.at(r)) }
+		if slices.ContainsFunc(regions, canTakeReplica) {
 			a.Replicate = Yes
 		}
-		if a.Rotate == No {
+		if a.Rotate == No { // rather than Never, so this type of key can rotate
 			a.Rotate = Yes
+			// A rotation waits for every replica, even a lost one, and for any rotation in progress.
 			if listed(s.Shared, lost) || s.Shared.Pending != "" {
 				a.Rotate = Waits
 			}
@@ -125,7 +128,7 @@ func (a *Ability) setManagementOps(f *keyFamily, s, primary *control.KeyState, l
 	}
 	a.setPromote(s, primary)
 	switch {
-	case a.Why != "":
+	case a.Why != "": // keep the reason why cryptographic operations fail
 	case isPrimary && s != primary:
 		a.Why = "another Region was force-promoted, and this Region has not learned of it yet"
 	case primary == nil:

@@ -47,6 +47,8 @@ func DiskFull() Advice {
 	return Advice{About: "disk", Says: problem, Stops: true}
 }
 
+// clusterAdvice returns each Region's problems and then the cluster-wide ones, with the meridian
+// subcommand to run next. If the supervisor or the gateway is down, it reports only that.
 func (s *Status) clusterAdvice() (list []Advice) {
 	if s.SupervisorPID == 0 || s.FrontPID == 0 {
 		problem := "nodes are running, but the supervisor or the gateway is not"
@@ -58,17 +60,12 @@ func (s *Status) clusterAdvice() (list []Advice) {
 	var sealed []string
 	for _, r := range s.Regions {
 		for _, a := range r.advice() {
-			a.Stops = r.Leader == ""
+			a.Stops = r.Leader == "" // the problem blocks the Region's writes
 			list = append(list, a)
 		}
 		sealed = append(sealed, r.names(func(n NodeStatus) bool { return n.Sealed != "" })...)
 	}
-	list = mergeByVerb(list, "start ", "resume ")
-	add := func(needed bool, about, problem, next string) {
-		if needed {
-			list = append(list, Advice{About: about, Says: problem, Next: next})
-		}
-	}
+	list = mergeByVerb(list, "start ", "resume ") // "start a" and "start b" become "start a b"
 	if identityErr := s.identityError(); identityErr != "" {
 		problem := "invalid, so the previous version stays active: " + identityErr + ". Fix the file in place"
 		list = append(list, Advice{About: "identity file", Says: problem})
@@ -81,15 +78,21 @@ func (s *Status) clusterAdvice() (list []Advice) {
 		}
 		list = append(list, Advice{About: "backups", Says: problem, Next: "backup"})
 	}
-	const isSealed = "sealed: cannot decrypt their key rings or serve requests"
-	add(len(sealed) > 0, strings.Join(sealed, " "), isSealed, "unseal")
+	if len(sealed) > 0 {
+		const problem = "sealed: cannot decrypt their key rings or serve requests"
+		list = append(list, Advice{About: strings.Join(sealed, " "), Says: problem, Next: "unseal"})
+	}
 	var rules []string
 	for _, rule := range s.Faults {
 		rules = append(rules, rule.String())
 	}
-	add(len(rules) > 0, "faults", "active: "+strings.Join(rules, ", "), "heal")
-	const isPaused = "cross-Region replication is paused in both directions"
-	add(len(s.SyncPaused) > 0, strings.Join(s.SyncPaused, " "), isPaused, "sync resume")
+	if len(rules) > 0 {
+		list = append(list, Advice{About: "faults", Says: "active: " + strings.Join(rules, ", "), Next: "heal"})
+	}
+	if len(s.SyncPaused) > 0 {
+		const problem = "cross-Region replication is paused in both directions"
+		list = append(list, Advice{About: strings.Join(s.SyncPaused, " "), Says: problem, Next: "sync resume"})
+	}
 	return list
 }
 
@@ -190,19 +193,20 @@ func (r *RegionStatus) voters(match func(NodeStatus) bool) (n int) {
 	return n
 }
 
-// advice returns the problems of one Region and their remedies.
+// advice returns the problems of one Region, each with the subcommand to run (Next) or a fallback
+// (Else). A node is silent if its host does not respond, and usable if it does and the node's files
+// are intact. Replacing or removing a node changes the Raft membership, so it needs a leader.
+// Recovering the Region can lose data, so it is offered only if a quorum may be out of reach.
 func (r *RegionStatus) advice() (list []Advice) {
-	majority := r.voters(func(NodeStatus) bool { return true })/2 + 1
-	usable, unreachable := r.voters(NodeStatus.usable), r.voters(NodeStatus.silent)
-	leader := r.Leader
-	if r.voters(func(n NodeStatus) bool { return n.State == Running || n.silent() }) < majority {
-		leader = "" // the leader has lost its quorum but has not stepped down yet
-	}
-	if leader == "" && usable+unreachable < majority {
+	// A leader that has lost its quorum does not count, even if it has not stepped down yet.
+	mayBeRunning := func(n NodeStatus) bool { return n.State == Running || n.silent() }
+	hasLeader := r.Leader != "" && r.hasQuorum(mayBeRunning)
+	mayBeUsable := func(n NodeStatus) bool { return n.usable() || n.silent() }
+	if !hasLeader && !r.hasQuorum(mayBeUsable) {
 		return []Advice{r.quorumLossAdvice()}
 	}
 	impact := r.Region + " keeps serving from its other nodes"
-	if leader == "" {
+	if !hasLeader {
 		impact = r.Region + " has no leader and cannot accept writes, but other Regions are unaffected"
 	}
 	suggest := func(match func(NodeStatus) bool, problem, verb string) {
@@ -214,29 +218,18 @@ func (r *RegionStatus) advice() (list []Advice) {
 	suggest(NodeStatus.down, "stopped"+r.exitHints(), "start")
 	// A crashed node may crash again, so offer a fallback.
 	if i := slices.IndexFunc(r.Nodes, NodeStatus.crashed); i >= 0 {
-		if a := &list[0]; leader != "" {
-			a.Else = "replace " + r.Nodes[i].Name
-		} else if r.voters(func(n NodeStatus) bool { return n.usable() && !n.crashed() }) < majority {
-			a.Else, a.ElseCost = r.recoveryCommand()
+		start := &list[0] // added just above, because a crashed node is down
+		if hasLeader {
+			start.Else = "replace " + r.Nodes[i].Name
+		} else if !r.hasQuorum(func(n NodeStatus) bool { return n.usable() && !n.crashed() }) {
+			start.Else, start.ElseCost = r.recoveryCommand()
 		}
 	}
 	suggest(NodeStatus.paused, "paused", "resume")
-	var silent []layout.Awaited
-	for _, n := range r.Nodes {
-		if n.silent() {
-			silent = append(silent, layout.Awaited{Name: n.Name, Host: n.Host})
-		}
+	if r.any(NodeStatus.silent) {
+		list = append(list, r.silentHostAdvice(hasLeader, impact))
 	}
-	if len(silent) > 0 {
-		a := remoteHostAdvice(silent, "no response from", impact)
-		if leader == "" {
-			if a.Else = ""; usable < majority {
-				a.Else, a.ElseCost = r.recoveryCommand()
-			}
-		}
-		list = append(list, a)
-	}
-	if leader == "" {
+	if !hasLeader {
 		if len(list) == 0 && !r.any(func(n NodeStatus) bool { return n.Sealed != "" }) {
 			const problem = "has no leader yet; an election usually takes a few seconds"
 			list = append(list, Advice{About: r.Region, Says: problem, Else: "restart " + r.Region})
@@ -254,6 +247,31 @@ func (r *RegionStatus) advice() (list []Advice) {
 		list = append(list, remoteHostAdvice(r.Awaited, "no node has joined yet from", impact))
 	}
 	return list
+}
+
+// hasQuorum reports whether a majority of the Raft voters satisfy match.
+func (r *RegionStatus) hasQuorum(match func(NodeStatus) bool) bool {
+	all := r.voters(func(NodeStatus) bool { return true })
+	return r.voters(match) > all/2
+}
+
+// silentHostAdvice returns the advice for the nodes whose hosts do not respond. There must be at least one.
+func (r *RegionStatus) silentHostAdvice(hasLeader bool, impact string) Advice {
+	var silent []layout.Awaited
+	for _, n := range r.Nodes {
+		if n.silent() {
+			silent = append(silent, layout.Awaited{Name: n.Name, Host: n.Host})
+		}
+	}
+	a := remoteHostAdvice(silent, "no response from", impact)
+	if hasLeader {
+		return a
+	}
+	a.Else = "" // the usual fallback, removing a node, needs a leader
+	if !r.hasQuorum(NodeStatus.usable) {
+		a.Else, a.ElseCost = r.recoveryCommand()
+	}
+	return a
 }
 
 // remoteHostAdvice returns the advice for nodes whose hosts are unreachable or have not joined. The

@@ -39,21 +39,23 @@ func writeColumns(b *strings.Builder, table []Row) {
 	}
 }
 
-func (r *Row) write(b *strings.Builder, first int, widths []int) {
+// write renders one table row: its name, marked if the values differ, and then each value padded to
+// its column's width. Values with newlines continue on further lines, where the name is blank.
+func (r *Row) write(b *strings.Builder, nameWidth int, widths []int) {
 	cells, height := make([][]string, len(r.Values)), 1
 	for i, v := range r.Values {
-		if v == "" && r.Kind != "" {
+		if v == "" && r.Kind != "" { // an unset property; header rows have no Kind
 			v = "-"
 		}
 		cells[i] = strings.Split(v, "\n")
 		height = max(height, len(cells[i]))
 	}
 	for n := range height {
-		line := strings.Repeat(" ", first+len([]rune(diffMark)))
+		line := strings.Repeat(" ", nameWidth+len([]rune(diffMark)))
 		if n == 0 {
-			line = "  " + pad(r.Name, first)
+			line = "  " + pad(r.Name, nameWidth)
 			if r.Differ {
-				line = diffMark + pad(r.Name, first)
+				line = diffMark + pad(r.Name, nameWidth)
 			}
 		}
 		for i := range cells {

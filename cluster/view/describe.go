@@ -50,17 +50,18 @@ func ComparePast(before, after control.KeyState) Comparison {
 	})
 }
 
-// compare builds a Comparison with one row per property. States in which the key does not exist
-// count as differences only if all is set.
-func compare(states []control.KeyState, all bool, head func(*control.KeyState) string) Comparison {
+// compare builds a table of one key's states, with a column per state and a row for each property that
+// is set in any of them. States in which the key does not exist count as differences only if
+// compareMissing is set.
+func compare(states []control.KeyState, compareMissing bool, heading func(*control.KeyState) string) Comparison {
 	c := Comparison{States: states, Lacking: []string{}, Behind: []string{}, Violations: []string{}}
 	for i := range states {
 		c.KeyID = states[i].KeyID
-		c.Heads = append(c.Heads, head(&states[i]))
+		c.Heads = append(c.Heads, heading(&states[i]))
 	}
 	for _, p := range properties() {
 		row := Row{Name: p.name, Kind: Independent}
-		if p.shared != nil {
+		if p.shared != nil { // the property is replicated across Regions
 			row.Kind = Shared
 		}
 		var compared []string
@@ -69,7 +70,7 @@ func compare(states []control.KeyState, all bool, head func(*control.KeyState) s
 			if states[i].Known {
 				value = p.value(&states[i])
 			}
-			if states[i].Known || all {
+			if states[i].Known || compareMissing {
 				compared = append(compared, value)
 			}
 			row.Values = append(row.Values, value)
@@ -82,8 +83,9 @@ func compare(states []control.KeyState, all bool, head func(*control.KeyState) s
 	return c
 }
 
-// analyze compares the key's per-Region states to fill in the Comparison's Lacking, Behind and
-// Violations fields.
+// analyze compares the key's per-Region states. It lists the Regions that do not have the key in
+// c.Lacking, and those with an old version of its replicated state in c.Behind. Regions that disagree
+// at the same version go into c.Violations.
 func (c *Comparison) analyze() {
 	var newest *control.KeyState
 	anyLive := false
@@ -141,8 +143,9 @@ func (c *Comparison) checkAgreement(a, b *control.KeyState) {
 	}
 }
 
-// Text renders the output of `meridian describe` and `meridian diff`. If only is set, it omits the
-// properties that are equal in all states.
+// Text renders the output of `meridian describe` and `meridian diff`: a table with one section for
+// replicated properties and one for Region-local ones, followed by any problems. If only is set, it
+// omits the properties that are equal in all states.
 func (c *Comparison) Text(only bool) string {
 	var b strings.Builder
 	known := 0

@@ -8,7 +8,8 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 )
 
-// Reasons renders the output of `meridian explain`.
+// Reasons renders the output of `meridian explain`: either whether a submitted policy is valid, or an
+// authorization decision followed by the statements and grants that nearly matched.
 func Reasons(r control.ExplainResponse) string {
 	var b strings.Builder
 	switch r.Reason {
@@ -25,11 +26,11 @@ func Reasons(r control.ExplainResponse) string {
 		}
 		return b.String()
 	}
-	word := "denied"
+	verdict := "denied"
 	if r.Allowed {
-		word = "allowed"
+		verdict = "allowed"
 	}
-	escape.Fprintf(&b, "%s (%s): %s, %s, ", word, r.Reason, r.Principal, r.Action)
+	escape.Fprintf(&b, "%s (%s): %s, %s, ", verdict, r.Reason, r.Principal, r.Action)
 	escape.Fprintf(&b, "on %s in %s at record %d\n", r.Resource, r.Region, r.Seq)
 	for _, line := range [][2]string{{"by:   ", r.By}, {"via:  ", r.Via}, {"error:", r.Message}, {"note: ", r.Note}} {
 		if line[1] != "" {

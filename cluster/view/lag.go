@@ -203,8 +203,9 @@ func KeyLagsOf(states []control.KeyState) KeyLags {
 	return lags
 }
 
-// recordLags returns how far each Region's copy of the key lags behind the from argument, which is
-// the state with the newest key record.
+// recordLags returns how far each other Region of a multi-Region key lags behind from, the state with
+// the newest key record (the replicated state). It counts missing record versions and key materials. A
+// removed replica is included only while from still has an update to send it.
 func (f *keyFamily) recordLags(from *control.KeyState) (lags []*KeyLag) {
 	var to []string
 	for _, m := range from.Shared.Members {
@@ -222,6 +223,7 @@ func (f *keyFamily) recordLags(from *control.KeyState) (lags []*KeyLag) {
 		if timeline.Older(l.Has, l.Newest) {
 			l.Records = 1 // a lower bound, which Count refines from the event log
 		}
+		// Imported material is never replicated, and a removed replica gets no material.
 		sendsMaterial := from.Shared.Origin != external && listed(from.Shared, region)
 		for _, m := range from.Shared.Materials {
 			lacking := other == nil || !slices.Contains(other.Own.Held, m.ID)
@@ -234,15 +236,16 @@ func (f *keyFamily) recordLags(from *control.KeyState) (lags []*KeyLag) {
 	return lags
 }
 
-// statusLags returns, for each replica, how many of its status reports the primary has not
-// received.
+// statusLags returns, for each replica, how many of its status reports the primary has not received. A
+// replica numbers the reports of its own state with a status version (SV), so the lag is its SV minus
+// the last one that the primary knows.
 func (f *keyFamily) statusLags(primary *control.KeyState) (lags []*KeyLag) {
 	for _, s := range f.states {
 		if s == primary || !live(s) {
 			continue
 		}
 		isMember := s.Shared.Primary == primary.Region && listed(primary.Shared, s.Region)
-		suspended := s.Own.Halted != "" || len(s.Own.Awaits) > 0
+		suspended := s.Own.Halted != "" || len(s.Own.Awaits) > 0 // by an invariant violation or log-loss recovery
 		if !isMember || suspended {
 			continue
 		}
@@ -254,9 +257,9 @@ func (f *keyFamily) statusLags(primary *control.KeyState) (lags []*KeyLag) {
 			Newest: s.Shared.Version,
 			Owed:   hasPendingUpdate(s, primary.Region),
 		}
-		for _, k := range primary.Own.Knows {
-			if k.From == s.Region && k.Inc == s.Own.Inc {
-				l.knownSV = k.SV
+		for _, received := range primary.Own.Knows {
+			if received.From == s.Region && received.Inc == s.Own.Inc { // not from an earlier replica in that Region
+				l.knownSV = received.SV
 			}
 		}
 		if s.Own.SV > l.knownSV {

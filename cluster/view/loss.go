@@ -48,6 +48,9 @@ func (l Losses) Text(limit int) string {
 	return strings.Join(texts, "\n")
 }
 
+// text describes the effect of destroying l.Region now: the data that would be lost, then the
+// operations that each surviving primary or replica could still perform. A positive limit caps the
+// rows of each table.
 func (l *Loss) text(limit int) string {
 	var b strings.Builder
 	switch keys := Count(l.Keys, "multi-Region key"); {
@@ -69,7 +72,10 @@ func (l *Loss) text(limit int) string {
 		}) + more)
 	}
 	if l.Single > 0 {
-		verb := map[bool]string{true: "is", false: "are"}[l.Single == 1]
+		verb := "are"
+		if l.Single == 1 {
+			verb = "is"
+		}
 		keys := Count(l.Single, "single-Region key")
 		fmt.Fprintf(&b, "%s: %s %s not replicated and would be lost\n", l.Region, keys, verb)
 	}
@@ -88,11 +94,12 @@ func (l *Loss) text(limit int) string {
 	return b.String()
 }
 
-// LossesOf computes a Loss for each Region in targets. The all argument lists the cluster's
+// LossesOf computes, for each Region in targets, which data would be lost if it were destroyed now,
+// and which operations the other Regions could still perform. The all argument lists the cluster's
 // Regions, silent lists those that did not respond, and single counts the single-Region keys per
 // Region.
 func LossesOf(targets, all, silent []string, states []control.KeyState, single map[string]int) Losses {
-	list := families(states)
+	keys := families(states) // the states, grouped by key
 	losses := Losses{}
 	for _, region := range targets {
 		l := Loss{
@@ -103,16 +110,16 @@ func LossesOf(targets, all, silent []string, states []control.KeyState, single m
 			Without: []Ability{},
 			Silent:  slices.DeleteFunc(append([]string{}, silent...), func(r string) bool { return r == region }),
 		}
-		for i := range list {
-			f := &list[i]
-			if live(f.at(region)) {
+		for i := range keys {
+			key := &keys[i]
+			if live(key.at(region)) {
 				l.Keys++
 			}
-			for _, lost := range f.lost(region) {
-				lost.Key = f.key
+			for _, lost := range key.lost(region) {
+				lost.Key = key.key
 				l.Lost = append(l.Lost, lost)
 			}
-			l.Without = append(l.Without, f.abilitiesWithout(region, all)...)
+			l.Without = append(l.Without, key.abilitiesWithout(region, all)...)
 		}
 		losses = append(losses, l)
 	}

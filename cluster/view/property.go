@@ -29,7 +29,9 @@ func (p property) value(s *control.KeyState) string {
 	return p.own(s.Own)
 }
 
-// properties returns the rows of a key comparison in display order.
+// properties returns the rows of a key comparison in display order. Each formats one value: from the
+// replicated state (shared), the Region-local state (own) or Region-local text that a user supplied
+// (user). JSON output uses name, and text output prefers label.
 func properties() []property {
 	type (
 		shared = control.SharedState

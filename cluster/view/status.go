@@ -124,7 +124,8 @@ func (n *NodeStatus) process() string {
 	return orDash(n.PID)
 }
 
-// Text renders the output of `meridian status`.
+// Text renders the output of `meridian status`: a table of Regions and nodes, a labeled line for each
+// notable condition, such as an injected fault, and finally the problems and the commands to run next.
 func (s *Status) Text() string {
 	var b strings.Builder
 	gateway := "down"
@@ -139,7 +140,7 @@ func (s *Status) Text() string {
 			if r.Leader != "" {
 				group = append(group, fmt.Sprintf("term %d", r.Term))
 			}
-			if r.Life > 1 {
+			if r.Life > 1 { // the Region has recovered from losing part of its log
 				group = append(group, fmt.Sprintf("life %d", r.Life))
 			}
 			row("%s\t%s\t%s\t\t\t\t%s", r.Region, r.state(), strings.Join(group, ", "), hostPort(r.Endpoint))
@@ -177,7 +178,8 @@ func (s *Status) Text() string {
 	list("access key "+DevAccessKey, s.developmentKeys())
 	advice := s.Advice()
 	for _, a := range advice {
-		if a.Cost == "" && a.Next != "" {
+		hasLosslessFix := a.Cost == "" && a.Next != ""
+		if hasLosslessFix {
 			continue // the lines above already show the problem
 		}
 		list("problem", []string{a.About + ": " + a.Says})
@@ -337,25 +339,25 @@ func (s *Status) undestroyed() (lines []string) {
 // identities returns lines that show the identity file in use, grouped by node if the nodes
 // disagree, and any errors from loading a newer file.
 func (s *Status) identities() (lines []string) {
-	by := map[string][]string{}
+	nodesByDigest := map[string][]string{} // the digest is empty for a node without an identity file
 	for _, r := range s.Regions {
 		for _, n := range r.Nodes {
 			if n.State == Running && n.Role != "" {
-				by[n.Identity] = append(by[n.Identity], n.Name)
+				nodesByDigest[n.Identity] = append(nodesByDigest[n.Identity], n.Name)
 			}
 			if n.IdentityError != "" {
 				lines = append(lines, n.Name+" still uses the old file: "+n.IdentityError)
 			}
 		}
 	}
-	for _, digest := range slices.Sorted(maps.Keys(by)) {
+	for _, digest := range slices.Sorted(maps.Keys(nodesByDigest)) {
 		name := "development access keys only"
 		if digest != "" {
 			name = "file " + digest[:12]
 		}
 		switch {
-		case len(by) > 1:
-			lines = append(lines, name+": "+strings.Join(by[digest], ", "))
+		case len(nodesByDigest) > 1:
+			lines = append(lines, name+": "+strings.Join(nodesByDigest[digest], ", "))
 		case digest != "":
 			lines = append(lines, name)
 		}

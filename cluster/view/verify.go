@@ -37,7 +37,9 @@ type NodeVerification struct {
 	Life    uint64 `json:"-"`
 }
 
-// Text renders the output of `meridian verify`.
+// Text renders the output of `meridian verify`: any problems in the Regions' histories, then a row per
+// node. STATE tells whether replaying the event log reproduces the stored state, and CHAIN whether the
+// log's hash chain is intact. CALLS counts the audit log's records.
 func (v *Verification) Text() string {
 	var b strings.Builder
 	for _, h := range v.Histories {
@@ -61,7 +63,7 @@ func (v *Verification) Text() string {
 			if !n.CallsOK {
 				calls = "BROKEN"
 			}
-			if n.Seq == 0 && state+chain == "goodgood" {
+			if n.Seq == 0 && state == "good" && chain == "good" {
 				row("%s\t-\tempty\t-\t%s\t-", n.Name, calls)
 				continue
 			}

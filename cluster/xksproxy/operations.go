@@ -112,6 +112,9 @@ func (s *Settings) usable(id, algorithm string, usages ...string) (*Key, error) 
 	return k, nil
 }
 
+// encrypt implements the XKS proxy API's Encrypt with the external key id. On request, it adds a
+// ciphertext data integrity value. If the Corrupt fault is injected, it then damages the
+// authentication tag.
 func (s *Settings) encrypt(id string, r *xks.EncryptRequest) (*xks.EncryptResponse, error) {
 	usages := []string{xks.UsageEncrypt}
 	switch r.Integrity {

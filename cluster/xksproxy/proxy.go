@@ -62,8 +62,9 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Open loads the proxy in dir. If none exists, it creates one with a new access key and the keys
-// key-1 to key-3.
+// Open loads the proxy in dir. If none exists, it creates one with a new access key and the keys key-1
+// to key-3. The proxy follows later changes to its settings file. Open also writes two files for
+// clients: the proxy's CA certificate, and the input for CreateCustomKeyStore.
 func Open(dir, host string, log *slog.Logger) (*Proxy, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err

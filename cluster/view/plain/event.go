@@ -38,8 +38,9 @@ type payload struct {
 	} `json:"connection"`
 }
 
-// Event returns a sentence that describes e, or "" for internal events such as acknowledgments. If
-// e completes a replica, Event also points e.From at the event that requested the replica.
+// Event returns a sentence that describes e, or "" for internal events such as acknowledgments. If e
+// completes a replica, Event also points e.From at the event that requested the replica. The caller
+// must replace the placeholder {key} with the key's display name.
 func (t *Narrator) Event(e *timeline.Entry) string {
 	var data payload
 	if json.Unmarshal(e.Data, &data) != nil {

@@ -93,34 +93,39 @@ func (d *Diagram) blank(lanes int) *line {
 	return l
 }
 
-// rows renders an event as a line with its marker, plus continuation lines for wrapped text.
+// rows draws an event in a diagram that has a vertical lane per Region. The first line has the time, a
+// marker on the event's lane and, if another Region caused the event, an arrow from that Region's
+// lane. The text follows the marker, or the last lane in the compact layout, and wraps onto further
+// lines.
 func (d *Diagram) rows(b *strings.Builder, e *Entry, clock string) {
-	at, from := d.index(e.Region), -1
+	at, from := d.index(e.Region), -1 // lane numbers; -1 for none
 	if e.From != nil {
 		from = d.index(e.From.Region)
 	}
-	x, room := d.lane(max(at, 0))+2, d.column-3
+	markerX := d.lane(max(at, 0))
+	textX := markerX + 2  // after the marker and a space
+	width := d.column - 3 // also leaves a space before the next lane
 	if d.compact {
-		x = d.lane(len(d.regions))
-		room = max(d.width-x, minTextWidth)
+		textX = d.lane(len(d.regions))
+		width = max(d.width-textX, minTextWidth)
 	}
-	first := room
-	if from > at && !d.compact {
-		first -= arrowHead
+	firstWidth := width
+	if from > at && !d.compact { // an arrow from the right shares the column with the text
+		firstWidth -= arrowHead
 	}
-	texts := wrap(escape.Line(d.text(e)), first, room)
+	texts := wrap(escape.Line(d.text(e)), firstWidth, width)
 	for n, text := range texts {
 		l := d.blank(len(d.regions))
-		end := x
 		if n == 0 {
 			l.put(0, clock, dimStyle)
-			l.put(d.lane(max(at, 0)), "●", styleOf(e))
+			l.put(markerX, "●", styleOf(e))
 		}
-		l.put(x, text, styleOf(e))
-		if end += utf8.RuneCountInString(text); d.compact {
-			end = d.lane(max(at, 0))
-		}
+		l.put(textX, text, styleOf(e))
 		if n == 0 && from >= 0 && from != at {
+			end := markerX // where an arrow from the right must stop
+			if !d.compact {
+				end = textX + utf8.RuneCountInString(text)
+			}
 			d.arrow(l, from, at, end)
 		}
 		l.write(b, d.colour)

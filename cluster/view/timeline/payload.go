@@ -146,6 +146,9 @@ func summary(e *control.Event, f *payload) string {
 	return escape.Line(strings.Join(words, " "))
 }
 
+// recordSummary passes to add the details for the one-line summary of an event that carries a key
+// record (a key's replicated state). f is the event's decoded data. "+" and "-" mark a Region that
+// joins or leaves the key, and key material IDs are cut to eight characters.
 func recordSummary(e *control.Event, f *payload, add func(string, ...any)) {
 	switch e.Type {
 	case "ReplicaAdded":
@@ -162,9 +165,9 @@ func recordSummary(e *control.Event, f *payload, add func(string, ...any)) {
 		if f.Reason != "" {
 			add(": %s", f.Reason)
 		}
-	case "Returned":
+	case "Returned": // a Region that was declared lost has rejoined
 		add("as a replica")
-		if f.Overruled != "" && f.Overruled != "0.0" {
+		if f.Overruled != "" && f.Overruled != "0.0" { // the zero version means none
 			add("and overrules %s", f.Overruled)
 		}
 	case "PrimaryRelinquished":

@@ -14,6 +14,9 @@ import (
 // strings, fields keep their declaration order, and zero fields are omitted.
 func displayValue(v any) any { return displayReflected(reflect.ValueOf(v)) }
 
+// displayReflected recursively converts v to a value that marshals as readable JSON. Byte slices
+// become hexadecimal and Stringers become strings. Structs other than family.Version are shown field
+// by field, even if they have a String method.
 func displayReflected(v reflect.Value) any {
 	switch v.Kind() {
 	case reflect.Pointer:

@@ -67,6 +67,9 @@ func frameEntry(head, record, secretBytes []byte) []byte {
 
 // SplitEntry splits a log entry into its uncompressed record and its key material. The record bytes
 // are the input to the hash chain and may alias data.
+//
+// An entry consists of an optional compression tag, the length-prefixed record and the length-prefixed
+// key material. The size limit also applies to the entry once decompressed.
 func SplitEntry(data []byte) (record []byte, secrets []eventlog.Secret, err error) {
 	if len(data) > MaxEntryBytes {
 		return nil, nil, fmt.Errorf("%w: %d bytes exceeds the limit of %d", ErrEntry, len(data), MaxEntryBytes)

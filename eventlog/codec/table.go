@@ -15,8 +15,9 @@ type kind struct {
 	example any   // zero value of the event's Go type
 }
 
-// localKinds returns the event types that concern only one Region, numbered below 100. The numbers
-// are stored on disk: never change or reuse one.
+// localKinds returns the event types that concern only one Region, numbered below 100. The numbers are
+// stored on disk: never change or reuse one. The second column is the event's latest version at
+// feature level 1, the oldest storage format, or 0 if the event was added later.
 func localKinds() []kind {
 	return []kind{
 		{1, 1, keyengine.KeyCreated{}},
@@ -46,8 +47,9 @@ func localKinds() []kind {
 	}
 }
 
-// familyKinds returns the event types of the cross-Region replication protocol, numbered from 100.
-// The numbers are stored on disk: never change or reuse one.
+// familyKinds returns the event types of the cross-Region replication protocol, numbered from 100. The
+// numbers are stored on disk: never change or reuse one. The second column is the event's latest
+// version at feature level 1, the oldest storage format, or 0 if the event was added later.
 func familyKinds() []kind {
 	return []kind{
 		{100, 2, family.FamilyCreated{}},

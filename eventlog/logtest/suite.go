@@ -128,6 +128,8 @@ func appendApplies(t *testing.T, c Cluster) {
 	}
 }
 
+// denseSeqs checks that n concurrent appends get the sequence numbers 1 to n, without gaps or
+// duplicates.
 func denseSeqs(t *testing.T, c Cluster) {
 	l := leader(t, c)
 	node := c.Nodes()[l]
@@ -292,32 +294,34 @@ func catchUp(t *testing.T, c Cluster) {
 	eventually(t, "the partitioned node to catch up", func() bool { return countOn(c, isolated, "a") == 30 })
 }
 
+// watch checks that a Watch channel first delivers the current leadership, then reports a transfer,
+// and closes when the log does.
 func watch(t *testing.T, c Cluster) {
-	l := leader(t, c)
-	n := c.Nodes()[l]
-	w := n.Log.Watch()
-	if got := <-w; got != n.Log.Leadership() {
-		t.Errorf("first watched value = %+v, want %+v", got, n.Log.Leadership())
+	oldLeader := leader(t, c)
+	node := c.Nodes()[oldLeader]
+	updates := node.Log.Watch()
+	if got := <-updates; got != node.Log.Leadership() {
+		t.Errorf("first watched value = %+v, want %+v", got, node.Log.Leadership())
 	}
-	if err := n.Log.Transfer(t.Context()); err != nil {
+	if err := node.Log.Transfer(t.Context()); err != nil {
 		t.Fatalf("transfer: %v", err)
 	}
-	next := leader(t, c, l)
-	want := c.Nodes()[next].Log.Leadership().ID
+	newLeader := leader(t, c, oldLeader)
+	want := c.Nodes()[newLeader].Log.Leadership().ID
 	eventually(t, "the watcher to see the new leader", func() bool {
 		select {
-		case got := <-w:
+		case got := <-updates:
 			return !got.Leader && got.ID == want
 		default:
 			return false
 		}
 	})
-	if err := n.Log.Close(); err != nil {
+	if err := node.Log.Close(); err != nil {
 		t.Fatalf("close: %v", err)
 	}
 	eventually(t, "the watch channel to close", func() bool {
 		select {
-		case _, more := <-w:
+		case _, more := <-updates:
 			return !more
 		default:
 			return false

@@ -20,13 +20,14 @@ import (
 // at least this much of the log is kept for lagging followers.
 const snapshotBytes = 8 << 20
 
-// checkBolt verifies the structure of the bbolt file at path, if it exists, because bbolt misses
-// most corruption. Entry contents are checksummed on read instead.
+// checkBolt verifies the structure of the bbolt file at path, if it exists, because bbolt misses most
+// corruption. Entry contents are checksummed on read instead.
 //
 // Some corruption, in a page's overflow count or a branch page's first key, makes bbolt crash the
-// process from its own goroutine when opened for writing. That crash leaves the openingSentinel
-// file behind, and the next startup rebuilds the database.
-func checkBolt(path string, snapshot uint64, toWrite bool) (err error) {
+// process from its own goroutine when opened for writing. That crash leaves the openingSentinel file
+// behind. If toWrite is set and that file exists, checkBolt rebuilds the database, keeping at least
+// the entries after snapshotIndex.
+func checkBolt(path string, snapshotIndex uint64, toWrite bool) (err error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {
 		return nil // no database yet
@@ -52,7 +53,7 @@ func checkBolt(path string, snapshot uint64, toWrite bool) (err error) {
 	if _, err := os.Stat(openingSentinel(path)); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return rebuild(path, snapshot)
+	return rebuild(path, snapshotIndex)
 }
 
 // openingSentinel returns the path of a file that exists only while bbolt opens the database.
@@ -122,6 +123,9 @@ func rebuild(path string, snapshot uint64) (err error) {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
+// copyTail copies what a rebuilt Raft database needs from the old one: the stable-store values (server
+// ID, term, vote and format version) and the tail of the log. snapshot is the index of the latest
+// snapshot.
 func copyTail(old, to *raftboltdb.BoltStore, snapshot uint64) error {
 	for _, key := range append(checksummedKeys(), formatKey) {
 		value, err := old.Get(key)

@@ -25,7 +25,7 @@ func (l *Log) receiveHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
 	}
 	defer l.heartbeats.leave()
 	select {
-	case <-l.started:
+	case <-l.started: // l.raft is now set
 	case <-l.ctx.Done():
 		return
 	}
@@ -40,7 +40,9 @@ func (l *Log) receiveHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
 		return
 	default:
 	}
-	l.noteTerm(term) // the main loop is busy, and may be waiting for a stalled disk
+	// The main loop is busy, and may be waiting for a stalled disk. Before blocking, stop announcing the
+	// leader of an earlier term.
+	l.noteTerm(term)
 	select {
 	case l.rpcs <- rpc:
 	case <-l.ctx.Done():

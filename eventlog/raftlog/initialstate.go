@@ -30,7 +30,8 @@ func CreateFrom(dir, id string, f InitialState) (err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create Raft log: %w", err)
 	}
-	bolt, files, err := openFiles(dir, false, false, nil)
+	const readOnly, noSync = false, false
+	bolt, files, err := openFiles(dir, readOnly, noSync, nil)
 	if err != nil {
 		return fmt.Errorf("create Raft log: %w", err)
 	}
@@ -39,8 +40,8 @@ func CreateFrom(dir, id string, f InitialState) (err error) {
 			err = fmt.Errorf("create Raft log: %w", failed)
 		}
 	}()
-	at := eventlog.Position{Index: max(f.At.Index, 1), Term: max(f.At.Term, 1)}
-	g := &guard{logs: bolt, stable: bolt, fatal: func(error) {}}
+	at := eventlog.Position{Index: max(f.At.Index, 1), Term: max(f.At.Term, 1)} // Raft counts both from 1
+	g := &guard{logs: bolt, stable: bolt, fatal: func(error) {}}                // adds checksums to the values
 	if err := g.setFormat(Format); err != nil {
 		return err
 	}
@@ -86,12 +87,14 @@ func Replay(dir string, sm eventlog.StateMachine) (err error) {
 			err = fmt.Errorf("replay log: panic: %v", p)
 		}
 	}()
-	bolt, files, err := openFiles(dir, true, false, nil)
+	const readOnly, noSync = true, false
+	bolt, files, err := openFiles(dir, readOnly, noSync, nil)
 	if err != nil {
 		return fmt.Errorf("replay log: %w", err)
 	}
 	defer bolt.Close() // read-only, so the error is irrelevant
-	g := &guard{logs: bolt, stable: bolt, fatal: func(error) {}}
+
+	g := &guard{logs: bolt, stable: bolt, fatal: func(error) {}} // verifies checksums on read
 	format, err := g.format()
 	if err != nil {
 		return fmt.Errorf("replay log: format: %w", err)
@@ -102,7 +105,7 @@ func Replay(dir string, sm eventlog.StateMachine) (err error) {
 	}
 	snapshots := snapshotStore{SnapshotStore: files, sm: sm, guard: g, progress: new(applyProgress)}
 	s := &stores{log: logs, snapshots: snapshots}
-	if err := s.restore(sm); err != nil {
+	if err := s.restore(sm); err != nil { // start from the latest snapshot, if sm is behind it
 		return fmt.Errorf("replay log: %w", err)
 	}
 	return replay(logs, sm)

@@ -121,6 +121,9 @@ func Open(cfg Config) (*Log, error) {
 	return l, nil
 }
 
+// start validates or initializes the stores, restores the latest snapshot if the state machine is
+// behind it, and starts Raft. It then starts the goroutines that forward incoming RPCs, watch
+// leadership and take snapshots.
 func (l *Log) start(cfg *Config) error {
 	if err := l.stores.prepare(cfg); err != nil {
 		return err
@@ -132,17 +135,17 @@ func (l *Log) start(cfg *Config) error {
 		return err
 	}
 	state := fsm{
-		cfg.StateMachine,
-		l.stores.guard,
-		l.counters,
-		&l.applied,
-		l.stores.snapshots.progress,
-		l.stores.reconcileLog,
+		sm:           cfg.StateMachine,
+		guard:        l.stores.guard,
+		counters:     l.counters,
+		members:      &l.applied,
+		progress:     l.stores.snapshots.progress,
+		reconcileLog: l.stores.reconcileLog,
 	}
-	heartbeats := heartbeatTransport{cfg.Transport, l}
-	stalling := stallTransport{heartbeats, l.stores.guard.stalls.wait}
-	deduplicated := dedupTransport{stalling, cfg.Timeouts.Commit}
-	transport := trimTransport{deduplicated, l.rpcs}
+	heartbeats := heartbeatTransport{cfg.Transport, l}                 // keeps heartbeats from racing the main loop
+	stalling := stallTransport{heartbeats, l.stores.guard.stalls.wait} // silences a leader whose disk is stalled
+	deduplicated := dedupTransport{stalling, cfg.Timeouts.Commit}      // drops redundant empty AppendEntries
+	transport := trimTransport{deduplicated, l.rpcs}                   // drops entries that the snapshot covers
 	r, err := raft.NewRaft(cfg.raft(), state, l.stores.log, l.stores.guard, l.stores.snapshots, transport)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
@@ -150,6 +153,7 @@ func (l *Log) start(cfg *Config) error {
 	l.raft = r
 	close(l.started)
 	go transport.forward(l.stores, l.stopped)
+	// Count observations for the metrics, but wake watchLeadership only for a new leader or role.
 	l.observer = raft.NewObserver(l.stateChanged, false, func(o *raft.Observation) bool {
 		l.counters.observe(o)
 		switch o.Data.(type) {
@@ -160,16 +164,18 @@ func (l *Log) start(cfg *Config) error {
 	})
 	r.RegisterObserver(l.observer)
 	go l.watchLeadership()
-	if l.calls.enter() {
+	if l.calls.enter() { // makes Close wait for the goroutine
 		go l.snapshotOnSize(cfg.Logger)
 	}
-	if l.isSoleVoter(cfg.ID) {
+	if l.isSoleVoter(cfg.ID) { // no other node can lead, so skip the election timeout
 		go l.Campaign()
 	}
 	return nil
 }
 
-// Append implements eventlog.Log.
+// Append implements eventlog.Log. It proposes entry to Raft, waits until this node has applied it, and
+// returns its position. If the state machine rejects the committed entry, Append returns both the
+// position and the error. appendSem limits the appends in flight.
 func (l *Log) Append(ctx context.Context, entry []byte) (eventlog.Position, error) {
 	if len(entry) == 0 || len(entry) > MaxEntry {
 		return eventlog.Position{}, fmt.Errorf("append: invalid entry size of %d bytes", len(entry))

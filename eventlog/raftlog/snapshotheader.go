@@ -66,8 +66,9 @@ type readCloser struct {
 	io.Closer
 }
 
-// readHeader consumes the snapshot's header, if present, checks it against meta and returns its
-// length in bytes.
+// readHeader consumes the snapshot's header, if present, checks it against meta and returns its length
+// in bytes. The header repeats Raft's metadata, which has no checksum of its own. It consists of a
+// magic string that ends in a version digit, a 4-byte length, a checksum and the encoded metadata.
 func readHeader(in *bufio.Reader, meta *raft.SnapshotMeta) (int, error) {
 	switch magic, err := in.Peek(len(headerMagic)); {
 	case err != nil:
@@ -75,7 +76,7 @@ func readHeader(in *bufio.Reader, meta *raft.SnapshotMeta) (int, error) {
 	case string(magic) > headerMagic && string(magic[:headerVersionOffset]) == headerMagic[:headerVersionOffset]:
 		return 0, fmt.Errorf("snapshot header has version %q, but this build supports up to %q: %w",
 			magic[headerVersionOffset:], headerMagic[headerVersionOffset:], format.ErrNewer)
-	case string(magic) != headerMagic:
+	case string(magic) != headerMagic: // older builds wrote no header
 		return 0, nil
 	}
 	prefix := make([]byte, headerPrefixBytes)

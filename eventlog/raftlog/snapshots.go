@@ -52,8 +52,9 @@ type snapshotStore struct {
 	nameLock chan struct{}
 }
 
-// Create implements raft.SnapshotStore. The sink that it returns pipes the snapshot through the
-// state machine's Check while it is written.
+// Create implements raft.SnapshotStore. It starts the file with a checksummed copy of the metadata.
+// The sink that it returns pipes the snapshot through the state machine's Check while it is written,
+// so that a corrupt snapshot is never committed.
 func (store snapshotStore) Create(
 	version raft.SnapshotVersion,
 	index, term uint64,
@@ -61,6 +62,8 @@ func (store snapshotStore) Create(
 	confIndex uint64,
 	trans raft.Transport,
 ) (raft.SnapshotSink, error) {
+	// Raft names a snapshot by its term, index and creation time in milliseconds. Holding the lock for
+	// a millisecond after returning keeps the names unique.
 	store.nameLock <- struct{}{}
 	defer time.AfterFunc(time.Millisecond, func() { <-store.nameLock })
 	var sink raft.SnapshotSink

@@ -56,6 +56,7 @@ func openStores(cfg *Config) (*stores, error) {
 var errClosed = errors.New("the log is closed")
 
 // openFiles checks and opens the bbolt database and the snapshot store in a node's Raft directory.
+// Unless readOnly is set, it also removes partly written snapshots.
 func openFiles(dir string, readOnly, noSync bool, log *slog.Logger) (*raftboltdb.BoltStore, raft.SnapshotStore, error) {
 	files, err := raft.NewFileSnapshotStoreWithLogger(dir, keptSnapshots, Logger(log))
 	if err != nil {
@@ -74,6 +75,8 @@ func openFiles(dir string, readOnly, noSync bool, log *slog.Logger) (*raftboltdb
 		return nil, nil, fmt.Errorf("raft.db is damaged: %w", err)
 	}
 	if !readOnly {
+		// Opening a corrupt database for writing can crash the process. This file then stays behind,
+		// and makes checkBolt rebuild the database at the next start.
 		if err := os.WriteFile(openingSentinel(path), nil, 0o600); err != nil {
 			return nil, nil, err
 		}
@@ -84,10 +87,9 @@ func openFiles(dir string, readOnly, noSync bool, log *slog.Logger) (*raftboltdb
 		return nil, nil, fmt.Errorf("open raft.db: %w", err)
 	}
 	if !readOnly {
-		err = removePartialSnapshots(filepath.Join(dir, "snapshots"))
-	}
-	if err != nil {
-		return nil, nil, errors.Join(err, bolt.Close())
+		if err := removePartialSnapshots(filepath.Join(dir, "snapshots")); err != nil {
+			return nil, nil, errors.Join(err, bolt.Close())
+		}
 	}
 	return bolt, files, nil
 }

@@ -75,8 +75,10 @@ type messageState struct {
 	record slog.Record  // the last suppressed message
 }
 
-// allow reports whether to log r now, and how many similar messages were suppressed since the last
-// one logged.
+// allow reports whether to log r now, and how many similar messages were suppressed since the last one
+// logged. Messages are similar if they have the same text. The first burst of them pass, then one per
+// interval, until a quiet interval resets the count. A timer writes the last suppressed message to
+// next once the messages stop, so that their count is not lost.
 func (l *limiter) allow(text string, next slog.Handler, r slog.Record) (suppressed int, ok bool) {
 	now := time.Now()
 	l.mu.Lock()

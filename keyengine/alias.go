@@ -191,12 +191,14 @@ func (v *View) ListAliases(f Facts, in *kmsapi.ListAliasesRequest) (*kmsapi.List
 		if err != nil {
 			return nil, err
 		}
-		if t.ref.Account != account {
+		if t.ref.Account != account { // do not reveal that another account's key exists
 			return nil, v.deniedMissing(f, "ListAliases", policy.Resource{ARN: t.arn, Account: t.ref.Account})
 		}
 		prefix = string(aliasOfKeyRow(t.ref, ""))
 	}
-	page, err := v.withPredefined(account).page("ListAliases", prefix+"alias/", in.Limit, in.Marker, 50)
+	const defaultLimit = 50
+	// The listing includes the predefined alias/aws/ aliases, even before their keys exist.
+	page, err := v.withPredefined(account).page("ListAliases", prefix+"alias/", in.Limit, in.Marker, defaultLimit)
 	if err != nil {
 		return nil, err
 	}

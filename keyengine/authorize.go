@@ -201,32 +201,33 @@ func (v *View) authorizeCreate(f Facts, op string, tags []kmsapi.Tag) error {
 	return v.AuthorizeResource(f, "TagResource", "*")
 }
 
-// authorizeKeyRole checks that the caller may create the service-linked role that a multi-Region
-// key needs, if the account lacks it. AWS creates the role with the first such key, so an account
-// that has had one in this Region has the role.
+// authorizeKeyRole checks that the caller may create the service-linked role that a multi-Region key
+// needs, if the account lacks it. AWS creates the role with the first such key, so an account that has
+// had one in this Region has the role. Internal requests, which have no f.Asker, are not checked.
 func (v *View) authorizeKeyRole(f Facts) error {
 	account := f.Caller.Account
 	if f.Asker == nil || f.Asker.Accounts == nil || f.Asker.Accounts.HasMultiRegionKeyRole(account) {
 		return nil
 	}
-	multiRegionKeys := familyRow(Ref{Account: account, KeyID: "mrk-"})
-	if len(keysWith(v.rows, multiRegionKeys, 1)) > 0 {
+	multiRegionPrefix := familyRow(Ref{Account: account, KeyID: "mrk-"})
+	if len(keysWith(v.rows, multiRegionPrefix, 1)) > 0 {
 		return nil
 	}
+	// Authorize the request that KMS would send to IAM on the caller's behalf.
 	const service = "mrk.kms.amazonaws.com"
 	role := "arn:" + v.place.Partition + ":iam::" + account + ":role/aws-service-role/" + service +
 		"/AWSServiceRoleForKeyManagementServiceMultiRegionKeys"
-	a := *f.Asker
-	a.Input = &kmsapi.CreateKeyRequest{} // the key's tags are not part of the request to IAM
-	a.Given = policy.Values{"iam:awsservicename": {service}}
-	a.ViaService = viaKMS
-	f.Asker = &a
-	q := v.resourceRequest(f, "CreateServiceLinkedRole", policy.Resource{ARN: role, Account: account})
-	q.Action = "iam:CreateServiceLinkedRole"
+	auth := *f.Asker
+	auth.Input = &kmsapi.CreateKeyRequest{} // the key's tags are not part of the request to IAM
+	auth.Given = policy.Values{"iam:awsservicename": {service}}
+	auth.ViaService = viaKMS
+	f.Asker = &auth
+	request := v.resourceRequest(f, "CreateServiceLinkedRole", policy.Resource{ARN: role, Account: account})
+	request.Action = "iam:CreateServiceLinkedRole"
 	if v.place.Partition == "aws" {
-		q.Region = "us-east-1" // IAM's only endpoint
+		request.Region = "us-east-1" // IAM's only endpoint
 	}
-	p := *a.Policies
-	p.Alone = true
-	return a.enforce(&q, a.evaluate(&q, &p), "")
+	policies := *auth.Policies
+	policies.Alone = true // identity policies alone decide, because there is no resource policy
+	return auth.enforce(&request, auth.evaluate(&request, &policies), "")
 }

@@ -14,7 +14,7 @@ type Kind struct{ Spec, Usage, Origin string }
 // AuthorizeReplica authorizes ReplicateKey in the destination Region. The caller must be allowed to
 // create and tag a key of this kind, and the replica's policy must pass the lockout safety check.
 func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) error {
-	if f.Asker == nil {
+	if f.Asker == nil { // an internal request needs no authorization
 		return nil
 	}
 	// Authorize the CreateKey request that KMS makes here on the caller's behalf.
@@ -28,11 +28,11 @@ func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) e
 		in.KeyUsage = new(kmsapi.KeyUsageType(kind.Usage))
 		in.Origin = new(kmsapi.OriginType(kind.Origin))
 	}
-	a := *f.Asker
-	a.Given = policy.Values{"kms:multiregionkeytype": {"REPLICA"}}
-	a.ViaService = viaKMS
-	a.Input = in
-	f.Asker = &a
+	auth := *f.Asker
+	auth.Given = policy.Values{"kms:multiregionkeytype": {"REPLICA"}} // overrides this condition key
+	auth.ViaService = viaKMS
+	auth.Input = in
+	f.Asker = &auth
 	if err := v.authorizeCreate(f, "CreateKey", in.Tags); err != nil {
 		return err
 	}

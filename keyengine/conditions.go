@@ -70,13 +70,15 @@ func one(s string) []string {
 	return []string{s}
 }
 
-// keyValues looks up the condition keys that describe the KMS key, such as kms:KeySpec.
+// keyValues looks up the condition keys that describe the KMS key, such as kms:KeySpec. If the request
+// creates the KMS key, they describe the requested one. ok reports whether the lookup is settled, even
+// if the condition key has no value.
 func (c *conditionContext) keyValues(key string) (values []string, ok bool) {
 	var kind family.Record
 	switch {
 	case c.target != nil:
 		kind = c.target.local.Shared
-	case c.op == "CreateKey" || c.op == "TagResource" || c.op == "PutKeyPolicy":
+	case c.op == "CreateKey" || c.op == "TagResource" || c.op == "PutKeyPolicy": // permissions checked for a new key
 		kind, ok = requestedKind(c.view.place, c.f.Asker.Input)
 		if !ok {
 			return nil, false
@@ -165,7 +167,8 @@ var parameterConditions = map[string]struct{ field, defaultValue string }{
 	"kms:wrappingkeyspec":                        {"WrappingKeySpec", ""},
 }
 
-// requestValues looks up the condition keys that derive from the request's parameters.
+// requestValues looks up the condition keys that derive from the request's parameters. ok reports
+// whether key is one of them; values is nil if it does not apply to this request.
 func (c *conditionContext) requestValues(key string) (values []string, ok bool) {
 	in := c.f.Asker.Input
 	switch key {
@@ -185,12 +188,12 @@ func (c *conditionContext) requestValues(key string) (values []string, ok bool) 
 		if c.op != "GetKeyPolicy" && c.op != "PutKeyPolicy" {
 			return nil, true
 		}
-		given, _ := kmsapi.Text(in, "PolicyName") // CreateKey has no PolicyName, so the default applies
+		given, _ := kmsapi.Text(in, "PolicyName") // the lockout check of CreateKey has none
 		return one(cmp.Or(given, policyName)), true
 	case "kms:trailingdayswithoutkeyusage":
 		return c.daysUnused(), true
 	}
-	if m, found := parameterConditions[key]; found {
+	if m, found := parameterConditions[key]; found { // the condition key mirrors one request field
 		given, has := kmsapi.Text(in, m.field)
 		if !has {
 			return nil, true

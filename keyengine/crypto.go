@@ -103,7 +103,9 @@ func (t *target) useToDecrypt(f Facts, op string) (*UsableKey, error) {
 	return t.use(f, op)
 }
 
-// use checks that the key's usage, state and spec allow a cryptographic operation, in AWS's order.
+// use checks that the key's usage, state and spec allow a cryptographic operation, in AWS's order. It
+// returns what the operation needs to find the key material. permission is the operation's name in
+// policies, such as ReEncryptFrom.
 func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 	op := operationOf(permission)
 	if err := t.checkUsage(op); err != nil {
@@ -116,14 +118,14 @@ func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 		return nil, t.rejectionError(&family.Rejection{Cause: family.StatePendingImport})
 	}
 	r := &t.local.Shared
-	if _, symmetric := usageFor(op); symmetric && r.Spec != keyspec.SymmetricDefault {
+	if _, needsSymmetric := usageFor(op); needsSymmetric && r.Spec != keyspec.SymmetricDefault {
 		if strings.HasPrefix(op, "GenerateDataKeyPair") {
 			return nil, apiError(kmsapi.InvalidKeyUsageException,
 				"You cannot generate a data key pair with an asymmetric CMK")
 		}
 		return nil, apiError(kmsapi.InvalidKeyUsageException, "You cannot generate a data key with an asymmetric CMK")
 	}
-	stored, _, err := t.backing()
+	stored, _, err := t.backing() // nil unless the key is in a custom key store
 	if err != nil {
 		return nil, err
 	}

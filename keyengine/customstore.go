@@ -262,6 +262,8 @@ func (v *View) DescribeCustomKeyStores(
 	return &kmsapi.DescribeCustomKeyStoresResponse{CustomKeyStores: shown, Truncated: truncated, NextMarker: next}, nil
 }
 
+// entry converts the store to its DescribeCustomKeyStores representation, with either its CloudHSM or
+// its XKS proxy settings.
 func (s *CustomStore) entry(ref StoreRef) kmsapi.CustomKeyStoresListEntry {
 	e := kmsapi.CustomKeyStoresListEntry{
 		CustomKeyStoreId:   new(ref.ID),

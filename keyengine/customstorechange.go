@@ -21,6 +21,9 @@ type CreateCustomKeyStore struct {
 	Unfit      *kmsapi.Error // key manager error, returned only if all other checks pass
 }
 
+// decide authorizes and validates the request, and emits the event that creates the store. A request
+// that matches a disconnected CloudHSM store replaces that store's credential instead, which makes
+// creation idempotent.
 func (c CreateCustomKeyStore) decide(d *draft) (any, error) {
 	if err := d.AuthorizeResource(d.facts, c.Operation(), "*"); err != nil {
 		return nil, err
@@ -36,15 +39,15 @@ func (c CreateCustomKeyStore) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	switch {
-	case c.Unfit != nil:
+	case c.Unfit != nil: // the server's earlier probe of the CloudHSM cluster or XKS proxy failed
 		return nil, c.Unfit
-	case c.Credential.ID.IsZero():
+	case c.Credential.ID.IsZero(): // the server prepared no credential, because a dry run of the checks above failed
 		return nil, apiError(kmsapi.KMSInternalException,
 			"A concurrent change interfered with creating the custom key store. Retry the request.")
 	case existing != (StoreRef{}): // repeated request; the password may have changed
 		credential := d.acceptCredential(existing, c.Credential)
 		d.emit(CustomStoreUpdated{Ref: existing, Name: store.Name, Manager: manager, Credential: credential})
-		d.retireUnusedLeaves()
+		d.retireUnusedLeaves() // lets unused wrapping keys be destroyed
 		ref = existing
 	default:
 		store.Credential = d.acceptCredential(ref, c.Credential)
@@ -102,6 +105,7 @@ func (d *draft) checkUnique(ref StoreRef, s *CustomStore) (existing StoreRef, er
 func (s *CustomStore) checkConflict(id string, o *CustomStore) error {
 	mine, theirs := s.Manager, o.Manager
 	sameHost := mine.Endpoint != "" && strings.EqualFold(mine.Endpoint, theirs.Endpoint)
+	eitherUsesVPC := mine.EndpointService != "" || theirs.EndpointService != ""
 	switch {
 	case s.Name == o.Name:
 		return apiError(kmsapi.CustomKeyStoreNameInUseException,
@@ -115,7 +119,7 @@ func (s *CustomStore) checkConflict(id string, o *CustomStore) error {
 	case sameHost && mine.Path == theirs.Path:
 		return apiError(kmsapi.XksProxyUriInUseException,
 			"The custom key store %s already uses the proxy at %s%s.", id, theirs.Endpoint, theirs.Path)
-	case sameHost && mine.EndpointService+theirs.EndpointService != "":
+	case sameHost && eitherUsesVPC:
 		return apiError(kmsapi.XksProxyUriEndpointInUseException,
 			"The custom key store %s already uses the endpoint %s. "+
 				"A store that connects through a VPC endpoint service needs a unique endpoint.", id, theirs.Endpoint)
@@ -126,8 +130,9 @@ func (s *CustomStore) checkConflict(id string, o *CustomStore) error {
 	return nil
 }
 
-// RequestedManager validates a CreateCustomKeyStore request and returns its key manager settings
-// and store type.
+// RequestedManager validates a CreateCustomKeyStore request and returns the settings of its key
+// manager (the CloudHSM cluster or XKS proxy) and the store type. Each type requires its own
+// parameters and forbids the other's. A public endpoint also forbids the VPC parameters.
 func RequestedManager(account string, in *kmsapi.CreateCustomKeyStoreRequest) (m KeyManager, kind string, err error) {
 	kind = string(val(in.CustomKeyStoreType))
 	if kind == "" {
@@ -165,7 +170,7 @@ func RequestedManager(account string, in *kmsapi.CreateCustomKeyStoreRequest) (m
 	if in.XksProxyVpcEndpointServiceOwner != nil {
 		m.ServiceOwner = *in.XksProxyVpcEndpointServiceOwner
 	}
-	return m, kind, checkParams(string(vpcService), vpc[:1], nil)
+	return m, kind, checkParams(string(vpcService), vpc[:1], nil) // only the service name is required
 }
 
 // param records whether a named request parameter is present.
@@ -283,8 +288,9 @@ func (m *KeyManager) update(kind, account string, in *kmsapi.UpdateCustomKeyStor
 	return m.updateProxy(account, in, vpc)
 }
 
-// updateProxy is the part of update for an external key store. vpc lists the parameters that apply
-// only to a VPC endpoint service, starting with its name.
+// updateProxy applies an UpdateCustomKeyStore request to the XKS proxy settings in m. A change of
+// connectivity requires the endpoint, and a change to a VPC endpoint service also its name. vpc lists
+// the parameters of such a service, starting with the name. A public endpoint forbids them.
 func (m *KeyManager) updateProxy(account string, in *kmsapi.UpdateCustomKeyStoreRequest, vpc []param) error {
 	connectivity := publicEndpoint
 	if m.EndpointService != "" {
@@ -294,7 +300,7 @@ func (m *KeyManager) updateProxy(account string, in *kmsapi.UpdateCustomKeyStore
 		required := []param{{"XksProxyUriEndpoint", in.XksProxyUriEndpoint != nil}}
 		if *to == vpcService {
 			required = append(required, vpc[0])
-			m.ServiceOwner = account
+			m.ServiceOwner = account // the default, which the request may override below
 		}
 		if err := checkParams("a change to "+string(*to), required, nil); err != nil {
 			return err

@@ -17,6 +17,9 @@ type ScheduleKeyDeletion struct {
 	Request *kmsapi.ScheduleKeyDeletionRequest
 }
 
+// decide authorizes the request, validates the waiting period and has the key's lifecycle state
+// machine schedule the deletion. A primary that still has replicas becomes PendingReplicaDeletion, and
+// has no deletion date yet.
 func (c ScheduleKeyDeletion) decide(d *draft) (any, error) {
 	t, err := d.manage(d.facts, "ScheduleKeyDeletion", c.Request.KeyId)
 	if err != nil {

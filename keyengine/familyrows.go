@@ -91,33 +91,35 @@ func dueRows(p Place, ref Ref, l *family.MemberState) [][]byte {
 	return [][]byte{dueRow(at, ref)}
 }
 
-// dueAt returns the earliest time at which RunDue has work for the key.
-func dueAt(p Place, l *family.MemberState) (at int64, ok bool) {
+// dueAt returns the earliest time, in Unix milliseconds, at which the key has scheduled work: its
+// deletion, the timeout of a move of its primary (handoff), the expiry of imported material, or the
+// end or start of a rotation. ok is false if there is none.
+func dueAt(p Place, key *family.MemberState) (at int64, ok bool) {
 	consider := func(t int64) {
 		if !ok || t < at {
 			at, ok = t, true
 		}
 	}
-	if l.Suspended { // nothing is due during recovery from log loss, except resuming as soon as possible
-		return 0, family.CanResume(p.Region, l)
+	if key.Suspended { // nothing is due during recovery from log loss, except resuming as soon as possible
+		return 0, family.CanResume(p.Region, key)
 	}
-	if !live(l) {
+	if !live(key) {
 		return 0, false
 	}
-	if l.State == family.PendingDeletion {
-		consider(l.DeletionAt)
+	if key.State == family.PendingDeletion {
+		consider(key.DeletionAt)
 	}
-	if isPrimary(p, l) && l.Shared.Handoff != nil {
-		consider(l.HandoffAt + minHandoffTimeout)
+	if isPrimary(p, key) && key.Shared.Handoff != nil {
+		consider(key.HandoffAt + minHandoffTimeout)
 	}
-	if t, expires := family.Expiry(l); expires {
+	if t, expires := family.Expiry(key); expires {
 		consider(t)
 	}
-	if t, waiting := family.RotationEnd(p.Region, l); waiting {
+	if t, waiting := family.RotationEnd(p.Region, key); waiting {
 		consider(t)
 	}
-	if autoRotates(p, l) {
-		consider(l.Shared.Rotation.NextAt)
+	if autoRotates(p, key) {
+		consider(key.Shared.Rotation.NextAt)
 	}
 	return at, ok
 }

@@ -242,7 +242,10 @@ func (x *GrantIndex) Fitting(query GrantQuery) iter.Seq[string] {
 	}
 }
 
-// lists returns the contents of every bucket that may hold a grant matching the query.
+// lists returns the contents, as indexes into x.slots, of every bucket that may hold a grant matching
+// the query. A bucket is keyed by operation, kind of constraint and a digest of what the constraint
+// requires: the source ARN, the whole encryption context (equality), or just one of the required pairs
+// (subset). Each pair of the request's context is therefore looked up too.
 func (x *GrantIndex) lists(query GrantQuery) (lists [][]uint32) {
 	op, ok := grantOperation(query.Operation)
 	if !ok {
@@ -261,10 +264,10 @@ func (x *GrantIndex) lists(query GrantQuery) (lists [][]uint32) {
 	if query.Source != "" {
 		add(bySource, digestPairs([]Pair{{Value: query.Source}}))
 	}
-	if x.equal+x.subset == 0 {
+	if x.equal+x.subset == 0 { // no grant is indexed by encryption context
 		return lists
 	}
-	given := folded(pairsOf(query.Context))
+	given := folded(pairsOf(query.Context)) // names are case-insensitive
 	if x.equal > 0 {
 		add(equality, digestPairs(given))
 	}

@@ -60,7 +60,8 @@ func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGr
 	case grantee != "":
 		prefix = granteeRow(t.ref, grantee, "")
 	}
-	page, err := v.page("ListGrants", string(prefix)+grantID, in.Limit, in.Marker, 50)
+	const defaultLimit = 50
+	page, err := v.page("ListGrants", string(prefix)+grantID, in.Limit, in.Marker, defaultLimit)
 	if err != nil {
 		return nil, err
 	}
@@ -68,6 +69,8 @@ func (v *View) ListGrants(f Facts, in *kmsapi.ListGrantsRequest) (*kmsapi.ListGr
 	for k := range page.rows {
 		r := GrantRef{t.ref, string(k[len(prefix):])}
 		g := v.indexedGrant(r)
+		// A scan by ID ignores the grantee, and the index also lists deleted principals of the same
+		// name.
 		if grantee == "" || f.displayPrincipal(g.Grantee, g.GranteeID) == grantee {
 			out.Grants = append(out.Grants, v.grantEntry(&f, r, g))
 		}
@@ -100,7 +103,7 @@ func (v *View) ListRetirableGrants(f Facts, in *kmsapi.ListRetirableGrantsReques
 	if err != nil {
 		return nil, err
 	}
-	if arn.IsUniqueID(name) {
+	if arn.IsUniqueID(name) { // onePrincipal would have resolved an existing principal's ID to its ARN
 		return nil, apiError(kmsapi.NotFoundException, "Retiring principal %s could not be found", name)
 	}
 	if err := v.authorizeRetirable(f, name); err != nil {
@@ -110,7 +113,8 @@ func (v *View) ListRetirableGrants(f Facts, in *kmsapi.ListRetirableGrantsReques
 		return nil, err
 	}
 	prefix := retiringRow(name, GrantRef{})
-	page, err := v.page("ListRetirableGrants", string(prefix), in.Limit, in.Marker, 50)
+	const defaultLimit = 50
+	page, err := v.page("ListRetirableGrants", string(prefix), in.Limit, in.Marker, defaultLimit)
 	if err != nil {
 		return nil, err
 	}
@@ -120,6 +124,8 @@ func (v *View) ListRetirableGrants(f Facts, in *kmsapi.ListRetirableGrantsReques
 		if l, ok := v.Family(r.Key); !ok || !live(l) {
 			continue // the key is deleted and the grant awaits garbage collection
 		}
+		// Skip the grants of a deleted principal of the same name, which is displayed as its unique
+		// ID.
 		if g := v.indexedGrant(r); f.displayPrincipal(g.Retiring, g.RetiringID) == name {
 			out.Grants = append(out.Grants, v.grantEntry(&f, r, g))
 		}

@@ -47,6 +47,7 @@ func (d *draft) grantPrincipals(in *kmsapi.CreateGrantRequest) (grantee, retirin
 			return "", "", err
 		}
 	}
+	// onePrincipal resolves IAM unique IDs to ARNs, so an ID that remains belongs to no principal.
 	switch {
 	case arn.IsUniqueID(grantee):
 		return "", "", apiError(kmsapi.InvalidArnException, "GranteePrincipal does not refer to a valid principal.")

@@ -52,7 +52,7 @@ func (v *View) locate(f Facts, op, id string, forms idForms) (*target, error) {
 	}
 	crossAccount := ref.Account != f.Caller.Account
 	foreign := policy.Resource{ARN: id, Account: ref.Account}
-	if crossAccount && f.Asker == nil {
+	if crossAccount && f.Asker == nil { // no policy is evaluated for this request, so none can allow it
 		return nil, v.deniedMissing(f, op, foreign)
 	}
 	if name.Form.IsAlias() {

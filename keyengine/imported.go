@@ -31,6 +31,11 @@ type ImportKeyMaterial struct {
 	Unusable     *kmsapi.Error // token or unwrapping error, returned after the key checks pass
 }
 
+// decide validates an import, whose material the server has already unwrapped, and passes the material
+// and its settings to the key's lifecycle state machine.
+//
+// The feature level gates stored formats during a rolling upgrade. Each newer field is set only from
+// the level at which every node that reads it supports it.
 func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 	t, err := d.importable(d.facts, "ImportKeyMaterial", c.Request.KeyId)
 	if err != nil {
@@ -44,7 +49,7 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	settings.ID = c.Material.ID
-	t.other = c.Material.ID.String()
+	t.other = c.Material.ID.String() // for error messages
 	// A multi-Region primary shares the description with its replicas, through the key record.
 	share := t.local.Shared.Multi && isPrimary(d.place, t.local) && d.recordLevel(&t.local.Shared) >= Level16
 	switch {
@@ -55,9 +60,11 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 	default:
 		settings.Description = t.local.ImportOf(settings.ID).Description
 	}
+	// Lazy selects AWS's expiry rules, under which material does not expire while it is pending
+	// rotation.
 	settings.Lazy = settings.Expires && d.Level() >= Level16
 	if d.Level() >= Level12 {
-		settings.Public = c.Public
+		settings.Public = c.Public // the public half of an asymmetric key
 	}
 	command := family.ImportMaterial{Import: settings, New: t.importsNew(c.Request), Share: share}
 	if err := d.runFamily(t, command, c.Material); err != nil {

@@ -39,7 +39,8 @@ type CreateKey struct {
 	Unfit      *kmsapi.Error
 }
 
-// decide runs all checks in AWS's order, and only then creates the key.
+// decide runs all checks in AWS's order, and only then creates the key. The server has generated the
+// key ID and material in c beforehand.
 func (c CreateKey) decide(d *draft) (any, error) {
 	in := c.Request
 	multi := val(in.MultiRegion)
@@ -61,7 +62,7 @@ func (c CreateKey) decide(d *draft) (any, error) {
 		}
 	}
 	if multi {
-		if err := d.authorizeKeyRole(d.facts); err != nil {
+		if err := d.authorizeKeyRole(d.facts); err != nil { // the service-linked role for multi-Region keys
 			return nil, err
 		}
 	}
@@ -72,7 +73,7 @@ func (c CreateKey) decide(d *draft) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.Unfit != nil {
+	if c.Unfit != nil { // the custom key store could not provide a backing key
 		return nil, c.Unfit
 	}
 	key.StoreID, key.ManagerKey = store.ID, c.ManagerKey

@@ -14,17 +14,17 @@ const lockoutMessage = "The new key policy will not allow you to update the key 
 // principals. Unless bypass is set, it also runs the lockout safety check: the policy must let the
 // caller call PutKeyPolicy. The target t is nil for a key that is being created.
 func (v *View) checkNewPolicy(f Facts, ref Ref, t *target, text string, bypass *bool) error {
-	if f.Asker == nil {
+	if f.Asker == nil { // internal requests are not checked
 		return nil
 	}
 	doc, err := policy.Parse(text)
 	if err != nil {
 		return err
 	}
-	if err := doc.CheckConditions(); err != nil && !f.Seeding {
+	if err := doc.CheckConditions(); err != nil && !f.Seeding { // seed files may use any condition key
 		return asAPIError(err)
 	}
-	if needsLevel16(doc) && v.Level() < Level16 {
+	if needsLevel16(doc) && v.Level() < Level16 { // during an upgrade, older nodes cannot parse such a policy
 		return apiError(kmsapi.KMSInternalException,
 			"A key policy without Version, or with a Resource other than *, requires feature level %d, "+
 				"but Region %s is at level %d. Upgrade all of its nodes.",

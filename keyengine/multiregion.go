@@ -40,12 +40,14 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	init := c.replicaInit(d, key)
+	// The record carries the initial settings of all replicas still being created, so limit their
+	// total size.
 	if pendingInit(&t.local.Shared)+initBytes(init) > maxPendingInit {
 		return nil, apiError(kmsapi.LimitExceededException,
 			"%s is being replicated to other Regions with large policies. "+
 				"Try again when those replicas are no longer Creating.", t.arn)
 	}
-	replicate := family.Replicate{To: region, Init: init, Life: d.Peer(region)}
+	replicate := family.Replicate{To: region, Init: init, Life: d.Peer(region)} // Life is that Region's recovery epoch
 	if err := d.runFamily(t, replicate); err != nil {
 		return nil, err
 	}

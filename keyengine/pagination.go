@@ -70,25 +70,27 @@ func (p *page) end() (truncated *bool, next *string) {
 	return new(true), new(marker{List: p.list, Scope: p.scope, Last: string(p.lastKey[len(p.scope):])}.String())
 }
 
-// page returns one page of the rows under prefix. Its markers are valid only for the same prefix.
-func (v *View) page(list, prefix string, wanted *int32, from *string, defaultLimit int) (*page, error) {
-	n := limit(wanted, defaultLimit)
-	tail, err := parseMarker(from, list, prefix)
+// page returns one page of the rows under prefix, for a list operation with the given Limit and
+// Marker. Its markers are valid only for the same operation and prefix. The rows are read lazily, and
+// only once: iterating over them records the last key and whether more follow, for the next marker.
+func (v *View) page(list, prefix string, requestedLimit *int32, pageMarker *string, defaultLimit int) (*page, error) {
+	remaining := limit(requestedLimit, defaultLimit)
+	lastItem, err := parseMarker(pageMarker, list, prefix)
 	if err != nil {
 		return nil, err
 	}
 	var after []byte
-	if tail != "" {
-		after = []byte(prefix + tail)
+	if lastItem != "" {
+		after = []byte(prefix + lastItem)
 	}
 	p := &page{list: list, scope: prefix}
 	p.rows = func(yield func(k, value []byte) bool) {
 		for k, value := range v.rows.Scan([]byte(prefix), after) {
-			if n == 0 {
+			if remaining == 0 {
 				p.more = true
 				return
 			}
-			n--
+			remaining--
 			p.lastKey = append(p.lastKey[:0], k...)
 			if !yield(k, value) {
 				return

@@ -60,8 +60,9 @@ type (
 	AdvanceSealingKey struct{ Step uint64 }
 )
 
-// decide passes a valid key record to the key's state machine. If the record creates a replica here,
-// decide also stores the replica's policy, tags and description.
+// decide validates a key record (a multi-Region key's replicated state) from another Region, and
+// passes it to the key's state machine with any key material that it carried. If the record creates a
+// replica here, decide also stores the replica's policy, tags and description.
 func (c ReceiveRecord) decide(d *draft) (any, error) {
 	r := &c.Record
 	ref := Ref{Account: r.Account, KeyID: r.KeyID}
@@ -74,7 +75,7 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 	if r.Partition != d.place.Partition {
 		return nil, validationError("key record belongs to another AWS partition")
 	}
-	if d.staleSender(c.By) {
+	if d.staleSender(c.By) { // ignore a message sent before its sender lost part of its log
 		return nil, nil
 	}
 	if d.Level() < Level12 && family.CausesRejoin(d.place.Region, localOrNew(d.rows, ref), r) {
@@ -82,7 +83,7 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 			"until all nodes in %s are upgraded to feature level %d."
 		return nil, apiError(kmsapi.KMSInternalException, format, ref, d.place.Region, Level12)
 	}
-	init := d.initFor(r)
+	init := d.initFor(r) // the settings that ReplicateKey requested for a replica here
 	// Decline a replica that exceeds the quota or has invalid settings. The state machine reports
 	// the reason to the primary.
 	if c.Refuse == "" && !live(localOrNew(d.rows, ref)) {

@@ -78,6 +78,9 @@ type RotateKeyOnDemand struct {
 	Duration int64 // milliseconds; ignored below Level16
 }
 
+// decide starts an on-demand rotation in the key's lifecycle state machine, or succeeds without effect
+// if one is in progress. It rejects the request if an automatic rotation is in progress or imminent,
+// or if the key has used up its on-demand rotations.
 func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 	t, err := d.rotatable("RotateKeyOnDemand", c.Request.KeyId)
 	if err != nil {
@@ -88,6 +91,8 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 	if r.RotatingOnDemand() { // join the rotation in progress
 		return out, nil
 	}
+	// Pending generated material means an unfinished rotation. Pending imported material awaits this
+	// request.
 	if r.Origin == family.OriginAWS && !r.Pending.IsZero() {
 		return nil, t.rejectionError(&family.Rejection{Cause: family.RotationInProgress})
 	}
@@ -103,7 +108,7 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 	if d.facts.Seeding { // a seed file's earlier rotations do not count against the on-demand limit
 		rotate.Type = family.Automatic
 	}
-	if d.recordLevel(r) >= Level16 {
+	if d.recordLevel(r) >= Level16 { // every node that reads the key record supports a minimum duration
 		rotate.Duration = c.Duration
 	}
 	if err := d.runFamily(t, rotate, c.Material); err != nil {
@@ -190,14 +195,16 @@ func (v *View) ListKeyRotations(f Facts, in *kmsapi.ListKeyRotationsRequest) (*k
 	all := string(val(in.IncludeKeyMaterial)) == "ALL_KEY_MATERIAL"
 	var listed []family.Material
 	for _, m := range t.local.Shared.Materials {
-		// Initial also covers imported material that is pending rotation.
+		// ALL_KEY_MATERIAL adds the key's first material and imported material that is pending rotation.
+		// Both have the type Initial.
 		if m.RotatedAt != 0 || (all && m.Type == family.Initial) {
 			listed = append(listed, m)
 		}
 	}
 	sortKey := func(m family.Material) string { return fmt.Sprintf("%010d%s", m.Number, m.ID) }
-	scope := t.ref.String() + fmt.Sprint(all)
-	shown, truncated, next, err := pageOf(listed, sortKey, "ListKeyRotations", scope, in.Limit, in.Marker, 100)
+	scope := t.ref.String() + fmt.Sprint(all) // a marker is valid only for the same key and filter
+	const defaultLimit = 100
+	shown, truncated, next, err := pageOf(listed, sortKey, "ListKeyRotations", scope, in.Limit, in.Marker, defaultLimit)
 	if err != nil {
 		return nil, err
 	}

@@ -82,9 +82,10 @@ var rejectionErrors = [family.StateSuspended + 1]struct{ code, format string }{
 	},
 }
 
-// rejectionError converts a rejection from the key's lifecycle state machine (package family) into
-// the error that AWS returns. Errors that depend on the operation, or that name more than the key, are
-// built here. The rest come from rejectionErrors.
+// rejectionError converts a rejection from the key's lifecycle state machine (package family) into the
+// error that AWS returns. Errors that depend on the operation, or that name more than the key, are
+// built here. The rest come from rejectionErrors. t.other holds the target Region or the key material
+// ID of the request.
 func (t *target) rejectionError(r *family.Rejection) error {
 	cause, key := r.Cause, t.arn
 	switch {

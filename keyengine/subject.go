@@ -16,8 +16,9 @@ type Subject string
 func keySubject(r Ref) Subject                  { return Subject("key/" + r.Account + "/" + r.KeyID) }
 func aliasSubject(account, name string) Subject { return Subject(account + "/" + name) }
 
-// SubjectOfRow returns the key or alias that a change to row affects, or "" if none. If all is
-// true, the change may affect any request. rows.go lists the row prefixes.
+// SubjectOfRow returns the key or alias that a change to row affects, or "" if none. If all is true,
+// the change may affect any request. A node uses this to make a read wait only for the log records
+// that concern it. rows.go lists the row prefixes.
 func SubjectOfRow(row []byte) (s Subject, all bool) {
 	prefix, tail, _ := bytes.Cut(row, []byte("/"))
 	switch string(prefix) {
@@ -30,17 +31,17 @@ func SubjectOfRow(row []byte) (s Subject, all bool) {
 			return keySubject(Ref{account, id}), false
 		}
 		return aliasSubject(account, rest), false
-	case "g":
+	case "g": // a grant, or an index of grants
 		return subjectOfGrant(row), false
-	case "s": // a store's connection state affects all its keys
+	case "s": // a custom key store's connection state affects all its keys
 		return "", IsStoreRow(row)
 	case "m", "d", "o", "t": // key material (tracked through the key's own row) and internal bookkeeping
 		return "", false
 	case "c": // counters; those not listed here, such as the clock, may affect any request
-		unread := []string{
+		affectNoRead := []string{
 			prefixCount, RowLeaf, prefixPeer, prefixPeerLevel, prefixUsed, prefixErased, prefixGrantCount,
 		}
-		for _, name := range unread {
+		for _, name := range affectNoRead {
 			if bytes.HasPrefix(row, []byte(name)) {
 				return "", false
 			}

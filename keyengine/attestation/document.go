@@ -95,6 +95,9 @@ func Parse(document []byte) (*Document, error) {
 	return d, nil
 }
 
+// parse decodes a Nitro Enclaves or NitroTPM attestation document, which is a COSE_Sign1 message with
+// a CBOR payload, and checks its format. It does not verify the signature, but keeps what
+// [Document.Verify] needs to do so.
 func parse(document []byte) (*Document, error) {
 	if len(document) > MaxDocument {
 		return nil, fmt.Errorf("size is %d bytes, limit is %d", len(document), MaxDocument)
@@ -103,7 +106,7 @@ func parse(document []byte) (*Document, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(document) > 0 && document[0] == tagSign1 {
+	if len(document) > 0 && document[0] == tagSign1 { // the CBOR tag is optional
 		document = document[1:]
 	}
 	var s sign1
@@ -123,20 +126,30 @@ func parse(document []byte) (*Document, error) {
 		return nil, fmt.Errorf("payload: %w", err)
 	}
 	nitroTPM := p.PCRs == nil
-	if nitroTPM {
+	if nitroTPM { // NitroTPM has its platform configuration registers (PCRs) in another field
 		p.PCRs, p.NitroTPMPCRs = p.NitroTPMPCRs, nil
 	}
 	if err := p.check(); err != nil {
 		return nil, err
 	}
+	// The signature covers COSE's Sig_structure: context, protected header, external data (none) and
+	// payload.
 	signed, err := cbor.Marshal([]any{"Signature1", s.Protected, []byte{}, s.Payload})
 	if err != nil {
 		return nil, err
 	}
 	return &Document{
-		ModuleID: p.ModuleID, Timestamp: time.UnixMilli(int64(p.Timestamp)).UTC(), PCRs: p.PCRs, NitroTPM: nitroTPM,
-		PublicKey: p.PublicKey, UserData: p.UserData, Nonce: p.Nonce,
-		certificate: p.Certificate, bundle: p.CABundle, toBeSigned: signed, signature: s.Signature,
+		ModuleID:    p.ModuleID,
+		Timestamp:   time.UnixMilli(int64(p.Timestamp)).UTC(),
+		PCRs:        p.PCRs,
+		NitroTPM:    nitroTPM,
+		PublicKey:   p.PublicKey,
+		UserData:    p.UserData,
+		Nonce:       p.Nonce,
+		certificate: p.Certificate,
+		bundle:      p.CABundle,
+		toBeSigned:  signed,
+		signature:   s.Signature,
 	}, nil
 }
 
@@ -144,7 +157,8 @@ func parse(document []byte) (*Document, error) {
 // represent.
 const maxTimestamp = 253402300799999
 
-// check validates the payload's required fields and size limits.
+// check validates the payload's required fields and size limits. The caller has moved NitroTPMPCRs to
+// PCRs, unless the document has both.
 func (p *payload) check() error {
 	switch {
 	case p.ModuleID == "":
@@ -163,7 +177,7 @@ func (p *payload) check() error {
 		return fmt.Errorf("user_data or nonce is longer than %d bytes", maxUserData)
 	}
 	for i, pcr := range p.PCRs {
-		if n := len(pcr); i >= maxPCRs || (n != 32 && n != 48 && n != 64) {
+		if n := len(pcr); i >= maxPCRs || (n != 32 && n != 48 && n != 64) { // SHA-256, SHA-384 or SHA-512
 			return fmt.Errorf("PCR %d (%d bytes) has an invalid index or length", i, n)
 		}
 	}

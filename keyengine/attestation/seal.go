@@ -54,12 +54,13 @@ type oaepParameters struct {
 // The outer elements use BER indefinite lengths. DER would also be valid CMS, but AWS returns this
 // form and the Nitro Enclaves SDK parses no other.
 func Seal(random io.Reader, to *rsa.PublicKey, plaintext []byte) ([]byte, error) {
-	secret := make([]byte, 32+aes.BlockSize)
+	const keyBytes = 32 // AES-256
+	secret := make([]byte, keyBytes+aes.BlockSize)
 	defer clear(secret)
 	if _, err := io.ReadFull(random, secret); err != nil {
 		return nil, fmt.Errorf("generate content key: %w", err)
 	}
-	key, iv := secret[:32], bytes.Clone(secret[32:])
+	key, iv := secret[:keyBytes], bytes.Clone(secret[keyBytes:])
 	content, err := encryptCBC(key, iv, plaintext)
 	if err != nil {
 		return nil, err

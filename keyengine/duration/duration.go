@@ -25,11 +25,12 @@ func Parse(text string) (time.Duration, error) {
 	if strings.Trim(days, "0123456789.") != "" || strings.ContainsAny(rest, "+-") {
 		return 0, errInvalid
 	}
-	perHour, err := time.ParseDuration(days + "h")
-	if err != nil || perHour > math.MaxInt64/24 {
+	// time.ParseDuration has no unit for days, so parse the number as hours and scale it.
+	daysAsHours, err := time.ParseDuration(days + "h")
+	if err != nil || daysAsHours > math.MaxInt64/24 {
 		return 0, errInvalid
 	}
-	d := 24 * perHour
+	d := 24 * daysAsHours
 	if rest != "" {
 		more, err := time.ParseDuration(rest)
 		if err != nil || more > math.MaxInt64-d {

@@ -46,6 +46,9 @@ func (d *decision) decide(c Command) error {
 	return d.dispatch(c)
 }
 
+// dispatch runs the handler for c, which emits its events into d, and returns any rejection.
+// Replication messages and internal commands are never rejected. A response to a recovery query (Hear)
+// is ignored, because only decideSuspended needs it.
 func (d *decision) dispatch(c Command) error {
 	switch c := c.(type) {
 	case ReceiveRecord:

@@ -63,6 +63,8 @@ func Describe(e Event) string {
 	return name
 }
 
+// describeWrite returns the text that follows the event's name when e writes the key record r: the new
+// version, and what changed. "+" and "-" mark a Region that joins or leaves the key.
 func describeWrite(e Event, r Record) string {
 	s := " " + r.Version.String()
 	switch e := e.(type) {

@@ -6,29 +6,29 @@ import "slices"
 // [Decide], so that changing them never changes the result of replaying an old log. Evolve replaces
 // slices and pointers in l instead of modifying them, so shallow copies of l stay valid.
 func Evolve(region string, l *MemberState, e Event) {
-	if r, ok := WrittenRecord(e); ok {
+	if r, ok := WrittenRecord(e); ok { // this Region, as primary, wrote the key record (the replicated state)
 		l.Shared, l.Signature = r, nil
 		evolvePrimary(region, l, e)
 		return
 	}
 	switch e := e.(type) {
-	case StatusReceived:
+	case StatusReceived: // the primary stores a replica's report of its state
 		l.View = withStatus(l.View, e.Status)
 	case RecordAccepted:
 		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
 	case ReplicaCreated:
 		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
 		resetMember(l, Creating)
-		l.Inc = e.Inc
-	case ReplicaRefused:
+		l.Inc = e.Inc // the incarnation, which tells this replica from earlier ones in the Region
+	case ReplicaRefused: // leaves a tombstone
 		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
 		resetMember(l, Deleted)
 		l.Inc, l.Reason = e.Inc, e.Reason
-	case Orphaned:
+	case Orphaned: // deleted, but keeps its key material until the primary has it
 		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
 		resetMember(l, Deleted)
 		l.Inc, l.Reason, l.Orphan = e.Inc, e.Reason, true
-	case Returned:
+	case Returned: // rejoins after being declared lost
 		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
 		l.Inc = e.Inc
 		l.Updating, l.Ready = false, 0
@@ -37,17 +37,17 @@ func Evolve(region string, l *MemberState, e Event) {
 		l.Orphan, l.Held = false, nil
 	case ReplicaCompleted:
 		l.Complete, l.State = true, e.State
-	case MaterialImported:
+	case MaterialImported: // received from another Region
 		l.Held = union(l.Held, e.Materials)
-	case Frozen:
+	case Frozen: // consents to becoming the primary
 		l.Updating, l.Ready = true, e.Attempt
-	case Thawed:
+	case Thawed: // no longer takes part in a move of the primary
 		l.Updating, l.Ready = false, 0
 	case HandoffRefused:
 		l.Refused, l.Reason = e.Attempt, e.Reason
-	case StatusAdvanced:
+	case StatusAdvanced: // a new version of this replica's report to the primary
 		l.SV = e.SV
-	case MaterialPlaced:
+	case MaterialPlaced: // imported by a client
 		l.Held = union(l.Held, []MaterialID{e.Import.ID})
 		l.Imports = withImport(l.Imports, e.Import)
 	case MaterialErased:
@@ -55,7 +55,7 @@ func Evolve(region string, l *MemberState, e Event) {
 		if !e.Expired {
 			l.Imports = erasedImports(l.Imports, e.Materials, &l.Shared)
 		}
-	case FamilySuspended:
+	case FamilySuspended: // recovering from log loss, until the Regions in Awaits respond
 		l.Suspended, l.Awaits = true, e.Awaits
 	case PeerHeard:
 		applyPeerHeard(l, e)
@@ -68,7 +68,10 @@ func Evolve(region string, l *MemberState, e Event) {
 	}
 }
 
-// evolvePrimary applies what an event that writes the key record changes besides that record.
+// evolvePrimary updates the Region-local state in l for an event in which this Region, as primary,
+// wrote the key record (the replicated state). The caller has stored the record itself. A handoff
+// moves the primary role to another Region, and a certificate is the signed statement of such a
+// change.
 func evolvePrimary(region string, l *MemberState, e Event) {
 	switch e := e.(type) {
 	case FamilyCreated:
@@ -78,7 +81,7 @@ func evolvePrimary(region string, l *MemberState, e Event) {
 		l.Updating, l.HandoffAt = true, e.At
 	case HandoffAborted:
 		l.Updating, l.HandoffAt = false, 0
-	case PrimaryRelinquished:
+	case PrimaryRelinquished: // only a primary keeps View, the replicas' status reports
 		l.View, l.HandoffAt = nil, 0
 		l.Certificates = withCertificates(l.Certificates, []Certificate{e.Certificate})
 	case PrimaryTaken:
@@ -87,14 +90,14 @@ func evolvePrimary(region string, l *MemberState, e Event) {
 		clearHandoff(l)
 		l.HandoffAt = 0
 		l.Certificates = withCertificates(l.Certificates, []Certificate{e.Certificate})
-	case PrimaryResumed:
+	case PrimaryResumed: // after recovery from log loss
 		clearRecovery(l)
 		clearHandoff(l)
 		l.HandoffAt = 0
 		l.Certificates = withCertificates(l.Certificates, []Certificate{e.Certificate})
 	case RotationStarted:
 		l.Held = union(l.Held, []MaterialID{e.Record.Pending})
-	case MaterialSalvaged:
+	case MaterialSalvaged: // key material that the record did not list is added to it
 		l.Held = union(l.Held, e.Materials)
 	}
 }

@@ -108,9 +108,9 @@ func (d *decision) importMaterial(c ImportMaterial) error {
 		return err
 	}
 	known := lists(d.local.Shared.Materials, c.Import.ID)
-	var shared string // the description, if it belongs in the key record instead of the local metadata
+	var sharedDescription string // the description, if it belongs in the key record instead of the local metadata
 	if c.Share {
-		shared = c.Import.Description
+		sharedDescription = c.Import.Description
 		c.Import.Description = ""
 	}
 	switch {
@@ -119,16 +119,18 @@ func (d *decision) importMaterial(c ImportMaterial) error {
 	case c.New && known:
 		return reject(MaterialKnown)
 	case c.New:
-		if err := d.addMaterial(c.Import.ID, shared); err != nil {
+		if err := d.addMaterial(c.Import.ID, sharedDescription); err != nil {
 			return err
 		}
 	case c.Share && d.isPrimary():
-		d.describeMaterial(c.Import.ID, shared)
+		d.describeMaterial(c.Import.ID, sharedDescription)
 	}
-	if !has(d.local.Held, c.Import.ID) || !d.local.ImportOf(c.Import.ID).equal(c.Import) {
+	unchanged := has(d.local.Held, c.Import.ID) && d.local.ImportOf(c.Import.ID).equal(c.Import)
+	if !unchanged {
 		d.emit(MaterialPlaced{Import: c.Import})
 	}
-	// As at AWS, an import also enables a disabled key, unless it only prepares a rotation.
+	// As at AWS, an import also enables a disabled key, unless it only prepares a rotation. Permanent
+	// material is any that is not pending rotation, and Complete means that the key's creation has finished.
 	enables := d.local.State == PendingImport || (d.local.State == Disabled && d.local.Shared.Permanent(c.Import.ID))
 	if enables && d.local.Complete && holdsPermanent(d.local.Held, &d.local.Shared) {
 		d.emit(KeyEnabled{})

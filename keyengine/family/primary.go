@@ -57,7 +57,8 @@ func (d *decision) updatePrimary(c *UpdatePrimary) error {
 		return err
 	}
 	if d.local.Updating {
-		// A repeated request succeeds, whether the role is still proposed or already offered.
+		// A repeated request succeeds, whether the target has yet to consent (proposed) or has consented
+		// and has yet to take over (offered).
 		h := d.local.Shared.Handoff
 		proposed := h != nil && h.To == to
 		offered := h == nil && d.local.Shared.Primary == to
@@ -76,6 +77,8 @@ func (d *decision) updatePrimary(c *UpdatePrimary) error {
 	if m == nil || m.Gone {
 		return reject(NoReplica)
 	}
+	// Agreed means that the target has just responded that it could take the role, which overrides its
+	// last report.
 	if state := d.reportedState(m); state != Enabled && !c.Agreed {
 		return &Rejection{Cause: TargetNotEnabled, State: state, Region: to}
 	}

@@ -24,9 +24,9 @@ func (d *decision) receiveRecord(c *ReceiveRecord) {
 		return
 	}
 	if reason := d.invariantViolation(r); reason != "" {
-		// This Region wrote the record and then lost it with its log. Recovery did not find it,
-		// because the Region that had a copy had been declared lost. Run recovery again instead of
-		// halting the key.
+		// If this Region has ever lost log records (Life > 1) and wrote this record, it lost the record too.
+		// Recovery did not find it, because the Region that had a copy had been declared lost. Run recovery
+		// again instead of halting the key.
 		if d.env.Life > 1 && r.Writer == d.env.Region {
 			d.suspend(r)
 			d.adopt(c)
@@ -37,7 +37,7 @@ func (d *decision) receiveRecord(c *ReceiveRecord) {
 	}
 	m := r.member(d.env.Region)
 	switch {
-	case d.survives(r):
+	case d.survives(r): // the key exists here, and still does under the new record
 		d.acceptAsLiveMember(c)
 	case m != nil && !m.Gone && d.local.Inc.Less(m.Inc): // the record adds a replica here
 		d.join(c, m.Inc)
@@ -260,7 +260,7 @@ func (d *decision) receiveStatus(c *ReceiveStatus) {
 	}
 	s := &c.Status
 	old := d.local.status(s.From)
-	order := +1
+	order := +1 // a replica's first report counts as newer
 	if old != nil {
 		order = cmp.Or(s.Inc.Compare(old.Inc), cmp.Compare(s.SV, old.SV))
 	}
@@ -270,7 +270,7 @@ func (d *decision) receiveStatus(c *ReceiveStatus) {
 	if order > 0 { // a duplicate is not stored again, but may carry key material
 		d.emit(StatusReceived{Status: *s})
 	}
-	if !d.isPrimary() {
+	if !d.isPrimary() { // the record names this Region as primary, but the key is deleted here
 		return
 	}
 	if ShouldReadmit(&d.local, s) {

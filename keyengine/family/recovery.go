@@ -27,8 +27,9 @@ func (d *decision) minStatusVersion() uint64 {
 }
 
 // decideSuspended handles a command for a key that is suspended while its Region recovers from log
-// loss. Only commands that advance recovery take effect. Status reports and timer ticks are
-// ignored, and client commands are rejected.
+// loss. Only commands that advance recovery take effect. Status reports and timer ticks are ignored,
+// and client commands are rejected. An operator can stop the wait for a lost Region, or force a
+// promotion once all Regions have responded.
 func (d *decision) decideSuspended(c Command) error {
 	d.restartRecoveryIfNeeded()
 	if CanResume(d.env.Region, &d.local) { // recovery started with no Region to query
@@ -57,7 +58,7 @@ func (d *decision) decideSuspended(c Command) error {
 	default:
 		return firstError(d.local.mustExist(), reject(StateSuspended))
 	}
-	d.resume()
+	d.resume() // does nothing unless the command completed the recovery
 	return nil
 }
 
@@ -159,7 +160,7 @@ func RecoveryPeers(region string, peers []string, r *Record) []string {
 // far.
 func (d *decision) adopt(c *ReceiveRecord) {
 	r := &c.Record
-	if !d.local.Shared.Version.Less(r.Version) {
+	if !d.local.Shared.Version.Less(r.Version) { // not newer, but it may still deliver key material
 		if d.local.Live() {
 			d.importMaterials(d.admissibleMaterials(c.From, r, c.Carried))
 		}
@@ -170,9 +171,9 @@ func (d *decision) adopt(c *ReceiveRecord) {
 	}
 	m := r.member(d.env.Region)
 	switch {
-	case d.survives(r):
+	case d.survives(r): // the key exists here, and still does under the new record
 		d.acceptRecord(c)
-		if d.local.Updating { // resume reconsiders any handoff that is still pending
+		if d.local.Updating { // leave the state Updating; resume reconsiders any handoff that is still pending
 			d.emit(Thawed{})
 		}
 	case m != nil && !m.Gone && d.local.Inc.Less(m.Inc): // the record adds a replica here
@@ -184,38 +185,53 @@ func (d *decision) adopt(c *ReceiveRecord) {
 	}
 }
 
-// handleQueryResponse processes a Region's response to a recovery query. Recovery stops waiting for
-// that Region only if it cannot obtain more key material than it reported, and the local Region
-// already has its record and key material. Otherwise the Region stays in Awaits and is queried
-// again.
+// handleQueryResponse processes a peer's response to the query that this Region sends after losing
+// part of its log. Each such loss starts a new life (recovery epoch).
+//
+// A recovering primary drops key material that no peer reported, so a response counts only if the peer
+// cannot obtain more material than it reported, and this Region already has the peer's key record and
+// material. Otherwise the peer stays in Awaits and is queried again.
 func (d *decision) handleQueryResponse(c *Hear) {
 	if c.Life != d.env.Life || d.local.Shared.Version.Less(c.Version) {
 		return // response to an earlier life's query, or its newer record is not yet applied
 	}
 	if !d.livesMatch(c) || Outdated(&d.local, c.From, c.Version) {
-		return // the responder may still receive key material; query it again
+		return // the peer disagrees about a recovery or the primary, so it may still receive key material
 	}
-	// The responder can never send material whose bytes it lost, so hold the ID alone, as it does.
+	// Material in both Held and Lacks is an ID whose bytes the peer lost. The peer can never send them, so
+	// hold the ID alone, as it does.
 	if d.local.Live() {
 		lost := intersection(c.Held, c.Lacks)
 		d.importMaterials(d.admissibleMaterials(c.From, &Record{Version: c.Version}, lost))
 	}
-	listed := d.local.Live() && d.local.Shared.Lists(d.env.Region, d.local.Inc)
-	// Obtain the responder's key material first, unless a recovering primary will supply it.
-	if listed && (d.local.Shared.Primary == d.env.Region || !d.primaryRecovering()) {
-		for _, id := range c.Held {
-			missing := !has(d.local.Held, id) || has(c.Undelivered, id)
-			if missing && !d.local.Shared.External() && lists(d.local.Shared.Materials, id) {
-				return
-			}
-		}
+	if d.needsMaterialFrom(c) {
+		return
 	}
 	if d.local.Orphan && d.primaryLostData(c) {
-		return // wait until the primary has recovered this orphan's key material
+		return // the key is deleted here, but keeps its material until the primary has recovered it
 	}
 	if slices.Contains(d.local.Awaits, c.From) {
 		d.emit(PeerHeard{Region: c.From, Known: d.knownRecoveries()})
 	}
+}
+
+// needsMaterialFrom reports whether the local key must still obtain key material that the sender of a
+// recovery response holds. Imported material is never replicated, so it does not count.
+func (d *decision) needsMaterialFrom(c *Hear) bool {
+	listed := d.local.Live() && d.local.Shared.Lists(d.env.Region, d.local.Inc)
+	if !listed {
+		return false
+	}
+	if d.local.Shared.Primary != d.env.Region && d.primaryRecovering() {
+		return false // the primary will supply the material
+	}
+	for _, id := range c.Held {
+		missing := !has(d.local.Held, id) || has(c.Undelivered, id)
+		if missing && !d.local.Shared.External() && lists(d.local.Shared.Materials, id) {
+			return true
+		}
+	}
+	return false
 }
 
 // primaryRecovering reports whether the primary appears to be recovering from log loss. When a

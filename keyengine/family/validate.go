@@ -41,8 +41,8 @@ func (r *Record) Validate() error {
 	return r.validateMaterials()
 }
 
-// validateMembers checks the member list, and that the primary, the writer and the target of any
-// handoff are live members.
+// validateMembers checks the record's list of members (the key's primary and replicas). It also checks
+// that the primary, the Region that wrote the record and the target of any handoff are live members.
 func (r *Record) validateMembers() error {
 	for i := range r.Members {
 		m := &r.Members[i]
@@ -51,7 +51,7 @@ func (r *Record) validateMembers() error {
 			return errors.New("key record has a member with an empty or overlong Region name")
 		case i > 0 && strings.Compare(r.Members[i-1].Region, m.Region) >= 0:
 			return errors.New("key record members are unsorted or duplicated")
-		case m.Inc.Epoch == 0 || r.Version.Less(m.Inc):
+		case m.Inc.Epoch == 0 || r.Version.Less(m.Inc): // Inc is the record version that added the member
 			return fmt.Errorf("key record member %s has an incarnation that is unset or newer than the record",
 				m.Region)
 		case m.Init != nil && (len(m.Init.Caller) > MaxCaller || len(m.Init.By) > MaxReason):
@@ -62,7 +62,8 @@ func (r *Record) validateMembers() error {
 		}
 	}
 	primary, writer := r.member(r.Primary), r.member(r.Writer)
-	isOffer := r.Version.Seq == 0 && r.Version.Epoch > 1 // written by the old primary, for the new one
+	// In a handoff, the old primary writes record 0 of the next epoch, which names the new primary.
+	isOffer := r.Version.Seq == 0 && r.Version.Epoch > 1
 	switch {
 	case primary == nil || primary.Gone:
 		return errors.New("key record's primary is not a live member of the multi-Region key")

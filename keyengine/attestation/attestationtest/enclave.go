@@ -11,6 +11,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Enclave is a fake attested party that holds an RSA key.
@@ -59,15 +60,17 @@ func (e *Enclave) Open(message []byte) ([]byte, error) {
 type message struct{ key, iv, content []byte }
 
 // parseMessage parses a CMS message as AWS's clients do: the outer elements must have indefinite
-// lengths, and the inner ones must be DER.
+// lengths, and the inner ones must be DER. It returns the encrypted content key, the IV and the
+// ciphertext.
 func parseMessage(b []byte) (m message, err error) {
+	const indefiniteLength, endOfContents = 0x80, "\x00\x00"
 	// expectHeaders and read consume the start of b. After the first error, they do nothing.
 	expectHeaders := func(want ...byte) {
 		for _, w := range want {
 			if err != nil {
 				return
 			}
-			if len(b) < 2 || b[0] != w || b[1] != 0x80 {
+			if len(b) < 2 || b[0] != w || b[1] != indefiniteLength {
 				err = fmt.Errorf("want tag %#x with indefinite length at %d bytes from the end", w, len(b))
 				return
 			}
@@ -92,14 +95,14 @@ func parseMessage(b []byte) (m message, err error) {
 		IV []byte
 	}
 	const sequence, tagged = 0x30, 0xa0
-	expectHeaders(sequence)
+	expectHeaders(sequence) // ContentInfo
 	read(&kind)
-	expectHeaders(tagged, sequence)
+	expectHeaders(tagged, sequence) // EnvelopedData
 	read(&version)
 	if err == nil {
 		b, err = asn1.UnmarshalWithParams(b, &recipients, "set")
 	}
-	expectHeaders(sequence)
+	expectHeaders(sequence) // EncryptedContentInfo
 	read(&contentKind)
 	read(&algorithm)
 	expectHeaders(tagged)
@@ -107,7 +110,7 @@ func parseMessage(b []byte) (m message, err error) {
 	if err != nil {
 		return m, err
 	}
-	if string(b) != string(make([]byte, 10)) {
+	if string(b) != strings.Repeat(endOfContents, 5) { // one for each header above
 		return m, fmt.Errorf("got trailer %x, want five end-of-contents markers", b)
 	}
 	if len(recipients) != 1 || version != 2 || recipients[0].Version != 2 {

@@ -10,7 +10,8 @@ import (
 
 // This file derives the steps of aliases. An alias is a register that holds a key ID.
 
-// alias returns the object of an alias, or nil for that of an AWS managed key, which no request writes.
+// alias returns the model of an alias, a register that holds its target's key ID, and creates it on first
+// use. It returns nil for the alias of an AWS managed key, which no request writes.
 func (a *analysis) alias(account, region, name string) *object {
 	if strings.HasPrefix(name, "alias/aws/") {
 		return nil
@@ -19,6 +20,8 @@ func (a *analysis) alias(account, region, name string) *object {
 	if o := all.items[name]; o != nil {
 		return o
 	}
+	// In a gap, the alias may change without a recorded request. The cause is a restore, or a write that
+	// bypassed the recorder; bypassed[""] holds those that may have changed anything in a Region.
 	var gaps []interval
 	for _, mark := range slices.Concat(a.bypassed[""], a.bypassed[name], a.restores) {
 		if mark.Place == "" || mark.Place == region {
@@ -30,12 +33,14 @@ func (a *analysis) alias(account, region, name string) *object {
 		property: "the target",
 		initial:  anyValue,
 		gaps:     merged(gaps),
-		vanishes: func(target string) int64 { // an alias is deleted with its key
+		// An alias is deleted with its key, so it may vanish from the time at which the key may.
+		vanishes: func(target string) int64 {
 			if m := a.known(account, region, target); m != nil {
 				return m.deletable
 			}
 			return always
 		},
+		// A key that was created during the history cannot be the alias's initial target.
 		isNew: func(target string) bool {
 			m := a.known(account, region, target)
 			return m != nil && m.family.creation != nil

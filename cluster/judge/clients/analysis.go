@@ -85,11 +85,16 @@ func (c *conditions) after(n int) *conditions {
 	return &part
 }
 
+// run splits requests into the histories of single objects, such as a key, an alias or a tag, and leaves
+// them in a.objects for the checkers. A request adds a step to each object that it reads or writes.
 func (a *analysis) run(requests []*request) {
 	requests = a.mergeRetries(requests)
 	a.directory = newDirectory(requests)
 	a.requests = a.withPossibleCallers(requests)
 	a.index()
+
+	// Find the keys, and how each can change without a request. A family is a key in all its Regions,
+	// and a member is that key in one Region.
 	for _, r := range a.requests {
 		a.attach(r, a.resolve(r))
 		a.findListedKeys(r)
@@ -101,7 +106,8 @@ func (a *analysis) run(requests []*request) {
 		a.addKeyObjects(m)
 	}
 
-	// The order matters: a timeline can be used only once its object has all its writes.
+	// Add the steps. The order matters: the last passes look up an object's possible values in its
+	// timeline, which is built once and must therefore have all the writes by then.
 	for _, r := range a.requests {
 		a.addKeySteps(r)
 		a.addAliasSteps(r)

@@ -85,16 +85,19 @@ func (c *collection) addList(r *request, names []string) {
 	}
 }
 
-// completeCollection adds the steps that depend on all of a collection's items being known.
+// completeCollection adds the steps that can be derived only once all items of c, such as all tags of a
+// key, are known: each item's value at the creation of its key, and a read of "absent" for the complete
+// List responses that omit the item.
 func (a *analysis) completeCollection(c *collection) {
 	byLevel := map[string][]listing{}
 	for _, l := range c.lists {
 		level := l.req.level
 		if l.req.strong() {
-			level = ""
+			level = "" // all linearizable consistency levels form one group
 		}
 		byLevel[level] = append(byLevel[level], l)
 	}
+	// addOmissions uses binary search, for which it needs the running maximum of the end times.
 	for _, lists := range byLevel {
 		slices.SortStableFunc(lists, func(a, b listing) int { return cmp.Compare(a.start, b.start) })
 		latest := always

@@ -8,31 +8,32 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// checkConverged compares the Regions' responses after each mark "quiet", for as long as nothing can
-// have changed the key again.
+// checkConverged checks that the Regions agree about a multi-Region key once replication has finished,
+// which the history records with the mark "quiet". From each such mark until the key may change again,
+// every linearizable read must match the first of its kind, and every listed Region must have the key.
 func (a *analysis) checkConverged(f *family) {
 	if !f.multi {
 		return
 	}
 	for i, quiet := range f.quiets {
-		rest := interval{quiet.At, a.nextChange(f, quiet.At)}
+		stable := interval{quiet.At, a.nextChange(f, quiet.At)}
 		if i+1 < len(f.quiets) {
-			rest.end = min(rest.end, f.quiets[i+1].At)
+			stable.end = min(stable.end, f.quiets[i+1].At)
 		}
-		var described, status *request
+		var firstDescribe, firstRotationStatus *request
 		var notFound []*request
 		for _, r := range f.requests {
 			switch {
-			case r.Start < rest.start || r.End >= rest.end || !r.strong():
+			case r.Start < stable.start || r.End >= stable.end || !r.strong():
 				continue
 			case r.Code == kmsapi.NotFoundException && a.isConclusiveNotFound(r, r.key):
 				notFound = append(notFound, r)
 			case r.ok() && r.Operation == "DescribeKey":
-				described = cmp.Or(described, r)
-				a.compareMetadata(f, described, r, quiet.Since)
+				firstDescribe = cmp.Or(firstDescribe, r)
+				a.compareMetadata(f, firstDescribe, r, quiet.Since)
 			case r.ok() && showsRotation(r):
-				status = cmp.Or(status, r)
-				a.compareRotation(f, status, r)
+				firstRotationStatus = cmp.Or(firstRotationStatus, r)
+				a.compareRotation(f, firstRotationStatus, r)
 			default:
 				continue
 			}
@@ -40,10 +41,10 @@ func (a *analysis) checkConverged(f *family) {
 			a.counts[converged]++
 		}
 		for _, r := range notFound {
-			if described != nil && lists(described, r.Region) {
+			if firstDescribe != nil && lists(firstDescribe, r.Region) {
 				text := fmt.Sprintf("%s and %s disagree about key %s after the mark \"quiet\": "+
-					"the first lists a key in the second, which has none", described.Region, r.Region, f.id)
-				a.report(converged, text, described, r)
+					"the first lists a key in the second, which has none", firstDescribe.Region, r.Region, f.id)
+				a.report(converged, text, firstDescribe, r)
 			}
 		}
 	}

@@ -6,7 +6,10 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// checkDecrypts checks the requests that use a ciphertext, signature or MAC from the history.
+// checkDecrypts checks each request that presents a ciphertext, signature or MAC that another request of
+// the history, its origin, produced. If it goes to the right key and algorithm (mustAccept), it must not
+// be rejected as invalid or yield another plaintext. Other errors prove nothing, and do not count as
+// checked.
 func (a *analysis) checkDecrypts() {
 	for _, r := range a.requests {
 		origin := a.origins[cmp.Or(r.Ask.Blob, r.Ask.Signature)]
@@ -14,10 +17,11 @@ func (a *analysis) checkDecrypts() {
 			continue
 		}
 		want := a.plaintextOf(origin)
+		plaintextDiffers := want != "" && r.Answer.Plain != "" && r.Answer.Plain != want // "" is unknown
 		switch {
-		case r.ok() && want != "" && r.Answer.Plain != "" && r.Answer.Plain != want && a.mustAccept(origin, r):
+		case r.ok() && plaintextDiffers && a.mustAccept(origin, r):
 			a.report(decrypts, "a ciphertext decrypted to the wrong plaintext", origin, r)
-		case r.ok():
+		case r.ok(): // passes
 		case !a.mustAccept(origin, r):
 			continue
 		case r.Code == kmsapi.InvalidCiphertextException:

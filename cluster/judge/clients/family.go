@@ -181,27 +181,16 @@ func changesShared(operation string) bool {
 	return false
 }
 
-// findGaps finds the times at which the key may have changed without a request of the history.
+// findGaps finds the key's gaps: the intervals in which it may have changed without a recorded request,
+// because of a write that bypassed the recorder, a restore, or a takeover (a forced promotion or fence).
+// f.gaps covers the properties that the Regions share, and each member's gaps cover the key in one Region.
+// findGaps also sets the times from which restores and takeovers weaken the key's guarantees.
 func (a *analysis) findGaps(f *family) {
 	f.takenOver = never
 	f.restored = never
 	f.suspendable = never
-	for _, mark := range slices.Concat(a.bypassed[""], a.bypassed[f.id]) {
-		if !f.multi && mark.Place != "" && mark.Place != f.region {
-			continue
-		}
-		f.complete = false
-		createsReplica := mark.Operation == "ReplicateKey" || mark.Operation == ""
-		for _, m := range f.members {
-			if f.multi && createsReplica {
-				m.gaps = append(m.gaps, a.untilQuiet(mark))
-			} else if mark.Place == "" || mark.Place == m.region {
-				m.gaps = append(m.gaps, a.bypassGap(mark))
-			}
-		}
-		if f.multi && changesShared(mark.Operation) {
-			f.gaps = append(f.gaps, a.untilQuiet(mark))
-		}
+	for _, mark := range slices.Concat(a.bypassed[""], a.bypassed[f.id]) { // "" stands for any key
+		a.addBypass(f, mark)
 	}
 	for _, mark := range a.restores {
 		a.addRestore(f, mark)
@@ -213,7 +202,7 @@ func (a *analysis) findGaps(f *family) {
 			f.gaps = append(f.gaps, a.untilQuiet(mark))
 		}
 	}
-	if f.multi && a.anyClient {
+	if f.multi && a.anyClient { // an old recording, which may omit a takeover at any time
 		f.gaps = append(f.gaps, interval{always, never})
 	}
 	for _, m := range f.members {
@@ -225,13 +214,38 @@ func (a *analysis) findGaps(f *family) {
 	f.gaps = merged(f.gaps)
 }
 
-// addRestore notes that a Region has lost writes. It then recovers its multi-Region keys from the
-// other Regions, for as long as that takes.
+// addBypass adds the gaps for a write that bypassed the recorder. An empty Place or Operation in mark
+// stands for any. The gap of a replicated change lasts until the Regions are known to have converged.
+func (a *analysis) addBypass(f *family, mark history.Mark) {
+	if !f.multi && mark.Place != "" && mark.Place != f.region {
+		return
+	}
+	f.complete = false
+	createsReplica := mark.Operation == "ReplicateKey" || mark.Operation == ""
+	for _, m := range f.members {
+		if f.multi && createsReplica {
+			m.gaps = append(m.gaps, a.untilQuiet(mark))
+		} else if mark.Place == "" || mark.Place == m.region {
+			m.gaps = append(m.gaps, a.bypassGap(mark))
+		}
+	}
+	if f.multi && changesShared(mark.Operation) {
+		f.gaps = append(f.gaps, a.untilQuiet(mark))
+	}
+}
+
+// addRestore relaxes the checks of key f for a restore, in which the Region mark.Place (any, if empty)
+// lost writes. It adds gaps, the intervals in which the key may change without a recorded request. It also
+// lowers the times from which the key may reject changes (suspendable), break the multi-Region guarantees
+// (takenOver) and lack key material (restored).
+//
+// The Region recovers a multi-Region key from its peers, so the gap of the shared properties lasts until
+// the Regions are known to have converged (untilQuiet).
 func (a *analysis) addRestore(f *family, mark history.Mark) {
 	if f.multi { // even a new replica is suspended if its primary does not know of the restore yet
 		f.suspendable = min(f.suspendable, mark.At)
 	}
-	if f.creation != nil && f.creation.Start > mark.Until {
+	if f.creation != nil && f.creation.Start > mark.Until { // the key is newer than the restore
 		return
 	}
 	if f.multi {
@@ -272,11 +286,12 @@ func (a *analysis) bypassGap(mark history.Mark) interval {
 	return interval{seen[i].end, seen[i].end}
 }
 
-// findOrigin determines where the key's material may come from.
+// findOrigin infers from the responses whether the key's material is imported, may be imported, or may be
+// in a custom key store. What no response rules out stays possible. It also sets f.symmetric and
+// f.oneMaterial. Only a detailed history records the Origin field, in which "" stands for AWS_KMS.
 func (f *family) findOrigin(detailed bool) {
 	f.mayImport = true
 	f.mayBeInStore = !f.multi
-	materials := map[string]bool{}
 	for _, r := range f.requests {
 		imports := r.Operation == "ImportKeyMaterial" || r.Operation == "DeleteImportedKeyMaterial"
 		described := r.ok() && (r.Operation == "DescribeKey" || r.Operation == "CreateKey")
@@ -290,14 +305,8 @@ func (f *family) findOrigin(detailed bool) {
 		case r.Operation == "CreateKey" && r.ok():
 			f.mayImport = false
 		}
-		if r.Answer.Material != "" {
+		if r.Answer.Material != "" { // only a symmetric key has material IDs
 			f.symmetric = true
-		}
-		if r.Operation == "ImportKeyMaterial" && r.ok() {
-			materials[r.Answer.Material] = true
-		} else if r.Operation == "ImportKeyMaterial" && r.mayWrite() && (r.Ask.NewMaterial || !detailed) {
-			materials["unknown"] = true
-			materials["another"] = true
 		}
 	}
 	if detailed && f.creation != nil { // no response can change the origin
@@ -305,9 +314,27 @@ func (f *family) findOrigin(detailed bool) {
 	}
 	f.mayBeInStore = f.mayBeInStore && !f.symmetric
 	f.mayImport = f.mayImport || f.imported
+	f.oneMaterial = f.complete && !f.mayHaveImportedSeveral(detailed)
+}
+
+// mayHaveImportedSeveral reports whether the recorded requests may have imported more than one key
+// material. Only a detailed history records whether an import asked for new material.
+func (f *family) mayHaveImportedSeveral(detailed bool) bool {
 	isNew := func(r *request) bool { return r.Ask.NewMaterial }
-	addsMaterial := slices.ContainsFunc(f.writes["ImportKeyMaterial"], isNew)
-	f.oneMaterial = f.complete && (len(materials) <= 1 || (detailed && !addsMaterial))
+	if detailed && !slices.ContainsFunc(f.writes["ImportKeyMaterial"], isNew) {
+		return false
+	}
+	materials := map[string]bool{}
+	for _, r := range f.requests {
+		switch {
+		case r.Operation != "ImportKeyMaterial":
+		case r.ok():
+			materials[r.Answer.Material] = true
+		case r.mayWrite() && (isNew(r) || !detailed): // no response says which material it was
+			return true
+		}
+	}
+	return len(materials) > 1
 }
 
 // earliestMaterialLoss returns from when a usable key may need an import without a request in its
@@ -353,36 +380,46 @@ func (m *member) replications() []*request {
 	return slices.DeleteFunc(all, func(r *request) bool { return r.Ask.ToRegion != m.region })
 }
 
+// assessMember derives what the checkers must allow for a key in one Region: its states at the start of
+// the history, and the changes that it can undergo without a request.
 func (a *analysis) assessMember(m *member) {
-	const shortestDays, defaultDays = 7, 30
 	f := m.family
 	m.initial = absent
-	if f.creation == nil {
+	if f.creation == nil { // the key may be older than the history
 		m.initial = anyState &^ onlyIf(!f.multi, creating|updating|awaitingReplicas)
 	}
 	createdOnce := f.creation != nil && f.creation.Region != m.region && len(m.replications()) == 1
 	m.mayBeReplaced = f.takenOver != never && !createdOnce
 	canceledReplica := len(m.replications()) > 0 && len(m.writesIn("CancelKeyDeletion")) > 0
 	m.mayBeIncomplete = f.multi && (!f.complete || canceledReplica)
+	a.findDeletionTimes(m)
+	m.refusable = never
+	m.unansweredGrants = slices.DeleteFunc(m.writesIn("CreateGrant"), (*request).ok)
+}
 
+// findDeletionTimes sets the earliest times at which the key's waiting period may be over (deletionDue),
+// and at which the key may be gone for any reason (deletable).
+func (a *analysis) findDeletionTimes(m *member) {
+	const shortestDays, defaultDays = 7, 30 // of PendingWindowInDays
+	f := m.family
 	days := defaultDays
 	schedules := m.writesIn("ScheduleKeyDeletion")
 	for _, r := range schedules {
 		days = min(days, cmp.Or(r.Ask.Days, defaultDays))
 	}
 	m.deletionDue = a.reached(firstStart(schedules), time.Duration(days)*day)
-	if !f.complete {
+	if !f.complete { // an unrecorded request may have scheduled the deletion
 		m.deletionDue = a.reached(0, shortestDays*day)
 	}
 	m.deletable = min(f.takenOver, max(m.deletionDue, firstStart(schedules)))
 	if len(m.gaps) > 0 {
 		m.deletable = min(m.deletable, m.gaps[0].start)
 	}
+	// A key from before the history may be about to be deleted, unless a response shows otherwise. After
+	// a ReplicateKey, that response may be about a new replica.
 	if f.creation == nil && (len(m.replications()) > 0 || !slices.ContainsFunc(f.requests, m.isNotDoomedIn)) {
 		m.deletable = always
 	}
-	m.refusable = never
-	m.unansweredGrants = slices.DeleteFunc(m.writesIn("CreateGrant"), (*request).ok)
 }
 
 // isNotDoomedIn reports whether r shows that the key exists, and that its deletion is not scheduled.

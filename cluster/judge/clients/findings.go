@@ -114,6 +114,8 @@ func (f *findings) report(checker, text string, requests ...*request) {
 
 func byStart(a, b *request) int { return cmp.Compare(a.Start, b.Start) }
 
+// verdict returns the result of one checker: its first violation, if any, the objects for which it timed
+// out, and its statistics.
 func (f *findings) verdict(checker string) Verdict {
 	v := f.violations[checker]
 	v.Judge = checker
@@ -124,10 +126,10 @@ func (f *findings) verdict(checker string) Verdict {
 	if failed := ofChecker(f.failed); len(failed) > 1 {
 		v.Violation += fmt.Sprintf(" (%d objects failed in total)", len(failed))
 	}
-	if open := ofChecker(f.timedOut); len(open) > 0 {
-		v.Undecided = "the linearizability check timed out for " + open[0].name
-		if len(open) > 1 {
-			v.Undecided += fmt.Sprintf(" (%d objects timed out in total)", len(open))
+	if timedOut := ofChecker(f.timedOut); len(timedOut) > 0 {
+		v.Undecided = "the linearizability check timed out for " + timedOut[0].name
+		if len(timedOut) > 1 {
+			v.Undecided += fmt.Sprintf(" (%d objects timed out in total)", len(timedOut))
 		}
 	}
 	switch checker {
@@ -146,7 +148,8 @@ func (f *findings) verdict(checker string) Verdict {
 	return v
 }
 
-// coverageOf counts the responses that the checkers examined.
+// coverageOf counts the responses that the checkers examined, and groups the others by the reason why they
+// were skipped, commonest first. It first marks the requests of a check that timed out as skipped.
 func (f *findings) coverageOf(h *history.History, requests []*request) Coverage {
 	for _, o := range f.timedOut {
 		for _, s := range o.steps {
@@ -160,7 +163,7 @@ func (f *findings) coverageOf(h *history.History, requests []*request) Coverage 
 	reasons := map[string]int{}
 	for _, r := range requests {
 		switch {
-		case r.Outcome == history.Unknown:
+		case r.Outcome == history.Unknown: // there is no response to count
 		case r.judged:
 			c.Judged++
 		case r.Code != "":
@@ -169,6 +172,7 @@ func (f *findings) coverageOf(h *history.History, requests []*request) Coverage 
 			reasons[cmp.Or(r.reason, r.Operation+" does not show the state of a key")]++
 		}
 	}
+	// Of the injected responses, only stale reads are among requests and have been counted above.
 	for _, e := range h.Injected {
 		if e.Injected != history.StaleRead && e.Outcome != history.Unknown {
 			reasons["a fault rule made up the response"]++

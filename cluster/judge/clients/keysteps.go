@@ -41,6 +41,9 @@ func successStates(r *request) states {
 	return accepting(r.Operation)
 }
 
+// addKeySteps adds r to the history of the key that it names, and of any other keys that it shows. The
+// step says which key states explain the response (needing), how the request changes the state (effect or
+// becomes), and which description it reads or writes.
 func (a *analysis) addKeySteps(r *request) {
 	if r.ok() {
 		a.addListedKeys(r)
@@ -51,7 +54,7 @@ func (a *analysis) addKeySteps(r *request) {
 	}
 	s := stepOf(r)
 	switch {
-	case r.Outcome == history.Fault:
+	case r.Outcome == history.Fault: // an API error
 		a.addError(r, m)
 		return
 	case r.Operation == "CreateKey":
@@ -60,16 +63,18 @@ func (a *analysis) addKeySteps(r *request) {
 		m.births = append(m.births, s)
 		m.object.add(s)
 		return
-	case !r.ok() && !r.mayWrite():
+	case !r.ok() && !r.mayWrite(): // a read or dry run without a response
 		return
 	case r.Operation == "DescribeKey":
 		s = s.reading(is(r.Answer.Description))
 	case r.Operation == "UpdateKeyDescription":
 		s = s.writing(r.Ask.Description)
 	case r.Operation == "ScheduleKeyDeletion" && r.Answer.State != "" && !anyOverlaps(m.gaps, s.interval):
+		// The response gives the new state. Its waiting period cannot have begun before the history.
 		s.becomes = statesNamed(r.Answer.State) &^ scheduledEarlier
 	case r.Operation == "UpdatePrimaryRegion" && m.family.multi && r.Ask.ToRegion != r.Region && r.Ask.ToRegion != "":
-		// Each end may show Updating once. The source does so at once, but need not be seen to.
+		// The old and the new primary may each pass through Updating once. The step is optional even for
+		// the old one, which is Updating at once, because no response has to observe that state.
 		begins := step{req: r, interval: s.interval, effect: handOff, optional: true}
 		m.object.add(begins)
 		m.family.members[r.Ask.ToRegion].object.add(begins)
@@ -207,42 +212,48 @@ func (m *member) invalidStates(r *request) states {
 	return rejected
 }
 
-// addReplications adds the creation of a replica by each ReplicateKey. A replica arrives at some time
-// after the request, and before the first later response that shows it.
+// addReplications adds a step to the history of replica m for each ReplicateKey that may have created it.
+//
+// Creation is asynchronous: the replica arrives after the request starts, and before the end of its
+// witness, the first later response that shows the replica. The step is optional (it happens at any later
+// time, or never) unless the request succeeded, shares its witness with no other, and no restore or
+// takeover can have interfered.
 func (a *analysis) addReplications(m *member) {
+	// ReplicateKey's session token refers to the primary's log, so it must not order steps of the replica.
+	const noPosition = "none"
 	f := m.family
 	requests := m.replications()
 	if len(requests) == 0 {
 		return
 	}
-	shown := m.witnesses(func(s *step) bool { return s.need&missing == 0 })
-	claims := map[*step]int{}
+	witnesses := m.witnesses(func(s *step) bool { return s.need&missing == 0 })
+	requestsPerWitness := map[*step]int{}
 	for _, r := range requests {
 		if r.ok() {
-			claims[shown.after(r.End)]++
+			requestsPerWitness[witnesses.after(r.End)]++
 		}
 	}
 	for _, r := range requests {
 		if r.ok() && r.End < f.takenOver { // the primary knew that any earlier replica was deleted
-			check := stepOf(r).needing(missing)
-			check.position = "none"
-			m.object.add(check)
+			wasAbsent := stepOf(r).needing(missing)
+			wasAbsent.position = noPosition
+			m.object.add(wasAbsent)
 		}
-		birth := stepOf(r).writing(r.Ask.Description)
-		birth.effect = replicate
-		proof := shown.after(r.End)
-		if r.ok() && proof != nil && claims[proof] == 1 && proof.end < f.takenOver {
-			birth.need = missing
-			birth.end = proof.end
-			birth.position = cmp.Or(proof.req.Session, "none")
+		creation := stepOf(r).writing(r.Ask.Description)
+		creation.effect = replicate
+		witness := witnesses.after(r.End)
+		if r.ok() && witness != nil && requestsPerWitness[witness] == 1 && witness.end < f.takenOver {
+			creation.need = missing
+			creation.end = witness.end
+			creation.position = cmp.Or(witness.req.Session, noPosition)
 		} else {
-			birth.optional = true
+			creation.optional = true
 		}
-		if birth.optional && a.mayBeUnanswered(r) {
+		if creation.optional && a.mayBeUnanswered(r) { // m's Region may not have agreed, and can still decline
 			m.refusable = min(m.refusable, r.Start)
 		}
-		m.births = append(m.births, birth)
-		m.object.add(birth)
+		m.births = append(m.births, creation)
+		m.object.add(creation)
 	}
 }
 

@@ -76,7 +76,9 @@ func (s states) String() string {
 	return strings.Join(slices.Compact(names), " or ")
 }
 
-// accepting returns the states in which an operation can succeed.
+// accepting returns the set of key states in which an operation can succeed, following AWS's table of key
+// states. usable is Enabled or Updating, doomed is PendingDeletion or PendingReplicaDeletion, and live is
+// any state of an existing key.
 func accepting(operation string) states {
 	switch operation {
 	case "Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext",
@@ -245,18 +247,22 @@ func (l *lifecycle) expand(m *member, t int64) {
 	}
 }
 
-// next returns the lifecycle after step s. It has no possible state if the response contradicts l.
+// next returns the states that key m may be in after step s. There are none if the response contradicts l.
+//
+// An optional write, which may take effect later or never, is not applied here. It becomes a credit in
+// l.left, counted per state and effect, which expand can spend to explain a later response.
 func (l lifecycle) next(m *member, s *step) lifecycle {
 	var after lifecycle
 	switch {
-	case s.gap:
+	case s.gap: // unrecorded writes may have led to any state
 		for one := range l.possible.each() {
 			after.include(anyState, l.left[one.index()])
 		}
 		return after
 	case s.optional:
 		for one := range l.possible.each() {
-			if left := &l.left[one.index()][s.effect]; s.effect != noEffect && *left < maxCredits {
+			left := &l.left[one.index()][s.effect]
+			if s.effect != noEffect && *left < maxCredits {
 				*left++
 			}
 		}
@@ -264,9 +270,9 @@ func (l lifecycle) next(m *member, s *step) lifecycle {
 	}
 	l.expand(m, s.end)
 	for one := range l.possible.each() {
-		if one&s.need != 0 {
+		if one&s.need != 0 { // this state explains the response
 			after.include(m.result(s, one), l.left[one.index()])
-		} else if m.mayBeLost(s) {
+		} else if m.mayBeLost(s) { // s found no key, and a takeover may have removed it
 			after.include(absent, l.left[one.index()])
 		}
 	}

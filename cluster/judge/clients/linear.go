@@ -102,34 +102,38 @@ func cuts(steps []*step, minLength int) []int {
 	return append(found, len(steps))
 }
 
-// model returns the sequential specification of an object for Porcupine. An operation without a step
-// stores the state in final.
+// model returns the object's sequential specification for the linearizability checker Porcupine. Each
+// operation's input is a *step, which also holds the response, so outputs are unused.
+//
+// Porcupine does not return the state in which a linearization ends. A caller that needs it appends a last
+// operation with a nil step, at which the model copies the state to *final.
 func (o *object) model(initial state, final *state) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return &initial },
-		Step: func(s, in, _ any) (bool, any) {
-			st := in.(*step)
+		Step: func(current, input, _ any) (bool, any) {
+			st := input.(*step)
 			if st == nil {
-				*final = *s.(*state)
-				return true, s
+				*final = *current.(*state)
+				return true, current
 			}
-			after, ok := o.next(*s.(*state), st)
+			after, ok := o.next(*current.(*state), st)
 			return ok, &after
 		},
 		Equal: func(a, b any) bool {
 			x, y := a.(*state), b.(*state)
 			return x.value == y.value && x.lifecycle == y.lifecycle && slices.Equal(x.pending, y.pending)
 		},
-		DescribeOperation: func(in, _ any) string {
-			r := in.(*step).req
-			if r == nil {
+		DescribeOperation: func(input, _ any) string {
+			r := input.(*step).req
+			if r == nil { // the step is a gap in the recording
 				return "unrecorded changes"
 			}
 			return escape.Sprintf("%s %s %s", r.Operation, r.Outcome, r.Code)
 		},
-		// Porcupine's page assigns states to innerHTML, but operations and annotations to textContent.
-		DescribeState: func(s any) string {
-			return escape.HTML(fmt.Sprintf("%v %q", s.(*state).possible, s.(*state).value))
+		// Only states need HTML escaping: Porcupine's page assigns them to innerHTML, but operations and
+		// annotations to textContent.
+		DescribeState: func(current any) string {
+			return escape.HTML(fmt.Sprintf("%v %q", current.(*state).possible, current.(*state).value))
 		},
 	}
 }

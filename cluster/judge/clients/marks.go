@@ -85,20 +85,24 @@ type conditions struct {
 	firstLag int64
 }
 
+// newConditions indexes the circumstances under which h was recorded, from its header and its marks. A
+// mark is an annotation for a fault, an operator action, or the convergence of the Regions ("quiet").
 func newConditions(h *history.History) *conditions {
 	c := &conditions{detailed: h.Header.Detail > 0, firstLag: never}
+	// A recording of an earlier release has a description but no detail level, and lacks most marks. If it
+	// was made at the gateway, as its description tells, it can hold the requests of any client.
 	c.unmarked = !c.detailed && h.Header.About != ""
 	c.anyClient = c.unmarked && strings.HasPrefix(h.Header.About, "recorded at")
 	for _, m := range h.Marks {
 		if m.Text == history.Quiet {
-			m.Since = cmp.Or(m.Since, m.At)
+			m.Since = cmp.Or(m.Since, m.At) // when the wait for convergence began
 			c.quiets = append(c.quiets, m)
 		}
 	}
 	for _, m := range h.Spans() {
 		c.add(m)
 	}
-	if c.unmarked {
+	if c.unmarked { // infer resets and recoveries, and assume that replication and aliases always lag
 		for _, m := range inferredMarks(h.Entries) {
 			c.add(m)
 		}
@@ -142,11 +146,12 @@ func (c *conditions) add(m history.Mark) {
 	c.faults = append(c.faults, span)
 }
 
-// inferredMarks finds the resets and recoveries in a recording that has no marks for them. A node's
-// session tokens start again after a reset, and name another log after a recovery.
+// inferredMarks finds the resets and recoveries in a recording that has no marks for them. It compares the
+// session tokens, each a log ID and a sequence number, of a node's consecutive responses. The log ID
+// changes after a recovery, and the sequence number starts again after a reset.
 func inferredMarks(entries []history.Entry) []history.Mark {
 	var marks []history.Mark
-	several := withSeveralNodes(entries)
+	hasSeveralNodes := withSeveralNodes(entries)
 	previous := map[string]*history.Entry{} // by node
 	for i := range entries {
 		e := &entries[i]
@@ -156,17 +161,18 @@ func inferredMarks(entries []history.Entry) []history.Mark {
 		}
 		last := previous[e.Node]
 		previous[e.Node] = e
-		if last == nil || last.End >= e.Start {
+		if last == nil || last.End >= e.Start { // concurrent requests have no known order
 			continue
 		}
 		between := history.Mark{At: last.End + 1, Until: max(last.End+1, e.Start-1), Place: e.Region}
 		lastLog, lastSeq, _ := history.ParseSessionToken(last.Session)
 		switch {
-		case e.Region != last.Region:
+		case e.Region != last.Region: // tokens of different Regions are not comparable
 		case log != lastLog:
 			between.Kind = history.KindRecover
 			marks = append(marks, between)
-		case seq < lastSeq && !several[e.Region]: // a follower also returns its leader's tokens
+		case seq < lastSeq && !hasSeveralNodes[e.Region]:
+			// With several nodes, a decrease proves nothing: a follower also returns its leader's tokens.
 			between.Kind = history.KindReset
 			marks = append(marks, between)
 		}

@@ -99,14 +99,17 @@ func (l *lifetime) precedes(other *lifetime) []*request {
 	return nil
 }
 
+// checkMaterial checks the rotations of key f: the key never returns to earlier material, a request or a
+// schedule explains every rotation that a response shows, and no acknowledged rotation is lost.
 func (a *analysis) checkMaterial(f *family) {
 	checker := linearizable
 	if f.multi {
 		checker = replicated
 	}
-	all := f.lifetimes()
+	all := f.lifetimes() // one for each key material, in the order of first appearance
 	for i, l := range all {
 		for _, earlier := range all[:i] {
+			// Each is a pair of responses that proves that order, or nil.
 			forward, backward := earlier.precedes(l), l.precedes(earlier)
 			if forward != nil && backward != nil {
 				text := fmt.Sprintf("a rotation cannot be undone, but key %s went from %.12s to %.12s and back",
@@ -114,7 +117,7 @@ func (a *analysis) checkMaterial(f *family) {
 				a.report(checker, text, slices.Concat(forward, backward)...)
 			}
 		}
-		if !a.mayHaveRotated(f, i, l.first) {
+		if !a.mayHaveRotated(f, i, l.first) { // material i takes i rotations, so i > 0 here
 			text := fmt.Sprintf("key material changes only by rotation, but none explains material %.12s of key %s",
 				l.material, f.id)
 			a.report(checker, text, all[i-1].first, l.first)
@@ -128,23 +131,25 @@ func (a *analysis) checkMaterial(f *family) {
 	a.checkRotationsEnd(f, checker)
 }
 
-// mayHaveRotated reports whether n rotations may have ended by the end of r.
+// mayHaveRotated reports whether key f may have completed n rotations by the end of r. Each
+// RotateKeyOnDemand that had started by then explains one. The rest must be automatic, so enough time must
+// have passed for them at the shortest period that was ever enabled.
 func (a *analysis) mayHaveRotated(f *family, n int, r *request) bool {
-	const shortestDays = 90
+	const shortestDays = 90 // the minimum of RotationPeriodInDays
 	for _, rotation := range f.writes["RotateKeyOnDemand"] {
 		if rotation.Start <= r.End {
 			n--
 		}
 	}
-	days := 0
+	days := 0 // the shortest period; 0 if automatic rotation was never enabled
 	since := firstStart(f.writes["EnableKeyRotation"])
 	for _, enable := range f.writes["EnableKeyRotation"] {
 		if enable.Start <= r.End {
-			period := cmp.Or(enable.Ask.Days, 365)
+			period := cmp.Or(enable.Ask.Days, defaultRotationDays)
 			days = min(cmp.Or(days, period), period)
 		}
 	}
-	if f.creation == nil {
+	if f.creation == nil { // the key may be older than the history, with unknown rotation settings
 		if f.multi || slices.ContainsFunc(f.materials, func(s sighting) bool { return !s.req.strong() }) {
 			return true // a lagging read can show any earlier material
 		}
@@ -152,8 +157,12 @@ func (a *analysis) mayHaveRotated(f *family, n int, r *request) bool {
 		days = shortestDays
 		since = 0
 	}
+	if n <= 0 {
+		return true
+	}
 	const longestDays = 50_000 // more would overflow a Duration
-	return n <= 0 || (days > 0 && a.reached(since, time.Duration(min(n*days, longestDays))*day) <= r.End)
+	needed := time.Duration(min(n*days, longestDays)) * day
+	return days > 0 && a.reached(since, needed) <= r.End
 }
 
 // explainsListedRotations reports whether the rotations that r lists, or shows to be in progress, may
@@ -168,7 +177,10 @@ func (a *analysis) explainsListedRotations(f *family, r *request) bool {
 	return len(r.Answer.Rotations) == 0 || a.mayHaveRotated(f, len(r.Answer.Rotations), r)
 }
 
-// checkRotationsEnd checks that each acknowledged rotation replaces the material.
+// checkRotationsEnd checks that no acknowledged RotateKeyOnDemand is lost. Once the rotation has ended,
+// linearizable reads must not show material from before it: at once at the primary, and in other Regions
+// after the next mark "quiet", which records that the Regions have converged. A rotation that ends with
+// its acknowledgment must also appear in ListKeyRotations.
 func (a *analysis) checkRotationsEnd(f *family, checker string) {
 	first := map[string]*request{} // the first response that shows each material
 	for _, s := range f.materials {
@@ -182,19 +194,20 @@ func (a *analysis) checkRotationsEnd(f *family, checker string) {
 		if a.endsAtOnce(f, rotation) {
 			immediate = append(immediate, rotation)
 		}
-		end := a.rotationEnd(f, rotation)
+		end := a.rotationEnd(f, rotation) // the first response that shows that it has ended, or nil
 		for _, s := range f.materials {
 			isOld := s.material == firstMaterial || first[s.material].End < rotation.Start
 			if !isOld || !s.req.strong() {
 				continue
 			}
 			const lost = "an acknowledged rotation of key %s is lost: %s shows the old material after %s"
-			quiet := f.quietBefore(s.req.Start)
+			lastQuiet := f.quietBefore(s.req.Start)
 			switch {
-			case end != nil && end.End < s.req.Start && (s.atPrimary || end.End < quiet):
+			case end != nil && end.End < s.req.Start && (s.atPrimary || end.End < lastQuiet):
 				text := fmt.Sprintf(lost, f.id, s.req.Operation, "the rotation has ended")
 				a.report(checker, text, first[s.material], rotation, end, s.req)
-			case quiet > rotation.End && rotation.End < a.firstLag && f.complete: // lag gives it a duration
+			case lastQuiet > rotation.End && rotation.End < a.firstLag && f.complete:
+				// Convergence implies that the rotation has ended, since no lag profile had prolonged it.
 				text := fmt.Sprintf(lost, f.id, s.req.Operation, `the mark "quiet"`)
 				a.report(converged, text, first[s.material], rotation, s.req)
 			}

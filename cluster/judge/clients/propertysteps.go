@@ -11,6 +11,12 @@ import (
 
 // This file derives the steps of a key's policy, tags and grants.
 
+// present is the value of a register that only tracks whether something exists, such as a grant. Its
+// opposite is unset.
+const present = ""
+
+// addPropertySteps records what r reads from or writes to a key's grants, policy and tags. Each grant,
+// policy and tag is modeled as a register with a history of its own.
 func (a *analysis) addPropertySteps(r *request) {
 	switch r.Operation {
 	case "CreateGrant", "RevokeGrant", "RetireGrant", "ListGrants", "ListRetirableGrants":
@@ -18,7 +24,8 @@ func (a *analysis) addPropertySteps(r *request) {
 		return
 	}
 	m := r.key
-	if m == nil || !a.detailed || (!r.ok() && !r.mayWrite()) {
+	readsOrWrites := r.ok() || r.mayWrite()
+	if m == nil || !a.detailed || !readsOrWrites { // only a detailed history records policies and tags
 		return
 	}
 	s := stepOf(r)
@@ -26,7 +33,9 @@ func (a *analysis) addPropertySteps(r *request) {
 	case "PutKeyPolicy":
 		a.policy(m).add(s.writing(policyValue(r.Ask.Policy)))
 	case "GetKeyPolicy":
-		if r.Ask.PolicyName == "" && policyValue(r.Answer.Policy) != anyValue {
+		hasDefaultName := r.Ask.PolicyName == ""
+		isKnown := policyValue(r.Answer.Policy) != anyValue
+		if hasDefaultName && isKnown {
 			a.policy(m).add(s.reading(is(r.Answer.Policy)))
 		}
 	case "ListResourceTags":
@@ -34,7 +43,7 @@ func (a *analysis) addPropertySteps(r *request) {
 		for _, name := range names {
 			a.tag(m, name).add(s.reading(is(r.Answer.Tags[name])))
 		}
-		a.tagsOf(m).addList(r, names)
+		a.tagsOf(m).addList(r, names) // a complete list also shows that all other tags are absent
 	default:
 		a.addTagChange(r)
 	}
@@ -117,7 +126,8 @@ func (a *analysis) tag(m *member, name string) *object {
 	return tags.items[name]
 }
 
-// grant returns the object of a grant, a register that holds "" while the grant exists.
+// grant returns the model of a grant on key m, a register that is either present or unset. It creates the
+// register on first use.
 func (a *analysis) grant(m *member, id string) *object {
 	grants := a.grantsOf(m)
 	if o := grants.items[id]; o != nil {
@@ -127,6 +137,8 @@ func (a *analysis) grant(m *member, id string) *object {
 		name:    "grant " + id + " of " + m.String(),
 		initial: m.initialValue(),
 		gaps:    m.gaps,
+		// The grant may vanish once its key may be deleted, or an unidentified grant of its Region is
+		// retired.
 		vanishes: func(string) int64 {
 			if retired, ok := a.retiredUnknown[m.region]; ok {
 				return min(retired, m.deletable)
@@ -135,20 +147,24 @@ func (a *analysis) grant(m *member, id string) *object {
 		},
 	})
 	grants.include(id, o)
-	// A CreateGrant without a response may have created this grant, unless another one returned it.
-	// The ID of a named grant is the same each time.
+	// A CreateGrant without a response may have created this grant, unless another one returned its ID.
+	// With a grant name it may have done so even then, because repeating it yields the same ID.
+	idWasReturned := a.grantKeys[id] != nil
 	for _, r := range m.unansweredGrants {
-		if a.grantKeys[id] == nil || r.Ask.GrantName != "" || !a.detailed {
-			o.add(stepOf(r).writing(""))
+		mayBeNamed := r.Ask.GrantName != "" || !a.detailed // only a detailed history records names
+		if !idWasReturned || mayBeNamed {
+			o.add(stepOf(r).writing(present))
 		}
 	}
 	return o
 }
 
+// addGrantSteps records what a grant operation shows about grants and does to them. Each grant is modeled
+// as a register that is either present or unset.
 func (a *analysis) addGrantSteps(r *request) {
 	m, s := r.key, stepOf(r)
 	id := r.Ask.Grant
-	if created := a.grantTokens[r.Ask.Token]; created != nil {
+	if created := a.grantTokens[r.Ask.Token]; created != nil { // r names the grant by a token
 		id = created.Answer.Grant
 	}
 	removes := r.Operation == "RevokeGrant" || r.Operation == "RetireGrant"
@@ -156,19 +172,21 @@ func (a *analysis) addGrantSteps(r *request) {
 	case r.Operation == "ListRetirableGrants" && r.ok():
 		a.addRetirableList(r)
 	case removes && r.mayWrite() && (m == nil || id == ""):
+		// The grant cannot be identified, so from now on any grant of the Region may be gone.
 		r.skip("the grant token is not from this recording")
 		if first, ok := a.retiredUnknown[r.Region]; !ok || r.Start < first {
 			a.retiredUnknown[r.Region] = r.Start
 		}
-	case m == nil:
+	case m == nil: // the key is unknown
 	case removes && r.mayWrite():
-		a.grant(m, id).add(s.reading(is("")).writing(unset))
+		a.grant(m, id).add(s.reading(is(present)).writing(unset))
 	case r.Operation == "RevokeGrant" && r.Code == kmsapi.NotFoundException && a.namesAreExact(m):
 		a.grant(m, id).add(s.reading(is(unset)))
-	case !r.ok():
+	case !r.ok(): // a.grant accounts for a CreateGrant without a response
 	case r.Operation == "CreateGrant" && r.Answer.Grant != "":
 		o := a.grant(m, r.Answer.Grant)
-		o.add(s.writing(""))
+		o.add(s.writing(present))
+		// Lists that are filtered by either principal must show the grant too.
 		a.grantsTo(m, r.Ask.Grantee).include(r.Answer.Grant, o)
 		a.retirableBy(r.Region, r.Ask.Retiring).include(r.Answer.Grant, o)
 	case r.Operation == "ListGrants":
@@ -179,7 +197,7 @@ func (a *analysis) addGrantSteps(r *request) {
 func (a *analysis) addGrantList(r *request) {
 	m, s := r.key, stepOf(r)
 	for _, id := range r.Answer.Grants {
-		a.grant(m, id).add(s.reading(is("")))
+		a.grant(m, id).add(s.reading(is(present)))
 	}
 	switch {
 	case r.Ask.Grant == "" && a.listsAllGrantsOf(r.Ask.Grantee):
@@ -195,7 +213,7 @@ func (a *analysis) addGrantList(r *request) {
 func (a *analysis) addRetirableList(r *request) {
 	for _, id := range r.Answer.Grants {
 		if m := a.grantKeys[id]; m != nil && m.region == r.Region {
-			a.grant(m, id).add(stepOf(r).reading(is("")))
+			a.grant(m, id).add(stepOf(r).reading(is(present)))
 		}
 	}
 	if a.listsAllGrantsOf(r.Ask.Retiring) {

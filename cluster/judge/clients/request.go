@@ -151,8 +151,10 @@ func splitAtResets(requests []*request, resets []interval) [][]*request {
 // retryWindow is how long a Region remembers the response to a write, in Region time.
 const retryWindow = 15 * time.Minute
 
-// mergeRetries returns requests with each retried write as one request. Where the guarantee of safe
-// retries does not hold, it adds an uncertain copy instead.
+// mergeRetries returns requests with the attempts of each retried write, which share an SDK invocation ID,
+// merged into one, because a Region deduplicates them. Where the Region may have forgotten the write and
+// applied it again, the result also has an uncertain copy: one that takes effect at any later time, or
+// never.
 func (a *analysis) mergeRetries(requests []*request) []*request {
 	attempts := map[string][]*request{}
 	for _, r := range requests {
@@ -160,9 +162,9 @@ func (a *analysis) mergeRetries(requests []*request) []*request {
 			attempts[r.Invocation] = append(attempts[r.Invocation], r)
 		}
 	}
-	replaced := map[*request]*request{}
+	replaced := map[*request]*request{} // a nil value drops the attempt
 	for _, r := range requests {
-		if group := attempts[r.Invocation]; len(group) > 1 && group[0] == r {
+		if group := attempts[r.Invocation]; len(group) > 1 && group[0] == r { // once per group
 			a.mergeAttempts(group, replaced)
 		}
 	}
@@ -193,14 +195,20 @@ func (a *analysis) mayRepeat(r *request) bool {
 	return anyOverlaps(a.advances, attempts)
 }
 
-// mergeAttempts notes in replaced what becomes of the attempts of one write; nil removes an attempt.
+// mergeAttempts merges the attempts of one write into the first successful one. It backdates that one's
+// start, because the response may be the cached result of an earlier attempt.
+//
+// Rejected attempts stay as they are. Each other attempt gets an entry in replaced: nil if the Region must
+// have deduplicated it, or else a copy with an unknown outcome. A deduplicated attempt that returned a
+// different result is reported as a violation.
 func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*request) {
-	first := slices.IndexFunc(group, (*request).ok)
-	lost := slices.ContainsFunc(group, func(r *request) bool { return r.Injected == "lost-response" })
-	if first < 0 || lost { // that fault rule turns deduplication off
+	firstOK := slices.IndexFunc(group, (*request).ok)
+	// The fault rule lost-response makes the Region execute a retry again.
+	deduplicationOff := slices.ContainsFunc(group, func(r *request) bool { return r.Injected == "lost-response" })
+	if firstOK < 0 || deduplicationOff {
 		return
 	}
-	applied := group[first]
+	applied := group[firstOK]
 	backdated := *applied.Entry
 	for _, r := range group {
 		if r.Outcome != history.Fault {
@@ -208,15 +216,17 @@ func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*reques
 		}
 	}
 	applied.Entry = &backdated
-	applied.floor = backdated.Start
+	applied.floor = backdated.Start // keeps the request linearizable
 	for _, r := range group {
 		if r == applied || r.Outcome == history.Fault {
 			continue
 		}
 		span := interval{backdated.Start, r.End}
-		if !r.ok() {
+		if !r.ok() { // without a response, it may reach the Region at any later time
 			span.end = never
 		}
+		// A Region forgets a write after retryWindow, which a clock jump shortens, and may lose it in a
+		// restore.
 		late := time.Duration(r.End-backdated.Start) >= retryWindow
 		if late || a.mayJump(span) || len(a.restores) > 0 {
 			r.skip("the write was retried too late to be recognized")

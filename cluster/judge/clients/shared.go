@@ -108,10 +108,15 @@ func (a *analysis) addPrimarySteps(f *family) {
 	}
 }
 
-// addHandoffs adds a write of the primary for each UpdatePrimaryRegion. It is optional unless the
-// handoff is known to have ended, and nothing can have aborted it.
+// addHandoffs models each UpdatePrimaryRegion as a write to f.primary, the register that holds the key's
+// primary Region.
+//
+// The handoff continues after the response, so the write lasts until the handoff is known to be over, as
+// from a witness: a later response of the old primary that rules out the state Updating. The write is
+// optional (it happens at any later time, or never) if the handoff may have been aborted, or may be shared
+// with another request.
 func (a *analysis) addHandoffs(f *family) {
-	ends := map[*member]witnessList{}
+	witnesses := map[*member]witnessList{}
 	busyUntil := map[string]int64{} // by target; a request may join the handoff of an earlier one
 	requests := slices.Clone(f.writes["UpdatePrimaryRegion"])
 	slices.SortStableFunc(requests, byStart)
@@ -120,23 +125,25 @@ func (a *analysis) addHandoffs(f *family) {
 		if target == r.Region || target == "" {
 			continue
 		}
-		if _, ok := ends[r.key]; !ok {
-			ends[r.key] = r.key.witnesses(func(s *step) bool { return s.need&updating == 0 })
+		if _, ok := witnesses[r.key]; !ok {
+			witnesses[r.key] = r.key.witnesses(func(s *step) bool { return s.need&updating == 0 })
 		}
-		s := stepOf(r).writing(target)
-		s.end = f.handoffEnd(r, ends[r.key])
+		write := stepOf(r).writing(target)
+		write.end = f.handoffEnd(r, witnesses[r.key])
 		previous, repeated := busyUntil[target]
-		busyUntil[target] = max(previous, s.end)
-		joins := (repeated && previous >= r.Start) || (i+1 < len(requests) && requests[i+1].Start <= r.End)
-		if joins || a.mayAbort(f, r, s.interval) {
-			s.end = r.End
-			s.optional = true
+		busyUntil[target] = max(previous, write.end)
+		mayJoinEarlier := repeated && previous >= r.Start
+		overlapsNext := i+1 < len(requests) && requests[i+1].Start <= r.End
+		if mayJoinEarlier || overlapsNext || a.mayAbort(f, r, write.interval) {
+			write.end = r.End
+			write.optional = true
 		}
-		f.primary.add(s)
-		witness := ends[r.key].after(r.End)
-		isLast := witness != nil && (i+1 == len(requests) || requests[i+1].Start > witness.end+1)
-		if !s.optional && isLast && f.showsRole(witness.req) {
-			// The witness follows the end of the handoff, although their intervals overlap.
+		f.primary.add(write)
+		witness := witnesses[r.key].after(r.End)
+		witnessPrecedesNext := witness != nil && (i+1 == len(requests) || requests[i+1].Start > witness.end+1)
+		if !write.optional && witnessPrecedesNext && f.showsRole(witness.req) {
+			// The old primary still acted as the primary after a handoff that must have succeeded. The witness
+			// overlaps the write and could be linearized before it, so repeat its read just after the write.
 			t := witness.end + 1
 			after := step{req: witness.req, interval: interval{t, t}, floor: t}
 			f.primary.add(after.reading(is(r.Region)))
@@ -173,39 +180,44 @@ func (a *analysis) mayAbort(f *family, r *request, v interval) bool {
 	return mayBeDenied || disrupted || f.unseenHandoffs() || target.mayBe(disabled|pendingImport|doomed, v)
 }
 
-// addMemberSteps adds, for each Region, a register that holds "" while the key has a member there.
+// addMemberSteps models the list of Regions of multi-Region key f, with one register per Region that is
+// either present or unset. CreateKey and ReplicateKey write one register, and a response with a
+// MultiRegionConfiguration reads all the others.
 func (a *analysis) addMemberSteps(f *family) {
 	regions := sortedKeys(f.members)
 	listed := map[string]*object{}
 	for _, region := range regions {
 		m := f.members[region]
 		listed[region] = a.sharedObject(f, "the member in "+region, "")
+		// A Region leaves the list without a request if its key is deleted, or it declines to create the
+		// replica.
 		listed[region].vanishes = func(string) int64 { return min(m.deletable, m.refusable) }
 	}
 	for _, r := range f.requests {
-		added := ""
+		added := "" // the Region that r adds to the list
 		switch {
 		case r.Operation == "CreateKey":
 			added = r.Region
 		case r.Operation == "ReplicateKey" && r.mayWrite():
 			added = r.Ask.ToRegion
-		case a.isMissingAfterQuiet(f, r):
+		case a.isMissingAfterQuiet(f, r): // NotFoundException, with no replica in flight
 			s := f.readStep(r, false)
-			s.view = false
+			s.view = false // exempt from the check that a Region's reads are monotonic
 			listed[r.Region].add(s.reading(is(unset)))
 		}
 		if listed[added] != nil {
-			listed[added].add(stepOf(r).writing(""))
+			listed[added].add(stepOf(r).writing(present))
 		}
 		if !r.ok() || r.Answer.Primary == "" {
 			continue
 		}
-		s := f.readStep(r, f.showsRole(r))
+		atPrimary := f.showsRole(r) // a replica's list may lag
+		s := f.readStep(r, atPrimary)
 		for _, region := range regions {
 			switch {
 			case region == added:
 			case lists(r, region):
-				listed[region].add(s.reading(is("")))
+				listed[region].add(s.reading(is(present)))
 			default:
 				listed[region].add(s.reading(is(unset)))
 			}
@@ -229,14 +241,19 @@ func (a *analysis) isMissingAfterQuiet(f *family, r *request) bool {
 	return quiet != always && !slices.ContainsFunc(r.key.replications(), isLater)
 }
 
+// defaultRotationDays is the default of RotationPeriodInDays.
+const defaultRotationDays = 365
+
 // Values of the register for automatic rotation.
 const (
 	rotationOn  = "on"
 	rotationOff = "off"
 )
 
+// addRotationSteps records what r writes to or reads from the key's automatic rotation settings, which are
+// modeled as two registers: f.rotation (on or off) and f.period. Only a detailed history records them.
 func (a *analysis) addRotationSteps(f *family, r *request) {
-	status := r.Answer.Rotation
+	status := r.Answer.Rotation // set by GetKeyRotationStatus
 	sets := r.Operation == "EnableKeyRotation" || r.Operation == "DisableKeyRotation"
 	if !a.detailed || (status == nil && !sets) {
 		return
@@ -250,7 +267,7 @@ func (a *analysis) addRotationSteps(f *family, r *request) {
 		f.rotation.add(s.writing(rotationOff))
 	case r.Operation == "EnableKeyRotation" && r.Ask.Days == 0: // keeps the period, if there is one
 		f.rotation.add(s.writing(rotationOn))
-		f.period.add(s.writing(showDays(365)).optionalIf(true))
+		f.period.add(s.writing(showDays(defaultRotationDays)).optionalIf(true))
 	case r.Operation == "EnableKeyRotation":
 		f.rotation.add(s.writing(rotationOn))
 		f.period.add(s.writing(showDays(r.Ask.Days)))
@@ -258,7 +275,7 @@ func (a *analysis) addRotationSteps(f *family, r *request) {
 		s = f.readStep(r, f.atPrimary(r))
 		f.rotation.add(s.reading(is(rotationOn)))
 		f.period.add(s.reading(is(showDays(status.Days))))
-	case showsRotation(r):
+	case showsRotation(r): // some keys, such as those pending deletion, show "off" whatever the setting
 		f.rotation.add(f.readStep(r, f.atPrimary(r)).reading(is(rotationOff)))
 	}
 }

@@ -97,15 +97,19 @@ func (d *side[V]) advance(s *step, c change[V]) {
 	}
 }
 
-// checkRead reports whether the read of step s is valid.
+// checkRead checks that some write explains the value that step s read. The write must be recent enough
+// for the read's consistency level, for the session token that it sent, and for what its session has
+// already seen. checkRead records a violation and returns false if there is none. It also updates the
+// statistics and the session's progress.
 func (d *side[V]) checkRead(s *step) bool {
-	w := d.timeline.between(s.floor, s.end)
+	w := d.timeline.between(s.floor, s.end) // floor is the earliest time whose state the level allows
 	source, ok := d.find(w, s)
 	d.count(s)
 	if !ok {
 		d.reportWindow(s, w)
 		return false
 	}
+	// Staleness and tokens concern weak consistency levels, not a lagging replica or a delayed alias.
 	if !s.strong() && !s.lagging && !s.delayed {
 		d.measure(s)
 		if !d.checkToken(s) {
@@ -115,6 +119,9 @@ func (d *side[V]) checkRead(s *step) bool {
 	if s.req.mutating {
 		return true
 	}
+
+	// Reads are monotonic. If the session saw a newer change before s began, narrow the window to start at
+	// that change, and search again.
 	seen := d.seen[d.session(s)]
 	n := countWhile(seen, func(p progress[V]) bool { return p.step.end < s.start })
 	if n > 0 && seen[n-1].newest.start > w.horizon {
@@ -207,15 +214,17 @@ func (d *side[V]) conflict(earlier, s *step) string {
 	return d.object.showStep(earlier, d.keyState) + ", but then " + text
 }
 
-// reportWindow reports a read that nothing in its window explains.
+// reportWindow records the violation for read s, whose value the object cannot have had in w, the window
+// of time that the read may see. The checker and the message depend on the kind of read, and on whether
+// the value is stale or was never written. Each checker keeps only its first violation.
 func (d *side[V]) reportWindow(s *step, w window[V]) {
 	name, level := d.object.name, s.req.level
 	_, wasWritten := d.find(d.timeline.between(always, s.end), s)
-	conflict := d.conflict(w.anchor.step, s)
+	conflict := d.conflict(w.anchor.step, s) // the anchor is the last known value before the window
 	checker := fresh
 	var text string
 	switch {
-	case s.lagging && wasWritten:
+	case s.lagging && wasWritten: // a replica may lag, but only until the Regions have converged
 		checker = converged
 		text = fmt.Sprintf("%s is out of date after the mark \"quiet\": %s", name, conflict)
 	case s.lagging:
@@ -233,6 +242,7 @@ func (d *side[V]) reportWindow(s *step, w window[V]) {
 	if !d.violated(checker) {
 		d.reportSteps(checker, text, d.source(s), w.anchor.step, s)
 	}
+	// A stale read that had to be linearizable violates the freshness guarantee as well.
 	if checker == linearizable && wasWritten && !s.req.mutating && d.age(s) > 0 && !d.violated(fresh) {
 		text = fmt.Sprintf("a read of %s at consistency level %q was stale by at least %v", name, level, d.age(s))
 		d.reportSteps(fresh, text, w.anchor.step, s)

@@ -163,7 +163,11 @@ func (o *object) valueTimeline() *timeline[string] {
 	return o.values
 }
 
-// stateTimeline is like [object.valueTimeline] for the state of a key.
+// stateTimeline returns the index of the states that the key may have had over time. It is built on first
+// use, so it lacks the steps that are added later.
+//
+// It consists of writes, which make a state possible, and anchors, at which the state is known and which
+// thus rule out older ones. An acknowledged write is both.
 func (o *object) stateTimeline() *timeline[states] {
 	if o.states != nil {
 		return o.states
@@ -173,19 +177,19 @@ func (o *object) stateTimeline() *timeline[states] {
 	for _, s := range o.steps {
 		c := change[states]{interval: s.interval, step: s}
 		switch {
-		case s.gap:
+		case s.gap: // unrecorded writes may have led to any state
 			c.value = anyState
 			writes = append(writes, c)
 			anchors = append(anchors, c)
-		case s.optional:
+		case s.optional: // a write that may take effect at any later time, or never
 			c.value = m.outcomes(s.effect)
 			c.end = never
 			writes = append(writes, c)
-		case s.effect != noEffect || s.becomes != 0:
+		case s.effect != noEffect || s.becomes != 0: // an acknowledged write
 			c.value = m.result(s, s.need)
 			writes = append(writes, c)
 			anchors = append(anchors, c)
-		case s.strong() && m.isPrecise(s):
+		case s.strong() && m.isPrecise(s): // a linearizable read that only a few states (s.need) explain
 			c.value = s.need & m.everPossible()
 			anchors = append(anchors, c)
 		}

@@ -182,10 +182,11 @@ func unless(usual, value string) string {
 	return value
 }
 
-// request extracts the request fields that the consistency checkers need.
+// request extracts what the consistency checkers need from the JSON fields of any KMS request. Secrets and
+// other opaque values are replaced by their HMAC under d. unless(x, v) omits a value v that equals x.
 func (d digest) request(f fields) Request {
 	algorithm := cmp.Or(f.text("EncryptionAlgorithm"), f.text("SourceEncryptionAlgorithm"))
-	a := Request{
+	req := Request{
 		Description: f.text("Description"),
 		ToRegion:    cmp.Or(f.text("ReplicaRegion"), f.text("PrimaryRegion")),
 		Blob:        d.ofCiphertext(f, f.encryptionContext("Source")),
@@ -209,23 +210,27 @@ func (d digest) request(f fields) Request {
 		Retiring:    cmp.Or(f.text("RetiringPrincipal"), f.text("RetiringServicePrincipal")),
 		Marker:      d.of(f.text("Marker")),
 	}
+	// A grantee is a filter in ListGrants, but not in CreateGrant, which is recognized by its Operations.
 	owners, _ := f["ResourceOwners"].([]any)
 	createsGrant := f["Operations"] != nil
-	a.Filtered = len(owners) > 0 || (a.Grantee != "" && !createsGrant)
+	req.Filtered = len(owners) > 0 || (req.Grantee != "" && !createsGrant)
+	// Named keeps the identifier as it was sent, if it says more than the key ID or alias, as an ARN does.
 	named := cmp.Or(f.text("KeyId"), f.text("DestinationKeyId"))
-	a.Key, a.Alias = parseKeyRef(named)
-	a.Named = unless(cmp.Or(a.Key, a.Alias), named)
+	req.Key, req.Alias = parseKeyRef(named)
+	req.Named = unless(cmp.Or(req.Key, req.Alias), named)
 	if name := f.text("AliasName"); name != "" {
-		a.Alias = name
-		a.Target, _ = parseKeyRef(f.text("TargetKeyId"))
-		a.Named = unless(a.Target, f.text("TargetKeyId"))
+		req.Alias = name
+		req.Target, _ = parseKeyRef(f.text("TargetKeyId"))
+		req.Named = unless(req.Target, f.text("TargetKeyId"))
 	}
-	return a
+	return req
 }
 
-// response extracts the fields of e's response that the consistency checkers need.
+// response extracts what the consistency checkers need from f, the JSON fields of e's response. Secrets
+// and other opaque values are replaced by their HMAC under d. The HMAC of a ciphertext or signature also
+// covers the encryption context or message in request.
 func (d digest) response(e *Entry, request, f fields) Response {
-	a := Response{
+	resp := Response{
 		Material:  cmp.Or(f.text("KeyMaterialId"), f.text("DestinationKeyMaterialId")),
 		Grant:     f.text("GrantId"),
 		Blob:      d.ofCiphertext(f, request.encryptionContext("Destination")),
@@ -238,27 +243,27 @@ func (d digest) response(e *Entry, request, f fields) Response {
 		Token:     d.of(f.text("GrantToken")),
 		Next:      d.of(f.text("NextMarker")),
 	}
-	a.Key, _ = parseKeyRef(f.text("KeyId"))
+	resp.Key, _ = parseKeyRef(f.text("KeyId"))
 	for _, field := range []string{"KeyMetadata", "ReplicaKeyMetadata"} {
 		if m := f.object(field); m != nil {
-			a.setMetadata(m)
+			resp.setMetadata(m)
 		}
 	}
-	a.Owner = unless(cmp.Or(e.Account, DefaultAccount), a.Owner)
-	a.setLists(f)
+	resp.Owner = unless(cmp.Or(e.Account, DefaultAccount), resp.Owner) // omitted if it is the caller's account
+	resp.setLists(f)
 	switch e.Operation {
 	case "CreateKey":
-		a.Created = f.object("KeyMetadata").seconds("CreationDate")
+		resp.Created = f.object("KeyMetadata").seconds("CreationDate")
 	case "ListResourceTags":
-		a.Tags = f.tags()
+		resp.Tags = f.tags()
 	case "GetKeyRotationStatus":
-		a.Rotation = &Rotation{
+		resp.Rotation = &Rotation{
 			Enabled:    f.flag("KeyRotationEnabled"),
 			Days:       int(f.number("RotationPeriodInDays")),
 			InProgress: f["OnDemandRotationStartDate"] != nil,
 		}
 	}
-	return a
+	return resp
 }
 
 // setLists copies the items of a list response into a.

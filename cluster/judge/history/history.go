@@ -207,7 +207,7 @@ func (h *History) add(text []byte) error {
 	if err := l.Entry.validate(); err != nil {
 		return err
 	}
-	if l.Entry.synthetic() {
+	if l.Entry.synthetic() { // a fault rule made up the response
 		h.Injected = append(h.Injected, *l.Entry)
 	} else {
 		h.Entries = append(h.Entries, *l.Entry)

@@ -29,19 +29,20 @@ type Client struct {
 // retries, as one entry. At the session consistency level, it also sends the newest session token
 // that the client has received.
 func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
-	var newest session
-	sends := c.Level == "session"
+	var tokens session
+	sendsToken := c.Level == "session"
 	return func(stack *middleware.Stack) error {
 		if c.Level != "" {
 			if err := smithyhttp.SetHeaderValue("X-Meridian-Consistency", c.Level)(stack); err != nil {
 				return err
 			}
 		}
-		if sends {
-			if err := stack.Build.Add(&newest, middleware.After); err != nil {
+		if sendsToken {
+			if err := stack.Build.Add(&tokens, middleware.After); err != nil { // sets the token's header
 				return err
 			}
 		}
+		// The Initialize step runs once per request, outside the SDK's retry loop.
 		return stack.Initialize.Add(middleware.InitializeMiddlewareFunc("MeridianHistory",
 			func(ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler) (
 				out middleware.InitializeOutput, meta middleware.Metadata, err error,
@@ -57,13 +58,13 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 					Ask:       r.digest.request(request),
 				}
 				e.setLevel(c.Level, c.DefaultLevel)
-				if sends {
-					e.After = newest.newest()
+				if sendsToken {
+					e.After = tokens.newest()
 				}
 				out, meta, err = next.HandleInitialize(ctx, in)
 				e.End = r.Now()
 				r.setOutcome(&e, request, out.Result, meta, err)
-				newest.observe(e.Session)
+				tokens.observe(e.Session)
 				r.Add(e)
 				return out, meta, err
 			}), middleware.After)

@@ -162,6 +162,7 @@ func (r *Recorder) Observe(s Exchange) Outcome {
 	}
 	e.setLevel(s.Request.Get("X-Meridian-Consistency"), s.DefaultLevel)
 	e.setResponseHeaders(s.Header)
+	// The SDK's retries of one write get the same hash, by which the checkers merge them.
 	if id := invocationID(s.Request); id != "" && isWrite(s.Operation) {
 		e.Invocation = r.digest.of(strings.Join([]string{id, s.AccessKey, s.Region, s.Operation, string(s.Body)}, " "))
 	}
@@ -169,7 +170,7 @@ func (r *Recorder) Observe(s Exchange) Outcome {
 	case s.Status == http.StatusOK:
 		e.Outcome = OK
 		e.Answer = r.digest.response(&e, request, parse(s.Answer))
-	case s.Status == 0:
+	case s.Status == 0: // there was no response
 		e.Outcome = Unknown
 	default:
 		apiErr := cmp.Or(kmsapi.ParseError(s.Status, s.Answer), new(kmsapi.Error))

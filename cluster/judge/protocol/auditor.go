@@ -128,8 +128,9 @@ func (a *Auditor) checkOrder(r *region, seq uint64, record *eventlog.Record) {
 	r.seq, r.at = seq, max(r.at, record.At)
 }
 
-// command groups one command's events by key, queues them, and checks those that are not waiting
-// for another Region's log.
+// command audits the events that one command wrote to the log of Region r. It queues them as one decision
+// per key, because a decision that received a message can be checked only after the sender's log has been
+// read. It then checks the decisions that are ready.
 func (a *Auditor) command(r *region, operation string, events []keyengine.Event) {
 	a.serial++
 	a.events += uint64(len(events))
@@ -142,20 +143,20 @@ func (a *Auditor) command(r *region, operation string, events []keyengine.Event)
 			if !slices.Contains(touched, k) {
 				touched = append(touched, k)
 			}
-			into := k.decided(r.name, d)
-			into.events = append(into.events, e.Event)
-		case keyengine.LifeBegun:
+			queued := k.decided(r.name, d)
+			queued.events = append(queued.events, e.Event)
+		case keyengine.LifeBegun: // the Region lost part of its log, as in a restore, which affects every key
 			r.truncated = true
 			for _, k := range a.families {
 				touched = append(touched, k)
-				into := k.decided(r.name, d)
-				into.restored = true
-				into.peers = e.Peers
-				into.alone = e.Alone
+				queued := k.decided(r.name, d)
+				queued.restored = true
+				queued.peers = e.Peers
+				queued.alone = e.Alone
 			}
 		case keyengine.PolicyPut, keyengine.TagsChanged, keyengine.DescriptionUpdated, keyengine.GrantCreated,
 			keyengine.AliasCreated, keyengine.AliasUpdated, keyengine.AliasDeleted:
-			if isMessage(operation) {
+			if isMessage(operation) { // these properties are per Region, so replication must never change them
 				text := fmt.Sprintf("%T by %s", e, operation)
 				a.addFinding(Finding{IndependentStaysLocal, r.name, r.seq, codec.KeyOf(e), text})
 			}

@@ -25,9 +25,15 @@ func (c *Checker) Clone() *Checker {
 // promotions and lost key material. It omits the Regions' current states and the lists of past key
 // records and replica status reports.
 func (c *Checker) Fingerprint() uint64 {
-	hash := uint64(14695981039346656037)
+	const (
+		fnvOffset   = 14695981039346656037
+		fnvPrime    = 1099511628211
+		goldenRatio = 0x9e3779b97f4a7c15
+	)
+	// This is FNV-1a on 64-bit words, with a shift that lets the high bits affect the low ones.
+	hash := uint64(fnvOffset)
 	add := func(v uint64) {
-		hash = (hash ^ v) * 1099511628211
+		hash = (hash ^ v) * fnvPrime
 		hash ^= hash >> 32
 	}
 	addFlags := func(flags ...bool) {
@@ -43,7 +49,7 @@ func (c *Checker) Fingerprint() uint64 {
 		var sum uint64 // independent of the order of ids
 		for i := range ids {
 			v := binary.LittleEndian.Uint64(ids[i][:])
-			sum += v * (v + 0x9e3779b97f4a7c15)
+			sum += v * (v + goldenRatio) // not linear, so that sets with equal sums of IDs still differ
 		}
 		add(sum)
 	}

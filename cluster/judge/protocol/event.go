@@ -7,9 +7,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// event applies one event to a Region's copy of the key and checks the per-event invariants.
+// event applies one event to m, a Region's copy of the key, and records the invariants that it violates.
+// fromMessage is set if replication caused the event. The key record is the versioned state that the
+// primary writes and the other Regions accept.
 func (c *Checker) event(m *member, fromMessage bool, e family.Event) {
-	l, was := &m.local, m.local
+	was := m.local
+	l := &m.local // changed by Evolve below
 	c.noteOperatorAction(&was, e)
 	if record, ok := family.WrittenRecord(e); ok {
 		c.checkWrite(m, e, &record)
@@ -20,6 +23,7 @@ func (c *Checker) event(m *member, fromMessage bool, e family.Event) {
 		c.addRecord(m, record)
 	}
 	family.Evolve(m.region, l, e)
+	// A confirmed key record claims that every replica has the pending key material.
 	if _, wrote := family.WrittenRecord(e); wrote && l.Shared.Confirmed {
 		c.checkReported(m, l.Shared.Pending, &was.Shared)
 	}
@@ -30,12 +34,19 @@ func (c *Checker) event(m *member, fromMessage bool, e family.Event) {
 		c.fail(IndependentStaysLocal, m, "a replication message changed the key state from %v to %v (event %s)",
 			was.State, l.State, family.EventName(e))
 	}
+	c.checkByType(m, &was, e)
+}
+
+// checkByType runs the checks and bookkeeping that are specific to the type of e, which has just changed
+// the key in Region m from the state was. An incarnation (Inc) distinguishes a re-created replica from a
+// deleted one, and must never go back.
+func (c *Checker) checkByType(m *member, was *family.MemberState, e family.Event) {
 	switch e := e.(type) {
 	case family.ReplicaCreated:
 		if !was.Inc.Less(e.Inc) {
 			c.fail(NoResurrection, m, "re-created a deleted replica with stale incarnation %v", e.Inc)
 		}
-	case family.Returned:
+	case family.Returned: // a replica that an operator had declared lost is back
 		m.rejoining = true
 		if !was.Live() || e.Inc.Less(was.Inc) {
 			c.fail(NoResurrection, m, "rejoined with incarnation %v from state %v and incarnation %v",
@@ -46,12 +57,12 @@ func (c *Checker) event(m *member, fromMessage bool, e family.Event) {
 	case family.MemberGone:
 		c.checkGone(m, e.Region)
 	case family.RotationActivated:
-		c.checkReported(m, l.Shared.Current, &was.Shared)
+		c.checkReported(m, m.local.Shared.Current, &was.Shared)
 	case family.StatusReceived:
 		c.checkReceivedStatus(m, &e.Status)
-	case family.PeerHeard:
+	case family.PeerHeard: // a peer has responded during m's recovery
 		m.known = e.Known
-	case family.PrimaryResumed:
+	case family.PrimaryResumed: // its recovery is over, so stop tracking key material that no Region holds
 		c.pruneUsed()
 	case family.AlarmRaised:
 		c.fail(NoBrokenPromise, m, "halted the key with an alarm: %s", e.Reason)
@@ -179,29 +190,32 @@ func (c *Checker) checkGone(m *member, region string) {
 // every remaining replica has reported it and still holds it. Imported material need not still be
 // held, because clients may delete it. A replica is not checked again if the previous key record
 // listed it and had confirmed the same material.
+//
+// m is the primary, and previous its key record (the replicated state) before the event.
 func (c *Checker) checkReported(m *member, id family.MaterialID, previous *family.Record) {
-	r := &m.local.Shared
-	confirmed := previous.Confirmed && previous.Pending == id
-	if !m.holds(id) && (id == r.Current || !confirmed) {
+	record := &m.local.Shared
+	alreadyConfirmed := previous.Confirmed && previous.Pending == id
+	if !m.holds(id) && (id == record.Current || !alreadyConfirmed) {
 		c.fail(MaterialBeforeUse, m, "activated key material %s without holding it", short(id))
 	}
-	for i := range r.Members {
-		listed := &r.Members[i]
+	for i := range record.Members {
+		listed := &record.Members[i]
 		if listed.Gone || listed.Region == m.region {
 			continue
 		}
-		if confirmed && previous.Lists(listed.Region, listed.Inc) {
+		if alreadyConfirmed && previous.Lists(listed.Region, listed.Inc) {
 			continue
 		}
 		reportsIt := func(s family.Status) bool {
 			return s.From == listed.Region && s.Inc == listed.Inc && slices.Contains(s.Held, id)
 		}
-		if !slices.ContainsFunc(m.local.View, reportsIt) {
+		if !slices.ContainsFunc(m.local.View, reportsIt) { // View has the statuses that the primary received
 			c.fail(MaterialBeforeUse, m, "activated key material %s before %s reported it", short(id), listed.Region)
 		}
-		o := c.member(listed.Region)
-		serving := o.local.Live() && o.local.Inc == listed.Inc && !o.local.Suspended
-		if serving && !r.External() && !c.hasLogGaps() && !o.holds(id) {
+		// Compare with the replica's actual state, which is known only if every Region's log is complete.
+		replica := c.member(listed.Region)
+		serving := replica.local.Live() && replica.local.Inc == listed.Inc && !replica.local.Suspended
+		if serving && !record.External() && !c.hasLogGaps() && !replica.holds(id) {
 			c.fail(MaterialBeforeUse, m, "activated key material %s, which %s does not hold", short(id), listed.Region)
 		}
 	}

@@ -17,31 +17,35 @@ func (c *Checker) LivenessViolations() []Finding {
 			primaries = append(primaries, m)
 		}
 	}
-	if !c.someLive(true) {
+	if !c.someLive(true) { // the key exists nowhere, not even in a Region that was declared lost
 		return nil
 	}
 	if len(primaries) != 1 {
 		text := fmt.Sprintf("the key exists but has %d primaries instead of one", len(primaries))
 		return []Finding{{Invariant: TokenNotLost, Text: text}}
 	}
-	p := &primaries[0].local
-	for _, o := range p.Shared.Members {
-		if state := c.member(o.Region).local.State; !o.Gone && (state == family.None || state == family.Deleted) {
+	primary := &primaries[0].local
+	for _, listed := range primary.Shared.Members {
+		state := c.member(listed.Region).local.State
+		if !listed.Gone && (state == family.None || state == family.Deleted) {
 			c.fail(MembersKnown, primaries[0], "still lists the replica in %s (incarnation %v), whose state is %v",
-				o.Region, o.Inc, state)
+				listed.Region, listed.Inc, state)
 		}
 	}
 	for _, m := range c.members {
 		if m.local.Live() {
-			c.checkConverged(m, p)
+			c.checkConverged(m, primary)
 		} else if m.local.Orphan {
 			c.fail(OrphansSalvaged, m, "the deleted replica still holds unsalvaged key material")
 		}
 	}
-	rotating := p.Shared.RotateAt != 0 || (!p.Shared.Pending.IsZero() && !p.Shared.External())
-	_, scheduled := family.RotationEnd(primaries[0].region, p) // it waits only for the clock, like a deletion
+	// Pending imported material is not a rotation until a client requests one. A rotation with a scheduled
+	// end waits only for the clock, so it is not stuck.
+	rotating := primary.Shared.RotateAt != 0 || (!primary.Shared.Pending.IsZero() && !primary.Shared.External())
+	_, scheduled := family.RotationEnd(primaries[0].region, primary)
 	if rotating && !scheduled {
-		c.fail(RotationCompletes, primaries[0], "rotation to key material %s is still pending", short(p.Shared.Pending))
+		c.fail(RotationCompletes, primaries[0], "rotation to key material %s is still pending",
+			short(primary.Shared.Pending))
 	}
 	return c.findings
 }

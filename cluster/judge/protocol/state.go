@@ -7,12 +7,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// state checks the invariants on a Region's key state after a command, given the state before it.
+// state checks the invariants on a Region's key state after a command, given the state before it, and
+// updates what the checker tracks about the Region. fromMessage is set if replication caused the command.
 func (c *Checker) state(m *member, before *family.MemberState, fromMessage bool) {
 	l := &m.local
 	if l.Shared.Version.Less(before.Shared.Version) || l.Inc.Less(before.Inc) || l.SV < before.SV {
 		const decreased = "record version, incarnation or status number decreased from %v, %v, %d to %v, %v, %d"
-		c.fail(VersionMonotone, m, decreased, before.Shared.Version, before.Inc, before.SV, l.Shared.Version, l.Inc, l.SV)
+		c.fail(VersionMonotone, m, decreased,
+			before.Shared.Version, before.Inc, before.SV, l.Shared.Version, l.Inc, l.SV)
 	}
 	c.onePrimary(m)
 	enabled := l.State == family.Enabled
@@ -22,6 +24,7 @@ func (c *Checker) state(m *member, before *family.MemberState, fromMessage bool)
 	if l.Updating && !enabled {
 		c.fail(UpdatingIsFrozen, m, "the key is Updating while in state %v", l.State)
 	}
+	// The material may be missing during a recovery (Suspended), for a key in an HSM, or in a split brain.
 	encryptsLocally := enabled && !l.Suspended && l.Shared.Origin != keyengine.StoreHSM
 	if id := l.EncryptionMaterial(); encryptsLocally && !m.holds(id) && !c.split() {
 		c.fail(CryptoContinuity, m, "the key is enabled but lacks its encryption key material %s", short(id))
@@ -31,6 +34,9 @@ func (c *Checker) state(m *member, before *family.MemberState, fromMessage bool)
 	} else {
 		c.checkErasure(m, before, fromMessage)
 	}
+
+	// Material that a restore lost may have been recovered. A Region that was declared lost has rejoined
+	// once the key record lists it again and it has all key material.
 	m.lost = slices.DeleteFunc(m.lost, m.holds)
 	m.rejoining = m.rejoining && (!l.Shared.Lists(m.region, l.Inc) || len(family.MissingMaterials(l)) > 0)
 	c.recordStatus(m)

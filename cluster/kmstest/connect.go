@@ -53,7 +53,7 @@ func Start(t testing.TB, opts ...Option) *KMS {
 		set(&o)
 	}
 	OK(t, o.validate())
-	api, err := attach(t.Context(), &o)
+	api, err := attach(t.Context(), &o) // nil unless MERIDIAN_ENDPOINT names a server that suits the options
 	OK(t, err)
 	private := api == nil && !o.shared
 	switch {
@@ -75,6 +75,7 @@ func Start(t testing.TB, opts ...Option) *KMS {
 		account: cmp.Or(o.account, defaultAccount),
 		private: private,
 	}
+	// On a server that other tests use too, an account of its own isolates this test's keys.
 	if !private && o.account == "" && o.seedFile == "" {
 		k.account = newAccount(t)
 	}

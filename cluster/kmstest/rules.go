@@ -76,7 +76,7 @@ func (k *KMS) AddRule(r Rule) *ActiveRule {
 	}
 	switch {
 	case r.Account == "" && r.Caller == "":
-		rule.Account = k.scope()
+		rule.Account = k.scope() // the test's account, or all accounts on a private server
 	case r.Account != AllAccounts:
 		rule.Account = r.Account
 	}

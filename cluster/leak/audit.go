@@ -19,6 +19,8 @@ func (c Canary) Audit(ctx context.Context, target *cluster.Cluster) clients.Verd
 	v := clients.Verdict{Judge: "secrets", Unit: "files"}
 	<-ctx.Done()
 	after := context.WithoutCancel(ctx)
+	// Copy the files of remote nodes into the cluster's directory until Audit returns, so that Search sees
+	// them.
 	for _, r := range target.File.Regions {
 		for _, n := range r.Nodes {
 			if !n.Remote {

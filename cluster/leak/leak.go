@@ -58,14 +58,17 @@ func (c Canary) Seed(ctx context.Context, to *client.Client) error {
 	return nil
 }
 
+// createAndUse passes canary secrets through the cluster, so that a later search can detect leaks. It
+// applies a generated seed file with two keys whose material is a canary, one imported and one replicated
+// to every Region. It then encrypts and decrypts a canary plaintext with each.
 func (c Canary) createAndUse(ctx context.Context, to *client.Client) error {
 	regions := to.File.Names()
-	shared := arn.NewKeyID(uuid.New(), true)
+	multiRegion := arn.NewKeyID(uuid.New(), true)
 	imported := arn.NewKeyID(uuid.New(), false)
 	var text strings.Builder
 	text.WriteString("keys:\n")
 	fmt.Fprintf(&text, "  - {keyId: %s, origin: EXTERNAL, material: %x}\n", imported, c.Secret())
-	fmt.Fprintf(&text, "  - keyId: %s\n    material: %x\n", shared, c.Secret())
+	fmt.Fprintf(&text, "  - keyId: %s\n    material: %x\n", multiRegion, c.Secret())
 	for i, region := range regions[1:] {
 		if i == 0 {
 			text.WriteString("    replicas:\n")
@@ -82,7 +85,7 @@ func (c Canary) createAndUse(ctx context.Context, to *client.Client) error {
 	if _, err := keys.Apply(ctx, to); err != nil {
 		return err
 	}
-	for _, key := range []string{shared, imported} {
+	for _, key := range []string{multiRegion, imported} {
 		var sealed kmsapi.EncryptResponse
 		encrypt := &kmsapi.EncryptRequest{KeyId: &key, Plaintext: c.Secret()}
 		if err := to.Call(ctx, regions[0], seed.DefaultAccount, "Encrypt", encrypt, &sealed); err != nil {

@@ -90,12 +90,12 @@ func (p *Playground) reset(regions []string) (err error) {
 func (p *Playground) createSampleKey(ctx context.Context) error {
 	primary, replica := p.world.Regions()[0], p.world.Regions()[1]
 	input := json.RawMessage(`{"MultiRegion":true}`)
-	a, err := p.world.Call(ctx, world.Call{Region: primary, Operation: "CreateKey", Input: input})
-	var created struct{ KeyMetadata struct{ KeyId string } }
-	if err == nil {
-		err = json.Unmarshal(a.Output, &created)
-	}
+	resp, err := p.world.Call(ctx, world.Call{Region: primary, Operation: "CreateKey", Input: input})
 	if err != nil {
+		return err
+	}
+	var created struct{ KeyMetadata struct{ KeyId string } }
+	if err := json.Unmarshal(resp.Output, &created); err != nil {
 		return err
 	}
 	for _, c := range []struct{ operation, format string }{
@@ -103,12 +103,12 @@ func (p *Playground) createSampleKey(ctx context.Context) error {
 		{"ReplicateKey", `{"ReplicaRegion":"` + replica + `","KeyId":%q}`},
 	} {
 		input := fmt.Appendf(nil, c.format, created.KeyMetadata.KeyId)
-		a, err := p.world.Call(ctx, world.Call{Region: primary, Operation: c.operation, Input: input})
+		resp, err := p.world.Call(ctx, world.Call{Region: primary, Operation: c.operation, Input: input})
 		if err != nil {
 			return err
 		}
-		if a.Code != "" {
-			return fmt.Errorf("%s: %s: %s", c.operation, a.Code, a.Text)
+		if resp.Code != "" {
+			return fmt.Errorf("%s: %s: %s", c.operation, resp.Code, resp.Text)
 		}
 	}
 	return nil
@@ -164,24 +164,24 @@ func (p *Playground) step(ctx context.Context, w *virtual.World) error {
 func (p *Playground) Serve(ctx context.Context, path string, body []byte) (status int, response []byte) {
 	name, query, _ := strings.Cut(path, "?")
 	values, err := url.ParseQuery(query)
-	var v any
+	var result any
 	switch {
-	case err != nil:
-	case name == "live":
-		v = p.page.Next(ctx, values)
+	case err != nil: // reported below, like any other error
+	case name == "live": // the next update of the console's live view
+		result = p.page.Next(ctx, values)
 	case name == "play" && len(body) > 0: // user-supplied scenario; safe because it affects only this simulation
 		var s *scenario.Scenario
 		if s, err = scenario.Parse(values.Get("name"), string(body)); err == nil {
 			err = p.page.Play(s)
 		}
 	default:
-		v, err = p.page.Handle(ctx, name, values, bytes.NewReader(body))
+		result, err = p.page.Handle(ctx, name, values, bytes.NewReader(body))
 	}
 	status = http.StatusOK
 	if err != nil {
-		status, v = http.StatusConflict, map[string]string{"error": err.Error()}
+		status, result = http.StatusConflict, map[string]string{"error": err.Error()}
 	}
-	response, err = json.Marshal(v)
+	response, err = json.Marshal(result)
 	if err != nil {
 		return http.StatusInternalServerError, []byte(`{"error":"failed to encode the response as JSON"}`)
 	}

@@ -204,8 +204,8 @@ func Removed(ctx context.Context) error {
 func (r Role) WatchDir(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	name, isNode := flagValue(r.args, "--name")
-	own, err := layout.ReadNode(r.dir.Node(name))
-	isNode = isNode && err == nil
+	atStart, err := layout.ReadNode(r.dir.Node(name))
+	isNode = isNode && err == nil // without a readable node file, watch only the cluster's directory
 	checkRemoved := func() error {
 		if _, err := os.Stat(r.dir.ClusterFile()); errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("%s was removed while the cluster ran", r.dir)
@@ -214,7 +214,7 @@ func (r Role) WatchDir(ctx context.Context) (context.Context, context.CancelFunc
 			return nil
 		}
 		current, err := layout.ReadNode(r.dir.Node(name))
-		replaced := err == nil && current.ID != own.ID
+		replaced := err == nil && current.ID != atStart.ID
 		if replaced || errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("%s was removed while the node ran", r.dir.Node(name))
 		}

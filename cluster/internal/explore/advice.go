@@ -49,6 +49,8 @@ var (
 	}
 )
 
+// causeOf returns the report's explanation for a command that went wrong at fault f: what happened, where
+// AWS documents it, and how to fix the command.
 func causeOf(f Fault) Cause {
 	switch f.Kind {
 	case StaleRead:
@@ -124,6 +126,7 @@ func causeOf(f Fault) Cause {
 				"as when a service starts on several hosts.",
 		}
 	}
+	// The remaining kind is Outage.
 	if f.Mode != "" {
 		return Cause{
 			Title:         f.Region + " closes connections without a response",

@@ -52,7 +52,9 @@ type slowdown struct {
 	timer      *time.Timer // ends the lag; nil while there is none
 }
 
-// startLag delays the change of the first call of each asynchronous operation by Options.Lag.
+// startLag injects the Lag fault at the first call of each asynchronous operation, such as ReplicateKey.
+// It slows down all replication and rotation in the cluster, and starts or restarts a timer that ends the
+// slowdown after Options.Lag. The caller holds s.mu.
 func (s *server) startLag(ctx context.Context, r *recording, call *Call) error {
 	if !call.canLag || slices.Contains(r.slowdown.operations, call.Operation) {
 		return nil
@@ -75,7 +77,7 @@ func (s *server) startLag(ctx context.Context, r *recording, call *Call) error {
 	timer = time.AfterFunc(s.options.Lag, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if r.slowdown.timer == timer {
+		if r.slowdown.timer == timer { // otherwise the lag was extended or ended meanwhile
 			r.obstacle = s.endLag(ctx, r)
 		}
 	})

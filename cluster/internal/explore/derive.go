@@ -203,6 +203,8 @@ func prune(all []candidate, surviveOutage []string) []candidate {
 // it may never give up, which an outage from that call on reveals. If the SDK did not retry a
 // transient error, the command handles errors itself, and may do so differently for each error and
 // call site.
+//
+// calls are those of run r, and baseline those of the run without faults. all holds every possible fault.
 func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []candidate {
 	first := slices.IndexFunc(calls, func(x Call) bool { return x.Faulted })
 	if first < 0 {
@@ -222,12 +224,14 @@ func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []c
 	passedByRepeating := r.Verdict == Passed && count(calls) > count(baseline)
 	switch {
 	case c.Kind == StaleRead && !c.Repeat && passedByRepeating:
-		c.Repeat = true
+		c.Repeat = true // stay stale over several polls
 		return []candidate{c}
 	case c.Kind == LastingError && passedByRepeating:
 		return filter(all, func(x candidate) bool { return x.Kind == Outage && x.call == c.call })
 	case c.Kind == TransientError && !retriedBySDK:
-		perCallSite := firstOfEach(all, func(*candidate) {})
+		// Try this error at every call site, and every error at this call.
+		ignoreNothing := func(*candidate) {}
+		perCallSite := firstOfEach(all, ignoreNothing)
 		return filter(perCallSite, func(x candidate) bool {
 			return x.Kind == TransientError && (x.Error == c.Error || x.call == c.call)
 		})

@@ -104,12 +104,15 @@ func (e *inconclusive) Error() string { return e.reason }
 
 // recordBaseline runs the command twice without faults, to learn which parts of the final state are
 // stable, and once more on that state, to learn whether the command is idempotent.
+//
+// It also records the command's calls, and derives the timeout of later runs from its running time. The
+// error is an *inconclusive if the command or the user's check fails, or if KMS was never called.
 func (s *search) recordBaseline(ctx context.Context) error {
 	var runs [2]*observation
 	for i := range runs {
 		s.Progress("running the command without faults (%d of %d)", i+1, len(runs))
 		o, err := s.run(ctx, Fault{}, func(t *trial) error {
-			if !t.exit.OK() || len(t.calls) == 0 {
+			if !t.exit.OK() || len(t.calls) == 0 { // reported below
 				return nil
 			}
 			if err := t.inspect(ctx); err != nil {
@@ -118,7 +121,7 @@ func (s *search) recordBaseline(ctx context.Context) error {
 			if i == 0 {
 				return nil
 			}
-			return s.learnExpectation(ctx, t, runs[0].state)
+			return s.learnExpectation(ctx, t, runs[0].state) // includes the third run
 		})
 		switch {
 		case err != nil:

@@ -136,7 +136,7 @@ func parseFault(id string) (f Fault, err error) {
 	if f.Region != "" && !arn.ValidRegion(f.Region) {
 		return f, fmt.Errorf("%.40q is not a Region name such as us-east-1", f.Region)
 	}
-	if rule, ok := f.rule(); ok {
+	if rule, ok := f.rule(); ok { // a fault that is injected by a rule; Validate also checks the operation
 		return f, rule.Validate()
 	}
 	if _, known := kmsapi.Lookup(f.Operation); !known {

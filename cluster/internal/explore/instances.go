@@ -74,9 +74,12 @@ func (t instance) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.transport.RoundTrip(r)
 }
 
-// executeTwice runs two instances in lockstep against the server at serverURL. run executes one
-// against the given endpoint. The result is the exit of the first instance that failed, if any.
-// raced is false if an instance made no KMS request, as when the command takes a lock of its own.
+// executeTwice runs two instances of the command against the server at serverURL. Each is behind a proxy
+// that makes their requests alternate, and waits at most timeout for the other's turn. run executes one
+// instance against the given endpoint.
+//
+// The result is the exit of the first instance that failed, if any. raced is false if an instance made no
+// KMS request, as when the command takes a lock of its own.
 func executeTwice(
 	serverURL string, timeout time.Duration, run func(endpoint string) (Exit, error),
 ) (exit Exit, raced bool, err error) {
@@ -94,7 +97,7 @@ func executeTwice(
 	)
 	for i := range exits {
 		instances.Go(func() {
-			defer l.release()
+			defer l.release() // the other instance must not wait for one that has exited
 			exits[i], errs[i] = runBehindProxy(target, instance{l, i}, run)
 		})
 	}

@@ -64,13 +64,15 @@ func (s *server) prepareReplacements(ctx context.Context, r *recording) error {
 	return nil
 }
 
-// replacement returns the ID of a new key of the same kind as old, in the same Regions.
+// replacement returns the ID of the key to which the aliases of key old will move. The first call for old
+// creates that key, with the same spec, usage, descriptions and tags in the same Regions, and waits for
+// its replicas.
 func (s *server) replacement(ctx context.Context, r *recording, old ref) (string, error) {
 	if id, ok := r.operator.replacements[old]; ok {
 		return id, nil
 	}
-	family := s.setup.existing.family(old)
-	primary := family[0] // a single-Region key has no role
+	family := s.setup.existing.family(old) // the key in each of its Regions
+	primary := family[0]                   // a single-Region key has no role
 	if i := slices.IndexFunc(family, func(m member) bool { return m.Own.Role == "PRIMARY" }); i >= 0 {
 		primary = family[i]
 	}
@@ -161,13 +163,15 @@ func (s *server) moveAlias(ctx context.Context, r *recording, alias ref) error {
 	return nil
 }
 
-// copyPermissions gives the key id the grants and policies of a family, in the Regions that it has.
+// copyPermissions copies the grants and policy of a key in each Region (family) to its replacement, the
+// key id. The replacement exists only in the Regions that the old key had after set-up, so replicas that
+// the command has added since are skipped.
 func (s *server) copyPermissions(ctx context.Context, family inventory, id string) error {
 	for _, m := range family {
-		replicated := slices.ContainsFunc(s.setup.existing, func(old member) bool {
+		hasReplacement := slices.ContainsFunc(s.setup.existing, func(old member) bool {
 			return old.key() == m.key() && old.Region == m.Region
 		})
-		if !replicated {
+		if !hasReplacement {
 			continue
 		}
 		for _, g := range m.Own.GrantList {

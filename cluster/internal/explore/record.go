@@ -103,18 +103,19 @@ func (s *server) serveRecorded(
 ) rules.Response {
 	s.survey(r, req, &call)
 	if err := s.inject(ctx, r, req, &call); err != nil {
-		r.obstacle = err
+		r.obstacle = err // the run will report that its fault could not be injected
 	}
 	index := len(r.calls) // reserved now, because a rule may hold the request past later ones
 	if index < maxCalls {
 		r.calls = append(r.calls, call)
 	}
 	save := func() {
-		r.claimHit(&call)
+		r.claimHit(&call) // sets call.Faulted if the fault's rule has just matched
 		if index < maxCalls {
 			r.calls[index] = call
 		}
 	}
+	// A rule calls Waiting before it delays the request, and the returned function afterwards.
 	req.Waiting = func() func() {
 		save()
 		stopHangTimer := func() {}
@@ -132,10 +133,10 @@ func (s *server) serveRecorded(
 		return resp
 	}
 	call.setOutcome(resp)
-	r.claimHit(&call)
+	r.claimHit(&call) // noteOutcome depends on call.Faulted
 	r.noteOutcome(&call)
 	save()
-	if call.Faulted && r.fault.Kind == Outage {
+	if call.Faulted && r.fault.Kind == Outage { // the outage has begun, and may extend to replication
 		r.obstacle = s.cutReplication(ctx, r)
 	}
 	return resp
@@ -145,36 +146,46 @@ func (s *server) serveRecorded(
 // (alternatives), the existing aliases that an operator could move (aliases), whether it could notice a
 // change of the primary (seesRole), and whether its effect could be delayed (canLag).
 func (s *server) survey(r *recording, req *rules.Request, call *Call) {
-	if r.fault.Kind == "" || r.fault.Kind == StaleRead {
-		all, _ := req.Alternatives() // an invalid request has none
-		call.alternatives = s.setup.hideable(all, req.Account, req.Region)
-		prevented := r.fault.selects(all) >= 0 && r.fault.selects(call.alternatives) < 0
-		if prevented && r.fault.matches(*call) {
-			r.ruledOut = "The command waited for convergence or made the change in set-up code, " +
-				"which rules the fault out."
-		}
+	if r.fault.Kind == "" || r.fault.Kind == StaleRead { // "" is the run without faults
+		s.surveyStaleReads(r, req, call)
 	}
+	// An operator does not move an alias that the command manages itself.
 	if name := req.Fields.AliasName; name != nil && call.mutating() {
 		r.writtenAliases[ref{strings.Clone(req.Account), string(name)}] = true
 	}
-	for _, name := range call.names {
-		for _, m := range s.setup.existing {
+	for _, name := range call.names { // the keys and aliases in the request
+		for _, m := range s.setup.existing { // the keys that set-up created, one per Region
 			isAlias := m.Region == call.Region && m.hasAlias(name)
 			if isAlias && !r.writtenAliases[name] {
 				call.aliases = append(call.aliases, name)
 			}
 			if (isAlias || m.key() == name) && !call.cryptographic() {
-				_, _, movable := s.setup.existing.handoff(m.key())
+				_, _, movable := s.setup.existing.handoff(m.key()) // an enabled replica could become the primary
 				call.seesRole = call.seesRole || movable
 			}
 		}
 	}
 	call.canLag = call.asynchronous()
+
+	// These three faults need working replication, so they are not offered while the command has
+	// disturbed the cluster with faults of its own. The slowdown of this run's Lag fault does not count.
 	needsReplication := call.canLag || call.seesRole || call.aliases != nil
-	if needsReplication && r.slowdown.timer == nil && s.disturbed() { // the command's own faults are left alone
+	if needsReplication && r.slowdown.timer == nil && s.disturbed() {
 		call.canLag = false
 		call.seesRole = false
 		call.aliases = nil
+	}
+}
+
+// surveyStaleReads sets call.alternatives to the stale responses that the call could get. If the run's
+// fault needs one that the command's own precautions exclude, it records that in r.ruledOut.
+func (s *server) surveyStaleReads(r *recording, req *rules.Request, call *Call) {
+	all, _ := req.Alternatives() // an invalid request has none
+	call.alternatives = s.setup.hideable(all, req.Account, req.Region)
+	prevented := r.fault.selects(all) >= 0 && r.fault.selects(call.alternatives) < 0
+	if prevented && r.fault.matches(*call) {
+		r.ruledOut = "The command waited for convergence or made the change in set-up code, " +
+			"which rules the fault out."
 	}
 }
 
@@ -185,7 +196,9 @@ func (s *server) inject(ctx context.Context, r *recording, req *rules.Request, c
 	case AliasMoved:
 		return s.moveAliases(ctx, r, call)
 	case PrimaryMoved:
-		err := s.movePrimaries(ctx, r) // those of set-up code that the command has marked
+		// The command can mark parts of itself as set-up code, so there may be new keys to move. The fault
+		// counts as hit at the first call that could notice a move.
+		err := s.movePrimaries(ctx, r)
 		if call.seesRole && len(r.operator.promoted) > 0 && r.hits == 0 {
 			r.hit(call)
 		}
@@ -193,8 +206,9 @@ func (s *server) inject(ctx context.Context, r *recording, req *rules.Request, c
 	case Lag:
 		return s.startLag(ctx, r, call)
 	case StaleRead:
+		// A repeated stale read ends once the command has polled often and long enough.
 		outlasted := r.fault.Repeat && r.hits >= minStalePolls && time.Since(r.firstHit) >= s.options.MinStale
-		if outlasted || r.fault.selects(call.alternatives) < 0 {
+		if outlasted || r.fault.selects(call.alternatives) < 0 { // or no stale response fits the fault
 			return nil
 		}
 	case ShortPage:
@@ -204,6 +218,8 @@ func (s *server) inject(ctx context.Context, r *recording, req *rules.Request, c
 	}
 	if r.ruleID != "" {
 		req.Rules = &r.rules
+		// If the command may give up at this fault, cut the SDK's retries short: they could look like a
+		// hang.
 		lastAttempt := r.faultedAttempts[req.InvocationID] >= maxSDKAttempts-1
 		req.StopRetries = lastAttempt && !s.options.mustSurvive(r.fault)
 	}

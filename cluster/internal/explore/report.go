@@ -84,7 +84,9 @@ type Finding struct {
 // Finished reports whether the search tried all of its faults, even if some were not reached.
 func (r *Report) Finished() bool { return r.Problem == "" || r.unreached }
 
-// Accept marks the runs that known accepts, and recomputes the findings and the summary.
+// Accept marks the runs whose findings the user has accepted in the --known file. It then rebuilds the
+// findings and notes from the other runs, worst first, and updates the list of that file's obsolete lines,
+// Problem and the summary.
 func (r *Report) Accept(known Known) {
 	r.Findings, r.Obsolete = []*Finding{}, nil
 	r.Notes = append([]*Finding{}, r.stateNotes...)
@@ -112,7 +114,7 @@ func (r *Report) Accept(known Known) {
 			r.Obsolete = append(r.Obsolete, run.Fault.String())
 		}
 	}
-	if r.Finished() {
+	if r.Finished() { // otherwise keep the Problem that ended the search early
 		r.Problem, r.unreached = "", unreached > 0
 	}
 	if r.unreached {
@@ -210,7 +212,8 @@ type field struct {
 	Preformatted bool
 }
 
-// fields describes the finding by its worst run, and lists the others.
+// fields returns the labeled parts of the finding's description, without the empty ones. They describe its
+// worst run, and list the others. A field's Boolean says whether its lines are preformatted.
 func (f *Finding) fields() []field {
 	if len(f.Runs) == 0 {
 		return []field{
@@ -219,13 +222,14 @@ func (f *Finding) fields() []field {
 			{"Fix", []string{f.Fix}, false},
 		}
 	}
+	const shownLines = 4
 	run := f.Runs[0]
 	var lag, output, rerun, check, operator, others []string
 	if f.OperatorAction != "" {
 		operator = []string{f.OperatorAction}
 	}
 	if run.Check != nil && !run.Check.OK() {
-		check = command.LastLines(run.Check.Output, 4)
+		check = command.LastLines(run.Check.Output, shownLines)
 	}
 	if run.Kind == StaleRead {
 		lag = append(lag, fmt.Sprintf("AWS would have to lag by %.3f s. It documents a few seconds, at times minutes.",
@@ -235,10 +239,10 @@ func (f *Finding) fields() []field {
 		}
 	}
 	if !run.Exit.OK() {
-		output = command.LastLines(run.Exit.Output, 4)
+		output = command.LastLines(run.Exit.Output, shownLines)
 	}
 	if run.Rerun != nil && !run.Rerun.OK() {
-		rerun = command.LastLines(run.Rerun.Output, 4)
+		rerun = command.LastLines(run.Rerun.Output, shownLines)
 	}
 	for _, other := range f.Runs[1:] {
 		others = append(others, fmt.Sprintf("%s (%s)", other.Fault, other.Verdict))

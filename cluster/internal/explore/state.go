@@ -84,7 +84,8 @@ func newSnapshot(keys inventory, labels map[ref]string) snapshot {
 	return snap
 }
 
-// facts returns the properties of a member, without naming it.
+// facts describes a key in one Region as a multiset of properties, by which the final states of two runs
+// are compared. They omit the key's ID, which differs between runs.
 func (m member) facts() (facts []fact) {
 	add := func(kind, format string, args ...any) {
 		facts = append(facts, fact{kind: kind, text: fmt.Sprintf(format, args...)})
@@ -102,7 +103,7 @@ func (m member) facts() (facts []fact) {
 		add("tag", "tag %s", tag)
 	}
 	for i := range int(m.Own.Grants) {
-		if len(m.Own.GrantList) < int(m.Own.Grants) { // the list is a sample by random ID
+		if len(m.Own.GrantList) < int(m.Own.Grants) { // a truncated list varies between runs, so only count
 			add(grantFact, "one of many grants")
 		} else {
 			add(grantFact, "%s", describeGrant(m.Own.GrantList[i]))
@@ -111,7 +112,7 @@ func (m member) facts() (facts []fact) {
 	if m.Shared.Rotation != nil {
 		add("rotation period", "rotation every %d days", m.Shared.Rotation.PeriodDays)
 	}
-	for range len(m.Shared.Materials) - 1 {
+	for range len(m.Shared.Materials) - 1 { // each key material after the first
 		add("rotation", "a rotation")
 	}
 	return facts

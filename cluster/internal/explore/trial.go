@@ -54,12 +54,14 @@ func (s *search) run(ctx context.Context, f Fault, after func(*trial) error) (_ 
 	return &t.observation, err
 }
 
-// record executes the command with the fault f.
+// record executes the command with the fault f, and stores its calls, its exit and whether it met the
+// fault in t. A command that fails or hangs is a result, not an error.
 func (t *trial) record(ctx context.Context, f Fault) error {
 	s := t.search
 	commandCtx, stopCommand := context.WithCancel(ctx)
 	defer stopCommand()
 	t.recording = newRecording(f, s.report.Calls)
+	// Stop the command once it has waited for an unresponsive Region for HangLimit in total.
 	t.waiting = stopwatch{left: s.HangLimit, expire: stopCommand}
 	if err := t.server.begin(ctx, t.recording); err != nil {
 		return err
@@ -71,25 +73,26 @@ func (t *trial) record(ctx context.Context, f Fault) error {
 		}
 		return command.Run(commandCtx, s.Command, env, s.limit(f))
 	}
-	var raced bool
-	var startErr error
+	var raced bool // both instances called KMS
+	var runErr error
 	if f.Kind == TwoInstances {
-		t.exit, raced, startErr = executeTwice(t.server.url(), max(minTurnTimeout, 2*s.usual), run)
+		t.exit, raced, runErr = executeTwice(t.server.url(), max(minTurnTimeout, 2*s.usual), run)
 	} else {
-		t.exit, startErr = run(t.server.url())
+		t.exit, runErr = run(t.server.url())
 	}
 	if err := t.server.end(ctx); err != nil {
 		return err
 	}
 	calledRegion := slices.ContainsFunc(s.report.Calls, func(c Call) bool { return c.Region == f.Region })
+	cutOffUncalledRegion := t.cut && !calledRegion // the outage affected only replication
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case errors.Is(startErr, context.Canceled):
+	case errors.Is(runErr, context.Canceled): // t.waiting has stopped the command
 		t.waited = s.HangLimit
-	case startErr != nil:
-		return &inconclusive{reason: "the command cannot start: " + startErr.Error()}
-	case raced, t.cut && !calledRegion: // these faults need no matching request
+	case runErr != nil:
+		return &inconclusive{reason: "the command cannot start: " + runErr.Error()}
+	case raced || cutOffUncalledRegion: // these faults need no matching request
 		t.hits++
 	case f.Kind == TwoInstances:
 		t.ruledOut = "Only one of the instances called KMS."

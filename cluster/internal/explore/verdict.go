@@ -49,6 +49,9 @@ func (o *observation) leftKeyBehind() bool {
 }
 
 // classify returns the verdict of a run with a fault, and a sentence that justifies it.
+//
+// want is the final state of a run without faults. If mustSurvive is set, the command may not give up at
+// this fault, so a failed exit is at least a Failure.
 func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, string) {
 	ended := "The command " + o.exit.String()
 	switch {
@@ -78,18 +81,20 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 		return verdict, fmt.Sprintf("The command succeeded, but %s.", problem)
 	case o.leftKeyBehind():
 		verdict, ended = Note, fmt.Sprintf("%s, and left a %s without an alias.", ended, o.unaliased[0])
-	case verdict == Passed:
+	case verdict == Passed: // the command failed, but did no harm
 		verdict, ended = GaveUp, ended+"."
 	default:
 		ended = fmt.Sprintf("%s. A rerun succeeded, but %s.", ended, problem)
 	}
-	if mustSurvive && verdict != WrongState {
+	if mustSurvive && verdict != WrongState { // WrongState is the worse verdict
 		verdict = Failure
 	}
 	return verdict, ended
 }
 
-// classifyState judges the final state of a command that has reported success.
+// classifyState compares the final state of a command that has reported success with want, the state after
+// a run without faults. States are multisets of facts, such as a key or an alias. It returns the verdict
+// and, unless that is Passed, a clause that names one difference.
 func classifyState(o *observation, want *expectation) (Verdict, string) {
 	if o.check != nil && !o.check.OK() {
 		return WrongState, "the check " + o.check.String()
@@ -120,7 +125,8 @@ func classifyState(o *observation, want *expectation) (Verdict, string) {
 	}
 	// Deleting a temporary resource is cleanup, which may be best effort. Deleting one that existed
 	// before is the command's job, so it must not report success.
-	if f.Kind.lasting() && o.exit.OK() && want.initial[extra] > want.state[extra] {
+	baselineDeletesIt := want.initial[extra] > want.state[extra]
+	if f.Kind.lasting() && o.exit.OK() && baselineDeletesIt {
 		return WrongState, "the final state still has " + extra.text
 	}
 	noIdempotencyToken := f.Kind == LostResponse && (f.Operation == "CreateKey" || f.Operation == "RotateKeyOnDemand")

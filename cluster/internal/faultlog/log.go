@@ -101,7 +101,9 @@ func (l *Log) report(err error) {
 	}
 }
 
-// append locks the file and adds the change that build returns.
+// append adds the change that build returns to the log file, as one line. build runs under the file's
+// lock. The file is compacted whenever its size crosses a multiple of compactEvery. A Log without a
+// directory records nothing.
 func (l *Log) append(build func() (change, error)) error {
 	if l.dir == "" {
 		return nil
@@ -192,6 +194,8 @@ func (l *Log) Read() (History, error) {
 	return l.cached.at(time.Now()), nil
 }
 
+// refresh rebuilds l.cached from the log file, unless the file is missing or has the same size and
+// modification time as at the last read.
 func (l *Log) refresh() error {
 	if l.dir == "" {
 		return nil

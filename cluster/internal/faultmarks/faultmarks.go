@@ -37,8 +37,9 @@ func New(log *faultlog.Log, rec *history.Recorder) *Writer {
 	return &Writer{log: log, rec: rec, ended: map[uint64]bool{}}
 }
 
-// Write marks what has begun or ended since the last call. If part of the history is missing, it
-// marks a gap, in which anything may have happened.
+// Write adds a mark (an annotation for the checkers) to the recording for each fault that has begun or
+// ended since the last call. If part of the fault log is missing, it marks a gap, in which anything may
+// have happened.
 func (w *Writer) Write() {
 	previous := w.checked
 	w.checked = w.rec.Now()
@@ -52,17 +53,17 @@ func (w *Writer) Write() {
 	}
 	for i := range h.Entries {
 		e := &h.Entries[i]
-		ended, begun := w.ended[e.Seq]
-		earlier := !e.Active() && w.rec.Time(e.End) < 0
-		if ended || (earlier && !outlasts(e.Kind)) {
+		endMarked, beginMarked := w.ended[e.Seq]
+		precedesRecording := !e.Active() && w.rec.Time(e.End) < 0
+		if endMarked || (precedesRecording && !outlasts(e.Kind)) { // a restore or takeover has lasting effects
 			continue
 		}
-		if !begun {
+		if !beginMarked {
 			w.rec.AddMark(w.beginning(e))
 		}
 		w.ended[e.Seq] = !e.Active()
 		if !e.Active() {
-			at := max(0, w.rec.Time(e.End)+slack)
+			at := max(0, w.rec.Time(e.End)+slack) // the recording's clock may run slightly ahead
 			w.rec.AddMark(history.Mark{Text: "ended: " + e.Text, At: at, Ends: e.Seq, Failed: e.Error != ""})
 		}
 	}

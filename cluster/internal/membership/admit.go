@@ -58,8 +58,9 @@ const (
 	progressInterval  = 5 * time.Second        // between log messages while a node is stuck
 )
 
-// admit starts a provisioned node if it is local, and drives it through the join stages until it is
-// ready.
+// admit starts a provisioned node if it is local, and polls until it is ready, while advance adds it to
+// the Raft group and promotes it. Errors are retried, unless the request is rejected as invalid or the
+// node exits. After a timeout, the error wraps client.ErrUnknown, because the node may still join.
 func (m *Manager) admit(ctx context.Context, n layout.Node) error {
 	if !n.Remote {
 		if err := m.Cluster.StartNode(ctx, n.Name); err != nil {
@@ -68,16 +69,16 @@ func (m *Manager) admit(ctx context.Context, n layout.Node) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	at := stageUnreachable // the latest stage that was observed
+	lastStage := stageUnreachable // the latest stage that was observed
 	lastSeen := time.Now()
 	lastLog := time.Now()
 	stuck := func(err error) error {
-		return fmt.Errorf("%w: node %s %v (%v)", client.ErrUnknown, n.Name, at, cmp.Or(err, ctx.Err()))
+		return fmt.Errorf("%w: node %s %v (%v)", client.ErrUnknown, n.Name, lastStage, cmp.Or(err, ctx.Err()))
 	}
 	for {
 		current, err := m.advance(ctx, n)
 		if current > stageUnreachable {
-			at = current
+			lastStage = current
 			lastSeen = time.Now()
 		}
 		var rejection *control.ResponseError
@@ -96,7 +97,7 @@ func (m *Manager) admit(ctx context.Context, n layout.Node) error {
 		}
 		if err != nil && time.Since(lastLog) > progressInterval {
 			lastLog = time.Now()
-			m.Logf("waiting: node %s %v (%v)", n.Name, at, err)
+			m.Logf("waiting: node %s %v (%v)", n.Name, lastStage, err)
 		}
 	}
 }
@@ -150,6 +151,8 @@ func RunAdmission(ctx context.Context, load func() *Manager) {
 	for client.Wait(ctx, admissionInterval) == nil {
 		m := load()
 		for _, region := range m.File.Names() {
+			// A stand-in is a temporary node that serves the Region until its awaited machines have
+			// joined.
 			err := m.removeStandIn(ctx, region)
 			if err != nil && time.Since(lastLog) > progressInterval {
 				lastLog = time.Now()

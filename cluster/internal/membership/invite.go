@@ -22,6 +22,8 @@ var errTokenUsed = errors.New(
 
 // Invite passes a single-use join token to onToken and adds a node on the machine that presents it
 // in time. It rolls the addition back if the node does not become ready.
+//
+// place is a Region, or the name that the new node should get.
 func (m *Manager) Invite(
 	ctx context.Context, place string, readReplica bool, within time.Duration, onToken func(token string),
 ) (Addition, error) {
@@ -44,7 +46,7 @@ func (m *Manager) Invite(
 	var used atomic.Bool
 	requests := make(chan JoinRequest)
 	replies := make(chan reply)
-	end, err := m.ServeJoins(token, func(req JoinRequest) (JoinResponse, error) {
+	stopServer, err := m.ServeJoins(token, func(req JoinRequest) (JoinResponse, error) {
 		if used.Swap(true) {
 			return JoinResponse{}, errTokenUsed
 		}
@@ -56,7 +58,7 @@ func (m *Manager) Invite(
 		return Addition{}, fmt.Errorf("cannot listen for a machine to join %s; another invitation may be pending: %w",
 			region.Name, err)
 	}
-	defer end(ctx)
+	defer stopServer(ctx)
 	onToken(token.String())
 	waitCtx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -71,7 +73,8 @@ func (m *Manager) Invite(
 		}
 		req = <-requests // a request arrived just before the deadline
 	}
-	return m.addInvited(ctx, place, readReplica, req, func(w JoinResponse, err error) { replies <- reply{w, err} })
+	respond := func(resp JoinResponse, err error) { replies <- reply{resp, err} }
+	return m.addInvited(ctx, place, readReplica, req, respond)
 }
 
 // addInvited provisions a node for an invited machine, sends its files through respond, and admits

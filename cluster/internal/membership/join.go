@@ -58,11 +58,11 @@ func JoinWithRetry(
 	if d, err = client.CanonicalDir(dir); err != nil {
 		return d, "", err
 	}
-	req.Attempt = rand.Text()
+	req.Attempt = rand.Text()                   // lets a retry receive the same node again
 	if err := datadir.RollBack(d); err != nil { // a partly installed node must not count as joined
 		return d, "", err
 	}
-	if err := datadir.FinishMoveAside(d); err != nil {
+	if err := datadir.FinishMoveAside(d); err != nil { // in case an earlier rejoin was interrupted
 		return d, "", err
 	}
 	name, err = datadir.JoinedNode(d)
@@ -98,6 +98,8 @@ const rejoinTimeout = time.Minute
 // rejoin asks the coordinator host whether the node in d is still in the cluster. If the Region was
 // recovered without it, rejoin moves the old files aside and stores a new node. If the coordinator
 // gives no verdict, the machine keeps its node.
+//
+// It returns the name of the node that d holds afterwards, and retries only while the coordinator is busy.
 func rejoin(
 	ctx context.Context, d layout.Dir, name string, token trust.Token, req JoinRequest, note func(string, ...any),
 ) (string, error) {
@@ -110,7 +112,7 @@ func rejoin(
 	defer cancel()
 	for {
 		got, err := requestJoin(reqCtx, token, req)
-		if err == nil && len(got.Files) > 0 {
+		if err == nil && len(got.Files) > 0 { // files are sent only for a new node
 			aside, err := datadir.MoveJoinedAside(d)
 			if err != nil {
 				return "", err
@@ -119,7 +121,7 @@ func rejoin(
 				"they contain keys, so delete them when you no longer need them", name, f.ID, aside)
 			return got.Node, datadir.Create(d, func(staged layout.Dir) error { return staged.Install(got.Files) }, nil)
 		}
-		if !errors.As(err, new(busyError)) {
+		if !errors.As(err, new(busyError)) { // the node is still listed, or there is no verdict
 			return name, ctx.Err()
 		}
 		if err := client.Wait(reqCtx, time.Second); err != nil {

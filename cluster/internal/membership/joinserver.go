@@ -58,39 +58,40 @@ type JoinResponse struct {
 // packNode collects the files and certificate that a remote machine needs to run n. It first
 // records the ID of the joining process (attempt) in node.json, so that no other process gets the
 // same node ID.
-func (m *Manager) packNode(n layout.Node, attempt string) (w JoinResponse, err error) {
-	w.Node = n.Name
+func (m *Manager) packNode(n layout.Node, attempt string) (resp JoinResponse, err error) {
+	resp.Node = n.Name
 	// Create the session key if no local node has done so.
 	if _, err := keyring.OpenSessions(m.Dir.SessionKey(), m.File.ID, rand.Reader); err != nil {
-		return w, err
+		return resp, err
 	}
-	if w.Files, err = m.Dir.Shared(); err != nil {
-		return w, err
+	if resp.Files, err = m.Dir.Shared(); err != nil {
+		return resp, err
 	}
-	d := m.Dir.Node(n.Name)
-	f, err := layout.ReadNode(d)
+	nodeDir := m.Dir.Node(n.Name)
+	nodeFile, err := layout.ReadNode(nodeDir)
 	if err != nil {
-		return w, err
+		return resp, err
 	}
-	f.TakenBy = cmp.Or(attempt, rand.Text())
-	if err := layout.WriteNode(d, f); err != nil {
-		return w, err
+	nodeFile.TakenBy = cmp.Or(attempt, rand.Text())
+	if err := layout.WriteNode(nodeDir, nodeFile); err != nil {
+		return resp, err
 	}
-	ring := d.Ring()
-	for _, file := range []string{d.NodeFile(), ring.Root, ring.Keystore} {
+	ring := nodeDir.Ring()
+	for _, file := range []string{nodeDir.NodeFile(), ring.Root, ring.Keystore} {
 		text, err := os.ReadFile(file)
 		if err != nil {
-			return w, err
+			return resp, err
 		}
-		w.Files[path.Join(n.Name, filepath.Base(file))] = text
+		resp.Files[path.Join(n.Name, filepath.Base(file))] = text
 	}
-	self, err := trust.Load(m.Dir, m.File, trust.Name{Role: trust.Operator})
+	// Issue the node's certificate.
+	issuer, err := trust.Load(m.Dir, m.File, trust.Name{Role: trust.Operator})
 	if err != nil {
-		return w, err
+		return resp, err
 	}
 	name := trust.Name{Role: trust.Node, Node: n.Name, ID: n.ID}
-	w.Files[filepath.Base(m.Dir.Joined())], err = self.Grant(name, xks.KMSName(layout.RegionOf(n.Name)))
-	return w, err
+	resp.Files[filepath.Base(m.Dir.Joined())], err = issuer.Grant(name, xks.KMSName(layout.RegionOf(n.Name)))
+	return resp, err
 }
 
 // canDeliver reports whether a remote node's staged directory may be sent to the joining process
@@ -153,6 +154,8 @@ func (m *Manager) ServeJoins(
 	}, nil
 }
 
+// joinHandler authenticates and decodes join requests, and passes them to handle. Of its error statuses,
+// the joining machine retries only 409 Conflict.
 func joinHandler(token trust.Token, handle func(JoinRequest) (JoinResponse, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		knownPath := r.URL.Path == joinPath || r.URL.Path == rejoinPath
@@ -188,18 +191,19 @@ func joinHandler(token trust.Token, handle func(JoinRequest) (JoinResponse, erro
 // HandleJoin assigns a node to a joining machine: one already prepared for that machine, a
 // replacement for one that the machine lost, or a new one. It fails instead of waiting for the
 // Region's lock, so that it never delays a recovery; the machine retries.
-func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (w JoinResponse, err error) {
+func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (resp JoinResponse, err error) {
 	region, ok := m.File.Region(req.Region)
 	if !ok {
-		return w, fmt.Errorf("the cluster has no Region %.80q: choose one with --region", req.Region)
+		return resp, fmt.Errorf("the cluster has no Region %.80q: choose one with --region", req.Region)
 	}
 	if req.Has != "" { // the machine already has a node, and keeps it if the Region still lists it
 		listed := slices.IndexFunc(region.Nodes, func(n layout.Node) bool { return n.ID == req.Has })
-		// A recovery that drops this node may be in progress.
+		// A recovery that drops this node may be in progress. It would have a staging directory and hold
+		// the Region's lock, so probe the lock and let the machine retry if it is taken.
 		if datadir.Exists(datadir.NodeStaging(m.Dir, region.Name)) {
 			unlock, err := m.tryLockRegion(region.Name)
 			if err != nil {
-				return w, err
+				return resp, err
 			}
 			unlock()
 		}
@@ -209,21 +213,21 @@ func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (w JoinRespon
 	}
 	existing, found := remoteNodeAt(region, req.Host)
 	prepared := found && m.canDeliver(existing, req.Attempt)
-	if region.Bootstrapped && !prepared {
+	if region.Bootstrapped && !prepared { // a new node needs a Raft membership change, and so a leader
 		if _, err := m.client().Leader(ctx, region); err != nil {
-			return w, fmt.Errorf("%w and cannot accept nodes: run `meridian status` on the coordinator host for advice",
-				err)
+			return resp, fmt.Errorf("%w and cannot accept nodes: "+
+				"run `meridian status` on the coordinator host for advice", err)
 		}
 	}
 	unlock, err := m.tryLockRegion(region.Name)
 	if err != nil {
-		return w, err
+		return resp, err
 	}
 	defer unlock()
-	region, _ = m.File.Region(req.Region) // Regions are never removed
+	region, _ = m.File.Region(req.Region) // locking has reloaded m.File; Regions are never removed
 	n, err := m.assignNode(ctx, region, req)
 	if err != nil {
-		return w, err
+		return resp, err
 	}
 	m.Logf("assigned node %s to %s", n.Name, req.Host)
 	return m.packNode(n, req.Attempt)

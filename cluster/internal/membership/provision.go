@@ -14,8 +14,8 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// provisionNew allocates a name and ports for a new node and provisions it. host is the address of
-// the node's machine, or empty for a local node.
+// provisionNew allocates a name and ports for a new node and provisions it. place is a Region, or the name
+// that the node should get. host is the address of the node's machine, or empty for a local node.
 func (m *Manager) provisionNew(
 	ctx context.Context, place string, readReplica bool, host string,
 ) (n layout.Node, err error) {
@@ -50,6 +50,8 @@ func (m *Manager) provisionNew(
 // provision gives a node a new ID and an empty directory, and registers it in cluster.json. Any
 // previous node with the same name or address is evicted and its directory moved aside. Steps that
 // can fail harmlessly run first.
+//
+// It returns the node with its new ID, and the path to which the previous directory was moved, if any.
 func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.Node, aside string, err error) {
 	old := n
 	n.ID = uuid.NewString()

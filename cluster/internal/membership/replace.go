@@ -34,19 +34,20 @@ func (m *Manager) Replace(ctx context.Context, name string, force bool) (result 
 		return result, fmt.Errorf("node %s is the only node of %s: there is no other node to rebuild it from",
 			name, region.Name)
 	}
-	p, runs := m.node(name).Find()
-	resuming := false
-	if runs && !p.Paused {
+	p, running := m.node(name).Find()
+	resuming := false // the process is the new node of an interrupted replacement
+	if running && !p.Paused {
 		_, resuming = m.findJoining(ctx, name, n.ReadReplica)
 	}
-	if runs && !resuming && !force {
+	if running && !resuming && !force {
 		return result, fmt.Errorf(
 			"node %s is running (process %d): stop it first if its disk is faulty, or use --force", name, p.PID,
 		)
 	}
 	result = Replacement{Name: name, OldID: n.ID}
-	if !runs {
-		// Wait for a process that exits because its directory was deleted.
+	if !running {
+		// A process whose directory was deleted cannot be found, but holds its ports until it has exited.
+		// CheckPorts waits for that.
 		if err := m.Cluster.CheckPorts(n); err != nil {
 			return result, err
 		}

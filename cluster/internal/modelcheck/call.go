@@ -106,7 +106,8 @@ func errorResponse(err *kmsapi.Error) Response {
 	return Response{Code: err.Code, Message: message}
 }
 
-// command returns the engine command for c in Region r.
+// command translates the model's call c into the key engine's command in Region r. The model has a single
+// key, and represents key material by its ID alone.
 func (r *region) command(c Call) keyengine.Command {
 	id := new(keyID)
 	imported := family.MaterialID{c.material}

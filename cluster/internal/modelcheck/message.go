@@ -82,9 +82,10 @@ func (r *region) outbox(peer int, compared *region) []*message {
 	return r.outboxes[key]
 }
 
-// drainRelay gives events to a new relay of r, and returns every message that it then sends to a peer.
-// The relay sends one message per key at a time, so each is acknowledged to obtain the next. A query
-// comes last.
+// drainRelay gives events to a new relay (cross-Region replicator) of r, and returns every message that it
+// then sends to a peer. The relay has one message per key in flight at a time, so drainRelay fakes the
+// peer's acknowledgment of each update to obtain the next. Probes and queries get none, so a query comes
+// last.
 func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 	peerName := r.model.names[peer]
 	state := relayState{r}
@@ -94,7 +95,8 @@ func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 		events = nil
 		for _, m := range work.Messages {
 			_, isProbe := m.Body.(relay.Probe)
-			if isProbe && r.life <= 1 { // it tells the peer nothing new
+			// A probe matters only for announcing a new life (recovery epoch), and every peer knows of life 1.
+			if isProbe && r.life <= 1 {
 				continue
 			}
 			all = append(all, r.model.message(*m, nil))
@@ -145,13 +147,14 @@ func (r *region) deny(m *message) *transition {
 	return r.denials[m]
 }
 
-// receive gives m to a new relay of r, and runs the commands that the relay proposes. It returns the first
-// transition that changes r's state or, if there is none, one with the messages that r sends in reply.
+// receive delivers m to a new relay (cross-Region replicator) of r, and runs the commands that the relay
+// proposes. It returns the first transition that changes r's state (t.to != nil) or, if there is none, one
+// with the messages that r sends in reply.
 func (r *region) receive(m *message, state relay.State) *transition {
 	leader := r.newRelay(m.from, state)
 	events := []relay.Event{new(m.request)}
 	if m.response != nil {
-		leader.Track(m.request)
+		leader.Track(m.request) // the new relay must believe that it sent the request
 		events = []relay.Event{m.response}
 	}
 	unchanged := new(transition)

@@ -86,8 +86,10 @@ func (m *model) place(index int) keyengine.Place {
 	return keyengine.Place{Partition: "aws", Region: m.names[index]}
 }
 
-// intern returns the canonical Region state for the rows in store. Rows that cannot affect
-// replication, such as the counter that allocates wrapping keys, do not distinguish states.
+// intern returns the canonical state of Region number index for the rows in store, so that equal states
+// share one pointer and one cache of transitions. Only the key and the recovery epochs (lives) of the
+// Region and its peers distinguish states. Other rows, such as the counter that allocates wrapping keys,
+// cannot affect replication.
 func (m *model) intern(index int, store rows.Reader) *region {
 	view := keyengine.NewView(store, m.place(index))
 	key, exists := view.Family(keyRef())
@@ -121,7 +123,9 @@ func (m *model) intern(index int, store rows.Reader) *region {
 	return r
 }
 
-// decide runs a command through the key engine at the given time after now.
+// decide runs a command through the key engine, at the model's fixed time now plus after. It leaves r
+// unchanged, and returns the response, the key's events and the successor state, which is nil if the
+// command is rejected or changes nothing.
 func (r *region) decide(c keyengine.Command, after time.Duration) *transition {
 	facts := keyengine.Facts{
 		Now:            now + after.Milliseconds(),

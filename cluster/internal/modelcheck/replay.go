@@ -73,8 +73,10 @@ func (p *replay) hold() {
 	}
 }
 
-// findReplays sets the scenario and trace of each outcome that a scenario can reproduce. It uses
-// Dijkstra's algorithm with a bucket queue.
+// findReplays gives each outcome of the exhaustive search a scenario, a script that reproduces it on a
+// real cluster, if there is one. A scenario cannot deliver single messages, so this is a second search,
+// over the steps that a scenario can force. It finds the cheapest schedules by Dijkstra's algorithm with a
+// bucket queue, and gives up silently after MaxStates states.
 func (x *search) findReplays(ctx context.Context) error {
 	start := &replay{replayKey: replayKey{regions: x.initial.regions}}
 	byCost := [][]*replay{{start}} // the queue, indexed by the cost of the schedule
@@ -86,6 +88,8 @@ func (x *search) findReplays(ctx context.Context) error {
 				continue
 			}
 			visited[p.replayKey] = true
+			// An outcome is final once no message is held back, all calls are done and no Region can take
+			// a step.
 			finished := p.mode == flowing && x.allDone(p.calls) && x.nextStep(&p.regions) == nil
 			if finished {
 				text := x.outcomeText(p.calls, x.keys(&p.regions))
@@ -221,16 +225,18 @@ func (x *search) replayAppearance(p *replay, from, to int) *replay {
 	return next
 }
 
-// replayConverge returns the successor in which all held messages have been delivered, or nil if p holds
-// none.
+// replayConverge extends schedule p by a step that stops holding back replication and delivers messages
+// until the Regions converge. The step includes the scenario lines that do so on a real cluster. It
+// returns nil if p holds nothing back.
 func (x *search) replayConverge(p *replay) *replay {
 	if p.mode == flowing {
 		return nil
 	}
+	const skipNoRegion = -1
 	next := p.next(costConverge)
 	var events []family.Event
 	for {
-		delivery := x.nextDeliveryEdge(&next.regions, -1)
+		delivery := x.nextDeliveryEdge(&next.regions, skipNoRegion)
 		t := delivery.transition
 		if t == nil {
 			break
@@ -320,7 +326,9 @@ func requestLines(c Call, r Response) []string {
 	return lines
 }
 
-// export replaces o's trace with the schedule that ends in last, and writes it as a scenario.
+// export fills in outcome o from the schedule whose final step is last. Besides the trace, it writes
+// o.Scenario: a script that makes the setup calls, replays the steps and waits for the expected key state
+// in each Region.
 func (x *search) export(o *Outcome, last *replay) {
 	var steps []*replay
 	for p := last; p.parent != nil; p = p.parent {

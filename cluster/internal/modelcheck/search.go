@@ -135,8 +135,9 @@ func (x *search) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// expand visits the successors of s, which has the given index. The next step can be one of the racing
-// calls, a call from the alphabet while the budget lasts, the delivery of a message, or a timer.
+// expand visits the successors of s, the state at the given index of the search queue. The next step can
+// be one of the racing calls (x.Calls), any call of x.Alphabet while fewer than x.Budget of those have
+// been made, the delivery of a message, or a timer. The last three count only if they change the state.
 func (x *search) expand(s *state, index int) {
 	for i := range x.Calls {
 		mayStart := !x.Ordered || i == 0 || s.calls[i-1].done()
@@ -147,7 +148,8 @@ func (x *search) expand(s *state, index int) {
 	for i := 0; i < len(x.Alphabet) && s.spent < x.Budget; i++ {
 		next := *s
 		next.spent++
-		t := x.perform(&next, x.Alphabet[i].withAgreement(true)) // the target may have agreed long ago
+		// Assume that the call passed the precheck in its target Region, which may have been long ago.
+		t := x.perform(&next, x.Alphabet[i].withAgreement(true))
 		if next.regions != s.regions || next.backups != s.backups {
 			x.visit(next, edge{parent: index, call: &x.Alphabet[i], transition: t})
 		}
@@ -164,7 +166,7 @@ func (x *search) expand(s *state, index int) {
 		if !x.Denials {
 			continue
 		}
-		if t := s.regions[m.to].deny(m); t != nil {
+		if t := s.regions[m.to].deny(m); t != nil { // the receiver denies a new replica or its promotion
 			take(edge{parent: index, message: m, transition: t, denied: true})
 		}
 	}
@@ -230,8 +232,12 @@ func (x *search) needsPrecheck(at *regions, c Call) bool {
 	return at[x.model.index(c.Region)].call(c.withAgreement(true)).response.Code == ""
 }
 
-// visit queues s, which was reached by e, unless a visited state equals s apart from having more
-// messages in the network.
+// visit adds the messages that the Regions now send to state s, which was reached by e, and queues it. It
+// skips s if an otherwise equal state was visited with a superset of its messages: delivery is optional,
+// so that state can do all that s can.
+//
+// For a new state, visit also checks that the Regions can converge from it, and records the outcome if it
+// is final. After a violation, it only saves the counterexample's trace.
 func (x *search) visit(s state, e edge) {
 	if x.violation != "" {
 		if x.trace == nil {

@@ -23,14 +23,14 @@ func (x *search) step(e edge) (s Step) {
 		s.Region = e.call.Region
 		for i := range x.Calls {
 			if e.call == &x.Calls[i] {
-				s.Call = i + 1
+				s.Call = i + 1 // 0 means that it is not one of the racing calls
 			}
 		}
-		if t == nil {
+		if t == nil { // the call is still in the precheck, in which it consults its target Region
 			return s
 		}
 		s.Response = &t.response
-		if e.prechecked {
+		if e.prechecked { // the target Region rejected the call
 			s.Precheck = e.call.Target
 		}
 	case e.message != nil:
@@ -38,7 +38,7 @@ func (x *search) step(e edge) (s Step) {
 	default:
 		s.Timer = e.timer.String()
 	}
-	if t.to == nil {
+	if t.to == nil { // no state changed
 		return s
 	}
 	s.Region, s.Key = t.to.name(), new(t.to.describeKey())

@@ -83,32 +83,36 @@ type scale struct {
 	ticks     []Tick
 }
 
+// newScale returns a scale that covers the values, a.Max and a.Ticks. A linear scale starts at 0. A
+// logarithmic one spans whole powers of ten, and its low and high are exponents. Ticks are generated
+// unless the axis has its own.
 func newScale(a Axis, values []float64) scale {
-	least, most := math.Inf(1), a.Max
+	leastPositive, most := math.Inf(1), a.Max
 	for _, t := range a.Ticks {
 		most = max(most, t.Value)
 	}
 	for _, v := range values {
 		most = max(most, v)
 		if v > 0 {
-			least = min(least, v)
+			leastPositive = min(leastPositive, v)
 		}
 	}
-	most = cmp.Or(most, 1)
+	most = cmp.Or(most, 1) // avoids an empty range
 	s := scale{high: most, log: a.Log}
 	tick := func(v float64) {
 		v, _ = strconv.ParseFloat(fmt.Sprintf("%.6g", v), 64) // drop floating-point error
 		s.ticks = append(s.ticks, Tick{v, strconv.FormatFloat(v, 'f', -1, 64)})
 	}
 	if a.Log {
-		s.low = math.Floor(math.Log10(min(least, most)))
+		s.low = math.Floor(math.Log10(min(leastPositive, most)))
 		s.high = max(math.Ceil(math.Log10(most)), s.low+1)
 		for e := s.low; e <= s.high; e++ {
 			tick(math.Pow(10, e))
 		}
 	} else {
 		step := tickStep(most)
-		for i := 0.0; i*step <= most*1.000001; i++ {
+		const tolerance = 1.000001 // keeps the last tick in spite of rounding errors
+		for i := 0.0; i*step <= most*tolerance; i++ {
 			tick(i * step)
 		}
 	}

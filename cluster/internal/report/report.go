@@ -156,7 +156,8 @@ type Output struct {
 	Rerun   []Block // how to repeat the run, if the command knows better than the package
 }
 
-// Write renders the page. The facts include the command only if w is an [Output].
+// Write renders the page as HTML. It puts the command line, version, date and machine before the page's
+// own facts. The command line is known only if w is an [Output].
 func (p *Page) Write(w io.Writer) error {
 	out, _ := w.(Output)
 	date := p.Date

@@ -41,6 +41,7 @@ func ParseFile(text []byte) (list []Rule, err error) {
 	return list, r.Err()
 }
 
+// readRule decodes and validates one fault rule from a YAML mapping. Errors are collected in r.
 func readRule(r *strictyaml.Reader, n *yaml.Node) (rule Rule) {
 	var skip, count int32
 	ignore := func(*yaml.Node) {}
@@ -74,12 +75,13 @@ func readRule(r *strictyaml.Reader, n *yaml.Node) (rule Rule) {
 			rule.Seed = seed
 		},
 		"latency": func(n *yaml.Node) {
-			if n.Kind == yaml.MappingNode {
+			if n.Kind == yaml.MappingNode { // a distribution, which the rule stores as JSON
 				r.JSON("latency", (*string)(&rule.Latency))(n)
 			} else {
 				r.Text((*string)(&rule.Latency))(n)
 			}
 		},
+		// These are accepted so that the output of `meridian rule list -o json` is valid input.
 		"id": ignore, "hits": ignore, "expired": ignore, "atStart": ignore,
 	})
 	rule.Skip, rule.Count = int(skip), int(count)

@@ -38,9 +38,9 @@ type Fields struct {
 	marker                                     []byte
 }
 
-// ParseFields reads a JSON object in one pass. As in a node, the last of repeated fields wins. Unlike
-// json.Unmarshal it allocates only for a string with escapes, because it runs for every request. It
-// does not validate the object.
+// ParseFields extracts the top-level string fields that [Fields] holds from a JSON object, in one pass. As
+// in a node's parser, the last of repeated fields wins. Unlike json.Unmarshal it allocates only for a
+// string with escapes, because it runs for every request. It does not validate the object.
 func ParseFields(object []byte) (f Fields) {
 	var name []byte // of the top-level field being read; nil between fields
 	depth := 0

@@ -156,6 +156,9 @@ func (s *slot) entry() Call {
 }
 
 // Append logs an attempt that arrived at start and has just completed.
+//
+// The logged key is the first of these that exists: the request's KeyId or AliasName, the response's
+// KeyId, and the key that a CreateKey returned or that a rejected ciphertext belongs to.
 func (l *Log) Append(req *Request, resp Response, start time.Time) {
 	key := req.Fields.KeyID
 	if key == nil {
@@ -185,21 +188,21 @@ func (l *Log) Append(req *Request, resp Response, start time.Time) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s, full := l.latest.next(LogSize)
-	if full {
-		l.retire(s)
+	entry, full := l.latest.next(LogSize)
+	if full { // the ring buffer reuses its oldest slot, whose call moves to a ring for its account
+		l.retire(entry)
 	}
 	l.last++
 	call.Seq = l.last
-	s.call = call
-	// The variable-length fields share one reused buffer, and s.ends marks their boundaries.
-	s.text = appendBounded(s.text[:0], req.Account)
-	s.ends[0] = len(s.text)
-	s.text = appendBounded(s.text, key)
-	s.ends[1] = len(s.text)
-	s.text = appendBounded(s.text, code)
-	s.ends[2] = len(s.text)
-	s.text = appendBounded(s.text, req.InvocationID)
+	entry.call = call
+	// The variable-length fields share one reused buffer, and entry.ends marks their boundaries.
+	entry.text = appendBounded(entry.text[:0], req.Account)
+	entry.ends[0] = len(entry.text)
+	entry.text = appendBounded(entry.text, key)
+	entry.ends[1] = len(entry.text)
+	entry.text = appendBounded(entry.text, code)
+	entry.ends[2] = len(entry.text)
+	entry.text = appendBounded(entry.text, req.InvocationID)
 }
 
 // impliedKey returns the ID of the key that a request without a KeyId created or failed to use, or "".

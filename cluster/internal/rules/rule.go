@@ -162,6 +162,7 @@ func (r *Rule) lifetime() (time.Duration, error) {
 	return d, nil
 }
 
+// validateMatch checks the fields that select the requests to which r applies.
 func (r *Rule) validateMatch() error {
 	for _, name := range splitNames(r.Operation) {
 		op, known := kmsapi.Lookup(name)
@@ -182,7 +183,7 @@ func (r *Rule) validateMatch() error {
 			"an alias name such as alias/app or an alias ARN, not %.100q", r.Key)
 	case r.Skip < 0 || r.Count < 0:
 		return errors.New("skip and count must not be negative")
-	case !(r.Probability >= 0 && r.Probability <= 1):
+	case !(r.Probability >= 0 && r.Probability <= 1): // also rejects NaN; 0 means that it is not set
 		return fmt.Errorf("probability must be above 0 and at most 1, not %v", r.Probability)
 	case !slices.Contains([]string{"", AttemptsFirst, AttemptsOne, AttemptsAll}, r.Attempts):
 		return fmt.Errorf("attempts must be first, one or all, not %.20q", r.Attempts)

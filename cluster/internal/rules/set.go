@@ -108,7 +108,8 @@ func (s *Set) check(r Rule) error {
 	return s.Check(r)
 }
 
-// addLocked activates a valid rule.
+// addLocked activates a valid rule, starts its expiry timer if it has a lifetime, and returns it with its
+// new ID. If while is not nil, the rule is removed once while returns false. The caller holds s.mu.
 func (s *Set) addLocked(r Rule, while func() bool) Rule {
 	s.lastID++
 	r.ID = "r" + strconv.Itoa(s.lastID)
@@ -133,7 +134,7 @@ func (s *Set) addLocked(r Rule, while func() bool) Rule {
 			a.end()
 		})
 	}
-	a.report(true)
+	a.report(true) // tells s.Changed of the addition
 	s.active = append(s.active, a)
 	s.size.Add(1)
 	return r

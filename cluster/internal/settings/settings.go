@@ -37,8 +37,9 @@ type Setting struct {
 	Restore Effect
 }
 
-// Fields lists the fields of cluster.json. The rows have no keys, so that one without all three
-// effects does not compile.
+// Fields lists the fields of cluster.json, each with the flags that set it and with what becomes of its
+// value at a restart, in a copy of the data directory and after a restore from backups. The struct
+// literals are unkeyed, so that a row without all three effects does not compile.
 func Fields() []Setting {
 	return []Setting{
 		// name, flags, restart, copy, restore

@@ -115,7 +115,9 @@ func FindWorker(path string) (string, error) {
 	return filepath.Abs(path)
 }
 
-// Run plays a trial. A crash of the worker is a violation, not an error.
+// Run executes the job's trial, one simulated chaos test, in a new worker process, with which it exchanges
+// files in a temporary directory. A crash of the worker is a violation in the result. A timeout or a death
+// by signal is an error.
 func (r Runner) Run(ctx context.Context, job Job) (*Result, error) {
 	if err := job.Trial.Validate(); err != nil {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
@@ -133,12 +135,13 @@ func (r Runner) Run(ctx context.Context, job Job) (*Result, error) {
 		return nil, err
 	}
 
-	// No timeout inside a simulation can end a computation, such as a checker's search.
+	// Virtual time stands still during a computation, such as a checker's search, so only a timeout in
+	// real time can end one.
 	timeout := 20*time.Minute + 10*time.Duration(job.Trial.For)
 	limit, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	worker := exec.CommandContext(limit, r.Worker, dir)
-	// Other variables, such as those of the AWS SDK, could change the run.
+	// The environment is not inherited: variables, such as those of the AWS SDK, could change the run.
 	worker.Env = append([]string{"GOMAXPROCS=1", "TZ=UTC", "TMPDIR=" + dir, "GOGC=" + os.Getenv("GOGC")}, r.Env...)
 	output, failure := worker.CombinedOutput()
 	switch {
@@ -173,7 +176,10 @@ func NewWorkDir() (string, error) {
 
 var crashLine = regexp.MustCompile(`(?m)^(panic: |fatal error: |\s+\w+\.go:\d+: ).*`)
 
-func readResult(dir string, t Trial, output []byte, failure error) (*Result, error) {
+// readResult builds the result of trial t from the files that the worker left in dir. output and exitErr
+// are those of the worker's process. A failed exit becomes a violation. It is an error if the worker
+// rejected the trial, or left neither a result file nor a crash message.
+func readResult(dir string, t Trial, output []byte, exitErr error) (*Result, error) {
 	empty := &chaos.Report{Seed: t.Seed, For: time.Duration(t.For).String()}
 	result := &Result{Report: empty, Files: map[string][]byte{}}
 	for _, name := range []string{ResultFile, RecordingFile, LogFile, ReportFile, AccountFile, DecisionsFile} {
@@ -190,19 +196,21 @@ func readResult(dir string, t Trial, output []byte, failure error) (*Result, err
 			return nil, err
 		}
 	} else if crash == nil {
-		return nil, fmt.Errorf("%w: the simulator gave no result (%v): %.500s", cluster.ErrUnknown, failure, output)
+		return nil, fmt.Errorf("%w: the simulator gave no result (%v): %.500s", cluster.ErrUnknown, exitErr, output)
 	}
 	if result.Rejected != "" {
 		return nil, fmt.Errorf("%w: %s", cluster.ErrUsage, result.Rejected)
 	}
+	// Extend the worker's hash of its scheduling decisions, so that equal fingerprints also mean equal
+	// output.
 	sum := sha256.New()
 	fmt.Fprint(sum, result.Fingerprint)
 	sum.Write(result.Files[RecordingFile])
 	sum.Write(result.Files[LogFile])
 	result.Fingerprint = fmt.Sprintf("%.8x", sum.Sum(nil))
 	result.Trial = t
-	if failure != nil {
-		violation := cmp.Or(string(crash), failure.Error())
+	if exitErr != nil {
+		violation := cmp.Or(string(crash), exitErr.Error())
 		result.Verdicts = append(result.Verdicts, clients.Verdict{Judge: "process", Violation: violation})
 		result.Files[LogFile] = append(result.Files[LogFile], output...)
 	}

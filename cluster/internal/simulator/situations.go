@@ -32,8 +32,12 @@ type recipe struct {
 	tuning Tuning // overrides the seed's SnapshotEvery and PowerLossAt
 }
 
+// recipes returns short fault schedules that each make a rare situation likely, with the smallest cluster
+// that they need. A line gives a fault's start time, kind, target and duration. A and B stand for two
+// random Regions, and N for a random node. PowerLossAt delays a power loss until the named write.
 func recipes() []recipe {
-	// The first key material of a Raft term makes every node save its ring.
+	// The first key material of a Raft term makes every node save its key ring. The first power loss forces
+	// a new term, and the second waits for the save that the rotation causes.
 	const saveRing = `0s power-loss A for 500ms
 		5s power-loss A/N for 2s
 		5300ms rotate`

@@ -88,13 +88,15 @@ type Settings struct {
 	Plant    bool
 }
 
-// Trial returns the trial for a seed. Each seed leaves out a random part of the faults and operations
+// Trial returns the simulated test for a seed: a random cluster, workload and fault schedule, overridden
+// by the settings that are not zero. Each seed leaves out a random part of the faults and operations
 // (swarm testing), which reaches states that a uniform mix of all does not. Half of the seeds also aim at
 // a rare situation.
 func (s Settings) Trial(seed uint64) Trial {
-	r := rand.New(rand.NewPCG(seed, 1<<32))
+	const stream = 1 << 32 // separates this generator from the others that use the seed
+	r := rand.New(rand.NewPCG(seed, stream))
 	t := randomTrial(r)
-	if s.Schedule != nil {
+	if s.Schedule != nil { // the user's schedule implies the default cluster and workload mix
 		t.Regions, t.Nodes = cluster.DefaultRegions(), cluster.DefaultNodes
 		t.Tuning, t.Lag = Tuning{}, nil
 		t.Operations = chaos.Operations()
@@ -127,7 +129,8 @@ func lines(schedule chaos.Schedule) []string {
 	return all
 }
 
-// randomTrial returns a cluster and a workload, without faults.
+// randomTrial returns a random cluster and workload, without faults. pick chooses uniformly, so repeating
+// a value gives it more weight. A zero in Tuning keeps the node's default.
 func randomTrial(r *rand.Rand) Trial {
 	t := Trial{
 		Format:     format,
@@ -144,10 +147,10 @@ func randomTrial(r *rand.Rand) Trial {
 			Commit:        milliseconds(pick(r, 0, 0, 50)),
 			Batch:         pick(r, 0, 0, 1, 4),
 			Disk:          milliseconds(pick(r, 0, 2, 10)),
-			Rough:         r.IntN(3) > 0,
+			Rough:         r.IntN(3) > 0, // killed nodes die in the middle of a write
 		},
 	}
-	if t.Nodes == 5 {
+	if t.Nodes == 5 { // at most 10 nodes in total
 		t.Regions = t.Regions[:min(len(t.Regions), 2)]
 	}
 	if r.IntN(4) == 0 {

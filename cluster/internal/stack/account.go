@@ -77,8 +77,9 @@ func mirroredAccounts(text []byte) (ids []string) {
 	return ids
 }
 
-// replaceAccount replaces a mirrored account in an identity file with the result of update, and
-// keeps the rest of the file. text may be empty.
+// replaceAccount replaces or adds an account in the YAML text of an identity file, which may be empty, and
+// keeps the rest. update gets the existing account, or the zero value. Only an account that was mirrored
+// from the backend emulator's IAM may be replaced; one that the user wrote yields errDefinedByUser.
 func replaceAccount(text []byte, accountID string, update func(previous account) (account, error)) ([]byte, error) {
 	decoded, err := strictyaml.Decode(text)
 	if err != nil {

@@ -44,7 +44,8 @@ type lookup struct {
 	body                     []byte
 }
 
-// do sends a lookup, signed with the development key, and reads the response.
+// do sends one of Meridian's own requests to the backend emulator, signed with the development key. It
+// returns the response and its whole body, whatever the status.
 func (b backend) do(ctx context.Context, l lookup) (*http.Response, []byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()

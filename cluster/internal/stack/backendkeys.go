@@ -53,7 +53,9 @@ func backendLooksUp(action, parameter string) bool {
 	return parameter == "MasterUserSecretKmsKeyId" || strings.HasSuffix(parameter, ".S3Action.KmsKeyArn")
 }
 
-// translateRequest replaces Meridian's keys with proxy keys where the backend would reject them.
+// translateRequest rewrites the form parameters whose key the backend emulator looks up in its own KMS,
+// where it would not find Meridian's keys. Each such key is replaced by its proxy key, a placeholder in
+// the backend's KMS that is created on first use.
 func (c *call) translateRequest() error {
 	edited := false
 	for parameter := range c.form {
@@ -61,7 +63,7 @@ func (c *call) translateRequest() error {
 			continue
 		}
 		keyARN := c.describeKey(c.form.Get(parameter))
-		if keyARN == "" { // the backend has the key itself, or reports that it is missing
+		if keyARN == "" { // not Meridian's: the backend has the key itself, or reports that it is missing
 			continue
 		}
 		proxyARN, err := c.proxyKey(keyARN)
@@ -152,11 +154,13 @@ func (c *call) translateResponse(resp *http.Response) error {
 	return nil
 }
 
-// meridianKeyFor returns the ARN of Meridian's key for a key in the backend. It returns keyARN if there
-// is none, or if the key's Region is down, because the backend has already executed the request.
+// meridianKeyFor returns the ARN of the Meridian key for which a key in the backend emulator's own KMS
+// stands. It returns keyARN if there is none. It also does so if a lookup fails, because the backend has
+// already executed the client's request, which must not fail now.
 //
-// The backend key's alias gives the answer: a proxy key's alias contains the ID of Meridian's key, and an
-// AWS managed key has the same alias on both sides.
+// The backend key's alias, which is cached, gives the answer. That of a proxy key, a placeholder that
+// Meridian created, contains the ID of Meridian's key. An AWS managed key has the same alias on both
+// sides.
 func (c *call) meridianKeyFor(keyARN string) string {
 	prefix, id, _ := strings.Cut(keyARN, ":key/")
 	alias, known := c.backendAliases.get(keyARN)

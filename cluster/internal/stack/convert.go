@@ -45,7 +45,9 @@ type converter struct {
 	warnings []string          // what could not be represented
 }
 
-// convert builds the mirrored account.
+// convert translates the backend emulator's IAM entities into an account of Meridian's identity file.
+// accept validates each entity in an account of its own, so an invalid one is skipped with a warning.
+// Policies and groups come before the entities that refer to them.
 func (c *converter) convert(in iamPage) (account, error) {
 	for _, e := range slices.Concat(in.Users, in.Groups, in.Roles) {
 		if arnField(e.ARN, arnAccount) != c.account {
@@ -53,9 +55,10 @@ func (c *converter) convert(in iamPage) (account, error) {
 				"(for moto, unset MOTO_ACCOUNT_ID)", e.ARN, c.account)
 		}
 	}
+	// AWSDenyAll replaces any unusable policy, because omitting that could drop a Deny statement.
 	c.out = account{ID: c.account, Mirrored: true, AWSManaged: []entity{{Name: "AWSDenyAll", Document: denyAll}}}
 	c.policies, c.names = map[string]string{}, map[string]bool{}
-	if c.account == sigv4.DevelopmentAccount {
+	if c.account == sigv4.DevelopmentAccount { // add an administrator, since the root user cannot assume roles
 		c.names["user "+AdminUser] = true
 		c.out.Users = []entity{{
 			Name:     AdminUser,
@@ -67,7 +70,7 @@ func (c *converter) convert(in iamPage) (account, error) {
 	groups := map[string]bool{}
 	for _, g := range in.Groups {
 		e := baseEntity(g)
-		e.Path = ""
+		e.Path = "" // the identity file has no paths for groups
 		if c.accept("group", e, account{Groups: []entity{e}}) {
 			c.out.Groups = append(c.out.Groups, c.attach(e, g))
 			groups[e.Name] = true
@@ -75,7 +78,7 @@ func (c *converter) convert(in iamPage) (account, error) {
 	}
 	for _, r := range in.Roles {
 		e := baseEntity(r)
-		e.ID = uniqueID("AROA", r.RoleID)
+		e.ID = uniqueID("AROA", r.RoleID) // IAM's prefix for role IDs
 		e.TrustPolicy = decodeDocument(r.TrustPolicy)
 		e.MaxSeconds = r.MaxSessionDuration
 		if c.accept("role", e, account{Roles: []entity{e}}) {
@@ -114,13 +117,14 @@ func (c *converter) convertPolicies(policies []iamPolicy) {
 	}
 }
 
-// convertUsers converts the users, and lists every known access key that is not usable as revoked.
-// groups holds the names of the converted groups.
+// convertUsers adds the backend's valid IAM users to c.out, with those of their access keys that are
+// active and have a known secret. It lists all other known access keys as revoked, up to the identity
+// file's limit. groups holds the names of the converted groups.
 func (c *converter) convertUsers(users []iamEntity, groups map[string]bool) {
 	revoked := maps.Clone(c.secrets) // a set of access key IDs; the usable ones are deleted below
 	for _, u := range users {
 		e := baseEntity(u)
-		e.ID = uniqueID("AIDA", u.UserID)
+		e.ID = uniqueID("AIDA", u.UserID) // IAM's prefix for user IDs
 		for _, k := range c.keys[u.UserID] {
 			revoked[k.ID] = ""
 			k.Secret = c.secrets[k.ID]
@@ -137,7 +141,7 @@ func (c *converter) convertUsers(users []iamEntity, groups map[string]bool) {
 		e = c.attach(e, u)
 		e.Groups = u.Groups
 		inSkippedGroup := slices.ContainsFunc(e.Groups, func(g string) bool { return !groups[g] })
-		if inSkippedGroup || len(e.Groups) > maxGroups {
+		if inSkippedGroup || len(e.Groups) > maxGroups { // omitting a group could drop a Deny statement
 			c.warn("user %s is denied everything, because it is in a skipped group or in more than %d groups",
 				e.Name, maxGroups)
 			e.Groups, e.Policies = nil, []string{denyAllARN}

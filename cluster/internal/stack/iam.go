@@ -127,7 +127,8 @@ func (c iamClient) list(ctx context.Context, action string, form url.Values) (al
 
 var errNoSuchEntity = errors.New("no such entity")
 
-// call sends one request.
+// call sends one IAM Query API request to the backend emulator, and returns the result element of the XML
+// response. The error wraps errNoSuchEntity if the entity does not exist.
 func (c iamClient) call(ctx context.Context, action string, form url.Values) (_ iamPage, err error) {
 	defer func() {
 		if err != nil {

@@ -46,11 +46,13 @@ type keyUse struct {
 	sourceARN string // see KMSRequest
 }
 
-// use makes a KMS request and returns the key's ARN. Meridian encrypts none of the backend's data, so
-// it discards data keys, and Decrypt has no ciphertext.
+// use makes the KMS request that an AWS service such as S3 would make for the client, so that the key's
+// policy and state are enforced, and returns the key's ARN. The backend emulator's data is not really
+// encrypted, so data keys are discarded, Encrypt gets a dummy plaintext, and Decrypt is a dry run without
+// a ciphertext.
 //
-// A key that only the backend knows, such as one that CloudFormation created, passes with a warning
-// and an empty ARN.
+// A key that only the backend knows, such as one that CloudFormation created, passes with a warning and an
+// empty ARN.
 func (c *call) use(u keyUse) (string, *kmsapi.Error) {
 	in := object{"KeyId": u.key, "EncryptionContext": u.context}
 	switch u.operation {
@@ -73,7 +75,7 @@ func (c *call) use(u keyUse) (string, *kmsapi.Error) {
 		SourceARN:     u.sourceARN,
 		SourceAccount: c.account,
 	})
-	defer clear(body)
+	defer clear(body) // it may hold a plaintext data key
 	if apiErr != nil && apiErr.Code == kmsapi.NotFoundException && inRegion.isBackendKey(u.key) {
 		return "", nil
 	}

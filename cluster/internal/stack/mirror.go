@@ -19,11 +19,15 @@ import (
 // changeTimeout limits an IAM or CloudFormation change, including the mirroring that follows.
 const changeTimeout = 5 * time.Minute
 
-// mirrorIAM arranges for the backend's IAM to be mirrored before the client gets its response, if c may
-// change IAM or reports a change. The caller must call release after the response.
+// mirrorIAM keeps Meridian's copy of the backend emulator's IAM current. It runs before c is forwarded. If
+// c may change IAM, it registers a hook that copies IAM before the client gets its response, so that the
+// client's next KMS request sees the change.
+//
+// For such a request it returns with c.mirror.mu held, so that changes are serialized and an older copy
+// cannot overwrite a newer one. The caller must always call release after the response.
 func (c *call) mirrorIAM() (release func(), err error) {
 	release = func() {}
-	isReset := c.r.Method == http.MethodPost && c.r.URL.Path == "/moto-api/reset"
+	isReset := c.r.Method == http.MethodPost && c.r.URL.Path == "/moto-api/reset" // erases all accounts
 	if !isReset && c.service != "iam" && c.service != "cloudformation" {
 		return release, nil
 	}
@@ -34,20 +38,22 @@ func (c *call) mirrorIAM() (release func(), err error) {
 		return strings.HasPrefix(c.operation, prefix)
 	})
 	if isRead {
+		// A stack may create roles in the background, so copy IAM when a poll shows that it has finished.
 		if c.service == "cloudformation" {
 			c.onResponse(c.mirrorFinishedStack)
 		}
 		return release, nil
 	}
-	// A client that disconnects must not leave a change unmirrored.
+	// Waiting for the lock and the backend must not occupy one of the server's fair-queue slots.
 	httpserver.ReleaseSlot(c.r.Context())
+	// A client that disconnects must not leave a change unmirrored.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.r.Context()), changeTimeout)
 	c.r = c.r.WithContext(ctx)
 	if isReset {
 		c.onResponse(func(*http.Response) error { return mirrorFailed(c.mirror.syncAll(ctx)) })
 	} else {
 		c.onResponse(c.mirrorChange)
-		c.onResponse(c.explainStackAlias)
+		c.onResponse(c.explainStackAlias) // clarifies the error for a template's alias to a Meridian key
 	}
 	c.mirror.mu.Lock()
 	return func() {
@@ -56,7 +62,9 @@ func (c *call) mirrorIAM() (release func(), err error) {
 	}, nil
 }
 
-// mirrorChange mirrors IAM after an IAM or CloudFormation change. The caller holds c.mirror.mu.
+// mirrorChange copies the account's IAM from the backend emulator into Meridian, after the backend has
+// responded to an IAM or CloudFormation change. An error replaces that response. The caller holds
+// c.mirror.mu.
 func (c *call) mirrorChange(resp *http.Response) error {
 	body, err := peek(c.r.Context(), &resp.Body)
 	if err != nil {
@@ -203,9 +211,11 @@ func (m *accountMirror) sync(ctx context.Context, relistKeys bool) error {
 	return err
 }
 
-// fetch reads the account's IAM from the backend, and updates m.keys and m.awsManaged.
+// fetch reads the account's IAM from the backend emulator, and updates the caches of access keys (m.keys)
+// and AWS managed policies. Listing access keys costs a request per user, so it lists only those of new
+// users unless relistKeys is set.
 func (m *accountMirror) fetch(ctx context.Context, relistKeys bool) (iamPage, error) {
-	if m.backend.isUnused() {
+	if m.backend.isUnused() { // not started yet, so it has no entities
 		return iamPage{}, nil
 	}
 	cached, keys := m.keys, map[string][]accessKey{}

@@ -94,7 +94,9 @@ func (b backend) start() error {
 	return nil
 }
 
-// run starts the process and waits until it listens. The caller holds m.mu.
+// run starts the AWS emulator moto on a Unix socket in a temporary directory, waits until it listens, and
+// stores the socket's path in m.socket. m.exited is closed when the process has exited. The caller holds
+// m.mu.
 func (m *moto) run() error {
 	dir, err := os.MkdirTemp("", "meridian-moto")
 	if err != nil {

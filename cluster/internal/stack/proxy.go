@@ -98,7 +98,9 @@ func (p *Proxy) Sync(ctx context.Context) error {
 	return p.mirror.syncAll(ctx)
 }
 
-// ServeHTTP implements [http.Handler].
+// ServeHTTP forwards a request for another AWS service to the backend emulator. prepare first checks the
+// request's use of KMS keys, and registers the response hooks, such as IAM mirroring, that runAfter runs.
+// Signatures are not verified, so only a cluster that accepts the development keys forwards requests.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := p.cluster.CheckDevelopmentKeys(); err != nil {
 		reject(w, r, "AccessDenied", err.Error())
@@ -107,9 +109,9 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r = r.Clone(r.Context()) // the server still uses the original Body and Header
 	r.Body = httpserver.Stream(w, r)
 	c := p.newCall(r)
-	defer c.endDecoding()
+	defer c.endDecoding() // lets another call decode a large body
 	release, err := p.prepare(c)
-	defer release()
+	defer release() // valid even after an error
 	if err != nil {
 		discardBody(r, c.r.Body)
 		c.fail(w, err)
@@ -118,12 +120,12 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	proxy := &httputil.ReverseProxy{
 		Rewrite:        c.rewrite,
 		Transport:      p.backend.transport,
-		FlushInterval:  -1,
+		FlushInterval:  -1, // after every write
 		ErrorLog:       slog.NewLogLogger(p.log.Handler(), slog.LevelDebug),
 		ErrorHandler:   func(w http.ResponseWriter, _ *http.Request, err error) { c.fail(w, err) },
 		ModifyResponse: c.runAfter,
 	}
-	proxy.ServeHTTP(metadataWriter{w}, c.r)
+	proxy.ServeHTTP(metadataWriter{w}, c.r) // keeps S3's metadata headers in lower case
 }
 
 // prepare does everything that precedes forwarding c to the backend. The caller must call release after

@@ -175,17 +175,19 @@ func (c *call) encryptObject() (objectEncryption, error) {
 	return e, err
 }
 
-// applyBucketEncryption adds the bucket's default encryption to a request that leaves it open.
+// applyBucketEncryption fills in the SSE-KMS headers that an S3 request omits (algorithm, key and S3
+// Bucket Key) from the bucket's default encryption, which it reads from the backend emulator. It leaves a
+// request with a customer-provided key (SSE-C) alone.
 func (c *call) applyBucketEncryption() error {
 	h := c.r.Header
 	algorithm := h.Get(encryptionHeader)
-	complete := algorithm != "" && (algorithm != "aws:kms" || h.Get(bucketKeyHeader) != "")
-	if complete || h.Get(customerHeader) != "" {
+	needsNoDefaults := algorithm != "" && (algorithm != "aws:kms" || h.Get(bucketKeyHeader) != "")
+	if needsNoDefaults || h.Get(customerHeader) != "" {
 		return nil
 	}
 	bucket, _ := s3Address(c.r)
 	_, body, found, err := c.lookUpS3(http.MethodGet, &url.URL{Path: "/" + bucket, RawQuery: "encryption"})
-	if !found {
+	if !found { // err is nil if the bucket has no such configuration
 		return err
 	}
 	var config struct {
@@ -196,7 +198,7 @@ func (c *call) applyBucketEncryption() error {
 	if err := xml.Unmarshal(body, &config); err != nil {
 		return err
 	}
-	if algorithm == "" && strings.HasPrefix(config.Algorithm, "aws:kms") {
+	if algorithm == "" && strings.HasPrefix(config.Algorithm, "aws:kms") { // includes aws:kms:dsse
 		h.Set(encryptionHeader, config.Algorithm)
 		if config.Key != "" {
 			h.Set(keyHeader, config.Key)

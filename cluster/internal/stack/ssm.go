@@ -54,8 +54,8 @@ func (c *call) lookUpParameter(name string) (object, error) {
 func (c *call) putParameter() error {
 	name := c.in.text("Name")
 	var previous object
-	complete := c.in.text("KeyId") != "" && c.in.text("Tier") != ""
-	mayInherit := c.in.text("Type") == "" || (c.in.text("Type") == secureString && !complete)
+	hasKeyAndTier := c.in.text("KeyId") != "" && c.in.text("Tier") != ""
+	mayInherit := c.in.text("Type") == "" || (c.in.text("Type") == secureString && !hasKeyAndTier)
 	if c.in["Overwrite"] == true && mayInherit {
 		var err error
 		previous, err = c.lookUpParameter(name)
@@ -68,11 +68,12 @@ func (c *call) putParameter() error {
 		return nil
 	}
 	operation := "Encrypt"
-	if setting("Tier") == "Advanced" {
+	if setting("Tier") == "Advanced" { // this tier uses envelope encryption
 		operation = "GenerateDataKey"
 	}
 	keyARN, err := c.useParameterKey(operation, setting("KeyId"), name)
-	c.onSuccess(func(out object) (bool, error) { // a version keeps its key when the parameter's key or alias changes
+	// Remember the new version's key for later reads: it stays the same when the parameter's key or alias changes.
+	c.onSuccess(func(out object) (edited bool, _ error) {
 		c.parameterKeys.put(c.parameterARN(name)+" "+out.text("Version"), keyARN)
 		return false, nil
 	})

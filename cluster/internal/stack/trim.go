@@ -25,7 +25,7 @@ func trimPolicy(text string) string {
 		case statement["NotAction"] != nil:
 			exceptions := ownActions(statement["NotAction"])
 			statement["NotAction"] = exceptions
-			if len(exceptions) == 0 {
+			if len(exceptions) == 0 { // the statement covers all of Meridian's actions
 				delete(statement, "NotAction")
 				statement["Action"] = "*"
 			}

@@ -65,10 +65,7 @@ type trace struct {
 	gaps     []span        // in order
 }
 
-// newTrace analyzes the requests of a program that ran until end.
-//
-// A gap is a period in which the program wanted a response and got no successful one. It begins with
-// the first request after a success, so a program that is idle has no gap.
+// newTrace analyzes the requests, in order of arrival, of a program that ran until end.
 func newTrace(requests []request, end time.Duration) *trace {
 	t := &trace{requests: requests}
 	var successes []time.Duration
@@ -79,31 +76,43 @@ func newTrace(requests []request, end time.Duration) *trace {
 		}
 	}
 	slices.Sort(successes)
+	t.gaps = findGaps(requests, successes, end)
+	return t
+}
+
+// findGaps returns the periods in which the program wanted a response and got no successful one.
+// requests are in order of arrival, and successes holds the sorted times of the successful responses.
+//
+// Those times divide the run into periods: period i ends at successes[i], and the last one at end. A
+// period's gap lasts from the first moment at which a request is in flight to the period's end, so a
+// program that is idle has no gap.
+func findGaps(requests []request, successes []time.Duration, end time.Duration) (gaps []span) {
 	for _, r := range requests {
-		// The request waits, or has failed, in each period between two successes that it overlaps.
-		next, _ := slices.BinarySearch(successes, r.start)
-		if n := len(t.gaps); n > 0 {
-			covered, _ := slices.BinarySearch(successes, t.gaps[n-1].to+1)
-			if covered == len(successes) && t.gaps[n-1].to >= end {
+		period, _ := slices.BinarySearch(successes, r.start)
+		if len(gaps) > 0 { // skip the periods that have their gap from an earlier request
+			coveredUntil := gaps[len(gaps)-1].to
+			firstUncovered, _ := slices.BinarySearch(successes, coveredUntil+time.Nanosecond)
+			if firstUncovered == len(successes) && coveredUntil >= end {
 				break
 			}
-			next = max(next, covered)
+			period = max(period, firstUncovered)
 		}
-		for ; next <= len(successes); next++ {
+		for ; period <= len(successes); period++ {
 			gap := span{from: r.start, to: end}
-			if next > 0 {
-				gap.from = max(r.start, successes[next-1])
+			if period > 0 {
+				gap.from = max(r.start, successes[period-1])
 			}
-			if next < len(successes) {
-				gap.to = successes[next]
+			if period < len(successes) {
+				gap.to = successes[period]
 			}
-			if gap.from > r.start && gap.from >= r.end {
+			requestIsOver := gap.from > r.start && gap.from >= r.end
+			if requestIsOver {
 				break
 			}
-			t.gaps = append(t.gaps, gap)
+			gaps = append(gaps, gap)
 		}
 	}
-	return t
+	return gaps
 }
 
 // during returns the requests that overlap a period.
@@ -131,7 +140,9 @@ func (t *trace) longestGap(s span, except []span) (longest time.Duration) {
 	return longest
 }
 
-// impacts returns the impact of each fault on a program that ran until end.
+// impacts summarizes, for each fault, how the requests of a program that ran until end fared while the
+// fault was in effect. Failures during a Region's outage are attributed to that outage, so its period is
+// masked out of the other kinds of fault that overlap it.
 func (t *trace) impacts(faults []injection, end time.Duration) []Impact {
 	var outages []span
 	for _, f := range faults {

@@ -17,7 +17,9 @@ const (
 	convergeTimeout = 30 * time.Second
 )
 
-// drive runs the command under faults, and then the check.
+// drive runs the user's command, injects faults from its first KMS request on, and records the outcome in
+// r.report. It then runs the user's check script, if the command succeeded or is a service that ran until
+// it was stopped. A failure of either is part of the report, not an error.
 func (r *run) drive(ctx context.Context, inject func(context.Context, chaos.Fault) chaos.Applied) error {
 	requests, err := newTracker(ctx, r.api)
 	if err != nil {
@@ -44,10 +46,10 @@ func (r *run) drive(ctx context.Context, inject func(context.Context, chaos.Faul
 		faults = r.injectFaults(alive, requests, inject)
 	case <-alive.Done():
 	case <-time.After(r.Timeout):
-		exitTimeout = 0
+		exitTimeout = 0 // the command has used up its time without a request
 	}
 	ended := r.endCommand(ctx, p, requests, exitTimeout)
-	r.forgetGroup()
+	r.forgetGroup() // cleanup no longer has to kill the command's process group
 	if err := requests.poll(context.WithoutCancel(ctx)); err != nil {
 		return fmt.Errorf("read the request log: %w", err)
 	}
@@ -84,8 +86,8 @@ func (r *run) injectFaults(
 	return faults
 }
 
-// endCommand waits for the command, or stops the service. It returns the time until which the program
-// was expected to work.
+// endCommand waits up to timeout for the program to exit or, if it is a long-running service, stops it. It
+// records the exit in r.report, and returns the time until which the program was expected to work.
 func (r *run) endCommand(ctx context.Context, p *command.Process, requests *tracker, timeout time.Duration) time.Time {
 	running := func() bool {
 		select {
@@ -109,7 +111,7 @@ func (r *run) endCommand(ctx context.Context, p *command.Process, requests *trac
 	}
 	ended := time.Now()
 	r.report.stopped = running()
-	if !r.report.stopped {
+	if !r.report.stopped { // the service exited by itself, or the run was canceled
 		r.report.Exit = p.Wait(ctx, timeout)
 		return ended
 	}

@@ -61,11 +61,12 @@ func (p Plan) MinLength() time.Duration {
 func (p Plan) Generate(shape chaos.Shape, home string) chaos.Schedule {
 	g := &generator{Plan: p, shape: shape, random: rand.New(rand.NewPCG(p.Seed, 0)), end: p.For - margin}
 	if g.Kinds == nil {
-		g.Kinds = fairKinds
+		g.Kinds = fairKinds // those that a correct AWS client survives
 	}
-	at := g.firstOutages()
+	at := g.firstOutages() // if several Regions must go down, each first does so briefly
 	for round := 0; at < g.end; round++ {
 		for _, region := range g.round(round, home) {
+			// A factor for the turn's length. Outages after the first round must outlast an SDK's retries.
 			stretch := time.Duration(1)
 			if g.goesDown(region) {
 				stretch = outageStretch[min(round, len(outageStretch)-1)]
@@ -75,6 +76,7 @@ func (p Plan) Generate(shape chaos.Shape, home string) chaos.Schedule {
 			at = end + recovery
 		}
 	}
+	// The kinds that no turn generates come from the general generator, and ignore the turns.
 	others := slices.DeleteFunc(slices.Clone(g.Kinds), func(k chaos.Kind) bool {
 		return k == chaos.Outage || k == chaos.LostResponse || slices.Contains(fairKinds, k)
 	})

@@ -86,7 +86,8 @@ func (r *Report) timeline() report.Stack {
 	}
 }
 
-// requestLanes returns a lane for each Region, with a bar for each period in which it got requests.
+// requestLanes returns a row of the report's timeline for each Region. Time is divided into slots of the
+// given width, and each slot with requests gets a bar whose color shows whether none, some or all failed.
 func (r *Report) requestLanes(width time.Duration) (lanes []report.Lane) {
 	type slot struct {
 		succeeded, failed int
@@ -107,7 +108,7 @@ func (r *Report) requestLanes(width time.Duration) (lanes []report.Lane) {
 	}
 	for _, region := range slices.Sorted(maps.Keys(regions)) {
 		lane := report.Lane{Name: "requests to " + region + " (green: succeeded, amber: some failed, red: all failed)"}
-		if len(lanes) > 0 {
+		if len(lanes) > 0 { // only the first lane has the legend
 			lane.Name = "requests to " + region
 		}
 		for n, s := range regions[region] {

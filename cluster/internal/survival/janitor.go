@@ -117,7 +117,9 @@ func (l *leftovers) remove(ctx context.Context) error {
 	return errors.Join(restoreErr, os.RemoveAll(l.Dir))
 }
 
-// restore stops the run's recording in the user's cluster, and heals the cluster if the run has not.
+// restore undoes what a chaos run did to the user's own cluster, whose data directory is l.Running. It
+// stops the run's recording. Unless the run has already healed the cluster, it also removes all faults,
+// starts all nodes and restores the earlier replication lag.
 func (l *leftovers) restore(ctx context.Context) error {
 	program, err := process.ThisProgram()
 	if err != nil {
@@ -129,7 +131,7 @@ func (l *leftovers) restore(ctx context.Context) error {
 	}
 	var errs []error
 	recording, _ := frontdoor.CurrentRecording(ctx, c.Client()) // fails if there is none
-	if strings.HasPrefix(recording.File, l.Dir) {
+	if strings.HasPrefix(recording.File, l.Dir) {               // otherwise it is not this run's
 		_, err := frontdoor.StopRecording(ctx, c.Client())
 		errs = append(errs, err)
 	}

@@ -25,15 +25,15 @@ func (r *Report) WriteJUnit(w io.Writer) error {
 		program.Output = r.mistakesText() + r.factsText()
 	}
 	cases := []junit.Case{program}
-	for n, i := range r.Faults {
+	for n, impact := range r.Faults {
 		c := junit.Case{
-			Class:   "chaos." + string(i.Kind),
-			Name:    fmt.Sprintf("%d. %s", n+1, i.Fault),
-			Seconds: float64(int((i.End-i.Begin)*1000)) / 1000,
-			Output:  escape.Text(strings.Join(i.explain(), "\n")),
+			Class:   "chaos." + string(impact.Kind),
+			Name:    fmt.Sprintf("%d. %s", n+1, impact.Fault),
+			Seconds: float64(int((impact.End-impact.Begin)*1000)) / 1000, // whole milliseconds
+			Output:  escape.Text(strings.Join(impact.explain(), "\n")),
 		}
-		if i.Error != "" || i.Requests == 0 {
-			c.Skipped = &junit.Message{Message: escape.Line(i.explain()[0])}
+		if impact.Error != "" || impact.Requests == 0 { // the fault failed, or met no request
+			c.Skipped = &junit.Message{Message: escape.Line(impact.explain()[0])}
 		}
 		cases = append(cases, c)
 	}

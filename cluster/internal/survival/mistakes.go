@@ -18,23 +18,24 @@ type Mistake struct {
 	Fix      string `json:"fix"`
 }
 
-// rejectedRequests returns the mistakes that made a healthy Region reject a request, one of each kind.
+// rejectedRequests diagnoses the errors that no fault injected, such as the use of an alias that exists
+// only in another Region. It returns each kind of mistake once, with its first request as evidence.
 func (t *trace) rejectedRequests() (found []Mistake) {
 	worksIn := map[string]string{} // a Region in which a request for the key succeeded
-	works := map[outcome]bool{}
+	works := map[outcome]bool{}    // by Region and key
 	for _, r := range t.requests {
 		if r.err == "" {
 			worksIn[resource(r.key)] = r.region
 			works[outcome{region: r.region, key: resource(r.key)}] = true
 		}
 	}
-	seen := map[*outcome]bool{}
+	seen := map[*outcome]bool{} // requests that differ only in their times share one *outcome
 	for _, r := range t.requests {
 		if r.err == "" || r.injected || seen[r.outcome] {
 			continue
 		}
 		seen[r.outcome] = true
-		elsewhere := worksIn[resource(r.key)]
+		elsewhere := worksIn[resource(r.key)] // stays set only if the key never works in r's Region
 		if works[outcome{region: r.region, key: resource(r.key)}] {
 			elsewhere = ""
 		}
@@ -59,7 +60,7 @@ func resource(key string) string {
 // explainRejection returns the mistake behind an error, or the zero value. elsewhere names a Region in
 // which the key works, if it never does in the request's Region.
 func explainRejection(o *outcome, elsewhere string) Mistake {
-	arn := strings.SplitN(o.key, ":", 6)
+	arn := strings.SplitN(o.key, ":", 6) // arn:partition:kms:REGION:account:resource
 	name := resource(o.key)
 	isAlias, isMultiRegion := strings.HasPrefix(name, "alias/"), strings.HasPrefix(name, "mrk-")
 	notFound := o.err == kmsapi.NotFoundException
@@ -103,21 +104,22 @@ func explainRejection(o *outcome, elsewhere string) Mistake {
 	return Mistake{}
 }
 
-// missingReactions returns what a failed program did not do after a request failed.
+// missingReactions returns up to two mistakes of a failed program: that it did not fail over to another
+// Region during an outage, and that it did not retry a transient error.
 func (t *trace) missingReactions(impacts []Impact) (found []Mistake) {
 	var ignored []Impact // outages in which the program did not try another Region
-	tried := false
-	for _, i := range impacts {
-		if !isOutage(i.fault) || i.failed() == 0 {
+	everFailedOver := false
+	for _, impact := range impacts {
+		if !isOutage(impact.fault) || impact.failed() == 0 {
 			continue
 		}
-		if i.Failover == nil {
-			ignored = append(ignored, i)
+		if impact.Failover == nil {
+			ignored = append(ignored, impact)
 		}
-		tried = tried || i.Failover != nil
+		everFailedOver = everFailedOver || impact.Failover != nil
 	}
 	if len(ignored) > 0 {
-		found = append(found, explainNoFailover(ignored, tried))
+		found = append(found, explainNoFailover(ignored, everFailedOver))
 	}
 	if r, ok := t.unretried(impacts); ok {
 		found = append(found, Mistake{

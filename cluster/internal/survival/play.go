@@ -51,35 +51,37 @@ func isOutage(f chaos.Fault) bool {
 	return region != "" && takesDown(f, region)
 }
 
-// play injects the faults at their times after zero, and returns when all are undone. Canceling ctx
-// ends the active faults and skips the rest.
+// play injects each fault at start plus its offset. inject blocks until its fault is undone, and play
+// returns the results of all, in order of their beginning. Canceling ctx ends the active faults and skips
+// the rest.
 //
-// A fault can overrun its schedule, as when a busy machine is slow to restart a node. If fair is set,
-// a fault therefore waits until the previously impaired Region has really served for the recovery time.
+// If fair is set, only one Region is impaired at a time. A fault can overrun its schedule, as when a busy
+// machine is slow to restart a node, so a fault in another Region waits until the previous Region has
+// really been healthy for the recovery time.
 func play(
-	ctx context.Context, s chaos.Schedule, zero time.Time, fair bool,
+	ctx context.Context, s chaos.Schedule, start time.Time, fair bool,
 	inject func(context.Context, chaos.Fault) injection,
 ) []injection {
 	var (
-		all, turn sync.WaitGroup
-		current   string // the Region whose turn it is
-		mu        sync.Mutex
-		done      []injection
-		served    time.Time // when the latest fault that impaired a Region ended
+		all, impairing sync.WaitGroup
+		current        string // the Region whose turn it is
+		mu             sync.Mutex
+		done           []injection
+		healthySince   time.Time // when the latest fault that impaired a Region ended
 	)
 	for _, f := range s {
-		region := impaired(f)
+		region := impaired(f) // "" if the fault impairs no Region
 		if fair && region != "" && region != current {
-			turn.Wait()
-			sleepUntil(ctx, served.Add(recovery))
+			impairing.Wait()
+			sleepUntil(ctx, healthySince.Add(recovery))
 			current = region
 		}
-		sleepUntil(ctx, zero.Add(f.At))
+		sleepUntil(ctx, start.Add(f.At))
 		if ctx.Err() != nil {
 			break
 		}
 		if region != "" {
-			turn.Add(1)
+			impairing.Add(1)
 		}
 		all.Go(func() {
 			result := inject(ctx, f)
@@ -89,8 +91,8 @@ func play(
 				done = append(done, result)
 			}
 			if region != "" {
-				served = time.Now()
-				turn.Done()
+				healthySince = time.Now()
+				impairing.Done()
 			}
 		})
 	}

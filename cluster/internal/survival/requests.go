@@ -92,6 +92,9 @@ func (t *tracker) poll(ctx context.Context) error {
 	return nil
 }
 
+// add records an entry of the gateway's request log, or counts it as missed after maxRequests. The first
+// entry sets the origin of all times and the program's home Region, and closes t.began. The caller holds
+// t.mu.
 func (t *tracker) add(c rules.Call) {
 	if len(t.requests) == maxRequests {
 		t.missed++
@@ -107,7 +110,8 @@ func (t *tracker) add(c rules.Call) {
 	} else if o.err == "" && c.Status != http.StatusOK {
 		o.err = http.StatusText(c.Status)
 	}
-	o.injected = o.err != "" && c.Injected != "" && c.Injected != rules.Latency
+	o.injected = o.err != "" && c.Injected != "" && c.Injected != rules.Latency // a delay makes up no error
+	// Equal outcomes share one value, which keeps each request small.
 	if t.outcomes[o] == nil {
 		t.outcomes[o] = &o
 	}

@@ -153,10 +153,12 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	return nil
 }
 
-// test runs the command under faults, and then Meridian's checkers.
+// test runs the user's command under faults, and then Meridian's consistency checkers on a history of
+// requests. It copies that history to r.Record, if that is set.
 //
-// They examine the gateway's recording of the program's requests. The built-in load also writes to
-// nodes directly, which would leave that recording incomplete, so with a load they examine its own.
+// The history is normally the gateway's recording of the command's requests. The built-in load generator
+// (r.Clients > 0) also writes to nodes directly, which would leave that recording incomplete, so the
+// load's own history is checked instead.
 func (r *run) test(ctx context.Context) (err error) {
 	if err := r.guardRunningCluster(); err != nil {
 		return err
@@ -181,7 +183,7 @@ func (r *run) test(ctx context.Context) (err error) {
 			driveErr = r.drive(ctx, inject)
 		},
 	})
-	r.janitor.update(func(l *leftovers) { l.Healed = true })
+	r.janitor.update(func(l *leftovers) { l.Healed = true }) // chaos.Run has undone its faults
 	if err := cmp.Or(err, driveErr); err != nil {
 		return err
 	}

@@ -20,15 +20,17 @@ type Shrunk struct {
 	Problem string   `json:"problem,omitempty"` // why the faults may not be the fewest
 }
 
-// shrink reruns a failed program with subsets of its faults, and updates the reproduction command.
+// shrink looks for the fewest faults with which a failed program still fails, by rerunning it with
+// subsets. It stores them in r.Shrunk and in the reproduction command. If the program fails without any
+// fault, the verdict becomes Inconclusive instead. No rerun follows one that could not be completed.
 func (r *Report) shrink(o *Options, rerun func(chaos.Schedule) (*Report, error)) {
 	result := &Shrunk{Faults: []string{}}
 	r.Shrunk = result
 	failed := map[string]bool{} // by schedule, since a run takes long
 	fails := func(faults []chaos.Fault) bool {
 		s := append(chaos.Schedule{}, faults...)
-		if known, ok := failed[s.String()]; ok || result.Problem != "" {
-			return known
+		if cached, ok := failed[s.String()]; ok || result.Problem != "" {
+			return cached
 		}
 		again, err := rerun(s)
 		result.Runs++

@@ -19,24 +19,26 @@ const (
 	Inconclusive   Verdict = "inconclusive"
 )
 
-// judge sets the verdict and the summary.
+// judge sets the verdict and the summary. A violation by Meridian itself takes precedence. Otherwise the
+// program passes or fails only if its requests met a fault; a run that proves nothing is Inconclusive,
+// with the reason in r.Problem.
 func (r *Report) judge(o *Options) {
 	violated := slices.IndexFunc(r.Checkers, func(v clients.Verdict) bool { return v.Violation != "" })
 	r.failure = r.programFailure(o)
-	hit := slices.ContainsFunc(r.Faults, func(i Impact) bool { return i.Requests > 0 })
+	metFault := slices.ContainsFunc(r.Faults, func(i Impact) bool { return i.Requests > 0 })
 	switch {
 	case violated >= 0:
 		v := r.Checkers[violated]
 		r.Verdict = MeridianFailed
 		r.Summary = fmt.Sprintf("Meridian failed, not your program: its checker %q found that %s", v.Judge, v.Violation)
 		return
-	case r.Problem != "":
+	case r.Problem != "": // already inconclusive
 	case r.Requests == 0:
 		r.Problem = fmt.Sprintf("the command %s, and made no KMS request; "+
 			"it must use the endpoint in AWS_ENDPOINT_URL or MERIDIAN_ENDPOINT", r.Exit)
-	case !hit && r.failure != "":
+	case !metFault && r.failure != "":
 		r.Problem = r.failure + ", although none of its requests met a fault"
-	case !hit:
+	case !metFault:
 		r.Problem = "no request overlapped a fault in its Region; let the command send requests for longer"
 	case r.failure != "":
 		r.Verdict, r.Summary = ProgramFailed, "Your program failed: "+r.failure
@@ -69,28 +71,28 @@ func (r *Report) programFailure(o *Options) string {
 
 // untested returns the reason why a run without a failure is inconclusive, or "".
 func (r *Report) untested(o *Options) string {
-	for _, i := range r.Faults {
-		if i.Error != "" {
-			return fmt.Sprintf("the fault `%s` failed: %s", i.Fault, i.Error)
+	for _, impact := range r.Faults {
+		if impact.Error != "" {
+			return fmt.Sprintf("the fault `%s` failed: %s", impact.Fault, impact.Error)
 		}
 	}
 	if o.MaxOutage > 0 && r.Missed > 0 {
 		return fmt.Sprintf("%d requests were not observed, so --max-outage cannot be judged; send fewer", r.Missed)
 	}
-	outages, met := 0, 0
-	for _, region := range o.SurviveOutage {
-		before := outages
-		for _, i := range r.Faults {
-			if takesDown(i.fault, region) {
+	outages, requestsInOutages := 0, 0
+	for _, region := range o.SurviveOutage { // the Regions whose outage the user asked to test
+		earlierOutages := outages
+		for _, impact := range r.Faults {
+			if takesDown(impact.fault, region) {
 				outages++
-				met += r.trace.count(i)
+				requestsInOutages += r.trace.count(impact)
 			}
 		}
-		if outages == before {
+		if outages == earlierOutages {
 			return region + " never went down; let the command run for longer, or add its outage to the schedule"
 		}
 	}
-	if outages > 0 && met == 0 {
+	if outages > 0 && requestsInOutages == 0 {
 		return "the command sent no request during an outage; let it send requests more often, or increase --for"
 	}
 	return ""

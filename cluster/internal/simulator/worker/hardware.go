@@ -27,7 +27,9 @@ const (
 	skew        chaos.Kind = "skew"
 )
 
-// breakHardware implements chaos.Hardware.
+// breakHardware injects a simulated hardware fault, and returns the function that ends it. A power loss
+// hits all of nodes, and any other fault only the first. Until the repair, w.broken lists the fault, which
+// excuses an exit of that node that the fault explains.
 func (w *world) breakHardware(ctx context.Context, f chaos.Fault, nodes []string) (repair func(), err error) {
 	name, machines := nodes[0], w.c.Machines
 	w.mu.Lock()
@@ -47,14 +49,14 @@ func (w *world) breakHardware(ctx context.Context, f chaos.Fault, nodes []string
 		machines.FailDisk(name, ioErrors(cmp.Or(f.P, 1)))
 	case corrupt:
 		err = w.damage(name, f.File, r)
-	case skew: // see clockOf
+	case skew: // the node's clock reads its offset from w.broken
 	default:
 		err = fmt.Errorf("the simulator has no fault %s", f.Kind)
 	}
 	return func() {
 		machines.SetDisk(name, nil)
 		machines.FailDisk(name, nil)
-		time.Sleep(time.Millisecond) // a node may be exiting at this very moment
+		time.Sleep(time.Millisecond) // a node that is exiting right now must still find its fault listed
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		delete(w.broken, name)

@@ -41,25 +41,28 @@ func main() {
 	testing.Main(matchAll, []testing.InternalTest{{Name: "Trial", F: func(t *testing.T) { work(t, dir) }}}, nil, nil)
 }
 
+// work reads the job in dir, runs its trial in a synctest bubble with seeded goroutine scheduling, and
+// writes the result and the requested reports to dir.
 func work(t *testing.T, dir string) {
 	var job simulator.Job
 	text, err := os.ReadFile(filepath.Join(dir, simulator.JobFile))
-	if err == nil {
-		err = json.Unmarshal(text, &job)
-	}
 	if err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(text, &job); err != nil {
 		t.Fatal(err)
 	}
 	if job.Profile != "" {
 		defer startProfile(t, job.Profile)()
 	}
-	traced := 0
+	traced := 0 // how many of the scheduler's decisions to keep
 	if job.Decisions {
 		traced = maxDecisions
 	}
+	// Interleaving varies the order of goroutines without changing the requests and faults.
 	seeded.Arm(job.Trial.Seed+job.Trial.Interleaving<<32, traced)
 	var w *world
-	defer ignoreLeaks(&w)
+	defer ignoreLeaks(&w) // a node that has exited leaves blocked goroutines, at which synctest panics
 	// The files are written inside the bubble, because a goroutine that a node leaks ends the process.
 	synctest.Test(t, func(t *testing.T) {
 		nodetest.PrepareBubble(t)
@@ -80,7 +83,7 @@ func work(t *testing.T, dir string) {
 				t.Error(err)
 			}
 		}
-		played := result.Report != nil
+		played := result.Report != nil // false if the trial was rejected as invalid
 		save(job.Decisions, simulator.DecisionsFile, writeDecisions)
 		save(played && job.Account != nil, simulator.AccountFile, func(out io.Writer) error {
 			return w.writeAccount(out, result.Report, *job.Account)

@@ -68,14 +68,16 @@ func newWorld(t *testing.T, dir string, job simulator.Job) *world {
 	}
 }
 
-// play runs the trial and its checkers.
+// play starts the simulated cluster, and runs the trial's workload and faults. The result has the
+// checkers' verdicts and counts the rare situations that occurred. For an invalid trial, it has only
+// Rejected.
 func (w *world) play() *simulator.Result {
 	trial := w.job.Trial
 	schedule, err := trial.Schedule()
-	if err == nil {
-		err = w.start()
-	}
 	if err != nil {
+		return &simulator.Result{Rejected: err.Error()}
+	}
+	if err := w.start(); err != nil {
 		return &simulator.Result{Rejected: err.Error()}
 	}
 	w.began = time.Now()
@@ -98,7 +100,7 @@ func (w *world) play() *simulator.Result {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	// The checker of package chaos reads files, but these state stores are in memory.
+	// Replace the verdict "logs": package chaos checks files, but these state stores are in memory.
 	logs := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Judge == "logs" })
 	report.Verdicts[logs] = w.verifyStates()
 	if err := w.readEvents(report); err != nil && !report.Violated() {
@@ -106,8 +108,8 @@ func (w *world) play() *simulator.Result {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.countOverlaps()
-	report.Verdicts = append(report.Verdicts, w.exits)
+	w.countOverlaps()                                  // adds to w.situations
+	report.Verdicts = append(report.Verdicts, w.exits) // whether a node exited without a cause
 	return &simulator.Result{Report: report, Situations: w.situations}
 }
 
@@ -136,7 +138,9 @@ func (w *world) start() error {
 	return nil
 }
 
-// configure applies the tuning and the active hardware faults to a node that is about to start.
+// configure applies the trial's tuning to a node that is about to start, and gives it a clock that faults
+// can skew. It hooks the node's writes to add disk latency, and to note when it installs a snapshot or
+// applies a log record.
 func (w *world) configure(c *node.Config) {
 	tuning, name := w.job.Trial.Tuning, c.Node.Name
 	if n := tuning.SnapshotEvery; n > 0 {
@@ -165,7 +169,7 @@ func (w *world) configure(c *node.Config) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.exits.Checked++
+	w.exits.Checked++ // the checker of unexpected exits counts node starts
 }
 
 // verifyStates replays each node's event log, and compares the result with its state and with the other

@@ -137,6 +137,19 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
+func TestEachOutageMustMeetARequest(t *testing.T) {
+	for last, want := range map[request]Verdict{
+		sent(2000, west, "k", ""): Inconclusive,
+		sent(9500, east, "k", ""): Passed,
+	} {
+		r := analyzed(t, eastDown+";9s outage eu-west-1 for 2s", sent(1500, east, "k", noResponse), last)
+		r.judge(&Options{Plan: Plan{SurviveOutage: []string{east, west}}})
+		if r.Verdict != want {
+			t.Errorf("got %s: %s; want %s", r.Verdict, r.Summary, want)
+		}
+	}
+}
+
 func TestShrink(t *testing.T) {
 	const schedule = "0s latency us-east-1 by 1s for 1s;" + eastDown + ";5s kill us-east-1/1 for 1s;7s roll eu-west-1"
 	for want, needed := range map[string][]chaos.Kind{

@@ -79,21 +79,21 @@ func (r *Report) untested(o *Options) string {
 	if o.MaxOutage > 0 && r.Missed > 0 {
 		return fmt.Sprintf("%d requests were not observed, so --max-outage cannot be judged; send fewer", r.Missed)
 	}
-	outages, requestsInOutages := 0, 0
 	for _, region := range o.SurviveOutage { // the Regions whose outage the user asked to test
-		earlierOutages := outages
+		outages, requests := 0, 0
 		for _, impact := range r.Faults {
 			if takesDown(impact.fault, region) {
 				outages++
-				requestsInOutages += r.trace.count(impact)
+				requests += r.trace.count(impact)
 			}
 		}
-		if outages == earlierOutages {
+		if outages == 0 {
 			return region + " never went down; let the command run for longer, or add its outage to the schedule"
 		}
-	}
-	if outages > 0 && requestsInOutages == 0 {
-		return "the command sent no request during an outage; let it send requests more often, or increase --for"
+		if requests == 0 {
+			return fmt.Sprintf("the command sent no request during an outage of %s; "+
+				"let it send requests more often, or increase --for", region)
+		}
 	}
 	return ""
 }

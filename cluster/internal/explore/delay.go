@@ -78,7 +78,9 @@ func (s *server) startLag(ctx context.Context, r *recording, call *Call) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if r.slowdown.timer == timer { // otherwise the lag was extended or ended meanwhile
-			r.obstacle = s.endLag(ctx, r)
+			if err := s.endLag(ctx, r); err != nil {
+				r.obstacle = err
+			}
 		}
 	})
 	r.slowdown.timer = timer

@@ -137,7 +137,9 @@ func (s *server) serveRecorded(
 	r.noteOutcome(&call)
 	save()
 	if call.Faulted && r.fault.Kind == Outage { // the outage has begun, and may extend to replication
-		r.obstacle = s.cutReplication(ctx, r)
+		if err := s.cutReplication(ctx, r); err != nil {
+			r.obstacle = err
+		}
 	}
 	return resp
 }

@@ -170,6 +170,17 @@ func TestLagDelaysTheFirstCallOfEachOperation(t *testing.T) {
 	}
 }
 
+func TestLaterCallsKeepAnObstacle(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, replicated(t))
+	r := f.start("outage:us-east-1")
+	r.obstacle = context.DeadlineExceeded // as if pausing replication had timed out
+	f.try(east, "DescribeKey", byID)
+	if r.hits != 1 || r.obstacle == nil {
+		t.Errorf("after %d hits, the obstacle is %v", r.hits, r.obstacle)
+	}
+}
+
 func TestSilentRegionCountsOnlyTheTimeThatTheCommandWaits(t *testing.T) {
 	// Each action runs 10 s after a request to the silent Region, which is 5 s before the limit.
 	type actions struct {

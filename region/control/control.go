@@ -204,6 +204,9 @@ type Seeded struct {
 	Fault *Fault `json:"fault,omitempty"`
 }
 
+// OperatorAgent is the user agent in the audit record of a [Call].
+const OperatorAgent = "meridian-operator"
+
 // Call is a request to execute a KMS operation as the root user of an account.
 type Call struct {
 	Account   string          `json:"account"`

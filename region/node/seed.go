@@ -106,7 +106,7 @@ func (n *Node) operatorCall(r *http.Request, account string) (*kmsapi.Call, erro
 	place := n.place()
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	return &kmsapi.Call{
-		SourceIP: host, UserAgent: "meridian-operator", // for the audit log
+		SourceIP: host, UserAgent: control.OperatorAgent, // for the audit log
 		RequestID: id.String(), Region: place.Region,
 		// The cluster's level could give a stale response, or forward the request, which has no signature.
 		Consistency: "default",

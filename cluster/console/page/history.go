@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/audit"
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -74,11 +75,11 @@ func (h *History) Event(e *timeline.Entry) {
 	})
 }
 
-// AddRejected adds an audit record if its request failed. It skips the background polling of the
-// console and of scenarios.
+// AddRejected adds an audit record if its request failed. It skips Meridian's own requests, such as
+// those with which scenarios and seeding poll for a replica, because no client saw them fail.
 func (h *History) AddRejected(r *audit.Record) {
 	e := &r.Event
-	if e.ErrorCode == "" || e.UserAgent == world.ProbeAgent {
+	if e.ErrorCode == "" || e.UserAgent == world.ProbeAgent || e.UserAgent == control.OperatorAgent {
 		return
 	}
 	key := cmp.Or(r.Subject(), e.Parameters.KeyID)

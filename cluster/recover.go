@@ -60,8 +60,8 @@ type RecoverOptions struct {
 // resend their multi-Region keys. All nodes get new IDs, which fences off any lost node that
 // reappears.
 //
-// It changes nothing if the Region has a leader or, without Force, if a majority of its nodes is
-// still readable. It is safe to retry after an interruption.
+// It changes nothing if the Region has a leader. Without Force, it also fails if a majority of the nodes
+// is still readable, but has then stopped the local ones to read them. It is safe to retry after an interruption.
 func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOptions) (Recovery, error) {
 	r := &recoverer{Cluster: c, from: from, result: Recovery{Region: name, Aside: []string{}}, stamp: time.Now()}
 	if _, err := c.Client().Region(name); err != nil {
@@ -118,6 +118,10 @@ type recoverer struct {
 // after the choice, because they must run to serve their state. The caller holds the Region's membership
 // lock.
 func (r *recoverer) run(ctx context.Context) error {
+	points, err := parsePoints(r.from.Until, []string{r.region.Name})
+	if err != nil {
+		return err
+	}
 	r.temp = datadir.NodeStaging(r.Dir, r.region.Name)
 	if err := os.Mkdir(r.temp, 0o700); err != nil {
 		return err
@@ -127,10 +131,6 @@ func (r *recoverer) run(ctx context.Context) error {
 		return err
 	}
 	source, err := r.chooseSource(ctx)
-	if err != nil {
-		return err
-	}
-	points, err := parsePoints(r.from.Until, []string{r.region.Name})
 	if err != nil {
 		return err
 	}

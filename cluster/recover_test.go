@@ -40,6 +40,11 @@ func TestRecoverFromMinority(t *testing.T) {
 		before, _ := c.File.Node(survivor)
 		loseDisk(t, c, east+"/1")
 		old := loseDisk(t, c, found)
+		badPoint := cluster.RecoverOptions{Until: []string{"yesterday"}}
+		wantError(t, second(c.RecoverRegion(ctx, east, badPoint)), cluster.ErrUsage, "yesterday")
+		if _, err := c.Client().NodeStatus(ctx, survivor); err != nil {
+			t.Errorf("a rejected --until stopped the survivor: %v", err)
+		}
 		result, err := c.RecoverRegion(ctx, east, cluster.RecoverOptions{})
 		must(t, err)
 		if now, _ := c.File.Node(survivor); result.Source != survivor || result.Life < 2 || len(result.Unread) != 2 || now.ID == before.ID {

@@ -181,8 +181,8 @@ func environmentFindings(addr string, env func(string) string) (f []Finding) {
 			"which have no session token; unset it")
 	}
 	proxy := env("HTTP_PROXY") + env("http_proxy")
-	exempt := env("NO_PROXY") + env("no_proxy")
-	if proxy != "" && exempt != "*" && !strings.Contains(exempt, host) {
+	exempts := func(variable string) bool { return env(variable) == "*" || strings.Contains(env(variable), host) }
+	if proxy != "" && !exempts("NO_PROXY") && !exempts("no_proxy") {
 		warn("HTTP_PROXY", "is set: some clients, including the AWS CLI, will use the proxy for %s; "+
 			"add that address to NO_PROXY", host)
 	}

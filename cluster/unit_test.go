@@ -129,3 +129,11 @@ func TestRemoteNodeAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestProxyExemptionInBothSpellings(t *testing.T) {
+	env := map[string]string{"HTTP_PROXY": "http://proxy", "NO_PROXY": "*", "no_proxy": "*"}
+	found := environmentFindings("127.0.0.1:4566", func(name string) string { return env[name] })
+	if found[0].Grade != Good {
+		t.Errorf("got %+v, want no warning", found)
+	}
+}

@@ -109,7 +109,7 @@ func (s *Status) identityError() string {
 }
 
 // mergeByVerb merges the advice entries whose commands start with the same verb, so that "start a"
-// and "start b" become "start a b".
+// and "start b" become "start a b". The merged entry keeps the first fallback.
 func mergeByVerb(list []Advice, verbs ...string) (out []Advice) {
 	first := map[string]int{}
 	for _, a := range list {
@@ -122,6 +122,9 @@ func mergeByVerb(list []Advice, verbs ...string) (out []Advice) {
 			out[at].About += " " + a.About
 			out[at].Stops = out[at].Stops || a.Stops
 			out[at].Next += " " + strings.TrimPrefix(a.Next, verbs[i])
+			if out[at].Else == "" {
+				out[at].Else, out[at].ElseCost = a.Else, a.ElseCost
+			}
 			if _, more, _ := strings.Cut(a.Says, "; "); !strings.Contains(out[at].Says, more) {
 				out[at].Says += "; " + more
 			}

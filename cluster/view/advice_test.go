@@ -53,6 +53,10 @@ func TestAdvice(t *testing.T) {
 		{"election in progress", "rrr", nil, "|restart east"},
 		{"a node was killed", "lrs", nil, "start east/3"},
 		{"a node crashed", "lrf", nil, "start east/3|replace east/3"},
+		{
+			"a node was killed, and one in another Region crashed", "lrs",
+			func(s *Status) { s.Regions[1] = regionOf("west", "lrf") }, "start east/3 west/3|replace west/3",
+		},
 		{"most nodes crashed", "rff", nil, "start east/2 east/3|" + recovers},
 		{"two nodes were killed", "rss", nil, "start east/2 east/3"},
 		{"the Region was killed", "sss", nil, "start east"},

@@ -149,8 +149,7 @@ func (a *app) testProgram(cmd *cobra.Command, o *programFlags) (err error) {
 // validate rejects bad flags before a cluster starts, and fills in the options from the shared flags.
 func (o *programFlags) validate(cmd *cobra.Command) error {
 	changed, shared := cmd.Flags().Changed, o.shared
-	unsupported := firstChanged(cmd, "plant", "simulate", "seeds", "recheck", "replay", "logs", "trace",
-		"trace-from", "trace-to", "trace-key")
+	unsupported := firstChanged(cmd, append([]string{"plant", "simulate"}, simulationFlags...)...)
 	if unsupported != "" {
 		return fmt.Errorf("--%s cannot be used with a command", unsupported)
 	}

@@ -52,10 +52,14 @@ func (s *simulateFlags) register(cmd *cobra.Command) {
 // searchFlags lists the flags that require --seeds.
 var searchFlags = []string{"jobs", "keep-going", "stop-after", "recheck"}
 
+// simulationFlags lists the flags that only a simulation takes.
+var simulationFlags = slices.Concat(
+	[]string{"seeds", "replay", "logs", "trace", "trace-from", "trace-to", "trace-key"}, searchFlags,
+)
+
 // wanted reports whether any flag of a simulation is set.
 func (s *simulateFlags) wanted(cmd *cobra.Command) bool {
-	names := []string{"seeds", "replay", "logs", "trace", "trace-from", "trace-to", "trace-key"}
-	return s.on || slices.ContainsFunc(append(names, searchFlags...), cmd.Flags().Changed)
+	return s.on || slices.ContainsFunc(simulationFlags, cmd.Flags().Changed)
 }
 
 // checkSimulateFlags rejects the flags that do not suit a simulation or each other.

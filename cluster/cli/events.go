@@ -130,6 +130,8 @@ func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, flags *ev
 		return fmt.Errorf("no events found in %s for key %s", regions, flags.query.Key)
 	case flags.overruled && overruled == 0:
 		a.note("no overruled changes found")
+	case flags.overruled && flags.file != "":
+		a.note("wrote %d events to %s", overruled, flags.file)
 	case flags.file != "":
 		a.note("wrote %d events to %s", seen, flags.file)
 	}

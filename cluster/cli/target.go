@@ -188,8 +188,13 @@ func (a *app) connect(ctx context.Context, endpoint string) (target, error) {
 		if err != nil {
 			return target{}, fmt.Errorf("read AWS_CA_BUNDLE: %w", err)
 		}
-		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
-		transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem)
+		roots := x509.NewCertPool()
+		found := roots.AppendCertsFromPEM(pem)
+		if !found {
+			return target{}, fmt.Errorf("AWS_CA_BUNDLE names %s, which has no PEM certificate: "+
+				"download the cluster's from /_meridian/authority.pem", bundle)
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: roots}
 	}
 	api := &controlapi.Client{
 		URL:        u.Scheme + "://" + u.Host,

@@ -141,8 +141,13 @@ func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
 				continue
 			}
 			decoded, err := codec.Decode(record.Events[i])
+			if err != nil {
+				n.config.Logger.Error("failed to decode an event; it is missing from the audit log",
+					"seq", stored.Seq, "err", err)
+				continue
+			}
 			fe, ok := decoded.(keyengine.FamilyEvent)
-			if err != nil || !ok {
+			if !ok {
 				continue
 			}
 			if a, ok := fe.Event.(family.RecordAccepted); ok {

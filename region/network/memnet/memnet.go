@@ -134,8 +134,9 @@ func (h *Host) DialContext(ctx context.Context, _, addr string) (net.Conn, error
 	n.mu.Lock()
 	l, poweredOff := n.ports[addr], n.poweredOff[addr] != nil
 	if h.ended || l == nil {
+		refused := h.ended || !poweredOff
 		n.mu.Unlock()
-		if !poweredOff || h.ended {
+		if refused {
 			return nil, opError("dial", addr, syscall.ECONNREFUSED)
 		}
 		select {

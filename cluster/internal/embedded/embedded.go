@@ -108,7 +108,7 @@ func (c *Config) load() (err error) {
 	c.Nodes = max(c.Nodes, 1)
 	c.Fleeting = c.Dir == "" // an in-memory cluster ends with this process
 	c.Exclusive = true       // fail if another process is running the cluster
-	// An existing cluster keeps its stored port.
+	// Port 0 means the stored port of an existing cluster, or any free port (AnyPort) for a new one.
 	keepsPort := c.Dir != "" && datadir.Exists(layout.Dir(c.Dir).ClusterFile())
 	if !c.AnyPort && !keepsPort {
 		c.Port = cmp.Or(c.Port, c.DefaultPort)
@@ -116,7 +116,7 @@ func (c *Config) load() (err error) {
 	c.AnyPort = c.Port == 0
 	if c.Listen == nil { // a server is never exposed unless this start asks for it
 		c.Listen = new(cluster.DefaultHost)
-		c.formerListen = storedListen(c.Dir)
+		c.formerListen = storedListen(c.Dir) // for the warning that this start replaces it
 	}
 	c.Door.Near = new(forward.LocalNodes) // lets the gateway reach the nodes without a socket
 	if c.WaitForReplicas {

@@ -312,8 +312,11 @@ func (f *family) findOrigin(detailed bool) {
 	if detailed && f.creation != nil { // no response can change the origin
 		f.imported = f.creation.Answer.Origin == "EXTERNAL"
 	}
-	f.mayBeInStore = f.mayBeInStore && !f.symmetric
+	if f.symmetric { // known from a material ID, which a key in a custom key store lacks
+		f.mayBeInStore = false
+	}
 	f.mayImport = f.mayImport || f.imported
+	// Unless the history has every write to the key, an unrecorded request may have imported more material.
 	f.oneMaterial = f.complete && !f.mayHaveImportedSeveral(detailed)
 }
 

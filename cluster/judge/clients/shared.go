@@ -49,9 +49,9 @@ func (f *family) quietBefore(t int64) int64 {
 	return f.quiets[n-1].At
 }
 
-// showsRole reports whether r itself shows that its Region acted as the primary. The roles that a
+// provesPrimary reports whether r itself shows that its Region acted as the primary. The roles that a
 // Region shows while it is Updating may be those of a handoff that is later aborted.
-func (f *family) showsRole(r *request) bool {
+func (f *family) provesPrimary(r *request) bool {
 	switch r.Operation {
 	case "CreateKey", "ReplicateKey", "RotateKeyOnDemand", "EnableKeyRotation", "DisableKeyRotation":
 		return r.ok()
@@ -66,7 +66,7 @@ func (f *family) mayBeHandingOff(r *request) bool {
 
 // atPrimary reports whether r was served by the acting primary.
 func (f *family) atPrimary(r *request) bool {
-	if !f.multi || f.showsRole(r) {
+	if !f.multi || f.provesPrimary(r) {
 		return true
 	}
 	region, ok := f.primary.onlyValue(r.interval())
@@ -98,7 +98,7 @@ func (a *analysis) addPrimarySteps(f *family) {
 		case !r.ok():
 		case r.Operation == "CreateKey":
 			f.primary.add(stepOf(r).writing(r.Region))
-		case f.showsRole(r):
+		case f.provesPrimary(r):
 			f.primary.add(f.readStep(r, true).reading(is(r.Region)))
 		case r.Answer.Primary != "":
 			s := f.readStep(r, false)
@@ -126,7 +126,8 @@ func (a *analysis) addHandoffs(f *family) {
 			continue
 		}
 		if _, ok := witnesses[r.key]; !ok {
-			witnesses[r.key] = r.key.witnesses(func(s *step) bool { return s.need&updating == 0 })
+			rulesOutUpdating := func(s *step) bool { return s.need&updating == 0 }
+			witnesses[r.key] = r.key.witnesses(rulesOutUpdating)
 		}
 		write := stepOf(r).writing(target)
 		write.end = f.handoffEnd(r, witnesses[r.key])
@@ -135,15 +136,16 @@ func (a *analysis) addHandoffs(f *family) {
 		mayJoinEarlier := repeated && previous >= r.Start
 		overlapsNext := i+1 < len(requests) && requests[i+1].Start <= r.End
 		if mayJoinEarlier || overlapsNext || a.mayAbort(f, r, write.interval) {
-			write.end = r.End
 			write.optional = true
+			write.end = r.End // an optional write can still take effect after its end
 		}
 		f.primary.add(write)
 		witness := witnesses[r.key].after(r.End)
 		witnessPrecedesNext := witness != nil && (i+1 == len(requests) || requests[i+1].Start > witness.end+1)
-		if !write.optional && witnessPrecedesNext && f.showsRole(witness.req) {
+		if !write.optional && witnessPrecedesNext && f.provesPrimary(witness.req) {
 			// The old primary still acted as the primary after a handoff that must have succeeded. The witness
-			// overlaps the write and could be linearized before it, so repeat its read just after the write.
+			// overlaps the write and could be linearized before it, which would hide that violation. Repeat it
+			// as a linearizable read just after the write.
 			t := witness.end + 1
 			after := step{req: witness.req, interval: interval{t, t}, floor: t}
 			f.primary.add(after.reading(is(r.Region)))
@@ -211,7 +213,7 @@ func (a *analysis) addMemberSteps(f *family) {
 		if !r.ok() || r.Answer.Primary == "" {
 			continue
 		}
-		atPrimary := f.showsRole(r) // a replica's list may lag
+		atPrimary := f.provesPrimary(r) // a replica's list may lag
 		s := f.readStep(r, atPrimary)
 		for _, region := range regions {
 			switch {

@@ -161,7 +161,8 @@ func (d *Door) applyRules(x *exchange) response {
 	decision := d.rules.Decide(&x.Request)
 	for _, hit := range decision.Delays {
 		x.outcome.Injected, x.outcome.Rule = rules.Latency, hit.Rule.ID
-		if !x.wait(time.After(hit.Delay), hit.Removed) {
+		connected := x.wait(time.After(hit.Delay), hit.Removed) // removing the rule ends the delay early
+		if !connected {
 			return response{}
 		}
 	}
@@ -198,7 +199,7 @@ func (d *Door) applyRules(x *exchange) response {
 		d.logCall(x)             // now, so that a client that times out finds its request in the log
 		x.wait(nil, hit.Removed) // until the rule is removed or the client disconnects
 	}
-	return response{}
+	return response{} // the request is lost
 }
 
 // identify sets the caller's account and, if a rule needs it, its ARN. Only nodes can resolve

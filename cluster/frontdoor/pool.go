@@ -143,7 +143,8 @@ func (d *Door) Watch(ctx context.Context) {
 			continue
 		}
 		unchanged := loaded != nil && os.SameFile(loaded, info) && loaded.ModTime().Equal(info.ModTime())
-		if unchanged && reloadDone == nil {
+		forced := reloadDone != nil // Reload rereads the file even if it looks unchanged
+		if unchanged && !forced {
 			continue
 		}
 		if latest, err := layout.ReadCluster(d.dir); err == nil {
@@ -186,13 +187,15 @@ func (d *Door) applyCluster(ctx context.Context, file *layout.Cluster, probes *s
 // backs off exponentially to timing.probeInterval.
 const minProbeInterval = 5 * time.Millisecond
 
-// watchNode probes one node's readiness until ctx is done. While the Region gets no requests, it probes
-// a ready node less often; the next request triggers a probe at once. So does a request that finds no
-// ready node, which signals p.starved.
+// watchNode probes the readiness of node b until ctx is done. The interval starts short after each change of
+// readiness and doubles up to probeInterval, with two exceptions:
+//   - While the Region gets no requests, a ready node is probed less often, until the next request arrives.
+//   - A request that finds no ready node signals p.starved, which triggers a probe at once.
 func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 	defer b.conns.Close()
 	gauge := d.metrics.ready.WithLabelValues(b.name)
 	defer d.metrics.ready.DeleteLabelValues(b.name)
+	// A signal's Wait does not block. It returns a channel that the next broadcast closes.
 	requested, lastRequest := p.requested.Wait(), time.Now()
 	for wait := minProbeInterval; ; wait = min(2*wait, d.timing.probeInterval) {
 		starved := p.starved.Wait() // before the probe, to avoid a lost wakeup

@@ -51,7 +51,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 	directive.Via = x.via
 	// The request ID lets the Region recognize a retry through another node.
 	extraHeader := http.Header{forward.RequestIDHeader: directive.Header(x.RequestID)}
-	sticky := d.stickyInterval(r)
+	sticky := d.stickyInterval(r) // for how long pick prefers the same node
 	var tried []*backend
 	var askedForProbe bool
 	var unready response // the last "not ready" response, returned if no other node succeeds
@@ -80,7 +80,9 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 				return response{}
 			}
 		}
-		if !d.gate.TryEnter() { // a reset began while the request was delayed or waited for a node
+		// The gate holds requests while the cluster is reset or seeded. It may have closed while this request
+		// was delayed or waited for a node.
+		if !d.gate.TryEnter() {
 			if apiErr := d.awaitGate(r.Context()); apiErr != nil {
 				return errorResponse(w, x.RequestID, apiErr)
 			}
@@ -95,7 +97,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		if outcome == answered {
 			return resp
 		}
-		if outcome == unsent && resp.Status != 0 {
+		if outcome == unsent && resp.Status != 0 { // the node responded that it is not ready
 			unready = response{Status: resp.Status, Header: resp.Header.Clone(), Body: bytes.Clone(resp.Body)}
 		}
 		clear(resp.Header)
@@ -106,7 +108,7 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		switch {
 		case outcome == unsent: // the node did not execute the request, so a retry is safe
 			p.setReady(b, false) // until its next successful readiness probe
-		case !x.retryable():
+		case !x.retryable(): // the node may have executed it, and the Region could not recognize a retry
 			return errorResponse(w, x.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException,
 				"Node %s did not respond; it is unknown whether the request was executed.", b.name))
 		}

@@ -63,15 +63,15 @@ func (w *writer) clusterLevel() uint32 {
 // a client sent to another Region. It sets facts, the key engine's inputs, to the original caller, that
 // caller's IAM policies in this Region, and the request's context and time.
 //
-// A request is checked when the sender asks in advance, and again when the committed change arrives by
-// replication. facts is left unchanged on arrival if the first check passed, and also if the sender's
-// release is too old to include a caller. A caller encoded in a newer format yields
-// KMSInternalException instead of a denial, so that the sender retries.
+// It runs up to twice per request: when the other Region asks in advance, and when the committed change
+// arrives by replication (pre.Arrived). It leaves facts without an authorization request (Asker), so that the
+// engine skips authorization, if the advance check already passed or if pre names no caller.
 func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *keyengine.Facts) *kmsapi.Error {
+	callerARN := pre.Init.By
 	var caller *identity.Caller
-	sent := new(identity.RemoteCaller)
+	sent := new(identity.RemoteCaller) // the session and request context that the other Region sent, if any
 	switch {
-	case len(pre.Init.Caller) > 0:
+	case len(pre.Init.Caller) > 0: // the full identity, encoded
 		var apiErr *kmsapi.Error
 		sent, apiErr = az.decodeRemoteCaller(pre)
 		if apiErr != nil {
@@ -83,15 +83,15 @@ func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *key
 		var err error
 		caller, err = az.directory().RemoteCaller(az.Place.Partition, sent)
 		if err != nil {
-			return az.unknownPrincipal(pre.Init.By)
+			return az.unknownPrincipal(callerARN)
 		}
-	case pre.Init.By != "": // older releases send only the caller's ARN
+	case callerARN != "": // older releases send only the ARN
 		var ok bool
-		caller, ok = az.directory().Principal(az.Place.Partition, pre.Init.By)
+		caller, ok = az.directory().Principal(az.Place.Partition, callerARN)
 		if !ok {
-			return az.unknownPrincipal(pre.Init.By)
+			return az.unknownPrincipal(callerARN)
 		}
-	default:
+	default: // still older releases send no caller
 		return nil
 	}
 	original := &kmsapi.Call{
@@ -103,13 +103,14 @@ func (az *authorizer) setRemoteCaller(pre replication.ConsentRequest, facts *key
 		SourceARN:     sent.SourceARN,
 		SourceAccount: sent.SourceAccount,
 	}
-	facts.Asker = az.newAuthRequest(original, nil, nil)
+	facts.Asker = az.newAuthRequest(original, nil, nil) // without the API input or grant tokens
 	facts.Caller = original.Caller
 	facts.Now = cmp.Or(sent.RequestTime, facts.Now)
 	return nil
 }
 
 // decodeRemoteCaller decodes the caller identity in a precheck, which must match the ARN sent with it.
+// A newer format yields KMSInternalException instead of a denial, so that the sender retries.
 func (az *authorizer) decodeRemoteCaller(pre replication.ConsentRequest) (*identity.RemoteCaller, *kmsapi.Error) {
 	sent, err := identity.DecodeRemoteCaller(pre.Init.Caller)
 	switch {

@@ -205,9 +205,9 @@ func (l *lessor) watchDisconnected(id string) {
 	}
 }
 
-// maintainOwnLease renews the leader's own read lease until the term ends. It plays both sides of the
-// lease protocol, passing the messages directly instead of over a connection. A granted lease is
-// renewed every lease.Renew; until then, requests back off exponentially.
+// maintainOwnLease renews the leader's own read lease, which lets it serve reads without a ReadIndex round,
+// until the term ends. It plays both sides of the lease protocol, passing the messages directly instead of
+// over a connection. A granted lease is renewed every lease.Renew; until then, requests back off exponentially.
 func (l *lessor) maintainOwnLease(lessee *lease.Lessee) {
 	// Connect the two sides: holder is this node as a reader, and stream is the leader's record of it.
 	l.mu.Lock()
@@ -221,7 +221,8 @@ func (l *lessor) maintainOwnLease(lessee *lease.Lessee) {
 	for backoff := minRenewDelay; l.ctx.Err() == nil; backoff = min(2*backoff, lease.Renew) {
 		l.mu.Lock()
 		now := l.r.ticks()
-		renewal := holder.Message(true, now)
+		const renew = true
+		renewal := holder.Message(renew, now)
 		reply, _ := l.lease.Receive(stream, renewal, now)
 		holder.Receive(reply, now)
 		l.wakeIfDone(now) // a renewal is also an acknowledgment, which a write may be waiting for

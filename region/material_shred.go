@@ -213,7 +213,8 @@ func (r *Region) confirmDestroyed(ctx context.Context) (pending bool) {
 		r.rings.backlog.Store(nil)
 		return false
 	}
-	unfinished, err := r.Opening(ctx, r.Store.Applied().Seq) // nodes that may still unwrap the materials
+	// Opening lists the nodes that may still be able to open (unwrap) material erased up to this log record.
+	unfinished, err := r.Opening(ctx, r.Store.Applied().Seq)
 	r.rings.backlog.Store(&ShredBacklog{Materials: len(erased), Nodes: unfinished})
 	if err != nil || len(unfinished) > 0 {
 		return true

@@ -41,10 +41,9 @@ type credential struct {
 // Format implements fmt.Formatter. It prints "redacted" for every verb.
 func (credential) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "redacted") }
 
-// createCustomKeyStore implements CreateCustomKeyStore. It tests the settings against the key manager
-// (the HSM cluster or XKS proxy), but only if a trial run shows that the request is otherwise valid.
-// Any other request is still proposed, without a credential, so that the engine rejects it on the
-// latest state or replays the response to a retry.
+// createCustomKeyStore implements CreateCustomKeyStore. It first tries the command on the current state,
+// without committing it. If that passes, it wraps the credential for storage, tests the settings against the
+// key manager (the HSM cluster or XKS proxy), and proposes the command with the test's result.
 func (sw *customStoreWriter) createCustomKeyStore(
 	ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateCustomKeyStoreRequest,
 ) (*kmsapi.CreateCustomKeyStoreResponse, error) {
@@ -58,9 +57,10 @@ func (sw *customStoreWriter) createCustomKeyStore(
 		return nil, err
 	}
 	command := keyengine.CreateCustomKeyStore{Request: in, StoreID: "cks-" + hex.EncodeToString(id)[:idDigits]}
-	command.Credential.ID[0] = 1 // nonzero placeholder for the trial decision
-	if !sw.wouldAccept(call, command) {
-		command.Credential = keyengine.NewMaterial{}
+	trial := command
+	trial.Credential.ID[0] = 1 // any nonzero ID stands in for the credential, which is not wrapped yet
+	if !sw.wouldAccept(call, trial) {
+		// The request is invalid or a retry. Let the engine report the error or replay its response.
 		return propose[kmsapi.CreateCustomKeyStoreResponse](ctx, sw.writer, p, call, command)
 	}
 	ref := keyengine.StoreRef{Account: call.Caller.Account, ID: command.StoreID}
@@ -75,7 +75,7 @@ func (sw *customStoreWriter) createCustomKeyStore(
 		return nil, err
 	}
 	mustReach := manager.EndpointService == "" // a proxy behind a VPC endpoint service may be set up later
-	// The engine returns the probe's error, if any, after its own checks have passed.
+	// Unfit carries the test's error, if any. The engine returns it only if its own checks pass.
 	command.Unfit = sw.probeManager(ctx, call, ref, manager, login, keymanager.CreateStore, mustReach)
 	return propose[kmsapi.CreateCustomKeyStoreResponse](ctx, sw.writer, p, call, command, secret)
 }
@@ -121,8 +121,8 @@ func (sw *customStoreWriter) updateCustomKeyStore(
 	return propose[kmsapi.UpdateCustomKeyStoreResponse](ctx, sw.writer, p, call, command, secrets...)
 }
 
-// connectCustomKeyStore implements ConnectCustomKeyStore. It only marks the store as connecting;
-// reconcileStores makes the connection.
+// connectCustomKeyStore implements ConnectCustomKeyStore. It checks the cluster of a disconnected CloudHSM key
+// store, and marks the store as connecting. reconcileStores then makes the connection in the background.
 func (sw *customStoreWriter) connectCustomKeyStore(
 	ctx context.Context, call *kmsapi.Call, in *kmsapi.ConnectCustomKeyStoreRequest,
 ) (*kmsapi.ConnectCustomKeyStoreResponse, error) {
@@ -139,7 +139,8 @@ func (sw *customStoreWriter) connectCustomKeyStore(
 		}
 		// As in AWS, an inactive or misconfigured HSM cluster fails the request immediately. Other
 		// problems are reported later through the store's connection state.
-		apiErr := sw.probeManager(ctx, call, ref, store.Manager, login, keymanager.HealthCheck, true)
+		const mustReach = true // report the cluster's errors
+		apiErr := sw.probeManager(ctx, call, ref, store.Manager, login, keymanager.HealthCheck, mustReach)
 		if apiErr != nil {
 			switch apiErr.Code {
 			case kmsapi.CloudHsmClusterNotActiveException, kmsapi.CloudHsmClusterInvalidConfigurationException:

@@ -107,11 +107,14 @@ func (enc *encryption) encryptInStore(ctx context.Context, plaintext []byte) ([]
 	return blob.Append(nil), nil
 }
 
-// decryptInStore decrypts using the key's custom key store.
+// decryptInStore decrypts with the backing key in the key's custom key store. An HSM returns the plaintext. An
+// external key store uses double encryption: its XKS proxy removes the outer layer, and local key material
+// the inner one.
 func (dec *decryption) decryptInStore(
 	ctx context.Context, encryptionContext map[string]string,
 ) (plaintext []byte, err error) {
-	if dec.blob.Algorithm != ciphertext.Stored { // reject a bare inner ciphertext, which would bypass the key manager
+	// Stored marks a blob that a custom key store encrypted. A bare inner ciphertext would bypass the store.
+	if dec.blob.Algorithm != ciphertext.Stored {
 		return nil, errCiphertext
 	}
 	aad, err := dec.managerAAD(dec.blob.Head, encryptionContext)
@@ -128,7 +131,7 @@ func (dec *decryption) decryptInStore(
 	// An external key manager removed only the outer layer. Rebuild the inner ciphertext and open it.
 	inner := *dec.blob
 	inner.Algorithm, inner.Sealed = ciphertext.AES256GCM, plaintext
-	inner.Head = inner.Header.Append(nil)
+	inner.Head = inner.Header.Append(nil) // encode the header again, since its algorithm has changed
 	err = withMaterial(dec.cr, dec.key, inner.Key.Material, primitive.Set.Encrypter, func(e primitive.Encrypter) error {
 		plaintext, err = e.Open(&inner, encryptionContext)
 		return err

@@ -77,25 +77,25 @@ func (im *importer) openWrapped(t *importToken, private primitive.Material, wrap
 		algorithm = "RSAES_OAEP_SHA_256"
 	}
 	// With RSA_AES_KEY_WRAP, wrapped is an RSA-encrypted AES key followed by the AES-wrapped material.
-	combined := algorithm != t.Algorithm
-	var rest []byte
-	if combined {
+	hybrid := algorithm != t.Algorithm
+	var aesWrapped []byte
+	if hybrid {
 		var bits int
-		_, err := fmt.Sscanf(t.Wrapper, "RSA_%d", &bits)
+		_, err := fmt.Sscanf(t.Wrapper, "RSA_%d", &bits) // Wrapper is the wrapping key's spec
 		if err != nil || len(wrapped) <= bits/8 {
 			return nil, errWrapped
 		}
-		wrapped, rest = wrapped[:bits/8], wrapped[bits/8:]
+		wrapped, aesWrapped = wrapped[:bits/8], wrapped[bits/8:] // an RSA ciphertext is as long as the modulus
 	}
 	opener, err := im.Primitives.BareEncrypter(t.Wrapper, private)
 	if err != nil {
 		return nil, fmt.Errorf("load wrapping key: %w", err)
 	}
 	raw, err := opener.Decrypt(algorithm, wrapped)
-	if err == nil && combined {
+	if err == nil && hybrid {
 		kek := raw
 		defer clear(kek)
-		raw, err = keywrap.Unwrap(kek, rest)
+		raw, err = keywrap.Unwrap(kek, aesWrapped)
 	}
 	switch {
 	case errors.Is(err, primitive.ErrOpen):

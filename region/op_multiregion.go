@@ -142,15 +142,14 @@ func (w *writer) linkIsDown(peer string) bool {
 	return slices.ContainsFunc(w.relay.Lag(), func(lag relay.Lag) bool { return lag.To == peer && !lag.LinkUp })
 }
 
-// precheckRemote asks Region dst whether it would accept command, a ReplicateKey or
-// UpdatePrimaryRegion. It completes the query pre with the key's properties. After an error, the caller
-// must not propose the command. If agreed is false without an error, dst did not respond in time or did
-// not need to be asked, as for the retry of a committed request.
+// precheckRemote asks Region dst whether it would accept command, a ReplicateKey or UpdatePrimaryRegion.
+// It sends the query pre, completed with the key's properties. There are three outcomes:
+//   - agreed is true: dst accepts the command.
+//   - err is set: this Region or dst rejects the command, and the caller must not propose it.
+//   - Neither: dst did not respond in time or did not need to be asked. The caller proposes the command.
 //
-// The command is first tried on this Region's state. A rejection is returned immediately, because
-// proposing the command anyway could succeed on newer state without dst having been asked. The
-// exception is a rejection based only on the replica state that dst last reported. That report may be
-// stale, so dst is still asked and can overrule it.
+// The command is first tried on this Region's state, and a rejection there is normally final. It is not
+// left to the proposal, which could succeed on newer state without dst having been asked.
 func (w *writer) precheckRemote(
 	ctx context.Context, call *kmsapi.Call,
 	command keyengine.Command, keyID, dst string, pre replication.ConsentRequest,
@@ -160,53 +159,73 @@ func (w *writer) precheckRemote(
 	}
 	view, facts := w.view(), w.facts(call)
 	if _, _, repeated := view.CachedReply(dedupKey(call, command.Operation())); repeated {
-		return false, nil
+		return false, nil // the retry of a committed request gets its original response
 	}
 	ref, spec, localErr := view.Resolve(facts, command.Operation(), keyID)
 	if localErr == nil {
-		_, localErr = keyengine.Decide(view, facts, command)
+		_, localErr = keyengine.Decide(view, facts, command) // a trial run
 	}
-	if localErr != nil && !keyengine.RejectedByStatus(view, facts, command) {
-		return false, w.rejectAsLeader(ctx, localErr)
+	// dst can overrule a rejection that rests only on its last status report, which may be stale.
+	overrulable := localErr != nil && keyengine.RejectedByStatus(view, facts, command)
+	if localErr != nil && !overrulable {
+		return false, w.rejectUnlessDeposed(ctx, localErr)
 	}
 	if dst == w.Place.Region { // UpdatePrimaryRegion to the current primary changes nothing
 		return false, nil
 	}
+
 	pre.Partition = w.Place.Partition
 	pre.Account, pre.KeyID = ref.Account, ref.KeyID
 	pre.Spec = spec
 	if key, ok := view.Family(ref); ok {
 		pre.Usage, pre.Origin = key.Shared.Usage, key.Shared.Origin
-		// A replica gets its material from this Region, unless the material is imported. If some is missing
-		// here, the replica would stay Creating forever.
-		if pre.Operation == replication.PreReplicate && !key.Shared.External() && len(view.Unstored(key.Held)) > 0 {
+		// A new replica gets its material from this Region, unless the material is imported. If the bytes of
+		// any material that the key lists (Held) are missing here, the replica would stay Creating forever.
+		mustSendMaterial := pre.Operation == replication.PreReplicate && !key.Shared.External()
+		if mustSendMaterial && len(view.Unstored(key.Held)) > 0 {
 			return false, kmsapi.Errorf(kmsapi.KMSInvalidStateException,
 				"Key %s cannot be replicated, because it was restored without some of its key material.", ref.KeyID)
 		}
 	}
+
+	if overrulable {
+		return w.askToOverrule(ctx, dst, pre, localErr)
+	}
 	agreed, remoteErr := w.requestConsent(ctx, dst, pre)
-	// dst's last report stands if dst did not respond, or does not know the key because its replica is still
-	// being created.
-	reportStands := remoteErr == nil || remoteErr.Code == kmsapi.NotFoundException
-	switch {
-	case agreed:
-		return true, nil
-	case localErr != nil && reportStands:
-		return false, w.rejectAsLeader(ctx, localErr)
-	case remoteErr != nil:
+	if remoteErr != nil {
 		return false, remoteErr
 	}
-	return false, nil
+	return agreed, nil
 }
 
-// rejectAsLeader returns rejection, unless this node has been deposed and so decided from stale state.
-func (w *writer) rejectAsLeader(ctx context.Context, rejection error) error {
+// askToOverrule sends the query pre to Region dst for a command that this Region rejects, with localErr,
+// only because of dst's last status report. It returns an error unless dst agrees to the command.
+func (w *writer) askToOverrule(
+	ctx context.Context, dst string, pre replication.ConsentRequest, localErr error,
+) (agreed bool, err error) {
+	agreed, remoteErr := w.requestConsent(ctx, dst, pre)
+	if agreed {
+		return true, nil
+	}
+	// dst's own error is more current than its report. NotFoundException is the exception, because dst
+	// also returns it for a replica that is still being created.
+	if remoteErr != nil && remoteErr.Code != kmsapi.NotFoundException {
+		return false, remoteErr
+	}
+	return false, w.rejectUnlessDeposed(ctx, localErr)
+}
+
+// rejectUnlessDeposed returns rejection, unless this node is no longer the leader and so decided from stale
+// state.
+func (w *writer) rejectUnlessDeposed(ctx context.Context, rejection error) error {
 	if _, deposed := w.Position(ctx); deposed != nil {
 		return deposed
 	}
 	return rejection
 }
 
+// requestConsent sends the query pre to Region dst. It returns true if dst agrees, an error if dst rejects
+// the operation, and neither if dst's decision is unknown.
 func (w *writer) requestConsent(ctx context.Context, dst string, pre replication.ConsentRequest) (bool, *kmsapi.Error) {
 	if c, ok := w.relay.(consenter); ok {
 		return c.Consent(ctx, dst, pre)

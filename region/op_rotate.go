@@ -16,8 +16,8 @@ const rotationWait = 500 * time.Millisecond
 
 // rotateKeyOnDemand implements RotateKeyOnDemand. It generates the new key material, unless the key's
 // material is imported. The rotation completes asynchronously, after a duration that the lag profile
-// (the configured delays) sets. Without delays, the response waits briefly for the rotation to end, so
-// that a client's next request sees the new material and does not join this rotation.
+// (the configured delays) sets. Without delays, the response waits briefly for the rotation to end. The
+// client's next request then sees the new material, and a second RotateKeyOnDemand starts a rotation of its own.
 func (w *writer) rotateKeyOnDemand(
 	ctx context.Context, call *kmsapi.Call, in *kmsapi.RotateKeyOnDemandRequest,
 ) (*kmsapi.RotateKeyOnDemandResponse, error) {
@@ -42,8 +42,8 @@ func (w *writer) rotateKeyOnDemand(
 		}
 		command.Material, secrets = material, []eventlog.Secret{secret}
 	}
-	// Every replica must already have the imported material. The client may just have imported it into
-	// one, so wait briefly for that replica's report.
+	// An imported multi-Region key rotates only once every replica has reported that it has the new material.
+	// The client may just have imported it into one, so wait briefly for that replica's report.
 	if key.External() && key.Multi {
 		w.awaitStatus(ctx, call, command)
 	}

@@ -23,18 +23,21 @@ import (
 // possible stale responses.
 const maxProbedStates = 64
 
-// serveStale injects a stale read: it undoes recent log records in a private view of the state, and
-// serves the request from that view. q selects the state by log position (Before) or by age (Lag). With
-// q.Probe, out lists the possible stale responses instead. Log records up to mustSee, the position in
-// the request's session and grant tokens, are never undone. done is false if the request must be served
-// normally.
+// serveStale injects a stale read, as the gateway directs. It undoes recent log records in a private view of
+// the state, and serves the request from that view. The directive has one of three fields set:
+//   - Before: serve from the state just before the log record with that number.
+//   - Lag: serve from the state of that long ago, as far as the consistency level want permits.
+//   - Probe: execute nothing, and return the list of possible stale responses in out.
+//
+// Log records up to mustSee, the position in the request's session and grant tokens, are never undone. done
+// is false if the request must be served normally.
 func (r *Region) serveStale(
-	ctx context.Context, q inject.Directive, want Consistency, mustSee uint64,
+	ctx context.Context, directive inject.Directive, want Consistency, mustSee uint64,
 	op *kmsapi.Operation, call *kmsapi.Call, in kmsapi.Input,
 ) (out any, err error, done bool) {
-	maxAge := stale.MaxAge
-	if q.Lag > 0 {
-		maxAge = min(maxAge, q.Lag, maxLag(want, call))
+	maxAge := stale.MaxAge // only log records younger than this may be undone
+	if directive.Lag > 0 {
+		maxAge = min(maxAge, directive.Lag, maxLag(want, call))
 	}
 	if maxAge == 0 { // the requested consistency level allows no staleness
 		return nil, nil, false
@@ -44,27 +47,35 @@ func (r *Region) serveStale(
 	if err := r.tryCatchUp(ctx); err != nil {
 		return nil, nil, false
 	}
-	newest := r.Journal.Newest()
+	newest := r.Journal.Newest() // the journal is the undo log
 	hasRecentChange := newest != nil && newest.Age(r.Wall(), r.Now()) < maxAge
 	if !hasRecentChange || !r.mayBeStale(op, call, in) {
 		return nil, nil, false
 	}
-	// RetireGrant has its token in a field of its own, which mustSee does not cover. The token's log position
-	// is valid only in the recovery epoch (life) that issued it.
-	if retire, ok := in.(*kmsapi.RetireGrantRequest); ok && retire.GrantToken != nil {
-		if t, err := r.openGrantToken(*retire.GrantToken); err == nil && t.Life == r.life() {
-			mustSee = max(mustSee, t.Seq)
-		}
-	}
+	mustSee = max(mustSee, r.retireGrantSeq(in)) // RetireGrant has its token in a field of its own
 	r.withPast(ctx, func(p *pastState) {
-		w := &rewinder{pastState: p, op: op, call: call, in: in, floor: mustSee, maxAge: maxAge}
-		if q.Probe {
+		w := &rewinder{pastState: p, op: op, call: call, in: in, mustSee: mustSee, maxAge: maxAge}
+		if directive.Probe {
 			out, done = w.alternatives(ctx), true
 		} else {
-			out, err, done = w.serve(ctx, q.Before)
+			out, err, done = w.serve(ctx, directive.Before)
 		}
 	})
 	return out, err, done
+}
+
+// retireGrantSeq returns the log position in the grant token of a RetireGrant request, or 0 if in has no such
+// token. A position is valid only in the recovery epoch (life) that issued it.
+func (r *Region) retireGrantSeq(in kmsapi.Input) uint64 {
+	retire, ok := in.(*kmsapi.RetireGrantRequest)
+	if !ok || retire.GrantToken == nil {
+		return 0
+	}
+	token, err := r.openGrantToken(*retire.GrantToken)
+	if err != nil || token.Life != r.life() {
+		return 0
+	}
+	return token.Seq
 }
 
 // maxLag returns how stale a response may be when the cluster simulates eventual consistency
@@ -124,11 +135,11 @@ func (r *Region) noteSettled(call *kmsapi.Call, out any) {
 // be served as a stale read.
 type rewinder struct {
 	*pastState
-	op     *kmsapi.Operation
-	call   *kmsapi.Call
-	in     kmsapi.Input
-	floor  uint64        // records up to this one stay visible
-	maxAge time.Duration // so do records of at least this age
+	op      *kmsapi.Operation
+	call    *kmsapi.Call
+	in      kmsapi.Input
+	mustSee uint64        // records up to this one stay visible
+	maxAge  time.Duration // so do records of at least this age
 }
 
 // serve produces a stale response. It undoes log records, newest first, through the one numbered
@@ -137,23 +148,15 @@ type rewinder struct {
 // serve the request normally.
 func (w *rewinder) serve(ctx context.Context, target uint64) (out any, err error, done bool) {
 	current := w.try(ctx) // a trial run, without side effects
-	var oldest uint64     // the last relevant log record that was undone, or 0 if none
-	for oldest == 0 || oldest > target {
-		change, ok := w.undoNextChange()
-		if !ok {
-			break
-		}
-		oldest = change.Before // the undone record's sequence number
-	}
-	missedTarget := target != 0 && oldest != target
-	if oldest == 0 || missedTarget {
+	if !w.rewindThrough(target) {
 		return nil, nil, false
 	}
 	past := w.try(ctx)
 	if !w.differs(past, current) {
 		return nil, nil, false
 	}
-	if errors.Is(past.err, errNotExecuted) { // the trial stopped short of generating a key, so run it in full
+	// A trial stops before it generates a key. In that case, run the request again with the real generator.
+	if errors.Is(past.err, errNotExecuted) {
 		past.out, past.err = w.run(ctx, w.live.Generator, w.op, w.call, w.in)
 	}
 	// Label the response with the earlier log position, and the audit record with the injected fault.
@@ -161,6 +164,23 @@ func (w *rewinder) serve(ctx context.Context, target uint64) (out any, err error
 	w.call.Injected = inject.StaleRead
 	w.call.Set(stale.PositionHeader, strconv.FormatUint(w.seq, 10))
 	return past.out, past.err, true
+}
+
+// rewindThrough undoes log records, newest first, through the one numbered target. It returns false if that
+// record does not affect the request or may not be hidden. A target of 0 undoes as much as permitted, and
+// succeeds if any undone record affects the request.
+func (w *rewinder) rewindThrough(target uint64) bool {
+	undidChange := false
+	for {
+		change, ok := w.undoNextChange()
+		if !ok {
+			return target == 0 && undidChange
+		}
+		undidChange = true
+		if undoneSeq := change.Before; undoneSeq <= target {
+			return undoneSeq == target
+		}
+	}
 }
 
 // alternatives lists the recent log records that changed the response to this request, newest
@@ -194,7 +214,7 @@ func (w *rewinder) undoNextChange() (change stale.Alternative, ok bool) {
 	for len(w.entries) > 0 {
 		e := w.entries[0]
 		age := e.Age(w.live.Wall(), w.live.Now())
-		if e.Seq <= w.floor || age >= w.maxAge || (e.Erased && e.Touches(mayAffect)) {
+		if e.Seq <= w.mustSee || age >= w.maxAge || (e.Erased && e.Touches(mayAffect)) {
 			break
 		}
 		if !e.Touches(affects) {
@@ -240,29 +260,15 @@ func accountOf(s keyengine.Subject) string {
 	return account
 }
 
-// transitions returns the API operations that caused e, the next log record to undo for a stale read.
-// Replication messages that create a replica or move a primary count as ReplicateKey or
-// UpdatePrimaryRegion, which it detects by comparing each multi-Region key before and after e. settled
-// is true if DescribeKey has already reported such an operation as complete, so that e may no longer be
-// hidden.
+// transitions returns the API operations that caused e, the next log record to undo for a stale read. They
+// include a ReplicateKey or UpdatePrimaryRegion that e advances without naming it, as when e applies a
+// message from another Region. settled is true if DescribeKey has already reported one of those two as
+// complete, so that e may no longer be hidden.
 func (w *rewinder) transitions(e *journal.Entry) (causes []string, settled bool) {
 	causes = slices.Clone(e.Operations)
 	for _, key := range e.MultiRegionKeys() {
-		earlier := rows.NewOverlay(w.rows)
-		e.Undo(earlier)
-		before, existed := keyengine.NewView(earlier, w.live.Place).Family(key.Ref)
-		after, exists := keyengine.NewView(w.rows, w.live.Place).Family(key.Ref)
-		var cause string
-		switch {
-		case !exists || !after.Live(): // deleted
-			continue
-		case !existed && slices.Contains(e.Operations, "CreateKey") && after.Shared.Primary == w.live.Place.Region:
-			continue // a new primary key, not a replica
-		case !existed || !before.Live() || before.State == family.Creating:
-			cause = "ReplicateKey"
-		case before.Updating || after.Updating || before.Shared.Primary != after.Shared.Primary:
-			cause = "UpdatePrimaryRegion"
-		default:
+		cause := w.multiRegionOperation(e, key.Ref)
+		if cause == "" {
 			continue
 		}
 		if !slices.Contains(causes, cause) {
@@ -271,6 +277,27 @@ func (w *rewinder) transitions(e *journal.Entry) (causes []string, settled bool)
 		settled = settled || key.Settled.Load()
 	}
 	return causes, settled
+}
+
+// multiRegionOperation compares a multi-Region key before and after e, the next log record to undo. It returns
+// "ReplicateKey" if e is a step in creating the replica, "UpdatePrimaryRegion" if it is a step in moving the
+// primary, and "" otherwise.
+func (w *rewinder) multiRegionOperation(e *journal.Entry, ref keyengine.Ref) string {
+	earlier := rows.NewOverlay(w.rows)
+	e.Undo(earlier)
+	before, existed := keyengine.NewView(earlier, w.live.Place).Family(ref)
+	after, exists := keyengine.NewView(w.rows, w.live.Place).Family(ref)
+	switch {
+	case !exists || !after.Live(): // deleted
+		return ""
+	case !existed && slices.Contains(e.Operations, "CreateKey") && after.Shared.Primary == w.live.Place.Region:
+		return "" // a new primary key, not a replica
+	case !existed || !before.Live() || before.State == family.Creating: // new, re-created or still being created
+		return "ReplicateKey"
+	case before.Updating || after.Updating || before.Shared.Primary != after.Shared.Primary:
+		return "UpdatePrimaryRegion"
+	}
+	return ""
 }
 
 // A trial is the result of running a request on one state without side effects.

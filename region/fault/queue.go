@@ -85,8 +85,9 @@ func (q *queue) empty() bool {
 	return len(q.chunks) == 0
 }
 
-// pop copies bytes that are due into b. If none are due, it returns the terminal error once that is
-// due, or else the time until the next delivery (0 if the queue is empty).
+// pop moves bytes whose delivery time has come into b, which must not be empty. If none are due, it returns
+// the terminal error once that is due, or else the positive time until the next chunk or the error is due. If
+// there is nothing to deliver, all results are zero.
 func (q *queue) pop(b []byte) (n int, wait time.Duration, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -105,7 +105,7 @@ func (c *conn) readRest() error {
 	searched := 0 // headEnd does not start before this offset, so a slow client causes no rescans
 	timeoutSet := false
 	for {
-		if req.head == 0 { // the headers are not parsed yet
+		if req.head == 0 { // head is the length of the headers, once they are parsed
 			i := bytes.Index(c.buf[searched:], []byte(headEnd))
 			if i < 0 {
 				searched = max(0, len(c.buf)-len(headEnd))
@@ -119,7 +119,7 @@ func (c *conn) readRest() error {
 		if req.head > 0 && len(c.buf) >= req.size() {
 			return nil
 		}
-		if !timeoutSet {
+		if !timeoutSet { // only a request that needs further reads pays for a deadline
 			timeoutSet = true
 			c.deadlinesSet = time.Time{} // makes readRequest restore the idle deadline
 			_ = c.SetReadDeadline(time.Now().Add(fastPathTimeout))
@@ -128,9 +128,10 @@ func (c *conn) readRest() error {
 			return errFallback
 		}
 		if err := c.read(); err != nil {
-			// Like net/http, do not respond if the connection ends within four bytes of the previous
-			// request. c.lineEnds is what skipLineEnds has left of those four.
-			if len(c.buf) < c.lineEnds && !isTimeout(err) {
+			// Between requests, net/http waits for four bytes, and closes silently if the connection ends
+			// first. Do the same. c.lineEnds is four minus the CR and LF bytes already dropped from c.buf.
+			tooShortForResponse := len(c.buf) < c.lineEnds
+			if tooShortForResponse && !isTimeout(err) {
 				return errConnClosed
 			}
 			return errFallback

@@ -60,10 +60,12 @@ func newBatch(db *pebble.DB, r liveReader, m Meta) *batch {
 	return &batch{w: w, meta: m, prev: m}
 }
 
-// apply stages a Raft entry in the batch. It stores the entry's wrapped key material, applies the
-// entry's log record, appends that record to the event log, and deletes the records that the leader
-// has archived. It returns ErrStale, advancing only the position, if the record was proposed in a
-// different term.
+// apply stages a Raft entry, which holds a log record and wrapped key material, in the batch. It checks the
+// leader's state digest if the record has one, stores the material, applies the record's events, appends the
+// record to the event log, and deletes the records that the leader has archived.
+//
+// If the record was proposed in another term than the entry's, its events may have been decided on outdated
+// state. apply then only advances the Raft position, and returns ErrStale.
 func (b *batch) apply(d Domain, e eventlog.Entry) error {
 	if e.Term < b.meta.Term {
 		return fmt.Errorf("entry's term is lower than the applied term %d", b.meta.Term)
@@ -89,7 +91,7 @@ func (b *batch) apply(d Domain, e eventlog.Entry) error {
 	for _, secret := range materials {
 		b.w.Put(SecretKey(secret.ID), canonical.Marshal(secretRow{Leaf: secret.Leaf, Wrapped: secret.Wrapped}))
 	}
-	if err := b.record(d, raw, record); err != nil {
+	if err := b.applyEvents(d, raw, record); err != nil {
 		return err
 	}
 	b.storeRecord(raw)
@@ -146,9 +148,9 @@ func (b *batch) checkLeaderDigest(leader *eventlog.StateHash) error {
 	return nil
 }
 
-// record applies a record's events under the next sequence number and advances the hash chain and
+// applyEvents applies a record's events under the next sequence number and advances the hash chain and
 // the state digest.
-func (b *batch) record(d Domain, raw []byte, record *eventlog.Record) error {
+func (b *batch) applyEvents(d Domain, raw []byte, record *eventlog.Record) error {
 	seq := b.meta.Seq + 1
 	if err := d.Evolve(b.w, seq, record); err != nil {
 		return fmt.Errorf("apply events: %w", err)

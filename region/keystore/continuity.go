@@ -39,7 +39,8 @@ func (g *generation) checkContinuity(m Meta, depth uint64) error {
 		return fmt.Errorf("read event log: %w", err)
 	}
 	defer it.Close() // Close returns the same error as it.Error
-	// Walk the hash chain backward. The placeholder makes checkNext compare the newest record with m.
+	// Walk the hash chain backward, checking each record against its successor, next. The newest record has
+	// none. For a next that lies past the end, checkNext compares the record with the store's metadata m.
 	next := Stored{Seq: m.Seq + 1}
 	for ok := it.Last(); ok && depth > 0; ok = it.Prev() {
 		value, err := it.ValueAndErr()
@@ -59,7 +60,7 @@ func (g *generation) checkContinuity(m Meta, depth uint64) error {
 	if err := it.Error(); err != nil {
 		return fmt.Errorf("read event log: %w", err)
 	}
-	if depth == 0 {
+	if depth == 0 { // older records cannot have been in the WAL
 		return nil
 	}
 	// The whole event log was read, so its oldest record must follow the archive or start the chain.

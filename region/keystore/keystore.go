@@ -137,7 +137,8 @@ func (s *Store) load() error {
 	if err != nil {
 		return err
 	}
-	g, err := s.openGeneration(name, true)
+	const exists = true
+	g, err := s.openGeneration(name, exists) // a generation is one database; a restore starts a new one
 	if err != nil {
 		return err
 	}
@@ -145,7 +146,7 @@ func (s *Store) load() error {
 	if err != nil {
 		return errors.Join(err, g.db.Close())
 	}
-	g.chainVerified.Store(m.Seq)
+	g.chainVerified.Store(m.Seq) // later checks of the event log's hash chain start here
 	// For a large state, schedule the first full recomputation of the state digest at a random log
 	// position. This staggers the work across nodes, and frequent restarts cannot postpone it
 	// forever.
@@ -154,7 +155,7 @@ func (s *Store) load() error {
 		auditInterval := uint64(rows / auditRowsPerRecord) // in log records
 		g.nextAudit.Store(m.Seq + rand.Uint64N(auditInterval))
 	}
-	g.filter.maintain(g.db)
+	g.filter.maintain(g.db) // builds the Bloom filter of row keys
 	s.current.Store(g)
 	s.meta.Store(&m)
 	if err := s.dir.removeAllExcept(name); err != nil { // left over from an interrupted restore

@@ -234,7 +234,7 @@ func (w *rewriter) evolve(e Stored, record *eventlog.Record) error {
 	b := newBatch(w.new, liveReader{reader: reader{w.new, panicOnRead}, head: w.head}, w.Meta)
 	defer b.w.b.Close() // only frees memory, so the error is ignored
 	b.meta.Index, b.meta.Term = e.Index, e.Term
-	if err := b.record(w.options.Domain, e.Record, record); err != nil {
+	if err := b.applyEvents(w.options.Domain, e.Record, record); err != nil {
 		return err
 	}
 	b.storeRecord(e.Record)

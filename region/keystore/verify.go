@@ -302,7 +302,7 @@ func (v *verifier) evolve(into *pebble.DB, state *Meta, e Stored) bool {
 	b := newBatch(into, liveReader{reader: reader{into, panicOnRead}, head: v.head}, *state)
 	defer b.w.b.Close() // in memory, so the error is irrelevant
 	b.meta.Index, b.meta.Term = e.Index, e.Term
-	if err := b.record(v.domain, e.Record, record); err != nil {
+	if err := b.applyEvents(v.domain, e.Record, record); err != nil {
 		v.problem("record %d: %v", e.Seq, err)
 		return false
 	}

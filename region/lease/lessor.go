@@ -80,25 +80,31 @@ func (l *Lessor) Open(id string, now time.Duration) (Stream, LeaderMessage) {
 	return Stream{node: id, opened: w.Stamp}, w
 }
 
-// Receive processes message a, which a node sent to the leader on connection s. The message
-// acknowledges the leader's messages, and may give up the node's read lease or ask to renew it. For a
-// renewal, Receive returns the grant to send and true. The granted lease expires one lease duration
+// Receive processes message a, which a node sent to the leader on connection s. A read lease lets the node
+// serve reads locally, so the leader announces each write and waits until every lease holder has acknowledged
+// it or lost its lease. The message acknowledges the leader's messages, and may give up the node's lease or
+// ask to renew it.
+//
+// For a renewal, Receive returns the grant to send and true. The granted lease expires one lease duration
 // (Length) after the leader sent the latest message that a majority of voters acknowledged.
 func (l *Lessor) Receive(s Stream, a NodeMessage, now time.Duration) (grant LeaderMessage, ok bool) {
 	n := l.node(s.node)
 	// a.Echo is the timestamp of the latest leader message that the node received. Ignore the message
-	// unless that time is within the stream's lifetime and the node has no newer stream.
+	// unless that time is between the opening of s and the leader's last message (l.stamp), and s is at
+	// least as new as the node's newest connection (opened at n.stream).
 	if a.Echo < s.opened || a.Echo > l.stamp || s.opened < n.stream {
 		return grant, false
 	}
-	if s.opened > n.stream { // a new stream proves that the old lease was dropped
+	if s.opened > n.stream { // a node drops its old lease before it uses a new connection
 		n.stream = s.opened
 		n.expiry = 0
-		n.unackedExpiry = 0
+		n.unackedExpiry = 0 // the time until which the announced write waits for this node
 	}
 	if !n.joined { // the node's first message in this term
 		n.joined = true
-		n.priorContact = now - a.Heard // latest possible contact with an earlier leader
+		// a.Heard is the least time since the node's last contact with an earlier leader. It bounds how
+		// long that leader's leases can last.
+		n.priorContact = now - a.Heard
 	}
 	n.acked = max(n.acked, a.Echo)
 	if a.Known == l.seq { // the node knows of the announced write, which need not wait for its lease to expire
@@ -107,10 +113,12 @@ func (l *Lessor) Receive(s Stream, a NodeMessage, now time.Duration) (grant Lead
 	if a.Over { // the node gave up its lease
 		n.expiry, n.unackedExpiry = 0, 0
 	}
-	if a.Sent == 0 { // not a renewal
+	if a.Sent == 0 { // only a renewal carries its send time
 		return grant, false
 	}
 	grant = l.message(now)
+	// The node counts the lease's duration, Left, from Sent on its own clock. The leader counts from now and
+	// allows for clock drift, so the lease always ends on the node first.
 	grant.Sent, grant.Left = a.Sent, l.grantDuration(s.node, now)
 	n.expiry = max(n.expiry, now+withDrift(grant.Left))
 	return grant, true

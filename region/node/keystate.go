@@ -96,11 +96,11 @@ func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, 
 			s.Own.TagList = append(s.Own.TagList, kmsapi.Tag{TagKey: &t.Key, TagValue: &t.Value})
 		}
 	}
-	if !at.Grants || info.Grants == 0 || !info.Local.Live() {
+	if !at.Grants || info.Grants == 0 || !info.Local.Live() { // Live is false for a deleted key
 		return nil
 	}
-	// Facts without an Asker skip authorization: the admin API reads stored state regardless of the
-	// key policy.
+	// These Facts, the engine's inputs, carry no authorization request, so the engine skips authorization.
+	// The admin API reads stored state regardless of the key policy.
 	grants, err := view.ListGrants(keyengine.Facts{Caller: kmsapi.Principal{Account: info.Ref.Account}},
 		&kmsapi.ListGrantsRequest{KeyId: &s.KeyID, Limit: new(int32(100))})
 	if err != nil {

@@ -102,17 +102,17 @@ func Start(c Config) (*Node, error) {
 	// Each step may use what the earlier ones opened. Close undoes them in reverse order.
 	steps := []func() error{
 		n.openStore,
-		n.openPort,
+		n.openPort, // the internal port, for Raft and the other nodes
 		n.openLog,
-		c.Safe.Sweep,
+		c.Safe.Sweep, // erases the temporary files of an interrupted key ring save
 		n.sweepCheckpoints,
-		n.openMembers,
-		n.openBus,
+		n.openMembers, // Raft membership changes
+		n.openBus,     // cross-Region messaging
 		n.openIdentity,
 		n.openAudit,
 		n.openRegion,
 		n.startArchiver,
-		n.openLayout,
+		n.openLayout, // applies and watches cluster.json
 		n.startAuditLoops,
 		n.serve,
 	}
@@ -215,8 +215,13 @@ func (n *Node) onApply(change keystore.Change) {
 		n.lastAuditable.Store(change.Seq)
 	}
 	if r := n.regionRef.Load(); r != nil {
-		r.OnApply(change.Keys, change.Erased, change.At, change.All)
+		notifyRegion(r, change)
 	}
+}
+
+// notifyRegion passes a change of the state store to r.
+func notifyRegion(r *region.Region, change keystore.Change) {
+	r.OnApply(change.Keys, change.Erased, change.At, change.All)
 }
 
 // openPort opens the internal port, which carries Raft, leases, forwarded requests and the admin
@@ -318,7 +323,8 @@ func (n *Node) openLog() (err error) {
 	return nil
 }
 
-// openRegion starts the request handling and cross-Region replication of package region.
+// openRegion creates this node's region.Region, which serves KMS requests and replicates keys to other
+// Regions, and connects it to the components that are already open.
 func (n *Node) openRegion() error {
 	c := &n.config
 	others := neighbours(&c.Region, c.Node.Name)
@@ -331,6 +337,7 @@ func (n *Node) openRegion() error {
 		n.addCleanup(keys.Close)
 		c.Generator = keys
 	}
+	// Other Regions keep the latest hashes (heads) of this Region's logs, to detect a rewritten log.
 	n.heads = &logHeads{node: n, auditHeads: map[string]audit.Head{}, savedAt: map[string]time.Time{}}
 	n.region = region.New(region.Config{
 		Place:      n.place(),
@@ -339,7 +346,7 @@ func (n *Node) openRegion() error {
 		Node:       c.Node.Name,
 		Nodes:      others.Voters,
 		OtherNodes: others.Others,
-		LeastLife:  c.Region.Life,
+		LeastLife:  c.Region.Life, // minimum recovery epoch, which rises when the Region loses data
 
 		// Storage and consensus.
 		Store:       keystore.Reads{Store: n.store},
@@ -347,29 +354,29 @@ func (n *Node) openRegion() error {
 		Peers:       n.peers,
 		Leases:      n.leases(),
 		Consistency: c.Consistency,
-		HashEvery:   c.HashEvery,
-		Able:        n.members.minFeatureLevel,
-		Journal:     n.journal,
+		HashEvery:   c.HashEvery,               // log records between comparisons of the state digest
+		Able:        n.members.minFeatureLevel, // newest storage and wire format that all nodes support
+		Journal:     n.journal,                 // undo log for injected stale reads
 
 		// Key material.
 		Ring:        c.Ring,
 		SaveRing:    func() error { return c.Safe.Save(c.Ring, c.Random) },
-		Opening:     n.members.pendingShredders,
+		Opening:     n.members.pendingShredders, // nodes that may still decrypt deleted key material
 		Primitives:  primitives,
 		Generator:   c.Generator,
 		KeyManagers: c.KeyManagers,
-		Choosable:   c.Cluster.DropIn,
+		Choosable:   c.Cluster.DropIn, // clients may choose key IDs and material, as in other emulators
 
 		// Time and randomness.
 		Wall:       c.Wall,
 		RegionTime: c.RegionTime,
 		Random:     c.Random,
-		DrawID:     c.DrawID,
+		DrawID:     c.DrawID, // generates the bytes of new IDs
 
 		// Authorization.
 		Directory:   n.identities.Directory,
 		Attestation: c.Attestation,
-		Soft:        c.Cluster.Authorization == "soft",
+		Soft:        c.Cluster.Authorization == "soft", // log denials without enforcing them
 		Explain:     c.Cluster.Explain,
 		GrantDelay:  c.Cluster.GrantDelay(),
 
@@ -382,9 +389,11 @@ func (n *Node) openRegion() error {
 		Observe: n.metrics.ObserveRound,
 		Logger:  c.Logger,
 	})
-	n.members.leases = n.region
+	n.members.leases = n.region // membership changes must wait for read leases
 	n.regionRef.Store(n.region)
-	n.region.OnApply(nil, nil, 0, true) // invalidate caches: OnApply dropped changes until now
+	// Raft is already running, and its changes reach the Region only now that regionRef is set. Report the
+	// whole state as changed, so that the Region drops whatever it has cached meanwhile.
+	notifyRegion(n.region, keystore.Change{All: true})
 	n.addCleanup(n.region.Close)
 	return nil
 }

@@ -90,7 +90,8 @@ func RunPauseHelper(dir layout.Dir, name string, pid int, port net.Listener, log
 		ClusterID: file.ID, Region: layout.RegionOf(name), Name: name, ID: node.ID, PID: h.pid, Paused: true,
 	}
 	hello := forward.Hello{Cluster: file.ID, Region: h.status.Region, Node: name}
-	helperPort := forward.Listen(port, hello, self.Gate(h.admitOperator), nil, log)
+	var noDialer forward.DialFunc // the helper only accepts connections
+	helperPort := forward.Listen(port, hello, self.Gate(h.admitOperator), noDialer, log)
 	server := httpserver.New(httpserver.Config{Handler: h.handler(), Names: file.CallerNames(), Log: log})
 	go func() { _ = server.Serve(helperPort.Admin()) }() // returns on Shutdown
 	if os.Getppid() != h.pid {

@@ -36,12 +36,13 @@ const (
 	maxSecrets    = 4 << 10 // bytes; the largest atomic pipe write
 )
 
-// Await blocks until it can recover the key that wraps the root key, either with secrets sent by
-// Give or because the external KMS is reachable again. note is the provider metadata stored with
-// the root key.
+// Await unseals a node that could not decrypt its root key at startup, with the error reason. It blocks until
+// it can recover the key that wraps the root key, either with a passphrase or PIN that [Unsealer.Give] writes
+// to a named pipe, or because the external KMS is reachable again. note is the key provider's metadata, stored
+// with the root key.
 //
 // While it waits, it publishes a status with the number of the attempt and the reason why the previous
-// one failed, initially reason. Give takes a higher number to mean that its secrets were rejected.
+// one failed. Give takes a higher number to mean that its secrets were rejected.
 func (d Unsealer) Await(ctx context.Context, note string, reason error) (*keyring.Lock, error) {
 	if err := d.createPipe(); err != nil {
 		return nil, fmt.Errorf("create the named pipe that receives the unseal passphrase: %w", err)

@@ -20,8 +20,13 @@ type Development struct {
 // The development keys are the built-in access keys, such as "test". The result's Why explains why
 // they are disabled or, if they work, why that is risky.
 func DevelopmentKeys(c *layout.Cluster, d *identity.Directory) Development {
-	switch exposed := c.Open(); {
-	case !d.Development(c.KeepsDevelopmentKeys()):
+	exposed := c.Open() // listens on a non-loopback address
+	// By default, an identity file with access keys of its own disables the development keys. Clusters that
+	// the first release created, or that have no certificate authority, are exempt from that rule.
+	permitted := d.Development(c.KeepsDevelopmentKeys())
+	permittedWithoutExemption := d.Development(false)
+	switch {
+	case !permitted:
 		return Development{
 			Why: "the active identity file defines its own access keys or disables this one; set `developmentKeys: " +
 				"true` in the file to enable it",
@@ -36,7 +41,7 @@ func DevelopmentKeys(c *layout.Cluster, d *identity.Directory) Development {
 			Work: true,
 			Why:  "the cluster is reachable from other machines and this key's secret is public",
 		}
-	case !d.Development(false): // permitted only because of KeepsDevelopmentKeys
+	case !permittedWithoutExemption:
 		return Development{
 			Work: true,
 			Why: "the active identity file defines its own access keys, because the cluster was created by a " +

@@ -42,14 +42,15 @@ func Begin(in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOption
 	return BeginWithSavedRing(in, to, ring, o, nil)
 }
 
-// BeginWithSavedRing prepares the state from which a recovered or restored Region starts. Like
-// [Begin], it rewrites the input snapshot to the file named by to, checks that ring unwraps the key material,
-// and returns a fork of ring. savedWith is the copy of cluster.json that was saved with ring.
+// BeginWithSavedRing prepares the state from which a recovered or restored Region starts. Like [Begin], it:
+//  1. rewrites the input snapshot, up to the restore point in o, to the file named by to;
+//  2. checks that ring, which holds one wrapping key (leaf) per key material, unwraps the snapshot's material;
+//  3. returns a copy (fork) of ring for the new Region.
 //
-// If the ring has destroyed the wrapping keys of all of the snapshot's key material, there is
-// nothing to unwrap, so even an unrelated ring would pass. In that case savedWith decides whether
-// the ring belongs to the snapshot's history. savedWith is ignored if it is nil or describes
-// another ring.
+// If the ring has destroyed the wrapping keys of all of that material, step 2 has nothing to unwrap, so even
+// an unrelated ring would pass. In that case savedWith, the copy of cluster.json that was saved with ring,
+// decides whether the ring belongs to the snapshot's history. It is ignored if it is nil or describes another
+// ring.
 func BeginWithSavedRing(
 	in io.Reader, to string, ring *keyring.Ring, o keystore.RewriteOptions, savedWith *layout.Cluster,
 ) (b Begun, err error) {
@@ -65,7 +66,8 @@ func BeginWithSavedRing(
 	}()
 	var found inspection // filled in during Rewrite
 	b.Rewritten, err = keystore.Rewrite(in, to+".scratch", found.observe(o, ring), out)
-	b.Life, b.WrongLeaves = found.life, found.wrongLeaves
+	b.Life = found.life               // the snapshot's recovery epoch
+	b.WrongLeaves = found.wrongLeaves // the wrapping keys that failed to unwrap their material
 	if err != nil {
 		return b, err
 	}

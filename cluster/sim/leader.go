@@ -31,25 +31,25 @@ func keyOf(ref keyengine.Ref) int { return int(ref.KeyID[0] - '0') }
 // may keep running on a stale copy of the state.
 func (w *simulation) elect(r int) {
 	g := &w.regions[r]
-	if old := g.leaders[0]; old != nil && w.staleLeaders && w.rng.IntN(2) == 0 {
+	if old := g.leaders[currentLeader]; old != nil && w.staleLeaders && w.rng.IntN(2) == 0 {
 		keys, seen := g.keys, g.seen
 		old.keys, old.seen = &keys, &seen
-		g.leaders[1] = old
+		g.leaders[deposedLeader] = old
 		w.count("fault: a deposed leader runs on")
 	}
-	g.leaders[0] = nil
+	g.leaders[currentLeader] = nil
 	if !g.up {
 		return
 	}
 	l := &leader{w: w, r: r, keys: &g.keys, seen: &g.seen, life: g.life}
 	l.relay = relay.New(regionNames[r], regionNames[:], l, w.rng.Uint64())
 	l.changedKeys = relay.Unfinished(l.families)
-	g.leaders[0], l.wake = l, w.clock
+	g.leaders[currentLeader], l.wake = l, w.clock
 }
 
 // changed notifies Region r's leader, after a short delay, that key k changed.
 func (w *simulation) changed(r, k int) {
-	if l := w.regions[r].leaders[0]; l != nil {
+	if l := w.regions[r].leaders[currentLeader]; l != nil {
 		l.changedKeys = append(l.changedKeys, keyRefs[k])
 		l.wake = min(l.wake, w.clock+w.logDelay())
 	}
@@ -100,7 +100,7 @@ func (l *leader) Levels(string) (own, other uint32) { return 1, 1 }
 // Refusal implements relay.State. It occasionally rejects a new replica as over quota, or defers
 // the decision.
 func (l *leader) Refusal(r *family.Record) (reason string, later bool) {
-	if l == l.w.busy {
+	if l == l.w.busyLeader {
 		return "", true
 	}
 	if !l.w.stragglers || l.keys[keyOf(keyengine.Ref{KeyID: r.KeyID})].local.Live() {

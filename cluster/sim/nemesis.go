@@ -28,16 +28,16 @@ func (w *simulation) randomStep() {
 	case x < 70:
 		w.next(w.clock + time.Minute) // deliver the next packet or fire the next timer
 	case x < 92:
-		w.tick()
+		w.tick() // advance the clock of key rotations and deletions
 	case x < 94:
-		w.outage(w.rng.IntN(regionCount))
-	case x < 95 && w.options.Hostile && w.rng.IntN(8) == 0: // Hostile enables operator errors
+		w.outage(w.rng.IntN(regionCount)) // takes the Region down, or brings it back
+	case x < 95 && w.options.Hostile && w.rng.IntN(8) == 0: // an operator error; otherwise the next case applies
 		w.splitBrain(w.rng.IntN(keyCount))
 	case x < 97:
-		a, b := w.rng.IntN(regionCount), w.rng.IntN(regionCount)
-		w.cut[a][b] = !w.cut[a][b]
+		from, to := w.rng.IntN(regionCount), w.rng.IntN(regionCount)
+		w.cut[from][to] = !w.cut[from][to] // partition or heal one direction of a link
 		w.count("fault: one-way cut")
-		w.tracef("link %s to %s cut: %v", regionNames[a], regionNames[b], w.cut[a][b])
+		w.tracef("link %s to %s cut: %v", regionNames[from], regionNames[to], w.cut[from][to])
 	case x < 98:
 		w.injectRareFault()
 	default:
@@ -81,10 +81,10 @@ func (w *simulation) failOver(r int) {
 }
 
 func (w *simulation) heal() {
-	w.busy = nil
+	w.busyLeader = nil
 	for r := range w.regions {
 		g := &w.regions[r]
-		g.leaders[1] = nil
+		g.leaders[deposedLeader] = nil
 		if !g.up {
 			g.up = true
 			w.elect(r)
@@ -128,13 +128,13 @@ func (w *simulation) create(r, k int) {
 func (w *simulation) command(r int) {
 	k := w.rng.IntN(keyCount)
 	if w.rng.IntN(3) > 0 {
-		for q := range w.regions {
-			if w.regions[q].up && w.isPrimary(q, k) {
-				r = q
+		for candidate := range w.regions {
+			if w.regions[candidate].up && w.isPrimary(candidate, k) {
+				r = candidate
 			}
 		}
 	}
-	to := regionNames[w.rng.IntN(regionCount)]
+	to := regionNames[w.rng.IntN(regionCount)] // for the commands that name a second Region
 	if w.external(r, k) && w.rng.IntN(3) == 0 {
 		w.handleMaterial(r, k) // import or delete key material
 		return
@@ -145,7 +145,8 @@ func (w *simulation) command(r int) {
 	case x < 8:
 		w.submit(r, k, "UpdatePrimary", family.UpdatePrimary{To: to})
 	case x < 11:
-		duration := int64(w.materials%3) * 2 * tickMillis // none, two or four ticks
+		// The rotation takes zero, two or four ticks, in turn: w.materials counts the materials generated.
+		duration := int64(w.materials%3) * 2 * tickMillis
 		w.submit(r, k, "Rotate", family.Rotate{Material: w.newMaterial(k), Type: family.OnDemand, Duration: duration})
 	case x < 12:
 		w.setRotation(r, k)
@@ -254,8 +255,8 @@ func (w *simulation) tick() {
 // jumped or a replication setting changed.
 func (w *simulation) notifySettingsChanged() {
 	for r := range w.regions {
-		if l := w.regions[r].leaders[0]; l != nil {
-			w.advance(l, relay.SettingsChanged{})
+		if l := w.regions[r].leaders[currentLeader]; l != nil {
+			w.stepRelay(l, relay.SettingsChanged{})
 		}
 	}
 }

@@ -57,11 +57,11 @@ func (w *simulation) messageDelay() time.Duration {
 // queueDelay reserves the next send slot on a bandwidth-limited link and returns the wait until
 // that slot.
 func (w *simulation) queueDelay(from, to int8) time.Duration {
-	if w.gap == 0 {
+	if w.sendInterval == 0 {
 		return 0
 	}
-	free := &w.free[from][to]
-	*free = max(*free, w.clock) + w.gap
+	free := &w.nextSendAt[from][to]
+	*free = max(*free, w.clock) + w.sendInterval
 	return *free - w.clock
 }
 
@@ -94,7 +94,7 @@ func (w *simulation) next(end time.Duration) bool {
 	}
 	w.clock = max(w.clock, earliest)
 	if waking != nil {
-		w.advance(waking)
+		w.stepRelay(waking)
 		return true
 	}
 	if !packetDue {
@@ -108,9 +108,9 @@ func (w *simulation) next(end time.Duration) bool {
 // deliver hands a packet to the destination Region's leader, unless a partition or outage drops it. A
 // packet within a Region, such as a log proposal or its outcome, goes only to the leader that it
 // names. deliver performs anti-entropy comparisons itself, and passes their results to the leader's
-// relay.
+// relay, the state machine of cross-Region replication.
 func (w *simulation) deliver(p *packet) {
-	current, deposed := w.regions[p.to].leaders[0], w.regions[p.to].leaders[1]
+	current, deposed := w.regions[p.to].leaders[currentLeader], w.regions[p.to].leaders[deposedLeader]
 	if p.localLeader != nil { // events within a Region bypass network faults
 		l := p.localLeader
 		switch {
@@ -118,7 +118,7 @@ func (w *simulation) deliver(p *packet) {
 		case p.proposal != nil:
 			w.propose(int(p.to), l, p.proposal)
 		default:
-			w.advance(l, p.event)
+			w.stepRelay(l, p.event)
 		}
 		return
 	}
@@ -133,23 +133,24 @@ func (w *simulation) deliver(p *packet) {
 	from := regionNames[p.from]
 	// Anti-entropy: a request and its response each carry the sender's key summaries (entries).
 	if m, ok := p.event.(*relay.Message); ok && m.Body == (relay.Compare{}) {
-		own := l.describe(from)
-		w.advance(l, relay.PeerSeen{From: from, Life: m.Life}, l.compared(from, p.entries))
+		ownSummaries := l.describe(from)
+		mismatches := l.compared(from, p.entries)
+		w.stepRelay(l, relay.PeerSeen{From: from, Life: m.Life}, mismatches) // a life is a recovery epoch
 		response := &relay.Answer{From: regionNames[p.to], To: from, Life: l.life, ID: m.ID}
-		w.send(int(p.to), packet{event: response, compares: true, entries: own}, from)
+		w.send(int(p.to), packet{event: response, compares: true, entries: ownSummaries}, from)
 		return
 	}
 	if p.compares { // the response
-		w.advance(l, l.compared(from, p.entries), p.event)
+		w.stepRelay(l, l.compared(from, p.entries), p.event)
 		return
 	}
-	w.advance(l, p.event)
+	w.stepRelay(l, p.event)
 }
 
-// advance passes events and recently changed keys to a leader's relay, the state machine of
+// stepRelay passes events and recently changed keys to a leader's relay, the state machine of
 // cross-Region replication, and schedules the resulting messages, responses and log proposals. It
 // fails the run if the relay is busy-looping.
-func (w *simulation) advance(l *leader, events ...relay.Event) {
+func (w *simulation) stepRelay(l *leader, events ...relay.Event) {
 	if len(l.changedKeys) > 0 {
 		events = append(events, relay.Changed(l.changedKeys))
 	}
@@ -263,35 +264,40 @@ func (w *simulation) logDelay() time.Duration {
 	return time.Duration(w.rng.Int64N(int64(8 * time.Millisecond)))
 }
 
-// propose commits a relay's proposal to Region r's log and schedules the outcome notification. A
-// deposed leader's proposals are never committed.
+// propose commits a proposal of leader l's relay, the state machine of cross-Region replication, to
+// Region r's log, and schedules the outcome notification. A deposed leader's proposals are never committed.
 //
 // A Region's life is a counter that increases when it loses part of its log. Region r tracks the
 // highest life seen from each peer, and treats a command from an earlier life as a successful no-op.
 func (w *simulation) propose(r int, l *leader, p *relay.Proposal) {
 	out := relay.Proposed{ID: p.ID, Outcome: relay.Applied}
 	region := &w.regions[r]
+	sender := p.By // the peer whose message caused the proposal, if any
+	recordLife := func(peer string, life uint64) {
+		i := indexOf(peer)
+		region.seen[i] = max(region.seen[i], life)
+	}
 	switch {
-	case l != region.leaders[0]:
+	case l != region.leaders[currentLeader]:
 		out.Outcome = relay.Unknown
 		w.count("proposal of a deposed leader")
 	case p.Command == nil: // the proposal only records a peer's life
-		seen := &region.seen[indexOf(p.Peer.Region)]
-		*seen = max(*seen, p.Peer.Life)
-	case p.By.Region != "" && p.By.Life < region.seen[indexOf(p.By.Region)]: // the sender has since lost its log
+		recordLife(p.Peer.Region, p.Peer.Life)
+	case sender.Region != "" && sender.Life < region.seen[indexOf(sender.Region)]: // it has since lost its log
 		w.count("proposal of an earlier life")
 	default:
-		if c, ok := p.Command.(family.Hear); ok { // a response to a recovery query also reveals its sender's life
-			seen := &region.seen[indexOf(c.From)]
-			*seen = max(*seen, p.By.Life)
+		// Hear applies a peer's response to the query that a recovering Region sends about each key. It
+		// also reveals that peer's life.
+		if response, ok := p.Command.(family.Hear); ok {
+			recordLife(response.From, sender.Life)
 		}
 		if err := w.apply(r, keyOf(p.Ref), p.Command); err != nil {
 			return // the leader failed, so no relay awaits the outcome
 		}
 	}
-	// Until the run's final convergence phase, hide the outcome from the relay with probability
-	// w.unknown.
-	if w.unknown > 0 && !w.converging && w.rng.Float64() < w.unknown {
+	// As an injected fault, sometimes hide the outcome from the relay, except in the run's final
+	// convergence phase.
+	if w.unknownOutcome > 0 && !w.converging && w.rng.Float64() < w.unknownOutcome {
 		out.Outcome = relay.Unknown
 	}
 	w.post(packet{to: int8(r), localLeader: l, event: out}, w.logDelay())

@@ -8,18 +8,18 @@ import (
 
 // A faultProfile holds the fault probabilities and network parameters of one simulation run.
 type faultProfile struct {
-	drop          float64 // probability of losing a message
-	duplicate     float64
-	stripMaterial float64 // probability that a message's key material cannot be decrypted
-	unknown       float64 // probability of leader failure or an unknown outcome per command
-	restores      bool    // restore Regions from backups; never with Options.Hostile
-	failovers     bool    // force failover from failed Regions, which later return
-	staleLeaders  bool    // deposed Raft leaders keep running
-	stragglers    bool    // delay some messages heavily and reject some replicas
-	lag           int64   // ticks between sends allowed by the lag profile; 0 for no lag
+	drop           float64 // probability of losing a message
+	duplicate      float64
+	stripMaterial  float64 // probability that a message's key material cannot be decrypted
+	unknownOutcome float64 // probability of leader failure or an unknown outcome per command
+	restores       bool    // restore Regions from backups; never with Options.Hostile
+	failovers      bool    // force failover from failed Regions, which later return
+	staleLeaders   bool    // deposed Raft leaders keep running
+	stragglers     bool    // delay some messages heavily and reject some replicas
+	lag            int64   // ticks between sends allowed by the lag profile; 0 for no lag
 
-	latency time.Duration // minimum message latency; the maximum is twice this
-	gap     time.Duration // minimum spacing of messages on a link; 0 for unlimited
+	latency      time.Duration // minimum message latency; the maximum is twice this
+	sendInterval time.Duration // minimum spacing of messages on a link; 0 for unlimited
 
 	reliable bool // no random message loss, and convergence must be fast
 	rounds   int  // batches of changes, each followed by a convergence check
@@ -37,7 +37,7 @@ func (w *simulation) randomProfile() (c faultProfile) {
 		c.drop = w.rng.Float64() * 0.5
 		c.duplicate = w.rng.Float64() * 0.4
 		c.stripMaterial = w.rng.Float64() * 0.4
-		c.unknown = w.rng.Float64() * 0.05
+		c.unknownOutcome = w.rng.Float64() * 0.05
 		c.stragglers = true
 		c.staleLeaders = w.rng.IntN(2) == 0
 		c.latency = 150 * time.Millisecond
@@ -48,7 +48,7 @@ func (w *simulation) randomProfile() (c faultProfile) {
 		c.reliable, c.rounds = true, 5
 	default:
 		c.reliable, c.rounds = true, 2
-		c.latency, c.gap = 4*time.Second, 100*time.Millisecond
+		c.latency, c.sendInterval = 4*time.Second, 100*time.Millisecond
 	}
 	return c
 }
@@ -62,16 +62,17 @@ const (
 	extraMessages   = 6                // messages allowed beyond one per event
 )
 
-// runReliable simulates a network that loses messages only in isolated incidents. After each batch
-// of changes, it checks that the Regions converge quickly and with few messages.
+// runReliable simulates a network that loses messages only in isolated incidents, such as a partition or
+// an outage. Each round may start an incident, makes a few changes to keys, and heals the incident. It
+// then checks that the Regions converge quickly and with about one message per committed event.
 func (w *simulation) runReliable() {
 	w.runFor(4 * w.latency)            // let the relays establish their links
 	var recoveryDeadline time.Duration // when the Regions must have recovered from the latest incident
 	for range w.rounds {
 		sentBefore, eventsBefore := w.sent, w.events
-		w.tick()
+		w.tick()                // advance the clock of key rotations and deletions
 		var grace time.Duration // time allowed for recovery after healing; 0 if this round has no incident
-		unlimitedBandwidth := w.gap == 0
+		unlimitedBandwidth := w.sendInterval == 0
 		if unlimitedBandwidth && w.rng.IntN(4) == 0 {
 			grace = w.incident()
 		}
@@ -84,13 +85,14 @@ func (w *simulation) runReliable() {
 			w.heal()
 			recoveryDeadline = w.clock + grace
 		}
-		timeout := maxHops * w.latency
+		timeout := maxHops * w.latency  // the limit without faults
 		extra := extraMessages          // allowed beyond one message per event
 		if recoveryDeadline > w.clock { // still recovering, so allow for retries
 			timeout = max(timeout, recoveryDeadline-w.clock)
 			extra = 5 * extraMessages
 		}
-		if w.options.Hostile || w.failovers { // a force-promoted replica may need an anti-entropy round
+		mayForcePromote := w.options.Hostile || w.failovers
+		if mayForcePromote { // a force-promoted replica may need an anti-entropy round
 			timeout += time.Minute
 		}
 		if !w.awaitConvergence(timeout) {
@@ -129,7 +131,7 @@ func (w *simulation) awaitConvergence(timeout time.Duration) bool {
 // none.
 func (w *simulation) pendingLink() string {
 	for r := range w.regions {
-		for _, lag := range w.regions[r].leaders[0].relay.Lag() {
+		for _, lag := range w.regions[r].leaders[currentLeader].relay.Lag() {
 			if lag.PendingKeys > 0 {
 				return lag.From + " has pending updates for " + lag.To
 			}
@@ -149,7 +151,7 @@ func (w *simulation) incident() time.Duration {
 	case x == 1:
 		w.outage(r)
 	case x == 2:
-		w.busy = w.regions[r].leaders[0]
+		w.busyLeader = w.regions[r].leaders[currentLeader]
 		w.count("fault: a Region cannot decide")
 		return backoffTimeout
 	case x < 5:

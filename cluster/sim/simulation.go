@@ -40,8 +40,8 @@ type simulation struct {
 	posted  uint64
 	faultProfile
 	paused         [regionCount][regionCount]bool
-	busy           *leader                                 // leader that defers all new replicas; may be nil
-	free           [regionCount][regionCount]time.Duration // earliest next send time on each link
+	busyLeader     *leader                                 // leader that defers all new replicas; may be nil
+	nextSendAt     [regionCount][regionCount]time.Duration // earliest next send time on each link
 	sent           int                                     // number of key replication messages sent
 	events         int                                     // number of events committed
 	converging     bool
@@ -64,6 +64,12 @@ type region struct {
 	leaders [2]*leader               // the current leader, and a deposed one that is still running
 }
 
+// Indexes of region.leaders.
+const (
+	currentLeader = 0
+	deposedLeader = 1
+)
+
 // A member is one Region's copy of a key.
 type member struct {
 	local   family.MemberState
@@ -78,7 +84,8 @@ func newSimulation(o Options) *simulation {
 	return &simulation{options: o, pcg: pcg, rng: rand.New(pcg), coverage: Coverage{}}
 }
 
-// reset prepares w to run seed, reusing its memory.
+// reset prepares w to run seed, reusing its memory. All Regions are up and have no keys, the network
+// is empty and has no faults, and the seed picks the kinds of faults that the run will inject.
 func (w *simulation) reset(seed uint64) {
 	w.seed = seed
 	w.now = epochMillis
@@ -87,11 +94,14 @@ func (w *simulation) reset(seed uint64) {
 	w.materials = 0
 	w.failure = nil
 	w.converging = false
-	w.pcg.Seed(seed, 42)
+	w.pcg.Seed(seed, 42) // the source of w.rng; the second value is arbitrary
+
 	w.regions = [regionCount]region{}
 	for i := range w.regions {
-		w.regions[i].up, w.regions[i].life = true, 1
+		w.regions[i].up, w.regions[i].life = true, 1 // life is the recovery epoch
 	}
+
+	// The network, with its faults and counters.
 	w.links = w.links[:0]
 	w.brokerSnapshot = w.brokerSnapshot[:0]
 	w.cut = [regionCount][regionCount]bool{}
@@ -101,8 +111,9 @@ func (w *simulation) reset(seed uint64) {
 	w.sent = 0
 	w.events = 0
 	w.paused = [regionCount][regionCount]bool{}
-	w.busy = nil
-	w.free = [regionCount][regionCount]time.Duration{}
+	w.busyLeader = nil
+	w.nextSendAt = [regionCount][regionCount]time.Duration{}
+
 	w.faultProfile = w.randomProfile()
 	w.checkers = [keyCount]protocol.Checker{}
 	for r := range w.regions {
@@ -212,33 +223,33 @@ func (w *simulation) newMaterial(k int) family.MaterialID {
 	return family.MaterialID{byte(w.materials >> 8), byte(w.materials), 0, byte(k)}
 }
 
-// apply executes a command on key k in Region r, checks the invariants and notifies the relay. It
-// returns errLost if it simulates a leader failure, before or after the commit.
+// apply executes a command on key k in Region r: it turns the command into events, commits them, checks
+// the invariants and notifies the relay, which replicates the change to other Regions. It may inject a
+// leader failure before or after the commit, and then returns errLost.
 func (w *simulation) apply(r, k int, c family.Command) error {
-	l := w.local(r, k)
-	events, err := w.decide(r, l, c)
-	if len(events) == 0 {
+	events, err := w.decide(r, w.local(r, k), c)
+	if len(events) == 0 { // the command was rejected or changes nothing
 		return err
 	}
-	lost := w.leaderLost()
-	if lost && w.rng.IntN(2) == 0 { // half of the failures precede the commit
+	leaderFails := w.leaderLost()          // a random choice
+	if leaderFails && w.rng.IntN(2) == 0 { // half of the failures precede the commit
 		w.count("fault: leader lost, not applied")
 		w.tracef("%s key %d  %T not applied: the leader failed", regionNames[r], k, c)
 		w.elect(r)
 		return errLost
 	}
-	w.evolve(r, k, events)
+	w.evolve(r, k, events) // the commit
 	w.regions[r].keys[k].changed = w.now
 	keyID := string(rune('0' + k))
 	w.options.Watch.Decided(regionNames[r], w.now, keyID, c, events)
 	w.check(r, k, c, events)
-	if lost {
+	if leaderFails {
 		w.count("fault: leader lost, applied")
 		w.tracef("%s key %d  applied, but the leader failed", regionNames[r], k)
 		w.elect(r)
 		return errLost
 	}
-	w.changed(r, k)
+	w.changed(r, k) // notifies the relay
 	return nil
 }
 
@@ -265,7 +276,7 @@ func (w *simulation) evolve(r, k int, events []family.Event) {
 // errLost means that the leader failed during a command, which may or may not have committed.
 var errLost = errors.New("leader failed; the command's outcome is unknown")
 
-func (w *simulation) leaderLost() bool { return !w.converging && w.rng.Float64() < w.unknown }
+func (w *simulation) leaderLost() bool { return !w.converging && w.rng.Float64() < w.unknownOutcome }
 
 // indexOf returns the index of a Region in regionNames.
 func indexOf(name string) int { return int(name[0] - 'A') }

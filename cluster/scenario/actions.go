@@ -16,8 +16,8 @@ type (
 		act    world.Act
 		target string
 	}
-	// healAction removes the network faults between a and b, or all faults if both are empty.
-	healAction struct{ a, b string }
+	// healAction removes the network faults between from and to, or all faults if both are empty.
+	healAction struct{ from, to string }
 	// wipeAction drops all messages in flight between Regions.
 	wipeAction struct{}
 	// advanceAction moves every Region's clock forward by d.
@@ -100,7 +100,9 @@ func (f *flapAction) run(ctx context.Context, r *runner) error {
 
 func (*healAction) needs() []world.Feature { return []world.Feature{world.Links} }
 
-func (h *healAction) run(ctx context.Context, r *runner) error { return r.backend.Heal(ctx, h.a, h.b) }
+func (h *healAction) run(ctx context.Context, r *runner) error {
+	return r.backend.Heal(ctx, h.from, h.to)
+}
 
 func (*wipeAction) needs() []world.Feature { return []world.Feature{world.Brokers} }
 

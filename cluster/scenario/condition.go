@@ -72,13 +72,13 @@ const conditionForms = "REGION $key is STATE [PRIMARY|REPLICA], REGION $key PATH
 	"REGION has caught up with REGION in $key, or invariants hold"
 
 // andCondition holds if both of its operands hold.
-type andCondition struct{ a, b condition }
+type andCondition struct{ left, right condition }
 
 func (c andCondition) holds(ctx context.Context, r *runner) (bool, string, error) {
-	if ok, got, err := c.a.holds(ctx, r); !ok || err != nil {
+	if ok, got, err := c.left.holds(ctx, r); !ok || err != nil {
 		return false, got, err
 	}
-	return c.b.holds(ctx, r)
+	return c.right.holds(ctx, r)
 }
 
 // missing is the pseudo key state for which DescribeKey returns NotFoundException.

@@ -36,9 +36,11 @@ func (p *parser) parseImport(words []string) (action, error) {
 // run imports key material as a client would: it fetches a wrapping key, wraps the material and sends
 // ImportKeyMaterial. That request is kept in r.last, so that an "again" step can repeat it.
 func (i *importAction) run(ctx context.Context, r *runner) error {
-	response, err := probe(ctx, r.backend, i.place, i.account, "GetParametersForImport", "", map[string]any{
+	request := map[string]any{
 		"KeyId": r.vars[i.key], "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048",
-	})
+	}
+	const defaultConsistency = ""
+	response, err := probe(ctx, r.backend, i.place, i.account, "GetParametersForImport", defaultConsistency, request)
 	if err != nil {
 		return err
 	}

@@ -26,10 +26,10 @@ func actionLabel(a action) string {
 	case *flapAction:
 		return "flap " + linkLabel(a.fault.From, a.fault.To)
 	case *healAction:
-		if a.a == "" {
+		if a.from == "" {
 			return "heal all links"
 		}
-		return "heal " + linkLabel(a.a, a.b)
+		return "heal " + linkLabel(a.from, a.to)
 	case *wipeAction:
 		return "drop all messages in flight"
 	case *processAction:

@@ -26,8 +26,9 @@ type Command struct {
 	Typed string `json:"typed"`
 }
 
-// Parts groups the scenario's steps into lesson pages. It omits steps without a visible effect, such
-// as checks, and the setup steps before the first narration.
+// Parts groups the scenario's steps into the pages of a lesson in the web console. A narration is a step
+// that shows text or a question, and a task is a block of steps for the viewer to perform. Parts omits
+// steps without a visible effect, such as checks, and the setup steps before the first narration.
 func (s *Scenario) Parts() []Part {
 	all := flatten(s.steps)
 	narrated := slices.ContainsFunc(all, func(st step) bool {
@@ -39,17 +40,17 @@ func (s *Scenario) Parts() []Part {
 	var parts []Part
 	for _, st := range all {
 		label := actionLabel(st.action)
-		t, isNarration := st.action.(*narration)
+		prose, isNarration := st.action.(*narration)
 		task, isTask := st.action.(*taskAction)
 		switch {
 		case isNarration:
 			parts = append(parts, Part{
 				Line:    st.line,
-				Says:    t.text,
-				Answers: t.answers,
-				Right:   t.correct,
-				Because: t.because,
-				Look:    stripSigils(t.focus),
+				Says:    prose.text,
+				Answers: prose.answers,
+				Right:   prose.correct,
+				Because: prose.because,
+				Look:    trimDollars(prose.focus),
 			})
 			continue
 		case label == "": // no visible effect
@@ -107,47 +108,52 @@ func hasExplicitFocus(all []step, line int) bool {
 	})
 }
 
-// focusOf returns the Regions, or the Region and key name, that the console should highlight for an
-// action.
+// focusOf returns what the web console highlights while a lesson runs an action: one Region, the two
+// Regions of a link, or a Region and a key. A key is named by the scenario variable that holds its ID,
+// without the "$". The result is nil if there is nothing to highlight.
 func focusOf(a action) []string {
-	region := func(place string) string { r, _, _ := strings.Cut(place, "/"); return r }
+	regionOf := func(place string) string { // a place is a Region, or a node such as "us-east-1/2"
+		region, _, _ := strings.Cut(place, "/")
+		return region
+	}
 	switch a := a.(type) {
 	case *requestAction:
 		key, _ := a.input["KeyId"].(string)
+		// ReplicateKey and UpdatePrimaryRegion show their effect in the Region that they name.
 		for _, field := range []string{"ReplicaRegion", "PrimaryRegion"} {
-			if to, ok := a.input[field].(string); ok {
-				return stripSigils([]string{to, key})
+			if targetRegion, ok := a.input[field].(string); ok {
+				return trimDollars([]string{targetRegion, key})
 			}
 		}
-		if a.operation == "EnableKey" || a.operation == "DisableKey" {
-			return stripSigils([]string{region(a.place), key})
+		if a.operation == "EnableKey" || a.operation == "DisableKey" { // the key's state changes in this Region only
+			return trimDollars([]string{regionOf(a.place), key})
 		}
-		return []string{region(a.place)}
+		return []string{regionOf(a.place)}
 	case *retryAction:
-		return []string{region(a.place)}
+		return []string{regionOf(a.place)}
 	case *importAction:
-		return []string{region(a.place)}
+		return []string{regionOf(a.place)}
 	case *faultAction:
-		return []string{region(a.fault.From), region(a.fault.To)}
+		return []string{regionOf(a.fault.From), regionOf(a.fault.To)}
 	case *isolateAction:
-		return []string{region(a.target)}
+		return []string{regionOf(a.target)}
 	case *healAction:
-		if a.a != "" {
-			return []string{region(a.a), region(a.b)}
+		if a.from != "" { // otherwise it heals all links
+			return []string{regionOf(a.from), regionOf(a.to)}
 		}
 	case *processAction:
-		return []string{region(a.target)}
+		return []string{regionOf(a.target)}
 	case *promoteAction:
-		return stripSigils([]string{a.region, a.key})
+		return trimDollars([]string{a.region, a.key})
 	}
 	return nil
 }
 
-// stripSigils removes the leading "$" from variable names.
-func stripSigils(places []string) []string {
+// trimDollars removes the leading "$" from variable names.
+func trimDollars(words []string) []string {
 	var names []string
-	for _, p := range places {
-		names = append(names, strings.TrimPrefix(p, "$"))
+	for _, word := range words {
+		names = append(names, strings.TrimPrefix(word, "$"))
 	}
 	return names
 }

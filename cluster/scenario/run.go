@@ -168,8 +168,8 @@ func RunInteractive(ctx context.Context, s *Scenario, w world.World, a Audience)
 }
 
 // run executes scenario s on backend w, unless w cannot support it, and writes a transcript to out.
-// The audience a sets the pace. Besides the report, run returns the runner, so that tests can inspect
-// its final state.
+// The audience a, such as the viewer of a lesson, is told of each step and can delay it. Besides the
+// report, run returns the runner, so that tests can inspect its final state.
 func run(ctx context.Context, s *Scenario, w world.World, out io.Writer, a Audience, o Options) (*runner, Report) {
 	r := &runner{
 		scenario: s,

@@ -87,7 +87,7 @@ func waitCommands(c condition) []string {
 	}
 	switch c := c.(type) {
 	case andCondition:
-		return append(waitCommands(c.a), waitCommands(c.b)...)
+		return append(waitCommands(c.left), waitCommands(c.right)...)
 	case keyStateCondition:
 		describe := keyCommand("describe-key", c.place, c.key)
 		switch {

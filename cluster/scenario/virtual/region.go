@@ -64,7 +64,9 @@ func newSimRegion(w *World, name string, ring *keyring.Ring) *simRegion {
 		n := &node{region: s, index: i, name: fmt.Sprintf("%s/%d", name, i+1)}
 		onApply := func(changedRows [][]byte, seq uint64, record *eventlog.Record) {
 			if n.core.Region != nil { // once booted, the node must update its caches and replicate the change
-				n.core.OnApply(changedRows, nil, record.At, false)
+				var erasedWrappingKeys []uint64 // none: the simulation does not crypto-shred
+				const wholeStateReplaced = false
+				n.core.OnApply(changedRows, erasedWrappingKeys, record.At, wholeStateReplaced)
 			}
 			if logged := w.options.Logged; logged != nil && seq > s.loggedSeq { // once per Region, not per node
 				s.loggedSeq = seq

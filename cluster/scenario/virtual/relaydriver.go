@@ -117,11 +117,12 @@ func (s *simRegion) attachMaterial(l *node, r *family.ReceiveRecord) (*family.Re
 	return &record, unwrapped
 }
 
-// receive passes a packet from another Region to the leader's relay. The driver performs
-// anti-entropy comparisons itself and gives the relay only the mismatches.
+// receive passes a packet from another Region to the leader's relay, the state machine of cross-Region
+// replication. For anti-entropy, two Regions exchange summaries of the keys that they share. receive
+// compares those itself and gives the relay only the keys that differ.
 func (s *simRegion) receive(ctx context.Context, p packet) {
-	mismatch := relay.Mismatch{From: p.src.name}
-	if p.entries != nil { // an anti-entropy request or response, with a summary of each shared key
+	mismatch := relay.Mismatch{From: p.src.name} // stays empty unless p carries summaries
+	if p.entries != nil {                        // an anti-entropy request or response
 		mismatch.Families = s.compareEntries(p.src.name, p.entries)
 	}
 	switch e := p.event.(type) {
@@ -134,6 +135,7 @@ func (s *simRegion) receive(ctx context.Context, p packet) {
 				src: s, dst: p.src, entries: s.entries(l, p.src.name),
 				event: &relay.Answer{From: s.name, To: p.src.name, Life: l.repl.Life(), ID: e.ID},
 			})
+			// The relay never sees this request, so report its sender and the sender's life (recovery epoch).
 			s.driveRelay(ctx, relay.PeerSeen{From: e.From, Life: e.Life}, mismatch)
 			return
 		}

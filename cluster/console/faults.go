@@ -78,7 +78,8 @@ func (r *historyTail) addFaults(history *page.History, entries []faultlog.Entry,
 	if history != r.history { // the history was replaced since the caller got it
 		return
 	}
-	added := map[uint64]bool{} // the next r.faults: by entry, whether its end was added too
+	// As in r.faults, an entry is present once its beginning was added, and true once its end was too.
+	added := map[uint64]bool{}
 	for i, e := range entries {
 		endAdded, beginAdded := r.faults[e.Seq]
 		added[e.Seq] = !e.Active()
@@ -95,8 +96,8 @@ func (r *historyTail) addFaults(history *page.History, entries []faultlog.Entry,
 				Region: affected[0],
 				Key:    e.Key,
 				Kind:   kind,
-				What:   fmt.Sprint("fault ", e.Seq),
-				Ends:   affected,
+				What:   fmt.Sprint("fault ", e.Seq), // pairs the beginning with the end
+				Ends:   affected,                    // the Regions that the outage is shown for
 				Says:   says,
 				Record: e.Text,
 			})
@@ -104,7 +105,8 @@ func (r *historyTail) addFaults(history *page.History, entries []faultlog.Entry,
 		beginning, end := faultSentences(&e.Fault)
 		if !beginAdded {
 			if e.IsAction() {
-				add("", e.Begin, beginning)
+				const ordinary page.Kind = "" // neither starts nor ends an outage
+				add(ordinary, e.Begin, beginning)
 			} else {
 				add(page.Broken, e.Begin, beginning)
 			}

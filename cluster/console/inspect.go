@@ -209,10 +209,20 @@ func raftGroupOf(ctx context.Context, c *client.Client, region layout.Region) ra
 	statuses := c.Statuses(ctx, &toQuery)
 	group.Leader, _ = client.LeaderOf(statuses)
 	for i, n := range group.Nodes {
-		if s, ok := statuses[n.Name]; s.Paused {
+		s, responded := statuses[n.Name]
+		switch {
+		case s.Paused: // a remote node reports this itself
 			group.Nodes[i].State = view.Paused
-		} else if ok {
-			group.Nodes[i] = raftNode{n.Name, view.Running, s.Role, s.Term, s.CommitIndex, s.AppliedIndex, s.Seq}
+		case responded:
+			group.Nodes[i] = raftNode{
+				Name:    n.Name,
+				State:   view.Running,
+				Role:    s.Role,
+				Term:    s.Term,
+				Commit:  s.CommitIndex,
+				Applied: s.AppliedIndex,
+				Seq:     s.Seq,
+			}
 		}
 	}
 	return group

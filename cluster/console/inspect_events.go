@@ -123,8 +123,9 @@ func (ec *eventCache) drain() {
 }
 
 // refresh adds the Regions' new events to the index in causal order, and returns a note for each gap in
-// it. It rebuilds the index if a log was replaced or the index has grown too large, and restarts the
-// timer that frees an unused index. The caller holds mu.
+// it. Each Region's log has a cursor, which becomes stale if the log was replaced or the index has grown
+// too large; refresh then rebuilds the index. It also restarts the timer that frees an unused index. The
+// caller holds mu.
 func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []string) {
 	regions := c.File.Names()
 	if ec.idleTimer == nil {
@@ -150,6 +151,8 @@ func (ec *eventCache) refresh(ctx context.Context, c *client.Client) (gaps []str
 		}
 		ec.pull(ctx, c)
 	}
+	// pull has left the new events in the merger. Index those whose causes are known, and then those that
+	// were read before their causes.
 	ec.drain()
 	ec.indexBlocked(ctx, c, regions)
 
@@ -239,9 +242,9 @@ func (ec *eventCache) snapshot(r inspectRequest, read indexReader) (any, error) 
 	defer ec.mu.Unlock()
 	// Sample the queues before and after the logs, so that a message that is queued or delivered in
 	// between does not look superseded.
-	before := queryNodes(r.Context(), r.cluster, true, (*control.Client).Lag)
+	before := queryNodes(r.Context(), r.cluster, fromLeaders, (*control.Client).Lag)
 	gaps := ec.refresh(r.Context(), r.cluster)
-	links := view.Lags(queryNodes(r.Context(), r.cluster, true, (*control.Client).Lag))
+	links := view.Lags(queryNodes(r.Context(), r.cluster, fromLeaders, (*control.Client).Lag))
 	links.MarkCuts(faults)
 	for i, l := range links {
 		for _, b := range before {
@@ -275,7 +278,7 @@ func (ec *eventCache) listEvents(r inspectRequest) (any, error) {
 	}
 	var attempts []control.Attempt // to send replication messages, from all nodes
 	if cause != "" {
-		attempts = queryNodes(r.Context(), r.cluster, false, (*control.Client).Attempts)
+		attempts = queryNodes(r.Context(), r.cluster, fromAllNodes, (*control.Client).Attempts)
 	}
 	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
 		list := newListPage[*indexedEvent](r.page)

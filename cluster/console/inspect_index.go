@@ -99,30 +99,32 @@ func (x *eventIndex) add(entry timeline.Entry) {
 	e := &indexedEvent{Entry: entry}
 	e.Data = nil
 	e.Clock = nil
-	e.Says = x.narrator.Event(&entry) // changes entry.From, of which e keeps the original
-	at := regionKey{e.Region, e.Key}
-	ref := &eventRef{e.Region, e.Seq, e.I, e.Time}
+	e.Says = x.narrator.Event(&entry) // describes it in English; may change entry.From, but not e's copy
+	keyInRegion := regionKey{e.Region, e.Key}
+	ref := &eventRef{Region: e.Region, Seq: e.Seq, I: e.I, Time: e.Time}
 	x.events = append(x.events, e)
 
 	if e.From != nil { // a message from another Region caused the event
-		x.deliver(e, ref)
-	} else if e.RequestID == "" && e.Key != "" { // neither a message nor a request did
-		e.Follows = x.previous[at]
+		x.deliver(e, ref) // marks that message as delivered
+	} else if e.RequestID == "" && e.Key != "" { // without a message or request, use the key's previous event
+		e.Follows = x.previous[keyInRegion]
 	}
-	x.previous[at] = ref
+	x.previous[keyInRegion] = ref
 
+	primary := x.primary[keyInRegion] // from the last key record that this Region stored
+	isReplica := primary != "" && primary != e.Region
 	switch record := payload.Record; {
 	case record != nil:
-		x.primary[at] = record.Primary
+		x.primary[keyInRegion] = record.Primary
 		writtenHere := e.From == nil && record.Writer == e.Region
 		for _, m := range record.Members {
 			if writtenHere && m.Region != e.Region && !m.Gone {
 				e.Sends = append(e.Sends, x.send(e.Region, m.Region, e.Key, "record "+record.Version, ref))
 			}
 		}
-	case e.Type == "StatusAdvanced" && x.primary[at] != "" && x.primary[at] != e.Region:
+	case e.Type == "StatusAdvanced" && isReplica:
 		name := "status" + strings.TrimPrefix(e.Text, e.Type) // such as "status 3"
-		e.Sends = append(e.Sends, x.send(e.Region, x.primary[at], e.Key, name, ref))
+		e.Sends = append(e.Sends, x.send(e.Region, primary, e.Key, name, ref))
 	}
 }
 

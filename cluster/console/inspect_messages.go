@@ -13,6 +13,12 @@ import (
 	"github.com/meridian-kms/meridian/replication"
 )
 
+// Values of queryNodes's leadersOnly argument.
+const (
+	fromAllNodes = false
+	fromLeaders  = true
+)
+
 // queryNodes concatenates the responses of the running nodes, or only of the leaders. It skips
 // nodes that fail.
 func queryNodes[T any](
@@ -115,7 +121,7 @@ func (ec *eventCache) listMessages(r inspectRequest) (any, error) {
 		return nil, err
 	}
 	// Query all nodes, because former leaders have made attempts to send too.
-	attempts := queryNodes(r.Context(), r.cluster, false, (*control.Client).Attempts)
+	attempts := queryNodes(r.Context(), r.cluster, fromAllNodes, (*control.Client).Attempts)
 	return ec.snapshot(r, func(x *eventIndex, links *linkStates, gaps []string) any {
 		list := newListPage[*message](r.page)
 		for _, m := range withAttempts(x.messages, attempts, links) {

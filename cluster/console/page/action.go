@@ -46,7 +46,8 @@ func allowedOperations() []string {
 	return []string{"CreateKey", "ReplicateKey", "UpdatePrimaryRegion", "RotateKeyOnDemand", "EnableKey", "DisableKey"}
 }
 
-// parseAction decodes an action and rejects unknown commands, operations and target counts.
+// parseAction decodes an action that the console's page requests. It rejects an unknown command (Do), a
+// wrong number of target Regions or nodes (At), and a KMS operation (Call) that the console may not send.
 func parseAction(in io.Reader) (a Action, err error) {
 	d := json.NewDecoder(in)
 	d.DisallowUnknownFields()

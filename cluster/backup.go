@@ -78,11 +78,13 @@ type PrunedFile struct {
 	Incomplete bool `json:"incomplete,omitempty"`
 }
 
-// PruneBackups expires and crypto-shreds the inherited backups and key ring copies, which the cluster
-// never changes by itself: chiefly those of the clusters that it was restored from. With all, it
-// deletes them whatever their age. It first passes the list of changes to confirm, and makes them
-// only if that returns true. It deletes nothing unless each affected Region has a backup and a saved key
-// ring of its own that pass a trial restore.
+// PruneBackups cleans up inherited backups and key ring copies: those that this data directory did not
+// write, chiefly the files of the clusters that it was restored from. The cluster never changes them by
+// itself. PruneBackups deletes the expired ones, or with all, every one, and crypto-shreds deleted keys in
+// the remaining key ring copies.
+//
+// It first passes the list of changes to confirm, and makes them only if that returns true. It deletes
+// nothing unless each affected Region has a backup and a saved key ring of its own that pass a trial restore.
 func (c *Cluster) PruneBackups(ctx context.Context, all bool, confirm func([]PrunedFile) (bool, error)) error {
 	var plans []*backup.PrunePlan
 	files := []PrunedFile{}

@@ -108,10 +108,11 @@ func (c *Cluster) checkOptions(o Options) error {
 			"then try again",
 			ErrUsage, strings.Join(added, ", "))
 	}
+	// checkPlan runs the caller's own checks on the resulting layout.
 	if running {
 		return o.checkPlan(c, next, running)
 	}
-	if err := planRegions(&next, added, o.Hosts, false); err != nil {
+	if err := planRegions(&next, added, o.Hosts, regularRegions); err != nil {
 		return err
 	}
 	if err := o.checkPlan(c, next, running); err != nil {
@@ -169,7 +170,8 @@ func (c *Cluster) writeOptions(o Options, running func() bool) error {
 	if err := c.change(running, c.changes(o, running())...); err != nil {
 		return err
 	}
-	if err := c.claimBackups(); err != nil { // the backup schedule may have changed
+	// The backup schedule may have changed, so record that this data directory owns the backups that it writes.
+	if err := c.claimBackups(); err != nil {
 		return err
 	}
 	if port := c.snapshot().Port; port != before.Port {
@@ -194,7 +196,7 @@ func (c *Cluster) writeOptions(o Options, running func() bool) error {
 		return err
 	}
 	if added := o.newRegions(before); len(added) > 0 {
-		return c.writeRegions(added, o.Hosts, false)
+		return c.writeRegions(added, o.Hosts, regularRegions)
 	}
 	return nil
 }

@@ -147,10 +147,11 @@ func (c *Cluster) create(o Options) (err error) {
 			return err
 		}
 	}
-	if err := o.checkPlan(c, *c.File, false); err != nil {
+	const running = false
+	if err := o.checkPlan(c, *c.File, running); err != nil { // the caller's own checks
 		return err
 	}
-	err = datadir.Create(c.Dir, func(staged layout.Dir) error {
+	fill := func(staged layout.Dir) error {
 		// Random ports are not checked again. One that was taken since fails to bind, which callers can
 		// retry.
 		if !o.AnyPort {
@@ -159,14 +160,14 @@ func (c *Cluster) create(o Options) (err error) {
 			}
 		}
 		return writeCluster(staged, c.File, o)
-	}, nil)
-	if err != nil {
+	}
+	if err := datadir.Create(c.Dir, fill, nil /* no test hook */); err != nil { // keeps all files or none
 		return err
 	}
 	size := view.Count(len(c.File.Regions[0].Nodes), "node")
 	c.Note("created a cluster in %s: %s, %s each", c.Dir, strings.Join(c.File.Names(), ", "), size)
 	c.undo = undoCreation(c.File) // for Revert, if the command fails later
-	return c.claimBackups()
+	return c.claimBackups()       // records that this data directory owns the backups that it will write
 }
 
 // writeCluster writes the files of a new cluster to d. cluster.json comes last.
@@ -318,6 +319,13 @@ func writeRegion(d layout.Dir, c *layout.Cluster, r *layout.Region, lock *keyrin
 	}
 	return nil
 }
+
+// Values of the onDemand argument of planRegions and writeRegions. An on-demand Region has one node, and
+// is added when a single-process cluster first needs it.
+const (
+	regularRegions  = false
+	onDemandRegions = true
+)
 
 // planRegions appends the named Regions to the layout f. If onDemand is set, it skips on-demand
 // Regions that exist.

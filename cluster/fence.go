@@ -30,8 +30,10 @@ type Fencing struct {
 	Silent []string `json:"silent,omitempty"`
 }
 
-// FenceLost tells all other Regions that the Region named by lost is permanently gone. Unless force
-// is set, it fails with ErrNotLost if a node of that Region responds. If some Regions are
+// FenceLost tells all other Regions that the Region named by lost is permanently gone. They fence its
+// replicas: rotations and deletions no longer wait for them.
+//
+// Unless force is set, it fails with ErrNotLost if a node of that Region responds. If some Regions are
 // unreachable, it lists them in the result and returns ErrUnknown. It is safe to retry.
 //
 // The result also lists the keys whose replica in that Region was fenced (Keys), and the replicas whose

@@ -17,7 +17,8 @@ func (c *Cluster) StartOnDemand(ctx context.Context, names ...string) error {
 	if c.Program.Keeper == nil {
 		return errors.New("only a single-process cluster can add Regions while it runs")
 	}
-	if err := c.writeRegions(names, nil, true); err != nil {
+	var remoteHosts map[string]string // none: all nodes run in this process
+	if err := c.writeRegions(names, remoteHosts, onDemandRegions); err != nil {
 		return err
 	}
 	// The existing Regions must learn of a new Region before it can replicate to them.

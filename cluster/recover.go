@@ -198,10 +198,11 @@ type survivor struct {
 // and otherwise the surviving node with the most recent log. Without Force, it rejects a recovery that
 // would lose data needlessly.
 //
-// It also sets r.lostFiles, the files that go into the old node directories so that keys deleted later
-// can be crypto-shredded in their key rings too.
+// The old node directories are kept after the recovery, and their key rings can still decrypt keys that
+// are deleted later. chooseSource therefore also sets r.lostFiles, the files that those directories need
+// for their key rings to be crypto-shredded too.
 func (r *recoverer) chooseSource(ctx context.Context) (best survivor, err error) {
-	best, readable := r.bestSurvivor(ctx)
+	best, readableVoters := r.bestSurvivor(ctx)
 	r.lostFiles, err = backup.LostFiles(r.Dir, best.ring, best.file)
 	if err != nil {
 		r.Note("warning: the old key rings of %s may keep decrypting keys that are deleted later: %v",
@@ -211,17 +212,17 @@ func (r *recoverer) chooseSource(ctx context.Context) (best survivor, err error)
 	hasSurvivor := best.name != ""
 	wantsSurvivor := !r.from.Empty && r.from.Backup == ""
 	switch {
-	case readable > voters/2 && !r.from.Force:
+	case readableVoters > voters/2 && !r.from.Force:
 		return best, fmt.Errorf("%d of %d voting nodes of %s can be read, which is a majority: "+
 			"`meridian start %s` loses no data; use --force to recover anyway",
-			readable, voters, r.region.Name, r.region.Name)
+			readableVoters, voters, r.region.Name, r.region.Name)
 	case wantsSurvivor:
 		if !hasSurvivor {
 			return best, fmt.Errorf("no node of %s can be read, so none can supply the state to recover from",
 				r.region.Name)
 		}
 		return best, nil
-	case hasSurvivor && !r.from.Force:
+	case hasSurvivor && !r.from.Force: // an empty state or a backup would discard the survivor's data
 		return best, fmt.Errorf("node %s survives with log record %d of %s: "+
 			"`meridian recover-region %s --accept-data-loss` recovers from that node; use --force to ignore it",
 			best.name, best.meta.Seq, r.region.Name, r.region.Name)

@@ -141,10 +141,9 @@ func (r *restorer) run(ctx context.Context) error {
 		if err := r.restoreRegion(ctx, &r.file.Regions[i], b, points[b.Region]); err != nil {
 			return err
 		}
-		lastInBackup, lastKept := r.results[i].From, r.results[i].Seq
-		if lastKept > 0 || lastInBackup == 0 {
-			allLogsDropped = false
-		}
+		lastInBackup, lastKept := r.results[i].From, r.results[i].Seq // sequence numbers of log records
+		wholeLogDropped := lastInBackup > 0 && lastKept == 0
+		allLogsDropped = allLogsDropped && wholeLogDropped
 	}
 	if allLogsDropped {
 		return fmt.Errorf("%w: no Region has a log record at or before that time", ErrUsage)

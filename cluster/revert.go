@@ -109,8 +109,9 @@ func (u *undo) hasEffect(files layout.Files) bool {
 	return !reflect.DeepEqual(reverted, after) || !maps.EqualFunc(now, before, bytes.Equal)
 }
 
-// revert restores the settings from before a Prepare, which u holds: the root key provider, cluster.json
-// and the settings files. files holds the settings files that exist now, and is modified.
+// revert undoes what [Prepare] stored for a command that then failed. u holds the settings from before and
+// after Prepare. revert restores the root key provider, then cluster.json, then the separate settings files.
+// files holds the settings files that exist now, and is modified.
 func (c *Cluster) revert(ctx context.Context, u *undo, files layout.Files) error {
 	notRunning := func() bool { return false }
 	if u.before.RootKey != u.after.RootKey {
@@ -119,12 +120,12 @@ func (c *Cluster) revert(ctx context.Context, u *undo, files layout.Files) error
 		}
 	}
 	err := c.update(func(f *layout.Cluster) error {
-		// These settings are also part of the nodes' addresses.
+		// The listen addresses and the port are also part of each node's addresses, so change them there too.
 		access := Access{Listen: &u.before.Listen, ListenPeers: membership.PeersHost(u.before)}
 		if err := errors.Join(access.apply(f), c.movePorts(f, u.before.Port)); err != nil {
 			return err
 		}
-		settings.Revert(f, u.before, u.after)
+		settings.Revert(f, u.before, u.after) // the other settings
 		return nil
 	})
 	if err != nil {

@@ -195,22 +195,24 @@ func (c *Cluster) everBootstrapped() bool {
 // operator intervenes. It records the nodes that have exited in the lost map. During a cluster's first
 // start, such an exit is an error.
 func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing, noQuorum []string, err error) {
-	// The gateway is ready when every Region has a ready node, so if a Region is skipped below, only its
-	// liveness is checked. With "?nodes", it is ready even while it holds client requests for the caller
-	// to seed keys.
-	gatewayProbe := "/_meridian/ready?nodes"
+	// The gateway is ready only if every Region has a ready node. If the loop gives up on a Region, it is
+	// therefore enough that the gateway is alive. "?nodes" ignores that the gateway may still be delaying
+	// client requests until the caller has seeded keys.
+	const gatewayReady, gatewayAlive = "/_meridian/ready?nodes", "/_meridian/health"
+	gatewayProbe := gatewayReady
 	for _, r := range c.snapshot().Regions {
 		if r.Bootstrapped && len(r.LocalNodes()) == 0 { // all nodes are remote, and their machines may be off
-			gatewayProbe = "/_meridian/health"
+			gatewayProbe = gatewayAlive
 			continue
 		}
 		exitedVoters, err := c.reportExits(r, lost)
 		if err != nil {
 			return nil, nil, err
 		}
-		if voters := len(r.Voters()); voters-exitedVoters <= voters/2 {
+		voters := len(r.Voters())
+		if remaining := voters - exitedVoters; remaining <= voters/2 {
 			noQuorum = append(noQuorum, r.Name)
-			gatewayProbe = "/_meridian/health"
+			gatewayProbe = gatewayAlive
 			continue
 		}
 		missing = append(missing, c.unreadyOf(ctx, r, lost)...)

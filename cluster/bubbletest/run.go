@@ -75,7 +75,7 @@ func (c *Cluster) runOnce(
 		defer close(r.started)
 		r.node, r.startErr = node.Start(config)
 	}()
-	startReturned := r.await(r.started)
+	startReturned := r.await(r.started)                         // false if the node halted first
 	if startReturned && r.startErr != nil && !machine.Ended() { // a crash during startup is handled below
 		if c.options.Halt { // the files may still be open
 			err = machines.Kill(name)
@@ -86,7 +86,7 @@ func (c *Cluster) runOnce(
 	select {
 	case <-ctx.Done():
 		if !machine.Ended() {
-			closed := r.close()
+			closed := r.close() // false if the node halted first
 			if closed {
 				return false, nil
 			}

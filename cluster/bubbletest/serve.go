@@ -15,15 +15,16 @@ import (
 
 // Serve starts the server of `meridian serve` with the given flags, and waits until every Region
 // serves requests. Where [New] simulates a machine per node, as under `meridian up`, these nodes share
-// a process: links between Regions are lazy, Regions start on demand, backups follow their schedule,
-// and a killed node shuts down gracefully.
+// a process: links between Regions stay dormant until they are needed, Regions start on demand, backups
+// follow their schedule, and a killed node shuts down gracefully.
 //
 // The server is in memory unless o.Folder is set. Of the other options, only Nodes, Change and Door
 // apply, and of Machines only Net. To restart a server, close it and call Serve with the same Folder.
 func Serve(t testing.TB, o Options, flags ...string) *Cluster {
 	t.Helper()
 	nodetest.PrepareBubble(t)
-	machines := nodetest.NewMachines(layout.Dir(o.Folder), false)
+	const crashable = false
+	machines := nodetest.NewMachines(layout.Dir(o.Folder), crashable)
 	c := &Cluster{Machines: machines, t: t, log: nodetest.Log(t), options: o}
 	c.HTTP = &http.Client{Transport: network.HTTP(machines.Net.Host())}
 	t.Cleanup(c.HTTP.CloseIdleConnections)

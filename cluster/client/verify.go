@@ -76,8 +76,8 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 }
 
 // verifyNode verifies one node. It replays the event log, including archived records, and compares the
-// result with the stored state; checks the event and audit logs against the signed log heads that other
-// Regions received; and unwraps the key material with the node's key ring.
+// result with the stored state; checks the event and audit logs against the signed log heads (positions
+// and chain hashes) that other Regions received; and unwraps the key material with the node's key ring.
 //
 // Mismatches are listed in the result's Problems. An error means that a check could not be completed.
 func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads) (view.NodeVerification, error) {
@@ -98,7 +98,9 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 		return view.NodeVerification{}, err
 	}
 	heads := signed.of(place.Region)
-	replay, err := keystore.Verify(nil, path, region.Domain{Place: place}, archived.Past(ctx), heads...)
+	stateMachine := region.Domain{Place: place}
+	archivedRecords := archived.Past(ctx)
+	replay, err := keystore.Verify(nil /* OS file system */, path, stateMachine, archivedRecords, heads...)
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
@@ -124,7 +126,7 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 		Problems: append([]string{}, replay.Problems...),
 		Chain:    hex.EncodeToString(replay.Meta.Chain[:]),
 	}
-	if replay.Unread != nil {
+	if replay.Unread != nil { // part of the log could not be read
 		c.Note("%s: the stored state was not compared with a replay of the event log: %v", name, replay.Unread)
 	}
 	for _, p := range auditLog.Problems {

@@ -162,17 +162,21 @@ func (s *Stages) path(stage Stage) string {
 	return filepath.Join(s.dir, strings.ToLower(string(stage))+".d")
 }
 
-// Run runs a stage's init scripts in name order, with env added to the process environment. Unless
-// StopOnError is set, a failing script is logged and does not stop the others.
+// Run runs a stage's init scripts in name order, with env added to the process environment, and then
+// marks the stage as completed. A failing script is logged and does not stop the others. If ctx is
+// canceled, Run skips the remaining scripts but still marks the stage.
+//
+// With StopOnError, the first failure is instead kept for [Stages.Err], and neither this stage nor a
+// later one completes. The Shutdown stage ignores StopOnError, so that all cleanup scripts run.
 func (s *Stages) Run(ctx context.Context, stage Stage, env [][2]string) {
 	stopOnError := s.StopOnError && stage != Shutdown
-	if stopOnError && s.Err() != nil {
+	if stopOnError && s.Err() != nil { // an earlier stage failed, or the scripts could not be listed
 		return
 	}
 	s.mu.Lock()
-	todo := slices.Clone(s.scripts)
+	allScripts := slices.Clone(s.scripts)
 	s.mu.Unlock()
-	for i, script := range todo {
+	for i, script := range allScripts {
 		if script.Stage != stage || ctx.Err() != nil {
 			continue
 		}
@@ -183,7 +187,7 @@ func (s *Stages) Run(ctx context.Context, stage Stage, env [][2]string) {
 			continue
 		}
 		s.setState(i, Failed)
-		if stopOnError && ctx.Err() == nil {
+		if stopOnError && ctx.Err() == nil { // a script that ctx interrupted is not at fault
 			s.setErr(fmt.Errorf("init script %s failed: %w", s.paths[i], err))
 			return
 		}

@@ -63,8 +63,9 @@ func (c Canary) Seed(ctx context.Context, to *client.Client) error {
 // to every Region. It then encrypts and decrypts a canary plaintext with each.
 func (c Canary) createAndUse(ctx context.Context, to *client.Client) error {
 	regions := to.File.Names()
-	multiRegion := arn.NewKeyID(uuid.New(), true)
-	imported := arn.NewKeyID(uuid.New(), false)
+	const multiRegionID, singleRegionID = true, false
+	multiRegion := arn.NewKeyID(uuid.New(), multiRegionID)
+	imported := arn.NewKeyID(uuid.New(), singleRegionID)
 	var text strings.Builder
 	text.WriteString("keys:\n")
 	fmt.Fprintf(&text, "  - {keyId: %s, origin: EXTERNAL, material: %x}\n", imported, c.Secret())

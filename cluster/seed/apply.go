@@ -62,7 +62,7 @@ func (s seeder) seedKey(ctx context.Context, k *Key) (created bool, err error) {
 		return false, err
 	}
 	if !exists {
-		created, err = s.create(ctx, k)
+		created, err = s.create(ctx, k) // false if the Region's leader finds that the key exists after all
 		if err != nil {
 			return false, err
 		}
@@ -75,7 +75,8 @@ func (s seeder) seedKey(ctx context.Context, k *Key) (created bool, err error) {
 		return false, err
 	}
 	if unfinished {
-		return true, s.configure(ctx, k, true)
+		const onSetupPolicy = true
+		return true, s.configure(ctx, k, onSetupPolicy)
 	}
 
 	// Since the key was seeded, callers may have changed it or blocked its replication. A seed file does
@@ -93,11 +94,11 @@ func (s seeder) seedKey(ctx context.Context, k *Key) (created bool, err error) {
 	return false, nil
 }
 
-// configure applies all settings of a new or unfinished key. staged means that the key still has the
-// temporary policy used during seeding.
-func (s seeder) configure(ctx context.Context, k *Key, staged bool) error {
+// configure applies all settings of a new or unfinished key. onSetupPolicy means that the key still has
+// the temporary policy used during seeding.
+func (s seeder) configure(ctx context.Context, k *Key, onSetupPolicy bool) error {
 	primary := k.member()
-	if err := s.activate(ctx, k, primary, staged); err != nil {
+	if err := s.activate(ctx, k, primary, onSetupPolicy); err != nil {
 		return err
 	}
 	if err := s.rotate(ctx, k); err != nil {
@@ -112,7 +113,7 @@ func (s seeder) configure(ctx context.Context, k *Key, staged bool) error {
 	if err := s.addAliasesAndReplicas(ctx, k); err != nil {
 		return err
 	}
-	return s.finish(ctx, k, primary, staged) // last, because only an enabled key can be replicated
+	return s.finish(ctx, k, primary, onSetupPolicy) // last, because only an enabled key can be replicated
 }
 
 // addAliasesAndReplicas adds the aliases and replicas that k lacks.
@@ -131,13 +132,13 @@ func (s seeder) addAliasesAndReplicas(ctx context.Context, k *Key) error {
 }
 
 // activate brings an unfinished primary or replica into the state Enabled, which the other steps need.
-func (s seeder) activate(ctx context.Context, k *Key, m member, staged bool) error {
+func (s seeder) activate(ctx context.Context, k *Key, m member, onSetupPolicy bool) error {
 	if k.External() && k.Material != nil {
 		if err := s.importMaterial(ctx, k, m.region); err != nil {
 			return err
 		}
 	}
-	if !staged {
+	if !onSetupPolicy {
 		return nil
 	}
 	// An interrupted run may have disabled the key before it could replace the temporary setup
@@ -145,11 +146,12 @@ func (s seeder) activate(ctx context.Context, k *Key, m member, staged bool) err
 	return s.call(ctx, m.region, "EnableKey", &kmsapi.EnableKeyRequest{KeyId: &k.ID}, nil)
 }
 
-// finish creates the grants of a primary or replica and sets its key state. If staged is set, it
-// then replaces the temporary setup policy with the key's own.
-func (s seeder) finish(ctx context.Context, k *Key, m member, staged bool) (err error) {
+// finish performs the last steps of seeding m, the primary or a replica of k: it creates the grants and
+// sets the key state. onSetupPolicy means that m has the temporary policy that allows these steps and marks
+// it as unfinished. finish then replaces that policy with m's own, or with the default policy.
+func (s seeder) finish(ctx context.Context, k *Key, m member, onSetupPolicy bool) (err error) {
 	done := 0
-	if staged && len(m.grants) > 0 {
+	if onSetupPolicy && len(m.grants) > 0 {
 		// Grants are created in order, so their number shows where an interrupted run stopped.
 		done, err = s.countGrants(ctx, m.region, k.ID)
 		if err != nil {
@@ -174,7 +176,7 @@ func (s seeder) finish(ctx context.Context, k *Key, m member, staged bool) (err 
 			return err
 		}
 	}
-	if !staged {
+	if !onSetupPolicy {
 		return nil
 	}
 	final := cmp.Or(m.policy, new(policy.Default(arn.PartitionOf(m.region), s.account)))
@@ -331,8 +333,8 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 	request := *x.Replicate
 	request.BypassPolicyLockoutSafetyCheck = new(true)
 	m := x.member()
-	staged := x.needsSetupPolicy(k) // whether the replica has the setup policy
-	if staged {
+	onSetupPolicy := x.needsSetupPolicy(k)
+	if onSetupPolicy {
 		request.Policy = s.setupPolicy(x.Region)
 	}
 	err := s.call(ctx, k.Region, "ReplicateKey", &request, nil)
@@ -344,12 +346,12 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 		return err
 	}
 	if existed {
-		staged, err = s.hasSetupPolicy(ctx, x.Region, k.ID)
+		onSetupPolicy, err = s.hasSetupPolicy(ctx, x.Region, k.ID)
 		if err != nil {
 			return err
 		}
 	}
-	finished := existed && !staged
+	finished := existed && !onSetupPolicy
 	for _, name := range x.Aliases {
 		err := s.alias(ctx, x.Region, k.ID, name)
 		if finished && client.IsAPIError(err, kmsapi.AccessDeniedException) {
@@ -364,8 +366,8 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 	if finished {
 		return nil
 	}
-	if err := s.activate(ctx, k, m, staged); err != nil {
+	if err := s.activate(ctx, k, m, onSetupPolicy); err != nil { // imports any material and enables the replica
 		return err
 	}
-	return s.finish(ctx, k, m, staged)
+	return s.finish(ctx, k, m, onSetupPolicy) // grants, key state and final policy
 }

@@ -66,7 +66,7 @@ func (s *scanner) listAliases(ctx context.Context, region string) (map[string][]
 		}
 		return nil
 	})
-	return aliases, s.tolerate("aliases", region, "", err)
+	return aliases, s.omitIfUnreadable("aliases", region, "", err)
 }
 
 // scanRegion adds a Region's keys to s.found, and reports those that cannot be copied as omitted.
@@ -126,8 +126,8 @@ func unreadable(err error) bool {
 	return e.Answer.Missing()
 }
 
-// tolerate reports an unreadable setting as omitted, and returns any other error.
-func (s *scanner) tolerate(name, region, setting string, err error) error {
+// omitIfUnreadable reports an unreadable setting as omitted, and returns any other error.
+func (s *scanner) omitIfUnreadable(name, region, setting string, err error) error {
 	if !unreadable(err) {
 		return err
 	}
@@ -221,13 +221,13 @@ func (s *scanner) readKey(ctx context.Context, x *source, aliases []string) erro
 	}
 	s.copyDescription(x, text(m.Description))
 	s.copyAliases(x, aliases)
-	if err := s.tolerate(x.id, x.region, "tags: ", s.readTags(ctx, x)); err != nil {
+	if err := s.omitIfUnreadable(x.id, x.region, "tags: ", s.readTags(ctx, x)); err != nil {
 		return err
 	}
-	if err := s.tolerate(x.id, x.region, "grants: ", s.readGrants(ctx, x)); err != nil {
+	if err := s.omitIfUnreadable(x.id, x.region, "grants: ", s.readGrants(ctx, x)); err != nil {
 		return err
 	}
-	return s.tolerate(x.id, x.region, "rotation: ", s.readRotation(ctx, x))
+	return s.omitIfUnreadable(x.id, x.region, "rotation: ", s.readRotation(ctx, x))
 }
 
 // omit lists a setting of x as omitted from the seed file, because of err.

@@ -32,7 +32,8 @@ func checkBolt(path string, snapshotIndex uint64, toWrite bool) (err error) {
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {
 		return nil // no database yet
 	}
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a truncated file causes a memory fault in the mmap
+	previous := debug.SetPanicOnFault(true) // a truncated file causes a memory fault in the mmap
+	defer debug.SetPanicOnFault(previous)
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("inconsistent bbolt pages: %.200s", fmt.Sprint(p))
@@ -94,7 +95,8 @@ func isNextIndex(last, key []byte) bool {
 // after the latest snapshot, and at least snapshotBytes of data. The old file is opened read-only,
 // which avoids the code that crashes on corrupt pages.
 func rebuild(path string, snapshot uint64) (err error) {
-	old, err := openBolt(path, &bbolt.Options{ReadOnly: true}, false)
+	const defaultSync, noSync = false, true
+	old, err := openBolt(path, &bbolt.Options{ReadOnly: true}, defaultSync)
 	if err != nil {
 		return err
 	}
@@ -103,14 +105,15 @@ func rebuild(path string, snapshot uint64) (err error) {
 	if err := os.RemoveAll(fresh); err != nil { // left over from an interrupted rebuild
 		return err
 	}
-	to, err := openBolt(fresh, new(bbolt.Options), true)
+	to, err := openBolt(fresh, new(bbolt.Options), noSync) // synced once, after the copy
 	if err != nil {
 		return err
 	}
 	if err := errors.Join(copyTail(old, to, snapshot), to.Sync(), to.Close()); err != nil {
 		return err
 	}
-	if err := checkBolt(fresh, snapshot, false); err != nil {
+	const toWrite = false // only verify the copy
+	if err := checkBolt(fresh, snapshot, toWrite); err != nil {
 		return fmt.Errorf("rebuilt Raft log is corrupt, keeping the original: %w", err)
 	}
 	if err := os.Rename(fresh, path); err != nil {
@@ -146,7 +149,7 @@ func copyTail(old, to *raftboltdb.BoltStore, snapshot uint64) error {
 	}
 
 	// Walk back from the end to find the first entry to copy: all entries after the snapshot, and
-	// earlier ones until the total reaches snapshotBytes.
+	// earlier ones, for lagging followers, until the total reaches snapshotBytes.
 	from, size := last+1, 0
 	for ; from > first && (from > snapshot+1 || size < snapshotBytes); from-- {
 		var l raft.Log

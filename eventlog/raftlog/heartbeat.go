@@ -31,7 +31,8 @@ func (l *Log) receiveHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
 	}
 	term := rpc.Command.(*raft.AppendEntriesRequest).Term
 	current := l.raft.CurrentTerm()
-	if term < current || (term == current && l.raft.State() == raft.Follower) {
+	keepsTermAndRole := term < current || (term == current && l.raft.State() == raft.Follower)
+	if keepsTermAndRole {
 		handle(rpc)
 		return
 	}
@@ -40,8 +41,8 @@ func (l *Log) receiveHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
 		return
 	default:
 	}
-	// The main loop is busy, and may be waiting for a stalled disk. Before blocking, stop announcing the
-	// leader of an earlier term.
+	// The main loop is busy, and may be waiting for a stalled disk. Record the heartbeat's term before
+	// blocking, so that this node does not meanwhile report the leader of an earlier term as current.
 	l.noteTerm(term)
 	select {
 	case l.rpcs <- rpc:

@@ -154,7 +154,8 @@ func (l *Log) start(cfg *Config) error {
 	close(l.started)
 	go transport.forward(l.stores, l.stopped)
 	// Count observations for the metrics, but wake watchLeadership only for a new leader or role.
-	l.observer = raft.NewObserver(l.stateChanged, false, func(o *raft.Observation) bool {
+	const blocking = false // Raft drops the observation if a wake-up is already pending
+	l.observer = raft.NewObserver(l.stateChanged, blocking, func(o *raft.Observation) bool {
 		l.counters.observe(o)
 		switch o.Data.(type) {
 		case raft.LeaderObservation, raft.RaftState:

@@ -66,6 +66,12 @@ type readCloser struct {
 	io.Closer
 }
 
+// isNewerMagic reports whether magic, which is as long as headerMagic, differs from it only by a higher
+// version digit.
+func isNewerMagic(magic string) bool {
+	return magic[:headerVersionOffset] == headerMagic[:headerVersionOffset] && magic > headerMagic
+}
+
 // readHeader consumes the snapshot's header, if present, checks it against meta and returns its length
 // in bytes. The header repeats Raft's metadata, which has no checksum of its own. It consists of a
 // magic string that ends in a version digit, a 4-byte length, a checksum and the encoded metadata.
@@ -73,7 +79,7 @@ func readHeader(in *bufio.Reader, meta *raft.SnapshotMeta) (int, error) {
 	switch magic, err := in.Peek(len(headerMagic)); {
 	case err != nil:
 		return 0, nil // the caller's next read returns the same error
-	case string(magic) > headerMagic && string(magic[:headerVersionOffset]) == headerMagic[:headerVersionOffset]:
+	case isNewerMagic(string(magic)):
 		return 0, fmt.Errorf("snapshot header has version %q, but this build supports up to %q: %w",
 			magic[headerVersionOffset:], headerMagic[headerVersionOffset:], format.ErrNewer)
 	case string(magic) != headerMagic: // older builds wrote no header

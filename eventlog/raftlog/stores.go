@@ -155,10 +155,13 @@ func (s *stores) prepare(cfg *Config) error {
 		if err := s.checkIdentity(cfg); err != nil {
 			return err
 		}
-		// Raft bootstraps by writing the term and then the first entry. After a crash between the
-		// two it would consider itself bootstrapped, so retry with an empty stable store.
+		// Finish an interrupted bootstrap. Raft writes the term and then the first entry, and will not
+		// bootstrap once it sees a term, so hide the term behind an empty stable store. This does
+		// nothing if an entry or a snapshot exists.
 		return s.bootstrap(cfg, raft.NewInmemStore())
 	}
+	// The log is empty, which is legitimate only on a new node: one that founds or joins a group, and has
+	// applied nothing.
 	if len(cfg.Bootstrap) == 0 && !cfg.Join {
 		return fmt.Errorf("%w: it is empty, but the Region was already bootstrapped", ErrLostDisk)
 	}

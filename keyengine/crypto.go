@@ -61,11 +61,12 @@ func (v *View) UseForCiphertext(f Facts, op string, keyID *string, ref Ref) (*Us
 	switch {
 	case keyID == nil || *keyID == ref.KeyID: // a bare key ID matches a key in any account
 		return t.useToDecrypt(f, op)
-	case v.inOtherRegion(*keyID): // even the ARN of a related multi-Region key
+	case v.inOtherRegion(*keyID): // another Region's ARN never matches, even that of a related multi-Region key
 		return nil, incorrectKeyError()
 	case lookupErr != nil:
 		return nil, lookupErr
 	}
+	// keyID names a different key. A caller who may not use that key is denied instead of told so.
 	if err := named.authorize(f, op); err != nil {
 		return nil, err
 	}
@@ -111,10 +112,10 @@ func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 	if err := t.checkUsage(op); err != nil {
 		return nil, err
 	}
-	if err := t.check(op); err != nil {
+	if err := t.check(op); err != nil { // the key state
 		return nil, err
 	}
-	if t.importExpired(f.Now) { // expired, but RunDue has not erased the material yet
+	if t.importExpired(f.Now) { // the imported material has expired, but the scheduler has yet to erase it
 		return nil, t.rejectionError(&family.Rejection{Cause: family.StatePendingImport})
 	}
 	r := &t.local.Shared

@@ -164,13 +164,13 @@ func RequestedManager(account string, in *kmsapi.CreateCustomKeyStoreRequest) (m
 	}
 	m = KeyManager{Endpoint: *in.XksProxyUriEndpoint, Path: *in.XksProxyUriPath}
 	if *in.XksProxyConnectivity == publicEndpoint {
-		return m, kind, checkParams(string(publicEndpoint), nil, vpc)
+		return m, kind, forbidParams(string(publicEndpoint), vpc)
 	}
 	m.EndpointService, m.ServiceOwner = val(in.XksProxyVpcEndpointServiceName), account
 	if in.XksProxyVpcEndpointServiceOwner != nil {
 		m.ServiceOwner = *in.XksProxyVpcEndpointServiceOwner
 	}
-	return m, kind, checkParams(string(vpcService), vpc[:1], nil) // only the service name is required
+	return m, kind, requireParams(string(vpcService), vpc[:1]) // only the service name is required
 }
 
 // param records whether a named request parameter is present.
@@ -182,11 +182,22 @@ type param struct {
 // checkParams checks that all required parameters are present and all forbidden ones are absent.
 // Error messages mention kind, the store type or connectivity.
 func checkParams(kind string, required, forbidden []param) error {
+	if err := requireParams(kind, required); err != nil {
+		return err
+	}
+	return forbidParams(kind, forbidden)
+}
+
+func requireParams(kind string, required []param) error {
 	for _, g := range required {
 		if !g.present {
 			return validationError("%s is required for %s.", g.field, kind)
 		}
 	}
+	return nil
+}
+
+func forbidParams(kind string, forbidden []param) error {
 	for _, g := range forbidden {
 		if g.present {
 			return validationError("%s is not valid for %s.", g.field, kind)
@@ -280,9 +291,9 @@ func (m *KeyManager) update(kind, account string, in *kmsapi.UpdateCustomKeyStor
 	}
 	if kind == StoreHSM {
 		setIfPresent(&m.Cluster, in.CloudHsmClusterId)
-		return checkParams(kind, nil, append(vpc, proxy...))
+		return forbidParams(kind, append(vpc, proxy...))
 	}
-	if err := checkParams(kind, nil, hsm); err != nil {
+	if err := forbidParams(kind, hsm); err != nil {
 		return err
 	}
 	return m.updateProxy(account, in, vpc)
@@ -302,14 +313,14 @@ func (m *KeyManager) updateProxy(account string, in *kmsapi.UpdateCustomKeyStore
 			required = append(required, vpc[0])
 			m.ServiceOwner = account // the default, which the request may override below
 		}
-		if err := checkParams("a change to "+string(*to), required, nil); err != nil {
+		if err := requireParams("a change to "+string(*to), required); err != nil {
 			return err
 		}
 		connectivity = *to
 	}
 	if connectivity == publicEndpoint {
 		m.EndpointService, m.ServiceOwner = "", ""
-		if err := checkParams(string(publicEndpoint), nil, vpc); err != nil {
+		if err := forbidParams(string(publicEndpoint), vpc); err != nil {
 			return err
 		}
 	}

@@ -212,7 +212,8 @@ func (t *target) describeStore(m *kmsapi.KeyMetadata) {
 }
 
 // StoresOf returns the IDs of the custom key stores that a cryptographic request uses, with one
-// entry for each key that is in a store.
+// entry for each key that is in a store. A request can name a store directly, name keys, or identify a
+// key by its ciphertext.
 func (v *View) StoresOf(account string, in kmsapi.Input) (ids []string) {
 	if id := kmsapi.Member[*string](in, "CustomKeyStoreId"); id != nil {
 		return []string{*id}

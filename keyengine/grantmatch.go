@@ -124,11 +124,11 @@ func (v *View) candidateGrants(key Ref, grantee string, query GrantQuery) iter.S
 				return
 			}
 		}
-		if v.newest {
+		if v.newest { // v shows the latest state, which the index covers completely
 			return
 		}
-		// The index reflects the latest state and may lack grants that this snapshot still has, so
-		// fall back to a full scan.
+		// v is an older snapshot, and may still have grants that the index has dropped. Fall back to a
+		// full scan, which repeats the grants above.
 		for id, g := range v.GrantsTo(key, grantee) {
 			if !yield(id, g) {
 				return

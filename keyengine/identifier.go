@@ -40,7 +40,8 @@ func (v *View) resolve(f Facts, op, id string, forms idForms) (*target, error) {
 
 // locate finds the key for a client-supplied identifier, without authorizing. It checks syntax,
 // then Region and account, then existence. It never reveals whether a key in another account
-// exists.
+// exists: deniedMissing returns the same AccessDeniedException as an existing key would. forms lists
+// the kinds of identifier that op accepts.
 func (v *View) locate(f Facts, op, id string, forms idForms) (*target, error) {
 	name, err := v.parseKeyID(f, op, id, forms)
 	if err != nil {
@@ -51,15 +52,16 @@ func (v *View) locate(f Facts, op, id string, forms idForms) (*target, error) {
 		ref.Account = name.Account
 	}
 	crossAccount := ref.Account != f.Caller.Account
-	foreign := policy.Resource{ARN: id, Account: ref.Account}
-	if crossAccount && f.Asker == nil { // no policy is evaluated for this request, so none can allow it
-		return nil, v.deniedMissing(f, op, foreign)
+	resource := policy.Resource{ARN: id, Account: ref.Account}
+	internal := f.Asker == nil // no policy is evaluated for such a request, so none can allow another account
+	if crossAccount && internal {
+		return nil, v.deniedMissing(f, op, resource)
 	}
 	if name.Form.IsAlias() {
 		key, ok := v.visibleAliasTarget(f, ref.Account, name.ID)
 		switch {
 		case !ok && crossAccount:
-			return nil, v.deniedMissing(f, op, foreign)
+			return nil, v.deniedMissing(f, op, resource)
 		case !ok:
 			return nil, v.aliasNotFound(ref.Account, name.ID)
 		}
@@ -68,7 +70,7 @@ func (v *View) locate(f Facts, op, id string, forms idForms) (*target, error) {
 	t, err := v.find(ref)
 	switch {
 	case err != nil && crossAccount:
-		return nil, v.deniedMissing(f, op, foreign)
+		return nil, v.deniedMissing(f, op, resource)
 	case err != nil:
 		return nil, err
 	}

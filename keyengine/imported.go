@@ -49,15 +49,16 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	settings.ID = c.Material.ID
-	t.other = c.Material.ID.String() // for error messages
-	// A multi-Region primary shares the description with its replicas, through the key record.
+	t.other = c.Material.ID.String() // the ID that error messages show
+	// A multi-Region primary shares the description with its replicas, through the key record (the
+	// replicated state). recordLevel is the feature level of the nodes that read that record.
 	share := t.local.Shared.Multi && isPrimary(d.place, t.local) && d.recordLevel(&t.local.Shared) >= Level16
 	switch {
 	case c.Request.KeyMaterialDescription != nil:
 		settings.Description = *c.Request.KeyMaterialDescription
 	case share: // without a new description, a reimport keeps the old one
 		settings.Description = t.materialDescription(settings.ID)
-	default:
+	default: // likewise, from this Region's own metadata
 		settings.Description = t.local.ImportOf(settings.ID).Description
 	}
 	// Lazy selects AWS's expiry rules, under which material does not expire while it is pending
@@ -127,10 +128,11 @@ func (t *target) importSettings(now int64, in *kmsapi.ImportKeyMaterialRequest) 
 	return family.Import{Expires: true, ValidTo: validTo - validTo%1000}, nil // AWS keeps whole seconds
 }
 
-// checkImportParameters rejects the parameters for rotation where the key's spec or role does not
-// allow them.
+// checkImportParameters validates ImportType, KeyMaterialId and KeyMaterialDescription, which exist for
+// rotating imported material. A key spec that cannot rotate accepts none of them, and only a primary
+// accepts new material or a description.
 func (t *target) checkImportParameters(in *kmsapi.ImportKeyMaterialRequest) error {
-	if t.checkRotatable() != nil {
+	if canRotate := t.checkRotatable() == nil; !canRotate {
 		const format = "Input parameter %s cannot be used with %s imported keys."
 		switch spec := t.local.Shared.Spec; {
 		case in.ImportType != nil:
@@ -148,7 +150,7 @@ func (t *target) checkImportParameters(in *kmsapi.ImportKeyMaterialRequest) erro
 		return validationError("Input parameter keyMaterialId cannot be used with NEW_KEY_MATERIAL importType.")
 	case !needsPrimary || isPrimary(t.view.place, t.local):
 		return nil
-	case t.local.Updating: // a primary handoff is in progress
+	case t.local.Updating: // the primary role is moving, so report that state instead of the key's role
 		return t.rejectionError(&family.Rejection{Cause: family.StateUpdating})
 	case isNew:
 		return validationError(

@@ -78,6 +78,7 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 	if d.staleSender(c.By) { // ignore a message sent before its sender lost part of its log
 		return nil, nil
 	}
+	// During a rolling upgrade, nodes below this feature level could not apply the event of a rejoin.
 	if d.Level() < Level12 && family.CausesRejoin(d.place.Region, localOrNew(d.rows, ref), r) {
 		const format = "%s was declared lost by its primary and cannot rejoin " +
 			"until all nodes in %s are upgraded to feature level %d."
@@ -85,8 +86,9 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 	}
 	init := d.initFor(r) // the settings that ReplicateKey requested for a replica here
 	// Decline a replica that exceeds the quota or has invalid settings. The state machine reports
-	// the reason to the primary.
-	if c.Refuse == "" && !live(localOrNew(d.rows, ref)) {
+	// the reason, c.Refuse, to the primary.
+	existsHere := func() bool { return live(localOrNew(d.rows, ref)) }
+	if c.Refuse == "" && !existsHere() {
 		if apiErr := d.validateReplica(ref, init); apiErr != nil {
 			c.Refuse = apiErr.Error()
 		}
@@ -102,8 +104,8 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 	if err := d.family(ref, receive, c.Carried...); err != nil {
 		return nil, err
 	}
-	_, hasProperties := d.rows.Get(keyRow(ref))
-	if !hasProperties && live(localOrNew(d.rows, ref)) { // the record has just created the replica
+	_, hasProperties := d.rows.Get(keyRow(ref)) // the row with the policy, tags and description
+	if !hasProperties && existsHere() {         // the record has just created the replica
 		return nil, d.createReplica(ref, init)
 	}
 	return nil, nil

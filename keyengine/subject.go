@@ -35,7 +35,9 @@ func SubjectOfRow(row []byte) (s Subject, all bool) {
 		return subjectOfGrant(row), false
 	case "s": // a custom key store's connection state affects all its keys
 		return "", IsStoreRow(row)
-	case "m", "d", "o", "t": // key material (tracked through the key's own row) and internal bookkeeping
+	case "m": // key material, which is tracked through the key's own row
+		return "", false
+	case "d", "o", "t": // cached responses, and the indexes of pending replication and scheduled work
 		return "", false
 	case "c": // counters; those not listed here, such as the clock, may affect any request
 		affectNoRead := []string{

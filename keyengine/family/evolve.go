@@ -2,11 +2,16 @@ package family
 
 import "slices"
 
-// Evolve applies event e to l, region's state of a key. It makes no checks: the rules are in
+// Evolve applies event e to l, region's local state of a key. It makes no checks: the rules are in
 // [Decide], so that changing them never changes the result of replaying an old log. Evolve replaces
 // slices and pointers in l instead of modifying them, so shallow copies of l stay valid.
+//
+// l.Shared is the key record, the state that the primary replicates, and l.Held lists the key material
+// stored here. l.Inc is the incarnation, which tells this replica from earlier ones in the Region.
+// Attempts to move the primary role (handoffs) are numbered: l.Ready is the one that this replica
+// consents to, l.Refused is the one that it declined, and 0 means none.
 func Evolve(region string, l *MemberState, e Event) {
-	if r, ok := WrittenRecord(e); ok { // this Region, as primary, wrote the key record (the replicated state)
+	if r, ok := WrittenRecord(e); ok { // this Region, as primary, wrote the key record
 		l.Shared, l.Signature = r, nil
 		evolvePrimary(region, l, e)
 		return
@@ -14,12 +19,12 @@ func Evolve(region string, l *MemberState, e Event) {
 	switch e := e.(type) {
 	case StatusReceived: // the primary stores a replica's report of its state
 		l.View = withStatus(l.View, e.Status)
-	case RecordAccepted:
+	case RecordAccepted: // a newer key record arrived from another Region
 		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
 	case ReplicaCreated:
 		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
 		resetMember(l, Creating)
-		l.Inc = e.Inc // the incarnation, which tells this replica from earlier ones in the Region
+		l.Inc = e.Inc
 	case ReplicaRefused: // leaves a tombstone
 		replaceRecord(region, l, e.Record, e.Signature, e.Certificates)
 		resetMember(l, Deleted)
@@ -33,9 +38,9 @@ func Evolve(region string, l *MemberState, e Event) {
 		l.Inc = e.Inc
 		l.Updating, l.Ready = false, 0
 		l.Refused, l.Reason = 0, ""
-	case OrphanReleased:
+	case OrphanReleased: // the deleted key no longer needs to keep its material
 		l.Orphan, l.Held = false, nil
-	case ReplicaCompleted:
+	case ReplicaCompleted: // the replica's creation has finished
 		l.Complete, l.State = true, e.State
 	case MaterialImported: // received from another Region
 		l.Held = union(l.Held, e.Materials)
@@ -45,60 +50,60 @@ func Evolve(region string, l *MemberState, e Event) {
 		l.Updating, l.Ready = false, 0
 	case HandoffRefused:
 		l.Refused, l.Reason = e.Attempt, e.Reason
-	case StatusAdvanced: // a new version of this replica's report to the primary
+	case StatusAdvanced: // this replica's report to the primary has a new status version (SV)
 		l.SV = e.SV
 	case MaterialPlaced: // imported by a client
 		l.Held = union(l.Held, []MaterialID{e.Import.ID})
 		l.Imports = withImport(l.Imports, e.Import)
 	case MaterialErased:
 		l.Held = without(l.Held, e.Materials)
-		if !e.Expired {
+		if !e.Expired { // expired material keeps its import metadata
 			l.Imports = erasedImports(l.Imports, e.Materials, &l.Shared)
 		}
 	case FamilySuspended: // recovering from log loss, until the Regions in Awaits respond
 		l.Suspended, l.Awaits = true, e.Awaits
-	case PeerHeard:
+	case PeerHeard: // one of those Regions has responded, or was declared lost
 		applyPeerHeard(l, e)
 	case FamilyResumed:
 		clearRecovery(l)
-	case AlarmRaised:
+	case AlarmRaised: // an invariant was violated, which halts the key
 		l.Halted = e.Reason
-	default:
+	default: // a change of the KMS key state
 		evolveState(l, e)
 	}
 }
 
-// evolvePrimary updates the Region-local state in l for an event in which this Region, as primary,
+// evolvePrimary updates the Region-local state of a key for an event in which this Region, as primary,
 // wrote the key record (the replicated state). The caller has stored the record itself. A handoff
 // moves the primary role to another Region, and a certificate is the signed statement of such a
 // change.
-func evolvePrimary(region string, l *MemberState, e Event) {
+func evolvePrimary(region string, local *MemberState, e Event) {
 	switch e := e.(type) {
-	case FamilyCreated:
-		l.State, l.Complete = e.State, true
-		l.Inc, l.Held = e.Record.Version, ids(e.Record.Materials)
+	case FamilyCreated: // the record's first version identifies this incarnation (Inc) of the key
+		local.State, local.Complete = e.State, true
+		local.Inc, local.Held = e.Record.Version, ids(e.Record.Materials)
 	case HandoffBegun:
-		l.Updating, l.HandoffAt = true, e.At
+		local.Updating, local.HandoffAt = true, e.At
 	case HandoffAborted:
-		l.Updating, l.HandoffAt = false, 0
+		local.Updating, local.HandoffAt = false, 0
 	case PrimaryRelinquished: // only a primary keeps View, the replicas' status reports
-		l.View, l.HandoffAt = nil, 0
-		l.Certificates = withCertificates(l.Certificates, []Certificate{e.Certificate})
-	case PrimaryTaken:
-		clearHandoff(l)
-	case PrimaryForced:
-		clearHandoff(l)
-		l.HandoffAt = 0
-		l.Certificates = withCertificates(l.Certificates, []Certificate{e.Certificate})
+		local.View, local.HandoffAt = nil, 0
+		local.Certificates = withCertificates(local.Certificates, []Certificate{e.Certificate})
+	case PrimaryTaken: // this Region accepted the role that the old primary offered
+		clearHandoff(local)
+	case PrimaryForced: // an operator promoted this Region without a handoff
+		clearHandoff(local)
+		local.HandoffAt = 0
+		local.Certificates = withCertificates(local.Certificates, []Certificate{e.Certificate})
 	case PrimaryResumed: // after recovery from log loss
-		clearRecovery(l)
-		clearHandoff(l)
-		l.HandoffAt = 0
-		l.Certificates = withCertificates(l.Certificates, []Certificate{e.Certificate})
-	case RotationStarted:
-		l.Held = union(l.Held, []MaterialID{e.Record.Pending})
+		clearRecovery(local)
+		clearHandoff(local)
+		local.HandoffAt = 0
+		local.Certificates = withCertificates(local.Certificates, []Certificate{e.Certificate})
+	case RotationStarted: // Held lists the key material stored in this Region
+		local.Held = union(local.Held, []MaterialID{e.Record.Pending})
 	case MaterialSalvaged: // key material that the record did not list is added to it
-		l.Held = union(l.Held, e.Materials)
+		local.Held = union(local.Held, e.Materials)
 	}
 }
 

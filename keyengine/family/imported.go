@@ -101,8 +101,9 @@ func (d *decision) mustBeExternal() error {
 	return nil
 }
 
-// importMaterial stores imported key material in the local Region. New material is first added to the
-// key record. The key is enabled once it holds every material that it needs.
+// importMaterial stores imported key material in the local Region. If c.New is set (NEW_KEY_MATERIAL),
+// it first adds the material's ID to the key record, the state that the primary replicates; otherwise
+// the record must list it already. The key is enabled once it holds every material that it needs.
 func (d *decision) importMaterial(c ImportMaterial) error {
 	if err := firstError(d.local.Allows("ImportKeyMaterial"), d.mustBeExternal()); err != nil {
 		return err
@@ -130,9 +131,11 @@ func (d *decision) importMaterial(c ImportMaterial) error {
 		d.emit(MaterialPlaced{Import: c.Import})
 	}
 	// As at AWS, an import also enables a disabled key, unless it only prepares a rotation. Permanent
-	// material is any that is not pending rotation, and Complete means that the key's creation has finished.
-	enables := d.local.State == PendingImport || (d.local.State == Disabled && d.local.Shared.Permanent(c.Import.ID))
-	if enables && d.local.Complete && holdsPermanent(d.local.Held, &d.local.Shared) {
+	// material is any that is not pending rotation.
+	reenables := d.local.State == Disabled && d.local.Shared.Permanent(c.Import.ID)
+	creationFinished := d.local.Complete
+	usable := creationFinished && holdsPermanent(d.local.Held, &d.local.Shared)
+	if usable && (d.local.State == PendingImport || reenables) {
 		d.emit(KeyEnabled{})
 	}
 	return nil

@@ -7,9 +7,14 @@ import (
 
 // This file handles the key records and replica status reports that arrive from other Regions.
 
-// receiveRecord applies a key record only if it is newer than the local one (rule R1), so that
-// duplicated and reordered messages never move the state backwards. A record that is not newer may
-// still deliver key material. The relay corrects a stale sender; see [SenderIsStale].
+// receiveRecord handles a key record, the replicated state of a multi-Region key, from another Region.
+// It applies the record only if it is newer than the local one (rule R1), so that duplicated and
+// reordered messages never move the state backwards. A record that is not newer may still deliver key
+// material. The relay corrects a stale sender; see [SenderIsStale].
+//
+// A newer record may show that this Region lost part of its log. The key is then suspended, which blocks
+// changes until it is recovered, and adopt applies the record. Any other record that the protocol
+// cannot have produced halts the key.
 func (d *decision) receiveRecord(c *ReceiveRecord) {
 	r := &c.Record
 	if !d.local.Shared.Version.Less(r.Version) {
@@ -24,10 +29,11 @@ func (d *decision) receiveRecord(c *ReceiveRecord) {
 		return
 	}
 	if reason := d.invariantViolation(r); reason != "" {
-		// If this Region has ever lost log records (Life > 1) and wrote this record, it lost the record too.
-		// Recovery did not find it, because the Region that had a copy had been declared lost. Run recovery
-		// again instead of halting the key.
-		if d.env.Life > 1 && r.Writer == d.env.Region {
+		// A Region that once lost part of its log may have written this record and lost it too. Recovery
+		// did not find it, because the Region that had a copy had been declared lost. Run recovery again
+		// instead of halting the key.
+		everLostLog := d.env.Life > 1
+		if everLostLog && r.Writer == d.env.Region {
 			d.suspend(r)
 			d.adopt(c)
 			return
@@ -35,13 +41,14 @@ func (d *decision) receiveRecord(c *ReceiveRecord) {
 		d.alarm(reason)
 		return
 	}
+	// m is the record's entry for this Region. Its incarnation (Inc) is higher for each re-created replica.
 	m := r.member(d.env.Region)
 	switch {
 	case d.survives(r): // the key exists here, and still does under the new record
 		d.acceptAsLiveMember(c)
 	case m != nil && !m.Gone && d.local.Inc.Less(m.Inc): // the record adds a replica here
 		d.join(c, m.Inc)
-	default:
+	default: // under this record, the Region has no key
 		d.handleUnlisted(c, m)
 	}
 }
@@ -250,34 +257,38 @@ func (d *decision) finishCreate(c *FinishCreate) {
 }
 
 // receiveStatus stores a replica's status report at the primary, unless a newer one is known (rule
-// R12). Reports are ordered by the replica's incarnation, then by status version. As needed, it
-// then readmits a replica that had been declared lost (R16), adds the replica's unlisted key
-// material to the record (R11), records its deletion (R8), and takes any steps that were waiting
-// for the report.
+// R12). Reports are ordered by incarnation (Inc), which is higher for a re-created replica, then by
+// status version (SV).
+//
+// As needed, it then readmits a replica that had been declared lost (R16), adds to the key record any
+// key material that the replica has and the record does not list (R11), records the replica's creation
+// or deletion (R8), and takes any steps that were waiting for the report, such as activating a rotation.
 func (d *decision) receiveStatus(c *ReceiveStatus) {
-	if d.local.Shared.Primary != d.env.Region || d.local.Orphan || c.Status.From == d.env.Region {
+	// An orphan is a deleted key that remains only to keep its key material.
+	acceptsReports := d.local.Shared.Primary == d.env.Region && !d.local.Orphan
+	if !acceptsReports || c.Status.From == d.env.Region {
 		return
 	}
-	s := &c.Status
-	old := d.local.status(s.From)
+	report := &c.Status
+	stored := d.local.status(report.From)
 	order := +1 // a replica's first report counts as newer
-	if old != nil {
-		order = cmp.Or(s.Inc.Compare(old.Inc), cmp.Compare(s.SV, old.SV))
+	if stored != nil {
+		order = cmp.Or(report.Inc.Compare(stored.Inc), cmp.Compare(report.SV, stored.SV))
 	}
 	if order < 0 {
 		return
 	}
 	if order > 0 { // a duplicate is not stored again, but may carry key material
-		d.emit(StatusReceived{Status: *s})
+		d.emit(StatusReceived{Status: *report})
 	}
 	if !d.isPrimary() { // the record names this Region as primary, but the key is deleted here
 		return
 	}
-	if ShouldReadmit(&d.local, s) {
-		d.readmit(s)
+	if ShouldReadmit(&d.local, report) {
+		d.readmit(report)
 	}
-	d.salvage(s, c.Carried)
-	d.updateMembership(s)
+	d.salvage(report, c.Carried)
+	d.updateMembership(report)
 	d.progress()
 }
 

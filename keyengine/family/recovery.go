@@ -27,30 +27,33 @@ func (d *decision) minStatusVersion() uint64 {
 }
 
 // decideSuspended handles a command for a key that is suspended while its Region recovers from log
-// loss. Only commands that advance recovery take effect. Status reports and timer ticks are ignored,
-// and client commands are rejected. An operator can stop the wait for a lost Region, or force a
-// promotion once all Regions have responded.
+// loss. To recover, the Region queries the others for the key's latest record and material.
+//
+// Only commands that advance recovery take effect. Status reports and timer ticks are ignored, and
+// client commands are rejected. An operator can stop the wait for a lost Region, or force a promotion
+// once all Regions have responded.
 func (d *decision) decideSuspended(c Command) error {
 	d.restartRecoveryIfNeeded()
-	if CanResume(d.env.Region, &d.local) { // recovery started with no Region to query
+	// If recovery started with no Region to query, it is already over: handle c as for any other key.
+	if CanResume(d.env.Region, &d.local) {
 		d.resume()
 		return d.dispatch(c)
 	}
 	switch c := c.(type) {
 	case ReceiveRecord:
 		d.adopt(&c)
-	case Hear:
+	case Hear: // another Region's response to a recovery query
 		d.handleQueryResponse(&c)
 	case FinishCreate:
 		d.finishCreate(&c)
-	case FenceLost:
+	case FenceLost: // an operator declares a Region lost
 		if err := d.stopAwaiting(c.Region); err != nil {
 			return err
 		}
 	case ReceiveStatus, Tick:
 		return nil
 	case ForcePromote:
-		if len(d.local.Awaits) == 0 { // no Region can supply the missing key material
+		if len(d.local.Awaits) == 0 { // all have responded, and none has supplied the missing key material
 			d.emit(FamilyResumed{})
 			return d.forcePromote()
 		}
@@ -154,10 +157,12 @@ func RecoveryPeers(region string, peers []string, r *Record) []string {
 	return slices.Compact(out)
 }
 
-// adopt applies a received key record during recovery from log loss. Unlike receiveRecord, it
-// accepts records that the local Region itself wrote, and neither takes over as primary nor agrees
-// to do so. A record from a different primary's term invalidates the recovery responses received so
-// far.
+// adopt applies a received key record (a multi-Region key's replicated state) during recovery from log
+// loss. Unlike receiveRecord, it accepts records that the local Region itself wrote, and neither takes
+// over as primary nor agrees to do so.
+//
+// Recovery waits for a response from every other Region. If the record shows that the primary's term
+// (tenure) has changed, the responses so far no longer count, and every Region is queried again.
 func (d *decision) adopt(c *ReceiveRecord) {
 	r := &c.Record
 	if !d.local.Shared.Version.Less(r.Version) { // not newer, but it may still deliver key material
@@ -169,6 +174,7 @@ func (d *decision) adopt(c *ReceiveRecord) {
 	if !d.local.Shared.Version.sameTerm(r.Version) {
 		defer d.awaitAllPeers() // deferred because the new record determines which Regions must respond
 	}
+	// m is the record's entry for this Region. Its incarnation (Inc) is higher for each re-created replica.
 	m := r.member(d.env.Region)
 	switch {
 	case d.survives(r): // the key exists here, and still does under the new record
@@ -177,10 +183,11 @@ func (d *decision) adopt(c *ReceiveRecord) {
 			d.emit(Thawed{})
 		}
 	case m != nil && !m.Gone && d.local.Inc.Less(m.Inc): // the record adds a replica here
-		forgotten := *c
-		forgotten.Refuse = "" // the Region may have accepted this replica before losing its log
-		d.join(&forgotten, m.Inc)
-	default:
+		// Do not decline the replica: the Region may have accepted it before losing its log.
+		accepted := *c
+		accepted.Refuse = ""
+		d.join(&accepted, m.Inc)
+	default: // under this record, the Region has no key
 		d.handleUnlisted(c, m)
 	}
 }

@@ -62,18 +62,22 @@ func (r *Record) validateMembers() error {
 		}
 	}
 	primary, writer := r.member(r.Primary), r.member(r.Writer)
-	// In a handoff, the old primary writes record 0 of the next epoch, which names the new primary.
+	// To move the primary role (a handoff), the old primary writes an offer: record 0 of the next epoch,
+	// which names the new primary. Every other record is written by the primary that it names.
+	writtenByOther := r.Writer != r.Primary
 	isOffer := r.Version.Seq == 0 && r.Version.Epoch > 1
 	switch {
 	case primary == nil || primary.Gone:
 		return errors.New("key record's primary is not a live member of the multi-Region key")
 	case writer == nil || writer.Gone:
 		return errors.New("key record's writer is not a live member of the multi-Region key")
-	case (r.Writer != r.Primary) != isOffer:
+	case writtenByOther != isOffer:
 		return errors.New("key record's writer must be its primary, except in a handoff offer")
 	}
 	if h := r.Handoff; h != nil {
-		if to := r.member(h.To); to == nil || to.Gone || h.To == r.Primary || h.Attempt != r.Attempt {
+		to := r.member(h.To)
+		toLiveReplica := to != nil && !to.Gone && h.To != r.Primary
+		if !toLiveReplica || h.Attempt != r.Attempt { // r.Attempt counts the handoffs ever started
 			return errors.New("key record's handoff (change of primary Region) has an invalid target or attempt number")
 		}
 		if len(h.Caller) > MaxCaller || len(h.By) > MaxReason {

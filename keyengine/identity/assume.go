@@ -128,29 +128,30 @@ func (d *Directory) authorizeSession(
 	return nil
 }
 
-// inherit checks the session duration and applies the role chaining rules: it copies the role
-// chain, transitive tags and source identity from the calling session.
-func (s *Session) inherit(c *Caller, a *account, r *role, seconds int32) *kmsapi.Error {
+// inherit checks the duration of s, a new session of role r in account a, and applies the role chaining
+// rules. If the caller is itself a session, s inherits its chain (the roles assumed so far), its
+// transitive tags and its source identity.
+func (s *Session) inherit(caller *Caller, a *account, r *role, seconds int32) *kmsapi.Error {
 	switch {
 	case seconds > r.maxSeconds:
 		return kmsapi.Errorf(ValidationError,
 			"The requested DurationSeconds exceeds the MaxSessionDuration set for this role.")
-	case len(c.chain) > 0 && seconds > hour:
+	case len(caller.chain) > 0 && seconds > hour:
 		return kmsapi.Errorf(ValidationError,
 			"The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
 	}
-	key := roleKey(a.id, r.name)
-	if slices.Contains(c.chain, key) {
-		path := strings.Join(append(slices.Clone(c.chain), key), " then ")
-		return denied(c, "sts:AssumeRole", r.name,
+	assumed := roleKey(a.id, r.name)
+	if slices.Contains(caller.chain, assumed) {
+		path := strings.Join(append(slices.Clone(caller.chain), assumed), " then ")
+		return denied(caller, "sts:AssumeRole", r.name,
 			"role chaining cannot return to a role that is already in the chain: "+path)
 	}
-	s.Chain = append(slices.Clone(c.chain), key)
+	s.Chain = append(slices.Clone(caller.chain), assumed)
 	// The session gets the caller's transitive tags and the requested tags, which may not override
 	// them.
 	merged := map[string]string{}
-	for _, name := range c.transitive {
-		merged[name] = c.sessionTags[name]
+	for _, name := range caller.transitive {
+		merged[name] = caller.sessionTags[name]
 		s.Transitive = append(s.Transitive, name)
 	}
 	for i := 0; i+1 < len(s.Tags); i += 2 { // s.Tags alternates keys and values
@@ -166,11 +167,11 @@ func (s *Session) inherit(c *Caller, a *account, r *role, seconds int32) *kmsapi
 		merged[s.Tags[i]] = s.Tags[i+1]
 	}
 	s.Tags = sortedTags(merged)
-	if c.SourceIdentity != "" {
-		if s.SourceID != "" && s.SourceID != c.SourceIdentity {
-			return denied(c, "sts:SetSourceIdentity", r.name, "the source identity of a session cannot be changed")
+	if caller.SourceIdentity != "" {
+		if s.SourceID != "" && s.SourceID != caller.SourceIdentity {
+			return denied(caller, "sts:SetSourceIdentity", r.name, "the source identity of a session cannot be changed")
 		}
-		s.SourceID = c.SourceIdentity
+		s.SourceID = caller.SourceIdentity
 	}
 	return nil
 }

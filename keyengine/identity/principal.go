@@ -74,7 +74,7 @@ func withoutPath(resource string) string { return resource[strings.LastIndexByte
 // users resolve.
 func (d *Directory) Principal(partition, name string) (*Caller, bool) {
 	p, err := arn.ParsePrincipal(name)
-	_, exists := d.identify(partition, name)
+	_, exists := d.identify(partition, name) // also guarantees that the lookups by name below succeed
 	switch {
 	case err != nil: // not an ARN
 		return d.service(name)
@@ -82,7 +82,7 @@ func (d *Directory) Principal(partition, name string) (*Caller, bool) {
 		return nil, false
 	case p.Resource == "root":
 		return d.RootCaller(partition, p.Account), true
-	case d == nil:
+	case d == nil: // no identity file
 		return nil, false
 	}
 	a := d.accounts[p.Account]

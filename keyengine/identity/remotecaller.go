@@ -127,8 +127,9 @@ func DecodeRemoteCaller(b []byte) (*RemoteCaller, error) {
 // made. It returns ErrUnknownCaller if the file has no such principal, and ErrRemoteCaller if the
 // session's attributes are invalid.
 func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, error) {
+	// A federated user is not in the file. It derives from its Issuer, the user who requested its token.
 	known, ok := d.Principal(partition, cmp.Or(rc.Issuer, rc.ARN))
-	if ok && rc.Issuer != "" { // a federated user, derived from the user who requested its token
+	if ok && rc.Issuer != "" {
 		_, name, _ := strings.Cut(rc.UserID, ":") // ACCOUNT:NAME
 		session := &Session{Name: name, Tags: rc.Tags, Policy: rc.Policy, PolicyNames: rc.PolicyNames}
 		var err error
@@ -149,6 +150,7 @@ func (d *Directory) RemoteCaller(partition string, rc *RemoteCaller) (*Caller, e
 	if c.Who.Kind != policy.RoleSession {
 		return &c, nil
 	}
+	// A role session also has tags and session policies, which may name managed policies of its account.
 	a, _, ok := d.roleOf(&c)
 	if !ok {
 		return nil, ErrUnknownCaller

@@ -165,7 +165,8 @@ func (c *contents) ring() (*Ring, error) {
 			return nil, ErrKeystore
 		}
 	}
-	// The ratchet of HPKE keys is at Step, and keeps the seed of a recent step, Oldest.
+	// The HPKE keys, which decrypt key material from other Regions, come from a ratchet: each step's seed
+	// derives the next. It is at Step, and Seed must belong to a recent step, Oldest.
 	if c.Oldest > c.Step || c.Step-c.Oldest > retainedSteps {
 		return nil, ErrKeystore
 	}

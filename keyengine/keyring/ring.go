@@ -97,9 +97,9 @@ func New(clusterID, region string, rand io.Reader) (*Ring, error) {
 	})
 }
 
-// assemble completes a ring whose names and seeds are set. It validates the names and derives the
-// Ed25519 signing key and the NATS credential (nkey). The private keys are captured in closures, so
-// that fmt cannot print them.
+// assemble completes a Ring, the Region's secret keys, whose names and seeds are set. It validates the
+// names and derives the Ed25519 signing key, the NATS credential (nkey) and, if necessary, the tree of
+// key-encryption keys. The private keys are captured in closures, so that fmt cannot print them.
 func assemble(r *Ring) (*Ring, error) {
 	if err := checkNames(r.clusterID, r.region); err != nil {
 		return nil, err

@@ -175,12 +175,13 @@ func (r *reader) number() (string, bool) {
 	if c == '-' {
 		r.pos++
 	}
-	if !r.digits(true) { // the integer part, which may not have leading zeros
+	const noLeadingZeros, anyDigits = true, false
+	if !r.digits(noLeadingZeros) { // the integer part
 		return "", false
 	}
 	if r.pos < len(r.data) && r.data[r.pos] == '.' {
 		r.pos++
-		if !r.digits(false) {
+		if !r.digits(anyDigits) { // the fraction
 			return "", false
 		}
 	}
@@ -189,7 +190,7 @@ func (r *reader) number() (string, bool) {
 		if r.pos < len(r.data) && (r.data[r.pos] == '+' || r.data[r.pos] == '-') {
 			r.pos++
 		}
-		if !r.digits(false) {
+		if !r.digits(anyDigits) { // the exponent
 			return "", false
 		}
 	}

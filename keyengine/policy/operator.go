@@ -135,7 +135,8 @@ func (op operator) cost(value string) int {
 	return 1 + len(value)/stepsPerItem
 }
 
-// holds compares a request value with a condition value, ignoring the operator's negation.
+// holds compares a request's value with o, one value of a policy condition, ignoring the operator's
+// negation. A request value that does not parse as the operator's type matches nothing.
 func (op operator) holds(e *evaluation, o *operand, value string) bool {
 	switch op.compare {
 	case sameText, likeText:
@@ -147,8 +148,8 @@ func (op operator) holds(e *evaluation, o *operand, value string) bool {
 		if !o.isARN {
 			return o.matchNonARN(e, value)
 		}
-		part, ok := cutARN(value)
-		return ok && o.arn.matches(e, &part, true)
+		fields, isARN := cutARN(value)
+		return isARN && o.arn.matches(e, &fields, isARN)
 	case number:
 		n, ok := parseNumber(value)
 		return ok && op.inOrder(n, o.number)

@@ -75,7 +75,11 @@ func toSpaces(runes []rune) {
 // line repairs the next line of a YAML file in place and returns it. It replaces the no-break spaces
 // that serve as indentation with ordinary ones, and keeps those that are text of a scalar continued
 // from the previous line. Outside block scalars (| and >), tokens then repairs the rest of the line.
+//
+// z holds what earlier lines left open. z.parentColumn is the column of the latest key or dash, and a
+// block or plain (unquoted) scalar continues only on lines that are indented past it.
 func (z *normalizer) line(line []rune) []rune {
+	// Measure the leading white space twice: up to the first no-break space, and in full.
 	ordinarySpaces := skip(line, 0, func(r rune) bool { return r == ' ' })
 	allSpaces := skip(line, 0, func(r rune) bool { return r == ' ' || textfile.IsNoBreak(r) })
 	// If ordinary spaces already indent the line deeper than its parent node, a no-break space after them
@@ -97,10 +101,10 @@ func (z *normalizer) line(line []rune) []rune {
 	}
 	inBrackets := z.flowDepth > 0
 	if z.inPlainScalar && !inBrackets && !empty && allSpaces <= z.parentColumn {
-		z.inPlainScalar = false // a plain scalar continues only on lines indented deeper than its parent
+		z.inPlainScalar = false // not indented enough to continue it
 	}
 	continuesScalar := z.openQuote != 0 || (z.inPlainScalar && !inBrackets)
-	if !continuesScalar {
+	if !continuesScalar { // the line starts with a token, so all of its leading white space is indentation
 		indent = allSpaces
 		if allSpaces > ordinarySpaces && allSpaces < len(line) { // a no-break space indents a token
 			z.noBreakIndents = true
@@ -125,18 +129,19 @@ func (z *normalizer) tokens(line []rune, i int) []rune {
 	indent := i
 	for ; i < len(line); i++ {
 		r := line[i]
-		separated := i+1 == len(line) || isBlank(line[i+1]) // an indicator such as ':' needs a space after it
+		blankFollows := i+1 == len(line) || isBlank(line[i+1]) // an indicator such as ':' needs a space after it
+		inBrackets := z.flowDepth > 0
 		switch {
 		case z.openQuote == '"' && r == '\\':
 			if _, ok := surrogatePair(line[i:]); ok {
 				pairs = append(pairs, i)
 			}
 			i++ // skip the escaped rune, which may be a quote
-		case z.openQuote != 0:
+		case z.openQuote != 0: // inside a quoted scalar
 			if r == z.openQuote { // a doubled apostrophe closes the scalar and opens it again
 				z.openQuote = 0
 			}
-		case isBlank(r):
+		case isBlank(r): // a run of white space, which is repaired unless it is inside a plain scalar
 			end := skip(line, i, isBlank)
 			continuesScalar := i == indent && inValue
 			if !continuesScalar && z.endsToken(line[end:]) {
@@ -146,9 +151,9 @@ func (z *normalizer) tokens(line []rune, i int) []rune {
 		case r == '#' && (i == 0 || line[i-1] == ' ' || line[i-1] == '\t'): // a comment
 			z.inPlainScalar = false
 			i = len(line)
-		case r == ':' && z.flowDepth > 0 && (separated || !z.inPlainScalar): // ends a key in a flow mapping
+		case r == ':' && inBrackets && (blankFollows || !z.inPlainScalar): // ends a key, as in {a: 1} or {"a":1}
 			z.inPlainScalar = false
-		case r == ':' && z.flowDepth == 0 && separated && !inValue: // ends a key in a block mapping
+		case r == ':' && !inBrackets && blankFollows && !inValue: // ends the key of a "key: value" line
 			z.inPlainScalar = false
 			if keyStart >= 0 {
 				inValue = true
@@ -156,13 +161,13 @@ func (z *normalizer) tokens(line []rune, i int) []rune {
 			} else { // the value of an explicit "? key" on an earlier line
 				z.parentColumn = i
 			}
-		case z.flowDepth > 0 && (r == ',' || r == ']' || r == '}'): // ends an item in brackets
+		case inBrackets && (r == ',' || r == ']' || r == '}'): // ends an item in brackets
 			z.inPlainScalar = false
 			if r != ',' {
 				z.flowDepth--
 			}
 		case z.inPlainScalar: // part of a plain scalar
-		case (r == '-' || r == '?') && separated && z.flowDepth == 0: // starts a list item or an explicit key
+		case (r == '-' || r == '?') && blankFollows && !inBrackets: // starts a list item or an explicit key
 			z.parentColumn = i
 		default: // starts a scalar, a bracket, an anchor, an alias or a tag
 			if keyStart < 0 {

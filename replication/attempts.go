@@ -62,9 +62,10 @@ func (r *Relay) Attempts() []Attempt {
 	return slices.Concat(ring.list[ring.oldest:], ring.list[:ring.oldest])
 }
 
-// noteAttempt remembers the result of sending m, if m is a key record or a status report.
+// noteAttempt adds the result of sending m to the history of recent attempts, and logs it. Only key
+// records and replicas' status reports count. sentMillis is in Region time, an adjustable clock.
 func (r *Relay) noteAttempt(m *relay.Message, sentMillis int64, batched bool, resp *relay.Answer, err error) {
-	// Nothing was sent. This is routine for a new leader, which must first learn the peer's sealing key.
+	// Nothing was sent. This is routine for a new leader, which must first learn the peer's public key.
 	if errors.Is(err, errNoKey) {
 		return
 	}
@@ -89,7 +90,7 @@ func (r *Relay) noteAttempt(m *relay.Message, sentMillis int64, batched bool, re
 		a.Result = AttemptRejected
 	}
 	r.attempts.add(a)
-	// Region time may have jumped since the message was sent.
+	// The clock may have been adjusted since, so keep the duration between 0 and the message's timeout.
 	took := min(time.Duration(r.config.Region.Now()-sentMillis)*time.Millisecond, m.Patience)
 	r.log.Debug("sent a replication message",
 		"to", a.To, "key", a.KeyID, "message", a.Name, "result", a.Result, "took", max(took, 0))

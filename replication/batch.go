@@ -133,7 +133,8 @@ func (s *session) sendBatch(messages []*relay.Message) {
 			s.spawn(func() { s.send(m) })
 			continue
 		}
-		s.noteAttempt(m, sentMillis, true, response, err)
+		const batched = true
+		s.noteAttempt(m, sentMillis, batched, response, err)
 		outcomes = append(outcomes, s.outcome(m, response, err))
 	}
 	s.inbox.put(outcomes...)

@@ -45,9 +45,10 @@ func (r *Relay) Consent(ctx context.Context, dst string, p ConsentRequest) (agre
 	}
 }
 
-// requestConsent asks Region dst whether it would create the replica or accept the primary role that p
-// describes. It returns dst's denial, or an error if dst did not decide. Both are nil if dst agrees.
-func (r *Relay) requestConsent(ctx context.Context, dst string, p ConsentRequest) (*kmsapi.Error, error) {
+// requestConsent asks Region dst whether it would create the replica or accept the primary role that
+// request describes. It returns dst's denial, or an error if dst did not decide. Both are nil if dst
+// agrees.
+func (r *Relay) requestConsent(ctx context.Context, dst string, request ConsentRequest) (*kmsapi.Error, error) {
 	s := r.currentSession()
 	if s == nil { // a new leader serves clients before replication has started
 		return nil, ErrNotReady
@@ -55,20 +56,23 @@ func (r *Relay) requestConsent(ctx context.Context, dst string, p ConsentRequest
 	if r.peers()[dst] == nil {
 		return nil, ErrUnreachable
 	}
-	resp, _, err := s.request(ctx, dst, KindPre, canonical.Marshal(&ConsentBody{Nonce: newNonce(), Pre: p}), nil)
+	body := canonical.Marshal(&ConsentBody{Nonce: newNonce(), Pre: request})
+	resp, _, err := s.request(ctx, dst, KindPre, body, nil) // carries no key material
+	// CodeConsent means that dst decided, and FaultCode is then its denial, if any. CodeRefused means that
+	// dst rejected the message itself.
 	switch {
 	case err != nil:
 		return nil, err
-	case resp.Code == CodeRefused && len(p.Init.Caller) > 0 && s.level(dst) < keyengine.Level2:
-		p.Init.Caller = nil // an older Region authorizes by ARN only; retry without the full identity
-		return r.requestConsent(ctx, dst, p)
+	case resp.Code == CodeRefused && len(request.Init.Caller) > 0 && s.level(dst) < keyengine.Level2:
+		request.Init.Caller = nil // an older Region authorizes by ARN only; retry without the full identity
+		return r.requestConsent(ctx, dst, request)
 	// The peer cannot decode the request, perhaps because it is older, and would reject the key
 	// record too.
 	case resp.Code == CodeRefused:
-		fault := kmsapi.Errorf(kmsapi.KMSInternalException,
+		denial := kmsapi.Errorf(kmsapi.KMSInternalException,
 			"Region %s could not process the %s request: %s. Retry when both Regions run the same version.",
-			dst, p.Operation, resp.Reason)
-		return fault, nil
+			dst, request.Operation, resp.Reason)
+		return denial, nil
 	case resp.Code != CodeConsent:
 		return nil, ErrNotReady
 	case resp.FaultCode != "":
@@ -97,8 +101,8 @@ func (s *session) serveConsent(ctx context.Context, src string, b *ConsentBody) 
 // primary, and returns the request that region must authorize. It returns false for a stale record,
 // and if region has already agreed to this attempt to make it the primary. local is region's current
 // state of the key.
-func ConsentNeeded(region string, local *family.MemberState, r *family.Record) (p ConsentRequest, needed bool) {
-	p = ConsentRequest{
+func ConsentNeeded(region string, local *family.MemberState, r *family.Record) (request ConsentRequest, needed bool) {
+	request = ConsentRequest{
 		Partition: r.Partition,
 		Account:   r.Account,
 		KeyID:     r.KeyID,
@@ -106,16 +110,16 @@ func ConsentNeeded(region string, local *family.MemberState, r *family.Record) (
 		Spec:      r.Spec,
 		Usage:     r.Usage,
 		Origin:    r.Origin,
-		Arrived:   true,
+		Arrived:   true, // built from a received record, not sent ahead by the primary
 	}
 	if !local.Shared.Version.Less(r.Version) {
-		return p, false
+		return request, false
 	}
-	if h := r.Handoff; h != nil && h.To == region && local.Live() {
-		p.Operation = PreUpdatePrimary
-		p.Init = family.Init{By: h.By, Caller: h.Caller}
-		agreed := local.Updating && local.Ready == h.Attempt
-		return p, !agreed
+	if h := r.Handoff; h != nil && h.To == region && local.Live() { // the primary proposes to move here
+		request.Operation = PreUpdatePrimary
+		request.Init = family.Init{By: h.By, Caller: h.Caller}
+		agreed := local.Updating && local.Ready == h.Attempt // Ready is the attempt that region consented to
+		return request, !agreed
 	}
 	for i := range r.Members {
 		m := &r.Members[i]
@@ -125,13 +129,13 @@ func ConsentNeeded(region string, local *family.MemberState, r *family.Record) (
 		if !isNewReplica {
 			continue
 		}
-		p.Operation = PreReplicate
+		request.Operation = PreReplicate
 		if m.Init != nil { // the caller and parameters of ReplicateKey
-			p.Init = *m.Init
+			request.Init = *m.Init
 		}
-		return p, true
+		return request, true
 	}
-	return p, false
+	return request, false
 }
 
 // truncate limits s to maxText bytes without splitting a UTF-8 character.

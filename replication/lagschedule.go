@@ -28,52 +28,59 @@ func (c *LagSchedule) Note(p *lagprofile.Profile, ref keyengine.Ref, l *family.M
 	c.changes.note(ref, l, at, at-p.Longest().Milliseconds())
 }
 
-// Dues returns the earliest times at which Region self may send key ref's record, key material and
-// status report to the peer to. confirmed is the last report that the peer acknowledged. Each delay
-// runs from the oldest unacknowledged change, so that frequent changes cannot postpone sending
-// forever. The delays are sampled from lag profile p, and l is the key's local state.
+// Dues simulates replication delay. It returns the earliest times at which Region self may send the
+// peer to each kind of update for key ref: the key record (the replicated state), the key material, and
+// a replica's status report. confirmed is the last report that the peer acknowledged.
+//
+// Each time is that of a change plus a delay sampled from profile, which has a distribution for each
+// class of update. The change is the oldest one that the peer has not acknowledged, so that frequent
+// changes cannot postpone sending forever.
 func (c *LagSchedule) Dues(
-	p *lagprofile.Profile,
+	profile *lagprofile.Profile,
 	self string,
 	ref keyengine.Ref,
-	l *family.MemberState,
+	local *family.MemberState,
 	to string,
 	confirmed Confirmed,
 	now int64,
-) (d Dues) {
-	if p.Instant() {
-		return d
+) (due Dues) {
+	if profile.Instant() {
+		return due
 	}
 	link := lagprofile.Link{From: self, To: to}
 	// after adds a sampled delay to base. change names the update, so that it always gets the same delay.
 	after := func(base int64, class lagprofile.Class, change string) int64 {
-		return base + p.Delay(link, class, ref.KeyID, change).Milliseconds()
+		return base + profile.Delay(link, class, ref.KeyID, change).Milliseconds()
 	}
-	member := memberOf(l, to) // the peer's entry in the key record, or nil
-	status := statusOf(l, to) // the peer's latest status report, or nil
-	class := recordClass(self, l, member, status)
+	member := memberOf(local, to) // the peer's entry in the key record, or nil
+	status := statusOf(local, to) // the peer's latest status report, or nil
+	class := recordClass(self, local, member, status)
 	isNewReplica := class == lagprofile.Appearance
 	if class == lagprofile.Primary { // some steps of moving the primary take a shorter delay
-		class = handoffClass(p, link, &l.Shared)
+		class = handoffClass(profile, link, &local.Shared)
 	}
 	// member.Inc, the incarnation, is the version of the record that added the peer's replica.
 	switch {
 	case status != nil && member != nil && status.Inc == member.Inc: // that replica has reported its record version
-		changedAt := c.changes.firstRecordAfter(ref, l, status.Applied, now)
-		d.Record = after(changedAt, class, "after "+status.Applied.String())
+		changedAt := c.changes.firstRecordAfter(ref, local, status.Applied, now)
+		due.Record = after(changedAt, class, "after "+status.Applied.String())
 	case isNewReplica:
-		d.Record = after(c.changes.recordTime(ref, l, member.Inc, now), class, "of "+member.Inc.String())
+		addedAt := c.changes.recordTime(ref, local, member.Inc, now)
+		due.Record = after(addedAt, class, "of "+member.Inc.String())
 	default: // the peer's record version is unknown
-		d.Record = after(c.changes.recordTime(ref, l, l.Shared.Version, now), class, "of "+l.Shared.Version.String())
+		writtenAt := c.changes.recordTime(ref, local, local.Shared.Version, now)
+		due.Record = after(writtenAt, class, "of "+local.Shared.Version.String())
 	}
-	d.Materials = d.Record
-	if isCreating(member, status) && !l.Shared.External() { // imported material is never sent
-		createdAt := c.changes.recordTime(ref, l, member.Inc, now)
-		d.Materials = max(d.Record, after(createdAt, lagprofile.Creation, "since "+member.Inc.String()))
+	// Key material travels with the record, except that a new replica's may come later, which keeps it Creating.
+	due.Materials = due.Record
+	if isCreating(member, status) && !local.Shared.External() { // imported material is never sent
+		createdAt := c.changes.recordTime(ref, local, member.Inc, now)
+		due.Materials = max(due.Record, after(createdAt, lagprofile.Creation, "since "+member.Inc.String()))
 	}
-	statusChangedAt := c.changes.firstStatusAfter(ref, l, confirmed, now)
-	d.Status = after(statusChangedAt, lagprofile.Status, fmt.Sprintf("%v %d", l.Inc, l.SV))
-	return d
+	statusChangedAt := c.changes.firstStatusAfter(ref, local, confirmed, now)
+	statusVersion := fmt.Sprintf("%v %d", local.Inc, local.SV)
+	due.Status = after(statusChangedAt, lagprofile.Status, statusVersion)
+	return due
 }
 
 // recordClass returns which category of simulated delay applies to sending l's key record to the

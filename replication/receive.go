@@ -262,34 +262,38 @@ func (s *session) decodeRecoveryQuery(e *Envelope, m *relay.Message) error {
 	return nil
 }
 
-// encodeResponse converts the state machine's response to wire format and encrypts any key material
-// in it.
-func (s *session) encodeResponse(m *relay.Message, a *relay.Answer) (out *AnswerBody, sealed *Sealed, err error) {
-	switch a.Code {
+// encodeResponse converts the replication state machine's response to a peer's request to wire format.
+// Any key material in it is returned separately, in sealed, encrypted to the peer.
+func (s *session) encodeResponse(
+	request *relay.Message, resp *relay.Answer,
+) (out *AnswerBody, sealed *Sealed, err error) {
+	switch resp.Code {
 	case relay.Later:
 		return &AnswerBody{Code: CodeRetry}, nil, nil
 	case relay.Refused:
-		return nil, nil, fmt.Errorf("%w: %s", errMalformed, a.Reason)
+		return nil, nil, fmt.Errorf("%w: %s", errMalformed, resp.Reason)
 	}
-	if _, ok := m.Body.(relay.Probe); ok { // a heartbeat's response announces this Region's HPKE public key
-		key, err := s.announcement(m.From, a.Probe)
+	if _, ok := request.Body.(relay.Probe); ok { // a heartbeat's response announces this Region's HPKE public key
+		key, err := s.announcement(request.From, resp.Probe)
 		return &AnswerBody{Code: CodeKey, Key: key}, nil, err
 	}
-	// A restored key can hold the ID of key material whose bytes were crypto-shredded. Such material
-	// is listed in Lacks as well as Held, so that a recovering peer does not wait for it.
+	// Held lists key material that this Region has, and Lacks what it is missing. A restored key can have
+	// the ID of material whose bytes were crypto-shredded. That ID goes in both lists, so that a
+	// recovering peer does not wait for it.
 	out = &AnswerBody{
 		Code:    CodeOK,
-		Version: a.Version,
-		Inc:     a.Inc,
-		SV:      a.SV,
-		Lacks:   append(s.unstored(a.Held), a.Lacks...),
-		Held:    a.Held,
-		Lives:   a.Lives,
+		Version: resp.Version, // of the local key record
+		Inc:     resp.Inc,     // the local replica's incarnation
+		SV:      resp.SV,      // and its status version
+		Lacks:   append(s.unstored(resp.Held), resp.Lacks...),
+		Held:    resp.Held,
+		Lives:   resp.Lives,
 	}
-	if r := a.Record; r != nil {
+	if r := resp.Record; r != nil { // the peer needs this Region's key record
 		out.Code, out.Record = CodeNewer, s.recordBody(r)
-		sealed, err = s.seal(m.From, &r.Record, r.Record.Version, r.Carried)
-		if errors.Is(err, errNoKey) { // send the record alone; the peer will report the missing material
+		sealed, err = s.seal(request.From, &r.Record, r.Record.Version, r.Carried)
+		// Without the peer's public key, send the record alone. The peer will report the missing material.
+		if errors.Is(err, errNoKey) {
 			err = nil
 		}
 	}

@@ -141,37 +141,40 @@ func (s *session) level(to string) (level uint32) {
 
 // handleResponse converts a peer's response for the replication state machine, and stores any HPKE
 // public key or signed log checkpoint that the response carries. kind is the kind of the request, and
-// e is the envelope in which response a arrived.
-func (s *session) handleResponse(ctx context.Context, kind Kind, a *AnswerBody, e *Envelope) (*relay.Answer, error) {
+// envelope is the one in which resp arrived.
+func (s *session) handleResponse(
+	ctx context.Context, kind Kind, resp *AnswerBody, envelope *Envelope,
+) (*relay.Answer, error) {
 	out := &relay.Answer{
-		Life:    e.SrcLife,
-		Reason:  a.Reason,
-		Version: a.Version,
-		Inc:     a.Inc,
-		SV:      a.SV,
-		Lacks:   a.Lacks,
-		Held:    a.Held,
-		Lives:   a.Lives,
+		Life:    envelope.SrcLife,
+		Reason:  resp.Reason,
+		Version: resp.Version,
+		Inc:     resp.Inc,
+		SV:      resp.SV,
+		Lacks:   resp.Lacks,
+		Held:    resp.Held,
+		Lives:   resp.Lives,
 	}
 	isHeartbeat := kind == KindKey
 	switch {
-	case a.Code == CodeKey && isHeartbeat:
-		s.link(e.Src).update(a.Key, e.SrcLife, true)
-		s.recordHead(e.Src, a.Key)
-		out.Probe = relay.Probe{Seen: a.Key.LifeSeen, Level: a.Key.Level}
-	case a.Code == CodeOK && !isHeartbeat: // a plain acknowledgment
-	case a.Code == CodeNewer: // the peer attached its own key record
-		record, received, err := s.unpack(ctx, e, a.Record)
+	case resp.Code == CodeKey && isHeartbeat:
+		const inResponse = true // so the key cannot be a replay
+		s.link(envelope.Src).update(resp.Key, envelope.SrcLife, inResponse)
+		s.recordHead(envelope.Src, resp.Key)
+		out.Probe = relay.Probe{Seen: resp.Key.LifeSeen, Level: resp.Key.Level}
+	case resp.Code == CodeOK && !isHeartbeat: // a plain acknowledgment
+	case resp.Code == CodeNewer: // the peer attached its own key record
+		record, received, err := s.unpack(ctx, envelope, resp.Record)
 		if err != nil && !errors.Is(err, errCannotOpen) { // key material that cannot be decrypted will be resent
-			return nil, fmt.Errorf("newer key record from %s: %w", e.Src, err)
+			return nil, fmt.Errorf("newer key record from %s: %w", envelope.Src, err)
 		}
 		out.Record, out.Secrets = record, received
-	case a.Code == CodeRetry:
+	case resp.Code == CodeRetry:
 		out.Code = relay.Later
 	default: // a rejection, or a code that does not fit the request
 		out.Code = relay.Refused
 		s.counters.refused.Add(1)
-		s.log.Warn("peer rejected a replication request", "by", e.Src, "kind", kind, "reason", a.Reason)
+		s.log.Warn("peer rejected a replication request", "by", envelope.Src, "kind", kind, "reason", resp.Reason)
 	}
 	return out, nil
 }

@@ -84,10 +84,11 @@ func StartServer(c ServerConfig) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("nats server: %w", err)
 	}
-	s.nats.SetLoggerV2(s.log, false, false, false)
+	const logDebug, logTrace, logSystemTrace = false, false, false
+	s.nats.SetLoggerV2(s.log, logDebug, logTrace, logSystemTrace)
 	s.nats.Start()
-	// Connect now instead of on becoming leader: a TLS-first server delays an in-process connection
-	// by 50 ms (see createClientEx in nats-server).
+	// Open this node's own connection now, although it is needed only as Raft leader: a TLS-first server
+	// delays an in-process connection by 50 ms (see createClientEx in nats-server).
 	go s.conn()
 	if s.listener != nil {
 		go s.accept()

@@ -81,8 +81,8 @@ func (r *Relay) BeginBacklog(since uint64) Backlog {
 // State.
 func (r *Relay) FinishBacklog(b *Backlog) {
 	b.Links = r.Lag()
-	// If a peer has seen this Region in a later life (recovery epoch), the Region has lost part of its
-	// log. The recovery work for its keys is not known until it starts a new life.
+	// A Region's life is a counter that increases when it loses part of its log. If a peer has seen a later
+	// life (outlived) than the current one, recovery has yet to start, and its work cannot be listed.
 	recoveryDue := r.outlived > r.life
 	b.PendingAll = !recoveryDue
 	add := func(key PendingKey) {
@@ -96,7 +96,7 @@ func (r *Relay) FinishBacklog(b *Backlog) {
 		add(PendingKey{Ref: ref})
 	}
 	for _, l := range r.links {
-		dormant := r.Lazy && !l.used // a dormant link runs no anti-entropy
+		dormant := r.Lazy && !l.used // a link that nothing has needed yet runs no anti-entropy
 		if !l.compared && !dormant {
 			b.Uncompared = append(b.Uncompared, l.peer)
 		}

@@ -130,7 +130,7 @@ func write(path, tag string, binaries []string) error {
 		return err
 	}
 	defer f.Close()
-	a := &archive{tar.NewWriter(f), map[string]bool{}}
+	a := &archive{tar: tar.NewWriter(f), written: map[string]bool{}}
 	var images []descriptor
 	var legacyList []legacyManifest
 	for i, arg := range binaries {
@@ -203,7 +203,12 @@ func (a *archive) image(arch, binary string) (d descriptor, legacy legacyManifes
 	if err != nil {
 		return d, legacy, err
 	}
-	c, err := a.json(typeConfig, config{arch, "linux", runtimeConfig(), rootFS{"layers", []string{digest(files)}}})
+	c, err := a.json(typeConfig, config{
+		Architecture: arch,
+		OS:           "linux",
+		Config:       runtimeConfig(),
+		RootFS:       rootFS{Type: "layers", DiffIDs: []string{digest(files)}}, // of the uncompressed layer
+	})
 	if err != nil {
 		return d, legacy, err
 	}
@@ -213,7 +218,7 @@ func (a *archive) image(arch, binary string) (d descriptor, legacy legacyManifes
 		Config:        &c,
 		Layers:        []descriptor{layer},
 	})
-	d.Platform = &platform{arch, "linux"}
+	d.Platform = &platform{Architecture: arch, OS: "linux"}
 	return d, legacyManifest{Config: blobPath(c.Digest), Layers: []string{blobPath(layer.Digest)}}, err
 }
 

@@ -80,7 +80,8 @@ func (g *generator) writeStruct(out *bytes.Buffer, name string, s shape) error {
 	}
 	var firstErr error
 	s.Members.each(func(member string, r ref) {
-		typ, err := g.goType(r.Shape, true)
+		const isField = true // a scalar or struct becomes a pointer
+		typ, err := g.goType(r.Shape, isField)
 		if err != nil && firstErr == nil {
 			firstErr = fmt.Errorf("%s.%s: %w", name, member, err)
 		}
@@ -139,7 +140,8 @@ func (g *generator) goType(name string, member bool) (string, error) {
 	case s.Type == "blob":
 		return "[]byte", nil
 	case s.Type == "list":
-		element, err := g.goType(s.Member.Shape, false)
+		const isField = false // a list's elements cannot be absent
+		element, err := g.goType(s.Member.Shape, isField)
 		return "[]" + element, err
 	case s.Type == "map" && g.Shapes.by[s.Key.Shape].Type == "string" && g.Shapes.by[s.Value.Shape].Type == "string":
 		return "map[string]string", nil

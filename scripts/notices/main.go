@@ -141,7 +141,8 @@ func findLicences(p goPackage, files map[string]string) error {
 		}
 		for _, e := range entries {
 			isLicence := licenceFile.MatchString(e.Name())
-			if e.IsDir() || filepath.Ext(e.Name()) == ".go" || (!isLicence && !noticeFile.MatchString(e.Name())) {
+			isLegalText := isLicence || noticeFile.MatchString(e.Name())
+			if !isLegalText || e.IsDir() || filepath.Ext(e.Name()) == ".go" {
 				continue
 			}
 			licensed = licensed || isLicence

@@ -30,8 +30,8 @@ type checkResult struct {
 }
 
 // do calls check, or returns its cached result. The cache key is the file's name, size and
-// modification time, plus variant. Successes are cached, and so are errors for which permanent
-// returns true.
+// modification time, plus variant, which tells different checks of one file apart. Successes are cached,
+// and so are errors for which permanent returns true.
 func (c *checkCache) do(
 	ctx context.Context, file, variant string, permanent func(error) bool, check func() (Info, error),
 ) (Info, error) {

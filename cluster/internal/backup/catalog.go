@@ -115,16 +115,16 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 	if err != nil {
 		return nil, err
 	}
-	rings := map[string]*Rings{}
+	rings := map[string]*Rings{} // by directory; nil for one that is missing or unreachable
 	for _, dir := range ringDirs {
 		if _, err := os.Stat(dir); err == nil {
 			rings[dir] = NewRings(ctx, []string{dir})
 		}
 	}
-	var inherited, unchecked *layout.Backup
+	var inherited, unchecked *layout.Backup // the newest of each
 	for _, b := range known {
-		info, err := checks.do(ctx, b.File, "", unusable, func() (Info, error) { return Inspect(ctx, b.File) })
-		if unusable(err) {
+		info, err := inspectCached(ctx, b.File)
+		if unusable(err) { // damaged or deleted
 			continue
 		}
 		if err != nil {
@@ -134,14 +134,16 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 		if info.Region != region || !BelongsTo(info, cluster) {
 			continue
 		}
+		// Neither test suffices alone: a copy of the data directory has the same cluster ID, and Wrote
+		// also accepts the backup that this cluster was restored from, which is in its catalog.
 		own := info.ClusterID == cluster.ID && c.Wrote(region, b.File)
 		if !own && inherited != nil { // known is newest first
 			continue
 		}
-		dirs := append([]string{b.Keyring}, ringDirs...)
+		dirs := append([]string{b.Keyring}, ringDirs...) // try the directory recorded for b first
 		i := slices.IndexFunc(dirs, func(dir string) bool { return rings[dir] != nil && c.decrypts(rings[dir], info) })
 		if i < 0 {
-			if rings[b.Keyring] == nil {
+			if rings[b.Keyring] == nil { // the operator may still have its key ring
 				unchecked = cmp.Or(unchecked, &b)
 			}
 			continue
@@ -153,6 +155,12 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 		inherited = &b
 	}
 	return cmp.Or(inherited, unchecked), nil
+}
+
+// inspectCached is like Inspect, but reuses a recent success, or a recent finding that the file is unusable.
+func inspectCached(ctx context.Context, file string) (Info, error) {
+	const variant = "" // only a trial restore depends on more than the file
+	return checks.do(ctx, file, variant, unusable, func() (Info, error) { return Inspect(ctx, file) })
 }
 
 // known returns a Region's backups, newest first: those in the catalog and those found at the
@@ -170,8 +178,8 @@ func (c Catalog) known(ctx context.Context, cluster *layout.Cluster, region stri
 		ringDirs = append(ringDirs, ringDir)
 		entries, _ := list(ctx, s.To) // if the place is unreachable, the recorded backups remain
 		for _, e := range entries {
-			known := slices.ContainsFunc(backups, func(b layout.Backup) bool { return b.File == e.path })
-			if e.region == region && !e.failed && !known {
+			inCatalog := slices.ContainsFunc(backups, func(b layout.Backup) bool { return b.File == e.path })
+			if e.region == region && !e.failed && !inCatalog {
 				found := layout.Backup{File: e.path, Keyring: ringDir, Time: e.time.Format(time.RFC3339)}
 				backups = append(backups, found)
 			}
@@ -182,6 +190,7 @@ func (c Catalog) known(ctx context.Context, cluster *layout.Cluster, region stri
 			ringDirs = append(ringDirs, b.Keyring)
 		}
 	}
+	// f.Newest has no file before the first backup, although it may already name a key ring directory.
 	backups = slices.DeleteFunc(backups, func(b layout.Backup) bool { return b.File == "" })
 	// The times are in UTC, so text order is time order.
 	slices.SortStableFunc(backups, func(a, b layout.Backup) int { return cmp.Compare(b.Time, a.Time) })

@@ -50,10 +50,10 @@ func (m *Manager) destroy(ctx context.Context, c change) error {
 	if err != nil {
 		return err
 	}
-	allowed := o.mayReplace
+	allowed := o.mayReplace // the basic rule, which expiry and shredding narrow
 	switch c.op {
 	case expireBackup:
-		allowed = o.ofBackups().mayExpire
+		allowed = o.ofBackups().mayExpire // includes what it wrote there under former owner IDs
 	case expireRing:
 		allowed = o.mayExpire
 	case supersedeRing, shredRing:

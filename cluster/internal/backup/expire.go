@@ -14,7 +14,8 @@ func (m *Manager) cutoff(newest time.Time) time.Time {
 }
 
 // expire deletes the schedule's own backups that are older than cutoff, and then the key ring copies
-// that only those backups needed.
+// that only those backups needed. Clusters can share storage, so it skips the files that another one wrote
+// (errNotOwner).
 func (m *Manager) expire(ctx context.Context, cutoff time.Time) error {
 	o, err := m.owner()
 	if err != nil {
@@ -26,7 +27,8 @@ func (m *Manager) expire(ctx context.Context, cutoff time.Time) error {
 	}
 	var remaining []storedBackup
 	for _, b := range backups {
-		if !b.time.Before(cutoff) || !o.ofBackups().mayExpire(b.origin) {
+		expires := b.time.Before(cutoff) && o.ofBackups().mayExpire(b.origin)
+		if !expires {
 			remaining = append(remaining, b)
 			continue
 		}
@@ -67,7 +69,7 @@ func (m *Manager) ringExpired(c ringCopy, copies []ringCopy, remaining []storedB
 	return !slices.ContainsFunc(remaining, func(b storedBackup) bool {
 		supersedes := func(next ringCopy) bool {
 			sameWriter := next.ClusterID == c.ClusterID && next.Owner == c.Owner && next.Region == c.Region
-			return sameWriter && next.key != c.key && !next.First.Before(c.Last) && !next.First.After(b.time)
+			return sameWriter && next.dirName != c.dirName && !next.First.Before(c.Last) && !next.First.After(b.time)
 		}
 		sameCluster := b.ClusterID == c.ClusterID || b.unreadable
 		// A manual backup pins its own generation, and its name need not be its time.

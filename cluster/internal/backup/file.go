@@ -200,42 +200,44 @@ func Files(ctx context.Context, names ...string) (files []string, err error) {
 	return files, nil
 }
 
-// Select resolves name, a file or a directory, to backups. From a directory it selects each
-// Region's newest intact backup that has a key ring in rings and for which accept returns nil;
-// other files are skipped with a warning. A nonempty only argument restricts the selection to that
-// Region. The second result maps each Region whose files were all skipped to the reason for its
-// newest file.
+// Select returns the backups to restore from name, which is a file or a directory. From a directory it
+// selects each Region's newest backup that is intact, has a key ring in rings, and passes accept. It skips
+// other files with a warning. If onlyRegion is not empty, it ignores the other Regions.
+//
+// The second result maps each Region whose files were all skipped to the reason for its newest file.
 func Select(
-	ctx context.Context, name, only string, rings *Rings, accept func(Info) error, logf Logf,
+	ctx context.Context, name, onlyRegion string, rings *Rings, accept func(Info) error, logf Logf,
 ) ([]Info, map[string]error, error) {
 	entries, err := expand(ctx, name)
 	if err != nil {
 		return nil, nil, err
 	}
-	if entries == nil {
+	if entries == nil { // name is a file
 		info, err := Inspect(ctx, name)
 		return []Info{info}, nil, err
 	}
 	slices.SortStableFunc(entries, func(a, b entry) int { return b.time.Compare(a.time) })
 	var chosen []Info
-	skipped, done := map[string]error{}, map[string]bool{}
-	// Only a scheduled backup has its Region in its name. For other files it is empty until they are
-	// read.
-	wanted := func(region string) bool { return only == "" || region == "" || region == only }
-	for _, e := range entries {
-		if e.failed || done[e.region] || !wanted(e.region) {
+	skipped := map[string]error{}
+	hasScheduled := map[string]bool{} // Regions for which a usable scheduled backup was found
+	// Only a scheduled backup has its Region in its name (e.region). Any other file must be read to tell.
+	mayBeWanted := func(region string) bool { return onlyRegion == "" || region == "" || region == onlyRegion }
+	for _, e := range entries { // newest first
+		if e.failed || hasScheduled[e.region] || !mayBeWanted(e.region) {
 			continue
 		}
 		info, err := Inspect(ctx, e.path)
-		switch {
-		case err != nil && !unusable(err): // the file may be intact, so an older backup would lose data needlessly
+		if err != nil && !unusable(err) { // the file may be intact, so an older backup would lose data needlessly
 			return nil, nil, err
-		case !wanted(info.Region):
+		}
+		if !mayBeWanted(info.Region) {
 			continue
-		case err == nil:
-			if _, err = rings.candidates(info); err == nil {
-				err = accept(info)
-			}
+		}
+		if err == nil {
+			err = rings.Find(info) // fails if there is no key ring for it
+		}
+		if err == nil {
+			err = accept(info)
 		}
 		region := cmp.Or(info.Region, e.region)
 		if err != nil {
@@ -246,7 +248,7 @@ func Select(
 			continue
 		}
 		if e.region != "" {
-			done[e.region] = true // older scheduled backups need not be read
+			hasScheduled[e.region] = true // older scheduled backups need not be read
 		}
 		// Copying a file resets its modification time, so backups of the same cluster are ordered
 		// by log position instead.

@@ -74,9 +74,11 @@ type storedBackup struct {
 
 func (b storedBackup) ledgerKey() string { return strings.TrimSuffix(b.path, failedSuffix) }
 
-// survey lists the Region's backups at the destination of scheduled backups. It also updates the ledger,
-// the local record of who wrote each file: it adds new files and drops missing ones, except scheduled
-// backups from cutoff or later. It reads a file's header only if the ledger lacks its cluster ID.
+// survey lists the Region's backups at the destination of scheduled backups, each with who wrote it. That
+// comes from the ledger, a local record of the files there, or else from the file's header.
+//
+// It then brings the ledger up to date: it adds the files that are new, and drops those that are gone.
+// A missing scheduled backup keeps its entry until it is older than cutoff, the limit of retention.
 func (m *Manager) survey(ctx context.Context, cutoff time.Time) ([]storedBackup, error) {
 	entries, err := list(ctx, m.Schedule.To)
 	if err != nil {
@@ -94,7 +96,7 @@ func (m *Manager) survey(ctx context.Context, cutoff time.Time) ([]storedBackup,
 		}
 		b := storedBackup{entry: e}
 		b.ledgerEntry = l.Files[b.ledgerKey()]
-		if b.ClusterID == "" {
+		if b.ClusterID == "" { // the ledger does not know the writer
 			b.ClusterID, err = readClusterID(ctx, b.path)
 			b.unreadable = err != nil
 		}
@@ -110,7 +112,7 @@ func (m *Manager) survey(ctx context.Context, cutoff time.Time) ([]storedBackup,
 			return !present && !recent
 		})
 		for path, e := range listed {
-			if files[path].ClusterID == "" {
+			if files[path].ClusterID == "" { // never overwrite a known writer
 				files[path] = e
 			}
 		}

@@ -53,12 +53,13 @@ func (p *PrunePlan) survivors(ctx context.Context) (map[materialID]bool, error) 
 	var firstFailure error
 	newestFirst := slices.Insert(slices.Clone(p.catalog.Earlier[p.m.Name]), 0, p.catalog.Newest[p.m.Name])
 	for _, b := range newestFirst {
-		entry, listed := ledger.Files[b.File]
-		if b.File == "" || (listed && p.owner.inheritedBackup(entry)) {
+		entry, listed := ledger.Files[b.File] // who wrote the file
+		inherited := listed && p.owner.inheritedBackup(entry)
+		if b.File == "" || inherited {
 			continue
 		}
 		info, err := Inspect(ctx, b.File)
-		if err == nil && info.ClusterID != p.owner.clusterID {
+		if err == nil && info.ClusterID != p.owner.clusterID { // such as the backup that it was restored from
 			continue
 		}
 		var recovered map[materialID]bool
@@ -68,6 +69,7 @@ func (p *PrunePlan) survivors(ctx context.Context) (map[materialID]bool, error) 
 		if err == nil {
 			return recovered, nil
 		}
+		// An error such as a full disk says nothing about the backup, unlike damage or a missing file.
 		if inconclusive(err) && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("nothing was pruned, because the trial restore of %s cannot run: %w", b.File, err)
 		}

@@ -173,7 +173,8 @@ func (m *Manager) writeScheduled(ctx context.Context, at time.Time) (info Info, 
 		if err := m.step("claim backup name"); err != nil { // tests simulate a crash here
 			return info, err
 		}
-		// Record the file before writing it, so that it expires even after a crash.
+		// Record the file before writing it, so that it expires even after a crash. A crash can also leave
+		// the entry on another cluster's file, so expireBackup checks the cluster ID in the file's header.
 		claimed := false
 		err = m.updateLedger(func(files map[string]ledgerEntry) {
 			if files[file].ClusterID == "" {

@@ -49,11 +49,13 @@ type PrunePlan struct {
 // pruneStep makes one of the planned changes.
 type pruneStep func(context.Context) error
 
-// PlanPrune plans to delete the inherited backups and key ring copies that are past the retention
-// period, or all of them, and to shred the Region's deleted key material in the other copies. It changes
-// none of those files. Inherited files are those that the Region may not expire or shred automatically,
-// such as the files of a cluster that it was restored or copied from. The plan lists the keys that each
-// change loses.
+// PlanPrune plans the cleanup of the Region's inherited files, and changes none of them. Those are the
+// backups and key ring copies that it may not expire or shred automatically, such as the files of a
+// cluster that it was restored or copied from.
+//
+// The plan deletes the files that are past the retention period, or every one if all is set. In the
+// remaining key ring copies, it shreds the key material that the Region has deleted. It lists the keys
+// that each change loses.
 func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err error) {
 	pruner := *m
 	pruner.pruning = true // lets the plan's steps change inherited files
@@ -142,26 +144,27 @@ func (p *PrunePlan) planBackups(ctx context.Context) error {
 	return nil
 }
 
-// planRingDir adds a step to the plan for each inherited key ring copy in dir, that is, each one that
-// only a prune may change. The step deletes the copy if it has expired or p.all is set. Otherwise it
-// shreds the Region's deleted key material in the copy, if there is any.
+// planRingDir plans to delete or shred each inherited key ring copy in dir. A copy is inherited if the
+// Region may not shred it without the operator's consent, as when it comes from a cluster that this one
+// was restored or copied from. It is deleted if no backup needs it any more, or if p.all is set.
 func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
 	copies, _, err := readCopies(dir)
 	if err != nil {
 		return err
 	}
-	o := p.owner.inRingDir(dir)
+	o := p.owner.inRingDir(dir) // the ownership rules for this directory
+	// Copies normally have a directory under dir/generations. A loose one lies elsewhere in dir.
 	for _, c := range slices.Concat(copies, looseCopies(ctx, dir, copies)) {
-		isLoose := c.key == "" // outside the "generations" subdirectory, so it has no name there yet
-		duplicate := isLoose && containsGeneration(copies, c.manifest)
+		duplicate := c.isLoose() && containsGeneration(copies, c.manifest)
+		// Opening a ring can need a passphrase, so first rule out what the copy's manifest can.
 		if duplicate || !o.mayInherit(c) {
 			continue
 		}
-		if isLoose { // the step first moves it into "generations", under this name
-			c.key = (&ringDir{copies: copies}).newKey(c.manifest)
+		if c.isLoose() { // the planned step will first move it into this directory
+			c.dirName = (&ringDir{copies: copies}).newDirName(c.manifest)
 			copies = append(copies, c)
 		}
-		r, inherited, err := p.open(ctx, o, c)
+		ring, inherited, err := p.open(ctx, o, c) // decides also for a copy without a manifest
 		if err != nil {
 			return err
 		}
@@ -170,28 +173,41 @@ func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
 		}
 		expired := p.m.Schedule != nil && p.m.ringExpired(c, copies, p.backups, p.cutoff)
 		if p.all || expired {
-			lost, err := p.decryptedBy(ctx, r)
-			if err != nil {
-				return err
-			}
-			remove := p.inRingDir(dir, c.key, r.manifest, (*ringDir).remove)
-			loss := p.add(actionDeleteRing, c.path, r.origin(), lost, remove)
-			loss.Incomplete = true // the ring may also decrypt keys in backups that this cluster does not know
-			continue
+			err = p.planDeleteCopy(ctx, dir, ring)
+		} else {
+			err = p.planShredCopy(ctx, dir, ring)
 		}
-		shred := func(d *ringDir, ctx context.Context, c ringCopy) error { return d.shred(ctx, c, p.live) }
-		if err := p.planShred(ctx, r, p.inRingDir(dir, c.key, r.manifest, shred)); err != nil {
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// planDeleteCopy adds a step that deletes the key ring copy r from dir.
+func (p *PrunePlan) planDeleteCopy(ctx context.Context, dir string, r retainedRing) error {
+	lost, err := p.decryptedBy(ctx, r)
+	if err != nil {
+		return err
+	}
+	remove := p.stepOnCopy(dir, r.dirName, r.manifest, (*ringDir).remove)
+	loss := p.add(actionDeleteRing, r.path, r.origin(), lost, remove)
+	loss.Incomplete = true // the ring may also decrypt keys in backups that this cluster does not know
+	return nil
+}
+
+// planShredCopy adds a step that shreds the Region's deleted key material in the key ring copy r in dir,
+// if it has any.
+func (p *PrunePlan) planShredCopy(ctx context.Context, dir string, r retainedRing) error {
+	shred := func(d *ringDir, ctx context.Context, c ringCopy) error { return d.shred(ctx, c, p.live) }
+	return p.planShred(ctx, r, p.stepOnCopy(dir, r.dirName, r.manifest, shred))
+}
+
 // mayInherit reports whether a key ring copy may be an inherited one of the Region. Only opening a copy
 // without a manifest can tell, and the operator must learn if that fails.
 func (o owner) mayInherit(c ringCopy) bool {
 	if c.Region == "" {
-		return c.key != "" || (o.related(c.origin()) && exists(c.file(keystoreFile)))
+		return !c.isLoose() || (o.related(c.origin()) && exists(c.file(keystoreFile)))
 	}
 	return c.Region == o.region && o.inheritedRing(c.origin())
 }
@@ -202,11 +218,11 @@ func (p *PrunePlan) open(ctx context.Context, o owner, c ringCopy) (r retainedRi
 	return r, ok && o.inheritedRing(r.origin()), err
 }
 
-// inRingDir returns a step that locks a ring directory and changes the copy with the given key. It
+// stepOnCopy returns a step that locks a ring directory and changes the copy with the given dirName. It
 // first absorbs the loose rings of the same generation and owner, which would otherwise keep decrypting what
 // the copy no longer does.
-func (p *PrunePlan) inRingDir(
-	dir, key string, of manifest, change func(*ringDir, context.Context, ringCopy) error,
+func (p *PrunePlan) stepOnCopy(
+	dir, dirName string, of manifest, change func(*ringDir, context.Context, ringCopy) error,
 ) pruneStep {
 	return func(ctx context.Context) error {
 		return p.m.withRingDir(ctx, dir, func(d *ringDir) error {
@@ -218,7 +234,7 @@ func (p *PrunePlan) inRingDir(
 					return err
 				}
 			}
-			c, ok := d.find(key)
+			c, ok := d.find(dirName)
 			if !ok {
 				return nil
 			}
@@ -323,11 +339,14 @@ func (o owner) recordedOrigins(dir string, oldNodeDir bool) (origins []origin) {
 			origins = append(origins, c.origin())
 		}
 	}
-	// A ring at the top level of dir has no manifest, so the cluster.json beside it identifies it. The
-	// ring of a live data directory is not a copy.
+	// dir can have one more ring, at its top level. That has no manifest, so the cluster.json beside it
+	// identifies it.
 	files, _ := readFiles(dir, clusterFile)
 	savedWith := parseCluster(files)
-	if savedWith == nil || !exists(filepath.Join(dir, keystoreFile)) || (!oldNodeDir && isDataDir(dir)) {
+	if savedWith == nil || !exists(filepath.Join(dir, keystoreFile)) {
+		return origins
+	}
+	if !oldNodeDir && isDataDir(dir) { // the ring is in use, and not a copy
 		return origins
 	}
 	r, hasRegion := savedWith.Region(o.region)

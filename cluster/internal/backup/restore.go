@@ -33,10 +33,13 @@ func (r *Rings) Find(b Info) error {
 	return err
 }
 
-// Restore replays a backup into a new snapshot file at the path to, using the key ring that decrypts the
-// most key material. It tries each candidate ring on a temporary file and keeps the best result. If
-// every ring has the wrong wrapping key for some material, it falls back to a partial restore with the
-// nearest match, provided that r.Partial allows it.
+// Restore replays backup b into a new snapshot file at the path to. Several key rings may fit, because
+// every recovery of a Region starts a new life (recovery epoch) with a new ring. Restore tries each on a
+// temporary file, and keeps the result in which the most key material was unwrapped.
+//
+// A ring that merely lacks a wrapping key loses that material. One that has a different key in its place
+// is wrong. If all rings are wrong, Restore falls back to a partial restore with the nearest match,
+// provided that r.Partial allows it.
 func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Restored, err error) {
 	candidates, err := r.candidates(b)
 	if err != nil {
@@ -46,34 +49,34 @@ func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Rest
 		parent  source   // the ring that produced best, from which the restored Region's ring derives
 		nearest mismatch // the wrong ring that decrypted the most
 	)
-	for i, s := range candidates {
-		restored, err := r.replay(b, to+".candidate", s, o)
+	temp := to + ".candidate"
+	for i, candidate := range candidates {
+		restored, err := r.replay(b, temp, candidate, o)
 		switch {
 		case errors.Is(err, rebirth.ErrWrongRing):
 			if nearest.err == nil || restored.Unwrapped > nearest.begun.Unwrapped {
-				nearest = mismatch{source: s, begun: restored.Begun, err: err}
+				nearest = mismatch{source: candidate, begun: restored.Begun, err: err}
 			}
 			continue
 		case err != nil: // returned below
-		case parent.ring != nil && restored.Unwrapped <= best.Unwrapped:
-			err = os.Remove(to + ".candidate")
+		case parent.ring != nil && restored.Unwrapped <= best.Unwrapped: // no better than an earlier ring
+			err = os.Remove(temp)
 		default:
-			best, parent = restored, s
-			err = os.Rename(to+".candidate", to)
+			best, parent = restored, candidate
+			err = os.Rename(temp, to)
 		}
 		if err != nil {
 			return best, fmt.Errorf("%s: %w", b.File, err)
 		}
-		// If the key ring is from the backup's own life (recovery epoch), any material that it
-		// cannot decrypt was deleted, so stop searching. Copies of a data directory can each have a
-		// ring of that life, however.
-		ofSameLife := func(s source) bool { return s.Life == max(b.Life, 1) }
+		// What a ring of the backup's own life cannot decrypt was deleted, so no other life's ring can do
+		// better. But copies of a data directory can each have a ring of that life, and all must be tried.
+		ofSameLife := func(s source) bool { return s.Life == max(b.Life, 1) } // 0 also means the first life
 		conclusive := ofSameLife(parent) && best.Unwrapped > 0 && !slices.ContainsFunc(candidates[i+1:], ofSameLife)
 		if len(best.Lost) == 0 || conclusive {
 			break
 		}
 	}
-	if parent.ring == nil {
+	if parent.ring == nil { // every ring was wrong
 		parent = nearest.source
 		best, err = r.restorePartially(b, to, nearest, o)
 		if err != nil {

@@ -70,16 +70,19 @@ func ownerSuffix(id string) string {
 type ringCopy struct {
 	manifest // zero if it cannot be read
 	path     string
-	key      string // the directory's name without its version; empty outside "generations"
+	dirName  string // the directory's name without its version; empty outside "generations"
 	version  int
 }
+
+// isLoose reports whether c lies outside "generations", as the ring at a directory's top level does.
+func (c ringCopy) isLoose() bool { return c.dirName == "" }
 
 func (c ringCopy) file(name string) string { return filepath.Join(c.path, name) }
 
 // readCopies lists the key ring copies in dir's "generations" subdirectory. It returns the latest
 // version of each in copies, and the older versions and temporary directories in stale.
 //
-// A copy's directory is named KEY.VERSION, where KEY may end in +OWNER, and a temporary one
+// A copy's directory is named NAME.VERSION, where NAME may end in +OWNER, and a temporary one
 // .tmp[-CLUSTER[+OWNER]]. The owner ID tells apart data directories that share a cluster ID.
 func readCopies(dir string) (copies, stale []ringCopy, err error) {
 	entries, err := os.ReadDir(filepath.Join(dir, generationsDir))
@@ -99,15 +102,15 @@ func readCopies(dir string) (copies, stale []ringCopy, err error) {
 			continue
 		}
 		suffix := filepath.Ext(e.Name())
-		c.key = strings.TrimSuffix(e.Name(), suffix)
+		c.dirName = strings.TrimSuffix(e.Name(), suffix)
 		c.version, err = strconv.Atoi(strings.TrimPrefix(suffix, "."))
 		if err != nil || !e.IsDir() {
 			continue // not written by Meridian
 		}
 		if c.ClusterID == "" { // the manifest is unreadable, so take the owner from the name
-			_, c.Owner, _ = strings.Cut(c.key, "+")
+			_, c.Owner, _ = strings.Cut(c.dirName, "+")
 		}
-		i := slices.IndexFunc(copies, func(other ringCopy) bool { return other.key == c.key })
+		i := slices.IndexFunc(copies, func(other ringCopy) bool { return other.dirName == c.dirName })
 		if i < 0 {
 			copies = append(copies, c)
 			continue
@@ -120,7 +123,7 @@ func readCopies(dir string) (copies, stale []ringCopy, err error) {
 	// An old version belongs to whoever replaced it. Its own manifest may name a predecessor, or be gone
 	// after an interrupted removal.
 	for i, c := range stale {
-		latest := slices.IndexFunc(copies, func(other ringCopy) bool { return other.key == c.key })
+		latest := slices.IndexFunc(copies, func(other ringCopy) bool { return other.dirName == c.dirName })
 		if latest >= 0 && copies[latest].ClusterID != "" {
 			stale[i].ClusterID, stale[i].Owner = copies[latest].ClusterID, copies[latest].Owner
 		}
@@ -285,24 +288,24 @@ func (d *ringDir) erase(ctx context.Context, c ringCopy) error {
 	return d.m.destroy(ctx, change{op: removeRingDir, path: c.path, origin: c.origin()})
 }
 
-func (d *ringDir) find(key string) (ringCopy, bool) {
-	i := slices.IndexFunc(d.copies, func(c ringCopy) bool { return c.key == key })
+func (d *ringDir) find(dirName string) (ringCopy, bool) {
+	i := slices.IndexFunc(d.copies, func(c ringCopy) bool { return c.dirName == dirName })
 	if i < 0 {
 		return ringCopy{}, false
 	}
 	return d.copies[i], true
 }
 
-// newKey returns the key for a copy that the directory does not have yet. It replaces one whose
+// newDirName returns the dirName for a copy that the directory does not have yet. It replaces one whose
 // manifest is lost, but never another owner's, who may have taken over the name by an adoption.
-func (d *ringDir) newKey(m manifest) string {
-	key := m.name() + ownerSuffix(m.Owner)
+func (d *ringDir) newDirName(m manifest) string {
+	dirName := m.name() + ownerSuffix(m.Owner)
 	for {
-		c, taken := d.find(key)
+		c, taken := d.find(dirName)
 		if !taken || c.ClusterID == "" || c.Owner == m.Owner {
-			return key
+			return dirName
 		}
-		key = "_" + key
+		dirName = "_" + dirName
 	}
 }
 
@@ -324,9 +327,9 @@ func (d *ringDir) current(m manifest) (found ringCopy, ok bool) {
 }
 
 // commit calls fill to populate the temporary directory, then renames that directory to the next version
-// of the key ring copy that key identifies. Once the rename is durable, it erases the previous version.
-// It returns errNotOwner if this cluster may not change the files of writer.
-func (d *ringDir) commit(ctx context.Context, key string, writer origin, fill func() error) error {
+// (dirName.VERSION) of a key ring copy. Once the rename is durable, it erases the previous version. writer
+// is who wrote the copy; commit returns errNotOwner if this cluster may not change that writer's files.
+func (d *ringDir) commit(ctx context.Context, dirName string, writer origin, fill func() error) error {
 	if err := d.create("create temporary directory", func() error { return os.Mkdir(d.temp, 0o700) }); err != nil {
 		return err
 	}
@@ -337,11 +340,11 @@ func (d *ringDir) commit(ctx context.Context, key string, writer origin, fill fu
 		return err
 	}
 	parent, op := filepath.Dir(d.temp), addRing
-	old, ok := d.find(key)
+	old, ok := d.find(dirName) // version 0 if there is none
 	if ok {
 		op = supersedeRing
 	}
-	path := filepath.Join(parent, fmt.Sprintf("%s.%d", key, old.version+1))
+	path := filepath.Join(parent, fmt.Sprintf("%s.%d", dirName, old.version+1))
 	// destroy checks the ownership and does the rename.
 	if err := d.m.destroy(ctx, change{op: op, source: d.temp, path: path, origin: writer}); err != nil {
 		return err
@@ -356,13 +359,13 @@ func (d *ringDir) commit(ctx context.Context, key string, writer origin, fill fu
 
 // write stores ring and files as the next version of a copy.
 func (d *ringDir) write(
-	ctx context.Context, key string, m manifest, ring *keyring.Ring, lock *keyring.Lock, files layout.Files,
+	ctx context.Context, dirName string, m manifest, ring *keyring.Ring, lock *keyring.Lock, files layout.Files,
 ) error {
 	text, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
 		return err
 	}
-	return d.commit(ctx, key, m.origin(), func() error {
+	return d.commit(ctx, dirName, m.origin(), func() error {
 		safe := layout.NodeDir(d.temp).Ring()
 		safe.Lock = lock
 		if err := d.create("write ring", func() error { return safe.Create(ring, rand.Reader) }); err != nil {

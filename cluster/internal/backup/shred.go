@@ -30,8 +30,8 @@ type Shredder struct {
 }
 
 // Poll crypto-shreds the key ring copies and old node directories that have not been updated since
-// the Region last destroyed key material. A directory that fails does not stop the others, and is
-// tried again by the next call.
+// the Region last destroyed key material: it removes their means to decrypt that material. A directory
+// that fails does not stop the others, and is tried again by the next call.
 func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster) error {
 	oldNodeDirs, listErr := m.lostDirs()
 	if len(oldNodeDirs) == 0 && m.Schedule == nil && !exists(m.Dir.BackupsFile()) { // no key ring was ever saved
@@ -48,23 +48,24 @@ func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster
 	}
 	// Reopen the key ring only if it may have changed, because opening it can require a passphrase
 	// derivation or a request to a key provider.
-	if keystores := m.keystoreDigest(cluster); keystores == "" || keystores != s.keystores {
+	keystores := m.keystoreDigest(cluster) // of the nodes' key ring files; "" if unknown
+	if keystores == "" || keystores != s.keystores {
 		ring, err := m.Region.Ring()
 		if err != nil {
 			return err
 		}
 		s.keystores, s.destroyed = keystores, ring.DestroyedDigest()
 	}
-	live := sync.OnceValues(func() (snapshot, error) { return m.snapshot(ctx) })
+	liveSnapshot := sync.OnceValues(func() (snapshot, error) { return m.snapshot(ctx) }) // taken only if needed
 	// s.done has the version at which each directory was last shredded. The version changes when key
 	// material is destroyed, and when `meridian backup adopt` takes over the copies of more owner IDs.
 	version := fmt.Sprint(s.destroyed, o.ids)
 	done := map[string]string{}
 	update := func(dir string, shred func(context.Context, string, snapshot) error) {
 		if s.done[dir] != version {
-			taken, err := live()
+			live, err := liveSnapshot()
 			if err == nil {
-				err = shred(ctx, dir, taken)
+				err = shred(ctx, dir, live)
 			}
 			if err != nil {
 				errs = append(errs, fmt.Errorf("shred the key ring in %s: %w", dir, err))
@@ -97,9 +98,10 @@ func (m *Manager) shredRingDir(ctx context.Context, dir string, live snapshot) e
 	return err
 }
 
-// outdated reports whether a ring directory has a key ring of the Region's own that decrypts destroyed
-// key material, or may do so. It shreds each copy in memory and checks whether that changes the ring. It
-// modifies no copy on disk.
+// outdated reports whether the Region's key ring copies in dir must be saved again, because one of them
+// decrypts key material that the live Region has destroyed, or may do so. It checks the leftovers of
+// interrupted saves, the copy of the live ring, and then every ring in dir. The test is to shred a ring in
+// memory and see whether that changes it. Nothing on disk is modified.
 func (m *Manager) outdated(ctx context.Context, dir string, live snapshot) (bool, error) {
 	o, err := m.owner()
 	if err != nil {
@@ -115,27 +117,28 @@ func (m *Manager) outdated(ctx context.Context, dir string, live snapshot) (bool
 		return false, err
 	}
 	if slices.ContainsFunc(stale, func(c ringCopy) bool { return o.owns(c.origin()) }) {
-		return true, nil // left by an interrupted run
+		return true, nil // an interrupted save left an old version or a temporary directory
 	}
-	// The current copy must not have any wrapping key that the live ring has destroyed.
+	// The copy of the live ring must not have any wrapping key that the live ring has destroyed since.
 	d := ringDir{owner: o, copies: copies}
 	if current, ok := d.current(live.manifest(o.ID)); ok {
 		ring, _, err := openRing(ctx, current.path)
 		if err != nil {
-			return true, nil // a former passphrase may open it
+			return true, nil // it cannot be checked, but a former passphrase may still open it
 		}
-		if err := ring.DestroyMissing(live.ring, math.MaxUint64); err != nil || ring.Changes() > 0 {
+		const allKeys = math.MaxUint64 // the two rings share their whole history
+		if err := ring.DestroyMissing(live.ring, allKeys); err != nil || ring.Changes() > 0 {
 			return true, err
 		}
 	}
 	for _, c := range slices.Concat(copies, looseCopies(ctx, dir, copies)) {
-		// A loose ring is one outside "generations". Skip it if it does not open or duplicates a copy.
-		isLoose := c.key == ""
-		if isLoose && (c.Generation == "" || slices.ContainsFunc(copies, c.hasFilesOf)) {
+		// A loose ring is one outside the "generations" subdirectory, usually a hard link to a copy in it.
+		unreadable := c.Generation == ""
+		if c.isLoose() && (unreadable || slices.ContainsFunc(copies, c.hasFilesOf)) {
 			continue
 		}
-		r, ok, err := m.shredded(ctx, o, c, live)
-		if err != nil || (ok && r.ring.Changes() > 0) {
+		r, mayShred, err := m.shredded(ctx, o, c, live)
+		if err != nil || (mayShred && r.ring.Changes() > 0) {
 			return true, err
 		}
 	}
@@ -252,7 +255,8 @@ func (m *Manager) openRetained(ctx context.Context, c ringCopy, live snapshot) (
 	if r.index, err = readIndex(c.file(index)); err != nil {
 		return r, false, err
 	}
-	if c.Generation != r.ring.Generation() { // it has no manifest, or that of another ring
+	// The generation is a ring's ID, so a mismatch means that the manifest is missing or another ring's.
+	if c.Generation != r.ring.Generation() {
 		r.manifest = describe(r.ring, parseCluster(r.files), c.Owner)
 		r.Pinned = true // never expire it, because nothing records which backups need it
 		if r.Life == 0 && r.Generation == live.ring.Generation() {

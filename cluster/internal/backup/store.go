@@ -29,44 +29,48 @@ func (live snapshot) manifest(ownerID string) manifest {
 	return m
 }
 
-// store saves the live Region's key ring as its current copy, hard-links that copy into the top level of
-// the directory, and crypto-shreds deleted key material in the older copies. It fails if the Region's
-// log does not continue from where the current copy was saved.
+// store saves the live Region's key ring in the directory d, in four steps. It moves stray rings into the
+// "generations" subdirectory, crypto-shreds deleted key material in the copies of the Region's earlier
+// rings, writes the copy of the live ring, and hard-links that into d's top level.
+//
+// It fails if the Region's log does not continue from where the live ring was last saved, because the
+// copy that it would replace may then decrypt keys that this Region does not have.
 //
 // use describes the backup that needs the copy: its time (Last), its destination (Place), and whether
 // the copy must never expire (Pinned). A zero use.Last means that no backup accompanies this copy, so
 // storing it does not postpone its expiry.
 func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error {
-	m := live.manifest(d.owner.ID)
-	if old, ok := d.current(m); ok && !live.state.continues(old.Seq, old.Chain) {
+	next := live.manifest(d.owner.ID) // describes the copy to write
+	if old, ok := d.current(next); ok && !live.state.continues(old.Seq, old.Chain) {
 		return fmt.Errorf("%s was saved at log record %d, which no responding node of %s has: "+
 			"start the missing nodes or, if this data directory is a copy or was rolled back, "+
 			"use another key ring directory",
-			old.path, old.Seq, m.Region)
+			old.path, old.Seq, next.Region)
 	}
-	topLevel, err := d.adoptLooseCopies(ctx)
+	topLevelWriter, err := d.adoptLooseCopies(ctx)
 	if err != nil {
 		return err
 	}
 
 	at := cmp.Or(use.Last, now())
-	m.First, m.Last = at, at
-	m.Place, m.Pinned = use.Place, use.Pinned
-	key := d.newKey(m)
-	if old, ok := d.current(m); ok {
-		key = old.key
-		m.Last = cmp.Or(use.Last, old.Last)
-		m.First, m.Place = old.First, cmp.Or(m.Place, old.Place)
+	next.First, next.Last = at, at
+	next.Place, next.Pinned = use.Place, use.Pinned
+	dirName := d.newDirName(next)
+	if old, ok := d.current(next); ok { // look again: a stray ring may have become the live ring's copy
+		dirName = old.dirName
+		next.First = old.First
+		next.Last = cmp.Or(use.Last, old.Last)
+		next.Place = cmp.Or(use.Place, old.Place)
 		// Backups at a former destination never expire, so neither may their key ring.
-		m.Pinned = m.Pinned || old.Pinned || old.Place != m.Place
+		next.Pinned = use.Pinned || old.Pinned || old.Place != next.Place
 		// Material that has disappeared since the old copy counts as destroyed in the shredding below.
 		if err := live.noteDisappeared(old); err != nil {
 			return err
 		}
 	}
 	for _, c := range slices.Clone(d.copies) {
-		mayBeOfRegion := c.Region == m.Region || c.Region == "" // empty if the manifest is unreadable
-		if c.key != key && mayBeOfRegion {
+		mayBeOfRegion := c.Region == next.Region || c.Region == "" // empty if the manifest is unreadable
+		if c.dirName != dirName && mayBeOfRegion {
 			if err := d.shred(ctx, c, live); err != nil {
 				return err
 			}
@@ -77,11 +81,11 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 	if err != nil {
 		return err
 	}
-	if err := d.write(ctx, key, m, live.ring, live.lock, files); err != nil {
+	if err := d.write(ctx, dirName, next, live.ring, live.lock, files); err != nil {
 		return err
 	}
-	current, _ := d.find(key)
-	return unlessNotOwner(d.publish(ctx, current, topLevel))
+	written, _ := d.find(dirName)
+	return unlessNotOwner(d.publish(ctx, written, topLevelWriter)) // leaves another cluster's top level alone
 }
 
 // adoptLooseCopies saves the Region's own key rings that are outside "generations" as copies inside it,
@@ -132,11 +136,12 @@ func (d *ringDir) shred(ctx context.Context, c ringCopy, live snapshot) error {
 	if reclaims {
 		r.Owner = d.owner.ID
 	}
-	key := c.key
+	dirName := c.dirName
 	if c.Generation != r.Generation { // it had no manifest, so its name may be wrong
-		key = d.newKey(r.manifest)
+		dirName = d.newDirName(r.manifest)
 	}
-	if err := d.write(ctx, key, r.manifest, r.ring, cmp.Or(live.lock, r.lock), r.files); err != nil || key == c.key {
+	err = d.write(ctx, dirName, r.manifest, r.ring, cmp.Or(live.lock, r.lock), r.files)
+	if err != nil || dirName == c.dirName {
 		return err
 	}
 	return d.erase(ctx, r.ringCopy)

@@ -116,7 +116,7 @@ func (d *ringDir) adopt(ctx context.Context, c ringCopy) error {
 	}
 	m := describe(ring, parseCluster(files), c.Owner)
 	m.Pinned = true // never expire it, because nothing records which backups need it
-	return d.write(ctx, d.newKey(m), m, ring, lock, files)
+	return d.write(ctx, d.newDirName(m), m, ring, lock, files)
 }
 
 // absorb adopts a loose key ring and then erases it.

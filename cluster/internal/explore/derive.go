@@ -198,20 +198,16 @@ func prune(all []candidate, surviveOutage []string) []candidate {
 	})
 }
 
-// followUps returns the faults that the run of c makes worth trying. If the command polled its way
-// past a stale read, it may still give up too early. If it repeated a call after a lasting error,
-// it may never give up, which an outage from that call on reveals. If the SDK did not retry a
-// transient error, the command handles errors itself, and may do so differently for each error and
-// call site.
-//
-// calls are those of run r, and baseline those of the run without faults. all holds every possible fault.
+// followUps returns further faults to try, given how the user's command reacted to the fault c in run r.
+// calls are the KMS calls of that run, and baseline those of the run without faults. The follow-ups are
+// variants of c, or come from all, the list of every possible fault.
 func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []candidate {
 	first := slices.IndexFunc(calls, func(x Call) bool { return x.Faulted })
 	if first < 0 {
 		return nil
 	}
 	hit := calls[first]
-	count := func(calls []Call) (n int) {
+	countLikeHit := func(calls []Call) (n int) {
 		for _, x := range calls {
 			if x.Operation == hit.Operation && x.Region == hit.Region {
 				n++
@@ -219,19 +215,22 @@ func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []c
 		}
 		return n
 	}
-	isRetry := func(x Call) bool { return x.invocationID == hit.invocationID }
+	isRetry := func(x Call) bool { return x.invocationID == hit.invocationID } // an SDK's retries share this ID
 	retriedBySDK := hit.invocationID != "" && slices.ContainsFunc(calls[first+1:], isRetry)
-	passedByRepeating := r.Verdict == Passed && count(calls) > count(baseline)
+	passedByRepeating := r.Verdict == Passed && countLikeHit(calls) > countLikeHit(baseline)
 	switch {
 	case c.Kind == StaleRead && !c.Repeat && passedByRepeating:
-		c.Repeat = true // stay stale over several polls
+		// The command polled past one stale response, but may give up too early. Stay stale for several polls.
+		c.Repeat = true
 		return []candidate{c}
 	case c.Kind == LastingError && passedByRepeating:
+		// The command repeats a failed call, perhaps forever. An outage from that call on reveals that.
 		return filter(all, func(x candidate) bool { return x.Kind == Outage && x.call == c.call })
 	case c.Kind == TransientError && !retriedBySDK:
-		// Try this error at every call site, and every error at this call.
+		// The command handles errors itself, perhaps differently for each error and place in its code. Try
+		// this error once at every call site, and every error at this call.
 		ignoreNothing := func(*candidate) {}
-		perCallSite := firstOfEach(all, ignoreNothing)
+		perCallSite := firstOfEach(all, ignoreNothing) // drops a fault's repetitions at one site, as in a loop
 		return filter(perCallSite, func(x candidate) bool {
 			return x.Kind == TransientError && (x.Error == c.Error || x.call == c.call)
 		})

@@ -76,7 +76,8 @@ func (s *server) readMembers(ctx context.Context, region, account string) (membe
 		return nil, err
 	}
 	isAWSManaged := func(alias string) bool { return strings.HasPrefix(alias, "alias/aws/") }
-	for line, err := range node.EveryKey(ctx, 0) {
+	const currentState = 0 // instead of a past time
+	for line, err := range node.EveryKey(ctx, currentState) {
 		if err != nil {
 			return nil, err
 		}

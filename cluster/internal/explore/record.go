@@ -93,15 +93,16 @@ func (s *server) cutReplication(ctx context.Context, r *recording) error {
 	return s.cluster.PauseSync(ctx, r.fault.Region, true)
 }
 
-// serveRecorded serves one of the command's requests, with the fault if it applies.
+// serveRecorded serves one KMS request of the user's command by calling next, injects the run's fault if it
+// applies, and records the request and its outcome in r.calls.
 //
-// The caller holds the server's lock, so that a new hit of the fault's rule belongs to this request. If a
-// rule delays the request, the lock is released meanwhile. The call is recorded before that, because the
-// command may end while the request is held.
+// Most faults are injected by a rule, which only counts its matches. The caller holds the server's lock, so
+// an increase of that count belongs to this request. If a rule delays the request, the lock is released
+// meanwhile. The call is recorded before that, because the command may end while the request is held.
 func (s *server) serveRecorded(
 	ctx context.Context, r *recording, req *rules.Request, call Call, next func() rules.Response,
 ) rules.Response {
-	s.survey(r, req, &call)
+	s.survey(r, req, &call) // notes which faults later runs could inject at this call
 	if err := s.inject(ctx, r, req, &call); err != nil {
 		r.obstacle = err // the run will report that its fault could not be injected
 	}
@@ -119,7 +120,7 @@ func (s *server) serveRecorded(
 	req.Waiting = func() func() {
 		save()
 		stopHangTimer := func() {}
-		if call.Faulted && r.fault.Kind == SilentRegion {
+		if call.Faulted && r.fault.Kind == SilentRegion { // a command that waits too long counts as hung
 			stopHangTimer = r.waiting.start()
 		}
 		relock := s.unlockWhileWaiting()
@@ -133,8 +134,8 @@ func (s *server) serveRecorded(
 		return resp
 	}
 	call.setOutcome(resp)
-	r.claimHit(&call) // noteOutcome depends on call.Faulted
-	r.noteOutcome(&call)
+	r.claimHit(&call)    // already here, because noteOutcome reads call.Faulted
+	r.noteOutcome(&call) // updates the fault's state, such as its count of the SDK's attempts
 	save()
 	if call.Faulted && r.fault.Kind == Outage { // the outage has begun, and may extend to replication
 		if err := s.cutReplication(ctx, r); err != nil {
@@ -210,7 +211,10 @@ func (s *server) inject(ctx context.Context, r *recording, req *rules.Request, c
 	case StaleRead:
 		// A repeated stale read ends once the command has polled often and long enough.
 		outlasted := r.fault.Repeat && r.hits >= minStalePolls && time.Since(r.firstHit) >= s.options.MinStale
-		if outlasted || r.fault.selects(call.alternatives) < 0 { // or no stale response fits the fault
+		if outlasted {
+			return nil
+		}
+		if r.fault.selects(call.alternatives) < 0 { // none of the call's possible stale responses fits the fault
 			return nil
 		}
 	case ShortPage:
@@ -218,7 +222,7 @@ func (s *server) inject(ctx context.Context, r *recording, req *rules.Request, c
 			return nil
 		}
 	}
-	if r.ruleID != "" {
+	if r.ruleID != "" { // the fault has a rule
 		req.Rules = &r.rules
 		// If the command may give up at this fault, cut the SDK's retries short: they could look like a
 		// hang.

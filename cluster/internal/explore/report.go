@@ -84,9 +84,9 @@ type Finding struct {
 // Finished reports whether the search tried all of its faults, even if some were not reached.
 func (r *Report) Finished() bool { return r.Problem == "" || r.unreached }
 
-// Accept marks the runs whose findings the user has accepted in the --known file. It then rebuilds the
-// findings and notes from the other runs, worst first, and updates the list of that file's obsolete lines,
-// Problem and the summary.
+// Accept applies the --known file, in which each line names a fault whose bad result the user accepts. It
+// marks the runs that the file covers, and rebuilds the findings and notes from the other runs, worst
+// first. It also lists the file's lines that are no longer needed, and updates Problem and the summary.
 func (r *Report) Accept(known Known) {
 	r.Findings, r.Obsolete = []*Finding{}, nil
 	r.Notes = append([]*Finding{}, r.stateNotes...)
@@ -114,7 +114,9 @@ func (r *Report) Accept(known Known) {
 			r.Obsolete = append(r.Obsolete, run.Fault.String())
 		}
 	}
-	if r.Finished() { // otherwise keep the Problem that ended the search early
+	// Faults that were not injected make the report inconclusive, unless the search ended early: then its
+	// Problem stays. r.unreached tells the two cases apart, also in a later call.
+	if r.Finished() {
 		r.Problem, r.unreached = "", unreached > 0
 	}
 	if r.unreached {
@@ -213,13 +215,14 @@ type field struct {
 }
 
 // fields returns the labeled parts of the finding's description, without the empty ones. They describe its
-// worst run, and list the others. A field's Boolean says whether its lines are preformatted.
+// worst run, and list the others.
 func (f *Finding) fields() []field {
-	if len(f.Runs) == 0 {
+	const plain, preformatted = false, true
+	if len(f.Runs) == 0 { // a note about the final state, which needed no fault
 		return []field{
-			{"Result", append([]string{"After a run without faults:"}, f.Details...), false},
-			{"AWS", []string{f.Documentation}, false},
-			{"Fix", []string{f.Fix}, false},
+			{"Result", append([]string{"After a run without faults:"}, f.Details...), plain},
+			{"AWS", []string{f.Documentation}, plain},
+			{"Fix", []string{f.Fix}, plain},
 		}
 	}
 	const shownLines = 4
@@ -248,18 +251,18 @@ func (f *Finding) fields() []field {
 		others = append(others, fmt.Sprintf("%s (%s)", other.Fault, other.Verdict))
 	}
 	return slices.DeleteFunc([]field{
-		{"Result", []string{run.Detail}, false},
-		{"Calls", callSequence(run.Calls), true},
-		{"Error", firstError(run.Calls), false},
-		{"Output", output, true},
-		{"Rerun", rerun, true},
-		{"Check", check, true},
-		{"Lag", lag, false},
-		{"Operator", operator, false},
-		{"AWS", []string{f.Documentation}, false},
-		{"Fix", []string{f.Fix}, false},
-		{"Reproduce", []string{run.Reproduce}, true},
-		{"Also", others, true},
+		{"Result", []string{run.Detail}, plain},
+		{"Calls", callSequence(run.Calls), preformatted},
+		{"Error", firstError(run.Calls), plain},
+		{"Output", output, preformatted},
+		{"Rerun", rerun, preformatted},
+		{"Check", check, preformatted},
+		{"Lag", lag, plain},
+		{"Operator", operator, plain},
+		{"AWS", []string{f.Documentation}, plain},
+		{"Fix", []string{f.Fix}, plain},
+		{"Reproduce", []string{run.Reproduce}, preformatted},
+		{"Also", others, preformatted},
 	}, func(f field) bool { return len(f.Lines) == 0 })
 }
 

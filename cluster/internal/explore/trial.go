@@ -83,8 +83,10 @@ func (t *trial) record(ctx context.Context, f Fault) error {
 	if err := t.server.end(ctx); err != nil {
 		return err
 	}
+	// An outage can also cut off the Region's replication (t.cut). That counts as meeting the fault if the
+	// command makes no calls to that Region even without faults.
 	calledRegion := slices.ContainsFunc(s.report.Calls, func(c Call) bool { return c.Region == f.Region })
-	cutOffUncalledRegion := t.cut && !calledRegion // the outage affected only replication
+	cutOffUncalledRegion := t.cut && !calledRegion
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()

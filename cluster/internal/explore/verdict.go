@@ -48,10 +48,11 @@ func (o *observation) leftKeyBehind() bool {
 	return !o.exit.OK() && o.rerun == nil && len(o.unaliased) > 0 && !o.fault.Kind.byOperator()
 }
 
-// classify returns the verdict of a run with a fault, and a sentence that justifies it.
+// classify returns the verdict on one run of the user's command with a fault, and a sentence that justifies
+// it. It checks in order whether the fault hit a request, whether the command hung, whether a rerun
+// without the fault failed too, and whether the final state equals want, that of a run without faults.
 //
-// want is the final state of a run without faults. If mustSurvive is set, the command may not give up at
-// this fault, so a failed exit is at least a Failure.
+// A command that fails but does no harm has only given up. If mustSurvive is set, that is a Failure.
 func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, string) {
 	ended := "The command " + o.exit.String()
 	switch {
@@ -59,11 +60,11 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 		return NotReached, fmt.Sprintf("The fault could not be injected: %v", o.obstacle)
 	case o.hits == 0 && !o.exit.OK():
 		return NotReached, ended + " before any request matched the fault."
-	case o.hits == 0 && o.ruledOut != "":
+	case o.hits == 0 && o.ruledOut != "": // the command's own precautions made the fault impossible
 		return Passed, o.ruledOut
 	case o.hits == 0:
 		return NotReached, "No request matched the fault."
-	case o.waited > 0:
+	case o.waited > 0: // it was stopped while it waited for an unresponsive Region
 		return Hang, fmt.Sprintf("The command was still waiting for %s after %v in total.", o.fault.Region, o.waited)
 	case o.exit.TimedOut:
 		return Hang, ended + "."
@@ -79,7 +80,7 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 		return Passed, ""
 	case o.exit.OK():
 		return verdict, fmt.Sprintf("The command succeeded, but %s.", problem)
-	case o.leftKeyBehind():
+	case o.leftKeyBehind(): // without a rerun, it is unknown whether the command would find that key again
 		verdict, ended = Note, fmt.Sprintf("%s, and left a %s without an alias.", ended, o.unaliased[0])
 	case verdict == Passed: // the command failed, but did no harm
 		verdict, ended = GaveUp, ended+"."
@@ -95,19 +96,21 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 // classifyState compares the final state of a command that has reported success with want, the state after
 // a run without faults. States are multisets of facts, such as a key or an alias. It returns the verdict
 // and, unless that is Passed, a clause that names one difference.
+//
+// A failed check script or a missing fact is a WrongState. classifySurplus judges extra facts.
 func classifyState(o *observation, want *expectation) (Verdict, string) {
 	if o.check != nil && !o.check.OK() {
 		return WrongState, "the check " + o.check.String()
 	}
-	f := o.fault
-	switch f.Kind {
-	case AliasMoved: // the command may rightly have worked on either key
+	switch o.fault.Kind { // these two faults change the state themselves
+	case AliasMoved: // the command may rightly have worked on the alias's old key or its new one
 		return Passed, ""
 	case PrimaryMoved:
-		if slices.Equal(writes(o.calls), writes(o.baseline)) { // perhaps in other Regions, to follow the primary
+		// It suffices that the command made the same writes, perhaps in other Regions to follow the primary.
+		if slices.Equal(writes(o.calls), writes(o.baseline)) {
 			return Passed, ""
 		}
-		want = want.ignoring(roleFact)
+		want = want.ignoring(roleFact) // which Region has the primary
 	}
 	d := want.compare(o.state)
 	if d.empty() {
@@ -116,23 +119,31 @@ func classifyState(o *observation, want *expectation) (Verdict, string) {
 	if len(d.missing) > 0 {
 		return WrongState, "the final state lacks " + d.missing[0].text
 	}
-	// An extra key or grant is a leak, and a key takes precedence.
-	verdict, extra := WrongState, d.extra[0]
-	for _, kind := range []string{grantFact, keyFact} {
-		if i := slices.IndexFunc(d.extra, func(x fact) bool { return x.kind == kind }); i >= 0 {
-			verdict, extra = Leak, d.extra[i]
+	return classifySurplus(o, want, d.extra)
+}
+
+// classifySurplus judges a final state that has all the facts of want, the state after a run without
+// faults, and also those in surplus. An extra key or grant is a Leak, and anything else a WrongState. The
+// verdict is only a Note if the fault made the surplus hard to avoid.
+func classifySurplus(o *observation, want *expectation, surplus []fact) (Verdict, string) {
+	f := o.fault
+	verdict, extra := WrongState, surplus[0]
+	for _, kind := range []string{grantFact, keyFact} { // the last match wins, so a key is reported first
+		if i := slices.IndexFunc(surplus, func(x fact) bool { return x.kind == kind }); i >= 0 {
+			verdict, extra = Leak, surplus[i]
 		}
 	}
 	// Deleting a temporary resource is cleanup, which may be best effort. Deleting one that existed
-	// before is the command's job, so it must not report success.
-	baselineDeletesIt := want.initial[extra] > want.state[extra]
-	if f.Kind.lasting() && o.exit.OK() && baselineDeletesIt {
+	// before is the command's job, so it must not report success if a lasting fault prevented that.
+	deletedWithoutFaults := want.initial[extra] > want.state[extra] // its counts before and after that run
+	if f.Kind.lasting() && o.exit.OK() && deletedWithoutFaults {
 		return WrongState, "the final state still has " + extra.text
 	}
+	// AWS cannot recognize a retry of these two operations, so a lost response makes them happen twice.
 	noIdempotencyToken := f.Kind == LostResponse && (f.Operation == "CreateKey" || f.Operation == "RotateKeyOnDemand")
 	isCleanup := slices.Contains([]string{"ScheduleKeyDeletion", "RevokeGrant", "RetireGrant"}, f.Operation)
-	cleanupBlocked := f.Kind.regional() || (f.Kind == LastingError && isCleanup)
-	if noIdempotencyToken || (cleanupBlocked && verdict == Leak) { // the fault made the surplus hard to avoid
+	cleanupBlocked := f.Kind.regional() || (f.Kind == LastingError && isCleanup) // regional: a Region is down
+	if noIdempotencyToken || (cleanupBlocked && verdict == Leak) {
 		verdict = Note
 	}
 	return verdict, "the final state has a surplus: " + extra.text

@@ -80,24 +80,27 @@ func newTrace(requests []request, end time.Duration) *trace {
 	return t
 }
 
-// findGaps returns the periods in which the program wanted a response and got no successful one.
-// requests are in order of arrival, and successes holds the sorted times of the successful responses.
+// findGaps returns the outages that the tested program saw (gaps). A gap begins when a request is in
+// flight, and ends at the next successful response to any request, or at end. A program that is idle
+// therefore has no gap. requests are in order of arrival, and successes holds the sorted times of the
+// successful responses.
 //
-// Those times divide the run into periods: period i ends at successes[i], and the last one at end. A
-// period's gap lasts from the first moment at which a request is in flight to the period's end, so a
-// program that is idle has no gap.
+// Those times divide the run into periods: period i ends at successes[i], and the last one at end. Each
+// period has at most one gap, which the first request that overlaps it opens. For example, with successes
+// at 2 s and 9 s, a request that is sent at 4 s and fails opens a gap from 4 s to 9 s.
 func findGaps(requests []request, successes []time.Duration, end time.Duration) (gaps []span) {
 	for _, r := range requests {
-		period, _ := slices.BinarySearch(successes, r.start)
-		if len(gaps) > 0 { // skip the periods that have their gap from an earlier request
+		period, _ := slices.BinarySearch(successes, r.start) // the one in which r starts
+		// Skip the periods that have their gap from an earlier request.
+		if len(gaps) > 0 {
 			coveredUntil := gaps[len(gaps)-1].to
 			firstUncovered, _ := slices.BinarySearch(successes, coveredUntil+time.Nanosecond)
-			if firstUncovered == len(successes) && coveredUntil >= end {
+			if firstUncovered == len(successes) && coveredUntil >= end { // the last period has its gap
 				break
 			}
 			period = max(period, firstUncovered)
 		}
-		for ; period <= len(successes); period++ {
+		for ; period <= len(successes); period++ { // a slow request overlaps several periods
 			gap := span{from: r.start, to: end}
 			if period > 0 {
 				gap.from = max(r.start, successes[period-1])
@@ -105,8 +108,8 @@ func findGaps(requests []request, successes []time.Duration, end time.Duration) 
 			if period < len(successes) {
 				gap.to = successes[period]
 			}
-			requestIsOver := gap.from > r.start && gap.from >= r.end
-			if requestIsOver {
+			endedBeforePeriod := gap.from > r.start && gap.from >= r.end
+			if endedBeforePeriod {
 				break
 			}
 			gaps = append(gaps, gap)

@@ -53,11 +53,12 @@ func (p Plan) MinLength() time.Duration {
 	return 2*margin + n*minOutage + (n-1)*recovery
 }
 
-// Generate returns the schedule for a program whose first request goes to the Region home.
+// Generate returns a random fault schedule for testing a program on a cluster of the given shape. home is
+// the Region of the program's first request.
 //
-// The Regions take turns, with a pause between them in which nothing is impaired. The faults of a turn
-// overlap: they form one sequence for outages or nodes, one for requests and one for links. Every round
-// of turns includes home and the Regions that must go down, so that even a short run hits the program.
+// So that the program can always fail over, the Regions take turns at being impaired, with a pause between
+// turns. Within a turn, faults of nodes, requests and links overlap. Every round of turns includes home and
+// the Regions whose outage the user asked to test, so that even a short run hits the program.
 func (p Plan) Generate(shape chaos.Shape, home string) chaos.Schedule {
 	g := &generator{Plan: p, shape: shape, random: rand.New(rand.NewPCG(p.Seed, 0)), end: p.For - margin}
 	if g.Kinds == nil {
@@ -66,7 +67,8 @@ func (p Plan) Generate(shape chaos.Shape, home string) chaos.Schedule {
 	at := g.firstOutages() // if several Regions must go down, each first does so briefly
 	for round := 0; at < g.end; round++ {
 		for _, region := range g.round(round, home) {
-			// A factor for the turn's length. Outages after the first round must outlast an SDK's retries.
+			// stretch multiplies the length of the turn and of its outages. They are short in the first
+			// round. Later ones outlast an SDK's retries, and so force a failover.
 			stretch := time.Duration(1)
 			if g.goesDown(region) {
 				stretch = outageStretch[min(round, len(outageStretch)-1)]
@@ -76,7 +78,8 @@ func (p Plan) Generate(shape chaos.Shape, home string) chaos.Schedule {
 			at = end + recovery
 		}
 	}
-	// The kinds that no turn generates come from the general generator, and ignore the turns.
+	// Turns generate only outages, lost responses and fairKinds. Any other kind that the user selected
+	// comes from the generator of package chaos, and ignores the turns.
 	others := slices.DeleteFunc(slices.Clone(g.Kinds), func(k chaos.Kind) bool {
 		return k == chaos.Outage || k == chaos.LostResponse || slices.Contains(fairKinds, k)
 	})

@@ -21,12 +21,14 @@ type Mistake struct {
 // rejectedRequests diagnoses the errors that no fault injected, such as the use of an alias that exists
 // only in another Region. It returns each kind of mistake once, with its first request as evidence.
 func (t *trace) rejectedRequests() (found []Mistake) {
-	worksIn := map[string]string{} // a Region in which a request for the key succeeded
-	works := map[outcome]bool{}    // by Region and key
+	// Keys are compared by resource, their ID or alias name, because an ARN differs between Regions.
+	type keyInRegion struct{ resource, region string }
+	succeeded := map[keyInRegion]bool{}
+	worksIn := map[string]string{} // by resource, one Region in which a request for it succeeded
 	for _, r := range t.requests {
 		if r.err == "" {
 			worksIn[resource(r.key)] = r.region
-			works[outcome{region: r.region, key: resource(r.key)}] = true
+			succeeded[keyInRegion{resource(r.key), r.region}] = true
 		}
 	}
 	seen := map[*outcome]bool{} // requests that differ only in their times share one *outcome
@@ -36,7 +38,7 @@ func (t *trace) rejectedRequests() (found []Mistake) {
 		}
 		seen[r.outcome] = true
 		elsewhere := worksIn[resource(r.key)] // stays set only if the key never works in r's Region
-		if works[outcome{region: r.region, key: resource(r.key)}] {
+		if succeeded[keyInRegion{resource(r.key), r.region}] {
 			elsewhere = ""
 		}
 		m := explainRejection(r.outcome, elsewhere)

@@ -29,7 +29,7 @@ func (r *Report) shrink(o *Options, rerun func(chaos.Schedule) (*Report, error))
 	failed := map[string]bool{} // by schedule, since a run takes long
 	fails := func(faults []chaos.Fault) bool {
 		s := append(chaos.Schedule{}, faults...)
-		if cached, ok := failed[s.String()]; ok || result.Problem != "" {
+		if cached, ok := failed[s.String()]; ok || result.Problem != "" { // after a problem, untried means false
 			return cached
 		}
 		again, err := rerun(s)
@@ -52,6 +52,7 @@ func (r *Report) shrink(o *Options, rerun func(chaos.Schedule) (*Report, error))
 		return
 	}
 	fewest := r.fewestFaults(fails)
+	// If no subset failed, fewest is the whole schedule, which may not have been rerun yet.
 	if !failed[fewest.String()] && !fails(fewest) {
 		result.Problem = cmp.Or(result.Problem, "the failure did not recur, even with all faults")
 	}

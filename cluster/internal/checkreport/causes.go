@@ -107,7 +107,8 @@ func (c *classifier) classify(e *history.Entry) (result, []string) {
 	case e.Injected != "" && e.Injected != string(rules.Latency):
 		return faulted, []string{"injected " + e.Injected}
 	case unavailable(e):
-		causes := c.causes(e, e.Region, 0, func(f Fault) bool { return f.canFail(e) })
+		const anyTime = 0
+		causes := c.causes(e, e.Region, anyTime, func(f Fault) bool { return f.canFail(e) })
 		if len(causes) == 0 {
 			return unexplained, nil
 		}
@@ -116,9 +117,10 @@ func (c *classifier) classify(e *history.Entry) (result, []string) {
 	// A rejection is also due to a fault if that delayed the creation of the replica that the request needed.
 	replicatedAt, creating := c.underway[target]
 	if creating && c.lacksKey(e, target.key) {
+		// Without a fault, the replica exists within replicationTime, so a later fault is not the cause.
 		delays := func(f Fault) bool { return f.Begin <= replicatedAt+replicationTime && f.canDelay(e.Region) }
-		// The empty Region prefers faults between Regions, which are the likeliest to delay a replica.
-		if causes := c.causes(e, "", replicatedAt, delays); len(causes) > 0 {
+		const betweenRegions = "" // prefers the faults on links, which are the likeliest to delay a replica
+		if causes := c.causes(e, betweenRegions, replicatedAt, delays); len(causes) > 0 {
 			return faulted, causes
 		}
 	}

@@ -9,7 +9,11 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
-// Environment returns the variables for a command that must reach no AWS endpoint but url.
+// Environment returns the variables for a command that should send its AWS requests only to the Meridian
+// server at url. It removes the user's AWS and proxy settings from inherited, hides the AWS configuration
+// files, and sets the endpoint, the Region and the development credentials.
+//
+// This guards against reaching real AWS by accident. It is not a sandbox: a command can ignore the variables.
 func Environment(inherited []string, url, region string) []string {
 	env := slices.DeleteFunc(slices.Clone(inherited), func(v string) bool {
 		name, _, _ := strings.Cut(strings.ToUpper(v), "=")
@@ -19,7 +23,8 @@ func Environment(inherited []string, url, region string) []string {
 		others := []string{"HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY", "MERIDIAN_ACCESS_CODE"}
 		return strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "AMAZON_") || slices.Contains(others, name)
 	})
-	for _, v := range view.Env(url, region, "") {
+	const noCABundle = ""
+	for _, v := range view.Env(url, region, noCABundle) { // name and value
 		env = append(env, v[0]+"="+v[1])
 	}
 	const loopback = "127.0.0.1,localhost,::1"
@@ -31,7 +36,8 @@ func Environment(inherited []string, url, region string) []string {
 		"AWS_CREDENTIAL_PROFILES_FILE="+os.DevNull, // the SDK for Java 1.x
 		"BOTO_CONFIG="+os.DevNull,
 		"AWS_EC2_METADATA_DISABLED=true",
-		// The server opens no tunnels, which stops most clients that ignore the endpoint.
+		// A client that ignores the endpoint would go to AWS over HTTPS. With the server as its HTTPS proxy,
+		// its CONNECT request fails instead, because the server opens no tunnels.
 		"HTTPS_PROXY="+url, "https_proxy="+url, "NO_PROXY="+loopback, "no_proxy="+loopback,
 		"MERIDIAN_ENDPOINT="+url,
 		// A new value gives each test an empty account, and keeps `go test` from using cached results.

@@ -33,17 +33,19 @@ func noteRotations(ctx context.Context, c *cluster.Cluster, only string) {
 }
 
 // rotatingKeys returns the IDs of the keys with an on-demand rotation in progress, in a converged
-// cluster. Listing all keys is slow, so it does that only if a rotation can be among the scheduled work.
+// cluster. The result only feeds a warning, so errors are ignored.
+//
+// A rotation ends by a scheduled action, after a configured delay. Listing all keys is slow, so
+// rotatingKeys first checks each Region's next scheduled action. If none is due within the longest such
+// delay, no rotation is in progress. Otherwise one may be scheduled behind it, and the keys must be listed.
 func rotatingKeys(ctx context.Context, c *client.Client) map[string]bool {
 	settings, _ := c.ReplicationSettings() // without them, the clocks still show the next rotation
 	lag := settings.Lag
-	longest := max(lag.Rotation.Longest(), lag.MRKRotation.Longest(), lag.ImportedMRKRotation.Longest())
-	horizon := c.RegionTime().Add(longest)
+	longestDelay := max(lag.Rotation.Longest(), lag.MRKRotation.Longest(), lag.ImportedMRKRotation.Longest())
+	latestEnd := c.RegionTime().Add(longestDelay) // of any rotation that has begun
 
 	rotating := map[string]bool{}
-	// A Region's clock shows only its next scheduled action. If that falls within the longest rotation
-	// delay, the end of a rotation may be scheduled behind it.
-	possible := false
+	actionDueSoon := false
 	clocks, _ := c.Clock(ctx)
 	for _, region := range clocks.Regions {
 		if region.Next == nil {
@@ -53,16 +55,17 @@ func rotatingKeys(ctx context.Context, c *client.Client) map[string]bool {
 			rotating[region.Next.Key] = true
 		}
 		at, err := time.Parse(time.RFC3339, region.Next.Time)
-		if err == nil && longest > 0 && !at.After(horizon) {
-			possible = true
+		if err == nil && longestDelay > 0 && !at.After(latestEnd) {
+			actionDueSoon = true
 		}
 	}
-	if !possible && len(rotating) == 0 {
+	if !actionDueSoon && len(rotating) == 0 {
 		return nil
 	}
-	all, _ := c.EveryKey(ctx, 0)
+	const currentState = 0 // instead of a past time
+	all, _ := c.EveryKey(ctx, currentState)
 	for _, key := range all.States {
-		// Imported material is also pending before its rotation begins.
+		// Pending key material means a rotation, unless it was imported: that is pending beforehand too.
 		if key.Shared != nil && key.Shared.Pending != "" && key.Shared.Origin == family.OriginAWS {
 			rotating[key.KeyID] = true
 		}

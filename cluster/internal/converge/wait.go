@@ -21,7 +21,7 @@ type Poll func(ctx context.Context, previous Round) (round Round, ready bool, er
 //
 // Each poll returns a round: one report of the replication backlog per Region. The reports are not
 // simultaneous, so one empty round proves nothing. A tracker compares successive rounds to decide which
-// keys have converged.
+// keys have converged. Wait backs off while it makes no progress.
 func Wait(ctx context.Context, poll Poll) error {
 	var t tracker
 	var previous Round
@@ -44,9 +44,11 @@ func Wait(ctx context.Context, poll Poll) error {
 		if t.settled() {
 			return nil
 		}
-		// Poll again at once if the tracker needs only another round, and no work from the Regions. This
-		// cannot spin: each such round after the first takes a key one of a bounded number of steps further.
-		progressed := usable && (first || follows(round, previous)) && !t.waitsForRegions()
+		// The tracker can use the first round, and any that leaves no gap after the previous one.
+		advanced := usable && (first || follows(round, previous))
+		// Poll again at once if it now needs only another round, and no work from the Regions. This cannot
+		// spin: each such round after the first takes a key one of a bounded number of steps further.
+		progressed := advanced && !t.waitsForRegions()
 		previous = round
 		if progressed {
 			lastProgress = time.Now()

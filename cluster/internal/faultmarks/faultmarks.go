@@ -28,43 +28,52 @@ type Writer struct {
 
 	log     *faultlog.Log
 	rec     *history.Recorder
-	ended   map[uint64]bool // has an element for each entry whose beginning is marked
-	checked int64           // when the history was last read
+	marked  map[uint64]progress // by the sequence number of the fault log's entry
+	checked int64               // when the history was last read
 }
+
+// progress is how much of one fault has been marked.
+type progress int
+
+const (
+	unmarked progress = iota
+	beginMarked
+	endMarked
+)
 
 // New returns a Writer from log to rec.
 func New(log *faultlog.Log, rec *history.Recorder) *Writer {
-	return &Writer{log: log, rec: rec, ended: map[uint64]bool{}}
+	return &Writer{log: log, rec: rec, marked: map[uint64]progress{}}
 }
 
 // Write adds a mark (an annotation for the checkers) to the recording for each fault that has begun or
 // ended since the last call. If part of the fault log is missing, it marks a gap, in which anything may
 // have happened.
 func (w *Writer) Write() {
-	previous := w.checked
+	lastCheck := w.checked // times are relative to the start of the recording
 	w.checked = w.rec.Now()
 	h, err := w.log.Read()
 	if err != nil {
-		w.markGap(fmt.Sprintf("the history of faults cannot be read: %v", err), previous, w.rec.Now())
+		w.markGap(fmt.Sprintf("the history of faults cannot be read: %v", err), lastCheck, w.rec.Now())
 		return
 	}
-	if !h.CompleteAfter.IsZero() && w.rec.Time(h.CompleteAfter) > previous {
-		w.markGap("the history of faults is incomplete", previous, w.rec.Time(h.CompleteAfter))
+	if !h.CompleteAfter.IsZero() && w.rec.Time(h.CompleteAfter) > lastCheck { // unread entries may be lost
+		w.markGap("the history of faults is incomplete", lastCheck, w.rec.Time(h.CompleteAfter))
 	}
 	for i := range h.Entries {
 		e := &h.Entries[i]
-		endMarked, beginMarked := w.ended[e.Seq]
-		precedesRecording := !e.Active() && w.rec.Time(e.End) < 0
-		if endMarked || (precedesRecording && !outlasts(e.Kind)) { // a restore or takeover has lasting effects
+		endedBeforeRecording := !e.Active() && w.rec.Time(e.End) < 0
+		if endedBeforeRecording && !outlasts(e.Kind) { // a restore or takeover has lasting effects
 			continue
 		}
-		if !beginMarked {
+		if w.marked[e.Seq] == unmarked {
 			w.rec.AddMark(w.beginning(e))
+			w.marked[e.Seq] = beginMarked
 		}
-		w.ended[e.Seq] = !e.Active()
-		if !e.Active() {
+		if w.marked[e.Seq] == beginMarked && !e.Active() {
 			at := max(0, w.rec.Time(e.End)+slack) // the recording's clock may run slightly ahead
 			w.rec.AddMark(history.Mark{Text: "ended: " + e.Text, At: at, Ends: e.Seq, Failed: e.Error != ""})
+			w.marked[e.Seq] = endMarked
 		}
 	}
 }

@@ -95,8 +95,8 @@ func (m *Manager) addInvited(
 		return result, err
 	}
 	result = Addition{Name: n.Name, ID: n.ID, ReadReplica: readReplica}
-	w, err := m.packNode(n, req.Attempt)
-	respond(w, err)
+	resp, err := m.packNode(n, req.Attempt)
+	respond(resp, err)
 	if err == nil {
 		err = m.admit(ctx, n)
 	}

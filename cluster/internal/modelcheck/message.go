@@ -33,6 +33,9 @@ func (m *model) message(request relay.Message, response *relay.Answer) *message 
 	return m.messages[id]
 }
 
+// request interns a message that is not a response.
+func (m *model) request(request relay.Message) *message { return m.message(request, nil) }
+
 func (m *message) String() string {
 	if m.response != nil {
 		return fmt.Sprintf("the response to a query of life %d, reporting key record %v",
@@ -46,6 +49,9 @@ func (m *message) String() string {
 	}
 	return fmt.Sprintf("a message from life %d", m.request.Life)
 }
+
+// relayTime is the time of every step of a relay. It stands still, so none of a relay's timers expires.
+const relayTime = 0
 
 // newRelay returns a cross-Region replicator in the state of a newly elected leader, connected only
 // to the given peer Region.
@@ -91,7 +97,7 @@ func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 	state := relayState{r}
 	leader := r.newRelay(peer, state)
 	for len(events) > 0 {
-		work := leader.Step(0, events...)
+		work := leader.Step(relayTime, events...)
 		events = nil
 		for _, m := range work.Messages {
 			_, isProbe := m.Body.(relay.Probe)
@@ -99,7 +105,7 @@ func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 			if isProbe && r.life <= 1 {
 				continue
 			}
-			all = append(all, r.model.message(*m, nil))
+			all = append(all, r.model.request(*m))
 			if _, isQuery := m.Body.(relay.Question); isQuery || isProbe {
 				continue
 			}
@@ -109,7 +115,7 @@ func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 				bareRecord.Carried = nil
 				bare := *m
 				bare.Body = &bareRecord
-				all = append(all, r.model.message(bare, nil))
+				all = append(all, r.model.request(bare))
 			}
 			ack := &relay.Answer{From: peerName, ID: m.ID, Life: state.Life(peerName), Version: r.key.Shared.Version}
 			events = append(events, ack)
@@ -147,40 +153,44 @@ func (r *region) deny(m *message) *transition {
 	return r.denials[m]
 }
 
-// receive delivers m to a new relay (cross-Region replicator) of r, and runs the commands that the relay
-// proposes. It returns the first transition that changes r's state (t.to != nil) or, if there is none, one
-// with the messages that r sends in reply.
+// receive models the arrival of message m in Region r. m is a peer's request or, if m.response is set, the
+// peer's response to a request of r. A new relay (the production code for cross-Region replication) handles
+// it, and the key engine runs the commands that the relay proposes.
+//
+// It returns the first transition that changes r's state (t.to != nil). m stays in the network, so a later
+// delivery does the rest. If nothing changes, the transition holds the messages that r sends in reply.
 func (r *region) receive(m *message, state relay.State) *transition {
+	isResponse := m.response != nil
 	leader := r.newRelay(m.from, state)
 	events := []relay.Event{new(m.request)}
-	if m.response != nil {
+	if isResponse {
 		leader.Track(m.request) // the new relay must believe that it sent the request
 		events = []relay.Event{m.response}
 	}
 	unchanged := new(transition)
 	for len(events) > 0 {
-		work := leader.Step(0, events...)
+		work := leader.Step(relayTime, events...)
 		events = nil
 		for _, p := range work.Proposals {
 			if t := r.propose(p); t.to != nil {
 				return t
 			}
-			events = append(events, p.Outcome(nil))
+			events = append(events, p.Outcome(nil)) // tells the relay that p ran without an error
 		}
 		for _, a := range work.Answers {
 			unchanged.sends = append(unchanged.sends, r.responses(m, a)...)
 		}
 		for _, next := range work.Messages {
-			if _, isRecord := next.Body.(*family.ReceiveRecord); isRecord && m.response != nil {
-				// The response may have asked for this key record.
-				unchanged.sends = append(unchanged.sends, r.model.message(*next, nil))
+			if _, isRecord := next.Body.(*family.ReceiveRecord); isRecord && isResponse {
+				// The response may have shown that the peer lacks this key record (the key's replicated state).
+				unchanged.sends = append(unchanged.sends, r.model.request(*next))
 			}
 		}
 	}
-	// Also propose the key record directly, bypassing the relay's filter. That filter may see an
-	// older state than the engine does when the record commits, so the engine must be safe without
-	// it.
-	if record, ok := m.request.Body.(*family.ReceiveRecord); ok && m.response == nil {
+	// The relay drops a key record that it finds useless. In production it may judge by an older state than
+	// the engine has when the record commits, so the engine must be safe without that filter. Check that
+	// by also proposing the record directly.
+	if record, ok := m.request.Body.(*family.ReceiveRecord); ok && !isResponse {
 		sender := keyengine.Sender{Region: m.request.From, Life: m.request.Life}
 		if t := r.propose(&relay.Proposal{Command: *record, By: sender}); t.to != nil {
 			return t
@@ -205,7 +215,7 @@ func (r *region) responses(m *message, a *relay.Answer) (all []*message) {
 	}
 	if !m.isQuery() && a.Record != nil {
 		record := relay.Message{From: a.From, To: a.To, Life: a.Life, Ref: keyRef(), Body: a.Record}
-		all = append(all, r.model.message(record, nil))
+		all = append(all, r.model.request(record))
 		a.Record = nil
 	}
 	a.Inc, a.SV = family.Version{}, 0 // the relay ignores them, and they would only multiply messages

@@ -172,7 +172,7 @@ func (x *search) expand(s *state, index int) {
 	}
 	for _, r := range s.regions[:len(x.Regions)] {
 		for t := range timerCount {
-			if t != waitingPeriodEnds || x.Expiry {
+			if t != waitingPeriodEnds || x.Expiry { // deletions complete only in searches that ask for it
 				take(edge{parent: index, timer: t, transition: r.fire(t)})
 			}
 		}
@@ -240,7 +240,7 @@ func (x *search) needsPrecheck(at *regions, c Call) bool {
 // is final. After a violation, it only saves the counterexample's trace.
 func (x *search) visit(s state, e edge) {
 	if x.violation != "" {
-		if x.trace == nil {
+		if x.trace == nil { // step e is the one that broke an invariant
 			x.trace = x.describePath(e)
 		}
 		return
@@ -258,7 +258,7 @@ func (x *search) visit(s state, e edge) {
 	x.visited[key] = append(x.visited[key], s.network)
 	x.queue = append(x.queue, new(s))
 	x.edges = append(x.edges, e)
-	quiescent := x.checkConvergence(s)
+	quiescent := x.checkConvergence(s) // sets x.violation if the Regions cannot converge
 	switch {
 	case x.violation != "":
 		x.trace = append(x.describePath(e), "all messages in flight are lost, and the Regions try to converge")

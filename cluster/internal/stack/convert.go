@@ -121,7 +121,8 @@ func (c *converter) convertPolicies(policies []iamPolicy) {
 // active and have a known secret. It lists all other known access keys as revoked, up to the identity
 // file's limit. groups holds the names of the converted groups.
 func (c *converter) convertUsers(users []iamEntity, groups map[string]bool) {
-	revoked := maps.Clone(c.secrets) // a set of access key IDs; the usable ones are deleted below
+	// Start with every known access key, and delete the usable ones at the end. Only the IDs matter.
+	revoked := maps.Clone(c.secrets)
 	for _, u := range users {
 		e := baseEntity(u)
 		e.ID = uniqueID("AIDA", u.UserID) // IAM's prefix for user IDs

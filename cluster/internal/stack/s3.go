@@ -181,8 +181,9 @@ func (c *call) encryptObject() (objectEncryption, error) {
 func (c *call) applyBucketEncryption() error {
 	h := c.r.Header
 	algorithm := h.Get(encryptionHeader)
-	needsNoDefaults := algorithm != "" && (algorithm != "aws:kms" || h.Get(bucketKeyHeader) != "")
-	if needsNoDefaults || h.Get(customerHeader) != "" {
+	// A request that names its algorithm can inherit only the Bucket Key setting, and only for aws:kms.
+	mayInherit := algorithm == "" || (algorithm == "aws:kms" && h.Get(bucketKeyHeader) == "")
+	if !mayInherit || h.Get(customerHeader) != "" {
 		return nil
 	}
 	bucket, _ := s3Address(c.r)

@@ -59,8 +59,10 @@ func work(t *testing.T, dir string) {
 	if job.Decisions {
 		traced = maxDecisions
 	}
-	// Interleaving varies the order of goroutines without changing the requests and faults.
-	seeded.Arm(job.Trial.Seed+job.Trial.Interleaving<<32, traced)
+	// Interleaving varies the order of goroutines without changing the requests and faults, which depend
+	// only on Seed.
+	schedulerSeed := job.Trial.Seed + job.Trial.Interleaving<<32
+	seeded.Arm(schedulerSeed, traced) // makes the patched Go runtime schedule deterministically
 	var w *world
 	defer ignoreLeaks(&w) // a node that has exited leaves blocked goroutines, at which synctest panics
 	// The files are written inside the bubble, because a goroutine that a node leaks ends the process.

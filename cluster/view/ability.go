@@ -54,7 +54,11 @@ func (f *keyFamily) abilitiesWithout(lost string, all []string) (list []Ability)
 		}
 		a := Ability{Key: f.key, Region: region, Role: s.Own.Role, State: s.Own.State}
 		a.setCryptoOps(s, f.inUse())
-		a.setManagementOps(f, s, primary, lost, all)
+		a.setPrimaryOps(f, s, lost, all)
+		a.setPromote(s, primary)
+		if a.Why == "" { // a reason why cryptographic operations fail takes precedence
+			a.Why = managementObstacle(s, primary, a.Promote)
+		}
 		if primary == nil && timeline.Older(s.Shared.Version, newest.Shared.Version) {
 			a.Behind = newest.Region
 			a.Why += "; " + newest.Region + " has a newer key record: promote that Region instead"
@@ -104,50 +108,54 @@ func (a *Ability) setCryptoOps(s *control.KeyState, inUse []string) {
 	}
 }
 
-// setManagementOps records whether a Region could still replicate key f, rotate it or become its
-// primary if Region lost were destroyed, and if not, why. s is the key's state in the surviving
-// Region, and primary its state in the primary Region, or nil if none would remain. No means that an
-// operation would fail, and Never that it does not apply.
-func (a *Ability) setManagementOps(f *keyFamily, s, primary *control.KeyState, lost string, regions []string) {
-	a.Replicate, a.Rotate = No, defaultRotate(s)
-	// This is the member's own view. After force-promote, two members may claim the role.
-	isPrimary := s.Own.Role == "PRIMARY"
-	if isPrimary && manageable(s) {
-		a.Replicate = Never // unless a Region is left to replicate to
-		canTakeReplica := func(r string) bool { return r != lost && !listed(s.Shared, r) && !live(f.at(r)) }
-		if slices.ContainsFunc(regions, canTakeReplica) {
-			a.Replicate = Yes
-		}
-		if a.Rotate == No { // rather than Never, so this type of key can rotate
-			a.Rotate = Yes
-			// A rotation waits for every replica, even a lost one, and for any rotation in progress.
-			if listed(s.Shared, lost) || s.Shared.Pending != "" {
-				a.Rotate = Waits
-			}
-		}
-	}
-	a.setPromote(s, primary)
+// setPrimaryOps fills in Replicate and Rotate, which only a primary key can do. s is the state of key f
+// in a Region that survives the loss of Region lost. No means that an operation would fail, and Never
+// that it does not apply.
+func (a *Ability) setPrimaryOps(f *keyFamily, s *control.KeyState, lost string, regions []string) {
+	isWorkingPrimary := s.Own.Role == "PRIMARY" && manageable(s)
+	canTakeReplica := func(r string) bool { return r != lost && !listed(s.Shared, r) && !live(f.at(r)) }
 	switch {
-	case a.Why != "": // keep the reason why cryptographic operations fail
-	case isPrimary && s != primary:
-		a.Why = "another Region was force-promoted, and this Region has not learned of it yet"
-	case primary == nil:
-		a.Why = "the key would have no primary"
-	case isPrimary && !manageable(s):
-		a.Why = "the key is " + s.Own.State
-	case s != primary && a.Promote == No:
-		const why = "the primary in %s has not seen this replica as Enabled, or cannot hand off (its state is %s)"
-		a.Why = fmt.Sprintf(why, primary.Region, primary.Own.State)
+	case !isWorkingPrimary:
+		a.Replicate = No
+	case slices.ContainsFunc(regions, canTakeReplica):
+		a.Replicate = Yes
+	default: // every surviving Region already has the key
+		a.Replicate = Never
+	}
+	switch {
+	case !supportsRotation(s):
+		a.Rotate = Never
+	case !isWorkingPrimary:
+		a.Rotate = No
+	case listed(s.Shared, lost), s.Shared.Pending != "":
+		a.Rotate = Waits // for every replica, even a lost one, and for any rotation in progress
+	default:
+		a.Rotate = Yes
 	}
 }
 
-// defaultRotate returns the initial value of Ability.Rotate: No if the key type supports rotation,
-// and Never otherwise.
-func defaultRotate(s *control.KeyState) string {
-	if s.Shared.Spec == "SYMMETRIC_DEFAULT" && s.Shared.Usage == "ENCRYPT_DECRYPT" && s.Shared.Origin == "AWS_KMS" {
-		return No
+// managementObstacle explains why a surviving Region could not manage a key or become its primary, or
+// returns "". s is the key's state in that Region, and promote the Region's Ability.Promote. primary is
+// the key's state in its actual primary Region, or nil if no primary would remain.
+func managementObstacle(s, primary *control.KeyState, promote string) string {
+	claimsPrimary := s.Own.Role == "PRIMARY" // after force-promote, two Regions may claim the role
+	switch {
+	case claimsPrimary && s != primary:
+		return "another Region was force-promoted, and this Region has not learned of it yet"
+	case primary == nil:
+		return "the key would have no primary"
+	case claimsPrimary && !manageable(s):
+		return "the key is " + s.Own.State
+	case s != primary && promote == No:
+		const why = "the primary in %s has not seen this replica as Enabled, or cannot hand off (its state is %s)"
+		return fmt.Sprintf(why, primary.Region, primary.Own.State)
 	}
-	return Never
+	return ""
+}
+
+// supportsRotation reports whether the key is a symmetric encryption key whose material KMS generates.
+func supportsRotation(s *control.KeyState) bool {
+	return s.Shared.Spec == "SYMMETRIC_DEFAULT" && s.Shared.Usage == "ENCRYPT_DECRYPT" && s.Shared.Origin == "AWS_KMS"
 }
 
 // manageable reports whether a key accepts management requests in this Region: it is enabled, and

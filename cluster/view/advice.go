@@ -57,7 +57,7 @@ func (s *Status) clusterAdvice() (list []Advice) {
 		}
 		return []Advice{{About: "cluster", Says: problem, Next: "up --detach"}}
 	}
-	var sealed []string
+	var sealed []string // nodes that are waiting for the secret that decrypts their keys
 	for _, r := range s.Regions {
 		for _, a := range r.advice() {
 			a.Stops = r.Leader == "" // the problem blocks the Region's writes
@@ -197,14 +197,13 @@ func (r *RegionStatus) voters(match func(NodeStatus) bool) (n int) {
 }
 
 // advice returns the problems of one Region, each with the subcommand to run (Next) or a fallback
-// (Else). A node is silent if its host does not respond, and usable if it does and the node's files
-// are intact. Replacing or removing a node changes the Raft membership, so it needs a leader.
-// Recovering the Region can lose data, so it is offered only if a quorum may be out of reach.
+// (Else). A permanent loss of quorum hides all other problems.
 func (r *RegionStatus) advice() (list []Advice) {
-	// A leader that has lost its quorum does not count, even if it has not stepped down yet.
+	// A silent node's host does not respond, so the node may still be running with intact (usable) files.
 	mayBeRunning := func(n NodeStatus) bool { return n.State == Running || n.silent() }
-	hasLeader := r.Leader != "" && r.hasQuorum(mayBeRunning)
 	mayBeUsable := func(n NodeStatus) bool { return n.usable() || n.silent() }
+	// A leader that has lost its quorum does not count, even if it has not stepped down yet.
+	hasLeader := r.Leader != "" && r.hasQuorum(mayBeRunning)
 	if !hasLeader && !r.hasQuorum(mayBeUsable) {
 		return []Advice{r.quorumLossAdvice()}
 	}
@@ -212,35 +211,58 @@ func (r *RegionStatus) advice() (list []Advice) {
 	if !hasLeader {
 		impact = r.Region + " has no leader and cannot accept writes, but other Regions are unaffected"
 	}
-	suggest := func(match func(NodeStatus) bool, problem, verb string) {
-		if names := r.names(match); len(names) > 0 {
-			targets := strings.Join(names, " ")
-			list = append(list, Advice{About: targets, Says: problem + "; " + impact, Next: verb + " " + targets})
-		}
+	if r.any(NodeStatus.down) {
+		start := r.commandAdvice("start", NodeStatus.down, "stopped"+r.exitHints()+"; "+impact)
+		start.Else, start.ElseCost = r.crashFallback(hasLeader)
+		list = append(list, start)
 	}
-	suggest(NodeStatus.down, "stopped"+r.exitHints(), "start")
-	// A crashed node may crash again, so offer a fallback.
-	if i := slices.IndexFunc(r.Nodes, NodeStatus.crashed); i >= 0 {
-		start := &list[0] // added just above, because a crashed node is down
-		if hasLeader {
-			start.Else = "replace " + r.Nodes[i].Name
-		} else if !r.hasQuorum(func(n NodeStatus) bool { return n.usable() && !n.crashed() }) {
-			start.Else, start.ElseCost = r.recoveryCommand()
-		}
+	if r.any(NodeStatus.paused) {
+		list = append(list, r.commandAdvice("resume", NodeStatus.paused, "paused; "+impact))
 	}
-	suggest(NodeStatus.paused, "paused", "resume")
 	if r.any(NodeStatus.silent) {
 		list = append(list, r.silentHostAdvice(hasLeader, impact))
 	}
-	if !hasLeader {
-		if len(list) == 0 && !r.any(func(n NodeStatus) bool { return n.Sealed != "" }) {
-			const problem = "has no leader yet; an election usually takes a few seconds"
-			list = append(list, Advice{About: r.Region, Says: problem, Else: "restart " + r.Region})
-		}
-		return list
+	if hasLeader { // Raft membership changes need one
+		return append(list, r.membershipAdvice(impact)...)
 	}
+	// Sealed nodes wait for `meridian unseal`, which the caller suggests.
+	anySealed := r.any(func(n NodeStatus) bool { return n.Sealed != "" })
+	if len(list) == 0 && !anySealed { // nothing else explains the missing leader
+		const problem = "has no leader yet; an election usually takes a few seconds"
+		list = append(list, Advice{About: r.Region, Says: problem, Else: "restart " + r.Region})
+	}
+	return list
+}
+
+// commandAdvice returns the advice to run the subcommand verb on the nodes that satisfy match.
+func (r *RegionStatus) commandAdvice(verb string, match func(NodeStatus) bool, problem string) Advice {
+	targets := strings.Join(r.names(match), " ")
+	return Advice{About: targets, Says: problem, Next: verb + " " + targets}
+}
+
+// crashFallback returns the command to run if a crashed node crashes again when it is started, and the
+// data that the command would lose. The command is empty if there is none. Replacing a node needs a
+// leader. Recovering the Region can lose data, so it is offered only if the other nodes are too few for
+// a quorum.
+func (r *RegionStatus) crashFallback(hasLeader bool) (command, cost string) {
+	first := slices.IndexFunc(r.Nodes, NodeStatus.crashed)
+	switch {
+	case first < 0:
+		return "", ""
+	case hasLeader:
+		return "replace " + r.Nodes[first].Name, ""
+	case r.hasQuorum(func(n NodeStatus) bool { return n.usable() && !n.crashed() }):
+		return "", ""
+	}
+	return r.recoveryCommand()
+}
+
+// membershipAdvice returns the advice for a node that must be replaced, and for planned nodes whose
+// hosts have not joined. impact describes the effect on the Region, which must have a leader.
+func (r *RegionStatus) membershipAdvice(impact string) (list []Advice) {
 	for _, n := range r.Nodes {
-		if !n.silent() && !n.usable() && !n.alive() {
+		hasBadFiles := !n.usable() && !n.silent() // a silent host's files are merely out of reach
+		if hasBadFiles && !n.alive() {
 			problem := "its files are lost or corrupt; " + impact
 			list = append(list, Advice{About: n.Name, Says: problem, Next: "replace " + n.Name})
 			break // replace one node at a time

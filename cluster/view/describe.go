@@ -88,7 +88,7 @@ func compare(states []control.KeyState, compareMissing bool, heading func(*contr
 // at the same version go into c.Violations.
 func (c *Comparison) analyze() {
 	var newest *control.KeyState
-	anyLive := false
+	anyLive := false // some Region has the key and has not deleted it
 	for i := range c.States {
 		s := &c.States[i]
 		anyLive = anyLive || live(s)
@@ -101,11 +101,11 @@ func (c *Comparison) analyze() {
 	}
 	for i := range c.States {
 		s := &c.States[i]
-		if !s.Known {
+		if !s.Known { // the Region's log has never mentioned the key
 			c.Lacking = append(c.Lacking, missingReason(s.Region, newest))
 			continue
 		}
-		if s.Own.State == "Deleted" && anyLive {
+		if s.Own.State == "Deleted" && anyLive { // a key that is deleted everywhere is no difference
 			c.Lacking = append(c.Lacking, s.Region+" does not have the key: it was deleted in that Region")
 		}
 		if timeline.Older(s.Shared.Version, newest.Shared.Version) {
@@ -144,29 +144,30 @@ func (c *Comparison) checkAgreement(a, b *control.KeyState) {
 }
 
 // Text renders the output of `meridian describe` and `meridian diff`: a table with one section for
-// replicated properties and one for Region-local ones, followed by any problems. If only is set, it
+// replicated properties and one for Region-local ones, followed by any problems. If onlyDiffs is set, it
 // omits the properties that are equal in all states.
-func (c *Comparison) Text(only bool) string {
+func (c *Comparison) Text(onlyDiffs bool) string {
 	var b strings.Builder
-	known := 0
+	statesWithKey := 0
 	for _, s := range c.States {
 		if s.Known {
-			known++
+			statesWithKey++
 		}
 	}
+	nothingToCompare := statesWithKey == 1 && len(c.Lacking) > 0 // only one Region has the key
 	fmt.Fprintf(&b, "key %s\n", c.KeyID)
 	table := []Row{{Name: "", Values: c.Heads}, {Name: "as of", Values: c.positions()}}
 	for _, kind := range []string{Shared, Independent} {
-		if known == 1 && len(c.Lacking) > 0 { // only one Region has the key, so there is nothing to compare
-			if only {
-				continue
-			}
-			table = append(table, Row{Name: kind})
-		} else {
-			table = append(table, Row{Name: kind + c.count(kind)})
+		if nothingToCompare && onlyDiffs {
+			continue
 		}
+		heading := kind
+		if !nothingToCompare {
+			heading += c.count(kind) // how many of the section's properties differ
+		}
+		table = append(table, Row{Name: heading})
 		for _, r := range c.Rows {
-			if r.Kind == kind && (r.Differ || !only) {
+			if r.Kind == kind && (r.Differ || !onlyDiffs) {
 				table = append(table, c.forText(r))
 			}
 		}

@@ -203,31 +203,31 @@ func KeyLagsOf(states []control.KeyState) KeyLags {
 	return lags
 }
 
-// recordLags returns how far each other Region of a multi-Region key lags behind from, the state with
-// the newest key record (the replicated state). It counts missing record versions and key materials. A
-// removed replica is included only while from still has an update to send it.
-func (f *keyFamily) recordLags(from *control.KeyState) (lags []*KeyLag) {
-	var to []string
-	for _, m := range from.Shared.Members {
-		if m.Region != from.Region && (!m.Gone || hasPendingUpdate(from, m.Region)) {
-			to = append(to, m.Region)
+// recordLags returns how far each other Region of a multi-Region key lags behind the Region of newest,
+// which has the latest key record (the key's replicated, versioned state). It counts missing record
+// versions and key materials.
+func (f *keyFamily) recordLags(newest *control.KeyState) (lags []*KeyLag) {
+	for _, member := range newest.Shared.Members {
+		to := member.Region
+		pending := hasPendingUpdate(newest, to)
+		// A removed replica counts only while an update for it is still unacknowledged.
+		if to == newest.Region || (member.Gone && !pending) {
+			continue
 		}
-	}
-	for _, region := range to {
-		l := &KeyLag{Key: f.key, From: from.Region, To: region, Newest: from.Shared.Version}
-		l.Owed = hasPendingUpdate(from, region)
-		other := f.at(region)
-		if other != nil {
-			l.Has = other.Shared.Version
+		l := &KeyLag{Key: f.key, From: newest.Region, To: to, Newest: newest.Shared.Version, Owed: pending}
+		receiver := f.at(to) // nil if that Region does not have the key
+		if receiver != nil {
+			l.Has = receiver.Shared.Version
 		}
 		if timeline.Older(l.Has, l.Newest) {
-			l.Records = 1 // a lower bound, which Count refines from the event log
+			l.Records = 1 // a lower bound, which KeyLag.Count refines from the event log
 		}
 		// Imported material is never replicated, and a removed replica gets no material.
-		sendsMaterial := from.Shared.Origin != external && listed(from.Shared, region)
-		for _, m := range from.Shared.Materials {
-			lacking := other == nil || !slices.Contains(other.Own.Held, m.ID)
-			if sendsMaterial && lacking && slices.Contains(from.Own.Held, m.ID) {
+		sendsMaterial := newest.Shared.Origin != external && listed(newest.Shared, to)
+		for _, material := range newest.Shared.Materials {
+			senderHas := slices.Contains(newest.Own.Held, material.ID)
+			receiverHas := receiver != nil && slices.Contains(receiver.Own.Held, material.ID)
+			if sendsMaterial && senderHas && !receiverHas {
 				l.Materials++
 			}
 		}
@@ -240,30 +240,33 @@ func (f *keyFamily) recordLags(from *control.KeyState) (lags []*KeyLag) {
 // replica numbers the reports of its own state with a status version (SV), so the lag is its SV minus
 // the last one that the primary knows.
 func (f *keyFamily) statusLags(primary *control.KeyState) (lags []*KeyLag) {
-	for _, s := range f.states {
-		if s == primary || !live(s) {
+	for _, replica := range f.states {
+		if replica == primary || !live(replica) {
 			continue
 		}
-		isMember := s.Shared.Primary == primary.Region && listed(primary.Shared, s.Region)
-		suspended := s.Own.Halted != "" || len(s.Own.Awaits) > 0 // by an invariant violation or log-loss recovery
+		// Count only a replica that reports to this primary: each must know the other, and the replica
+		// must not be halted by an invariant violation or waiting for peers after losing part of its log.
+		isMember := replica.Shared.Primary == primary.Region && listed(primary.Shared, replica.Region)
+		suspended := replica.Own.Halted != "" || len(replica.Own.Awaits) > 0
 		if !isMember || suspended {
 			continue
 		}
 		l := &KeyLag{
 			Key:    f.key,
-			From:   s.Region,
+			From:   replica.Region,
 			To:     primary.Region,
 			Has:    primary.Shared.Version,
-			Newest: s.Shared.Version,
-			Owed:   hasPendingUpdate(s, primary.Region),
+			Newest: replica.Shared.Version,
+			Owed:   hasPendingUpdate(replica, primary.Region),
 		}
-		for _, received := range primary.Own.Knows {
-			if received.From == s.Region && received.Inc == s.Own.Inc { // not from an earlier replica in that Region
-				l.knownSV = received.SV
+		for _, report := range primary.Own.Knows { // the latest report that it has from each replica
+			// The incarnation (Inc) tells this replica from a deleted one in the same Region.
+			if report.From == replica.Region && report.Inc == replica.Own.Inc {
+				l.knownSV = report.SV
 			}
 		}
-		if s.Own.SV > l.knownSV {
-			l.Statuses = int(s.Own.SV - l.knownSV)
+		if replica.Own.SV > l.knownSV {
+			l.Statuses = int(replica.Own.SV - l.knownSV)
 		}
 		lags = append(lags, l)
 	}

@@ -79,7 +79,7 @@ func (l *Loss) text(limit int) string {
 		keys := Count(l.Single, "single-Region key")
 		fmt.Fprintf(&b, "%s: %s %s not replicated and would be lost\n", l.Region, keys, verb)
 	}
-	if len(l.Without) == 0 {
+	if len(l.Without) == 0 { // no primary or replica would survive
 		return b.String()
 	}
 	fmt.Fprintf(&b, "without %s:\n", l.Region)

@@ -31,7 +31,9 @@ func (p property) value(s *control.KeyState) string {
 
 // properties returns the rows of a key comparison in display order. Each formats one value: from the
 // replicated state (shared), the Region-local state (own) or Region-local text that a user supplied
-// (user). JSON output uses name, and text output prefers label.
+// (user). JSON output uses name, which is frozen, and text output prefers label.
+//
+// A key's members are its primary and replicas, and a handoff moves the primary to another Region.
 func properties() []property {
 	type (
 		shared = control.SharedState
@@ -44,25 +46,31 @@ func properties() []property {
 		{name: "handing over to", label: "handoff target", shared: func(s *shared) string { return s.Handoff }},
 		{name: "members", shared: members},
 		{name: "materials", shared: materials},
+		// The key material that encrypts, and the one that a rotation is still replicating.
 		{name: "current", shared: func(s *shared) string { return ShortID(s.Current) }},
 		{name: "pending", shared: func(s *shared) string { return ShortID(s.Pending) }},
 		{name: "rotation", shared: rotation},
 		{name: "spec", shared: func(s *shared) string { return s.Spec }},
 		{name: "usage", shared: func(s *shared) string { return s.Usage }},
 		{name: "origin", shared: func(s *shared) string { return s.Origin }},
+		// A key has ended once its primary is deleted too.
 		{name: "ended", shared: func(s *shared) string { return textIf(s.Ended, "yes") }},
 
 		{name: "role", own: func(s *own) string { return s.Role }},
 		{name: "state", own: func(s *own) string { return s.State }},
 		{name: "deletion", own: deletion},
+		// A member is complete once it has held every key material.
 		{name: "complete", own: func(s *own) string { return textIf(s.Complete, "yes") + textIf(!s.Complete, "no") }},
+		// The incarnation tells a re-created replica from a deleted one.
 		{name: "incarnation", own: func(s *own) string { return s.Inc }},
+		// A status is a replica's numbered report of its own state to the primary.
 		{name: "status no.", label: "status version", own: statusVersion},
 		{name: "holds", label: "materials held", own: func(s *own) string { return lines(s.Held, ShortID) }},
 		{name: "imported", own: func(s *own) string { return lines(s.Imports, imported) }},
 		{name: "owes", label: "unacknowledged", own: func(s *own) string { return lines(s.Owes, formatPending) }},
 		{name: "has heard", label: "peer status", own: peerStatus},
 		{name: "hand-over", label: "handoff", own: func(s *own) string { return s.Handoff }},
+		// An invariant violation halts a key. After a loss of log records, it waits for its peer Regions.
 		{name: "halted", own: func(s *own) string { return s.Halted }},
 		{name: "waits to hear", label: "waiting for", own: func(s *own) string { return strings.Join(s.Awaits, "\n") }},
 		{name: "role went", label: "past handoffs", own: func(s *own) string { return lines(s.Handovers, handover) }},

@@ -133,72 +133,90 @@ func (s *Status) Text() string {
 		gateway = fmt.Sprintf("process %d", s.FrontPID)
 	}
 	fmt.Fprintf(&b, "cluster  %s\ngateway  %s (%s)\n", s.ClusterID, s.Endpoint, gateway)
-	b.WriteString(Table(func(row func(string, ...any)) {
+	b.WriteString(s.nodeTable())
+	s.writeConditions(&b)
+	s.writeAdvice(&b)
+	return b.String()
+}
+
+// nodeTable renders a row for each Region, followed by an indented row for each of its nodes.
+func (s *Status) nodeTable() string {
+	return Table(func(row func(string, ...any)) {
 		row("NODE\tSTATE\tROLE\tREADY\tSEQ\tPROCESS\tENDPOINT")
 		for _, r := range s.Regions {
-			var group []string
+			var details []string // shown in the ROLE column
 			if r.Leader != "" {
-				group = append(group, fmt.Sprintf("term %d", r.Term))
+				details = append(details, fmt.Sprintf("term %d", r.Term))
 			}
-			if r.Life > 1 { // the Region has recovered from losing part of its log
-				group = append(group, fmt.Sprintf("life %d", r.Life))
+			if r.Life > 1 { // the life increases whenever the Region recovers from losing part of its log
+				details = append(details, fmt.Sprintf("life %d", r.Life))
 			}
-			row("%s\t%s\t%s\t\t\t\t%s", r.Region, r.state(), strings.Join(group, ", "), hostPort(r.Endpoint))
+			row("%s\t%s\t%s\t\t\t\t%s", r.Region, r.state(), strings.Join(details, ", "), hostPort(r.Endpoint))
 			for _, n := range r.Nodes {
 				ready := map[bool]string{true: "yes", false: "no"}[n.Ready]
 				row("  %s\t%s\t%s\t%s\t%s\t%s\t%s",
 					n.Name, n.state(), orDash(n.Role), ready, orDash(n.Seq), n.process(), hostPort(n.Endpoint))
 			}
 		}
-	}))
-	list := func(label string, lines []string) {
-		for _, line := range lines {
-			escape.Fprintf(&b, "%s: %s\n", label, line)
-		}
-	}
-	list("feature level", s.levels())
+	})
+}
+
+// writeConditions writes a labeled line for each notable condition of the cluster.
+func (s *Status) writeConditions(b *strings.Builder) {
+	writeLabeled(b, "feature level", s.levels()...) // upgrades that are under way
 	for _, r := range s.Faults {
-		list("fault", []string{r.String()})
+		writeLabeled(b, "fault", r.String())
 	}
-	list("fault", s.OtherFaults)
+	writeLabeled(b, "fault", s.OtherFaults...)
 	if s.LagProfile != "" {
-		list("lag profile", []string{s.LagProfile})
+		writeLabeled(b, "lag profile", s.LagProfile)
 	}
-	list("replication paused", s.SyncPaused)
+	writeLabeled(b, "replication paused", s.SyncPaused...)
 	for _, l := range s.Waiting {
-		list("waiting", []string{l.From + " has pending replication to " + l.To + ": " + backlogText(&l)})
+		writeLabeled(b, "waiting", l.From+" has pending replication to "+l.To+": "+backlogText(&l))
 	}
 	if s.ClockOffsetSeconds > 0 {
-		list("time", []string{"moved " + FormatSeconds(s.ClockOffsetSeconds) + " ahead"})
+		writeLabeled(b, "time", "moved "+FormatSeconds(s.ClockOffsetSeconds)+" ahead")
 	}
-	list("sealed", s.sealed())
-	list("deletion", s.undestroyed())
-	list("inherited", s.inherited())
-	list("identity", s.identities())
-	list("access key "+DevAccessKey, s.developmentKeys())
+	writeLabeled(b, "sealed", s.sealed()...)        // nodes that cannot decrypt their keys yet
+	writeLabeled(b, "deletion", s.undestroyed()...) // unfinished crypto-shredding
+	writeLabeled(b, "inherited", s.inherited()...)  // old backups that the cluster will not expire
+	writeLabeled(b, "identity", s.identities()...)
+	writeLabeled(b, "access key "+DevAccessKey, s.developmentKeys()...)
+}
+
+// writeAdvice ends the output of `meridian status`. It describes each problem whose fix would lose data
+// (Cost) or that has no command to run now (Next), and then lists all commands to run next.
+func (s *Status) writeAdvice(b *strings.Builder) {
 	advice := s.Advice()
 	for _, a := range advice {
 		hasLosslessFix := a.Cost == "" && a.Next != ""
 		if hasLosslessFix {
-			continue // the lines above already show the problem
+			continue // the earlier output already shows the problem
 		}
-		list("problem", []string{a.About + ": " + a.Says})
+		writeLabeled(b, "problem", a.About+": "+a.Says)
 		if a.Cost != "" {
-			list("  recovery loses", []string{a.Cost})
+			writeLabeled(b, "  recovery loses", a.Cost)
 		}
 		if a.Else != "" {
-			list("  if this persists", []string{s.program() + " " + a.Else})
+			writeLabeled(b, "  if this persists", s.program()+" "+a.Else)
 			if a.ElseCost != "" {
-				list("  which loses", []string{a.ElseCost})
+				writeLabeled(b, "  which loses", a.ElseCost)
 			}
 		}
 	}
 	next := s.commands(advice)
-	if len(advice) == 0 {
+	if len(advice) == 0 { // the cluster is healthy, so the next step is to point clients at it
 		next = append(next, `eval "$(`+s.program()+` env)"`)
 	}
-	list("next", next)
-	return b.String()
+	writeLabeled(b, "next", next...)
+}
+
+// writeLabeled writes each line as "label: line".
+func writeLabeled(b *strings.Builder, label string, lines ...string) {
+	for _, line := range lines {
+		escape.Fprintf(b, "%s: %s\n", label, line)
+	}
 }
 
 // inherited returns the notice about files that only the operator can expire or shred, if any.
@@ -336,8 +354,8 @@ func (s *Status) undestroyed() (lines []string) {
 	return lines
 }
 
-// identities returns lines that show the identity file in use, grouped by node if the nodes
-// disagree, and any errors from loading a newer file.
+// identities returns lines that show which identity file (of IAM principals and access keys) is in use,
+// grouped by node if the nodes disagree, and any errors from loading a newer file.
 func (s *Status) identities() (lines []string) {
 	nodesByDigest := map[string][]string{} // the digest is empty for a node without an identity file
 	for _, r := range s.Regions {

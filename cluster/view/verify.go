@@ -37,9 +37,9 @@ type NodeVerification struct {
 	Life    uint64 `json:"-"`
 }
 
-// Text renders the output of `meridian verify`: any problems in the Regions' histories, then a row per
-// node. STATE tells whether replaying the event log reproduces the stored state, and CHAIN whether the
-// log's hash chain is intact. CALLS counts the audit log's records.
+// Text renders the output of `meridian verify`: any problems that concern a whole Region, such as a forked
+// log, then a row per node. STATE tells whether replaying the event log reproduces the stored state, and
+// CHAIN whether the log's hash chain is intact. CALLS counts the audit log's records.
 func (v *Verification) Text() string {
 	var b strings.Builder
 	for _, h := range v.Histories {
@@ -54,7 +54,7 @@ func (v *Verification) Text() string {
 			}
 			state, chain := "good", "good"
 			calls := strconv.FormatUint(n.Calls, 10)
-			if len(n.Problems) > 0 || n.Digest != n.Stored {
+			if len(n.Problems) > 0 || n.Digest != n.Stored { // digests of the replayed and the stored state
 				state = "BAD"
 			}
 			if !n.ChainOK {

@@ -26,11 +26,11 @@ type payload struct {
 			To string `json:"to"`
 		} `json:"handoff"`
 	} `json:"record"`
-	Region  string `json:"region"`
-	Reason  string `json:"reason"`
-	Windows int    `json:"windowDays"`
-	Name    string `json:"name"`
-	Ref     struct {
+	Region     string `json:"region"`
+	Reason     string `json:"reason"`
+	WindowDays int    `json:"windowDays"`
+	Name       string `json:"name"`
+	Ref        struct {
 		ID string `json:"id"`
 	} `json:"ref"`
 	Connection struct {
@@ -49,12 +49,13 @@ func (t *Narrator) Event(e *timeline.Entry) string {
 	local, peer := e.Region, data.Region
 	switch e.Type {
 	case "ReplicaAdded":
-		t.addPending(e, data.Region)
+		t.addPending(e, peer) // remembered until the ReplicaCompleted event in peer
 		return fmt.Sprintf("%s began to replicate {key} to %s", local, peer)
 	case "ReplicaCompleted":
-		if from, ok := t.pending[[2]string{e.Key, e.Region}]; ok {
-			e.From = &from
-			delete(t.pending, [2]string{e.Key, e.Region})
+		replica := [2]string{e.Key, e.Region}
+		if request, ok := t.pending[replica]; ok {
+			e.From = &request
+			delete(t.pending, replica)
 		}
 		return fmt.Sprintf("The replica of {key} was created in %s", local)
 	case "HandoffBegun":
@@ -65,15 +66,16 @@ func (t *Narrator) Event(e *timeline.Entry) string {
 		verb := strings.ToLower(strings.TrimPrefix(e.Type, "Alias"))
 		return fmt.Sprintf("%s %s alias/%s", local, verb, strings.TrimPrefix(data.Name, "alias/"))
 	case "DeletionScheduled":
-		return fmt.Sprintf("%s scheduled the deletion of {key} in %d days", local, data.Windows)
+		return fmt.Sprintf("%s scheduled the deletion of {key} in %d days", local, data.WindowDays)
 	case "AlarmRaised":
 		return fmt.Sprintf("%s raised an alarm about {key}: %s", local, data.Reason)
-	case "MemberFenced":
+	case "MemberFenced": // an operator declared the peer Region lost
 		return fmt.Sprintf("%s fenced the replica of {key} in %s (Meridian only)", local, peer)
 	case "CustomStoreCreated", "CustomStoreUpdated", "CustomStoreDeleted", "StoreConnectionChanged":
 		change := strings.ToLower(strings.TrimPrefix(e.Type, "CustomStore") + " " + data.Connection.State)
 		return strings.TrimSpace(fmt.Sprintf("%s changed the custom key store %s: %s", local, data.Ref.ID, change))
 	}
+	// Other events have a fixed sentence, or none.
 	return strings.ReplaceAll(sentences[e.Type], "{here}", local)
 }
 

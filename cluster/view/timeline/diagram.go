@@ -98,35 +98,36 @@ func (d *Diagram) blank(lanes int) *line {
 // lane. The text follows the marker, or the last lane in the compact layout, and wraps onto further
 // lines.
 func (d *Diagram) rows(b *strings.Builder, e *Entry, clock string) {
-	at, from := d.index(e.Region), -1 // lane numbers; -1 for none
+	eventLane, causeLane := d.index(e.Region), -1 // -1 if the Region is not shown, or there is no cause
 	if e.From != nil {
-		from = d.index(e.From.Region)
+		causeLane = d.index(e.From.Region)
 	}
-	markerX := d.lane(max(at, 0))
-	textX := markerX + 2  // after the marker and a space
-	width := d.column - 3 // also leaves a space before the next lane
+	hasArrow := causeLane >= 0 && causeLane != eventLane
+	markerX := d.lane(max(eventLane, 0))
+	textX := markerX + 2      // after the marker and a space
+	textWidth := d.column - 3 // also leaves a space before the next lane
 	if d.compact {
 		textX = d.lane(len(d.regions))
-		width = max(d.width-textX, minTextWidth)
+		textWidth = max(d.width-textX, minTextWidth)
 	}
-	firstWidth := width
-	if from > at && !d.compact { // an arrow from the right shares the column with the text
-		firstWidth -= arrowHead
+	firstLineWidth := textWidth
+	if causeLane > eventLane && !d.compact { // an arrow from the right shares the column with the text
+		firstLineWidth -= arrowHead
 	}
-	texts := wrap(escape.Line(d.text(e)), firstWidth, width)
-	for n, text := range texts {
-		l := d.blank(len(d.regions))
-		if n == 0 {
+	for n, text := range wrap(escape.Line(d.text(e)), firstLineWidth, textWidth) {
+		isFirst := n == 0
+		l := d.blank(len(d.regions)) // a line with only the lanes
+		if isFirst {
 			l.put(0, clock, dimStyle)
 			l.put(markerX, "●", styleOf(e))
 		}
 		l.put(textX, text, styleOf(e))
-		if n == 0 && from >= 0 && from != at {
-			end := markerX // where an arrow from the right must stop
+		if isFirst && hasArrow {
+			stopX := markerX // where an arrow from the right must stop
 			if !d.compact {
-				end = textX + utf8.RuneCountInString(text)
+				stopX = textX + utf8.RuneCountInString(text)
 			}
-			d.arrow(l, from, at, end)
+			d.arrow(l, causeLane, eventLane, stopX)
 		}
 		l.write(b, d.colour)
 	}

@@ -28,18 +28,18 @@ type payload struct {
 		State   string `json:"state"`
 		Applied string `json:"applied"`
 	} `json:"status"`
-	Region    string   `json:"region"`
-	Reason    string   `json:"reason"`
-	SV        uint64   `json:"sv"`
-	State     string   `json:"state"`
-	Inc       string   `json:"inc"`
-	Attempt   uint32   `json:"attempt"`
-	Windows   uint16   `json:"windowDays"`
-	Materials []any    `json:"materials"`
-	Awaits    []string `json:"awaits"`
-	Name      string   `json:"name"`
-	Lost      bool     `json:"lost"`
-	Overruled string   `json:"overruled"`
+	Region     string   `json:"region"`
+	Reason     string   `json:"reason"`
+	SV         uint64   `json:"sv"`
+	State      string   `json:"state"`
+	Inc        string   `json:"inc"`
+	Attempt    uint32   `json:"attempt"`
+	WindowDays uint16   `json:"windowDays"`
+	Materials  []any    `json:"materials"`
+	Awaits     []string `json:"awaits"`
+	Name       string   `json:"name"`
+	Lost       bool     `json:"lost"`
+	Overruled  string   `json:"overruled"`
 
 	// Fields of custom key store events.
 	Ref struct {
@@ -100,82 +100,85 @@ func received(e *control.Event, f *payload) (m message, ok bool) {
 	return m, m.sender != "" && m.sender != e.Region
 }
 
-// summary returns a one-line description of an event: its type and most important fields.
-func summary(e *control.Event, f *payload) string {
+// summary returns a one-line description of an event: its type and the most important fields of its
+// decoded data. A key record is a key's versioned, replicated state. A status is a replica's report of
+// its own state to the primary, numbered by SV.
+func summary(e *control.Event, data *payload) string {
 	words := []string{e.Type}
 	add := func(format string, args ...any) { words = append(words, fmt.Sprintf(format, args...)) }
-	if f.Record != nil {
-		add("%s", f.Record.Version)
-		recordSummary(e, f, add)
+	if data.Record != nil {
+		add("%s", data.Record.Version)
+		recordSummary(e, data, add)
 	}
 	switch e.Type {
 	case "StatusReceived":
-		if f.Status != nil {
-			add("%d: %s at %s", f.Status.SV, f.Status.State, f.Status.Applied)
+		if data.Status != nil { // Applied is the key record version that the replica has
+			add("%d: %s at %s", data.Status.SV, data.Status.State, data.Status.Applied)
 		}
 	case "StatusAdvanced":
-		add("%d", f.SV)
+		add("%d", data.SV)
 	case "ReplicaCompleted":
-		add("%s", f.State)
-	case "Frozen":
-		add("for attempt %d", f.Attempt)
+		add("%s", data.State)
+	case "Frozen": // a replica agreed to an attempt to make it the primary (a handoff)
+		add("for attempt %d", data.Attempt)
 	case "HandoffRefused":
-		add("attempt %d: %s", f.Attempt, f.Reason)
+		add("attempt %d: %s", data.Attempt, data.Reason)
 	case "DeletionScheduled":
-		add("in %d days", f.Windows)
-	case "ReplicaDeletionAwaited":
-		add("then %d days", f.Windows)
+		add("in %d days", data.WindowDays)
+	case "ReplicaDeletionAwaited": // the primary's waiting period starts once its replicas are deleted
+		add("then %d days", data.WindowDays)
 	case "MaterialImported", "MaterialErased":
-		for _, id := range f.Materials {
+		for _, id := range data.Materials {
 			add("%.8v", id)
 		}
-	case "FamilySuspended":
-		add("waiting for: %s", strings.Join(f.Awaits, " "))
-	case "PeerHeard", "PeerSeen", "PeerLevelSeen":
-		add("%s", f.Region)
+	case "FamilySuspended": // after a loss of log records, the key waits for these Regions
+		add("waiting for: %s", strings.Join(data.Awaits, " "))
+	case "PeerHeard", "PeerSeen", "PeerLevelSeen": // news of another Region
+		add("%s", data.Region)
 	case "AlarmRaised":
-		add("%s", f.Reason)
+		add("%s", data.Reason)
 	case "CustomStoreCreated", "CustomStoreUpdated", "CustomStoreDeleted", "StoreConnectionChanged":
-		add("%s", f.Ref.ID)
-		if f.Connection.State != "" {
-			add("%s", strings.TrimSpace(f.Connection.State+" "+f.Connection.Failure))
+		add("%s", data.Ref.ID)
+		if data.Connection.State != "" {
+			add("%s", strings.TrimSpace(data.Connection.State+" "+data.Connection.Failure))
 		}
 	case "AliasCreated", "AliasUpdated", "AliasDeleted":
-		add("%s", f.Name)
+		add("%s", data.Name)
 	}
 	return escape.Line(strings.Join(words, " "))
 }
 
 // recordSummary passes to add the details for the one-line summary of an event that carries a key
-// record (a key's replicated state). f is the event's decoded data. "+" and "-" mark a Region that
-// joins or leaves the key, and key material IDs are cut to eight characters.
-func recordSummary(e *control.Event, f *payload, add func(string, ...any)) {
+// record (a key's replicated state). "+" and "-" mark a Region that joins or leaves the key, and key
+// material IDs are cut to eight characters.
+func recordSummary(e *control.Event, data *payload, add func(string, ...any)) {
 	switch e.Type {
 	case "ReplicaAdded":
-		add("+%s", f.Region)
-	case "ReplicaReported":
-		add("%s", f.Region)
-	case "MemberGone", "MemberFenced":
-		add("-%s", f.Region)
-	case "HandoffBegun":
-		if f.Record.Handoff != nil {
-			add("to %s", f.Record.Handoff.To)
+		add("+%s", data.Region)
+	case "ReplicaReported": // the Region confirmed that its replica exists
+		add("%s", data.Region)
+	case "MemberGone", "MemberFenced": // a replica was deleted, or its Region was declared lost
+		add("-%s", data.Region)
+	case "HandoffBegun": // the primary starts to move to another Region
+		if data.Record.Handoff != nil {
+			add("to %s", data.Record.Handoff.To)
 		}
 	case "HandoffAborted", "ReplicaRefused", "Orphaned":
-		if f.Reason != "" {
-			add(": %s", f.Reason)
+		if data.Reason != "" {
+			add(": %s", data.Reason)
 		}
 	case "Returned": // a Region that was declared lost has rejoined
 		add("as a replica")
-		if f.Overruled != "" && f.Overruled != "0.0" { // the zero version means none
-			add("and overrules %s", f.Overruled)
+		// Overruled is the version of this Region's own record that was discarded; "0.0" means none.
+		if data.Overruled != "" && data.Overruled != "0.0" {
+			add("and overrules %s", data.Overruled)
 		}
 	case "PrimaryRelinquished":
-		add("to %s", f.Record.Primary)
+		add("to %s", data.Record.Primary)
 	case "RotationStarted":
-		add("%.8s", f.Record.Pending)
+		add("%.8s", data.Record.Pending)
 	case "RotationActivated":
-		add("%.8s", f.Record.Current)
+		add("%.8s", data.Record.Current)
 	}
 }
 

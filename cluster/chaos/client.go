@@ -138,33 +138,33 @@ func (c *client) step(ctx context.Context, s Step) {
 // s.Region. at is the key's slot in the workload, which holds its account and the results that later
 // requests use.
 func (c *client) call(ctx context.Context, s Step, at *slot, key, primary string) error {
-	k := c.in(s.Region, at)
+	sdk := c.in(s.Region, at) // the SDK client for that Region and the key's account
 	switch s.Operation {
 	case "DescribeKey":
 		return c.describe(ctx, s, at, key)
 	case "Encrypt", "Decrypt", "GenerateDataKey":
-		return cryptoOp(ctx, k, s, at, key)
+		return cryptoOp(ctx, sdk, s, at, key)
 	case "CreateAlias", "UpdateAlias", "DeleteAlias", "ListAliases":
-		return alias(ctx, k, s, key)
+		return alias(ctx, sdk, s, key)
 	case "CreateGrant", "RevokeGrant", "ListGrants":
-		return grants(ctx, k, s, at, key)
+		return grants(ctx, sdk, s, at, key)
 	case "UpdatePrimaryRegion", "ReplicateKey":
 		return changeTopology(ctx, c.in(primary, at), s, key, primary)
 	case "RotateKeyOnDemand", "EnableKeyRotation", "DisableKeyRotation":
 		return changeRotation(ctx, c.in(primary, at), s, key)
 	case "Sign", "Verify":
-		return sign(ctx, k, s, at, key)
+		return sign(ctx, sdk, s, at, key)
 	case "ImportKeyMaterial":
-		return importMaterial(ctx, k, s.Region, at, key)
+		return importMaterial(ctx, sdk, s.Region, at, key)
 	case "ScheduleKeyDeletion":
 		if s.Class == Churn && s.Region == primary {
-			return nil // delete only replicas, never the primary
+			return nil // a Churn key tests creating and deleting replicas, so its primary must stay
 		}
 		in := &kms.ScheduleKeyDeletionInput{KeyId: &key, PendingWindowInDays: aws.Int32(7)} // the minimum
-		_, err := k.ScheduleKeyDeletion(ctx, in)
+		_, err := sdk.ScheduleKeyDeletion(ctx, in)
 		return err
 	}
-	return manage(ctx, k, s, at, key)
+	return manage(ctx, sdk, s, at, key)
 }
 
 func (c *client) describe(ctx context.Context, s Step, at *slot, key string) error {
@@ -276,20 +276,20 @@ func (c *client) createKey(ctx context.Context, at *slot, region, description st
 	case Imported:
 		in.Origin = types.OriginTypeExternal
 	}
-	k := c.in(region, at)
-	out, err := k.CreateKey(ctx, in)
+	sdk := c.in(region, at)
+	out, err := sdk.CreateKey(ctx, in)
 	if err != nil {
 		return "", ""
 	}
 	key = *out.KeyMetadata.KeyId
 	if at.class == Imported { // only a usable key can be replicated
-		_ = importMaterial(ctx, k, region, at, key)
+		_ = importMaterial(ctx, sdk, region, at, key)
 	}
 	// The workload itself creates and deletes the replicas of Churn keys.
 	replicateEverywhere := at.class.multiRegion() && at.class != Churn
 	for _, to := range c.regions {
 		if replicateEverywhere && to != region {
-			_, _ = k.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: &to})
+			_, _ = sdk.ReplicateKey(ctx, &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: &to})
 		}
 	}
 	return key, region

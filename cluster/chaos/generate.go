@@ -204,7 +204,8 @@ func generateSkew(l *lane) Fault {
 }
 
 // nodeFaults returns the generators of faults that affect nodes within one Region. Each pair of numbers
-// is the range of a random duration, in milliseconds.
+// is the range of a random duration, in milliseconds. A generator draws its targets from a lane, which
+// holds the cluster's shape and a random source.
 func nodeFaults(s Shape) []faultGenerator {
 	pause := Pause
 	if s.Shared { // the nodes share a process, so one cannot be paused alone
@@ -220,6 +221,12 @@ func nodeFaults(s Shape) []faultGenerator {
 		return generators
 	}
 	leader := func(l *lane) []string { return []string{l.region() + "/leader"} }
+	majority := func(l *lane) []string { return []string{l.region() + "/majority"} }
+	twoNodes := func(l *lane) []string {
+		region, order := l.region(), l.r.Perm(l.shape.Nodes)
+		return []string{region + "/" + strconv.Itoa(1+order[0]), region + "/" + strconv.Itoa(1+order[1])}
+	}
+	// The two directions of traffic between a leader and the rest of its Region.
 	leaderToRegion := func(l *lane) []string { r := l.region(); return []string{r + "/leader", r} }
 	regionToLeader := func(l *lane) []string { r := l.region(); return []string{r, r + "/leader"} }
 	generators = append(
@@ -228,24 +235,21 @@ func nodeFaults(s Shape) []faultGenerator {
 		lasting(Isolate, 1000, 8000, oneNode),
 		lasting(OneWay, 1000, 6000, leaderToRegion),
 		lasting(OneWay, 1000, 6000, regionToLeader),
-		lasting(Flap, 2000, 6000, leaderToRegion),
-		lasting(Cut, 1000, 6000, func(l *lane) []string { // partial partition: the third node still reaches both
-			r, p := l.region(), l.r.Perm(l.shape.Nodes)
-			return []string{r + "/" + strconv.Itoa(1+p[0]), r + "/" + strconv.Itoa(1+p[1])}
-		}),
-		lasting(Kill, 500, 4000, func(l *lane) []string { return []string{l.region() + "/majority"} }),
-		lasting(pause, 500, 4000, func(l *lane) []string { return []string{l.region() + "/majority"} }),
+		lasting(Flap, 2000, 6000, leaderToRegion), // partitions and heals repeatedly
+		lasting(Cut, 1000, 6000, twoNodes),        // partial partition: the third node still reaches both
+		lasting(Kill, 500, 4000, majority),
+		lasting(pause, 500, 4000, majority),
 		func(l *lane) Fault {
 			return Fault{Kind: Delay, Places: leaderToRegion(l), By: l.between(10, 150), For: l.between(1000, 5000)}
 		},
-		func(l *lane) Fault { return Fault{Kind: Roll, Places: []string{l.region()}} },
+		func(l *lane) Fault { return Fault{Kind: Roll, Places: oneRegion(l)} }, // a rolling restart
 	)
 	if s.Machines { // no membership faults: separate machines re-create their lost nodes automatically
 		return generators
 	}
 	return append(
 		generators,
-		func(l *lane) Fault { return Fault{Kind: Replace, Places: []string{l.node()}} },
+		func(l *lane) Fault { return Fault{Kind: Replace, Places: oneNode(l)} },
 		lasting(Add, 1000, 5000, oneRegion),
 		lasting(Remove, 1000, 5000, oneNode),
 	)

@@ -188,7 +188,7 @@ const repeatable = "Encrypt,Decrypt,ReEncrypt,GenerateDataKey,GenerateDataKeyWit
 	"GenerateMac,VerifyMac,DescribeKey,GetPublicKey,ListKeys,ListAliases,ListGrants"
 
 // ruleFault returns an inject function that adds a fault rule to the gateway, waits for the fault's
-// duration and removes the rule.
+// duration and removes the rule. The rule applies effect to the KMS requests for the fault's one Region.
 func ruleFault(effect rules.Effect) func(*injector, Fault, []string) error {
 	return func(inj *injector, f Fault, regions []string) error {
 		api, err := controlapi.ForCluster(inj.c.Client())
@@ -210,7 +210,7 @@ func ruleFault(effect rules.Effect) func(*injector, Fault, []string) error {
 		case rules.LostResponse:
 			rule.Operation = repeatable // no writes: a retried one would take effect twice
 		}
-		err = inj.bounded(func(ctx context.Context) (err error) {
+		err = inj.bounded(func(ctx context.Context) (err error) { // with a time limit
 			rule, err = api.AddRule(ctx, rule)
 			return err
 		})

@@ -16,7 +16,8 @@ const inspectTimeout = 10 * time.Minute
 
 // Invariants is an Auditor that checks the Regions' event logs against the invariants of the
 // cross-Region replication protocol. It follows the logs until ctx is done and then makes a final
-// pass. Every run includes it.
+// pass. The verdict counts decisions: the commands that a Region executed on a key. The first finding
+// becomes its Violation, and any others its Notes.
 func Invariants(ctx context.Context, c *cluster.Cluster) clients.Verdict {
 	v := clients.Verdict{Judge: "invariants", Unit: "decisions"}
 	inspection := c.Client().NewInspection()
@@ -33,6 +34,7 @@ func Invariants(ctx context.Context, c *cluster.Cluster) clients.Verdict {
 		v.Undecided = err.Error()
 	}
 	v.Checked = int(report.Checked)
+	// Open counts the decisions that depend on a Region whose log could not be read.
 	v.Notes = []string{fmt.Sprintf("%d events for %d keys; %d decisions were checked without another Region's log",
 		report.Events, report.Keys, report.Open)}
 	for _, f := range report.Findings {

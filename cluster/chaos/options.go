@@ -97,8 +97,9 @@ func ShapeOf(c *cluster.Cluster) Shape {
 // validateOptions checks that the options are in range and that the schedule's targets exist in the
 // cluster.
 func validateOptions(o Options, c *cluster.Cluster) error {
+	tooFewClients := o.Clients < 1 && !o.unloaded() // a caller that injects its own faults may ask for none
 	switch {
-	case (o.Clients < 1 && !o.unloaded()) || o.Clients > MaxClients: // only a run with o.Drive may have none
+	case tooFewClients || o.Clients > MaxClients:
 		return fmt.Errorf("invalid client count %d: must be between 1 and %d", o.Clients, MaxClients)
 	case o.For < time.Second || o.For > maxAt:
 		return fmt.Errorf("invalid load duration %s: must be between 1s and %s", o.For, maxAt)

@@ -9,17 +9,22 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 )
 
-// prepare creates the initial keys and waits until those of the Decrypt availability probes are
-// usable in every Region. It also stores the canary secrets for leak detection now, because storing
-// them might never succeed once faults begin.
+// prepare does the setup of a chaos run that might never succeed once faults begin:
+//
+//  1. It creates a key for each slot of the workload's key pool.
+//  2. It waits until the keys with which the run probes Decrypt availability are usable in every Region.
+//  3. It stores the canaries: known secrets that a checker later searches for, to detect leaks.
 func (r *run) prepare(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
 	defer cancel()
-	c, regions := r.factory.newClient("maker", "", 0, r.keys), r.c.File.Names()
+	const defaultConsistency, clientNumber = "", 0
+	c := r.factory.newClient("maker", defaultConsistency, clientNumber, r.keys)
+	regions := r.c.File.Names()
 	created := 0
 	fill := func(s *slot, class Class, region string) error {
 		created++
-		s.setKey(c.createKey(ctx, s, region, "made first "+strconv.Itoa(created)))
+		description := "made first " + strconv.Itoa(created)
+		s.setKey(c.createKey(ctx, s, region, description))
 		if s.key == "" {
 			return fmt.Errorf("could not create a %s key in %s", class, region)
 		}
@@ -41,7 +46,7 @@ func (r *run) prepare(ctx context.Context) error {
 			}
 		}
 	}
-	for _, s := range r.keys.shared[Mobile][:permanentKeys] { // the probes' keys
+	for _, s := range r.keys.shared[Mobile][:permanentKeys] { // the probes' keys, which are never replaced
 		if err := r.encryptEverywhere(ctx, c, s); err != nil {
 			return err
 		}

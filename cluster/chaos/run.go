@@ -40,7 +40,7 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 	if err := validateOptions(o, c); err != nil {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
-	file, keep, err := historyFile(o.History)
+	file, keep, err := historyFile(o.History) // records every request and response, for the checkers
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +69,8 @@ func Run(ctx context.Context, c *cluster.Cluster, o Options) (report *Report, er
 		}
 		return r.report, nil
 	}
-	r.Auditors = append([]Auditor{Invariants, r.canary.Audit}, r.Auditors...) // the canary detects leaked secrets
+	// Auditors watch the running cluster. These two check the replication protocol and detect leaked secrets.
+	r.Auditors = append([]Auditor{Invariants, r.canary.Audit}, r.Auditors...)
 	if err := r.perform(ctx); err != nil {
 		return nil, errors.Join(err, rec.Close())
 	}

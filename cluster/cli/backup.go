@@ -34,7 +34,7 @@ them. A cluster changes only the backups and key rings that it wrote itself.`,
   meridian backup us-east-1 us-east-1.backup --keyring /safe/us-east-1
   meridian backup us-east-1 s3://backups/meridian/us-east-1.$(date +%F)`,
 		Args:              between(0, 2),
-		ValidArgsFunction: a.targets(false),
+		ValidArgsFunction: a.completeTargets(withoutLeader),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			switch len(args) {
 			case 0:

@@ -133,8 +133,10 @@ func (o *chaosFlags) validate(cmd *cobra.Command) error {
 	if err != nil {
 		return fmt.Errorf("--faults: %w", err)
 	}
+	const simulated = false
+	realClusterKinds := chaos.Kinds(simulated)
 	for _, kind := range kinds {
-		simulatedOnly := !slices.Contains(chaos.Kinds(false), kind)
+		simulatedOnly := !slices.Contains(realClusterKinds, kind)
 		if simulatedOnly && !o.simulation.on {
 			return fmt.Errorf("the fault %s requires --simulate", kind)
 		}
@@ -219,7 +221,7 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 		}
 		return errors.Join(err, errReported)
 	case report.Undecided():
-		return errors.Join(err, fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported))
+		return errors.Join(err, errInconclusive)
 	case report.Stopped != "":
 		incomplete := fmt.Errorf("%w: stopped after %s of %s; only that part of the run was checked",
 			cluster.ErrUnknown, report.Stopped, o.For)

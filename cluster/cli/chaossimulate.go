@@ -146,7 +146,7 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	if err := checkSimulateFlags(cmd, flags); err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
-	settings, err := simulationSettings(cmd, o)
+	settings, err := simulationSettings(cmd, o) // err is checked below, unless --replay replaces the trial
 	trial := settings.Trial(o.Seed)
 	if flags.replay != "" {
 		trial, err = readTrial(flags.replay)
@@ -212,8 +212,10 @@ func simulationText(r *simulator.Result) string {
 }
 
 // searchSeeds simulates consecutive seeds in parallel, for --seeds, and prints a summary even if the
-// search was cut short. A failing seed determines the exit code. Without one, the result is inconclusive
-// (ErrUnknown) if many seeds aimed at a situation that none reached.
+// search was cut short. A failing seed determines the exit code.
+//
+// Some seeds are designed to provoke a particular rare situation. If many tried and none reached it
+// (Unreached), the search has not tested that situation, so even without a failure it is inconclusive.
 func (a *app) searchSeeds(ctx context.Context, runner simulator.Runner, s simulator.Settings, o *chaosFlags) error {
 	search := simulator.Search{
 		Runner:    runner,
@@ -242,7 +244,7 @@ func (a *app) searchSeeds(ctx context.Context, runner simulator.Runner, s simula
 	case err != nil:
 		return unchecked(ctx, err)
 	case len(summary.Unreached) > 0:
-		return errors.Join(showErr, fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported))
+		return errors.Join(showErr, errInconclusive)
 	}
 	return showErr
 }
@@ -254,7 +256,7 @@ func (a *app) concludeSimulation(
 ) error {
 	switch {
 	case !r.Violated() && r.Undecided():
-		return fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported)
+		return errInconclusive
 	case !r.Violated():
 		return nil
 	case !o.shrink:

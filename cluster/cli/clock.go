@@ -67,9 +67,11 @@ TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d
 	}
 	// pflag takes a negative duration such as -1d for unknown shorthand flags. Report it as a bad duration.
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		if strings.ContainsAny(err.Error(), "0123456789") && strings.Contains(err.Error(), "shorthand") {
-			_, negativeErr := cluster.ParseSpan("-")
-			return negativeErr
+		text := err.Error()
+		isNegativeDuration := strings.Contains(text, "shorthand") && strings.ContainsAny(text, "0123456789")
+		if isNegativeDuration {
+			_, mustBePositive := cluster.ParseSpan("-1d") // any negative duration gives the same error
+			return mustBePositive
 		}
 		return cmd.Root().FlagErrorFunc()(cmd, err)
 	})
@@ -87,11 +89,11 @@ func (a *app) advanceClock(ctx context.Context, by string) error {
 	err = api.Do(ctx, http.MethodPost, "/clock/advance", controlapi.Advance{By: by}, &clock)
 	failure, _ := errors.AsType[*controlapi.Error](err)
 	switch {
-	case failure != nil && failure.Clock != nil:
+	case failure != nil && failure.Clock != nil: // the error reports how far the clock got
 		clock = *failure.Clock
 	case err != nil:
 		return err
-	case clock.Warning != "":
+	case clock.Warning != "": // a Region is down, and will catch up when it starts
 		err = fmt.Errorf("%w: %s", cluster.ErrUnknown, clock.Warning)
 	}
 	var text strings.Builder
@@ -99,7 +101,8 @@ func (a *app) advanceClock(ctx context.Context, by string) error {
 		text.WriteString(e.Text())
 	}
 	result := advanceResult{clock.OffsetSeconds, append([]view.DueEvent{}, clock.Due...)}
-	if err := errors.Join(a.show(result, text.String()), err); err != nil {
+	err = errors.Join(a.show(result, text.String()), err)
+	if err != nil {
 		return err
 	}
 	a.note("Region time is now %s ahead of the system clock", view.FormatSeconds(clock.OffsetSeconds))

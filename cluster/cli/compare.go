@@ -221,8 +221,9 @@ func (o compareFlags) changes(report *compare.Report, known compare.Known) (wors
 	return worse, better
 }
 
-// showComparison prints the report of `meridian compare`. It returns an error if any result is worse or
-// better than the known differences from AWS. With --update, it rewrites the --known file instead.
+// showComparison prints the report of `meridian compare`. known holds the differences from AWS that are
+// already accepted. It returns an error if any result is worse than known, or better, since the --known
+// file is then out of date. With --update, it rewrites that file instead.
 func (a *app) showComparison(report *compare.Report, known compare.Known, o compareFlags) error {
 	worse, better := o.changes(report, known)
 	ids := func(results []compare.Result) []string {
@@ -246,20 +247,20 @@ func (a *app) showComparison(report *compare.Report, known compare.Known, o comp
 	}
 	switch {
 	case o.update:
-		now := report.Differences(known, compare.Strictness{Words: o.words})
-		a.note("%s: %s", o.known, view.Count(len(now), "known difference"))
-		return writeKnown(o.known, now)
+		updated := report.Differences(known, compare.Strictness{Words: o.words})
+		a.note("%s: %s", o.known, view.Count(len(updated), "known difference"))
+		return writeKnown(o.known, updated)
 	case len(worse)+len(better) == 0:
 		return nil
-	case o.known == "":
+	case o.known == "": // no --known file to suggest updating
 		return errReported
 	}
 	for _, r := range slices.Concat(worse, better) {
-		now := string(r.Verdict)
-		if d, ok := known[r.ID]; ok {
-			now += ", but is listed as " + string(d.Verdict)
+		verdict := string(r.Verdict)
+		if listed, ok := known[r.ID]; ok {
+			verdict += ", but is listed as " + string(listed.Verdict)
 		}
-		a.note("%s is %s", r.ID, now)
+		a.note("%s is %s", r.ID, verdict)
 	}
 	return fmt.Errorf("%s worse than %s, and %d better; run with --update to accept the changes",
 		view.Count(len(worse), "claim"), o.known, len(better))

@@ -121,9 +121,15 @@ func (a *app) addCompletion(cmd *cobra.Command) {
 	})
 }
 
-// targets returns a shell completion function for Region and node names, including REGION/leader if
-// leader is set.
-func (a *app) targets(leader bool) cobra.CompletionFunc {
+// Arguments of completeTargets.
+const (
+	withLeader    = true
+	withoutLeader = false
+)
+
+// completeTargets returns a shell completion function for Region and node names, including
+// REGION/leader if leader is set.
+func (a *app) completeTargets(leader bool) cobra.CompletionFunc {
 	return complete(func(ctx context.Context) (names []string) {
 		for _, r := range a.regionNodes(ctx) {
 			names = append(names, r.Region)

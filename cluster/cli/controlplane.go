@@ -45,7 +45,7 @@ func (a *app) withControlPlane(do func(context.Context, *controlapi.Client, []st
 
 // preferGateway calls do with the gateway's control API, which alone knows the fault rules and the
 // settings from startup. If a local gateway is down, hangs or is too old to have the route, do gets
-// the same API in this process instead.
+// the same API served by this process from the data directory. So do may be called twice.
 func (a *app) preferGateway(ctx context.Context, do func(*controlapi.Client) error) error {
 	t, err := a.findTarget(ctx)
 	if err != nil {
@@ -58,18 +58,18 @@ func (a *app) preferGateway(ctx context.Context, do func(*controlapi.Client) err
 	if err != nil {
 		return err
 	}
-	api, err := a.controlAPI(ctx)
-	if err == nil {
-		err = do(api)
+	gateway, whyUnusable := a.controlAPI(ctx)
+	if whyUnusable == nil {
+		err := do(gateway)
 		apiErr, ok := errors.AsType[*controlapi.Error](err)
 		gatewayTooOld := ok && apiErr.IsUnknownRoute()
 		if !gatewayTooOld {
 			return err
 		}
-		err = errors.New("it runs an earlier release")
+		whyUnusable = errors.New("it runs an earlier release")
 	}
-	if !errors.Is(err, errNoGateway) { // a gateway that is not running has no rules to warn about
-		a.note("ignoring the gateway's fault rules and stale reads: %v", err)
+	if !errors.Is(whyUnusable, errNoGateway) { // a gateway that is not running has no rules to warn about
+		a.note("ignoring the gateway's fault rules and stale reads: %v", whyUnusable)
 	}
 	return do(controlapi.Direct(c))
 }

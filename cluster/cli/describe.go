@@ -76,8 +76,14 @@ func (a *app) runDescribe(ctx context.Context, keyName string, regions []string,
 	if err != nil {
 		return err
 	}
-	return a.printComparison(view.CompareRegions(found.States), found.Unreachable, false)
+	return a.printComparison(view.CompareRegions(found.States), found.Unreachable, allProperties)
 }
+
+// Values of printComparison's onlyDiffs.
+const (
+	allProperties   = false
+	onlyDifferences = true
+)
 
 // printComparison prints key states side by side. It returns an error if a Region is unreachable,
 // an invariant is violated, or no Region has the key.

@@ -54,13 +54,15 @@ func (a *app) runDiff(ctx context.Context, keyName string, sides []string, regio
 		return err
 	}
 	if slices.Contains(s.Regions, sides[0]) && slices.Contains(s.Regions, sides[1]) {
-		found, err := in.KeyStates(ctx, sides, key, control.Point{})
+		now := control.Point{}
+		found, err := in.KeyStates(ctx, sides, key, now)
 		if err != nil {
 			return err
 		}
-		return a.printComparison(view.CompareRegions(found.States), found.Unreachable, true)
+		return a.printComparison(view.CompareRegions(found.States), found.Unreachable, onlyDifferences)
 	}
 
+	// The sides should be points in history. A misspelled Region also ends up here, so name both forms.
 	allRegions := strings.Join(s.Regions, ", ")
 	for _, side := range sides {
 		if side == "now" || slices.Contains(s.Regions, side) {
@@ -101,9 +103,9 @@ func (a *app) diffPast(
 			return err
 		}
 		if len(found.Unreachable) > 0 {
-			return a.printComparison(view.Comparison{}, found.Unreachable, true)
+			return a.printComparison(view.Comparison{}, found.Unreachable, onlyDifferences)
 		}
 		two = append(two, found.States...)
 	}
-	return a.printComparison(view.ComparePast(two[0], two[1]), nil, true)
+	return a.printComparison(view.ComparePast(two[0], two[1]), nil, onlyDifferences)
 }

@@ -23,37 +23,43 @@ as AWS_ENDPOINT_URL_KMS names it. An in-memory server's keys are then gone. --pu
   meridian down --purge`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			// serverDir differs from --data only if the default directory holds no cluster and a local
-			// server responds. selected is false if that server was merely found on the default port.
-			serverDir, selected := a.findDataDir()
-			stopDir := a.data
-			if !cmd.Flags().Changed("data") && isOwnServer(serverDir, selected) {
-				stopDir = serverDir
-			}
-			ran, err := cluster.Down(cmd.Context(), stopDir, a.note)
-			if err == nil && purge {
-				err = cluster.Purge(a.data)
-			}
-			if err != nil {
-				return err
-			}
-			switch {
-			case stopDir != a.data:
-				a.note("stopped the server in %s", stopDir)
-			case purge:
-				a.note("deleted %s", a.data)
-			case !ran:
-				a.note("the cluster was not running")
-			}
-			if serverDir != stopDir {
-				a.note("another cluster is running in %s: stop it with `meridian down --data %s`",
-					serverDir, view.Quoted(serverDir))
-			}
-			return a.show(map[string]bool{"ran": ran, "purged": purge}, "")
+			return a.runDown(cmd, purge)
 		},
 	}
 	cmd.Flags().BoolVar(&purge, "purge", false, "also delete the cluster's data")
 	return cmd
+}
+
+// runDown stops the cluster in --data and, with purge, deletes that directory. If the default directory
+// holds no cluster and the flag is not given, it stops the user's own `meridian serve` instead.
+func (a *app) runDown(cmd *cobra.Command, purge bool) error {
+	// foundDir is --data or, if the default directory holds no cluster, the directory of a local server
+	// that responds. chosenByUser is false if that server merely happens to have the default port.
+	foundDir, chosenByUser := a.findDataDir()
+	stopDir := a.data
+	if !cmd.Flags().Changed("data") && isOwnServer(foundDir, chosenByUser) {
+		stopDir = foundDir
+	}
+	wasRunning, err := cluster.Down(cmd.Context(), stopDir, a.note)
+	if err == nil && purge {
+		err = cluster.Purge(a.data) // never the directory of a server that was only found
+	}
+	if err != nil {
+		return err
+	}
+	switch {
+	case stopDir != a.data:
+		a.note("stopped the server in %s", stopDir)
+	case purge:
+		a.note("deleted %s", a.data)
+	case !wasRunning:
+		a.note("the cluster was not running")
+	}
+	if foundDir != stopDir { // the server may be another project's, so it was left running
+		a.note("another cluster is running in %s: stop it with `meridian down --data %s`",
+			foundDir, view.Quoted(foundDir))
+	}
+	return a.show(map[string]bool{"ran": wasRunning, "purged": purge}, "")
 }
 
 // isOwnServer reports whether dir belongs to a `meridian serve` that the user selected, or started from

@@ -35,10 +35,11 @@ const (
 	inImageVar = "MERIDIAN_IN_IMAGE"
 )
 
-// applyEmulatorEnv fills unset flags from the environment variables of LocalStack and local-kms.
+// applyEmulatorEnv fills the unset flags of `meridian serve` from the environment variables of LocalStack
+// and local-kms, so that Meridian can replace those emulators in an existing setup.
 func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 	emulator := dropin.FromEnvironment(a.env)
-	if o.fullDropIn {
+	if o.fullDropIn { // also adopt the defaults of their container images
 		emulator = dropin.FullFromEnvironment(a.env)
 	}
 	o.emulator = emulator
@@ -46,7 +47,7 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 	if !flags.Changed("listen") && !flags.Changed("port") {
 		o.Door.ExtraPort = emulator.ExtraPort // a second port for the gateway
 	}
-	a.noteUnprefixedVariables(emulator, flags)
+	a.noteUnprefixedVariables(emulator, flags) // such as REGION, which may be meant for another program
 	o.DropInAccount = emulator.Account
 	o.DropInHost = emulator.Host
 	o.SeedRegion = emulator.SeedRegion
@@ -55,8 +56,9 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 		o.Regions = append(cluster.DefaultRegions(), emulator.Region)
 		o.OnDemand = true // as without --regions, other Regions start on first use
 	}
+	// If the environment gives HOST:PORT and the user gives --port, keep only the host.
 	if host, _, err := net.SplitHostPort(emulator.Listen); err == nil && flags.Changed("port") {
-		emulator.Listen = cmp.Or(host, "0.0.0.0") // --port overrides only the port of the variable's address
+		emulator.Listen = cmp.Or(host, "0.0.0.0")
 	}
 	defaults := []struct{ flag, value string }{
 		{"listen", emulator.Listen},

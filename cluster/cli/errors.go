@@ -21,6 +21,9 @@ const (
 // describes the failure.
 var errReported = errors.New("see above")
 
+// errInconclusive is like errReported, but gives exit code 3: the check neither passed nor failed.
+var errInconclusive = fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported)
+
 // message returns err's text without the ErrUsage or ErrUnknown prefix, which only selects the exit
 // code.
 func message(err error) string {

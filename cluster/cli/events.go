@@ -59,8 +59,7 @@ per line) or shiviz (a log for the ShiViz viewer).`,
 				return fmt.Errorf("%w: FILE requires --export with one of these formats: %s",
 					cluster.ErrUsage, timeline.Formats)
 			}
-			_, knownFormat := timeline.NewExport(nil, h.export, nil, false)
-			if h.export != "" && !knownFormat {
+			if h.export != "" && !isExportFormat(h.export) {
 				return fmt.Errorf("%w: --export %.40q is not one of %s", cluster.ErrUsage, h.export, timeline.Formats)
 			}
 			in, err := a.inspectWithKeyFilter(cmd.Context(), &h.query.Key, h.regions)
@@ -83,8 +82,15 @@ per line) or shiviz (a log for the ShiViz viewer).`,
 	return cmd
 }
 
+// isExportFormat reports whether format is one of timeline.Formats.
+func isExportFormat(format string) bool {
+	_, known := timeline.NewExport(nil, format, nil, false) // the export is discarded, so only format matters
+	return known
+}
+
 // showEvents prints or exports the events that the flags select. The output is a diagram with a column
 // per Region, unless --export or -o json is set. It fails if --cause or --key matches no event.
+// --overruled selects the changes that were discarded because their Region was declared lost.
 func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, flags *eventsFlags) (err error) {
 	if len(flags.regions) == 0 {
 		s, err := in.Summary(ctx)

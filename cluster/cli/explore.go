@@ -154,14 +154,16 @@ func (o *exploreFlags) validate(cmd *cobra.Command) error {
 	if len(served) == 0 { // without --regions, any AWS Region starts on demand
 		served = slices.Concat(cluster.DefaultRegions(), awsregion.Names())
 	}
-	namedRegions := slices.Clone(o.SurviveOutage)
+	namedRegions := slices.Clone(o.SurviveOutage) // every Region that a flag names must be served
 	for _, id := range o.faults {
 		f, err := explore.ParseFault(id)
 		if err != nil {
 			return err
 		}
 		o.Faults = append(o.Faults, f)
-		namedRegions = append(namedRegions, cmp.Or(f.Region, served[0]))
+		if f.Region != "" {
+			namedRegions = append(namedRegions, f.Region)
+		}
 	}
 	for _, region := range namedRegions {
 		if !slices.Contains(served, region) {
@@ -171,7 +173,7 @@ func (o *exploreFlags) validate(cmd *cobra.Command) error {
 	if err := checkFilePaths(o.junit, o.report, o.knownFile); err != nil {
 		return err
 	}
-	return o.Seeds.AssignRegions(served)
+	return o.Seeds.AssignRegions(served) // checks the seed file's Regions, and defaults them to the first
 }
 
 func parseKinds(names []string) (kinds []explore.Kind, err error) {
@@ -269,7 +271,7 @@ func (a *app) runExplore(ctx context.Context, o *exploreFlags) error {
 	if o.update && report.Finished() {
 		err = o.updateKnown(report)
 	}
-	report.Accept(o.known)
+	report.Accept(o.known) // removes the accepted findings
 	err = errors.Join(err, a.show(report, report.String()))
 	if o.junit != "" {
 		err = errors.Join(err, writeReport(o.junit, report.WriteJUnit))
@@ -278,14 +280,14 @@ func (a *app) runExplore(ctx context.Context, o *exploreFlags) error {
 		err = errors.Join(err, writeReport(o.report, report.WriteHTML))
 	}
 	switch {
-	case err != nil && len(report.Findings) == 0:
+	case err != nil && len(report.Findings) == 0: // only the output failed
 		return fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
 	case err != nil:
 		return err
 	case len(report.Findings) > 0:
 		return errReported
-	case report.Problem != "":
-		return fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported)
+	case report.Problem != "": // the search is incomplete
+		return errInconclusive
 	}
 	return nil
 }

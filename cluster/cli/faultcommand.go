@@ -29,7 +29,7 @@ A and B are Regions (us-east-1), nodes (us-east-1/2) or a Region's current leade
 ` + "`meridian heal`" + ` or until --for expires. Running the command again replaces the fault.`,
 		Example:           example,
 		Args:              exactly(2),
-		ValidArgsFunction: a.targets(true),
+		ValidArgsFunction: a.completeTargets(withLeader),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			// Whichever of these flags addFlags defined is required.
 			for _, needed := range []string{"latency", "probability"} {

@@ -49,16 +49,17 @@ func (f *forwarding) register(cmd *cobra.Command) {
 			"(default $"+stack.EnforceEnvVar+")")
 }
 
-// attach adds the --forward-to proxy to the gateway, and copies the upstream emulator's IAM entities
-// into the identity file before the nodes start. Without --forward-to, it uses moto if startMoto is
-// set and moto is installed, and otherwise changes nothing. The caller must call close.
+// attach makes the gateway forward requests for other AWS services to the emulator at --forward-to. It
+// also arranges to copy that emulator's IAM entities into Meridian's identity file before the nodes
+// start. Without --forward-to, it uses the emulator moto if startMoto is set and moto is installed, and
+// otherwise changes nothing. The caller must call close.
 func (f *forwarding) attach(a *app, server *embedded.Config, startMoto bool) error {
 	f.url = cmp.Or(f.url, a.env(stack.EnvVar))
 	enforce, err := a.boolVar(stack.EnforceEnvVar)
 	if err != nil {
 		return err
 	}
-	f.enforce = f.enforce || enforce
+	f.enforce = f.enforce || enforce // --enforce-keys: services such as S3 obey their KMS keys
 	if f.url == "" && startMoto {
 		if program, err := exec.LookPath("moto_server"); err == nil {
 			f.attachMoto(a, server, program)
@@ -76,6 +77,7 @@ func (f *forwarding) attach(a *app, server *embedded.Config, startMoto bool) err
 		return fmt.Errorf("%w: invalid --forward-to or %s: %w", cluster.ErrUsage, stack.EnvVar, err)
 	}
 	f.use(proxy, server)
+	// Prepared runs once the data directory exists, before any node starts.
 	server.Prepared = func(ctx context.Context, c *cluster.Cluster) error {
 		f.cluster = c
 		if err := f.CheckDevelopmentKeys(); err != nil {

@@ -29,8 +29,10 @@ interrupted. ` + "`meridian up`" + ` normally starts it for you.`,
 }
 
 // runGateway runs c's gateway in this process until ctx is canceled or the data directory is removed.
+// "Front" and "door" are other names for the gateway.
 func (a *app) runGateway(ctx context.Context, c *cluster.Cluster) error {
-	if err := process.Front(c.Dir).Claim(); err != nil {
+	role := process.Front(c.Dir)
+	if err := role.Claim(); err != nil { // writes the pid file, unless another gateway is running
 		return err
 	}
 	log := cluster.Logger(c.File, a.err)
@@ -39,7 +41,7 @@ func (a *app) runGateway(ctx context.Context, c *cluster.Cluster) error {
 	}
 	tracer, shutdown := a.tracer(ctx, "front", "", log)
 	defer shutdown()
-	ctx, cancel := process.Front(c.Dir).WatchDir(ctx)
+	ctx, cancel := role.WatchDir(ctx)
 	defer cancel()
 	go node.TuneGC(ctx)
 	config := frontdoor.Config{
@@ -50,6 +52,7 @@ func (a *app) runGateway(ctx context.Context, c *cluster.Cluster) error {
 		Log:     log,
 		Console: console.New(ctx, c.Dir, c.Program),
 	}
+	// The two nils are for a process that also runs the nodes: its lifecycle owner and its reset function.
 	server, _, err := controlapi.NewDoor(config, c.Program, nil, nil)
 	if err != nil {
 		return err

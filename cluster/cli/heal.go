@@ -36,7 +36,7 @@ and the clock stay as they are.`,
 			}
 			return between(0, 2)(cmd, args)
 		},
-		ValidArgsFunction: a.targets(true),
+		ValidArgsFunction: a.completeTargets(withLeader),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			request.Between = args

@@ -45,7 +45,8 @@ func commandName(cmd *cobra.Command) string {
 }
 
 // execute runs a command line until it returns, or until interruptGrace after ctx is canceled. It
-// turns a panic into an error unless GOTRACEBACK is set.
+// turns a panic into an error, unless GOTRACEBACK is set or the command is a daemon, whose log needs the
+// stack trace.
 func (a *app) execute(ctx context.Context, root *cobra.Command, args []string) (*cobra.Command, error) {
 	a.signalled = ctx.Done()
 	root.SetArgs(args)

@@ -20,7 +20,7 @@ func (a *app) logs() *cobra.Command {
 		Example: `  meridian logs us-east-1/2
   meridian logs -f --last 10`,
 		Args:              between(0, 1),
-		ValidArgsFunction: a.targets(true),
+		ValidArgsFunction: a.completeTargets(withLeader),
 		RunE: with(a.client, func(ctx context.Context, c *client.Client, args []string) error {
 			targets := args
 			if len(args) == 0 {

@@ -39,7 +39,7 @@ Exit codes: 0 no multi-Region key data would be lost; 1 some would; 3 a Region d
   meridian loss us-east-1 -o json | jq -r '.[].lost[] | .key + " " + .what'
   until meridian loss us-east-1 >/dev/null; do sleep 1; done`,
 		Args:              between(0, 20),
-		ValidArgsFunction: a.targets(false),
+		ValidArgsFunction: a.completeTargets(withoutLeader),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			if _, err := a.inspectWithKeyFilter(ctx, &key, nil); err != nil { // replaces key with its ID

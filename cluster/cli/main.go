@@ -88,6 +88,7 @@ const signalDebounce = 500 * time.Millisecond
 func (a *app) main(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
+	// stop restores the default handlers. The delay keeps a duplicate of the first signal from being fatal.
 	context.AfterFunc(ctx, func() { time.AfterFunc(signalDebounce, stop) })
 	a.escapeOutput()
 	root := a.root()
@@ -97,12 +98,12 @@ func (a *app) main(args []string) int {
 	if err == nil {
 		return 0
 	}
-	if status, ok := errors.AsType[childStatus](err); ok {
+	if status, ok := errors.AsType[childStatus](err); ok { // a child process has printed its own error
 		return int(status)
 	}
 	switch {
 	case errors.Is(err, errReported) && !a.aborted():
-		// The command has already printed the failure.
+		// The command has already printed the failure, and no signal cut it short.
 	case ctx.Err() != nil:
 		fmt.Fprintln(a.err, "meridian:", indent(a.expandCommands(a.interruption(cmd, err))))
 	default:
@@ -117,7 +118,7 @@ func (a *app) main(args []string) int {
 		return exitUsage
 	case errors.Is(err, cluster.ErrUnknown):
 		return exitUnknown
-	case errors.As(err, new(node.Unusable)):
+	case errors.As(err, new(node.Unusable)): // a node's files are missing or corrupt
 		return node.ExitUnusable
 	case commandName(cmd) == "node" && layout.IsDiskFull(err):
 		return node.ExitFatal

@@ -35,7 +35,7 @@ func (a *app) runNodeProcess(ctx context.Context, c *client.Client, name string)
 	if _, ok := c.File.Node(name); !ok {
 		return fmt.Errorf("%w: the cluster has no node %q", cluster.ErrUsage, name)
 	}
-	if err := a.promptPassphrase(c.File.RootKey, false); err != nil {
+	if err := a.promptPassphrase(c.File.RootKey, existingPassphrase); err != nil {
 		return err
 	}
 	if err := process.Node(c.Dir, name).Claim(); err != nil {

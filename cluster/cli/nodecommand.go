@@ -24,7 +24,7 @@ func (a *app) nodeCommand(verb, short, long string, leader bool) *cobra.Command 
 		Long:              long + "\n\nPrints the names of the affected nodes.",
 		Example:           example,
 		Args:              between(1, 100),
-		ValidArgsFunction: a.targets(leader),
+		ValidArgsFunction: a.completeTargets(leader),
 		RunE: a.withControlPlane(func(ctx context.Context, api *controlapi.Client, args []string) error {
 			names, err := api.OnNodes(ctx, verb, args...)
 			if err != nil {

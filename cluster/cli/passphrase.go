@@ -17,12 +17,16 @@ import (
 func (a *app) ensurePassphrase(dir, requested string) error {
 	file, err := layout.ReadCluster(layout.Dir(dir))
 	if err == nil && file.RootKey == "passphrase" {
-		if err := a.promptPassphrase(file.RootKey, false); err != nil || requested == "" {
+		if err := a.promptPassphrase(file.RootKey, existingPassphrase); err != nil || requested == "" {
 			return err
 		}
 	}
 	return a.promptPassphrase(requested, err != nil)
 }
+
+// existingPassphrase is the isNew argument of promptPassphrase for a passphrase that was chosen earlier,
+// and so is asked for only once.
+const existingPassphrase = false
 
 // promptPassphrase prompts for the root key passphrase unless it is already in the environment, and
 // exports it so that child node processes inherit it. Without a terminal it does nothing, and those

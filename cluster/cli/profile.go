@@ -22,7 +22,7 @@ func (a *app) profile() *cobra.Command {
   meridian profile us-east-1/2 heap > heap.pprof
   meridian profile us-east-1/2 goroutine > goroutines.pprof`,
 		Args:              exactly(2),
-		ValidArgsFunction: a.targets(true),
+		ValidArgsFunction: a.completeTargets(withLeader),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, ok := a.terminal(); ok {
 				return fmt.Errorf("%w: cannot print a binary profile to a terminal: redirect the output with > FILE",

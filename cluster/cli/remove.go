@@ -23,7 +23,7 @@ command is interrupted, run it again to resume.`,
 		Example: `  meridian remove us-east-1/4
   meridian remove us-east-1/4 --purge`,
 		Args:              exactly(1),
-		ValidArgsFunction: a.targets(true),
+		ValidArgsFunction: a.completeTargets(withLeader),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			name, err := c.Client().ResolveLeader(ctx, args[0])
 			if err != nil {

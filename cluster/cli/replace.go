@@ -24,7 +24,7 @@ is interrupted, run it again.`,
 		Example: `  meridian replace us-east-1/2
   meridian replace us-east-1/2 --force    # even if the node is running`,
 		Args:              exactly(1),
-		ValidArgsFunction: a.targets(false),
+		ValidArgsFunction: a.completeTargets(withoutLeader),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, args []string) error {
 			done, err := c.Replace(ctx, args[0], force)
 			if err != nil {

@@ -206,7 +206,7 @@ func (a *app) runScenarios(ctx context.Context, all []*scenario.Scenario, o scen
 	case failed:
 		return errors.Join(err, errReported)
 	case inconclusive:
-		return errors.Join(err, fmt.Errorf("%w: %w", cluster.ErrUnknown, errReported))
+		return errors.Join(err, errInconclusive)
 	}
 	return err
 }

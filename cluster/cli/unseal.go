@@ -25,7 +25,7 @@ there with the same --data as ` + "`meridian join`" + `.`,
 		Example: `  meridian unseal
   meridian unseal us-east-1/2`,
 		Args:              between(0, 1),
-		ValidArgsFunction: a.targets(false),
+		ValidArgsFunction: a.completeTargets(withoutLeader),
 		RunE: with(a.openPartial, func(ctx context.Context, from *client.Client, args []string) error {
 			return a.runUnseal(ctx, from, args)
 		}),
@@ -37,7 +37,9 @@ there with the same --data as ` + "`meridian join`" + `.`,
 func (a *app) runUnseal(ctx context.Context, from *client.Client, args []string) error {
 	c := &cluster.Cluster{Dir: from.Dir, File: from.File, Note: from.Note}
 	names := c.File.LocalNodes()
-	if client.RequireCoordinator(c.Dir) != nil { // a joined machine, whose directory holds only its own node
+	// A directory that `meridian join` created holds only this machine's own node.
+	createdByJoin := client.RequireCoordinator(c.Dir) != nil
+	if createdByJoin {
 		names = c.File.Nodes()
 	}
 	if len(args) > 0 {
@@ -47,7 +49,8 @@ func (a *app) runUnseal(ctx context.Context, from *client.Client, args []string)
 			return err
 		}
 	}
-	if err := a.promptPassphrase(c.File.RootKey, false); err != nil { // stores it in the environment
+	// The prompt puts the passphrase in the environment, where SecretsFromEnv finds it.
+	if err := a.promptPassphrase(c.File.RootKey, existingPassphrase); err != nil {
 		return err
 	}
 	opened, err := c.Unseal(ctx, rootlock.SecretsFromEnv(), names...)

@@ -114,7 +114,9 @@ func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*cluster.Clus
 		return nil, err
 	}
 	supervisor, _ := process.Supervisor(layout.Dir(a.data)).Find()
-	if supervisor.Shared { // the cluster runs under `serve`, which must start its own nodes
+	if supervisor.Shared {
+		// The cluster is running under `meridian serve`, with all nodes in that one process. Its Program
+		// has that process start any stopped nodes, rather than starting new processes.
 		running, err := a.open()
 		if err != nil {
 			return nil, err
@@ -132,7 +134,8 @@ func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*cluster.Clus
 		a.note("warning: %s", text)
 	}
 	if err := o.Apply(ctx, c); err != nil {
-		return nil, rejection{err, c} // lets the caller revert the settings that Prepare stored
+		// Prepare has already stored the other flags. This error type lets the caller revert them.
+		return nil, rejection{err, c}
 	}
 	return c, nil
 }
@@ -183,9 +186,9 @@ func (a *app) upForeground(
 	ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags,
 ) error {
 	a.data = string(c.Dir) // an absolute path keeps printed commands valid in any directory
-	screen := a.screen()
+	screen := a.screen()   // a status view that is redrawn in place; nil without a terminal
 	if screen != nil {
-		a.err = screen
+		a.err = screen // so that messages appear below the status
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -200,8 +203,10 @@ func (a *app) upForeground(
 		cancel()
 	}()
 	err = a.awaitStartup(ctx, c, timeout, o)
-	releaseClients() // if startup timed out, it continues in the background and holds them again to seed
-	if errors.Is(err, cluster.ErrIncomplete) {
+	// Release them even after a timeout. Startup then continues in the background, and holds requests
+	// again while it creates the keys.
+	releaseClients()
+	if errors.Is(err, cluster.ErrIncomplete) { // only some Regions are up
 		a.note("%v", err)
 		err = nil
 	}
@@ -209,7 +214,7 @@ func (a *app) upForeground(
 		err = a.printEndpoints(c, a.commandPrefix()+" env")
 	}
 	if err == nil {
-		err = a.followStatus(ctx, c, screen)
+		err = a.followStatus(ctx, c, screen) // blocks while the cluster runs
 	}
 	canceled := ctx.Err() != nil
 	cancel()
@@ -219,7 +224,7 @@ func (a *app) upForeground(
 		return removed
 	}
 	if superviseErr != nil || canceled {
-		return superviseErr // the supervisor's error is the root cause of any other
+		return superviseErr // err is then only a symptom of the supervisor's failure, or of the shutdown
 	}
 	return err
 }

@@ -18,6 +18,9 @@ func TestDamagedLedgerStopsTheSchedule(t *testing.T) {
 	path := writeFile(t, ledgerFile(m.Dir, east), []byte("{"))
 	_, err := m.RunScheduled(t.Context())
 	wantError(t, err, path, "if you remove it")
+	if files, _ := list(t.Context(), m.Schedule.To); len(files) > 0 {
+		t.Errorf("backups that never expire were left: %v", files)
+	}
 }
 
 // TestOldFileKeepsRingThatItMayNeed puts an old file that the ledger lacks beside an expired backup.

@@ -107,7 +107,7 @@ func (m *Manager) survey(ctx context.Context, cutoff time.Time) ([]storedBackup,
 		maps.DeleteFunc(files, func(path string, e ledgerEntry) bool {
 			_, present := listed[path]
 			_, at, _ := parseName(filepath.Base(path))
-			// A recent backup that is not listed may be in progress, or on a disk that is not mounted.
+			// A recent backup may be newer than the listing, or on a disk that is not mounted.
 			recent := e.Scheduled && !at.Before(cutoff)
 			return !present && !recent
 		})

@@ -157,47 +157,47 @@ func (m *Manager) RunScheduled(ctx context.Context) (Info, error) {
 }
 
 // writeScheduled writes a backup that is named by the time at, and records in the ledger that this
-// cluster's schedule owns it. Clusters can share a destination, so if the name is taken it withdraws the
-// ledger entry and tries the names of the following seconds.
+// cluster's schedule owns it. Clusters can share a destination, so if the name is taken it tries the names
+// of the following seconds.
 func (m *Manager) writeScheduled(ctx context.Context, at time.Time) (info Info, err error) {
-	o, err := m.owner()
-	if err != nil {
-		return info, err
-	}
 	place, err := storage.Open(ctx, m.Schedule.To)
 	if err != nil {
 		return info, UsageError{err}
 	}
 	for range maxNameAttempts {
-		file := storage.Join(place, m.Name+"."+at.Format(stampLayout))
-		if err := m.step("claim backup name"); err != nil { // tests simulate a crash here
-			return info, err
-		}
-		// Record the file before writing it, so that it expires even after a crash. A crash can also leave
-		// the entry on another cluster's file, so expireBackup checks the cluster ID in the file's header.
-		claimed := false
-		err = m.updateLedger(func(files map[string]ledgerEntry) {
-			if files[file].ClusterID == "" {
-				files[file] = ledgerEntry{origin: origin{ClusterID: o.clusterID, Owner: o.ID, Scheduled: true}}
-				claimed = true
-			}
-		})
-		if err != nil {
-			return info, err
-		}
-		info, err = m.write(ctx, file)
+		info, err = m.write(ctx, storage.Join(place, m.Name+"."+at.Format(stampLayout)))
 		if !errors.Is(err, errNameTaken) {
-			return info, err
-		}
-		if claimed {
-			if err := m.updateLedger(func(files map[string]ledgerEntry) { delete(files, file) }); err != nil {
-				return info, err
-			}
+			break
 		}
 		at = at.Add(time.Second)
 		time.Sleep(time.Until(at)) // at most a second
 	}
-	return info, err
+	if err != nil {
+		return info, err
+	}
+	if err := m.markScheduled(info); err != nil {
+		// The file would never expire, and each retry would add another.
+		return info, errors.Join(err, m.discard(ctx, info))
+	}
+	return info, nil
+}
+
+// markScheduled records in the ledger that this cluster's schedule wrote the backup b, so that it expires.
+//
+// The entry must follow the file. A copy of the data directory has the same cluster ID and schedule, so an
+// entry for a failed write could later match the copy's backup, and expire it. A crash between the two
+// steps only leaves an inherited backup, which `meridian status` reports.
+func (m *Manager) markScheduled(b Info) error {
+	o, err := m.owner()
+	if err != nil {
+		return err
+	}
+	if err := m.step("mark backup as scheduled"); err != nil {
+		return err
+	}
+	return m.updateLedger(func(files map[string]ledgerEntry) {
+		files[b.File] = ledgerEntry{origin: origin{ClusterID: o.clusterID, Owner: o.ID, Scheduled: true}}
+	})
 }
 
 // now returns the current time in whole seconds, the precision used in backup file names.

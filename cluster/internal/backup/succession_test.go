@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -311,6 +312,33 @@ func TestPruneInCopySparesOriginalsLaterKeys(t *testing.T) {
 		wantLost(t, file, original.Schedule.Keyring, "shared")
 		if !plan.Losses[0].Incomplete {
 			t.Error("the prune claims to know all keys of the original")
+		}
+	})
+}
+
+// A copy has the original's schedule, so both can choose the same name for a backup.
+func TestFailedBackupDoesNotOwnItsName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		original := scheduledCluster(t, "a")
+		twin := original.copy()
+		errCrash := errors.New("crash")
+		var twins string
+		original.BeforeStep = func(step string) error {
+			if step != "write backup" {
+				return nil
+			}
+			twins = twin.backUp()
+			return errCrash
+		}
+		if _, err := original.RunScheduled(t.Context()); !errors.Is(err, errCrash) {
+			t.Fatalf("got %v, want the injected crash", err)
+		}
+		original.BeforeStep = nil
+
+		time.Sleep(2 * time.Hour)
+		original.backUp()
+		if !exists(twins) {
+			t.Error("the original expired the copy's backup")
 		}
 	})
 }

@@ -125,6 +125,9 @@ func TestInterruptedScriptIsNoError(t *testing.T) {
 	if err := s.Err(); err != nil {
 		t.Error(err)
 	}
+	if s.completed[Ready] {
+		t.Error("the interrupted stage counts as completed, so the health check passes")
+	}
 }
 
 func TestScriptErrorsNameTheCause(t *testing.T) {

@@ -164,7 +164,7 @@ func (s *Stages) path(stage Stage) string {
 
 // Run runs a stage's init scripts in name order, with env added to the process environment, and then
 // marks the stage as completed. A failing script is logged and does not stop the others. If ctx is
-// canceled, Run skips the remaining scripts but still marks the stage.
+// canceled, Run skips the remaining scripts and leaves the stage incomplete.
 //
 // With StopOnError, the first failure is instead kept for [Stages.Err], and neither this stage nor a
 // later one completes. The Shutdown stage ignores StopOnError, so that all cleanup scripts run.
@@ -195,7 +195,7 @@ func (s *Stages) Run(ctx context.Context, stage Stage, env [][2]string) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.completed[stage] = true
+	s.completed[stage] = ctx.Err() == nil
 }
 
 // Err returns the reason why StopOnError stopped the scripts, or nil.

@@ -57,6 +57,7 @@ func withDefaults(in kmsapi.Input) kmsapi.Input {
 		return &shown
 	case *kmsapi.ReplicateKeyRequest:
 		shown := *sent
+		shown.Description = cmp.Or(sent.Description, new(""))
 		shown.BypassPolicyLockoutSafetyCheck = cmp.Or(sent.BypassPolicyLockoutSafetyCheck, new(false))
 		return &shown
 	}
@@ -68,6 +69,7 @@ func createKeyWithDefaults(sent *kmsapi.CreateKeyRequest) kmsapi.Input {
 	shown := *sent
 	shown.KeySpec = cmp.Or(sent.KeySpec, (*kmsapi.KeySpec)(sent.CustomerMasterKeySpec), new(kmsapi.KeySpec("SYMMETRIC_DEFAULT")))
 	shown.CustomerMasterKeySpec = cmp.Or(sent.CustomerMasterKeySpec, (*kmsapi.CustomerMasterKeySpec)(shown.KeySpec))
+	shown.Description = cmp.Or(sent.Description, new(""))
 	shown.KeyUsage = cmp.Or(sent.KeyUsage, new(kmsapi.KeyUsageType("ENCRYPT_DECRYPT")))
 	shown.Origin = cmp.Or(sent.Origin, new(kmsapi.OriginType("AWS_KMS")))
 	shown.BypassPolicyLockoutSafetyCheck = cmp.Or(sent.BypassPolicyLockoutSafetyCheck, new(false))

@@ -98,7 +98,12 @@ func TestRequestParameters(t *testing.T) {
 		{"Verify", &kmsapi.VerifyRequest{KeyId: new("k")}, nil, `{"keyId":"k","messageType":"RAW"}`},
 		{
 			"CreateKey", &kmsapi.CreateKeyRequest{CustomerMasterKeySpec: new(kmsapi.CustomerMasterKeySpec("RSA_4096"))}, nil,
-			`{"keyUsage":"ENCRYPT_DECRYPT","customerMasterKeySpec":"RSA_4096","keySpec":"RSA_4096","origin":"AWS_KMS","bypassPolicyLockoutSafetyCheck":false}`,
+			`{"description":"","keyUsage":"ENCRYPT_DECRYPT","customerMasterKeySpec":"RSA_4096","keySpec":"RSA_4096",` +
+				`"origin":"AWS_KMS","bypassPolicyLockoutSafetyCheck":false}`,
+		},
+		{
+			"ReplicateKey", &kmsapi.ReplicateKeyRequest{KeyId: new("k")}, nil,
+			`{"keyId":"k","bypassPolicyLockoutSafetyCheck":false,"description":""}`,
 		},
 	} {
 		line := testRecorder().appendCall(nil, &Call{Operation: operation(c.operation), Call: callOf(user()), Input: c.input, Fault: c.fault})

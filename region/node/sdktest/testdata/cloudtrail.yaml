@@ -1,9 +1,19 @@
 # The shape of CloudTrail's record of each successful KMS operation and service event.
 #
-# source names a page under https://docs.aws.amazon.com/kms/latest/developerguide/. The page
-# logging-using-cloudtrail lists the operations that have had responseElements.keyId since December
-# 2022. A source with * has an older example without that field, and is not in that list either. For
-# RetireGrant, Amazon DataZone's guide shows the field in 2025; the other four have no source for it.
+# source names a page under https://docs.aws.amazon.com/kms/latest/developerguide/. Every row was
+# compared with the 2026 edition, as copied in https://github.com/c2hans/aws-docs. That edition has no
+# page for the rows with NO SOURCE. It still has many old examples, so these rules apply:
+# - The page logging-using-cloudtrail lists the operations that have had responseElements.keyId since
+#   December 2022. A source with * has an older example without that field, and is not in that list
+#   either. Records of 2025 show the field for RetireGrant (Amazon DataZone's guide) and PutKeyPolicy
+#   (https://github.com/panther-labs/panther-analysis, aws_resource_made_public.yml). The other three
+#   have no source for it. RotateKey is in the list, but its examples of 2025 lack the field.
+# - ct-rotatekeyondemand has a key ID in responseElements. Meridian records the ARN that it returns.
+# - Examples of 2014 have an empty list of resources. Later ones, and Meridian, omit the field. No source
+#   shows ListAliases with a KeyId.
+# - Dates in the examples look like "May 21, 2025, 5:47:45 AM". Meridian writes RFC 3339, following
+#   later recordings.
+#
 # ct-decrypt describes the fields of custom key stores for all cryptographic operations, and
 # ct-nitro-enclave the field recipient. ct-delete-key also has backingKeysDeletionStatus, which Meridian
 # omits: only the leader learns whether the HSM deleted the key, and every node writes this record.
@@ -37,13 +47,14 @@ CreateCustomKeyStore:
 
 CreateGrant:
   source: ct-creategrant
-  request: [keyId, constraints, operations, granteePrincipal, granteeServicePrincipal]
+  request: [keyId, constraints, operations, granteePrincipal, granteeServicePrincipal,
+    retiringServicePrincipal]
   response: [grantId, keyId]
   resources: [key]
 
 CreateKey:
   source: ct-createkey
-  request: [origin, keySpec, customerMasterKeySpec,
+  request: [description, origin, keySpec, customerMasterKeySpec,
     keyUsage, bypassPolicyLockoutSafetyCheck, customKeyStoreId, xksKeyId]
   response: [keyMetadata]
   additional: [backingKey]

@@ -106,7 +106,8 @@ func (a *account) keys() (all, billed []string) {
 			d, err := client.DescribeKey(a.t.Context(), &kms.DescribeKeyInput{KeyId: k.KeyId})
 			kmstest.OK(a.t, err)
 			all = append(all, *k.KeyArn)
-			if !strings.HasSuffix(string(d.KeyMetadata.KeyState), "Deletion") {
+			managed := d.KeyMetadata.KeyManager == "AWS"
+			if !managed && !strings.HasSuffix(string(d.KeyMetadata.KeyState), "Deletion") {
 				billed = append(billed, *k.KeyArn)
 			}
 		}
@@ -339,6 +340,22 @@ func TestCleanupDistrustsStateAfterCancellation(t *testing.T) {
 	a.wantNothingBilled()
 }
 
+// The runner retries a request while a key is being created. That must not hide the very rejection
+// that a claim rules out.
+func TestLatePromotionIsADifference(t *testing.T) {
+	a := newAccount(t)
+	const rejection = `{"__type":"KMSInvalidStateException","message":"The replica is creating."}`
+	transport := a.failing(east, "UpdatePrimaryRegion", 1, func(*http.Request) (*http.Response, error) {
+		return respond(http.StatusBadRequest, rejection)
+	})
+	e := endpoint.Endpoint{URL: a.URL, HTTP: &http.Client{Transport: transport}}
+	report, err := compare.Run(t.Context(), choose(t, "promote-new-replica"), e, a.options())
+	kmstest.OK(t, err)
+	if got := report.Results[0].Verdict; got != compare.Otherwise {
+		t.Errorf("the verdict is %s, want %s", got, compare.Otherwise)
+	}
+}
+
 func TestFullRunMatchesPlan(t *testing.T) {
 	a := newAccount(t)
 	claims := choose(t)
@@ -354,8 +371,9 @@ func TestFullRunMatchesPlan(t *testing.T) {
 	kmstest.OK(t, err)
 
 	// Meridian accepts one CreateKey that AWS rejects (policy-of-nobody).
-	if all, billed := a.keys(); len(all) != plan.Keys+1 || len(billed) > 0 {
-		t.Errorf("the run created %d keys and left %v; want %d and none", len(all), billed, plan.Keys+1)
+	want := plan.Keys + len(plan.ManagedAliases) + 1
+	if all, billed := a.keys(); len(all) != want || len(billed) > 0 {
+		t.Errorf("the run created %d keys and left %v; want %d and none", len(all), billed, want)
 	}
 	if plan.MaxPendingDays != 30 {
 		t.Errorf("MaxPendingDays = %d, want 30", plan.MaxPendingDays)

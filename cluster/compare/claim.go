@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 )
 
 // Rank is the strength of the evidence for a claim about AWS.
@@ -73,6 +74,7 @@ type step struct {
 	line           int
 	text           string
 	inSecondRegion bool // send to the second Region
+	once           bool // do not retry while a key is being created or updated
 	operation      string
 	input          map[string]any
 	material       string // name of the key material to import; empty for other requests
@@ -96,6 +98,16 @@ func (st *step) variables() []string {
 // expectsError reports whether the step's assertions expect its request to fail.
 func (st *step) expectsError() bool {
 	return slices.ContainsFunc(st.assertions, func(s assertion) bool { return s.Code != "" })
+}
+
+// managedAlias returns the alias of the AWS managed key that the step describes, or "". DescribeKey
+// creates that key if the account does not have it yet.
+func (st *step) managedAlias() string {
+	name, _ := st.input["KeyId"].(string)
+	if st.operation != "DescribeKey" || !strings.HasPrefix(name, arn.AWSAliasPrefix) {
+		return ""
+	}
+	return name
 }
 
 // assertion is one "expect", "until" or "refused" line about a response.

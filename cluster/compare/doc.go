@@ -19,6 +19,7 @@
 //	refused CODE: TEXT         expects an error; TEXT "(none)" means no message, CODE alone any message
 //	until PATH = VALUE         like expect, but polls
 //	in $away OPERATION …       sends the request to the second Region
+//	once OPERATION …           does not retry the request while a key is Creating or Updating
 //	key NAME Field=value …     creates the key $NAME for this claim only
 //	import $key material NAME  imports key material; equal names mean equal bytes
 //
@@ -35,7 +36,8 @@
 //
 // Run deletes its aliases and schedules the deletion of its keys, even if it is interrupted. Clean
 // does the same for a run that was killed. Clean recognizes a key by its description, or by that of
-// a related multi-Region key, so a description that a claim sets must begin with $run.
+// a related multi-Region key, so a description that a claim sets must begin with $run. Only the AWS
+// managed keys that DescribeKey creates for an alias in alias/aws/ remain, free of charge.
 //
 // A claim that Meridian does not satisfy needs a line in results/meridian.txt and an explanation in
 // docs/differences.md. After changing either the claims or that list, regenerate the published

@@ -11,7 +11,7 @@ import (
 
 // wrap fetches import parameters and adds the token and the wrapped key material to input.
 func (r *runner) wrap(ctx context.Context, region, material string, input map[string]any) (endpoint.Response, error) {
-	a, err := r.request(ctx, region, "GetParametersForImport", map[string]any{
+	a, err := r.request(ctx, region, step{operation: "GetParametersForImport"}, map[string]any{
 		"KeyId": input["KeyId"], "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048",
 	})
 	if err != nil || a.Code != "" {

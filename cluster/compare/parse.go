@@ -231,12 +231,16 @@ func sourceOf(text string) (Source, error) {
 	return s, nil
 }
 
-// parseRequest parses a request line, which may start with "in $away" and has one of these forms:
+// parseRequest parses a request line, which may start with "once", then with "in $away", and has one
+// of these forms:
 //
 //	OPERATION Field=value...
 //	key NAME Field=value...
 //	import $key material NAME Field=value...
 func (p *parser) parseRequest(words []string) (st step, err error) {
+	if len(words) > 1 && words[0] == "once" {
+		st.once, words = true, words[1:]
+	}
 	if len(words) > 2 && words[0] == "in" && words[1] == "$away" {
 		st.inSecondRegion, words = true, words[2:]
 	}
@@ -274,8 +278,11 @@ func (p *parser) parseRequest(words []string) (st step, err error) {
 }
 
 // checkIsolated rejects a request that could touch keys, aliases or key stores that the run did not
-// create, because claims run in real AWS accounts.
+// create, because claims run in real AWS accounts. Describing an AWS managed key is allowed.
 func checkIsolated(st step) error {
+	if st.managedAlias() != "" {
+		return nil
+	}
 	if strings.Contains(st.operation, "CustomKeyStore") {
 		return fmt.Errorf("%s is not allowed in claims because it affects custom key stores", st.operation)
 	}

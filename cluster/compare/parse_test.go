@@ -33,6 +33,8 @@ func TestParseRejectsInvalidClaims(t *testing.T) {
 		head + "DeleteAlias AliasName=alias/production":                                      "could name an existing resource",
 		head + "DisableKey KeyId=" + strings.Repeat("a", 8) + "-1234-1234-1234-123456789012": "could name an existing resource",
 		head + "DeleteCustomKeyStore CustomKeyStoreId=cks-1":                                 "affects custom key stores",
+
+		head + "CreateGrant KeyId=alias/aws/s3": "could name an existing resource",
 	} {
 		if _, err := read(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s\nerror %v, want %s", text, err, want)

@@ -21,6 +21,9 @@ type Plan struct {
 	MaxPendingDays int
 	// MultiRegion is set if the run creates a multi-Region key, which needs a service-linked role.
 	MultiRegion bool
+	// ManagedAliases lists the AWS managed keys that the run creates if the account lacks them. They are
+	// free and cannot be deleted, and Keys does not count them.
+	ManagedAliases []string
 }
 
 // AWS bills a key by the hour, and not at all while it is pending deletion.
@@ -95,6 +98,9 @@ func (p *planner) addStep(st step) {
 	if st.expectsError() {
 		return
 	}
+	if alias := st.managedAlias(); alias != "" && !slices.Contains(p.ManagedAliases, alias) {
+		p.ManagedAliases = append(p.ManagedAliases, alias)
+	}
 	if creates {
 		p.Keys++
 		p.MultiRegion = p.MultiRegion || fmt.Sprint(st.input["MultiRegion"]) == "true"
@@ -128,6 +134,10 @@ func (p Plan) Describe(url string, o Options) string {
 		actions = append(actions, "iam:CreateServiceLinkedRole")
 		b.WriteString("AWS also creates the role AWSServiceRoleForKeyManagementServiceMultiRegionKeys, " +
 			"which stays in the account.\n")
+	}
+	if len(p.ManagedAliases) > 0 {
+		fmt.Fprintf(&b, "AWS also creates these AWS managed keys, which are free and stay in the account:\n  %s\n",
+			strings.Join(p.ManagedAliases, " "))
 	}
 	policy, err := json.Marshal(map[string]any{
 		"Version":   "2012-10-17",

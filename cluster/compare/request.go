@@ -28,22 +28,21 @@ func (r *runner) perform(ctx context.Context, region string, st step, input map[
 			return a, err
 		}
 	}
-	return r.request(ctx, region, st.operation, input)
+	return r.request(ctx, region, st, input)
 }
 
-// request sends a request, with backoff while it is throttled or the key is being created or updated. It
-// never repeats a request whose outcome is unknown, because CreateKey is not idempotent. An isolated
-// transport error is returned as a response with the code "unavailable".
-func (r *runner) request(
-	ctx context.Context, region, operation string, input map[string]any,
-) (endpoint.Response, error) {
-	if _, described := input["Description"]; operation == "CreateKey" && !described {
+// request sends the request of st, with backoff while it is throttled or, unless st.once is set, while
+// the key is being created or updated. It never repeats a request whose outcome is unknown, because
+// CreateKey is not idempotent. An isolated transport error is returned as a response with the code
+// "unavailable".
+func (r *runner) request(ctx context.Context, region string, st step, input map[string]any) (endpoint.Response, error) {
+	if _, described := input["Description"]; st.operation == "CreateKey" && !described {
 		input = maps.Clone(input)
 		input["Description"] = r.run // lets cleanup find the key if the response is lost
 	}
 	start := time.Now()
 	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
-		resp, err := r.send(ctx, region, operation, input)
+		resp, err := r.send(ctx, region, st.operation, input)
 		switch {
 		case ctx.Err() != nil:
 			return resp, ctx.Err()
@@ -59,7 +58,7 @@ func (r *runner) request(
 		r.lostResponses = 0
 		transitional := resp.Code == kmsapi.KMSInvalidStateException &&
 			(strings.HasSuffix(resp.Message, " is creating.") || strings.HasSuffix(resp.Message, " is updating."))
-		retryable := resp.Code == kmsapi.ThrottlingException || transitional
+		retryable := resp.Code == kmsapi.ThrottlingException || (transitional && !st.once)
 		if !retryable || time.Since(start) > r.Patience {
 			return resp, nil
 		}

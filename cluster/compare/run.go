@@ -201,7 +201,7 @@ func (r *runner) discover(ctx context.Context) error {
 		r.Note("if this run is killed, remove its keys with `%s`", cleanCommand(r.URL, r.Options))
 	}
 	r.region = regions[0]
-	a, err := r.request(ctx, r.region, "CreateKey", map[string]any{})
+	a, err := r.request(ctx, r.region, step{operation: "CreateKey"}, map[string]any{})
 	if err != nil {
 		return err
 	}

@@ -141,3 +141,11 @@ func TestPlan(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+// Cleanup cannot delete AWS managed keys, so the plan must name them.
+func TestPlanNamesManagedKeys(t *testing.T) {
+	text := compare.PlanOf(choose(t, "managed-policy-sns")).Text("https://kms.us-east-1.amazonaws.com")
+	if !strings.Contains(text, "stay in the account:\n  alias/aws/sns\n") {
+		t.Error(text)
+	}
+}

@@ -33,7 +33,7 @@ func aliases(t *testing.T, fx *fixture) {
 	must[kms.DeleteAliasOutput](t)(c.DeleteAlias(ctx, &kms.DeleteAliasInput{AliasName: name}))
 	fails(t, c, "DescribeKey", "NotFound", &kms.DescribeKeyInput{KeyId: name})
 	all := must[kms.ListAliasesOutput](t)(c.ListAliases(ctx, &kms.ListAliasesInput{Limit: new(int32(100))})).Aliases
-	predefined := slices.IndexFunc(all, func(a types.AliasListEntry) bool { return *a.AliasName == "alias/aws/xray" })
+	predefined := slices.IndexFunc(all, func(a types.AliasListEntry) bool { return *a.AliasName == "alias/aws/glue" })
 	if predefined < 0 || all[predefined].TargetKeyId != nil {
 		t.Error("an alias that AWS predefines is not listed, or has a target that nobody has used")
 	}

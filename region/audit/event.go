@@ -60,6 +60,9 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	if event.Input != nil {
 		e.parameters = r.structure(nil, event.Input)
 	}
+	if denied(event.Fault) {
+		e.omitParameters()
+	}
 	switch {
 	case event.Fault != nil:
 		e.code, e.message = event.Fault.Code, clip(event.Fault.Message, maxMessage)

@@ -88,7 +88,25 @@ func Parse(line string) (*Record, error) {
 	if err := json.Unmarshal([]byte(line), &r.Event); err != nil {
 		return nil, err
 	}
+	if r.Event.ErrorCode != "" && r.Event.Parameters.KeyID == "" {
+		r.Event.Parameters.KeyID = omittedKeyID(line)
+	}
 	return r, nil
+}
+
+// omittedKeyID returns the KeyId of a request whose parameters are in the field "meridian", or "".
+func omittedKeyID(line string) string {
+	var record struct {
+		Meridian struct {
+			Parameters struct {
+				KeyID string `json:"keyId"`
+			} `json:"requestParameters"`
+		} `json:"meridian"`
+	}
+	if json.Unmarshal([]byte(line), &record) != nil {
+		return ""
+	}
+	return record.Meridian.Parameters.KeyID
 }
 
 // A Reader reads the audit records in a directory, oldest first, and follows file rotation.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine"
-	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -119,6 +118,7 @@ type entry struct {
 	source, agent  string
 	code, message  string
 	parameters     []byte
+	omitted        []byte // parameters that CloudTrail leaves out; see omitParameters
 	elements       []byte
 	additional     []byte
 	requestID, id  string
@@ -132,8 +132,8 @@ type entry struct {
 }
 
 // entryOf collects the fields of the CloudTrail record for the completed request c, which used the
-// given KMS keys. As in CloudTrail, only successful mutations have response elements, and a request for
-// an unknown alias has no parameters. The entry reuses r's buffers, so it is valid until the next call.
+// given KMS keys. As in CloudTrail, only successful mutations have response elements. The entry reuses
+// r's buffers, so it is valid until the next call.
 func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 	r.identity = callerIdentity(r.identity[:0], c.Call)
 	e := &r.call
@@ -153,9 +153,12 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 		e.source = c.Call.ViaService + ".amazonaws.com"
 		e.agent = e.source
 	}
-	if c.Input != nil && !aliasNotFound(c, keys) {
+	if c.Input != nil {
 		e.parameters = r.parametersOf(c)
 		e.affected = r.resourcesOf(c, keys)
+	}
+	if denied(c.Fault) || keyNotFound(c, keys) {
+		e.omitParameters()
 	}
 	if c.Fault == nil && keyengine.TracksUse(c.Operation.Name) && len(keys) > 0 {
 		e.id = keyengine.UseEventID(keys[0].arn, c.Call.RequestID) // GetKeyLastUsage returns the same ID
@@ -188,15 +191,18 @@ func (r *recorder) parametersOf(c *Call) []byte {
 	return nonEmpty(r.params)
 }
 
-// aliasNotFound reports whether a request failed because its KeyId is an alias that names no key.
-// CloudTrail omits the parameters of such a request.
-func aliasNotFound(c *Call, keys []resource) bool {
-	if c.Fault == nil || c.Fault.Code != kmsapi.NotFoundException || len(keys) > 0 {
+// keyNotFound reports whether a request failed because its KeyId names no key.
+func keyNotFound(c *Call, keys []resource) bool {
+	if c.Fault == nil || c.Fault.Code != kmsapi.NotFoundException {
 		return false
 	}
-	name, err := arn.Parse(textIn(c.Input, "KeyId"))
-	return err == nil && name.Form.IsAlias()
+	return len(keys) == 0 && textIn(c.Input, "KeyId") != ""
 }
+
+// omitParameters makes requestParameters null, as CloudTrail does if a request is denied or its key does
+// not exist. The parameters move to the field "meridian", because explaining a denial needs the
+// encryption context, and searching by key needs the KeyId.
+func (e *entry) omitParameters() { e.omitted, e.parameters = e.parameters, nil }
 
 // structure encodes a request or response into the empty buffer buf. It returns nil if the result
 // exceeds maxParameters.
@@ -285,6 +291,9 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	o.begin("")
 	o.text("node", config.Node)
 	o.text("injected", e.injected)
+	if e.omitted != nil {
+		o.raw("requestParameters", e.omitted)
+	}
 	o.number("timeMillis", e.at)
 	r.end.number++
 	o.number("number", int64(r.end.number))

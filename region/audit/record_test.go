@@ -113,6 +113,43 @@ func TestRequestParameters(t *testing.T) {
 	}
 }
 
+// CloudTrail has no parameters for a request that was denied or whose key does not exist. They move
+// to the field "meridian", where the filter for a key still finds them.
+func TestParametersOfEarlyRejections(t *testing.T) {
+	const missing = "0987dcba-09fe-87dc-65ba-ab0987654321"
+	for _, c := range []struct {
+		code, key string
+		moved     bool
+	}{
+		{kmsapi.AccessDeniedException, key1, true},
+		{kmsapi.NotFoundException, missing, true},
+		{kmsapi.DisabledException, key1, false},
+	} {
+		line := testRecorder().appendCall(nil, &Call{
+			Operation: operation("DescribeKey"), Call: callOf(user()),
+			Input: &kmsapi.DescribeKeyRequest{KeyId: &c.key}, Fault: &kmsapi.Error{Code: c.code},
+		})
+		var got struct {
+			RequestParameters map[string]string
+			Meridian          struct{ RequestParameters map[string]string }
+		}
+		if err := json.Unmarshal(line, &got); err != nil {
+			t.Fatal(err)
+		}
+		with, without := got.RequestParameters, got.Meridian.RequestParameters
+		if c.moved {
+			with, without = without, with
+		}
+		if with["keyId"] != c.key || without != nil {
+			t.Errorf("%s: the parameters are in the wrong field: %s", c.code, line)
+		}
+		r, err := Parse(string(line))
+		if err != nil || !r.About(c.key) || r.Event.Parameters.KeyID != c.key {
+			t.Errorf("%s: the record is not about its key: %+v, %v", c.code, r, err)
+		}
+	}
+}
+
 // TestRecords compares complete audit records with a golden file.
 func TestRecords(t *testing.T) {
 	const at = 1_605_662_958_500 // 2020-11-18T01:29:18.5Z

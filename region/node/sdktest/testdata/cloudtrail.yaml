@@ -18,6 +18,10 @@
 # ct-nitro-enclave the field recipient. ct-delete-key also has backingKeysDeletionStatus, which Meridian
 # omits: only the leader learns whether the HSM deleted the key, and every node writes this record.
 #
+# requestParameters is null after a denial and if KeyId names no key, as in the records of February 2025
+# in https://github.com/adanalvarez/TrailDiscover, events/KMS. Meridian lists the key of a denied request
+# in resources, which has no source.
+#
 # request lists fields that requestParameters must be able to show. The other lists are complete.
 # resources lists the possible contents, in order; every key is in the Region that logs the event.
 

@@ -38,9 +38,10 @@ export async function learn() {
 // reasons says why a principal may do something, or may not. What a caller saw comes first: of a recorded call the record has it, for AWS
 // says less if the call names no key.
 export async function reasons(question, record) {
+  const sent = record?.requestParameters ?? record?.meridian?.requestParameters;
   const r = await ask('why', question ?? {
     region: record.awsRegion, principal: record.userIdentity.arn, action: `kms:${record.eventName === 'ReEncrypt' ? 'ReEncryptFrom' : record.eventName}`,
-    key: record.resources?.[0]?.ARN ?? record.requestParameters?.keyId, context: record.requestParameters?.encryptionContext ?? {}, at: record.meridian?.timeMillis,
+    key: record.resources?.[0]?.ARN ?? sent?.keyId, context: sent?.encryptionContext ?? {}, at: record.meridian?.timeMillis,
   });
   const told = record ? record.errorMessage : r.message;
   return div({ class: 'reasons' },

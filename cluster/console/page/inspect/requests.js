@@ -15,8 +15,9 @@ import { clock, el, errorOf, fields, filters, input, json, keyLink, link, note, 
  *   note?: string, near?: { where: string, failed: string[] }[] }} Explanation
  * @typedef {{ eventName: string, awsRegion: string, eventSource?: string,
  *   errorCode?: string, errorMessage?: string, userAgent?: string,
- *   userIdentity: { arn?: string }, resources?: { ARN: string }[], meridian?: { node: string, timeMillis: number },
- *   requestParameters?: { keyId?: string, encryptionContext?: Record<string, string> } }} AuditRecord
+ *   userIdentity: { arn?: string }, resources?: { ARN: string }[], requestParameters?: AuditParameters,
+ *   meridian?: { node: string, timeMillis: number, requestParameters?: AuditParameters } }} AuditRecord
+ * @typedef {{ keyId?: string, encryptionContext?: Record<string, string> }} AuditParameters
  * @typedef {{ record?: AuditRecord, explanation?: Explanation | string }} Audit explanation is a string if it failed
  * @typedef {{ call?: Call, audit: Audit, effects: import('./api.js').Page<import('./api.js').LogEvent>,
  *   rules: import('./rules.js').Rule[], sequence: import('../diagram.js').Sequence }} RequestData
@@ -76,11 +77,12 @@ async function loadAudit(id, region, impliedKey) {
   /** @type {AuditRecord | undefined} */
   const record = await get('audit', { id, region }) ?? undefined;
   if (!record?.errorCode?.startsWith('AccessDenied')) return { record };
-  const key = record.resources?.[0]?.ARN ?? record.requestParameters?.keyId;
+  const sent = record.requestParameters ?? record.meridian?.requestParameters;
+  const key = record.resources?.[0]?.ARN ?? sent?.keyId;
   if (!key && impliedKey) return { record }; // the Region lacks the key, so no policy was evaluated
   const explanation = await send('POST', 'why', {
     region: record.awsRegion, principal: record.userIdentity.arn, action: `kms:${record.eventName === 'ReEncrypt' ? 'ReEncryptFrom' : record.eventName}`,
-    key, context: record.requestParameters?.encryptionContext, at: record.meridian?.timeMillis,
+    key, context: sent?.encryptionContext, at: record.meridian?.timeMillis,
   }).catch((error) => `The denial cannot be explained: ${error.message}`);
   return { record, explanation };
 }

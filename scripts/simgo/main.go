@@ -36,6 +36,10 @@ func run(args []string) error {
 	if len(args) == 0 {
 		return errors.New("usage: simgo build|test [-overlay FILE] [FLAGS] PACKAGES")
 	}
+	// The go command obeys only the last -overlay, so one that is not merged would drop the patch.
+	if slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "-overlay=") }) {
+		return errors.New("write -overlay FILE without the equals sign")
+	}
 	out, err := exec.Command("go", "env", "GOROOT", "GOVERSION").Output()
 	if err != nil {
 		return fmt.Errorf("go env: %w", err)

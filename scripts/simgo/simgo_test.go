@@ -47,6 +47,13 @@ func TestUnsupportedGo(t *testing.T) {
 	}
 }
 
+func TestOverlayCannotReplacePatch(t *testing.T) {
+	err := run([]string{"build", "-overlay=missing.json"})
+	if err == nil || !strings.Contains(err.Error(), "-overlay FILE") {
+		t.Errorf("got %v, want the supported form", err)
+	}
+}
+
 // TestDownloadedToolchain builds with a GOROOT inside the module cache, where GOTOOLCHAIN puts one.
 func TestDownloadedToolchain(t *testing.T) {
 	if os.Getenv("MERIDIAN_SIMULATOR") == "" {

@@ -154,7 +154,8 @@ func (a *analysis) addIndirectSteps(r *request) {
 	case r.Ask.Alias == "" || r.Outcome != history.Fault:
 	case r.Operation == "UpdateAlias" && r.Code == kmsapi.NotFoundException:
 		o := a.alias(r.account(), r.Region, r.Ask.Alias)
-		if o != nil && r.key != nil && !a.anyClient && !r.key.mayBe(missing, window) && r.End < r.key.family.takenOver {
+		namesTarget := r.key != nil && !a.anyClient && !a.mayRejectName(r)
+		if o != nil && namesTarget && !r.key.mayBe(missing, window) && r.End < r.key.family.takenOver {
 			o.add(stepOf(r).reading(is(unset)))
 		}
 	case !r.mutating && r.key == nil && isStateError(r):

@@ -21,11 +21,10 @@ type analysis struct {
 	positions map[string][]position     // by log, with increasing end and seq
 	origins   map[string]*request       // by the hash of the ciphertext or signature that it returned
 
-	canonicalIDs map[string]string
-	familyByID   map[familyID]*family
-	families     []*family
-	members      []*member
-	objects      []*object
+	familyByID map[familyID]*family
+	families   []*family
+	members    []*member
+	objects    []*object
 
 	collections     map[collectionID]*collection
 	collectionOrder []*collection
@@ -52,7 +51,6 @@ func analyze(h *history.History, f *findings) ([]*analysis, []*request) {
 			bypassed:       map[string][]history.Mark{},
 			positions:      map[string][]position{},
 			origins:        map[string]*request{},
-			canonicalIDs:   map[string]string{},
 			familyByID:     map[familyID]*family{},
 			collections:    map[collectionID]*collection{},
 			grantKeys:      map[string]*member{},
@@ -90,7 +88,7 @@ func (c *conditions) after(n int) *conditions {
 func (a *analysis) run(requests []*request) {
 	requests = a.mergeRetries(requests)
 	a.directory = newDirectory(requests)
-	a.requests = a.withPossibleCallers(requests)
+	a.requests = a.withPossibleCallers(a.withPossibleKeys(requests))
 	a.index()
 
 	// Find the keys, and how each can change without a request. A family is a key in all its Regions,
@@ -126,6 +124,33 @@ func (a *analysis) run(requests []*request) {
 	for _, f := range a.families {
 		a.addSharedSteps(f)
 	}
+}
+
+// withPossibleKeys removes the requests that may be about one of several keys. It replaces each such
+// write with an uncertain copy for every one of those keys.
+func (a *analysis) withPossibleKeys(requests []*request) []*request {
+	var all []*request
+	for _, r := range requests {
+		ids := a.keyIDs(r.keyName())
+		if len(ids) < 2 || r.showsKey() {
+			all = append(all, r)
+			continue
+		}
+		r.skip("the chosen key ID may name one of several keys")
+		if !r.mayWrite() {
+			continue
+		}
+		for _, id := range ids {
+			other := r.uncertain()
+			if r.Ask.Key != "" {
+				other.Ask.Key = id
+			} else {
+				other.Ask.Target = id
+			}
+			all = append(all, other)
+		}
+	}
+	return all
 }
 
 // withPossibleCallers adds a copy of each write without a response for every other account that may
@@ -170,14 +195,14 @@ func (a *analysis) index() {
 
 // resolve returns the key that a request is about, or nil if the request and its response do not say.
 func (a *analysis) resolve(r *request) *member {
-	if r.ok() && r.Answer.Key != "" && r.Operation != "ReplicateKey" {
+	if r.showsKey() {
 		return a.answered(r)
 	}
 	if created := a.grantTokens[r.Ask.Token]; created != nil && created.Region == r.Region {
 		return a.resolve(created)
 	}
 	account, local := r.scope()
-	name := cmp.Or(r.Ask.Key, r.Ask.Target)
+	name := r.keyName()
 	switch {
 	case r.Operation == "ReEncrypt":
 		r.skip("the error may concern either key of a ReEncrypt")
@@ -275,7 +300,7 @@ func (a *analysis) findListedKeys(r *request) {
 
 // known returns the key that [analysis.member] would, or nil if the first pass did not create it.
 func (a *analysis) known(account, region, name string) *member {
-	id := cmp.Or(a.canonicalIDs[name], name)
+	id := a.canonical(name)
 	for _, key := range []familyID{{account, id, region}, {account, id, ""}, {"", id, region}, {"", id, ""}} {
 		if f := a.familyByID[key]; f != nil {
 			return f.members[region]

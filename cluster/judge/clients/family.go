@@ -74,10 +74,20 @@ type directory struct {
 	multi    map[string]bool     // by key ID
 	creators map[string][]string // accounts, by key ID
 	users    map[string][]string // accounts, by key ID or alias name
+	shown    map[string]bool     // the key IDs in responses
+	meanings map[string][]string // caches [directory.keyIDs]
+
+	acceptsChosenIDs bool // a request has succeeded with an ID that is not its key's own
 }
 
 func newDirectory(requests []*request) directory {
-	d := directory{multi: map[string]bool{}, creators: map[string][]string{}, users: map[string][]string{}}
+	d := directory{
+		multi:    map[string]bool{},
+		creators: map[string][]string{},
+		users:    map[string][]string{},
+		shown:    map[string]bool{},
+		meanings: map[string][]string{},
+	}
 	note := func(in map[string][]string, name, account string) {
 		if name != "" && !slices.Contains(in[name], account) {
 			in[name] = append(in[name], account)
@@ -93,31 +103,56 @@ func newDirectory(requests []*request) directory {
 		if r.Operation == "CreateKey" {
 			note(d.creators, r.Answer.Key, r.account())
 		}
+		d.shown[r.Answer.Key] = true
+		for _, id := range r.Answer.Keys {
+			d.shown[id] = true
+		}
+		for _, id := range r.Answer.Aliases {
+			d.shown[id] = true
+		}
 	}
+	d.acceptsChosenIDs = slices.ContainsFunc(requests, func(r *request) bool {
+		return r.ok() && d.isChosen(r.keyName())
+	})
 	return d
 }
 
-// canonical returns the ID of the key that a request named. A client that chose an ID in another
-// format than AWS's can still name the key by it.
-func (d *directory) canonical(id string) string {
-	if len(d.creators[id]) > 0 {
-		return id
+// keyIDs returns the IDs of the keys that a name may stand for. A client that chose an ID in another
+// format than AWS's can still name the key by it, although the key has an ID that is derived from it. That
+// ID depends on whether the key is multi-Region, so one name can stand for two keys.
+func (d *directory) keyIDs(name string) []string {
+	ids, ok := d.meanings[name]
+	if ok || name == "" {
+		return ids
+	}
+	if d.shown[name] {
+		ids = append(ids, name)
 	}
 	for _, multi := range []bool{false, true} {
-		if derived := customkey.ID(id, multi); derived != id && len(d.users[derived]) > 0 {
-			return derived
+		derived := customkey.ID(name, multi)
+		if derived != name && (d.shown[derived] || len(d.users[derived]) > 0) {
+			ids = append(ids, derived)
 		}
 	}
-	return id
+	d.meanings[name] = ids
+	return ids
 }
+
+// canonical returns the ID of the key that a request named. See [analysis.withPossibleKeys] for a name
+// that stands for several.
+func (d *directory) canonical(name string) string {
+	if ids := d.keyIDs(name); len(ids) > 0 {
+		return ids[0]
+	}
+	return name
+}
+
+// isChosen reports whether name stands for a key with another ID.
+func (d *directory) isChosen(name string) bool { return d.canonical(name) != name }
 
 // member returns the key with the given ID in an account and Region.
 func (a *analysis) member(account, region, name string) *member {
-	id, ok := a.canonicalIDs[name]
-	if !ok {
-		id = a.canonical(name)
-		a.canonicalIDs[name] = id
-	}
+	id := a.canonical(name)
 	if creators := a.creators[id]; !a.detailed && len(creators) < 2 {
 		account = "" // the request may have named the owner in an ARN
 	}

@@ -152,6 +152,8 @@ func (a *analysis) isConclusiveNotFound(r *request, m *member) bool {
 		r.skip("NotFoundException may concern one of several resources")
 	case !a.namesAreExact(m):
 		r.skip(ambiguousName)
+	case a.mayRejectName(r):
+		r.skip("only a server in drop-in mode accepts a chosen key ID")
 	default:
 		return true
 	}
@@ -161,6 +163,11 @@ func (a *analysis) isConclusiveNotFound(r *request, m *member) bool {
 // namesAreExact reports whether each request that seems to name key m did name it.
 func (a *analysis) namesAreExact(m *member) bool {
 	return a.detailed || (!a.anyClient && len(a.users[m.family.id]) <= 1)
+}
+
+// mayRejectName reports whether r named its key by a chosen ID, which the server may not accept.
+func (a *analysis) mayRejectName(r *request) bool {
+	return !a.acceptsChosenIDs && a.isChosen(r.keyName())
 }
 
 const ambiguousName = "a recording of an earlier release does not say which Region and account a request named"

@@ -180,8 +180,10 @@ func (a *analysis) addGrantSteps(r *request) {
 	case m == nil: // the key is unknown
 	case removes && r.mayWrite():
 		a.grant(m, id).add(s.reading(is(present)).writing(unset))
-	case r.Operation == "RevokeGrant" && r.Code == kmsapi.NotFoundException && a.namesAreExact(m):
-		a.grant(m, id).add(s.reading(is(unset)))
+	case r.Operation == "RevokeGrant" && r.Code == kmsapi.NotFoundException:
+		if a.namesAreExact(m) && !a.mayRejectName(r) {
+			a.grant(m, id).add(s.reading(is(unset)))
+		}
 	case !r.ok(): // a.grant accounts for a CreateGrant without a response
 	case r.Operation == "CreateGrant" && r.Answer.Grant != "":
 		o := a.grant(m, r.Answer.Grant)

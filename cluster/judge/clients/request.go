@@ -36,6 +36,14 @@ func (r *request) strong() bool       { return r.floor == r.Start }
 func (r *request) ok() bool           { return r.Outcome == history.OK }
 func (r *request) account() string    { return cmp.Or(r.Account, history.DefaultAccount) }
 
+// keyName returns the key ID as r named it, or "".
+func (r *request) keyName() string { return cmp.Or(r.Ask.Key, r.Ask.Target) }
+
+// showsKey reports whether the response has the ID of the key that r is about.
+func (r *request) showsKey() bool {
+	return r.ok() && r.Answer.Key != "" && r.Operation != "ReplicateKey"
+}
+
 // mayWrite reports whether r is a write that may have taken effect.
 func (r *request) mayWrite() bool { return r.mutating && r.Outcome != history.Fault && !r.Ask.DryRun }
 

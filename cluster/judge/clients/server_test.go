@@ -28,6 +28,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/customkey"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/fault"
 )
@@ -421,4 +422,42 @@ func TestSweepIgnoresClusterLevel(t *testing.T) {
 	if bytes.Contains(text, []byte(kmsapi.UnknownOperationException)) {
 		t.Errorf("a read of the sweep failed:\n%s", text)
 	}
+}
+
+// A key ID that is not in AWS's format stands for a derived one, if the server runs in drop-in mode.
+func TestChosenIDsAreAccepted(t *testing.T) {
+	t.Parallel()
+	tags := []input{{"TagKey": "_custom_id_", "TagValue": "orders"}}
+	named := input{"KeyId": "orders"}
+	dropIn := setup{dropIn: true, regions: []string{east, west}}
+	t.Run("two kinds of key", func(t *testing.T) {
+		mustAccept(t, record(t, dropIn, func(s server) {
+			s.ok(east, "CreateKey", input{"Tags": tags})
+			s.ok(west, "CreateKey", input{"Tags": tags, "MultiRegion": true})
+			s.ok(west, "DisableKey", named)
+			s.want(kmsapi.DisabledException, west, "DisableKeyRotation", named)
+		}))
+	})
+	t.Run("only lists show the derived ID", func(t *testing.T) {
+		var text []byte
+		synctest.Test(t, func(t *testing.T) {
+			s := dropIn.start(t)
+			s.ok(east, "CreateKey", input{"Tags": tags})
+			text = s.recording(func() {
+				s.ok(east, "CreateAlias", input{"AliasName": "alias/a", "TargetKeyId": "orders"})
+				s.ok(east, "ListAliases", input{})
+				s.ok(east, "ListKeys", input{})
+			})
+		})
+		mustAccept(t, text)
+	})
+	t.Run("without drop-in mode", func(t *testing.T) {
+		derived := customkey.ID("orders", false)
+		seed := filepath.Join(t.TempDir(), "keys.yaml")
+		kmstest.OK(t, os.WriteFile(seed, []byte("keys: [{keyId: "+derived+"}]"), 0o600))
+		mustAccept(t, record(t, setup{flags: []string{"--seed-file", seed}}, func(s server) {
+			s.ok(east, "DescribeKey", input{"KeyId": derived})
+			s.want(kmsapi.NotFoundException, east, "DescribeKey", named)
+		}))
+	})
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
+	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
@@ -40,11 +41,15 @@ type setup struct {
 	nodes      int
 	lag, level string
 	persistent bool
+	dropIn     bool
 	flags      []string
 }
 
 func (o setup) start(t *testing.T) server {
 	options := bubbletest.Options{Options: cluster.Options{Nodes: o.nodes}}
+	if o.dropIn {
+		options.Change = func(c *node.Config) { c.Cluster.DropIn = true }
+	}
 	if o.persistent {
 		options.Folder = t.TempDir()
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
@@ -120,6 +121,7 @@ func (a *analysis) run(requests []*request) {
 	}
 	for _, r := range a.requests {
 		a.addIndirectSteps(r)
+		a.addReEncryptError(r)
 	}
 	for _, f := range a.families {
 		a.addSharedSteps(f)
@@ -248,6 +250,9 @@ func (a *analysis) decryptingKey(r *request) *member {
 
 // sourceKey returns the key, in the Region of r, that produced the ciphertext in r, or nil.
 func (a *analysis) sourceKey(r *request) *member {
+	if source, err := arn.ParseKey(r.Answer.Source); err == nil {
+		return a.member(source.Account, r.Region, source.ID)
+	}
 	origin := a.origins[r.Ask.Blob]
 	if origin == nil || origin.Answer.Key == "" || origin.Ask.Algorithm != "" || r.Ask.Algorithm != "" {
 		return nil

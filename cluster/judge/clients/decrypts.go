@@ -67,7 +67,8 @@ func (a *analysis) mustAccept(origin, r *request) bool {
 		return false // the Region may lack the material, or have another key with a chosen ID
 	case r.Ask.Signature != "" || r.Ask.Algorithm != "":
 		sameKey := r.key != nil && r.key.family == f && r.Operation != "ReEncrypt"
-		return sameKey && r.Ask.Algorithm == origin.Ask.Algorithm
+		// The algorithm of a ReEncrypt is that of its source, so that of its output is unknown.
+		return sameKey && r.Ask.Algorithm == origin.Ask.Algorithm && origin.Operation != "ReEncrypt"
 	case a.unmarked: // the algorithms were not recorded, and only an asymmetric one needs a KeyId
 		return r.Operation == "Decrypt" && r.Ask.Key+r.Ask.Alias == "" && f.symmetric
 	case origin.Operation == "ReEncrypt": // its algorithm is that of the source

@@ -106,7 +106,7 @@ func (a *analysis) effectOf(r *request) effect {
 
 // addListedKeys adds the steps of the keys that r shows besides the one that it is about.
 func (a *analysis) addListedKeys(r *request) {
-	if r.Operation == "ReEncrypt" && a.isSymmetric(r) {
+	if r.Operation == "ReEncrypt" && (r.Answer.Source != "" || a.isSymmetric(r)) {
 		if source := a.sourceKey(r); source != nil {
 			source.object.add(stepOf(r).needing(usable))
 		}
@@ -138,6 +138,29 @@ func (a *analysis) addError(r *request, m *member) {
 		return
 	}
 	m.object.add(stepOf(r).needing(need))
+}
+
+// addReEncryptError adds a ReEncrypt that failed because of the state of a key. The error does not say
+// which of its two keys that is, so it counts against one only if the other cannot have caused it.
+func (a *analysis) addReEncryptError(r *request) {
+	aboutState := r.Code == kmsapi.DisabledException || r.Code == kmsapi.KMSInvalidStateException
+	if r.Operation != "ReEncrypt" || !aboutState || r.Ask.DryRun || !a.isSymmetric(r) {
+		return
+	}
+	account, local := r.scope()
+	origin := a.origins[r.Ask.Blob].key
+	if origin == nil || !local {
+		return
+	}
+	source, destination := origin.family.members[r.Region], a.known(account, r.Region, r.Ask.Key)
+	mayCause := func(m *member) bool { return m.mayBe(m.errorStates(r), interval{r.floor, r.End}) }
+	switch {
+	case source == nil || destination == nil:
+	case !mayCause(source):
+		a.addError(r, destination)
+	case !mayCause(destination):
+		a.addError(r, source)
+	}
 }
 
 // isConclusiveNotFound reports whether the NotFoundException of r means that key m does not exist.

@@ -68,6 +68,16 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 		s.lose(west, "DisableKey", input{"KeyId": key})
 		s.ok(west, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})
 	}
+	reEncrypt := func(s server, code, blob, key string) string {
+		return s.want(code, east, "ReEncrypt", input{"CiphertextBlob": blob, "DestinationKeyId": key})("CiphertextBlob")
+	}
+	encrypt := func(s server, key string) string {
+		return s.ok(east, "Encrypt", input{"KeyId": key, "Plaintext": "eA=="})("CiphertextBlob")
+	}
+	loseEnable := func(s server, in input) {
+		s.ok(east, "DisableKey", in)
+		s.lose(east, "EnableKey", in)
+	}
 	const stillEncrypts = "Encrypt succeeded"
 	for name, tc := range map[string]struct {
 		use  func(server)
@@ -114,6 +124,26 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			s.advance(400 * day)
 			s.ok(east, "DescribeKey", in)
 		}, dropLastAdvance, "none explains material"},
+		"the source of a second ReEncrypt": {func(s server) {
+			first, _ := create(s, false)
+			second, in := create(s, false)
+			blob := reEncrypt(s, "", encrypt(s, first), second)
+			s.lose(east, "DisableKey", in)
+			reEncrypt(s, "", blob, first)
+		}, acknowledgeLost, "ReEncrypt succeeded"},
+		"an error about the source of a ReEncrypt": {func(s server) {
+			source, in := create(s, false)
+			destination, _ := create(s, false)
+			blob := encrypt(s, source)
+			loseEnable(s, in)
+			reEncrypt(s, kmsapi.DisabledException, blob, destination)
+		}, acknowledgeLost, "ReEncrypt failed with DisabledException"},
+		"an error about the destination of a ReEncrypt": {func(s server) {
+			source, _ := create(s, false)
+			destination, in := create(s, false)
+			loseEnable(s, in)
+			reEncrypt(s, kmsapi.DisabledException, encrypt(s, source), destination)
+		}, acknowledgeLost, "ReEncrypt failed with DisabledException"},
 		"after a reset": {func(s server) {
 			kmstest.OK(s.t, s.api().Reset(s.t.Context()))
 			time.Sleep(time.Millisecond)

@@ -374,6 +374,18 @@ func TestAwkwardRecordingsPass(t *testing.T) {
 		"a restore": {history.KindRecover, func(s server, _ string, in input) {
 			kmstest.OK(s.t, s.restore(east, func() { s.ok(east, "DisableKey", in) }))
 		}},
+		"a ReEncrypt that changes the algorithm": {"", func(s server, _ string, _ input) {
+			const sha1, sha256 = "RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256"
+			spec := input{"KeySpec": "RSA_2048", "KeyUsage": "ENCRYPT_DECRYPT"}
+			key := s.ok(east, "CreateKey", spec)("KeyMetadata.KeyId")
+			out := s.ok(east, "Encrypt", input{"KeyId": key, "Plaintext": "eA==", "EncryptionAlgorithm": sha1})
+			out = s.ok(east, "ReEncrypt", input{
+				"CiphertextBlob": out("CiphertextBlob"), "SourceKeyId": key, "SourceEncryptionAlgorithm": sha1,
+				"DestinationKeyId": key, "DestinationEncryptionAlgorithm": sha256,
+			})
+			in := input{"KeyId": key, "CiphertextBlob": out("CiphertextBlob"), "EncryptionAlgorithm": sha1}
+			s.want(kmsapi.InvalidCiphertextException, east, "Decrypt", in)
+		}},
 		"a field that the operation ignores": {"", func(s server, key string, _ input) {
 			s.ok(east, "DisableKey", input{"KeyId": key, "DryRun": true})
 		}},

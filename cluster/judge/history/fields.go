@@ -242,6 +242,7 @@ func (d digest) response(e *Entry, request, f fields) Response {
 		Signature: d.ofSignature(f, request),
 		Token:     d.of(f.text("GrantToken")),
 		Next:      d.of(f.text("NextMarker")),
+		Source:    f.text("SourceKeyId"),
 	}
 	resp.Key, _ = parseKeyRef(f.text("KeyId"))
 	for _, field := range []string{"KeyMetadata", "ReplicaKeyMetadata"} {

@@ -149,6 +149,7 @@ type Response struct {
 	Signature string            `json:"signature,omitempty"` // HMAC of a signature or MAC with its message
 	Token     string            `json:"token,omitempty"`     // HMAC of the new grant's token
 	Next      string            `json:"next,omitempty"`      // HMAC of the next page's marker
+	Source    string            `json:"source,omitempty"`    // ARN of the key that decrypted for a ReEncrypt
 }
 
 // Rotation is the response of GetKeyRotationStatus.

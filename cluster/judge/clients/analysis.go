@@ -280,6 +280,9 @@ func (a *analysis) attach(r *request, m *member) {
 	if grant := r.Answer.Grant; grant != "" {
 		a.grantKeys[grant] = m
 	}
+	if material := r.currentMaterial(); material != "" && r.showsKey() {
+		m.currentSince[material] = cmp.Or(m.currentSince[material], r.End)
+	}
 	if !f.multi || r.Outcome == history.Fault {
 		return
 	}

@@ -55,6 +55,8 @@ type member struct {
 	births           []step     // the requests that give the key its first policy and tags
 	unansweredGrants []*request // CreateGrant requests with an unknown outcome
 
+	currentSince map[string]int64 // by material ID, when the first response that shows it as current ended
+
 	deletionDue     int64 // from when a waiting period that began in the history may be over
 	deletable       int64 // from when the key may have been deleted
 	refusable       int64 // from when its Region may have declined to create it
@@ -173,7 +175,7 @@ func (a *analysis) member(account, region, name string) *member {
 func (a *analysis) memberIn(f *family, region string) *member {
 	m := f.members[region]
 	if m == nil {
-		m = &member{family: f, region: region}
+		m = &member{family: f, region: region, currentSince: map[string]int64{}}
 		f.members[region] = m
 		a.members = append(a.members, m)
 	}

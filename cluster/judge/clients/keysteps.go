@@ -94,14 +94,38 @@ func (a *analysis) effectOf(r *request) effect {
 	case "CancelKeyDeletion":
 		return cancel
 	case "ImportKeyMaterial":
+		if a.importsLast(r) {
+			return importLast
+		}
 		return importMaterial
 	case "DeleteImportedKeyMaterial":
-		if r.key.family.oneMaterial || (a.detailed && r.Ask.Material == "") {
+		if r.key.family.oneMaterial || (a.detailed && r.Ask.Material == "") || r.key.needs(r.Ask.Material, r) {
 			return deleteCurrent
 		}
 		return deleteOther
 	}
 	return noEffect
+}
+
+// needs reports whether the key is known to be unusable without a material when r starts. That is so of
+// any material that has been current, unless a restore or takeover has undone its rotation.
+func (m *member) needs(material string, r *request) bool {
+	since, wasCurrent := m.currentSince[material]
+	return wasCurrent && since < r.Start && r.End < min(m.family.restored, m.family.takenOver)
+}
+
+// importsLast reports whether a single-Region key needs the material that r imports, and can lack no other.
+func (a *analysis) importsLast(r *request) bool {
+	f, material := r.key.family, r.Answer.Material
+	if !a.detailed || f.multi || !f.complete || f.oneMaterial || !r.key.needs(material, r) {
+		return false
+	}
+	mayErase := func(w *request) bool {
+		erases := w.Operation == "DeleteImportedKeyMaterial" || w.Ask.ValidTo != 0
+		return erases && w.Start <= r.End && w.Answer.Material != material
+	}
+	return !slices.ContainsFunc(f.writes["DeleteImportedKeyMaterial"], mayErase) &&
+		!slices.ContainsFunc(f.writes["ImportKeyMaterial"], mayErase)
 }
 
 // addListedKeys adds the steps of the keys that r shows besides the one that it is about.

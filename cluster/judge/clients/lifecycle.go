@@ -118,7 +118,8 @@ const (
 	schedule
 	cancel
 	importMaterial
-	deleteCurrent // deletes the current key material
+	importLast    // imports the only key material that the key may lack
+	deleteCurrent // deletes key material that is or has been current
 	deleteOther   // deletes key material that the key may not need
 	replicate
 	handOff
@@ -139,6 +140,8 @@ func (m *member) apply(e effect, s states) states {
 		return disabled | onlyIf(f.mayImport, pendingImport)
 	case e == importMaterial && s&(pendingImport|disabled) != 0:
 		return enabled | onlyIf(!f.oneMaterial || m.mayBeIncomplete, s)
+	case e == importLast && s&(pendingImport|disabled) != 0:
+		return enabled
 	case e == deleteCurrent && s&(enabled|disabled) != 0:
 		return pendingImport | onlyIf(m.mayBeIncomplete, s&disabled)
 	case e == deleteOther && s&(enabled|disabled) != 0:

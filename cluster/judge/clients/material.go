@@ -24,19 +24,23 @@ func (a *analysis) addSighting(f *family, r *request) {
 	if !r.ok() || (len(f.gaps) > 0 && r.End >= f.gaps[0].start) {
 		return
 	}
-	material := r.Answer.Material
-	switch r.Operation {
-	case "Decrypt", "ImportKeyMaterial", "DeleteImportedKeyMaterial": // these name any material
-		return
-	case "ListKeyRotations":
-		if a.detailed {
-			material = f.listedMaterial(r)
-		}
+	material := r.currentMaterial()
+	if r.Operation == "ListKeyRotations" && a.detailed {
+		material = f.listedMaterial(r)
 	}
 	if material != "" {
 		r.judged = true
 		f.materials = append(f.materials, sighting{r, material, r.strong() && f.atPrimary(r)})
 	}
+}
+
+// currentMaterial returns the material that the response names as the current one, or "".
+func (r *request) currentMaterial() string {
+	switch r.Operation {
+	case "Decrypt", "ImportKeyMaterial", "DeleteImportedKeyMaterial": // these name any material
+		return ""
+	}
+	return r.Answer.Material
 }
 
 // listedMaterial returns the current material according to ListKeyRotations, or "".

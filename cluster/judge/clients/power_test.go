@@ -45,6 +45,11 @@ func dropLastAdvance(h *history.History) {
 	}
 }
 
+// editLast returns an edit of the last request.
+func editLast(edit func(*history.Entry)) func(*history.History) {
+	return func(h *history.History) { edit(&h.Entries[len(h.Entries)-1]) }
+}
+
 // TestViolationsAreFoundWithoutSweep edits recordings in which a single kind of read reveals the edit.
 func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 	t.Parallel()
@@ -77,6 +82,15 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 	loseEnable := func(s server, in input) {
 		s.ok(east, "DisableKey", in)
 		s.lose(east, "EnableKey", in)
+	}
+	rotateImported := func(s server) (key, current string) {
+		key = s.ok(east, "CreateKey", input{"Origin": "EXTERNAL"})("KeyMetadata.KeyId")
+		s.ok(east, "ImportKeyMaterial", s.importInput(east, key))
+		second := s.materialInput(east, key, 1)
+		second["ImportType"] = "NEW_KEY_MATERIAL"
+		s.ok(east, "ImportKeyMaterial", second)
+		s.ok(east, "RotateKeyOnDemand", input{"KeyId": key})
+		return key, s.ok(east, "DescribeKey", input{"KeyId": key})("KeyMetadata.CurrentKeyMaterialId")
 	}
 	const stillEncrypts = "Encrypt succeeded"
 	for name, tc := range map[string]struct {
@@ -144,6 +158,17 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			loseEnable(s, in)
 			reEncrypt(s, kmsapi.DisabledException, encrypt(s, source), destination)
 		}, acknowledgeLost, "ReEncrypt failed with DisabledException"},
+		"the deletion of rotated material": {func(s server) {
+			key, current := rotateImported(s)
+			s.lose(east, "DeleteImportedKeyMaterial", input{"KeyId": key, "KeyMaterialId": current})
+			encrypt(s, key)
+		}, acknowledgeLost, stillEncrypts},
+		"the reimport of rotated material": {func(s server) {
+			key, _ := rotateImported(s)
+			s.ok(east, "DeleteImportedKeyMaterial", input{"KeyId": key})
+			s.ok(east, "ImportKeyMaterial", s.materialInput(east, key, 1))
+			s.ok(east, "DescribeKey", input{"KeyId": key})
+		}, editLast(func(e *history.Entry) { e.Answer.State = "PendingImport" }), "showed it to be PendingImport"},
 		"after a reset": {func(s server) {
 			kmstest.OK(s.t, s.api().Reset(s.t.Context()))
 			time.Sleep(time.Millisecond)

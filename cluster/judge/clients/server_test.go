@@ -123,14 +123,18 @@ func (s server) replicate(key string) {
 	s.converge()
 }
 
-func (s server) importInput(region, key string) input {
+func (s server) importInput(region, key string) input { return s.materialInput(region, key, 0) }
+
+// materialInput returns the input that imports material number n of a key.
+func (s server) materialInput(region, key string, n byte) input {
 	in := input{"KeyId": key, "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"}
 	out := s.ok(region, "GetParametersForImport", in)
 	der, err := base64.StdEncoding.DecodeString(out("PublicKey"))
 	kmstest.OK(s.t, err)
 	public, err := x509.ParsePKIXPublicKey(der)
 	kmstest.OK(s.t, err)
-	wrapped, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, public.(*rsa.PublicKey), make([]byte, 32), nil)
+	material := bytes.Repeat([]byte{n}, 32)
+	wrapped, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, public.(*rsa.PublicKey), material, nil)
 	kmstest.OK(s.t, err)
 	return input{
 		"KeyId": key, "ImportToken": out("ImportToken"), "EncryptedKeyMaterial": wrapped,

@@ -166,7 +166,27 @@ func (a *analysis) mayHaveRotated(f *family, n int, r *request) bool {
 	}
 	const longestDays = 50_000 // more would overflow a Duration
 	needed := time.Duration(min(n*days, longestDays)) * day
-	return days > 0 && a.reached(since, needed) <= r.End
+	return days > 0 && a.reached(since, needed) <= f.rotatesUntil(r.End)
+}
+
+// rotatesUntil returns the last time, no later than t, at which automatic rotation may have been enabled.
+func (f *family) rotatesUntil(t int64) int64 {
+	lastEnabled := always
+	for _, enable := range f.writes["EnableKeyRotation"] {
+		switch {
+		case enable.Start > t:
+		case !enable.ok(): // it may take effect at any time
+			return t
+		default:
+			lastEnabled = max(lastEnabled, enable.End)
+		}
+	}
+	for _, disable := range f.writes["DisableKeyRotation"] {
+		if disable.ok() && disable.Start > lastEnabled {
+			t = min(t, disable.End)
+		}
+	}
+	return t
 }
 
 // explainsListedRotations reports whether the rotations that r lists, or shows to be in progress, may

@@ -169,6 +169,14 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			s.ok(east, "ImportKeyMaterial", s.materialInput(east, key, 1))
 			s.ok(east, "DescribeKey", input{"KeyId": key})
 		}, editLast(func(e *history.Entry) { e.Answer.State = "PendingImport" }), "showed it to be PendingImport"},
+		"a rotation after DisableKeyRotation": {func(s server) {
+			_, in := create(s, false)
+			s.ok(east, "EnableKeyRotation", in)
+			s.lose(east, "DisableKeyRotation", in)
+			time.Sleep(time.Millisecond)
+			s.advance(366 * day)
+			s.ok(east, "DescribeKey", in)
+		}, acknowledgeLost, "none explains material"},
 		"after a reset": {func(s server) {
 			kmstest.OK(s.t, s.api().Reset(s.t.Context()))
 			time.Sleep(time.Millisecond)

@@ -116,11 +116,46 @@ func (a *analysis) reportDisagreement(f *family, property string, first, second 
 
 // checkRole checks that a primary's waiting period has not begun while it still has replicas.
 func (a *analysis) checkRole(f *family) {
+	if !f.multi || a.anyClient {
+		return
+	}
+	const guarantee = "the waiting period of a primary begins only after its last replica is deleted, but key "
+	lastShown := map[string]*request{} // by Region, the linearizable success that started last
 	for _, r := range f.requests {
-		early := r.Answer.State == "PendingDeletion" && r.Answer.Primary == r.Region && len(r.Answer.Replicas) > 0
-		if early && r.End < f.takenOver && !a.anyClient {
-			a.report(replicated, "the waiting period of a primary begins only after its last replica is deleted, "+
-				"but key "+f.id+" is PendingDeletion in "+r.Region+" and has replicas", r)
+		last := lastShown[r.Region]
+		if r.ok() && r.strong() && (last == nil || r.Start > last.Start) {
+			lastShown[r.Region] = r
 		}
 	}
+	for _, r := range f.requests {
+		early := r.Answer.State == "PendingDeletion" && r.Answer.Primary == r.Region && len(r.Answer.Replicas) > 0
+		if early && r.End < f.takenOver {
+			a.report(replicated, guarantee+f.id+" is PendingDeletion in "+r.Region+" and has replicas", r)
+		}
+		if !a.showsNoReplicas(f, r) {
+			continue
+		}
+		for _, region := range sortedKeys(lastShown) {
+			if later := lastShown[region]; region != r.Region && later.Start > r.End {
+				text := fmt.Sprintf("%s%s is %s in %s, and then still exists in %s",
+					guarantee, f.id, cmp.Or(r.Answer.State, "deleted"), r.Region, region)
+				a.report(replicated, text, r, later)
+			}
+		}
+	}
+}
+
+// showsNoReplicas reports whether r shows that the primary is in its waiting period or deleted, and no
+// replica can have been added afterwards.
+func (a *analysis) showsNoReplicas(f *family, r *request) bool {
+	deleted := r.Code == kmsapi.NotFoundException && a.isConclusiveNotFound(r, r.key)
+	if !deleted && r.Answer.State != "PendingDeletion" {
+		return false
+	}
+	mayPrecedeKey := f.creation != nil && r.Start <= f.creation.End
+	if mayPrecedeKey || !r.strong() || len(f.gaps) > 0 || !f.atPrimary(r) {
+		return false
+	}
+	mayFollow := func(w *request) bool { return !w.ok() || w.End >= r.Start }
+	return !slices.ContainsFunc(f.writes["ReplicateKey"], mayFollow)
 }

@@ -79,7 +79,7 @@ type conditions struct {
 	bypasses  []history.Mark
 
 	advances []interval // while the clock was being advanced
-	faults   []interval // while any fault, lag or operator action was active
+	faults   []interval // while lag, an operator action or any fault but a rule was active
 	identity []interval // while the identity file was being replaced
 	aliasLag []interval
 	firstLag int64
@@ -125,6 +125,8 @@ func (c *conditions) add(m history.Mark) {
 	switch m.Kind {
 	case history.KindBypass:
 		c.bypasses = append(c.bypasses, m)
+		return
+	case "request": // a fault rule acts at the gateway, and cannot disturb the Regions
 		return
 	case history.KindClock:
 		c.clocks = append(c.clocks, m)

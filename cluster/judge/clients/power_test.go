@@ -177,6 +177,30 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			s.advance(366 * day)
 			s.ok(east, "DescribeKey", in)
 		}, acknowledgeLost, "none explains material"},
+		"a handoff that a replica began": {func(s server) {
+			key, _ := create(s, true)
+			s.lose(west, "UpdatePrimaryRegion", input{"KeyId": key, "PrimaryRegion": east})
+		}, acknowledgeLost, "UpdatePrimaryRegion in " + west},
+		"a handoff of a key that is older than the recording": {func(s server) {
+			key, in := create(s, true)
+			s.ok(east, "DescribeKey", in)
+			s.ok(west, "DescribeKey", in)
+			s.lose(east, "UpdatePrimaryRegion", input{"KeyId": key, "PrimaryRegion": west})
+			s.ok(east, "DescribeKey", in)
+		}, func(h *history.History) {
+			h.Entries = h.Entries[2:] // without CreateKey and ReplicateKey
+			acknowledgeLost(h)
+		}, "the primary of key"},
+		"a primary that is deleted before its replica": {func(s server) {
+			_, in := create(s, true)
+			s.ok(east, "ScheduleKeyDeletion", in)
+			s.advance(31 * day)
+			s.ok(east, "ListResourceTags", in)
+			s.ok(west, "ListResourceTags", in)
+		}, func(h *history.History) {
+			e := &h.Entries[len(h.Entries)-2]
+			e.Outcome, e.Code = history.Fault, kmsapi.NotFoundException
+		}, "only after its last replica"},
 		"after a reset": {func(s server) {
 			kmstest.OK(s.t, s.api().Reset(s.t.Context()))
 			time.Sleep(time.Millisecond)

@@ -135,7 +135,11 @@ func (a *analysis) addHandoffs(f *family) {
 		busyUntil[target] = max(previous, write.end)
 		mayJoinEarlier := repeated && previous >= r.Start
 		overlapsNext := i+1 < len(requests) && requests[i+1].Start <= r.End
-		if mayJoinEarlier || overlapsNext || a.mayAbort(f, r, write.interval) {
+		mayJoin := mayJoinEarlier || overlapsNext || f.mayJoinUnseen(r)
+		if r.ok() && !mayJoin && !f.mayImport { // only the primary can begin a handoff
+			f.primary.add(stepOf(r).reading(is(r.Region)))
+		}
+		if mayJoin || a.mayAbort(f, r, write.interval) {
 			write.optional = true
 			write.end = r.End // an optional write can still take effect after its end
 		}
@@ -151,6 +155,20 @@ func (a *analysis) addHandoffs(f *family) {
 			f.primary.add(after.reading(is(r.Region)))
 		}
 	}
+}
+
+// mayJoinUnseen reports whether r may have joined a handoff that no request of the history began. One
+// from before the history is over once r's Region has shown itself as the primary, and Enabled.
+func (f *family) mayJoinUnseen(r *request) bool {
+	if !f.unseenHandoffs() {
+		return false
+	}
+	hasGaps := len(f.gaps)+len(r.key.gaps)+len(f.members[r.Ask.ToRegion].gaps) > 0
+	showsIdlePrimary := func(read *request) bool {
+		isEarlier := read.key == r.key && read.strong() && read.End < r.Start
+		return isEarlier && read.Answer.Primary == r.Region && read.Answer.State == "Enabled"
+	}
+	return hasGaps || f.mayImport || !slices.ContainsFunc(f.requests, showsIdlePrimary)
 }
 
 // handoffEnd returns a time by which the handoff that r began has been completed or aborted.
@@ -179,7 +197,7 @@ func (a *analysis) mayAbort(f *family, r *request, v interval) bool {
 	}
 	mayBeDenied := a.mayBeUnanswered(r) || len(target.writesIn("PutKeyPolicy")) > 0 || anyOverlaps(a.identity, v)
 	disrupted := v.end >= min(f.takenOver, f.suspendable)
-	return mayBeDenied || disrupted || f.unseenHandoffs() || target.mayBe(disabled|pendingImport|doomed, v)
+	return mayBeDenied || disrupted || target.mayBe(disabled|pendingImport|doomed, v)
 }
 
 // addMemberSteps models the list of Regions of multi-Region key f, with one register per Region that is

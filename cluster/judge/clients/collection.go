@@ -64,7 +64,7 @@ func (c *collection) include(name string, o *object) {
 func (c *collection) addList(r *request, names []string) {
 	r.judged = true
 	l := listing{step: stepOf(r), shown: map[string]bool{}}
-	if r.Ask.Page {
+	if r.laterPage {
 		earlier, ok := c.unfinished[r.Ask.Marker]
 		if !ok || earlier.req.level != r.level || earlier.req.After != r.After {
 			return
@@ -83,6 +83,11 @@ func (c *collection) addList(r *request, names []string) {
 	case r.Answer.Next != "":
 		c.unfinished[r.Answer.Next] = l
 	}
+}
+
+// addOmissionOfAll notes that a response other than a list showed that the collection is empty.
+func (c *collection) addOmissionOfAll(r *request) {
+	c.lists = append(c.lists, listing{step: stepOf(r)})
 }
 
 // completeCollection adds the steps that can be derived only once all items of c, such as all tags of a

@@ -27,6 +27,9 @@ func (a *analysis) checkDecrypts() {
 		case r.Code == kmsapi.InvalidCiphertextException:
 			a.report(decrypts, "a ciphertext must decrypt wherever its key is usable, but "+
 				r.Operation+" rejected a valid ciphertext as invalid", origin, r)
+		case r.Code == kmsapi.IncorrectKeyException && a.namesKeyOf(origin, r):
+			a.report(decrypts, "a ciphertext must decrypt wherever its key is usable, but "+
+				"Decrypt rejected one of the key that it named as that of another key", origin, r)
 		case r.Code == kmsapi.KMSInvalidSignatureException || r.Code == kmsapi.KMSInvalidMacException:
 			a.report(decrypts, "a signature or MAC must be valid wherever its key is usable, but "+
 				r.Operation+" rejected one that the key had produced", origin, r)
@@ -36,6 +39,13 @@ func (a *analysis) checkDecrypts() {
 		r.judged = true
 		a.counts[decrypts]++
 	}
+}
+
+// namesKeyOf reports whether r is a Decrypt that names, by ID or ARN, the key that served origin.
+func (a *analysis) namesKeyOf(origin, r *request) bool {
+	f := origin.key.family
+	account, local := r.scope()
+	return a.detailed && r.Operation == "Decrypt" && local && account == f.owner && r.Ask.Key == f.id
 }
 
 // plaintextOf returns the hash of the plaintext that r encrypted, or "" if it is unknown.

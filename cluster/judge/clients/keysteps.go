@@ -162,6 +162,9 @@ func (a *analysis) addError(r *request, m *member) {
 		return
 	}
 	m.object.add(stepOf(r).needing(need))
+	if need == missing && a.detailed && r.strong() && r.End < m.family.takenOver { // aliases go with their key
+		a.aliasesOf(m.family.owner, m).addOmissionOfAll(r)
+	}
 }
 
 // addReEncryptError adds a ReEncrypt that failed because of the state of a key. The error does not say

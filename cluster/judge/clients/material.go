@@ -50,7 +50,7 @@ func (f *family) listedMaterial(r *request) string {
 		return ""
 	case len(rotations) > 0:
 		return rotations[len(rotations)-1]
-	case r.Ask.Page:
+	case r.laterPage:
 		return ""
 	case f.creation != nil && f.creation.Answer.Material != "":
 		return f.creation.Answer.Material
@@ -264,7 +264,7 @@ func (a *analysis) rotationEnd(f *family, rotation *request) *request {
 // are in order of completion and have all ended at once.
 func (a *analysis) checkRotationsListed(f *family, rotations []*request) {
 	for _, r := range f.requests {
-		if r.Operation != "ListKeyRotations" || !r.ok() || r.Ask.Page || r.Answer.More {
+		if r.Operation != "ListKeyRotations" || !r.ok() || r.laterPage || r.Answer.More {
 			continue
 		}
 		due := countWhile(rotations, func(rotation *request) bool { return rotation.End < r.floor })

@@ -50,6 +50,15 @@ func editLast(edit func(*history.Entry)) func(*history.History) {
 	return func(h *history.History) { edit(&h.Entries[len(h.Entries)-1]) }
 }
 
+// failLast returns an edit that makes the last request fail.
+func failLast(code string) func(*history.History) {
+	return editLast(func(e *history.Entry) {
+		e.Outcome = history.Fault
+		e.Code = code
+		e.Answer = history.Response{}
+	})
+}
+
 // TestViolationsAreFoundWithoutSweep edits recordings in which a single kind of read reveals the edit.
 func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 	t.Parallel()
@@ -201,6 +210,36 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			e := &h.Entries[len(h.Entries)-2]
 			e.Outcome, e.Code = history.Fault, kmsapi.NotFoundException
 		}, "only after its last replica"},
+		"a list after a short page": {func(s server) {
+			create(s, false)
+			_, err := s.api().AddRule(s.t.Context(), rules.Rule{Effect: rules.ShortPage})
+			kmstest.OK(s.t, err)
+			s.ok(east, "ListKeys", input{"Marker": s.ok(east, "ListKeys", input{})("NextMarker")})
+		}, editLast(func(e *history.Entry) { e.Answer.Keys = nil }), "ListKeys showed it to be absent"},
+		"an alias that outlives its replica": {func(s server) {
+			key, in := create(s, true)
+			s.ok(west, "CreateAlias", input{"AliasName": "alias/a", "TargetKeyId": key})
+			s.ok(west, "ScheduleKeyDeletion", in)
+			time.Sleep(time.Millisecond)
+			s.advance(31 * day)
+			s.want(kmsapi.NotFoundException, west, "DescribeKey", in)
+			s.replicate(key)
+			s.ok(west, "ListAliases", in)
+		}, editLast(func(e *history.Entry) {
+			e.Answer.Aliases = map[string]string{"alias/a": e.Ask.Key}
+		}), "alias alias/a"},
+		"a grant that RetireGrant does not find": {func(s server) {
+			key, _ := create(s, false)
+			root := rootOf(history.DefaultAccount)
+			out := s.ok(east, "CreateGrant", input{
+				"KeyId": key, "GranteePrincipal": role, "RetiringPrincipal": root, "Operations": []string{"Encrypt"},
+			})
+			s.ok(east, "RetireGrant", input{"GrantToken": out("GrantToken")})
+		}, failLast(kmsapi.NotFoundException), "RetireGrant showed it to be absent"},
+		"a key that disowns its ciphertext": {func(s server) {
+			key, _ := create(s, true)
+			s.ok(west, "Decrypt", input{"KeyId": key, "CiphertextBlob": encrypt(s, key)})
+		}, failLast(kmsapi.IncorrectKeyException), "as that of another key"},
 		"after a reset": {func(s server) {
 			kmstest.OK(s.t, s.api().Reset(s.t.Context()))
 			time.Sleep(time.Millisecond)

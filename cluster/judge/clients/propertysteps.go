@@ -180,8 +180,9 @@ func (a *analysis) addGrantSteps(r *request) {
 	case m == nil: // the key is unknown
 	case removes && r.mayWrite():
 		a.grant(m, id).add(s.reading(is(present)).writing(unset))
-	case r.Operation == "RevokeGrant" && r.Code == kmsapi.NotFoundException:
-		if a.namesAreExact(m) && !a.mayRejectName(r) {
+	case removes && r.Code == kmsapi.NotFoundException: // the grant is absent, perhaps with its key
+		isBareID := r.Operation == "RetireGrant" && r.Ask.Token+r.Ask.Named == "" // it needs the key's ARN
+		if a.namesAreExact(m) && !a.mayRejectName(r) && !isBareID {
 			a.grant(m, id).add(s.reading(is(unset)))
 		}
 	case !r.ok(): // a.grant accounts for a CreateGrant without a response
@@ -207,7 +208,7 @@ func (a *analysis) addGrantList(r *request) {
 	case r.Ask.Filtered || a.anyClient: // earlier releases did not record the filter
 	case r.Ask.Grant == "":
 		a.grantsOf(m).addList(r, r.Answer.Grants)
-	case !r.Ask.Page && !slices.Contains(r.Answer.Grants, r.Ask.Grant):
+	case !r.laterPage && !slices.Contains(r.Answer.Grants, r.Ask.Grant):
 		a.grant(m, r.Ask.Grant).add(s.reading(is(unset)))
 	}
 }

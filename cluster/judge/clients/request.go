@@ -21,6 +21,8 @@ type request struct {
 	// request.
 	floor int64
 
+	laterPage bool // the request continues a list whose first items an earlier page may have had
+
 	key *member // the key that the request is about, if that is known
 
 	// Each checker that uses the response sets judged. Otherwise reason says why none could.
@@ -65,9 +67,17 @@ func requestsOf(h *history.History, c *conditions) []*request {
 	if c.unmarked && showsLaggingNode(h.Entries) {
 		assumed = "eventual"
 	}
+	leadsToStart := map[string]bool{} // the pagination markers of injected empty pages
+	for i := range h.Injected {
+		if e := &h.Injected[i]; e.Injected == "short-page" && e.Answer.Next != "" {
+			leadsToStart[e.Answer.Next] = true
+		}
+	}
 	requests := make([]*request, 0, len(h.Entries))
 	for i := range h.Entries {
-		requests = append(requests, newRequest(&h.Entries[i], assumed))
+		r := newRequest(&h.Entries[i], assumed)
+		r.laterPage = r.laterPage && !leadsToStart[r.Ask.Marker]
+		requests = append(requests, r)
 	}
 	for i := range h.Injected {
 		if e := &h.Injected[i]; e.Injected == history.StaleRead {
@@ -82,6 +92,7 @@ func newRequest(e *history.Entry, assumedLevel string) *request {
 	r := &request{Entry: e, level: cmp.Or(e.Level, e.DefaultLevel, assumedLevel, "default"), floor: e.Start}
 	op, known := kmsapi.Lookup(e.Operation)
 	r.mutating = known && op.Mutating()
+	r.laterPage = e.Ask.Page
 	name, parameter, _ := strings.Cut(r.level, "=")
 	switch {
 	case e.Injected == history.StaleRead:

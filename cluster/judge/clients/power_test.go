@@ -2,6 +2,7 @@ package clients_test
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
@@ -240,6 +241,13 @@ func TestViolationsAreFoundWithoutSweep(t *testing.T) {
 			key, _ := create(s, true)
 			s.ok(west, "Decrypt", input{"KeyId": key, "CiphertextBlob": encrypt(s, key)})
 		}, failLast(kmsapi.IncorrectKeyException), "as that of another key"},
+		"the first request to a replica": {func(s server) {
+			key, _ := create(s, true)
+			loseDisable(s, key)
+		}, func(h *history.History) {
+			acknowledgeLost(h)
+			slices.SortFunc(h.Entries, func(a, b history.Entry) int { return cmp.Compare(a.End, b.End) })
+		}, "DisableKey left it Disabled"},
 		"after a reset": {func(s server) {
 			kmstest.OK(s.t, s.api().Reset(s.t.Context()))
 			time.Sleep(time.Millisecond)

@@ -61,9 +61,27 @@ func dropReads(steps []*step, fails func([]*step) bool) []*step {
 func (f *findings) reportFailure(o *object, steps []*step) {
 	last := steps[len(steps)-1]
 	text := "no order of them explains why " + o.showStep(last, last.need != 0)
+	if write := lastWriteBefore(steps, last); write != nil {
+		text += " after " + o.showStep(write, last.need != 0)
+	}
 	if len(steps) > maxExample {
 		text += fmt.Sprintf(" (the last %d of %d calls are shown)", maxExample, len(steps))
 		steps = steps[len(steps)-maxExample:]
 	}
 	f.reportSteps(o.checker(), notLinearizable(o, text), steps...)
+}
+
+// lastWriteBefore returns the last acknowledged write that ended before read began, and changed what it
+// reads: the key state or the register. It returns nil if there is none.
+func lastWriteBefore(steps []*step, read *step) *step {
+	for _, s := range slices.Backward(steps) {
+		writes := s.write != nil
+		if read.need != 0 {
+			writes = s.effect != noEffect || s.becomes != 0
+		}
+		if writes && !s.optional && !s.gap && s.end < read.start {
+			return s
+		}
+	}
+	return nil
 }

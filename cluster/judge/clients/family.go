@@ -185,12 +185,13 @@ func (a *analysis) memberIn(f *family, region string) *member {
 // assess derives the family's properties from its requests and the history's marks.
 func (a *analysis) assess(f *family) {
 	creations := slices.DeleteFunc(slices.Clone(f.writes["CreateKey"]), func(r *request) bool { return !r.ok() })
-	if len(creations) == 1 {
+	unrelated := f.multi && (len(creations) > 1 || f.hasUnlinkedPrimaries()) // clients chose one ID for several keys
+	if len(creations) == 1 && !unrelated {
 		f.creation = creations[0]
 	}
 	f.complete = f.creation != nil
 	a.findGaps(f)
-	if len(creations) > 1 && f.multi { // clients chose one ID for unrelated keys
+	if unrelated {
 		f.gaps = []interval{{always, never}}
 		f.takenOver = always
 	}
@@ -199,13 +200,49 @@ func (a *analysis) assess(f *family) {
 	for _, quiet := range a.quiets {
 		wait := interval{quiet.Since, quiet.At}
 		disturbs := func(r *request) bool { return r.mayWrite() && wait.overlaps(r.interval()) }
-		if !slices.ContainsFunc(f.requests, disturbs) {
+		if !unrelated && !slices.ContainsFunc(f.requests, disturbs) {
 			f.quiets = append(f.quiets, quiet)
 		}
 	}
 	for _, m := range f.members {
 		a.assessMember(m)
 	}
+}
+
+// hasUnlinkedPrimaries reports whether two Regions show themselves as the primary, although no request or
+// response links them, even through other Regions. They may then have unrelated keys with one chosen ID.
+func (f *family) hasUnlinkedPrimaries() bool {
+	parent := map[string]string{} // a union-find forest of Regions
+	root := func(region string) string {
+		for parent[region] != "" {
+			region = parent[region]
+		}
+		return region
+	}
+	link := func(region, other string) {
+		if other != "" && root(region) != root(other) {
+			parent[root(other)] = root(region)
+		}
+	}
+	primaries := map[string]bool{}
+	for _, r := range f.requests {
+		if r.Outcome == history.Fault {
+			continue
+		}
+		link(r.Region, r.Ask.ToRegion)
+		link(r.Region, r.Answer.Primary)
+		for _, replica := range r.Answer.Replicas {
+			link(r.Region, replica)
+		}
+		if r.Answer.Primary == r.Region {
+			primaries[r.Region] = true
+		}
+	}
+	groups := map[string]bool{}
+	for region := range primaries {
+		groups[root(region)] = true
+	}
+	return len(groups) > 1
 }
 
 // changesShared reports whether an operation can change the shared properties of a key.

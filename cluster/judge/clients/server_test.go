@@ -467,6 +467,26 @@ func TestChosenIDsAreAccepted(t *testing.T) {
 		})
 		mustAccept(t, text)
 	})
+	for earlier := range 3 {
+		t.Run(fmt.Sprintf("two primaries, %d of them older than the recording", earlier), func(t *testing.T) {
+			var text []byte
+			synctest.Test(t, func(t *testing.T) {
+				s := dropIn.start(t)
+				create := func(regions []string) {
+					for _, region := range regions {
+						s.ok(region, "CreateKey", input{"Tags": tags, "MultiRegion": true})
+					}
+				}
+				create(dropIn.regions[:earlier])
+				text = s.recording(func() {
+					create(dropIn.regions[earlier:])
+					s.ok(west, "DescribeKey", named)
+					kmstest.OK(t, s.sweep())
+				})
+			})
+			mustAccept(t, text)
+		})
+	}
 	t.Run("without drop-in mode", func(t *testing.T) {
 		derived := customkey.ID("orders", false)
 		seed := filepath.Join(t.TempDir(), "keys.yaml")

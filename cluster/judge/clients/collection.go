@@ -94,7 +94,7 @@ func (c *collection) addOmissionOfAll(r *request) {
 // key, are known: each item's value at the creation of its key, and a read of "absent" for the complete
 // List responses that omit the item.
 func (a *analysis) completeCollection(c *collection) {
-	byLevel := map[string][]listing{}
+	byLevel := map[string][]listing{} // by consistency level, which decides how stale a list may be
 	for _, l := range c.lists {
 		level := l.req.level
 		if l.req.strong() {
@@ -113,16 +113,17 @@ func (a *analysis) completeCollection(c *collection) {
 	}
 	for _, name := range c.names {
 		o := c.items[name]
-		c.addBirths(name, o)
-		own := slices.SortedFunc(slices.Values(o.steps), func(a, b *step) int { return cmp.Compare(a.start, b.start) })
+		c.addFirstValues(name, o)
+		steps := slices.Clone(o.steps) // the item's reads and writes so far
+		slices.SortFunc(steps, func(a, b *step) int { return cmp.Compare(a.start, b.start) })
 		for _, level := range sortedKeys(byLevel) {
-			c.addOmissions(name, o, own, byLevel[level])
+			c.addOmissions(name, o, steps, byLevel[level])
 		}
 	}
 }
 
-// addBirths adds the first value of a tag or grant for each creation of its key.
-func (c *collection) addBirths(name string, o *object) {
+// addFirstValues adds the first value of a tag or grant for each creation of its key.
+func (c *collection) addFirstValues(name string, o *object) {
 	if c.owner == nil {
 		return
 	}

@@ -276,12 +276,12 @@ func (a *analysis) findGaps(f *family) {
 			f.gaps = append(f.gaps, a.untilQuiet(mark))
 		}
 	}
-	if f.multi && a.anyClient { // an old recording, which may omit a takeover at any time
+	if f.multi && a.anyClient { // a gateway recording of an earlier release, which has no marks for takeovers
 		f.gaps = append(f.gaps, interval{always, never})
 	}
 	for _, m := range f.members {
 		m.gaps = merged(m.gaps)
-		if !f.multi {
+		if !f.multi { // m is the only member
 			f.gaps = m.gaps
 		}
 	}
@@ -309,9 +309,10 @@ func (a *analysis) addBypass(f *family, mark history.Mark) {
 }
 
 // addRestore relaxes the checks of key f for a restore, in which the Region mark.Place (any, if empty)
-// lost writes. It adds gaps, the intervals in which the key may change without a recorded request. It also
-// lowers the times from which the key may reject changes (suspendable), break the multi-Region guarantees
-// (takenOver) and lack key material (restored).
+// lost writes at some time from mark.At to mark.Until. It adds gaps, the intervals in which the key may
+// change without a recorded request, and so clears f.complete. It also lowers the times from which the key
+// may reject changes (suspendable), break the multi-Region guarantees (takenOver) and lack key material
+// (restored).
 //
 // The Region recovers a multi-Region key from its peers, so the gap of the shared properties lasts until
 // the Regions are known to have converged (untilQuiet).
@@ -331,11 +332,12 @@ func (a *analysis) addRestore(f *family, mark history.Mark) {
 	if mark.Until == 0 { // the restore preceded the history, whose initial state is unknown anyway
 		return
 	}
-	for _, m := range f.members {
+	for _, m := range f.members { // the key in each Region
 		if mark.Place != "" && mark.Place != m.region {
 			continue
 		}
-		// Recovery may replace a replica that the backup holds with one that was created later.
+		// If a replica may have been deleted and re-created since the backup, recovery replaces the restored
+		// one with the new one, which extends the gap. The deletion may precede the history, or be unrecorded.
 		gap := intervalOf(mark)
 		mayBeReplaced := f.creation == nil || len(m.gaps) > 0 || len(m.writesIn("ScheduleKeyDeletion")) > 0
 		if f.multi && mayBeReplaced {
@@ -361,29 +363,31 @@ func (a *analysis) bypassGap(mark history.Mark) interval {
 }
 
 // findOrigin infers from the responses whether the key's material is imported, may be imported, or may be
-// in a custom key store. What no response rules out stays possible. It also sets f.symmetric and
-// f.oneMaterial. Only a detailed history records the Origin field, in which "" stands for AWS_KMS.
+// in a custom key store. What no response rules out stays possible. It also notes whether the key is known
+// to be symmetric, and to have at most one imported key material.
+//
+// detailed says whether the history records the Origin field, in which "" stands for AWS_KMS.
 func (f *family) findOrigin(detailed bool) {
 	f.mayImport = true
-	f.mayBeInStore = !f.multi
+	f.mayBeInStore = !f.multi // custom key stores do not support multi-Region keys
 	for _, r := range f.requests {
-		imports := r.Operation == "ImportKeyMaterial" || r.Operation == "DeleteImportedKeyMaterial"
-		described := r.ok() && (r.Operation == "DescribeKey" || r.Operation == "CreateKey")
+		changesImport := r.ok() && (r.Operation == "ImportKeyMaterial" || r.Operation == "DeleteImportedKeyMaterial")
+		showsOrigin := detailed && r.ok() && (r.Operation == "DescribeKey" || r.Operation == "CreateKey")
 		switch {
-		case (imports && r.ok()) || r.Answer.Origin == "EXTERNAL" || r.Answer.State == "PendingImport":
+		case changesImport || r.Answer.Origin == "EXTERNAL" || r.Answer.State == "PendingImport":
 			f.imported = true
 			f.mayBeInStore = false
-		case described && detailed:
+		case showsOrigin: // AWS_KMS or a custom key store
 			f.mayImport = false
 			f.mayBeInStore = r.Answer.Origin != ""
-		case r.Operation == "CreateKey" && r.ok():
+		case r.Operation == "CreateKey" && r.ok(): // a key for imported material would be PendingImport
 			f.mayImport = false
 		}
 		if r.Answer.Material != "" { // only a symmetric key has material IDs
 			f.symmetric = true
 		}
 	}
-	if detailed && f.creation != nil { // no response can change the origin
+	if detailed && f.creation != nil { // the origin never changes, so CreateKey's response overrides the others
 		f.imported = f.creation.Answer.Origin == "EXTERNAL"
 	}
 	if f.symmetric { // known from a material ID, which a key in a custom key store lacks

@@ -41,9 +41,10 @@ func successStates(r *request) states {
 	return accepting(r.Operation)
 }
 
-// addKeySteps adds r to the history of the key that it names, and of any other keys that it shows. The
-// step says which key states explain the response (needing), how the request changes the state (effect or
-// becomes), and which description it reads or writes.
+// addKeySteps adds r as a step to the history of the key that it names, and of any other keys that it
+// shows. A key is modeled as its key state and its description. The step says which states explain the
+// response (needing), which description it shows or sets (reading, writing), and how the state changes:
+// by a rule that depends on the old state (effect), or to the state that the response names (becomes).
 func (a *analysis) addKeySteps(r *request) {
 	if r.ok() {
 		a.addListedKeys(r)
@@ -53,6 +54,7 @@ func (a *analysis) addKeySteps(r *request) {
 		return
 	}
 	s := stepOf(r)
+	namesOtherRegion := r.Ask.ToRegion != r.Region && r.Ask.ToRegion != ""
 	switch {
 	case r.Outcome == history.Fault: // an API error
 		a.addError(r, m)
@@ -60,7 +62,7 @@ func (a *analysis) addKeySteps(r *request) {
 	case r.Operation == "CreateKey":
 		s = s.needing(missing).writing(r.Ask.Description)
 		s.becomes = statesNamed(r.Answer.State)
-		m.births = append(m.births, s)
+		m.births = append(m.births, s) // the key's first policy and tags are derived from these
 		m.object.add(s)
 		return
 	case !r.ok() && !r.mayWrite(): // a read or dry run without a response
@@ -70,11 +72,12 @@ func (a *analysis) addKeySteps(r *request) {
 	case r.Operation == "UpdateKeyDescription":
 		s = s.writing(r.Ask.Description)
 	case r.Operation == "ScheduleKeyDeletion" && r.Answer.State != "" && !anyOverlaps(m.gaps, s.interval):
-		// The response gives the new state. Its waiting period cannot have begun before the history.
+		// No unrecorded write (gap) interferes, so the response gives the new state. The waiting period starts
+		// now, which rules out the variant of PendingDeletion in which it started before the history.
 		s.becomes = statesNamed(r.Answer.State) &^ scheduledEarlier
-	case r.Operation == "UpdatePrimaryRegion" && m.family.multi && r.Ask.ToRegion != r.Region && r.Ask.ToRegion != "":
-		// The old and the new primary may each pass through Updating once. The step is optional even for
-		// the old one, which is Updating at once, because no response has to observe that state.
+	case r.Operation == "UpdatePrimaryRegion" && m.family.multi && namesOtherRegion:
+		// The old and the new primary may each pass through Updating once. The step is optional (it happens
+		// at any later time, or never) for both, because no response has to observe that state.
 		begins := step{req: r, interval: s.interval, effect: handOff, optional: true}
 		m.object.add(begins)
 		m.family.members[r.Ask.ToRegion].object.add(begins)
@@ -272,18 +275,20 @@ func (m *member) invalidStates(r *request) states {
 // addReplications adds a step to the history of replica m for each ReplicateKey that may have created it.
 //
 // Creation is asynchronous: the replica arrives after the request starts, and before the end of its
-// witness, the first later response that shows the replica. The step is optional (it happens at any later
-// time, or never) unless the request succeeded, shares its witness with no other, and no restore or
-// takeover can have interfered.
+// witness, the first later response that shows the replica. If it is not certain that this request created
+// what the witness shows, the step is optional: it happens at any later time, or never.
 func (a *analysis) addReplications(m *member) {
-	// ReplicateKey's session token refers to the primary's log, so it must not order steps of the replica.
+	// A step's position in the Region's log defaults to its request's session token. That of ReplicateKey
+	// refers to the primary's log, so it must not order steps of the replica.
 	const noPosition = "none"
-	f := m.family
 	requests := m.replications()
 	if len(requests) == 0 {
 		return
 	}
-	witnesses := m.witnesses(func(s *step) bool { return s.need&missing == 0 })
+	// From the first restore, forced promotion or fence on, a replica may be lost or replaced.
+	guaranteedUntil := m.family.takenOver
+	showsReplica := func(s *step) bool { return s.need&missing == 0 } // an absent key cannot explain s
+	witnesses := m.witnesses(showsReplica)
 	requestsPerWitness := map[*step]int{}
 	for _, r := range requests {
 		if r.ok() {
@@ -291,7 +296,7 @@ func (a *analysis) addReplications(m *member) {
 		}
 	}
 	for _, r := range requests {
-		if r.ok() && r.End < f.takenOver { // the primary knew that any earlier replica was deleted
+		if r.ok() && r.End < guaranteedUntil { // ReplicateKey succeeds only if the Region has no replica
 			wasAbsent := stepOf(r).needing(missing)
 			wasAbsent.position = noPosition
 			m.object.add(wasAbsent)
@@ -299,17 +304,19 @@ func (a *analysis) addReplications(m *member) {
 		creation := stepOf(r).writing(r.Ask.Description)
 		creation.effect = replicate
 		witness := witnesses.after(r.End)
-		if r.ok() && witness != nil && requestsPerWitness[witness] == 1 && witness.end < f.takenOver {
+		hasOwnWitness := r.ok() && witness != nil && requestsPerWitness[witness] == 1
+		if hasOwnWitness && witness.end < guaranteedUntil {
 			creation.need = missing
 			creation.end = witness.end
 			creation.position = cmp.Or(witness.req.Session, noPosition)
 		} else {
 			creation.optional = true
 		}
-		if creation.optional && a.mayBeUnanswered(r) { // m's Region may not have agreed, and can still decline
+		// If the primary went ahead without the consent of m's Region, that can decline from now on.
+		if creation.optional && a.mayBeUnanswered(r) {
 			m.refusable = min(m.refusable, r.Start)
 		}
-		m.births = append(m.births, creation)
+		m.births = append(m.births, creation) // the replica's first policy and tags are derived from these
 		m.object.add(creation)
 	}
 }

@@ -250,33 +250,35 @@ func (l *lifecycle) expand(m *member, t int64) {
 	}
 }
 
-// next returns the states that key m may be in after step s. There are none if the response contradicts l.
+// next is the transition function of the key state in the linearizability check. l holds the states that
+// key m may be in before s, one request's step, and the result those after it. There are none if the
+// response contradicts l.
 //
 // An optional write, which may take effect later or never, is not applied here. It becomes a credit in
-// l.left, counted per state and effect, which expand can spend to explain a later response.
+// l.left, counted per state and kind of write (effect), which expand can spend to explain a later response.
 func (l lifecycle) next(m *member, s *step) lifecycle {
 	var after lifecycle
 	switch {
 	case s.gap: // unrecorded writes may have led to any state
-		for one := range l.possible.each() {
-			after.include(anyState, l.left[one.index()])
+		for before := range l.possible.each() {
+			after.include(anyState, l.left[before.index()])
 		}
 		return after
 	case s.optional:
-		for one := range l.possible.each() {
-			left := &l.left[one.index()][s.effect]
+		for before := range l.possible.each() {
+			left := &l.left[before.index()][s.effect]
 			if s.effect != noEffect && *left < maxCredits {
 				*left++
 			}
 		}
 		return l
 	}
-	l.expand(m, s.end)
-	for one := range l.possible.each() {
-		if one&s.need != 0 { // this state explains the response
-			after.include(m.result(s, one), l.left[one.index()])
-		} else if m.mayBeLost(s) { // s found no key, and a takeover may have removed it
-			after.include(absent, l.left[one.index()])
+	l.expand(m, s.end) // add the states that credits and background transitions can lead to
+	for before := range l.possible.each() {
+		if before&s.need != 0 { // this state explains the response
+			after.include(m.result(s, before), l.left[before.index()])
+		} else if m.mayBeLost(s) { // s found no key, and a restore or forced promotion may have removed it
+			after.include(absent, l.left[before.index()])
 		}
 	}
 	return after

@@ -106,25 +106,26 @@ func (l *lifetime) precedes(other *lifetime) []*request {
 // checkMaterial checks the rotations of key f: the key never returns to earlier material, a request or a
 // schedule explains every rotation that a response shows, and no acknowledged rotation is lost.
 func (a *analysis) checkMaterial(f *family) {
-	checker := linearizable
+	checker := linearizable // the name under which violations are reported
 	if f.multi {
 		checker = replicated
 	}
-	all := f.lifetimes() // one for each key material, in the order of first appearance
-	for i, l := range all {
-		for _, earlier := range all[:i] {
-			// Each is a pair of responses that proves that order, or nil.
-			forward, backward := earlier.precedes(l), l.precedes(earlier)
+	materials := f.lifetimes() // when each key material was seen to be current, in order of first appearance
+	for i, later := range materials {
+		for _, earlier := range materials[:i] {
+			// precedes returns two responses that prove that order, or nil. Both orders mean a reversal.
+			forward, backward := earlier.precedes(later), later.precedes(earlier)
 			if forward != nil && backward != nil {
 				text := fmt.Sprintf("a rotation cannot be undone, but key %s went from %.12s to %.12s and back",
-					f.id, earlier.material, l.material)
+					f.id, earlier.material, later.material)
 				a.report(checker, text, slices.Concat(forward, backward)...)
 			}
 		}
-		if !a.mayHaveRotated(f, i, l.first) { // material i takes i rotations, so i > 0 here
+		// It takes at least i rotations to reach this material. Zero are always possible, so i-1 is in range.
+		if !a.mayHaveRotated(f, i, later.first) {
 			text := fmt.Sprintf("key material changes only by rotation, but none explains material %.12s of key %s",
-				l.material, f.id)
-			a.report(checker, text, all[i-1].first, l.first)
+				later.material, f.id)
+			a.report(checker, text, materials[i-1].first, later.first)
 		}
 	}
 	for _, r := range f.requests {
@@ -140,33 +141,36 @@ func (a *analysis) checkMaterial(f *family) {
 // have passed for them at the shortest period that was ever enabled.
 func (a *analysis) mayHaveRotated(f *family, n int, r *request) bool {
 	const shortestDays = 90 // the minimum of RotationPeriodInDays
+	automatic := n          // the rotations that no request explains
 	for _, rotation := range f.writes["RotateKeyOnDemand"] {
 		if rotation.Start <= r.End {
-			n--
+			automatic--
 		}
 	}
-	days := 0 // the shortest period; 0 if automatic rotation was never enabled
-	since := firstStart(f.writes["EnableKeyRotation"])
+	periodDays := 0 // the shortest period; 0 if automatic rotation was never enabled
+	enabledSince := firstStart(f.writes["EnableKeyRotation"])
 	for _, enable := range f.writes["EnableKeyRotation"] {
-		if enable.Start <= r.End {
-			period := cmp.Or(enable.Ask.Days, defaultRotationDays)
-			days = min(cmp.Or(days, period), period)
+		days := cmp.Or(enable.Ask.Days, defaultRotationDays)
+		if enable.Start <= r.End && (periodDays == 0 || days < periodDays) {
+			periodDays = days
 		}
 	}
 	if f.creation == nil { // the key may be older than the history, with unknown rotation settings
-		if f.multi || slices.ContainsFunc(f.materials, func(s sighting) bool { return !s.req.strong() }) {
-			return true // a lagging read can show any earlier material
+		mayBeStale := func(s sighting) bool { return !s.req.strong() }
+		if f.multi || slices.ContainsFunc(f.materials, mayBeStale) {
+			return true // a replica or a stale read can show any number of materials from before the history
 		}
-		n -= 2 // one rotation may be in progress, and another one due
-		days = shortestDays
-		since = 0
+		automatic -= 2 // when the history begins, one rotation may be in progress, and another one due
+		periodDays = shortestDays
+		enabledSince = 0
 	}
-	if n <= 0 {
+	if automatic <= 0 {
 		return true
 	}
 	const longestDays = 50_000 // more would overflow a Duration
-	needed := time.Duration(min(n*days, longestDays)) * day
-	return days > 0 && a.reached(since, needed) <= f.rotatesUntil(r.End)
+	needed := time.Duration(min(automatic*periodDays, longestDays)) * day
+	// reached returns when that much time may have passed, given that operators can advance the clock.
+	return periodDays > 0 && a.reached(enabledSince, needed) <= f.rotatesUntil(r.End)
 }
 
 // rotatesUntil returns the last time, no later than t, at which automatic rotation may have been enabled.
@@ -206,34 +210,37 @@ func (a *analysis) explainsListedRotations(f *family, r *request) bool {
 // after the next mark "quiet", which records that the Regions have converged. A rotation that ends with
 // its acknowledgment must also appear in ListKeyRotations.
 func (a *analysis) checkRotationsEnd(f *family, checker string) {
-	first := map[string]*request{} // the first response that shows each material
+	firstShown := map[string]*request{} // the first response that shows each material as current
 	for _, s := range f.materials {
-		first[s.material] = cmp.Or(first[s.material], s.req)
+		firstShown[s.material] = cmp.Or(firstShown[s.material], s.req)
 	}
 	var immediate []*request
 	for _, rotation := range f.writes["RotateKeyOnDemand"] {
-		if !rotation.ok() || f.mayAbandon(rotation) {
+		if !rotation.ok() || f.mayAbandon(rotation) { // it need not have produced new material
 			continue
 		}
 		if a.endsAtOnce(f, rotation) {
 			immediate = append(immediate, rotation)
 		}
-		end := a.rotationEnd(f, rotation) // the first response that shows that it has ended, or nil
+		ended := a.rotationEnd(f, rotation) // the first response that shows that it has ended, or nil
+		// Convergence also implies the end, unless a configured delay or an unrecorded write may interfere.
+		endsByQuiet := rotation.End < a.firstLag && f.complete
 		for _, s := range f.materials {
-			isOld := s.material == firstMaterial || first[s.material].End < rotation.Start
-			if !isOld || !s.req.strong() {
+			read := s.req
+			showsOld := s.material == firstMaterial || firstShown[s.material].End < rotation.Start
+			if !showsOld || !read.strong() {
 				continue
 			}
 			const lost = "an acknowledged rotation of key %s is lost: %s shows the old material after %s"
-			lastQuiet := f.quietBefore(s.req.Start)
+			lastQuiet := f.quietBefore(read.Start)
+			endedBeforeRead := ended != nil && ended.End < read.Start
 			switch {
-			case end != nil && end.End < s.req.Start && (s.atPrimary || end.End < lastQuiet):
-				text := fmt.Sprintf(lost, f.id, s.req.Operation, "the rotation has ended")
-				a.report(checker, text, first[s.material], rotation, end, s.req)
-			case lastQuiet > rotation.End && rotation.End < a.firstLag && f.complete:
-				// Convergence implies that the rotation has ended, since no lag profile had prolonged it.
-				text := fmt.Sprintf(lost, f.id, s.req.Operation, `the mark "quiet"`)
-				a.report(converged, text, first[s.material], rotation, s.req)
+			case endedBeforeRead && (s.atPrimary || ended.End < lastQuiet):
+				text := fmt.Sprintf(lost, f.id, read.Operation, "the rotation has ended")
+				a.report(checker, text, firstShown[s.material], rotation, ended, read)
+			case endsByQuiet && rotation.End < lastQuiet:
+				text := fmt.Sprintf(lost, f.id, read.Operation, `the mark "quiet"`)
+				a.report(converged, text, firstShown[s.material], rotation, read)
 			}
 		}
 	}

@@ -73,8 +73,9 @@ type step struct {
 	optional bool // the write may take effect at any time after start, or never
 	gap      bool // anything may have happened to the object
 	lagging  bool // the read is a replica's view of a shared property
-	delayed  bool // the read may be stale whatever its consistency level and session token
-	view     bool // the read is no older than the earlier views of its Region
+	delayed  bool // the read resolves an alias under a lag profile, so no level or token keeps it current
+
+	monotonicInRegion bool // the read is no older than the earlier such reads in its Region
 }
 
 func (s *step) strong() bool { return s.floor == s.start }
@@ -87,10 +88,10 @@ func stepOf(r *request) step {
 	return step{req: r, interval: r.interval(), floor: r.floor, optional: r.mayWrite() && !r.ok()}
 }
 
-func (s step) needing(need states) step   { s.need = need; return s }
-func (s step) reading(p *predicate) step  { s.read = p; return s }
-func (s step) writing(value string) step  { s.write = &value; return s }
-func (s step) optionalIf(maybe bool) step { s.optional = s.optional || maybe; return s }
+func (s step) needing(need states) step  { s.need = need; return s }
+func (s step) reading(p *predicate) step { s.read = p; return s }
+func (s step) writing(value string) step { s.write = &value; return s }
+func (s step) asOptional() step          { s.optional = true; return s }
 
 // add appends s to the object's history. A response says nothing if it overlaps a gap.
 func (o *object) add(s step) {

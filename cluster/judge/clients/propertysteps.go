@@ -136,9 +136,9 @@ func (a *analysis) grant(m *member, id string) *object {
 	o := a.newObject(object{
 		name:    "grant " + id + " of " + m.String(),
 		initial: m.initialValue(),
-		gaps:    m.gaps,
-		// The grant may vanish once its key may be deleted, or an unidentified grant of its Region is
-		// retired.
+		gaps:    m.gaps, // the intervals in which unrecorded writes may have changed it
+		// vanishes returns the time from which the grant may be gone without a request that names it: once its
+		// key may be deleted, or a grant in its Region is retired by a token that the history does not know.
 		vanishes: func(string) int64 {
 			if retired, ok := a.retiredUnknown[m.region]; ok {
 				return min(retired, m.deletable)
@@ -181,7 +181,9 @@ func (a *analysis) addGrantSteps(r *request) {
 	case removes && r.mayWrite():
 		a.grant(m, id).add(s.reading(is(present)).writing(unset))
 	case removes && r.Code == kmsapi.NotFoundException: // the grant is absent, perhaps with its key
-		isBareID := r.Operation == "RetireGrant" && r.Ask.Token+r.Ask.Named == "" // it needs the key's ARN
+		// The error proves that only if the server understood the request's names as the checker does.
+		// RetireGrant needs a grant token or the key's ARN, and does not accept a bare key ID.
+		isBareID := r.Operation == "RetireGrant" && r.Ask.Token == "" && r.Ask.Named == ""
 		if a.namesAreExact(m) && !a.mayRejectName(r) && !isBareID {
 			a.grant(m, id).add(s.reading(is(unset)))
 		}

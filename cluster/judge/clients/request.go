@@ -230,12 +230,12 @@ func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*reques
 	applied := group[firstOK]
 	backdated := *applied.Entry
 	for _, r := range group {
-		if r.Outcome != history.Fault {
+		if r.Outcome != history.Fault { // Fault is an API error, so that attempt had no effect
 			backdated.Start = min(backdated.Start, r.Start)
 		}
 	}
 	applied.Entry = &backdated
-	applied.floor = backdated.Start // keeps the request linearizable
+	applied.floor = backdated.Start // a request counts as linearizable only if its floor equals its start
 	for _, r := range group {
 		if r == applied || r.Outcome == history.Fault {
 			continue
@@ -253,8 +253,9 @@ func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*reques
 			continue
 		}
 		replaced[r] = nil
-		r.judged = true
-		if r.ok() && (r.Answer.Key != applied.Answer.Key || r.Answer.Grant != applied.Answer.Grant) {
+		r.judged = true // counts as checked in the coverage statistics
+		sameResult := r.Answer.Key == applied.Answer.Key && r.Answer.Grant == applied.Answer.Grant
+		if r.ok() && !sameResult {
 			a.report(linearizable, "a retried write must be applied once, but two attempts of one "+
 				r.Operation+" returned different results", applied, r)
 		}

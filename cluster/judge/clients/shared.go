@@ -73,13 +73,19 @@ func (f *family) atPrimary(r *request) bool {
 	return ok && region == r.Region
 }
 
+// Values of readStep's parameter atPrimary.
+const (
+	servedByPrimary = true
+	mayBeByReplica  = false
+)
+
 // readStep returns the step of a response that shows a shared property.
 func (f *family) readStep(r *request, atPrimary bool) step {
 	s := stepOf(r)
 	if !f.multi {
 		return s
 	}
-	s.view = r.strong()
+	s.monotonicInRegion = r.strong()
 	if !atPrimary || !r.strong() {
 		s.lagging = true
 		s.floor = always
@@ -99,10 +105,10 @@ func (a *analysis) addPrimarySteps(f *family) {
 		case r.Operation == "CreateKey":
 			f.primary.add(stepOf(r).writing(r.Region))
 		case f.provesPrimary(r):
-			f.primary.add(f.readStep(r, true).reading(is(r.Region)))
+			f.primary.add(f.readStep(r, servedByPrimary).reading(is(r.Region)))
 		case r.Answer.Primary != "":
-			s := f.readStep(r, false)
-			s.view = s.view && !f.mayBeHandingOff(r)
+			s := f.readStep(r, mayBeByReplica)
+			s.monotonicInRegion = s.monotonicInRegion && !f.mayBeHandingOff(r)
 			f.primary.add(s.reading(is(r.Answer.Primary)))
 		}
 	}
@@ -111,32 +117,34 @@ func (a *analysis) addPrimarySteps(f *family) {
 // addHandoffs models each UpdatePrimaryRegion as a write to f.primary, the register that holds the key's
 // primary Region.
 //
-// The handoff continues after the response, so the write lasts until the handoff is known to be over, as
-// from a witness: a later response of the old primary that rules out the state Updating. The write is
-// optional (it happens at any later time, or never) if the handoff may have been aborted, or may be shared
-// with another request.
+// The move, called a handoff, continues after the response, so the write lasts until the handoff is known
+// to be over. The write is optional (it happens at any later time, or never) if the handoff may have been
+// aborted, or if the request may only have joined a handoff that another request began.
 func (a *analysis) addHandoffs(f *family) {
-	witnesses := map[*member]witnessList{}
-	busyUntil := map[string]int64{} // by target; a request may join the handoff of an earlier one
+	// By old primary, its responses that rule out the state Updating, and so show that a handoff is over.
+	notUpdating := map[*member]witnessList{}
+	rulesOutUpdating := func(s *step) bool { return s.need&updating == 0 }
+	busyUntil := map[string]int64{} // by target Region, the latest end of the handoffs so far
 	requests := slices.Clone(f.writes["UpdatePrimaryRegion"])
 	slices.SortStableFunc(requests, byStart)
 	for i, r := range requests {
-		target := r.Ask.ToRegion
+		oldPrimary, target := r.key, r.Ask.ToRegion
 		if target == r.Region || target == "" {
 			continue
 		}
-		if _, ok := witnesses[r.key]; !ok {
-			rulesOutUpdating := func(s *step) bool { return s.need&updating == 0 }
-			witnesses[r.key] = r.key.witnesses(rulesOutUpdating)
+		if _, ok := notUpdating[oldPrimary]; !ok {
+			notUpdating[oldPrimary] = oldPrimary.witnesses(rulesOutUpdating)
 		}
 		write := stepOf(r).writing(target)
-		write.end = f.handoffEnd(r, witnesses[r.key])
-		previous, repeated := busyUntil[target]
-		busyUntil[target] = max(previous, write.end)
-		mayJoinEarlier := repeated && previous >= r.Start
-		overlapsNext := i+1 < len(requests) && requests[i+1].Start <= r.End
-		mayJoin := mayJoinEarlier || overlapsNext || f.mayJoinUnseen(r)
-		if r.ok() && !mayJoin && !f.mayImport { // only the primary can begin a handoff
+		write.end = f.handoffEnd(r, notUpdating[oldPrimary])
+		earlierEnd, hasEarlier := busyUntil[target]
+		busyUntil[target] = max(earlierEnd, write.end)
+
+		hasNext := i+1 < len(requests)
+		overlapsEarlier := hasEarlier && earlierEnd >= r.Start
+		overlapsNext := hasNext && requests[i+1].Start <= r.End
+		mayJoin := overlapsEarlier || overlapsNext || f.mayJoinUnseen(r)
+		if r.ok() && !mayJoin && !f.mayImport { // r began the handoff, which only the primary can do
 			f.primary.add(stepOf(r).reading(is(r.Region)))
 		}
 		if mayJoin || a.mayAbort(f, r, write.interval) {
@@ -144,17 +152,25 @@ func (a *analysis) addHandoffs(f *family) {
 			write.end = r.End // an optional write can still take effect after its end
 		}
 		f.primary.add(write)
-		witness := witnesses[r.key].after(r.End)
-		witnessPrecedesNext := witness != nil && (i+1 == len(requests) || requests[i+1].Start > witness.end+1)
-		if !write.optional && witnessPrecedesNext && f.provesPrimary(witness.req) {
-			// The old primary still acted as the primary after a handoff that must have succeeded. The witness
-			// overlaps the write and could be linearized before it, which would hide that violation. Repeat it
-			// as a linearizable read just after the write.
-			t := witness.end + 1
-			after := step{req: witness.req, interval: interval{t, t}, floor: t}
-			f.primary.add(after.reading(is(r.Region)))
+
+		over := notUpdating[oldPrimary].after(r.End) // the first response that shows this handoff to be over
+		overBeforeNext := over != nil && (!hasNext || requests[i+1].Start > over.end+1)
+		if !write.optional && overBeforeNext {
+			f.addPrimaryAfterHandoff(r.Region, over)
 		}
 	}
+}
+
+// addPrimaryAfterHandoff exposes a violation in which the old primary still acts as the primary in over,
+// the response that shows the end of a handoff that must have succeeded. That response overlaps the
+// handoff's write and could be linearized before it, so it is repeated as a linearizable read just after.
+func (f *family) addPrimaryAfterHandoff(oldPrimary string, over *step) {
+	if !f.provesPrimary(over.req) {
+		return
+	}
+	t := over.end + 1
+	repeated := step{req: over.req, interval: interval{t, t}, floor: t}
+	f.primary.add(repeated.reading(is(oldPrimary)))
 }
 
 // mayJoinUnseen reports whether r may have joined a handoff that no request of the history began. One
@@ -209,8 +225,8 @@ func (a *analysis) addMemberSteps(f *family) {
 	for _, region := range regions {
 		m := f.members[region]
 		listed[region] = a.sharedObject(f, "the member in "+region, "")
-		// A Region leaves the list without a request if its key is deleted, or it declines to create the
-		// replica.
+		// A Region can leave the list without a request, from the time at which its key may be deleted
+		// (deletable) or it may decline to create the replica (refusable).
 		listed[region].vanishes = func(string) int64 { return min(m.deletable, m.refusable) }
 	}
 	for _, r := range f.requests {
@@ -220,22 +236,22 @@ func (a *analysis) addMemberSteps(f *family) {
 			added = r.Region
 		case r.Operation == "ReplicateKey" && r.mayWrite():
 			added = r.Ask.ToRegion
-		case a.isMissingAfterQuiet(f, r): // NotFoundException, with no replica in flight
-			s := f.readStep(r, false)
-			s.view = false // exempt from the check that a Region's reads are monotonic
+		case a.isMissingAfterQuiet(f, r): // NotFoundException, although the Regions had converged
+			s := f.readStep(r, mayBeByReplica)
+			s.monotonicInRegion = false // not ordered with the responses of this Region that show the list
 			listed[r.Region].add(s.reading(is(unset)))
 		}
 		if listed[added] != nil {
 			listed[added].add(stepOf(r).writing(present))
 		}
-		if !r.ok() || r.Answer.Primary == "" {
+		if !r.ok() || r.Answer.Primary == "" { // the response has no MultiRegionConfiguration
 			continue
 		}
 		atPrimary := f.provesPrimary(r) // a replica's list may lag
 		s := f.readStep(r, atPrimary)
 		for _, region := range regions {
 			switch {
-			case region == added:
+			case region == added: // written above
 			case lists(r, region):
 				listed[region].add(s.reading(is(present)))
 			default:
@@ -271,7 +287,8 @@ const (
 )
 
 // addRotationSteps records what r writes to or reads from the key's automatic rotation settings, which are
-// modeled as two registers: f.rotation (on or off) and f.period. Only a detailed history records them.
+// modeled as two registers: f.rotation (on or off) and f.period. A history from an earlier release is not
+// detailed enough to have them.
 func (a *analysis) addRotationSteps(f *family, r *request) {
 	status := r.Answer.Rotation // set by GetKeyRotationStatus
 	sets := r.Operation == "EnableKeyRotation" || r.Operation == "DisableKeyRotation"
@@ -285,14 +302,15 @@ func (a *analysis) addRotationSteps(f *family, r *request) {
 	switch {
 	case r.Operation == "DisableKeyRotation":
 		f.rotation.add(s.writing(rotationOff))
-	case r.Operation == "EnableKeyRotation" && r.Ask.Days == 0: // keeps the period, if there is one
+	case r.Operation == "EnableKeyRotation" && r.Ask.Days == 0:
 		f.rotation.add(s.writing(rotationOn))
-		f.period.add(s.writing(showDays(defaultRotationDays)).optionalIf(true))
+		// The default applies only if the key has no period yet, so this write may or may not happen.
+		f.period.add(s.writing(showDays(defaultRotationDays)).asOptional())
 	case r.Operation == "EnableKeyRotation":
 		f.rotation.add(s.writing(rotationOn))
 		f.period.add(s.writing(showDays(r.Ask.Days)))
 	case status.Enabled:
-		s = f.readStep(r, f.atPrimary(r))
+		s = f.readStep(r, f.atPrimary(r)) // may be stale unless the primary served it
 		f.rotation.add(s.reading(is(rotationOn)))
 		f.period.add(s.reading(is(showDays(status.Days))))
 	case showsRotation(r): // some keys, such as those pending deletion, show "off" whatever the setting

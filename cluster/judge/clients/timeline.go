@@ -88,18 +88,18 @@ func (t *timeline[V]) cover(c change[V]) {
 	t.byLog[log] = append(earlier, next)
 }
 
-// A window is the part of a timeline that a read may see.
+// A window is the part of a timeline that a read may see: the value of lastKnown, and that of every write
+// that overlaps the time from the start of lastKnown until end.
 type window[V any] struct {
-	anchor  change[V]
-	horizon int64 // a write that ended before this time has been overwritten
-	end     int64
+	lastKnown change[V] // the newest change that the read must not miss
+	end       int64
 }
 
 // between returns the window of a read that ends at end, and sees what ended before floor.
 func (t *timeline[V]) between(floor, end int64) window[V] {
 	n := countWhile(t.anchors, func(a anchor[V]) bool { return a.end < floor })
 	latest := t.anchors[max(n, 1)-1].latest
-	return window[V]{anchor: latest, horizon: latest.start, end: end}
+	return window[V]{lastKnown: latest, end: end}
 }
 
 // coveredBy returns the window of read s, which must see everything that its session token covers.
@@ -110,21 +110,23 @@ func (t *timeline[V]) coveredBy(s *step) window[V] {
 	if n := countWhile(anchors, func(a anchor[V]) bool { return a.end < s.start && a.seq <= seq }); n > 0 {
 		latest = anchors[n-1].latest
 	}
-	return window[V]{anchor: latest, horizon: latest.start, end: s.end}
+	return window[V]{lastKnown: latest, end: s.end}
 }
 
 // find returns the earliest change in w whose value is accepted. If values is not nil, it considers
 // only the writes of those.
 func (t *timeline[V]) find(w window[V], accepts func(V) bool, values []V) (found change[V], ok bool) {
-	if w.anchor.end >= w.horizon && accepts(w.anchor.value) {
-		return w.anchor, true
+	from := w.lastKnown.start // a write that ended before this time has been overwritten
+	// A change that ends before it starts has no value: it only marks the start of a session's own write.
+	if w.lastKnown.end >= from && accepts(w.lastKnown.value) {
+		return w.lastKnown, true
 	}
 	if values == nil {
 		values = t.order
 	}
 	for _, value := range values {
 		writes := t.writes[value]
-		i := countWhile(writes, func(c written[V]) bool { return c.latestEnd < w.horizon })
+		i := countWhile(writes, func(c written[V]) bool { return c.latestEnd < from })
 		if i == len(writes) || writes[i].start > w.end || !accepts(value) {
 			continue
 		}
@@ -167,7 +169,8 @@ func (o *object) valueTimeline() *timeline[string] {
 // use, so it lacks the steps that are added later.
 //
 // It consists of writes, which make a state possible, and anchors, at which the state is known and which
-// thus rule out older ones. An acknowledged write is both.
+// thus rule out older ones. An acknowledged write is both. Each comes from a step, which is what one request
+// shows about the key or does to it, and its value is a set of key states.
 func (o *object) stateTimeline() *timeline[states] {
 	if o.states != nil {
 		return o.states
@@ -186,7 +189,7 @@ func (o *object) stateTimeline() *timeline[states] {
 			c.end = never
 			writes = append(writes, c)
 		case s.effect != noEffect || s.becomes != 0: // an acknowledged write
-			c.value = m.result(s, s.need)
+			c.value = m.result(s, s.need) // s.need holds the states in which it can have succeeded
 			writes = append(writes, c)
 			anchors = append(anchors, c)
 		case s.strong() && m.isPrecise(s): // a linearizable read that only a few states (s.need) explain

@@ -58,9 +58,9 @@ func (c *Checker) Decided(region, operation string, events []family.Event) []Fin
 	m, used := c.member(region), len(c.used)
 	before, fromMessage := m.local, isMessage(operation)
 	for _, e := range events {
-		c.event(m, fromMessage, e)
+		c.applyEvent(m, fromMessage, e)
 	}
-	c.state(m, &before, fromMessage)
+	c.checkState(m, &before, fromMessage)
 	for _, o := range c.members {
 		if o == m || len(c.used) > used {
 			c.decrypts(o)

@@ -7,12 +7,12 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// event applies one event to m, a Region's copy of the key, and records the invariants that it violates.
-// fromMessage is set if replication caused the event. The key record is the versioned state that the
-// primary writes and the other Regions accept.
-func (c *Checker) event(m *member, fromMessage bool, e family.Event) {
+// applyEvent applies one event to m, a Region's copy of the key, and records the invariants that it
+// violates (c.fail). fromMessage is set if replication caused the event. The key record (Shared) is the
+// versioned state that the primary writes and the other Regions accept.
+func (c *Checker) applyEvent(m *member, fromMessage bool, e family.Event) {
 	was := m.local
-	l := &m.local // changed by Evolve below
+	now := &m.local // changed by Evolve below
 	c.noteOperatorAction(&was, e)
 	if record, ok := family.WrittenRecord(e); ok {
 		c.checkWrite(m, e, &record)
@@ -22,17 +22,19 @@ func (c *Checker) event(m *member, fromMessage bool, e family.Event) {
 		}
 		c.addRecord(m, record)
 	}
-	family.Evolve(m.region, l, e)
+	family.Evolve(m.region, now, e)
 	// A confirmed key record claims that every replica has the pending key material.
-	if _, wrote := family.WrittenRecord(e); wrote && l.Shared.Confirmed {
-		c.checkReported(m, l.Shared.Pending, &was.Shared)
+	if _, wrote := family.WrittenRecord(e); wrote && now.Shared.Confirmed {
+		c.checkReported(m, now.Shared.Pending, &was.Shared)
 	}
 	if was.Updating && forbiddenWhileUpdating(m, e) {
 		c.fail(UpdatingIsFrozen, m, "event %s occurred while the key was Updating", family.EventName(e))
 	}
-	if fromMessage && was.Live() && l.State != was.State && !replicationMayCause(&was, e) {
+	// Each Region controls its own key state, which replication may change only in a few cases.
+	stateChanged := was.Live() && now.State != was.State
+	if fromMessage && stateChanged && !replicationMayCause(&was, e) {
 		c.fail(IndependentStaysLocal, m, "a replication message changed the key state from %v to %v (event %s)",
-			was.State, l.State, family.EventName(e))
+			was.State, now.State, family.EventName(e))
 	}
 	c.checkByType(m, &was, e)
 }
@@ -186,20 +188,22 @@ func (c *Checker) checkGone(m *member, region string) {
 	}
 }
 
-// checkReported checks that key material id becomes current, or is confirmed for rotation, only after
-// every remaining replica has reported it and still holds it. Imported material need not still be
-// held, because clients may delete it. A replica is not checked again if the previous key record
-// listed it and had confirmed the same material.
+// checkReported checks that the primary m does not rotate to key material id too early. A rotation has two
+// stages: the primary confirms that every replica has the pending material, and then makes it current. At
+// both, each remaining replica must have reported the material and still hold it. Imported material need
+// not still be held, because clients may delete it.
 //
-// m is the primary, and previous its key record (the replicated state) before the event.
+// previous is m's key record (the replicated state) before the event. A replica is not checked again if
+// previous listed it and had confirmed the same material.
 func (c *Checker) checkReported(m *member, id family.MaterialID, previous *family.Record) {
 	record := &m.local.Shared
 	alreadyConfirmed := previous.Confirmed && previous.Pending == id
-	if !m.holds(id) && (id == record.Current || !alreadyConfirmed) {
+	primaryNeedsIt := id == record.Current || !alreadyConfirmed // it is current, or is being confirmed now
+	if primaryNeedsIt && !m.holds(id) {
 		c.fail(MaterialBeforeUse, m, "activated key material %s without holding it", short(id))
 	}
 	for i := range record.Members {
-		listed := &record.Members[i]
+		listed := &record.Members[i] // its incarnation (Inc) distinguishes it from a deleted replica in that Region
 		if listed.Gone || listed.Region == m.region {
 			continue
 		}

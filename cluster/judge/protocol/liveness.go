@@ -17,10 +17,11 @@ func (c *Checker) LivenessViolations() []Finding {
 			primaries = append(primaries, m)
 		}
 	}
-	if !c.someLive(true) { // the key exists nowhere, not even in a Region that was declared lost
+	const includeLostRegions = true
+	if !c.someLive(includeLostRegions) { // the key exists nowhere
 		return nil
 	}
-	if len(primaries) != 1 {
+	if len(primaries) != 1 { // the primary role is the token that TokenNotLost refers to
 		text := fmt.Sprintf("the key exists but has %d primaries instead of one", len(primaries))
 		return []Finding{{Invariant: TokenNotLost, Text: text}}
 	}
@@ -35,7 +36,7 @@ func (c *Checker) LivenessViolations() []Finding {
 	for _, m := range c.members {
 		if m.local.Live() {
 			c.checkConverged(m, primary)
-		} else if m.local.Orphan {
+		} else if m.local.Orphan { // deleted, but keeps key material until the primary has received it
 			c.fail(OrphansSalvaged, m, "the deleted replica still holds unsalvaged key material")
 		}
 	}

@@ -7,39 +7,59 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 )
 
-// state checks the invariants on a Region's key state after a command, given the state before it, and
-// updates what the checker tracks about the Region. fromMessage is set if replication caused the command.
-func (c *Checker) state(m *member, before *family.MemberState, fromMessage bool) {
-	l := &m.local
-	if l.Shared.Version.Less(before.Shared.Version) || l.Inc.Less(before.Inc) || l.SV < before.SV {
-		const decreased = "record version, incarnation or status number decreased from %v, %v, %d to %v, %v, %d"
-		c.fail(VersionMonotone, m, decreased,
-			before.Shared.Version, before.Inc, before.SV, l.Shared.Version, l.Inc, l.SV)
-	}
+// checkState checks the safety invariants on m, one Region's copy of the key, after a command has changed
+// it from the state before. It then updates what the checker tracks about that Region. fromMessage is set
+// if a replication message caused the command. Violations are added to c.findings.
+func (c *Checker) checkState(m *member, before *family.MemberState, fromMessage bool) {
+	after := &m.local
+	c.checkCounters(m, before)
 	c.onePrimary(m)
-	enabled := l.State == family.Enabled
-	if enabled && !l.Complete {
-		c.fail(EnabledIsComplete, m, "the key is enabled but has not received all its initial key material")
-	}
-	if l.Updating && !enabled {
-		c.fail(UpdatingIsFrozen, m, "the key is Updating while in state %v", l.State)
-	}
-	// The material may be missing during a recovery (Suspended), for a key in an HSM, or in a split brain.
-	encryptsLocally := enabled && !l.Suspended && l.Shared.Origin != keyengine.StoreHSM
-	if id := l.EncryptionMaterial(); encryptsLocally && !m.holds(id) && !c.split() {
-		c.fail(CryptoContinuity, m, "the key is enabled but lacks its encryption key material %s", short(id))
-	}
-	if m.local.Shared.External() {
+	c.checkEnabled(m)
+	if after.Shared.External() { // the key material is imported, so clients may delete it
 		c.checkImported(m)
 	} else {
 		c.checkErasure(m, before, fromMessage)
 	}
 
-	// Material that a restore lost may have been recovered. A Region that was declared lost has rejoined
-	// once the key record lists it again and it has all key material.
+	// Material that a restore lost no longer counts as lost once the Region holds it again.
 	m.lost = slices.DeleteFunc(m.lost, m.holds)
-	m.rejoining = m.rejoining && (!l.Shared.Lists(m.region, l.Inc) || len(family.MissingMaterials(l)) > 0)
-	c.recordStatus(m)
+	// A Region that an operator had declared lost has rejoined once the key's replicated record lists it
+	// again and it has all key material.
+	if m.rejoining && after.Shared.Lists(m.region, after.Inc) && len(family.MissingMaterials(after)) == 0 {
+		m.rejoining = false
+	}
+	c.recordStatus(m) // for comparison with the status reports that the primary receives
+}
+
+// checkCounters checks that a command did not decrease any of three counters: the version of the
+// replicated key record, the incarnation (Inc), which distinguishes a re-created replica from a deleted
+// one, and the number of the replica's status report to its primary (SV).
+func (c *Checker) checkCounters(m *member, before *family.MemberState) {
+	after := &m.local
+	if after.Shared.Version.Less(before.Shared.Version) || after.Inc.Less(before.Inc) || after.SV < before.SV {
+		const decreased = "record version, incarnation or status number decreased from %v, %v, %d to %v, %v, %d"
+		c.fail(VersionMonotone, m, decreased,
+			before.Shared.Version, before.Inc, before.SV, after.Shared.Version, after.Inc, after.SV)
+	}
+}
+
+// checkEnabled checks that an enabled key has the key material that it needs, and that only an enabled key
+// is Updating. Updating is a flag on top of the state, which must stay Enabled while the primary Region
+// changes.
+func (c *Checker) checkEnabled(m *member) {
+	key := &m.local
+	enabled := key.State == family.Enabled
+	if enabled && !key.Complete {
+		c.fail(EnabledIsComplete, m, "the key is enabled but has not received all its initial key material")
+	}
+	if key.Updating && !enabled {
+		c.fail(UpdatingIsFrozen, m, "the key is Updating while in state %v", key.State)
+	}
+	// The material may be missing during a recovery (Suspended), for a key in an HSM, or in a split brain.
+	encryptsLocally := enabled && !key.Suspended && key.Shared.Origin != keyengine.StoreHSM
+	if id := key.EncryptionMaterial(); encryptsLocally && !m.holds(id) && !c.split() {
+		c.fail(CryptoContinuity, m, "the key is enabled but lacks its encryption key material %s", short(id))
+	}
 }
 
 // onePrimary checks that no other Region is primary at the same time as m.

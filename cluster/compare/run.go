@@ -32,6 +32,9 @@ const (
 // Verdicts returns all verdicts, from best to worst.
 func Verdicts() []Verdict { return []Verdict{AsAWS, OtherWords, Otherwise, NotThere, NotAsked} }
 
+// behavesAsAWS reports whether a response matched AWS's, except perhaps in the text of an error message.
+func (v Verdict) behavesAsAWS() bool { return v == AsAWS || v == OtherWords }
+
 // Result is the outcome of running one conformance test case (claim).
 type Result struct {
 	Claim
@@ -189,8 +192,8 @@ func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (
 	return report, nil
 }
 
-// discover selects up to two Regions and sets the predefined variables. It creates one key to learn
-// the account, partition and Region from the key's ARN.
+// discover selects up to two Regions and sets the predefined variables that test cases can use. It creates
+// one key to learn the account, partition and Region from the key's ARN.
 func (r *runner) discover(ctx context.Context) error {
 	regions, err := r.probe(ctx, 2)
 	if err != nil {
@@ -201,13 +204,13 @@ func (r *runner) discover(ctx context.Context) error {
 		r.Note("if this run is killed, remove its keys with `%s`", cleanCommand(r.URL, r.Options))
 	}
 	r.region = regions[0]
-	a, err := r.request(ctx, r.region, step{operation: "CreateKey"}, map[string]any{})
+	created, err := r.request(ctx, r.region, step{operation: "CreateKey"}, map[string]any{})
 	if err != nil {
 		return err
 	}
-	parts := strings.SplitN(endpoint.Text(a.Output, "KeyMetadata.Arn"), ":", 6)
+	parts := strings.SplitN(endpoint.Text(created.Output, "KeyMetadata.Arn"), ":", 6)
 	if len(parts) < 6 {
-		return fmt.Errorf("cannot create a key to identify the account: %s", a)
+		return fmt.Errorf("cannot create a key to identify the account: %s", created)
 	}
 	partition, keyRegion, account, resource := parts[1], parts[3], parts[4], parts[5]
 	// Some emulators ignore the Region of a request. They have no second Region to test.
@@ -215,7 +218,7 @@ func (r *runner) discover(ctx context.Context) error {
 		r.secondRegion = regions[1]
 	}
 	r.region = keyRegion
-	r.meridian = a.Node != "" // only Meridian names the serving node in a response
+	r.meridian = created.Node != "" // only Meridian names the serving node in a response
 	predefined := map[string]any{
 		"$region":    keyRegion,
 		"$away":      r.secondRegion,
@@ -224,7 +227,7 @@ func (r *runner) discover(ctx context.Context) error {
 		"$run":       r.run,
 		"$caller":    "…", // a wildcard in expected messages
 	}
-	maps.Copy(predefined, r.set.texts)
+	maps.Copy(predefined, r.set.texts) // the string constants that the test files declare
 	r.vars = variables{inRequests: predefined, inAssertions: maps.Clone(predefined)}
 	nobody := uuid.NewString() // the ID of a key that does not exist
 	r.bindKey("$nobody", nobody, strings.Join(parts[:5], ":")+":key/"+nobody)
@@ -259,9 +262,10 @@ func (r *runner) runClaim(ctx context.Context, c *Claim) (Result, error) {
 	return r.runOnce(ctx, c)
 }
 
-// runOnce runs the steps of a claim and stops at the first mismatch that is more than a different error
-// message. It returns the last mismatch, or the verdict AsAWS if there is none. It creates shared
-// fixture keys as the steps need them, and skips the claim (NotAsked) if that fails.
+// runOnce runs the steps of a claim, a test case that compares the endpoint with AWS. It stops at the first
+// mismatch that is more than a different error message. It returns the last mismatch, or the verdict AsAWS
+// if there is none. It creates shared fixture keys as the steps need them, and skips the claim (NotAsked)
+// if that fails.
 func (r *runner) runOnce(ctx context.Context, c *Claim) (Result, error) {
 	keptVars := r.vars.clone() // shared keys outlive the claim; its own variables do not
 	defer func() { r.vars = keptVars }()
@@ -288,7 +292,7 @@ func (r *runner) runOnce(ctx context.Context, c *Claim) (Result, error) {
 			found.Claim, found.Call = *c, r.requestText(st)
 			worst = found
 		}
-		if found.Verdict != AsAWS && found.Verdict != OtherWords {
+		if !found.Verdict.behavesAsAWS() {
 			r.discardShared(st, resp, keptVars) // the request may have changed the shared keys that it used
 			return worst, nil
 		}
@@ -336,9 +340,9 @@ func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, 
 	return "", nil
 }
 
-// createShared creates a shared fixture key and defines its variables. The state argument is a
-// variable suffix that selects the enabled, disabled or pending-deletion variant. If a setup step
-// fails, it returns the reason.
+// createShared creates a fixture key that several test cases share, and defines its variables. state
+// selects the variant and is the suffix of their names: "" for an enabled key ($key), "Off" for a disabled
+// one ($keyOff), or "Dying" for one that is pending deletion. If a setup step fails, it returns the reason.
 func (r *runner) createShared(ctx context.Context, key *sharedKey, state string) (failure string, err error) {
 	// The steps define the key's variables without the suffix, so they run on a copy.
 	outer := r.vars
@@ -352,8 +356,8 @@ func (r *runner) createShared(ctx context.Context, key *sharedKey, state string)
 		if err != nil {
 			return "", err
 		}
-		if found.Verdict != AsAWS && found.Verdict != OtherWords {
-			failure = st.operation + ": " + found.Here
+		if !found.Verdict.behavesAsAWS() {
+			failure = st.operation + ": " + found.Here // Here describes the actual response
 			break
 		}
 	}
@@ -369,7 +373,7 @@ func (r *runner) createShared(ctx context.Context, key *sharedKey, state string)
 	if failure != "" {
 		return failure, nil
 	}
-	for _, name := range key.defines {
+	for _, name := range key.defines { // copy each variable back, now with the suffix
 		for _, part := range []string{"", ".id", ".arn"} {
 			r.vars.copyFrom(name+state+part, defined, name+part)
 		}
@@ -453,7 +457,8 @@ func (r *runner) step(ctx context.Context, st step) (resp endpoint.Response, res
 			return resp, result, err
 		}
 		result = r.evaluate(st, resp)
-		stale := result.Verdict == Otherwise && r.mayBeStale(resp, input)
+		mismatch := result.Verdict == Otherwise
+		stale := mismatch && r.mayBeStale(resp, input)
 		final := result.Verdict == AsAWS || result.Verdict == NotThere // a match, or an unimplemented operation
 		retry := !final && (hasUntil || stale)
 		if !retry || time.Since(start) > r.Patience {
@@ -469,10 +474,12 @@ func (r *runner) step(ctx context.Context, st step) (resp endpoint.Response, res
 	for _, s := range st.saved {
 		v, ok := language.At(resp.Output, s.path)
 		if !ok {
-			return resp, Result{Verdict: Otherwise, AWS: s.path + " exists", Here: language.Show(resp.Output, nil)}, nil
+			expected, actual := s.path+" exists", language.Show(resp.Output, nil)
+			return resp, Result{Verdict: Otherwise, AWS: expected, Here: actual}, nil
 		}
+		// A variable has one value for requests and one for assertions. They differ only for a key.
 		r.vars.set(s.name, v, v)
-		if id, isText := v.(string); isText && r.ids[id] != "" { // a key that this run created
+		if id, isText := v.(string); isText && r.ids[id] != "" { // a key of this run: assertions expect its ARN
 			r.bindKey(s.name, id, r.ids[id])
 		}
 	}

@@ -209,7 +209,7 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 		}
 		for stored, err := range leader.Records(ctx, cursor.seq+1) {
 			if err != nil {
-				// Do not retry the records from before monitoring started: they may have been archived.
+				// Skip the records up to cursor.start next time: they precede the monitor, and may be archived.
 				cursor.seq = max(cursor.seq, cursor.start)
 				return err
 			}
@@ -221,8 +221,9 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 			m.markBypasses(region.Name, cursor, record)
 		}
 	}
-	// since is a lower bound on the commit time of the unread records. It stays one read behind, because
-	// a new leader may not have applied every committed record.
+	// cursor.since is a lower bound on the commit time of the unread records, at which their marks will
+	// start. It is the start of the previous read, not of this one, because a new leader may not have
+	// applied every committed record yet.
 	cursor.since = cursor.lastRead
 	cursor.lastRead = began
 	return nil
@@ -241,9 +242,9 @@ func (m *monitor) cursor(region string, head control.Status) *logCursor {
 
 // markBypasses adds a mark to the recording for each key or alias that a client changed in this log
 // record without going through the gateway, so that the checkers can allow for the write. Its exact time
-// is unknown, so the mark lasts from cursor.since until now.
+// is unknown, so the mark lasts from cursor.since, the earliest time of the record's commit, until now.
 func (m *monitor) markBypasses(region string, cursor *logCursor, record *eventlog.Record) {
-	foreign := m.foreignWrites(record) // operation names, by request ID
+	foreign := m.foreignWrites(record) // the operations that this gateway did not forward, by request ID
 	if len(foreign) == 0 {
 		return
 	}
@@ -268,7 +269,7 @@ func (m *monitor) markBypasses(region string, cursor *logCursor, record *eventlo
 			continue
 		}
 		duringRecording := m.noteBypass(cursor, e.Key)
-		if !duringRecording {
+		if !duringRecording { // an older write is part of the state with which the recording begins
 			continue
 		}
 		last = mark

@@ -70,10 +70,10 @@ type CheckResult struct {
 // maxProblems limits the number of problems that Check reports for one log.
 const maxProblems = 20
 
-// Check verifies the hash chain of the audit log in dir and reports edited, dropped or reordered
-// records. It also compares the log with heads, which other nodes stored earlier, to detect truncation
-// or a complete rewrite. Each record holds its sequence number and the hash of the previous line.
-// Findings go in c.Problems; err is only for I/O failures.
+// Check verifies the hash chain of the audit log in dir, in which each record holds its sequence number
+// and the hash of the previous line. It reports edited, dropped or reordered records. To detect truncation
+// or a complete rewrite, it also compares the log with heads: the numbers and hashes of records that were
+// once the last, which other nodes stored. Findings go in c.Problems; err is only for I/O failures.
 func Check(dir string, heads []Head) (c CheckResult, err error) {
 	existing, err := fileNumbers(dir)
 	if err != nil {
@@ -103,7 +103,7 @@ func Check(dir string, heads []Head) (c CheckResult, err error) {
 			switch {
 			case number == 0 && tip.number > 0 && json.Valid(line):
 				problem("a record after record %d has no sequence number", tip.number)
-			case number == 0: // a torn or pre-chaining record; the next record's hash covers it
+			case number == 0: // cut off by a crash, or older than the chain; the next record's hash covers it
 			case tip.number > 0 && number != tip.number+1:
 				problem("record %d follows record %d", number, tip.number)
 			case havePrev && previous != tip.previous():

@@ -256,7 +256,7 @@ func (r *recorder) messageOf(c *Call) string {
 // "meridian" links it into the hash chain with a sequence number and the previous line's hash. append
 // then advances r.end, the tip of that chain.
 func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
-	o, config := object{b}, r.config
+	o, config := object{b}, r.config // o appends JSON to b; its method text omits an empty value
 	o.begin("")
 	o.text("eventVersion", eventVersion)
 	o.raw("userIdentity", e.identity)
@@ -291,19 +291,19 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	o.begin("")
 	o.text("node", config.Node)
 	o.text("injected", e.injected)
-	if e.omitted != nil {
+	if e.omitted != nil { // parameters that CloudTrail leaves out of its own field
 		o.raw("requestParameters", e.omitted)
 	}
 	o.number("timeMillis", e.at)
 	r.end.number++
 	o.number("number", int64(r.end.number))
-	if r.end.last != [32]byte{} {
+	if r.end.last != [32]byte{} { // the first record has no predecessor
 		o.name("previous")
 		o.b = append(hex.AppendEncode(append(o.b, '"'), r.end.last[:]), '"')
 	}
 	o.end()
 	o.end()
-	r.end.last = sha256.Sum256(o.b[len(b):])
+	r.end.last = sha256.Sum256(o.b[len(b):]) // this record only, without its newline
 	return append(o.b, '\n')
 }
 

@@ -49,12 +49,13 @@ func (n *Node) auditEvents(ctx context.Context) {
 	}
 	defer save()
 	for {
-		// Skip the scan if no auditable record is pending. The position is read first, because a record
-		// updates lastAuditable before it counts as applied.
+		// lastAuditable is the newest record with an event to audit. If that is done, skip all applied records.
+		// Read applied first: a record sets lastAuditable before it counts as applied, so none is missed.
 		applied := n.store.Applied().Seq
 		if n.lastAuditable.Load() < from {
 			from = max(from, applied+1)
 		}
+		// history yields the stored log records from that one on.
 		for stored := range n.history(ctx, from, n.warnNotAudited) {
 			for _, e := range n.eventsOf(stored) {
 				n.audit.NoteEvent(e)

@@ -12,7 +12,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 )
 
-// Check returns the report of `meridian check` for the recording in the named file.
+// Check returns the HTML report of `meridian check` for h, the recording in the named file, with the
+// verdicts of the consistency checkers. Its sections are the failed requests, a timeline, the checkers'
+// results, all requests, and the marks (annotations such as faults). Empty sections are left out.
 func Check(name string, h *history.History, verdicts []clients.Verdict) *report.Page {
 	r := NewRequests(h)
 	p := NewPage("Consistency check", verdicts)
@@ -22,18 +24,23 @@ func Check(name string, h *history.History, verdicts []clients.Verdict) *report.
 	}
 	p.Facts = report.Facts{{Name: "Recording", Value: name}, {Name: "Cluster", Value: h.Header.Cluster}}
 
-	rejections := collapsedList("Each request that was rejected", r.byResult[rejected])
-	if failed := slices.Concat(r.Failures(), r.Rejections(), r.FailureList(), rejections); len(failed) > 0 {
-		p.Add("Failed requests", failed...)
+	// A rejection is an ordinary API error about the parameters, permissions or key state. Any other error is
+	// a failure, which an injected fault may or may not explain. Both kinds are summarized, and then listed.
+	summaries := slices.Concat(r.Failures(), r.Rejections())
+	eachFailure := r.FailureList()
+	eachRejection := collapsedList("Each request that was rejected", r.byResult[rejected])
+	if blocks := slices.Concat(summaries, eachFailure, eachRejection); len(blocks) > 0 {
+		p.Add("Failed requests", blocks...)
 	}
 	switch {
-	case len(r.all) > maxTimeline:
+	case len(r.all) > maxTimeline: // too many to draw one by one, so plot aggregates
 		p.Add("Requests over time", r.Plots()...)
 	case len(r.all) > 0:
+		const origin, unit = 0, time.Second // of the time axis
 		p.Add("Requests over time", report.Plot{
 			Title: "Faults, and each request from start to response",
 			X:     r.Window.Axis(),
-			Lanes: slices.Concat(r.Lanes(), requestLanes(r.all, 0, time.Second)),
+			Lanes: slices.Concat(r.Lanes(), requestLanes(r.all, origin, unit)),
 		})
 	}
 	p.Sections = append(p.Sections, Checkers(verdicts))

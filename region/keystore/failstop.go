@@ -10,8 +10,8 @@ import (
 )
 
 // failStopFS is a file system that exits the process on the first I/O error, before Pebble sees it.
-// Pebble would retry some errors, which is unsafe after a failed fsync, and panic on others. Errors
-// are returned normally until Open arms it.
+// Pebble would retry some errors, which is unsafe after a failed fsync, and panic on others. Until
+// Open arms it, only a failed sync is fatal, so that Open can explain other errors.
 type failStopFS struct {
 	vfs.FS
 	armed atomic.Bool
@@ -25,6 +25,15 @@ func (fs *failStopFS) check(err error) error {
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, os.ErrNotExist) || errors.Is(err, os.ErrExist) {
 		return err
+	}
+	return fs.fatal(err)
+}
+
+// checkSync treats the error of a sync as fatal. That cannot wait for arming: while the database opens, Pebble
+// flushes in a background goroutine, which panics if the sync of a directory fails.
+func (fs *failStopFS) checkSync(err error) error {
+	if err == nil {
+		return nil
 	}
 	return fs.fatal(err)
 }
@@ -88,10 +97,10 @@ func (f *failStopFile) WriteAt(b []byte, at int64) (int, error) {
 	return n, f.fs.check(err)
 }
 
-func (f *failStopFile) Sync() error     { return f.fs.check(f.File.Sync()) }
-func (f *failStopFile) SyncData() error { return f.fs.check(f.File.SyncData()) }
+func (f *failStopFile) Sync() error     { return f.fs.checkSync(f.File.Sync()) }
+func (f *failStopFile) SyncData() error { return f.fs.checkSync(f.File.SyncData()) }
 
 func (f *failStopFile) SyncTo(length int64) (bool, error) {
 	full, err := f.File.SyncTo(length)
-	return full, f.fs.check(err)
+	return full, f.fs.checkSync(err)
 }

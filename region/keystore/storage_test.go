@@ -77,6 +77,47 @@ func TestStorageFails(t *testing.T) {
 	}
 }
 
+// TestSyncFailsDuringOpen fails each sync of Open in turn. Pebble panics in a background goroutine if it sees
+// the error of a directory's sync.
+func TestSyncFailsDuringOpen(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	open(t, mem).Apply(history(20, 50))
+	for failAt := int64(1); ; failAt++ {
+		var syncs atomic.Int64
+		disk := mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(0, 0))})
+		cfg := config(errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			isSync := op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData
+			if isSync && syncs.Add(1) == failAt {
+				return syscall.EIO
+			}
+			return nil
+		})))
+		exits, returned := make(chan error, 1), make(chan error, 1)
+		cfg.Fatal = func(err error) {
+			exits <- err
+			select {} // block forever to mimic os.Exit; this leaks the goroutine
+		}
+		go func() {
+			s, err := Open(cfg)
+			if err == nil {
+				err = s.Close()
+			}
+			returned <- err
+		}()
+		select {
+		case err := <-exits:
+			if !errors.Is(err, syscall.EIO) {
+				t.Errorf("sync %d: fatal %v", failAt, err)
+			}
+		case err := <-returned:
+			if err != nil || failAt == 1 || syncs.Load() >= failAt {
+				t.Errorf("sync %d of %d failed without an exit, and Open returned %v", failAt, syncs.Load(), err)
+			}
+			return
+		}
+	}
+}
+
 // applyUntilFailure applies enough data to hit an injected disk failure.
 func applyUntilFailure(s *Store) {
 	from := s.Applied().Index

@@ -128,9 +128,32 @@ func (n *Net) ephemeralPort() int {
 const ConnectTimeout = 2 * time.Minute
 
 // DialContext implements network.Network. The connection is refused if nothing listens on addr or if h
-// itself has ended. A dial to a host that lost power hangs until ctx is done or ConnectTimeout passes.
+// itself has ended. A dial to a host that lost power is retransmitted with exponential backoff, as Linux does
+// with a SYN, until the host is back, ctx is done or ConnectTimeout passes.
 func (h *Host) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
-	n, addr := h.net, h.resolve(addr)
+	addr = h.resolve(addr)
+	remaining := ConnectTimeout
+	for backoff := time.Second; remaining > 0; backoff *= 2 {
+		conn, err := h.connect(ctx, addr)
+		if !errors.Is(err, errPoweredOff) {
+			return conn, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, opError("dial", addr, ctx.Err())
+		case <-time.After(min(backoff, remaining)):
+		}
+		remaining -= backoff
+	}
+	return nil, opError("dial", addr, syscall.ETIMEDOUT)
+}
+
+var errPoweredOff = errors.New("the host has no power")
+
+// connect makes one attempt to connect to the resolved address addr. It returns errPoweredOff if a real
+// attempt would get no response.
+func (h *Host) connect(ctx context.Context, addr string) (net.Conn, error) {
+	n := h.net
 	n.mu.Lock()
 	l, poweredOff := n.ports[addr], n.poweredOff[addr] != nil
 	if h.ended || l == nil {
@@ -139,12 +162,7 @@ func (h *Host) DialContext(ctx context.Context, _, addr string) (net.Conn, error
 		if refused {
 			return nil, opError("dial", addr, syscall.ECONNREFUSED)
 		}
-		select {
-		case <-ctx.Done():
-			return nil, opError("dial", addr, ctx.Err())
-		case <-time.After(ConnectTimeout):
-			return nil, opError("dial", addr, syscall.ETIMEDOUT)
-		}
+		return nil, errPoweredOff
 	}
 	from := tcpAddr(net.JoinHostPort("127.0.0.1", strconv.Itoa(n.ephemeralPort())))
 	outbound, inbound := newStream(&l.host.rate), newStream(&h.rate) // each has its receiver's bandwidth limit

@@ -128,6 +128,30 @@ func TestPowerOff(t *testing.T) {
 	})
 }
 
+// TestDialOutlastsPowerLoss checks that a pending dial is retransmitted, as a TCP SYN is.
+func TestDialOutlastsPowerLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, _, dialer, server := pair(t)
+		server.PowerOff()
+		began := time.Now()
+		_, err := dialer.DialContext(t.Context(), "tcp", addr)
+		if !errors.Is(err, syscall.ETIMEDOUT) || time.Since(began) != memnet.ConnectTimeout {
+			t.Errorf("dial while the host is off: %v after %v", err, time.Since(began))
+		}
+		time.AfterFunc(2*time.Second, func() {
+			if _, err := server.Restart().Listen(addr); err != nil {
+				t.Error(err)
+			}
+		})
+		began = time.Now()
+		_, err = dialer.DialContext(t.Context(), "tcp", addr)
+		if err != nil || time.Since(began) != 3*time.Second {
+			t.Errorf("dial across a reboot: %v after %v, want a connection at the second retransmission",
+				err, time.Since(began))
+		}
+	})
+}
+
 // TestBandwidthLimit checks that data arrives at the configured rate.
 func TestBandwidthLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -27,6 +28,8 @@ func main() {
 	}
 }
 
+var overlayFlag = regexp.MustCompile(`^--?overlay(=|$)`)
+
 // overlay is the file format of the go command's flag -overlay.
 type overlay struct{ Replace map[string]string }
 
@@ -35,10 +38,6 @@ type overlay struct{ Replace map[string]string }
 func run(args []string) error {
 	if len(args) == 0 {
 		return errors.New("usage: simgo build|test [-overlay FILE] [FLAGS] PACKAGES")
-	}
-	// The go command obeys only the last -overlay, so one that is not merged would drop the patch.
-	if slices.ContainsFunc(args, func(arg string) bool { return strings.Contains(arg, "-overlay=") }) {
-		return errors.New("write -overlay FILE without the equals sign")
 	}
 	out, err := exec.Command("go", "env", "GOROOT", "GOVERSION").Output()
 	if err != nil {
@@ -60,6 +59,10 @@ func run(args []string) error {
 			return err
 		}
 		args = slices.Delete(args, i, i+2)
+	}
+	// The go command obeys only the last -overlay, so another one would drop the patch.
+	if slices.ContainsFunc(args, overlayFlag.MatchString) {
+		return errors.New("write -overlay FILE once, with one dash and without an equals sign")
 	}
 
 	temp, err := os.MkdirTemp("", "simgo-")

@@ -48,9 +48,10 @@ func TestUnsupportedGo(t *testing.T) {
 }
 
 func TestOverlayCannotReplacePatch(t *testing.T) {
-	err := run([]string{"build", "-overlay=missing.json"})
-	if err == nil || !strings.Contains(err.Error(), "-overlay FILE") {
-		t.Errorf("got %v, want the supported form", err)
+	for _, args := range [][]string{{"build", "-overlay=missing.json"}, {"build", "--overlay", "missing.json"}} {
+		if err := run(args); err == nil || !strings.Contains(err.Error(), "-overlay FILE") {
+			t.Errorf("%q: got %v, want the supported form", args, err)
+		}
 	}
 }
 

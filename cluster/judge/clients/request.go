@@ -217,9 +217,10 @@ func (a *analysis) mayRepeat(r *request) bool {
 // mergeAttempts merges the attempts of one write into the first successful one. It backdates that one's
 // start, because the response may be the cached result of an earlier attempt.
 //
-// Rejected attempts stay as they are. Each other attempt gets an entry in replaced: nil if the Region must
-// have deduplicated it, or else a copy with an unknown outcome. A deduplicated attempt that returned a
-// different result is reported as a violation.
+// Nothing is merged if no attempt succeeded, or if a fault rule turned deduplication off. Otherwise, rejected
+// attempts stay as they are, and each other one gets an entry in replaced: nil if the Region must have
+// deduplicated it, or else a copy with an unknown outcome. A deduplicated attempt that returned a different
+// result is reported as a violation.
 func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*request) {
 	firstOK := slices.IndexFunc(group, (*request).ok)
 	// The fault rule lost-response makes the Region execute a retry again.
@@ -235,7 +236,8 @@ func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*reques
 		}
 	}
 	applied.Entry = &backdated
-	applied.floor = backdated.Start // a request counts as linearizable only if its floor equals its start
+	// floor is the earliest time whose state the response may show. For a write, that is its start.
+	applied.floor = backdated.Start
 	for _, r := range group {
 		if r == applied || r.Outcome == history.Fault {
 			continue
@@ -248,7 +250,7 @@ func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*reques
 		// restore.
 		late := time.Duration(r.End-backdated.Start) >= retryWindow
 		if late || a.mayJump(span) || len(a.restores) > 0 {
-			r.skip("the write was retried too late to be recognized")
+			r.skip("the Region may have forgotten the write before its retry")
 			replaced[r] = r.uncertain()
 			continue
 		}

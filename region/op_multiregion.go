@@ -24,9 +24,9 @@ func (w *writer) replicateKey(
 	if err != nil {
 		return nil, err
 	}
-	// The replica Region authorizes the client too, so encode the client's identity, as not yet
-	// authorized.
-	remoteCaller, err := w.remoteCaller(call, false)
+	// The replica Region must authorize the client too, so encode the client's identity for it.
+	const alreadyAuthorized = false
+	remoteCaller, err := w.remoteCaller(call, alreadyAuthorized)
 	if err != nil {
 		return nil, err
 	}

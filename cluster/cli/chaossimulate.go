@@ -146,7 +146,7 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	if err := checkSimulateFlags(cmd, flags); err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
-	settings, err := simulationSettings(cmd, o) // err is checked below, unless --replay replaces the trial
+	settings, err := simulationSettings(cmd, o) // cannot fail with --replay, which excludes those flags
 	trial := settings.Trial(o.Seed)
 	if flags.replay != "" {
 		trial, err = readTrial(flags.replay)

@@ -24,8 +24,8 @@ var runName = regexp.MustCompile(`^(alias/)?` + prefix + `[0-9a-f]{8}\b`)
 // error lists everything that may remain.
 func Clean(ctx context.Context, e endpoint.Endpoint, o Options) (keys int, err error) {
 	r := newRunner(e, o)
-	// Without named Regions, look for two that respond. With them, one response is enough to show
-	// that the endpoint is up; all of them are then scanned, so that a failing one is reported.
+	// Without named Regions, a run uses the first two that respond, so find the same two. With them, one
+	// response is enough to show that the endpoint is up; all are then scanned, so that a failing one is reported.
 	limit := 2
 	if len(r.Regions) > 0 {
 		limit = 1
@@ -37,9 +37,12 @@ func Clean(ctx context.Context, e endpoint.Endpoint, o Options) (keys int, err e
 	if len(r.Regions) == 0 {
 		r.Regions = regions
 	}
+	// scan lists what it finds in r.created, as if this runner had created it, so that the cleanup of a normal
+	// run applies.
 	var left []string
 	for _, region := range r.Regions {
-		left = append(left, r.scan(ctx, region)...)
+		unexamined := r.scan(ctx, region)
+		left = append(left, unexamined...)
 	}
 	keys, more := r.removeAll(ctx, r.created.resources)
 	left = append(left, more...)

@@ -119,13 +119,13 @@ func New(c Config) *Door {
 		network:      network.Or(c.Network),
 		dir:          c.Dir,
 		extraRoutes:  c.Also,
-		log:          slog.New(seldom.Handler(c.Log.Handler())),
+		log:          slog.New(seldom.Handler(c.Log.Handler())), // rate-limits repeated lines
 		tracer:       c.Tracer,
 		console:      c.Console,
 		newRequestID: c.RequestID,
 		startRegions: c.StartRegions,
 		reloads:      make(chan chan struct{}),
-		near:         c.Near,
+		near:         c.Near, // the nodes in this process
 		regions:      make(map[string]*pool),
 		recorder:     newRecorder(c.File.ID),
 		metrics:      newProxyMetrics(c.Version),
@@ -140,17 +140,19 @@ func New(c Config) *Door {
 			attemptTimeout:    6 * time.Second,
 			keygenTimeout:     28 * time.Second,
 			readyWait:         3 * time.Second,
-			sticky:            100 * time.Millisecond,
+			sticky:            100 * time.Millisecond, // how long requests keep to one node of a host
 		},
 	}
 	d.initFaults(c)
+	// Other AWS services, such as S3, are forwarded to another emulator. The proxy for them sends its own KMS
+	// requests through this gateway, so that fault rules and the request log apply.
 	if proxy, ok := c.OtherServices.(*stack.Proxy); ok {
 		proxy.SetKMS(serviceCalls{d})
 	}
 	if c.OtherServices != nil {
 		d.otherServices = d.rejectCrossSite(c.OtherServices.ServeHTTP)
 	}
-	d.unsignedRegion = c.UnsignedRegion
+	d.unsignedRegion = c.UnsignedRegion // receives requests without a signature, which name no Region
 	d.extraPort = c.ExtraPort
 	if d.newRequestID == nil {
 		d.newRequestID = uuid.NewString
@@ -160,6 +162,7 @@ func New(c Config) *Door {
 			d.regions[r.Name] = newPool(r, d.dial, c.Near)
 		}
 	}
+	// Regions that start on demand come and go, so they have a list of their own, which setOnDemand updates.
 	d.onDemand.Store(new([]*pool))
 	d.setOnDemand(c.File)
 	return d

@@ -158,8 +158,8 @@ func RecoveryPeers(region string, peers []string, r *Record) []string {
 }
 
 // adopt applies a received key record (a multi-Region key's replicated state) during recovery from log
-// loss. Unlike receiveRecord, it accepts records that the local Region itself wrote, and neither takes
-// over as primary nor agrees to do so.
+// loss. Unlike receiveRecord, it accepts records that the local Region itself wrote. It ignores a handoff (an
+// UpdatePrimaryRegion in progress) to this Region, which must not become the primary from incomplete state.
 //
 // Recovery waits for a response from every other Region. If the record shows that the primary's term
 // (tenure) has changed, the responses so far no longer count, and every Region is queried again.
@@ -179,7 +179,9 @@ func (d *decision) adopt(c *ReceiveRecord) {
 	switch {
 	case d.survives(r): // the key exists here, and still does under the new record
 		d.acceptRecord(c)
-		if d.local.Updating { // leave the state Updating; resume reconsiders any handoff that is still pending
+		// The key is Updating if it agreed to a handoff, which the new record may have ended. Thawed clears
+		// that state. When recovery ends, the key responds again to any handoff that is still pending.
+		if d.local.Updating {
 			d.emit(Thawed{})
 		}
 	case m != nil && !m.Gone && d.local.Inc.Less(m.Inc): // the record adds a replica here

@@ -89,7 +89,8 @@ func (p *planner) planFor(t reflect.Type) *plan {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		switch {
-		case !f.IsExported(), f.Type == reflect.TypeFor[[]byte](): // neither shown nor redacted
+		case !f.IsExported():
+		case f.Type == reflect.TypeFor[[]byte](): // never shown, and no error message quotes a blob
 		case p.recorded[f.Name]:
 			m := member{field: i, name: strings.ToLower(f.Name[:1]) + f.Name[1:]}
 			if isRequest {

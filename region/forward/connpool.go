@@ -83,8 +83,8 @@ type pooledConn struct {
 }
 
 // Exchange sends r with the given body and extra headers, and reads the whole response into a. sent
-// is false only if the node cannot have received any of the request. After an error, a may hold a
-// partial response.
+// is false only if the request is safe to send elsewhere: the node cannot have received any of it, or it is
+// a GET. After an error, a may hold a partial response.
 //
 // If Exchange has to dial, or the response takes over 100 ms, it lets other requests run by calling
 // httpserver.ReleaseSlot on ctx.

@@ -132,6 +132,7 @@ func Parse(text []byte, region string) (Profile, error) {
 				r.Fail(n, "the rate of %q must be between 0 and %d requests per second", name, int(maxRate))
 				return
 			}
+			// SM2 is missing from known because it shares the ECC quota, unless a profile sets it.
 			if _, ok := known[Quota(name)]; !ok && Quota(name) != SM2 {
 				r.Fail(n, "unknown quota %q; valid quotas are %s", name, names(known))
 			}

@@ -126,7 +126,7 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	if r.cluster == nil {
 		place := r.Cluster
 		place.Dir, place.Note = r.dir, r.Note
-		r.cluster, _, err = chaos.StartCluster(ctx, place) // the janitor stops it
+		r.cluster, _, err = chaos.StartCluster(ctx, place) // the janitor stops it, even if this process is killed
 		if err != nil {
 			return err
 		}

@@ -161,6 +161,19 @@ func TestNodeIDIsDeliveredToOneProcess(t *testing.T) {
 	})
 }
 
+func TestJoinAsRecoveryEnds(t *testing.T) {
+	inCluster(t, "1 2@"+machineA, func(t *testing.T, c *fakeCluster) {
+		m, dropped := c.manager(), c.node(2)
+		must(t, os.MkdirAll(datadir.NodeStaging(c.dir, east), 0o700))
+		c.edit(func(r *layout.Region) { r.Nodes = r.Nodes[:1] })
+		c.stop(1)
+		resp, err := m.HandleJoin(t.Context(), JoinRequest{Region: east, Host: machineA, Has: dropped.ID})
+		if err == nil {
+			t.Errorf("the machine keeps the node %s, which the recovery dropped", resp.Node)
+		}
+	})
+}
+
 func TestHandleJoin(t *testing.T) {
 	const remote = "1 2@" + machineA + " 3"
 	for _, tc := range []struct {

@@ -197,20 +197,24 @@ func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (resp JoinRes
 		return resp, fmt.Errorf("the cluster has no Region %.80q: choose one with --region", req.Region)
 	}
 	if req.Has != "" { // the machine already has a node, and keeps it if the Region still lists it
-		listed := slices.IndexFunc(region.Nodes, func(n layout.Node) bool { return n.ID == req.Has })
-		// A recovery that drops this node may be in progress. It would have a staging directory and hold
-		// the Region's lock, so probe the lock and let the machine retry if it is taken.
+		// A recovery that drops this node may be in progress. It would have a staging directory and hold the
+		// Region's lock, so the machine must retry if the lock is taken. Otherwise the recovery has ended, and
+		// locking reloads m.File with its result.
 		if datadir.Exists(datadir.NodeStaging(m.Dir, region.Name)) {
 			unlock, err := m.tryLockRegion(region.Name)
 			if err != nil {
 				return resp, err
 			}
 			unlock()
+			region, _ = m.File.Region(req.Region)
 		}
+		listed := slices.IndexFunc(region.Nodes, func(n layout.Node) bool { return n.ID == req.Has })
 		if listed >= 0 {
 			return JoinResponse{Node: region.Nodes[listed].Name}, nil
 		}
 	}
+	// A prepared node is a Raft member whose files wait here for its machine. They may go to only one joining
+	// process, which req.Attempt identifies.
 	existing, found := remoteNodeAt(region, req.Host)
 	prepared := found && m.canDeliver(existing, req.Attempt)
 	if region.Bootstrapped && !prepared { // a new node needs a Raft membership change, and so a leader

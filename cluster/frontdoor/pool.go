@@ -156,14 +156,16 @@ func (d *Door) Watch(ctx context.Context) {
 // applyCluster updates the routing table to match file. It stops the readiness probes of the Regions and
 // nodes that are gone, and starts a goroutine in probes for each new node.
 func (d *Door) applyCluster(ctx context.Context, file *layout.Cluster, probes *sync.WaitGroup) {
+	// Only Regions that started on demand can be removed, by a reset.
 	removedRegions := d.setOnDemand(file)
 	for _, p := range removedRegions {
 		for _, b := range p.nodes() {
 			b.stopProbes()
 		}
 	}
-	d.followLock()                              // delay requests while `meridian up` is seeding the cluster
-	d.rotateNodes.Store(file.Consistency != "") // so that clients can observe stale reads
+	d.followLock() // delay requests while `meridian up` holds the file lock for seeding the cluster
+	// With `up --consistency`, use another node for each request, so that clients can observe stale reads.
+	d.rotateNodes.Store(file.Consistency != "")
 	for _, r := range file.Regions {
 		p := d.pool(r.Name)
 		if p == nil { // still starting on demand, or added in a way that needs a restart

@@ -190,7 +190,7 @@ func (m *monitor) poll(ctx context.Context) (unread []string) {
 
 // readLog reads a Region's new log records from its leader and advances the Region's cursor. For each
 // write that bypassed the gateway, and is therefore missing from the recording, it adds a mark to the
-// recording.
+// recording: an interval of time in which the checkers must allow for an unseen write.
 func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.Region) error {
 	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
 	defer cancel()
@@ -209,7 +209,8 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 		}
 		for stored, err := range leader.Records(ctx, cursor.seq+1) {
 			if err != nil {
-				// Skip the records up to cursor.start next time: they precede the monitor, and may be archived.
+				// The records up to cursor.start were in the log before the monitor started. They rarely
+				// matter, and reading them fails for good if they are archived, so skip them next time.
 				cursor.seq = max(cursor.seq, cursor.start)
 				return err
 			}

@@ -47,7 +47,7 @@ func (s *Scenario) Parts() []Part {
 			parts = append(parts, Part{
 				Line:    st.line,
 				Says:    prose.text,
-				Answers: prose.answers,
+				Answers: prose.answers, // the choices, if the text is a question
 				Right:   prose.correct,
 				Because: prose.because,
 				Look:    trimDollars(prose.focus),
@@ -62,7 +62,7 @@ func (s *Scenario) Parts() []Part {
 				Line:  st.line,
 				Says:  "Your turn: " + lowerFirst(task.text) + ".",
 				Next:  label,
-				Yours: true,
+				Yours: true, // the viewer performs the steps
 				Look:  focusOf(task.steps[0].action),
 			})
 			for _, inner := range task.steps {
@@ -83,7 +83,9 @@ func (s *Scenario) Parts() []Part {
 		}
 		page.add(st)
 	}
-	for i := range parts { // a part without an action, such as a question, reuses the next part's button label
+	// A page without an action, such as a question, has nothing to name the button that leads to it. Name the
+	// action that the page asks about, which is that of the following page.
+	for i := range parts {
 		if parts[i].Next == "" && i+1 < len(parts) {
 			parts[i].Next = parts[i+1].Next
 		}

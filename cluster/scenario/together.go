@@ -288,8 +288,9 @@ func (t *togetherAction) config(ctx context.Context, r *runner) (c modelcheck.Co
 	return c, nil
 }
 
-// members returns the key's state in each Region that has it, or an error if the model cannot
-// represent that state.
+// members returns the key's state in each Region that has it. That is the starting state from which the
+// model checker explores the concurrent requests of a `together` block. The model starts without messages in
+// flight, so the Regions must have converged. Each unmodeled error says what the model needs, and what was found.
 func (t *togetherAction) members(ctx context.Context, r *runner) (map[string]control.KeyState, error) {
 	if id, _ := r.vars[t.key].(string); !arn.ValidKeyID(id) || !arn.IsMultiRegion(id) {
 		return nil, unmodeled("the key ID of a multi-Region key", "%s is %v", t.key, r.vars[t.key])

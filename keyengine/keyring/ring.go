@@ -97,8 +97,8 @@ func New(clusterID, region string, rand io.Reader) (*Ring, error) {
 	})
 }
 
-// assemble completes a Ring, the Region's secret keys, whose names and seeds are set. It validates the
-// names and derives the Ed25519 signing key, the NATS credential (nkey) and, if necessary, the tree of
+// assemble completes a Ring, the Region's secret keys, whose cluster ID, Region and seeds are set. It validates
+// the first two and derives the Ed25519 signing key, the NATS credential (nkey) and, if necessary, the tree of
 // key-encryption keys. The private keys are captured in closures, so that fmt cannot print them.
 func assemble(r *Ring) (*Ring, error) {
 	if err := checkNames(r.clusterID, r.region); err != nil {
@@ -128,7 +128,8 @@ func assemble(r *Ring) (*Ring, error) {
 	if r.tree == nil { // the tree of key-encryption keys was not loaded from a keystore
 		r.tree, err = treeFromMaster(r.master)
 	}
-	// An ephemeral cipher wraps new key material until it has a key-encryption key of its own.
+	// Each key material gets a key-encryption key of its own when it is stored. Until then, it is held in memory
+	// under a random key, the transit cipher, which is created at first use.
 	r.transit = sync.OnceValues(newTransit)
 	return r, err
 }

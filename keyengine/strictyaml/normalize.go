@@ -74,7 +74,7 @@ func toSpaces(runes []rune) {
 
 // line repairs the next line of a YAML file in place and returns it. It replaces the no-break spaces
 // that serve as indentation with ordinary ones, and keeps those that are text of a scalar continued
-// from the previous line. Outside block scalars (| and >), tokens then repairs the rest of the line.
+// from the previous line. Outside block scalars (| and >), it calls z.tokens to repair the rest of the line.
 //
 // z holds what earlier lines left open. z.parentColumn is the column of the latest key or dash, and a
 // block or plain (unquoted) scalar continues only on lines that are indented past it.
@@ -93,7 +93,9 @@ func (z *normalizer) line(line []rune) []rune {
 		if z.blockIndent == 0 && !empty && indent > z.parentColumn {
 			z.blockIndent = indent // a block scalar's first line with text sets its indentation
 		}
-		if z.blockIndent > 0 && allSpaces >= z.blockIndent { // the line belongs to the block scalar
+		// Spaces of either kind can indent a line enough to belong to the block scalar. Those up to the
+		// scalar's own indentation are then never text, whatever indent says.
+		if z.blockIndent > 0 && allSpaces >= z.blockIndent {
 			toSpaces(line[:max(z.blockIndent, indent)])
 			return line
 		}

@@ -154,8 +154,8 @@ func (quietLogger) Fatalf(format string, args ...any) {
 // the stored state. Inconsistencies go into the Report; an error means that it could not check.
 //
 // It also checks the indexes, that exactly the key material in use is stored, and that the hash chain
-// matches witnesses, which are chain values that the Region reported earlier. past reads archived
-// records.
+// matches witnesses, which are chain values that the Region reported earlier. d defines how a log record
+// changes the state, and past reads archived records.
 func verify(db *pebble.DB, d Domain, past ArchiveReader, witnesses []ChainWitness) (Report, error) {
 	stored := reader{db, panicOnRead}
 	raw, ok := stored.Get(metaKey())
@@ -180,14 +180,16 @@ func verify(db *pebble.DB, d Domain, past ArchiveReader, witnesses []ChainWitnes
 		past:      past,
 		stored:    stored,
 		replayed:  reader{empty, panicOnRead},
-		head:      newQueueHead(d),
+		head:      newQueueHead(d), // a cache that speeds up the replay's scans
 		witnessed: map[uint64][32]byte{},
 	}
+	// The Region's life (recovery epoch) increases when it loses part of its log. The metadata has the life
+	// that the store began with, and a later log record may have raised it.
 	v.Life = m.Life
 	if l, ok := d.(LifeReporter); ok {
 		v.Life = max(v.Life, l.Life(stored))
 	}
-	for _, witness := range witnesses { // another life (recovery epoch) has a different history
+	for _, witness := range witnesses { // another life has a different history
 		if witness.Life == v.Life {
 			v.witnessed[witness.Seq] = witness.Chain
 		}

@@ -23,8 +23,7 @@ func TestCINamesEveryTestTarget(t *testing.T) {
 	named := []string{"build", "format", "check", "help", "clean", "generate", "e2e", "tools"}
 	lists := regexp.MustCompile(`(?m)^steps=\(([^)]+)\)|^ +skip_targets ".+" (.+)$`)
 	for _, list := range lists.FindAllStringSubmatch(string(script), -1) {
-		names := strings.ReplaceAll(list[1]+list[2], `"`, "")
-		named = append(named, strings.Fields(names)...)
+		named = append(named, strings.Fields(list[1]+list[2])...)
 	}
 
 	testSections, _, _ := strings.Cut(string(makefile), "##@ Distribution")

@@ -160,10 +160,11 @@ RACE_PACKAGES := ./eventlog/raftlog ./cluster/frontdoor ./cluster/internal/contr
 	./region/mux ./region/network/memnet ./replication/membus ./eventlog/memlog ./eventlog/seldom
 
 # With more than one processor, Go 1.26's race detector can crash under testing/synctest. See
-# golang/go#78156 for a similar report.
+# golang/go#78156 for a similar report. The searches of power losses and damaged files would take most of the
+# time, so they are left to `make race`.
 .PHONY: race-core
 race-core: ## run the tests of the concurrent packages under the race detector (needs a C compiler)
-	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -count=1 -timeout 20m $(RACE_PACKAGES)
+	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -count=1 -timeout 20m -skip '^Test(PowerLoss|Damage$$)' $(RACE_PACKAGES)
 	CGO_ENABLED=1 $(GOTEST) -race -cpu 1 -count=1 -run Concurrent ./cluster
 
 .PHONY: fuzz

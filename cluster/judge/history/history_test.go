@@ -275,3 +275,20 @@ func FuzzRead(f *testing.F) {
 		}
 	})
 }
+
+func TestRecorderListsUsedKeys(t *testing.T) {
+	r, err := NewRecorder(new(bytes.Buffer), Header{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var used, rejected, keyless Entry
+	used.Outcome, used.Ask.Key = OK, "used"
+	rejected.Outcome, rejected.Ask.Key = Fault, "rejected"
+	keyless.Outcome = OK
+	for _, e := range []Entry{used, rejected, keyless} {
+		r.Add(e)
+	}
+	if keys := r.Keys(); len(keys) != 1 || keys[0] != (Key{DefaultAccount, "used"}) {
+		t.Errorf("got %v, want only the key that was used", keys)
+	}
+}

@@ -103,6 +103,7 @@ type knownBackup struct {
 	pending    []regionKey
 	lost       map[regionKey]bool // keys that the backup need not recover any more
 	manual     bool               // not made by the schedule, so it never expires
+	unrecorded bool               // written just before a crash, so no record shows whose it is
 	reported   bool               // false if the command crashed before it reported success
 	gone       bool               // damaged, removed or expired
 }
@@ -257,8 +258,8 @@ func (s *backupSearch) manualBackup() {
 }
 
 // crash runs an operation and checks the files at each of its steps. It then resets the given paths
-// to their state at one of those steps, chosen at random.
-func (s *backupSearch) crash(operation func(beforeStep func(string) error), paths ...string) {
+// to their state at one of those steps, chosen at random, and returns that step's name.
+func (s *backupSearch) crash(operation func(beforeStep func(string) error), paths ...string) string {
 	var (
 		image *diskImage
 		at    string
@@ -280,6 +281,7 @@ func (s *backupSearch) crash(operation func(beforeStep func(string) error), path
 	}
 	s.t.Logf("crash at step %q", at)
 	image.writeBack(s.t)
+	return at
 }
 
 // crashedBackup kills a scheduled backup while it copies a key ring, writes a backup or applies retention.
@@ -287,7 +289,7 @@ func (s *backupSearch) crashedBackup() {
 	s.t.Log("scheduled backup that crashes")
 	s.beforeBackup(false, east, west)
 	var made []cluster.BackupInfo
-	s.crash(func(beforeStep func(string) error) {
+	step := s.crash(func(beforeStep func(string) error) {
 		s.c.SetBeforeStep(beforeStep)
 		defer s.c.SetBeforeStep(nil)
 		var err error
@@ -298,6 +300,9 @@ func (s *backupSearch) crashedBackup() {
 		if !isMissing(info.File) {
 			s.addBackup(info.File)
 		}
+	}
+	if step == "mark backup as scheduled" {
+		s.backups[len(s.backups)-1].unrecorded = true
 	}
 	s.checkFiles()
 	for _, region := range s.c.File.Names() {

@@ -155,13 +155,20 @@ func (s *backupSearch) checkUnwraps(b *knownBackup, rings []ringCopy) error {
 func (s *backupSearch) checkRetention(began time.Time) {
 	expired := func(made time.Time) bool { return began.Sub(made) > searchKeep+time.Second }
 	for _, b := range s.backups {
-		if b.from == s.searchCluster && !b.manual && expired(b.made) && !isMissing(b.file) {
+		switch {
+		case b.unrecorded:
+			if !b.gone && isMissing(b.file) {
+				s.t.Fatalf("%s was removed without a record of its owner", b.file)
+			}
+		case b.from == s.searchCluster && !b.manual && expired(b.made) && !isMissing(b.file):
 			s.t.Fatalf("%s is still there after %s", b.file, began.Sub(b.made))
 		}
 	}
-	// A twin's backups have the same cluster ID, so they may keep a key ring copy too.
-	ofTwin := func(b *knownBackup) bool { return b.clusterID == s.c.File.ID && b.from != s.searchCluster }
-	if slices.ContainsFunc(s.backups, ofTwin) {
+	// A twin's backups have the same cluster ID, so they may keep a key ring copy too, as may an unrecorded one.
+	inherited := func(b *knownBackup) bool {
+		return b.clusterID == s.c.File.ID && (b.from != s.searchCluster || b.unrecorded)
+	}
+	if slices.ContainsFunc(s.backups, inherited) {
 		return
 	}
 	for _, ring := range findRings(s.t, s.c.File.Backups.Keyring) {

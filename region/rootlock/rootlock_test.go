@@ -116,6 +116,18 @@ func TestKeyService(t *testing.T) {
 	if _, err := OpenSafe(t.Context(), safe, Secrets{}); err == nil || !strings.Contains(err.Error(), "AccessDenied") {
 		t.Errorf("with the service refusing: %v", err)
 	}
+
+	// A sealed node retries the service without an operator.
+	down = false
+	note, err := safe.Note()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	unsealer := Unsealer{Pipe: filepath.Join(dir, "unseal"), State: filepath.Join(dir, "sealed.json")}
+	if _, err := unsealer.Await(t.Context(), note, errors.New("the service is down")); err != nil {
+		t.Errorf("with the service back: %v", err)
+	}
 }
 
 func TestInvalidProvidersAreRejected(t *testing.T) {

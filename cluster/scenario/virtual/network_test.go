@@ -22,3 +22,22 @@ func TestDuplicateQueuesPacketTwice(t *testing.T) {
 		t.Errorf("%d packets were queued, want 2", added)
 	}
 }
+
+func TestHealSparesOtherLinks(t *testing.T) {
+	w, err := New(Options{Seed: 1, Regions: []string{"us-east-1", "eu-west-1", "sa-east-1"}, Nodes: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	for _, to := range []string{"eu-west-1", "sa-east-1"} {
+		if err := w.Fault(t.Context(), world.Fault{Kind: world.Partition, From: "us-east-1", To: to}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Heal(t.Context(), "us-east-1", "eu-west-1"); err != nil {
+		t.Fatal(err)
+	}
+	if len(w.faults) != 1 || w.faults[0].To != "sa-east-1" {
+		t.Errorf("got the faults %+v, want only the partition from sa-east-1", w.faults)
+	}
+}

@@ -290,7 +290,7 @@ func (t *togetherAction) config(ctx context.Context, r *runner) (c modelcheck.Co
 
 // members returns the key's state in each Region that has it. That is the starting state from which the
 // model checker explores the concurrent requests of a `together` block. The model starts without messages in
-// flight, so the Regions must have converged. Each unmodeled error says what the model needs, and what was found.
+// flight, so the Regions must have converged. An error names the required state and the actual one.
 func (t *togetherAction) members(ctx context.Context, r *runner) (map[string]control.KeyState, error) {
 	if id, _ := r.vars[t.key].(string); !arn.ValidKeyID(id) || !arn.IsMultiRegion(id) {
 		return nil, unmodeled("the key ID of a multi-Region key", "%s is %v", t.key, r.vars[t.key])

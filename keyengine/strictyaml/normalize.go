@@ -94,7 +94,7 @@ func (z *normalizer) line(line []rune) []rune {
 			z.blockIndent = indent // a block scalar's first line with text sets its indentation
 		}
 		// Spaces of either kind can indent a line enough to belong to the block scalar. Those up to the
-		// scalar's own indentation are then never text, whatever indent says.
+		// scalar's own indentation are never text, even if indent is smaller.
 		if z.blockIndent > 0 && allSpaces >= z.blockIndent {
 			toSpaces(line[:max(z.blockIndent, indent)])
 			return line

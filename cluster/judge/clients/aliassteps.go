@@ -155,7 +155,7 @@ func (a *analysis) addIndirectSteps(r *request) {
 	case r.Operation == "UpdateAlias" && r.Code == kmsapi.NotFoundException:
 		o := a.alias(r.account(), r.Region, r.Ask.Alias)
 		namesTarget := r.key != nil && !a.anyClient && !a.mayRejectName(r)
-		if o != nil && namesTarget && !r.key.mayBe(missing, window) && r.End < r.key.family.takenOver {
+		if o != nil && namesTarget && !r.key.mayBe(missing, window) && r.End < r.key.family.guaranteedUntil {
 			o.add(stepOf(r).reading(is(unset)))
 		}
 	case !r.mutating && r.key == nil && isStateError(r):

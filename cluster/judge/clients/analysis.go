@@ -87,15 +87,18 @@ func (c *conditions) after(n int) *conditions {
 // run splits requests into the histories of single objects, such as a key, an alias or a tag, and leaves
 // them in a.objects for the checkers. A request adds a step to each object that it reads or writes.
 func (a *analysis) run(requests []*request) {
+	// Normalize the requests. An SDK's retries count as one request. A write whose key or account is ambiguous
+	// gets a copy for each candidate, which may or may not have taken effect.
 	requests = a.mergeRetries(requests)
-	a.directory = newDirectory(requests)
+	a.directory = newDirectory(requests) // the key IDs and alias names in use, which give the candidates
 	a.requests = a.withPossibleCallers(a.withPossibleKeys(requests))
-	a.index()
+	a.index() // session tokens, ciphertexts, grant tokens and unrecorded writes
 
 	// Find the keys, and how each can change without a request. A family is a key in all its Regions,
 	// and a member is that key in one Region.
 	for _, r := range a.requests {
-		a.attach(r, a.resolve(r))
+		key := a.resolve(r) // nil if r does not identify one
+		a.attach(r, key)
 		a.findListedKeys(r)
 	}
 	for _, f := range a.families {
@@ -105,25 +108,32 @@ func (a *analysis) run(requests []*request) {
 		a.addKeyObjects(m)
 	}
 
-	// Add the steps. The order matters: the last passes look up an object's possible values in its
-	// timeline, which is built once and must therefore have all the writes by then.
+	a.addSteps()
+}
+
+// addSteps adds each request as a step to the history of every object, such as a key, an alias or a tag, that
+// it reads or writes.
+//
+// The order matters. The last passes look up the values that an object may have had at some time. The
+// index for that is built on first use, and must have all of the object's writes by then.
+func (a *analysis) addSteps() {
 	for _, r := range a.requests {
 		a.addKeySteps(r)
 		a.addAliasSteps(r)
-		a.addPropertySteps(r)
+		a.addPropertySteps(r) // grants, policies and tags
 	}
-	for _, m := range a.members {
+	for _, m := range a.members { // each key in each Region
 		a.addReplications(m)
 		m.addFirstPolicies()
 	}
-	for _, c := range a.collectionOrder {
+	for _, c := range a.collectionOrder { // a complete list shows that the items that it omits are absent
 		a.completeCollection(c)
 	}
-	for _, r := range a.requests {
+	for _, r := range a.requests { // errors that do not say which alias or key caused them
 		a.addIndirectSteps(r)
 		a.addReEncryptError(r)
 	}
-	for _, f := range a.families {
+	for _, f := range a.families { // the primary Region, the list of replicas, and rotation
 		a.addSharedSteps(f)
 	}
 }

@@ -114,8 +114,11 @@ func (a *analysis) reportDisagreement(f *family, property string, first, second 
 	a.report(converged, text, first, second)
 }
 
-// checkRole checks that a primary's waiting period has not begun while it still has replicas.
+// checkRole checks that the waiting period for the deletion of a primary key does not begin while it has
+// replicas. A violation shows either in one response, as a primary that is PendingDeletion and lists
+// replicas, or in two, as a replica that still responds after its primary was PendingDeletion or deleted.
 func (a *analysis) checkRole(f *family) {
+	// An old recording from the gateway (anyClient) omits forced promotions, which can break the rule.
 	if !f.multi || a.anyClient {
 		return
 	}
@@ -128,13 +131,15 @@ func (a *analysis) checkRole(f *family) {
 		}
 	}
 	for _, r := range f.requests {
-		early := r.Answer.State == "PendingDeletion" && r.Answer.Primary == r.Region && len(r.Answer.Replicas) > 0
-		if early && r.End < f.takenOver {
+		primaryIsWaiting := r.Answer.State == "PendingDeletion" && r.Answer.Primary == r.Region
+		guaranteed := r.End < f.guaranteedUntil // no restore or forced promotion has happened yet
+		if primaryIsWaiting && len(r.Answer.Replicas) > 0 && guaranteed {
 			a.report(replicated, guarantee+f.id+" is PendingDeletion in "+r.Region+" and has replicas", r)
 		}
 		if !a.showsNoReplicas(f, r) {
 			continue
 		}
+		// r shows that the primary is waiting or deleted, so no later request may find the key in another Region.
 		for _, region := range sortedKeys(lastShown) {
 			if later := lastShown[region]; region != r.Region && later.Start > r.End {
 				text := fmt.Sprintf("%s%s is %s in %s, and then still exists in %s",

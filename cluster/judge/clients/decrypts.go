@@ -73,7 +73,7 @@ func (a *analysis) mustAccept(origin, r *request) bool {
 	switch {
 	case r.End >= f.restored:
 		return false
-	case r.Region != origin.Region && (r.End >= f.takenOver || (!f.multi && a.detailed)):
+	case r.Region != origin.Region && (r.End >= f.guaranteedUntil || (!f.multi && a.detailed)):
 		return false // the Region may lack the material, or have another key with a chosen ID
 	case r.Ask.Signature != "" || r.Ask.Algorithm != "":
 		sameKey := r.key != nil && r.key.family == f && r.Operation != "ReEncrypt"

@@ -27,7 +27,7 @@ type family struct {
 	symmetric           bool  // a response has named its material, which only a symmetric key does
 	oneMaterial         bool  // no second key material was imported
 	mayLoseMaterial     int64 // from when imported material may expire, or a rotation may need another
-	takenOver           int64 // from when a restore or takeover suspends the multi-Region guarantees
+	guaranteedUntil     int64 // from when a restore or takeover suspends the multi-Region guarantees
 	restored            int64 // from when a restore may have lost key material
 	suspendable         int64 // from when a Region may reject changes until it has recovered the key
 
@@ -82,6 +82,9 @@ type directory struct {
 	acceptsChosenIDs bool // a request has succeeded with an ID that is not its key's own
 }
 
+// newDirectory indexes the key IDs and alias names in requests (Ask) and their responses (Answer): which
+// accounts used each name and created each key, which keys are multi-Region, and which IDs a response has
+// shown. The analysis uses this to decide which key a request means.
 func newDirectory(requests []*request) directory {
 	d := directory{
 		multi:    map[string]bool{},
@@ -90,29 +93,31 @@ func newDirectory(requests []*request) directory {
 		shown:    map[string]bool{},
 		meanings: map[string][]string{},
 	}
-	note := func(in map[string][]string, name, account string) {
-		if name != "" && !slices.Contains(in[name], account) {
-			in[name] = append(in[name], account)
+	addAccount := func(byName map[string][]string, name, account string) {
+		if name != "" && !slices.Contains(byName[name], account) {
+			byName[name] = append(byName[name], account)
 		}
 	}
 	for _, r := range requests {
 		for _, name := range []string{r.Ask.Key, r.Ask.Target, r.Ask.Alias, r.Answer.Key} {
-			note(d.users, name, r.account())
+			addAccount(d.users, name, r.account())
 		}
 		if r.Answer.MultiRegion {
 			d.multi[r.Answer.Key] = true
 		}
 		if r.Operation == "CreateKey" {
-			note(d.creators, r.Answer.Key, r.account())
+			addAccount(d.creators, r.Answer.Key, r.account())
 		}
 		d.shown[r.Answer.Key] = true
 		for _, id := range r.Answer.Keys {
 			d.shown[id] = true
 		}
-		for _, id := range r.Answer.Aliases {
+		for _, id := range r.Answer.Aliases { // maps each alias to its key ID
 			d.shown[id] = true
 		}
 	}
+	// A client may choose a key's ID, from which the server derives one in AWS's format. Only some servers then
+	// accept the chosen ID as a name for the key, which one successful request proves.
 	d.acceptsChosenIDs = slices.ContainsFunc(requests, func(r *request) bool {
 		return r.ok() && d.isChosen(r.keyName())
 	})
@@ -193,7 +198,7 @@ func (a *analysis) assess(f *family) {
 	a.findGaps(f)
 	if unrelated {
 		f.gaps = []interval{{always, never}}
-		f.takenOver = always
+		f.guaranteedUntil = always
 	}
 	f.findOrigin(a.detailed)
 	f.mayLoseMaterial = a.earliestMaterialLoss(f)
@@ -260,7 +265,7 @@ func changesShared(operation string) bool {
 // f.gaps covers the properties that the Regions share, and each member's gaps cover the key in one Region.
 // findGaps also sets the times from which restores and takeovers weaken the key's guarantees.
 func (a *analysis) findGaps(f *family) {
-	f.takenOver = never
+	f.guaranteedUntil = never
 	f.restored = never
 	f.suspendable = never
 	for _, mark := range slices.Concat(a.bypassed[""], a.bypassed[f.id]) { // "" stands for any key
@@ -272,7 +277,7 @@ func (a *analysis) findGaps(f *family) {
 	for _, mark := range a.takeovers {
 		existed := f.creation == nil || f.creation.Start <= mark.Until
 		if f.multi && existed && (mark.Key == "" || mark.Key == f.id) {
-			f.takenOver = min(f.takenOver, mark.At)
+			f.guaranteedUntil = min(f.guaranteedUntil, mark.At)
 			f.gaps = append(f.gaps, a.untilQuiet(mark))
 		}
 	}
@@ -310,43 +315,53 @@ func (a *analysis) addBypass(f *family, mark history.Mark) {
 
 // addRestore relaxes the checks of key f for a restore, in which the Region mark.Place (any, if empty)
 // lost writes at some time from mark.At to mark.Until. It adds gaps, the intervals in which the key may
-// change without a recorded request, and so clears f.complete. It also lowers the times from which the key
-// may reject changes (suspendable), break the multi-Region guarantees (takenOver) and lack key material
-// (restored).
-//
-// The Region recovers a multi-Region key from its peers, so the gap of the shared properties lasts until
-// the Regions are known to have converged (untilQuiet).
+// change without a recorded request: one for the properties that a multi-Region key shares, and one for the
+// key in the restored Region.
 func (a *analysis) addRestore(f *family, mark history.Mark) {
-	if f.multi { // even a new replica is suspended if its primary does not know of the restore yet
+	// From the restore on, a multi-Region key may reject changes until the Region has recovered it from its
+	// peers. Even a new replica is suspended like that if its primary does not know of the restore yet.
+	if f.multi {
 		f.suspendable = min(f.suspendable, mark.At)
 	}
-	if f.creation != nil && f.creation.Start > mark.Until { // the key is newer than the restore
+	createdLater := f.creation != nil && f.creation.Start > mark.Until
+	if createdLater {
 		return
 	}
-	if f.multi {
+	if f.multi { // recovery can change the shared properties until the Regions are known to have converged
 		f.gaps = append(f.gaps, a.untilQuiet(mark))
-		f.takenOver = min(f.takenOver, mark.At)
-		f.restored = min(f.restored, mark.At)
-		f.complete = false
+		f.guaranteedUntil = min(f.guaranteedUntil, mark.At) // the multi-Region guarantees end here
+		f.noteLostWrites(mark.At)
 	}
-	if mark.Until == 0 { // the restore preceded the history, whose initial state is unknown anyway
+	if mark.Until == 0 { // the restore preceded the history, at whose start the key's state is unknown anyway
 		return
 	}
 	for _, m := range f.members { // the key in each Region
-		if mark.Place != "" && mark.Place != m.region {
-			continue
+		if mark.Place == "" || mark.Place == m.region {
+			m.gaps = append(m.gaps, a.restoreGap(m, mark))
+			f.noteLostWrites(mark.At)
 		}
-		// If a replica may have been deleted and re-created since the backup, recovery replaces the restored
-		// one with the new one, which extends the gap. The deletion may precede the history, or be unrecorded.
-		gap := intervalOf(mark)
-		mayBeReplaced := f.creation == nil || len(m.gaps) > 0 || len(m.writesIn("ScheduleKeyDeletion")) > 0
-		if f.multi && mayBeReplaced {
-			gap = a.untilQuiet(mark)
-		}
-		m.gaps = append(m.gaps, gap)
-		f.restored = min(f.restored, mark.At)
-		f.complete = false
 	}
+}
+
+// noteLostWrites records that a restore at time t may have undone writes to the key. The history then no
+// longer explains its whole state, and the key may lack key material from t on.
+func (f *family) noteLostWrites(t int64) {
+	f.restored = min(f.restored, t)
+	f.complete = false
+}
+
+// restoreGap returns the interval in which the restore of its Region may change key m.
+//
+// That is usually the restore itself. But if a replica was deleted and re-created since the backup, recovery
+// replaces the restored one with the new one, at any time until the Regions have converged.
+func (a *analysis) restoreGap(m *member, mark history.Mark) interval {
+	f := m.family
+	mayHaveUnseenDeletion := f.creation == nil || len(m.gaps) > 0 // before the history, or unrecorded
+	mayBeReplaced := mayHaveUnseenDeletion || len(m.writesIn("ScheduleKeyDeletion")) > 0
+	if f.multi && mayBeReplaced {
+		return a.untilQuiet(mark)
+	}
+	return intervalOf(mark)
 }
 
 // bypassGap returns when an unrecorded write may have been observed for the first time in its Region.
@@ -470,7 +485,7 @@ func (a *analysis) assessMember(m *member) {
 		m.initial = anyState &^ onlyIf(!f.multi, creating|updating|awaitingReplicas)
 	}
 	createdOnce := f.creation != nil && f.creation.Region != m.region && len(m.replications()) == 1
-	m.mayBeReplaced = f.takenOver != never && !createdOnce
+	m.mayBeReplaced = f.guaranteedUntil != never && !createdOnce
 	canceledReplica := len(m.replications()) > 0 && len(m.writesIn("CancelKeyDeletion")) > 0
 	m.mayBeIncomplete = f.multi && (!f.complete || canceledReplica)
 	a.findDeletionTimes(m)
@@ -492,7 +507,7 @@ func (a *analysis) findDeletionTimes(m *member) {
 	if !f.complete { // an unrecorded request may have scheduled the deletion
 		m.deletionDue = a.reached(0, shortestDays*day)
 	}
-	m.deletable = min(f.takenOver, max(m.deletionDue, firstStart(schedules)))
+	m.deletable = min(f.guaranteedUntil, max(m.deletionDue, firstStart(schedules)))
 	if len(m.gaps) > 0 {
 		m.deletable = min(m.deletable, m.gaps[0].start)
 	}

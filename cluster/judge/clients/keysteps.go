@@ -114,7 +114,7 @@ func (a *analysis) effectOf(r *request) effect {
 // any material that has been current, unless a restore or takeover has undone its rotation.
 func (m *member) needs(material string, r *request) bool {
 	since, wasCurrent := m.currentSince[material]
-	return wasCurrent && since < r.Start && r.End < min(m.family.restored, m.family.takenOver)
+	return wasCurrent && since < r.Start && r.End < min(m.family.restored, m.family.guaranteedUntil)
 }
 
 // importsLast reports whether a single-Region key needs the material that r imports, and can lack no other.
@@ -165,7 +165,7 @@ func (a *analysis) addError(r *request, m *member) {
 		return
 	}
 	m.object.add(stepOf(r).needing(need))
-	if need == missing && a.detailed && r.strong() && r.End < m.family.takenOver { // aliases go with their key
+	if need == missing && a.detailed && r.strong() && r.End < m.family.guaranteedUntil { // aliases go with their key
 		a.aliasesOf(m.family.owner, m).addOmissionOfAll(r)
 	}
 }
@@ -278,18 +278,18 @@ func (m *member) invalidStates(r *request) states {
 // witness, the first later response that shows the replica. If it is not certain that this request created
 // what the witness shows, the step is optional: it happens at any later time, or never.
 func (a *analysis) addReplications(m *member) {
-	// A step's position in the Region's log defaults to its request's session token. That of ReplicateKey
-	// refers to the primary's log, so it must not order steps of the replica.
+	// Session tokens order the steps by their position in the Region's log. The token of a ReplicateKey refers
+	// to the primary's log instead of the replica's, so its steps get the witness's token, or this invalid one.
 	const noPosition = "none"
 	requests := m.replications()
 	if len(requests) == 0 {
 		return
 	}
 	// From the first restore, forced promotion or fence on, a replica may be lost or replaced.
-	guaranteedUntil := m.family.takenOver
+	guaranteedUntil := m.family.guaranteedUntil
 	showsReplica := func(s *step) bool { return s.need&missing == 0 } // an absent key cannot explain s
 	witnesses := m.witnesses(showsReplica)
-	requestsPerWitness := map[*step]int{}
+	requestsPerWitness := map[*step]int{} // a shared witness does not say which request created the replica
 	for _, r := range requests {
 		if r.ok() {
 			requestsPerWitness[witnesses.after(r.End)]++
@@ -302,17 +302,18 @@ func (a *analysis) addReplications(m *member) {
 			m.object.add(wasAbsent)
 		}
 		creation := stepOf(r).writing(r.Ask.Description)
-		creation.effect = replicate
+		creation.effect = replicate // changes the key state to Creating
 		witness := witnesses.after(r.End)
 		hasOwnWitness := r.ok() && witness != nil && requestsPerWitness[witness] == 1
 		if hasOwnWitness && witness.end < guaranteedUntil {
-			creation.need = missing
+			creation.need = missing // the replica does not exist until this step
 			creation.end = witness.end
 			creation.position = cmp.Or(witness.req.Session, noPosition)
 		} else {
 			creation.optional = true
 		}
-		// If the primary went ahead without the consent of m's Region, that can decline from now on.
+		// The primary asks the replica's Region for consent, but goes ahead if that does not respond in time. The
+		// Region can then decline to create the replica later; m.refusable is the earliest time for that.
 		if creation.optional && a.mayBeUnanswered(r) {
 			m.refusable = min(m.refusable, r.Start)
 		}

@@ -126,29 +126,35 @@ const (
 	effectCount
 )
 
-// apply returns the states that e can leave a key in if it is in state s, or 0 if e does not apply.
+// apply returns the set of key states in which a write with effect e can leave key m, if the key is in the
+// single state s. It returns 0 if e changes nothing in that state. The set has several states if the outcome
+// depends on something that the history does not show; onlyIf adds a state if its condition holds.
 func (m *member) apply(e effect, s states) states {
 	f := m.family
+	isIn := func(set states) bool { return s&set != 0 }
+	// A replica is incomplete if its deletion was scheduled and canceled before it received its key material.
+	// It is then Disabled, and may stay so when material is imported or deleted.
 	switch {
-	case e == enable && s&(enabled|disabled) != 0:
+	case e == enable && isIn(enabled|disabled):
 		return enabled
-	case e == disable && s&(enabled|disabled) != 0:
+	case e == disable && isIn(enabled|disabled):
 		return disabled
-	case e == schedule && s&accepting("ScheduleKeyDeletion") != 0:
-		return scheduled | onlyIf(f.multi, awaitingReplicas)
-	case e == cancel && s&doomed != 0:
-		return disabled | onlyIf(f.mayImport, pendingImport)
-	case e == importMaterial && s&(pendingImport|disabled) != 0:
-		return enabled | onlyIf(!f.oneMaterial || m.mayBeIncomplete, s)
-	case e == importLast && s&(pendingImport|disabled) != 0:
+	case e == schedule && isIn(accepting("ScheduleKeyDeletion")):
+		return scheduled | onlyIf(f.multi, awaitingReplicas) // a primary first waits for its replicas' deletion
+	case e == cancel && isIn(pendingDeletion|awaitingReplicas):
+		return disabled | onlyIf(f.mayImport, pendingImport) // the key may lack its imported material
+	case e == importMaterial && isIn(pendingImport|disabled):
+		mayNeedMore := !f.oneMaterial || m.mayBeIncomplete // the key is enabled only once it has all its materials
+		return enabled | onlyIf(mayNeedMore, s)
+	case e == importLast && isIn(pendingImport|disabled): // imports the only material that the key can lack
 		return enabled
-	case e == deleteCurrent && s&(enabled|disabled) != 0:
+	case e == deleteCurrent && isIn(enabled|disabled): // deletes material that the key needs
 		return pendingImport | onlyIf(m.mayBeIncomplete, s&disabled)
-	case e == deleteOther && s&(enabled|disabled) != 0:
+	case e == deleteOther && isIn(enabled|disabled): // deletes material that the key may or may not need
 		return pendingImport | s
-	case e == replicate && (s&missing != 0 || m.mayBeReplaced):
+	case e == replicate && (isIn(missing) || m.mayBeReplaced): // a restore or forced promotion can replace a replica
 		return creating
-	case e == handOff && s == enabled:
+	case e == handOff && s == enabled: // UpdatePrimaryRegion
 		return updating
 	}
 	return 0
@@ -166,7 +172,7 @@ func (m *member) drift(s states, t int64) states {
 	f := m.family
 	switch s {
 	case absent:
-		return onlyIf(t >= f.takenOver, creating)
+		return onlyIf(t >= f.guaranteedUntil, creating)
 	case unborn:
 		return onlyIf(f.multi, creating) | onlyIf(!f.multi, enabled|pendingImport)
 	case creating:
@@ -180,9 +186,9 @@ func (m *member) drift(s states, t int64) states {
 	case awaitingReplicas:
 		return scheduled
 	case scheduled: // a replica that was given up can return, and its primary must then outlive it
-		return onlyIf(t >= m.deletionDue, absent) | onlyIf(t >= f.takenOver, awaitingReplicas)
+		return onlyIf(t >= m.deletionDue, absent) | onlyIf(t >= f.guaranteedUntil, awaitingReplicas)
 	case scheduledEarlier:
-		return absent | onlyIf(t >= f.takenOver, awaitingReplicas)
+		return absent | onlyIf(t >= f.guaranteedUntil, awaitingReplicas)
 	}
 	return 0
 }
@@ -212,7 +218,7 @@ const maxCredits = 255
 // needs it keeps it out of Porcupine's search, which is exponential in the number of open requests.
 type lifecycle struct {
 	possible states
-	left     [stateCount]credits
+	unspent  [stateCount]credits
 }
 
 // include adds the states s with the credits c, and reports whether that changed l. If several paths
@@ -221,7 +227,7 @@ func (l *lifecycle) include(s states, c credits) bool {
 	before := *l
 	l.possible |= s
 	for one := range s.each() {
-		left := &l.left[one.index()]
+		left := &l.unspent[one.index()]
 		for e := range left {
 			left[e] = max(left[e], c[e])
 		}
@@ -234,7 +240,7 @@ func (l *lifecycle) expand(m *member, t int64) {
 	for changed := true; changed; {
 		changed = false
 		for s := range l.possible.each() {
-			left := l.left[s.index()]
+			left := l.unspent[s.index()]
 			changed = l.include(m.drift(s, t), left) || changed
 			for e := range effectCount {
 				if left[e] == 0 {
@@ -254,31 +260,34 @@ func (l *lifecycle) expand(m *member, t int64) {
 // key m may be in before s, one request's step, and the result those after it. There are none if the
 // response contradicts l.
 //
-// An optional write, which may take effect later or never, is not applied here. It becomes a credit in
-// l.left, counted per state and kind of write (effect), which expand can spend to explain a later response.
+// An optional write, which may take effect later or never, is not applied here. It becomes a credit, which
+// expand can spend to explain a later response. Each possible state has its own count of unspent credits
+// per kind of write (effect), and passes them on to the states that follow from it.
 func (l lifecycle) next(m *member, s *step) lifecycle {
 	var after lifecycle
 	switch {
 	case s.gap: // unrecorded writes may have led to any state
 		for before := range l.possible.each() {
-			after.include(anyState, l.left[before.index()])
+			after.include(anyState, l.unspent[before.index()])
 		}
 		return after
 	case s.optional:
 		for before := range l.possible.each() {
-			left := &l.left[before.index()][s.effect]
-			if s.effect != noEffect && *left < maxCredits {
-				*left++
+			count := &l.unspent[before.index()][s.effect]
+			if s.effect != noEffect && *count < maxCredits { // maxCredits stands for any number
+				*count++
 			}
 		}
 		return l
 	}
 	l.expand(m, s.end) // add the states that credits and background transitions can lead to
 	for before := range l.possible.each() {
-		if before&s.need != 0 { // this state explains the response
-			after.include(m.result(s, before), l.left[before.index()])
+		unspent := l.unspent[before.index()]
+		explainsResponse := before&s.need != 0
+		if explainsResponse {
+			after.include(m.result(s, before), unspent)
 		} else if m.mayBeLost(s) { // s found no key, and a restore or forced promotion may have removed it
-			after.include(absent, l.left[before.index()])
+			after.include(absent, unspent)
 		}
 	}
 	return after
@@ -301,4 +310,6 @@ func (m *member) result(s *step, from states) states {
 }
 
 // mayBeLost reports whether s found no key at a time when a takeover may have removed it.
-func (m *member) mayBeLost(s *step) bool { return s.need == missing && s.end >= m.family.takenOver }
+func (m *member) mayBeLost(s *step) bool {
+	return s.need == missing && s.end >= m.family.guaranteedUntil
+}

@@ -85,21 +85,22 @@ type conditions struct {
 	firstLag int64
 }
 
-// newConditions indexes the circumstances under which h was recorded, from its header and its marks. A
-// mark is an annotation for a fault, an operator action, or the convergence of the Regions ("quiet").
+// newConditions indexes the circumstances under which h was recorded, so that the checkers can allow for
+// them. They come from its header and its marks. A mark is an annotation for a fault, an operator action, or
+// the convergence of the Regions ("quiet").
 func newConditions(h *history.History) *conditions {
 	c := &conditions{detailed: h.Header.Detail > 0, firstLag: never}
-	// A recording of an earlier release has a description but no detail level, and lacks most marks. If it
-	// was made at the gateway, as its description tells, it can hold the requests of any client.
+	// A recording of an earlier release has a description (About) but no detail level, and lacks most marks.
 	c.unmarked = !c.detailed && h.Header.About != ""
-	c.anyClient = c.unmarked && strings.HasPrefix(h.Header.About, "recorded at")
+	madeAtGateway := strings.HasPrefix(h.Header.About, "recorded at")
+	c.anyClient = c.unmarked && madeAtGateway // its requests may have named any Region or account
 	for _, m := range h.Marks {
 		if m.Text == history.Quiet {
 			m.Since = cmp.Or(m.Since, m.At) // when the wait for convergence began
 			c.quiets = append(c.quiets, m)
 		}
 	}
-	for _, m := range h.Spans() {
+	for _, m := range h.Spans() { // the faults and operator actions, each with its start and end
 		c.add(m)
 	}
 	if c.unmarked { // infer resets and recoveries, and assume that replication and aliases always lag
@@ -108,6 +109,15 @@ func newConditions(h *history.History) *conditions {
 		}
 		c.add(history.Mark{Kind: history.KindLag, At: always, Until: never, Aliases: true})
 	}
+	c.sortByTime()
+	// No user or role can have been deleted if there were none at the start, and the identity file that defines
+	// them was never replaced.
+	c.fixedPrincipals = h.Header.NoIdentities && len(c.identity) == 0
+	return c
+}
+
+// sortByTime sorts the lists that are searched by time, and merges the overlapping intervals in each.
+func (c *conditions) sortByTime() {
 	byTime := func(a, b history.Mark) int { return cmp.Compare(a.At, b.At) }
 	slices.SortFunc(c.quiets, byTime)
 	slices.SortFunc(c.clocks, byTime)
@@ -116,30 +126,30 @@ func newConditions(h *history.History) *conditions {
 	c.faults = merged(c.faults)
 	c.identity = merged(c.identity)
 	c.aliasLag = merged(c.aliasLag)
-	c.fixedPrincipals = h.Header.NoIdentities && len(c.identity) == 0
-	return c
 }
 
+// add files mark m, the annotation of a fault or an operator action, in the list for its kind. If m can
+// disturb the Regions, as most kinds can, its interval is also added to c.faults.
 func (c *conditions) add(m history.Mark) {
 	span := intervalOf(m)
 	switch m.Kind {
-	case history.KindBypass:
+	case history.KindBypass: // a write that the recorder did not see, which is not a disturbance
 		c.bypasses = append(c.bypasses, m)
 		return
 	case "request": // a fault rule acts at the gateway, and cannot disturb the Regions
 		return
-	case history.KindClock:
+	case history.KindClock: // an operator advanced the Regions' clocks
 		c.clocks = append(c.clocks, m)
 		c.advances = append(c.advances, span)
-	case history.KindReset:
+	case history.KindReset: // all data was erased
 		c.resets = append(c.resets, span)
-	case history.KindRestore, history.KindRecover:
+	case history.KindRestore, history.KindRecover: // a Region may have lost writes
 		c.restores = append(c.restores, m)
-	case history.KindFence, history.KindForcePromote:
+	case history.KindFence, history.KindForcePromote: // a Region was declared lost, or a replica promoted
 		c.takeovers = append(c.takeovers, m)
-	case "identity":
+	case "identity": // the file that defines users and roles was replaced
 		c.identity = append(c.identity, span)
-	case history.KindLag:
+	case history.KindLag: // configured delays of replication, and perhaps of alias changes
 		c.firstLag = min(c.firstLag, m.At)
 		if m.Aliases {
 			c.aliasLag = append(c.aliasLag, span)

@@ -162,15 +162,19 @@ func (a *analysis) mayHaveRotated(f *family, n int, r *request) bool {
 		}
 		automatic -= 2 // when the history begins, one rotation may be in progress, and another one due
 		periodDays = shortestDays
-		enabledSince = 0
+		enabledSince = 0 // the start of the history
 	}
 	if automatic <= 0 {
 		return true
 	}
+	if periodDays <= 0 { // automatic rotation was never enabled
+		return false
+	}
 	const longestDays = 50_000 // more would overflow a Duration
 	needed := time.Duration(min(automatic*periodDays, longestDays)) * day
-	// reached returns when that much time may have passed, given that operators can advance the clock.
-	return periodDays > 0 && a.reached(enabledSince, needed) <= f.rotatesUntil(r.End)
+	earliestDone := a.reached(enabledSince, needed) // allows for operators who advance the clock
+	enabledUntil := f.rotatesUntil(r.End)           // r.End, unless automatic rotation was disabled before
+	return earliestDone <= enabledUntil
 }
 
 // rotatesUntil returns the last time, no later than t, at which automatic rotation may have been enabled.
@@ -205,16 +209,15 @@ func (a *analysis) explainsListedRotations(f *family, r *request) bool {
 	return len(r.Answer.Rotations) == 0 || a.mayHaveRotated(f, len(r.Answer.Rotations), r)
 }
 
-// checkRotationsEnd checks that no acknowledged RotateKeyOnDemand is lost. Once the rotation has ended,
-// linearizable reads must not show material from before it: at once at the primary, and in other Regions
-// after the next mark "quiet", which records that the Regions have converged. A rotation that ends with
-// its acknowledgment must also appear in ListKeyRotations.
+// checkRotationsEnd checks that no acknowledged RotateKeyOnDemand of key f is lost: reads must stop showing
+// the old key material, and a rotation that ends with its acknowledgment must appear in ListKeyRotations.
+// checker is the name under which violations are reported.
 func (a *analysis) checkRotationsEnd(f *family, checker string) {
 	firstShown := map[string]*request{} // the first response that shows each material as current
 	for _, s := range f.materials {
 		firstShown[s.material] = cmp.Or(firstShown[s.material], s.req)
 	}
-	var immediate []*request
+	var immediate []*request // the rotations that ended with their acknowledgment
 	for _, rotation := range f.writes["RotateKeyOnDemand"] {
 		if !rotation.ok() || f.mayAbandon(rotation) { // it need not have produced new material
 			continue
@@ -222,29 +225,44 @@ func (a *analysis) checkRotationsEnd(f *family, checker string) {
 		if a.endsAtOnce(f, rotation) {
 			immediate = append(immediate, rotation)
 		}
-		ended := a.rotationEnd(f, rotation) // the first response that shows that it has ended, or nil
-		// Convergence also implies the end, unless a configured delay or an unrecorded write may interfere.
-		endsByQuiet := rotation.End < a.firstLag && f.complete
-		for _, s := range f.materials {
-			read := s.req
-			showsOld := s.material == firstMaterial || firstShown[s.material].End < rotation.Start
-			if !showsOld || !read.strong() {
-				continue
-			}
-			const lost = "an acknowledged rotation of key %s is lost: %s shows the old material after %s"
-			lastQuiet := f.quietBefore(read.Start)
-			endedBeforeRead := ended != nil && ended.End < read.Start
-			switch {
-			case endedBeforeRead && (s.atPrimary || ended.End < lastQuiet):
-				text := fmt.Sprintf(lost, f.id, read.Operation, "the rotation has ended")
-				a.report(checker, text, firstShown[s.material], rotation, ended, read)
-			case endsByQuiet && rotation.End < lastQuiet:
-				text := fmt.Sprintf(lost, f.id, read.Operation, `the mark "quiet"`)
-				a.report(converged, text, firstShown[s.material], rotation, read)
-			}
-		}
+		a.checkOldMaterialReplaced(f, rotation, firstShown, checker)
 	}
 	a.checkRotationsListed(f, immediate)
+}
+
+// checkOldMaterialReplaced checks that, once a rotation of key f has ended, no linearizable read shows key
+// material from before it as current. That holds at once at the primary. In other Regions it holds after the
+// next mark "quiet", which records that the Regions have converged.
+//
+// firstShown has the first response that shows each material. checker is the name under which a violation is
+// reported, unless only convergence proves it.
+func (a *analysis) checkOldMaterialReplaced(
+	f *family, rotation *request, firstShown map[string]*request, checker string,
+) {
+	const lost = "an acknowledged rotation of key %s is lost: %s shows the old material after %s"
+	ended := a.rotationEnd(f, rotation) // the first response that shows that it has ended, or nil
+	// Convergence also implies the end, unless a configured delay or an unrecorded write may interfere.
+	mayBeDelayed := rotation.End >= a.firstLag
+	endsByQuiet := !mayBeDelayed && f.complete
+	for _, s := range f.materials { // each response that shows which material is current
+		read := s.req
+		showsNeverRotated := s.material == firstMaterial
+		seenBeforeRotation := firstShown[s.material].End < rotation.Start
+		showsOld := showsNeverRotated || seenBeforeRotation
+		if !showsOld || !read.strong() {
+			continue
+		}
+		lastQuiet := f.quietBefore(read.Start)
+		endedBeforeRead := ended != nil && ended.End < read.Start
+		switch {
+		case endedBeforeRead && (s.atPrimary || ended.End < lastQuiet):
+			text := fmt.Sprintf(lost, f.id, read.Operation, "the rotation has ended")
+			a.report(checker, text, firstShown[s.material], rotation, ended, read)
+		case endsByQuiet && rotation.End < lastQuiet:
+			text := fmt.Sprintf(lost, f.id, read.Operation, `the mark "quiet"`)
+			a.report(converged, text, firstShown[s.material], rotation, read)
+		}
+	}
 }
 
 // endsAtOnce reports whether a rotation has ended when it is acknowledged. That is so if it has no

@@ -183,11 +183,15 @@ func (a *analysis) addGrantSteps(r *request) {
 	case removes && r.Code == kmsapi.NotFoundException: // the grant is absent, perhaps with its key
 		// The error proves that only if the server understood the request's names as the checker does.
 		// RetireGrant needs a grant token or the key's ARN, and does not accept a bare key ID.
-		isBareID := r.Operation == "RetireGrant" && r.Ask.Token == "" && r.Ask.Named == ""
-		if a.namesAreExact(m) && !a.mayRejectName(r) && !isBareID {
+		sentARN := r.Ask.Named != "" // Named is the identifier as sent, if that was more than the key ID
+		isBareID := r.Operation == "RetireGrant" && r.Ask.Token == "" && !sentARN
+		serverFoundSameKey := a.namesAreExact(m) && !a.mayRejectName(r)
+		if serverFoundSameKey && !isBareID {
 			a.grant(m, id).add(s.reading(is(unset)))
 		}
-	case !r.ok(): // a.grant accounts for a CreateGrant without a response
+	case !r.ok():
+		// Other errors show nothing. A CreateGrant without a response has no grant ID, so a.grant adds it as a
+		// possible write to each grant that it may have created.
 	case r.Operation == "CreateGrant" && r.Answer.Grant != "":
 		o := a.grant(m, r.Answer.Grant)
 		o.add(s.writing(present))

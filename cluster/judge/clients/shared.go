@@ -129,7 +129,7 @@ func (a *analysis) addHandoffs(f *family) {
 	slices.SortStableFunc(requests, byStart)
 	for i, r := range requests {
 		oldPrimary, target := r.key, r.Ask.ToRegion
-		if target == r.Region || target == "" {
+		if target == r.Region || target == "" { // the primary does not move
 			continue
 		}
 		if _, ok := notUpdating[oldPrimary]; !ok {
@@ -143,8 +143,12 @@ func (a *analysis) addHandoffs(f *family) {
 		hasNext := i+1 < len(requests)
 		overlapsEarlier := hasEarlier && earlierEnd >= r.Start
 		overlapsNext := hasNext && requests[i+1].Start <= r.End
+		// r may have joined the handoff of an overlapping request, or one that no request of the history began.
 		mayJoin := overlapsEarlier || overlapsNext || f.mayJoinUnseen(r)
-		if r.ok() && !mayJoin && !f.mayImport { // r began the handoff, which only the primary can do
+		// Only the primary can begin a handoff, so a request that began one also reads the register. With
+		// imported key material that is never certain: the state PendingImport can hide a handoff in progress.
+		beganHandoff := r.ok() && !mayJoin && !f.mayImport
+		if beganHandoff {
 			f.primary.add(stepOf(r).reading(is(r.Region)))
 		}
 		if mayJoin || a.mayAbort(f, r, write.interval) {
@@ -153,7 +157,9 @@ func (a *analysis) addHandoffs(f *family) {
 		}
 		f.primary.add(write)
 
-		over := notUpdating[oldPrimary].after(r.End) // the first response that shows this handoff to be over
+		// The first response that shows a successful handoff to be over must not show the old primary in its role.
+		// That is checked by a read at over.end+1, just after it, unless the next handoff may have begun by then.
+		over := notUpdating[oldPrimary].after(r.End)
 		overBeforeNext := over != nil && (!hasNext || requests[i+1].Start > over.end+1)
 		if !write.optional && overBeforeNext {
 			f.addPrimaryAfterHandoff(r.Region, over)
@@ -212,7 +218,7 @@ func (a *analysis) mayAbort(f *family, r *request, v interval) bool {
 		return true
 	}
 	mayBeDenied := a.mayBeUnanswered(r) || len(target.writesIn("PutKeyPolicy")) > 0 || anyOverlaps(a.identity, v)
-	disrupted := v.end >= min(f.takenOver, f.suspendable)
+	disrupted := v.end >= min(f.guaranteedUntil, f.suspendable)
 	return mayBeDenied || disrupted || target.mayBe(disabled|pendingImport|doomed, v)
 }
 
@@ -221,10 +227,11 @@ func (a *analysis) mayAbort(f *family, r *request, v interval) bool {
 // MultiRegionConfiguration reads all the others.
 func (a *analysis) addMemberSteps(f *family) {
 	regions := sortedKeys(f.members)
-	listed := map[string]*object{}
+	listed := map[string]*object{} // the registers, by Region
 	for _, region := range regions {
 		m := f.members[region]
-		listed[region] = a.sharedObject(f, "the member in "+region, "")
+		const noProperty = "" // messages need no name for the value, which is only present or unset
+		listed[region] = a.sharedObject(f, "the member in "+region, noProperty)
 		// A Region can leave the list without a request, from the time at which its key may be deleted
 		// (deletable) or it may decline to create the replica (refusable).
 		listed[region].vanishes = func(string) int64 { return min(m.deletable, m.refusable) }
@@ -236,9 +243,11 @@ func (a *analysis) addMemberSteps(f *family) {
 			added = r.Region
 		case r.Operation == "ReplicateKey" && r.mayWrite():
 			added = r.Ask.ToRegion
-		case a.isMissingAfterQuiet(f, r): // NotFoundException, although the Regions had converged
+		case a.isMissingAfterQuiet(f, r):
+			// A NotFoundException after the Regions have converged shows that r's Region is not in the list. It
+			// does not come from that Region's copy of the list, so it need not be as new as earlier reads there.
 			s := f.readStep(r, mayBeByReplica)
-			s.monotonicInRegion = false // not ordered with the responses of this Region that show the list
+			s.monotonicInRegion = false
 			listed[r.Region].add(s.reading(is(unset)))
 		}
 		if listed[added] != nil {

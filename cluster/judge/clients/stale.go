@@ -234,16 +234,20 @@ func (rc *readChecker[V]) conflict(earlier, s *step) string {
 func (rc *readChecker[V]) reportWindow(s *step, w window[V]) {
 	name, level := rc.object.name, s.req.level
 	_, wasWritten := rc.find(rc.timeline.between(always, s.end), s) // at any time before s ended
-	conflict := rc.conflict(w.lastKnown.step, s)                    // text of the form "X, but then Y"
+	newer := w.lastKnown.step                                       // the latest step that s had to reflect, or nil
+
+	conflict := rc.conflict(newer, s)  // text of the form "X, but then Y"
+	unexplained := rc.conflict(nil, s) // "Y, which no call had written"
+	mayLag := s.lagging                // s reads a property that the primary replicates, from a copy that may be behind
 	checker := fresh
 	var text string
 	switch {
-	case s.lagging && wasWritten: // a replica may lag, but only until the Regions have converged ("quiet")
+	case mayLag && wasWritten: // a replica may lag, but only until the Regions have converged ("quiet")
 		checker = converged
 		text = fmt.Sprintf("%s is out of date after the mark \"quiet\": %s", name, conflict)
-	case s.lagging:
+	case mayLag:
 		checker = replicated
-		text = fmt.Sprintf("%s shows a value that no request explains: %s", name, rc.conflict(nil, s))
+		text = fmt.Sprintf("%s shows a value that no request explains: %s", name, unexplained)
 	case s.strong(): // the read must be linearizable
 		checker = rc.object.checker()
 		text = notLinearizable(rc.object, conflict)
@@ -251,16 +255,17 @@ func (rc *readChecker[V]) reportWindow(s *step, w window[V]) {
 		text = fmt.Sprintf("a read of %s at consistency level %q was stale by at least %v: %s",
 			name, level, rc.age(s), conflict)
 	default:
-		text = fmt.Sprintf("a read of %s at consistency level %q is wrong: %s", name, level, rc.conflict(nil, s))
+		text = fmt.Sprintf("a read of %s at consistency level %q is wrong: %s", name, level, unexplained)
 	}
 	if !rc.violated(checker) {
-		rc.reportSteps(checker, text, rc.source(s), w.lastKnown.step, s)
+		oldWrite := rc.source(s) // the write whose value s showed, or nil
+		rc.reportSteps(checker, text, oldWrite, newer, s)
 	}
 	// A stale read that had to be linearizable violates the freshness guarantee as well.
 	staleStrongRead := checker == linearizable && wasWritten && !s.req.mutating && rc.age(s) > 0
 	if staleStrongRead && !rc.violated(fresh) {
 		text = fmt.Sprintf("a read of %s at consistency level %q was stale by at least %v", name, level, rc.age(s))
-		rc.reportSteps(fresh, text, w.lastKnown.step, s)
+		rc.reportSteps(fresh, text, newer, s)
 	}
 }
 

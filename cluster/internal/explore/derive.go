@@ -182,6 +182,12 @@ func firstOfEach(all []candidate, ignore func(*candidate)) []candidate {
 	})
 }
 
+// oncePerCallSite drops the repetitions of a fault at one place in the command's code, as in a loop.
+func oncePerCallSite(all []candidate) []candidate {
+	ignoreNothing := func(*candidate) {}
+	return firstOfEach(all, ignoreNothing)
+}
+
 // prune drops the faults that are likely to exercise the same code as an earlier one. Lost responses,
 // throttling, lasting errors and outages that must be survived are tried once per call site.
 func prune(all []candidate, surviveOutage []string) []candidate {
@@ -206,7 +212,7 @@ func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []c
 	if first < 0 {
 		return nil
 	}
-	hit := calls[first]
+	hit := calls[first] // the first call that the fault affected
 	countLikeHit := func(calls []Call) (n int) {
 		for _, x := range calls {
 			if x.Operation == hit.Operation && x.Region == hit.Region {
@@ -229,9 +235,7 @@ func followUps(c candidate, r *Run, calls, baseline []Call, all []candidate) []c
 	case c.Kind == TransientError && !retriedBySDK:
 		// The command handles errors itself, perhaps differently for each error and place in its code. Try
 		// this error once at every call site, and every error at this call.
-		ignoreNothing := func(*candidate) {}
-		perCallSite := firstOfEach(all, ignoreNothing) // drops a fault's repetitions at one site, as in a loop
-		return filter(perCallSite, func(x candidate) bool {
+		return filter(oncePerCallSite(all), func(x candidate) bool {
 			return x.Kind == TransientError && (x.Error == c.Error || x.call == c.call)
 		})
 	}

@@ -102,7 +102,7 @@ type inconclusive struct{ reason, output string }
 
 func (e *inconclusive) Error() string { return e.reason }
 
-// recordBaseline runs the command twice without faults, to learn which parts of the final state are
+// recordBaseline runs the user's command twice without faults, to learn which parts of the final state are
 // stable, and once more on that state, to learn whether the command is idempotent.
 //
 // It also records the command's calls, and derives the timeout of later runs from its running time. The
@@ -115,10 +115,10 @@ func (s *search) recordBaseline(ctx context.Context) error {
 			if !t.exit.OK() || len(t.calls) == 0 { // reported below
 				return nil
 			}
-			if err := t.inspect(ctx); err != nil {
+			if err := t.inspect(ctx); err != nil { // reads the final state, and runs the user's check script
 				return err
 			}
-			if i == 0 {
+			if i == 0 { // there is no other state to compare with yet
 				return nil
 			}
 			return s.learnExpectation(ctx, t, runs[0].state) // includes the third run
@@ -141,11 +141,12 @@ func (s *search) recordBaseline(ctx context.Context) error {
 		}
 		runs[i] = o
 	}
-	// The second run starts with the files that an earlier run left, as all later runs do.
+	// Keep the second run's calls: like all later runs, it started with the files that an earlier one left.
 	s.report.Calls = runs[1].calls
-	s.varies = !sameRequests(runs[0].calls, runs[1].calls)
+	s.varies = !sameRequests(runs[0].calls, runs[1].calls) // if so, a fault may need several tries to hit a call
 	s.usual = time.Duration(max(runs[0].exit.Seconds, runs[1].exit.Seconds) * float64(time.Second))
-	s.timeout = min(s.Timeout, 3*s.usual+time.Minute)
+	withRetries := 3*s.usual + time.Minute  // a generous allowance for the retries that a fault causes
+	s.timeout = min(s.Timeout, withRetries) // s.Timeout is the user's limit
 	return nil
 }
 

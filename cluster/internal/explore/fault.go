@@ -106,7 +106,8 @@ func ParseFault(id string) (Fault, error) {
 	return f, nil
 }
 
-// parseFault parses KIND, KIND:REGION or KIND:OPERATION. The last two may be followed by options, each
+// parseFault parses a fault's ID: KIND for a global kind, which applies to a whole run, KIND:REGION for a
+// regional one, such as an outage, and otherwise KIND:OPERATION. The last two may be followed by options, each
 // after a comma.
 func parseFault(id string) (f Fault, err error) {
 	parts := strings.Split(id, ",")
@@ -136,9 +137,11 @@ func parseFault(id string) (f Fault, err error) {
 	if f.Region != "" && !arn.ValidRegion(f.Region) {
 		return f, fmt.Errorf("%.40q is not a Region name such as us-east-1", f.Region)
 	}
-	if rule, ok := f.rule(); ok { // a fault that is injected by a rule; Validate also checks the operation
+	// Most faults, including all regional ones, are injected by a fault rule, which validates its own fields.
+	if rule, ok := f.rule(); ok {
 		return f, rule.Validate()
 	}
+	// The only other kind, AliasMoved, names an operation.
 	if _, known := kmsapi.Lookup(f.Operation); !known {
 		return f, fmt.Errorf("unknown operation %.60q: use the name of a KMS operation, such as Decrypt", f.Operation)
 	}

@@ -28,7 +28,8 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	p.Summary = r.overview()
 	var details []report.Block
 	for _, f := range slices.Concat(r.Findings, r.Notes) {
-		details = append(details, f.details(len(details) == 0))
+		expanded := len(details) == 0 // only the first, which is the worst
+		details = append(details, f.details(expanded))
 	}
 	if details != nil {
 		p.Add("Findings and notes", details...)

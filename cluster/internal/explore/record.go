@@ -134,10 +134,11 @@ func (s *server) serveRecorded(
 		return resp
 	}
 	call.setOutcome(resp)
-	r.claimHit(&call)    // already here, because noteOutcome reads call.Faulted
+	r.claimHit(&call)    // cannot be left to save, because noteOutcome needs call.Faulted
 	r.noteOutcome(&call) // updates the fault's state, such as its count of the SDK's attempts
 	save()
-	if call.Faulted && r.fault.Kind == Outage { // the outage has begun, and may extend to replication
+	// The outage has begun. If the command must survive it, the Region's replication is paused as well.
+	if call.Faulted && r.fault.Kind == Outage {
 		if err := s.cutReplication(ctx, r); err != nil {
 			r.obstacle = err
 		}
@@ -145,13 +146,31 @@ func (s *server) serveRecorded(
 	return resp
 }
 
-// survey notes in call which faults are possible at it: the stale responses that it could get
-// (alternatives), the existing aliases that an operator could move (aliases), whether it could notice a
-// change of the primary (seesRole), and whether its effect could be delayed (canLag).
+// survey notes in call, a KMS request of the user's command, which faults a later run could inject at it: a
+// stale response, a moved alias, a moved primary Region, or a delay of the request's effect (lag).
 func (s *server) survey(r *recording, req *rules.Request, call *Call) {
-	if r.fault.Kind == "" || r.fault.Kind == StaleRead { // "" is the run without faults
+	withoutFault := r.fault.Kind == ""
+	if withoutFault || r.fault.Kind == StaleRead { // no other run uses the possible stale responses
 		s.surveyStaleReads(r, req, call)
 	}
+	s.surveyOperatorChanges(r, req, call) // sets call.aliases and call.seesRole
+	call.canLag = call.asynchronous()
+
+	// Lag, a moved primary and a moved alias need working replication, so they are ruled out while the command
+	// has disturbed the cluster with faults of its own. A disturbance by this run's Lag fault does not count.
+	needsReplication := call.canLag || call.seesRole || call.aliases != nil
+	lagFaultActive := r.slowdown.timer != nil
+	if needsReplication && !lagFaultActive && s.disturbed() {
+		call.canLag = false
+		call.seesRole = false
+		call.aliases = nil
+	}
+}
+
+// surveyOperatorChanges notes in call, a KMS request of the user's command, which changes to existing keys it
+// could notice. call.aliases gets its aliases that an operator could point to another key. call.seesRole is
+// set if it depends on which Region has a key's primary, and an operator could promote a replica.
+func (s *server) surveyOperatorChanges(r *recording, req *rules.Request, call *Call) {
 	// An operator does not move an alias that the command manages itself.
 	if name := req.Fields.AliasName; name != nil && call.mutating() {
 		r.writtenAliases[ref{strings.Clone(req.Account), string(name)}] = true
@@ -162,21 +181,12 @@ func (s *server) survey(r *recording, req *rules.Request, call *Call) {
 			if isAlias && !r.writtenAliases[name] {
 				call.aliases = append(call.aliases, name)
 			}
-			if (isAlias || m.key() == name) && !call.cryptographic() {
+			namesKey := isAlias || m.key() == name
+			if namesKey && !call.cryptographic() { // cryptographic operations work alike on primaries and replicas
 				_, _, movable := s.setup.existing.handoff(m.key()) // an enabled replica could become the primary
 				call.seesRole = call.seesRole || movable
 			}
 		}
-	}
-	call.canLag = call.asynchronous()
-
-	// These three faults need working replication, so they are not offered while the command has
-	// disturbed the cluster with faults of its own. The slowdown of this run's Lag fault does not count.
-	needsReplication := call.canLag || call.seesRole || call.aliases != nil
-	if needsReplication && r.slowdown.timer == nil && s.disturbed() {
-		call.canLag = false
-		call.seesRole = false
-		call.aliases = nil
 	}
 }
 
@@ -192,17 +202,19 @@ func (s *server) surveyStaleReads(r *recording, req *rules.Request, call *Call) 
 	}
 }
 
-// inject applies the run's fault to a request that is about to be served. Some faults change the cluster
-// now. The others have a fault rule, which inject attaches to the request if the fault can affect it.
+// inject applies the run's fault to a request of the user's command that is about to be served. Three kinds of
+// fault change the cluster now. Most others are injected by a fault rule, which alters the response to a matching
+// request; inject attaches that rule to the request if the fault can affect it.
 func (s *server) inject(ctx context.Context, r *recording, req *rules.Request, call *Call) error {
 	switch r.fault.Kind {
 	case AliasMoved:
 		return s.moveAliases(ctx, r, call)
 	case PrimaryMoved:
-		// The command can mark parts of itself as set-up code, so there may be new keys to move. The fault
-		// counts as hit at the first call that could notice a move.
+		// The primaries of existing keys were moved before the command started. Keys that the command has since
+		// created in a block that it marks as set-up code count as existing too, so move theirs now.
 		err := s.movePrimaries(ctx, r)
-		if call.seesRole && len(r.operator.promoted) > 0 && r.hits == 0 {
+		noticesMove := call.seesRole && len(r.operator.promoted) > 0
+		if noticesMove && r.hits == 0 { // only the first such call is recorded as affected
 			r.hit(call)
 		}
 		return err
@@ -214,10 +226,11 @@ func (s *server) inject(ctx context.Context, r *recording, req *rules.Request, c
 		if outlasted {
 			return nil
 		}
-		if r.fault.selects(call.alternatives) < 0 { // none of the call's possible stale responses fits the fault
+		hasStaleResponse := r.fault.selects(call.alternatives) >= 0 // one of the kind that the fault asks for
+		if !hasStaleResponse {
 			return nil
 		}
-	case ShortPage:
+	case ShortPage: // an empty first page of a list
 		if !call.startsLongList() {
 			return nil
 		}

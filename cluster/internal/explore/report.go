@@ -89,40 +89,46 @@ func (r *Report) Finished() bool { return r.Problem == "" || r.unreached }
 // first. It also lists the file's lines that are no longer needed, and updates Problem and the summary.
 func (r *Report) Accept(known Known) {
 	r.Findings, r.Obsolete = []*Finding{}, nil
-	r.Notes = append([]*Finding{}, r.stateNotes...)
+	r.Notes = append([]*Finding{}, r.stateNotes...) // these are about the run without faults
 	runs := slices.Clone(r.Runs)
 	slices.SortStableFunc(runs, func(a, b *Run) int { return cmp.Compare(a.Verdict.rank(), b.Verdict.rank()) })
-	accepted, unreached := 0, 0
+	accepted, unreached := 0, 0 // unreached counts the faults that could not be injected
 	for _, run := range runs {
 		run.Accepted = known.accepts(run)
 		switch {
 		case run.Accepted:
 			accepted++
 		case run.Verdict.isFinding():
-			r.Findings = group(r.Findings, run)
+			r.Findings = group(r.Findings, run) // runs with the same cause share a finding
 		case run.Verdict == Note:
 			r.Notes = group(r.Notes, run)
 		case run.Verdict == NotReached:
 			unreached++
 		}
-		// A line of the known file is obsolete if none of the runs that it covers still needs it.
-		_, listed := known[run.Fault]
-		needsLine := func(other *Run) bool {
-			return known.lineFor(other.Fault) == run.Fault && (other.Verdict.isFinding() || other.Verdict == NotReached)
-		}
-		if listed && !slices.ContainsFunc(runs, needsLine) {
+		if known.isObsolete(run.Fault, runs) {
 			r.Obsolete = append(r.Obsolete, run.Fault.String())
 		}
 	}
-	// Faults that were not injected make the report inconclusive, unless the search ended early: then its
-	// Problem stays. r.unreached tells the two cases apart, also in a later call.
+	// Problem says why the report is inconclusive. If the search ended early, that reason stays. Otherwise the
+	// only possible one is that faults were not injected, and it is replaced now.
 	if r.Finished() {
-		r.Problem, r.unreached = "", unreached > 0
+		r.Problem = ""
+		r.unreached = unreached > 0 // tells Finished that the Problem below is not an early end
 	}
 	if r.unreached {
 		r.Problem = view.Count(unreached, "fault") + " could not be injected"
 	}
 	r.Summary = r.summary(accepted)
+}
+
+// isObsolete reports whether the --known file has a line for fault f that none of runs needs. A run needs
+// the line that covers its fault if it gave a finding, or if the fault could not be injected.
+func (k Known) isObsolete(f Fault, runs []*Run) bool {
+	_, listed := k[f]
+	needsLine := func(run *Run) bool {
+		return k.lineFor(run.Fault) == f && (run.Verdict.isFinding() || run.Verdict == NotReached)
+	}
+	return listed && !slices.ContainsFunc(runs, needsLine)
 }
 
 // summary returns the report's result in one line, given the number of accepted runs.

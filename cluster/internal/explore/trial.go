@@ -54,13 +54,14 @@ func (s *search) run(ctx context.Context, f Fault, after func(*trial) error) (_ 
 	return &t.observation, err
 }
 
-// record executes the command with the fault f, and stores its calls, its exit and whether it met the
-// fault in t. A command that fails or hangs is a result, not an error.
+// record executes the user's command with the fault f. It stores in t the command's KMS calls, its exit, and
+// how often the fault affected it (t.hits). A command that fails or hangs is a result, not an error.
 func (t *trial) record(ctx context.Context, f Fault) error {
 	s := t.search
 	commandCtx, stopCommand := context.WithCancel(ctx)
 	defer stopCommand()
-	t.recording = newRecording(f, s.report.Calls)
+	baseline := s.report.Calls // of the run without faults
+	t.recording = newRecording(f, baseline)
 	// Stop the command once it has waited for an unresponsive Region for HangLimit in total.
 	t.waiting = stopwatch{left: s.HangLimit, expire: stopCommand}
 	if err := t.server.begin(ctx, t.recording); err != nil {
@@ -75,17 +76,18 @@ func (t *trial) record(ctx context.Context, f Fault) error {
 	}
 	var raced bool // both instances called KMS
 	var runErr error
-	if f.Kind == TwoInstances {
-		t.exit, raced, runErr = executeTwice(t.server.url(), max(minTurnTimeout, 2*s.usual), run)
+	if f.Kind == TwoInstances { // two copies of the command take turns to send requests
+		turnTimeout := max(minTurnTimeout, 2*s.usual) // s.usual is the running time without faults
+		t.exit, raced, runErr = executeTwice(t.server.url(), turnTimeout, run)
 	} else {
 		t.exit, runErr = run(t.server.url())
 	}
 	if err := t.server.end(ctx); err != nil {
 		return err
 	}
-	// An outage can also cut off the Region's replication (t.cut). That counts as meeting the fault if the
-	// command makes no calls to that Region even without faults.
-	calledRegion := slices.ContainsFunc(s.report.Calls, func(c Call) bool { return c.Region == f.Region })
+	// An outage can also pause the Region's replication (t.cut). For a Region that the command never calls,
+	// that is the only way in which the outage can affect it, so it counts as a hit.
+	calledRegion := slices.ContainsFunc(baseline, func(c Call) bool { return c.Region == f.Region })
 	cutOffUncalledRegion := t.cut && !calledRegion
 	switch {
 	case ctx.Err() != nil:
@@ -94,7 +96,7 @@ func (t *trial) record(ctx context.Context, f Fault) error {
 		t.waited = s.HangLimit
 	case runErr != nil:
 		return &inconclusive{reason: "the command cannot start: " + runErr.Error()}
-	case raced || cutOffUncalledRegion: // these faults need no matching request
+	case raced || cutOffUncalledRegion: // the server counts only the hits on single requests
 		t.hits++
 	case f.Kind == TwoInstances:
 		t.ruledOut = "Only one of the instances called KMS."

@@ -51,8 +51,7 @@ func (o *observation) leftKeyBehind() bool {
 // classify returns the verdict on one run of the user's command with a fault, and a sentence that justifies
 // it. It checks in order whether the fault hit a request, whether the command hung, whether a rerun
 // without the fault failed too, and whether the final state equals want, that of a run without faults.
-//
-// A command that fails but does no harm has only given up. If mustSurvive is set, that is a Failure.
+// mustSurvive says that the command has to succeed despite the fault.
 func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, string) {
 	ended := "The command " + o.exit.String()
 	switch {
@@ -71,26 +70,34 @@ func classify(o *observation, want *expectation, mustSurvive bool) (Verdict, str
 	case o.rerun != nil && !o.rerun.OK():
 		return RerunFails, fmt.Sprintf("%s. A rerun without the fault %s.", ended, o.rerun)
 	}
-	verdict, problem := Passed, ""
-	if o.exit.OK() || o.rerun != nil { // otherwise the work is unfinished, and no state is expected
-		verdict, problem = classifyState(o, want)
+	if !o.exit.OK() {
+		verdict, reason := classifyFailure(o, want)
+		if mustSurvive && verdict != WrongState { // WrongState is the worse verdict
+			verdict = Failure
+		}
+		return verdict, reason
 	}
-	switch {
-	case o.exit.OK() && verdict == Passed:
+	verdict, problem := classifyState(o, want)
+	if verdict == Passed {
 		return Passed, ""
-	case o.exit.OK():
-		return verdict, fmt.Sprintf("The command succeeded, but %s.", problem)
-	case o.leftKeyBehind(): // without a rerun, it is unknown whether the command would find that key again
-		verdict, ended = Note, fmt.Sprintf("%s, and left a %s without an alias.", ended, o.unaliased[0])
-	case verdict == Passed: // the command failed, but did no harm
-		verdict, ended = GaveUp, ended+"."
-	default:
-		ended = fmt.Sprintf("%s. A rerun succeeded, but %s.", ended, problem)
 	}
-	if mustSurvive && verdict != WrongState { // WrongState is the worse verdict
-		verdict = Failure
+	return verdict, fmt.Sprintf("The command succeeded, but %s.", problem)
+}
+
+// classifyFailure returns the verdict on the harm that a failed command did, and a sentence that justifies it.
+// If the command was rerun without the fault, that succeeded, and the final state must equal want. A command
+// that did no harm has only given up.
+func classifyFailure(o *observation, want *expectation) (Verdict, string) {
+	ended := "The command " + o.exit.String()
+	if o.leftKeyBehind() { // only a Note: without a rerun, it is unknown whether the command would reuse the key
+		return Note, fmt.Sprintf("%s, and left a %s without an alias.", ended, o.unaliased[0])
 	}
-	return verdict, ended
+	if o.rerun != nil { // otherwise the work is unfinished, and no state is expected
+		if verdict, problem := classifyState(o, want); verdict != Passed {
+			return verdict, fmt.Sprintf("%s. A rerun succeeded, but %s.", ended, problem)
+		}
+	}
+	return GaveUp, ended + "."
 }
 
 // classifyState compares the final state of a command that has reported success with want, the state after

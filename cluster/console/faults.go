@@ -69,16 +69,17 @@ func (lc *liveCluster) RecordFaults(ctx context.Context, history *page.History, 
 	return withoutFaults(s, entries)
 }
 
-// addFaults copies the fault log's entries to the console's history: one line when a fault begins and
-// one when it ends, or a single line for an operator action. It is called repeatedly with the whole log,
-// so r.faults remembers which lines were added. A fault that names no Region affects all regions.
+// addFaults copies the fault log's entries to history, the console's list of recent events. A fault gets one
+// line when it begins and one when it ends, and an operator action a single line. It is called repeatedly with
+// the whole log, so r.faults remembers which lines were added. A fault that names no Region affects all regions.
 func (r *historyTail) addFaults(history *page.History, entries []faultlog.Entry, regions []string, clock regionClock) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if history != r.history { // the history was replaced since the caller got it
 		return
 	}
-	// As in r.faults, an entry is present once its beginning was added, and true once its end was too.
+	// added becomes the next r.faults. Both maps have an entry's number (Seq) as a key once the line for its
+	// beginning was added, with the value true once it needs no further line.
 	added := map[uint64]bool{}
 	for i, e := range entries {
 		endAdded, beginAdded := r.faults[e.Seq]
@@ -93,16 +94,16 @@ func (r *historyTail) addFaults(history *page.History, entries []faultlog.Entry,
 		add := func(kind page.Kind, at time.Time, says string) {
 			history.Add(page.HistoryEntry{
 				Time:   clock.at(at).Format("2006-01-02T15:04:05.000Z07:00"),
-				Region: affected[0],
+				Region: affected[0], // a line belongs to one Region
 				Key:    e.Key,
 				Kind:   kind,
-				What:   fmt.Sprint("fault ", e.Seq), // pairs the beginning with the end
-				Ends:   affected,                    // the Regions that the outage is shown for
+				What:   fmt.Sprint("fault ", e.Seq), // an ID that pairs the beginning with the end
+				Ends:   affected,                    // all Regions that the fault affects
 				Says:   says,
 				Record: e.Text,
 			})
 		}
-		beginning, end := faultSentences(&e.Fault)
+		beginning, end := faultSentences(&e.Fault) // the texts of the two lines
 		if !beginAdded {
 			if e.IsAction() {
 				const ordinary page.Kind = "" // neither starts nor ends an outage

@@ -41,42 +41,51 @@ func logIdentity(file *layout.Cluster) string {
 	return id.String()
 }
 
-// follow returns the history. It tails the event and audit logs in the background until ctx is
-// canceled or follow has not been called for idleTimeout. It starts a new history if the logs were
-// replaced, because positions in the old logs would skip the first events of the new ones.
+// follow returns the console's history, a list of recent events and failed requests. It tails the Regions'
+// event and audit logs into it until ctx is canceled or follow has not been called for idleTimeout. It starts
+// a new history if the logs were replaced, because positions in the old logs would skip the first events of the
+// new ones.
 func (r *historyTail) follow(ctx context.Context, c *client.Client) (*page.History, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	logs := logIdentity(c.File)
+	logs := logIdentity(c.File) // changes when a Region is added, restored or reset
 	tailing := false
 	if r.idleTimer != nil {
 		tailing = r.idleTimer.Reset(idleTimeout) // false if the timer has fired and stopped the tailing
 	}
 	if !tailing || logs != r.logs {
-		if r.idleTimer != nil {
-			r.idleTimer.Stop()
-			r.stop()
-		}
-		ctx, cancel := context.WithCancel(ctx)
-		history := page.NewHistory(maxRecent)
-		r.faults = nil
-		r.history = history
+		r.restart(ctx, c)
 		r.logs = logs
-		r.stop = cancel
-		r.idleTimer = time.AfterFunc(idleTimeout, cancel)
-		go func() {
-			_ = c.Audit(ctx, client.AuditQuery{Follow: true, Failed: true}, func(a *audit.Record) error {
-				history.AddRejected(a)
-				return ctx.Err()
-			}) // runs until ctx is canceled
-		}()
-		go func() {
-			defer cancel()
-			_ = c.Events(ctx, nil, control.EventQuery{Follow: true}, func(e *timeline.Entry) error {
-				history.Event(e)
-				return ctx.Err()
-			}) // runs until ctx is canceled
-		}()
 	}
 	return r.history, nil
+}
+
+// restart stops any tailing, and starts to tail all Regions' audit and event logs into a new history. That
+// continues in the background until ctx is canceled, r.idleTimer fires or the event stream ends. The caller
+// holds r.mu.
+func (r *historyTail) restart(ctx context.Context, c *client.Client) {
+	if r.idleTimer != nil { // nil before the first start
+		r.idleTimer.Stop()
+		r.stop()
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	history := page.NewHistory(maxRecent)
+	r.faults = nil // the new history has no lines about faults yet
+	r.history = history
+	r.stop = cancel
+	r.idleTimer = time.AfterFunc(idleTimeout, cancel)
+	go func() {
+		_ = c.Audit(ctx, client.AuditQuery{Follow: true, Failed: true}, func(a *audit.Record) error {
+			history.AddRejected(a)
+			return ctx.Err()
+		}) // runs until ctx is canceled
+	}()
+	go func() {
+		defer cancel() // ends the audit stream too
+		var allRegions []string
+		_ = c.Events(ctx, allRegions, control.EventQuery{Follow: true}, func(e *timeline.Entry) error {
+			history.Event(e)
+			return ctx.Err()
+		}) // runs until ctx is canceled
+	}()
 }

@@ -107,7 +107,8 @@ var noRedirectClient = http.Client{CheckRedirect: func(*http.Request, []*http.Re
 // ErrNotKMS means that the server responded, but not with the KMS protocol.
 var ErrNotKMS = errors.New("the server does not implement the KMS API")
 
-// send makes one attempt at a request.
+// send makes one attempt at a signed KMS request. An API error is returned in the Response; the error is for
+// other failures, such as a missing response or one that is not from KMS.
 func (e Endpoint) send(ctx context.Context, region, operation string, input any) (a Response, err error) {
 	body, err := json.Marshal(input)
 	if err != nil {
@@ -115,7 +116,8 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	key := client.DevelopmentKey("")
+	const defaultAccount = ""
+	key := client.DevelopmentKey(defaultAccount) // the dummy access key "test"
 	if e.Key != nil {
 		if key, err = e.Key.Retrieve(ctx); err != nil {
 			return a, fmt.Errorf("cannot load AWS credentials: %w", err)
@@ -128,7 +130,7 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 	resp, err := cmp.Or(e.HTTP, &noRedirectClient).Do(r)
 	if err != nil {
 		var wrapped *url.Error
-		if errors.As(err, &wrapped) {
+		if errors.As(err, &wrapped) { // shorten the message by dropping the HTTP method and URL
 			err = wrapped.Err
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
@@ -142,14 +144,15 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 		return a, err
 	}
 	a, err = parseResponse(resp, text)
-	if err == nil && e.Heard != nil {
+	if err == nil && e.Heard != nil { // an optional observer of all KMS responses
 		e.Heard(operation, a.Code)
 	}
 	return a, err
 }
 
 // parseResponse decodes a KMS response. The error code comes from the body's __type field or from
-// the X-Amzn-ErrorType header.
+// the X-Amzn-ErrorType header. It returns ErrNotKMS for a response that is neither JSON with status 200,
+// nor an error with a code, nor a server error.
 func parseResponse(resp *http.Response, text []byte) (Response, error) {
 	a := Response{Status: resp.StatusCode, Node: resp.Header.Get(awsjson.NodeHeader)}
 	text = bytes.TrimSpace(text)
@@ -169,11 +172,14 @@ func parseResponse(resp *http.Response, text []byte) (Response, error) {
 	}
 	if a.Code == "" && a.Status >= 500 { // for example, an emulator's unhandled exception
 		a.Code = fmt.Sprintf("HTTP %d %s", a.Status, http.StatusText(a.Status))
-		if !bytes.HasPrefix(text, []byte("<")) {
-			a.Message = string(text[:min(len(text), 200)])
+		isMarkup := bytes.HasPrefix(text, []byte("<")) // an HTML error page would be unreadable as a message
+		if !isMarkup {
+			const maxMessageBytes = 200
+			a.Message = string(text[:min(len(text), maxMessageBytes)])
 		}
 	}
-	if a.Code == "" || a.Status == http.StatusOK {
+	malformedSuccess := a.Status == http.StatusOK // a well-formed one has returned above
+	if a.Code == "" || malformedSuccess {
 		contentType := cmp.Or(resp.Header.Get("Content-Type"), "no Content-Type")
 		return a, fmt.Errorf("%w: HTTP %d, %s", ErrNotKMS, a.Status, contentType)
 	}

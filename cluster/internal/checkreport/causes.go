@@ -97,16 +97,20 @@ func classify(h *history.History, faults []Fault) []request {
 // get the requests in order of start time, because it learns from the successful ones which key each
 // ciphertext has and which replicas are still being created.
 func (c *classifier) classify(e *history.Entry) (result, []string) {
-	target := replica{cmp.Or(e.Ask.Key, e.Answer.Key, c.keys[e.Ask.Blob]), e.Region}
+	keyID := cmp.Or(e.Ask.Key, e.Answer.Key, c.keys[e.Ask.Blob]) // from the request, response or ciphertext
+	target := replica{keyID, e.Region}
 	if e.Outcome == history.OK {
 		c.observe(e, target)
 	}
+	// e.Injected is the effect of the fault rule that applied to this request, if any.
+	responseLost := e.Injected == string(rules.LostResponse) // the server executed it, but the client saw a failure
+	onlyDelayed := e.Injected == string(rules.Latency)
 	switch {
-	case e.Outcome == history.OK && e.Injected != string(rules.LostResponse):
+	case e.Outcome == history.OK && !responseLost:
 		return succeeded, nil
-	case e.Injected != "" && e.Injected != string(rules.Latency):
+	case e.Injected != "" && !onlyDelayed:
 		return faulted, []string{"injected " + e.Injected}
-	case unavailable(e):
+	case unavailable(e): // no response, a server error or throttling
 		const anyTime = 0
 		causes := c.causes(e, e.Region, anyTime, func(f Fault) bool { return f.canFail(e) })
 		if len(causes) == 0 {

@@ -134,7 +134,9 @@ func groupBy(requests []request, limit int, nameOf func(request) string) []group
 	return append(groups[:limit-1], other)
 }
 
-// errorTable summarizes requests of one result by their error. Failures are also grouped by Region.
+// errorTable summarizes unsuccessful requests, with a row for each error. They must all have the same result:
+// rejected by an ordinary API error, failed because of an injected fault (faulted), or failed without
+// explanation. Failures get a row per Region, and faulted ones a column with the faults that caused them.
 func errorTable(caption string, requests []request) report.Table {
 	table := report.Table{Caption: caption, Columns: []string{"Error", "Requests", "Time (s)"}, Wide: true}
 	result := requests[0].result

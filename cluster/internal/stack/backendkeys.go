@@ -70,7 +70,7 @@ func (c *call) translateRequest() error {
 		if err != nil {
 			return err
 		}
-		if proxyARN != "" {
+		if proxyARN != "" { // empty if the backend declined to create it
 			c.form.Set(parameter, proxyARN)
 			edited = true
 		}
@@ -154,13 +154,13 @@ func (c *call) translateResponse(resp *http.Response) error {
 	return nil
 }
 
-// meridianKeyFor returns the ARN of the Meridian key for which a key in the backend emulator's own KMS
-// stands. It returns keyARN if there is none. It also does so if a lookup fails, because the backend has
-// already executed the client's request, which must not fail now.
+// meridianKeyFor translates the ARN of a key in the backend emulator's own KMS, which clients cannot reach, to
+// that of the corresponding key in Meridian. It returns keyARN if there is none. It also does so if a lookup
+// fails, because the backend has already executed the client's request, which must not fail now.
 //
-// The backend key's alias, which is cached, gives the answer. That of a proxy key, a placeholder that
-// Meridian created, contains the ID of Meridian's key. An AWS managed key has the same alias on both
-// sides.
+// The backend key's alias, which is cached, identifies Meridian's key. A proxy key is a placeholder that
+// Meridian created in the backend for one of its keys, and has that key's ID in its alias. An AWS managed key
+// has the same alias on both sides.
 func (c *call) meridianKeyFor(keyARN string) string {
 	prefix, id, _ := strings.Cut(keyARN, ":key/")
 	alias, known := c.backendAliases.get(keyARN)
@@ -181,8 +181,8 @@ func (c *call) meridianKeyFor(keyARN string) string {
 	if original, ok := strings.CutPrefix(alias, proxyAliasPrefix); ok {
 		return prefix + ":key/" + original
 	}
-	if alias != "" {
-		if managed := c.describeKey(alias); managed != "" {
+	if alias != "" { // an AWS managed key
+		if managed := c.describeKey(alias); managed != "" { // its ARN in Meridian
 			return managed
 		}
 	}

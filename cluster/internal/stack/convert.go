@@ -117,17 +117,14 @@ func (c *converter) convertPolicies(policies []iamPolicy) {
 	}
 }
 
-// convertUsers adds the backend's valid IAM users to c.out, with those of their access keys that are
-// active and have a known secret. It lists all other known access keys as revoked, up to the identity
-// file's limit. groups holds the names of the converted groups.
+// convertUsers adds the backend emulator's valid IAM users to c.out, the account for Meridian's identity file.
+// Each keeps those of its access keys that are active and have a known secret. groups holds the names of the
+// converted groups.
 func (c *converter) convertUsers(users []iamEntity, groups map[string]bool) {
-	// Start with every known access key, and delete the usable ones at the end. Only the IDs matter.
-	revoked := maps.Clone(c.secrets)
 	for _, u := range users {
 		e := baseEntity(u)
 		e.ID = uniqueID("AIDA", u.UserID) // IAM's prefix for user IDs
 		for _, k := range c.keys[u.UserID] {
-			revoked[k.ID] = ""
 			k.Secret = c.secrets[k.ID]
 			if k.Secret == "" {
 				c.warn("access key %s of user %s is rejected, because it was not created through Meridian's endpoint "+
@@ -136,10 +133,11 @@ func (c *converter) convertUsers(users []iamEntity, groups map[string]bool) {
 				e.Keys = append(e.Keys, k)
 			}
 		}
-		if !c.accept("user", e, account{Users: []entity{e}}) {
+		alone := account{Users: []entity{e}} // validated on its own, so that an invalid user spoils no others
+		if !c.accept("user", e, alone) {
 			continue
 		}
-		e = c.attach(e, u)
+		e = c.attach(e, u) // adds its managed policies and permissions boundary
 		e.Groups = u.Groups
 		inSkippedGroup := slices.ContainsFunc(e.Groups, func(g string) bool { return !groups[g] })
 		if inSkippedGroup || len(e.Groups) > maxGroups { // omitting a group could drop a Deny statement
@@ -149,13 +147,28 @@ func (c *converter) convertUsers(users []iamEntity, groups map[string]bool) {
 		}
 		c.out.Users = append(c.out.Users, e)
 	}
+	c.out.Revoked = c.revokedKeys(users)
+}
+
+// revokedKeys returns the sorted IDs of the known access keys that no converted user has, up to the identity
+// file's limit. A key is known if its secret was recorded, or if the backend lists it for one of users.
+func (c *converter) revokedKeys(users []iamEntity) []string {
+	revoked := map[string]bool{}
+	for id := range c.secrets {
+		revoked[id] = true
+	}
+	for _, u := range users {
+		for _, k := range c.keys[u.UserID] {
+			revoked[k.ID] = true
+		}
+	}
 	for _, u := range c.out.Users {
 		for _, k := range u.Keys {
 			delete(revoked, k.ID)
 		}
 	}
-	c.out.Revoked = slices.Sorted(maps.Keys(revoked))
-	c.out.Revoked = c.out.Revoked[:min(len(c.out.Revoked), maxRevoked)]
+	ids := slices.Sorted(maps.Keys(revoked))
+	return ids[:min(len(ids), maxRevoked)]
 }
 
 func (c *converter) warn(format string, args ...any) {

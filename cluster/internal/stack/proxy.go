@@ -107,13 +107,14 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	r = r.Clone(r.Context()) // the server still uses the original Body and Header
+	// The body may be a large upload, so lift the server's limits on its size and duration.
 	r.Body = httpserver.Stream(w, r)
 	c := p.newCall(r)
-	defer c.endDecoding() // lets another call decode a large body
+	defer c.endDecoding() // only one call at a time may decode a large body, so let the next one
 	release, err := p.prepare(c)
-	defer release() // valid even after an error
+	defer release() // frees the lock that serializes IAM changes, if prepare took it; never nil
 	if err != nil {
-		discardBody(r, c.r.Body)
+		discardBody(r, c.r.Body) // a client that is cut off during an upload would not see the error
 		c.fail(w, err)
 		return
 	}

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// trimPolicy removes the actions that Meridian never authorizes from a policy document, which changes
-// no decision. AWS managed policies can be ten times as large as any policy that IAM accepts from a
-// customer. A malformed document is returned as it is.
+// trimPolicy shrinks an IAM policy document to the actions of KMS, STS and IAM (ownActions). Meridian evaluates
+// policies for no other service, so this changes no decision. It is needed because AWS managed policies can be
+// ten times as large as any that IAM accepts from a customer. A malformed document is returned as it is.
 func trimPolicy(text string) string {
 	document := decodeObject([]byte(text))
 	if document["Statement"] == nil {
@@ -18,21 +18,21 @@ func trimPolicy(text string) string {
 		switch {
 		case statement["Action"] != nil:
 			actions := ownActions(statement["Action"])
-			if len(actions) == 0 {
+			if len(actions) == 0 { // the statement is only about other services
 				continue
 			}
 			statement["Action"] = actions
 		case statement["NotAction"] != nil:
 			exceptions := ownActions(statement["NotAction"])
 			statement["NotAction"] = exceptions
-			if len(exceptions) == 0 { // the statement covers all of Meridian's actions
+			if len(exceptions) == 0 { // it exempts only other services, so it covers every action here
 				delete(statement, "NotAction")
 				statement["Action"] = "*"
 			}
 		}
 		kept = append(kept, statement)
 	}
-	if len(kept) == 0 { // a policy needs a statement
+	if len(kept) == 0 { // a policy needs a statement, so add one that matches no real action
 		kept = []object{{"Effect": "Allow", "Action": "none:None", "Resource": "*"}}
 	}
 	document["Statement"] = kept

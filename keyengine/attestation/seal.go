@@ -48,8 +48,9 @@ type oaepParameters struct {
 	MGF  pkix.AlgorithmIdentifier `asn1:"explicit,tag:1"`
 }
 
-// Seal encrypts plaintext to an RSA public key as a CMS EnvelopedData. It returns ErrNoKey if the
-// key cannot be used for encryption.
+// Seal encrypts plaintext to an RSA public key as a CMS EnvelopedData (RFC 5652): a random AES key
+// encrypts the plaintext, and RSA-OAEP encrypts that key. It returns ErrNoKey if the public key cannot
+// be used for encryption.
 //
 // The outer elements use BER indefinite lengths. DER would also be valid CMS, but AWS returns this
 // form and the Nitro Enclaves SDK parses no other.
@@ -69,19 +70,20 @@ func Seal(random io.Reader, to *rsa.PublicKey, plaintext []byte) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	var b builder
+	// Build the ASN.1 structures from the inside out. The variables have their names in the RFC.
+	var b builder // keeps the first encoding error
 	sequence := func(elements ...[]byte) []byte {
 		return b.indefinite(asn1.ClassUniversal, asn1.TagSequence, elements...)
 	}
-	tagged := func(element []byte) []byte { return b.indefinite(asn1.ClassContextSpecific, 0, element) }
-	segments := tagged(b.der(content))
-	encrypted := sequence(b.der(oidData()), b.der(algorithm(&b, oidAES256CBC(), iv)), segments)
-	enveloped := sequence(b.der(version), recipients, encrypted)
-	message := sequence(b.der(oidEnvelopedData()), tagged(enveloped))
+	tag0 := func(element []byte) []byte { return b.indefinite(asn1.ClassContextSpecific, 0, element) } // [0]
+	encryptedContent := tag0(b.der(content))
+	encryptedContentInfo := sequence(b.der(oidData()), b.der(algorithm(&b, oidAES256CBC(), iv)), encryptedContent)
+	envelopedData := sequence(b.der(version), recipients, encryptedContentInfo)
+	contentInfo := sequence(b.der(oidEnvelopedData()), tag0(envelopedData))
 	if b.err != nil {
 		return nil, fmt.Errorf("encode CMS message: %w", b.err)
 	}
-	return message, nil
+	return contentInfo, nil
 }
 
 // encryptCBC encrypts with AES-256-CBC and PKCS #7 padding.

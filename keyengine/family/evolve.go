@@ -74,33 +74,38 @@ func Evolve(region string, l *MemberState, e Event) {
 }
 
 // evolvePrimary updates the Region-local state of a key for an event in which this Region, as primary,
-// wrote the key record (the replicated state). The caller has stored the record itself. A handoff
-// moves the primary role to another Region, and a certificate is the signed statement of such a
-// change.
+// wrote the key record (the replicated state). The caller has stored the record itself.
+//
+// A handoff moves the primary role to another Region, and both keys are Updating meanwhile. HandoffAt is the
+// start of the old primary's wait for the target's consent, from which the timeout counts, or 0. Certificates
+// prove to the other Regions that the role has moved.
 func evolvePrimary(region string, local *MemberState, e Event) {
 	switch e := e.(type) {
 	case FamilyCreated: // the record's first version identifies this incarnation (Inc) of the key
-		local.State, local.Complete = e.State, true
-		local.Inc, local.Held = e.Record.Version, ids(e.Record.Materials)
+		local.State = e.State
+		local.Complete = true // unlike a new replica, it waits for no key material
+		local.Inc = e.Record.Version
+		local.Held = ids(e.Record.Materials) // the key material stored in this Region
 	case HandoffBegun:
 		local.Updating, local.HandoffAt = true, e.At
 	case HandoffAborted:
 		local.Updating, local.HandoffAt = false, 0
-	case PrimaryRelinquished: // only a primary keeps View, the replicas' status reports
-		local.View, local.HandoffAt = nil, 0
+	case PrimaryRelinquished: // the role is offered; the key stays Updating until the target has taken it
+		local.View = nil // the replicas' status reports, which only a primary keeps
+		local.HandoffAt = 0
 		local.Certificates = withCertificates(local.Certificates, []Certificate{e.Certificate})
 	case PrimaryTaken: // this Region accepted the role that the old primary offered
-		clearHandoff(local)
+		clearHandoff(local) // ends Updating; HandoffAt is already 0 in a replica
 	case PrimaryForced: // an operator promoted this Region without a handoff
 		clearHandoff(local)
 		local.HandoffAt = 0
 		local.Certificates = withCertificates(local.Certificates, []Certificate{e.Certificate})
-	case PrimaryResumed: // after recovery from log loss
+	case PrimaryResumed: // recovery from log loss is over, which also abandons any handoff
 		clearRecovery(local)
 		clearHandoff(local)
 		local.HandoffAt = 0
 		local.Certificates = withCertificates(local.Certificates, []Certificate{e.Certificate})
-	case RotationStarted: // Held lists the key material stored in this Region
+	case RotationStarted: // the new key material is pending until the replicas have it too
 		local.Held = union(local.Held, []MaterialID{e.Record.Pending})
 	case MaterialSalvaged: // key material that the record did not list is added to it
 		local.Held = union(local.Held, e.Materials)

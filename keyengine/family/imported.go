@@ -109,7 +109,9 @@ func (d *decision) importMaterial(c ImportMaterial) error {
 		return err
 	}
 	known := lists(d.local.Shared.Materials, c.Import.ID)
-	var sharedDescription string // the description, if it belongs in the key record instead of the local metadata
+	// c.Share asks a primary to store the material's description in the key record, so that the replicas get
+	// it too. Otherwise it stays in c.Import, this Region's own metadata about the material.
+	var sharedDescription string
 	if c.Share {
 		sharedDescription = c.Import.Description
 		c.Import.Description = ""
@@ -123,12 +125,12 @@ func (d *decision) importMaterial(c ImportMaterial) error {
 		if err := d.addMaterial(c.Import.ID, sharedDescription); err != nil {
 			return err
 		}
-	case c.Share && d.isPrimary():
+	case c.Share && d.isPrimary(): // a reimport may change the description
 		d.describeMaterial(c.Import.ID, sharedDescription)
 	}
 	unchanged := has(d.local.Held, c.Import.ID) && d.local.ImportOf(c.Import.ID).equal(c.Import)
 	if !unchanged {
-		d.emit(MaterialPlaced{Import: c.Import})
+		d.emit(MaterialPlaced{Import: c.Import}) // stores the material and its metadata in this Region
 	}
 	// As at AWS, an import also enables a disabled key, unless it only prepares a rotation. Permanent
 	// material is any that is not pending rotation.

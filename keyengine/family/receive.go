@@ -10,7 +10,7 @@ import (
 // receiveRecord handles a key record, the replicated state of a multi-Region key, from another Region.
 // It applies the record only if it is newer than the local one (rule R1), so that duplicated and
 // reordered messages never move the state backwards. A record that is not newer may still deliver key
-// material. The relay corrects a stale sender; see [SenderIsStale].
+// material. Sending the newer record back is left to the caller; see [SenderIsStale].
 //
 // A newer record may show that this Region lost part of its log. The key is then suspended, which blocks
 // changes until it is recovered, and adopt applies the record. Any other record that the protocol
@@ -32,7 +32,7 @@ func (d *decision) receiveRecord(c *ReceiveRecord) {
 		// A Region that once lost part of its log may have written this record and lost it too. Recovery
 		// did not find it, because the Region that had a copy had been declared lost. Run recovery again
 		// instead of halting the key.
-		everLostLog := d.env.Life > 1
+		everLostLog := d.env.Life > 1 // Life starts at 1 and increases with each loss
 		if everLostLog && r.Writer == d.env.Region {
 			d.suspend(r)
 			d.adopt(c)
@@ -264,7 +264,8 @@ func (d *decision) finishCreate(c *FinishCreate) {
 // key material that the replica has and the record does not list (R11), records the replica's creation
 // or deletion (R8), and takes any steps that were waiting for the report, such as activating a rotation.
 func (d *decision) receiveStatus(c *ReceiveStatus) {
-	// An orphan is a deleted key that remains only to keep its key material.
+	// Reports are stored wherever the record names this Region as primary, even if the key is deleted here. The
+	// exception is an orphan, a deleted key that remains only to keep its key material.
 	acceptsReports := d.local.Shared.Primary == d.env.Region && !d.local.Orphan
 	if !acceptsReports || c.Status.From == d.env.Region {
 		return
@@ -281,13 +282,13 @@ func (d *decision) receiveStatus(c *ReceiveStatus) {
 	if order > 0 { // a duplicate is not stored again, but may carry key material
 		d.emit(StatusReceived{Status: *report})
 	}
-	if !d.isPrimary() { // the record names this Region as primary, but the key is deleted here
+	if !d.isPrimary() { // the key is deleted here, so the steps below cannot write its record
 		return
 	}
 	if ShouldReadmit(&d.local, report) {
 		d.readmit(report)
 	}
-	d.salvage(report, c.Carried)
+	d.salvage(report, c.Carried) // c.Carried is the key material that came with the report
 	d.updateMembership(report)
 	d.progress()
 }

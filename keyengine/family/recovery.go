@@ -33,18 +33,18 @@ func (d *decision) minStatusVersion() uint64 {
 // client commands are rejected. An operator can stop the wait for a lost Region, or force a promotion
 // once all Regions have responded.
 func (d *decision) decideSuspended(c Command) error {
-	d.restartRecoveryIfNeeded()
+	d.restartRecoveryIfNeeded() // the responses so far do not count if another Region has since lost its log too
 	// If recovery started with no Region to query, it is already over: handle c as for any other key.
 	if CanResume(d.env.Region, &d.local) {
 		d.resume()
 		return d.dispatch(c)
 	}
 	switch c := c.(type) {
-	case ReceiveRecord:
+	case ReceiveRecord: // a key record (the replicated state) from another Region
 		d.adopt(&c)
 	case Hear: // another Region's response to a recovery query
 		d.handleQueryResponse(&c)
-	case FinishCreate:
+	case FinishCreate: // completes a new replica, and may deliver the key material that it lacks
 		d.finishCreate(&c)
 	case FenceLost: // an operator declares a Region lost
 		if err := d.stopAwaiting(c.Region); err != nil {
@@ -53,16 +53,23 @@ func (d *decision) decideSuspended(c Command) error {
 	case ReceiveStatus, Tick:
 		return nil
 	case ForcePromote:
-		if len(d.local.Awaits) == 0 { // all have responded, and none has supplied the missing key material
-			d.emit(FamilyResumed{})
-			return d.forcePromote()
+		if len(d.local.Awaits) > 0 { // some Regions have yet to respond
+			return d.rejectSuspended()
 		}
-		return firstError(d.local.mustExist(), reject(StateSuspended))
+		// The key is still suspended only because it is a replica that lacks key material. Stop waiting for that.
+		d.emit(FamilyResumed{})
+		return d.forcePromote()
 	default:
-		return firstError(d.local.mustExist(), reject(StateSuspended))
+		return d.rejectSuspended()
 	}
 	d.resume() // does nothing unless the command completed the recovery
 	return nil
+}
+
+// rejectSuspended returns the rejection of a command for a suspended key. If the key does not exist in this
+// Region, that is reported instead.
+func (d *decision) rejectSuspended() error {
+	return firstError(d.local.mustExist(), reject(StateSuspended))
 }
 
 // restartRecoveryIfNeeded queries all Regions again if, since the last response, another Region is

@@ -89,30 +89,14 @@ func (l *Lessor) Open(id string, now time.Duration) (Stream, LeaderMessage) {
 // (Length) after the leader sent the latest message that a majority of voters acknowledged.
 func (l *Lessor) Receive(s Stream, a NodeMessage, now time.Duration) (grant LeaderMessage, ok bool) {
 	n := l.node(s.node)
-	// a.Echo is the timestamp of the latest leader message that the node received. Ignore the message
-	// unless that time is between the opening of s and the leader's last message (l.stamp), and s is at
-	// least as new as the node's newest connection (opened at n.stream).
+	// a.Echo is the timestamp of the latest leader message that the node received. Ignore the message if:
+	//   - the node has received nothing on s yet, so the leader cannot tell that s is still in use;
+	//   - it echoes a time after the leader's last message (l.stamp), which this leader cannot have sent; or
+	//   - it was delayed on a connection older than the node's newest one (opened at n.stream).
 	if a.Echo < s.opened || a.Echo > l.stamp || s.opened < n.stream {
 		return grant, false
 	}
-	if s.opened > n.stream { // a node drops its old lease before it uses a new connection
-		n.stream = s.opened
-		n.expiry = 0
-		n.unackedExpiry = 0 // the time until which the announced write waits for this node
-	}
-	if !n.joined { // the node's first message in this term
-		n.joined = true
-		// a.Heard is the least time since the node's last contact with an earlier leader. It bounds how
-		// long that leader's leases can last.
-		n.priorContact = now - a.Heard
-	}
-	n.acked = max(n.acked, a.Echo)
-	if a.Known == l.seq { // the node knows of the announced write, which need not wait for its lease to expire
-		n.unackedExpiry = 0
-	}
-	if a.Over { // the node gave up its lease
-		n.expiry, n.unackedExpiry = 0, 0
-	}
+	l.updateNode(n, s, a, now)
 	if a.Sent == 0 { // only a renewal carries its send time
 		return grant, false
 	}
@@ -122,6 +106,30 @@ func (l *Lessor) Receive(s Stream, a NodeMessage, now time.Duration) (grant Lead
 	grant.Sent, grant.Left = a.Sent, l.grantDuration(s.node, now)
 	n.expiry = max(n.expiry, now+withDrift(grant.Left))
 	return grant, true
+}
+
+// updateNode updates n, the leader's view of a node, from the valid message a on connection s. The view has two
+// deadlines: expiry, by which the node's read lease ends, and unackedExpiry, until which the write that the
+// leader last announced must wait for this node. Zero clears either.
+func (l *Lessor) updateNode(n *node, s Stream, a NodeMessage, now time.Duration) {
+	if s.opened > n.stream { // a node drops its old lease before it uses a new connection
+		n.stream = s.opened
+		n.expiry, n.unackedExpiry = 0, 0
+	}
+	if !n.joined { // the node's first message in this term
+		n.joined = true
+		// The node has had no contact with an earlier leader for at least a.Heard. The new leader uses this to
+		// work out when the leases of earlier leaders have ended.
+		n.priorContact = now - a.Heard
+	}
+	n.acked = max(n.acked, a.Echo) // the timestamp of the latest leader message that the node received
+
+	if a.Known == l.seq { // the node knows of the announced write, which need not wait for its lease to expire
+		n.unackedExpiry = 0
+	}
+	if a.Over { // the node gave up its lease
+		n.expiry, n.unackedExpiry = 0, 0
+	}
 }
 
 // grantDuration returns the longest lease that can safely be granted to a node now.

@@ -76,8 +76,8 @@ type Verifier struct {
 // Headers other than x-amz-* are unauthenticated unless the signer listed them. They may affect how
 // a request is served, but must not grant permissions.
 func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Error) {
-	// In drop-in mode, which imitates other KMS emulators, credentials marked Unverified need no
-	// signature.
+	// In drop-in mode, which imitates other KMS emulators, a credential marked Unverified skips all checks: its
+	// signature may be missing, malformed or expired.
 	if signed, ok := v.acceptUnverified(r, body); ok {
 		return signed, nil
 	}
@@ -102,7 +102,7 @@ func (v *Verifier) Verify(r *http.Request, body []byte) (Signed, *kmsapi.Error) 
 		return Signed{}, apiErr
 	}
 	signed := Signed{Caller: credential.Principal, Identity: credential.Identity, Region: a.region, BodyHash: sum}
-	if credential.Unverified {
+	if credential.Unverified { // outside drop-in mode, such a credential skips only the comparison of signatures
 		return signed, nil
 	}
 	key := v.keys.get(signingScope{secret: credential.Secret, date: a.date, region: a.region, service: v.service()})

@@ -84,6 +84,7 @@ func openBucket(ctx context.Context, name, prefix string) (*bucket, error) {
 		// instead.
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
+		// Do not sign Accept-Encoding, which Google Cloud Storage modifies before it verifies the signature.
 		o.APIOptions = append(o.APIOptions, unsignedEncoding)
 	})
 	if region == "" {
@@ -237,7 +238,7 @@ func (u *upload) parts(ctx context.Context, part []byte, buf *bytes.Buffer, r io
 	created, err := u.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
 		Bucket:   &u.name,
 		Key:      u.key,
-		Metadata: map[string]string{uploadIDKey: u.id},
+		Metadata: map[string]string{uploadIDKey: u.id}, // lets Put recognize the object after a lost response
 	})
 	if err != nil {
 		return err
@@ -248,9 +249,9 @@ func (u *upload) parts(ctx context.Context, part []byte, buf *bytes.Buffer, r io
 		}
 	}()
 	var done []types.CompletedPart
-	last := false
+	last := false // whether part is known to be the last one
 	for len(part) > 0 {
-		n := aws.Int32(int32(len(done) + 1))
+		n := aws.Int32(int32(len(done) + 1)) // part numbers start at 1
 		if *n > maxParts {
 			return fmt.Errorf("file exceeds %d GiB", maxParts*partBytes>>30)
 		}
@@ -273,6 +274,7 @@ func (u *upload) parts(ctx context.Context, part []byte, buf *bytes.Buffer, r io
 			return err
 		}
 	}
+	// ifNew sets If-None-Match where the server supports it, so that an existing object is not overwritten.
 	return ifNew(func(ifNoneMatch *string) error {
 		_, err := u.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
 			Bucket:          &u.name,

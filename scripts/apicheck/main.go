@@ -47,7 +47,7 @@ func run(dir, snapshot string, write bool) error {
 	if err != nil {
 		return err
 	}
-	source := flatten(m)
+	source := flatten(m) // the whole API as the Go source of one package, which is the format of a snapshot
 	current, err := typeCheck("current API", source, m.importer)
 	if err != nil {
 		return err
@@ -65,6 +65,7 @@ func run(dir, snapshot string, write bool) error {
 	}
 	var breaks []string
 	for _, change := range apidiff.Changes(released, current).Changes {
+		// unmangle restores the package-qualified names that flatten replaced.
 		message := unmangle(change.Message)
 		expected := strings.HasPrefix(message, levelIncrease) // the constant FeatureLevel is meant to change
 		if !change.Compatible && !expected {

@@ -9,8 +9,11 @@ import (
 	"strings"
 )
 
-// summarize reads the lines of [record] and lists the skips, grouped by reason. A test that one step
-// skipped and another ran is not skipped. Of several reasons, the last is shown.
+// summarize prints the skipped tests grouped by reason, the failed tests, and the totals. results has the lines
+// that [record] wrote: a test's outcome, name and reason for a skip, separated by tabs.
+//
+// Several steps of a CI job may report the same test. It counts as failed if it ever failed, and as skipped only
+// if it never ran. Of several reasons for a skip, the last is shown.
 func summarize(results io.Reader, out io.Writer) error {
 	text, err := io.ReadAll(results)
 	if err != nil {

@@ -107,9 +107,9 @@ func (s *Machines) Start(name string) (*Machine, error) {
 		host:       s.Net.HostAt(s.addr),
 		gone:       make(chan struct{}),
 		commitLock: make(chan struct{}, 1),
-		tornLog:    new([]byte),
+		tornLog:    new([]byte), // filled if a test tears a write of the Raft log
 	}
-	if info.IsDir() {
+	if info.IsDir() { // new disks
 		next.Folder, err = s.newDir()
 		if err != nil {
 			return nil, err
@@ -120,12 +120,12 @@ func (s *Machines) Start(name string) (*Machine, error) {
 		if err := os.Rename(path, string(next.Folder)); err != nil {
 			return nil, err
 		}
-		err = link(next.Folder, path)
+		err = link(next.Folder, path) // returned at the end
 		next.faults = &diskFaults{changed: make(chan struct{}), traps: map[string]chan struct{}{}}
-		if s.crashable {
+		if s.crashable { // keep the state store in memory, where a crash can drop its unsynced writes
 			next.disk = vfs.NewCrashableMem()
 		}
-	} else {
+	} else { // a restart keeps the disks and the faults that are injected into them
 		old := s.all[name]
 		next.Folder = old.Folder
 		next.faults = old.faults

@@ -220,8 +220,8 @@ func (c *Cluster) Start(name string) {
 		l.Close()
 	}
 	delete(c.reserved, name)
-	machine := new(Machine)
-	if c.Machines != nil {
+	machine := new(Machine) // the zero value uses the real network and disk
+	if c.Machines != nil {  // the nodes run on simulated machines
 		var err error
 		machine, err = c.Machines.Start(name)
 		c.must(err)
@@ -232,9 +232,9 @@ func (c *Cluster) Start(name string) {
 		const election = 200 * time.Millisecond
 		config.Timeouts = raftlog.Timeouts{Heartbeat: election, Election: election, Lease: election / 2}
 	} else {
-		config.Generator = &c.keys
+		config.Generator = &c.keys // uses pregenerated RSA keys, because generating them is slow
 	}
-	config.HashEvery = 8 // check state digests even in short tests
+	config.HashEvery = 8 // log records between checks of the state digest; few, so that short tests have some
 	config.Fatal = func(err error) {
 		switch {
 		case c.Machines != nil && machine.Ended(): // ignore errors from a killed node's remaining goroutines

@@ -29,6 +29,7 @@ with --follow.`,
   meridian audit --failed --follow`,
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			// Connect to the cluster, and replace an alias or ARN in --key with the key's ID.
 			in, err := a.inspectWithKeyFilter(cmd.Context(), &q.Key, q.Regions)
 			if err != nil {
 				return err

@@ -17,7 +17,7 @@ func (a *app) awsConfig() *cobra.Command {
   aws --profile kms-us-east-1 kms list-keys`,
 		Args: exactly(0),
 		RunE: with(a.open, func(_ context.Context, c *cluster.Cluster, _ []string) error {
-			a.noteDevelopmentKeys(c)
+			a.warnIfDevKeyRejected(c)
 			return a.show(map[string]string{"config": view.AWSConfig(c.File)}, view.AWSConfig(c.File))
 		}),
 	}

@@ -125,11 +125,12 @@ not prune in a restore drill: the files belong to the original cluster, which st
 		Args: exactly(0),
 		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, _ []string) error {
 			planned := 0
-			err := c.PruneBackups(ctx, all, func(files []cluster.PrunedFile) (bool, error) {
+			// PruneBackups calls confirm with its plan, and changes the files only if proceed is true.
+			confirm := func(files []cluster.PrunedFile) (proceed bool, err error) {
 				planned = len(files)
 				return accept, a.show(files, prunedText(files))
-			})
-			if err != nil {
+			}
+			if err := c.PruneBackups(ctx, all, confirm); err != nil {
 				return err
 			}
 			switch {

@@ -124,7 +124,10 @@ func selectByName[T any](flag string, names []string, all []T, name func(T) stri
 
 // benchTargets returns the servers to benchmark: those in --against and then the cluster in --data or,
 // with --beside, that cluster without and with each background load. The first is the reference for
-// ratios. cleanup stops the baseline server if one was started.
+// ratios.
+//
+// An entry of --against is a URL, the data directory of another cluster, or baselineName. The baseline is
+// a minimal server that does only the unavoidable work. It is started here, and cleanup stops it.
 func (a *app) benchTargets(
 	ctx context.Context, o *benchFlags,
 ) (servers []bench.Server, cleanup func() error, err error) {
@@ -141,6 +144,7 @@ func (a *app) benchTargets(
 		servers, err = withBackgroundLoads(own, o.beside)
 		return servers, cleanup, err
 	}
+	// Start the baseline only once, even if --against repeats it, because cleanup stops a single process.
 	startBaseline := sync.OnceValues(func() (bench.Server, error) {
 		program, err := process.ThisProgram()
 		if err != nil {
@@ -158,7 +162,7 @@ func (a *app) benchTargets(
 		switch {
 		case isURL:
 			s = bench.Server{Name: other, Addr: strings.TrimSuffix(addr, "/"), Region: own.Region}
-			s.Processes = localProcessesAt(s.Addr)
+			s.Processes = localProcessesAt(s.Addr) // to measure their CPU time and memory
 		case other == baselineName:
 			s, err = startBaseline()
 		default:

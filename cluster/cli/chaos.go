@@ -24,7 +24,8 @@ import (
 // chaosFlags holds the flags of `meridian chaos`.
 type chaosFlags struct {
 	chaos.Options
-	place    chaos.ClusterOptions
+	tempCluster chaos.ClusterOptions // used without --running
+
 	schedule string // path of the fault schedule
 	report   string // path of the HTML report
 	running  bool
@@ -102,17 +103,17 @@ run was interrupted.`,
 	f.StringVar(&o.report, "report", "", "write an HTML report to this file")
 	f.StringVar(&o.History, "record", "", "record every request to this file, for use with the check command")
 	a.addRenamedFlag(cmd, "history", "record")
-	f.StringSliceVar(&o.place.Regions, "regions", nil, "Regions of the temporary cluster")
-	f.IntVar(&o.place.Nodes, "nodes", 0,
+	f.StringSliceVar(&o.tempCluster.Regions, "regions", nil, "Regions of the temporary cluster")
+	f.IntVar(&o.tempCluster.Nodes, "nodes", 0,
 		fmt.Sprintf("number of nodes per Region in the temporary cluster (default %d)", cluster.DefaultNodes))
-	f.IntVar(&o.place.Port, "port", 0, "port of the temporary cluster's gateway (default: any free port)")
+	f.IntVar(&o.tempCluster.Port, "port", 0, "port of the temporary cluster's gateway (default: any free port)")
 	f.BoolVar(&o.running, "running", false, "test the running cluster in --data instead of a temporary one")
 	f.BoolVar(&o.Plant, "plant", false, "inject a fake lost write to test the checkers")
 	f.BoolVar(&o.print, "print", false, "print the fault schedule without running it")
 	f.StringSliceVar(&o.faults, "faults", nil, "generate only these kinds of fault, such as kill,partition, or all")
 	f.BoolVar(&o.shrink, "shrink", false, "reduce a failure to the fewest faults that cause it")
 	o.simulation.register(cmd)
-	a.addProgramMode(cmd, &o)
+	a.addProgramMode(cmd, &o) // adds `chaos -- COMMAND`, which tests the user's program instead
 	return cmd
 }
 
@@ -171,7 +172,7 @@ func (o *chaosFlags) validate(cmd *cobra.Command) error {
 func (a *app) printSchedule(o *chaosFlags) error {
 	s := o.Schedule
 	if s == nil {
-		shape := chaos.Shape{Regions: o.place.Regions, Nodes: cmp.Or(o.place.Nodes, cluster.DefaultNodes)}
+		shape := chaos.Shape{Regions: o.tempCluster.Regions, Nodes: cmp.Or(o.tempCluster.Nodes, cluster.DefaultNodes)}
 		if o.running {
 			c, err := a.open()
 			if err != nil {
@@ -200,12 +201,12 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	o.Note, o.Version = a.note, buildVersion()
 	c, cleanup, err := a.chaosTarget(ctx, o)
 	if err != nil {
-		return unchecked(ctx, err)
+		return unknownIfInterrupted(ctx, err)
 	}
 	report, err := chaos.Run(ctx, c, o.Options)
 	err = errors.Join(err, cleanup())
 	if err != nil {
-		return unchecked(ctx, err)
+		return unknownIfInterrupted(ctx, err)
 	}
 	if o.report != "" {
 		if err := writeReport(o.report, report.WriteHTML); err != nil {
@@ -230,9 +231,9 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	return err
 }
 
-// unchecked returns the error of a chaos or scenario run that ended without a verdict. After a signal
-// it is ErrUnknown, because exit code 1 would claim that the run found a bug.
-func unchecked(ctx context.Context, err error) error {
+// unknownIfInterrupted returns the error of a chaos or scenario run that ended without a verdict. After a
+// signal it is ErrUnknown, because exit code 1 would claim that the run found a bug.
+func unknownIfInterrupted(ctx context.Context, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}
@@ -252,10 +253,10 @@ func (a *app) chaosTarget(ctx context.Context, o *chaosFlags) (c *cluster.Cluste
 		}
 		return c, func() error { return nil }, nil
 	}
-	o.place.Note = a.note
-	o.place.Program, err = process.ThisProgram()
+	o.tempCluster.Note = a.note
+	o.tempCluster.Program, err = process.ThisProgram()
 	if err != nil {
 		return nil, nil, err
 	}
-	return chaos.StartCluster(ctx, o.place)
+	return chaos.StartCluster(ctx, o.tempCluster)
 }

@@ -113,9 +113,11 @@ func (a *app) testProgram(cmd *cobra.Command, o *programFlags) (err error) {
 	if err := o.validate(cmd); err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
+	// The possible faults depend on the cluster's shape: its Regions and their number of nodes. The cluster is a
+	// temporary one or, with --running, the one in --data.
 	shape := o.temporaryShape()
 	if o.shared.running {
-		o.Running, _, err = a.chaosTarget(cmd.Context(), o.shared)
+		o.Running, _, err = a.chaosTarget(cmd.Context(), o.shared) // an existing cluster needs no cleanup
 		if err != nil {
 			return err
 		}
@@ -125,8 +127,8 @@ func (a *app) testProgram(cmd *cobra.Command, o *programFlags) (err error) {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
 	if o.Schedule == nil {
-		// The real schedule depends on the Region of the command's first request. This one only shows
-		// that some fault fits, and serves --print.
+		// The user gave no schedule, so the run will generate one, for the Region of the command's first
+		// request. Generate one for the first Region now, to check that some fault fits, and for --print.
 		generated := o.Generate(shape, shape.Regions[0])
 		if len(generated) == 0 {
 			return fmt.Errorf("%w: no fault fits: increase --for, or change --faults or the cluster", cluster.ErrUsage)
@@ -142,11 +144,12 @@ func (a *app) testProgram(cmd *cobra.Command, o *programFlags) (err error) {
 	if _, err := exec.LookPath(o.Command[0]); err != nil {
 		return fmt.Errorf("%w: the command cannot start: %w", cluster.ErrUnknown, err)
 	}
-	o.setReproductionFlags(cmd, shape)
+	o.setReproductionFlags(cmd, shape) // so that the report can show how to repeat this run
 	return a.runProgram(cmd.Context(), o)
 }
 
-// validate rejects bad flags before a cluster starts, and fills in the options from the shared flags.
+// validate rejects bad flags of `meridian chaos -- COMMAND`, which tests the user's program under faults,
+// before a cluster starts. It also completes o from o.shared, the flags that chaos has without a command too.
 func (o *programFlags) validate(cmd *cobra.Command) error {
 	changed, shared := cmd.Flags().Changed, o.shared
 	unsupported := firstChanged(cmd, append([]string{"plant", "simulate"}, simulationFlags...)...)
@@ -176,7 +179,7 @@ func (o *programFlags) validate(cmd *cobra.Command) error {
 		return fmt.Errorf("--clients must be between 0 and %d", chaos.MaxClients)
 	case o.Service && o.Check == "" && o.MaxOutage == 0:
 		return errors.New("--service needs --check or --max-outage, because a service's exit code is no verdict")
-	case o.Schedule == nil && o.For < o.MinLength():
+	case o.Schedule == nil && o.For < o.MinLength(): // a generated schedule fails each --survive-outage Region
 		return fmt.Errorf("--for %v is too short for every outage: the minimum is %v", o.For, o.MinLength())
 	case o.For > survival.MaxFor:
 		return fmt.Errorf("--for %v is too long: the maximum is %v", o.For, survival.MaxFor)
@@ -198,7 +201,7 @@ func (o *programFlags) copySharedFlags(cmd *cobra.Command) {
 	o.Shrink = shared.shrink
 	o.Pace = shared.Pace
 	o.Record = shared.History
-	o.Cluster = shared.place
+	o.Cluster = shared.tempCluster
 	if cmd.Flags().Changed("clients") {
 		o.Clients = shared.Clients
 	}

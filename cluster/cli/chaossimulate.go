@@ -62,13 +62,14 @@ func (s *simulateFlags) wanted(cmd *cobra.Command) bool {
 	return s.on || slices.ContainsFunc(simulationFlags, cmd.Flags().Changed)
 }
 
-// checkSimulateFlags rejects the flags that do not suit a simulation or each other.
+// checkSimulateFlags rejects the flags that do not suit a simulation or each other. It is called only if
+// at least one simulation flag is set.
 func checkSimulateFlags(cmd *cobra.Command, s *simulateFlags) error {
 	changed := cmd.Flags().Changed
 	switch {
 	case !changed("seeds") && slices.ContainsFunc(searchFlags, changed):
 		return errors.New("--jobs, --keep-going, --stop-after and --recheck require --simulate and --seeds")
-	case !s.on && s.replay == "":
+	case !s.on && s.replay == "": // neither --simulate nor --replay, which implies it
 		return errors.New("--seeds, --logs and --trace require --simulate")
 	case cmd.Flags().NArg() > 0:
 		return errors.New("--simulate cannot run a command, which would need real time")
@@ -101,11 +102,11 @@ func checkSimulateFlags(cmd *cobra.Command, s *simulateFlags) error {
 // their flags have defaults, so that the seed decides them.
 func simulationSettings(cmd *cobra.Command, o *chaosFlags) (s simulator.Settings, err error) {
 	s = simulator.Settings{
-		Regions:  o.place.Regions,
-		Nodes:    o.place.Nodes,
+		Regions:  o.tempCluster.Regions,
+		Nodes:    o.tempCluster.Nodes,
 		Schedule: o.Schedule,
 		Lag:      o.Lag,
-		Plant:    o.Plant,
+		Plant:    o.Plant, // inject a fake lost write, to test the checkers
 	}
 	if cmd.Flags().Changed("for") {
 		s.For = o.For
@@ -118,9 +119,10 @@ func simulationSettings(cmd *cobra.Command, o *chaosFlags) (s simulator.Settings
 	}
 	s.Kinds = o.Kinds
 	if slices.Contains(o.faults, "all") {
-		s.Kinds = chaos.Kinds(true) // the kinds that a simulation supports, rather than a real cluster
+		const simulated = true // a simulation supports other kinds of fault than a real cluster
+		s.Kinds = chaos.Kinds(simulated)
 	}
-	if slices.Contains(s.Kinds, chaos.Pause) {
+	if slices.Contains(s.Kinds, chaos.Pause) { // pausing needs a process per node, which a simulation lacks
 		return s, simulator.ErrPause
 	}
 	return s, nil
@@ -138,6 +140,21 @@ func readTrial(path string) (simulator.Trial, error) {
 	return trial, nil
 }
 
+// chooseTrial returns the simulated test to run: the one saved in the --replay file, or else the one that
+// the seed and the flags determine. In the second case it also returns those flags as settings, from which
+// --seeds derives the trials of other seeds.
+func chooseTrial(cmd *cobra.Command, o *chaosFlags) (trial simulator.Trial, settings simulator.Settings, err error) {
+	if o.simulation.replay != "" {
+		trial, err = readTrial(o.simulation.replay)
+		return trial, settings, err
+	}
+	settings, err = simulationSettings(cmd, o)
+	if err != nil {
+		return trial, settings, err
+	}
+	return settings.Trial(o.Seed), settings, nil
+}
+
 // simulate runs `meridian chaos --simulate`. It derives a trial (a cluster, workload and fault schedule)
 // from the seed and flags, or reads one from --replay, and runs it in a worker process. With --print it
 // only shows the schedule, and with --seeds it searches many seeds instead.
@@ -146,11 +163,7 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	if err := checkSimulateFlags(cmd, flags); err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
-	settings, err := simulationSettings(cmd, o) // cannot fail with --replay, which excludes those flags
-	trial := settings.Trial(o.Seed)
-	if flags.replay != "" {
-		trial, err = readTrial(flags.replay)
-	}
+	trial, settings, err := chooseTrial(cmd, o)
 	if err == nil {
 		err = trial.Validate()
 	}
@@ -171,13 +184,13 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	}
 	a.note("simulating seed %d: %s", trial.Seed, trial)
 	job := simulator.Job{Trial: trial, Report: o.report != "", Version: buildVersion()}
-	job.Args = append([]string{"meridian"}, os.Args[1:]...)
+	job.Args = append([]string{"meridian"}, os.Args[1:]...) // shown in the report
 	if flags.trace != "" {
-		job.Account = &flags.filter // the simulator calls a trace an account of the run
+		job.Account = &flags.filter // requests a trace (an "account") of the run, limited by the filter
 	}
 	result, err := runner.Run(ctx, job)
 	if err != nil {
-		return unchecked(ctx, err)
+		return unknownIfInterrupted(ctx, err)
 	}
 	if err := a.writeSimulationFiles(result, o); err != nil {
 		return err
@@ -242,7 +255,7 @@ func (a *app) searchSeeds(ctx context.Context, runner simulator.Runner, s simula
 		a.note("to replay the failure, replace --seeds with --seed %d", summary.Failure.Seed)
 		return errors.Join(showErr, a.concludeSimulation(ctx, runner, summary.Failure, o))
 	case err != nil:
-		return unchecked(ctx, err)
+		return unknownIfInterrupted(ctx, err)
 	case len(summary.Unreached) > 0:
 		return errors.Join(showErr, errInconclusive)
 	}

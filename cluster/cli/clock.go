@@ -78,8 +78,9 @@ TIME is a duration in days, hours, minutes and seconds, such as 30d, 1h30m or 7d
 	return cmd
 }
 
-// advanceClock moves Region time forward and prints the key events that became due. If the clock moved but
-// the request then failed, it prints those events and still returns the error.
+// advanceClock moves the cluster's adjustable clock ("Region time") forward, and prints the deletions,
+// rotations and expiries that became due. If the clock moved but the request then failed, it prints those
+// events and still returns the error.
 func (a *app) advanceClock(ctx context.Context, by string) error {
 	api, err := a.controlPlane(ctx)
 	if err != nil {
@@ -100,7 +101,8 @@ func (a *app) advanceClock(ctx context.Context, by string) error {
 	for _, e := range clock.Due {
 		text.WriteString(e.Text())
 	}
-	result := advanceResult{clock.OffsetSeconds, append([]view.DueEvent{}, clock.Due...)}
+	due := append([]view.DueEvent{}, clock.Due...) // never nil, so that JSON shows [] instead of null
+	result := advanceResult{clock.OffsetSeconds, due}
 	err = errors.Join(a.show(result, text.String()), err)
 	if err != nil {
 		return err

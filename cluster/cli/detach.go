@@ -32,36 +32,39 @@ func (a *app) detachServe(cmd *cobra.Command, o *serveFlags) error {
 	if err != nil {
 		return err
 	}
-	dir := ""
+	dir := "" // without --data, the server is in memory and has no existing cluster to unlock
 	if cmd.Flags().Changed("data") {
 		dir = a.data
 	}
-	if err := a.ensurePassphrase(dir, o.RootKey); err != nil { // the new session has no terminal
+	// If the root key needs a passphrase, prompt now, because the new session has no terminal. The server
+	// inherits the passphrase through the environment.
+	if err := a.ensurePassphrase(dir, o.RootKey); err != nil {
 		return err
 	}
-	ready, report, err := os.Pipe()
+	readyReader, readyWriter, err := os.Pipe()
 	if err != nil {
 		return err
 	}
-	defer ready.Close()
+	defer readyReader.Close()
 	server := &exec.Cmd{
 		Path:        p.Path,
 		Args:        append(append([]string{p.Name}, os.Args[1:]...), "--"+readyFlag+"=3"),
 		Stdout:      os.Stdout,
 		Stderr:      os.Stderr,
-		ExtraFiles:  []*os.File{report}, // descriptor 3
+		ExtraFiles:  []*os.File{readyWriter}, // descriptor 3
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	err = server.Start()
-	report.Close()
+	readyWriter.Close() // the server has its own copy
 	if err != nil {
 		return fmt.Errorf("start the server: %w", err)
 	}
-	stop := context.AfterFunc(cmd.Context(), func() { _ = server.Process.Signal(syscall.SIGTERM) })
+	// Until the server is ready, interrupting this command also stops the server.
+	stopForwarding := context.AfterFunc(cmd.Context(), func() { _ = server.Process.Signal(syscall.SIGTERM) })
 	// The server writes one byte when it is ready. If it exits first, the pipe closes and the read fails.
-	n, _ := ready.Read(make([]byte, 1))
+	n, _ := readyReader.Read(make([]byte, 1))
 	if n == 1 {
-		interrupted := !stop()
+		interrupted := !stopForwarding() // if so, SIGTERM is on its way: wait for the exit below
 		if !interrupted {
 			return nil
 		}

@@ -41,7 +41,7 @@ Exits with code 1 if it finds a serious problem.`,
 
 func (a *app) diagnose(ctx context.Context) []cluster.Finding {
 	failed := func(err error) []cluster.Finding {
-		return []cluster.Finding{{Grade: cluster.Bad, About: "server", Says: message(fromControlAPI(err))}}
+		return []cluster.Finding{{Grade: cluster.Bad, About: "server", Says: message(classifyAPIError(err))}}
 	}
 	t, err := a.findTarget(ctx)
 	switch {

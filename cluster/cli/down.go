@@ -30,14 +30,15 @@ as AWS_ENDPOINT_URL_KMS names it. An in-memory server's keys are then gone. --pu
 	return cmd
 }
 
-// runDown stops the cluster in --data and, with purge, deletes that directory. If the default directory
-// holds no cluster and the flag is not given, it stops the user's own `meridian serve` instead.
+// runDown stops the cluster in the data directory, a.data, and with purge deletes that directory.
+//
+// `meridian serve` usually runs from a temporary directory instead. So if --data is not given and the
+// default directory holds no cluster, runDown looks for a local server. It stops that server only if the
+// user selected it with an endpoint variable or started it from the current directory.
 func (a *app) runDown(cmd *cobra.Command, purge bool) error {
-	// foundDir is --data or, if the default directory holds no cluster, the directory of a local server
-	// that responds. chosenByUser is false if that server merely happens to have the default port.
-	foundDir, chosenByUser := a.findDataDir()
+	foundDir, selectedByUser := a.findDataDir() // the directory of such a server, or else a.data
 	stopDir := a.data
-	if !cmd.Flags().Changed("data") && isOwnServer(foundDir, chosenByUser) {
+	if !cmd.Flags().Changed("data") && isOwnServer(foundDir, selectedByUser) {
 		stopDir = foundDir
 	}
 	wasRunning, err := cluster.Down(cmd.Context(), stopDir, a.note)

@@ -39,7 +39,7 @@ const (
 // and local-kms, so that Meridian can replace those emulators in an existing setup.
 func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 	emulator := dropin.FromEnvironment(a.env)
-	if o.fullDropIn { // also adopt the defaults of their container images
+	if o.fullDropIn { // --full-drop-in also adopts the defaults of their container images
 		emulator = dropin.FullFromEnvironment(a.env)
 	}
 	o.emulator = emulator
@@ -47,15 +47,31 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 	if !flags.Changed("listen") && !flags.Changed("port") {
 		o.Door.ExtraPort = emulator.ExtraPort // a second port for the gateway
 	}
-	a.noteUnprefixedVariables(emulator, flags) // such as REGION, which may be meant for another program
-	o.DropInAccount = emulator.Account
-	o.DropInHost = emulator.Host
-	o.SeedRegion = emulator.SeedRegion
+	// Tell the user when a generic variable such as REGION takes effect: it may be meant for another program.
+	a.noteUnprefixedVariables(emulator, flags)
+	o.DropInAccount = emulator.Account // the account of callers with an unknown access key
+	o.DropInHost = emulator.Host       // one more host name that clients may use
+	o.SeedRegion = emulator.SeedRegion // the Region of seed file keys that name none
+
+	// The clients' default Region must be among those that the server starts.
 	needsExtraRegion := emulator.Region != "" && !slices.Contains(cluster.DefaultRegions(), emulator.Region)
 	if needsExtraRegion && !flags.Changed("regions") {
 		o.Regions = append(cluster.DefaultRegions(), emulator.Region)
 		o.OnDemand = true // as without --regions, other Regions start on first use
 	}
+	if err := setUnsetFlags(flags, emulator); err != nil {
+		return err
+	}
+	for _, name := range emulator.Ignored {
+		a.note("ignoring the environment variable %s: "+
+			"it is unsupported or its value is unusable (see docs/migrating.md)", name)
+	}
+	return nil
+}
+
+// setUnsetFlags sets the flags of `meridian serve` that the user did not give to the values from another
+// emulator's environment variables.
+func setUnsetFlags(flags *pflag.FlagSet, emulator dropin.Settings) error {
 	// If the environment gives HOST:PORT and the user gives --port, keep only the host.
 	if host, _, err := net.SplitHostPort(emulator.Listen); err == nil && flags.Changed("port") {
 		emulator.Listen = cmp.Or(host, "0.0.0.0")
@@ -73,10 +89,6 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 		if err := flags.Set(d.flag, d.value); err != nil {
 			return err
 		}
-	}
-	for _, name := range emulator.Ignored {
-		a.note("ignoring the environment variable %s: "+
-			"it is unsupported or its value is unusable (see docs/migrating.md)", name)
 	}
 	return nil
 }
@@ -137,12 +149,15 @@ func scriptError(stages *dropin.Stages) error {
 // LocalStack, it runs the user's init scripts: those of the ready stage before it prints "Ready.", and
 // those of the shutdown stage at the end.
 func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFlags, stages *dropin.Stages) error {
-	file := c.Client().File
-	endpoint, region := "http://"+file.Addr(file.Port), file.Regions[0].Name
-	if slices.Contains(file.Names(), o.emulator.Region) {
+	config := c.Client().File // the cluster's stored configuration
+	endpoint := "http://" + config.Addr(config.Port)
+	// o.emulator holds the settings from LocalStack's and local-kms's environment variables. Its Region becomes
+	// the default of the user and the scripts if the cluster has it. Its account applies only to a new cluster.
+	region := config.Regions[0].Name
+	if slices.Contains(config.Names(), o.emulator.Region) {
 		region = o.emulator.Region
 	}
-	if account := o.emulator.Account; account != "" && account != file.DropInAccount {
+	if account := o.emulator.Account; account != "" && account != config.DropInAccount {
 		a.note("ignoring the account %s from the environment: the data directory was created with another one", account)
 	}
 	if err := a.printDropInEndpoint(c, endpoint, region); err != nil {
@@ -159,7 +174,7 @@ func (a *app) serveDropIn(ctx context.Context, c *inprocess.Cluster, o *serveFla
 		}
 		a.note("Ready.")
 	}
-	err := awaitShutdown(ctx, c, o.readyFD)
+	err := awaitShutdown(ctx, c, o.readyFD) // first reports readiness to the parent process of --detach
 	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownHookTimeout)
 	defer cancel()
 	stages.Run(shutdownCtx, dropin.Shutdown, env)

@@ -56,6 +56,8 @@ func (a *app) clientEnv(ctx context.Context, secure bool) ([][2]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The cluster may be reachable only over HTTP, without access to its data directory. With secure, a.open
+	// reports that case as an error.
 	if t.remote != nil && !secure {
 		return view.Env(t.remote.URL, t.overview.Regions[0].Region, ""), nil
 	}
@@ -63,7 +65,7 @@ func (a *app) clientEnv(ctx context.Context, secure bool) ([][2]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.noteDevelopmentKeys(c)
+	a.warnIfDevKeyRejected(c) // the variables include the built-in development access key
 	gatewayURL, caBundle := "http://"+c.File.Addr(c.File.Port), ""
 	if secure {
 		if len(c.File.Authority) == 0 {
@@ -75,9 +77,9 @@ func (a *app) clientEnv(ctx context.Context, secure bool) ([][2]string, error) {
 	return view.Env(gatewayURL, c.File.Regions[0].Name, caBundle), nil
 }
 
-// noteDevelopmentKeys warns if the cluster rejects the development access key that `env` and
+// warnIfDevKeyRejected warns if the cluster rejects the development access key that `env` and
 // `aws-config` print.
-func (a *app) noteDevelopmentKeys(c *cluster.Cluster) {
+func (a *app) warnIfDevKeyRejected(c *cluster.Cluster) {
 	keys, err := c.Client().DevelopmentKeys()
 	switch {
 	case err != nil:

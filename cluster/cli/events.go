@@ -27,7 +27,7 @@ type eventsFlags struct {
 }
 
 func (a *app) events() *cobra.Command {
-	var h eventsFlags
+	var o eventsFlags
 	cmd := &cobra.Command{
 		Use:   "events [FILE]",
 		Short: "Show the Regions' event logs in causal order",
@@ -53,32 +53,33 @@ per line) or shiviz (a log for the ShiViz viewer).`,
 		Args: between(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				h.file = args[0]
+				o.file = args[0]
 			}
-			if h.file != "" && h.export == "" {
+			if o.file != "" && o.export == "" {
 				return fmt.Errorf("%w: FILE requires --export with one of these formats: %s",
 					cluster.ErrUsage, timeline.Formats)
 			}
-			if h.export != "" && !isExportFormat(h.export) {
-				return fmt.Errorf("%w: --export %.40q is not one of %s", cluster.ErrUsage, h.export, timeline.Formats)
+			if o.export != "" && !isExportFormat(o.export) {
+				return fmt.Errorf("%w: --export %.40q is not one of %s", cluster.ErrUsage, o.export, timeline.Formats)
 			}
-			in, err := a.inspectWithKeyFilter(cmd.Context(), &h.query.Key, h.regions)
+			// Connect to the cluster, and replace an alias or ARN in --key with the key's ID.
+			in, err := a.inspectWithKeyFilter(cmd.Context(), &o.query.Key, o.regions)
 			if err != nil {
 				return err
 			}
-			return a.showEvents(cmd.Context(), in, &h)
+			return a.showEvents(cmd.Context(), in, &o)
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&h.regions, "region", nil, "show only these Regions, in this order")
-	f.StringVar(&h.query.Key, "key", "", "filter by key ID, alias or ARN")
-	f.Uint64Var(&h.query.From, "from", 0, "start at this sequence number in each Region's log")
-	f.BoolVarP(&h.query.Follow, "follow", "f", false, "stream new events as they occur")
-	f.BoolVar(&h.overruled, "overruled", false,
+	f.StringSliceVar(&o.regions, "region", nil, "show only these Regions, in this order")
+	f.StringVar(&o.query.Key, "key", "", "filter by key ID, alias or ARN")
+	f.Uint64Var(&o.query.From, "from", 0, "start at this sequence number in each Region's log")
+	f.BoolVarP(&o.query.Follow, "follow", "f", false, "stream new events as they occur")
+	f.BoolVar(&o.overruled, "overruled", false,
 		"show only changes that were discarded because their Region was declared lost")
-	f.StringVar(&h.cause, "cause", "", "show only events caused by this request ID or log record (REGION/SEQ)")
-	f.StringVar(&h.export, "export", "", "export format: "+timeline.Formats)
-	f.IntVar(&h.width, "width", 0, "output width in columns (default: the terminal's width, $COLUMNS, or 120)")
+	f.StringVar(&o.cause, "cause", "", "show only events caused by this request ID or log record (REGION/SEQ)")
+	f.StringVar(&o.export, "export", "", "export format: "+timeline.Formats)
+	f.IntVar(&o.width, "width", 0, "output width in columns (default: the terminal's width, $COLUMNS, or 120)")
 	return cmd
 }
 
@@ -90,7 +91,6 @@ func isExportFormat(format string) bool {
 
 // showEvents prints or exports the events that the flags select. The output is a diagram with a column
 // per Region, unless --export or -o json is set. It fails if --cause or --key matches no event.
-// --overruled selects the changes that were discarded because their Region was declared lost.
 func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, flags *eventsFlags) (err error) {
 	if len(flags.regions) == 0 {
 		s, err := in.Summary(ctx)
@@ -99,8 +99,8 @@ func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, flags *ev
 		}
 		flags.regions = s.Regions
 	}
-	all := []timeline.Entry{} // for -o json, which prints one array at the end
-	showKeyIDs := flags.query.Key == ""
+	all := []timeline.Entry{}           // for -o json, which prints one array at the end
+	showKeyIDs := flags.query.Key == "" // with --key, every event would have the same ID
 	stdout, color := a.colorOut(a.out)
 	show := timeline.NewDiagram(stdout, flags.regions, a.width(flags.width), color, showKeyIDs).Draw
 	switch {
@@ -120,6 +120,7 @@ func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, flags *ev
 			return nil
 		}
 	}
+	// Both results are counts: the matching events, and those of them that --overruled selects.
 	seen, overruled, err := flags.readEvents(ctx, in, show)
 	if a.json && flags.export == "" && !flags.query.Follow {
 		err = errors.Join(a.printJSON(all), err)
@@ -127,6 +128,13 @@ func (a *app) showEvents(ctx context.Context, in controlapi.Inspector, flags *ev
 	if err != nil {
 		return err
 	}
+	return a.reportEventCount(flags, seen, overruled)
+}
+
+// reportEventCount ends `meridian events`. It fails if --cause or --key matched nothing, and otherwise says
+// how many events were written to a file. seen counts the events that matched. With --overruled, the output
+// had only the changes that were discarded because their Region was declared lost, which overruled counts.
+func (a *app) reportEventCount(flags *eventsFlags, seen, overruled int) error {
 	regions := strings.Join(flags.regions, ", ")
 	switch {
 	case seen == 0 && flags.cause != "":

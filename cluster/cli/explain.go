@@ -79,29 +79,30 @@ type explainFlags struct {
 	context    []string // NAME=VALUE
 }
 
-// runExplain asks a Region to evaluate a request, and prints the reasons for the decision. It fails
-// if the request would be denied.
+// runExplain asks a Region whether it would authorize a request, and prints the reasons for the decision.
+// It fails if the request would be denied. Without --region, it asks the Region in the key's ARN, or else
+// the cluster's first Region.
 func (a *app) runExplain(ctx context.Context, o *explainFlags) error {
 	q, err := a.explainQuery(ctx, o)
 	if err != nil {
 		return err
 	}
-	in, err := a.inspector(ctx)
+	inspector, err := a.inspector(ctx) // read-only access to the cluster
 	if err != nil {
 		return err
 	}
 	region := o.region
 	if region == "" {
-		s, err := in.Summary(ctx)
+		summary, err := inspector.Summary(ctx)
 		if err != nil {
 			return err
 		}
-		region = s.Regions[0]
+		region = summary.Regions[0]
 		if name, err := arn.Parse(q.Key); err == nil && name.Form.IsARN() {
 			region = name.Region
 		}
 	}
-	decision, err := in.Explain(ctx, region, q)
+	decision, err := inspector.Explain(ctx, region, q)
 	if err != nil {
 		return err
 	}

@@ -247,20 +247,29 @@ func (o *exploreFlags) readKnown() error {
 	return nil
 }
 
-// runExplore reruns the user's command under each fault, then prints and writes the reports. Only a
-// finding that --known does not accept leads to exit code 1. Any other failure, apart from a usage
-// error, gives 3 (ErrUnknown).
-func (a *app) runExplore(ctx context.Context, o *exploreFlags) error {
-	for _, n := range o.Seeds.Notes {
-		a.note("seed: %s", n)
-	}
-	o.Env, o.Version = os.Environ(), buildVersion()
-	o.MinStale, o.Lag = explore.DefaultMinStale, explore.DefaultLag
+// completeExploreOptions fills in the options of the search that no flag sets directly.
+func (a *app) completeExploreOptions(o *exploreFlags) {
+	o.Env = os.Environ()
+	o.Version = buildVersion()
+	o.MinStale = explore.DefaultMinStale // minimum duration of an injected stale read that is repeated
+	o.Lag = explore.DefaultLag           // duration of injected replication lag
 	o.Progress = a.note
 	if o.forwardTo != "" {
-		o.Configure = a.forwardRuns(o)
+		o.Configure = a.forwardRuns(o) // connects each run's server to the emulator of other AWS services
 	}
 	o.Log = slog.New(slog.NewTextHandler(a.err, &slog.HandlerOptions{Level: slog.LevelError}))
+}
+
+// runExplore reruns the user's command under each fault, then prints and writes the reports. A finding is
+// a fault that the command mishandled. The --known file lists accepted findings, and --update rewrites it.
+//
+// Only a finding that is not accepted leads to exit code 1. Any other failure, apart from a usage error,
+// gives 3 (ErrUnknown).
+func (a *app) runExplore(ctx context.Context, o *exploreFlags) error {
+	for _, n := range o.Seeds.Notes { // remarks from parsing --seed-file
+		a.note("seed: %s", n)
+	}
+	a.completeExploreOptions(o)
 	report, err := explore.Explore(ctx, o.Options)
 	if errors.Is(err, cluster.ErrUsage) {
 		return err
@@ -282,7 +291,7 @@ func (a *app) runExplore(ctx context.Context, o *exploreFlags) error {
 	switch {
 	case err != nil && len(report.Findings) == 0: // only the output failed
 		return fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
-	case err != nil:
+	case err != nil: // the output failed, but there are findings, so exit code 1 is right
 		return err
 	case len(report.Findings) > 0:
 		return errReported

@@ -21,9 +21,9 @@ func (f durationFlag) Set(text string) error {
 	return f.Value.Set(d.String())
 }
 
-// acceptDays makes every duration flag of cmd a durationFlag, so that commands can declare theirs
+// acceptDaysInDurations makes every duration flag of cmd a durationFlag, so that commands can declare theirs
 // with DurationVar.
-func acceptDays(cmd *cobra.Command) {
+func acceptDaysInDurations(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if f.Value.Type() != "duration" {
 			return
@@ -41,8 +41,8 @@ func flagSynonyms() [][2]string {
 	return [][2]string{{"region", "regions"}, {"operation", "operations"}, {"follow", "watch"}, {"limit", "last"}}
 }
 
-// acceptSynonyms makes cmd accept either name of a pair of flagSynonyms if it defines only one.
-func acceptSynonyms(cmd *cobra.Command) {
+// acceptFlagSynonyms makes cmd accept either name of a pair of flagSynonyms if it defines only one.
+func acceptFlagSynonyms(cmd *cobra.Command) {
 	flags, defined := cmd.Flags(), map[string]string{}
 	for _, pair := range flagSynonyms() {
 		hasFirst, hasSecond := flags.Lookup(pair[0]) != nil, flags.Lookup(pair[1]) != nil

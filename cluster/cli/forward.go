@@ -72,18 +72,21 @@ func (f *forwarding) attach(a *app, server *embedded.Config, startMoto bool) err
 		}
 		return nil
 	}
-	proxy, err := stack.NewProxy(f.url, f, slog.New(slog.NewTextHandler(a.err, nil)))
+	log := slog.New(slog.NewTextHandler(a.err, nil))
+	proxy, err := stack.NewProxy(f.url, f, log) // the proxy reaches the cluster through f's methods
 	if err != nil {
 		return fmt.Errorf("%w: invalid --forward-to or %s: %w", cluster.ErrUsage, stack.EnvVar, err)
 	}
-	f.use(proxy, server)
+	f.install(proxy, server)
 	// Prepared runs once the data directory exists, before any node starts.
 	server.Prepared = func(ctx context.Context, c *cluster.Cluster) error {
 		f.cluster = c
+		// Forwarded requests are not authenticated, so they are allowed only in a cluster that accepts the
+		// publicly known development access key anyway.
 		if err := f.CheckDevelopmentKeys(); err != nil {
 			return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 		}
-		if err := f.firstSync(ctx, a, proxy); err != nil {
+		if err := f.firstSync(ctx, a, proxy); err != nil { // copies the IAM entities
 			return fmt.Errorf("--forward-to: %w", err)
 		}
 		a.note("Forwarding all services except KMS and STS to %s. To assume roles, "+
@@ -96,7 +99,7 @@ func (f *forwarding) attach(a *app, server *embedded.Config, startMoto bool) err
 // attachMoto forwards to a moto that starts on first use. The user did not ask for it, so an identity
 // file that rules forwarding out does not keep KMS from starting.
 func (f *forwarding) attachMoto(a *app, server *embedded.Config, program string) {
-	f.use(stack.NewMotoProxy(program, f, slog.New(slog.NewTextHandler(a.err, nil))), server)
+	f.install(stack.NewMotoProxy(program, f, slog.New(slog.NewTextHandler(a.err, nil))), server)
 	server.Prepared = func(ctx context.Context, c *cluster.Cluster) error {
 		f.cluster = c
 		if err := f.CheckDevelopmentKeys(); err != nil {
@@ -111,7 +114,8 @@ func (f *forwarding) attachMoto(a *app, server *embedded.Config, program string)
 	}
 }
 
-func (f *forwarding) use(proxy *stack.Proxy, server *embedded.Config) {
+// install makes the server's gateway send requests for other AWS services to proxy.
+func (f *forwarding) install(proxy *stack.Proxy, server *embedded.Config) {
 	proxy.EnforceKeys = f.enforce
 	server.Door.OtherServices = proxy
 	f.proxy = proxy

@@ -31,17 +31,18 @@ interrupted. ` + "`meridian up`" + ` normally starts it for you.`,
 // runGateway runs c's gateway in this process until ctx is canceled or the data directory is removed.
 // "Front" and "door" are other names for the gateway.
 func (a *app) runGateway(ctx context.Context, c *cluster.Cluster) error {
-	role := process.Front(c.Dir)
-	if err := role.Claim(); err != nil { // writes the pid file, unless another gateway is running
+	gatewayProcess := process.Front(c.Dir)
+	if err := gatewayProcess.Claim(); err != nil { // writes the pid file, unless another gateway is running
 		return err
 	}
 	log := cluster.Logger(c.File, a.err)
 	if err := node.DisableCoreDumps(); err != nil {
 		log.Warn("cannot disable core dumps; a core dump could expose plaintext", "err", err)
 	}
-	tracer, shutdown := a.tracer(ctx, "front", "", log)
-	defer shutdown()
-	ctx, cancel := role.WatchDir(ctx)
+	const noRegion = "" // the gateway serves all Regions
+	tracer, stopTracer := a.tracer(ctx, "front", noRegion, log)
+	defer stopTracer()
+	ctx, cancel := gatewayProcess.WatchDir(ctx) // canceled if the data directory is removed
 	defer cancel()
 	go node.TuneGC(ctx)
 	config := frontdoor.Config{
@@ -52,10 +53,13 @@ func (a *app) runGateway(ctx context.Context, c *cluster.Cluster) error {
 		Log:     log,
 		Console: console.New(ctx, c.Dir, c.Program),
 	}
-	// The two nils are for a process that also runs the nodes: its lifecycle owner and its reset function.
+	// The gateway also serves the control API. This process runs no nodes, so it passes nil for both the owner
+	// of their lifecycle and the function that resets them.
 	server, _, err := controlapi.NewDoor(config, c.Program, nil, nil)
 	if err != nil {
 		return err
 	}
-	return errors.Join(server.Run(ctx), process.Removed(ctx))
+	runErr := server.Run(ctx)
+	dirRemovedErr := process.Removed(ctx) // nil unless that is why ctx was canceled
+	return errors.Join(runErr, dirRemovedErr)
 }

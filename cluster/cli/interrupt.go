@@ -44,11 +44,14 @@ func commandName(cmd *cobra.Command) string {
 	return name
 }
 
-// execute runs a command line until it returns, or until interruptGrace after ctx is canceled. It
-// turns a panic into an error, unless GOTRACEBACK is set or the command is a daemon, whose log needs the
+// execute runs a command line and returns the command that it selected, with its error. A signal cancels
+// ctx. The command then has interruptGrace to return before it is abandoned, or unlimited time if it
+// handles signals itself, as servers do.
+//
+// A panic becomes an error, unless GOTRACEBACK is set or the command is a daemon, whose log needs the
 // stack trace.
 func (a *app) execute(ctx context.Context, root *cobra.Command, args []string) (*cobra.Command, error) {
-	a.signalled = ctx.Done()
+	a.signalled = ctx.Done() // lets other methods see whether a signal has arrived
 	root.SetArgs(args)
 	found, _, _ := root.Find(args) // ExecuteContextC reports the error
 	type result struct {
@@ -67,7 +70,7 @@ func (a *app) execute(ctx context.Context, root *cobra.Command, args []string) (
 			}()
 		}
 		cmd, err := root.ExecuteContextC(ctx)
-		done <- result{cmd, fromControlAPI(err)}
+		done <- result{cmd, classifyAPIError(err)} // so that an HTTP error gives the right exit code
 	}()
 	select {
 	case r := <-done:

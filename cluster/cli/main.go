@@ -23,6 +23,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -90,7 +92,7 @@ func (a *app) main(args []string) int {
 	defer stop()
 	// stop restores the default handlers. The delay keeps a duplicate of the first signal from being fatal.
 	context.AfterFunc(ctx, func() { time.AfterFunc(signalDebounce, stop) })
-	a.escapeOutput()
+	a.escapeOutput() // from here on, a.out and a.err escape control characters
 	root := a.root()
 	root.SetOut(a.out)
 	root.SetErr(a.err)
@@ -101,14 +103,7 @@ func (a *app) main(args []string) int {
 	if status, ok := errors.AsType[childStatus](err); ok { // a child process has printed its own error
 		return int(status)
 	}
-	switch {
-	case errors.Is(err, errReported) && !a.aborted():
-		// The command has already printed the failure, and no signal cut it short.
-	case ctx.Err() != nil:
-		fmt.Fprintln(a.err, "meridian:", indent(a.expandCommands(a.interruption(cmd, err))))
-	default:
-		fmt.Fprintln(a.err, "meridian:", indent(a.expandCommands(message(err)+diskAdvice(err))))
-	}
+	a.printFailure(ctx, cmd, err)
 	if cmd.Name() == "env" && !a.json { // keep `eval "$(meridian env)"` from leaving the old endpoint in place
 		fmt.Fprint(a.out, view.FailureExports())
 	}
@@ -124,4 +119,21 @@ func (a *app) main(args []string) int {
 		return node.ExitFatal
 	}
 	return exitFailed
+}
+
+// printFailure prints the error that cmd returned to stderr, unless cmd has already reported it. If a
+// signal has canceled ctx, the message says that the command was interrupted.
+func (a *app) printFailure(ctx context.Context, cmd *cobra.Command, err error) {
+	// If a signal aborted the command, what it reported is misleading, so the user must be told.
+	if errors.Is(err, errReported) && !a.aborted() {
+		return
+	}
+	var text string
+	if ctx.Err() != nil {
+		text = a.interruption(cmd, err)
+	} else {
+		text = message(err) + diskAdvice(err)
+	}
+	text = a.expandCommands(text) // adds --data or --endpoint to suggested commands, so that they can be pasted
+	fmt.Fprintln(a.err, "meridian:", indent(text))
 }

@@ -109,9 +109,9 @@ func (a *app) withControl(do func(context.Context, *controlapi.Client, []string)
 	}
 }
 
-// fromControlAPI gives an error of the control API the exit code that it has without HTTP. It is
+// classifyAPIError gives an error of the control API the exit code that it has without HTTP. It is
 // applied to the result of every command.
-func fromControlAPI(err error) error {
+func classifyAPIError(err error) error {
 	e, ok := errors.AsType[*controlapi.Error](err)
 	if !ok || errors.Is(err, cluster.ErrUsage) || errors.Is(err, cluster.ErrUnknown) {
 		return err

@@ -51,6 +51,7 @@ repair a Region needs. If the command is interrupted, run it again.`,
 				return err
 			}
 			source := cmp.Or(done.Source, "nothing")
+			// Life is a counter that each recovery increases. Seq is the position of the recovered event log.
 			return a.show(done, fmt.Sprintf("%s life %d seq %d from %s\n", done.Region, done.Life, done.Seq, source))
 		},
 	}

@@ -31,11 +31,12 @@ application, to study multi-Region keys, or to run a cluster.`,
 			return cmd.Help()
 		},
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			// Record whether this command shuts down by itself after a signal. Others get a time limit.
 			a.handlesSignal.Store(handlesSignal(cmd))
 			if err := a.applyGlobalFlags(cmd, output); err != nil {
 				return err
 			}
-			return checkNumbers(cmd)
+			return checkNumericFlags(cmd)
 		},
 	}
 	root.SetFlagErrorFunc(badFlag)
@@ -45,8 +46,8 @@ application, to study multi-Region keys, or to run a cluster.`,
 	root.PersistentFlags().StringVarP(&output, "output", "o", output, "output format: text or json")
 	a.addCommands(root)
 	forEachCommand(root, func(cmd *cobra.Command) {
-		acceptDays(cmd)
-		acceptSynonyms(cmd)
+		acceptDaysInDurations(cmd)
+		acceptFlagSynonyms(cmd)
 		a.addCompletion(cmd)
 	})
 	a.setRootHelp(root)

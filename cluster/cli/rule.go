@@ -95,7 +95,7 @@ func (a *app) ruleAdd() *cobra.Command {
 			if cmd.Flags().Changed("for") {
 				r.For = lifetime.String()
 			}
-			if r.Probability == 0 {
+			if r.Probability == 0 { // Validate accepts 0, which a rule takes as unset, and so as 1
 				return fmt.Errorf("%w: --probability must be above 0 and at most 1", cluster.ErrUsage)
 			}
 			if err := r.Validate(); err != nil {

@@ -185,16 +185,16 @@ func (a *app) runScenarios(ctx context.Context, all []*scenario.Scenario, o scen
 		}
 		report, err := a.runScenario(ctx, s, o, out)
 		if err != nil && ctx.Err() != nil && !failed { // an interruption must not hide an earlier failure
-			return unchecked(ctx, err)
+			return unknownIfInterrupted(ctx, err)
 		}
 		if err != nil {
 			return err
 		}
 		reports = append(reports, report)
 		switch report.Verdict {
-		case scenario.Failed, scenario.Broken:
+		case scenario.Failed, scenario.Broken: // an expectation was not met, or the backend itself failed
 			failed = true
-		case scenario.Late, scenario.Skipped, scenario.Stopped:
+		case scenario.Late, scenario.Skipped, scenario.Stopped: // timed out, unsupported or interrupted
 			inconclusive = true
 		}
 	}

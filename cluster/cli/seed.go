@@ -93,7 +93,9 @@ func (o seedFromFlags) validate(e endpoint.Endpoint, path string) error {
 	return checkNewSeedFile(path)
 }
 
-// exportSeedFile reads the keys of the caller's account at e and writes them to a new seed file at path.
+// exportSeedFile reads the keys of the caller's account at the KMS endpoint e, and writes them to path as a
+// new seed file: a YAML list of keys for Meridian to create at startup. It reads the Regions in --regions,
+// or else the one in an AWS URL, or else the usual Regions that respond.
 func (a *app) exportSeedFile(ctx context.Context, e endpoint.Endpoint, path string, o seedFromFlags) (err error) {
 	e.Key, err = credentials(ctx, e, o.profile)
 	if err != nil {
@@ -104,12 +106,13 @@ func (a *app) exportSeedFile(ctx context.Context, e endpoint.Endpoint, path stri
 		regions = []string{awsRegion}
 	}
 	if len(regions) == 0 {
-		regions, err = e.AvailableRegions(ctx, nil, maxRegions)
+		regions, err = e.AvailableRegions(ctx, nil, maxRegions) // nil probes the partition's default Regions
 		if err != nil {
 			return fmt.Errorf("%w: %s: %w", cluster.ErrUnknown, e.URL, err)
 		}
 	}
-	export, err := seed.From(ctx, e, regions, o.account, builtin.Set())
+	algorithms := builtin.Set() // to generate new key material, since the original cannot be read
+	export, err := seed.From(ctx, e, regions, o.account, algorithms)
 	if err != nil {
 		return err
 	}

@@ -91,8 +91,11 @@ storage and exit codes:
 
 // runServe starts the server and blocks until it is told to stop. With --detach it instead starts this
 // command again in the background, and with --health-check it only probes a running server.
+//
+// With --drop-in, which --full-drop-in implies, the server stands in for the emulators LocalStack and
+// local-kms: it obeys their environment variables and runs the user's init scripts.
 func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
-	ctx, stopWatching, err := exitWith(cmd.Context(), o.exitWith)
+	ctx, stopWatching, err := exitWith(cmd.Context(), o.exitWith) // canceled when the --exit-with process ends
 	if err != nil {
 		return err
 	}
@@ -102,7 +105,7 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 		return a.detachServe(cmd, o)
 	}
 	if isDetachedChild {
-		syscall.CloseOnExec(o.readyFD) // an init script's child could keep it open
+		syscall.CloseOnExec(o.readyFD) // or an init script's child could inherit the pipe and keep it open
 	}
 	o.dropIn = o.dropIn || o.fullDropIn
 	if o.dropIn || o.healthCheck { // LocalStack's and local-kms's variables can set the address and more
@@ -116,7 +119,9 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 	if err := a.completeServeConfig(cmd, o); err != nil {
 		return err
 	}
-	if err := o.upstream.attach(a, &o.Config, o.fullDropIn); err != nil { // the proxy for other AWS services
+	// Forward requests for other AWS services to another emulator: the one at --forward-to, or else moto.
+	startMoto := o.fullDropIn
+	if err := o.upstream.attach(a, &o.Config, startMoto); err != nil {
 		return err
 	}
 	defer o.upstream.close()
@@ -131,7 +136,9 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 	if err != nil {
 		return err
 	}
-	if dir := string(c.Dir); a.dataDir() != dir { // other commands would not find this cluster without --data
+	// Messages suggest further commands, with a.data as their --data. Set it if such a command would not
+	// otherwise find this cluster.
+	if dir := string(c.Dir); a.dataDir() != dir {
 		a.data = dir
 	}
 	if o.dropIn {

@@ -85,10 +85,11 @@ func keyARNs(ctx context.Context, c *client.Client, text string, regions []strin
 	if err != nil {
 		return nil, err
 	}
-	if key.Region != "" {
+	if key.Region != "" { // text is an alias that exists in only this Region, so leave out the key's other Regions
 		regions = []string{key.Region}
 	}
-	states, unreachable, err := c.KeyStates(ctx, regions, key, control.Point{})
+	now := control.Point{}
+	states, unreachable, err := c.KeyStates(ctx, regions, key, now)
 	switch {
 	case err != nil:
 		return nil, err

@@ -32,7 +32,7 @@ next steps. With --watch and -o json, prints one object per line.`,
 			if err != nil {
 				return err
 			}
-			screen := a.screen()
+			screen := a.screen() // a view that is redrawn in place; nil without a terminal, or with -o json
 			switch {
 			case watch && screen != nil:
 				defer screen.close()
@@ -47,7 +47,7 @@ next steps. With --watch and -o json, prints one object per line.`,
 			if err != nil {
 				return err
 			}
-			full := a.withInjected(ctx, &s)
+			full := a.withInjected(ctx, &s) // adds the list of injected faults
 			return a.show(full, full.Text())
 		},
 	}

@@ -37,8 +37,9 @@ there with the same --data as ` + "`meridian join`" + `.`,
 func (a *app) runUnseal(ctx context.Context, from *client.Client, args []string) error {
 	c := &cluster.Cluster{Dir: from.Dir, File: from.File, Note: from.Note}
 	names := c.File.LocalNodes()
-	// A directory that `meridian join` created holds only this machine's own node.
-	createdByJoin := client.RequireCoordinator(c.Dir) != nil
+	// On a machine that was added with `meridian join`, the cluster file is a copy that lists this machine's
+	// node as remote. So try all nodes: Unseal skips those that are not sealed here.
+	createdByJoin := client.RequireCoordinator(c.Dir) != nil // it fails only for such a machine's directory
 	if createdByJoin {
 		names = c.File.Nodes()
 	}

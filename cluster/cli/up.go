@@ -61,6 +61,7 @@ Exit codes:
 		Args: exactly(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			err := a.runUp(cmd.Context(), &o, detach, timeout)
+			// A flag can be rejected after others were stored in the data directory. Undo those if so.
 			return revertIfRejected(cmd.Context(), err)
 		},
 	}
@@ -99,29 +100,39 @@ func (a *app) runUp(ctx context.Context, o *clusterflags.Flags, detach bool, tim
 	return a.upForeground(ctx, c, timeout, o)
 }
 
+// nodeProgram returns the means of starting the nodes of the cluster in --data. Normally each node is a
+// new process of this binary. But if `meridian serve` is running the cluster, with all nodes in its one
+// process, the result asks that process to start them.
+func (a *app) nodeProgram() (process.Program, error) {
+	thisBinary, err := process.ThisProgram()
+	if err != nil {
+		return process.Program{}, err
+	}
+	supervisor, _ := process.Supervisor(layout.Dir(a.data)).Find()
+	runByServe := supervisor.Shared
+	if !runByServe {
+		return thisBinary, nil
+	}
+	running, err := a.open()
+	if err != nil {
+		return process.Program{}, err
+	}
+	return running.Program, nil
+}
+
 // prepare creates or opens the cluster in --data and applies the flags to it. It does not start the
 // cluster.
 func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*cluster.Cluster, error) {
-	if err := o.Load(); err != nil {
+	if err := o.Load(); err != nil { // validates the flags and reads the files that they name
 		return nil, err
 	}
 	if o.AnyPort {
 		return nil, fmt.Errorf("%w: --port 0 is not a valid port: omit the flag to use %d",
 			cluster.ErrUsage, cluster.DefaultPort)
 	}
-	program, err := process.ThisProgram()
+	program, err := a.nodeProgram() // determines how the cluster will start its nodes
 	if err != nil {
 		return nil, err
-	}
-	supervisor, _ := process.Supervisor(layout.Dir(a.data)).Find()
-	if supervisor.Shared {
-		// The cluster is running under `meridian serve`, with all nodes in that one process. Its Program
-		// has that process start any stopped nodes, rather than starting new processes.
-		running, err := a.open()
-		if err != nil {
-			return nil, err
-		}
-		program = running.Program
 	}
 	if err := a.ensurePassphrase(a.data, o.RootKey); err != nil {
 		return nil, err
@@ -133,7 +144,7 @@ func (a *app) prepare(ctx context.Context, o *clusterflags.Flags) (*cluster.Clus
 	for _, text := range o.Warnings(c.File) {
 		a.note("warning: %s", text)
 	}
-	if err := o.Apply(ctx, c); err != nil {
+	if err := o.Apply(ctx, c); err != nil { // stores the remaining settings, such as fault rules
 		// Prepare has already stored the other flags. This error type lets the caller revert them.
 		return nil, rejection{err, c}
 	}
@@ -179,9 +190,12 @@ func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.D
 	return a.printEndpoints(c, a.commandPrefix()+" env")
 }
 
-// upForeground supervises the cluster in this process until ctx is canceled. The caller must have
-// called ClaimSupervision. A cluster that is only partly up, or not ready within timeout, keeps
-// running; any other startup error stops it.
+// upForeground runs `meridian up` without --detach. It starts the supervisor, which runs the cluster's
+// processes, waits for startup, prints the endpoints, and shows the status until ctx is canceled. The
+// caller must have registered this process as the only supervisor, with ClaimSupervision.
+//
+// A cluster that is only partly up, or not ready within timeout, keeps running. Any other startup error
+// stops it.
 func (a *app) upForeground(
 	ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags,
 ) error {
@@ -192,7 +206,8 @@ func (a *app) upForeground(
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// With a seed file, the gateway holds client requests until its keys exist.
+	// Startup creates the keys of --seed-file, if given. Until then the gateway delays client requests, so
+	// that no client takes a name that the file needs.
 	releaseClients, err := o.HoldClients(c)
 	if err != nil {
 		return err
@@ -200,10 +215,10 @@ func (a *app) upForeground(
 	supervised := make(chan error, 1)
 	go func() {
 		supervised <- c.Supervise(ctx)
-		cancel()
+		cancel() // if the supervisor fails, end the waits below
 	}()
 	err = a.awaitStartup(ctx, c, timeout, o)
-	// Release them even after a timeout. Startup then continues in the background, and holds requests
+	// Let clients in even after a timeout. Startup then continues in the background, and delays requests
 	// again while it creates the keys.
 	releaseClients()
 	if errors.Is(err, cluster.ErrIncomplete) { // only some Regions are up
@@ -216,10 +231,12 @@ func (a *app) upForeground(
 	if err == nil {
 		err = a.followStatus(ctx, c, screen) // blocks while the cluster runs
 	}
-	canceled := ctx.Err() != nil
+
+	// Stop the supervisor, and return the error that best explains why the cluster ended.
+	canceled := ctx.Err() != nil // by a signal, or because the supervisor returned
 	cancel()
 	superviseErr := <-supervised
-	// Any step above can fail on a removed directory before the supervisor notices the removal.
+	// If the data directory was deleted, any step above may have failed before the supervisor noticed.
 	if removed := checkNotRemoved(c.Dir); removed != nil {
 		return removed
 	}

@@ -118,8 +118,8 @@ func missingArgs(cmd *cobra.Command) error {
 // usage returns the command's synopsis, such as "kill NODE...".
 func usage(cmd *cobra.Command) string { return parentPath(cmd.Parent()) + cmd.Use }
 
-// checkNumbers rejects a negative value for any numeric flag, and a zero --timeout or --for.
-func checkNumbers(cmd *cobra.Command) (err error) {
+// checkNumericFlags rejects a negative value for any numeric flag, and a zero --timeout or --for.
+func checkNumericFlags(cmd *cobra.Command) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		value := f.Value.String()
 		switch {

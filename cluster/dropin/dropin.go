@@ -76,55 +76,20 @@ const (
 // FromEnvironment reads LocalStack's and local-kms's environment variables through env. It translates
 // them to Meridian's settings, and lists in s.Ignored those that are set but unsupported or unusable.
 func FromEnvironment(env func(string) string) (s Settings) {
-	first := func(names ...string) string {
-		for _, name := range names {
-			if v := env(name); v != "" {
-				return v
-			}
-		}
-		return ""
+	s.Listen = listenAddress(env)
+	s.Data = dataDirectory(env)
+	s.LogLevel = logLevel(env)
+	s.SeedFile = s.firstValid(env, exists, "KMS_SEED_PATH", "SEED_PATH")
+	if firstSet(env, "KMS_SEED_PATH", "SEED_PATH") == "" && exists(seedFile) {
+		s.SeedFile = seedFile // local-kms's default path
 	}
-	if gateway, _, _ := strings.Cut(env("GATEWAY_LISTEN"), ","); gateway != "" {
-		s.Listen = gateway
-		if !strings.Contains(gateway, ":") {
-			s.Listen += ":4566" // LocalStack's default port
-		}
-	} else if port := first("EDGE_PORT", "PORT"); port != "" {
-		s.Listen = "0.0.0.0:" + port
-	}
-	if data := first("KMS_DATA_PATH", "DATA_PATH"); data != "" {
-		s.Data = filepath.Join(data, "meridian") // a subdirectory, to avoid the other emulator's files
-	} else if isTrue(env("PERSISTENCE")) {
-		s.Data = filepath.Join(dataDir, "meridian")
-	}
-	switch level := strings.ToLower(env("LS_LOG")); {
-	case strings.HasPrefix(level, "trace") || (level == "" && isTrue(env("DEBUG"))):
-		s.LogLevel = "debug"
-	case level == "warning":
-		s.LogLevel = "warn"
-	case slices.Contains([]string{"debug", "info", "warn", "error"}, level):
-		s.LogLevel = level
-	}
-	// usable returns the first of the named environment variables that has a valid value. It skips
-	// values that the other emulators tolerate but Meridian cannot use.
-	usable := func(valid func(string) bool, names ...string) string {
-		for _, name := range names {
-			if v := env(name); v != "" && valid(v) {
-				return v
-			} else if v != "" {
-				s.Ignored = append(s.Ignored, name)
-			}
-		}
-		return ""
-	}
-	s.SeedFile = usable(exists, "KMS_SEED_PATH", "SEED_PATH")
-	if first("KMS_SEED_PATH", "SEED_PATH") == "" && exists(seedFile) {
-		s.SeedFile = seedFile
-	}
-	s.Account = usable(arn.ValidAccount, "KMS_ACCOUNT_ID", "ACCOUNT_ID")
-	s.SeedRegion = usable(arn.ValidRegion, "KMS_REGION", "REGION")
-	s.Region = cmp.Or(s.SeedRegion, usable(arn.ValidRegion, "AWS_REGION", "AWS_DEFAULT_REGION", "DEFAULT_REGION"))
-	s.Host, _, _ = strings.Cut(first("LOCALSTACK_HOST", "HOSTNAME_EXTERNAL", "LOCALSTACK_HOSTNAME"), ":")
+	s.Account = s.firstValid(env, arn.ValidAccount, "KMS_ACCOUNT_ID", "ACCOUNT_ID")
+	// local-kms's variables set the Region of both seed file keys and clients. The others affect only clients.
+	s.SeedRegion = s.firstValid(env, arn.ValidRegion, "KMS_REGION", "REGION")
+	clientRegion := s.firstValid(env, arn.ValidRegion, "AWS_REGION", "AWS_DEFAULT_REGION", "DEFAULT_REGION")
+	s.Region = cmp.Or(s.SeedRegion, clientRegion)
+	hostAndPort := firstSet(env, "LOCALSTACK_HOST", "HOSTNAME_EXTERNAL", "LOCALSTACK_HOSTNAME")
+	s.Host, _, _ = strings.Cut(hostAndPort, ":")
 	unsupported := []string{
 		"USE_SSL", "CUSTOM_SSL_CERT_PATH", "EXTRA_CORS_ALLOWED_ORIGINS", "DISABLE_CORS_CHECKS", "INIT_SCRIPTS_PATH",
 	}
@@ -134,6 +99,72 @@ func FromEnvironment(env func(string) string) (s Settings) {
 		}
 	}
 	return s
+}
+
+// listenAddress returns the host:port that the other emulator would listen on, or "" if no variable sets it.
+func listenAddress(env func(string) string) string {
+	address, _, _ := strings.Cut(env("GATEWAY_LISTEN"), ",") // the first of a list
+	if strings.Contains(address, ":") {
+		return address
+	}
+	if address != "" {
+		return address + ":4566" // LocalStack's default port
+	}
+	if port := firstSet(env, "EDGE_PORT", "PORT"); port != "" {
+		return "0.0.0.0:" + port
+	}
+	return ""
+}
+
+// dataDirectory returns a subdirectory of the other emulator's data directory, so as to avoid its files. It
+// returns "" if no variable asks for persistence.
+func dataDirectory(env func(string) string) string {
+	if dir := firstSet(env, "KMS_DATA_PATH", "DATA_PATH"); dir != "" {
+		return filepath.Join(dir, "meridian")
+	}
+	if isTrue(env("PERSISTENCE")) {
+		return filepath.Join(dataDir, "meridian")
+	}
+	return ""
+}
+
+// logLevel translates LocalStack's log level to Meridian's. It returns "" if the level is unset or unknown.
+func logLevel(env func(string) string) string {
+	switch level := strings.ToLower(env("LS_LOG")); {
+	case strings.HasPrefix(level, "trace") || (level == "" && isTrue(env("DEBUG"))):
+		return "debug"
+	case level == "warning":
+		return "warn"
+	case slices.Contains([]string{"debug", "info", "warn", "error"}, level):
+		return level
+	}
+	return ""
+}
+
+// firstSet returns the first non-empty value of the named environment variables, or "".
+func firstSet(env func(string) string, names ...string) string {
+	for _, name := range names {
+		if v := env(name); v != "" {
+			return v
+		}
+	}
+	return ""
+}
+
+// firstValid is like firstSet, but skips the values that valid rejects and adds their variables to s.Ignored.
+// The other emulators tolerate such values, so they are not errors.
+func (s *Settings) firstValid(env func(string) string, valid func(string) bool, names ...string) string {
+	for _, name := range names {
+		v := env(name)
+		if v == "" {
+			continue
+		}
+		if valid(v) {
+			return v
+		}
+		s.Ignored = append(s.Ignored, name)
+	}
+	return ""
 }
 
 func isTrue(text string) bool {

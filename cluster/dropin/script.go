@@ -22,29 +22,18 @@ var errCRLF = errors.New("the script has Windows (CRLF) line endings: convert th
 	"and add `*.sh text eol=lf` to .gitattributes so that Git keeps them")
 
 // run runs one LocalStack init script, with env added to the process environment. It chooses an
-// interpreter where needed, puts a temporary awslocal command on the PATH if none is installed, and adds
-// advice to the errors of common mistakes.
+// interpreter where needed, and adds advice to the errors of common mistakes. Scripts often call awslocal,
+// LocalStack's wrapper of the AWS CLI, so a temporary substitute is put on the PATH if it is not installed.
 func (s *Stages) run(ctx context.Context, path string, env [][2]string) error {
 	text, _ := os.ReadFile(path) // running the script reports the error
-	firstLine, _, _ := bytes.Cut(text, []byte("\n"))
-	hasInterpreter := bytes.HasPrefix(firstLine, []byte("#!"))
-	crlf := (hasInterpreter || filepath.Ext(path) == ".sh") && bytes.HasSuffix(firstLine, []byte("\r"))
-	_, lookErr := exec.LookPath(path)
-	executable := lookErr == nil
-	runsItself := executable && hasInterpreter && !crlf
-
-	cmd := exec.CommandContext(ctx, path)
-	switch {
-	case filepath.Ext(path) == ".py" && !runsItself:
-		cmd = exec.CommandContext(ctx, "python3", path)
-	case crlf: // a shell would take each carriage return as part of the line's last argument
-		return errCRLF
-	case filepath.Dir(path) == s.oldDir: // LocalStack's legacy directory: bash sourced these, even without a #! line
-		cmd = exec.CommandContext(ctx, "bash", path)
+	cmd, err := s.scriptCommand(ctx, path, text)
+	if err != nil {
+		return err
 	}
 	cmd.Env = os.Environ()
 	for _, v := range env {
-		cmd.Env = append(cmd.Env, v[0]+"="+v[1])
+		name, value := v[0], v[1]
+		cmd.Env = append(cmd.Env, name+"="+value)
 	}
 	if _, err := exec.LookPath("awslocal"); err != nil {
 		if bin, err := os.MkdirTemp("", "meridian-init"); err == nil { // fails on a read-only file system
@@ -58,9 +47,38 @@ func (s *Stages) run(ctx context.Context, path string, env [][2]string) error {
 	cmd.Stdout = cmp.Or[io.Writer](s.Output, os.Stderr)
 	cmd.Stderr = cmd.Stdout
 	cmd.WaitDelay = time.Second // a background process may keep the output open
-	switch err := cmd.Run(); {
-	case err == nil, errors.Is(err, exec.ErrWaitDelay):
+	err = cmd.Run()
+	if err == nil || errors.Is(err, exec.ErrWaitDelay) {
 		return nil
+	}
+	return withScriptAdvice(err, path, text)
+}
+
+// scriptCommand returns the command that runs the init script at path, whose content is text. A script is
+// executed directly, unless it is Python that cannot run by itself, or is in LocalStack's legacy directory.
+// Except in Python, Windows (CRLF) line endings are an error if the script is named *.sh or has a #! line.
+func (s *Stages) scriptCommand(ctx context.Context, path string, text []byte) (*exec.Cmd, error) {
+	firstLine, _, _ := bytes.Cut(text, []byte("\n"))
+	hasShebang := bytes.HasPrefix(firstLine, []byte("#!"))
+	crlf := bytes.HasSuffix(firstLine, []byte("\r"))
+	_, lookErr := exec.LookPath(path)
+	executable := lookErr == nil
+	runsItself := executable && hasShebang && !crlf // a carriage return would become part of the #! line
+
+	switch ext := filepath.Ext(path); {
+	case ext == ".py" && !runsItself:
+		return exec.CommandContext(ctx, "python3", path), nil
+	case crlf && (hasShebang || ext == ".sh"): // a shell would append a carriage return to each line's last word
+		return nil, errCRLF
+	case filepath.Dir(path) == s.oldDir: // the legacy directory, whose scripts LocalStack sourced with bash
+		return exec.CommandContext(ctx, "bash", path), nil
+	}
+	return exec.CommandContext(ctx, path), nil
+}
+
+// withScriptAdvice adds the likely fix to err, the failure of the script at path, whose content is text.
+func withScriptAdvice(err error, path string, text []byte) error {
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("%w: the interpreter named in the script's #! line is not installed", err)
 	case errors.Is(err, fs.ErrPermission):

@@ -25,14 +25,17 @@ func Decode(b []byte) (string, error) {
 	}
 	// Leading tabs are expanded only if no line is indented with spaces, which would make a tab's width
 	// ambiguous.
-	hasSpaceIndent := strings.Contains("\n"+strings.ReplaceAll(text, "\t", ""), "\n ")
+	withoutTabs := strings.ReplaceAll(text, "\t", "") // so that spaces after leading tabs count too
+	hasSpaceIndent := strings.HasPrefix(withoutTabs, " ") || strings.Contains(withoutTabs, "\n ")
 	var out strings.Builder
 	out.Grow(len(text))
-	z := normalizer{parentColumn: -1} // repairs the no-break spaces and the escapes
+	const noKeyYet = -1
+	z := normalizer{parentColumn: noKeyYet} // repairs the no-break spaces and the escapes, line by line
 	for line := range strings.Lines(text) {
 		if !hasSpaceIndent {
 			rest := strings.TrimLeft(line, "\t")
-			line = strings.Repeat("  ", len(line)-len(rest)) + rest
+			tabs := len(line) - len(rest)
+			line = strings.Repeat("  ", tabs) + rest
 		}
 		line, ended := strings.CutSuffix(line, "\n")
 		out.WriteString(string(z.line([]rune(line))))
@@ -72,68 +75,86 @@ func toSpaces(runes []rune) {
 	}
 }
 
-// line repairs the next line of a YAML file in place and returns it. It replaces the no-break spaces
-// that serve as indentation with ordinary ones, and keeps those that are text of a scalar continued
-// from the previous line. Outside block scalars (| and >), it calls z.tokens to repair the rest of the line.
+// line repairs the next line of a YAML file in place and returns it. It replaces the no-break spaces that
+// indent the line with ordinary ones, and calls z.tokens to repair the rest.
 //
-// z holds what earlier lines left open. z.parentColumn is the column of the latest key or dash, and a
-// block or plain (unquoted) scalar continues only on lines that are indented past it.
+// The difficulty is a scalar that continues from the previous line, because a leading no-break space may
+// then be part of its text. z holds what earlier lines left open, and z.parentColumn is the column of the
+// latest key or list dash, to which such a scalar belongs.
 func (z *normalizer) line(line []rune) []rune {
 	// Measure the leading white space twice: up to the first no-break space, and in full.
 	ordinarySpaces := skip(line, 0, func(r rune) bool { return r == ' ' })
 	allSpaces := skip(line, 0, func(r rune) bool { return r == ' ' || textfile.IsNoBreak(r) })
-	// If ordinary spaces already indent the line deeper than its parent node, a no-break space after them
-	// is text, unless earlier lines showed that the file is indented with no-break spaces.
-	indent := allSpaces
+	// textStart is where the text begins if this line continues a scalar. If ordinary spaces already indent it
+	// past its parent, the no-break spaces are text, unless the file is known to be indented with them.
+	textStart := allSpaces
 	if ordinarySpaces > z.parentColumn && !z.noBreakIndents {
-		indent = ordinarySpaces
+		textStart = ordinarySpaces
 	}
-	empty := indent == len(line)
-	if z.inBlockScalar {
-		if z.blockIndent == 0 && !empty && indent > z.parentColumn {
-			z.blockIndent = indent // a block scalar's first line with text sets its indentation
-		}
-		// Spaces of either kind can indent a line enough to belong to the block scalar. Those up to the
-		// scalar's own indentation are never text, even if indent is smaller.
-		if z.blockIndent > 0 && allSpaces >= z.blockIndent {
-			toSpaces(line[:max(z.blockIndent, indent)])
+	if z.inBlockScalar { // one that began with | or >
+		repaired := z.blockScalarLine(line, textStart, allSpaces)
+		if repaired {
 			return line
 		}
-		z.inBlockScalar = allSpaces == len(line) // only a blank line may be indented less
 	}
+
+	// Outside brackets, a plain (unquoted) scalar ends at the first text that is not indented past its parent.
 	inBrackets := z.flowDepth > 0
-	if z.inPlainScalar && !inBrackets && !empty && allSpaces <= z.parentColumn {
-		z.inPlainScalar = false // not indented enough to continue it
+	dedented := textStart < len(line) && allSpaces <= z.parentColumn
+	if dedented && !inBrackets {
+		z.inPlainScalar = false
 	}
 	continuesScalar := z.openQuote != 0 || (z.inPlainScalar && !inBrackets)
-	if !continuesScalar { // the line starts with a token, so all of its leading white space is indentation
-		indent = allSpaces
-		if allSpaces > ordinarySpaces && allSpaces < len(line) { // a no-break space indents a token
-			z.noBreakIndents = true
-		}
+	if continuesScalar {
+		toSpaces(line[:textStart])
+		return z.tokens(line, textStart)
 	}
-	toSpaces(line[:indent])
-	return z.tokens(line, indent)
+
+	// The line starts with a token, so all of its leading white space is indentation.
+	if allSpaces > ordinarySpaces && allSpaces < len(line) { // a no-break space indents the token
+		z.noBreakIndents = true
+	}
+	toSpaces(line[:allSpaces])
+	return z.tokens(line, allSpaces)
 }
 
-// tokens repairs a line from index i, the end of its indentation, and returns it. No-break spaces
-// between tokens become ordinary spaces, and surrogate pair escapes in double quotes become characters.
+// blockScalarLine handles a line while a block scalar (| or >) is open. If the line is indented enough to be
+// the scalar's content, it replaces the no-break spaces in the indentation and returns true. Otherwise it
+// closes the scalar, unless the line is blank.
 //
-// It is a minimal YAML scanner, which tracks only whether each rune is in a scalar, where no-break
-// spaces are data. For the next line, it leaves in z the open quoted or plain (unquoted) scalar, the
-// depth of flow brackets, and the column of the latest key or dash, past which a continued scalar is
-// indented.
-func (z *normalizer) tokens(line []rune, i int) []rune {
+// allSpaces counts the line's leading ordinary and no-break spaces. Those from textStart on may be text.
+func (z *normalizer) blockScalarLine(line []rune, textStart, allSpaces int) (repaired bool) {
+	hasText := textStart < len(line)
+	if z.blockIndent == 0 && hasText && textStart > z.parentColumn {
+		z.blockIndent = textStart // the first line with text that is indented past the key sets the indentation
+	}
+	if z.blockIndent > 0 && allSpaces >= z.blockIndent {
+		toSpaces(line[:max(z.blockIndent, textStart)]) // nothing within the scalar's own indentation is text
+		return true
+	}
+	isBlankLine := allSpaces == len(line)
+	z.inBlockScalar = isBlankLine
+	return false
+}
+
+// lineEntry tracks the "key: value" entry of the line that is being scanned.
+type lineEntry struct {
+	keyStart int  // index of the first token after the line's dashes, which is a key if ':' follows; or -1
+	inValue  bool // the scan is past the key, or the line continues a plain scalar
+}
+
+// tokens repairs a line of YAML after its indentation, and returns it. No-break spaces between tokens become
+// ordinary spaces, while those inside a scalar are data and stay. JSON's surrogate pair escapes in double
+// quotes, which YAML rejects, become characters.
+//
+// Scalars and brackets can span lines, so z carries those that are open from one line to the next.
+func (z *normalizer) tokens(line []rune, indent int) []rune {
 	var pairs []int // indexes of surrogate pair escapes
-	keyStart := -1  // index of the first token after the line's dashes, which is a key if ':' follows
-	// inValue is true after the line's key, or if the line continues a plain scalar.
-	inValue := z.inPlainScalar && z.flowDepth == 0
-	indent := i
-	for ; i < len(line); i++ {
-		r := line[i]
-		blankFollows := i+1 == len(line) || isBlank(line[i+1]) // an indicator such as ':' needs a space after it
-		inBrackets := z.flowDepth > 0
-		switch {
+
+	continuesPlainScalar := z.inPlainScalar && z.flowDepth == 0 // an unquoted scalar, outside brackets
+	entry := lineEntry{keyStart: -1, inValue: continuesPlainScalar}
+	for i := indent; i < len(line); i++ {
+		switch r := line[i]; {
 		case z.openQuote == '"' && r == '\\':
 			if _, ok := surrogatePair(line[i:]); ok {
 				pairs = append(pairs, i)
@@ -145,40 +166,56 @@ func (z *normalizer) tokens(line []rune, i int) []rune {
 			}
 		case isBlank(r): // a run of white space, which is repaired unless it is inside a plain scalar
 			end := skip(line, i, isBlank)
-			continuesScalar := i == indent && inValue
-			if !continuesScalar && z.endsToken(line[end:]) {
+			startsScalarText := i == indent && continuesPlainScalar
+			if !startsScalarText && z.endsToken(line[end:]) {
 				toSpaces(line[i:end])
 			}
-			i = end - 1
-		case r == '#' && (i == 0 || line[i-1] == ' ' || line[i-1] == '\t'): // a comment
+			i = end - 1 // the loop resumes at end
+		case r == '#' && (i == 0 || line[i-1] == ' ' || line[i-1] == '\t'): // a comment, to the end of the line
 			z.inPlainScalar = false
 			i = len(line)
-		case r == ':' && inBrackets && (blankFollows || !z.inPlainScalar): // ends a key, as in {a: 1} or {"a":1}
-			z.inPlainScalar = false
-		case r == ':' && !inBrackets && blankFollows && !inValue: // ends the key of a "key: value" line
-			z.inPlainScalar = false
-			if keyStart >= 0 {
-				inValue = true
-				z.parentColumn = keyStart
-			} else { // the value of an explicit "? key" on an earlier line
-				z.parentColumn = i
-			}
-		case inBrackets && (r == ',' || r == ']' || r == '}'): // ends an item in brackets
-			z.inPlainScalar = false
-			if r != ',' {
-				z.flowDepth--
-			}
-		case z.inPlainScalar: // part of a plain scalar
-		case (r == '-' || r == '?') && blankFollows && !inBrackets: // starts a list item or an explicit key
-			z.parentColumn = i
-		default: // starts a scalar, a bracket, an anchor, an alias or a tag
-			if keyStart < 0 {
-				keyStart = i
-			}
-			i = z.startNode(line, i)
+		default: // nothing to repair, but it may start or end a scalar
+			i = z.followSyntax(line, i, &entry)
 		}
 	}
 	return replacePairs(line, pairs)
+}
+
+// followSyntax updates the scanner's state for line[i], a rune that is not white space, quoted or in a comment.
+// It returns the index of the last rune that it consumed.
+//
+// The state says whether a plain (unquoted) scalar is open, how many brackets are open, and the column of the
+// latest key or list dash (z.parentColumn), past which a later line must be indented to continue a scalar.
+func (z *normalizer) followSyntax(line []rune, i int, entry *lineEntry) int {
+	r := line[i]
+	blankFollows := i+1 == len(line) || isBlank(line[i+1]) // an indicator such as ':' needs a space after it
+	inBrackets := z.flowDepth > 0
+	switch {
+	case r == ':' && inBrackets && (blankFollows || !z.inPlainScalar): // ends a key, as in {a: 1} or {"a":1}
+		z.inPlainScalar = false
+	case r == ':' && !inBrackets && blankFollows && !entry.inValue: // ends the key of a "key: value" line
+		z.inPlainScalar = false
+		if entry.keyStart >= 0 {
+			entry.inValue = true
+			z.parentColumn = entry.keyStart
+		} else { // no key precedes it: this is the value of an explicit "? key" on an earlier line
+			z.parentColumn = i
+		}
+	case inBrackets && (r == ',' || r == ']' || r == '}'): // ends an item in brackets
+		z.inPlainScalar = false
+		if r != ',' {
+			z.flowDepth--
+		}
+	case z.inPlainScalar: // part of a plain scalar
+	case (r == '-' || r == '?') && blankFollows && !inBrackets: // starts a list item or an explicit key
+		z.parentColumn = i
+	default: // starts a scalar, a bracket, an anchor, an alias or a tag
+		if entry.keyStart < 0 {
+			entry.keyStart = i // the line's first such token is its key, if a ':' follows
+		}
+		return z.startNode(line, i)
+	}
+	return i
 }
 
 // endsToken reports whether the blanks before rest separate tokens, as opposed to two words of a

@@ -74,13 +74,14 @@ func SplitEntry(data []byte) (record []byte, secrets []eventlog.Secret, err erro
 	if len(data) > MaxEntryBytes {
 		return nil, nil, fmt.Errorf("%w: %d bytes exceeds the limit of %d", ErrEntry, len(data), MaxEntryBytes)
 	}
-	data, isCompressed := bytes.CutPrefix(data, []byte{compressedTag})
+	data, isCompressed := bytes.CutPrefix(data, []byte{compressedTag}) // no valid length starts with this byte
 	record, rest, ok := cutLengthPrefixed(data)
 	if !ok {
 		return nil, nil, fmt.Errorf("%w: record is truncated", ErrEntry)
 	}
 	if isCompressed {
-		record, err = decompress(record, MaxEntryBytes-lengthBytes-len(rest))
+		otherBytes := lengthBytes + len(rest) // the record's length prefix, and the key material section
+		record, err = decompress(record, MaxEntryBytes-otherBytes)
 		if err != nil {
 			return nil, nil, fmt.Errorf("%w: compressed record: %w", ErrEntry, err)
 		}

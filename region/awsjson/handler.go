@@ -138,15 +138,16 @@ func (h *Handler) Handle(ctx context.Context, q Request) Response {
 		q.ID = h.config.RequestID()
 	}
 	call := &kmsapi.Call{RequestID: q.ID, Forwarded: q.Forwarded, SourceIP: q.SourceIP, Raw: q.Raw}
-	op, ok := kmsapi.Lookup(operationName(q.Raw.Header))
-	directive := inject.From(ctx) // the gateway's instructions for fault injection, if any
-	call.Injected = directive.Effect
-	if ok && directive.DryRun { // only authenticate; unrelated to the DryRun parameter of KMS
-		return h.dryRun(op, call, directive, q.Answer)
+	op, known := kmsapi.Lookup(operationName(q.Raw.Header))
+	directive := inject.From(ctx)    // the gateway's instructions for fault injection, if any
+	call.Injected = directive.Effect // the name of the injected fault, for the audit log
+	if !known {
+		return h.rejectUnknownOperation(call, q.Answer, start)
 	}
-	if !ok {
-		status, body := h.errorResponse(call, "", nil, &kmsapi.Error{Code: kmsapi.UnknownOperationException}, start)
-		return Response{Status: status, Header: h.header(q.Answer, call), Body: body}
+	// To inject a fault, the gateway may have a request authenticated but not executed, which tells it the
+	// caller. This is unrelated to the DryRun parameter of KMS.
+	if directive.DryRun {
+		return h.dryRun(op, call, directive, q.Answer)
 	}
 	in, out, body, err := h.execute(ctx, op, call, q.Room)
 	if err != nil {
@@ -163,6 +164,15 @@ func (h *Handler) Handle(ctx context.Context, q Request) Response {
 	}
 	h.finish(outcome, slog.LevelDebug)
 	return Response{Status: http.StatusOK, Header: h.header(q.Answer, call), Body: body}
+}
+
+// rejectUnknownOperation logs and responds to a request that names no KMS operation.
+func (h *Handler) rejectUnknownOperation(call *kmsapi.Call, header http.Header, start time.Time) Response {
+	const noOperation = ""
+	var noInput kmsapi.Input
+	apiErr := &kmsapi.Error{Code: kmsapi.UnknownOperationException}
+	status, body := h.errorResponse(call, noOperation, noInput, apiErr, start)
+	return Response{Status: status, Header: h.header(header, call), Body: body}
 }
 
 // execute validates and dispatches a request and encodes its output. It returns the decoded input
@@ -190,8 +200,9 @@ func (h *Handler) execute(
 	return in, out, body, err
 }
 
-// decode authenticates, decodes and validates a request, in the same order as AWS. It returns the
-// decoded input even if a later check fails.
+// decode authenticates, decodes and validates a request, in the same order as AWS, and records the signer
+// and the headers in call. via names the AWS service, if any, that makes the request for the caller. The
+// decoded input is returned even if validation fails, so that the rejection can be audited with it.
 func (h *Handler) decode(op *kmsapi.Operation, call *kmsapi.Call, via inject.Via) (in kmsapi.Input, err error) {
 	signed, apiErr := h.authenticate(call, via)
 	if apiErr != nil {
@@ -210,7 +221,8 @@ func (h *Handler) decode(op *kmsapi.Operation, call *kmsapi.Call, via inject.Via
 	if err := decoded.UnmarshalJSON(call.Raw.Body); err != nil {
 		return nil, err
 	}
-	// Check a tag that holds custom key material first, because Validate's error would quote its value.
+	// As in LocalStack, a CreateKey tag can supply the key material. Check that tag's length first, because
+	// Validate's error would quote the secret.
 	if err := checkMaterialTag(decoded); err != nil {
 		return decoded, err
 	}

@@ -99,7 +99,7 @@ func (c *Client) Check(_ context.Context, use keymanager.Use) error {
 // active. The first call logs in as kmsuser to obtain the token's PIN, and later calls reuse the open
 // token.
 func (c *Client) session() (token, error) {
-	if _, err := c.requireZones(1); err != nil {
+	if _, err := c.requireZones(1); err != nil { // an active HSM in at least one Availability Zone
 		return nil, err
 	}
 	c.mu.Lock()
@@ -120,7 +120,9 @@ func (c *Client) session() (token, error) {
 	if err != nil {
 		return nil, failed(err)
 	}
-	if kind != tokenKind && kind != fileToken { // tokenKind depends on the build tags
+	// Every build can store keys in files. A build tag can add another backend, which is then the default.
+	supported := kind == fileToken || kind == defaultToken
+	if !supported {
 		return nil, keymanager.Errorf(keymanager.ClusterFailed,
 			"%s stores its keys in a %s token, which this binary does not support: rebuild with -tags %s",
 			c.store.Cluster, kind, kind)

@@ -90,15 +90,16 @@ func List(dir string) ([]*Cluster, error) {
 	return all, nil
 }
 
-// Create creates a cluster with the given number of HSMs, one per Availability Zone, and a kmsuser
-// account. If backupOf names another cluster, the new one shares its trust anchor and keys.
+// Create stores a new simulated CloudHSM cluster in dir. It has the given number of HSMs, one per
+// Availability Zone, and a kmsuser account with the given password. If backupOf names another cluster, the
+// new one shares its trust anchor and keys.
 func Create(dir, region, backupOf, password string, hsms int) (*Cluster, error) {
 	c := &Cluster{
 		Format:  layout.Format,
 		ID:      "cluster-" + shortID(),
 		Region:  region,
-		Lineage: shortID(),
-		Token:   tokenKind,
+		Lineage: shortID(),    // identifies its set of keys
+		Token:   defaultToken, // the backend that stores them
 	}
 	if hsms < 1 || hsms > 6 {
 		return nil, fmt.Errorf("a cluster has 1 to 6 HSMs, not %d", hsms)
@@ -119,7 +120,8 @@ func Create(dir, region, backupOf, password string, hsms int) (*Cluster, error) 
 		c.TrustAnchor = from.TrustAnchor
 	}
 	for i := range hsms {
-		c.HSMs = append(c.HSMs, HSM{ID: "hsm-" + shortID(), Zone: region + string(rune('a'+i))})
+		zone := region + string(rune('a'+i)) // us-east-1a, us-east-1b, ...
+		c.HSMs = append(c.HSMs, HSM{ID: "hsm-" + shortID(), Zone: zone})
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -129,7 +131,7 @@ func Create(dir, region, backupOf, password string, hsms int) (*Cluster, error) 
 		return nil, err
 	}
 	defer unlock()
-	if err := c.SetPassword(dir, password); err != nil {
+	if err := c.SetPassword(dir, password); err != nil { // creates kmsuser
 		return nil, err
 	}
 	return c, layout.WriteFile(clusterFile(dir, c.ID), c, 0o600)

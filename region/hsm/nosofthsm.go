@@ -2,7 +2,7 @@
 
 package hsm
 
-// tokenKind is the key storage backend for new clusters.
-const tokenKind = fileToken
+// defaultToken is the key storage backend for new clusters.
+const defaultToken = fileToken
 
 func openToken(_, dir, pin, lineage string) (token, error) { return openFiles(dir, pin, lineage) }

@@ -16,8 +16,8 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// tokenKind is the key storage backend for new clusters.
-const tokenKind = "softhsm"
+// defaultToken is the key storage backend for new clusters.
+const defaultToken = "softhsm"
 
 func openToken(kind, dir, pin, lineage string) (token, error) {
 	if kind == fileToken {
@@ -133,9 +133,11 @@ func initialize(dir, pin string) error {
 
 const tokenLabel = "meridian"
 
-// findToken returns the token's slot, creating the token in SoftHSM's spare last slot if needed.
+// findToken returns the PKCS#11 slot of Meridian's token, which it recognizes by its label. If there is none,
+// it creates the token in SoftHSM's spare last slot, with pin as both the security officer's and the user's PIN.
 func findToken(ctx *pkcs11.Ctx, pin string) (uint, error) {
-	slots, err := ctx.GetSlotList(true)
+	const tokenPresent = true // omit empty slots; the spare slot holds an uninitialized token
+	slots, err := ctx.GetSlotList(tokenPresent)
 	if err != nil {
 		return 0, err
 	}
@@ -149,7 +151,7 @@ func findToken(ctx *pkcs11.Ctx, pin string) (uint, error) {
 	if err := ctx.InitToken(last, pin, tokenLabel); err != nil {
 		return 0, err
 	}
-	slots, err = ctx.GetSlotList(true)
+	slots, err = ctx.GetSlotList(tokenPresent)
 	if err != nil {
 		return 0, err
 	}

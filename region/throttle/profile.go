@@ -116,25 +116,26 @@ func symmetricRate(region string) float64 {
 //	  symmetric: 100
 //	  CreateKey: 0.5
 func Parse(text []byte, region string) (Profile, error) {
-	r := new(strictyaml.Reader)
+	r := new(strictyaml.Reader) // collects the file's problems, which r.Err returns
 	root, err := r.Open(text, MaxBytes)
 	if err != nil {
 		return nil, err
 	}
 	base := ""
 	rates := Profile{}
-	known := AWS(region)
+	awsQuotas := AWS(region)
+	maxEntries := len(awsQuotas)
 	r.Fields(root, "the file", strictyaml.Members{
 		"base": r.Text(&base),
-		"rates": r.Pairs("rates", len(known), func(n *yaml.Node, name, value string) {
+		"rates": r.Pairs("rates", maxEntries, func(n *yaml.Node, name, value string) {
 			rate, err := strconv.ParseFloat(value, 64)
 			if err != nil || math.IsNaN(rate) || rate < 0 || rate > maxRate {
 				r.Fail(n, "the rate of %q must be between 0 and %d requests per second", name, int(maxRate))
 				return
 			}
-			// SM2 is missing from known because it shares the ECC quota, unless a profile sets it.
-			if _, ok := known[Quota(name)]; !ok && Quota(name) != SM2 {
-				r.Fail(n, "unknown quota %q; valid quotas are %s", name, names(known))
+			// SM2 is missing from awsQuotas because it shares the ECC quota, unless a profile sets it.
+			if _, ok := awsQuotas[Quota(name)]; !ok && Quota(name) != SM2 {
+				r.Fail(n, "unknown quota %q; valid quotas are %s", name, names(awsQuotas))
 			}
 			rates[Quota(name)] = rate
 		}),
@@ -144,8 +145,8 @@ func Parse(text []byte, region string) (Profile, error) {
 	}
 	switch base {
 	case "aws":
-		maps.Copy(known, rates)
-		return known, nil
+		maps.Copy(awsQuotas, rates)
+		return awsQuotas, nil
 	case "off", "":
 		return rates, nil
 	}

@@ -40,6 +40,9 @@ type Setting struct {
 // Fields lists the fields of cluster.json, each with the flags that set it and with what becomes of its
 // value at a restart, in a copy of the data directory and after a restore from backups. The struct
 // literals are unkeyed, so that a row without all three effects does not compile.
+//
+// The value stays (Keep), is generated anew (Renew), returns to its default (Reset), or stays unless a flag
+// replaces it or it cannot work on the new machine (KeepIfUsable).
 func Fields() []Setting {
 	return []Setting{
 		// name, flags, restart, copy, restore

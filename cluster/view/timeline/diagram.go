@@ -93,25 +93,29 @@ func (d *Diagram) blank(lanes int) *line {
 	return l
 }
 
-// rows draws an event in a diagram that has a vertical lane per Region. The first line has the time, a
-// marker on the event's lane and, if another Region caused the event, an arrow from that Region's
-// lane. The text follows the marker, or the last lane in the compact layout, and wraps onto further
-// lines.
+// rows draws an event in a diagram that has a vertical line, or lane, per Region. The first line has the time,
+// a marker on the event's lane and, if another Region caused the event, an arrow from that Region's lane. The
+// text wraps onto further lines. It follows the marker or, in the compact layout for narrow output, all lanes:
+//
+//	12:00:00.000 ● text ◀─────────┤         (normal)
+//	12:00:00.000 ●◀─┤  text                 (compact)
 func (d *Diagram) rows(b *strings.Builder, e *Entry, clock string) {
-	eventLane, causeLane := d.index(e.Region), -1 // -1 if the Region is not shown, or there is no cause
+	// Lanes are numbered from 0, and d.lane gives the x position of each. -1 means no cause, or a hidden Region.
+	eventLane, causeLane := d.index(e.Region), -1
 	if e.From != nil {
 		causeLane = d.index(e.From.Region)
 	}
 	hasArrow := causeLane >= 0 && causeLane != eventLane
-	markerX := d.lane(max(eventLane, 0))
-	textX := markerX + 2      // after the marker and a space
-	textWidth := d.column - 3 // also leaves a space before the next lane
+	markerX := d.lane(max(eventLane, 0)) // an event of a hidden Region goes on the first lane
+	textX := markerX + 2                 // after the marker and a space
+	textWidth := d.column - 3            // the distance between lanes, less the marker and a space on each side
 	if d.compact {
-		textX = d.lane(len(d.regions))
+		textX = d.lane(len(d.regions)) // where one more lane would be
 		textWidth = max(d.width-textX, minTextWidth)
 	}
 	firstLineWidth := textWidth
-	if causeLane > eventLane && !d.compact { // an arrow from the right shares the column with the text
+	arrowFromRight := causeLane > eventLane
+	if arrowFromRight && !d.compact { // leave room for its head after the text
 		firstLineWidth -= arrowHead
 	}
 	for n, text := range wrap(escape.Line(d.text(e)), firstLineWidth, textWidth) {

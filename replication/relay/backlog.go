@@ -75,25 +75,18 @@ func (r *Relay) BeginBacklog(since uint64) Backlog {
 	return b
 }
 
-// FinishBacklog completes report b with the replication work that is left: each link's lag, the keys
-// with pending work in no particular order, and the peers that still need a round of anti-entropy. If
-// it cannot list every pending key, it clears b.PendingAll and may stop early. Like Step, it reads
-// State.
+// FinishBacklog completes report b, for a caller that waits for replication to converge, with the work that
+// is left: the lag of the link to each peer Region, the keys with pending work in no particular order, and
+// the peers that still need a round of anti-entropy. If it cannot list every pending key, it clears
+// b.PendingAll and may stop early. Like Step, it reads the Region's applied [State].
 func (r *Relay) FinishBacklog(b *Backlog) {
 	b.Links = r.Lag()
 	// A Region's life is a counter that increases when it loses part of its log. If a peer has seen a later
 	// life (outlived) than the current one, recovery has yet to start, and its work cannot be listed.
 	recoveryDue := r.outlived > r.life
 	b.PendingAll = !recoveryDue
-	add := func(key PendingKey) {
-		if len(b.Pending) < maxListed {
-			b.Pending = append(b.Pending, key)
-		} else {
-			b.PendingAll = false
-		}
-	}
 	for ref := range r.unfinished.items { // local replicas that have yet to leave state Creating
-		add(PendingKey{Ref: ref})
+		b.addPending(PendingKey{Ref: ref})
 	}
 	for _, l := range r.links {
 		dormant := r.Lazy && !l.used // a link that nothing has needed yet runs no anti-entropy
@@ -101,18 +94,32 @@ func (r *Relay) FinishBacklog(b *Backlog) {
 			b.Uncompared = append(b.Uncompared, l.peer)
 		}
 		for _, it := range l.queue.items {
-			if !b.PendingAll {
+			if !b.PendingAll { // an incomplete report cannot show convergence, so the rest is of no use
 				return
 			}
 			if r.hasUpdate(l, it) {
-				add(PendingKey{Ref: it.ref, To: l.peer, Idle: r.isIdle(it), Delivered: l.acks.get(it.ref).delivered})
+				b.addPending(PendingKey{
+					Ref:       it.ref,
+					To:        l.peer,
+					Idle:      r.isIdle(it),                 // waiting for a simulated delay or for the peer
+					Delivered: l.acks.get(it.ref).delivered, // ID of the last message that brought the peer up to date
+				})
 			}
 		}
 		for ref := range r.state.Obligations(l.peer) { // keys that need an update but may not be queued yet
 			if l.queue.items[ref] == nil {
-				add(PendingKey{Ref: ref, To: l.peer})
+				b.addPending(PendingKey{Ref: ref, To: l.peer})
 			}
 		}
+	}
+}
+
+// addPending lists key in b.Pending, or marks that list as incomplete if it is full.
+func (b *Backlog) addPending(key PendingKey) {
+	if len(b.Pending) < maxListed {
+		b.Pending = append(b.Pending, key)
+	} else {
+		b.PendingAll = false
 	}
 }
 

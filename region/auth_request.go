@@ -26,17 +26,17 @@ func (az *authorizer) newAuthRequest(
 	call *kmsapi.Call, in kmsapi.Input, tokens []keyengine.GrantRef,
 ) *keyengine.AuthRequest {
 	caller := az.callerOf(call)
-	auth := &authState{ // one allocation for both parts
-		AuthRequest:       az.baseAuth,
+	auth := &authState{ // holds the result and its condition keys, to save an allocation
+		AuthRequest:       az.baseAuth, // the settings that all requests share
 		requestConditions: requestConditions{az: az, call: call, caller: caller, in: in},
 	}
 	a := &auth.AuthRequest
 	a.Who, a.Policies = &caller.Who, &caller.Policies
 	a.Input, a.Tokens = in, tokens
 	a.ViaService = call.ViaService
-	directory := az.directory()
+	directory := az.directory() // the configured IAM identities, which include AWS RAM shares and accounts
 	a.Shares, a.Accounts = directory, directory
-	a.Context = &auth.requestConditions
+	a.Context = &auth.requestConditions // supplies the values of condition keys
 	if az.Explain && len(call.Raw.Header[headerExplainRequest]) > 0 {
 		a.Explain = true
 		call.Judgements = new(decisionLog)

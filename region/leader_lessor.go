@@ -209,7 +209,8 @@ func (l *lessor) watchDisconnected(id string) {
 // until the term ends. It plays both sides of the lease protocol, passing the messages directly instead of
 // over a connection. A granted lease is renewed every lease.Renew; until then, requests back off exponentially.
 func (l *lessor) maintainOwnLease(lessee *lease.Lessee) {
-	// Connect the two sides: holder is this node as a reader, and stream is the leader's record of it.
+	// Connect the two sides. holder is this node as a reader. l.lease is the granting side, and stream is
+	// its record of that reader.
 	l.mu.Lock()
 	now := l.r.ticks()
 	holder := lessee.Open(l.term)
@@ -221,7 +222,7 @@ func (l *lessor) maintainOwnLease(lessee *lease.Lessee) {
 	for backoff := minRenewDelay; l.ctx.Err() == nil; backoff = min(2*backoff, lease.Renew) {
 		l.mu.Lock()
 		now := l.r.ticks()
-		const renew = true
+		const renew = true // request a lease, rather than only acknowledge announced writes
 		renewal := holder.Message(renew, now)
 		reply, _ := l.lease.Receive(stream, renewal, now)
 		holder.Receive(reply, now)

@@ -307,8 +307,9 @@ func (b *batch) decide(pr *proposal) (o outcome) {
 	return b.include(pr, d)
 }
 
-// include adds the events and wrapped key material that a command produced to the log record. On
-// error, the batch is unchanged.
+// include adds an accepted command to the batch, which becomes one log record in a group commit. d is the key
+// engine's decision on pr: the command's events, new key material and response. include first encodes all of
+// these, so that an error leaves the batch unchanged.
 func (b *batch) include(pr *proposal, d keyengine.Decision) outcome {
 	command := eventlog.Command{
 		RequestID: pr.facts.RequestID,
@@ -317,13 +318,15 @@ func (b *batch) include(pr *proposal, d keyengine.Decision) outcome {
 		Events:    len(d.Events),
 	}
 	var reply []byte
-	if pr.dedup != nil { // log the response, so that a retry can get it from any later leader
+	// Log the response under the request's idempotency key, so that a retry can get it from any later leader.
+	if pr.dedup != nil {
 		var err error
 		reply, err = encodeReply(d.Reply)
 		if err != nil {
 			return outcome{err: fmt.Errorf("encode %s response: %w", command.Operation, err)}
 		}
-		command.Dedup, command.Reply = pr.dedup, canonical.Marshal(reply)
+		command.Dedup = pr.dedup
+		command.Reply = canonical.Marshal(reply) // the response is JSON, and the log record is CBOR
 	}
 	encoded, err := b.encodeEvents(command.Operation, d.Events)
 	if err != nil {
@@ -337,13 +340,13 @@ func (b *batch) include(pr *proposal, d keyengine.Decision) outcome {
 	// Nothing below can fail.
 	b.overlay.Merge(d.Changes) // later commands in the batch see this one's changes
 	if pr.dedup != nil {
-		b.replies[string(pr.dedup)] = reply
+		b.replies[string(pr.dedup)] = reply // for a retry within this batch
 	}
-	for _, e := range encoded {
+	for _, e := range encoded { // b.bytes counts toward the batch's size limit
 		b.bytes += len(e.Body)
 	}
 	b.bytes += len(command.Reply)
-	b.startAppendSpan(pr, encoded)
+	b.startAppendSpan(pr, encoded) // only if the request is traced
 	b.record.Events = append(b.record.Events, encoded...)
 	b.record.Commands = append(b.record.Commands, command)
 	for _, s := range secrets {

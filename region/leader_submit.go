@@ -72,22 +72,24 @@ func propose[Reply any](
 func proposeWithSeq[Reply any](
 	ctx context.Context, w *writer, p *proposer, call *kmsapi.Call, c keyengine.Command, secrets ...eventlog.Secret,
 ) (reply *Reply, seq uint64, err error) {
-	if w.past { // an injected stale read only tests whether an earlier state rejects the command
+	// To inject a stale read, w may view an earlier state. It then commits nothing, and only tests whether
+	// that state rejects the command.
+	if w.past {
 		return nil, 0, w.decideInPast(call, c)
 	}
 	o := p.submit(ctx, &proposal{
-		dedup:   dedupKey(call, c.Operation()),
+		dedup:   dedupKey(call, c.Operation()), // the idempotency key, which identifies a retry
 		command: c,
 		secrets: secrets,
-		facts: keyengine.Facts{ // the proposer adds the time
-			Seeding:        call.Seeding,
+		facts: keyengine.Facts{ // the deterministic engine's external inputs; the proposer adds the time
+			Seeding:        call.Seeding, // the request comes from a file of keys to create at startup
 			RequestID:      call.RequestID,
 			Caller:         call.Caller,
-			HandoffTimeout: w.handoffTimeout(),
+			HandoffTimeout: w.handoffTimeout(), // for UpdatePrimaryRegion
 			Regions:        w.regions(),
-			SameBinary:     w.SameBinary,
-			Asker:          w.authRequestOf(call),
-			Identify:       w.identifyFunc,
+			SameBinary:     w.SameBinary,          // all Regions run this release
+			Asker:          w.authRequestOf(call), // the input to authorization
+			Identify:       w.identifyFunc,        // looks up the unique IDs of IAM principals
 		},
 	})
 	if o.err != nil {

@@ -98,14 +98,15 @@ func (r *Region) OnApply(keys [][]byte, erased []uint64, at int64, all bool) {
 	if all {
 		r.materials.clear()
 		r.cache.clear()
-		// The key ring is stored outside the replicated state, so it must catch up with the restore.
-		r.syncSealingKey()
-		r.requestRingReconcile()
-		r.pruneManagers() // close the clients of custom key stores that are no longer connected
+		// The key ring, which holds this node's key-encryption keys, is stored outside the replicated state,
+		// so it must catch up with the restore.
+		r.syncSealingKey()       // advance the key that decrypts key material from other Regions
+		r.requestRingReconcile() // compare the rest of the ring with the state, in the background
+		r.pruneManagers()        // close the clients of custom key stores that are no longer connected
 		return
 	}
 	r.cache.invalidate(keys)
-	r.updateRingForRows(keys)
+	r.updateRingForRows(keys)                            // a few rows, such as the feature level, affect the key ring
 	if slices.ContainsFunc(keys, keyengine.IsStoreRow) { // a custom key store changed
 		r.pruneManagers()
 	}
@@ -113,11 +114,11 @@ func (r *Region) OnApply(keys [][]byte, erased []uint64, at int64, all bool) {
 	for _, k := range keys {
 		if ref, ok := keyengine.FamilyOfRow(k); ok && !slices.Contains(refs, ref) {
 			refs = append(refs, ref)
-			r.materials.drop(ref)
+			r.materials.drop(ref) // evict the key's unwrapped material from memory
 		}
 	}
 	refs = slices.DeleteFunc(refs, func(ref keyengine.Ref) bool { return !arn.IsMultiRegion(ref.KeyID) })
-	r.eraseLeaves(erased)
+	r.eraseLeaves(erased)                // crypto-shredding
 	if r.relay != nil && len(refs) > 0 { // only multi-Region keys are replicated
 		r.relay.Changed(at, refs...)
 	}

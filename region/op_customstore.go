@@ -366,13 +366,15 @@ func (r *Region) connect(ctx context.Context, ref keyengine.StoreRef, s *keyengi
 	})
 }
 
-// createKeyInStore implements CreateKey for a key in a custom key store. It obtains the backing key
-// first, but only if a trial decision shows that the engine would accept the request. If the engine
-// rejects it after all, a backing key that was created for it is deleted again.
+// createKeyInStore implements CreateKey for a key in a custom key store. Before it proposes command, it
+// obtains the backing key (ManagerKey): a new key in the HSM, or an existing one behind the XKS proxy. It
+// does so only if a trial run shows that the key engine would accept the command. If the engine rejects it
+// after all, a new HSM key is deleted again.
 func (w *writer) createKeyInStore(
 	ctx context.Context, call *kmsapi.Call, p *proposer, command keyengine.CreateKey,
 ) (*kmsapi.CreateKeyResponse, error) {
-	trial := command // with placeholders for the backing key and the material
+	// The backing key and the material do not exist yet. Any nonzero values stand in for them in the trial.
+	trial := command
 	trial.ManagerKey = "any"
 	trial.Material.ID[0] = 1
 	in := command.Request

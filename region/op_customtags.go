@@ -43,14 +43,14 @@ func (st *state) extractCustomTags(in *kmsapi.CreateKeyRequest) (id string, mate
 	return id, material
 }
 
-// createCustomKey creates a key with a client-chosen ID and base64-encoded material. An empty id or
-// nil material is generated as usual.
+// createCustomKey implements CreateKey for a request whose special tags choose the key's ID, its key material
+// (encoded in base64), or both. If id is empty or encoded is nil, that part is generated as usual.
 func (w *writer) createCustomKey(
 	ctx context.Context, call *kmsapi.Call, in *kmsapi.CreateKeyRequest, id string, encoded *string,
 ) (*kmsapi.CreateKeyResponse, error) {
 	var material []byte
 	if encoded != nil {
-		compact := strings.Join(strings.Fields(*encoded), "")
+		compact := strings.Join(strings.Fields(*encoded), "")                           // without whitespace
 		raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(compact, "=")) // padding is optional
 		defer clear(raw)
 		if err != nil || len(raw) == 0 {
@@ -61,7 +61,7 @@ func (w *writer) createCustomKey(
 		if err != nil {
 			return nil, err
 		}
-		material = customkey.Material(spec, raw)
+		material = customkey.Material(spec, raw) // converted to the format in which the spec is imported
 		defer clear(material)
 	}
 	if id == "" {
@@ -72,7 +72,8 @@ func (w *writer) createCustomKey(
 		id = generated
 	}
 	multiRegion := in.MultiRegion != nil && *in.MultiRegion
-	created, err := w.seed(ctx, call, SeedKey{Request: in, KeyID: customkey.ID(id, multiRegion), Material: material})
+	storedID := customkey.ID(id, multiRegion) // an ID that is not in AWS's format is hashed into one that is
+	created, err := w.seed(ctx, call, SeedKey{Request: in, KeyID: storedID, Material: material})
 	if err != nil {
 		return nil, err
 	}

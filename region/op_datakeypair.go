@@ -62,12 +62,12 @@ type keyPair struct {
 	public, private, sealed []byte // SPKI DER, PKCS #8 DER, CiphertextBlob
 }
 
-// dataKeyPair generates a data key pair and encrypts the private key under the request's KMS key, with
-// the permission op.
+// dataKeyPair generates a data key pair and encrypts the private key under the request's KMS key. op is the
+// operation to authorize: GenerateDataKeyPair or GenerateDataKeyPairWithoutPlaintext.
 func (cr *cryptographer) dataKeyPair(
 	ctx context.Context, call *kmsapi.Call, op string, in *kmsapi.GenerateDataKeyPairRequest,
 ) (*keyPair, error) {
-	enc, err := cr.prepareEncrypt(call, op, *in.KeyId, nil, in.EncryptionContext)
+	enc, err := cr.prepareEncrypt(call, op, *in.KeyId, nil /* default algorithm */, in.EncryptionContext)
 	if err != nil {
 		return nil, err
 	}
@@ -81,6 +81,7 @@ func (cr *cryptographer) dataKeyPair(
 		return nil, errDryRun
 	}
 	httpserver.ReleaseSlot(ctx) // generating an RSA key takes seconds, so let other requests run
+	// Allow the same time as for a CreateKey that generates an RSA key.
 	ctx, cancel := cr.withTimeout(ctx, leaderTimeout+slowKeyGenTimeout)
 	defer cancel()
 	material, err := cr.generate(ctx, call.Caller.Account, spec.Name)

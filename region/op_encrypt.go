@@ -79,9 +79,10 @@ func (cr *cryptographer) decrypt(
 		KeyOrigin:           dec.key.KeyOrigin(),
 		EncryptionAlgorithm: dec.algorithmName(),
 	}
-	if to == nil {
+	if to == nil { // a response for a Recipient omits KeyMaterialId
 		out.KeyMaterialId = dec.materialName()
 	}
+	// deliver returns the plaintext if to is nil, and otherwise only its encryption for the recipient.
 	out.Plaintext, out.CiphertextForRecipient, err = to.deliver(cr.Random, plaintext)
 	return resultOrError(out, err)
 }

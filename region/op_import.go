@@ -15,28 +15,35 @@ import (
 	"github.com/meridian-kms/meridian/region/internal/ber"
 )
 
-// getParametersForImport is stateless: the private wrapping key is encrypted into the import token,
-// so the import still works after a leader change.
+// getParametersForImport implements GetParametersForImport. It generates a wrapping key pair, and returns the
+// public key with an import token. It stores nothing: the private key is encrypted into the token, so the
+// import still works after a leader change.
 func (im *importer) getParametersForImport(
 	ctx context.Context, call *kmsapi.Call, in *kmsapi.GetParametersForImportRequest,
 ) (*kmsapi.GetParametersForImportResponse, error) {
+	// The key engine validates and authorizes the request on a snapshot of the state, and finds the KMS key.
 	key, err := runRead(im.state, call, in, (*state).cachedSnapshot, (*keyengine.View).GetParametersForImport)
 	if err != nil {
 		return nil, err
 	}
-	wrapper := string(*in.WrappingKeySpec)
-	private, err := im.generate(ctx, call.Caller.Account, wrapper)
+	wrappingSpec := string(*in.WrappingKeySpec)
+	private, err := im.generate(ctx, call.Caller.Account, wrappingSpec)
 	if err != nil {
 		return nil, err
 	}
 	defer private.Destroy()
-	public, err := im.Primitives.PublicKey(wrapper, private)
+	public, err := im.Primitives.PublicKey(wrappingSpec, private)
 	if err != nil {
 		return nil, fmt.Errorf("derive public wrapping key: %w", err)
 	}
 	t := importToken{
-		Version: importTokenVersion, Account: key.Ref.Account, KeyID: key.Ref.KeyID, Region: im.Place.Region,
-		Algorithm: string(*in.WrappingAlgorithm), Wrapper: wrapper, Expires: im.Now() + importTokenTTL.Milliseconds(),
+		Version:   importTokenVersion,
+		Account:   key.Ref.Account,
+		KeyID:     key.Ref.KeyID,
+		Region:    im.Place.Region,
+		Algorithm: string(*in.WrappingAlgorithm),
+		Wrapper:   wrappingSpec,
+		Expires:   im.Now() + importTokenTTL.Milliseconds(),
 	}
 	token, err := im.sealImportToken(t, private)
 	if err != nil {

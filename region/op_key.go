@@ -57,7 +57,9 @@ func (w *writer) createKey(
 	if err != nil {
 		return nil, err
 	}
-	in = new(*in) // a retry after a change of leader needs the request with all its tags
+	// As in other emulators, special tags can choose the key's ID and material. extractCustomTags removes
+	// them, so give it a copy: a retry after a change of leader needs the original request.
+	in = new(*in)
 	customID, customMaterial := w.extractCustomTags(in)
 	if customID != "" || customMaterial != nil {
 		return w.createCustomKey(ctx, call, in, customID, customMaterial)
@@ -72,7 +74,7 @@ func (w *writer) createKey(
 		return w.createKeyInStore(ctx, call, p, command)
 	}
 	var secrets []eventlog.Secret
-	if spec, ok := w.needsMaterial(call, command); ok {
+	if spec, ok := w.needsMaterial(call, command); ok { // not, for example, if the material will be imported
 		material, secret, err := w.newMaterial(ctx, ref, spec)
 		if err != nil {
 			return nil, err

@@ -31,13 +31,15 @@ func (w *writer) replicateKey(
 		return nil, err
 	}
 	command := keyengine.ReplicateKey{Request: in, Caller: remoteCaller}
-	pre := replication.ConsentRequest{Operation: replication.PreReplicate, Init: replicaInit(call, in)}
-	pre.Init.Caller = remoteCaller
-	agreed, err := w.precheckRemote(ctx, call, command, *in.KeyId, *in.ReplicaRegion, pre)
+	settings := replicaInit(call, in) // the new replica's policy, tags and creator
+	settings.Caller = remoteCaller
+	query := replication.ConsentRequest{Operation: replication.PreReplicate, Init: settings}
+	agreed, err := w.precheckRemote(ctx, call, command, *in.KeyId, *in.ReplicaRegion, query)
 	if err != nil {
 		return nil, err
 	}
-	// Record the agreement, so that the replica Region does not authorize the request a second time.
+	// Encode the identity again, now marked as authorized if the replica Region agreed, so that it does not
+	// authorize the request a second time when the key arrives.
 	command.Caller, err = w.remoteCaller(call, agreed)
 	if err != nil {
 		return nil, err
@@ -88,22 +90,23 @@ func (w *writer) updatePrimaryRegion(
 	if err != nil {
 		return err
 	}
-	// The target Region authorizes the client too, so encode the client's identity, as not yet
-	// authorized.
-	remoteCaller, err := w.remoteCaller(call, false)
+	// The target Region must authorize the client too, so encode the client's identity for it.
+	const alreadyAuthorized = false
+	remoteCaller, err := w.remoteCaller(call, alreadyAuthorized)
 	if err != nil {
 		return err
 	}
 	command := keyengine.UpdatePrimaryRegion{Request: in, Caller: remoteCaller}
-	pre := replication.ConsentRequest{
+	query := replication.ConsentRequest{
 		Operation: replication.PreUpdatePrimary,
 		Init:      family.Init{By: call.Caller.ARN, Caller: remoteCaller},
 	}
-	command.Agreed, err = w.precheckRemote(ctx, call, command, *in.KeyId, *in.PrimaryRegion, pre)
-	if err != nil {
+	command.Agreed, err = w.precheckRemote(ctx, call, command, *in.KeyId, *in.PrimaryRegion, query)
+	if err != nil { // if the key's primary is unreachable, add a hint about `meridian force-promote`
 		return w.suggestForcePromote(call, *in.KeyId, err)
 	}
-	// Record the agreement, so that the target Region does not authorize the request a second time.
+	// Encode the identity again, now marked as authorized if the target Region agreed, so that it does not
+	// authorize the request a second time when the change arrives.
 	command.Caller, err = w.remoteCaller(call, command.Agreed)
 	if err != nil {
 		return err
@@ -143,16 +146,16 @@ func (w *writer) linkIsDown(peer string) bool {
 }
 
 // precheckRemote asks Region dst whether it would accept command, a ReplicateKey or UpdatePrimaryRegion.
-// It sends the query pre, completed with the key's properties. There are three outcomes:
+// It adds the key's properties to query and sends it. There are three outcomes:
 //   - agreed is true: dst accepts the command.
 //   - err is set: this Region or dst rejects the command, and the caller must not propose it.
 //   - Neither: dst did not respond in time or did not need to be asked. The caller proposes the command.
 //
-// The command is first tried on this Region's state, and a rejection there is normally final. It is not
-// left to the proposal, which could succeed on newer state without dst having been asked.
+// The command is first tried on this Region's state. If that fails, precheckRemote returns the error itself:
+// if the caller proposed the command anyway, it could succeed on newer state without dst having been asked.
 func (w *writer) precheckRemote(
 	ctx context.Context, call *kmsapi.Call,
-	command keyengine.Command, keyID, dst string, pre replication.ConsentRequest,
+	command keyengine.Command, keyID, dst string, query replication.ConsentRequest,
 ) (agreed bool, err error) {
 	if w.relay == nil { // replication is not configured
 		return false, nil
@@ -165,23 +168,24 @@ func (w *writer) precheckRemote(
 	if localErr == nil {
 		_, localErr = keyengine.Decide(view, facts, command) // a trial run
 	}
-	// dst can overrule a rejection that rests only on its last status report, which may be stale.
+	// A rejection may rest only on the last reported state of dst's replica, such as "not Enabled". That
+	// report may be stale, so dst is still asked, and its agreement overrules the rejection.
 	overrulable := localErr != nil && keyengine.RejectedByStatus(view, facts, command)
-	if localErr != nil && !overrulable {
+	if localErr != nil && !overrulable { // final, unless this node lost leadership and so read stale state
 		return false, w.rejectUnlessDeposed(ctx, localErr)
 	}
 	if dst == w.Place.Region { // UpdatePrimaryRegion to the current primary changes nothing
 		return false, nil
 	}
 
-	pre.Partition = w.Place.Partition
-	pre.Account, pre.KeyID = ref.Account, ref.KeyID
-	pre.Spec = spec
+	query.Partition = w.Place.Partition
+	query.Account, query.KeyID = ref.Account, ref.KeyID
+	query.Spec = spec
 	if key, ok := view.Family(ref); ok {
-		pre.Usage, pre.Origin = key.Shared.Usage, key.Shared.Origin
+		query.Usage, query.Origin = key.Shared.Usage, key.Shared.Origin
 		// A new replica gets its material from this Region, unless the material is imported. If the bytes of
 		// any material that the key lists (Held) are missing here, the replica would stay Creating forever.
-		mustSendMaterial := pre.Operation == replication.PreReplicate && !key.Shared.External()
+		mustSendMaterial := query.Operation == replication.PreReplicate && !key.Shared.External()
 		if mustSendMaterial && len(view.Unstored(key.Held)) > 0 {
 			return false, kmsapi.Errorf(kmsapi.KMSInvalidStateException,
 				"Key %s cannot be replicated, because it was restored without some of its key material.", ref.KeyID)
@@ -189,9 +193,9 @@ func (w *writer) precheckRemote(
 	}
 
 	if overrulable {
-		return w.askToOverrule(ctx, dst, pre, localErr)
+		return w.askToOverrule(ctx, dst, query, localErr)
 	}
-	agreed, remoteErr := w.requestConsent(ctx, dst, pre)
+	agreed, remoteErr := w.requestConsent(ctx, dst, query)
 	if remoteErr != nil {
 		return false, remoteErr
 	}

@@ -33,7 +33,9 @@ func (w *writer) rotateKeyOnDemand(
 		return propose[kmsapi.RotateKeyOnDemandResponse](ctx, w, p, call, command)
 	}
 	key, lag := &member.Shared, w.Replication.Current().Lag
-	command.Duration = lag.RotationDuration(ref.KeyID, key.Version.String(), key.Multi, key.External()).Milliseconds()
+	// The duration is pseudorandom, seeded by the key's ID and version.
+	duration := lag.RotationDuration(ref.KeyID, key.Version.String(), key.Multi, key.External())
+	command.Duration = duration.Milliseconds()
 	var secrets []eventlog.Secret
 	if key.Origin == family.OriginAWS {
 		material, secret, err := w.newMaterial(ctx, ref, spec)
@@ -48,6 +50,7 @@ func (w *writer) rotateKeyOnDemand(
 		w.awaitStatus(ctx, call, command)
 	}
 	out, err := propose[kmsapi.RotateKeyOnDemandResponse](ctx, w, p, call, command, secrets...)
+	// Wait only if no delays are configured, and replication keeps running while this request waits.
 	if err == nil && lag.Instant() && w.canAwaitReplicas() {
 		w.awaitRotation(ctx, ref)
 	}

@@ -55,7 +55,8 @@ func ParseConsistency(s string) (Consistency, error) {
 		}
 	}
 	if ms, ok := strings.CutPrefix(s, "bounded="); ok {
-		n, err := strconv.ParseUint(ms, 10, 31)
+		const maxBits = 31 // about 25 days, so that the Duration cannot overflow
+		n, err := strconv.ParseUint(ms, 10, maxBits)
 		if err == nil {
 			return Consistency{Level: Bounded, Age: time.Duration(n) * time.Millisecond}, nil
 		}

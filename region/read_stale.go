@@ -37,7 +37,8 @@ func (r *Region) serveStale(
 ) (out any, err error, done bool) {
 	maxAge := stale.MaxAge // only log records younger than this may be undone
 	if directive.Lag > 0 {
-		maxAge = min(maxAge, directive.Lag, maxLag(want, call))
+		permittedByClient := maxLag(want, call)
+		maxAge = min(maxAge, directive.Lag, permittedByClient)
 	}
 	if maxAge == 0 { // the requested consistency level allows no staleness
 		return nil, nil, false
@@ -49,10 +50,15 @@ func (r *Region) serveStale(
 	}
 	newest := r.Journal.Newest() // the journal is the undo log
 	hasRecentChange := newest != nil && newest.Age(r.Wall(), r.Now()) < maxAge
-	if !hasRecentChange || !r.mayBeStale(op, call, in) {
+	if !hasRecentChange { // there is nothing to undo
 		return nil, nil, false
 	}
-	mustSee = max(mustSee, r.retireGrantSeq(in)) // RetireGrant has its token in a field of its own
+	if !r.mayBeStale(op, call, in) { // for example, it would contact an HSM, or it retries a committed write
+		return nil, nil, false
+	}
+	// mustSee covers only the GrantTokens field. RetireGrant's GrantToken names a log position too.
+	mustSee = max(mustSee, r.retireGrantSeq(in))
+	// withPast provides the private view. If it cannot, it skips the function, and done stays false.
 	r.withPast(ctx, func(p *pastState) {
 		w := &rewinder{pastState: p, op: op, call: call, in: in, mustSee: mustSee, maxAge: maxAge}
 		if directive.Probe {

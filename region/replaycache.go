@@ -45,7 +45,7 @@ type firstUse struct {
 // Signatures are bucketed by the minute of signing, and a full cache evicts its oldest minute. Requests
 // signed up to minute c.evictedUpTo can no longer be checked, so they count as replays.
 func (c *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Error {
-	var sign signature // only a prefix of the signature is stored
+	var sign signature // a fixed-size array: only the first bytes of the hex signature are stored
 	prefix := call.Signature[:min(len(call.Signature), hex.EncodedLen(len(sign)))]
 	n, err := hex.Decode(sign[:], []byte(prefix))
 	if err != nil || n < len(sign) {
@@ -57,7 +57,8 @@ func (c *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	first, known := c.minutes[minute][sign]
-	if known || minute <= c.evictedUpTo {
+	mayBeReplay := known || minute <= c.evictedUpTo
+	if mayBeReplay { // for an evicted minute, first is zero and matches no request ID
 		isRetry := first.request == use.request
 		isDuplicate := known && use.at-first.at <= duplicateWindow.Milliseconds()
 		if isRetry || isDuplicate {
@@ -76,7 +77,8 @@ func (c *replayCache) admit(call *kmsapi.Call, now time.Time) *kmsapi.Error {
 	c.minutes[minute][sign] = use
 	c.count++
 	if c.count > maxSignatures {
-		c.evictOldest(now.Unix() / 60)
+		currentMinute := now.Unix() / 60
+		c.evictOldest(currentMinute)
 	}
 	return nil
 }

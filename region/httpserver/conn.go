@@ -110,33 +110,42 @@ func (c *conn) readRest() error {
 			if i < 0 {
 				searched = max(0, len(c.buf)-len(headEnd))
 			} else {
-				supported := req.parse(string(c.buf[:searched+i+len(headEnd)]))
+				headLen := searched + i + len(headEnd)
+				supported := req.parse(string(c.buf[:headLen]))
 				if !supported || req.size() > maxRequest {
 					return errFallback
 				}
 			}
 		}
-		if req.head > 0 && len(c.buf) >= req.size() {
+		if req.head > 0 && len(c.buf) >= req.size() { // the body has arrived too
 			return nil
 		}
-		if !timeoutSet { // only a request that needs further reads pays for a deadline
+		// Limit the wait for the rest. Setting a deadline has a cost, so it is left until a read is needed.
+		if !timeoutSet {
 			timeoutSet = true
-			c.deadlinesSet = time.Time{} // makes readRequest restore the idle deadline
+			c.deadlinesSet = time.Time{} // makes the caller put the connection's usual idle deadline back
 			_ = c.SetReadDeadline(time.Now().Add(fastPathTimeout))
 		}
 		if len(c.buf) == maxRequest {
 			return errFallback
 		}
 		if err := c.read(); err != nil {
-			// Between requests, net/http waits for four bytes, and closes silently if the connection ends
-			// first. Do the same. c.lineEnds is four minus the CR and LF bytes already dropped from c.buf.
-			tooShortForResponse := len(c.buf) < c.lineEnds
-			if tooShortForResponse && !isTimeout(err) {
-				return errConnClosed
-			}
-			return errFallback
+			return c.incompleteRequestError(err)
 		}
 	}
+}
+
+// incompleteRequestError decides what follows when a read fails with readErr partway through a request.
+// Normally that is errFallback, so that net/http handles the partial request.
+//
+// The exception matches net/http too. Between requests it waits for four bytes, and sends no response if the
+// connection ends first. Leading CR and LF bytes count toward the four, although they are dropped from c.buf.
+func (c *conn) incompleteRequestError(readErr error) error {
+	minBytes := c.lineEnds // four minus the dropped bytes, or 0 for a connection's first request
+	if len(c.buf) < minBytes && !isTimeout(readErr) {
+		return errConnClosed
+	}
+	return errFallback
 }
 
 // skipLineEnds drops up to four CR or LF bytes, which old clients send after a POST. This matches
@@ -160,11 +169,15 @@ func (c *conn) read() error {
 	return err
 }
 
-// handle runs the handler, writes the response and reports whether to keep the connection open.
+// handle serves the parsed request at the start of c.buf: it runs the handler, which fills c.response, and
+// then writes that response. It reports whether to keep the connection open.
+//
+// The handler may acquire c.slot, a turn in the fair queue that shares the CPUs among AWS accounts.
 func (c *conn) handle() (keepAlive bool) {
 	req := &c.request
 	ctx := &connContext{conn: c}
-	r := req.request(ctx, c.remote, c.buf[req.head:req.size()])
+	body := c.buf[req.head:req.size()] // follows the headers
+	r := req.request(ctx, c.remote, body)
 	defer func() {
 		if recover() != nil { // http.ErrAbortHandler; recoverPanics handles all others
 			keepAlive = false
@@ -173,7 +186,7 @@ func (c *conn) handle() (keepAlive bool) {
 		c.slot.release()
 	}()
 	c.server.handler.ServeHTTP(&c.response, r)
-	// Free the fair-queue slot before the write, which can block. The deferred calls cover a panic.
+	// Cancel the context and free the slot before the write, which can block. The deferred calls cover a panic.
 	ctx.finish()
 	c.slot.release()
 	c.discardRequest()
@@ -186,6 +199,16 @@ func (c *conn) handle() (keepAlive bool) {
 		defer yield()
 	}
 	keepAlive = !c.server.closing.Load() && c.response.header.Get("Connection") != "close"
+	if err := c.flushResponse(keepAlive); err != nil {
+		return false
+	}
+	c.busy.Store(false)
+	// Check again: Shutdown closes only idle connections, so it may have skipped this one meanwhile.
+	return keepAlive && !c.server.closing.Load()
+}
+
+// flushResponse writes c.response to the connection, and then zeroes and resets it for the next request.
+func (c *conn) flushResponse(keepAlive bool) error {
 	wire := c.response.encode(keepAlive)
 	c.chargeResponse(len(wire)) // counts toward the server's memory limit until endRequest
 	_, err := c.Write(wire)
@@ -194,11 +217,7 @@ func (c *conn) handle() (keepAlive bool) {
 	clear(c.response.wire)
 	c.response.reset()
 	c.endRequest()
-	if err != nil {
-		return false
-	}
-	c.busy.Store(false)
-	return keepAlive && !c.server.closing.Load() // Shutdown may have skipped this connection as busy
+	return err
 }
 
 // discardRequest removes the handled request from c.buf, and keeps any bytes that follow it.

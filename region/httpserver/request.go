@@ -59,7 +59,7 @@ func (q *fastRequest) reset() {
 
 // parseHeader parses header lines, up to and including the blank line, into the empty map header,
 // using values as backing storage. It returns the Content-Length, or -1 if there is none. ok is
-// false if the message needs net/http.
+// false for anything unusual, such as a repeated header or chunked encoding, which is left to net/http.
 func parseHeader(rest string, header http.Header, values []string) (length int, ok bool) {
 	length = -1
 	for rest != "\r\n" {
@@ -70,7 +70,7 @@ func parseHeader(rest string, header http.Header, values []string) (length int, 
 		if !ok || value == "" || !printable(value) {
 			return 0, false
 		}
-		key, common := commonHeaders[name]
+		key, common := commonHeaders[name] // precomputed canonical names
 		if !common {
 			if !isName(name) {
 				return 0, false
@@ -93,10 +93,14 @@ func parseHeader(rest string, header http.Header, values []string) (length int, 
 			return 0, false
 		}
 		values = append(values, value)
-		header[key] = values[len(values)-1 : len(values) : len(values)]
+		// Use the last element as a one-value slice. Its capacity is capped, so that appending to one header
+		// cannot overwrite the next.
+		n := len(values)
+		header[key] = values[n-1 : n : n]
 	}
-	// net/http would derive Cache-Control from Pragma.
-	return length, header["Pragma"] == nil || header["Cache-Control"] != nil
+	// net/http may derive a missing Cache-Control header from Pragma, so leave that case to it.
+	onlyPragma := header["Pragma"] != nil && header["Cache-Control"] == nil
+	return length, !onlyPragma
 }
 
 // request returns the http.Request that net/http would have built.

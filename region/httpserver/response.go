@@ -73,10 +73,11 @@ func (w *bufferedResponse) mayHaveBody() bool {
 	return w.status != http.StatusNoContent && w.status != http.StatusNotModified
 }
 
-// encode serializes the response. It computes Content-Length from the body and ignores any value
-// that the handler set.
+// encode serializes the response as HTTP/1.1 into the reusable buffer w.wire, and returns it. Like net/http,
+// it adds Content-Type and Date if the handler did not. It computes Content-Length from the body and ignores
+// any value that the handler set.
 func (w *bufferedResponse) encode(keepAlive bool) []byte {
-	w.WriteHeader(http.StatusOK)
+	w.WriteHeader(http.StatusOK) // no effect if the handler has set a status
 	b := append(w.wire[:0], "HTTP/1.1 "...)
 	b = strconv.AppendInt(b, int64(w.status), 10)
 	b = append(append(b, ' '), http.StatusText(w.status)...)
@@ -90,7 +91,7 @@ func (w *bufferedResponse) encode(keepAlive bool) []byte {
 		w.header.Set("Content-Type", http.DetectContentType(w.body))
 	}
 	if w.header["Date"] == nil {
-		if now := time.Now(); now.Unix() != w.dateUnix {
+		if now := time.Now(); now.Unix() != w.dateUnix { // format the date at most once per second
 			w.dateUnix, w.date = now.Unix(), now.UTC().AppendFormat(w.date[:0], http.TimeFormat)
 		}
 		b = append(append(b, "\r\nDate: "...), w.date...)
@@ -121,15 +122,12 @@ type Response struct {
 	Body   []byte
 }
 
-// ReadResponse reads a response in the format that the fast path writes. For any other format it
-// consumes no input and leaves Status at 0, so the caller can fall back to net/http.
+// ReadResponse reads a simple HTTP/1.1 response, with a Content-Length and a body, as this package's server
+// writes it. For any other response it consumes no input and leaves resp.Status at 0, so the caller can fall
+// back to net/http.
 func ReadResponse(in *bufio.Reader, resp *Response) error {
-	const (
-		proto     = "HTTP/1.1 "
-		statusEnd = len(proto + "200")
-		headEnd   = "\r\n\r\n"
-	)
-	var head []byte
+	const headEnd = "\r\n\r\n"
+	var head []byte // the status line and the headers
 	for head == nil {
 		_, err := in.Peek(in.Buffered() + 1) // wait for more input
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
@@ -143,13 +141,15 @@ func ReadResponse(in *bufio.Reader, resp *Response) error {
 		}
 	}
 	line, rest, _ := strings.Cut(string(head), "\r\n")
-	if len(line) <= statusEnd || line[:len(proto)] != proto || line[statusEnd] != ' ' || !printable(line) {
+	status, ok := parseStatusLine(line)
+	if !ok {
 		return nil
 	}
-	status := parseDecimal(line[len(proto):statusEnd])
-	length, ok := parseHeader(rest, resp.Header, make([]string, 0, min(strings.Count(rest, "\n"), typicalFields)))
+	// Allocate the values of all the headers at once.
+	valueStorage := make([]string, 0, min(strings.Count(rest, "\n"), typicalFields))
+	length, ok := parseHeader(rest, resp.Header, valueStorage)
 	bodyless := status < http.StatusOK || status == http.StatusNoContent || status == http.StatusNotModified
-	if !ok || bodyless || length < 0 {
+	if !ok || bodyless || length < 0 { // length is -1 without a Content-Length
 		clear(resp.Header)
 		return nil
 	}
@@ -157,4 +157,15 @@ func ReadResponse(in *bufio.Reader, resp *Response) error {
 	resp.Status, resp.Body = status, slices.Grow(resp.Body, length)[:length]
 	_, err := io.ReadFull(in, resp.Body)
 	return err
+}
+
+// parseStatusLine returns the code in a status line such as "HTTP/1.1 200 OK". ok is false if the line has
+// another form. The code is negative if it is not a number.
+func parseStatusLine(line string) (status int, ok bool) {
+	const digits = len("200")
+	rest, ok := strings.CutPrefix(line, "HTTP/1.1 ")
+	if !ok || len(rest) <= digits || rest[digits] != ' ' || !printable(line) {
+		return 0, false
+	}
+	return parseDecimal(rest[:digits]), true
 }

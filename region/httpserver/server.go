@@ -66,12 +66,14 @@ func New(c Config) *Server {
 	}
 	s := &Server{
 		config:  c,
-		handler: recoverPanics(c.Log, Guard(c.Names, c.Handler)),
+		handler: recoverPanics(c.Log, Guard(c.Names, c.Handler)), // Guard checks the Host and Origin headers
 		tracked: map[*trackedConn]struct{}{},
 		conns:   map[*conn]struct{}{},
 		drained: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	// Each connection that net/http gets is a *replayConn, which first replays the bytes that the fast path
+	// has read. Its trackedConn lets the Server evict a connection that is not busy, to make room for others.
 	s.fallback = &http.Server{
 		Handler: http.HandlerFunc(s.serveFallback),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
@@ -84,12 +86,12 @@ func New(c Config) *Server {
 		WriteTimeout:      writeTimeout, // a streaming handler must extend its own deadline
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHead,
-		ErrorLog:          slog.NewLogLogger(seldom.Handler(c.Log.Handler()), slog.LevelWarn),
+		ErrorLog:          slog.NewLogLogger(seldom.Handler(c.Log.Handler()), slog.LevelWarn), // rate-limited
 		ConnState: func(conn net.Conn, state http.ConnState) {
 			switch state {
 			case http.StateIdle:
-				conn.(*replayConn).endRequest()
-				yield() // keep a client that pipelines requests from holding the CPU
+				conn.(*replayConn).endRequest() // stop counting the request toward the memory limit
+				yield()                         // keep a client that pipelines requests from holding the CPU
 			case http.StateClosed:
 				s.closed(conn.(*replayConn).trackedConn)
 			}

@@ -94,27 +94,35 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 	if port == "0" {
 		addr = net.JoinHostPort(host, strconv.Itoa(n.ephemeralPort()))
 	}
-	if h.ended || n.ports[addr] != nil {
+	if h.ended || n.ports[addr] != nil { // h was killed or powered off, or the address is taken
 		n.mu.Unlock()
 		return nil, opError("listen", addr, syscall.EADDRINUSE)
 	}
 	l := &listener{host: h, addr: addr, pending: make(chan *conn, backlog), closed: make(chan struct{})}
 	n.ports[addr] = l
+	// h.ports keeps closed listeners too, so replace any earlier one on this address.
 	h.ports = slices.DeleteFunc(h.ports, func(closed *listener) bool { return closed.addr == addr })
 	h.ports = append(h.ports, l)
-	previous := n.poweredOff[addr] // non-nil if this host replaces one that lost power
-	var lost []*conn
-	if previous != nil {
-		for _, p := range previous.ports {
-			delete(n.poweredOff, p.addr)
-		}
-		lost, previous.halfOpen = previous.halfOpen, nil
-	}
+	halfOpen := n.markRebooted(addr)
 	n.mu.Unlock()
-	for _, c := range lost {
+	for _, c := range halfOpen {
 		c.reset()
 	}
 	return l, nil
+}
+
+// markRebooted ends the outage of the host, if any, that lost power while it listened on addr. It returns the
+// remote ends of that host's connections, which the caller must reset. The caller holds n.mu.
+func (n *Net) markRebooted(addr string) (halfOpen []*conn) {
+	previous := n.poweredOff[addr]
+	if previous == nil {
+		return nil
+	}
+	for _, l := range previous.ports {
+		delete(n.poweredOff, l.addr)
+	}
+	halfOpen, previous.halfOpen = previous.halfOpen, nil
+	return halfOpen
 }
 
 // ephemeralPort returns the next port in a cyclic range. The caller must hold n.mu.
@@ -150,8 +158,9 @@ func (h *Host) DialContext(ctx context.Context, _, addr string) (net.Conn, error
 
 var errPoweredOff = errors.New("the host has no power")
 
-// connect makes one attempt to connect to the resolved address addr. It returns errPoweredOff if a real
-// attempt would get no response.
+// connect makes one attempt to connect simulated host h to the resolved address addr. The connection is
+// refused if nothing listens there, or if h itself has ended (was killed or powered off). If the host at addr
+// has lost power, a real attempt would get no response, and connect returns errPoweredOff.
 func (h *Host) connect(ctx context.Context, addr string) (net.Conn, error) {
 	n := h.net
 	n.mu.Lock()
@@ -172,7 +181,7 @@ func (h *Host) connect(ctx context.Context, addr string) (net.Conn, error) {
 	h.conns[client], l.host.conns[server] = struct{}{}, struct{}{}
 	n.mu.Unlock()
 	select {
-	case l.pending <- server:
+	case l.pending <- server: // the listener's accept queue
 		return client, nil
 	case <-l.closed:
 		client.abort()

@@ -64,17 +64,20 @@ func BeginWithSavedRing(
 			err = errors.Join(err, os.Remove(to))
 		}
 	}()
-	var found inspection // filled in during Rewrite
-	b.Rewritten, err = keystore.Rewrite(in, to+".scratch", found.observe(o, ring), out)
-	b.Life = found.life               // the snapshot's recovery epoch
+	// Add hooks to the options. While Rewrite runs, they leave out the key material whose wrapping key is
+	// destroyed, try to unwrap the rest, and record the results in found.
+	var found inspection
+	options := found.observe(o, ring)
+	b.Rewritten, err = keystore.Rewrite(in, to+".scratch", options, out)
+	b.Life = found.life               // the recovery epoch in the rewritten state
 	b.WrongLeaves = found.wrongLeaves // the wrapping keys that failed to unwrap their material
 	if err != nil {
 		return b, err
 	}
-	b.Life = max(b.Life, b.From.Life)
+	b.Life = max(b.Life, b.From.Life) // the input snapshot's may be later, and the new epoch must exceed both
 	b.Unwrapped = found.check.Unwrapped
-	check := found.check
-	check.Destroyed += found.dropped // Rewrite left these materials out before the check saw them
+	check := found.check             // counts the materials by result: unwrapped, failed, or wrapping key destroyed
+	check.Destroyed += found.dropped // the materials that were left out, and so never tried
 	if err := b.acceptRing(ring, check, savedWith); err != nil {
 		return b, err
 	}

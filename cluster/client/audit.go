@@ -35,9 +35,9 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 	if err != nil {
 		return err
 	}
-	download := func() (err error) {
+	download := func() (err error) { // copies the logs of nodes on other hosts to this one
 		for _, r := range regions {
-			err = errors.Join(err, c.fetch(ctx, r.Names(), filepath.Base(c.Dir.Node("").Audit())))
+			err = errors.Join(err, c.downloadAuditLogs(ctx, r.Names()))
 		}
 		return err
 	}
@@ -71,6 +71,12 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 		return err
 	}
 	return followRecords(ctx, readers, download, showIfWanted)
+}
+
+// downloadAuditLogs updates the local copies of the audit logs of those nodes that run on other hosts.
+func (c *Client) downloadAuditLogs(ctx context.Context, nodes []string) error {
+	nameInNodeDir := filepath.Base(c.Dir.Node("").Audit())
+	return c.fetch(ctx, nodes, nameInNodeDir)
 }
 
 // newDeduplicator returns a filter that accepts each audit event once. A request is logged by one

@@ -26,17 +26,18 @@ func (c *Client) KeyLags(ctx context.Context, key *KeyName) (lags view.KeyLags, 
 		return nil, silent, err
 	}
 	now := map[string]int64{} // each Region's time, in Unix milliseconds
-	clocks, _ := c.Clock(ctx)
-	for _, k := range clocks.Regions {
-		if at, err := time.Parse(time.RFC3339, k.Time); err == nil {
-			now[k.Region] = at.UnixMilli()
+	clocks, _ := c.Clock(ctx) // the updates of a Region that does not respond get a waiting time of 0
+	for _, clock := range clocks.Regions {
+		if at, err := time.Parse(time.RFC3339, clock.Time); err == nil {
+			now[clock.Region] = at.UnixMilli()
 		}
 	}
 	for i := range c.File.Regions {
 		r := &c.File.Regions[i]
 		var pending view.KeyLags // the lags with updates that r has yet to deliver
 		for _, l := range lags {
-			if l.From == r.Name && l.Records+l.Statuses != 0 {
+			undelivered := l.Records + l.Statuses // versions of the key's replicated state, and replica reports
+			if l.From == r.Name && undelivered != 0 {
 				pending = append(pending, l)
 			}
 		}
@@ -48,7 +49,7 @@ func (c *Client) KeyLags(ctx context.Context, key *KeyName) (lags view.KeyLags, 
 			return nil, silent, err
 		}
 		for _, l := range pending {
-			l.Count(events[l.Key], now[r.Name])
+			l.Count(events[l.Key], now[r.Name]) // sets the count and the waiting time in this element of lags
 		}
 	}
 	return lags, silent, nil
@@ -119,12 +120,12 @@ func (c *Client) oneKey(ctx context.Context, key KeyName) (known []control.KeySt
 // [Client.AwaitConverged], it needs only the links that the key's updates take. It returns ErrUnknown if
 // ctx is done first. The result is the key's last observed replication lag.
 func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (lags view.KeyLags, err error) {
-	var silent []string
-	reports := reporter{client: c}
-	// Each round polls every Region's replication backlog and narrows it to this key. A round counts
-	// only if the key's state could also be read in every Region.
-	err = converge.Wait(ctx, func(ctx context.Context, previous converge.Round) (converge.Round, bool, error) {
-		round := reports.poll(ctx, previous)
+	var silent []string // the Regions that did not report in the last round
+	backlogs := reporter{client: c}
+	// A round holds each Region's report of its replication backlog, narrowed to this key. converge.Wait
+	// calls pollRound until successive rounds show that no update is left.
+	pollRound := func(ctx context.Context, previous converge.Round) (converge.Round, bool, error) {
+		round := backlogs.poll(ctx, previous)
 		currentLags, unreachable, err := c.reloaded().keyLags(ctx, &key)
 		if ctx.Err() == nil { // keep the last complete round for the error message
 			lags, silent = currentLags, round.Silent()
@@ -134,9 +135,12 @@ func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (lags view.
 				narrowToKey(report, region, key, currentLags)
 			}
 		}
-		return round, len(unreachable) == 0, err
-	})
-	if err == nil || ctx.Err() == nil {
+		roundCounts := len(unreachable) == 0 // the key's state could be read in every Region
+		return round, roundCounts, err
+	}
+	err = converge.Wait(ctx, pollRound)
+	gaveUp := err != nil && ctx.Err() != nil
+	if !gaveUp {
 		return lags, err
 	}
 	// Query once more with a fresh timeout, so that the result includes exact counts and durations.
@@ -145,7 +149,7 @@ func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (lags view.
 	if counted, _, err := c.KeyLags(ctx, &key); err == nil {
 		lags = counted
 	}
-	reason := cmp.Or(lags.Missing(silent), unconfirmed)
+	reason := cmp.Or(lags.Missing(silent), unconfirmed) // what is still missing, or else a generic text
 	return lags, fmt.Errorf("%w: key %s has not converged: %s", ErrUnknown, key.ID, reason)
 }
 

@@ -29,8 +29,8 @@ type Line struct {
 // shows only that many trailing lines per node. With follow it then polls for new lines until ctx
 // is done.
 func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool, show func(Line) error) error {
-	logs := filepath.Base(c.Dir.Node("").Log())
-	if err := c.fetch(ctx, names, logs); err != nil {
+	// The logs of nodes on other hosts are read from local copies.
+	if err := c.downloadProcessLogs(ctx, names); err != nil {
 		c.Note("%v", err) // continue with the lines that were downloaded earlier
 	}
 	var lines []Line
@@ -59,7 +59,7 @@ func (c *Client) Logs(ctx context.Context, names []string, last int, follow bool
 		if err := Wait(ctx, 100*time.Millisecond); err != nil { // poll the files for new lines
 			return nil
 		}
-		_ = c.fetch(ctx, names, logs) // an unreachable node has no new lines to show
+		_ = c.downloadProcessLogs(ctx, names) // an unreachable node has no new lines to show
 		lines = lines[:0]
 		for _, r := range readers {
 			got, err := r.read()
@@ -83,6 +83,12 @@ func (c *Client) logReaders(names []string) (readers []*logReader) {
 	return readers
 }
 
+// downloadProcessLogs updates the local copies of the process logs of those nodes that run on other hosts.
+func (c *Client) downloadProcessLogs(ctx context.Context, nodes []string) error {
+	nameInNodeDir := filepath.Base(c.Dir.Node("").Log())
+	return c.fetch(ctx, nodes, nameInNodeDir)
+}
+
 // logReader tails one node's log file.
 type logReader struct {
 	node, path string
@@ -92,7 +98,8 @@ type logReader struct {
 	time       string // most recent timestamp seen
 }
 
-// read returns the complete lines appended since the previous call.
+// read returns the complete lines appended to a node's log file since the previous call. An incomplete last
+// line stays in r.part until a later call reads the rest.
 func (r *logReader) read() (lines []Line, err error) {
 	if r.file == nil {
 		f, err := os.Open(r.path)
@@ -104,7 +111,7 @@ func (r *logReader) read() (lines []Line, err error) {
 		}
 		r.file, r.buf = f, bufio.NewReaderSize(f, maxLine)
 	}
-	if r.truncated() {
+	if r.truncated() { // the log reached its size limit and was cut, so start again from the top
 		_, _ = r.file.Seek(0, io.SeekStart)
 		r.buf.Reset(r.file)
 		r.part = ""
@@ -115,12 +122,12 @@ func (r *logReader) read() (lines []Line, err error) {
 		if errors.Is(err, io.EOF) {
 			return lines, nil
 		}
-		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
+		if err != nil && !errors.Is(err, bufio.ErrBufferFull) { // a line longer than the buffer is split
 			return lines, err
 		}
 		text := strings.TrimSuffix(r.part, "\n")
 		r.part = ""
-		if t := parseTimestamp(text); t != "" {
+		if t := parseTimestamp(text); t != "" { // a line without one sorts with the line before it
 			r.time = t
 		}
 		lines = append(lines, Line{Node: r.node, Text: text, time: r.time})

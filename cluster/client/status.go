@@ -33,8 +33,9 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 	if err != nil {
 		return view.Status{}, err
 	}
-	keys, err := c.DevelopmentKeys()
-	if err != nil { // not fatal: nodes ignore an invalid identity file and report it in their status
+	keys, err := c.DevelopmentKeys() // whether the built-in access key "test" is accepted, and why
+	// An error is not fatal: nodes ignore an invalid identity file and report it in their status.
+	if err != nil {
 		keys.Why = err.Error()
 	}
 	s := view.Status{
@@ -47,13 +48,13 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 		Faults:             append([]fault.Rule{}, faults...),
 		DiskFull:           c.Dir.DiskFull(),
 	}
-	if p, ok := process.Front(c.Dir).Find(); ok {
+	if p, ok := process.Front(c.Dir).Find(); ok { // the gateway
 		s.FrontPID = p.PID
 	}
 	if p, ok := process.Supervisor(c.Dir).Find(); ok {
 		s.SupervisorPID = p.PID
 	}
-	s.Regions, s.Waiting = c.regionStatuses(ctx)
+	s.Regions, s.Waiting = c.regionStatuses(ctx) // Waiting lists the links with pending replication
 	if err := c.addBackupStatus(ctx, &s); err != nil {
 		return s, err
 	}
@@ -121,23 +122,26 @@ func (c *Client) lagsOf(ctx context.Context, leader string) view.Lags {
 // regionStatus combines the local process state of a Region's nodes with their reported status.
 func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.RegionStatus {
 	statuses := c.Statuses(ctx, r)
-	s := view.RegionStatus{Region: r.Name, Endpoint: "http://" + c.File.RegionAddr(r), Awaited: r.Awaits}
+	s := view.RegionStatus{
+		Region:   r.Name,
+		Endpoint: "http://" + c.File.RegionAddr(r),
+		Awaited:  r.Awaits, // planned nodes whose hosts have not joined yet
+	}
 	s.Leader, s.Term = LeaderOf(statuses)
 	for _, n := range r.Nodes {
 		node := c.nodeStatus(n)
 		reported, responded := statuses[n.Name]
-		switch {
-		case !n.Remote:
+		if !n.Remote {
+			// A node is lost if it cannot start from its files. One cause is that it is unregistered: an
+			// interrupted `meridian recover-region` did not write its new ID to cluster.json.
 			dir := c.Dir.Node(n.Name)
-			// A node is unregistered if an interrupted recover-region did not write its new ID to
-			// cluster.json.
 			node.Unregistered = unregistered(dir, n.ID)
 			node.Lost = node.Lost || node.Unregistered || nodeFilesMissing(dir)
-		// A remote node's process is not visible here, so its response determines its state.
-		case responded && reported.Paused:
-			node.State = view.Paused
-		case responded:
+		} else if responded { // a remote node's process is not visible here, so its response gives its state
 			node.State = view.Running
+			if reported.Paused {
+				node.State = view.Paused
+			}
 		}
 		if responded && node.State == view.Running {
 			node.Role = reported.Role
@@ -147,9 +151,9 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 			node.Identity = reported.Identity.Digest
 			node.IdentityError = reported.Identity.Error
 			node.Version = reported.Version
-			node.KnownLevel = reported.KnownLevel
+			node.KnownLevel = reported.KnownLevel // the newest format version that its binary supports
 			if n.Name == s.Leader {
-				s.Undestroyed = reported.Undestroyed
+				s.Undestroyed = reported.Undestroyed // deleted key material that some node could still decrypt
 			}
 			s.Life = max(s.Life, reported.Life) // the recovery epoch
 			s.FeatureLevel = max(s.FeatureLevel, reported.FeatureLevel)
@@ -197,18 +201,18 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 		s.Endpoint = "http://" + c.File.RegionAddr(r) // the node has no port of its own
 	}
 	if n.Remote {
-		s.State = view.Silent
+		s.State = view.Silent                        // until the caller gets a response from it
 		s.Host, _, _ = net.SplitHostPort(n.Internal) // the address was validated when cluster.json was read
 		return s
 	}
-	role := process.Node(c.Dir, n.Name)
-	if p, ok := role.Find(); ok {
+	nodeProcess := process.Node(c.Dir, n.Name)
+	if p, running := nodeProcess.Find(); running {
 		s.PID, s.State = p.PID, view.Running
 		if p.Paused {
 			s.State = view.Paused
 		}
-		// A sealed node waits for its root key to be unlocked. The PID rules out an earlier process's
-		// file.
+		// A node is sealed while it waits for the secret that decrypts its root key, and reports that in a
+		// file. The PID rules out a file that an earlier process left behind.
 		d := c.Dir.Node(n.Name)
 		unsealer := rootlock.Unsealer{Pipe: d.Unseal(), State: d.Sealed()}
 		sealed, isSealed := unsealer.Status()
@@ -217,27 +221,33 @@ func (c *Client) nodeStatus(n layout.Node) view.NodeStatus {
 		}
 		return s
 	}
-	if !role.Ended() { // no process has exited and left its pid file behind
-		return s
+	if nodeProcess.Ended() { // it exited and left its pid file behind
+		c.addExitStatus(&s)
 	}
+	return s
+}
+
+// addExitStatus completes s, the status of a local node whose process has exited, from the exit code in the
+// node's exit file. The node counts as failed unless that code is 0.
+func (c *Client) addExitStatus(s *view.NodeStatus) {
 	s.State = view.Failed
-	code, ok := role.ExitCode()
-	info, err := os.Stat(c.Dir.Node(n.Name).Exit())
+	code, ok := process.Node(c.Dir, s.Name).ExitCode()
+	info, err := os.Stat(c.Dir.Node(s.Name).Exit())
 	if err == nil && info.Size() == 0 { // the disk was too full for the node to write its exit code
 		code, ok = node.ExitFatal, true
 	}
-	if ok {
-		s.ExitCode = &code
-		s.ExitReason = exitReason(code)
-		s.Lost = code == node.ExitUnusable
-		if code == 0 {
-			s.State = view.Stopped
-		}
-		// Only these exit codes call for replacing the node. Other failures, such as a port in use
-		// or an outdated binary, can be fixed in place.
-		s.Replace = code == node.ExitDiverged || s.Lost
+	if !ok {
+		return
 	}
-	return s
+	s.ExitCode = &code
+	s.ExitReason = exitReason(code)
+	s.Lost = code == node.ExitUnusable // its files are missing or damaged
+	if code == 0 {
+		s.State = view.Stopped
+	}
+	// Replace the node only if it is lost or its state differs from the leader's. Other failures, such as a
+	// port in use or an outdated binary, can be fixed in place.
+	s.Replace = code == node.ExitDiverged || s.Lost
 }
 
 // exitReason maps a node's exit code to the value of NodeStatus.ExitReason.

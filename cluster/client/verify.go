@@ -39,9 +39,9 @@ const slowVerifyThreshold = time.Second
 // marks the nodes whose state is damaged.
 func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 	// Regions exchange signed log heads (position and chain hash). A log that contradicts one was
-	// altered.
-	heads := filepath.Base(c.Dir.Node("").Heads())
-	if err := c.fetch(ctx, c.File.Nodes(), heads); err != nil {
+	// altered. Each node keeps the heads in a file, which must be downloaded if the node is on another host.
+	headsFile := filepath.Base(c.Dir.Node("").Heads()) // the same name in every node's directory
+	if err := c.fetch(ctx, c.File.Nodes(), headsFile); err != nil {
 		c.Note("%v", err) // continue with the log heads that are available locally
 	}
 	signed := c.loadSignedHeads() // load the heads first, so that none is newer than the state verified below
@@ -67,7 +67,9 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 		}
 		nodes = append(nodes, n)
 	}
-	v := view.VerificationOf(nodes, append(signed.contradictions(nodes), c.checkFormerAuditLogs()...))
+	// Some problems concern no current node: a forked or truncated event log, or a removed node's audit log.
+	regionProblems := append(signed.contradictions(nodes), c.checkFormerAuditLogs()...)
+	v := view.VerificationOf(nodes, regionProblems) // also compares the nodes of each Region
 	if len(unread) > 0 {
 		v.OK = false
 		return v, fmt.Errorf("%w: %s", ErrUnknown, strings.Join(unread, "; "))
@@ -81,14 +83,14 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 //
 // Mismatches are listed in the result's Problems. An error means that a check could not be completed.
 func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads) (view.NodeVerification, error) {
-	path, release, err := c.stableState(ctx, name)
+	path, release, err := c.stableState(ctx, name) // a checkpoint, if the node may still change its state
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
 	defer release()
 	node, _ := c.File.Node(name)
 	if node.Remote {
-		if err := c.fetch(ctx, []string{name}, filepath.Base(c.Dir.Node(name).Audit())); err != nil {
+		if err := c.downloadAuditLogs(ctx, []string{name}); err != nil {
 			return view.NodeVerification{}, err
 		}
 	}
@@ -104,7 +106,7 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 	if err != nil {
 		return view.NodeVerification{}, err
 	}
-	// The node never flushed its state to disk; its data is only in the Raft log.
+	// A stopped local node with an empty state never flushed it to disk; its data is only in the Raft log.
 	if !node.Remote && replay.Meta.Seq == 0 && !process.Node(c.Dir, name).Alive() {
 		return view.NodeVerification{}, fmt.Errorf(
 			"the node was killed before it flushed its state to disk: run `meridian start %s` first", name,
@@ -117,12 +119,12 @@ func (c *Client) verifyNode(ctx context.Context, name string, signed signedHeads
 	n := view.NodeVerification{
 		Name:     name,
 		Seq:      replay.Meta.Seq,
-		Digest:   replay.Digest.String(),
-		Stored:   replay.Stored.String(),
+		Digest:   replay.Digest.String(), // of the replayed state
+		Stored:   replay.Stored.String(), // the digest of the stored state
 		ChainOK:  replay.ChainOK,
-		Calls:    auditLog.Last,
+		Calls:    auditLog.Last, // the number of audit records
 		CallsOK:  len(auditLog.Problems) == 0,
-		Life:     replay.Life,
+		Life:     replay.Life, // the Region's recovery epoch
 		Problems: append([]string{}, replay.Problems...),
 		Chain:    hex.EncodeToString(replay.Meta.Chain[:]),
 	}

@@ -21,27 +21,30 @@ import (
 // ringCheckTimeout bounds how long a node may take to unwrap all of its key material.
 const ringCheckTimeout = 10 * time.Minute
 
-// verifyRing unwraps the key material in statePath with the key ring of node n and records the
-// result in n. It prefers the ring on disk, which the node needs for its next start. If that ring
-// is on another machine or locked, the running node does the check with the ring in its memory.
+// verifyRing checks that the key ring of node n, its set of key-encryption keys, unwraps the key material in
+// statePath, and records the result in n. It prefers the ring on disk, which the node needs for its next
+// start. If that ring is on another machine or locked, the running node does the check with the ring in its
+// memory.
 func (c *Client) verifyRing(ctx context.Context, n *view.NodeVerification, statePath string) error {
 	node, _ := c.File.Node(n.Name)
-	safe := c.Dir.Node(n.Name).Ring()
-	// The note describes how to unlock the root key. It is empty if that key is not encrypted.
-	lockNote, _ := safe.Note() // Open reports an unreadable root key below
-	if node.Remote || (lockNote != "" && process.Node(c.Dir, n.Name).Alive()) {
+	ringFiles := c.Dir.Node(n.Name).Ring()
+	// A ring is locked if its root key is encrypted, for example with a passphrase. The key's file then has a
+	// plaintext note that describes how to unlock it.
+	lockNote, _ := ringFiles.Note() // Open reports an unreadable root key below
+	locked := lockNote != ""
+	if node.Remote || (locked && process.Node(c.Dir, n.Name).Alive()) {
 		return c.verifyRingOnNode(ctx, n)
 	}
-	if lockNote != "" {
+	if locked { // and the node is stopped, so try the secrets in this process's environment
 		var err error
-		safe.Lock, err = rootlock.Open(ctx, lockNote, rootlock.SecretsFromEnv())
+		ringFiles.Lock, err = rootlock.Open(ctx, lockNote, rootlock.SecretsFromEnv())
 		if err != nil {
 			c.Note("%s: key material was not checked, because the node is stopped and its root key is locked: %v",
 				n.Name, err)
 			return nil
 		}
 	}
-	ring, err := safe.Open()
+	ring, err := ringFiles.Open()
 	switch {
 	case errors.Is(err, format.ErrNewer), errors.Is(err, fs.ErrPermission):
 		return err // the files may be intact

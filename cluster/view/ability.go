@@ -36,9 +36,10 @@ type Ability struct {
 	Behind    string `json:"behind,omitempty"` // if no primary would remain, a Region with a newer key record
 }
 
-// abilitiesWithout returns the operations that each surviving primary or replica of the key could
-// perform if the Region named by lost were destroyed.
+// abilitiesWithout returns the operations that each surviving primary or replica of multi-Region key f could
+// perform if the Region named by lost were destroyed, and why any would fail. all lists the cluster's Regions.
 func (f *keyFamily) abilitiesWithout(lost string, all []string) (list []Ability) {
+	// Of the key's states in the surviving Regions, the one with the latest version names the primary.
 	newest := f.newest(func(r string) bool { return r != lost })
 	if newest == nil {
 		return nil
@@ -53,12 +54,14 @@ func (f *keyFamily) abilitiesWithout(lost string, all []string) (list []Ability)
 			continue
 		}
 		a := Ability{Key: f.key, Region: region, Role: s.Own.Role, State: s.Own.State}
-		a.setCryptoOps(s, f.inUse())
-		a.setPrimaryOps(f, s, lost, all)
-		a.setPromote(s, primary)
-		if a.Why == "" { // a reason why cryptographic operations fail takes precedence
+		materialsInUse := f.inUse()       // the key materials that any Region may have encrypted with
+		a.setCryptoOps(s, materialsInUse) // Encrypt, Decrypt and Sign
+		a.setPrimaryOps(f, s, lost, all)  // Replicate and Rotate
+		a.setPromote(s, primary)          // whether this Region could become the primary
+		if a.Why == "" {                  // a reason why cryptographic operations fail takes precedence
 			a.Why = managementObstacle(s, primary, a.Promote)
 		}
+		// If a new primary is needed, recommend the Region that has missed the fewest updates.
 		if primary == nil && timeline.Older(s.Shared.Version, newest.Shared.Version) {
 			a.Behind = newest.Region
 			a.Why += "; " + newest.Region + " has a newer key record: promote that Region instead"

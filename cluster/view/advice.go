@@ -199,7 +199,8 @@ func (r *RegionStatus) voters(match func(NodeStatus) bool) (n int) {
 // advice returns the problems of one Region, each with the subcommand to run (Next) or a fallback
 // (Else). A permanent loss of quorum hides all other problems.
 func (r *RegionStatus) advice() (list []Advice) {
-	// A silent node's host does not respond, so the node may still be running with intact (usable) files.
+	// A node is silent if it is on another host and does not respond. Give it the benefit of the doubt: it
+	// may still be running, and its files may be intact (usable).
 	mayBeRunning := func(n NodeStatus) bool { return n.State == Running || n.silent() }
 	mayBeUsable := func(n NodeStatus) bool { return n.usable() || n.silent() }
 	// A leader that has lost its quorum does not count, even if it has not stepped down yet.
@@ -213,6 +214,7 @@ func (r *RegionStatus) advice() (list []Advice) {
 	}
 	if r.any(NodeStatus.down) {
 		start := r.commandAdvice("start", NodeStatus.down, "stopped"+r.exitHints()+"; "+impact)
+		// What to run if a node crashes again when it is started, and the data that this would lose.
 		start.Else, start.ElseCost = r.crashFallback(hasLeader)
 		list = append(list, start)
 	}
@@ -222,7 +224,7 @@ func (r *RegionStatus) advice() (list []Advice) {
 	if r.any(NodeStatus.silent) {
 		list = append(list, r.silentHostAdvice(hasLeader, impact))
 	}
-	if hasLeader { // Raft membership changes need one
+	if hasLeader { // only a leader can change the Raft membership, for example to replace a lost node
 		return append(list, r.membershipAdvice(impact)...)
 	}
 	// Sealed nodes wait for `meridian unseal`, which the caller suggests.

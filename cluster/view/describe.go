@@ -54,6 +54,7 @@ func ComparePast(before, after control.KeyState) Comparison {
 // is set in any of them. States in which the key does not exist count as differences only if
 // compareMissing is set.
 func compare(states []control.KeyState, compareMissing bool, heading func(*control.KeyState) string) Comparison {
+	// The lists of problems start empty rather than nil, so that JSON shows them as [].
 	c := Comparison{States: states, Lacking: []string{}, Behind: []string{}, Violations: []string{}}
 	for i := range states {
 		c.KeyID = states[i].KeyID
@@ -67,15 +68,16 @@ func compare(states []control.KeyState, compareMissing bool, heading func(*contr
 		var compared []string
 		for i := range states {
 			value := ""
-			if states[i].Known {
+			hasKey := states[i].Known
+			if hasKey {
 				value = p.value(&states[i])
 			}
-			if states[i].Known || compareMissing {
+			if hasKey || compareMissing {
 				compared = append(compared, value)
 			}
 			row.Values = append(row.Values, value)
 		}
-		row.Differ = len(slices.Compact(compared)) > 1
+		row.Differ = len(slices.Compact(compared)) > 1 // equal values collapse into one
 		if slices.ContainsFunc(row.Values, func(value string) bool { return value != "" }) {
 			c.Rows = append(c.Rows, row)
 		}

@@ -102,17 +102,19 @@ func LossesOf(targets, all, silent []string, states []control.KeyState, single m
 	keys := families(states) // the states, grouped by key
 	losses := Losses{}
 	for _, region := range targets {
+		responded := !slices.Contains(silent, region)
+		otherSilent := slices.DeleteFunc(append([]string{}, silent...), func(r string) bool { return r == region })
 		l := Loss{
 			Region:  region,
-			Asked:   !slices.Contains(silent, region),
+			Asked:   responded,
 			Single:  single[region],
 			Lost:    []Lost{},
-			Without: []Ability{},
-			Silent:  slices.DeleteFunc(append([]string{}, silent...), func(r string) bool { return r == region }),
+			Without: []Ability{}, // what the other Regions could do without this one
+			Silent:  otherSilent, // these may have a copy of data that appears lost
 		}
 		for i := range keys {
 			key := &keys[i]
-			if live(key.at(region)) {
+			if live(key.at(region)) { // the Region has the key and has not deleted it
 				l.Keys++
 			}
 			for _, lost := range key.lost(region) {

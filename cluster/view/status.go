@@ -360,7 +360,7 @@ func (s *Status) identities() (lines []string) {
 	nodesByDigest := map[string][]string{} // the digest is empty for a node without an identity file
 	for _, r := range s.Regions {
 		for _, n := range r.Nodes {
-			if n.State == Running && n.Role != "" {
+			if n.State == Running && n.Role != "" { // without a role, the node has not reported its status
 				nodesByDigest[n.Identity] = append(nodesByDigest[n.Identity], n.Name)
 			}
 			if n.IdentityError != "" {
@@ -371,12 +371,13 @@ func (s *Status) identities() (lines []string) {
 	for _, digest := range slices.Sorted(maps.Keys(nodesByDigest)) {
 		name := "development access keys only"
 		if digest != "" {
-			name = "file " + digest[:12]
+			const shownDigits = 12
+			name = "file " + digest[:shownDigits]
 		}
 		switch {
-		case len(nodesByDigest) > 1:
+		case len(nodesByDigest) > 1: // the nodes disagree
 			lines = append(lines, name+": "+strings.Join(nodesByDigest[digest], ", "))
-		case digest != "":
+		case digest != "": // a cluster without an identity file needs no line
 			lines = append(lines, name)
 		}
 	}

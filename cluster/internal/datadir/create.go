@@ -54,18 +54,21 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 	if err != nil {
 		return err
 	}
-	for _, e := range entries {
+	for _, e := range entries { // d must be empty, except for the set-aside files of nodes that left a cluster
 		if !strings.HasPrefix(e.Name(), asidePrefix) {
 			return fmt.Errorf("%w: %s is not empty and holds no cluster: "+
 				"empty it, or choose another directory with --data; nothing was changed", client.ErrUsage, d)
 		}
 	}
+	// Let fill write to a staging directory inside d, and then move its entries into place.
 	temp, err := os.MkdirTemp(string(d), stagingPrefix+"*")
 	if err != nil {
 		return err
 	}
 	s := staging{target: d, dir: temp}
-	defer s.rollBack() // best effort: the next call retries
+	// rollBack deletes the staging directory, and undoes the install only if it did not finish. If rollBack
+	// fails, the next call retries it.
+	defer s.rollBack()
 	if err := os.Mkdir(string(s.contents()), 0o700); err != nil {
 		return err
 	}
@@ -118,9 +121,9 @@ func (s staging) contents() layout.Dir { return layout.Dir(filepath.Join(s.dir, 
 // written before install moves the first entry.
 func (s staging) undoLog() string { return filepath.Join(s.dir, "undo.log") }
 
-// install moves the staged entries to the target. Renaming cluster.json comes last and is the commit
-// point. It first lists the other entries in an undo log, so that an interrupted install can be rolled
-// back.
+// install moves the entries of the staging directory into the target data directory. Renaming cluster.json
+// comes last and is the commit point. install first lists the other entries in an undo log, so that it can be
+// rolled back if it is interrupted. Tests pass beforeStep to simulate a crash before a rename.
 func (s staging) install(beforeStep func(name string) error) error {
 	entries, err := os.ReadDir(string(s.contents()))
 	if err != nil {

@@ -31,20 +31,21 @@ func MoveJoinedAside(d layout.Dir) (aside string, err error) {
 }
 
 // FinishMoveAside completes MoveJoinedAside, which moves the files of a node that has left the cluster
-// into a subdirectory of d. The join marker moves first, so FinishMoveAside moves the remaining files to
-// the subdirectory that holds it. It does nothing if no move is in progress.
+// into a subdirectory of d. The join marker, the certificate that the node got when it joined, moves first.
+// FinishMoveAside moves the remaining files to the subdirectory that holds it. It does nothing if no move is
+// in progress.
 func FinishMoveAside(d layout.Dir) error {
-	if Exists(d.Joined()) {
+	if Exists(d.Joined()) { // the marker has not moved
 		return nil
 	}
 	entries, err := os.ReadDir(string(d))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	var aside string
-	for _, e := range entries { // sorted by name, so the newest wins
+	var aside string            // the destination of the move
+	for _, e := range entries { // sorted by name, which contains the time of the move, so the newest wins
 		dir := filepath.Join(string(d), e.Name())
-		// If both have a cluster.json, the move finished and a new cluster was created in d since.
+		// If cluster.json has moved to dir and d has one again, d holds a new cluster, whose files must stay.
 		finished := Exists(layout.Dir(dir).ClusterFile()) && Exists(d.ClusterFile())
 		if strings.HasPrefix(e.Name(), asidePrefix) && Exists(layout.Dir(dir).Joined()) && !finished {
 			aside = dir
@@ -55,7 +56,7 @@ func FinishMoveAside(d layout.Dir) error {
 	}
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), asidePrefix) || strings.HasPrefix(e.Name(), stagingPrefix) {
-			continue
+			continue // not the node's: the destination of a move, or a temporary directory of Create
 		}
 		if err := os.Rename(filepath.Join(string(d), e.Name()), filepath.Join(aside, e.Name())); err != nil {
 			return err

@@ -43,24 +43,28 @@ func distance(a, b string) int {
 	if len(a) > maxWord || len(b) > maxWord {
 		return maxWord
 	}
-	// The last three rows of the usual table: row[j] is the distance between a[:i+1] and b[:j].
+	// Keep the last three rows of the usual table. row[j] is the distance between a[:i] and b[:j], and prev
+	// and prev2 are the rows for i-1 and i-2.
 	prev2 := make([]int, len(b)+1)
 	prev := make([]int, len(b)+1)
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
 	}
-	for i := range len(a) {
-		prev2, prev, row = prev, row, prev2
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := 1
-			if a[i] == b[j] {
-				cost = 0
+	for i := 1; i <= len(a); i++ {
+		prev2, prev, row = prev, row, prev2 // the new row reuses the oldest one's memory
+		row[0] = i
+		for j := 1; j <= len(b); j++ {
+			deletion := prev[j] + 1
+			insertion := row[j-1] + 1
+			substitution := prev[j-1]
+			if a[i-1] != b[j-1] {
+				substitution++
 			}
-			row[j+1] = min(prev[j+1]+1, row[j]+1, prev[j]+cost)
-			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] { // two adjacent letters are swapped
-				row[j+1] = min(row[j+1], prev2[j-1]+1)
+			row[j] = min(deletion, insertion, substitution)
+			lastTwoSwapped := i >= 2 && j >= 2 && a[i-1] == b[j-2] && a[i-2] == b[j-1]
+			if lastTwoSwapped {
+				row[j] = min(row[j], prev2[j-2]+1)
 			}
 		}
 	}

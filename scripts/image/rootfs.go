@@ -50,18 +50,20 @@ func rootFiles(binary string) ([]byte, error) {
 	file := func(name string, mode int64) tar.Header {
 		return tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: mode, Size: int64(len(contents[name]))}
 	}
+	const root = 0 // UID and GID; the container runs as user, who owns only the data directories
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	for _, h := range []tar.Header{
-		dir("bin/", 0o755, 0), file("bin/meridian", 0o755),
+		dir("bin/", 0o755, root), file("bin/meridian", 0o755),
 		dir("data/", 0o755, user),
-		dir("etc/", 0o755, 0), dir("etc/ssl/", 0o755, 0), dir("etc/ssl/certs/", 0o755, 0),
+		dir("etc/", 0o755, root), dir("etc/ssl/", 0o755, root), dir("etc/ssl/certs/", 0o755, root),
 		file("etc/ssl/certs/ca-certificates.crt", 0o644),
-		dir("licenses/", 0o755, 0), file("licenses/LICENSE", 0o644), file("licenses/THIRD_PARTY_NOTICES", 0o644),
-		dir("tmp/", 0o1777, 0),
-		dir("var/", 0o755, 0), dir("var/lib/", 0o755, 0), dir("var/lib/localstack/", 0o755, user),
+		dir("licenses/", 0o755, root), file("licenses/LICENSE", 0o644), file("licenses/THIRD_PARTY_NOTICES", 0o644),
+		dir("tmp/", 0o1777, root),
+		dir("var/", 0o755, root), dir("var/lib/", 0o755, root),
+		dir("var/lib/localstack/", 0o755, user), // the data directory when the image replaces LocalStack's
 	} {
-		h.ModTime, h.Format = time.Unix(0, 0), tar.FormatUSTAR
+		h.ModTime, h.Format = time.Unix(0, 0), tar.FormatUSTAR // fixed, so that the image is reproducible
 		if err := w.WriteHeader(&h); err != nil {
 			return nil, err
 		}

@@ -10,7 +10,8 @@ import (
 )
 
 // constraints generates the table of validation rules for request shapes, one shape per line. The
-// rules come from the service model, and from observed where AWS's actual validation differs.
+// rules come from the service model. Where AWS's actual validation differs from the model, the table named
+// observed supplies the difference.
 func (g *generator) constraints(out *bytes.Buffer) error {
 	fmt.Fprintf(out, "import \"regexp\"\n\n")
 	fmt.Fprintf(out, "// constraints holds the validation rules of request shapes, by shape name. It is read-only.\n")

@@ -204,13 +204,17 @@ func (s *session) serveBatch(ctx context.Context, e *Envelope) (*AnswerBody, err
 	out := &AnswerBody{Code: CodeBatch}
 	size := 0
 	for i, p := range parts {
-		var sealed *Sealed
+		var sealed *Sealed // the response's encrypted key material
 		if p.message != nil {
 			p.resp, sealed, p.err = s.await(ctx, p.message, p.answer)
 		}
-		resp, sealed := s.responseFor(e.Src, b.Parts[i].Kind, b.Parts[i].Body, p.resp, sealed, p.err)
+		// If the part failed, its response is a rejection or a request to retry.
+		request := b.Parts[i]
+		resp, sealed := s.responseFor(e.Src, request.Kind, request.Body, p.resp, sealed, p.err)
 		part := Item{Kind: kindResponse, Body: canonical.Marshal(resp), Sealed: sealed}
-		if size > 0 && size+part.size() > maxBatch { // no room for this response: the peer must send the part again
+		// If the response does not fit, the peer must send the part again. The first one is always included,
+		// so that every batch makes progress.
+		if size > 0 && size+part.size() > maxBatch {
 			part.Body, part.Sealed = canonical.Marshal(&AnswerBody{Code: CodeRetry}), nil
 		}
 		size += part.size()

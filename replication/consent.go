@@ -60,11 +60,14 @@ func (r *Relay) requestConsent(ctx context.Context, dst string, request ConsentR
 	resp, _, err := s.request(ctx, dst, KindPre, body, nil) // carries no key material
 	// CodeConsent means that dst decided, and FaultCode is then its denial, if any. CodeRefused means that
 	// dst rejected the message itself.
+	hasFullIdentity := len(request.Init.Caller) > 0 // of the KMS client, beyond its ARN
 	switch {
 	case err != nil:
 		return nil, err
-	case resp.Code == CodeRefused && len(request.Init.Caller) > 0 && s.level(dst) < keyengine.Level2:
-		request.Init.Caller = nil // an older Region authorizes by ARN only; retry without the full identity
+	// Version 2 of the message format added the full identity. An older Region rejects it and authorizes by
+	// ARN only, so retry without it.
+	case resp.Code == CodeRefused && hasFullIdentity && s.level(dst) < keyengine.Level2:
+		request.Init.Caller = nil
 		return r.requestConsent(ctx, dst, request)
 	// The peer cannot decode the request, perhaps because it is older, and would reject the key
 	// record too.
@@ -73,7 +76,7 @@ func (r *Relay) requestConsent(ctx context.Context, dst string, request ConsentR
 			"Region %s could not process the %s request: %s. Retry when both Regions run the same version.",
 			dst, request.Operation, resp.Reason)
 		return denial, nil
-	case resp.Code != CodeConsent:
+	case resp.Code != CodeConsent: // dst has not decided
 		return nil, ErrNotReady
 	case resp.FaultCode != "":
 		return &kmsapi.Error{Code: resp.FaultCode, Message: resp.Reason}, nil

@@ -48,38 +48,46 @@ func (c *LagSchedule) Dues(
 		return due
 	}
 	link := lagprofile.Link{From: self, To: to}
-	// after adds a sampled delay to base. change names the update, so that it always gets the same delay.
-	after := func(base int64, class lagprofile.Class, change string) int64 {
-		return base + profile.Delay(link, class, ref.KeyID, change).Milliseconds()
+	// delayed adds a sampled delay to changedAt. updateName selects the sample, so that repeated calls give
+	// the same update the same delay.
+	delayed := func(changedAt int64, class lagprofile.Class, updateName string) int64 {
+		return changedAt + profile.Delay(link, class, ref.KeyID, updateName).Milliseconds()
 	}
 	member := memberOf(local, to) // the peer's entry in the key record, or nil
 	status := statusOf(local, to) // the peer's latest status report, or nil
+
+	// The record's class is what it changes for the peer: it adds the peer's replica (Appearance), moves the
+	// primary (Primary), or changes key material or other properties.
 	class := recordClass(self, local, member, status)
 	isNewReplica := class == lagprofile.Appearance
-	if class == lagprofile.Primary { // some steps of moving the primary take a shorter delay
+	if class == lagprofile.Primary { // as at AWS, some steps of moving the primary take a shorter delay
 		class = handoffClass(profile, link, &local.Shared)
 	}
-	// member.Inc, the incarnation, is the version of the record that added the peer's replica.
+	// Inc, the incarnation, is the version of the record that added a replica. A report with another Inc is
+	// not from the replica that the record lists.
+	peerVersionKnown := status != nil && member != nil && status.Inc == member.Inc
 	switch {
-	case status != nil && member != nil && status.Inc == member.Inc: // that replica has reported its record version
+	case peerVersionKnown: // count from the first change after the version that the peer has applied
 		changedAt := c.changes.firstRecordAfter(ref, local, status.Applied, now)
-		due.Record = after(changedAt, class, "after "+status.Applied.String())
-	case isNewReplica:
+		due.Record = delayed(changedAt, class, "after "+status.Applied.String())
+	case isNewReplica: // count from when the replica was added
 		addedAt := c.changes.recordTime(ref, local, member.Inc, now)
-		due.Record = after(addedAt, class, "of "+member.Inc.String())
-	default: // the peer's record version is unknown
+		due.Record = delayed(addedAt, class, "of "+member.Inc.String())
+	default: // count from the latest change
 		writtenAt := c.changes.recordTime(ref, local, local.Shared.Version, now)
-		due.Record = after(writtenAt, class, "of "+local.Shared.Version.String())
+		due.Record = delayed(writtenAt, class, "of "+local.Shared.Version.String())
 	}
+
 	// Key material travels with the record, except that a new replica's may come later, which keeps it Creating.
 	due.Materials = due.Record
 	if isCreating(member, status) && !local.Shared.External() { // imported material is never sent
 		createdAt := c.changes.recordTime(ref, local, member.Inc, now)
-		due.Materials = max(due.Record, after(createdAt, lagprofile.Creation, "since "+member.Inc.String()))
+		due.Materials = max(due.Record, delayed(createdAt, lagprofile.Creation, "since "+member.Inc.String()))
 	}
+
 	statusChangedAt := c.changes.firstStatusAfter(ref, local, confirmed, now)
 	statusVersion := fmt.Sprintf("%v %d", local.Inc, local.SV)
-	due.Status = after(statusChangedAt, lagprofile.Status, statusVersion)
+	due.Status = delayed(statusChangedAt, lagprofile.Status, statusVersion)
 	return due
 }
 

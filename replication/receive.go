@@ -24,24 +24,24 @@ func (s *session) handle(ctx context.Context, src string, kind Kind, raw []byte)
 		}
 	}()
 	if s.peers()[src] == nil {
-		s.poison(src, kind, raw, fmt.Errorf("%w: unknown Region", errForged))
+		s.recordInvalid(src, kind, raw, fmt.Errorf("%w: unknown Region", errForged))
 		return nil
 	}
-	if s.paused(src) {
+	if s.paused(src) { // replication with that peer is paused
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	ctx, span := s.startReceiveSpan(ctx, src, kind)
 	defer span.End(nil)
-	body, sealed := s.verifyAndServe(ctx, src, kind, raw)
+	body, encryptedMaterial := s.verifyAndServe(ctx, src, kind, raw)
 	span.SetInt("meridian.answer", int64(body.Code))
 	body.Request = requestHash(raw) // binds the signed response to this request
-	response = s.envelope(src, kindResponse, canonical.Marshal(body), sealed)
+	response = s.envelope(src, kindResponse, canonical.Marshal(body), encryptedMaterial)
 	if len(response) > MaxEnvelope {
 		body = rejection("response exceeds the envelope size limit")
 		body.Request = requestHash(raw)
-		response = s.envelope(src, kindResponse, canonical.Marshal(body), nil)
+		response = s.envelope(src, kindResponse, canonical.Marshal(body), nil /* no key material */)
 	}
 	return response
 }
@@ -57,7 +57,7 @@ func (s *session) verifyAndServe(ctx context.Context, src string, kind Kind, raw
 		err = s.verifyEnvelope(e, src, kind)
 	}
 	if err != nil {
-		s.poison(src, kind, raw, err)
+		s.recordInvalid(src, kind, raw, err)
 		return rejection(err.Error()), nil
 	}
 	a, sealed, err := s.serve(ctx, e)
@@ -79,7 +79,7 @@ func (s *session) responseFor(
 		return rejection(err.Error()), nil
 	case isPoison(err):
 		err = s.withUpgradeHint(src, err)
-		s.poison(src, kind, raw, err)
+		s.recordInvalid(src, kind, raw, err)
 		return rejection(err.Error()), nil
 	default:
 		s.log.Info("replication request failed; the peer will retry", "from", src, "kind", kind, "err", err)
@@ -124,18 +124,21 @@ func decodeRequest[T any, P body[T]](b []byte) (*T, error) {
 
 // serve serves an authenticated request. Anti-entropy requests, and requests to approve a new
 // replica or primary, are handled directly; all others go through the replication state machine.
+//
+// A Region's life is a counter that increases when it loses part of its log, as in a restore. A request
+// from an earlier life of its sender is rejected, because the sender may no longer have the state behind it.
 func (s *session) serve(ctx context.Context, e *Envelope) (*AnswerBody, *Sealed, error) {
-	var latestLife uint64
+	var latestLife uint64 // the sender's, as far as this Region's log knows
 	s.config.Region.View(func(v *keyengine.View) { latestLife = v.Peer(e.Src) })
-	// Heartbeats are accepted even from an earlier life (recovery epoch), because the response is
-	// how a peer restored from a backup learns that it is out of date.
+	// Heartbeats are exempt, because the response is how a restored peer learns that it is out of date.
 	isHeartbeat := e.Kind == KindKey
 	if e.SrcLife < latestLife && !isHeartbeat {
 		return nil, nil, fmt.Errorf("%w: sent in life %d, but the sender reached life %d (a later recovery epoch)",
 			errStaleLife, e.SrcLife, latestLife)
 	}
 	switch e.Kind {
-	case KindDigest, KindPre:
+	case KindDigest, KindPre: // anti-entropy, and approval of a new replica or primary
+		// The state machine does not see these requests, but must still learn the sender's life.
 		s.inbox.put(relay.PeerSeen{From: e.Src, Life: e.SrcLife})
 		a, err := s.serveDirectly(ctx, e)
 		return a, nil, err
@@ -268,7 +271,7 @@ func (s *session) encodeResponse(
 	request *relay.Message, resp *relay.Answer,
 ) (out *AnswerBody, sealed *Sealed, err error) {
 	switch resp.Code {
-	case relay.Later:
+	case relay.Later: // the peer should send the request again
 		return &AnswerBody{Code: CodeRetry}, nil, nil
 	case relay.Refused:
 		return nil, nil, fmt.Errorf("%w: %s", errMalformed, resp.Reason)
@@ -277,21 +280,22 @@ func (s *session) encodeResponse(
 		key, err := s.announcement(request.From, resp.Probe)
 		return &AnswerBody{Code: CodeKey, Key: key}, nil, err
 	}
-	// Held lists key material that this Region has, and Lacks what it is missing. A restored key can have
-	// the ID of material whose bytes were crypto-shredded. That ID goes in both lists, so that a
-	// recovering peer does not wait for it.
+	// After a restore, a key can list material whose bytes were crypto-shredded. Report it as lacking too,
+	// so that a peer that is recovering lost data does not wait for this Region to send it.
+	shredded := s.unstored(resp.Held)
 	out = &AnswerBody{
 		Code:    CodeOK,
-		Version: resp.Version, // of the local key record
-		Inc:     resp.Inc,     // the local replica's incarnation
-		SV:      resp.SV,      // and its status version
-		Lacks:   append(s.unstored(resp.Held), resp.Lacks...),
-		Held:    resp.Held,
-		Lives:   resp.Lives,
+		Version: resp.Version,                    // of the local key record, the key's replicated state
+		Inc:     resp.Inc,                        // incarnation: tells the local replica from a deleted one
+		SV:      resp.SV,                         // version of the local replica's status report
+		Lacks:   append(shredded, resp.Lacks...), // key material that this Region is missing
+		Held:    resp.Held,                       // for a recovering peer: key material that it is missing
+		Lives:   resp.Lives,                      // for a recovering peer: the Regions' recovery epochs
 	}
 	if r := resp.Record; r != nil { // the peer needs this Region's key record
 		out.Code, out.Record = CodeNewer, s.recordBody(r)
-		sealed, err = s.seal(request.From, &r.Record, r.Record.Version, r.Carried)
+		materialIDs := r.Carried
+		sealed, err = s.seal(request.From, &r.Record, r.Record.Version, materialIDs)
 		// Without the peer's public key, send the record alone. The peer will report the missing material.
 		if errors.Is(err, errNoKey) {
 			err = nil

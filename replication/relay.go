@@ -110,7 +110,7 @@ func (r *Relay) start(term uint64) (err error) {
 	s := &session{
 		Relay:      r,
 		term:       term,
-		generation: r.generation,
+		generation: r.generation, // lets the session detect a later Start or Stop
 		began:      time.Now(),
 		inbox:      newInbox(),
 		state:      state{Relay: r},
@@ -129,9 +129,7 @@ func (r *Relay) start(term uint64) (err error) {
 		return err
 	}
 	s.spawn(s.run)
-	// Build the anti-entropy buckets now, so that a peer's first digest request does not wait for
-	// the scan.
-	s.spawn(func() { s.withDigest("", func(*keyengine.View, *digestBuckets) {}) })
+	s.spawn(s.buildDigestBuckets) // now, so that a peer's first anti-entropy request does not wait for the scan
 	r.log.Info("relay started", "term", term, "peers", len(r.peers()))
 	return nil
 }

@@ -72,14 +72,18 @@ func (r *Relay) binding(rec *family.Record, id family.MaterialID) keyring.Bindin
 var errNoKey = errors.New("the peer has not announced a sealing key yet, so key material cannot be encrypted for it")
 
 // seal unwraps the given key materials and encrypts them to Region dst's HPKE public key. It skips
-// materials that no longer exist, and returns nil if none remain. The ciphertexts are bound to rec's
-// key and to version. It returns errNoKey if dst has not announced a public key yet.
+// materials that no longer exist, and returns nil if none remain. It returns errNoKey if dst has not
+// announced a public key yet.
+//
+// The ciphertexts are bound to the KMS key that rec describes, and to the version of its key record that the
+// message refers to. They therefore cannot be moved to a message about another key or version.
 func (s *session) seal(
 	dst string, rec *family.Record, version family.Version, ids []family.MaterialID,
 ) (*Sealed, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
+	// dst rotates its HPKE key pair, and step numbers the pairs. Use the one that it announced last.
 	key, _ := s.link(dst).last()
 	if len(key.public) == 0 {
 		return nil, errNoKey
@@ -90,11 +94,11 @@ func (s *session) seal(
 		return nil, nil
 	}
 	info := canonical.Marshal(hpkeInfo{Src: s.config.Place.Region, Dst: dst, Step: key.step})
-	sealer, enc, err := keyring.SealTo(key.public, info)
+	sealer, encapsulatedKey, err := keyring.SealTo(key.public, info)
 	if err != nil {
 		return nil, fmt.Errorf("encrypt key material for %s: %w", dst, err)
 	}
-	out := &Sealed{Step: key.step, Enc: enc}
+	out := &Sealed{Step: key.step, Enc: encapsulatedKey}
 	for _, m := range materials {
 		box, err := s.box(sealer, rec, version, m)
 		if err != nil {
@@ -153,6 +157,9 @@ func (s *messageSecrets) pick(ids []family.MaterialID) (materials []keyengine.Ne
 // discarded, but are still decrypted because an HPKE context must open its messages in order. If
 // decryption fails, it returns errCannotOpen, and the sender must encrypt the material again (reseal)
 // to this Region's current public key.
+//
+// Each ciphertext (Box) holds one material. The sender has bound it to the KMS key that rec describes, and
+// to the version of its key record that the message refers to.
 func (r *Relay) open(
 	ctx context.Context, e *Envelope, rec *family.Record, version family.Version, held []family.MaterialID,
 ) (*messageSecrets, error) {
@@ -162,6 +169,8 @@ func (r *Relay) open(
 	if sealed == nil || !slices.ContainsFunc(sealed.Boxes, isNew) {
 		return out, nil
 	}
+	// Step says to which of this Region's rotating HPKE key pairs the sender encrypted. Enc is HPKE's
+	// encapsulated key.
 	info := canonical.Marshal(hpkeInfo{Src: e.Src, Dst: r.config.Place.Region, Step: sealed.Step})
 	opener, err := r.config.Ring.OpenFrom(sealed.Step, sealed.Enc, info)
 	if err != nil {
@@ -175,7 +184,7 @@ func (r *Relay) open(
 			r.counters.resealed.Add(1)
 			return nil, fmt.Errorf("%w: %w", errCannotOpen, err)
 		}
-		if isNew(b) && !slices.Contains(out.ids(), b.ID) {
+		if isNew(b) && !slices.Contains(out.ids(), b.ID) { // a duplicate is kept only once
 			err = r.rewrap(out, rec, b.ID, plain)
 		}
 		clear(plain)

@@ -88,8 +88,8 @@ func (s *session) roundTrip(ctx context.Context, m *relay.Message) (*relay.Answe
 	return nil, errors.New("the peer cannot decrypt key material encrypted to its announced sealing key")
 }
 
-// encodeMessage converts m to wire format, with a fresh nonce and its key material encrypted to the
-// peer.
+// encodeMessage converts m to wire format, with a fresh nonce. The key material whose IDs m lists as
+// Carried is returned separately, in sealed: encrypted to the peer, and bound to a version of the key record.
 func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *Sealed, err error) {
 	var body any
 	switch b := m.Body.(type) {
@@ -106,10 +106,10 @@ func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *
 			Applied:   b.Applied,
 			Held:      s.stored(b.Held), // omit material whose bytes are gone, so that the peer sends it
 		}
-	case *family.ReceiveRecord:
+	case *family.ReceiveRecord: // the key record, which is the key's replicated state
 		kind, body = KindRecord, s.recordBody(b)
 		sealed, err = s.seal(m.To, &b.Record, b.Record.Version, b.Carried)
-	case *family.ReceiveStatus:
+	case *family.ReceiveStatus: // a replica's report to the primary
 		status := &StatusBody{
 			Nonce:     newNonce(),
 			Partition: s.config.Place.Partition,
@@ -117,9 +117,11 @@ func (s *session) encodeMessage(m *relay.Message) (kind Kind, _ []byte, sealed *
 			KeyID:     m.Ref.KeyID,
 			Status:    b.Status,
 		}
-		status.setLevelFields(s.level(m.To))
+		commonLevel := s.level(m.To) // the newest message format that both Regions support
+		status.setLevelFields(commonLevel)
 		kind, body = KindStatus, status
-		sealed, err = s.seal(m.To, &s.local(m.Ref).Shared, b.Status.Applied, b.Carried)
+		record, reportedVersion := &s.local(m.Ref).Shared, b.Status.Applied
+		sealed, err = s.seal(m.To, record, reportedVersion, b.Carried)
 	default:
 		err = fmt.Errorf("unsupported message type %T", b)
 	}
@@ -146,21 +148,23 @@ func (s *session) handleResponse(
 	ctx context.Context, kind Kind, resp *AnswerBody, envelope *Envelope,
 ) (*relay.Answer, error) {
 	out := &relay.Answer{
-		Life:    envelope.SrcLife,
+		Life:    envelope.SrcLife, // the peer's recovery epoch
 		Reason:  resp.Reason,
-		Version: resp.Version,
-		Inc:     resp.Inc,
-		SV:      resp.SV,
-		Lacks:   resp.Lacks,
-		Held:    resp.Held,
-		Lives:   resp.Lives,
+		Version: resp.Version, // of the peer's key record, the key's replicated state
+		Inc:     resp.Inc,     // incarnation: tells the peer's replica from a deleted one
+		SV:      resp.SV,      // version of that replica's status report
+		Lacks:   resp.Lacks,   // key material that the peer is missing
+		Held:    resp.Held,    // during a recovery: key material that the peer has and this Region lacks
+		Lives:   resp.Lives,   // during a recovery: the recovery epochs that the peer knows
 	}
 	isHeartbeat := kind == KindKey
 	switch {
 	case resp.Code == CodeKey && isHeartbeat:
-		const inResponse = true // so the key cannot be a replay
+		// A response is bound to its request, so its public key is no replay and always replaces the stored one.
+		const inResponse = true
 		s.link(envelope.Src).update(resp.Key, envelope.SrcLife, inResponse)
-		s.recordHead(envelope.Src, resp.Key)
+		s.recordHead(envelope.Src, resp.Key) // the log checkpoint
+		// The peer also reports the recovery epoch that it knows for this Region, and its own format version.
 		out.Probe = relay.Probe{Seen: resp.Key.LifeSeen, Level: resp.Key.Level}
 	case resp.Code == CodeOK && !isHeartbeat: // a plain acknowledgment
 	case resp.Code == CodeNewer: // the peer attached its own key record
@@ -220,7 +224,7 @@ func (s *session) request(
 	}
 	a, e, err = s.verifyResponse(dst, request, raw)
 	if err != nil {
-		s.poison(dst, kindResponse, raw, err)
+		s.recordInvalid(dst, kindResponse, raw, err)
 		return nil, nil, fmt.Errorf("invalid response from %s: %w", dst, err)
 	}
 	s.counters.answered.Add(1)

@@ -181,7 +181,7 @@ func (s *session) submit(p *relay.Proposal) (err error) {
 			err = errors.New("panic")
 		}
 	}()
-	received, _ := p.Secrets.(*messageSecrets)
+	received, _ := p.Secrets.(*messageSecrets) // the message's key material and trace context
 	if received == nil {
 		received = &messageSecrets{traced: context.Background()}
 	}
@@ -196,9 +196,14 @@ func (s *session) submit(p *relay.Proposal) (err error) {
 		}
 		p.Command = c
 	}
-	materials, secrets := received.pick(p.Carried())
+	// p names key material only by ID. The command for the log describes each material, and the wrapped
+	// bytes (secrets) are proposed alongside it.
+	materialIDs := p.Carried()
+	materials, secrets := received.pick(materialIDs)
 	command := p.Engine(materials)
-	if response, ok := command.(keyengine.Hear); ok { // a peer's response to a recovery query
+	// Hear applies a peer's response to a query that this Region sent after losing part of its log. It
+	// names no IDs, and instead takes all the material that came with the response.
+	if response, ok := command.(keyengine.Hear); ok {
 		command, secrets = s.addMaterials(response, received)
 	}
 	return s.config.Region.Propose(ctx, command, secrets)

@@ -61,8 +61,8 @@ func (r *Relay) Poison() []Poison {
 	return slices.Clone(r.poisons.list)
 }
 
-// poison counts, logs and remembers a forged or malformed message.
-func (r *Relay) poison(src string, kind Kind, envelope []byte, reason error) {
+// recordInvalid counts, logs and remembers a forged or malformed message.
+func (r *Relay) recordInvalid(src string, kind Kind, envelope []byte, reason error) {
 	r.counters.poison.Add(1)
 	p := Poison{At: time.Now(), Src: src, Kind: kind, Reason: reason.Error(), SHA256: sha256.Sum256(envelope)}
 	r.log.Warn("rejected a forged or malformed replication message", "from", src, "kind", kind, "reason", p.Reason)

@@ -74,18 +74,56 @@ func (c *Cluster) claimExclusive() error {
 // restart. For a stopped one, the ports must be free and the nodes' files unused.
 func (c *Cluster) checkOptions(o Options) error {
 	file, running := c.snapshot(), c.anyRunning()
+	if err := c.checkNodeCount(file, o); err != nil {
+		return err
+	}
+	added := o.newRegions(file)
+	next := *file
+	// optionChanges leaves out the root key provider, because changing it also affects other files.
+	rootKey := change{flags: "--root-key", apply: applyRootKey(o.RootKey)}
+	if err := applyChanges(&next, append(c.optionChanges(o, running), rootKey), running); err != nil {
+		return err
+	}
+	if err := c.checkSettingsFiles(o, running); err != nil {
+		return err
+	}
+	if err := c.checkNoRegionRemoved(file, o); err != nil {
+		return err
+	}
+	if running && len(added) > 0 { // nodes discover Regions only at startup
+		return fmt.Errorf("%w: cannot add Regions (%s) to a running cluster: stop it with `meridian down`, "+
+			"then try again",
+			ErrUsage, strings.Join(added, ", "))
+	}
+	// checkPlan runs the caller's own checks on the resulting layout.
+	if running {
+		return o.checkPlan(c, next, running)
+	}
+	if err := planRegions(&next, added, o.Hosts, regularRegions); err != nil { // adds the new Regions to next
+		return err
+	}
+	if err := o.checkPlan(c, next, running); err != nil {
+		return err
+	}
+	if err := c.checkPlannedPorts(file, &next); err != nil {
+		return err
+	}
+	return datadir.CheckUnlocked(c.Dir)
+}
+
+// checkNodeCount returns an error if o asks for a number of nodes that no Region in file has.
+func (c *Cluster) checkNodeCount(file *layout.Cluster, o Options) error {
 	hasRequestedSize := func(r layout.Region) bool { return len(r.Nodes) == o.Nodes }
 	if o.Nodes != 0 && !slices.ContainsFunc(file.Regions, hasRequestedSize) {
 		return fmt.Errorf("%w: the cluster in %s has %s per Region, not %d: resize it with `meridian add` or "+
 			"`meridian remove`, or create a new cluster in another directory with --data",
 			ErrUsage, c.Dir, view.Count(len(file.Regions[0].Nodes), "node"), o.Nodes)
 	}
-	added := o.newRegions(file)
-	next := *file
-	rootKey := change{"--root-key", applyRootKey(o.RootKey)} // not in c.changes, as it also affects other files
-	if err := applyChanges(&next, append(c.changes(o, running), rootKey), running); err != nil {
-		return err
-	}
+	return nil
+}
+
+// checkSettingsFiles returns an error if o would change one of the separate settings files of a running cluster.
+func (c *Cluster) checkSettingsFiles(o Options, running bool) error {
 	for _, f := range c.settingsFiles(o) {
 		changed, err := f.changed()
 		if err != nil {
@@ -97,31 +135,19 @@ func (c *Cluster) checkOptions(o Options) error {
 				ErrUsage, f.what)
 		}
 	}
+	return nil
+}
+
+// checkNoRegionRemoved returns an error if o lists Regions but leaves out one in file. A Region that was
+// started on demand, by a client's request, need not be listed.
+func (c *Cluster) checkNoRegionRemoved(file *layout.Cluster, o Options) error {
 	for _, r := range file.Regions {
 		if len(o.Regions) > 0 && !r.OnDemand && !slices.Contains(o.Regions, r.Name) {
 			return fmt.Errorf("%w: the cluster in %s has the Region %s, which --regions leaves out; "+
 				"Regions can be added, not removed", ErrUsage, c.Dir, r.Name)
 		}
 	}
-	if running && len(added) > 0 { // nodes discover Regions only at startup
-		return fmt.Errorf("%w: cannot add Regions (%s) to a running cluster: stop it with `meridian down`, "+
-			"then try again",
-			ErrUsage, strings.Join(added, ", "))
-	}
-	// checkPlan runs the caller's own checks on the resulting layout.
-	if running {
-		return o.checkPlan(c, next, running)
-	}
-	if err := planRegions(&next, added, o.Hosts, regularRegions); err != nil {
-		return err
-	}
-	if err := o.checkPlan(c, next, running); err != nil {
-		return err
-	}
-	if err := c.checkPlannedPorts(file, &next); err != nil {
-		return err
-	}
-	return datadir.CheckUnlocked(c.Dir)
+	return nil
 }
 
 // checkPlannedPorts checks that a stopped cluster can listen once next has replaced its current layout.
@@ -164,10 +190,12 @@ func (c *Cluster) storeOptions(o Options, running func() bool) error {
 // runs; it is a function because another command can start the cluster at any time.
 func (c *Cluster) writeOptions(o Options, running func() bool) error {
 	before := c.snapshot()
-	if err := c.changeRootKey(o.RootKey, running); err != nil { // first, because a wrong secret shows only here
+	// Change the root key provider first, because only this step detects a wrong passphrase or PIN.
+	if err := c.changeRootKey(o.RootKey, running); err != nil {
 		return err
 	}
-	if err := c.change(running, c.changes(o, running())...); err != nil {
+	changes := c.optionChanges(o, running()) // to cluster.json
+	if err := c.storeChanges(running, changes...); err != nil {
 		return err
 	}
 	// The backup schedule may have changed, so record that this data directory owns the backups that it writes.
@@ -177,7 +205,7 @@ func (c *Cluster) writeOptions(o Options, running func() bool) error {
 	if port := c.snapshot().Port; port != before.Port {
 		c.Note("moving the cluster from port %d to %d, and shifting its other ports to match", before.Port, port)
 	}
-	for _, f := range c.settingsFiles(o) {
+	for _, f := range c.settingsFiles(o) { // the settings that are stored outside cluster.json, such as quotas
 		changed, err := f.changed()
 		if err != nil {
 			return err
@@ -189,7 +217,7 @@ func (c *Cluster) writeOptions(o Options, running func() bool) error {
 			return err
 		}
 	}
-	if err := c.changeIdentity(o.Identity); err != nil {
+	if err := c.changeIdentity(o.Identity); err != nil { // the file of accounts and credentials
 		return err
 	}
 	if err := c.ensureAuthority(running); err != nil { // a cluster from an earlier release may have no CA
@@ -218,8 +246,8 @@ type change struct {
 	apply func(*layout.Cluster) error
 }
 
-// changes returns the changes that o makes to cluster.json alone.
-func (c *Cluster) changes(o Options, running bool) []change {
+// optionChanges returns the changes that o makes to cluster.json alone.
+func (c *Cluster) optionChanges(o Options, running bool) []change {
 	return []change{
 		{"--consistency", func(f *layout.Cluster) error {
 			f.Consistency = cmp.Or(o.Consistency, f.Consistency)
@@ -258,8 +286,8 @@ func applyChanges(f *layout.Cluster, changes []change, running bool) error {
 	return nil
 }
 
-// change applies changes to cluster.json. It does not write the file if they have no effect.
-func (c *Cluster) change(running func() bool, changes ...change) error {
+// storeChanges applies changes to cluster.json. It does not write the file if they have no effect.
+func (c *Cluster) storeChanges(running func() bool, changes ...change) error {
 	next := *c.snapshot()
 	if err := applyChanges(&next, changes, false); err != nil || reflect.DeepEqual(&next, c.snapshot()) {
 		return err

@@ -56,7 +56,7 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 	}
 	action := faultlog.Action(faultlog.Clock, "", "the clock is advanced by "+view.FormatSeconds(int64(d/time.Second)))
 	action.Span = d
-	end := c.history().During(action)
+	end := c.faultHistory().During(action)
 	defer func() { end(err) }()
 	var timeouts []string
 	awaitIdle := func() {
@@ -65,8 +65,9 @@ func (c *Cluster) AdvanceClock(ctx context.Context, d time.Duration, show func(v
 			c.Note("timed out waiting for pending work, continuing: %s", pending)
 		}
 	}
-	awaitIdle()      // let a change of primary Region finish before its timeout is skipped over
-	s.started = true // stop waiting for links that may still be coming up
+	// Let pending work finish first. Otherwise the jump could make a change of primary Region time out.
+	awaitIdle()
+	s.started = true // later calls of awaitIdle do not wait for links between Regions that are not up yet
 	for offsetMillis := int64(0); offsetMillis < targetMillis && ctx.Err() == nil; {
 		offsetMillis = nextOffset(s.clocks(), targetMillis)
 		// A Region that misses this step catches up with the offset in cluster.json.

@@ -123,13 +123,15 @@ func Prepare(dir string, o Options, p process.Program, note func(string, ...any)
 		if err == nil {
 			return c, nil
 		}
-		if errors.Is(err, datadir.ErrExists) { // another process won the race
+		if errors.Is(err, datadir.ErrExists) { // another process created it first, so open that cluster
 			c.File, err = layout.ReadCluster(d)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
+	// Reject a cluster that a newer release started, and a directory that holds only one node of a cluster that
+	// is administered from another host.
 	if err := errors.Join(process.CheckFormat(d), client.RequireCoordinator(d)); err != nil {
 		return nil, err
 	}
@@ -198,6 +200,18 @@ func writeCluster(d layout.Dir, file *layout.Cluster, o Options) error {
 	return layout.WriteCluster(d, file)
 }
 
+// chooseGatewayPort returns the gateway's port for a new cluster. With o.AnyPort, it picks one of anyPorts
+// candidates at random, which are spaced to leave room for the ports of the Regions and nodes.
+func chooseGatewayPort(o Options) int {
+	switch {
+	case o.AnyPort:
+		return firstAnyPort + anyPortStep*mathrand.IntN(anyPorts)
+	case o.template != nil: // in a restore, the default is the port of the backed-up cluster
+		return cmp.Or(o.Port, o.template.Port, DefaultPort)
+	}
+	return cmp.Or(o.Port, DefaultPort)
+}
+
 // plan returns the validated layout of a new cluster. It writes nothing.
 //
 // In a restore, o.template is the layout of the backed-up cluster. It supplies the gateway's port and
@@ -206,17 +220,9 @@ func plan(o Options) (*layout.Cluster, error) {
 	if len(o.Regions) == 0 {
 		o.Regions = DefaultRegions()
 	}
-	if o.Port == 0 && o.template != nil {
-		o.Port = o.template.Port
-	}
 	requestedNodes := o.Nodes // 0 if unset
 	o.Nodes = cmp.Or(o.Nodes, DefaultNodes)
-	switch {
-	case o.AnyPort:
-		o.Port = firstAnyPort + anyPortStep*mathrand.IntN(anyPorts)
-	case o.Port == 0:
-		o.Port = DefaultPort
-	}
+	o.Port = chooseGatewayPort(o)
 	if o.Nodes < 1 || o.Nodes > layout.MaxNodes {
 		return nil, fmt.Errorf("%w: --nodes %d is not between 1 and %d", ErrUsage, o.Nodes, layout.MaxNodes)
 	}
@@ -226,12 +232,14 @@ func plan(o Options) (*layout.Cluster, error) {
 		Host:          DefaultHost,
 		Port:          o.Port,
 		Consistency:   o.Consistency,
-		Fixed:         o.Fixed,
-		Ephemeral:     o.Fleeting,
-		Level:         keyengine.FeatureLevel,
+		Fixed:         o.Fixed,                // deterministic clock and IDs
+		Ephemeral:     o.Fleeting,             // the cluster ends with this process
+		Level:         keyengine.FeatureLevel, // the newest version of the stored and wire formats
 		StaleReads:    o.StaleReads,
-		DropInAccount: o.DropInAccount,
+		DropInAccount: o.DropInAccount, // the account of unknown access keys, if they are accepted
 	}
+	// Each apply function validates a group of options and stores it in c. Decisions are those for authorization,
+	// and Schedule those for backups.
 	if err := errors.Join(o.Logging.apply(c), applyRootKey(o.RootKey)(c)); err != nil {
 		return nil, err
 	}
@@ -246,8 +254,8 @@ func plan(o Options) (*layout.Cluster, error) {
 			original, _ := o.template.Region(name) // the template has every restored Region
 			nodes = cmp.Or(requestedNodes, len(original.Voters()))
 			port = c.Port + original.Port - o.template.Port
-			// A Region that was started on demand becomes a regular one, with its own port, up to the
-			// limit on those.
+			// An on-demand Region is one that the original cluster added when a request first needed it. It is
+			// restored as a regular Region, with its own port, unless there are already MaxRegions.
 			onDemand = original.OnDemand && len(c.Regions) >= layout.MaxRegions
 		}
 		r := planRegion(c, name, port, nodes, o.Hosts)
@@ -352,6 +360,9 @@ func planRegions(f *layout.Cluster, names []string, hosts map[string]string, onD
 // writeRegions creates the directories of the named Regions and adds them to cluster.json. Each
 // directory is staged and then renamed into place, and cluster.json is written last, so an interrupted
 // call can be repeated.
+//
+// hosts maps the names of nodes that run on other machines to their hosts. onDemand is set for Regions that a
+// running cluster adds when a request first needs them; each of those gets a single node.
 func (c *Cluster) writeRegions(names []string, hosts map[string]string, onDemand bool) error {
 	unlock, err := c.Dir.Lock()
 	if err != nil {
@@ -363,7 +374,7 @@ func (c *Cluster) writeRegions(names []string, hosts map[string]string, onDemand
 		return err
 	}
 	existing := len(next.Regions)
-	if err := planRegions(next, names, hosts, onDemand); err != nil {
+	if err := planRegions(next, names, hosts, onDemand); err != nil { // appends them to next.Regions
 		return err
 	}
 	staging := filepath.Join(string(c.Dir), ".new-regions")

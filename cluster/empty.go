@@ -30,7 +30,7 @@ func (c *Cluster) Empty(fixed layout.Fixed) error {
 				return err
 			}
 		}
-		c.history().EndAll(faultlog.Stopped) // in the fault history, no node counts as stopped any longer
+		c.faultHistory().EndAll(faultlog.Stopped) // in the fault history, no node counts as stopped any longer
 		file.ClockOffsetSeconds, file.Fixed = 0, fixed
 		for i := range file.Regions {
 			r := &file.Regions[i]

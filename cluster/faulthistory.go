@@ -10,13 +10,13 @@ import (
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
-// history returns the cluster's history of faults.
-func (c *Cluster) history() *faultlog.Log { return faultlog.Open(c.Dir, c.Note) }
+// faultHistory returns the cluster's history of faults and operator actions.
+func (c *Cluster) faultHistory() *faultlog.Log { return faultlog.Open(c.Dir, c.Note) }
 
 // pushRecorded calls push to send changed fault files to the running nodes, and records the change.
 func (c *Cluster) pushRecorded(ctx context.Context, push func(context.Context, []string) error) error {
-	c.history().BeginStored()
-	defer c.history().SyncStored()
+	c.faultHistory().BeginStored()
+	defer c.faultHistory().SyncStored()
 	return push(ctx, c.running())
 }
 
@@ -42,7 +42,7 @@ func (c *Cluster) recordDown(kind fault.Kind, state string, names []string) {
 			faults = append(faults, faultlog.Node(kind, r.Name, state))
 		}
 	}
-	c.history().Begin(faults...)
+	c.faultHistory().Begin(faults...)
 }
 
 // recordEnd records that the named nodes, and hence their Regions, are no longer stopped or paused.
@@ -51,7 +51,7 @@ func (c *Cluster) recordEnd(kind fault.Kind, names ...string) {
 	for _, name := range names {
 		ids = append(ids, faultlog.NodeID(kind, name), faultlog.NodeID(kind, layout.RegionOf(name)))
 	}
-	c.history().End(ids...)
+	c.faultHistory().End(ids...)
 }
 
 // recordStarted records that those of the named nodes that are running are no longer stopped.
@@ -62,7 +62,7 @@ func (c *Cluster) recordStarted(names []string) {
 
 // FaultHistory returns the faults and operator actions of the cluster, with their times.
 func (c *Cluster) FaultHistory(ctx context.Context) (faultlog.History, error) {
-	log := c.history()
+	log := c.faultHistory()
 	history, err := log.Read()
 	if err != nil {
 		return history, err

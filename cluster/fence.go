@@ -46,7 +46,7 @@ func (c *Cluster) FenceLost(ctx context.Context, lost string, force bool) (f Fen
 			return f, err
 		}
 	}
-	end := c.history().During(faultlog.Action(faultlog.Fence, lost, lost+" is declared lost"))
+	end := c.faultHistory().During(faultlog.Action(faultlog.Fence, lost, lost+" is declared lost"))
 	defer func() { end(err) }()
 	for _, r := range c.snapshot().Regions {
 		if r.Name == lost {
@@ -107,7 +107,8 @@ func (c *Cluster) ForcePromote(
 	if err != nil {
 		return result, err
 	}
-	states, unreachable, err := c.Client().KeyStates(ctx, []string{region}, key, control.Point{})
+	var now control.Point // the zero value selects the key's current state
+	states, unreachable, err := c.Client().KeyStates(ctx, []string{region}, key, now)
 	switch {
 	case err != nil:
 		return result, err
@@ -128,7 +129,7 @@ func (c *Cluster) ForcePromote(
 	action := faultlog.Action(faultlog.ForcePromote, region, "force-promote of "+key.ID+" in "+region)
 	action.Key = key.ID
 	action.Account = states[0].Shared.Account
-	end := c.history().During(action)
+	end := c.faultHistory().During(action) // records that the action begins; end records its outcome
 	defer func() { end(err) }()
 	resp, err := leader.ForcePromote(ctx, action.Account, key.ID)
 	switch {

@@ -41,14 +41,15 @@ type NodeIdentity struct {
 	Error  string `json:"error,omitempty"` // why the reload failed or the node did not respond
 }
 
-// ReloadIdentity installs f, reloads it on every running node, and returns each node's result. If f
-// is nil, the nodes reload the stored identity file.
+// ReloadIdentity installs f as the identity file, which defines the cluster's accounts and credentials. It makes
+// all running nodes reload that file, in parallel, and returns each node's result. If f is nil, the nodes reload
+// the stored file.
 func (c *Cluster) ReloadIdentity(ctx context.Context, f *Identity) ([]NodeIdentity, error) {
 	if err := c.changeIdentity(f); err != nil {
 		return nil, err
 	}
-	end := c.history().During(faultlog.Action(faultlog.Identity, "", "the identity file is reloaded"))
-	defer end(nil)
+	end := c.faultHistory().During(faultlog.Action(faultlog.Identity, "", "the identity file is reloaded"))
+	defer end(nil) // the history shows the reload as completed, even if some nodes fail
 	names := c.running()
 	results := make([]NodeIdentity, len(names))
 	done := make(chan struct{})
@@ -58,10 +59,10 @@ func (c *Cluster) ReloadIdentity(ctx context.Context, f *Identity) ([]NodeIdenti
 			done <- struct{}{}
 		}()
 	}
-	var failed error
 	for range names {
 		<-done
 	}
+	var failed error
 	for _, s := range results {
 		if s.Error != "" {
 			failed = errors.Join(failed, fmt.Errorf("%s: %s", s.Node, s.Error))

@@ -33,7 +33,7 @@ type JoinRequest = membership.JoinRequest
 //
 // Calling Add again resumes an interrupted addition.
 func (c *Cluster) Add(ctx context.Context, place string, readReplica bool) (Addition, error) {
-	end := c.history().During(faultlog.Action(faultlog.Membership, place, "a node is added: "+place))
+	end := c.faultHistory().During(faultlog.Action(faultlog.Membership, place, "a node is added: "+place))
 	result, err := c.membership().Add(ctx, place, readReplica)
 	end(err)
 	return result, err
@@ -45,10 +45,10 @@ func (c *Cluster) Add(ctx context.Context, place string, readReplica bool) (Addi
 //
 // Calling Remove again completes an interrupted removal.
 func (c *Cluster) Remove(ctx context.Context, name string, deleteDir bool) (Removal, error) {
-	end := c.history().During(faultlog.Action(faultlog.Membership, name, name+" is removed"))
+	end := c.faultHistory().During(faultlog.Action(faultlog.Membership, name, name+" is removed"))
 	result, err := c.membership().Remove(ctx, name, deleteDir)
 	if err == nil {
-		c.history().End(faultlog.NodeID(faultlog.Stopped, name))
+		c.faultHistory().End(faultlog.NodeID(faultlog.Stopped, name))
 	}
 	end(err)
 	return result, err
@@ -61,7 +61,7 @@ func (c *Cluster) Remove(ctx context.Context, name string, deleteDir bool) (Remo
 // Replacing a running node requires force. An interruption leaves the Region one voter short, and
 // calling Replace again resumes or restarts the replacement.
 func (c *Cluster) Replace(ctx context.Context, name string, force bool) (Replacement, error) {
-	end := c.history().During(faultlog.Action(faultlog.Membership, name, name+" is replaced"))
+	end := c.faultHistory().During(faultlog.Action(faultlog.Membership, name, name+" is replaced"))
 	result, err := c.membership().Replace(ctx, name, force)
 	c.recordStarted([]string{name})
 	end(err)

@@ -48,11 +48,11 @@ func (c *Cluster) Start(ctx context.Context, names ...string) error {
 		}
 	}
 	failed = errors.Join(failed, c.awaitNodes(ctx, started))
-	c.recordStarted(started)
+	c.recordStarted(started) // in the fault history, the running ones no longer count as stopped
 	if failed != nil {
 		return c.withAdvice(ctx, failed, names...)
 	}
-	// A Region may have missed a clock advance while its nodes were down.
+	// Users can advance the cluster's clock. Let a Region catch up on an advance that it missed while it was down.
 	var regions []string
 	for _, name := range started {
 		if region := layout.RegionOf(name); !slices.Contains(regions, region) {

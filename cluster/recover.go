@@ -83,7 +83,7 @@ func (c *Cluster) RecoverRegion(ctx context.Context, name string, from RecoverOp
 	if leader := c.lastingLeader(ctx, region); leader != "" {
 		return r.result, c.withAdvice(ctx, fmt.Errorf("%s has a leader (%s) and needs no recovery", name, leader), name)
 	}
-	end := c.history().During(faultlog.Action(faultlog.Recover, name, name+" is recovered"))
+	end := c.faultHistory().During(faultlog.Action(faultlog.Recover, name, name+" is recovered"))
 	err = r.run(ctx)
 	end(err)
 	return r.result, c.withAdvice(ctx, asUsage(err), name)
@@ -118,7 +118,8 @@ type recoverer struct {
 // after the choice, because they must run to serve their state. The caller holds the Region's membership
 // lock.
 func (r *recoverer) run(ctx context.Context) error {
-	points, err := parsePoints(r.from.Until, []string{r.region.Name})
+	// The operator may ask for the state at an earlier time or log record, instead of the latest one.
+	restorePoints, err := parsePoints(r.from.Until, []string{r.region.Name})
 	if err != nil {
 		return err
 	}
@@ -134,8 +135,9 @@ func (r *recoverer) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	until := points[r.region.Name]
-	if len(r.from.Until) > 0 { // an earlier state is replayed from the first log record
+	until := restorePoints[r.region.Name]
+	// An earlier state is replayed from the first log record, so it needs a reader of the archived ones (Past).
+	if len(r.from.Until) > 0 {
 		archived, err := archive.Open(ctx, r.Dir.Archive(r.snapshot()), r.region.Name)
 		if err != nil {
 			return err
@@ -143,7 +145,7 @@ func (r *recoverer) run(ctx context.Context) error {
 		until.Past = archived.Past(ctx)
 	}
 	for _, n := range r.region.Nodes {
-		if n.Remote { // the machine receives a new node when it rejoins
+		if n.Remote { // it is not rebuilt here: its machine receives a new node when it rejoins
 			if err := r.Stop(ctx, n.Name); err != nil {
 				r.Note("stop node %s manually on its machine: %v", n.Name, err)
 			}
@@ -183,11 +185,11 @@ func (r *recoverer) stopLocalNodes(ctx context.Context) error {
 
 // survivor is a candidate source for a recovery: a node's extracted state, or a backup.
 type survivor struct {
-	name    string
-	file    string
-	meta    keystore.Meta
-	ring    *keyring.Ring
-	current bool // the ID matches cluster.json; false after an interrupted recovery
+	name      string
+	file      string
+	meta      keystore.Meta
+	ring      *keyring.Ring
+	idMatches bool // the node's ID matches cluster.json; false after an interrupted recovery
 
 	// If the source is a backup, these fields are set instead of those that describe a node.
 	backup backup.Info
@@ -248,7 +250,7 @@ func (r *recoverer) emptySource() (s survivor, err error) {
 
 // backup selects the backup to recover from, and returns it with the key rings to decrypt it. If
 // r.from.Backup is a directory, it takes the Region's newest usable backup there, preferring those that
-// this data directory wrote.
+// this data directory wrote. Only the result's backup and rings fields are set.
 func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
 	accept := func(b backup.Info) error {
 		switch {
@@ -261,8 +263,8 @@ func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
 		}
 		return nil
 	}
-	s.rings = backup.NewRings(ctx, r.from.Keys)
-	s.rings.Partial = r.from.Partial
+	s.rings = backup.NewRings(ctx, r.from.Keys) // searches the locations that the operator named
+	s.rings.Partial = r.from.Partial            // allows a key ring that decrypts only some of the backup's keys
 	chosen, _, err := backup.Select(ctx, r.from.Backup, r.region.Name, s.rings, accept, r.Note)
 	if err != nil {
 		return s, err
@@ -270,7 +272,7 @@ func (r *recoverer) backup(ctx context.Context) (s survivor, err error) {
 	isOwn := func(b backup.Info) bool {
 		return b.ClusterID == r.snapshot().ID && backup.Catalog{Dir: r.Dir}.Wrote(b.Region, b.File)
 	}
-	s.backup = chosen[0]
+	s.backup = chosen[0] // Select returns one backup per Region, and was asked for one Region
 	if !isOwn(s.backup) {
 		// Another cluster or a copy that shares the directory can have newer backups than this one.
 		s.backup = r.newestOwn(ctx, s.rings, s.backup, accept, isOwn)
@@ -301,8 +303,10 @@ func (r *recoverer) newestOwn(
 }
 
 // bestSurvivor extracts the state of every readable node and returns the one with the most recent log.
-// readable counts the readable voters whose IDs match cluster.json. Unreadable nodes are added to
-// r.result.Unread. If no node can be read, best.name is empty.
+// Unreadable nodes are added to r.result.Unread. If no node can be read, best.name is empty.
+//
+// readable counts the readable voters that could still form a quorum: those whose IDs match cluster.json.
+// An interrupted recovery leaves nodes with other IDs.
 func (r *recoverer) bestSurvivor(ctx context.Context) (best survivor, readable int) {
 	for i, n := range r.region.Nodes {
 		s := survivor{name: n.Name, file: filepath.Join(r.temp, fmt.Sprintf("state-%d", i+1))}
@@ -314,13 +318,15 @@ func (r *recoverer) bestSurvivor(ctx context.Context) (best survivor, readable i
 			r.result.Unread = append(r.result.Unread, fmt.Sprintf("%s: %v", n.Name, err))
 			r.Note("node %s cannot be read: %v", n.Name, err)
 			if !n.Remote && datadir.Exists(r.Dir.Node(n.Name).NodeFile()) {
-				_ = r.node(n.Name).Fail(node.ExitUnusable) // so that later advice ignores the node
+				// Record the node as having exited with unusable files, so that repair advice does not count on it.
+				_ = r.node(n.Name).Fail(node.ExitUnusable)
 			}
 			continue
 		}
-		if s.current && !n.ReadReplica {
+		if s.idMatches && !n.ReadReplica {
 			readable++
 		}
+		// A life is a recovery epoch of the Region: each recovery or restore starts a new one.
 		r.Note("node %s has log record %d of life %d (Raft index %d, term %d)",
 			n.Name, s.meta.Seq, s.meta.Life, s.meta.Index, s.meta.Term)
 		if best.name == "" || rebirth.Newer(s.meta, best.meta) {
@@ -347,7 +353,7 @@ func (r *recoverer) fetch(ctx context.Context, s *survivor, n layout.Node) (err 
 	if err != nil {
 		return err
 	}
-	s.current = true
+	s.idMatches = true
 	s.meta, err = backup.InspectState(io.TeeReader(state, out), nil)
 	if err := errors.Join(err, out.Close()); err != nil {
 		return err
@@ -376,7 +382,7 @@ func (r *recoverer) extract(_ context.Context, s *survivor, n layout.Node) error
 	if err != nil {
 		return err
 	}
-	s.current = f.ID == n.ID
+	s.idMatches = f.ID == n.ID
 	s.meta, err = rebirth.Extract(d, r.snapshot().ID, r.region.Name, s.file+".scratch", out)
 	return errors.Join(err, out.Close())
 }
@@ -402,8 +408,8 @@ func (r *recoverer) replay(s survivor, file string, o keystore.RewriteOptions) (
 	return done, err
 }
 
-// step lets a test simulate a crash before a file change.
-func (c *Cluster) step(name string) error {
+// crashPoint lets a test simulate a crash before a file change.
+func (c *Cluster) crashPoint(name string) error {
 	if c.beforeStep == nil {
 		return nil
 	}
@@ -421,6 +427,7 @@ func (r *recoverer) rebuild(source survivor, until keystore.RewriteOptions) erro
 	}
 	// Warn of lost key material, and of deletions that are due as soon as the Region starts.
 	restored.Survey.Report(time.Duration(r.snapshot().ClockOffsetSeconds)*time.Second, r.Note)
+	// next is the Region's new entry in cluster.json, with new node IDs and a new life (recovery epoch).
 	next, err := r.recoveredLayout(restored, snapshotFile)
 	if err != nil {
 		return err
@@ -442,7 +449,7 @@ func (r *recoverer) rebuild(source survivor, until keystore.RewriteOptions) erro
 		}
 		r.result.Nodes = append(r.result.Nodes, name)
 	}
-	if err := r.step("write cluster file"); err != nil {
+	if err := r.crashPoint("write cluster file"); err != nil { // fails only in tests
 		return err
 	}
 	return r.replaceRegion(next)
@@ -522,7 +529,7 @@ func writeSeededNodes(
 
 // swap moves a node's old directory aside and renames the staged one into its place.
 func (r *recoverer) swap(staged, name string) error {
-	if err := r.step("move old node directory aside"); err != nil {
+	if err := r.crashPoint("move old node directory aside"); err != nil {
 		return err
 	}
 	aside, err := datadir.MoveAside(string(r.Dir.Node(name)), datadir.LostSuffix, r.stamp)
@@ -535,7 +542,7 @@ func (r *recoverer) swap(staged, name string) error {
 			r.Note("warning: the key ring in %s may keep decrypting keys that are deleted later: %v", aside, err)
 		}
 	}
-	if err := r.step("install node directory"); err != nil {
+	if err := r.crashPoint("install node directory"); err != nil {
 		return err
 	}
 	return os.Rename(staged, string(r.Dir.Node(name)))

@@ -78,7 +78,8 @@ func Restore(
 		return nil, nil, err
 	}
 	r := &restorer{dir: d, options: o, program: p, note: note, rings: backup.NewRings(ctx, o.Keys)}
-	r.rings.Partial = o.Partial
+	r.rings.Partial = o.Partial // allows a key ring that decrypts only some of a backup's keys
+	// Create fills a staging directory, and moves it into place only on success. beforeStep is a test hook.
 	err = datadir.Create(d, func(staged layout.Dir) error {
 		r.staged = staged
 		return r.run(ctx)
@@ -99,7 +100,7 @@ func Restore(
 	end := faultlog.Open(d, note).During(faultlog.Action(faultlog.Restore, "", "the cluster is restored from backups"))
 	end(nil)
 	c := &Cluster{Dir: d, File: r.file, Program: p, Note: note}
-	return c, r.results, c.claimBackups()
+	return c, r.results, c.claimBackups() // records that this data directory owns the backups that it will write
 }
 
 // restorer holds the state of one Restore call.
@@ -118,7 +119,7 @@ type restorer struct {
 
 // run builds the restored cluster in r.staged: a Region for each backup, a new certificate authority
 // and, last, cluster.json. It fails if the restore point precedes the whole log of every Region. The
-// calls of c.step let tests simulate a crash.
+// calls of c.crashPoint let tests simulate a crash.
 func (r *restorer) run(ctx context.Context) error {
 	backups, err := r.plan(ctx)
 	if err != nil {
@@ -135,7 +136,7 @@ func (r *restorer) run(ctx context.Context) error {
 	}
 	allLogsDropped := true
 	for i, b := range backups {
-		if err := c.step("restore Region"); err != nil {
+		if err := c.crashPoint("restore Region"); err != nil {
 			return err
 		}
 		if err := r.restoreRegion(ctx, &r.file.Regions[i], b, points[b.Region]); err != nil {
@@ -151,13 +152,13 @@ func (r *restorer) run(ctx context.Context) error {
 	if err := r.report(); err != nil {
 		return err
 	}
-	if err := c.step("create authority"); err != nil {
+	if err := c.crashPoint("create authority"); err != nil {
 		return err
 	}
 	if err := createAuthority(r.staged, r.file); err != nil {
 		return err
 	}
-	if err := c.step("write cluster file"); err != nil {
+	if err := c.crashPoint("write cluster file"); err != nil {
 		return err
 	}
 	return layout.WriteCluster(r.staged, r.file)
@@ -214,14 +215,14 @@ func (r *restorer) plan(ctx context.Context) ([]backup.Info, error) {
 		RootKey:  r.options.RootKey,
 		Hosts:    r.options.Hosts,
 		Access:   r.options.Access,
-		template: r.original,
+		template: r.original, // supplies the default ports and node counts
 	}
 	if r.original != nil {
 		originalIndex := func(b backup.Info) int { return slices.Index(r.original.Names(), b.Region) }
 		slices.SortStableFunc(backups, func(a, b backup.Info) int { return originalIndex(a) - originalIndex(b) })
 		r.warnOfMissingRegions(backups)
-		r.suggestHosts(r.original)
-		r.inheritAccess(&o)
+		r.suggestHosts(r.original) // logs the flags that would put remote nodes back on their machines
+		r.inheritAccess(&o)        // the root key provider and gateway settings, unless o sets them
 	} else {
 		r.note("warning: no cluster.json was saved with the key rings, " +
 			"so the cluster has default settings and no backup schedule: give `meridian up` its flags again, " +
@@ -234,6 +235,7 @@ func (r *restorer) plan(ctx context.Context) ([]backup.Info, error) {
 	if err != nil {
 		return nil, err
 	}
+	// List the clusters that this one descends from, so that their backups count as its backups too.
 	r.file.RestoredFrom = []string{backups[0].ClusterID}
 	if r.original != nil {
 		r.file.RestoredFrom = append([]string{r.original.ID}, r.original.RestoredFrom...)
@@ -243,7 +245,8 @@ func (r *restorer) plan(ctx context.Context) ([]backup.Info, error) {
 		}
 	}
 	for i := range r.file.Regions {
-		awaitRemoteNodes(r.file, &r.file.Regions[i]) // they are created when their machines join
+		// A node on another machine is only reserved here, and is created when that machine joins.
+		awaitRemoteNodes(r.file, &r.file.Regions[i])
 	}
 	return backups, nil
 }
@@ -264,43 +267,55 @@ func (r *restorer) checkOnePerRegion(backups []backup.Info) error {
 	return nil
 }
 
-// selectBackups resolves the named files and directories to backups. In a directory, the newest usable
-// backup decides which cluster is restored; backups of the clusters that it was itself restored from
-// also count. Unless Partial is set, it fails if a Region of that cluster has only unusable backups
-// there.
+// selectBackups resolves the named files and directories to backups.
 func (r *restorer) selectBackups(ctx context.Context) (backups []backup.Info, err error) {
 	if len(r.options.Backups) == 0 {
 		return nil, fmt.Errorf("%w: name at least one backup", ErrUsage)
 	}
 	for _, name := range r.options.Backups {
-		var newest backup.Info
-		var original *layout.Cluster // cluster.json of newest's cluster; nil if none was saved
-		sameCluster := func(b backup.Info) error {
-			if newest.File == "" { // Select offers the newest backup first
-				newest = b
-				original, _ = r.rings.Settings(b)
-			}
-			related := b.ClusterID == newest.ClusterID || (original != nil && backup.BelongsTo(b, original))
-			if !related {
-				return fmt.Errorf("it is not a backup of a Region of cluster %s", newest.ClusterID)
-			}
-			return nil
-		}
-		chosen, skipped, err := backup.Select(ctx, name, "", r.rings, sameCluster, r.note)
+		chosen, err := r.selectFrom(ctx, name)
 		if err != nil {
 			return nil, err
-		}
-		for _, region := range slices.Sorted(maps.Keys(skipped)) {
-			expected := original == nil || slices.Contains(original.Names(), region)
-			if expected && !r.options.Partial {
-				return nil, fmt.Errorf("%s has no usable backup of %s; "+
-					"add --partial to restore the other Regions without it: %w",
-					name, region, skipped[region])
-			}
 		}
 		backups = append(backups, chosen...)
 	}
 	return backups, nil
+}
+
+// selectFrom returns the backup in the named file, or one backup per Region from the named directory.
+//
+// A directory can hold backups of several clusters. Its newest usable backup decides which cluster is restored,
+// and backups of the clusters that this one was itself restored from also count. Unless the Partial option is
+// set, selectFrom fails if a Region of that cluster has only unusable backups there.
+func (r *restorer) selectFrom(ctx context.Context, name string) ([]backup.Info, error) {
+	// Select offers the backups to sameCluster newest first, so its first call sets these two.
+	var newest backup.Info
+	var original *layout.Cluster // cluster.json of newest's cluster; nil if none was saved with the key rings
+	sameCluster := func(b backup.Info) error {
+		if isFirstCall := newest.File == ""; isFirstCall {
+			newest = b
+			original, _ = r.rings.Settings(b)
+		}
+		related := b.ClusterID == newest.ClusterID || (original != nil && backup.BelongsTo(b, original))
+		if !related {
+			return fmt.Errorf("it is not a backup of a Region of cluster %s", newest.ClusterID)
+		}
+		return nil
+	}
+	const allRegions = ""
+	chosen, skipped, err := backup.Select(ctx, name, allRegions, r.rings, sameCluster, r.note)
+	if err != nil {
+		return nil, err
+	}
+	for _, region := range slices.Sorted(maps.Keys(skipped)) { // the Regions with only unusable backups
+		mayBeInCluster := original == nil || slices.Contains(original.Names(), region)
+		if mayBeInCluster && !r.options.Partial {
+			return nil, fmt.Errorf("%s has no usable backup of %s; "+
+				"add --partial to restore the other Regions without it: %w",
+				name, region, skipped[region])
+		}
+	}
+	return chosen, nil
 }
 
 // warnOfMissingRegions names the original cluster's Regions that have no backup.
@@ -439,8 +454,8 @@ func parsePoints(until, regions []string) (map[string]keystore.RewriteOptions, e
 
 // restoreRegion replays backup b up to the restore point in o, and creates the Region's node directories
 // from the resulting snapshot. It gives region the public keys of the restored key ring, new node IDs
-// and a new life (recovery epoch). It appends the outcome to r.results and r.surveys, and records b in
-// the new cluster's backup catalog.
+// and a new life (recovery epoch). It appends the outcome to r.results, and records b in the new
+// cluster's backup catalog.
 func (r *restorer) restoreRegion(
 	ctx context.Context, region *layout.Region, b backup.Info, o keystore.RewriteOptions,
 ) error {
@@ -460,10 +475,12 @@ func (r *restorer) restoreRegion(
 		return err
 	}
 	public := restored.Ring.Public()
-	region.RingLineage = restored.Lineage
-	region.SigningKey, region.NKey = public.Signing, public.NKey
-	region.Bootstrapped = true
-	if r.original != nil { // peers may hold key records signed with the Region's earlier keys
+	region.RingLineage = restored.Lineage                        // the key rings from which the new one was derived
+	region.SigningKey, region.NKey = public.Signing, public.NKey // NKey authenticates the Region to NATS
+	region.Bootstrapped = true                                   // the Region is past its first start
+	// Keep the Region's earlier public keys from the backed-up cluster.json (r.original), because peers may hold
+	// key records that were signed with them.
+	if r.original != nil {
 		original, _ := r.original.Region(region.Name)
 		isCurrent := func(key []byte) bool { return bytes.Equal(key, public.Signing) }
 		region.FormerKeys = slices.DeleteFunc(original.SigningKeys(), isCurrent)
@@ -476,7 +493,7 @@ func (r *restorer) restoreRegion(
 		return err
 	}
 	r.results = append(r.results, summarizeRestore(*region, restored.Rewritten))
-	r.surveys = append(r.surveys, restored.Survey)
+	r.surveys = append(r.surveys, restored.Survey) // for later warnings of lost key material and due deletions
 	return backup.Catalog{Dir: r.staged}.AddOrigin(b, restored.Keyring)
 }
 

@@ -39,7 +39,7 @@ func applyRootKey(provider string) func(*layout.Cluster) error {
 // changeRootKey re-encrypts the local root keys of a stopped cluster with another provider.
 func (c *Cluster) changeRootKey(provider string, running func() bool) error {
 	before := c.snapshot().RootKey
-	err := c.change(running, change{"--root-key", applyRootKey(provider)})
+	err := c.storeChanges(running, change{"--root-key", applyRootKey(provider)})
 	if err != nil || c.snapshot().RootKey == before {
 		return err
 	}

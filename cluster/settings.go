@@ -67,6 +67,9 @@ type Access struct {
 
 // apply validates the access settings, stores them in f, and updates the node addresses that depend
 // on them. Unset fields keep the stored settings. An address equal to the default, f.Host, is stored as "".
+//
+// Listen is the address on which the gateway serves clients. ListenPeers is the one on which this machine's
+// nodes listen for other nodes.
 func (a Access) apply(f *layout.Cluster) error {
 	if a.Listen != nil {
 		f.Listen = *a.Listen
@@ -74,7 +77,9 @@ func (a Access) apply(f *layout.Cluster) error {
 			f.Listen = ""
 		}
 		moveNodes(f, func(n *layout.Node) {
-			if n.Remote { // its KMS port is exposed to other machines only if the gateway is
+			// A node on another machine serves KMS requests on its host's address if the gateway is exposed to
+			// other machines, and otherwise on loopback.
+			if n.Remote {
 				n.KMS = withHost(membership.ClientHost(f, n.Host()), n.KMS)
 			}
 		})
@@ -83,7 +88,7 @@ func (a Access) apply(f *layout.Cluster) error {
 		if err := CheckHost(a.ListenPeers); err != nil {
 			return fmt.Errorf("%w: --listen-peers: %w", ErrUsage, err)
 		}
-		if len(f.LocalNodes()) < len(f.Nodes()) {
+		if hasRemoteNodes := len(f.LocalNodes()) < len(f.Nodes()); hasRemoteNodes {
 			return fmt.Errorf("%w: --listen-peers %.100s: remote nodes reach this machine as %s. "+
 				"Point that name at this machine, or rebuild the cluster with `meridian restore --listen-peers %[2]s`",
 				ErrUsage, a.ListenPeers, membership.PeersHost(f))
@@ -98,11 +103,11 @@ func (a Access) apply(f *layout.Cluster) error {
 	}
 	if a.Certificate != nil {
 		f.Certificate = a.Certificate
-		if a.Certificate.File == "" {
+		if a.Certificate.File == "" { // an empty file name removes the TLS certificate
 			f.Certificate = nil
 		}
 	}
-	if a.PublicCredentials != nil {
+	if a.PublicCredentials != nil { // whether the development access keys work on an exposed gateway
 		f.PublicCredentials = *a.PublicCredentials
 	}
 	return nil
@@ -132,21 +137,21 @@ func (d Decisions) apply(f *layout.Cluster) error {
 	case "":
 	case "enforce":
 		f.Authorization = ""
-	case "soft":
+	case "soft": // denials are logged, but not enforced
 		f.Authorization = "soft"
 	default:
 		return fmt.Errorf("%w: --authorization %q is neither enforce nor soft", ErrUsage, d.Authorization)
 	}
-	if d.Explain != nil {
+	if d.Explain != nil { // whether clients may ask why a request was allowed or denied
 		f.Explain = *d.Explain
 	}
-	if d.DropIn != nil {
+	if d.DropIn != nil { // drop-in mode accepts any access key, and one more host name
 		f.DropIn, f.DropInHost = *d.DropIn, d.DropInHost
 	}
-	switch d.GrantDelay {
+	switch d.GrantDelay { // the time until a new grant takes effect
 	case "":
 	case GrantDelayLag:
-		f.GrantDelayMillis = nil // the lag profile sets the delay
+		f.GrantDelayMillis = nil // use the configured replication delays (the lag profile)
 	default:
 		delay, err := duration.Parse(d.GrantDelay)
 		if err != nil || delay < 0 || delay > MaxGrantDelay {

@@ -92,7 +92,7 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 		if !process.Supervisor(c.Dir).Alive() {
 			return fmt.Errorf("the supervisor exited%s:\n%s", c.diskHint(), process.Supervisor(c.Dir).LogTail())
 		}
-		missing, noQuorum, err := c.readiness(ctx, lost)
+		missing, noQuorum, err := c.readiness(ctx, lost) // also reports newly exited nodes and adds them to lost
 		if err != nil {
 			return err
 		}
@@ -103,7 +103,7 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 			lastMessage = message
 			c.Note("waiting for %s", message)
 		}
-		hadTimeToStart := lastMessage != ""
+		hadTimeToStart := lastMessage != "" // the first message comes only after a second
 		// On a full disk, the gateway cannot write its PID file.
 		if hadTimeToStart && c.Dir.DiskFull() && !process.Front(c.Dir).Alive() {
 			return fmt.Errorf("%w: the gateway cannot start%s", ErrIncomplete, c.diskHint())
@@ -201,7 +201,8 @@ func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing,
 	const gatewayReady, gatewayAlive = "/_meridian/ready?nodes", "/_meridian/health"
 	gatewayProbe := gatewayReady
 	for _, r := range c.snapshot().Regions {
-		if r.Bootstrapped && len(r.LocalNodes()) == 0 { // all nodes are remote, and their machines may be off
+		// Do not wait for a Region that has started before and has only remote nodes, whose machines may be off.
+		if r.Bootstrapped && len(r.LocalNodes()) == 0 {
 			gatewayProbe = gatewayAlive
 			continue
 		}
@@ -210,7 +211,7 @@ func (c *Cluster) readiness(ctx context.Context, lost map[string]bool) (missing,
 			return nil, nil, err
 		}
 		voters := len(r.Voters())
-		if remaining := voters - exitedVoters; remaining <= voters/2 {
+		if remaining := voters - exitedVoters; remaining <= voters/2 { // no majority is left
 			noQuorum = append(noQuorum, r.Name)
 			gatewayProbe = gatewayAlive
 			continue

@@ -174,8 +174,8 @@ func accountOf(text string) string {
 	return parts[4]
 }
 
-// unless returns value, or "" if it is the usual one.
-func unless(usual, value string) string {
+// omitIfEqual returns value, or "" if it is the usual one.
+func omitIfEqual(value, usual string) string {
 	if value == usual {
 		return ""
 	}
@@ -183,45 +183,49 @@ func unless(usual, value string) string {
 }
 
 // request extracts what the consistency checkers need from the JSON fields of any KMS request. Secrets and
-// other opaque values are replaced by their HMAC under d. unless(x, v) omits a value v that equals x.
+// other opaque values are replaced by their HMAC under d. The HMAC of a ciphertext also covers its encryption
+// context, and that of a signature its message, because KMS accepts them only together.
 func (d digest) request(f fields) Request {
+	// ReEncrypt has a source and a destination. The ciphertext in its request belongs to the source.
+	encryptionContext := f.encryptionContext("Source")
 	algorithm := cmp.Or(f.text("EncryptionAlgorithm"), f.text("SourceEncryptionAlgorithm"))
 	req := Request{
 		Description: f.text("Description"),
 		ToRegion:    cmp.Or(f.text("ReplicaRegion"), f.text("PrimaryRegion")),
-		Blob:        d.ofCiphertext(f, f.encryptionContext("Source")),
+		Blob:        d.ofCiphertext(f, encryptionContext),
 		Plain:       d.of(f.text("Plaintext")),
 		MultiRegion: f.flag("MultiRegion"),
 		DryRun:      f.flag("DryRun"),
 		Grant:       f.text("GrantId"),
-		Page:        f.text("Marker") != "",
+		Page:        f.text("Marker") != "", // asks for a later page of a list
 		Tags:        f.tagChange(),
 		Policy:      d.ofPolicy(f.text("Policy")),
-		PolicyName:  unless("default", f.text("PolicyName")),
+		PolicyName:  omitIfEqual(f.text("PolicyName"), "default"),
 		Days:        int(cmp.Or(f.number("PendingWindowInDays"), f.number("RotationPeriodInDays"))),
 		Material:    f.text("KeyMaterialId"),
 		NewMaterial: f.text("ImportType") == "NEW_KEY_MATERIAL",
 		ValidTo:     f.seconds("ValidTo"),
-		Algorithm:   unless("SYMMETRIC_DEFAULT", algorithm),
-		Signature:   d.ofSignature(f, f),
+		Algorithm:   omitIfEqual(algorithm, "SYMMETRIC_DEFAULT"),
+		Signature:   d.ofSignature(f, f), // a request to verify has both the signature and the message
 		GrantName:   f.text("Name"),
 		Token:       d.of(f.text("GrantToken")),
 		Grantee:     cmp.Or(f.text("GranteePrincipal"), f.text("GranteeServicePrincipal")),
 		Retiring:    cmp.Or(f.text("RetiringPrincipal"), f.text("RetiringServicePrincipal")),
 		Marker:      d.of(f.text("Marker")),
 	}
-	// A grantee is a filter in ListGrants, but not in CreateGrant, which is recognized by its Operations.
+	// Filtered marks a list request that selects only some items, by owner or by grantee. CreateGrant, which
+	// is recognized by its Operations, names a grantee too, but not as a filter.
 	owners, _ := f["ResourceOwners"].([]any)
 	createsGrant := f["Operations"] != nil
 	req.Filtered = len(owners) > 0 || (req.Grantee != "" && !createsGrant)
 	// Named keeps the identifier as it was sent, if it says more than the key ID or alias, as an ARN does.
 	named := cmp.Or(f.text("KeyId"), f.text("DestinationKeyId"))
 	req.Key, req.Alias = parseKeyRef(named)
-	req.Named = unless(cmp.Or(req.Key, req.Alias), named)
+	req.Named = omitIfEqual(named, cmp.Or(req.Key, req.Alias))
 	if name := f.text("AliasName"); name != "" {
 		req.Alias = name
 		req.Target, _ = parseKeyRef(f.text("TargetKeyId"))
-		req.Named = unless(req.Target, f.text("TargetKeyId"))
+		req.Named = omitIfEqual(f.text("TargetKeyId"), req.Target)
 	}
 	return req
 }
@@ -230,10 +234,12 @@ func (d digest) request(f fields) Request {
 // and other opaque values are replaced by their HMAC under d. The HMAC of a ciphertext or signature also
 // covers the encryption context or message in request.
 func (d digest) response(e *Entry, request, f fields) Response {
+	// ReEncrypt has a source and a destination. The ciphertext in its response belongs to the destination.
+	encryptionContext := request.encryptionContext("Destination")
 	resp := Response{
 		Material:  cmp.Or(f.text("KeyMaterialId"), f.text("DestinationKeyMaterialId")),
 		Grant:     f.text("GrantId"),
-		Blob:      d.ofCiphertext(f, request.encryptionContext("Destination")),
+		Blob:      d.ofCiphertext(f, encryptionContext),
 		Plain:     d.of(cmp.Or(f.text("Plaintext"), f.text("PrivateKeyPlaintext"))),
 		More:      f.flag("Truncated"),
 		State:     f.text("KeyState"),
@@ -250,8 +256,9 @@ func (d digest) response(e *Entry, request, f fields) Response {
 			resp.setMetadata(m)
 		}
 	}
-	resp.Owner = unless(cmp.Or(e.Account, DefaultAccount), resp.Owner) // omitted if it is the caller's account
-	resp.setLists(f)
+	callerAccount := cmp.Or(e.Account, DefaultAccount)
+	resp.Owner = omitIfEqual(resp.Owner, callerAccount)
+	resp.setLists(f) // of keys, grants, aliases or rotations
 	switch e.Operation {
 	case "CreateKey":
 		resp.Created = f.object("KeyMetadata").seconds("CreationDate")
@@ -293,7 +300,7 @@ func (a *Response) setMetadata(m fields) {
 	a.Owner = accountOf(m.text("Arn"))
 	a.State = m.text("KeyState")
 	a.Description = m.text("Description")
-	a.Origin = unless("AWS_KMS", m.text("Origin"))
+	a.Origin = omitIfEqual(m.text("Origin"), "AWS_KMS")
 	a.Material = m.text("CurrentKeyMaterialId")
 	a.MultiRegion = m.flag("MultiRegion")
 	regions := m.object("MultiRegionConfiguration")

@@ -27,9 +27,9 @@ type Client struct {
 
 // Middleware returns an option for kms.Options.APIOptions that records each request, with its
 // retries, as one entry. At the session consistency level, it also sends the newest session token
-// that the client has received.
+// that the client has received, so that no response reflects an older state than the client has seen.
 func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
-	var tokens session
+	var tokens session // remembers the newest token, and is the middleware that puts it in a header
 	sendsToken := c.Level == "session"
 	return func(stack *middleware.Stack) error {
 		if c.Level != "" {
@@ -38,7 +38,7 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 			}
 		}
 		if sendsToken {
-			if err := stack.Build.Add(&tokens, middleware.After); err != nil { // sets the token's header
+			if err := stack.Build.Add(&tokens, middleware.After); err != nil {
 				return err
 			}
 		}
@@ -52,19 +52,19 @@ func (r *Recorder) Middleware(c Client) func(*middleware.Stack) error {
 				e := Entry{
 					Client:    c.Name,
 					Region:    c.Region,
-					Account:   unless(DefaultAccount, c.Account),
+					Account:   omitIfEqual(c.Account, DefaultAccount),
 					Operation: op,
 					Start:     r.Now(),
-					Ask:       r.digest.request(request),
+					Ask:       r.digest.request(request), // the parameters, with secrets replaced by HMACs
 				}
-				e.setLevel(c.Level, c.DefaultLevel)
+				e.setConsistencyLevel(c.Level, c.DefaultLevel)
 				if sendsToken {
-					e.After = tokens.newest()
+					e.After = tokens.newest() // the token that this request carries
 				}
 				out, meta, err = next.HandleInitialize(ctx, in)
 				e.End = r.Now()
 				r.setOutcome(&e, request, out.Result, meta, err)
-				tokens.observe(e.Session)
+				tokens.observe(e.Session) // the token in the response
 				r.Add(e)
 				return out, meta, err
 			}), middleware.After)
@@ -99,7 +99,7 @@ func (r *Recorder) setOutcome(e *Entry, request fields, result any, meta middlew
 func (e *Entry) setResponseHeaders(h http.Header) {
 	e.Node, e.Session = h.Get("X-Meridian-Node"), h.Get("X-Meridian-Session")
 	if account := h.Get("X-Meridian-Account"); account != "" {
-		e.Account = unless(DefaultAccount, account)
+		e.Account = omitIfEqual(account, DefaultAccount)
 	}
 	if h.Get("X-Meridian-Stale-Position") != "" {
 		e.Injected = StaleRead

@@ -146,21 +146,22 @@ type Exchange struct {
 	AccessKey    string // the caller's, to tell retries from the requests of other callers
 }
 
-// Observe records a proxied request and returns its outcome from the client's point of view.
+// Observe records s, a KMS request and its response as seen by a proxy, for the consistency checkers. It
+// returns the outcome from the client's point of view. Secrets are recorded only as HMACs (r.digest).
 func (r *Recorder) Observe(s Exchange) Outcome {
 	request := parseRequest(s.Operation, s.Body)
 	e := Entry{
 		Client:    s.Client,
-		Account:   unless(DefaultAccount, s.Account),
+		Account:   omitIfEqual(s.Account, DefaultAccount),
 		Region:    s.Region,
 		Operation: s.Operation,
 		Start:     s.Start,
 		End:       r.Now(),
-		After:     requestToken(s.Request),
-		Injected:  s.Injected,
-		Ask:       r.digest.request(request),
+		After:     requestToken(s.Request),   // session token: the response must reflect at least that state
+		Injected:  s.Injected,                // the effect of the fault rule that applied, if any
+		Ask:       r.digest.request(request), // the request's parameters
 	}
-	e.setLevel(s.Request.Get("X-Meridian-Consistency"), s.DefaultLevel)
+	e.setConsistencyLevel(s.Request.Get("X-Meridian-Consistency"), s.DefaultLevel)
 	e.setResponseHeaders(s.Header)
 	// The SDK's retries of one write get the same hash, by which the checkers merge them.
 	if id := invocationID(s.Request); id != "" && isWrite(s.Operation) {
@@ -191,7 +192,7 @@ func invocationID(h http.Header) string {
 	return ids[0]
 }
 
-func (e *Entry) setLevel(requested, ofCluster string) {
+func (e *Entry) setConsistencyLevel(requested, ofCluster string) {
 	e.Level = requested
 	if requested == "" {
 		e.DefaultLevel = ofCluster

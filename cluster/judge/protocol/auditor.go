@@ -128,31 +128,31 @@ func (a *Auditor) checkOrder(r *region, seq uint64, record *eventlog.Record) {
 	r.seq, r.at = seq, max(r.at, record.At)
 }
 
-// command audits the events that one command wrote to the log of Region r. It queues them as one decision
-// per key, because a decision that received a message can be checked only after the sender's log has been
-// read. It then checks the decisions that are ready.
+// command audits the events that one command wrote to the log of Region r. It groups them by multi-Region key
+// into decisions, and appends each to the key's queue for that Region. A decision that received a message must
+// wait there until the sender's log has been read. command then checks the decisions that are ready.
 func (a *Auditor) command(r *region, operation string, events []keyengine.Event) {
-	a.serial++
+	a.serial++ // numbers the commands of all Regions in the order in which they are read
 	a.events += uint64(len(events))
 	d := decision{serial: a.serial, seq: r.seq, operation: operation}
 	var touched []*keyAudit
 	for _, e := range events {
 		switch e := e.(type) {
-		case keyengine.FamilyEvent:
+		case keyengine.FamilyEvent: // an event of the replication protocol, for one key
 			k := a.auditFor(e.Ref)
 			if !slices.Contains(touched, k) {
 				touched = append(touched, k)
 			}
-			queued := k.decided(r.name, d)
+			queued := k.decisionFor(r.name, d)
 			queued.events = append(queued.events, e.Event)
 		case keyengine.LifeBegun: // the Region lost part of its log, as in a restore, which affects every key
 			r.truncated = true
 			for _, k := range a.families {
 				touched = append(touched, k)
-				queued := k.decided(r.name, d)
+				queued := k.decisionFor(r.name, d)
 				queued.restored = true
-				queued.peers = e.Peers
-				queued.alone = e.Alone
+				queued.peers = e.Peers // the Regions that must respond before the key is usable again
+				queued.alone = e.Alone // suspend the key even if all its other Regions were declared lost
 			}
 		case keyengine.PolicyPut, keyengine.TagsChanged, keyengine.DescriptionUpdated, keyengine.GrantCreated,
 			keyengine.AliasCreated, keyengine.AliasUpdated, keyengine.AliasDeleted:

@@ -13,17 +13,19 @@ import (
 func (c *Checker) applyEvent(m *member, fromMessage bool, e family.Event) {
 	was := m.local
 	now := &m.local // changed by Evolve below
+	// Declaring a Region lost or forcing a promotion relaxes the invariants, starting with that very event.
 	c.noteOperatorAction(&was, e)
 	if record, ok := family.WrittenRecord(e); ok {
 		c.checkWrite(m, e, &record)
-	} else if record := accepted(e); record != nil {
-		if by := c.unseenSender(e); by != "" {
+	} else if record := accepted(e); record != nil { // m received the record from another Region
+		if by := c.unseenSender(e); by != "" { // by is the record's writer, whose log does not have it
 			c.fail(RecordHasWriter, m, "accepted key record %v, which %s never wrote", record.Version, by)
 		}
-		c.addRecord(m, record)
+		c.addRecord(m, record) // also checks it for conflicts with the known records
 	}
 	family.Evolve(m.region, now, e)
-	// A confirmed key record claims that every replica has the pending key material.
+	// During a rotation, the primary sets Confirmed to claim that every replica has reported the pending key
+	// material. Check that claim.
 	if _, wrote := family.WrittenRecord(e); wrote && now.Shared.Confirmed {
 		c.checkReported(m, now.Shared.Pending, &was.Shared)
 	}
@@ -36,7 +38,7 @@ func (c *Checker) applyEvent(m *member, fromMessage bool, e family.Event) {
 		c.fail(IndependentStaysLocal, m, "a replication message changed the key state from %v to %v (event %s)",
 			was.State, now.State, family.EventName(e))
 	}
-	c.checkByType(m, &was, e)
+	c.checkByType(m, &was, e) // the checks that apply only to this type of event
 }
 
 // checkByType runs the checks and bookkeeping that are specific to the type of e, which has just changed
@@ -49,22 +51,22 @@ func (c *Checker) checkByType(m *member, was *family.MemberState, e family.Event
 			c.fail(NoResurrection, m, "re-created a deleted replica with stale incarnation %v", e.Inc)
 		}
 	case family.Returned: // a replica that an operator had declared lost is back
-		m.rejoining = true
+		m.rejoining = true // until it is fully readmitted
 		if !was.Live() || e.Inc.Less(was.Inc) {
 			c.fail(NoResurrection, m, "rejoined with incarnation %v from state %v and incarnation %v",
 				e.Inc, was.State, was.Inc)
 		}
-	case family.KeyDeleted:
+	case family.KeyDeleted: // a primary must outlive its replicas
 		c.checkPrimaryDeletion(m)
-	case family.MemberGone:
+	case family.MemberGone: // the primary marks a replica as deleted, which must be true
 		c.checkGone(m, e.Region)
-	case family.RotationActivated:
+	case family.RotationActivated: // every replica must have reported that it holds the new key material
 		c.checkReported(m, m.local.Shared.Current, &was.Shared)
-	case family.StatusReceived:
+	case family.StatusReceived: // a replica's report must match a state that it really had
 		c.checkReceivedStatus(m, &e.Status)
-	case family.PeerHeard: // a peer has responded during m's recovery
-		m.known = e.Known
-	case family.PrimaryResumed: // its recovery is over, so stop tracking key material that no Region holds
+	case family.PeerHeard: // m is recovering from a restore, and no longer waits for one of its peers
+		m.known = e.Known // how many restores of other Regions m knew of at that time
+	case family.PrimaryResumed: // m's recovery is over, so stop tracking key material that no Region holds
 		c.pruneUsed()
 	case family.AlarmRaised:
 		c.fail(NoBrokenPromise, m, "halted the key with an alarm: %s", e.Reason)

@@ -21,11 +21,12 @@ func (c *Checker) LivenessViolations() []Finding {
 	if !c.someLive(includeLostRegions) { // the key exists nowhere
 		return nil
 	}
-	if len(primaries) != 1 { // the primary role is the token that TokenNotLost refers to
+	if len(primaries) != 1 { // the primary role passes between Regions like a token
 		text := fmt.Sprintf("the key exists but has %d primaries instead of one", len(primaries))
 		return []Finding{{Invariant: TokenNotLost, Text: text}}
 	}
 	primary := &primaries[0].local
+	// Each replica in the primary's key record (Shared) must exist, unless it is marked as deleted (Gone).
 	for _, listed := range primary.Shared.Members {
 		state := c.member(listed.Region).local.State
 		if !listed.Gone && (state == family.None || state == family.Deleted) {
@@ -35,16 +36,17 @@ func (c *Checker) LivenessViolations() []Finding {
 	}
 	for _, m := range c.members {
 		if m.local.Live() {
-			c.checkConverged(m, primary)
+			c.checkConverged(m, primary) // compares the Region's copy of the key with the primary's
 		} else if m.local.Orphan { // deleted, but keeps key material until the primary has received it
 			c.fail(OrphansSalvaged, m, "the deleted replica still holds unsalvaged key material")
 		}
 	}
-	// Pending imported material is not a rotation until a client requests one. A rotation with a scheduled
-	// end waits only for the clock, so it is not stuck.
-	rotating := primary.Shared.RotateAt != 0 || (!primary.Shared.Pending.IsZero() && !primary.Shared.External())
-	_, scheduled := family.RotationEnd(primaries[0].region, primary)
-	if rotating && !scheduled {
+	// A rotation is in progress if a client has requested one, or if generated key material awaits activation.
+	// Imported (External) material can stay pending for as long as the client likes.
+	rotationRequested := primary.Shared.RotateAt != 0
+	generatedMaterialPending := !primary.Shared.Pending.IsZero() && !primary.Shared.External()
+	_, waitsOnlyForClock := family.RotationEnd(primaries[0].region, primary)
+	if (rotationRequested || generatedMaterialPending) && !waitsOnlyForClock {
 		c.fail(RotationCompletes, primaries[0], "rotation to key material %s is still pending",
 			short(primary.Shared.Pending))
 	}

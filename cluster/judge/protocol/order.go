@@ -62,9 +62,9 @@ func (k *keyAudit) queue(region string) *queue {
 	return q
 }
 
-// decided returns the Region's queued decision for the same command as d, appending d if there is
+// decisionFor returns the Region's queued decision for the same command as d, appending d if there is
 // none.
-func (k *keyAudit) decided(region string, d decision) *decision {
+func (k *keyAudit) decisionFor(region string, d decision) *decision {
 	q := k.queue(region)
 	if n := len(q.decisions); n == 0 || q.decisions[n-1].serial != d.serial {
 		q.decisions = append(q.decisions, d)

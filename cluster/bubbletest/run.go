@@ -33,7 +33,7 @@ type nodeRun struct {
 // two cases, for the caller to restart the node.
 //
 // With Options.Halt, a goroutine that reports a fatal error blocks forever, as if the process had
-// exited. Starting and closing the node may then never finish, so both run in their own goroutines.
+// exited. Starting the node may then never finish, so it runs in its own goroutine.
 func (c *Cluster) runOnce(
 	ctx context.Context,
 	machines *nodetest.Machines,
@@ -63,7 +63,7 @@ func (c *Cluster) runOnce(
 		return false, err
 	}
 	config.Fatal = r.fatal
-	config.Generator = &c.keys
+	config.Generator = &c.keys // one source of key pairs for all nodes
 	change(&config)
 	if c.options.Change != nil {
 		c.options.Change(&config)
@@ -75,18 +75,28 @@ func (c *Cluster) runOnce(
 		defer close(r.started)
 		r.node, r.startErr = node.Start(config)
 	}()
-	startReturned := r.await(r.started)                         // false if the node halted first
-	if startReturned && r.startErr != nil && !machine.Ended() { // a crash during startup is handled below
-		if c.options.Halt { // the files may still be open
+	startReturned := r.await(r.started) // false if a fatal error blocked the start
+	// If the machine crashed during the start, awaitEnd treats that like any other crash.
+	if startReturned && r.startErr != nil && !machine.Ended() {
+		if c.options.Halt { // a blocked goroutine may keep the node's files open
 			err = machines.Kill(name)
 		}
 		return false, errors.Join(r.startErr, err)
 	}
+	return r.awaitEnd(ctx, machines, name)
+}
 
+// awaitEnd waits until a started node's simulated process ends, and cleans up after it. If ctx is canceled,
+// it shuts the node down. If the node reports a fatal error or its machine crashes, it returns true, for the
+// caller to restart the node. A fatal error is passed on to the test, and the node's machine is then killed.
+//
+// With Options.Halt, the goroutine that reports a fatal error blocks forever, as if the process had exited.
+func (r *nodeRun) awaitEnd(ctx context.Context, machines *nodetest.Machines, name string) (restart bool, err error) {
+	c, machine := r.c, r.on
 	select {
 	case <-ctx.Done():
-		if !machine.Ended() {
-			closed := r.close() // false if the node halted first
+		if !machine.Ended() { // it has not crashed, so the node can shut down gracefully
+			closed := r.close() // false if a blocked goroutine keeps the shutdown from finishing
 			if closed {
 				return false, nil
 			}

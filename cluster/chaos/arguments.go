@@ -48,6 +48,12 @@ func durationArgument(keyword, noun string, least, most time.Duration) argument 
 	}
 }
 
+// Values for the parameter of probabilityArgument.
+const (
+	requiredProbability = true
+	optionalProbability = false
+)
+
 // probabilityArgument is Fault.P. If it is optional, it defaults to 1.
 func probabilityArgument(required bool) argument {
 	checkRange := func(p float64) error {

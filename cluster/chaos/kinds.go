@@ -85,13 +85,21 @@ const (
 
 // kindSpecs returns the table of faults, from which schedules are parsed, validated and injected.
 //
-// A fault takes as many targets as places gives, in the forms that targets allows. It may have a
-// duration (lasts), take nodes down (stops), or wait for other such faults in its Region (exclusive).
-// command, route and step give its equivalents in the CLI, the control API and scenarios. generate is
-// set for the kinds that default schedules omit; its numbers are ranges in milliseconds.
+// The fields of an entry are:
+//
+//   - places, targets, arguments: the number of targets, the forms that they may have, and further arguments.
+//   - lasts: the fault takes a duration, after which it is undone.
+//   - stops: it takes nodes down.
+//   - exclusive: it waits for other exclusive faults in its Region.
+//   - simulated: it needs simulated machines.
+//   - command, route, step: its equivalents in the CLI and the control API, and whether scenario files have one.
+//   - generate: makes a random fault, for the kinds that default schedules omit. The numbers in lasting are the
+//     range of its duration, and those in withAmount the range of its delay, both in milliseconds.
 func kindSpecs() []kindSpec {
 	latency := durationArgument("by", "delay", time.Nanosecond, fault.MaxLatency)
-	someRequests := []argument{probabilityArgument(false), attemptsArgument()}
+	probability := probabilityArgument(requiredProbability)
+	// These arguments limit a fault to a share of the requests, and say whether it affects their retries.
+	someRequests := []argument{probabilityArgument(optionalProbability), attemptsArgument()}
 	return []kindSpec{{
 		kind: Kill, places: 1, targets: anyTarget, lasts: true, stops: true, exclusive: true,
 		command: "kill", route: "POST /nodes/kill", step: true,
@@ -132,12 +140,12 @@ func kindSpecs() []kindSpec {
 		effect: "Delays messages",
 		inject: networkFault(fault.Rule{Kind: fault.Delay}, (*injector).pair),
 	}, {
-		kind: Drop, places: 2, targets: aPlace, arguments: []argument{probabilityArgument(true)}, lasts: true,
+		kind: Drop, places: 2, targets: aPlace, arguments: []argument{probability}, lasts: true,
 		command: "drop", route: "POST /faults", step: true,
 		effect: "Drops messages; inside a Region, resets connections",
 		inject: networkFault(fault.Rule{Kind: fault.Drop}, (*injector).pair),
 	}, {
-		kind: Duplicate, places: 2, targets: aPlace, arguments: []argument{probabilityArgument(true)}, lasts: true,
+		kind: Duplicate, places: 2, targets: aPlace, arguments: []argument{probability}, lasts: true,
 		command: "duplicate", route: "POST /faults", step: true,
 		effect: "Duplicates messages; inside a Region, resets connections",
 		inject: networkFault(fault.Rule{Kind: fault.Duplicate}, (*injector).pair),
@@ -230,7 +238,7 @@ func kindSpecs() []kindSpec {
 		inject: (*injector).hardware, generate: lasting("full-disk", 1000, 5000, oneNode),
 	}, {
 		kind: "failing-disk", places: 1, targets: aNode, lasts: true, exclusive: true, simulated: true,
-		arguments: []argument{probabilityArgument(false)},
+		arguments: []argument{probabilityArgument(optionalProbability)},
 		effect:    "Fails reads, writes and syncs with `EIO`; the node exits",
 		inject:    (*injector).hardware, generate: generateFailingDisk,
 	}, {

@@ -191,7 +191,7 @@ func (r *Report) String() string {
 	fmt.Fprintf(&b, "%d calls: %d writes acknowledged, %d rejected, %d with unknown outcome\n",
 		r.Calls, r.Writes, refused, unknown)
 	fmt.Fprintf(&b, "%s in %s; seed %d\n", r.faultsText(), r.durationText(), r.Seed)
-	if failed := len(r.Faults) - r.Worked; failed > 0 {
+	if failed := len(r.Faults) - r.Worked; failed > 0 { // faults that could not be injected
 		fmt.Fprintf(&b, "%s failed: see the HTML report\n", view.Count(failed, "more fault"))
 	}
 	if late := r.late(); late > 0 {
@@ -201,10 +201,10 @@ func (r *Report) String() string {
 		leaderless := r.Leadless[region].Round(100 * time.Millisecond)
 		fmt.Fprintf(&b, "%s: at most %s without a responsive leader\n", region, leaderless)
 	}
-	for _, v := range r.Verdicts {
+	for _, v := range r.Verdicts { // one per checker
 		fmt.Fprintln(&b, v)
 	}
 	b.WriteString(clients.Summary(r.Verdicts))
-	fmt.Fprintf(&b, "%s\n", r.Word())
+	fmt.Fprintf(&b, "%s\n", r.Word()) // the overall result: ok, undecided or VIOLATED
 	return b.String()
 }

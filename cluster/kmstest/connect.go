@@ -55,7 +55,7 @@ func Start(t testing.TB, opts ...Option) *KMS {
 	OK(t, o.validate())
 	api, err := attach(t.Context(), &o) // nil unless MERIDIAN_ENDPOINT names a server that suits the options
 	OK(t, err)
-	private := api == nil && !o.shared
+	private := api == nil && !o.shared // the test gets a server of its own
 	switch {
 	case private:
 		output := &testOutput{w: t.Output()}
@@ -75,11 +75,12 @@ func Start(t testing.TB, opts ...Option) *KMS {
 		account: cmp.Or(o.account, defaultAccount),
 		private: private,
 	}
-	// On a server that other tests use too, an account of its own isolates this test's keys.
+	// On a server that other tests use too, an account of its own isolates this test's keys. The
+	// exceptions are a test that chose an account, and one that needs the existing keys of a seed file.
 	if !private && o.account == "" && o.seedFile == "" {
 		k.account = newAccount(t)
 	}
-	return k.For(t)
+	return k.For(t) // binds the handle to t, so that the faults it injects end with the test
 }
 
 // For returns a handle to the same server and account for a subtest. Faults injected through the

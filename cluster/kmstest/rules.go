@@ -74,6 +74,7 @@ func (k *KMS) AddRule(r Rule) *ActiveRule {
 		Skip: r.Skip, Count: r.Count, Probability: rules.Probability(r.Probability), Seed: r.Seed,
 		Error: r.Error, Message: r.Message, Latency: rules.Delay(r.Distribution), After: r.After, Mode: string(r.Mode),
 	}
+	// An empty rule.Account matches all accounts. It stays empty for AllAccounts, and if only Caller is given.
 	switch {
 	case r.Account == "" && r.Caller == "":
 		rule.Account = k.scope() // the test's account, or all accounts on a private server
@@ -100,7 +101,7 @@ func (k *KMS) AddRule(r Rule) *ActiveRule {
 	rule, err := k.api.AddRule(k.t.Context(), rule)
 	OK(k.t, err)
 	active := &ActiveRule{kms: k, optional: r.Optional, state: rule}
-	k.track(fault{ruleFault, rule.ID, active.remove})
+	k.track(fault{kind: ruleFault, name: rule.ID, undo: active.remove}) // undone when the test ends
 	return active
 }
 

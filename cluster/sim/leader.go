@@ -144,13 +144,13 @@ func (l *leader) families(yield func(keyengine.Ref, *family.MemberState) bool) {
 	}
 }
 
-// describe returns this leader's key summaries for an anti-entropy round with peer.
-func (l *leader) describe(peer string) []relay.Entry {
+// summariesFor returns this leader's key summaries for an anti-entropy round with peer.
+func (l *leader) summariesFor(peer string) []relay.Entry {
 	return relay.DescribeAll(regionNames[l.r], peer, l.families)
 }
 
-// compared returns the keys to resend to peer, given the peer's anti-entropy summaries.
-func (l *leader) compared(peer string, theirs []relay.Entry) relay.Mismatch {
+// keysToResend returns the keys to resend to peer, given the peer's anti-entropy summaries.
+func (l *leader) keysToResend(peer string, theirs []relay.Entry) relay.Mismatch {
 	all := func(keyengine.Ref) bool { return true }
 	return relay.Mismatch{From: peer, Families: relay.Compared(regionNames[l.r], peer, l.families, theirs, all)}
 }

@@ -139,7 +139,8 @@ func (w *simulation) command(r int) {
 		w.handleMaterial(r, k) // import or delete key material
 		return
 	}
-	switch x := w.rng.IntN(26); { // the ranges are weights; from 18 on, nothing happens
+	// The width of each case's range of x is its relative frequency. From 18 on, no command is issued.
+	switch x := w.rng.IntN(26); {
 	case x < 4:
 		w.submit(r, k, "Replicate", family.Replicate{To: to, Init: family.Init{Description: "a replica"}})
 	case x < 8:

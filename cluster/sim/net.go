@@ -107,8 +107,7 @@ func (w *simulation) next(end time.Duration) bool {
 
 // deliver hands a packet to the destination Region's leader, unless a partition or outage drops it. A
 // packet within a Region, such as a log proposal or its outcome, goes only to the leader that it
-// names. deliver performs anti-entropy comparisons itself, and passes their results to the leader's
-// relay, the state machine of cross-Region replication.
+// names. stepRelay passes events to a leader's relay, the state machine of cross-Region replication.
 func (w *simulation) deliver(p *packet) {
 	current, deposed := w.regions[p.to].leaders[currentLeader], w.regions[p.to].leaders[deposedLeader]
 	if p.localLeader != nil { // events within a Region bypass network faults
@@ -130,18 +129,27 @@ func (w *simulation) deliver(p *packet) {
 		w.traceLost(p, "is undeliverable")
 		return
 	}
+	w.receive(l, p)
+}
+
+// receive passes a packet from another Region to leader l's relay, the state machine of cross-Region
+// replication.
+//
+// Anti-entropy is handled here, outside the relay. Its request and response each carry summaries of the sender's
+// keys (p.entries). The receiver compares them with its own keys, and tells its relay which ones to send again.
+func (w *simulation) receive(l *leader, p *packet) {
 	from := regionNames[p.from]
-	// Anti-entropy: a request and its response each carry the sender's key summaries (entries).
-	if m, ok := p.event.(*relay.Message); ok && m.Body == (relay.Compare{}) {
-		ownSummaries := l.describe(from)
-		mismatches := l.compared(from, p.entries)
-		w.stepRelay(l, relay.PeerSeen{From: from, Life: m.Life}, mismatches) // a life is a recovery epoch
+	if m, ok := p.event.(*relay.Message); ok && m.Body == (relay.Compare{}) { // an anti-entropy request
+		ownSummaries := l.summariesFor(from)
+		mismatches := l.keysToResend(from, p.entries)
+		// The relay does not see the request, but must still learn the sender's life (recovery epoch).
+		w.stepRelay(l, relay.PeerSeen{From: from, Life: m.Life}, mismatches)
 		response := &relay.Answer{From: regionNames[p.to], To: from, Life: l.life, ID: m.ID}
 		w.send(int(p.to), packet{event: response, compares: true, entries: ownSummaries}, from)
 		return
 	}
-	if p.compares { // the response
-		w.stepRelay(l, l.compared(from, p.entries), p.event)
+	if p.compares { // an anti-entropy response
+		w.stepRelay(l, l.keysToResend(from, p.entries), p.event)
 		return
 	}
 	w.stepRelay(l, p.event)
@@ -156,7 +164,7 @@ func (w *simulation) stepRelay(l *leader, events ...relay.Event) {
 	}
 	work := l.relay.Step(w.clock, events...)
 	l.changedKeys = l.changedKeys[:0]
-	l.wake = work.Wake
+	l.wake = work.Wake   // when the relay's next timer is due
 	const maxSpins = 100 // consecutive steps that request an immediate wakeup
 	l.spins++
 	if l.wake > w.clock {
@@ -170,7 +178,7 @@ func (w *simulation) stepRelay(l *leader, events ...relay.Event) {
 		w.sendMessage(l, m)
 	}
 	for _, a := range work.Answers {
-		if a.Record != nil {
+		if a.Record != nil { // as a random fault, simulate key material that the receiver cannot decrypt
 			a.Record = w.maybeStripMaterial(a.Record)
 		}
 		if a.Code == relay.Refused { // the request was sent before its sender lost part of its log
@@ -179,7 +187,7 @@ func (w *simulation) stepRelay(l *leader, events ...relay.Event) {
 		w.traceResponse(a)
 		w.send(l.r, packet{event: a}, a.To)
 	}
-	for _, p := range work.Proposals {
+	for _, p := range work.Proposals { // each reaches the Region's own log after a simulated commit delay
 		w.post(packet{to: int8(l.r), localLeader: l, proposal: p}, w.logDelay())
 	}
 }
@@ -191,7 +199,7 @@ func (w *simulation) sendMessage(l *leader, m *relay.Message) {
 	var p packet
 	switch body := m.Body.(type) {
 	case relay.Compare: // an anti-entropy request, which carries the sender's key summaries
-		p.compares, p.entries = true, l.describe(m.To)
+		p.compares, p.entries = true, l.summariesFor(m.To)
 	case *family.ReceiveRecord:
 		m.Body = w.maybeStripMaterial(body)
 	case *family.ReceiveStatus:

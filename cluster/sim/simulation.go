@@ -88,12 +88,12 @@ func newSimulation(o Options) *simulation {
 // is empty and has no faults, and the seed picks the kinds of faults that the run will inject.
 func (w *simulation) reset(seed uint64) {
 	w.seed = seed
-	w.now = epochMillis
+	w.now = epochMillis // the clock of key rotations and deletions
 	w.ticks = 0
 	w.step = 0
-	w.materials = 0
+	w.materials = 0 // counts the key materials generated
 	w.failure = nil
-	w.converging = false
+	w.converging = false // set in the run's final phase, which waits for the Regions to agree
 	w.pcg.Seed(seed, 42) // the source of w.rng; the second value is arbitrary
 
 	w.regions = [regionCount]region{}
@@ -102,16 +102,16 @@ func (w *simulation) reset(seed uint64) {
 	}
 
 	// The network, with its faults and counters.
-	w.links = w.links[:0]
-	w.brokerSnapshot = w.brokerSnapshot[:0]
+	w.net = w.net[:0]                       // packets in flight
+	w.clock = 0                             // the clock of packets and replication timers
+	w.posted = 0                            // counts packets, to order those that are due at the same time
+	w.sent = 0                              // counts replication messages
+	w.events = 0                            // counts committed events
+	w.links = w.links[:0]                   // queued partitions and heals
+	w.brokerSnapshot = w.brokerSnapshot[:0] // earlier messages, which a fault can deliver again
+	w.busyLeader = nil                      // a leader that defers all new replicas
 	w.cut = [regionCount][regionCount]bool{}
-	w.net = w.net[:0]
-	w.clock = 0
-	w.posted = 0
-	w.sent = 0
-	w.events = 0
 	w.paused = [regionCount][regionCount]bool{}
-	w.busyLeader = nil
 	w.nextSendAt = [regionCount][regionCount]time.Duration{}
 
 	w.faultProfile = w.randomProfile()
@@ -238,10 +238,10 @@ func (w *simulation) apply(r, k int, c family.Command) error {
 		w.elect(r)
 		return errLost
 	}
-	w.evolve(r, k, events) // the commit
-	w.regions[r].keys[k].changed = w.now
-	keyID := string(rune('0' + k))
-	w.options.Watch.Decided(regionNames[r], w.now, keyID, c, events)
+	w.evolve(r, k, events)                                           // the commit
+	w.regions[r].keys[k].changed = w.now                             // the start of any simulated replication delay
+	keyID := string(rune('0' + k))                                   // a key's ID is its index, as one digit
+	w.options.Watch.Decided(regionNames[r], w.now, keyID, c, events) // informs the caller's observer
 	w.check(r, k, c, events)
 	if leaderFails {
 		w.count("fault: leader lost, applied")

@@ -93,11 +93,12 @@ func (c *Config) Parse(args []string) error {
 
 // load validates the configuration and fills in its defaults.
 func (c *Config) load() (err error) {
+	// Without a list of Regions, start any Region when a request first needs it.
 	c.OnDemand = c.OnDemand || len(c.Regions) == 0
 	if err := c.Load(); err != nil { // the flags shared with `meridian up`
 		return err
 	}
-	c.Fixed, err = cluster.ParseFixed(c.clock, c.ids)
+	c.Fixed, err = cluster.ParseFixed(c.clock, c.ids) // a fixed clock and a seed for IDs, for deterministic runs
 	if err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
@@ -108,18 +109,14 @@ func (c *Config) load() (err error) {
 	c.Nodes = max(c.Nodes, 1)
 	c.Fleeting = c.Dir == "" // an in-memory cluster ends with this process
 	c.Exclusive = true       // fail if another process is running the cluster
-	// Port 0 means the stored port of an existing cluster, or any free port (AnyPort) for a new one.
-	keepsPort := c.Dir != "" && datadir.Exists(layout.Dir(c.Dir).ClusterFile())
-	if !c.AnyPort && !keepsPort {
-		c.Port = cmp.Or(c.Port, c.DefaultPort)
-	}
-	c.AnyPort = c.Port == 0
-	if c.Listen == nil { // a server is never exposed unless this start asks for it
+	c.choosePort()
+	if c.Listen == nil { // listen on loopback, even if an earlier start stored another address
 		c.Listen = new(cluster.DefaultHost)
-		c.formerListen = storedListen(c.Dir) // for the warning that this start replaces it
+		c.formerListen = storedListen(c.Dir) // for a warning that the address changes
 	}
-	c.Door.Near = new(forward.LocalNodes) // lets the gateway reach the nodes without a socket
-	if c.WaitForReplicas {
+	// Door configures the gateway, which reaches the nodes in this process without a socket.
+	c.Door.Near = new(forward.LocalNodes)
+	if c.WaitForReplicas { // delay ReplicateKey's response until the replica is usable
 		c.Door.Intercept = c.waitForReplicas
 	}
 	if c.Output == nil {
@@ -132,6 +129,16 @@ func (c *Config) load() (err error) {
 		c.RunNode = RunNode(func(*node.Config) {})
 	}
 	return nil
+}
+
+// choosePort gives a new cluster DefaultPort, unless the flags ask for a specific port or for any free one.
+// A port that stays 0 means the stored port of an existing cluster, or any free port for a new one.
+func (c *Config) choosePort() {
+	clusterExists := c.Dir != "" && datadir.Exists(layout.Dir(c.Dir).ClusterFile())
+	if !c.AnyPort && !clusterExists {
+		c.Port = cmp.Or(c.Port, c.DefaultPort)
+	}
+	c.AnyPort = c.Port == 0
 }
 
 // storedListen returns the --listen address of the cluster in dir, if that is not the default.
@@ -156,8 +163,9 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 	// All nodes share one pool of pregenerated RSA keys, which outlives resets and outages.
 	var shared node.Machine
 	releaseKeys := shared.ShareKeyPool()
-	// inprocess.Start calls prepare once per attempt. These two hold the results of the latest call.
-	var baseMachine node.Machine
+	// prepare creates or opens the data directory. inprocess.Start calls it once per attempt to start, and
+	// these two variables hold the results of the latest call.
+	var baseMachine node.Machine // the network and key pool that all nodes get
 	var prepared *cluster.Cluster
 	prepare := func(dataDir string) (*cluster.Cluster, error) {
 		dir, err := client.CanonicalDir(dataDir)
@@ -166,6 +174,7 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 		}
 		baseMachine = c.machine(dir)
 		baseMachine.Generator = shared.Generator
+		// program says how to reach the nodes: their network, and the list of those in this process (Near).
 		program := process.Program{Network: baseMachine.Network, Near: baseMachine.Near}
 		prepared, err = cluster.Prepare(dataDir, c.Options, program, c.Note)
 		return prepared, err
@@ -173,13 +182,13 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 	var ids idSources // generators of reproducible IDs, for --fixed-ids
 	o := inprocess.Options{
 		Folder:   c.Dir,
-		Door:     c.Door,
+		Door:     c.Door, // the gateway's configuration
 		Console:  c.Console,
-		OnDemand: c.OnDemand,
-		Maintain: true,
+		OnDemand: c.OnDemand, // start a Region when a request first needs it
+		Maintain: true,       // run a supervisor's background work, such as scheduled backups
 		Log:      c.logger,
-		Prepared: c.prepared,
-		Fill:     c.Finish,
+		Prepared: c.prepared, // applies the remaining flags, before any node starts
+		Fill:     c.Finish,   // creates the seed file's keys, before any client is served
 		Closed:   releaseKeys,
 		Run: func(ctx context.Context, dir layout.Dir, name string, log *slog.Logger) error {
 			drawID, err := ids.forNode(dir, name)
@@ -191,7 +200,7 @@ func Start(ctx context.Context, c *Config) (*inprocess.Cluster, error) {
 			return c.RunNode(ctx, dir, name, machine, log)
 		},
 	}
-	if c.Seeds != nil {
+	if c.Seeds != nil { // the Regions of the seed file's keys must be started before Fill
 		o.FillRegions = c.Seeds.Regions
 	}
 	server, err := inprocess.Start(ctx, prepare, o)

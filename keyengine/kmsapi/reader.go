@@ -228,7 +228,7 @@ func (r *reader) text() ([]byte, bool) {
 			return s, true
 		case c == '\\':
 			return r.escapedText(start)
-		case c < 0x20:
+		case c < 0x20: // JSON requires control characters to be escaped
 			r.malformed()
 			return nil, false
 		}
@@ -242,7 +242,9 @@ func (r *reader) text() ([]byte, bool) {
 // whole string. The string's content begins at offset start, and r.pos is at its first backslash. If
 // the string is invalid, escapedText records the error in r and returns false.
 func (r *reader) escapedText(start int) ([]byte, bool) {
-	s := append(make([]byte, 0, 2*(r.pos-start)+16), r.data[start:r.pos]...)
+	beforeEscape := r.data[start:r.pos]
+	estimatedSize := 2*len(beforeEscape) + 16 // only a guess, to avoid most reallocations
+	s := append(make([]byte, 0, estimatedSize), beforeEscape...)
 	for r.pos < len(r.data) {
 		c := r.data[r.pos]
 		switch {

@@ -73,9 +73,9 @@ type Directive struct {
 // stalePrefix starts the header value that holds Probe, Before and Lag.
 const stalePrefix = "stale-query="
 
-// Header encodes d as the values of the request ID header: requestID, then a URL query with the
-// injected fault and authentication fields, then JSON with the stale-read fields. The last two are
-// omitted if unused.
+// Header encodes d, the gateway's instructions to a node for one request, as the values of the request ID
+// header: requestID, then a URL query with the injected fault and authentication fields, then JSON with the
+// stale-read fields. The last two are omitted if unused.
 //
 // The order and encoding are frozen, because a gateway and a node can be of different releases: a node
 // that did not recognize d.Probe, which only asks for the possible stale responses, would execute the
@@ -83,25 +83,28 @@ const stalePrefix = "stale-query="
 func (d Directive) Header(requestID string) []string {
 	values := []string{requestID}
 	if d.Effect != "" || d.DryRun || d.Authenticate || d.Via.Service != "" {
-		v := url.Values{"effect": {d.Effect}}
-		if d.DryRun { // signaled by the presence of "code", even if it is empty
+		v := url.Values{"effect": {d.Effect}} // the fault's name, for the audit log
+		// In a dry run, the node does not execute the request, and audits it as failed with this error, if any.
+		// The presence of "code" signals a dry run, even if it is empty.
+		if d.DryRun {
 			v.Set("code", d.Code)
 			v.Set("message", d.Message)
 		}
 		if d.Status != 0 {
 			v.Set("status", strconv.Itoa(d.Status))
 		}
-		if d.Authenticate {
+		if d.Authenticate { // the node only verifies the request's signature
 			v.Set("authenticate", "")
 		}
-		if d.Via.Service != "" {
+		if d.Via.Service != "" { // another AWS service sends the request, for the caller or as itself
 			v.Set("via", d.Via.Service)
 			v.Set("as-service", strconv.FormatBool(d.Via.AsService))
 		}
 		values = append(values, v.Encode())
 	}
-	if d.Probe || d.Before != 0 || d.Lag != 0 {
-		query, _ := json.Marshal(d) // encodes only these three fields, and cannot fail
+	readsPastState := d.Before != 0 || d.Lag != 0 // selected by log position or by age
+	if d.Probe || readsPastState {
+		query, _ := json.Marshal(d) // encodes only Probe, Before and Lag, and cannot fail
 		values = append(values, stalePrefix+string(query))
 	}
 	return values

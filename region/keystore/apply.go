@@ -71,7 +71,7 @@ func (b *batch) apply(d Domain, e eventlog.Entry) error {
 		return fmt.Errorf("entry's term is lower than the applied term %d", b.meta.Term)
 	}
 	b.meta.Index, b.meta.Term = e.Index, e.Term
-	if e.Data == nil {
+	if e.Data == nil { // an entry without a log record only advances the Raft position
 		return nil
 	}
 	raw, materials, err := d.Split(e.Data)
@@ -250,8 +250,10 @@ func (w *writer) secret(key []byte) (value []byte, ok bool) {
 	return w.Get(key)
 }
 
-// flush moves the changed rows from the overlay into the Pebble batch and updates the state digest.
-// For Config.OnApply, it also lists the changed rows other than key material in w.changed and, if
+// flush moves the row changes that w has buffered for one log record into the Pebble batch. It also updates
+// the state digest, a hash over the state's rows by which nodes detect that they have diverged.
+//
+// For the Config.OnApply callback, it lists the changed rows other than key material in w.changed and, if
 // w.beforeImages is set, their old values in w.previous.
 func (w *writer) flush() {
 	for key := range w.Touched() {
@@ -260,10 +262,11 @@ func (w *writer) flush() {
 		if had == exists && bytes.Equal(old, value) {
 			continue
 		}
-		if had && hasPrefixIn(digested, key) {
+		inDigest := hasPrefixIn(digested, key) // a row's first byte is its type, and the digest covers only some
+		if had && inDigest {
 			w.digest.Sub(key, old)
 		}
-		if exists && hasPrefixIn(digested, key) {
+		if exists && inDigest {
 			w.digest.Add(key, value)
 		}
 		if exists {
@@ -271,7 +274,7 @@ func (w *writer) flush() {
 		} else {
 			w.remove(key)
 		}
-		if key[0] == secrets {
+		if isKeyMaterial := key[0] == secrets; isKeyMaterial {
 			continue
 		}
 		w.changed = append(w.changed, key)

@@ -133,7 +133,9 @@ func (s *Store) load() error {
 	if name == "" {
 		return s.create()
 	}
-	unflushed, err := s.dir.walBytes(name) // first, because opening the database discards the WAL files
+	// The size of the write-ahead log (WAL) tells validate how far back to look for lost writes. Measure it
+	// first, because opening the database discards the WAL files.
+	unflushed, err := s.dir.walBytes(name)
 	if err != nil {
 		return err
 	}

@@ -92,13 +92,15 @@ func Rewrite(in io.Reader, scratch string, o RewriteOptions, out io.Writer) (don
 		return Rewritten{}, fmt.Errorf("rewrite state: %w", err)
 	}
 	defer os.RemoveAll(scratch) // best-effort cleanup
-	// Pebble panics or hangs on a full disk. files records the first failure of a write or of o.Check,
-	// so that the rewrite can return it instead.
+	// Pebble panics or hangs if a write fails, as on a full disk. It therefore gets a file system that keeps only
+	// SSTables on the disk, and falls back to memory. files records the first failure of a write or of the
+	// caller's o.Check, which can abort the rewrite. The wrappers around in and out then fail too.
 	files := &scratchFS{FS: vfs.NewMem(), disk: vfs.Default, check: o.Check}
 	if o.Check == nil {
 		files.check = func() error { return nil }
 	}
-	w := rewriter{options: o, files: files, head: newQueueHead(o.Domain)}
+	scanCache := newQueueHead(o.Domain) // only speeds up the replay
+	w := rewriter{options: o, files: files, head: scanCache}
 	if err := w.run(checkedReader{in, files}, scratch, checkedWriter{out, files}); err != nil {
 		if first := files.failed.Load(); first != nil { // err may describe it as a damaged stream
 			err = *first
@@ -125,7 +127,8 @@ func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) 
 	if err != nil {
 		return err
 	}
-	if err := checkLevel(w.options.Domain, stream.header.Feature); err != nil {
+	formatVersion := stream.header.Feature
+	if err := checkLevel(w.options.Domain, formatVersion); err != nil { // rejects a snapshot of a newer release
 		return err
 	}
 	for name, db := range map[string]**pebble.DB{"old": &w.old, "new": &w.new} {
@@ -138,17 +141,20 @@ func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) 
 	if err := fill(w.old, stream, pebble.NoSync); err != nil {
 		return fmt.Errorf("in the frame at byte %d: %w", stream.at, err)
 	}
-	w.From = stream.header.Meta
-	w.initMeta()
+	w.From = stream.header.Meta // the input's metadata
+	w.initMeta()                // the output's
+	// A replay starts at the first log record, which may have been moved to an archive. The latest state can
+	// be copied instead, so that restoring it does not depend on the archive.
 	rebuild := w.replay
-	wantsLatest := w.options.Seq == 0 && w.options.At == 0
-	if wantsLatest && w.From.Archived.Seq > 0 { // unlike a replay, copying does not need the archive
+	wantsLatest := w.options.Seq == 0 && w.options.At == 0 // no restore point, by sequence number or by time
+	partlyArchived := w.From.Archived.Seq > 0
+	if wantsLatest && partlyArchived {
 		rebuild = w.copyRows
 	}
 	if err := rebuild(); err != nil {
 		return err
 	}
-	if err := w.copySecrets(); err != nil {
+	if err := w.copySecrets(); err != nil { // key material is not in the log records
 		return err
 	}
 	if o := w.options; o.Look != nil { // lets the caller inspect the rebuilt state
@@ -200,13 +206,17 @@ func (w *rewriter) copyRows() error {
 
 // replay applies the log records up to the restore point to the new database. The restore point is a
 // last sequence number (Seq), a last time (At) or both; zero means no limit.
+//
+// w.From is the position of the input snapshot, and w.Meta that of the new database, which each record advances.
 func (w *rewriter) replay() error {
 	o := w.options
-	for e, err := range (reader{w.old, panicOnRead}).history(w.From, o.Past, 1) {
+	const firstSeq = 1
+	input, archive := reader{w.old, panicOnRead}, o.Past
+	for e, err := range input.history(w.From, archive, firstSeq) { // archived records first, then retained ones
 		if err != nil {
 			return fmt.Errorf("replaying to the restore point requires the complete event log: %w", err)
 		}
-		if err := w.files.err(); err != nil {
+		if err := w.files.err(); err != nil { // a failed disk write, which is hidden from Pebble
 			return err
 		}
 		record, err := o.Domain.Decode(e.Record)
@@ -217,12 +227,12 @@ func (w *rewriter) replay() error {
 		if pastRestorePoint {
 			break
 		}
-		if err := w.evolve(e, record); err != nil {
+		if err := w.evolve(e, record); err != nil { // applies the record
 			return fmt.Errorf("record %d: %w", e.Seq, err)
 		}
 	}
 	switch {
-	case o.Seq > w.Meta.Seq && o.At == 0:
+	case o.Seq > w.Meta.Seq && o.At == 0: // with a time limit too, stopping before o.Seq is no error
 		return fmt.Errorf("the event log ends with record %d, before the requested record %d", w.Meta.Seq, o.Seq)
 	case w.Meta.Seq == w.From.Seq: // all records were replayed; include the empty Raft entries after them
 		w.Meta.Index, w.Meta.Term = w.From.Index, w.From.Term

@@ -123,10 +123,11 @@ type streamReader struct {
 	at     int64  // byte offset of the current frame, for error messages
 }
 
-// newStreamReader checks the stream's magic string against want and reads the header frame.
+// newStreamReader reads the start of a snapshot: a magic string, which must be want, one byte with the format
+// version, and the header frame. The reader keeps a running checksum (sum), and its offset for error messages (at).
 func newStreamReader(r io.Reader, want string) (*streamReader, error) {
 	s := &streamReader{r: bufio.NewReaderSize(r, 64<<10), sum: sha256.New()}
-	magic := make([]byte, len(want)+1)
+	magic := make([]byte, len(want)+1) // including the version byte
 	if _, err := io.ReadFull(s.r, magic); err != nil {
 		return nil, fmt.Errorf("read snapshot magic: %w", noEOF(err))
 	}
@@ -135,7 +136,8 @@ func newStreamReader(r io.Reader, want string) (*streamReader, error) {
 	if !bytes.HasPrefix(magic, []byte(want)) {
 		return nil, fmt.Errorf("wrong file type: magic is %q, expected %s", magic[:len(want)], want)
 	}
-	if err := format.Check("the snapshot", magic[len(want)], Format); err != nil {
+	version := magic[len(want)]
+	if err := format.Check("the snapshot", version, Format); err != nil {
 		return nil, err
 	}
 	kind, payload, err := s.frame()

@@ -50,7 +50,8 @@ func (t *token) use(
 	if err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_CRYPTOKI_ALREADY_INITIALIZED)) {
 		return fmt.Errorf("initialize %s: %w", t.Module, err)
 	}
-	slots, err := module.GetSlotList(true)
+	const onlyWithToken = true
+	slots, err := module.GetSlotList(onlyWithToken)
 	if err != nil {
 		return fmt.Errorf("list the tokens of %s: %w", t.Module, err)
 	}

@@ -111,10 +111,7 @@ func errorResponse(err *kmsapi.Error) Response {
 func (r *region) command(c Call) keyengine.Command {
 	id := new(keyID)
 	imported := family.MaterialID{c.material}
-	// Derive the ID of generated key material from where and when it is generated, so that equal
-	// histories give equal states.
-	generation := len(r.key.Shared.Materials) + 1
-	generated := keyengine.NewMaterial{ID: family.MaterialID{byte(generation), byte(r.index), byte(r.life)}}
+	generated := r.nextMaterial()
 	switch c.Operation {
 	case Create:
 		request := &kmsapi.CreateKeyRequest{MultiRegion: new(true)}
@@ -125,6 +122,7 @@ func (r *region) command(c Call) keyengine.Command {
 		return keyengine.CreateKey{Request: request, KeyID: keyID}
 	case Update:
 		request := &kmsapi.UpdatePrimaryRegionRequest{KeyId: id, PrimaryRegion: &c.Target}
+		// Agreed means that the target Region, when asked in advance, said that it would take the role.
 		return keyengine.UpdatePrimaryRegion{Request: request, Agreed: c.agreed}
 	case Replicate:
 		return keyengine.ReplicateKey{Request: &kmsapi.ReplicateKeyRequest{KeyId: id, ReplicaRegion: &c.Target}}
@@ -138,7 +136,7 @@ func (r *region) command(c Call) keyengine.Command {
 		return keyengine.EnableKey{Request: &kmsapi.EnableKeyRequest{KeyId: id}}
 	case Rotate:
 		return keyengine.RotateKeyOnDemand{Request: &kmsapi.RotateKeyOnDemandRequest{KeyId: id}, Material: generated}
-	case rotateSlowly:
+	case rotateSlowly: // stays in progress until the model fires its timer for handoffTimeout
 		return keyengine.RotateKeyOnDemand{
 			Request:  &kmsapi.RotateKeyOnDemandRequest{KeyId: id},
 			Material: generated,
@@ -148,19 +146,30 @@ func (r *region) command(c Call) keyengine.Command {
 		request := &kmsapi.ImportKeyMaterialRequest{
 			KeyId: id, ExpirationModel: new(kmsapi.ExpirationModelType("KEY_MATERIAL_DOES_NOT_EXPIRE")),
 		}
-		if !slices.ContainsFunc(r.key.Shared.Materials, func(m family.Material) bool { return m.ID == imported }) {
+		isReimport := slices.ContainsFunc(r.key.Shared.Materials, func(m family.Material) bool {
+			return m.ID == imported
+		})
+		if !isReimport {
 			request.ImportType = new(kmsapi.ImportType("NEW_KEY_MATERIAL"))
 		}
 		return keyengine.ImportKeyMaterial{Request: request, Material: keyengine.NewMaterial{ID: imported}}
 	case deleteMaterial:
 		request := &kmsapi.DeleteImportedKeyMaterialRequest{KeyId: id, KeyMaterialId: new(imported.String())}
 		return keyengine.DeleteImportedKeyMaterial{Request: request}
-	case fence:
+	case fence: // an operator declares the target Region permanently lost
 		return keyengine.FenceLost{Ref: keyRef(), Region: c.Target}
-	case promote:
+	case promote: // an operator makes this replica the primary, without the old primary's consent
 		return keyengine.ForcePromote{Ref: keyRef()}
 	}
 	panic("modelcheck: unsupported operation " + c.Operation)
+}
+
+// nextMaterial returns the key material that r would generate next. Its ID is not random, so that equal
+// histories give equal states. It includes r's life, a counter that increases at each restore from a
+// backup, so that a restored Region does not repeat an ID.
+func (r *region) nextMaterial() keyengine.NewMaterial {
+	generation := len(r.key.Shared.Materials) + 1
+	return keyengine.NewMaterial{ID: family.MaterialID{byte(generation), byte(r.index), byte(r.life)}}
 }
 
 // call returns the transition that c causes in r.

@@ -90,38 +90,46 @@ func (r *region) outbox(peer int, compared *region) []*message {
 
 // drainRelay gives events to a new relay (cross-Region replicator) of r, and returns every message that it
 // then sends to a peer. The relay has one message per key in flight at a time, so drainRelay fakes the
-// peer's acknowledgment of each update to obtain the next. Probes and queries get none, so a query comes
-// last.
+// peer's acknowledgment of each update to obtain the next.
 func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 	peerName := r.model.names[peer]
 	state := relayState{r}
 	leader := r.newRelay(peer, state)
+	wasRestored := r.life > 1 // a Region's life starts at 1, and increases at each restore from a backup
 	for len(events) > 0 {
 		work := leader.Step(relayTime, events...)
 		events = nil
 		for _, m := range work.Messages {
-			_, isProbe := m.Body.(relay.Probe)
-			// A probe matters only for announcing a new life (recovery epoch), and every peer knows of life 1.
-			if isProbe && r.life <= 1 {
-				continue
+			switch m.Body.(type) {
+			case relay.Probe: // a heartbeat, which matters only if it announces a restore
+				if wasRestored {
+					all = append(all, r.model.request(*m))
+				}
+			case relay.Question: // asks the peer for what a restore has lost, so its response cannot be faked
+				all = append(all, r.model.request(*m))
+			default: // an update
+				all = append(all, r.model.updateVariants(*m)...)
+				ack := &relay.Answer{
+					From: peerName, ID: m.ID, Life: state.Life(peerName), Version: r.key.Shared.Version,
+				}
+				events = append(events, ack)
 			}
-			all = append(all, r.model.request(*m))
-			if _, isQuery := m.Body.(relay.Question); isQuery || isProbe {
-				continue
-			}
-			if record, ok := m.Body.(*family.ReceiveRecord); ok && len(record.Carried) > 0 {
-				// The key record may also arrive without its key material.
-				bareRecord := *record
-				bareRecord.Carried = nil
-				bare := *m
-				bare.Body = &bareRecord
-				all = append(all, r.model.request(bare))
-			}
-			ack := &relay.Answer{From: peerName, ID: m.ID, Life: state.Life(peerName), Version: r.key.Shared.Version}
-			events = append(events, ack)
 		}
 	}
 	return all
+}
+
+// updateVariants returns the forms in which an update can arrive: as it was sent and, for a key record
+// that carries key material, also without the material.
+func (m *model) updateVariants(update relay.Message) []*message {
+	variants := []*message{m.request(update)}
+	if record, ok := update.Body.(*family.ReceiveRecord); ok && len(record.Carried) > 0 {
+		bare := *record
+		bare.Carried = nil
+		update.Body = &bare
+		variants = append(variants, m.request(update))
+	}
+	return variants
 }
 
 func (r *region) families(yield func(keyengine.Ref, *family.MemberState) bool) {
@@ -153,13 +161,30 @@ func (r *region) deny(m *message) *transition {
 	return r.denials[m]
 }
 
-// receive models the arrival of message m in Region r. m is a peer's request or, if m.response is set, the
-// peer's response to a request of r. A new relay (the production code for cross-Region replication) handles
-// it, and the key engine runs the commands that the relay proposes.
-//
-// It returns the first transition that changes r's state (t.to != nil). m stays in the network, so a later
-// delivery does the rest. If nothing changes, the transition holds the messages that r sends in reply.
+// receive models the arrival of message m in Region r, which its relay (the cross-Region replicator) sees
+// through state. It returns the first transition that changes r (t.to != nil). If nothing changes, the
+// transition holds the messages that r sends in reply.
 func (r *region) receive(m *message, state relay.State) *transition {
+	viaRelay := r.passToRelay(m, state)
+	if viaRelay.to != nil {
+		return viaRelay
+	}
+	// The relay drops a key record (the key's replicated state) that it finds useless. In production it may
+	// judge by an older state than the engine has when the record commits, so the engine must be safe without
+	// that filter. Check that by also proposing the record directly.
+	if record, ok := m.request.Body.(*family.ReceiveRecord); ok && m.response == nil {
+		sender := keyengine.Sender{Region: m.request.From, Life: m.request.Life}
+		if t := r.propose(&relay.Proposal{Command: *record, By: sender}); t.to != nil {
+			return t
+		}
+	}
+	return viaRelay
+}
+
+// passToRelay gives m, a peer's request or response, to a new relay (cross-Region replicator) of r, and runs
+// the commands that the relay proposes. It returns the first transition that changes r. m stays in the
+// network, so a later delivery does the rest. If nothing changes, the transition holds r's replies.
+func (r *region) passToRelay(m *message, state relay.State) *transition {
 	isResponse := m.response != nil
 	leader := r.newRelay(m.from, state)
 	events := []relay.Event{new(m.request)}
@@ -167,7 +192,7 @@ func (r *region) receive(m *message, state relay.State) *transition {
 		leader.Track(m.request) // the new relay must believe that it sent the request
 		events = []relay.Event{m.response}
 	}
-	unchanged := new(transition)
+	var replies []*message
 	for len(events) > 0 {
 		work := leader.Step(relayTime, events...)
 		events = nil
@@ -178,25 +203,17 @@ func (r *region) receive(m *message, state relay.State) *transition {
 			events = append(events, p.Outcome(nil)) // tells the relay that p ran without an error
 		}
 		for _, a := range work.Answers {
-			unchanged.sends = append(unchanged.sends, r.responses(m, a)...)
+			replies = append(replies, r.responses(m, a)...)
 		}
+		// A response may show that the peer lacks the key's latest state, which the relay then sends. The
+		// search gets all other requests from r.outbox.
 		for _, next := range work.Messages {
 			if _, isRecord := next.Body.(*family.ReceiveRecord); isRecord && isResponse {
-				// The response may have shown that the peer lacks this key record (the key's replicated state).
-				unchanged.sends = append(unchanged.sends, r.model.request(*next))
+				replies = append(replies, r.model.request(*next))
 			}
 		}
 	}
-	// The relay drops a key record that it finds useless. In production it may judge by an older state than
-	// the engine has when the record commits, so the engine must be safe without that filter. Check that
-	// by also proposing the record directly.
-	if record, ok := m.request.Body.(*family.ReceiveRecord); ok && !isResponse {
-		sender := keyengine.Sender{Region: m.request.From, Life: m.request.Life}
-		if t := r.propose(&relay.Proposal{Command: *record, By: sender}); t.to != nil {
-			return t
-		}
-	}
-	return unchanged
+	return &transition{sends: replies}
 }
 
 func (r *region) propose(p *relay.Proposal) *transition {

@@ -124,15 +124,15 @@ func (m *model) intern(index int, store rows.Reader) *region {
 }
 
 // decide runs a command through the key engine, at the model's fixed time now plus after. It leaves r
-// unchanged, and returns the response, the key's events and the successor state, which is nil if the
-// command is rejected or changes nothing.
+// unchanged, and returns the response, the key's events and the successor state (t.to), which is nil if
+// the command is rejected or changes nothing.
 func (r *region) decide(c keyengine.Command, after time.Duration) *transition {
 	facts := keyengine.Facts{
 		Now:            now + after.Milliseconds(),
 		Caller:         kmsapi.Principal{Account: account},
 		HandoffTimeout: handoffTimeout.Milliseconds(),
 		Regions:        r.model.names,
-		SameBinary:     true,
+		SameBinary:     true, // the model has no Regions that run an older release
 	}
 	d, err := keyengine.Decide(r.view, facts, c)
 	t := &transition{operation: c.Operation()}
@@ -140,6 +140,7 @@ func (r *region) decide(c keyengine.Command, after time.Duration) *transition {
 		t.response = errorResponse(apiErr)
 		return t
 	}
+	// Of the successful responses, only this one has a field that a race can affect.
 	if reply, ok := d.Reply.(*kmsapi.ScheduleKeyDeletionResponse); ok {
 		t.response.KeyState = string(*reply.KeyState)
 	}
@@ -147,10 +148,11 @@ func (r *region) decide(c keyengine.Command, after time.Duration) *transition {
 		return t
 	}
 	for _, e := range d.Events {
-		if e, ok := e.(keyengine.FamilyEvent); ok {
+		if e, ok := e.(keyengine.FamilyEvent); ok { // an event of the key's lifecycle state machine
 			t.events = append(t.events, e.Event)
 		}
 	}
+	// d.Changes shows the Region's rows after the events. intern returns the same pointer for equal states.
 	if to := r.model.intern(r.index, d.Changes); to != r {
 		t.to = to
 	}

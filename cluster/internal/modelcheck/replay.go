@@ -146,7 +146,7 @@ func (x *search) replayCall(p *replay, i int) []*replay {
 	if p.mode != paused && x.needsPrecheck(&p.regions, c) {
 		accepted, rejection := x.precheck(&p.regions, c)
 		withPrecheck.transition = cmp.Or(rejection, source.call(c.withAgreement(accepted)))
-		withPrecheck.prechecked = rejection != nil
+		withPrecheck.precheckRejected = rejection != nil
 	}
 	next := p.next(costStep)
 	next.hold()
@@ -225,24 +225,37 @@ func (x *search) replayAppearance(p *replay, from, to int) *replay {
 	return next
 }
 
-// replayConverge extends schedule p by a step that stops holding back replication and delivers messages
-// until the Regions converge. The step includes the scenario lines that do so on a real cluster. It
-// returns nil if p holds nothing back.
+// replayConverge extends schedule p by a step in which replication runs freely until the Regions converge.
+// It returns nil if p neither delays nor pauses replication, because they have then converged already.
 func (x *search) replayConverge(p *replay) *replay {
 	if p.mode == flowing {
 		return nil
 	}
+	next := p.next(costConverge) // the search prefers the schedule with the lowest total cost
+	events := x.deliverAll(next)
+	next.mode, next.trace = flowing, "the Regions converge"+eventNames(events)
+
+	// The scenario lines that have the same effect on a real cluster.
+	next.emit("lag instant") // removes the replication delay
+	if p.mode == paused {
+		next.emit("sync resume")
+	}
+	next.emit("wait until converged")
+	return next
+}
+
+// deliverAll delivers messages in p until none changes a Region, and adds the deliveries to p's last step.
+// It returns the resulting events that are worth showing in a trace.
+func (x *search) deliverAll(p *replay) (events []family.Event) {
 	const skipNoRegion = -1
-	next := p.next(costConverge)
-	var events []family.Event
 	for {
-		delivery := x.nextDeliveryEdge(&next.regions, skipNoRegion)
+		delivery := x.nextDeliveryEdge(&p.regions, skipNoRegion)
 		t := delivery.transition
 		if t == nil {
-			break
+			return events
 		}
-		next.regions[t.to.index] = t.to
-		next.edges = append(next.edges, delivery)
+		p.regions[t.to.index] = t.to
+		p.edges = append(p.edges, delivery)
 		for _, e := range t.events {
 			switch e.(type) {
 			case family.RecordAccepted, family.StatusReceived: // too frequent to be informative
@@ -251,13 +264,6 @@ func (x *search) replayConverge(p *replay) *replay {
 			}
 		}
 	}
-	next.mode, next.trace = flowing, "the Regions converge"+eventNames(events)
-	next.emit("lag instant")
-	if p.mode == paused {
-		next.emit("sync resume")
-	}
-	next.emit("wait until converged")
-	return next
 }
 
 // fireAll fires a timer in every Region in which it has an effect.
@@ -326,28 +332,38 @@ func requestLines(c Call, r Response) []string {
 	return lines
 }
 
-// export fills in outcome o from the schedule whose final step is last. Besides the trace, it writes
-// o.Scenario: a script that makes the setup calls, replays the steps and waits for the expected key state
-// in each Region.
+// export fills in outcome o from the schedule whose final step is last. This replaces the trace from the
+// exhaustive search with one that a scenario can reproduce, and adds that scenario.
 func (x *search) export(o *Outcome, last *replay) {
-	var steps []*replay
+	var schedule []*replay
 	for p := last; p.parent != nil; p = p.parent {
-		steps = append(steps, p)
+		schedule = append(schedule, p)
 	}
-	lines := []string{"title Race outcome: " + o.Text, "regions " + strings.Join(x.Regions, " "), ""}
-	for _, c := range x.Setup {
-		lines = append(lines, requestLines(c, Response{})...)
-		lines = append(lines, "wait until converged")
-	}
-	o.Responses = last.responses[:len(x.Calls)]
+	slices.Reverse(schedule)
+
+	o.Responses = last.responses[:len(x.Calls)] // the array has room for MaxCalls
 	o.Timeout = last.timeout
-	o.Trace = nil
-	o.Steps = nil
-	for _, p := range slices.Backward(steps) {
+	o.Trace = nil // one sentence per step of the schedule
+	o.Steps = nil // one entry per call, delivery or timer within those steps
+	for _, p := range schedule {
+		o.Trace = append(o.Trace, p.trace)
 		for _, e := range p.edges {
 			o.Steps = append(o.Steps, x.step(e))
 		}
-		o.Trace = append(o.Trace, p.trace)
+	}
+	o.Scenario = x.scenarioText(o, schedule)
+}
+
+// scenarioText returns a script that reproduces outcome o on a cluster. It makes the setup calls, replays
+// the schedule and waits for the expected key state in each Region.
+func (x *search) scenarioText(o *Outcome, schedule []*replay) string {
+	lines := []string{"title Race outcome: " + o.Text, "regions " + strings.Join(x.Regions, " "), ""}
+	var success Response
+	for _, c := range x.Setup {
+		lines = append(lines, requestLines(c, success)...)
+		lines = append(lines, "wait until converged")
+	}
+	for _, p := range schedule {
 		lines = append(lines, "", "# "+p.trace)
 		lines = append(lines, p.lines...)
 	}
@@ -358,5 +374,5 @@ func (x *search) export(o *Outcome, last *replay) {
 			lines = append(lines, fmt.Sprintf("wait until %s $key rotations %d", k.Region, k.Rotations))
 		}
 	}
-	o.Scenario = strings.Join(lines, "\n") + "\n"
+	return strings.Join(lines, "\n") + "\n"
 }

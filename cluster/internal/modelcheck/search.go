@@ -84,14 +84,14 @@ type stateKey struct {
 
 // edge is a step from the state with index parent: a call, a delivery, or else a timer.
 type edge struct {
-	parent     int // -1 for the initial state
-	call       *Call
-	message    *message
-	timer      timer
-	transition *transition // nil when a call starts its precheck
-	denied     bool        // the receiver denied the replica or promotion
-	prechecked bool        // the call's target rejected it
-	agreed     bool        // the call's target accepted it in the precheck
+	parent           int // -1 for the initial state
+	call             *Call
+	message          *message
+	timer            timer
+	transition       *transition // nil when a call starts its precheck
+	denied           bool        // the receiver denied the replica or promotion
+	precheckRejected bool        // the call's target rejected it in the precheck
+	agreed           bool        // the call's target accepted it in the precheck
 }
 
 func newSearch(c Config) *search {
@@ -136,8 +136,7 @@ func (x *search) run(ctx context.Context) (err error) {
 }
 
 // expand visits the successors of s, the state at the given index of the search queue. The next step can
-// be one of the racing calls (x.Calls), any call of x.Alphabet while fewer than x.Budget of those have
-// been made, the delivery of a message, or a timer. The last three count only if they change the state.
+// be one of the racing calls (x.Calls), a freely chosen call, the delivery of a message, or a timer.
 func (x *search) expand(s *state, index int) {
 	for i := range x.Calls {
 		mayStart := !x.Ordered || i == 0 || s.calls[i-1].done()
@@ -145,37 +144,61 @@ func (x *search) expand(s *state, index int) {
 			x.expandCall(*s, index, i)
 		}
 	}
-	for i := 0; i < len(x.Alphabet) && s.spent < x.Budget; i++ {
+	x.expandAlphabet(s, index)
+	x.expandDeliveries(s, index)
+	x.expandTimers(s, index)
+}
+
+// expandAlphabet visits the successor of s for each call of x.Alphabet that changes a Region or its
+// backup. A path through the search may contain at most x.Budget such calls.
+func (x *search) expandAlphabet(s *state, index int) {
+	if s.spent >= x.Budget {
+		return
+	}
+	// UpdatePrimaryRegion first asks its target Region. Assume that it agreed, which may have been long ago.
+	const targetAgreed = true
+	for i := range x.Alphabet {
 		next := *s
 		next.spent++
-		// Assume that the call passed the precheck in its target Region, which may have been long ago.
-		t := x.perform(&next, x.Alphabet[i].withAgreement(true))
+		t := x.perform(&next, x.Alphabet[i].withAgreement(targetAgreed))
 		if next.regions != s.regions || next.backups != s.backups {
 			x.visit(next, edge{parent: index, call: &x.Alphabet[i], transition: t})
 		}
 	}
-	take := func(e edge) {
-		if e.transition.to != nil {
-			next := *s
-			x.apply(&next, e.transition)
-			x.visit(next, e)
-		}
-	}
+}
+
+// expandDeliveries visits the successor of s for the arrival of each message in the network. With
+// x.Denials, a message that asks for a new replica or a promotion has a second one, in which it is denied.
+func (x *search) expandDeliveries(s *state, index int) {
 	for _, m := range s.network {
-		take(edge{parent: index, message: m, transition: s.regions[m.to].deliver(m)})
+		receiver := s.regions[m.to]
+		x.visitIfChanged(s, edge{parent: index, message: m, transition: receiver.deliver(m)})
 		if !x.Denials {
 			continue
 		}
-		if t := s.regions[m.to].deny(m); t != nil { // the receiver denies a new replica or its promotion
-			take(edge{parent: index, message: m, transition: t, denied: true})
+		if t := receiver.deny(m); t != nil {
+			x.visitIfChanged(s, edge{parent: index, message: m, transition: t, denied: true})
 		}
 	}
+}
+
+// expandTimers visits the successor of s for each timer of each Region.
+func (x *search) expandTimers(s *state, index int) {
 	for _, r := range s.regions[:len(x.Regions)] {
 		for t := range timerCount {
 			if t != waitingPeriodEnds || x.Expiry { // deletions complete only in searches that ask for it
-				take(edge{parent: index, timer: t, transition: r.fire(t)})
+				x.visitIfChanged(s, edge{parent: index, timer: t, transition: r.fire(t)})
 			}
 		}
+	}
+}
+
+// visitIfChanged visits the state to which e leads from s, unless e changes no Region.
+func (x *search) visitIfChanged(s *state, e edge) {
+	if e.transition.to != nil {
+		next := *s
+		x.apply(&next, e.transition)
+		x.visit(next, e)
 	}
 }
 
@@ -204,7 +227,7 @@ func (x *search) expandPrecheck(s state, index, i int) {
 	switch {
 	case rejection != nil:
 		s.calls[i] = progress(rejection.response.String())
-		x.visit(s, edge{parent: index, call: c, transition: rejection, prechecked: true})
+		x.visit(s, edge{parent: index, call: c, transition: rejection, precheckRejected: true})
 	case accepted && c.Operation == Update:
 		s.calls[i] = agreed
 		x.visit(s, edge{parent: index, call: c, agreed: true})
@@ -232,12 +255,9 @@ func (x *search) needsPrecheck(at *regions, c Call) bool {
 	return at[x.model.index(c.Region)].call(c.withAgreement(true)).response.Code == ""
 }
 
-// visit adds the messages that the Regions now send to state s, which was reached by e, and queues it. It
-// skips s if an otherwise equal state was visited with a superset of its messages: delivery is optional,
-// so that state can do all that s can.
-//
-// For a new state, visit also checks that the Regions can converge from it, and records the outcome if it
-// is final. After a violation, it only saves the counterexample's trace.
+// visit queues state s, which was reached by e, unless an earlier state covers it. It also checks that the
+// Regions can converge from s, and records the outcome if s is final. Once the search has found a
+// violation, visit only saves the counterexample's trace.
 func (x *search) visit(s state, e edge) {
 	if x.violation != "" {
 		if x.trace == nil { // step e is the one that broke an invariant
@@ -245,26 +265,46 @@ func (x *search) visit(s state, e edge) {
 		}
 		return
 	}
-	s.network = x.send(&s.regions, s.network)
-	s.network = slices.DeleteFunc(s.network, func(m *message) bool { return x.obsolete(&s, m) })
-	slices.SortFunc(s.network, func(a, b *message) int { return cmp.Compare(a.id, b.id) })
-	key := stateKey{convergenceKey{s.regions, s.checker.Fingerprint()}, s.backups, s.calls, s.spent}
-	for _, network := range x.visited[key] {
-		if isSubset(s.network, network) {
-			return
-		}
+	x.updateNetwork(&s)
+	if isNew := x.markVisited(&s); !isNew {
+		return
 	}
-	s.network = slices.Clone(s.network) // releases the unused capacity
-	x.visited[key] = append(x.visited[key], s.network)
 	x.queue = append(x.queue, new(s))
 	x.edges = append(x.edges, e)
-	quiescent := x.checkConvergence(s) // sets x.violation if the Regions cannot converge
+	alreadyConverged := x.checkConvergence(s) // sets x.violation if the Regions cannot converge
 	switch {
 	case x.violation != "":
 		x.trace = append(x.describePath(e), "all messages in flight are lost, and the Regions try to converge")
-	case quiescent && len(x.Calls) > 0 && x.allDone(s.calls):
+	case alreadyConverged && len(x.Calls) > 0 && x.allDone(s.calls):
 		x.recordOutcome(&s, e)
 	}
+}
+
+// updateNetwork adds the messages that the Regions send in state s, and drops those that can never change
+// their receiver again. It sorts the rest, so that networks can be compared.
+func (x *search) updateNetwork(s *state) {
+	s.network = x.send(&s.regions, s.network)
+	s.network = slices.DeleteFunc(s.network, func(m *message) bool { return x.obsolete(s, m) })
+	slices.SortFunc(s.network, func(a, b *message) int { return cmp.Compare(a.id, b.id) })
+}
+
+// markVisited records s and reports whether it is new. It is not if an otherwise equal state was visited
+// with a superset of its messages: delivery is optional, so that state can do all that s can.
+func (x *search) markVisited(s *state) (isNew bool) {
+	withoutNetwork := stateKey{
+		convergenceKey: convergenceKey{regions: s.regions, history: s.checker.Fingerprint()},
+		backups:        s.backups,
+		calls:          s.calls,
+		spent:          s.spent,
+	}
+	for _, network := range x.visited[withoutNetwork] {
+		if isSubset(s.network, network) {
+			return false
+		}
+	}
+	s.network = slices.Clone(s.network) // releases the unused capacity
+	x.visited[withoutNetwork] = append(x.visited[withoutNetwork], s.network)
+	return true
 }
 
 func (x *search) allDone(calls [MaxCalls]progress) bool {
@@ -305,7 +345,7 @@ func (x *search) describe(e edge) string {
 		return fmt.Sprintf("%v passes its precheck", e.call)
 	case t == nil:
 		return fmt.Sprintf("%v starts its precheck", e.call)
-	case e.prechecked:
+	case e.precheckRejected:
 		return fmt.Sprintf("%v → %v, from the precheck in %s", e.call, t.response, e.call.Target)
 	case e.call != nil:
 		return fmt.Sprintf("%v → %v", e.call, t.response)

@@ -15,38 +15,47 @@ type Step struct {
 	Key      *Key      `json:"key,omitempty"`    // in Region after the events
 }
 
-// step converts an edge of the search to its exported description: its cause, and its effect if it has one.
+// step converts an edge of the search, which is an API call, the delivery of a message or a timer, to its
+// exported description. That names the cause and, if a Region's state changed, the resulting key and events.
 func (x *search) step(e edge) (s Step) {
-	t := e.transition
 	switch {
 	case e.call != nil:
-		s.Region = e.call.Region
-		for i := range x.Calls {
-			if e.call == &x.Calls[i] {
-				s.Call = i + 1 // 0 means that it is not one of the racing calls
-			}
-		}
-		if t == nil { // the call is still in the precheck, in which it consults its target Region
-			return s
-		}
-		s.Response = &t.response
-		if e.prechecked { // the target Region rejected the call
-			s.Precheck = e.call.Target
-		}
+		s = x.callStep(e)
 	case e.message != nil:
 		s.From, s.Message = x.Regions[e.message.from], e.message.String()
 	default:
 		s.Timer = e.timer.String()
 	}
-	if t.to == nil { // no state changed
+	if e.transition == nil || e.transition.to == nil { // no state changed
 		return s
 	}
-	s.Region, s.Key = t.to.name(), new(t.to.describeKey())
-	if t.to.key.Updating && t.to.key.State == family.Enabled {
+	changed := e.transition.to
+	s.Region, s.Key = changed.name(), new(changed.describeKey())
+	// KMS reports an enabled key as Updating while its primary moves. The stored state has a flag for that.
+	if changed.key.Updating && changed.key.State == family.Enabled {
 		s.Key.State = "Updating"
 	}
-	for _, event := range t.events {
+	for _, event := range e.transition.events {
 		s.Events = append(s.Events, family.EventName(event))
+	}
+	return s
+}
+
+// callStep describes the call of edge e, and its response if it has one yet. A call that names a second
+// Region takes several edges, because it first asks that Region whether it would accept (the precheck).
+func (x *search) callStep(e edge) Step {
+	s := Step{Region: e.call.Region}
+	for i := range x.Calls {
+		if e.call == &x.Calls[i] {
+			s.Call = i + 1 // 0 means that it is not one of the racing calls
+		}
+	}
+	if e.transition == nil { // the call has only started or passed its precheck
+		return s
+	}
+	s.Response = &e.transition.response
+	if e.precheckRejected {
+		s.Precheck = e.call.Target
 	}
 	return s
 }

@@ -210,7 +210,8 @@ func (v *View) authorizeKeyRole(f Facts) error {
 		return nil
 	}
 	multiRegionPrefix := familyRow(Ref{Account: account, KeyID: "mrk-"})
-	if len(keysWith(v.rows, multiRegionPrefix, 1)) > 0 {
+	const limit = 1
+	if hadMultiRegionKey := len(keysWith(v.rows, multiRegionPrefix, limit)) > 0; hadMultiRegionKey {
 		return nil
 	}
 	// Authorize the request that KMS would send to IAM on the caller's behalf.
@@ -229,5 +230,6 @@ func (v *View) authorizeKeyRole(f Facts) error {
 	}
 	policies := *auth.Policies
 	policies.Alone = true // identity policies alone decide, because there is no resource policy
-	return auth.enforce(&request, auth.evaluate(&request, &policies), "")
+	const noMessagePrefix = ""
+	return auth.enforce(&request, auth.evaluate(&request, &policies), noMessagePrefix)
 }

@@ -23,7 +23,7 @@ func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) e
 		MultiRegion:                    new(true),
 		BypassPolicyLockoutSafetyCheck: new(init.BypassSafety),
 	}
-	if kind.Spec != "" {
+	if kind.Spec != "" { // empty if the primary's Region runs an older release, which does not send it
 		in.KeySpec = new(kmsapi.KeySpec(kind.Spec))
 		in.KeyUsage = new(kmsapi.KeyUsageType(kind.Usage))
 		in.Origin = new(kmsapi.OriginType(kind.Origin))
@@ -39,7 +39,8 @@ func (v *View) AuthorizeReplica(f Facts, ref Ref, kind Kind, init family.Init) e
 	if init.Policy == "" { // the default key policy needs no check
 		return nil
 	}
-	return v.checkNewPolicy(f, ref, nil, init.Policy, in.BypassPolicyLockoutSafetyCheck)
+	var noExistingKey *target
+	return v.checkNewPolicy(f, ref, noExistingKey, init.Policy, in.BypassPolicyLockoutSafetyCheck)
 }
 
 // ReplicaAuditEntry returns the CreateKey request and response that the destination Region writes

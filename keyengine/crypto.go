@@ -112,14 +112,15 @@ func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 	if err := t.checkUsage(op); err != nil {
 		return nil, err
 	}
-	if err := t.check(op); err != nil { // the key state
+	if err := t.checkState(op); err != nil {
 		return nil, err
 	}
 	if t.importExpired(f.Now) { // the imported material has expired, but the scheduler has yet to erase it
 		return nil, t.rejectionError(&family.Rejection{Cause: family.StatePendingImport})
 	}
 	r := &t.local.Shared
-	if _, needsSymmetric := usageFor(op); needsSymmetric && r.Spec != keyspec.SymmetricDefault {
+	_, needsSymmetric := usageFor(op) // true only for GenerateDataKey and its variants
+	if needsSymmetric && r.Spec != keyspec.SymmetricDefault {
 		if strings.HasPrefix(op, "GenerateDataKeyPair") {
 			return nil, apiError(kmsapi.InvalidKeyUsageException,
 				"You cannot generate a data key pair with an asymmetric CMK")
@@ -137,7 +138,7 @@ func (t *target) use(f Facts, permission string) (*UsableKey, error) {
 		Usage:   r.Usage,
 		Origin:  r.Origin,
 		Current: t.local.EncryptionMaterial(),
-		Held:    t.local.Held,
+		Held:    t.local.Held, // all versions of the material that this Region stores
 		Stored:  stored,
 	}, nil
 }

@@ -253,9 +253,11 @@ func (v *View) DescribeCustomKeyStores(
 		return nil, storeNotFound("name " + *in.CustomKeyStoreName)
 	}
 	storeID := func(e kmsapi.CustomKeyStoresListEntry) string { return *e.CustomKeyStoreId }
+	// A pagination marker is valid only for the same account and filters.
 	scope := f.Caller.Account + "/" + val(in.CustomKeyStoreId) + "/" + val(in.CustomKeyStoreName)
+	const defaultLimit = MaxCustomStores
 	shown, truncated, next, err := pageOf(all, storeID,
-		"DescribeCustomKeyStores", scope, in.Limit, in.Marker, MaxCustomStores)
+		"DescribeCustomKeyStores", scope, in.Limit, in.Marker, defaultLimit)
 	if err != nil {
 		return nil, err
 	}

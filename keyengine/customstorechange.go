@@ -24,6 +24,9 @@ type CreateCustomKeyStore struct {
 // decide authorizes and validates the request, and emits the event that creates the store. A request
 // that matches a disconnected CloudHSM store replaces that store's credential instead, which makes
 // creation idempotent.
+//
+// The server first tries this command as a dry run. Only if that passes does it encrypt the store's
+// password or proxy credential (c.Credential), and test it against the cluster or proxy (c.Unfit).
 func (c CreateCustomKeyStore) decide(d *draft) (any, error) {
 	if err := d.AuthorizeResource(d.facts, c.Operation(), "*"); err != nil {
 		return nil, err
@@ -39,15 +42,17 @@ func (c CreateCustomKeyStore) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	switch {
-	case c.Unfit != nil: // the server's earlier probe of the CloudHSM cluster or XKS proxy failed
+	case c.Unfit != nil: // the test failed
 		return nil, c.Unfit
-	case c.Credential.ID.IsZero(): // the server prepared no credential, because a dry run of the checks above failed
+	case c.Credential.ID.IsZero(): // the dry run failed, but the same checks have now passed
 		return nil, apiError(kmsapi.KMSInternalException,
 			"A concurrent change interfered with creating the custom key store. Retry the request.")
 	case existing != (StoreRef{}): // repeated request; the password may have changed
 		credential := d.acceptCredential(existing, c.Credential)
 		d.emit(CustomStoreUpdated{Ref: existing, Name: store.Name, Manager: manager, Credential: credential})
-		d.retireUnusedLeaves() // lets unused wrapping keys be destroyed
+		// The old password must become unrecoverable. An uncommitted log record may hold a copy, encrypted
+		// under a wrapping key (leaf) that counts as unused, so let those be destroyed too.
+		d.retireUnusedLeaves()
 		ref = existing
 	default:
 		store.Credential = d.acceptCredential(ref, c.Credential)

@@ -93,13 +93,14 @@ func (v *View) granteeFilter(f Facts, in *kmsapi.ListGrantsRequest) (string, err
 	case arn.IsUniqueID(grantee):
 		return "", apiError(kmsapi.InvalidArnException, "Input does not refer to a valid principal")
 	}
-	return grantee, f.checkExists(grantee)
+	return grantee, f.checkPrincipalExists(grantee)
 }
 
 // ListRetirableGrants returns a page of the grants in this Region that have the given retiring
 // principal.
 func (v *View) ListRetirableGrants(f Facts, in *kmsapi.ListRetirableGrantsRequest) (*kmsapi.ListGrantsResponse, error) {
-	name, err := v.onePrincipal(f, "Retiring", in.RetiringPrincipal, in.RetiringServicePrincipal)
+	const fieldPrefix = "Retiring" // of the two fields' names, for error messages
+	name, err := v.onePrincipal(f, fieldPrefix, in.RetiringPrincipal, in.RetiringServicePrincipal)
 	if err != nil {
 		return nil, err
 	}
@@ -109,10 +110,12 @@ func (v *View) ListRetirableGrants(f Facts, in *kmsapi.ListRetirableGrantsReques
 	if err := v.authorizeRetirable(f, name); err != nil {
 		return nil, err
 	}
-	if err := f.checkExists(name); err != nil {
+	if err := f.checkPrincipalExists(name); err != nil {
 		return nil, err
 	}
-	prefix := retiringRow(name, GrantRef{})
+	// Scan the index of grants by retiring principal. Each row key is this prefix and a grant's reference.
+	var anyGrant GrantRef
+	prefix := retiringRow(name, anyGrant)
 	const defaultLimit = 50
 	page, err := v.page("ListRetirableGrants", string(prefix), in.Limit, in.Marker, defaultLimit)
 	if err != nil {
@@ -121,11 +124,11 @@ func (v *View) ListRetirableGrants(f Facts, in *kmsapi.ListRetirableGrantsReques
 	out := &kmsapi.ListGrantsResponse{Grants: []kmsapi.GrantListEntry{}}
 	for k := range page.rows {
 		r := parseGrantRef(k[len(prefix):])
-		if l, ok := v.Family(r.Key); !ok || !live(l) {
+		if key, ok := v.Family(r.Key); !ok || !live(key) {
 			continue // the key is deleted and the grant awaits garbage collection
 		}
-		// Skip the grants of a deleted principal of the same name, which is displayed as its unique
-		// ID.
+		// The index also lists the grants of a deleted principal that had the same ARN. As in IAM, that
+		// principal is displayed as its unique ID, so this comparison skips them.
 		if g := v.indexedGrant(r); f.displayPrincipal(g.Retiring, g.RetiringID) == name {
 			out.Grants = append(out.Grants, v.grantEntry(&f, r, g))
 		}

@@ -47,11 +47,11 @@ func (c RetireGrant) decide(d *draft) (any, error) {
 // afterwards, because the grant itself says who may retire it.
 func (d *draft) grantToDelete(op string, keyID, grantID *string, dry *bool) (*target, error) {
 	retiring := op == "RetireGrant"
-	forms := byKey
+	acceptedIDs := byKey // a key ID or key ARN
 	if retiring {
-		forms = byARN
+		acceptedIDs = byARN
 	}
-	t, err := d.locate(d.facts, op, val(keyID), forms)
+	t, err := d.locate(d.facts, op, val(keyID), acceptedIDs)
 	if err != nil {
 		return nil, err
 	}
@@ -78,10 +78,10 @@ func (d *draft) grantToDelete(op string, keyID, grantID *string, dry *bool) (*ta
 			return nil, err
 		}
 	}
-	if err := t.check(op); err != nil {
+	if err := t.checkState(op); err != nil {
 		return nil, err
 	}
-	return t, dryRun(dry)
+	return t, dryRun(dry) // DryRunOperationException if the request sets DryRun
 }
 
 // checkGrantID returns InvalidGrantIdException if id is malformed.

@@ -43,7 +43,7 @@ func (d *draft) grantPrincipals(in *kmsapi.CreateGrantRequest) (grantee, retirin
 		}
 	}
 	for _, name := range []string{grantee, retiring} {
-		if err := d.facts.checkExists(name); err != nil {
+		if err := d.facts.checkPrincipalExists(name); err != nil {
 			return "", "", err
 		}
 	}

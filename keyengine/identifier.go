@@ -157,5 +157,5 @@ func (v *View) manage(f Facts, op string, id *string) (*target, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t, t.check(op)
+	return t, t.checkState(op)
 }

@@ -34,8 +34,8 @@ type ImportKeyMaterial struct {
 // decide validates an import, whose material the server has already unwrapped, and passes the material
 // and its settings to the key's lifecycle state machine.
 //
-// The feature level gates stored formats during a rolling upgrade. Each newer field is set only from
-// the level at which every node that reads it supports it.
+// During a rolling upgrade, older nodes cannot read newer fields. Each such field is therefore set only
+// once the feature level, the format version that all nodes support, has reached the one that added it.
 func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 	t, err := d.importable(d.facts, "ImportKeyMaterial", c.Request.KeyId)
 	if err != nil {
@@ -49,25 +49,27 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 		return nil, err
 	}
 	settings.ID = c.Material.ID
-	t.other = c.Material.ID.String() // the ID that error messages show
-	// A multi-Region primary shares the description with its replicas, through the key record (the
-	// replicated state). recordLevel is the feature level of the nodes that read that record.
-	share := t.local.Shared.Multi && isPrimary(d.place, t.local) && d.recordLevel(&t.local.Shared) >= Level16
-	switch {
+	t.other = c.Material.ID.String() // lets a rejection's error message name the material
+
+	// A multi-Region primary replicates the material's description, if the replicas' Regions support that
+	// too. Otherwise the description stays in this Region.
+	isMultiRegionPrimary := t.local.Shared.Multi && isPrimary(d.place, t.local)
+	shareDescription := isMultiRegionPrimary && d.recordLevel(&t.local.Shared) >= Level16
+	switch { // a reimport without a description keeps the old one
 	case c.Request.KeyMaterialDescription != nil:
 		settings.Description = *c.Request.KeyMaterialDescription
-	case share: // without a new description, a reimport keeps the old one
+	case shareDescription: // the replicated one, if there is one
 		settings.Description = t.materialDescription(settings.ID)
-	default: // likewise, from this Region's own metadata
+	default: // this Region's own
 		settings.Description = t.local.ImportOf(settings.ID).Description
 	}
-	// Lazy selects AWS's expiry rules, under which material does not expire while it is pending
-	// rotation.
+	// With Lazy, material does not expire while it is pending rotation, as in AWS. Older releases lack that
+	// exception.
 	settings.Lazy = settings.Expires && d.Level() >= Level16
 	if d.Level() >= Level12 {
 		settings.Public = c.Public // the public half of an asymmetric key
 	}
-	command := family.ImportMaterial{Import: settings, New: t.importsNew(c.Request), Share: share}
+	command := family.ImportMaterial{Import: settings, New: t.importsNew(c.Request), Share: shareDescription}
 	if err := d.runFamily(t, command, c.Material); err != nil {
 		return nil, err
 	}

@@ -57,7 +57,9 @@ func (c CreateKey) decide(d *draft) (any, error) {
 	}
 	ref := Ref{Account: d.facts.Caller.Account, KeyID: c.KeyID}
 	if in.Policy != nil {
-		if err := d.checkNewPolicy(d.facts, ref, nil, *in.Policy, in.BypassPolicyLockoutSafetyCheck); err != nil {
+		var noExistingKey *target
+		err := d.checkNewPolicy(d.facts, ref, noExistingKey, *in.Policy, in.BypassPolicyLockoutSafetyCheck)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -69,11 +71,13 @@ func (c CreateKey) decide(d *draft) (any, error) {
 	if err := d.checkKeyQuota(ref.Account); err != nil {
 		return nil, err
 	}
+	// A key in a custom key store has a backing key in the CloudHSM cluster or external key manager. The
+	// server has tried to obtain it: c.ManagerKey is its ID, or c.Unfit the error. Other keys have neither.
 	store, _, err := d.storeForNewKey(d.facts, in)
 	if err != nil {
 		return nil, err
 	}
-	if c.Unfit != nil { // the custom key store could not provide a backing key
+	if c.Unfit != nil {
 		return nil, c.Unfit
 	}
 	key.StoreID, key.ManagerKey = store.ID, c.ManagerKey
@@ -81,7 +85,7 @@ func (c CreateKey) decide(d *draft) (any, error) {
 	if !arn.ValidKeyID(c.KeyID) || arn.IsMultiRegion(c.KeyID) != multi {
 		panic("keyengine: CreateKey key ID is malformed or does not match MultiRegion: " + c.KeyID)
 	}
-	record := family.Record{
+	record := family.Record{ // the properties that any replicas will share, unlike those in key
 		Partition: d.place.Partition,
 		Account:   ref.Account,
 		KeyID:     ref.KeyID,

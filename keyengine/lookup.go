@@ -38,7 +38,7 @@ func (v *View) PrecheckPrimary(ref Ref) *kmsapi.Error {
 	if err != nil {
 		return asAPIError(err)
 	}
-	return asAPIError(t.check("UpdatePrimaryRegion"))
+	return asAPIError(t.checkState("UpdatePrimaryRegion"))
 }
 
 // KeyNamed resolves a key identifier for the audit log, without authorization or state checks. An

@@ -20,8 +20,9 @@ type ReplicateKey struct {
 	Caller  []byte
 }
 
-// decide adds the replica to the key record, together with its initial policy, tags and description.
-// The destination Region creates the replica later, when that record reaches it.
+// decide adds the replica to the key record, the state that a primary replicates to other Regions,
+// together with the replica's initial policy, tags and description. The destination Region creates the
+// replica later, when that record reaches it.
 func (c ReplicateKey) decide(d *draft) (any, error) {
 	in := c.Request
 	region := val(in.ReplicaRegion)
@@ -47,16 +48,19 @@ func (c ReplicateKey) decide(d *draft) (any, error) {
 			"%s is being replicated to other Regions with large policies. "+
 				"Try again when those replicas are no longer Creating.", t.arn)
 	}
-	replicate := family.Replicate{To: region, Init: init, Life: d.Peer(region)} // Life is that Region's recovery epoch
+	// A Region's life is a counter that increases when it loses part of its log. With this value, the
+	// destination can tell whether it may have created the replica before and lost it.
+	destinationLife := d.Peer(region)
+	replicate := family.Replicate{To: region, Init: init, Life: destinationLife}
 	if err := d.runFamily(t, replicate); err != nil {
 		return nil, err
 	}
-	updated, _ := d.Family(t.ref)
+	updated, _ := d.Family(t.ref) // the key's state, which now lists the replica
 	out := &kmsapi.ReplicateKeyResponse{
 		ReplicaKeyMetadata: d.replicaMetadata(t.ref, region, key, &updated.Shared),
 		ReplicaPolicy:      new(key.Policy),
 	}
-	t.describeImports(out.ReplicaKeyMetadata) // AWS shows the primary's expiration here
+	t.describeImports(out.ReplicaKeyMetadata) // for imported material, AWS shows the primary's expiration
 	if len(key.Tags) > 0 {
 		out.ReplicaTags = apiTags(key.Tags)
 	}

@@ -56,8 +56,8 @@ func (v *View) principalARN(f Facts, name string) string {
 	return cmp.Or(f.Asker.Accounts.ARNOf(v.place.Partition, name), name)
 }
 
-// checkExists rejects the ARN of a principal that does not exist. It accepts service names.
-func (f *Facts) checkExists(name string) error {
+// checkPrincipalExists rejects the ARN of a principal that does not exist. It accepts service names.
+func (f *Facts) checkPrincipalExists(name string) error {
 	if f.Identify == nil || f.Seeding || !strings.HasPrefix(name, "arn:") {
 		return nil
 	}

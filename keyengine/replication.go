@@ -75,18 +75,15 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 	if r.Partition != d.place.Partition {
 		return nil, validationError("key record belongs to another AWS partition")
 	}
-	if d.staleSender(c.By) { // ignore a message sent before its sender lost part of its log
+	if d.staleSender(c.By) { // the sending Region has since lost part of its log, so ignore the message
 		return nil, nil
 	}
-	// During a rolling upgrade, nodes below this feature level could not apply the event of a rejoin.
-	if d.Level() < Level12 && family.CausesRejoin(d.place.Region, localOrNew(d.rows, ref), r) {
-		const format = "%s was declared lost by its primary and cannot rejoin " +
-			"until all nodes in %s are upgraded to feature level %d."
-		return nil, apiError(kmsapi.KMSInternalException, format, ref, d.place.Region, Level12)
+	if err := d.checkRejoinSupported(ref, r); err != nil {
+		return nil, err
 	}
 	init := d.initFor(r) // the settings that ReplicateKey requested for a replica here
-	// Decline a replica that exceeds the quota or has invalid settings. The state machine reports
-	// the reason, c.Refuse, to the primary.
+	// c.Refuse is this Region's reason to decline a new replica, which the state machine reports to the
+	// primary. If the server found none, check the key quota and the replica's settings.
 	existsHere := func() bool { return live(localOrNew(d.rows, ref)) }
 	if c.Refuse == "" && !existsHere() {
 		if apiErr := d.validateReplica(ref, init); apiErr != nil {
@@ -101,7 +98,7 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 		Carried:      idsOf(c.Carried),
 		Refuse:       c.Refuse,
 	}
-	if err := d.family(ref, receive, c.Carried...); err != nil {
+	if err := d.family(ref, receive, c.Carried...); err != nil { // runs the key's state machine
 		return nil, err
 	}
 	_, hasProperties := d.rows.Get(keyRow(ref)) // the row with the policy, tags and description
@@ -109,6 +106,17 @@ func (c ReceiveRecord) decide(d *draft) (any, error) {
 		return nil, d.createReplica(ref, init)
 	}
 	return nil, nil
+}
+
+// checkRejoinSupported rejects key record r if it would make this Region's key rejoin as a replica, after
+// an operator declared it lost, while a rolling upgrade leaves nodes that could not apply that event.
+func (d *draft) checkRejoinSupported(ref Ref, r *family.Record) error {
+	if d.Level() < Level12 && family.CausesRejoin(d.place.Region, localOrNew(d.rows, ref), r) {
+		const format = "%s was declared lost by its primary and cannot rejoin " +
+			"until all nodes in %s are upgraded to feature level %d."
+		return apiError(kmsapi.KMSInternalException, format, ref, d.place.Region, Level12)
+	}
+	return nil
 }
 
 // initFor returns the initial policy, tags and description that a key record carries for this

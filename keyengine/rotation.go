@@ -91,8 +91,8 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 	if r.RotatingOnDemand() { // join the rotation in progress
 		return out, nil
 	}
-	// Pending generated material means an unfinished rotation. Pending imported material awaits this
-	// request.
+	// r.Pending is key material that is not current yet. If KMS generated it, an automatic rotation is
+	// in progress. If it was imported, it is the material to which this request rotates.
 	if r.Origin == family.OriginAWS && !r.Pending.IsZero() {
 		return nil, t.rejectionError(&family.Rejection{Cause: family.RotationInProgress})
 	}
@@ -108,7 +108,9 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 	if d.facts.Seeding { // a seed file's earlier rotations do not count against the on-demand limit
 		rotate.Type = family.Automatic
 	}
-	if d.recordLevel(r) >= Level16 { // every node that reads the key record supports a minimum duration
+	// c.Duration is the minimum time for which the rotation stays in progress. During a rolling upgrade, it
+	// is left out until all nodes that store this key have reached the feature level that supports it.
+	if d.recordLevel(r) >= Level16 {
 		rotate.Duration = c.Duration
 	}
 	if err := d.runFamily(t, rotate, c.Material); err != nil {

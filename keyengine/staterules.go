@@ -7,9 +7,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// check rejects op if the key is AWS managed or its state does not allow op, according to the key
+// checkState rejects op if the key is AWS managed or its state does not allow op, according to the key
 // state table in package family.
-func (t *target) check(op string) error {
+func (t *target) checkState(op string) error {
 	if err := t.checkOwner(op); err != nil {
 		return err
 	}
@@ -84,22 +84,23 @@ var rejectionErrors = [family.StateSuspended + 1]struct{ code, format string }{
 
 // rejectionError converts a rejection from the key's lifecycle state machine (package family) into the
 // error that AWS returns. Errors that depend on the operation, or that name more than the key, are
-// built here. The rest come from rejectionErrors. t.other holds the target Region or the key material
-// ID of the request.
+// built here. The rest come from the table rejectionErrors. t.other holds the target Region or the key
+// material ID of the request.
 func (t *target) rejectionError(r *family.Rejection) error {
-	cause, key := r.Cause, t.arn
+	cause := r.Cause
+	keyName := t.arn // how the message names the key
 	switch {
 	case cause == family.AlreadyExists && t.op == "ReplicateKey":
 		return replicaExistsError()
-	case cause == family.TargetNotEnabled: // report the state of the replica in the target Region
-		key = t.view.place.keyARN(t.other, t.ref)
+	case cause == family.TargetNotEnabled: // use the table's error for the state of the target Region's replica
+		keyName = t.view.place.keyARN(t.other, t.ref)
 		cause = family.CauseOf(r.State)
-	case cause == family.NoReplica:
-		key = t.ref.KeyID
+	case cause == family.NoReplica: // this message of the table has the bare key ID
+		keyName = t.ref.KeyID
 	case cause == family.MaterialPending:
 		const format = "New key material (id: %s) cannot be imported into KMS key %s, " +
 			"because another key material (id: %s) is pending rotation."
-		return apiError(kmsapi.KMSInvalidStateException, format, t.other, key, t.local.Shared.Pending)
+		return apiError(kmsapi.KMSInvalidStateException, format, t.other, keyName, t.local.Shared.Pending)
 	case cause == family.NotEverywhere:
 		return apiError(kmsapi.KMSInvalidStateException,
 			"Cannot perform key material rotation: "+
@@ -107,23 +108,24 @@ func (t *target) rejectionError(r *family.Rejection) error {
 	case cause == family.MaterialKnown:
 		return apiError(kmsapi.IncorrectKeyMaterialException,
 			"Key material (id: %s) being imported as NEW_KEY_MATERIAL is already associated with KMS key %s.",
-			t.other, key)
+			t.other, keyName)
 	case cause == family.MaterialUnknown && !t.local.Shared.Current.IsZero():
+		// The request names material that is not the key's. Report the current material as the expected one.
 		return wrongMaterialError(t.local.Shared.Current.String())
 	case cause == family.NotPrimary && t.op == "UpdatePrimaryRegion":
-		return apiError(kmsapi.KMSInvalidStateException, "%s is not a multi-Region primary key.", key)
+		return apiError(kmsapi.KMSInvalidStateException, "%s is not a multi-Region primary key.", keyName)
 	case cause == family.NotPrimary && strings.Contains(t.op, "Rotat"): // RotateKeyOnDemand or …KeyRotation
 		return apiError(kmsapi.UnsupportedOperationException,
-			"%s is a multi-region replica key which is not valid for %s.", key, t.op)
+			"%s is a multi-region replica key which is not valid for %s.", keyName, t.op)
 	}
 	entry := rejectionErrors[cause]
 	switch {
-	case entry.code == "":
-		return apiError(kmsapi.KMSInvalidStateException, "%s is unavailable.", key)
+	case entry.code == "": // not in the table
+		return apiError(kmsapi.KMSInvalidStateException, "%s is unavailable.", keyName)
 	case cause == family.StatePending && r.State == family.PendingReplicaDeletion:
-		return apiError(entry.code, "%s is pending replica deletion.", key)
+		return apiError(entry.code, "%s is pending replica deletion.", keyName)
 	}
-	return apiError(entry.code, entry.format, key)
+	return apiError(entry.code, entry.format, keyName)
 }
 
 // wrongMaterialError returns the error for imported key material whose ID is not the expected id.

@@ -14,11 +14,11 @@ const viaKMS = "kms"
 // caller's credentials, in what IAM calls a forward access session. All of them follow from
 // [AuthRequest.ViaService].
 func (c *conditionContext) viaValues(key string) (values []string, ok bool) {
-	via := c.f.Asker.ViaService
+	via := c.f.Asker.ViaService // the service's short name, such as "s3", or "" for a direct request
 	switch key {
 	case "aws:viaawsservice":
 		return one(strconv.FormatBool(via != "")), true
-	case "aws:viaawsmcpservice":
+	case "aws:viaawsmcpservice": // AWS's Model Context Protocol servers are not emulated
 		return one("false"), true
 	case "aws:calledvia", "aws:calledviafirst", "aws:calledvialast":
 		if via == "" {
@@ -29,9 +29,9 @@ func (c *conditionContext) viaValues(key string) (values []string, ok bool) {
 		// At AWS, only its service can use an AWS managed key. So that tests can use the key too, a
 		// direct request counts as made through that service.
 		if via == "" && c.target != nil {
-			via = c.target.service()
+			via = c.target.service() // "" unless the key is AWS managed
 		}
-		if via == "" || via == viaKMS {
+		if via == "" || via == viaKMS { // this key is not set when KMS itself forwards the request
 			return nil, true
 		}
 		return one(c.view.place.serviceHost(via, c.view.place.Region)), true

@@ -54,21 +54,21 @@ func (d *Directory) AssumeRole(m RequestContext, c *Caller, in AssumeRole) (*Ses
 	if c.Who.Kind == policy.FederatedUser {
 		return nil, denied(c, "sts:AssumeRole", in.RoleARN, "federated users cannot assume roles")
 	}
-	id, name, ok := parseRole(in.RoleARN)
-	a, r := d.role(id, name)
-	if !ok || r == nil || r.arn(m.Partition, a) != in.RoleARN {
+	account, role, ok := d.roleByARN(m.Partition, in.RoleARN)
+	if !ok {
 		return nil, denied(c, "sts:AssumeRole", in.RoleARN, "there is no such role")
 	}
-	session.Account, session.Role, session.RoleID = a.id, r.name, r.id
-	if apiErr := session.inherit(c, a, r, in.Seconds); apiErr != nil {
+	session.Account, session.Role, session.RoleID = account.id, role.name, role.id
+	if apiErr := session.checkDurationAndChain(c, account, role, in.Seconds); apiErr != nil {
 		return nil, apiErr
 	}
-	if apiErr := a.checkSessionPolicies(in.PolicyARNs); apiErr != nil {
+	if apiErr := account.checkSessionPolicies(in.PolicyARNs); apiErr != nil {
 		return nil, apiErr
 	}
+	// Evaluate the caller's own policies, with the role's trust policy as the resource policy.
 	policies := c.Policies
-	policies.Resource = r.trust.Document
-	resource := policy.Resource{ARN: in.RoleARN, Account: a.id, Tags: r.tags}
+	policies.Resource = role.trust.Document
+	resource := policy.Resource{ARN: in.RoleARN, Account: account.id, Tags: role.tags}
 	if apiErr := d.authorizeSession(m, c, &in, "sts:AssumeRole", resource, &policies); apiErr != nil {
 		return nil, apiErr
 	}
@@ -88,6 +88,16 @@ func (d *Directory) sessionConditions(m RequestContext, account string) policy.V
 		values.Set("aws:ResourceOrgPaths", path)
 	}
 	return values
+}
+
+// roleByARN returns the role that has exactly this ARN, including its case and path, and the role's account.
+func (d *Directory) roleByARN(partition, roleARN string) (*account, *role, bool) {
+	accountID, name, ok := parseRole(roleARN)
+	a, r := d.role(accountID, name)
+	if !ok || r == nil || r.arn(partition, a) != roleARN {
+		return nil, nil, false
+	}
+	return a, r, true
 }
 
 // authorizeSession authorizes the action that creates a session, and the further actions that the
@@ -128,10 +138,10 @@ func (d *Directory) authorizeSession(
 	return nil
 }
 
-// inherit checks the duration of s, a new session of role r in account a, and applies the role chaining
-// rules. If the caller is itself a session, s inherits its chain (the roles assumed so far), its
-// transitive tags and its source identity.
-func (s *Session) inherit(caller *Caller, a *account, r *role, seconds int32) *kmsapi.Error {
+// checkDurationAndChain checks the duration of s, a new session of role r in account a, and applies the
+// role chaining rules. If the caller is itself a session, s inherits its chain (the roles assumed so far),
+// its transitive tags and its source identity.
+func (s *Session) checkDurationAndChain(caller *Caller, a *account, r *role, seconds int32) *kmsapi.Error {
 	switch {
 	case seconds > r.maxSeconds:
 		return kmsapi.Errorf(ValidationError,

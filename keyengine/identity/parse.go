@@ -30,26 +30,30 @@ const (
 type reader struct {
 	strictyaml.Reader
 	d                *Directory
-	keys             map[string]int // line number by access key ID
+	accessKeyLines   map[string]int // line number by access key ID
 	lastPolicyLength int            // non-whitespace characters in the most recently read policy
 	bytes            int            // total size of all policies, counting each use of a YAML alias
 }
 
-// Parse parses and validates an identity file. The error lists problems by line number.
+// Parse parses and validates an identity file, which defines a cluster's AWS accounts, principals and
+// policies. The error lists problems by line number.
 func Parse(text []byte) (*Directory, error) {
 	sum := sha256.Sum256(text)
-	r := &reader{keys: map[string]int{}, d: &Directory{
-		digest: hex.EncodeToString(sum[:]), units: map[string]*orgUnit{}, accounts: map[string]*account{},
-		scps: map[string]*policy.Attached{fullAccess: {Name: fullAccess, Document: mustParse(allowAll)}},
+	defaultSCP := &policy.Attached{Name: fullAccess, Document: mustParse(allowAll)} // AWS's FullAWSAccess
+	r := &reader{accessKeyLines: map[string]int{}, d: &Directory{
+		digest:   hex.EncodeToString(sum[:]),
+		units:    map[string]*orgUnit{},
+		accounts: map[string]*account{},
+		scps:     map[string]*policy.Attached{fullAccess: defaultSCP},
 	}}
 	root, err := r.Open(text, MaxBytes)
 	if err != nil {
 		return nil, err
 	}
-	var shares []*yaml.Node // parsed last, because shares may refer to accounts defined later
+	var shares []*yaml.Node // AWS RAM shares are parsed last, because they may refer to accounts defined later
 	addShare := func(n *yaml.Node) { shares = append(shares, n) }
 	r.Fields(root, "the file", strictyaml.Members{
-		"developmentKeys": func(n *yaml.Node) {
+		"developmentKeys": func(n *yaml.Node) { // whether the built-in access keys work; stays nil if not set
 			r.d.development = new(bool)
 			r.Bool(r.d.development)(n)
 		},
@@ -59,7 +63,7 @@ func Parse(text []byte) (*Directory, error) {
 		"shares":       func(n *yaml.Node) { r.List(n, "shares", maxShares, addShare) },
 	})
 	r.readShares(shares)
-	r.check()
+	r.check() // for undefined names and cycles of role trust
 	if err := r.Err(); err != nil {
 		return nil, err
 	}
@@ -103,8 +107,9 @@ func (r *reader) account(n *yaml.Node) {
 		line: n.Line, managed: map[string]*policy.Attached{}, awsManaged: map[string]*policy.Attached{},
 		groups: map[string]*group{}, users: map[string]*user{}, roles: map[string]*role{},
 	}
-	inside, hasKeyRole := true, true
-	// The account's lists are parsed after its other fields, because they need its ID.
+	inOrganization, hasServiceLinkedRole := true, true // the defaults
+	// The account's lists need its ID, which may follow them in the file. So later returns a field reader
+	// that only queues a list, and the loop at the end parses the queued lists.
 	var deferred []func()
 	later := func(label string, read func(*account, *yaml.Node)) func(*yaml.Node) {
 		return func(n *yaml.Node) {
@@ -115,11 +120,11 @@ func (r *reader) account(n *yaml.Node) {
 	rootFields := strictyaml.Members{"accessKeys": r.accessKeys(&a.rootKeys)}
 	r.Fields(n, "an account", strictyaml.Members{
 		"id":                 r.Text(&a.id),
-		"name":               func(*yaml.Node) {},
-		"unit":               r.Text(&a.unit),
-		"inOrganization":     r.Bool(&inside),
-		"mirrored":           r.Bool(&a.mirrored),
-		"multiRegionKeyRole": r.Bool(&hasKeyRole),
+		"name":               func(*yaml.Node) {}, // only for the file's readers
+		"unit":               r.Text(&a.unit),     // organizational unit
+		"inOrganization":     r.Bool(&inOrganization),
+		"mirrored":           r.Bool(&a.mirrored), // copied from another emulator's IAM
+		"multiRegionKeyRole": r.Bool(&hasServiceLinkedRole),
 		"revokedAccessKeys":  r.names("revokedAccessKeys", maxPerAccount, &a.revoked),
 		"controlPolicies":    r.names("controlPolicies", maxPolicies, &a.scps),
 		"root":               func(n *yaml.Node) { r.Fields(n, "root", rootFields) },
@@ -129,8 +134,8 @@ func (r *reader) account(n *yaml.Node) {
 		"users":              later("users", r.user),
 		"roles":              later("roles", r.role),
 	})
-	a.outside = !inside
-	a.lacksKeyRole = !hasKeyRole
+	a.outside = !inOrganization
+	a.lacksKeyRole = !hasServiceLinkedRole
 	switch first := r.d.accounts[a.id]; {
 	case len(a.id) != 12 || strings.Trim(a.id, "0123456789") != "":
 		r.Fail(n, "account ID %.20q must be 12 digits", a.id)

@@ -89,7 +89,10 @@ type wireSession Session
 // returns ErrSession if the role, or the access key that requested the session, is no longer valid. The
 // lookupKey function returns the owner of an active access key, or nil.
 func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKeyID string) *Caller) (*Caller, error) {
-	if s.Issuer != "" { // a session of GetSessionToken or GetFederationToken, not of a role
+	issuedAtMillis := 1000 * s.IssuedAt
+	// s.Issuer is the access key that called GetSessionToken or GetFederationToken. Such a session derives
+	// from the owner of that key. Any other is a session of a role.
+	if s.Issuer != "" {
 		issuer := lookupKey(s.Issuer)
 		if issuer == nil || issuer.Who.Account != s.Account {
 			return nil, fmt.Errorf("access key %s is deleted or inactive: %w", s.Issuer, ErrSession)
@@ -97,7 +100,7 @@ func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKe
 		c := *issuer
 		c.AccessKeyID = s.AccessKeyID
 		c.Temporary = true
-		c.Who.TokenIssued = 1000 * s.IssuedAt
+		c.Who.TokenIssued = issuedAtMillis
 		c.Who.MFA = new(false)
 		if s.federated() {
 			return d.federatedCaller(partition, c, s)
@@ -111,9 +114,9 @@ func (d *Directory) Caller(partition string, s *Session, lookupKey func(accessKe
 	c := d.roleCaller(partition, a, r, s.Name)
 	c.AccessKeyID = s.AccessKeyID
 	c.SourceIdentity = s.SourceID
-	c.chain = s.Chain
-	c.transitive = s.Transitive
-	c.Who.TokenIssued = 1000 * s.IssuedAt
+	c.chain = s.Chain           // the roles assumed so far
+	c.transitive = s.Transitive // the keys of the tags that pass to a further session
+	c.Who.TokenIssued = issuedAtMillis
 	c.Who.MFA = new(false)
 	if err := c.applySession(a, s.Tags, s.Policy, s.PolicyNames); err != nil {
 		return nil, err

@@ -115,12 +115,14 @@ func (r *reader) readShare(n *yaml.Node) (s Share, ok bool) {
 	return s, r.checkShareItems(n, s)
 }
 
-// checkShareItems records an error for each invalid action, principal and key of share s, and
-// reports whether all are valid.
+// checkShareItems records an error for each invalid action, principal and key of s, and reports whether
+// all are valid. s is an AWS RAM resource share, which allows other principals some actions on keys.
 func (r *reader) checkShareItems(n *yaml.Node, s Share) bool {
 	ok := true
 	for _, action := range s.Actions {
-		if !strings.HasPrefix(action, "kms:") || !policy.SupportsCrossAccount(action) || action == "kms:CreateGrant" {
+		crossAccount := strings.HasPrefix(action, "kms:") && policy.SupportsCrossAccount(action)
+		// A share allows CreateGrant only as part of RAM's default permission, which limits it to AWS services.
+		if !crossAccount || action == "kms:CreateGrant" {
 			r.Fail(n, "a share cannot allow %.64q: use a cross-account action such as kms:Sign", action)
 			ok = false
 		}
@@ -128,7 +130,7 @@ func (r *reader) checkShareItems(n *yaml.Node, s Share) bool {
 	for _, name := range s.Principals {
 		p, err := arn.ParsePrincipal(name)
 		switch {
-		case arn.ValidAccount(name):
+		case arn.ValidAccount(name): // any account ID is valid
 		case err != nil:
 			r.Fail(n, "%.128q is neither an account nor the ARN of a user or role", name)
 			ok = false

@@ -174,10 +174,10 @@ func (r *reader) accessKey(n *yaml.Node) accessKey {
 			"access key ID %.128q begins with %s, which is reserved for temporary credentials", k.id, sessionKeyPrefix)
 	case len(secret) < 8 || len(secret) > 128 || strings.ContainsFunc(secret, isUnprintable):
 		r.Fail(n, "the secret of access key %s must be 8 to 128 ASCII characters without spaces", k.id)
-	case r.keys[k.id] != 0:
-		r.Fail(n, "access key %s is already defined on line %d", k.id, r.keys[k.id])
+	case r.accessKeyLines[k.id] != 0:
+		r.Fail(n, "access key %s is already defined on line %d", k.id, r.accessKeyLines[k.id])
 	}
-	r.keys[k.id] = n.Line
+	r.accessKeyLines[k.id] = n.Line
 	return k
 }
 

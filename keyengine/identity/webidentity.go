@@ -127,31 +127,30 @@ func (d *Directory) AssumeRoleWithWebIdentity(m RequestContext, t *WebToken, in 
 	if apiErr != nil {
 		return nil, apiErr
 	}
-	id, name, ok := parseRole(in.RoleARN)
-	a, r := d.role(id, name)
-	if !ok || r == nil || r.arn(m.Partition, a) != in.RoleARN {
+	account, role, ok := d.roleByARN(m.Partition, in.RoleARN)
+	if !ok {
 		return nil, kmsapi.Errorf(AccessDenied,
 			"Not authorized to perform %s: there is no role %s", action, shorten(in.RoleARN))
 	}
-	c := t.Caller(m.Partition, in.RoleARN)
-	values := d.sessionConditions(m, a.id)
-	t.addConditionKeys(values)
-	values.Set("sts:RoleSessionName", in.SessionName)
-	values.Set("aws:FederatedProvider", c.Who.Provider)
-	q := policy.Request{
-		Principal: &c.Who, Action: action, Region: m.Region, Now: m.Now, Context: values,
-		Resource: policy.Resource{ARN: in.RoleARN, Account: a.id, Tags: r.tags},
+	caller := t.Caller(m.Partition, in.RoleARN) // the token's subject, as a federated principal
+	conditions := d.sessionConditions(m, account.id)
+	t.addConditionKeys(conditions)
+	conditions.Set("sts:RoleSessionName", in.SessionName)
+	conditions.Set("aws:FederatedProvider", caller.Who.Provider)
+	request := policy.Request{
+		Principal: &caller.Who, Action: action, Region: m.Region, Now: m.Now, Context: conditions,
+		Resource: policy.Resource{ARN: in.RoleARN, Account: account.id, Tags: role.tags},
 	}
-	if !policy.Evaluate(&q, &policy.Policies{Resource: r.trust.Document}).Allowed {
+	if !policy.Evaluate(&request, &policy.Policies{Resource: role.trust.Document}).Allowed {
 		return nil, kmsapi.Errorf(AccessDenied,
 			"Not authorized to perform %s: the trust policy of %s does not allow provider %s with sub %q and aud %q",
-			action, in.RoleARN, shorten(c.Who.Provider), shorten(t.Subject), shorten(t.Audience))
+			action, in.RoleARN, shorten(caller.Who.Provider), shorten(t.Subject), shorten(t.Audience))
 	}
-	session.Account, session.Role, session.RoleID = a.id, r.name, r.id
-	if apiErr := session.inherit(c, a, r, in.Seconds); apiErr != nil {
+	session.Account, session.Role, session.RoleID = account.id, role.name, role.id
+	if apiErr := session.checkDurationAndChain(caller, account, role, in.Seconds); apiErr != nil {
 		return nil, apiErr
 	}
-	if apiErr := a.checkSessionPolicies(in.PolicyARNs); apiErr != nil {
+	if apiErr := account.checkSessionPolicies(in.PolicyARNs); apiErr != nil {
 		return nil, apiErr
 	}
 	return session, nil

@@ -342,7 +342,8 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 	if err != nil && !existed {
 		return err
 	}
-	if err := s.replicas.await(ctx, s, k, x.Region, existed); err != nil {
+	mayBeFinished := existed // its final policy may then deny the DescribeKey with which await polls
+	if err := s.replicas.await(ctx, s, k, x.Region, mayBeFinished); err != nil {
 		return err
 	}
 	if existed {
@@ -355,7 +356,8 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 	for _, name := range x.Aliases {
 		err := s.alias(ctx, x.Region, k.ID, name)
 		if finished && client.IsAPIError(err, kmsapi.AccessDeniedException) {
-			// The replica's own policy must not keep the primary from being finished.
+			// The replica's final policy denies the alias. An error would abort the seeding of its primary,
+			// whose last steps are still to come, so only note it.
 			s.note("seed: line %d: the replica in %s is left as it is: %v", x.Line, x.Region, err)
 			return nil
 		}

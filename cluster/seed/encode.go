@@ -62,7 +62,7 @@ func (e *encoder) field(depth int, name, value string) {
 	}
 }
 
-// member writes the settings that a primary or replica has in its own Region, indented by depth.
+// member writes, as YAML indented by depth, the settings that a primary or replica has in its own Region.
 func (e *encoder) member(depth int, m member) {
 	e.field(depth, "description", text(m.description))
 	if m.disabled {
@@ -79,6 +79,7 @@ func (e *encoder) member(depth int, m member) {
 		tags[text(tag.TagKey)] = text(tag.TagValue)
 	}
 	e.pairs(depth, "tags", tags)
+	// Write the policy as a readable YAML block if all its characters survive that, or else as one scalar.
 	if policy := text(m.policy); literalPolicy.MatchString(policy) {
 		e.line(depth, "policy: |-")
 		for line := range strings.SplitSeq(policy, "\n") {
@@ -91,7 +92,7 @@ func (e *encoder) member(depth int, m member) {
 		e.line(depth, "grants:")
 	}
 	for _, g := range m.grants {
-		e.grant(depth+2, g)
+		e.grant(depth+2, g) // one level for the list item's dash, and one for its fields
 	}
 }
 

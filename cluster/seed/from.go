@@ -43,13 +43,13 @@ func From(
 	}
 	e.Retries = cmp.Or(e.Retries, DefaultRetries)
 	s := &scanner{
-		Endpoint: e,
-		account:  account,
-		found:    map[string][]*source{},
-		skipped:  map[string]bool{},
-		listed:   map[location]bool{},
-		omitted:  report{},
-		changed:  report{},
+		Endpoint:       e,
+		account:        account,
+		found:          map[string][]*source{},
+		primaryOmitted: map[string]bool{},
+		listed:         map[location]bool{},
+		omitted:        report{},
+		changed:        report{},
 	}
 	for _, region := range regions {
 		if slices.Contains(s.regions, region) {
@@ -137,7 +137,7 @@ func (s *scanner) assemble(sources []*source) *Key {
 	if primary == nil {
 		return nil
 	}
-	create := primary.kind
+	create := primary.create // the CreateKey request, so far with the key spec, usage and origin
 	create.Description = primary.description
 	create.Policy = primary.policy
 	create.Tags = primary.tags
@@ -166,6 +166,7 @@ func (s *scanner) assemble(sources []*source) *Key {
 		}
 		k.Replicas = append(k.Replicas, x.asReplica())
 	}
+	// Report the replicas that the primary lists but the scan did not see.
 	for _, region := range primary.replicaRegions {
 		switch {
 		case !slices.Contains(s.regions, region):
@@ -186,7 +187,7 @@ func (s *scanner) choosePrimary(sources []*source) *source {
 		}
 	}
 	first := sources[0]
-	if !s.skipped[first.id] && !slices.Contains(s.regions, first.primaryRegion) {
+	if !s.primaryOmitted[first.id] && !slices.Contains(s.regions, first.primaryRegion) {
 		for _, x := range sources {
 			s.omitted.add(x.id, x.region, "its primary is in a Region that was not read%s", aliasSuffix(x.aliases))
 		}

@@ -27,9 +27,10 @@ type scanner struct {
 	order   []string             // the keys of found, in the order of discovery
 	found   map[string][]*source // by key ID
 	listed  map[location]bool    // every key and alias seen, whether or not it could be copied
-	skipped map[string]bool      // IDs of omitted keys that may be primaries
 	omitted report
 	changed report
+
+	primaryOmitted map[string]bool // IDs of omitted keys that may be primaries
 }
 
 type location struct{ id, region string }
@@ -39,7 +40,7 @@ type source struct {
 	member
 	translator
 	id             string
-	kind           kmsapi.CreateKeyRequest // key spec, usage, origin and whether it is multi-Region
+	create         kmsapi.CreateKeyRequest // only the key spec, usage, origin and whether it is multi-Region
 	rotationDays   int32
 	replica        bool
 	primaryRegion  string
@@ -86,21 +87,25 @@ func (s *scanner) scanRegion(ctx context.Context, region string) error {
 	}
 	// ListKeys is eventually consistent, so an alias may refer to a key that it does not list yet.
 	for _, id := range append(ids, slices.Sorted(maps.Keys(aliases))...) {
-		if s.listed[location{id, region}] {
+		if s.listed[location{id, region}] { // already read
 			continue
 		}
 		s.listed[location{id, region}] = true
-		x := &source{id: id, member: member{region: region}}
-		err := s.readKey(ctx, x, aliases[id])
+		key := &source{id: id, member: member{region: region}}
+		err := s.readKey(ctx, key, aliases[id])
 		switch {
 		case err == nil:
-			if s.found[id] == nil {
+			if s.found[id] == nil { // the first Region with this key ID determines its place in the file
 				s.order = append(s.order, id)
 			}
-			s.found[id] = append(s.found[id], x)
+			s.found[id] = append(s.found[id], key)
 		case unreadable(err) || errors.As(err, new(unsupported)):
 			s.omitted.add(id, region, "%v%s", err, aliasSuffix(aliases[id]))
-			s.skipped[id] = s.skipped[id] || !x.replica // remember that the primary may be among the omitted
+			// Unless it is known to be a replica, the omitted key may be a primary. If so, one of its
+			// replicas will take its place in the seed file.
+			if !key.replica {
+				s.primaryOmitted[id] = true
+			}
 		default:
 			return fmt.Errorf("key %s: %w", printable(id), err)
 		}
@@ -291,15 +296,16 @@ func (s *scanner) readMetadata(x *source, m *kmsapi.KeyMetadata) (err error) {
 		return fmt.Errorf("its account ID %.20q is not 12 digits", account)
 	}
 	x.translator = translator{partition: arn.PartitionOf(x.region), from: account, to: cmp.Or(s.account, account)}
-	x.kind.MultiRegion = new(arn.IsMultiRegion(x.id))
+	// x.create becomes the key's CreateKey request. It leaves out what equals CreateKey's defaults.
+	x.create.MultiRegion = new(arn.IsMultiRegion(x.id))
 	if spec := cmp.Or(text(m.KeySpec), text(m.CustomerMasterKeySpec)); spec != keyspec.SymmetricDefault {
-		x.kind.KeySpec, x.kind.KeyUsage = optional[kmsapi.KeySpec](spec), m.KeyUsage
+		x.create.KeySpec, x.create.KeyUsage = optional[kmsapi.KeySpec](spec), m.KeyUsage
 	}
 	if text(m.Origin) == "EXTERNAL" {
-		x.kind.Origin, x.pendingImport = m.Origin, state == "PendingImport"
+		x.create.Origin, x.pendingImport = m.Origin, state == "PendingImport"
 	}
 	x.disabled = state == "Disabled"
-	x.engine, err = newDryRun(x.region, x.to, x.id, x.kind)
+	x.engine, err = newDryRun(x.region, x.to, x.id, x.create)
 	return err
 }
 
@@ -377,7 +383,7 @@ func (s *scanner) readGrants(ctx context.Context, x *source) error {
 }
 
 func (s *scanner) readRotation(ctx context.Context, x *source) error {
-	if x.kind.KeySpec != nil || x.kind.Origin != nil { // only generated symmetric keys rotate automatically
+	if x.create.KeySpec != nil || x.create.Origin != nil { // only generated symmetric keys rotate automatically
 		return nil
 	}
 	var out kmsapi.GetKeyRotationStatusResponse

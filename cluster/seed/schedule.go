@@ -26,28 +26,31 @@ type Summary struct {
 // interrupted run, in which case Apply finishes it.
 //
 // Apply seeds keys concurrently, but reports notes and the first error in file order. After an
-// error, all earlier keys are complete and some later keys may be too. The lag profile does not
-// delay the new replicas.
+// error, all earlier keys are complete and some later keys may be too. Configured replication delays
+// (the lag profile) are suspended while it waits for new replicas.
 func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err error) {
 	workers := concurrency
-	if c.File.Fixed.IDs != "" {
-		workers = 1 // fixed IDs depend on the order of requests
+	if c.File.Fixed.IDs != "" { // the cluster generates reproducible IDs, which depend on the order of requests
+		workers = 1
 	}
-	leaders := &leaders{client: c}
+	leaders := &leaders{client: c} // a cache of each Region's Raft leader
 	replicas := &replicaWaits{leaders: leaders}
 	results := make([]struct {
 		done, created bool
 		notes         []string
 		err           error
 	}, len(f.Keys))
-	schedule(workers, dependencies(f.Keys), func(i int) bool {
+	seedOne := func(i int) (ok bool) {
 		k, r := &f.Keys[i], &results[i]
 		note := func(format string, args ...any) { r.notes = append(r.notes, fmt.Sprintf(format, args...)) }
 		worker := seeder{leaders: leaders, replicas: replicas, account: k.Account, note: note}
 		r.created, r.err = worker.seedKey(ctx, k)
 		r.done = r.err == nil
 		return r.done
-	})
+	}
+	// Each key waits for the earlier keys with which it conflicts. After a failure, the rest are not started.
+	schedule(workers, dependencies(f.Keys), seedOne)
+
 	for i, r := range results {
 		for _, note := range r.notes {
 			c.Note("%s", note)
@@ -58,10 +61,10 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 		case r.done && r.created:
 			s.Made++
 		case r.done:
-			s.Left++
+			s.Left++ // already seeded, so left as it was
 		}
 	}
-	return s, errors.Join(err, replicas.close(ctx))
+	return s, errors.Join(err, replicas.close(ctx)) // close restores the replication delays
 }
 
 // dependencies returns, for each key, the indexes of earlier keys that must be seeded first because

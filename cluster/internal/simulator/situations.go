@@ -34,10 +34,12 @@ type recipe struct {
 
 // recipes returns short fault schedules that each make a rare situation likely, with the smallest cluster
 // that they need. A line gives a fault's start time, kind, target and duration. A and B stand for two
-// random Regions, and N for a random node. PowerLossAt delays a power loss until the named write.
+// random Regions, and N for a random node. "lag" delays replication, which prolongs a rotation or a move
+// of the primary (handoff). PowerLossAt delays a power loss until the named write.
 func recipes() []recipe {
-	// The first key material of a Raft term makes every node save its key ring. The first power loss forces
-	// a new term, and the second waits for the save that the rotation causes.
+	// The key ring holds the keys that encrypt a Region's key material. Nodes save it, in the files keystore
+	// and root.key, when a Raft term first creates key material. So the first power loss forces a new term,
+	// the rotation creates material, and the second power loss waits for the resulting save.
 	const saveRing = `0s power-loss A for 500ms
 		5s power-loss A/N for 2s
 		5300ms rotate`

@@ -90,8 +90,8 @@ type Settings struct {
 
 // Trial returns the simulated test for a seed: a random cluster, workload and fault schedule, overridden
 // by the settings that are not zero. Each seed leaves out a random part of the faults and operations
-// (swarm testing), which reaches states that a uniform mix of all does not. Half of the seeds also aim at
-// a rare situation.
+// (swarm testing), which reaches states that a uniform mix of all does not. Half of the seeds also add
+// faults that are timed to cause a rare situation, such as an election during a key rotation.
 func (s Settings) Trial(seed uint64) Trial {
 	const stream = 1 << 32 // separates this generator from the others that use the seed
 	r := rand.New(rand.NewPCG(seed, stream))
@@ -102,12 +102,13 @@ func (s Settings) Trial(seed uint64) Trial {
 		t.Operations = chaos.Operations()
 		t.For = Duration(endOf(s.Schedule) + 5*time.Second)
 	}
-	t.Seed, t.Plant = seed, s.Plant
+	t.Seed = seed
+	t.Plant = s.Plant // injects a fake lost write, to test the checkers
 	t.Nodes = cmp.Or(s.Nodes, t.Nodes)
-	t.For = cmp.Or(Duration(s.For), t.For)
+	t.For = cmp.Or(Duration(s.For), t.For) // length of the run
 	t.Clients = cmp.Or(s.Clients, t.Clients)
-	t.Pace = cmp.Or(Duration(s.Pace), t.Pace)
-	t.Lag = cmp.Or(s.Lag, t.Lag)
+	t.Pace = cmp.Or(Duration(s.Pace), t.Pace) // mean delay between a client's requests
+	t.Lag = cmp.Or(s.Lag, t.Lag)              // replication delays
 	if s.Regions != nil {
 		t.Regions = s.Regions
 	}
@@ -116,7 +117,7 @@ func (s Settings) Trial(seed uint64) Trial {
 	if schedule == nil {
 		schedule = t.generateFaults(r, s.Kinds)
 	}
-	t.Faults = lines(schedule)
+	t.Faults = lines(schedule) // as text, one fault per line
 	return t
 }
 
@@ -136,24 +137,24 @@ func randomTrial(r *rand.Rand) Trial {
 		Format:     format,
 		Regions:    cluster.DefaultRegions()[:pick(r, 1, 2, 2, 3)],
 		Nodes:      pick(r, 1, 3, 3, 3, 3, 3, 3, 5),
-		For:        Duration(time.Duration(15+r.IntN(46)) * time.Second),
+		For:        Duration(time.Duration(15+r.IntN(46)) * time.Second), // the run lasts 15 to 60 s
 		Clients:    2 + r.IntN(7),
-		Pace:       milliseconds(pick(r, 100, 200, 400, 800)),
+		Pace:       milliseconds(pick(r, 100, 200, 400, 800)), // mean delay between a client's requests
 		Operations: subset(r, chaos.Operations()),
 		Tuning: Tuning{
-			SnapshotEvery: pick[uint64](r, 0, 8, 20, 100),
-			HashEvery:     pick[uint64](r, 0, 1, 8),
-			Election:      milliseconds(pick(r, 0, 0, 300, 800)),
-			Commit:        milliseconds(pick(r, 0, 0, 50)),
-			Batch:         pick(r, 0, 0, 1, 4),
-			Disk:          milliseconds(pick(r, 0, 2, 10)),
-			Rough:         r.IntN(3) > 0, // killed nodes die in the middle of a write
+			SnapshotEvery: pick[uint64](r, 0, 8, 20, 100),        // Raft entries
+			HashEvery:     pick[uint64](r, 0, 1, 8),              // log records between comparisons of state digests
+			Election:      milliseconds(pick(r, 0, 0, 300, 800)), // Raft timeout
+			Commit:        milliseconds(pick(r, 0, 0, 50)),       // Raft timeout
+			Batch:         pick(r, 0, 0, 1, 4),                   // Raft entries per message
+			Disk:          milliseconds(pick(r, 0, 2, 10)),       // longest duration of a write
+			Rough:         r.IntN(3) > 0,                         // killed nodes die in the middle of a write
 		},
 	}
 	if t.Nodes == 5 { // at most 10 nodes in total
 		t.Regions = t.Regions[:min(len(t.Regions), 2)]
 	}
-	if r.IntN(4) == 0 {
+	if r.IntN(4) == 0 { // one trial in four has replication delays
 		profile, _ := lagprofile.Preset(pick(r, lagprofile.Presets()...))
 		t.Lag = &profile
 	}
@@ -210,8 +211,9 @@ func (t Trial) Schedule() (chaos.Schedule, error) {
 // ErrPause rejects the one fault that needs a process per node.
 var ErrPause = errors.New("a simulated node cannot be paused: use isolate or hung-disk")
 
-// Validate returns an error for a trial that the worker cannot play. The worker also checks what depends
-// on the cluster, such as the targets of faults.
+// Validate returns an error for a trial (a simulated test) that the worker process cannot run. A zero in
+// t.Tuning is valid, and keeps the node's default. The worker also checks what depends on the cluster,
+// such as the targets of faults.
 func (t Trial) Validate() error {
 	schedule, err := t.Schedule()
 	election := time.Duration(t.Tuning.Election)
@@ -222,7 +224,7 @@ func (t Trial) Validate() error {
 	case err != nil:
 		return err
 	case slices.ContainsFunc(schedule, func(f chaos.Fault) bool { return f.Kind == chaos.Pause }):
-		return ErrPause
+		return ErrPause // pausing needs a process per node, but simulated nodes share one
 	case len(t.Regions) == 0 || t.Nodes < 1 || t.Clients < 1 || t.For <= 0 || t.Pace <= 0:
 		return errors.New("regions, nodes, clients, for and pace must not be empty, zero or negative")
 	case len(t.Operations) == 0:

@@ -60,12 +60,14 @@ func work(t *testing.T, dir string) {
 		traced = maxDecisions
 	}
 	// Interleaving varies the order of goroutines without changing the requests and faults, which depend
-	// only on Seed.
-	schedulerSeed := job.Trial.Seed + job.Trial.Interleaving<<32
+	// only on Seed. It goes into the upper half, so that it does not collide with a neighboring Seed.
+	schedulerSeed := job.Trial.Seed + (job.Trial.Interleaving << 32)
 	seeded.Arm(schedulerSeed, traced) // makes the patched Go runtime schedule deterministically
 	var w *world
-	defer ignoreLeaks(&w) // a node that has exited leaves blocked goroutines, at which synctest panics
-	// The files are written inside the bubble, because a goroutine that a node leaks ends the process.
+	// synctest panics if goroutines are still blocked when the bubble ends. ignoreLeaks recovers if a node
+	// has exited, which leaves such goroutines by design. Any other leak ends the process, so the files are
+	// written inside the bubble.
+	defer ignoreLeaks(&w)
 	synctest.Test(t, func(t *testing.T) {
 		nodetest.PrepareBubble(t)
 		if percent, err := strconv.Atoi(os.Getenv("GOGC")); err == nil { // PrepareBubble overrides it
@@ -73,7 +75,7 @@ func work(t *testing.T, dir string) {
 		}
 		w = newWorld(t, dir, job)
 		result := w.play()
-		sum, decisions := seeded.Fingerprint()
+		sum, decisions := seeded.Fingerprint() // hash and number of the scheduler's decisions
 		result.Fingerprint, result.Decisions = fmt.Sprintf("%x", sum), decisions
 		w.log.close()
 
@@ -87,6 +89,7 @@ func work(t *testing.T, dir string) {
 		}
 		played := result.Report != nil // false if the trial was rejected as invalid
 		save(job.Decisions, simulator.DecisionsFile, writeDecisions)
+		// The account is a timeline of the run, and job.Account its filter.
 		save(played && job.Account != nil, simulator.AccountFile, func(out io.Writer) error {
 			return w.writeAccount(out, result.Report, *job.Account)
 		})

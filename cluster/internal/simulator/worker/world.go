@@ -89,10 +89,10 @@ func (w *world) play() *simulator.Result {
 		Operations: trial.Operations,
 		Schedule:   schedule,
 		Lag:        trial.Lag,
-		Plant:      trial.Plant,
+		Plant:      trial.Plant, // injects a fake lost write, to test the checkers
 		History:    filepath.Join(w.dir, simulator.RecordingFile),
 		Version:    w.job.Version,
-		Hardware:   w.breakAimed,
+		Hardware:   w.breakAimed, // injects power, disk and clock faults
 	})
 	if errors.Is(err, cluster.ErrUsage) {
 		return &simulator.Result{Rejected: strings.TrimPrefix(err.Error(), cluster.ErrUsage.Error()+": ")}
@@ -100,9 +100,12 @@ func (w *world) play() *simulator.Result {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	// Replace the verdict "logs": package chaos checks files, but these state stores are in memory.
+	// The checker "logs" compares each node's event log with its state. Package chaos reads both from real
+	// files, which simulated nodes lack, so replace its verdict.
 	logs := slices.IndexFunc(report.Verdicts, func(v clients.Verdict) bool { return v.Judge == "logs" })
 	report.Verdicts[logs] = w.verifyStates()
+	// Fetch the Regions' events, in which countOverlaps finds the rare situations. After a violation the
+	// cluster may be unable to serve them, which is then no further error.
 	if err := w.readEvents(report); err != nil && !report.Violated() {
 		w.t.Error(err)
 	}
@@ -138,38 +141,45 @@ func (w *world) start() error {
 	return nil
 }
 
-// configure applies the trial's tuning to a node that is about to start, and gives it a clock that faults
-// can skew. It hooks the node's writes to add disk latency, and to note when it installs a snapshot or
-// applies a log record.
+// configure prepares a simulated node that is about to start. It applies the test's Raft and storage
+// tuning, gives the node a clock that faults can skew, and hooks its writes to record them and to add
+// disk latency.
 func (w *world) configure(c *node.Config) {
 	tuning, name := w.job.Trial.Tuning, c.Node.Name
 	if n := tuning.SnapshotEvery; n > 0 {
 		c.Snapshots = raftlog.Snapshots{Threshold: n, Trailing: max(n/2, 1), Interval: time.Second}
 	}
-	c.HashEvery = tuning.HashEvery
+	c.HashEvery = tuning.HashEvery // log records between comparisons of state digests
 	c.RaftBatch = tuning.Batch
 	c.Timeouts.Heartbeat = time.Duration(tuning.Election)
 	c.Timeouts.Election = time.Duration(tuning.Election)
 	c.Timeouts.Commit = time.Duration(tuning.Commit)
 	c.Wall = w.clockOf(name)
-	write := c.Machine.OnWrite
+	nextHook := c.Machine.OnWrite
 	c.Machine.OnWrite = func(op string) {
-		w.mu.Lock()
-		switch op {
-		case "restored":
-			w.restores = append(w.restores, logLine{at: time.Now(), node: name})
-		case "apply":
-			w.applied[applyTime{layout.RegionOf(name), time.Now().UnixMilli()}] = true
-		}
-		w.mu.Unlock()
+		w.recordWrite(name, op)
 		if tuning.Disk > 0 && strings.HasPrefix(op, "write ") {
-			time.Sleep(rand.N(time.Duration(tuning.Disk)) / 2) // the hook runs before and after the write
+			// The hook runs both before and after a write, so each call sleeps for half of a latency.
+			time.Sleep(rand.N(time.Duration(tuning.Disk)) / 2)
 		}
-		write(op)
+		nextHook(op)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.exits.Checked++ // the checker of unexpected exits counts node starts
+	w.exits.Checked++ // the verdict on unexpected exits reports how many node starts it covers
+}
+
+// recordWrite notes the time at which a node installs a snapshot or applies log records. The former is
+// used to count rare situations, and the latter to order the run's events.
+func (w *world) recordWrite(name, op string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch op {
+	case "restored":
+		w.restores = append(w.restores, logLine{at: time.Now(), node: name})
+	case "apply":
+		w.applied[applyTime{layout.RegionOf(name), time.Now().UnixMilli()}] = true
+	}
 }
 
 // verifyStates replays each node's event log, and compares the result with its state and with the other

@@ -75,15 +75,17 @@ func Node(ctx context.Context, d layout.Dir, name string, log *slog.Logger) erro
 	if own.ID != n.self.ID {
 		return fmt.Errorf("directory belongs to node %s, not %s", own.ID, n.self.ID)
 	}
-	if n.hasMarker(Crash) {
+	if n.hasMarker(Crash) { // a test has put this file in the node's directory to make the start fail
 		log.Error("as it was told, this node ends")
 		os.Exit(CrashCode)
 	}
+	// Load the node's identity for mutual TLS.
 	n.trust, err = trust.Load(d, file, trust.Name{Role: trust.Node, Node: name, ID: n.self.ID})
 	if err != nil {
 		return err
 	}
-	n.faults = fault.New(name, fault.Names(file), 1)
+	const faultSeed = 1
+	n.faults = fault.New(name, fault.Names(file), faultSeed) // holds the injected network faults
 	if err := n.loadFaultsAndSettings(d); err != nil {
 		return err
 	}
@@ -137,11 +139,13 @@ func (n *node) serve(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	port := forward.Listen(internal, forward.Hello{Cluster: n.file.ID, Region: layout.RegionOf(n.self.Name)},
-		n.trust.Gate(func(trust.Name) error { return nil }), new(net.Dialer).DialContext, log)
+	self := forward.Hello{Cluster: n.file.ID, Region: layout.RegionOf(n.self.Name)} // for the handshake
+	admitAll := func(trust.Name) error { return nil }
+	mutualTLS := n.trust.Gate(admitAll) // accepts any certificate from the cluster's CA
+	port := forward.Listen(internal, self, mutualTLS, new(net.Dialer).DialContext, log)
 	defer port.Close()
 	serve(port.Admin(), n.admin())
-	serve(port.Front(), n.kms())
+	serve(port.Front(), n.kms()) // requests from the gateway
 	// Bind the KMS port last, as a real node does, so that an open KMS port implies a working admin API.
 	kms, err := net.Listen("tcp", n.self.KMS)
 	if err != nil {
@@ -169,7 +173,8 @@ func (n *node) kms() http.Handler {
 	return mux
 }
 
-// admin returns the handler for the fake admin API.
+// admin returns the handler for the fake node's admin API. Its routes report status, replication lag and
+// events, set the injected network faults and the replication settings ("dials"), and stop the node.
 func (n *node) admin() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { reply(w, n.status()) })
@@ -199,11 +204,12 @@ func (n *node) admin() http.Handler {
 		reply(w, n.settings.Current())
 	})
 	mux.HandleFunc("GET /v1/events", n.events)
-	// No-op: the fake rereads cluster.json on each use.
+	// This tells a node that cluster.json has changed. The fake rereads that file on each use anyway.
 	mux.HandleFunc("POST /v1/layout", func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 	})
-	(&membership{node: n}).handle(mux)
+	members := &membership{node: n}
+	members.handle(mux) // adds the routes that list, add and remove Raft members
 	mux.HandleFunc("POST /v1/shutdown", func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusAccepted)
 		n.stop()

@@ -24,7 +24,8 @@ func DevelopmentKeys(c *layout.Cluster, d *identity.Directory) Development {
 	// By default, an identity file with access keys of its own disables the development keys. Clusters that
 	// the first release created, or that have no certificate authority, are exempt from that rule.
 	permitted := d.Development(c.KeepsDevelopmentKeys())
-	permittedWithoutExemption := d.Development(false)
+	const notExempt = false
+	permittedWithoutExemption := d.Development(notExempt)
 	switch {
 	case !permitted:
 		return Development{

@@ -284,19 +284,21 @@ func (n *node) connOrDial() (conn *nats.Conn, dialing <-chan struct{}, deadline 
 	return nil, n.dialing, n.dialStart.Add(dialWait), nil
 }
 
-// dial connects to the node, stores the result in n, and then closes done.
+// dial connects to the NATS server of n, a node of a peer Region. It stores the connection in n, or else
+// the error and the time of the next attempt, and then closes done.
 func (n *node) dial(done chan struct{}) {
 	c := n.bus.config
 	closed := make(chan struct{})
 	conn, err := nats.Connect("nats://"+n.Addr,
-		nats.Name(c.Region), nats.Nkey(c.NKey, c.Sign), nats.SetCustomDialer(dialer{n}),
-		nats.SkipHostLookup(), nats.CustomInboxPrefix(inbox(c.Region)), nats.NoReconnect(), nats.NoEcho(),
-		nats.IgnoreDiscoveredServers(), nats.Timeout(maxRTT),
-		nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(maxPings),
+		// Authenticate as this Region, which may subscribe only to its own inbox.
+		nats.Name(c.Region), nats.Nkey(c.NKey, c.Sign), nats.CustomInboxPrefix(inbox(c.Region)),
+		// The bus resolves addresses, chooses nodes and redials by itself.
+		nats.SetCustomDialer(dialer{n}), nats.SkipHostLookup(), nats.NoReconnect(), nats.IgnoreDiscoveredServers(),
+		nats.NoEcho(), nats.Timeout(maxRTT), nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(maxPings),
 		nats.ClosedHandler(func(*nats.Conn) { close(closed) }), nats.ErrorHandler(n.bus.logError))
 
-	// An older server sends these settings before TLS starts, so they could have been tampered
-	// with.
+	// Every node's server supports this payload size and headers, and says so in its INFO line. A node of an
+	// older release sends that line before TLS starts, so other values suggest tampering on the way.
 	if err == nil && (conn.MaxPayload() < maxPayload || !conn.HeadersSupported()) {
 		conn.Close()
 		<-closed

@@ -25,6 +25,8 @@ const (
 	maxPings     = int(maxRTT / pingInterval) // unanswered pings before disconnecting; allows for slow links
 	readyTimeout = 10 * time.Second
 	maxClients   = 256
+
+	maxSubscriptions = maxClients * 8
 )
 
 // User is a Region that may connect to the server.
@@ -74,7 +76,7 @@ func StartServer(c ServerConfig) (*Server, error) {
 		log:      newServerLog(c.Logger),
 		listener: c.Listener,
 		config:   c,
-		sem:      make(chan struct{}, 1),
+		sem:      make(chan struct{}, 1), // used as a mutex
 	}
 	o, err := s.options(c)
 	if err != nil {
@@ -87,10 +89,11 @@ func StartServer(c ServerConfig) (*Server, error) {
 	const logDebug, logTrace, logSystemTrace = false, false, false
 	s.nats.SetLoggerV2(s.log, logDebug, logTrace, logSystemTrace)
 	s.nats.Start()
-	// Open this node's own connection now, although it is needed only as Raft leader: a TLS-first server
-	// delays an in-process connection by 50 ms (see createClientEx in nats-server).
+	// A Raft leader receives other Regions' requests over an in-process connection. Open it now, so that a
+	// new leader need not wait: a server that starts with the TLS handshake delays such a connection by 50 ms
+	// (see createClientEx in nats-server).
 	go s.conn()
-	if s.listener != nil {
+	if s.listener != nil { // the caller's listener is already open; accept proxies its connections to NATS
 		go s.accept()
 		return s, nil
 	}
@@ -219,14 +222,14 @@ func (s *Server) options(c ServerConfig) (*server.Options, error) {
 		ServerName:      c.Node,
 		Host:            host,
 		Port:            port,
-		DontListen:      c.Listener != nil,
+		DontListen:      c.Listener != nil, // s proxies the connections of the caller's listener instead
 		NoSigs:          true,
 		NoSystemAccount: true,
 
 		MaxPayload:     maxPayload,
 		MaxConn:        maxClients,
-		MaxSubs:        maxClients * 8,
-		MaxControlLine: 1024,
+		MaxSubs:        maxSubscriptions,
+		MaxControlLine: 1024, // bytes
 
 		AuthTimeout:           maxRTT.Seconds(),
 		PingInterval:          pingInterval,
@@ -236,7 +239,7 @@ func (s *Server) options(c ServerConfig) (*server.Options, error) {
 
 		TLSConfig:         c.TLS,
 		TLSTimeout:        maxRTT.Seconds(),
-		TLSHandshakeFirst: c.Silent && c.TLS != nil,
+		TLSHandshakeFirst: c.Silent && c.TLS != nil, // Silent: do not send the INFO line unencrypted
 	}
 	for _, u := range c.Users {
 		o.Nkeys = append(o.Nkeys, &server.NkeyUser{Nkey: u.NKey, Permissions: peerPermissions(u.Region)})

@@ -75,7 +75,8 @@ func parseAction(in io.Reader) (a Action, err error) {
 	return a, nil
 }
 
-// act performs the action in body and returns once it has taken effect.
+// act performs the console action in body, and returns once it has taken effect. Its command (Do) sends
+// a KMS request, stops or starts nodes, or injects or heals a network fault. At lists its targets.
 func (h *Handler) act(ctx context.Context, c Cluster, body io.Reader) (any, error) {
 	a, err := parseAction(body)
 	if err != nil {
@@ -90,13 +91,17 @@ func (h *Handler) act(ctx context.Context, c Cluster, body io.Reader) (any, erro
 	case "call":
 		var resp world.Response
 		resp, err = c.Call(ctx, world.Call{Region: a.At[0], Account: a.Account, Operation: a.Call, Input: a.Input})
-		done.Output, done.Says = resp.Output, scenario.Summarize(a.At[0], a.Call, resp)
+		done.Output = resp.Output
+		done.Says = scenario.Summarize(a.At[0], a.Call, resp) // an excerpt of the response, for display
 		if err == nil && resp.Code != "" {
 			err = errors.New(resp.Code + ": " + resp.Text)
 		}
 	case "heal":
-		targets := append(a.At, "", "") // no targets heals all links
-		err = c.Heal(ctx, targets[0], targets[1])
+		var from, to string // the ends of one link, or empty to heal all links
+		if len(a.At) == 2 {
+			from, to = a.At[0], a.At[1]
+		}
+		err = c.Heal(ctx, from, to)
 	case "kill", "start", "pause", "resume":
 		err = c.Act(ctx, world.Act(a.Do), a.At...)
 	default: // "partition", "delay" or "drop"
@@ -106,9 +111,9 @@ func (h *Handler) act(ctx context.Context, c Cluster, body io.Reader) (any, erro
 			To:      a.At[1],
 			OneWay:  a.OneWay,
 			Latency: a.latency,
-			P:       a.P,
+			P:       a.P, // probability of a drop
 		})
 	}
-	done.Said = append([]string{}, c.Said()...) // the cluster's progress messages
+	done.Said = append([]string{}, c.Said()...) // the cluster's progress messages; [] in JSON if there are none
 	return done, err
 }

@@ -57,7 +57,8 @@ func (h *Handler) runDraft(ctx context.Context, body io.Reader) (*draftResult, e
 	defer cancel()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	output := &outputLimit{stop: stop}
+	output := &outputLimit{stop: stop} // cancels ctx once the scenario has written too much
+	// WebAssembly has no preemption, so yieldingContext yields at each poll to let the timeout fire.
 	report := scenario.RunWith(yieldingContext{ctx}, s, backend, output, scenario.Options{Responses: true})
 	if report.Verdict == scenario.Stopped {
 		report.Reason += fmt.Sprintf(": %v; use `meridian scenario run` instead", context.Cause(ctx))

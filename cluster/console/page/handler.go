@@ -138,16 +138,16 @@ func withCluster[T any](h *Handler, fn func(Cluster) (T, error)) (result T, err 
 // editor; the others query or change the cluster.
 func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io.Reader) (any, error) {
 	switch name {
-	case "play":
+	case "play": // start a built-in scenario as a lesson
 		s, err := scenario.Find(q.Get("name"))
 		if err != nil {
 			return nil, err
 		}
 		return nil, h.Play(s)
-	case "scenario":
+	case "scenario": // run the editor's text
 		return h.runDraft(ctx, body)
-	case "next", "help": // advance the lesson to the page "part", by default the next one
-		defer h.Expire()
+	case "next", "help": // synonyms: advance the lesson to the page "part", by default the next one
+		defer h.Expire() // drops the cached state, so that the next poll shows the change
 		part, err := strconv.Atoi(q.Get("part"))
 		if err != nil {
 			part = h.Lessons.State().At + 1
@@ -160,16 +160,16 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 		return nil, nil
 	}
 	return withCluster(h, func(c Cluster) (any, error) {
-		at, _ := strconv.ParseInt(q.Get("at"), 10, 64) // absent or invalid means now
+		at, _ := strconv.ParseInt(q.Get("at"), 10, 64) // Unix milliseconds; absent or invalid means now
 		switch name {
-		case "key":
+		case "key": // one key's state in every Region
 			ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 			defer cancel()
-			states, silent, err := c.Key(ctx, q.Get("account"), q.Get("id"), at)
-			return keyOf(states, silent), err
+			states, unreachable, err := c.Key(ctx, q.Get("account"), q.Get("id"), at)
+			return keyOf(states, unreachable), err
 		case "moment": // the cluster's state at a given time
 			return h.stateAt(ctx, c, at)
-		case "act":
+		case "act": // change the cluster, for example by injecting a fault
 			return h.act(ctx, c, body)
 		case "try": // send a KMS request
 			t, err := decodeBody[Try](body)
@@ -185,7 +185,7 @@ func (h *Handler) Handle(ctx context.Context, name string, q url.Values, body io
 				return nil, err
 			}
 			return c.Explain(ctx, query.Region, query.Question)
-		case "lessons":
+		case "lessons": // list the built-in scenarios
 			return c.Offers()
 		}
 		return nil, BadRequestError("Unknown console route " + name + ".")

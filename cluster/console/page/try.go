@@ -78,27 +78,29 @@ type AccessQuery struct {
 	Region string `json:"region"`
 }
 
-// records returns the newest audit records that match the filters "key", "failed" and "request" in
-// q. With "request", it waits for that request's record.
+// records returns the newest audit log records, at most maxRecords, that match the filters in q: "key"
+// (a KMS key), "failed" (only errors) and "request" (a request ID). With "request", it waits for that
+// request's record, which may not be written yet.
 func records(ctx context.Context, c Cluster, q url.Values) ([]json.RawMessage, error) {
 	request := q.Get("request")
 	key := q.Get("key")
-	failed := q.Get("failed") == "1"
+	onlyFailed := q.Get("failed") == "1"
+	awaitRequest := request != ""
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	found := []json.RawMessage{}
-	err := c.Records(ctx, request != "", func(r *audit.Record) error {
-		otherRequest := request != "" && r.Event.RequestID != request
+	err := c.Records(ctx, awaitRequest, func(r *audit.Record) error {
+		otherRequest := awaitRequest && r.Event.RequestID != request
 		otherKey := key != "" && !r.About(key)
-		if otherRequest || otherKey || (failed && r.Event.ErrorCode == "") {
+		if otherRequest || otherKey || (onlyFailed && r.Event.ErrorCode == "") {
 			return nil
 		}
 		found = append(found, json.RawMessage(r.Line))
 		if len(found) > maxRecords {
-			found = found[1:]
+			found = found[1:] // drop the oldest
 		}
-		if request != "" {
-			return errFound
+		if awaitRequest {
+			return errFound // only an error stops c.Records
 		}
 		return nil
 	})

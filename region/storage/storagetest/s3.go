@@ -44,13 +44,17 @@ type Server struct {
 	lastUploadID int
 }
 
+// putIDHeader carries the object metadata by which package storage recognizes its own upload after a lost
+// response.
+const putIDHeader = "x-amz-meta-meridian-put"
+
 type object struct {
 	bytes []byte
-	mark  string
+	putID string
 }
 
 type multipart struct {
-	mark  string
+	putID string
 	parts map[int][]byte
 }
 
@@ -123,10 +127,11 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	key, inBucket := strings.CutPrefix(path, "/"+Bucket)
 	switch {
-	case s.Alibaba && !strings.HasSuffix(r.Host, "."+AlibabaHost):
+	case s.Alibaba && !strings.HasSuffix(r.Host, "."+AlibabaHost): // Alibaba rejects path-style requests
 		writeError(w, http.StatusForbidden, "SecondLevelDomainForbidden")
 		return
 	case s.Google && strings.Contains(r.Header.Get("Authorization"), "accept-encoding"):
+		// Google Cloud Storage modifies that header before it verifies a signature that covers it.
 		writeError(w, http.StatusForbidden, "SignatureDoesNotMatch")
 		return
 	case err != nil:
@@ -163,14 +168,14 @@ func (s *Server) serveObject(w http.ResponseWriter, r *http.Request, key string,
 	}
 	switch file, exists := s.files[key]; {
 	case r.Method == http.MethodPut:
-		s.store(w, r, key, object{body, r.Header.Get("x-amz-meta-meridian-put")})
+		s.store(w, r, key, object{body, r.Header.Get(putIDHeader)})
 	case r.Method == http.MethodDelete:
 		delete(s.files, key)
 		w.WriteHeader(http.StatusNoContent)
 	case !exists:
 		writeError(w, http.StatusNotFound, "NoSuchKey")
 	default:
-		w.Header().Set("x-amz-meta-meridian-put", file.mark)
+		w.Header().Set(putIDHeader, file.putID)
 		w.Header().Set("Content-Length", strconv.Itoa(len(file.bytes)))
 		if r.Method == http.MethodGet {
 			_, _ = w.Write(file.bytes)
@@ -197,7 +202,8 @@ func (s *Server) multipart(w http.ResponseWriter, r *http.Request, key string, b
 	case r.URL.Query().Has("uploads"): // CreateMultipartUpload
 		s.lastUploadID++
 		id = strconv.Itoa(s.lastUploadID)
-		s.uploads[id] = &multipart{r.Header.Get("x-amz-meta-meridian-put"), map[int][]byte{}}
+		// putID is the client's own metadata, which the finished object will carry.
+		s.uploads[id] = &multipart{putID: r.Header.Get(putIDHeader), parts: map[int][]byte{}}
 		writeXML(w, struct {
 			XMLName  xml.Name `xml:"InitiateMultipartUploadResult"`
 			UploadId string
@@ -220,7 +226,7 @@ func (s *Server) multipart(w http.ResponseWriter, r *http.Request, key string, b
 			writeError(w, http.StatusBadRequest, "MalformedXML")
 			return
 		}
-		o := object{mark: up.mark}
+		o := object{putID: up.putID}
 		for _, p := range wanted.Part {
 			o.bytes = append(o.bytes, up.parts[p.PartNumber]...)
 		}

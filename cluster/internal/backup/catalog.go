@@ -111,39 +111,34 @@ func (c Catalog) AddOrigin(b Info, keyring string) error {
 // backups. The last resort is the newest that could not be checked, because its storage is unreachable
 // or the location of its key ring is unknown.
 func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, region string) (*layout.Backup, error) {
-	known, ringDirs, err := c.known(ctx, cluster, region)
+	newestFirst, ringDirs, err := c.known(ctx, cluster, region)
 	if err != nil {
 		return nil, err
 	}
-	rings := map[string]*Rings{} // by directory; nil for one that is missing or unreachable
-	for _, dir := range ringDirs {
-		if _, err := os.Stat(dir); err == nil {
-			rings[dir] = NewRings(ctx, []string{dir})
-		}
-	}
+	rings := ringsByDir(ctx, ringDirs)
 	var inherited, unchecked *layout.Backup // the newest of each
-	for _, b := range known {
+	for _, b := range newestFirst {
 		info, err := inspectCached(ctx, b.File)
 		if unusable(err) { // damaged or deleted
 			continue
 		}
-		if err != nil {
+		if err != nil { // the file may be intact, but cannot be read now
 			unchecked = cmp.Or(unchecked, &b)
 			continue
 		}
 		if info.Region != region || !BelongsTo(info, cluster) {
 			continue
 		}
-		// Neither test suffices alone: a copy of the data directory has the same cluster ID, and Wrote
-		// also accepts the backup that this cluster was restored from, which is in its catalog.
+		// The cluster ID rules out a cluster that this one was restored from. Wrote, which consults local
+		// records, rules out a copy of the data directory, whose cluster ID is the same.
 		own := info.ClusterID == cluster.ID && c.Wrote(region, b.File)
-		if !own && inherited != nil { // known is newest first
-			continue
+		if !own && inherited != nil {
+			continue // a newer inherited backup was already found
 		}
-		dirs := append([]string{b.Keyring}, ringDirs...) // try the directory recorded for b first
+		dirs := append([]string{b.Keyring}, ringDirs...) // b.Keyring is the directory that was recorded for b
 		i := slices.IndexFunc(dirs, func(dir string) bool { return rings[dir] != nil && c.decrypts(rings[dir], info) })
 		if i < 0 {
-			if rings[b.Keyring] == nil { // the operator may still have its key ring
+			if rings[b.Keyring] == nil { // that directory is not available, but the operator may have the ring
 				unchecked = cmp.Or(unchecked, &b)
 			}
 			continue
@@ -155,6 +150,17 @@ func (c Catalog) NewestUsable(ctx context.Context, cluster *layout.Cluster, regi
 		inherited = &b
 	}
 	return cmp.Or(inherited, unchecked), nil
+}
+
+// ringsByDir returns the key rings in each of dirs. It omits directories that are missing or unreachable.
+func ringsByDir(ctx context.Context, dirs []string) map[string]*Rings {
+	rings := map[string]*Rings{}
+	for _, dir := range dirs {
+		if _, err := os.Stat(dir); err == nil {
+			rings[dir] = NewRings(ctx, []string{dir})
+		}
+	}
+	return rings
 }
 
 // inspectCached is like Inspect, but reuses a recent success, or a recent finding that the file is unusable.

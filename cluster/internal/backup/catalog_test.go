@@ -184,9 +184,9 @@ func TestCatalogKeepsEveryRingDirectory(t *testing.T) {
 	m, _ := newManager(t)
 	catalog := Catalog{m.Dir}
 	must(t, catalog.AddOrigin(Info{File: "/origin", Region: east}, "/inherited"))
-	must(t, m.record("/first", "/former"))
+	must(t, m.addToCatalog("/first", "/former"))
 	for range maxEarlier + 1 {
-		must(t, m.record("/later", "/current"))
+		must(t, m.addToCatalog("/later", "/current"))
 	}
 	f, err := catalog.Read()
 	must(t, err)

@@ -50,23 +50,14 @@ func (m *Manager) destroy(ctx context.Context, c change) error {
 	if err != nil {
 		return err
 	}
-	allowed := o.mayReplace // the basic rule, which expiry and shredding narrow
-	switch c.op {
-	case expireBackup:
-		allowed = o.ofBackups().mayExpire // includes what it wrote there under former owner IDs
-	case expireRing:
-		allowed = o.mayExpire
-	case supersedeRing, shredRing:
-		allowed = o.mayShred
-	}
-	if !allowed(c.origin) {
+	if !o.permits(c) {
 		return fmt.Errorf("%s %s: %w", c.op, c.path, errNotOwner)
 	}
 	if err := m.step(string(c.op)); err != nil { // tests simulate a crash here
 		return err
 	}
 
-	ringFiles := layout.NodeDir(c.path).Ring()
+	ringFiles := layout.NodeDir(c.path).Ring() // for the operations in which c.path is a key ring's directory
 	switch c.op {
 	case expireBackup, discardBackup:
 		dir, name := storage.Split(c.path)
@@ -75,19 +66,23 @@ func (m *Manager) destroy(ctx context.Context, c change) error {
 			return err
 		}
 		return place.Delete(ctx, name)
-	case addRing, supersedeRing, expireRing:
+	case addRing, supersedeRing, expireRing: // commit a key ring copy, or move it aside to be erased
 		return os.Rename(c.source, c.path)
 	case eraseRing:
 		return ringFiles.Erase()
 	case removeRingDir:
 		return os.RemoveAll(c.path)
-	case shredRing: // the caller has already destroyed the wrapping keys in c.ring
-		ringFiles.Lock = c.lock
-		if err := ringFiles.Sweep(); err != nil || c.ring.Changes() == 0 {
+	case shredRing: // overwrite a saved key ring with c.ring, in which the caller has destroyed wrapping keys
+		ringFiles.Lock = c.lock // keeps its root key encrypted as before
+		// Erase the temporary files of an interrupted save, which may hold those keys too.
+		if err := ringFiles.Sweep(); err != nil {
 			return err
 		}
+		if c.ring.Changes() == 0 {
+			return nil
+		}
 		return ringFiles.Save(c.ring, rand.Reader)
-	case setSettings: // empty contents remove the file
+	case setSettings: // replace the two files that say who wrote a ring; empty contents remove one
 		for name, text := range map[string][]byte{clusterFile: c.text, ownerFile: c.owner} {
 			var err error
 			if path := filepath.Join(c.path, name); len(text) > 0 {
@@ -102,6 +97,21 @@ func (m *Manager) destroy(ctx context.Context, c change) error {
 		return nil
 	}
 	panic("unknown operation " + c.op)
+}
+
+// permits reports whether the Region may make the change c to a file, given who wrote that file. Expiry and
+// shredding have stricter rules than the other operations.
+func (o owner) permits(c change) bool {
+	switch c.op {
+	case expireBackup:
+		return o.ofBackups().mayExpire(c.origin) // includes what it wrote there under former owner IDs
+	case expireRing:
+		return o.mayExpire(c.origin)
+	case supersedeRing, shredRing:
+		return o.mayShred(c.origin)
+	default:
+		return o.mayReplace(c.origin)
+	}
 }
 
 // unlessNotOwner returns nil for errNotOwner, for callers that leave such files alone.

@@ -21,14 +21,14 @@ func (m *Manager) expire(ctx context.Context, cutoff time.Time) error {
 	if err != nil {
 		return err
 	}
-	backups, err := m.survey(ctx, cutoff)
+	backups, err := m.survey(ctx, cutoff) // the Region's backups at the destination, with who wrote each
 	if err != nil {
 		return err
 	}
 	var remaining []storedBackup
 	for _, b := range backups {
-		expires := b.time.Before(cutoff) && o.ofBackups().mayExpire(b.origin)
-		if !expires {
+		ownScheduled := o.ofBackups().mayExpire(b.origin) // not a manual backup, nor another cluster's
+		if !ownScheduled || !b.time.Before(cutoff) {
 			remaining = append(remaining, b)
 			continue
 		}
@@ -36,8 +36,14 @@ func (m *Manager) expire(ctx context.Context, cutoff time.Time) error {
 			return fmt.Errorf("remove expired backup: %w", err)
 		}
 	}
+	return m.expireRings(ctx, remaining, cutoff)
+}
+
+// expireRings erases the schedule's key ring copies that were last saved before cutoff, and that none of the
+// remaining backups needs. It skips those that another cluster wrote.
+func (m *Manager) expireRings(ctx context.Context, remaining []storedBackup, cutoff time.Time) error {
 	dir := m.scheduledRingDir()
-	if dir == "" {
+	if dir == "" { // the schedule does not copy the key ring
 		return nil
 	}
 	return m.withRingDir(ctx, dir, func(d *ringDir) error {

@@ -216,48 +216,15 @@ func Select(
 		info, err := Inspect(ctx, name)
 		return []Info{info}, nil, err
 	}
-	slices.SortStableFunc(entries, func(a, b entry) int { return b.time.Compare(a.time) })
-	var chosen []Info
-	skipped := map[string]error{}
-	hasScheduled := map[string]bool{} // Regions for which a usable scheduled backup was found
-	// Only a scheduled backup has its Region in its name (e.region). Any other file must be read to tell.
-	mayBeWanted := func(region string) bool { return onlyRegion == "" || region == "" || region == onlyRegion }
-	for _, e := range entries { // newest first
-		if e.failed || hasScheduled[e.region] || !mayBeWanted(e.region) {
-			continue
+	check := func(b Info) error {
+		if err := rings.Find(b); err != nil { // there is no key ring for it
+			return err
 		}
-		info, err := Inspect(ctx, e.path)
-		if err != nil && !unusable(err) { // the file may be intact, so an older backup would lose data needlessly
-			return nil, nil, err
-		}
-		if !mayBeWanted(info.Region) {
-			continue
-		}
-		if err == nil {
-			err = rings.Find(info) // fails if there is no key ring for it
-		}
-		if err == nil {
-			err = accept(info)
-		}
-		region := cmp.Or(info.Region, e.region)
-		if err != nil {
-			logf("warning: skipping %s: %v", e.path, err)
-			if region != "" && skipped[region] == nil {
-				skipped[region] = err
-			}
-			continue
-		}
-		if e.region != "" {
-			hasScheduled[e.region] = true // older scheduled backups need not be read
-		}
-		// Copying a file resets its modification time, so backups of the same cluster are ordered
-		// by log position instead.
-		switch i := slices.IndexFunc(chosen, func(b Info) bool { return b.Region == region }); {
-		case i < 0:
-			chosen = append(chosen, info)
-		case info.ClusterID == chosen[i].ClusterID && isLater(info, chosen[i]):
-			chosen[i] = info
-		}
+		return accept(b)
+	}
+	chosen, skipped, err := newestPerRegion(ctx, entries, onlyRegion, check, logf)
+	if err != nil {
+		return nil, nil, err
 	}
 	for _, b := range chosen {
 		delete(skipped, b.Region)
@@ -270,6 +237,63 @@ func Select(
 		return nil, nil, usagef("%s has no usable backup", name)
 	}
 	return chosen, skipped, nil
+}
+
+// newestPerRegion reads the files in entries, and chooses each Region's newest backup that is intact and
+// passes check. If onlyRegion is not empty, it ignores the other Regions. It warns about each file that it
+// rejects, and returns in skipped, by Region, the reason for the newest one.
+//
+// The name of a scheduled backup gives its Region (entry.region) and time, so most of those need not be read.
+// For any other file, entry.region is empty, and the time is only that of its last modification.
+func newestPerRegion(
+	ctx context.Context, entries []entry, onlyRegion string, check func(Info) error, logf Logf,
+) (chosen []Info, skipped map[string]error, err error) {
+	slices.SortStableFunc(entries, func(a, b entry) int { return b.time.Compare(a.time) }) // newest first
+	skipped = map[string]error{}
+	hasScheduled := map[string]bool{} // Regions for which a usable scheduled backup was found
+	mayBeWanted := func(region string) bool { return onlyRegion == "" || region == "" || region == onlyRegion }
+	for _, e := range entries {
+		// e.failed marks a file that failed its trial restore when it was written.
+		if e.failed || hasScheduled[e.region] || !mayBeWanted(e.region) {
+			continue
+		}
+		info, err := Inspect(ctx, e.path)
+		if err != nil && !unusable(err) { // the file may be intact, so an older backup would lose data needlessly
+			return nil, nil, err
+		}
+		if !mayBeWanted(info.Region) {
+			continue
+		}
+		if err == nil {
+			err = check(info)
+		}
+		region := cmp.Or(info.Region, e.region)
+		if err != nil {
+			logf("warning: skipping %s: %v", e.path, err)
+			if region != "" && skipped[region] == nil {
+				skipped[region] = err
+			}
+			continue
+		}
+		if e.region != "" {
+			hasScheduled[e.region] = true // older scheduled backups need not be read
+		}
+		chosen = chooseIfLater(chosen, region, info)
+	}
+	return chosen, skipped, nil
+}
+
+// chooseIfLater adds b to chosen if that has no backup of region. Otherwise b replaces the chosen backup if it
+// is from the same cluster and later in its log. File times can mislead, because copying resets them.
+func chooseIfLater(chosen []Info, region string, b Info) []Info {
+	i := slices.IndexFunc(chosen, func(other Info) bool { return other.Region == region })
+	if i < 0 {
+		return append(chosen, b)
+	}
+	if b.ClusterID == chosen[i].ClusterID && isLater(b, chosen[i]) {
+		chosen[i] = b
+	}
+	return chosen
 }
 
 // Check inspects the named backup files, and all files in the named directories. Damaged files in a

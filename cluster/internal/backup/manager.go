@@ -63,14 +63,15 @@ func (m *Manager) step(name string) error {
 	return m.BeforeStep(name)
 }
 
-// Backup writes a manual backup to a new file and verifies it with a trial restore. Manual backups
-// never expire.
+// Backup writes a manual backup to a new file, verifies it with a trial restore, and adds it to the catalog
+// of backups. Manual backups never expire.
 func (m *Manager) Backup(ctx context.Context, file string) (Info, error) {
-	// Update the backup schedule's key ring directory too, because the operator may rely on it to
-	// restore this manual backup.
+	// A backup is useless without the key ring that decrypts it. If scheduled backups copy the ring to a
+	// directory, update that too, because the operator may rely on it to restore this manual backup.
 	ringDir := m.scheduledRingDir()
 	if ringDir != "" {
-		if _, err := m.copyRing(ctx, ringDir, manifest{Last: now(), Pinned: true}); err != nil {
+		neverExpires := manifest{Last: now(), Pinned: true}
+		if _, err := m.copyRing(ctx, ringDir, neverExpires); err != nil {
 			m.Logf("warning: the key ring was not copied to %s, so save it with --keyring: %v", ringDir, err)
 			ringDir = ""
 		}
@@ -84,14 +85,15 @@ func (m *Manager) Backup(ctx context.Context, file string) (Info, error) {
 	ring, err := m.Region.Ring()
 	if err == nil {
 		err = m.trial(ctx, info, ring)
-		if err != nil && !inconclusive(err) {
-			return Info{}, m.setAside(ctx, info, err)
+		if err != nil && !inconclusive(err) { // the trial ran, and the backup does not restore
+			return Info{}, m.renameAsFailed(ctx, info, err)
 		}
 	}
 	if err != nil {
 		m.Logf("warning: %s was not verified by a trial restore: %v", file, err)
 	}
-	if err := errors.Join(m.record(file, ringDir), m.markManual(ctx, info)); err != nil {
+	// markManual protects the file from expiry, in case it is named like a scheduled backup.
+	if err := errors.Join(m.addToCatalog(file, ringDir), m.markManual(ctx, info)); err != nil {
 		m.Logf("warning: %s was written, but `meridian status` may not know it: %v", file, err)
 	}
 	return info, nil
@@ -116,18 +118,19 @@ func (m *Manager) markManual(ctx context.Context, b Info) error {
 	})
 }
 
-// RunScheduled copies the key ring, writes and verifies a backup, and then removes expired backups
-// and rings. After a failed backup nothing expires. The Info is valid if its File is set, even with
-// an error.
+// RunScheduled makes one scheduled backup. It copies the key ring (the keys that decrypt the backup), writes
+// the backup, verifies it with a trial restore, adds it to the catalog, and then removes expired backups and
+// ring copies. After a failed backup nothing expires. The Info is valid if its File is set, even with an error.
 func (m *Manager) RunScheduled(ctx context.Context) (Info, error) {
 	at, ringDir := now(), m.scheduledRingDir()
 	// Copy the key ring first, so that no backup ever exists without the ring that decrypts it.
 	var ring *keyring.Ring
 	var err error
-	if ringDir == "" {
+	if ringDir == "" { // the operator saves the ring separately, so only the trial restore needs it
 		ring, err = m.Region.Ring()
 	} else {
-		ring, err = m.copyRing(ctx, ringDir, manifest{Last: at, Place: m.Schedule.To})
+		neededBy := manifest{Last: at, Place: m.Schedule.To} // the copy is kept as long as this backup
+		ring, err = m.copyRing(ctx, ringDir, neededBy)
 	}
 	if err != nil {
 		return Info{}, err
@@ -141,16 +144,16 @@ func (m *Manager) RunScheduled(ctx context.Context) (Info, error) {
 		// The nodes were upgraded before this process. The backup counts, but nothing expires.
 		m.Logf("warning: %s was not verified by a trial restore: %v; "+
 			"finish the upgrade with `meridian down` and `meridian up`", info.File, err)
-		return info, m.record(info.File, ringDir)
+		return info, m.addToCatalog(info.File, ringDir)
 	case layout.IsDiskFull(err):
 		// Keeping the file of every retry could fill the same disk.
 		err = fmt.Errorf("backup of %s was removed, because its trial restore cannot run: %w; "+
 			"make room, or run `meridian backup %[1]s FILE` for an unverified one", m.Name, err)
 		return Info{}, errors.Join(err, m.discard(ctx, info))
 	case err != nil:
-		return Info{}, m.setAside(ctx, info, err)
+		return Info{}, m.renameAsFailed(ctx, info, err)
 	}
-	if err := m.record(info.File, ringDir); err != nil {
+	if err := m.addToCatalog(info.File, ringDir); err != nil {
 		return Info{}, err
 	}
 	return info, m.expire(ctx, m.cutoff(at))
@@ -265,10 +268,11 @@ func (m *Manager) snapshot(ctx context.Context) (s snapshot, err error) {
 	if s.ring, err = m.Region.Ring(); err != nil {
 		return s, err
 	}
-	// A node saves its key ring some time after it applies a key deletion, so destroy the wrapping
-	// keys (leaves) that the state no longer uses, in this in-memory ring. Leaves below FirstLeaf are
-	// legacy keys, which all derive from one master key.
-	if s.state.nextLeaf >= keyring.FirstLeaf {
+	// Each key material has its own wrapping key in the ring, identified by a number, its leaf. Leaves are
+	// assigned in increasing order, so one below nextLeaf that no material uses is no longer needed. A node
+	// saves its ring some time after it applies a deletion, so destroy those leaves in this in-memory ring.
+	onlyLegacyLeaves := s.state.nextLeaf < keyring.FirstLeaf // those all derive from one master key
+	if !onlyLegacyLeaves {
 		if err := s.ring.DestroyExcept(s.state.usedLeaves(), s.state.nextLeaf); err != nil {
 			return s, err
 		}
@@ -353,22 +357,12 @@ func (m *Manager) write(ctx context.Context, file string) (info Info, err error)
 		return info, err
 	}
 	err = m.fromAnyNode(ctx, func(node string, state io.Reader) (err error) {
-		ctx, cancel := context.WithTimeout(ctx, SnapshotTimeout)
-		defer cancel()
-		in, out := io.Pipe()
-		stored := make(chan error, 1)
-		go func() {
-			err := place.Put(ctx, name, in)
-			in.CloseWithError(err)
-			stored <- err
-		}()
-		if info, err = inspect(io.TeeReader(state, out)); err != nil {
-			err = nodeError{err} // makes fromAnyNode try the next node
-		}
-		out.CloseWithError(err)
+		info, err = uploadVerified(ctx, place, name, state)
 		info.File, info.Node = file, node
-		switch err := <-stored; { // Put also returns the error of the stream
-		case err == nil || errors.As(err, new(nodeError)):
+		switch {
+		case err == nil:
+			return nil
+		case errors.As(err, new(nodeError)): // this node's stream is damaged, so fromAnyNode tries the next
 			return err
 		case errors.Is(err, fs.ErrExist):
 			return usagef("%s %w", file, errNameTaken)
@@ -379,9 +373,29 @@ func (m *Manager) write(ctx context.Context, file string) (info Info, err error)
 	return info, err
 }
 
-// setAside renames a backup that failed its trial restore so that it is never selected, and returns
-// the error to report.
-func (m *Manager) setAside(ctx context.Context, b Info, cause error) error {
+// uploadVerified stores the stream state as the file name in place, and verifies its checksums on the way.
+// A damaged stream aborts the upload with a nodeError.
+func uploadVerified(ctx context.Context, place storage.Place, name string, state io.Reader) (Info, error) {
+	ctx, cancel := context.WithTimeout(ctx, SnapshotTimeout)
+	defer cancel()
+	pipeReader, pipeWriter := io.Pipe()
+	uploadErr := make(chan error, 1)
+	go func() {
+		err := place.Put(ctx, name, pipeReader)
+		pipeReader.CloseWithError(err) // stops inspect if the upload has failed
+		uploadErr <- err
+	}()
+	info, err := inspect(io.TeeReader(state, pipeWriter))
+	if err != nil {
+		err = nodeError{err}
+	}
+	pipeWriter.CloseWithError(err) // nil completes the upload; an error makes Put fail with it
+	return info, <-uploadErr
+}
+
+// renameAsFailed renames a backup that failed its trial restore so that it is never selected, and
+// returns the error to report.
+func (m *Manager) renameAsFailed(ctx context.Context, b Info, cause error) error {
 	file := b.File
 	rename := func() error {
 		if err := m.step("set backup aside"); err != nil {
@@ -414,7 +428,9 @@ func (m *Manager) discard(ctx context.Context, b Info) error {
 	return m.destroy(ctx, change{op: discardBackup, path: b.File, origin: origin{ClusterID: b.ClusterID, Owner: o.ID}})
 }
 
-func (m *Manager) record(file, ringDir string) error {
+// addToCatalog records file as the Region's newest backup, and ringDir as the directory with its key ring.
+// An empty ringDir keeps that of the previous backup.
+func (m *Manager) addToCatalog(file, ringDir string) error {
 	if err := m.step("record backup"); err != nil {
 		return err
 	}

@@ -57,6 +57,30 @@ type pruneStep func(context.Context) error
 // remaining key ring copies, it shreds the key material that the Region has deleted. It lists the keys
 // that each change loses.
 func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err error) {
+	p, err = m.newPrunePlan(ctx, all)
+	if err != nil {
+		return nil, err
+	}
+	if m.Schedule != nil { // backups are deleted only from the schedule's destination
+		p.cutoff = m.cutoff(now()) // older backups are past the retention period
+		if err := p.planBackups(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, dir := range m.knownRingDirs(p.catalog) {
+		if err := p.planRingDir(ctx, dir); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.planLostDirs(ctx); err != nil { // the key rings in the old directories of replaced nodes
+		return nil, err
+	}
+	return p, p.listLosses(ctx)
+}
+
+// newPrunePlan returns a plan without steps. It reads what planning needs: the running Region's key material,
+// the rules for which files are its own, and the catalog of its backups.
+func (m *Manager) newPrunePlan(ctx context.Context, all bool) (p *PrunePlan, err error) {
 	pruner := *m
 	pruner.pruning = true // lets the plan's steps change inherited files
 	p = &PrunePlan{m: &pruner, all: all, states: map[string]*inventory{}}
@@ -66,27 +90,12 @@ func (m *Manager) PlanPrune(ctx context.Context, all bool) (p *PrunePlan, err er
 	if p.owner, err = m.owner(); err != nil {
 		return nil, err
 	}
-	p.keys = maps.Clone(p.live.state.keys)
-	catalog, err := Catalog{m.Dir}.Read()
+	p.keys = maps.Clone(p.live.state.keys) // planning adds the keys of the backups that it reads
+	p.catalog, err = Catalog{m.Dir}.Read()
 	if err != nil {
 		return nil, err
 	}
-	p.catalog = catalog
-	if m.Schedule != nil {
-		p.cutoff = m.cutoff(now())
-		if err := p.planBackups(ctx); err != nil {
-			return nil, err
-		}
-	}
-	for _, dir := range m.knownRingDirs(catalog) {
-		if err := p.planRingDir(ctx, dir); err != nil {
-			return nil, err
-		}
-	}
-	if err := p.planLostDirs(ctx); err != nil { // the key rings in old node directories
-		return nil, err
-	}
-	return p, p.listLosses(ctx)
+	return p, nil
 }
 
 // Apply makes the planned changes, backups first, so that no backup outlives its key ring.
@@ -146,25 +155,28 @@ func (p *PrunePlan) planBackups(ctx context.Context) error {
 
 // planRingDir plans to delete or shred each inherited key ring copy in dir. A copy is inherited if the
 // Region may not shred it without the operator's consent, as when it comes from a cluster that this one
-// was restored or copied from. It is deleted if no backup needs it any more, or if p.all is set.
+// was restored or copied from. It is deleted if no backup needs it any more, or if p.all is set. Otherwise
+// it is shredded: it loses the wrapping keys of the key material that the Region has deleted.
 func (p *PrunePlan) planRingDir(ctx context.Context, dir string) error {
 	copies, _, err := readCopies(dir)
 	if err != nil {
 		return err
 	}
 	o := p.owner.inRingDir(dir) // the ownership rules for this directory
-	// Copies normally have a directory under dir/generations. A loose one lies elsewhere in dir.
+	// Each copy normally has its own subdirectory of dir/generations. A loose one lies elsewhere in dir.
 	for _, c := range slices.Concat(copies, looseCopies(ctx, dir, copies)) {
-		duplicate := c.isLoose() && containsGeneration(copies, c.manifest)
-		// Opening a ring can need a passphrase, so first rule out what the copy's manifest can.
-		if duplicate || !o.mayInherit(c) {
-			continue
+		if c.isLoose() && containsGeneration(copies, c.manifest) {
+			continue // the step for the regular copy of the same ring also covers this one
 		}
-		if c.isLoose() { // the planned step will first move it into this directory
+		if !o.mayBeInherited(c) {
+			continue // decided from the copy's metadata, because opening a ring can need a passphrase
+		}
+		if c.isLoose() {
+			// Its step will first move it into dir/generations, so plan as if it were there already.
 			c.dirName = (&ringDir{copies: copies}).newDirName(c.manifest)
 			copies = append(copies, c)
 		}
-		ring, inherited, err := p.open(ctx, o, c) // decides also for a copy without a manifest
+		ring, inherited, err := p.openInherited(ctx, o, c)
 		if err != nil {
 			return err
 		}
@@ -203,17 +215,17 @@ func (p *PrunePlan) planShredCopy(ctx context.Context, dir string, r retainedRin
 	return p.planShred(ctx, r, p.stepOnCopy(dir, r.dirName, r.manifest, shred))
 }
 
-// mayInherit reports whether a key ring copy may be an inherited one of the Region. Only opening a copy
-// without a manifest can tell, and the operator must learn if that fails.
-func (o owner) mayInherit(c ringCopy) bool {
+// mayBeInherited reports whether a key ring copy may be an inherited one of the Region. Only opening a
+// copy without a manifest can tell, and the operator must learn if that fails.
+func (o owner) mayBeInherited(c ringCopy) bool {
 	if c.Region == "" {
 		return !c.isLoose() || (o.related(c.origin()) && exists(c.file(keystoreFile)))
 	}
 	return c.Region == o.region && o.inheritedRing(c.origin())
 }
 
-// open opens a key ring copy, and reports whether it is an inherited one of the Region.
-func (p *PrunePlan) open(ctx context.Context, o owner, c ringCopy) (r retainedRing, ok bool, err error) {
+// openInherited opens a key ring copy, and reports whether it is an inherited one of the Region.
+func (p *PrunePlan) openInherited(ctx context.Context, o owner, c ringCopy) (r retainedRing, ok bool, err error) {
 	r, ok, err = p.m.openRetained(ctx, c, p.live)
 	return r, ok && o.inheritedRing(r.origin()), err
 }
@@ -249,7 +261,7 @@ func (p *PrunePlan) planLostDirs(ctx context.Context) error {
 		return err
 	}
 	for _, dir := range dirs {
-		r, ok, err := p.open(ctx, p.owner, p.owner.lostDir(dir))
+		r, ok, err := p.openInherited(ctx, p.owner, p.owner.lostDir(dir))
 		if err == nil && ok {
 			err = p.planShred(ctx, r, func(ctx context.Context) error { return p.m.shredLost(ctx, dir, p.live) })
 		}
@@ -339,28 +351,36 @@ func (o owner) recordedOrigins(dir string, oldNodeDir bool) (origins []origin) {
 			origins = append(origins, c.origin())
 		}
 	}
-	// dir can have one more ring, at its top level. That has no manifest, so the cluster.json beside it
-	// identifies it.
-	files, _ := readFiles(dir, clusterFile)
-	savedWith := parseCluster(files)
-	if savedWith == nil || !exists(filepath.Join(dir, keystoreFile)) {
-		return origins
-	}
-	if !oldNodeDir && isDataDir(dir) { // the ring is in use, and not a copy
-		return origins
-	}
-	r, hasRegion := savedWith.Region(o.region)
-	top := origin{ClusterID: savedWith.ID, Owner: topLevelOwner(dir)}
-	if oldNodeDir {
-		top.Owner = o.ID // the directory is inside this cluster's data directory
-	}
+	top, ok := o.topLevelOrigin(dir, oldNodeDir)
 	// The top level is normally a hard link to one of the copies, and must not count twice.
 	linked := slices.ContainsFunc(copies, func(c ringCopy) bool {
 		return c.ClusterID == top.ClusterID && c.Owner == top.Owner
 	})
-	if hasRegion && !linked {
-		top.life = r.Life
+	if ok && !linked {
 		origins = append(origins, top)
 	}
 	return origins
+}
+
+// topLevelOrigin returns who wrote the key ring that lies directly in dir, and false if there is no saved
+// ring of the Region. Such a ring has no manifest, so the cluster.json that was saved beside it identifies it.
+// oldNodeDir means that dir belonged to a node that was taken out of use.
+func (o owner) topLevelOrigin(dir string, oldNodeDir bool) (origin, bool) {
+	files, _ := readFiles(dir, clusterFile)
+	savedWith := parseCluster(files)
+	if savedWith == nil || !exists(filepath.Join(dir, keystoreFile)) {
+		return origin{}, false
+	}
+	if !oldNodeDir && isDataDir(dir) { // the ring is in use, and not a copy
+		return origin{}, false
+	}
+	region, hasRegion := savedWith.Region(o.region)
+	top := origin{ClusterID: savedWith.ID, Owner: topLevelOwner(dir)}
+	if oldNodeDir {
+		top.Owner = o.ID // the directory is inside this cluster's data directory
+	}
+	if hasRegion {
+		top.life = region.Life // the recovery epoch in which the ring was used
+	}
+	return top, hasRegion
 }

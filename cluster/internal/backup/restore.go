@@ -33,9 +33,9 @@ func (r *Rings) Find(b Info) error {
 	return err
 }
 
-// Restore replays backup b into a new snapshot file at the path to. Several key rings may fit, because
-// every recovery of a Region starts a new life (recovery epoch) with a new ring. Restore tries each on a
-// temporary file, and keeps the result in which the most key material was unwrapped.
+// Restore replays backup b into a new snapshot file at the path to. That needs the key ring that wrapped the
+// backup's key material. Several of the saved rings may fit, because every recovery of a Region creates a new
+// one. Restore tries each on a temporary file, and keeps the result in which the most material was unwrapped.
 //
 // A ring that merely lacks a wrapping key loses that material. One that has a different key in its place
 // is wrong. If all rings are wrong, Restore falls back to a partial restore with the nearest match,
@@ -46,45 +46,59 @@ func (r *Rings) Restore(b Info, to string, o keystore.RewriteOptions) (best Rest
 		return best, err
 	}
 	var (
-		parent  source   // the ring that produced best, from which the restored Region's ring derives
-		nearest mismatch // the wrong ring that decrypted the most
+		bestSource source   // the ring that produced best
+		nearest    mismatch // the wrong ring that unwrapped the most
 	)
 	temp := to + ".candidate"
 	for i, candidate := range candidates {
 		restored, err := r.replay(b, temp, candidate, o)
-		switch {
-		case errors.Is(err, rebirth.ErrWrongRing):
-			if nearest.err == nil || restored.Unwrapped > nearest.begun.Unwrapped {
+		if errors.Is(err, rebirth.ErrWrongRing) {
+			firstWrong := nearest.err == nil
+			if firstWrong || restored.Unwrapped > nearest.begun.Unwrapped {
 				nearest = mismatch{source: candidate, begun: restored.Begun, err: err}
 			}
 			continue
-		case err != nil: // returned below
-		case parent.ring != nil && restored.Unwrapped <= best.Unwrapped: // no better than an earlier ring
-			err = os.Remove(temp)
-		default:
-			best, parent = restored, candidate
-			err = os.Rename(temp, to)
 		}
 		if err != nil {
 			return best, fmt.Errorf("%s: %w", b.File, err)
 		}
-		// What a ring of the backup's own life cannot decrypt was deleted, so no other life's ring can do
-		// better. But copies of a data directory can each have a ring of that life, and all must be tried.
-		ofSameLife := func(s source) bool { return s.Life == max(b.Life, 1) } // 0 also means the first life
-		conclusive := ofSameLife(parent) && best.Unwrapped > 0 && !slices.ContainsFunc(candidates[i+1:], ofSameLife)
-		if len(best.Lost) == 0 || conclusive {
+		firstFit := bestSource.ring == nil
+		if firstFit || restored.Unwrapped > best.Unwrapped {
+			best, bestSource = restored, candidate
+			err = os.Rename(temp, to)
+		} else {
+			err = os.Remove(temp)
+		}
+		if err != nil {
+			return best, fmt.Errorf("%s: %w", b.File, err)
+		}
+		if noRingDoesBetter(b, best, bestSource, candidates[i+1:]) {
 			break
 		}
 	}
-	if parent.ring == nil { // every ring was wrong
-		parent = nearest.source
+	if bestSource.ring == nil { // every ring was wrong
+		bestSource = nearest.source
 		best, err = r.restorePartially(b, to, nearest, o)
 		if err != nil {
 			return best, fmt.Errorf("%s: %w", b.File, err)
 		}
 	}
-	best.Lineage, err = Lineage(best.Ring, parent.ring, parent.cluster, to)
+	// The restored Region gets a new ring, derived from the one that was used. Record that ancestry, so that
+	// keys which are deleted later can also be erased from saved copies of the older rings.
+	best.Lineage, err = Lineage(best.Ring, bestSource.ring, bestSource.cluster, to)
 	return best, err
+}
+
+// noRingDoesBetter reports whether none of the untried key rings can unwrap more of backup b than bestSource
+// did, with the result best.
+func noRingDoesBetter(b Info, best Restored, bestSource source, untried []source) bool {
+	if len(best.Lost) == 0 {
+		return true
+	}
+	// What a ring of the backup's own life (recovery epoch) cannot decrypt was deleted, so no other life's ring
+	// can do better. But copies of a data directory can each have a ring of that life, and all must be tried.
+	ofSameLife := func(s source) bool { return s.Life == max(b.Life, 1) } // 0 also means the first life
+	return ofSameLife(bestSource) && best.Unwrapped > 0 && !slices.ContainsFunc(untried, ofSameLife)
 }
 
 // mismatch is a key ring that fails to decrypt some of a backup's key material.

@@ -79,56 +79,72 @@ func (c ringCopy) isLoose() bool { return c.dirName == "" }
 
 func (c ringCopy) file(name string) string { return filepath.Join(c.path, name) }
 
-// readCopies lists the key ring copies in dir's "generations" subdirectory. It returns the latest
-// version of each in copies, and the older versions and temporary directories in stale.
-//
-// A copy's directory is named NAME.VERSION, where NAME may end in +OWNER, and a temporary one
-// .tmp[-CLUSTER[+OWNER]]. The owner ID tells apart data directories that share a cluster ID.
+// readCopies lists the key ring copies in dir's "generations" subdirectory. Each update of a copy writes a new
+// version of it. readCopies returns the latest version of each in copies, and the older versions and temporary
+// directories in stale.
 func readCopies(dir string) (copies, stale []ringCopy, err error) {
 	entries, err := os.ReadDir(filepath.Join(dir, generationsDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, err
 	}
+	latestOf := func(c ringCopy) int { // its index in copies, or -1
+		return slices.IndexFunc(copies, func(other ringCopy) bool { return other.dirName == c.dirName })
+	}
 	for _, e := range entries {
-		c := ringCopy{path: filepath.Join(dir, generationsDir, e.Name())}
-		if layout.ReadFile(c.file(manifestFile), &c.manifest) != nil {
-			c.manifest = manifest{}
-		}
-		if writer, ok := strings.CutPrefix(e.Name(), tempDir); ok {
-			if writer != "" {
-				c.ClusterID, c.Owner, _ = strings.Cut(strings.TrimPrefix(writer, "-"), "+")
-			}
-			stale = append(stale, c)
-			continue
-		}
-		suffix := filepath.Ext(e.Name())
-		c.dirName = strings.TrimSuffix(e.Name(), suffix)
-		c.version, err = strconv.Atoi(strings.TrimPrefix(suffix, "."))
-		if err != nil || !e.IsDir() {
+		c, ok := readCopy(dir, e)
+		if !ok {
 			continue // not written by Meridian
 		}
-		if c.ClusterID == "" { // the manifest is unreadable, so take the owner from the name
-			_, c.Owner, _ = strings.Cut(c.dirName, "+")
-		}
-		i := slices.IndexFunc(copies, func(other ringCopy) bool { return other.dirName == c.dirName })
-		if i < 0 {
+		latest := latestOf(c)
+		switch {
+		case strings.HasPrefix(e.Name(), tempDir):
+			stale = append(stale, c)
+		case latest < 0:
 			copies = append(copies, c)
-			continue
+		case c.version > copies[latest].version:
+			stale = append(stale, copies[latest])
+			copies[latest] = c
+		default:
+			stale = append(stale, c)
 		}
-		if c.version > copies[i].version {
-			c, copies[i] = copies[i], c
-		}
-		stale = append(stale, c)
 	}
-	// An old version belongs to whoever replaced it. Its own manifest may name a predecessor, or be gone
-	// after an interrupted removal.
+	// Only its owner may erase an old version, and that is whoever replaced it. The old version's own metadata
+	// may name an earlier owner, or be gone after an interrupted removal.
 	for i, c := range stale {
-		latest := slices.IndexFunc(copies, func(other ringCopy) bool { return other.dirName == c.dirName })
+		latest := latestOf(c)
 		if latest >= 0 && copies[latest].ClusterID != "" {
 			stale[i].ClusterID, stale[i].Owner = copies[latest].ClusterID, copies[latest].Owner
 		}
 	}
 	return copies, stale, nil
+}
+
+// readCopy describes the key ring copy in e, an entry of dir's "generations" subdirectory, from its manifest
+// file and its name. It reports false if e is something else.
+//
+// A copy's directory is named NAME.VERSION, where NAME may end in +OWNER, and a temporary one
+// .tmp[-CLUSTER[+OWNER]]. The owner ID tells apart data directories that share a cluster ID.
+func readCopy(dir string, e fs.DirEntry) (ringCopy, bool) {
+	c := ringCopy{path: filepath.Join(dir, generationsDir, e.Name())}
+	if layout.ReadFile(c.file(manifestFile), &c.manifest) != nil {
+		c.manifest = manifest{}
+	}
+	if writer, isTemp := strings.CutPrefix(e.Name(), tempDir); isTemp {
+		if writer != "" {
+			c.ClusterID, c.Owner, _ = strings.Cut(strings.TrimPrefix(writer, "-"), "+")
+		}
+		return c, true
+	}
+	suffix := filepath.Ext(e.Name())
+	version, err := strconv.Atoi(strings.TrimPrefix(suffix, "."))
+	if err != nil || !e.IsDir() {
+		return ringCopy{}, false
+	}
+	c.dirName, c.version = strings.TrimSuffix(e.Name(), suffix), version
+	if c.ClusterID == "" { // the manifest is unreadable, so take the owner from the name
+		_, c.Owner, _ = strings.Cut(c.dirName, "+")
+	}
+	return c, true
 }
 
 // containsGeneration reports whether one of copies has the generation and the owner of m.
@@ -326,9 +342,10 @@ func (d *ringDir) current(m manifest) (found ringCopy, ok bool) {
 	return found, ok
 }
 
-// commit calls fill to populate the temporary directory, then renames that directory to the next version
-// (dirName.VERSION) of a key ring copy. Once the rename is durable, it erases the previous version. writer
-// is who wrote the copy; commit returns errNotOwner if this cluster may not change that writer's files.
+// commit atomically stores the next version of a key ring copy, as the directory dirName.VERSION. It calls
+// fill to populate the temporary directory d.temp, and renames that. Once the rename is durable, it erases the
+// previous version. writer is who wrote the copy; commit returns errNotOwner if this cluster may not change
+// that writer's files.
 func (d *ringDir) commit(ctx context.Context, dirName string, writer origin, fill func() error) error {
 	if err := d.create("create temporary directory", func() error { return os.Mkdir(d.temp, 0o700) }); err != nil {
 		return err
@@ -339,22 +356,23 @@ func (d *ringDir) commit(ctx context.Context, dirName string, writer origin, fil
 	if err := syncDir(d.temp); err != nil {
 		return err
 	}
-	parent, op := filepath.Dir(d.temp), addRing
-	old, ok := d.find(dirName) // version 0 if there is none
-	if ok {
-		op = supersedeRing
-	}
+	parent := filepath.Dir(d.temp)   // a subdirectory of d.path
+	old, replaces := d.find(dirName) // version 0 if there is none
 	path := filepath.Join(parent, fmt.Sprintf("%s.%d", dirName, old.version+1))
-	// destroy checks the ownership and does the rename.
-	if err := d.m.destroy(ctx, change{op: op, source: d.temp, path: path, origin: writer}); err != nil {
+	rename := change{op: addRing, source: d.temp, path: path, origin: writer}
+	if replaces {
+		rename.op = supersedeRing // needs the right to shred the old version
+	}
+	// The rename dooms the old version, so it goes through destroy, which checks the ownership first.
+	if err := d.m.destroy(ctx, rename); err != nil {
 		return err
 	}
-	for _, dir := range []string{parent, d.path} {
+	for _, dir := range []string{parent, d.path} { // parent itself may be new
 		if err := syncDir(dir); err != nil {
 			return err
 		}
 	}
-	return d.sweep(ctx)
+	return d.sweep(ctx) // erases the previous version
 }
 
 // write stores ring and files as the next version of a copy.

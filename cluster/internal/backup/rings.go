@@ -164,30 +164,41 @@ func ringDirs(place, region string) []string {
 // rings may have destroyed the wrapping keys of KMS keys that exist only in the backup. Copies of the
 // same ring are merged into one. It is an error if there is none.
 func (r *Rings) candidates(b Info) (found []source, err error) {
-	reason := errors.New("no --keyring was given")
-	for _, s := range r.load(b.Region) {
+	loaded := r.load(b.Region)
+	for _, s := range loaded {
 		if s.Region == b.Region && s.ClusterID == b.ClusterID {
 			found = append(found, s)
 		}
-		reason = fmt.Errorf("%s is the key ring of %s of cluster %s", s.place, s.Region, s.ClusterID)
-	}
-	if failure := r.failure[b.Region]; len(found) == 0 && failure != nil && !isMissing(failure) {
-		return nil, fmt.Errorf("cannot open the key ring of %s: %w", b.Region, failure)
 	}
 	if len(found) == 0 {
-		return nil, fmt.Errorf("the key ring of %s of cluster %s is needed, and a backup does not hold it: "+
-			"with --keyring, name a directory with keystore and root.key, or a file from `meridian keyring`: %w",
-			b.Region, b.ClusterID, cmp.Or(r.failure[b.Region], reason))
+		return nil, r.noRingError(b, loaded)
 	}
-	life := max(b.Life, 1)
-	distance := func(s source) uint64 {
+	// For a backup of life 3, the order is 3, 2, 1, 4, 5 and so on.
+	life := max(b.Life, 1) // 0 also means the first life
+	rank := func(s source) uint64 {
 		if s.Life <= life {
 			return life - s.Life
 		}
-		return s.Life // greater than the distance of any earlier life
+		return s.Life // greater than the rank of any earlier life
 	}
-	slices.SortStableFunc(found, func(a, b source) int { return cmp.Compare(distance(a), distance(b)) })
+	slices.SortStableFunc(found, func(a, b source) int { return cmp.Compare(rank(a), rank(b)) })
 	return mergeGenerations(found), nil
+}
+
+// noRingError explains why there is no key ring for backup b. others are the rings that were found instead.
+func (r *Rings) noRingError(b Info, others []source) error {
+	failure := r.failure[b.Region]
+	if failure != nil && !isMissing(failure) {
+		return fmt.Errorf("cannot open the key ring of %s: %w", b.Region, failure)
+	}
+	reason := errors.New("no --keyring was given")
+	if len(others) > 0 {
+		s := others[len(others)-1]
+		reason = fmt.Errorf("%s is the key ring of %s of cluster %s", s.place, s.Region, s.ClusterID)
+	}
+	return fmt.Errorf("the key ring of %s of cluster %s is needed, and a backup does not hold it: "+
+		"with --keyring, name a directory with keystore and root.key, or a file from `meridian keyring`: %w",
+		b.Region, b.ClusterID, cmp.Or(failure, reason))
 }
 
 // mergeGenerations returns one source per key ring generation. One owner's copies of a generation

@@ -29,15 +29,16 @@ type Shredder struct {
 	done      map[string]string // by directory, destroyed and the owner IDs at its last update
 }
 
-// Poll crypto-shreds the key ring copies and old node directories that have not been updated since
-// the Region last destroyed key material: it removes their means to decrypt that material. A directory
-// that fails does not stop the others, and is tried again by the next call.
+// Poll removes the wrapping keys of deleted key material from the Region's saved key rings (crypto-shredding).
+// Those are in the directories that backups copy the ring to, and in the old directories of replaced nodes.
+// Poll skips the ones that it has shredded since the Region last destroyed key material. A directory that
+// fails does not stop the others, and is tried again by the next call.
 func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster) error {
 	oldNodeDirs, listErr := m.lostDirs()
 	if len(oldNodeDirs) == 0 && m.Schedule == nil && !exists(m.Dir.BackupsFile()) { // no key ring was ever saved
 		return listErr
 	}
-	o, err := m.owner()
+	o, err := m.owner() // clusters can share directories, and each may shred only its own rings
 	if err != nil {
 		return err
 	}
@@ -46,42 +47,60 @@ func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster
 	if len(ringDirs)+len(oldNodeDirs) == 0 {
 		return errors.Join(errs...)
 	}
-	// Reopen the key ring only if it may have changed, because opening it can require a passphrase
-	// derivation or a request to a key provider.
-	keystores := m.keystoreDigest(cluster) // of the nodes' key ring files; "" if unknown
-	if keystores == "" || keystores != s.keystores {
-		ring, err := m.Region.Ring()
-		if err != nil {
-			return err
-		}
-		s.keystores, s.destroyed = keystores, ring.DestroyedDigest()
+	if err := s.refreshDestroyed(m, cluster); err != nil {
+		return err
 	}
-	liveSnapshot := sync.OnceValues(func() (snapshot, error) { return m.snapshot(ctx) }) // taken only if needed
-	// s.done has the version at which each directory was last shredded. The version changes when key
-	// material is destroyed, and when `meridian backup adopt` takes over the copies of more owner IDs.
+	// A directory must be shredded again when the set of destroyed keys grows, or the set of writers (o.ids)
+	// whose rings count as this cluster's own.
 	version := fmt.Sprint(s.destroyed, o.ids)
+	errs = append(errs, s.shredDirs(ctx, m, ringDirs, oldNodeDirs, version)...)
+	return errors.Join(errs...)
+}
+
+// refreshDestroyed updates s.destroyed, the digest of the wrapping keys that the live key ring has destroyed.
+// It reopens the ring only if the nodes' files may have changed, because that can require a passphrase
+// derivation or a request to a key provider.
+func (s *Shredder) refreshDestroyed(m *Manager, cluster *layout.Cluster) error {
+	keystores := m.keystoreDigest(cluster) // of the nodes' key ring files; "" if unknown
+	if keystores != "" && keystores == s.keystores {
+		return nil
+	}
+	ring, err := m.Region.Ring()
+	if err != nil {
+		return err
+	}
+	s.keystores, s.destroyed = keystores, ring.DestroyedDigest()
+	return nil
+}
+
+// shredDirs crypto-shreds the key rings in each of the given directories, unless s.done shows that it was
+// already shredded at this version. It replaces s.done with the directories that are now up to date.
+func (s *Shredder) shredDirs(
+	ctx context.Context, m *Manager, ringDirs, oldNodeDirs []string, version string,
+) (errs []error) {
+	liveSnapshot := sync.OnceValues(func() (snapshot, error) { return m.snapshot(ctx) }) // taken only if needed
 	done := map[string]string{}
-	update := func(dir string, shred func(context.Context, string, snapshot) error) {
-		if s.done[dir] != version {
-			live, err := liveSnapshot()
-			if err == nil {
-				err = shred(ctx, dir, live)
-			}
-			if err != nil {
-				errs = append(errs, fmt.Errorf("shred the key ring in %s: %w", dir, err))
-				return
-			}
+	for i, dir := range slices.Concat(ringDirs, oldNodeDirs) {
+		if s.done[dir] == version {
+			done[dir] = version
+			continue
+		}
+		shred := m.shredRingDir
+		if isOldNodeDir := i >= len(ringDirs); isOldNodeDir {
+			shred = m.shredLost
+		}
+		live, err := liveSnapshot()
+		if err == nil {
+			err = shred(ctx, dir, live)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("shred the key ring in %s: %w", dir, err))
+			continue
 		}
 		done[dir] = version
 	}
-	for _, dir := range ringDirs {
-		update(dir, m.shredRingDir)
-	}
-	for _, dir := range oldNodeDirs {
-		update(dir, m.shredLost)
-	}
 	s.done = done
-	return errors.Join(errs...)
+	return errs
 }
 
 // shredRingDir saves the key ring in a ring directory again, if it has anything to shred.
@@ -99,9 +118,7 @@ func (m *Manager) shredRingDir(ctx context.Context, dir string, live snapshot) e
 }
 
 // outdated reports whether the Region's key ring copies in dir must be saved again, because one of them
-// decrypts key material that the live Region has destroyed, or may do so. It checks the leftovers of
-// interrupted saves, the copy of the live ring, and then every ring in dir. The test is to shred a ring in
-// memory and see whether that changes it. Nothing on disk is modified.
+// may decrypt key material that the running Region (live) has destroyed. Nothing on disk is modified.
 func (m *Manager) outdated(ctx context.Context, dir string, live snapshot) (bool, error) {
 	o, err := m.owner()
 	if err != nil {
@@ -119,25 +136,40 @@ func (m *Manager) outdated(ctx context.Context, dir string, live snapshot) (bool
 	if slices.ContainsFunc(stale, func(c ringCopy) bool { return o.owns(c.origin()) }) {
 		return true, nil // an interrupted save left an old version or a temporary directory
 	}
-	// The copy of the live ring must not have any wrapping key that the live ring has destroyed since.
 	d := ringDir{owner: o, copies: copies}
-	if current, ok := d.current(live.manifest(o.ID)); ok {
-		ring, _, err := openRing(ctx, current.path)
-		if err != nil {
-			return true, nil // it cannot be checked, but a former passphrase may still open it
-		}
-		const allKeys = math.MaxUint64 // the two rings share their whole history
-		if err := ring.DestroyMissing(live.ring, allKeys); err != nil || ring.Changes() > 0 {
+	if copyOfLiveRing, ok := d.current(live.manifest(o.ID)); ok {
+		if behind, err := live.hasDestroyedKeysOf(ctx, copyOfLiveRing); err != nil || behind {
 			return true, err
 		}
 	}
+	return m.anyCopyToShred(ctx, o, dir, copies, live)
+}
+
+// hasDestroyedKeysOf reports whether the live key ring has destroyed a wrapping key that c, an earlier copy
+// of the same ring, may still have.
+func (live snapshot) hasDestroyedKeysOf(ctx context.Context, c ringCopy) (bool, error) {
+	ring, _, err := openRing(ctx, c.path)
+	if err != nil {
+		return true, nil // it cannot be checked, but a former passphrase may still open it
+	}
+	const allKeys = math.MaxUint64 // the two rings share their whole history
+	if err := ring.DestroyMissing(live.ring, allKeys); err != nil {
+		return true, err
+	}
+	return ring.Changes() > 0, nil
+}
+
+// anyCopyToShred reports whether dir has a key ring that o may shred, and that shredding would change.
+// copies are the rings in its "generations" subdirectory. The loose ones, elsewhere in dir, count too.
+func (m *Manager) anyCopyToShred(
+	ctx context.Context, o owner, dir string, copies []ringCopy, live snapshot,
+) (bool, error) {
 	for _, c := range slices.Concat(copies, looseCopies(ctx, dir, copies)) {
-		// A loose ring is one outside the "generations" subdirectory, usually a hard link to a copy in it.
-		unreadable := c.Generation == ""
+		unreadable := c.Generation == "" // it has no ring ID
 		if c.isLoose() && (unreadable || slices.ContainsFunc(copies, c.hasFilesOf)) {
-			continue
+			continue // it cannot be shredded, or duplicates a copy that was checked
 		}
-		r, mayShred, err := m.shredded(ctx, o, c, live)
+		r, mayShred, err := m.shredInMemory(ctx, o, c, live)
 		if err != nil || (mayShred && r.ring.Changes() > 0) {
 			return true, err
 		}
@@ -145,9 +177,9 @@ func (m *Manager) outdated(ctx context.Context, dir string, live snapshot) (bool
 	return false, nil
 }
 
-// shredded opens a key ring copy and crypto-shreds it in memory. It reports false if the copy does not
+// shredInMemory opens a key ring copy and crypto-shreds it in memory. It reports false if the copy does not
 // open, or o may not shred it.
-func (m *Manager) shredded(ctx context.Context, o owner, c ringCopy, live snapshot) (retainedRing, bool, error) {
+func (m *Manager) shredInMemory(ctx context.Context, o owner, c ringCopy, live snapshot) (retainedRing, bool, error) {
 	if c.Region != "" && (c.Region != m.Name || !o.mayShred(c.origin())) {
 		return retainedRing{}, false, nil // opening the ring could need another cluster's passphrase
 	}
@@ -235,9 +267,12 @@ type retainedRing struct {
 	index []indexEntry // nil if none was saved
 }
 
-// openRetained opens a key ring copy or the ring of an old node directory. It reports false if the ring
-// belongs to another Region or, after a warning, if it does not open. It also reads the settings and the
-// index of key material that were saved with the ring, and reconstructs a missing manifest.
+// openRetained opens a saved key ring, c: a copy made for backups, or the ring in the old directory of a
+// replaced node. It reports false if the ring belongs to another Region or, after a warning, if it does not
+// open. It also reads the cluster settings and the index of key material that were saved with the ring.
+//
+// If c lacks its manifest, the file that describes the ring, openRetained reconstructs that with the help of
+// live, the running Region's state.
 func (m *Manager) openRetained(ctx context.Context, c ringCopy, live snapshot) (r retainedRing, ok bool, err error) {
 	r.ringCopy = c
 	if r.ring, r.lock, err = openRing(ctx, c.path); err != nil {
@@ -248,23 +283,29 @@ func (m *Manager) openRetained(ctx context.Context, c ringCopy, live snapshot) (
 	if r.files, err = readFiles(c.path, append(settingsFiles(), indexFile)...); err != nil {
 		return r, false, err
 	}
-	index := indexFile
+	indexName := indexFile
 	if r.files[indexFile] == nil {
-		index = lostIndexFile(r.ring) // its name in an old node directory
+		indexName = lostIndexFile(r.ring) // an old node directory uses another name
 	}
-	if r.index, err = readIndex(c.file(index)); err != nil {
+	if r.index, err = readIndex(c.file(indexName)); err != nil {
 		return r, false, err
 	}
-	// The generation is a ring's ID, so a mismatch means that the manifest is missing or another ring's.
+	// Generation is a ring's ID, so a mismatch means that the manifest is missing or another ring's.
 	if c.Generation != r.ring.Generation() {
-		r.manifest = describe(r.ring, parseCluster(r.files), c.Owner)
-		r.Pinned = true // never expire it, because nothing records which backups need it
-		if r.Life == 0 && r.Generation == live.ring.Generation() {
-			// No recovery epoch was saved, but this is a copy of the live ring, so use that ring's.
-			r.Life = live.manifest(c.Owner).Life
-		}
+		r.manifest = reconstructManifest(r, live)
 	}
 	return r, r.Region == m.Name, nil
+}
+
+// reconstructManifest describes r, a key ring that was saved without a valid manifest.
+func reconstructManifest(r retainedRing, live snapshot) manifest {
+	m := describe(r.ring, parseCluster(r.files), r.Owner)
+	m.Pinned = true // never expire it, because nothing records which backups need it
+	if m.Life == 0 && m.Generation == live.ring.Generation() {
+		// No life (recovery epoch) was saved, but this is a copy of the live ring, so use that ring's.
+		m.Life = live.manifest(r.Owner).Life
+	}
+	return m
 }
 
 // lostDir describes an old node directory. It is inside the data directory, so a copy has its own.

@@ -29,16 +29,14 @@ func (live snapshot) manifest(ownerID string) manifest {
 	return m
 }
 
-// store saves the live Region's key ring in the directory d, in four steps. It moves stray rings into the
-// "generations" subdirectory, crypto-shreds deleted key material in the copies of the Region's earlier
-// rings, writes the copy of the live ring, and hard-links that into d's top level.
+// store saves the running Region's key ring (live.ring) in the directory d. That keeps a copy of each ring
+// that the Region has had, because every recovery creates a new one. store also erases the wrapping keys of
+// deleted key material from the older rings (crypto-shredding).
 //
 // It fails if the Region's log does not continue from where the live ring was last saved, because the
 // copy that it would replace may then decrypt keys that this Region does not have.
 //
-// use describes the backup that needs the copy: its time (Last), its destination (Place), and whether
-// the copy must never expire (Pinned). A zero use.Last means that no backup accompanies this copy, so
-// storing it does not postpone its expiry.
+// use describes the backup that needs the copy, which determines when the copy expires.
 func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error {
 	next := live.manifest(d.owner.ID) // describes the copy to write
 	if old, ok := d.current(next); ok && !live.state.continues(old.Seq, old.Chain) {
@@ -47,45 +45,71 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 			"use another key ring directory",
 			old.path, old.Seq, next.Region)
 	}
+	// Turn the rings that lie loose in d, such as the one at its top level, into regular copies, so that
+	// replacing the top level below loses nothing.
 	topLevelWriter, err := d.adoptLooseCopies(ctx)
 	if err != nil {
 		return err
 	}
 
-	at := cmp.Or(use.Last, now())
-	next.First, next.Last = at, at
-	next.Place, next.Pinned = use.Place, use.Pinned
+	old, replaces := d.current(next) // look again: a loose ring may have become the live ring's copy
+	next = withRetention(next, use, old.manifest, replaces)
 	dirName := d.newDirName(next)
-	if old, ok := d.current(next); ok { // look again: a stray ring may have become the live ring's copy
+	if replaces {
 		dirName = old.dirName
-		next.First = old.First
-		next.Last = cmp.Or(use.Last, old.Last)
-		next.Place = cmp.Or(use.Place, old.Place)
-		// Backups at a former destination never expire, so neither may their key ring.
-		next.Pinned = use.Pinned || old.Pinned || old.Place != next.Place
-		// Material that has disappeared since the old copy counts as destroyed in the shredding below.
+		// Material that has disappeared since the old copy counts as deleted in the shredding below.
 		if err := live.noteDisappeared(old); err != nil {
 			return err
 		}
 	}
-	for _, c := range slices.Clone(d.copies) {
-		mayBeOfRegion := c.Region == next.Region || c.Region == "" // empty if the manifest is unreadable
-		if c.dirName != dirName && mayBeOfRegion {
-			if err := d.shred(ctx, c, live); err != nil {
-				return err
-			}
-		}
+	if err := d.shredOthers(ctx, next.Region, dirName, live); err != nil {
+		return err
 	}
-	files := maps.Clone(live.settings)
-	files[indexFile], err = live.state.index()
+	files := maps.Clone(live.settings)         // the cluster's settings are saved with the ring
+	files[indexFile], err = live.state.index() // so is the list of the key material that it decrypts
 	if err != nil {
 		return err
 	}
 	if err := d.write(ctx, dirName, next, live.ring, live.lock, files); err != nil {
 		return err
 	}
+	// Hard-link the new copy into d's top level, unless the ring there is another cluster's.
 	written, _ := d.find(dirName)
-	return unlessNotOwner(d.publish(ctx, written, topLevelWriter)) // leaves another cluster's top level alone
+	return unlessNotOwner(d.publish(ctx, written, topLevelWriter))
+}
+
+// withRetention returns next, the manifest of a new key ring copy, with the fields that decide when the copy
+// expires. If replaces is set, old describes the previous copy of the same ring.
+//
+// use describes the backup that needs the copy: its time (Last), its destination (Place), and whether
+// the copy must never expire (Pinned). A zero use.Last means that no backup accompanies this copy, so
+// storing it does not postpone its expiry.
+func withRetention(next, use, old manifest, replaces bool) manifest {
+	if !replaces {
+		at := cmp.Or(use.Last, now())
+		next.First, next.Last = at, at
+		next.Place, next.Pinned = use.Place, use.Pinned
+		return next
+	}
+	next.First = old.First
+	next.Last = cmp.Or(use.Last, old.Last)
+	next.Place = cmp.Or(use.Place, old.Place)
+	// Backups at a former destination never expire, so neither may their key ring.
+	next.Pinned = use.Pinned || old.Pinned || old.Place != next.Place
+	return next
+}
+
+// shredOthers crypto-shreds the Region's key ring copies in d, apart from the one whose dirName is except.
+func (d *ringDir) shredOthers(ctx context.Context, region, except string, live snapshot) error {
+	for _, c := range slices.Clone(d.copies) {
+		mayBeOfRegion := c.Region == region || c.Region == "" // empty if the manifest is unreadable
+		if c.dirName != except && mayBeOfRegion {
+			if err := d.shred(ctx, c, live); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // adoptLooseCopies saves the Region's own key rings that are outside "generations" as copies inside it,
@@ -124,7 +148,7 @@ func (live snapshot) noteDisappeared(last ringCopy) error {
 // all key material that the live Region has destroyed. A predecessor's copy also gets the current
 // owner's ID, so that it stays the Region's own.
 func (d *ringDir) shred(ctx context.Context, c ringCopy, live snapshot) error {
-	r, ok, err := d.m.shredded(ctx, d.owner, c, live)
+	r, ok, err := d.m.shredInMemory(ctx, d.owner, c, live)
 	if err != nil || !ok {
 		return err
 	}

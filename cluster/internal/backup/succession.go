@@ -158,9 +158,10 @@ func (s *succession) adoptAll() {
 }
 
 // updateSuccession does a read-modify-write of owner.json under the data directory's lock, and returns
-// the new contents. That file holds the succession: the directory's current and former owner IDs, which
-// tell its backups from those of its copies. It is written only if readSuccession or change sets
-// s.unsaved, as readSuccession does when it detects a copy and assigns a new ID.
+// the new contents.
+//
+// The record of each backup names the owner ID of the data directory that wrote it, so that a copy of the
+// directory never deletes the original's. owner.json holds the succession: the current and former owner IDs.
 func updateSuccession(dir layout.Dir, change func(*succession, *layout.Cluster) error) (s succession, err error) {
 	unlock, err := dir.Lock()
 	if err != nil {
@@ -171,15 +172,18 @@ func updateSuccession(dir layout.Dir, change func(*succession, *layout.Cluster) 
 	if err != nil {
 		return s, err
 	}
-	s, err = readSuccession(dir, c)
+	s, err = readSuccession(dir, c) // assigns a new owner ID, in memory, if dir turns out to be a copy
 	if err != nil {
 		return s, err
 	}
-	if err := change(&s, c); err != nil || !s.unsaved {
+	if err := change(&s, c); err != nil {
 		return s, err
 	}
-	// The mark is the inode number and timestamps of an empty subdirectory. Copying cannot preserve
-	// them, so a later mismatch reveals a copy.
+	if !s.unsaved { // neither readSuccession nor change has modified it
+		return s, nil
+	}
+	// Record the directory's mark: the inode number and timestamps of an empty subdirectory. Copying cannot
+	// preserve them, so a later mismatch reveals a copy.
 	if err := os.MkdirAll(markDir(dir), 0o700); err != nil {
 		return s, err
 	}

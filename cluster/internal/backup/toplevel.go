@@ -83,9 +83,9 @@ func identify(ctx context.Context, dir, settingsDir, ownerID string) manifest {
 	return manifest{ClusterID: savedWith.ID, Owner: ownerID}
 }
 
-// adopt copies a loose key ring, one that lies outside the "generations" subdirectory, into that
-// subdirectory, so that the loose one can be replaced. It does nothing if the ring is incomplete or
-// already has a copy there. It returns errNotOwner if this cluster may not replace the ring.
+// adopt saves a loose key ring, c, as a regular copy, so that the loose one can be replaced. A loose ring lies
+// outside the "generations" subdirectory, which holds the regular copies. adopt does nothing if the ring is
+// incomplete or already has a copy there. It returns errNotOwner if this cluster may not replace the ring.
 func (d *ringDir) adopt(ctx context.Context, c ringCopy) error {
 	o, err := d.m.owner()
 	if err != nil {
@@ -94,29 +94,39 @@ func (d *ringDir) adopt(ctx context.Context, c ringCopy) error {
 	if !o.mayReplace(c.origin()) {
 		return errNotOwner
 	}
-	pair, err := readFiles(c.path, rootFile, keystoreFile)
-	defer clear(pair[rootFile]) // do not keep the root key in memory
-	if err != nil || len(pair) < 2 {
-		return err
-	}
-	if containsGeneration(d.copies, c.manifest) || slices.ContainsFunc(d.copies, c.hasFilesOf) {
-		return nil
-	}
-	files, err := readFiles(d.path, settingsFiles()...)
+	ringFiles, err := readFiles(c.path, rootFile, keystoreFile)
+	defer clear(ringFiles[rootFile]) // do not keep the root key in memory
 	if err != nil {
 		return err
 	}
-	ring, lock, err := openRing(ctx, c.path)
-	if err != nil { // keep the files as they are: they may open with another passphrase or release
-		sum := sha256.Sum256(pair[keystoreFile])
-		maps.Copy(files, pair)
-		return d.commit(ctx, fmt.Sprintf("unknown-%x", sum[:8]), c.origin(), func() error {
-			return d.create("write ring", func() error { return createFiles(d.temp, files) })
-		})
+	if complete := len(ringFiles) == 2; !complete { // readFiles omits a missing file
+		return nil
 	}
-	m := describe(ring, parseCluster(files), c.Owner)
-	m.Pinned = true // never expire it, because nothing records which backups need it
-	return d.write(ctx, d.newDirName(m), m, ring, lock, files)
+	// Look for a copy by the ring's ID (its generation), and else by identical files.
+	if containsGeneration(d.copies, c.manifest) || slices.ContainsFunc(d.copies, c.hasFilesOf) {
+		return nil
+	}
+	settings, err := readFiles(d.path, settingsFiles()...) // of the cluster; each copy includes them
+	if err != nil {
+		return err
+	}
+	ring, rootKeyLock, err := openRing(ctx, c.path)
+	if err != nil { // the ring may open with another passphrase or release
+		maps.Copy(settings, ringFiles)
+		return d.storeUnopened(ctx, c.origin(), settings)
+	}
+	metadata := describe(ring, parseCluster(settings), c.Owner)
+	metadata.Pinned = true // never expire it, because nothing records which backups need it
+	return d.write(ctx, d.newDirName(metadata), metadata, ring, rootKeyLock, settings)
+}
+
+// storeUnopened stores the files of a key ring that does not open, unchanged. The ring's ID is unknown, so
+// the copy is named by a hash of its contents.
+func (d *ringDir) storeUnopened(ctx context.Context, writer origin, files layout.Files) error {
+	sum := sha256.Sum256(files[keystoreFile])
+	return d.commit(ctx, fmt.Sprintf("unknown-%x", sum[:8]), writer, func() error {
+		return d.create("write ring", func() error { return createFiles(d.temp, files) })
+	})
 }
 
 // absorb adopts a loose key ring and then erases it.

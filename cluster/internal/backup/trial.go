@@ -34,17 +34,19 @@ var freeSpace = func(dir string) (bytes int64, ok bool) {
 	return int64(stat.Bavail) * int64(stat.Bsize), true
 }
 
-// runTrial calls restore with the path of a scratch file under dir, and with options that end the
-// restore when space or time runs out. The trial shares its disk with the live nodes, so it must leave a
-// reserve free for their logs and their next snapshot.
+// runTrial runs a trial restore of backup b, whose result is thrown away. It calls restore with the path of a
+// scratch file under dir, and with options that end the restore when space or time runs out. The trial shares
+// its disk with the live nodes, so it must leave a reserve free for them.
 func runTrial(
 	ctx context.Context, dir string, b Info, restore func(context.Context, string, keystore.RewriteOptions) error,
 ) (err error) {
-	reserve := minReserve + b.Bytes
-	needed := reserve + trialCopies*b.Bytes
+	reserve := minReserve + b.Bytes       // for the nodes' logs, and their next snapshot
+	scratchBytes := trialCopies * b.Bytes // a restore takes several times the size of the backup
+	needed := reserve + scratchBytes
+	neededMiB := needed>>20 + 1 // rounded up
 	requireFree := func(bytes int64) error {
 		if free, ok := freeSpace(dir); ok && free < bytes {
-			return fmt.Errorf("%w: it needs about %d MiB in %s", syscall.ENOSPC, needed>>20+1, dir)
+			return fmt.Errorf("%w: it needs about %d MiB in %s", syscall.ENOSPC, neededMiB, dir)
 		}
 		return nil
 	}
@@ -60,7 +62,7 @@ func runTrial(
 	ctx, cancel := context.WithTimeout(ctx, SnapshotTimeout)
 	defer cancel()
 	return restore(ctx, filepath.Join(temp, "state"), keystore.RewriteOptions{
-		Domain: rebirth.Domain(b.Region),
+		Domain: rebirth.Domain(b.Region), // the logic that replays the Region's event log
 		Check:  func() error { return errors.Join(ctx.Err(), requireFree(reserve)) },
 	})
 }

@@ -32,7 +32,8 @@ const maxAdminBody = 1 << 20
 // checkpointPrefix is the name prefix of state store checkpoints in the node directory.
 const checkpointPrefix = "checkpoint-"
 
-// adminHandler returns the handler for the admin API, whose client is in package control.
+// adminHandler returns the handler for the admin API, whose client is in package control. It also limits
+// the size of request bodies.
 func (n *Node) adminHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.Status()) })
@@ -76,7 +77,7 @@ func (n *Node) adminHandler() http.Handler {
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		limit := int64(maxAdminBody)
-		if r.Method == http.MethodPut && r.URL.Path == "/v1/shared" {
+		if r.Method == http.MethodPut && r.URL.Path == "/v1/shared" { // uploads the cluster's configuration files
 			limit = control.MaxShared
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, limit)
@@ -113,14 +114,14 @@ func (n *Node) Status() control.Status {
 		Term:         n.log.Term(),
 		Ready:        n.ready(),
 		Seq:          meta.Seq,
-		Digest:       hex.EncodeToString(meta.Digest[:]),
-		Chain:        hex.EncodeToString(meta.Chain[:]),
-		Life:         n.region.Life(),
-		Archived:     meta.Archived.Seq,
-		FeatureLevel: n.region.Level(),
-		KnownLevel:   keyengine.FeatureLevel,
+		Digest:       hex.EncodeToString(meta.Digest[:]), // hash of the state
+		Chain:        hex.EncodeToString(meta.Chain[:]),  // head of the event log's hash chain
+		Life:         n.region.Life(),                    // recovery epoch: rises when the Region loses part of its log
+		Archived:     meta.Archived.Seq,                  // the last log record that has moved to the archive
+		FeatureLevel: n.region.Level(),                   // version of the stored and wire formats in use
+		KnownLevel:   keyengine.FeatureLevel,             // the highest one that this binary supports
 		Endpoint:     "http://" + c.Node.KMS,
-		FaultVersion: c.Faults.Version(),
+		FaultVersion: c.Faults.Version(), // of the injected network faults
 		Identity:     control.Identity(n.identities.State()),
 		StartedAt:    n.started.UnixMilli(),
 	}
@@ -132,8 +133,9 @@ func (n *Node) Status() control.Status {
 	if lead.Leader {
 		s.Role = control.Leader
 	}
-	if u := n.region.ShredBacklog(); u != nil && len(u.Nodes) > 0 {
-		s.Undestroyed = &control.Undestroyed{Materials: u.Materials, Nodes: u.Nodes}
+	// The leader also reports the nodes that may still be able to decrypt deleted key material.
+	if backlog := n.region.ShredBacklog(); backlog != nil && len(backlog.Nodes) > 0 {
+		s.Undestroyed = &control.Undestroyed{Materials: backlog.Materials, Nodes: backlog.Nodes}
 	}
 	// Match the leader by address, because a replaced node has a new ID that this node may not have
 	// loaded yet.

@@ -35,47 +35,62 @@ const (
 // long as one node keeps its files. After a crash, a node logs the last second's events again under
 // the same IDs.
 func (n *Node) auditEvents(ctx context.Context) {
-	cursorPath := filepath.Join(n.config.Dir.Audit(), "position")
-	from := readCursor(cursorPath) + 1 // the next log record to audit
-	saved, savedAt := from, time.Time{}
-	save := func() {
-		if saved == from {
-			return
-		}
-		if err := writeCursor(cursorPath, from-1); err != nil {
-			n.config.Logger.Warn("failed to save the audit cursor; some events may be audited twice", "err", err)
-		}
-		saved, savedAt = from, time.Now()
-	}
-	defer save()
+	path := filepath.Join(n.config.Dir.Audit(), "position")
+	first := readCursor(path) + 1 // the file has the last record that was audited
+	cursor := &auditCursor{path: path, next: first, saved: first}
+	defer n.saveAuditCursor(cursor)
 	for {
-		// lastAuditable is the newest record with an event to audit. If that is done, skip all applied records.
-		// Read applied first: a record sets lastAuditable before it counts as applied, so none is missed.
-		applied := n.store.Applied().Seq
-		if n.lastAuditable.Load() < from {
-			from = max(from, applied+1)
-		}
-		// history yields the stored log records from that one on.
-		for stored := range n.history(ctx, from, n.warnNotAudited) {
+		n.skipUnauditable(cursor)
+		for stored := range n.history(ctx, cursor.next, n.warnNotAudited) { // the log records from next on
 			for _, e := range n.eventsOf(stored) {
 				n.audit.NoteEvent(e)
 			}
-			from = stored.Seq + 1
+			cursor.next = stored.Seq + 1
 			if ctx.Err() != nil {
 				return
 			}
 		}
-		if time.Since(savedAt) >= auditCursorInterval {
-			save()
+		if time.Since(cursor.savedAt) >= auditCursorInterval {
+			n.saveAuditCursor(cursor)
 		}
-		if err := n.store.WaitApplied(ctx, from); err != nil {
+		if err := n.store.WaitApplied(ctx, cursor.next); err != nil {
 			return
 		}
+		// Let more records accumulate, because each scan of the log has a fixed cost.
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(auditBatchDelay):
 		}
+	}
+}
+
+// auditCursor is how far auditEvents has read the event log.
+type auditCursor struct {
+	path    string // of the file that keeps the position across restarts
+	next    uint64 // sequence number of the next log record to audit
+	saved   uint64 // the value of next at the last save
+	savedAt time.Time
+}
+
+// saveAuditCursor writes the cursor's file, if the cursor has moved.
+func (n *Node) saveAuditCursor(c *auditCursor) {
+	if c.saved == c.next {
+		return
+	}
+	if err := writeCursor(c.path, c.next-1); err != nil {
+		n.config.Logger.Warn("failed to save the audit cursor; some events may be audited twice", "err", err)
+	}
+	c.saved, c.savedAt = c.next, time.Now()
+}
+
+// skipUnauditable moves the cursor past all applied log records if none of the unread ones has an event to
+// audit, which saves reading them. n.lastAuditable is the newest record that may have one.
+func (n *Node) skipUnauditable(c *auditCursor) {
+	// Read applied first: a record sets lastAuditable before it counts as applied, so none is missed.
+	applied := n.store.Applied().Seq
+	if n.lastAuditable.Load() < c.next {
+		c.next = max(c.next, applied+1)
 	}
 }
 
@@ -132,13 +147,17 @@ func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
 		n.config.Logger.Error("failed to decode an event log record", "seq", stored.Seq, "err", err)
 		return nil
 	}
-	// The record's events are one list, of which each command owns the next command.Events.
-	i := -1 // index in that list
+	// A record batches several commands. Their events form one list, in which each command owns the next
+	// command.Events entries.
+	next := 0
 	for _, command := range record.Commands {
-		var accepted *family.Record // the key record that this command received, if any
+		// If the command received a multi-Region key's state from another Region, that has details which the
+		// audit records of its later events need, such as the original caller.
+		var accepted *family.Record
 		for range command.Events {
-			i++
-			if !audited(record.Events[i]) {
+			i := next
+			next++
+			if !audited(record.Events[i]) { // checks only the type, to save decoding
 				continue
 			}
 			decoded, err := codec.Decode(record.Events[i])
@@ -147,16 +166,16 @@ func (n *Node) eventsOf(stored keystore.Stored) (found []audit.Event) {
 					"seq", stored.Seq, "err", err)
 				continue
 			}
-			fe, ok := decoded.(keyengine.FamilyEvent)
+			keyEvent, ok := decoded.(keyengine.FamilyEvent) // an event in a key's lifecycle or replication
 			if !ok {
 				continue
 			}
-			if a, ok := fe.Event.(family.RecordAccepted); ok {
-				accepted = &a.Record
+			if received, ok := keyEvent.Event.(family.RecordAccepted); ok {
+				accepted = &received.Record
 			}
-			if e, ok := n.auditEvent(&command, fe, accepted); ok {
+			if e, ok := n.auditEvent(&command, keyEvent, accepted); ok {
 				e.ID, e.At = n.eventID(record, stored.Seq, i), record.At
-				found = append(found, perMaterial(e, fe.Event)...)
+				found = append(found, perMaterial(e, keyEvent.Event)...) // an erasure yields one per key material
 			}
 		}
 	}
@@ -209,17 +228,20 @@ func (n *Node) auditEvent(
 	switch event := fe.Event.(type) {
 	case family.ReplicaCreated:
 		n.fillCreateKey(&e, &event.Record)
-	case family.ReplicaRefused:
+	case family.ReplicaRefused: // logged as a failed CreateKey
 		n.fillCreateKey(&e, &event.Record)
 		e.Output, e.Fault = nil, rejectionError(event.Reason)
 	case family.Frozen: // this replica agreed to become the primary
 		n.fillUpdatePrimaryRegion(&e, accepted)
-	case family.HandoffRefused:
+	case family.HandoffRefused: // this replica declined to become the primary
 		n.fillUpdatePrimaryRegion(&e, accepted)
 		e.Fault = rejectionError(event.Reason)
-	case family.StatusReceived: // AWS logs this in the primary's Region, without naming the replica
-		e.Name, e.API = "SynchronizeMultiRegionKey", true
-		return e, event.Status.State != family.Deleted
+	case family.StatusReceived:
+		// A replica has reported its state. AWS logs this in the primary's Region, without naming the replica.
+		e.Name = "SynchronizeMultiRegionKey"
+		e.API = true // CloudTrail logs it as an API call, although KMS initiates it
+		replicaExists := event.Status.State != family.Deleted
+		return e, replicaExists
 	case family.RotationActivated:
 		fillRotateKey(&e, &event.Record)
 	case family.MemberFenced: // an operator declared a Region lost
@@ -228,12 +250,15 @@ func (n *Node) auditEvent(
 		e.Name = "ForcePromote"
 	case family.KeyDeleted:
 		e.Name = "DeleteKey"
-		store, _ := n.deletedFrom.LoadAndDelete(fe.Ref) // the key's custom key store, if it had one
+		// The key's state is gone, so its custom key store, if any, was noted when the deletion was applied.
+		store, _ := n.deletedFrom.LoadAndDelete(fe.Ref)
 		e.Store, _ = store.(*kmsapi.UsedStore)
 	case family.MaterialErased:
 		e.Name = "DeleteExpiredKeyMaterial"
-		// Only expiry is audited here. RunDue is the command for a key's scheduled work.
-		return e, event.Expired || command.Operation == keyengine.RunDue{}.Operation()
+		// Only the expiry of imported material is audited here. Either the event says so, or the key's
+		// scheduled work (RunDue) has caused it.
+		scheduled := command.Operation == keyengine.RunDue{}.Operation()
+		return e, event.Expired || scheduled
 	default:
 		return e, false
 	}

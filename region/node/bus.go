@@ -12,7 +12,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/natsbus"
 )
 
-// openBus starts the embedded NATS server and this node's endpoint of the cross-Region bus.
+// openBus starts the bus that carries messages between Regions: this node's embedded NATS server, and its
+// client for the servers of the other Regions' nodes.
 func (n *Node) openBus() error {
 	c := &n.config
 	peers := map[string][]natsbus.Node{}
@@ -27,8 +28,8 @@ func (n *Node) openBus() error {
 		Addr:   layout.Bind(c.Node.NATS),
 		Users:  natsUsers(&c.Cluster),
 		Logger: c.Logger,
-		TLS:    n.gate(trust.Node).Config(),
-		Silent: n.allRegionsUseTLSFirst(), // no plaintext greeting before the TLS handshake
+		TLS:    n.gate(trust.Node).Config(), // admits only the cluster's current nodes
+		Silent: n.allRegionsUseTLSFirst(),   // no plaintext greeting before the TLS handshake
 	}
 	if _, ok := c.Machine.Network.(*network.TCP); !ok { // NATS can open only real TCP ports itself
 		listener, err := c.Machine.Network.Listen(settings.Addr)
@@ -45,13 +46,13 @@ func (n *Node) openBus() error {
 	n.addCleanup(server.Close)
 	n.bus = natsbus.New(natsbus.Config{
 		Region: c.Region.Name,
-		NKey:   c.Region.NKey,
-		Sign:   c.Ring.SignNonce,
+		NKey:   c.Region.NKey,    // the public key with which the Region logs in to NATS
+		Sign:   c.Ring.SignNonce, // answers the login challenge
 		Server: server,
 		Peers:  peers,
-		Dial:   c.Faults.Dialer(n.dialBus),
-		TLS:    c.Trust.Client(n.idAt),
-		Fate:   c.Faults.Fate,
+		Dial:   c.Faults.Dialer(n.dialBus), // subject to injected partitions and latency
+		TLS:    c.Trust.Client(n.idAt),     // expects the node that cluster.json lists at the address
+		Fate:   c.Faults.Fate,              // injects lost and duplicated messages
 		Logger: c.Logger,
 	})
 	n.addCleanup(n.bus.Close)

@@ -110,38 +110,41 @@ func fillKeyState(s *control.KeyState, from rows.Reader, place keyengine.Place, 
 	return nil
 }
 
-// getHoldings streams the state of each multi-Region key in this Region, followed by a summary. With
-// all=1 it includes single-Region keys and aliases. With at=MILLIS it reports the state at that time,
-// rebuilt from the event log.
+// getHoldings streams the state of each multi-Region key in this Region as JSON lines, followed by a summary
+// that counts the single-Region keys. With all=1 it lists those too, and each key's aliases. With at=MILLIS it
+// reports the state at that time, rebuilt from the event log.
 func (n *Node) getHoldings(w http.ResponseWriter, r *http.Request) {
 	all := r.URL.Query().Get("all") == "1"
 	view := n.store.View()
 	defer view.Close()
-	head, regionName := view.Meta().Seq, n.config.Region.Name
+	regionName := n.config.Region.Name
+	lastSeq := view.Meta().Seq // of the last log record that the listing reflects
 	summary := control.HoldingsSummary{Region: regionName, TimeMillis: n.region.Now()}
-	var from rows.Reader = view
+	var state rows.Reader = view
 	if at, _ := strconv.ParseInt(r.URL.Query().Get("at"), 10, 64); at > 0 {
-		past, err := n.replayUntil(r.Context(), "", control.Point{AtMillis: at})
+		const allKeys = ""
+		past, err := n.replayUntil(r.Context(), allKeys, control.Point{AtMillis: at})
 		if err != nil {
 			writeError(w, http.StatusInternalServerError, err)
 			return
 		}
-		head = past.seq
+		lastSeq = past.seq
 		summary.TimeMillis = at
-		from = &past.rows
+		state = &past.rows
 	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
-	keys := keyengine.NewView(from, n.place())
-	for ref, member := range keys.Families() {
-		if !member.Shared.Multi && member.Live() {
-			summary.SingleRegion++ // counted even if not listed
+	keys := keyengine.NewView(state, n.place())
+	for ref, local := range keys.Families() { // every key, with this Region's state of it
+		multiRegion := local.Shared.Multi
+		if !multiRegion && local.Live() { // Live is false for a deleted key
+			summary.SingleRegion++
 		}
-		if !member.Shared.Multi && !all {
+		if !multiRegion && !all {
 			continue
 		}
-		s := control.KeyState{Region: regionName, Seq: head, Head: head, KeyID: ref.KeyID}
-		info := keyengine.Inspection{Ref: ref, Local: member}
+		s := control.KeyState{Region: regionName, Seq: lastSeq, Head: lastSeq, KeyID: ref.KeyID}
+		info := keyengine.Inspection{Ref: ref, Local: local}
 		if all {
 			info.Aliases = keys.AliasesOf(ref)
 		}

@@ -186,7 +186,8 @@ func (m *members) remove(ctx context.Context, id string) error {
 		return nil
 	}
 	if list[i].Voter {
-		if err := m.checkQuorum(ctx, voters(list, id)); err != nil {
+		remaining := voters(list, id) // all except id
+		if err := m.checkQuorum(ctx, remaining); err != nil {
 			return err
 		}
 	}
@@ -197,16 +198,18 @@ func (m *members) remove(ctx context.Context, id string) error {
 		}
 		return rejectf(http.StatusServiceUnavailable, "this node transferred its leadership; retry on the new leader")
 	}
-	// A removed node receives no more writes, so its read lease must end first.
+	// Read leases let nodes serve reads locally. They stay safe only across one membership change, so wait
+	// until those from before the previous change have ended.
 	if err := m.leases.Steady(ctx); err != nil {
 		return err
 	}
-	abort, err := m.leases.Leave(ctx, id)
+	// A removed node receives no more writes, so stop granting it leases and wait until its current one ends.
+	resumeLeases, err := m.leases.Leave(ctx, id)
 	if err != nil {
 		return err
 	}
 	if err := m.log.Remove(ctx, id); err != nil {
-		abort()
+		resumeLeases()
 		return err
 	}
 	return nil

@@ -184,12 +184,15 @@ func (n *Node) openStore() (err error) {
 	if c.Cluster.AllowsStaleReads() {
 		n.journal = new(journal.Journal) // keeps old row values, from which stale reads are served
 	}
+	// The domain applies log records to the state. auditTracker wraps it to keep n.lastAuditable, the newest
+	// record that may have an event for the audit log, up to date.
+	domain := auditTracker{Domain: region.Domain{Place: n.place()}, node: n}
 	n.store, err = keystore.Open(keystore.Config{
 		FS:           disk,
 		Dir:          dir,
 		ClusterID:    c.Cluster.ID,
 		Region:       c.Region.Name,
-		Domain:       auditTracker{region.Domain{Place: n.place()}, n},
+		Domain:       domain,
 		Fatal:        c.Fatal,
 		Logger:       c.Logger,
 		BeforeImages: n.journal != nil,
@@ -198,7 +201,7 @@ func (n *Node) openStore() (err error) {
 	if err != nil {
 		return c.startupError(fmt.Errorf("%s: %w", c.Dir.State(), err))
 	}
-	n.lastAuditable.Store(n.store.Applied().Seq) // the audit cursor covers earlier records
+	n.lastAuditable.Store(n.store.Applied().Seq) // any record from before this start may have such an event
 	n.addCleanup(func() {
 		if err := n.store.Close(); err != nil {
 			c.Logger.Warn("failed to close the state store cleanly", "err", err)
@@ -327,8 +330,9 @@ func (n *Node) openLog() (err error) {
 // Regions, and connects it to the components that are already open.
 func (n *Node) openRegion() error {
 	c := &n.config
-	others := neighbours(&c.Region, c.Node.Name)
-	primitives := builtin.Set()
+	group := neighbours(&c.Region, c.Node.Name) // the Raft group's voter count, and its other nodes' addresses
+	primitives := builtin.Set()                 // the cryptographic algorithms
+	// Use the configured generator of key material, else the one that this machine's nodes share, else a new one.
 	if c.Generator == nil {
 		c.Generator = c.Machine.Generator
 	}
@@ -337,15 +341,16 @@ func (n *Node) openRegion() error {
 		n.addCleanup(keys.Close)
 		c.Generator = keys
 	}
-	// Other Regions keep the latest hashes (heads) of this Region's logs, to detect a rewritten log.
+	// Regions exchange the latest hashes (heads) of their logs, so that a rewritten log can be detected.
+	// Replication uses n.heads for that, so it must exist before the Region does.
 	n.heads = &logHeads{node: n, auditHeads: map[string]audit.Head{}, savedAt: map[string]time.Time{}}
 	n.region = region.New(region.Config{
 		Place:      n.place(),
 		Regions:    c.Cluster.Names(),
 		SameBinary: c.Machine.Colocated,
 		Node:       c.Node.Name,
-		Nodes:      others.Voters,
-		OtherNodes: others.Others,
+		Nodes:      group.Voters,
+		OtherNodes: group.Others,
 		LeastLife:  c.Region.Life, // minimum recovery epoch, which rises when the Region loses data
 
 		// Storage and consensus.
@@ -359,7 +364,7 @@ func (n *Node) openRegion() error {
 		Journal:     n.journal,                 // undo log for injected stale reads
 
 		// Key material.
-		Ring:        c.Ring,
+		Ring:        c.Ring, // the keys that wrap key material
 		SaveRing:    func() error { return c.Safe.Save(c.Ring, c.Random) },
 		Opening:     n.members.pendingShredders, // nodes that may still decrypt deleted key material
 		Primitives:  primitives,

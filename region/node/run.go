@@ -54,23 +54,23 @@ type Options struct {
 
 // Run runs the named node of the cluster in dir until ctx is done or the admin API requests a
 // shutdown. If the node's files cannot be read or written, the process exits with [ExitFatal]. If the
-// node is sealed, Run first waits until it can decrypt its root key.
+// node is sealed, meaning that it cannot decrypt its root key yet, Run first waits until it can.
 func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	if err := DisableCoreDumps(); err != nil {
 		o.Logger.Warn("failed to disable core dumps; a core file would contain key material", "err", err)
 	}
-	safe, err := awaitUnseal(ctx, dir.Node(name), o.Logger)
+	ringStore, err := awaitUnseal(ctx, dir.Node(name), o.Logger)
 	if err != nil {
 		return fmt.Errorf("node %s: %w", name, err)
 	}
-	machine := Machine{
+	machine := Machine{ // the environment, which nodes that run in one process share
 		Near:      o.Near,
 		Network:   o.Network,
 		Colocated: o.Colocated,
 		Generator: o.Generator,
 		DrawID:    o.DrawID,
 	}
-	c, err := load(dir, name, machine, safe, o.Logger)
+	c, err := load(dir, name, machine, ringStore, o.Logger)
 	if err != nil {
 		recordFailedStart(dir.Node(name), err)
 		return err
@@ -78,12 +78,13 @@ func Run(ctx context.Context, dir layout.Dir, name string, o Options) error {
 	stopRequested := make(chan struct{})
 	c.Version = o.Version
 	c.Tracer = o.Tracer
-	c.Hold = o.Hold
+	c.Hold = o.Hold // starts the helper process for `meridian pause`
 	c.Stop = sync.OnceFunc(func() { close(stopRequested) })
 	c.Fatal = c.exitProcess
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if o.Near != nil { // this process hosts the whole cluster
+	// Tune the garbage collector. A process that hosts the whole cluster may accumulate more garbage.
+	if hostsCluster := o.Near != nil; hostsCluster {
 		go tuneProcess(ctx, clusterHeadroom)
 	} else {
 		go TuneGC(ctx)

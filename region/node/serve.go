@@ -21,22 +21,12 @@ import (
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
-// serve starts the HTTP servers for the admin API, forwarded requests, the gateway and
-// the AWS API.
+// serve builds the KMS and STS handlers, and starts an HTTP server for each kind of caller: operators, the
+// Region's other nodes, the gateway that routes clients to Regions, and clients that connect directly.
 func (n *Node) serve() error {
 	c := &n.config
-	lookup := credentials(n.identities)
-	var unsignedRegion string
-	if c.Cluster.DropIn { // like other KMS emulators, accept unknown access keys and unsigned requests
-		lookup, unsignedRegion = acceptUnknown(lookup, c.Cluster.DropInAccount), c.Region.Name
-	}
-	verifier := &sigv4.Verifier{
-		Credentials:    lookup,
-		Now:            time.Now,
-		UnsignedRegion: unsignedRegion,
-		Regions:        func(region string) bool { return region == c.Region.Name },
-	}
-	stsAPI := n.stsHandler(lookup, unsignedRegion)
+	verifier := n.signatureVerifier()
+	stsAPI := n.stsHandler(verifier.Credentials, verifier.UnsignedRegion)
 	kmsVerifier := requestVerifier{Verifier: verifier, region: c.Region.Name}
 	kmsAPI := awsjson.New(awsjson.Config{
 		Dispatch:  n.region.Dispatch,
@@ -59,16 +49,39 @@ func (n *Node) serve() error {
 			return err
 		}
 	}
+
+	// Other nodes forward KMS requests to the leader, and make internal RPCs such as ReadIndex.
 	fromNodes := forward.Handler(n.traced("leader", forwarded(kmsAPI)), peer{n.region, n})
 	n.startServer("forwarding", n.port.Calls(), fromNodes)
-	// The gateway can also ask for a request's possible stale responses, or for authentication alone.
-	directed := n.withProbes(n.withAuthenticateOnly(public, verifier, kmsAPI, stsAPI), kmsVerifier)
-	gatewayServer := n.startServer("gateway listener", n.port.Front(), fromFront(directed))
+
+	// The gateway sends clients' requests. For fault injection, it can also have a request only authenticated,
+	// or send a probe, which lists the stale responses that the request could get.
+	forGateway := n.withAuthenticateOnly(public, verifier, kmsAPI, stsAPI)
+	forGateway = n.withProbes(forGateway, kmsVerifier)
+	gatewayServer := n.startServer("gateway listener", n.port.Front(), fromFront(forGateway))
 	if c.Machine.Near != nil { // a gateway in this process bypasses the network
 		n.addCleanup(c.Machine.Near.Register(c.Node.Name, gatewayServer))
 	}
-	n.startServer("AWS API listener", c.KMS, n.hold.wrap(public, kmsAPI)) // clients wait while a seed file is applied
+
+	// n.hold makes direct clients wait while the keys of a seed file are being created.
+	n.startServer("AWS API listener", c.KMS, n.hold.wrap(public, kmsAPI))
 	return nil
+}
+
+// signatureVerifier returns the verifier of SigV4 signatures on requests for this node's Region.
+func (n *Node) signatureVerifier() *sigv4.Verifier {
+	c := &n.config
+	lookup := credentials(n.identities)
+	var unsignedRegion string
+	if c.Cluster.DropIn { // like other KMS emulators, accept unknown access keys and unsigned requests
+		lookup, unsignedRegion = acceptUnknown(lookup, c.Cluster.DropInAccount), c.Region.Name
+	}
+	return &sigv4.Verifier{
+		Credentials:    lookup,
+		Now:            time.Now,
+		UnsignedRegion: unsignedRegion,
+		Regions:        func(region string) bool { return region == c.Region.Name },
+	}
 }
 
 // stsHandler returns the handler for STS requests. Unlike KMS requests, they may be signed for any

@@ -90,30 +90,44 @@ func newTrace(requests []request, end time.Duration) *trace {
 // at 2 s and 9 s, a request that is sent at 4 s and fails opens a gap from 4 s to 9 s.
 func findGaps(requests []request, successes []time.Duration, end time.Duration) (gaps []span) {
 	for _, r := range requests {
-		period, _ := slices.BinarySearch(successes, r.start) // the one in which r starts
-		// Skip the periods that have their gap from an earlier request.
-		if len(gaps) > 0 {
+		period := periodAt(successes, r.start)
+		if len(gaps) > 0 { // skip the periods that have their gap from an earlier request
 			coveredUntil := gaps[len(gaps)-1].to
-			firstUncovered, _ := slices.BinarySearch(successes, coveredUntil+time.Nanosecond)
-			if firstUncovered == len(successes) && coveredUntil >= end { // the last period has its gap
+			firstUncovered := periodAt(successes, coveredUntil+time.Nanosecond)
+			lastPeriod := len(successes)
+			if firstUncovered == lastPeriod && coveredUntil >= end { // even the last period has its gap
 				break
 			}
 			period = max(period, firstUncovered)
 		}
-		for ; period <= len(successes); period++ { // a slow request overlaps several periods
-			gap := span{from: r.start, to: end}
-			if period > 0 {
-				gap.from = max(r.start, successes[period-1])
-			}
-			if period < len(successes) {
-				gap.to = successes[period]
-			}
-			endedBeforePeriod := gap.from > r.start && gap.from >= r.end
-			if endedBeforePeriod {
-				break
-			}
-			gaps = append(gaps, gap)
+		gaps = appendGaps(gaps, r, period, successes, end)
+	}
+	return gaps
+}
+
+// periodAt returns the period that includes the time t, where period i ends at successes[i].
+func periodAt(successes []time.Duration, t time.Duration) int {
+	period, _ := slices.BinarySearch(successes, t)
+	return period
+}
+
+// appendGaps appends a gap for each period, from first on, in which request r is in flight. A slow request
+// overlaps several. Period i lasts from successes[i-1] to successes[i], and the last one until end. The gap is
+// the part of the period from r's start on.
+func appendGaps(gaps []span, r request, first int, successes []time.Duration, end time.Duration) []span {
+	for period := first; period <= len(successes); period++ {
+		gap := span{from: r.start, to: end}
+		if period > 0 {
+			gap.from = max(r.start, successes[period-1])
 		}
+		if period < len(successes) {
+			gap.to = successes[period]
+		}
+		endedBeforePeriod := gap.from > r.start && gap.from >= r.end
+		if endedBeforePeriod {
+			break
+		}
+		gaps = append(gaps, gap)
 	}
 	return gaps
 }

@@ -104,7 +104,8 @@ func (r *run) endCommand(ctx context.Context, p *command.Process, requests *trac
 		r.report.Exit = p.Wait(ctx, timeout)
 		return time.Now()
 	}
-	// An outage that is still in progress must get the time to end, or to exceed the limit.
+	// r.MaxOutage, if set, limits how long a service's requests may keep failing. If they are failing now,
+	// stopping it would hide the outcome, so wait until one succeeds or that time has passed.
 	limit := time.Now().Add(r.MaxOutage)
 	for running() && requests.failing() && time.Now().Before(limit) {
 		sleepUntil(ctx, time.Now().Add(pollInterval))

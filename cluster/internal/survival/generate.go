@@ -67,27 +67,34 @@ func (p Plan) Generate(shape chaos.Shape, home string) chaos.Schedule {
 	at := g.firstOutages() // if several Regions must go down, each first does so briefly
 	for round := 0; at < g.end; round++ {
 		for _, region := range g.round(round, home) {
-			// stretch multiplies the length of the turn and of its outages. They are short in the first
-			// round. Later ones outlast an SDK's retries, and so force a failover.
-			stretch := time.Duration(1)
-			if g.goesDown(region) {
-				stretch = outageStretch[min(round, len(outageStretch)-1)]
-			}
+			stretch := g.stretchOf(region, round) // a factor for the length of the turn and of its outages
 			end := min(at+stretch*turnLength, g.end)
-			g.turn(region, at, end, stretch)
+			g.turn(region, at, end, stretch) // adds the turn's faults to g.faults
 			at = end + recovery
 		}
 	}
-	// Turns generate only outages, lost responses and fairKinds. Any other kind that the user selected
-	// comes from the generator of package chaos, and ignores the turns.
-	others := slices.DeleteFunc(slices.Clone(g.Kinds), func(k chaos.Kind) bool {
-		return k == chaos.Outage || k == chaos.LostResponse || slices.Contains(fairKinds, k)
-	})
-	if len(others) > 0 {
-		g.faults = append(g.faults, chaos.GenerateFaults(p.Seed, shape, p.For, others)...)
+	// If the user selected kinds of fault that turns do not cover, add those from the general generator of
+	// package chaos. They can hit any Region at any time.
+	otherKinds := slices.DeleteFunc(slices.Clone(g.Kinds), generatedInTurns)
+	if len(otherKinds) > 0 {
+		g.faults = append(g.faults, chaos.GenerateFaults(p.Seed, shape, p.For, otherKinds)...)
 	}
 	slices.SortStableFunc(g.faults, func(a, b chaos.Fault) int { return cmp.Compare(a.At, b.At) })
 	return g.faults
+}
+
+// stretchOf returns the factor for the length of a Region's turn, and of its outages, in the given round. Outages
+// are short in the first round. Later ones outlast an SDK's retries, and so force a failover.
+func (g *generator) stretchOf(region string, round int) time.Duration {
+	if !g.goesDown(region) {
+		return 1
+	}
+	return outageStretch[min(round, len(outageStretch)-1)]
+}
+
+// generatedInTurns reports whether the Regions' turns include faults of kind k.
+func generatedInTurns(k chaos.Kind) bool {
+	return k == chaos.Outage || k == chaos.LostResponse || slices.Contains(fairKinds, k)
 }
 
 type generator struct {

@@ -47,18 +47,26 @@ func (r *Report) WriteHTML(w io.Writer) error {
 		p.Add("Check", report.Text("The check "+r.Check.String()+"."), report.Code(r.Check.Output))
 	}
 	var rerun []report.Block
-	if r.Shrunk != nil && len(r.Shrunk.Faults) > 0 {
+	if r.Shrunk != nil && len(r.Shrunk.Faults) > 0 { // the fewest faults with which the program still fails
 		rerun = append(rerun, report.Code("Shrunk to "+r.Shrunk.text()))
 	}
 	schedule := []report.Block{report.Code(r.Schedule)}
 	details := report.Details{Summary: "Fault schedule, for --schedule FILE", Blocks: schedule}
 	p.Add("Rerun", append(rerun, report.Code(r.Reproduce), details)...)
-	for _, section := range append(checkreport.NewPage("", r.Checkers).Sections, checkreport.Checkers(r.Checkers)) {
-		section.Title = "Meridian: " + strings.ToLower(section.Title)
-		section.Collapsed = r.Verdict != MeridianFailed
-		p.Sections = append(p.Sections, section)
-	}
+	p.Sections = append(p.Sections, r.checkerSections()...)
 	return p.Write(w)
+}
+
+// checkerSections returns the results of Meridian's own consistency checkers: a section for each violation or
+// inconclusive result, and then an overview of all. They are collapsed unless Meridian failed.
+func (r *Report) checkerSections() []report.Section {
+	const noTitle = "" // only the page's sections are used
+	sections := append(checkreport.NewPage(noTitle, r.Checkers).Sections, checkreport.Checkers(r.Checkers))
+	for i := range sections {
+		sections[i].Title = "Meridian: " + strings.ToLower(sections[i].Title)
+		sections[i].Collapsed = r.Verdict != MeridianFailed
+	}
+	return sections
 }
 
 // timeline draws the faults, the requests of each Region and the output on one time axis.

@@ -59,51 +59,66 @@ func resource(key string) string {
 	return key
 }
 
-// explainRejection returns the mistake behind an error, or the zero value. elsewhere names a Region in
-// which the key works, if it never does in the request's Region.
-func explainRejection(o *outcome, elsewhere string) Mistake {
-	arn := strings.SplitN(o.key, ":", 6) // arn:partition:kms:REGION:account:resource
-	name := resource(o.key)
-	isAlias, isMultiRegion := strings.HasPrefix(name, "alias/"), strings.HasPrefix(name, "mrk-")
+// explainRejection returns the programming mistake that explains why request o failed, or the zero value if it
+// knows none. worksIn is another Region in which requests for the same key succeed. It is empty if there is
+// none, or if the key also works in the request's own Region.
+func explainRejection(o *outcome, worksIn string) Mistake {
+	name := resource(o.key) // the key ID or alias name
+	isAlias := strings.HasPrefix(name, "alias/")
+	isMultiRegion := strings.HasPrefix(name, "mrk-")
+	isSingleRegion := !isAlias && !isMultiRegion
 	notFound := o.err == kmsapi.NotFoundException
-	wrongKey := notFound || o.err == kmsapi.IncorrectKeyException || o.err == kmsapi.AccessDeniedException
-	foreignARN := wrongKey && len(arn) == 6 && arn[3] != o.region
+
+	// An ARN of another Region causes one of three errors.
+	keyRegion, isARN := regionOfARN(o.key)
+	fitsForeignARN := notFound || o.err == kmsapi.IncorrectKeyException || o.err == kmsapi.AccessDeniedException
+	foreignARN := isARN && keyRegion != o.region && fitsForeignARN
+	existsOnlyElsewhere := notFound && worksIn != ""
 	switch {
-	case foreignARN && (isMultiRegion || isAlias):
+	case foreignARN && !isSingleRegion:
 		return Mistake{
 			ID:    "arn-of-another-region",
-			Title: fmt.Sprintf("An ARN of %s was sent to %s", arn[3], o.region),
+			Title: fmt.Sprintf("An ARN of %s was sent to %s", keyRegion, o.region),
 			Fix: "An ARN is valid only in its own Region, so the primary's ARN does not name the replica. " +
 				"Use the key ID (mrk-...), an alias name, or the ARN of the Region that you call.",
 		}
-	case foreignARN || (notFound && elsewhere != "" && !isAlias && !isMultiRegion):
+	case isSingleRegion && (foreignARN || existsOnlyElsewhere):
 		return Mistake{
 			ID:    "single-region-key",
 			Title: "A single-Region key was used in " + o.region + ", which is not its Region",
 			Fix:   "Only a multi-Region key can have replicas. Create one, replicate it, and encrypt with it.",
 		}
-	case elsewhere == "":
+	case worksIn == "": // the remaining mistakes show only by comparison with another Region
 		return Mistake{}
 	case notFound && isAlias:
 		return Mistake{
 			ID:    "alias-not-replicated",
-			Title: fmt.Sprintf("%s exists in %s, but not in %s", name, elsewhere, o.region),
+			Title: fmt.Sprintf("%s exists in %s, but not in %s", name, worksIn, o.region),
 			Fix:   "AWS does not replicate aliases. Create the alias in every Region, or use the key ID.",
 		}
 	case notFound:
 		return Mistake{
 			ID:    "no-replica",
-			Title: fmt.Sprintf("The key works in %s, but has no replica in %s", elsewhere, o.region),
+			Title: fmt.Sprintf("The key works in %s, but has no replica in %s", worksIn, o.region),
 			Fix:   "Replicate the key to every Region that you fail over to, before the outage.",
 		}
 	case o.err == kmsapi.AccessDeniedException:
 		return Mistake{
 			ID:    "permissions-not-replicated",
-			Title: fmt.Sprintf("The key is allowed in %s, but denied in %s", elsewhere, o.region),
+			Title: fmt.Sprintf("The key is allowed in %s, but denied in %s", worksIn, o.region),
 			Fix:   "AWS does not replicate key policies or grants. Give each replica its own.",
 		}
 	}
 	return Mistake{}
+}
+
+// regionOfARN returns the Region in key, if that has the form arn:partition:kms:REGION:account:resource.
+func regionOfARN(key string) (region string, isARN bool) {
+	parts := strings.SplitN(key, ":", 6)
+	if len(parts) != 6 {
+		return "", false
+	}
+	return parts[3], true
 }
 
 // missingReactions returns up to two mistakes of a failed program: that it did not fail over to another

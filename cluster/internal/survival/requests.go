@@ -110,14 +110,15 @@ func (t *tracker) add(c rules.Call) {
 	} else if o.err == "" && c.Status != http.StatusOK {
 		o.err = http.StatusText(c.Status)
 	}
-	o.injected = o.err != "" && c.Injected != "" && c.Injected != rules.Latency // a delay makes up no error
+	// c.Injected is the kind of fault that was applied to the request. A mere delay does not cause an error.
+	o.injected = o.err != "" && c.Injected != "" && c.Injected != rules.Latency
 	// Equal outcomes share one value, which keeps each request small.
 	if t.outcomes[o] == nil {
 		t.outcomes[o] = &o
 	}
 	r := request{start: max(c.Time.Sub(t.zero), 0), outcome: t.outcomes[o]}
 	r.end = r.start + time.Duration(c.LatencyMs*float64(time.Millisecond))
-	if c.InvocationID != "" {
+	if c.InvocationID != "" { // an SDK sends the same ID with all retries of a call; a hash of it is smaller
 		r.invocation = maphash.String(t.seed, c.InvocationID)
 	}
 	t.requests = append(t.requests, r)

@@ -160,7 +160,8 @@ func (r *run) prepare(ctx context.Context) (err error) {
 // (r.Clients > 0) also writes to nodes directly, which would leave that recording incomplete, so the
 // load's own history is checked instead.
 func (r *run) test(ctx context.Context) (err error) {
-	if err := r.guardRunningCluster(); err != nil {
+	// If the cluster is the user's own, the janitor undoes the faults in it, even if this process is killed.
+	if err := r.registerWithJanitor(); err != nil {
 		return err
 	}
 	history := filepath.Join(r.dir, "load.jsonl")
@@ -168,13 +169,14 @@ func (r *run) test(ctx context.Context) (err error) {
 	if r.Clients == 0 {
 		recorded = r.startRecording(ctx)
 	}
+	// chaos.Run calls Drive, which runs the command and decides when to inject each fault.
 	var driveErr error
 	checked, err := chaos.Run(ctx, r.cluster, chaos.Options{
 		Seed:     r.Seed,
 		For:      r.For,
 		Clients:  r.Clients,
 		Pace:     r.Pace,
-		Schedule: append(chaos.Schedule{}, r.Schedule...), // to be validated; nil would generate one
+		Schedule: append(chaos.Schedule{}, r.Schedule...), // only to be validated; nil would generate one
 		Lag:      r.Lag,
 		History:  history,
 		Version:  r.Version,
@@ -183,13 +185,13 @@ func (r *run) test(ctx context.Context) (err error) {
 			driveErr = r.drive(ctx, inject)
 		},
 	})
-	r.janitor.update(func(l *leftovers) { l.Healed = true }) // chaos.Run has undone its faults
+	r.janitor.update(func(l *leftovers) { l.Healed = true }) // chaos.Run has undone the faults itself
 	if err := cmp.Or(err, driveErr); err != nil {
 		return err
 	}
 	r.report.Checkers = checked.Verdicts
 	if recorded {
-		history = r.checkRecording(context.WithoutCancel(ctx))
+		history = r.checkRecording(context.WithoutCancel(ctx)) // the recording's path, or "" if it is unreadable
 	}
 	if r.Record == "" || history == "" {
 		return nil
@@ -197,8 +199,8 @@ func (r *run) test(ctx context.Context) (err error) {
 	return copyFile(r.Record, history)
 }
 
-// guardRunningCluster registers the user's cluster and its lag profile with the janitor.
-func (r *run) guardRunningCluster() error {
+// registerWithJanitor registers the user's cluster and its lag profile with the janitor.
+func (r *run) registerWithJanitor() error {
 	if r.Running == nil {
 		return nil
 	}

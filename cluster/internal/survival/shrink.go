@@ -22,38 +22,21 @@ type Shrunk struct {
 
 // shrink looks for the fewest faults with which a failed program still fails, by rerunning it with
 // subsets. It stores them in r.Shrunk and in the reproduction command. If the program fails without any
-// fault, the verdict becomes Inconclusive instead. No rerun follows one that could not be completed.
+// fault, the verdict becomes Inconclusive instead.
 func (r *Report) shrink(o *Options, rerun func(chaos.Schedule) (*Report, error)) {
 	result := &Shrunk{Faults: []string{}}
 	r.Shrunk = result
-	failed := map[string]bool{} // by schedule, since a run takes long
-	fails := func(faults []chaos.Fault) bool {
-		s := append(chaos.Schedule{}, faults...)
-		if cached, ok := failed[s.String()]; ok || result.Problem != "" { // after a problem, untried means false
-			return cached
-		}
-		again, err := rerun(s)
-		result.Runs++
-		switch {
-		case err != nil:
-			result.Problem = "a rerun could not be completed: " + err.Error()
-		case again.Problem == interrupted:
-			result.Problem = "the search was interrupted"
-		default:
-			failed[s.String()] = again.failure != ""
-			o.Note("rerun with %s: %s", view.Count(len(s), "fault"), cmp.Or(again.failure, "no failure"))
-		}
-		return failed[s.String()]
-	}
+	tries := &shrinkRuns{options: o, rerun: rerun, result: result, failed: map[string]bool{}}
 	o.Note("shrinking %s; each try reruns the command", view.Count(len(r.Faults), "fault"))
-	if fails(nil) {
+	var noFaults []chaos.Fault
+	if tries.fails(noFaults) {
 		r.Verdict, r.Problem = Inconclusive, "the program also fails without faults"
 		r.Summary = "Inconclusive: " + r.Problem
 		return
 	}
-	fewest := r.fewestFaults(fails)
+	fewest := r.fewestFaults(tries.fails)
 	// If no subset failed, fewest is the whole schedule, which may not have been rerun yet.
-	if !failed[fewest.String()] && !fails(fewest) {
+	if !tries.fails(fewest) {
 		result.Problem = cmp.Or(result.Problem, "the failure did not recur, even with all faults")
 	}
 	var flags []string
@@ -63,6 +46,38 @@ func (r *Report) shrink(o *Options, rerun func(chaos.Schedule) (*Report, error))
 		flags = append(flags, "--fault", line)
 	}
 	r.Reproduce = o.commandLine(flags)
+}
+
+// shrinkRuns reruns a failed program with subsets of its faults.
+type shrinkRuns struct {
+	options *Options
+	rerun   func(chaos.Schedule) (*Report, error)
+	result  *Shrunk         // gets the number of runs, and the problem that ended the search, if any
+	failed  map[string]bool // results by schedule, since a run takes long
+}
+
+// fails reports whether the program fails with the given faults. Once a rerun could not be completed, there
+// are no more, and it reports false for every schedule that was not tried.
+func (t *shrinkRuns) fails(faults []chaos.Fault) bool {
+	schedule := append(chaos.Schedule{}, faults...)
+	if failed, tried := t.failed[schedule.String()]; tried {
+		return failed
+	}
+	if t.result.Problem != "" {
+		return false
+	}
+	again, err := t.rerun(schedule)
+	t.result.Runs++
+	switch {
+	case err != nil:
+		t.result.Problem = "a rerun could not be completed: " + err.Error()
+	case again.Problem == interrupted:
+		t.result.Problem = "the search was interrupted"
+	default:
+		t.failed[schedule.String()] = again.failure != ""
+		t.options.Note("rerun with %s: %s", view.Count(len(schedule), "fault"), cmp.Or(again.failure, "no failure"))
+	}
+	return t.failed[schedule.String()]
 }
 
 // fewestFaults first tries the faults during which the most requests failed, because one of them

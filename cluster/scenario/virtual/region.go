@@ -88,13 +88,14 @@ func newSimRegion(w *World, name string, ring *keyring.Ring) *simRegion {
 // by rebuilding the Region logic (core) and the KMS API handler on top of it.
 func (n *node) boot() {
 	s := n.region
-	var others []string
+	var others []string // the simulated addresses of the Region's other nodes: n1, n2, ...
 	for _, other := range s.nodes {
 		if other != n {
 			others = append(others, fmt.Sprintf("n%d", other.index+1))
 		}
 	}
-	audit := n.auditRecorder()
+	audit := n.auditRecorder() // nil if auditing is off
+	// A manual Region runs no background loops; the simulation drives it.
 	n.core = region.NewManual(region.Config{
 		Place:       s.place,
 		Regions:     s.world.Regions(),
@@ -116,7 +117,8 @@ func (n *node) boot() {
 		Able: func(context.Context) (uint32, error) { // the highest feature level that all nodes support
 			return keyengine.FeatureLevel, nil
 		},
-		NewRelay: func(source replication.Region) region.Relay { // driveRelay runs cross-Region replication
+		NewRelay: func(source replication.Region) region.Relay {
+			// The simulation runs cross-Region replication itself, on source, and needs only notice of changes.
 			n.repl = source
 			return relayNotifier{n}
 		},
@@ -126,7 +128,7 @@ func (n *node) boot() {
 		RequestID: s.world.requestID,
 		Node:      n.name,
 		Verifier:  s.verifier,
-		Observe: func(o awsjson.Outcome) {
+		Observe: func(o awsjson.Outcome) { // audits the requests that are rejected before they reach core
 			if c, ok := o.AuditRejection(n.core.Now); ok && audit != nil {
 				audit(c)
 			}
@@ -240,7 +242,7 @@ func (w *World) Act(_ context.Context, act world.Act, targets ...string) error {
 		case world.Kill:
 			n.down, n.paused = true, false
 		case world.Pause:
-			n.paused = !n.down
+			n.paused = !n.down // a killed node cannot be paused
 		case world.Resume:
 			n.paused = false
 		case world.Start:
@@ -250,7 +252,7 @@ func (w *World) Act(_ context.Context, act world.Act, targets ...string) error {
 			n.down, n.paused = false, false
 		}
 	}
-	w.applyFaults()
+	w.applyFaults() // disconnects or reconnects the nodes from their Regions' logs, and elects leaders as needed
 	return nil
 }
 

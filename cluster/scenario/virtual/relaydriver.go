@@ -45,38 +45,51 @@ func (s *simRegion) driveRelay(ctx context.Context, events ...relay.Event) {
 	if s.relay == nil { // a new leader starts with a new relay
 		fresh := relay.New(s.name, s.world.Regions(), relayState{s, leader}, s.world.random.Uint64())
 		s.relayDriver = relayDriver{relay: fresh, inbound: map[uint64]inboundMessage{}}
-		// Finish creating the replicas that the previous leader left incomplete.
+		// Report the replicas whose creation the previous leader left unfinished as changed, to resume that.
 		leader.repl.View(func(v *keyengine.View) { s.changed = relay.Unfinished(v.Families()) })
 	}
 	current := s.relay
-	for len(events) > 0 || len(s.changed) > 0 || s.settingsChanged || s.wake <= s.world.time() {
-		if len(s.changed) > 0 {
-			events = append(events, s.changed)
+	for {
+		events = s.drainChanges(events)
+		timerDue := s.wake <= s.world.time() // s.wake is when the relay asked to run again
+		if len(events) == 0 && !timerDue {
+			return
 		}
-		if s.settingsChanged {
-			events = append(events, relay.SettingsChanged{})
-		}
-		s.changed, s.settingsChanged = nil, false
 		work := current.Step(s.world.time(), events...)
-		s.wake, events = work.Wake, nil
+		s.wake = work.Wake
+		events = nil
 		for _, m := range work.Messages {
 			s.send(leader, m)
 		}
 		for _, a := range work.Answers {
 			s.respond(leader, a)
 		}
-		if work.Outlived > 0 { // a peer has revealed that this Region lost part of its log, so start recovery
-			_ = leader.repl.Outlived(ctx, work.Outlived) // the relay retries after an error
+		// If a peer has seen this Region in a later recovery epoch than its own, the Region has lost part of
+		// its log and must start recovery.
+		if laterEpoch := work.Outlived; laterEpoch > 0 {
+			_ = leader.repl.Outlived(ctx, laterEpoch) // the relay retries after an error
 		}
-		for _, p := range work.Proposals {
+		for _, p := range work.Proposals { // updates from other Regions, to be written to this Region's log
 			materials, wrapped := s.wrap(leader, p) // encrypt received key material for storage here
 			err := leader.repl.Propose(ctx, p.Engine(materials), wrapped)
 			if s.relay != current {
 				return // the leader changed during the proposal
 			}
-			events = append(events, p.Outcome(err))
+			events = append(events, p.Outcome(err)) // the next step gets the result
 		}
 	}
+}
+
+// drainChanges appends the events that tell the relay which keys and settings have changed since the last call.
+func (d *relayDriver) drainChanges(events []relay.Event) []relay.Event {
+	if len(d.changed) > 0 {
+		events = append(events, d.changed)
+	}
+	if d.settingsChanged {
+		events = append(events, relay.SettingsChanged{})
+	}
+	d.changed, d.settingsChanged = nil, false
+	return events
 }
 
 // send attaches key material or anti-entropy entries to a relay message and puts it on the
@@ -118,36 +131,43 @@ func (s *simRegion) attachMaterial(l *node, r *family.ReceiveRecord) (*family.Re
 }
 
 // receive passes a packet from another Region to the leader's relay, the state machine of cross-Region
-// replication. For anti-entropy, two Regions exchange summaries of the keys that they share. receive
-// compares those itself and gives the relay only the keys that differ.
+// replication. A packet is a request (relay.Message) or the response to one (relay.Answer).
+//
+// For anti-entropy, a Compare request and its response carry summaries (p.entries) of the keys that the two
+// Regions share. receive compares those itself and gives the relay only the keys that differ.
 func (s *simRegion) receive(ctx context.Context, p packet) {
-	mismatch := relay.Mismatch{From: p.src.name} // stays empty unless p carries summaries
-	if p.entries != nil {                        // an anti-entropy request or response
+	mismatch := relay.Mismatch{From: p.src.name} // lists no keys unless p carries summaries
+	if p.entries != nil {
 		mismatch.Families = s.compareEntries(p.src.name, p.entries)
 	}
 	switch e := p.event.(type) {
 	case *relay.Answer:
 		s.driveRelay(ctx, mismatch, e)
 	case *relay.Message:
-		if _, ok := e.Body.(relay.Compare); ok { // respond with this Region's summaries
-			l := s.leader()
-			s.world.enqueue(packet{
-				src: s, dst: p.src, entries: s.entries(l, p.src.name),
-				event: &relay.Answer{From: s.name, To: p.src.name, Life: l.repl.Life(), ID: e.ID},
-			})
+		if _, ok := e.Body.(relay.Compare); ok {
+			s.sendSummaries(p.src, e.ID)
 			// The relay never sees this request, so report its sender and the sender's life (recovery epoch).
 			s.driveRelay(ctx, relay.PeerSeen{From: e.From, Life: e.Life}, mismatch)
 			return
 		}
-		s.driveRelay(ctx) // creates the relay if the leader is new
-		// Different senders may use the same message ID, so assign a local one. respond restores the
-		// original.
+		s.driveRelay(ctx) // creates the relay, and s.inbound, if the leader is new
+		// Different senders may use the same message ID, so assign a local one. s.inbound keeps the original
+		// for the response.
 		s.lastID++
 		s.inbound[s.lastID] = inboundMessage{from: p.src, id: e.ID}
 		m := *e
 		m.ID = s.lastID
 		s.driveRelay(ctx, &m)
 	}
+}
+
+// sendSummaries responds to peer's anti-entropy request with this Region's summaries of their shared keys.
+func (s *simRegion) sendSummaries(peer *simRegion, requestID uint64) {
+	leader := s.leader()
+	s.world.enqueue(packet{
+		src: s, dst: peer, entries: s.entries(leader, peer.name),
+		event: &relay.Answer{From: s.name, To: peer.name, Life: leader.repl.Life(), ID: requestID},
+	})
 }
 
 // entries returns anti-entropy summaries of the keys shared with Region to. The result is never

@@ -20,7 +20,7 @@ func (w *World) Status(context.Context) (view.Status, error) {
 		SupervisorPID:      1,
 		FrontPID:           1,
 		Faults:             []fault.Rule{},
-		Waiting:            view.Lags{},
+		Waiting:            view.Lags{}, // the links between Regions that have keys to replicate
 	}
 	settings := w.settings.Current()
 	s.LagProfile, s.SyncPaused = settings.Lag.Name, settings.Paused
@@ -31,7 +31,7 @@ func (w *World) Status(context.Context) (view.Status, error) {
 			B:       f.To,
 			OneWay:  f.OneWay,
 			Latency: f.Latency,
-			P:       f.P,
+			P:       f.P, // probability
 		})
 	}
 	for i, r := range w.regions {
@@ -39,16 +39,16 @@ func (w *World) Status(context.Context) (view.Status, error) {
 		leader := r.leader()
 		if leader != nil {
 			region.Leader = leader.name
-			for _, l := range (relayNotifier{leader}).Lag() {
-				if l.PendingKeys > 0 {
-					s.Waiting = append(s.Waiting, l)
+			for _, link := range (relayNotifier{leader}).Lag() { // the replication backlog for each other Region
+				if link.PendingKeys > 0 {
+					s.Waiting = append(s.Waiting, link)
 				}
 			}
 		}
 		for _, n := range r.nodes {
 			node := view.NodeStatus{
 				Name:  n.name,
-				PID:   10*(i+1) + n.index + 1,
+				PID:   10*(i+1) + n.index + 1, // 11, 12, ... in the first Region; 21, 22, ... in the second
 				State: view.Running,
 				Ready: leader != nil && n.reaches(leader),
 				Seq:   n.store.Seq(),

@@ -158,22 +158,15 @@ func (o *Flags) LoadAddress() error {
 	return nil
 }
 
-// Load validates the flags and reads the files that they name.
+// Load validates the parsed flags, reads the files that they name, and completes the cluster options in o.
 func (o *Flags) Load() (err error) {
 	if err := o.LoadAddress(); err != nil {
 		return err
 	}
-	if _, err := region.ParseConsistency(o.Consistency); err != nil {
-		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	if err := o.loadConsistency(); err != nil {
+		return err
 	}
-	if err := (eventual.Settings{Window: o.window}).Validate(); err != nil {
-		return fmt.Errorf("%w: --eventual-consistency: %w", cluster.ErrUsage, err)
-	}
-	if o.window > 0 {
-		o.StaleReads.Allow, o.StaleReads.WindowMillis = true, o.window.Milliseconds()
-	} else if o.changed("eventual-consistency-seed") && !o.StaleReads.Allow {
-		return fmt.Errorf("%w: --eventual-consistency-seed requires --eventual-consistency", cluster.ErrUsage)
-	}
+	// These options stay nil unless their flag was given, which keeps the cluster's stored setting.
 	if o.changed("explain") {
 		o.Explain = &o.explain
 	}
@@ -185,9 +178,35 @@ func (o *Flags) Load() (err error) {
 			return err
 		}
 	}
-	if err := o.rejectZeroFlags(); err != nil {
+	if err := o.rejectZeroFlags(); err != nil { // such as --nodes 0, which would silently mean the default
 		return err
 	}
+	if err := o.loadInputs(); err != nil {
+		return err
+	}
+	o.CheckPlan = o.checkPlan // the remaining checks need the cluster's layout, so they run once that is known
+	return nil
+}
+
+// loadConsistency validates the flags for read consistency, and sets o.StaleReads from them.
+func (o *Flags) loadConsistency() error {
+	if _, err := region.ParseConsistency(o.Consistency); err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+	}
+	if err := (eventual.Settings{Window: o.window}).Validate(); err != nil {
+		return fmt.Errorf("%w: --eventual-consistency: %w", cluster.ErrUsage, err)
+	}
+	if o.window > 0 {
+		o.StaleReads.Allow, o.StaleReads.WindowMillis = true, o.window.Milliseconds()
+	} else if o.changed("eventual-consistency-seed") && !o.StaleReads.Allow {
+		return fmt.Errorf("%w: --eventual-consistency-seed requires --eventual-consistency", cluster.ErrUsage)
+	}
+	return nil
+}
+
+// loadInputs reads the inputs that the flags give as files or presets: attestation roots, identities, request
+// quotas, routes to external key stores (XKS), the replication lag profile, keys to create and fault rules.
+func (o *Flags) loadInputs() (err error) {
 	if o.AttestationRoots, err = readRoots(o.roots); err != nil {
 		return err
 	}
@@ -217,11 +236,7 @@ func (o *Flags) Load() (err error) {
 			return err
 		}
 	}
-	if err := o.rules.load(); err != nil {
-		return err
-	}
-	o.CheckPlan = o.checkPlan
-	return nil
+	return o.rules.load()
 }
 
 // checkRegions rejects rules and seeded keys that need a Region other than regions, and assigns a Region

@@ -32,8 +32,8 @@ type waves struct {
 	open map[task]uint64 // the rest of the current wave, with the marks of the reports that began it
 }
 
-// counts reports whether every Region has reported all of its pending work.
-func (round Round) counts() bool {
+// isComplete reports whether every Region has reported all of its pending work.
+func (round Round) isComplete() bool {
 	if len(round.Silent()) > 0 {
 		return false
 	}
@@ -72,37 +72,46 @@ func (t *tracker) skip() { t.previous = nil }
 func (t *tracker) observe(round Round) {
 	previous := t.previous
 	t.previous = round
-	if !follows(round, previous) {
-		// There is a gap between the rounds, so a leader may have changed. Different leaders' progress
-		// counters are not comparable, so restart the current waves.
+	if !followsWithoutGap(round, previous) {
+		// The round may omit updates that arrived since the previous one, and a leader may have changed.
+		// Different leaders' progress counters are not comparable, so restart the current waves.
 		for _, w := range t.unsettled {
-			w.open = nil
+			w.open = nil // the work that the current wave waits for
 		}
 		return
 	}
-	active := map[keyengine.Ref]*waves{}
-	for ref := range previous.tasks() {
-		active[ref] = new(waves)
-	}
-	for _, report := range round {
-		for _, ref := range report.Received {
-			active[ref] = new(waves)
+	active := activeKeys(previous, round)
+	if t.unsettled == nil { // the first two successive rounds determine the keys to wait for
+		t.unsettled = map[keyengine.Ref]*waves{}
+		for ref := range active {
+			t.unsettled[ref] = new(waves)
 		}
 	}
-	if t.unsettled == nil { // the first two successive rounds determine the keys to wait for
-		t.unsettled = active
-	}
-	tasks := round.tasks()
+	pending := round.tasks()
 	for ref, w := range t.unsettled {
-		w.advance(round, tasks[ref])
-		if active[ref] == nil || w.done == maxSteps {
+		w.advance(round, pending[ref]) // increments w.done if the key's current wave has ended
+		if !active[ref] || w.done == maxSteps {
 			delete(t.unsettled, ref)
 		}
 	}
 }
 
-// follows reports whether round lists every key that was received since previous.
-func follows(round, previous Round) bool {
+// activeKeys returns the keys for which a Region had work in previous, or has since received an update.
+func activeKeys(previous, round Round) map[keyengine.Ref]bool {
+	active := map[keyengine.Ref]bool{}
+	for ref := range previous.tasks() {
+		active[ref] = true
+	}
+	for _, report := range round {
+		for _, ref := range report.Received {
+			active[ref] = true
+		}
+	}
+	return active
+}
+
+// followsWithoutGap reports whether round lists every key that was received since previous.
+func followsWithoutGap(round, previous Round) bool {
 	for region, report := range round {
 		if previous[region] == nil || !report.ReceivedAll {
 			return false

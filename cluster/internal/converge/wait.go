@@ -21,21 +21,22 @@ type Poll func(ctx context.Context, previous Round) (round Round, ready bool, er
 //
 // Each poll returns a round: one report of the replication backlog per Region. The reports are not
 // simultaneous, so one empty round proves nothing. A tracker compares successive rounds to decide which
-// keys have converged. Wait backs off while it makes no progress.
+// keys have converged. Wait polls again at once if the tracker needs only another round to compare, and backs
+// off if it must wait for the Regions.
 func Wait(ctx context.Context, poll Poll) error {
 	var t tracker
 	var previous Round
 	lastProgress := time.Now()
 	for first := true; ; first = false {
-		start := time.Now()
-		round, ready, err := poll(ctx, previous)
+		pollStart := time.Now()
+		round, ready, err := poll(ctx, previous) // ready is false until the caller's own conditions hold
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if err != nil {
 			return err
 		}
-		usable := ready && round.counts() // every Region has reported all of its pending work
+		usable := ready && round.isComplete() // every Region has reported all of its pending work
 		if usable {
 			t.observe(round)
 		} else {
@@ -44,17 +45,16 @@ func Wait(ctx context.Context, poll Poll) error {
 		if t.settled() {
 			return nil
 		}
-		// The tracker can use the first round, and any that leaves no gap after the previous one.
-		advanced := usable && (first || follows(round, previous))
-		// Poll again at once if it now needs only another round, and no work from the Regions. This cannot
-		// spin: each such round after the first takes a key one of a bounded number of steps further.
-		progressed := advanced && !t.waitsForRegions()
+		// The tracker learns from the first round, and from any that lists all updates since the previous one.
+		informative := usable && (first || followsWithoutGap(round, previous))
 		previous = round
-		if progressed {
+		if informative && !t.waitsForRegions() {
+			// Skipping the pause cannot spin, because a key converges within a bounded number of such rounds.
 			lastProgress = time.Now()
-		} else {
-			pause(ctx, time.Since(lastProgress), time.Since(start))
+			continue
 		}
+		stalledFor, pollTime := time.Since(lastProgress), time.Since(pollStart)
+		pause(ctx, stalledFor, pollTime) // grows with both
 	}
 }
 

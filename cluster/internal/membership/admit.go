@@ -147,12 +147,12 @@ func (m *Manager) observe(ctx context.Context, n layout.Node) (at stage, leader 
 // load returns a Manager with the current cluster.json, and is called for each poll.
 func RunAdmission(ctx context.Context, load func() *Manager) {
 	admitted := map[string]bool{} // by node ID
-	lastLog := time.Now()
+	lastLog := time.Now()         // errors recur in every poll, so their logging is rate-limited
 	for client.Wait(ctx, admissionInterval) == nil {
 		m := load()
 		for _, region := range m.File.Names() {
-			// A stand-in is a temporary node that serves the Region until its awaited machines have
-			// joined.
+			// A Region that waits for remote machines can run on a temporary node, its stand-in. Remove that
+			// once all of them have joined.
 			err := m.removeStandIn(ctx, region)
 			if err != nil && time.Since(lastLog) > progressInterval {
 				lastLog = time.Now()
@@ -164,11 +164,12 @@ func RunAdmission(ctx context.Context, load func() *Manager) {
 			if admitted[n.ID] {
 				continue
 			}
-			at, err := m.tryAdvance(ctx, *n)
-			admitted[n.ID] = at >= stageMember
+			// Take the node one step further: add it as a non-voter, or promote it once it has caught up.
+			reached, err := m.tryAdvance(ctx, *n)
+			admitted[n.ID] = reached >= stageMember // it has its final Raft role
 			if err != nil && time.Since(lastLog) > progressInterval {
 				lastLog = time.Now()
-				m.Logf("node %s %v (%v)", name, at, err)
+				m.Logf("node %s %v (%v)", name, reached, err)
 			}
 		}
 	}

@@ -77,8 +77,12 @@ func (m *Manager) Invite(
 	return m.addInvited(ctx, place, readReplica, req, respond)
 }
 
-// addInvited provisions a node for an invited machine, sends its files through respond, and admits
-// it. It rolls the addition back if the node does not become ready.
+// addInvited adds a node on the invited machine that sent req. It registers the node, sends its files to the
+// machine through respond, and then adds it to the Raft group (admit). It rolls the addition back if the node
+// does not become ready.
+//
+// place is a Region, or the name that the new node should get. The machine waits for respond, so every path
+// calls that exactly once.
 func (m *Manager) addInvited(
 	ctx context.Context, place string, readReplica bool, req JoinRequest, respond func(JoinResponse, error),
 ) (result Addition, err error) {

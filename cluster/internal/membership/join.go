@@ -62,19 +62,27 @@ func JoinWithRetry(
 	if err := datadir.RollBack(d); err != nil { // a partly installed node must not count as joined
 		return d, "", err
 	}
-	if err := datadir.FinishMoveAside(d); err != nil { // in case an earlier rejoin was interrupted
+	if err := datadir.FinishMoveAside(d); err != nil { // in case a crash interrupted moving an old node aside
 		return d, "", err
 	}
-	name, err = datadir.JoinedNode(d)
+	name, err = datadir.JoinedNode(d) // the node from an earlier join, or ""
 	if err != nil {
 		return d, name, err
 	}
-	if name != "" {
+	if name != "" { // keep that node, or exchange it for a new one if the cluster has dropped it
 		name, err = rejoin(ctx, d, name, token, req, note)
 		if err != nil || name != "" {
 			return d, name, err
 		}
 	}
+	return joinUntilAccepted(ctx, dir, token, req, note)
+}
+
+// joinUntilAccepted repeats Join every second while it fails with a retryable error, until ctx is done. It
+// passes each new reason for waiting to note.
+func joinUntilAccepted(
+	ctx context.Context, dir string, token trust.Token, req JoinRequest, note func(string, ...any),
+) (d layout.Dir, name string, err error) {
 	lastMessage := ""
 	for {
 		d, name, err = Join(ctx, dir, token, req)
@@ -95,9 +103,10 @@ func JoinWithRetry(
 // for example recovering the Region.
 const rejoinTimeout = time.Minute
 
-// rejoin asks the coordinator host whether the node in d is still in the cluster. If the Region was
-// recovered without it, rejoin moves the old files aside and stores a new node. If the coordinator
-// gives no verdict, the machine keeps its node.
+// rejoin runs on a machine that already has the node name in d. It asks the coordinator host, which manages the
+// cluster, whether that node is still in the cluster. If the Region was recovered without it, the response has
+// a new node, and rejoin moves the old files aside and stores that. If the coordinator is unreachable or does
+// not decide in time, the machine keeps its node.
 //
 // It returns the name of the node that d holds afterwards, and retries only while the coordinator is busy.
 func rejoin(
@@ -107,7 +116,7 @@ func rejoin(
 	if err != nil {
 		return name, nil // the node reports the error itself at startup
 	}
-	req.Has = f.ID
+	req.Has = f.ID // tells the coordinator which node this machine has
 	reqCtx, cancel := context.WithTimeout(ctx, rejoinTimeout)
 	defer cancel()
 	for {
@@ -119,9 +128,12 @@ func rejoin(
 			}
 			note("node %s (%s) is no longer in the cluster. Its files were moved to %s; "+
 				"they contain keys, so delete them when you no longer need them", name, f.ID, aside)
-			return got.Node, datadir.Create(d, func(staged layout.Dir) error { return staged.Install(got.Files) }, nil)
+			install := func(staged layout.Dir) error { return staged.Install(got.Files) }
+			var noCrashHook func(string) error
+			return got.Node, datadir.Create(d, install, noCrashHook)
 		}
-		if !errors.As(err, new(busyError)) { // the node is still listed, or there is no verdict
+		// From here on the machine keeps its node, so only the caller's cancellation is an error.
+		if busy := errors.As(err, new(busyError)); !busy {
 			return name, ctx.Err()
 		}
 		if err := client.Wait(reqCtx, time.Second); err != nil {

@@ -55,12 +55,14 @@ type JoinResponse struct {
 	Files layout.Files `json:"files"` // contents of the machine's data directory
 }
 
-// packNode collects the files and certificate that a remote machine needs to run n. It first
-// records the ID of the joining process (attempt) in node.json, so that no other process gets the
-// same node ID.
+// packNode collects the files and certificates that a remote machine needs to run n: the cluster's shared
+// configuration, the node's identity (node.json) and its key ring.
+//
+// Two processes with the same node ID could vote twice in a Raft term. packNode therefore records in node.json
+// that the node is taken by attempt, the random ID of the joining process. Only that one can fetch it again.
 func (m *Manager) packNode(n layout.Node, attempt string) (resp JoinResponse, err error) {
 	resp.Node = n.Name
-	// Create the session key if no local node has done so.
+	// The shared files include the key for STS session tokens. Create it if no local node has done so.
 	if _, err := keyring.OpenSessions(m.Dir.SessionKey(), m.File.ID, rand.Reader); err != nil {
 		return resp, err
 	}
@@ -72,7 +74,7 @@ func (m *Manager) packNode(n layout.Node, attempt string) (resp JoinResponse, er
 	if err != nil {
 		return resp, err
 	}
-	nodeFile.TakenBy = cmp.Or(attempt, rand.Text())
+	nodeFile.TakenBy = cmp.Or(attempt, rand.Text()) // without an attempt ID, no retry can match
 	if err := layout.WriteNode(nodeDir, nodeFile); err != nil {
 		return resp, err
 	}
@@ -84,13 +86,15 @@ func (m *Manager) packNode(n layout.Node, attempt string) (resp JoinResponse, er
 		}
 		resp.Files[path.Join(n.Name, filepath.Base(file))] = text
 	}
-	// Issue the node's certificate.
+	// Issue the node's certificate, and the client certificate that it presents to external key stores (XKS).
 	issuer, err := trust.Load(m.Dir, m.File, trust.Name{Role: trust.Operator})
 	if err != nil {
 		return resp, err
 	}
 	name := trust.Name{Role: trust.Node, Node: n.Name, ID: n.ID}
-	resp.Files[filepath.Base(m.Dir.Joined())], err = issuer.Grant(name, xks.KMSName(layout.RegionOf(n.Name)))
+	xksClientName := xks.KMSName(layout.RegionOf(n.Name))
+	certificatesFile := filepath.Base(m.Dir.Joined())
+	resp.Files[certificatesFile], err = issuer.Grant(name, xksClientName)
 	return resp, err
 }
 
@@ -188,36 +192,32 @@ func joinHandler(token trust.Token, handle func(JoinRequest) (JoinResponse, erro
 	}
 }
 
-// HandleJoin assigns a node to a joining machine: one already prepared for that machine, a
-// replacement for one that the machine lost, or a new one. It fails instead of waiting for the
-// Region's lock, so that it never delays a recovery; the machine retries.
+// HandleJoin answers a machine that wants to run a node of a Region. If the machine's node is still in the
+// cluster, the response has only its name. Otherwise it has the files of a node: one that was already prepared
+// for that machine, a replacement for one that the machine lost, or a new one.
+//
+// HandleJoin fails instead of waiting for the Region's lock, so that it never delays a recovery; the machine
+// retries.
 func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (resp JoinResponse, err error) {
 	region, ok := m.File.Region(req.Region)
 	if !ok {
 		return resp, fmt.Errorf("the cluster has no Region %.80q: choose one with --region", req.Region)
 	}
-	if req.Has != "" { // the machine already has a node, and keeps it if the Region still lists it
-		// A recovery that drops this node may be in progress. It would have a staging directory and hold the
-		// Region's lock, so the machine must retry if the lock is taken. Otherwise the recovery has ended, and
-		// locking reloads m.File with its result.
-		if datadir.Exists(datadir.NodeStaging(m.Dir, region.Name)) {
-			unlock, err := m.tryLockRegion(region.Name)
-			if err != nil {
-				return resp, err
-			}
-			unlock()
-			region, _ = m.File.Region(req.Region)
+	if req.Has != "" { // the ID of the node that the machine already has
+		region, err = m.regionAfterRecovery(region) // a recovery may drop that node
+		if err != nil {
+			return resp, err
 		}
 		listed := slices.IndexFunc(region.Nodes, func(n layout.Node) bool { return n.ID == req.Has })
 		if listed >= 0 {
 			return JoinResponse{Node: region.Nodes[listed].Name}, nil
 		}
 	}
-	// A prepared node is a Raft member whose files wait here for its machine. They may go to only one joining
-	// process, which req.Attempt identifies.
+	// Adding a node to a running Raft group needs a leader, so fail early without one. The exception is a
+	// prepared node: a Raft member whose files wait here, and have not gone to another joining process.
 	existing, found := remoteNodeAt(region, req.Host)
 	prepared := found && m.canDeliver(existing, req.Attempt)
-	if region.Bootstrapped && !prepared { // a new node needs a Raft membership change, and so a leader
+	if region.Bootstrapped && !prepared {
 		if _, err := m.client().Leader(ctx, region); err != nil {
 			return resp, fmt.Errorf("%w and cannot accept nodes: "+
 				"run `meridian status` on the coordinator host for advice", err)
@@ -235,6 +235,21 @@ func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (resp JoinRes
 	}
 	m.Logf("assigned node %s to %s", n.Name, req.Host)
 	return m.packNode(n, req.Attempt)
+}
+
+// regionAfterRecovery returns region as a recent recovery has left it, or an error if a recovery may still be
+// in progress. A recovery has a staging directory, and holds the Region's lock until it ends.
+func (m *Manager) regionAfterRecovery(region *layout.Region) (*layout.Region, error) {
+	if !datadir.Exists(datadir.NodeStaging(m.Dir, region.Name)) {
+		return region, nil
+	}
+	unlock, err := m.tryLockRegion(region.Name) // also reloads m.File
+	if err != nil {
+		return nil, err
+	}
+	unlock()
+	reloaded, _ := m.File.Region(region.Name) // Regions are never removed
+	return reloaded, nil
 }
 
 // remoteNodeAt returns the Region's node on a remote host.

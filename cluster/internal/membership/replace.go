@@ -16,8 +16,8 @@ type Replacement struct {
 	Lost  string `json:"lost,omitempty"` // new path of the old directory; empty if there was none
 }
 
-// Replace rebuilds a local node under a new ID, or resumes an interrupted replacement. Replacing a
-// running node requires force.
+// Replace rebuilds a local node under a new Raft ID, from the Region's other nodes, or resumes an interrupted
+// replacement. Replacing a running node requires force.
 func (m *Manager) Replace(ctx context.Context, name string, force bool) (result Replacement, err error) {
 	n, unlock, err := m.lockNode(ctx, name, "replace")
 	if err != nil {
@@ -53,12 +53,14 @@ func (m *Manager) Replace(ctx context.Context, name string, force bool) (result 
 		}
 	}
 	if !resuming {
+		// Remove the old node from the Raft group, move its directory aside to the path result.Lost, and give
+		// n a new ID and an empty directory.
 		if n, result.Lost, err = m.provision(ctx, n); err != nil {
 			return Replacement{}, err
 		}
 	}
 	result.ID = n.ID
-	if err := m.admit(ctx, n); err != nil {
+	if err := m.admit(ctx, n); err != nil { // starts the node, and waits until it has joined and caught up
 		return result, fmt.Errorf("%w; run `meridian replace %s` to resume", err, name)
 	}
 	return result, nil

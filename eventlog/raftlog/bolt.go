@@ -148,17 +148,32 @@ func copyTail(old, to *raftboltdb.BoltStore, snapshot uint64) error {
 		return nil // a log that ends before the snapshot has nothing worth copying
 	}
 
-	// Walk back from the end to find the first entry to copy: all entries after the snapshot, and
-	// earlier ones, for lagging followers, until the total reaches snapshotBytes.
-	from, size := last+1, 0
-	for ; from > first && (from > snapshot+1 || size < snapshotBytes); from-- {
-		var l raft.Log
-		if err := old.GetLog(from-1, &l); err != nil {
-			return fmt.Errorf("read entry %d (log spans %d to %d): %w", from-1, first, last, err)
-		}
-		size += len(l.Data)
+	from, err := tailStart(old, first, last, snapshot)
+	if err != nil {
+		return err
 	}
 	return copyEntries(old, to, from, last)
+}
+
+// tailStart returns the index of the first entry to keep of a log that spans first to last. Every entry after
+// the index snapshot is kept. So are earlier ones, for lagging followers, until the total size reaches
+// snapshotBytes.
+func tailStart(store *raftboltdb.BoltStore, first, last, snapshot uint64) (uint64, error) {
+	from := last + 1 // nothing is kept yet
+	size := 0
+	for from > first {
+		previous := from - 1
+		if previous <= snapshot && size >= snapshotBytes {
+			break
+		}
+		var entry raft.Log
+		if err := store.GetLog(previous, &entry); err != nil {
+			return 0, fmt.Errorf("read entry %d (log spans %d to %d): %w", previous, first, last, err)
+		}
+		size += len(entry.Data)
+		from = previous
+	}
+	return from, nil
 }
 
 // copyEntries copies the log entries from first to last, inclusive, in batches of about 1 MiB.

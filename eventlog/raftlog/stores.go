@@ -139,8 +139,11 @@ func (s *stores) close() error {
 
 // prepare validates an existing log or initializes a new one. It returns ErrLostDisk if the node
 // should have a log but does not.
+//
+// s.guard is Raft's stable store. Besides the term and the vote, it holds the server ID and the version of the
+// on-disk format, which are written when the log is created.
 func (s *stores) prepare(cfg *Config) error {
-	hasFormat, err := s.guard.migrateFormat()
+	hasFormat, err := s.guard.migrateFormat() // upgrades an older format
 	if err != nil {
 		return err
 	}
@@ -149,7 +152,7 @@ func (s *stores) prepare(cfg *Config) error {
 		return err
 	}
 	switch {
-	case exists && !hasFormat: // only snapshots remain, so the node has forgotten its vote
+	case exists && !hasFormat: // the database, with the node's vote, is gone; only snapshot files remain
 		return fmt.Errorf("%w: its format version is missing", ErrLostDisk)
 	case exists:
 		if err := s.checkIdentity(cfg); err != nil {

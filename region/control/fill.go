@@ -71,7 +71,7 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 		Aliases:    i.Aliases,
 		Grants:     i.Grants,
 	}
-	if local.Updating {
+	if local.Updating { // the primary is moving; also show the underlying state, unless that is Enabled
 		s.State = "Updating"
 		if local.State != family.Enabled {
 			s.State += ", " + local.State.String()
@@ -90,7 +90,7 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 	case local.Refused > 0:
 		s.Handoff = fmt.Sprintf("refused attempt %d: %s", local.Refused, local.Reason)
 	}
-	if k := i.Key; k != nil {
+	if k := i.Key; k != nil { // nil for a deleted key, and in listings
 		s.CreatedAt = Time(k.CreatedAt)
 		s.Description = k.Description
 		s.Policy = k.Policy
@@ -98,7 +98,7 @@ func ownState(region string, i *keyengine.Inspection) *OwnState {
 			s.Tags = append(s.Tags, t.Key+"="+t.Value)
 		}
 	}
-	fillReplication(region, local, s)
+	fillReplication(region, local, s) // what it has received from other Regions, and has yet to send
 	return s
 }
 

@@ -246,7 +246,9 @@ func (c *conn) send() {
 		if closed {
 			done = nil // already closed; selecting on it would spin
 		}
-		waitAny(wait, queueChanged, rules.replaced, nil, done)
+		// Sleep until bytes are due, the queue or the fault rules change, or Close is called.
+		var noDeadline <-chan struct{}
+		waitAny(wait, queueChanged, rules.replaced, noDeadline, done)
 	}
 }
 

@@ -82,12 +82,14 @@ type pooledConn struct {
 	stop     func() bool // stops watching ctx; nil until watching starts
 }
 
-// Exchange sends r with the given body and extra headers, and reads the whole response into a. sent
-// is false only if the request is safe to send elsewhere: the node cannot have received any of it, or it is
-// a GET. After an error, a may hold a partial response.
+// Exchange sends r to the pool's node with the given body and extra headers, and reads the whole response
+// into a, within limit. After an error, a may hold a partial response.
 //
-// If Exchange has to dial, or the response takes over 100 ms, it lets other requests run by calling
-// httpserver.ReleaseSlot on ctx.
+// If sent is false, the caller may safely try another node: this one has received none of the request, or
+// only a GET, which has no effect. If it is true, the node may have executed the request.
+//
+// The calling request occupies one of its HTTP server's limited slots. If Exchange has to dial, or the response
+// takes over 100 ms, it lets other requests run by calling httpserver.ReleaseSlot on ctx.
 func (p *ConnPool) Exchange(
 	ctx context.Context, limit time.Duration, r *http.Request, body []byte, extra http.Header, a *Response,
 ) (sent bool, err error) {
@@ -189,7 +191,8 @@ func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 		httpserver.ReleaseSlot(ctx)
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
-		return p.dial(ctx, false)
+		const multiplex = false
+		return p.dial(ctx, multiplex)
 	}
 	p.mu.Lock()
 	session := p.session
@@ -200,7 +203,7 @@ func (p *ConnPool) open(ctx context.Context, stream bool) (net.Conn, error) {
 		}
 	}
 	httpserver.ReleaseSlot(ctx)
-	// Concurrent requests share one dial of the new session.
+	// Concurrent requests share one dial of the new session. p.opening is a singleflight group with one key.
 	opened := p.opening.DoChan("", func() (any, error) { return p.replaceSession(ctx, session) })
 	select {
 	case o := <-opened:

@@ -22,8 +22,13 @@ type Peer interface {
 	RecordUses(ctx context.Context, uses []keyengine.Use) error
 }
 
-// Handler returns the handler for [Port.Calls]. It routes forwarded API requests to calls and
-// internal RPCs to peer.
+// Handler returns the handler for requests from the Region's other nodes, which arrive on [Port.Calls]. It
+// routes forwarded KMS requests to calls, and four internal RPCs to peer:
+//
+//   - Position returns the leader's read index, for Raft's ReadIndex protocol.
+//   - WallClock returns this node's time.
+//   - Standing returns this node's Raft membership status.
+//   - RecordUses tells the leader which keys another node has used, for GetKeyLastUsage.
 func Handler(calls http.Handler, peer Peer) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("POST /{$}", calls)

@@ -58,7 +58,8 @@ func (s *stream) deliver(p []byte, limit int) error {
 	return nil
 }
 
-// Read implements net.Conn.
+// Read implements net.Conn. It returns the unread bytes of the receive buffer, s.in[s.read:]. If there are
+// none, it waits for data, an error or the read deadline. s.notify signals a change to any of the three.
 func (s *stream) Read(p []byte) (int, error) {
 	for {
 		s.mu.Lock()
@@ -66,7 +67,7 @@ func (s *stream) Read(p []byte) (int, error) {
 			n := copy(p, s.in[s.read:])
 			clear(s.in[s.read : s.read+n]) // may contain secrets
 			s.read += n
-			if s.read == len(s.in) && cap(s.in) > maxIdleBuffer {
+			if s.read == len(s.in) && cap(s.in) > maxIdleBuffer { // release a large buffer once it is drained
 				s.in, s.read = nil, 0
 			}
 			s.mu.Unlock()

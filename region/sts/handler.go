@@ -257,9 +257,9 @@ func (h *Handler) getSessionToken(caller *identity.Caller, p *parameters, outcom
 }
 
 // getFederationToken exchanges the long-term key of an IAM or root user for the credentials of a
-// federated user.
+// federated user. It adds the details for the audit log to outcome.
 func (h *Handler) getFederationToken(caller *identity.Caller, p *parameters, outcome *Outcome) (result, *kmsapi.Error) {
-	in := identity.AssumeRole{
+	in := identity.AssumeRole{ // this operation takes a subset of AssumeRole's parameters
 		SessionName: p.text("Name"),
 		Policy:      p.text("Policy"),
 		PolicyARNs:  p.list("PolicyArns", "arn"),
@@ -269,6 +269,7 @@ func (h *Handler) getFederationToken(caller *identity.Caller, p *parameters, out
 	if apiErr != nil {
 		return nil, apiErr
 	}
+	// This checks the caller and the requested duration, which it stores in outcome.Seconds.
 	defaultSeconds, apiErr := checkUserSession(caller, p, outcome)
 	if apiErr != nil {
 		return nil, apiErr

@@ -137,8 +137,9 @@ func (r *reader) region(into *string) func(*yaml.Node) {
 	}
 }
 
-// dist returns a YAML decoder for a distribution, written either as a constant duration or as a
-// mapping with exactly one shape.
+// dist returns a YAML decoder that stores a distribution of delays in into. It is written either as a constant
+// duration, such as 5s, or as a mapping with exactly one shape, such as {uniform: [1s, 2s]} or
+// {exponential: 1s, most: 10s}, where most is the longest delay.
 func (r *reader) dist(into *Dist) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		n = strictyaml.Resolve(n)
@@ -146,7 +147,7 @@ func (r *reader) dist(into *Dist) func(*yaml.Node) {
 			*into = Fixed(r.duration(n))
 			return
 		}
-		var shapes []Shape
+		var shapes []Shape // those in the mapping, to check that there is exactly one
 		// shape wraps the decoder of a shape's parameters so that it also records the shape.
 		shape := func(s Shape, read func(*yaml.Node)) func(*yaml.Node) {
 			return func(n *yaml.Node) {
@@ -155,13 +156,7 @@ func (r *reader) dist(into *Dist) func(*yaml.Node) {
 				read(n)
 			}
 		}
-		durations := func(n *yaml.Node) {
-			if n.Kind == yaml.ScalarNode {
-				into.Values = append(into.Values, r.duration(n))
-				return
-			}
-			r.List(n, "delays", 2, func(n *yaml.Node) { into.Values = append(into.Values, r.duration(n)) })
-		}
+		durations := r.delayValues(into)
 		r.Fields(n, "a distribution", strictyaml.Members{
 			string(Constant):    shape(Constant, durations),
 			string(Uniform):     shape(Uniform, durations),
@@ -174,6 +169,19 @@ func (r *reader) dist(into *Dist) func(*yaml.Node) {
 			r.Fail(n, "%v", err)
 			*into = Dist{}
 		}
+	}
+}
+
+// delayValues returns a YAML decoder that appends a shape's parameters, one duration or a list, to into.Values.
+func (r *reader) delayValues(into *Dist) func(*yaml.Node) {
+	const maxValues = 2 // such as the bounds of a uniform distribution
+	add := func(n *yaml.Node) { into.Values = append(into.Values, r.duration(n)) }
+	return func(n *yaml.Node) {
+		if n.Kind == yaml.ScalarNode {
+			add(n)
+			return
+		}
+		r.List(n, "delays", maxValues, add)
 	}
 }
 

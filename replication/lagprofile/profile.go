@@ -202,10 +202,13 @@ func (p *Profile) Longest() (longest time.Duration) {
 // timeout, usual, or four times the longest delay if that is greater.
 func (p *Profile) HandoffTimeout(usual time.Duration) time.Duration { return max(usual, 4*p.Longest()) }
 
-// With returns a copy of the profile in which class c has distribution d on link l, and on the reverse
-// link if both is set. An empty c means all cross-Region classes, and an empty Region name means any
-// Region. The link is ignored for [LocalClasses]. The class "rotation" applies to every kind of key.
-// The copy's name is marked as changed.
+// With returns a copy of the profile in which updates of class c, such as replica creations, are delayed by
+// the distribution d on the link l between two Regions, and on the reverse link if both is set. The copy's
+// name is marked as changed.
+//
+// An empty c means all cross-Region classes, and an empty Region name in l means any Region. The link is
+// ignored for [LocalClasses], which are delays within one Region. The class "rotation" applies to every kind
+// of key.
 func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 	classes := Classes()
 	if c != "" {
@@ -216,11 +219,9 @@ func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 		given[c] = d
 	}
 	out := *p
-	base := cmp.Or(strings.TrimSuffix(p.Name, changedSuffix), "instant")
-	base = base[:min(len(base), maxName-len(changedSuffix))]
-	out.Name = strings.ToValidUTF8(base, "") + changedSuffix // truncation may have split a character
-	if c == rotation {
-		out.MRKRotation, out.ImportedMRKRotation = Dist{}, Dist{} // these would override it for multi-Region keys
+	out.Name = changedName(p.Name)
+	if c == rotation { // clear the specific delays for multi-Region keys (MRKs), which would override d
+		out.MRKRotation, out.ImportedMRKRotation = Dist{}, Dist{}
 	}
 	if field, ok := out.local()[c]; ok { // a delay within one Region is a field, not a link rule
 		*field = d
@@ -233,6 +234,13 @@ func (p *Profile) With(l Link, both bool, c Class, d Dist) Profile {
 	})
 	out.Links = append(out.Links, rule)
 	return out
+}
+
+// changedName returns a profile's name with changedSuffix, once, and truncated to fit in maxName bytes.
+func changedName(name string) string {
+	base := cmp.Or(strings.TrimSuffix(name, changedSuffix), "instant")
+	base = base[:min(len(base), maxName-len(changedSuffix))]
+	return strings.ToValidUTF8(base, "") + changedSuffix // truncation may have split a character
 }
 
 // changedSuffix is appended to the name of a profile modified by With.

@@ -168,62 +168,28 @@ func New(c Config) *Door {
 	return d
 }
 
-// Run listens on all ports and serves until ctx is done, then shuts down gracefully. The ports are the
-// shared one, which routes to all Regions, one per Region that is not started on demand, and an optional
-// second shared port, which alone may fail to open.
+// Run loads the gateway's certificate and its initial fault injection rules, opens its ports and serves until
+// ctx is done. It then shuts down gracefully.
 func (d *Door) Run(ctx context.Context) (err error) {
 	if d.trust, err = trust.Load(d.dir, d.file, trust.Name{Role: trust.Front}); err != nil {
 		return fmt.Errorf("the gateway cannot load its certificate: %w", err)
 	}
-	stopFaultLog := d.startFaultLog()
+	stopFaultLog := d.startFaultLog() // the history of which injected faults were active when
 	defer stopFaultLog()
 	if err := d.startRules(); err != nil {
 		return fmt.Errorf("the gateway cannot load %s: %w", rules.FilePath(d.dir), err)
 	}
-	var externalCert *trust.ExternalCert
-	if c := d.file.Certificate; c != nil {
-		externalCert = &trust.ExternalCert{Certificate: c.File, Key: c.Key, Log: d.log}
-	}
-	d.followLock() // delay requests from the start if `meridian up` is seeding the cluster
+	d.followLock() // if `meridian up` is still creating the initial keys, delay requests from the start
 	host := cmp.Or(d.file.Listen, d.file.Host)
-	var listeners []net.Listener
-	var servers []*httpserver.Server
-	memory := new(httpserver.Memory) // one limit for all ports
-	open := func(port int, region string) error {
-		l, err := d.network.Listen(net.JoinHostPort(host, strconv.Itoa(port)))
-		if err != nil {
-			return fmt.Errorf("the gateway cannot listen: %w", err)
-		}
-		l = d.trust.Callers(l, externalCert)
-		listeners = append(listeners, l)
-		servers = append(servers, httpserver.New(httpserver.Config{
-			Handler: d.Handler(region), Names: d.file.CallerNames(), Turns: d.queue, Memory: memory, Log: d.log,
-			Closed: func(c net.Conn) { d.recorder.forget(c.RemoteAddr().String()) },
-		}))
-		return nil
-	}
-	err = open(d.file.Port, "")
-	for _, r := range d.file.Regions {
-		if !r.OnDemand {
-			err = errors.Join(err, open(r.Port, r.Name))
-		}
-	}
+	ports, err := d.openPorts(host)
 	if err != nil {
-		for _, l := range listeners {
-			l.Close()
-		}
 		return err
 	}
-	if d.extraPort != 0 {
-		if err := open(d.extraPort, ""); err != nil {
-			d.log.Warn("the gateway's second port stays closed", "port", d.extraPort, "err", err)
-		}
-	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { d.Watch(ctx); return nil })
-	for i, s := range servers {
+	g.Go(func() error { d.Watch(ctx); return nil }) // probes the nodes and reloads the configuration
+	for _, p := range ports {
 		g.Go(func() error {
-			if err := s.Serve(listeners[i]); !errors.Is(err, http.ErrServerClosed) {
+			if err := p.server.Serve(p.listener); !errors.Is(err, http.ErrServerClosed) {
 				return err
 			}
 			return nil
@@ -232,14 +198,72 @@ func (d *Door) Run(ctx context.Context) (err error) {
 			<-ctx.Done()
 			grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.timing.readyWait)
 			defer cancel()
-			if s.Shutdown(grace) != nil {
-				s.Close()
+			if p.server.Shutdown(grace) != nil {
+				p.server.Close()
 			}
 			return nil
 		})
 	}
 	d.log.Info("gateway listening", "addr", net.JoinHostPort(host, strconv.Itoa(d.file.Port)))
 	return g.Wait()
+}
+
+// An openPort is a listener of the gateway and the server for it.
+type openPort struct {
+	listener net.Listener
+	server   *httpserver.Server
+}
+
+// openPorts listens on the gateway's ports, but does not serve them yet. They are the shared port, which routes
+// to all Regions, one port per Region that is not started on demand, and an optional second shared port. If
+// any but the last fails to open, openPorts closes the others.
+func (d *Door) openPorts(host string) ([]openPort, error) {
+	const allRegions = ""
+	var externalCert *trust.ExternalCert // the operator's own TLS certificate, if any
+	if c := d.file.Certificate; c != nil {
+		externalCert = &trust.ExternalCert{Certificate: c.File, Key: c.Key, Log: d.log}
+	}
+	memory := new(httpserver.Memory) // one limit for the requests of all ports
+	var ports []openPort
+	addPort := func(port int, region string) error {
+		l, err := d.network.Listen(net.JoinHostPort(host, strconv.Itoa(port)))
+		if err != nil {
+			return fmt.Errorf("the gateway cannot listen: %w", err)
+		}
+		l = d.trust.Callers(l, externalCert) // accepts TLS as well as plain HTTP
+		ports = append(ports, openPort{listener: l, server: d.newServer(region, memory)})
+		return nil
+	}
+	err := addPort(d.file.Port, allRegions)
+	for _, r := range d.file.Regions {
+		if !r.OnDemand {
+			err = errors.Join(err, addPort(r.Port, r.Name))
+		}
+	}
+	if err != nil {
+		for _, p := range ports {
+			p.listener.Close()
+		}
+		return nil, err
+	}
+	if d.extraPort != 0 {
+		if err := addPort(d.extraPort, allRegions); err != nil {
+			d.log.Warn("the gateway's second port stays closed", "port", d.extraPort, "err", err)
+		}
+	}
+	return ports, nil
+}
+
+// newServer returns the HTTP server for a Region's port, or for a shared port if region is empty.
+func (d *Door) newServer(region string, memory *httpserver.Memory) *httpserver.Server {
+	return httpserver.New(httpserver.Config{
+		Handler: d.Handler(region),
+		Names:   d.file.CallerNames(),
+		Turns:   d.queue,
+		Memory:  memory,
+		Log:     d.log,
+		Closed:  func(c net.Conn) { d.recorder.forget(c.RemoteAddr().String()) },
+	})
 }
 
 // dial connects to a node's internal port and authenticates the node by its TLS certificate. If the
@@ -257,7 +281,8 @@ func (d *Door) dial(ctx context.Context, n layout.Node, multiplexed bool) (net.C
 }
 
 // Handler returns the HTTP handler for a Region's port. An empty region selects the shared port,
-// which routes to all Regions.
+// which routes to all Regions. Besides the AWS APIs, every port serves health checks, an overview of the
+// cluster, the web console, the CA certificate and metrics.
 func (d *Door) Handler(region string) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /_meridian/health", func(w http.ResponseWriter, _ *http.Request) {
@@ -285,28 +310,32 @@ func (d *Door) Handler(region string) http.Handler {
 		})
 	}
 	mux.Handle("GET /metrics", metrics.Handler(d.metrics.registry))
-	mux.Handle("/", d.rejectCrossSite(func(w http.ResponseWriter, r *http.Request) {
-		start := time.Now()
-		ctx, span := d.tracer.StartRequest(r.Context(), "front door", r.Header)
-		if span.Recording() {
-			r = r.WithContext(ctx)
-		}
-		to, resp := d.serveAPI(w, r, region)
-		span.SetString("meridian.region", to)
-		span.SetString("meridian.request_id", resp.Header.Get(awsjson.RequestIDHeader))
-		span.SetInt("http.response.status_code", int64(resp.Status))
-		if resp.Status >= http.StatusInternalServerError {
-			span.SetError("failed")
-		}
-		span.End(nil)
-		if to == "" {
-			to = "none"
-		}
-		d.metrics.calls.WithLabelValues(to, strconv.Itoa(resp.Status)).Inc()
-		d.metrics.duration.WithLabelValues(to).Observe(time.Since(start).Seconds())
-		resp.writeFor(w, r)
-	}))
+	kmsAndSTS := func(w http.ResponseWriter, r *http.Request) { d.serveInstrumented(w, r, region) }
+	mux.Handle("/", d.rejectCrossSite(kmsAndSTS))
+	// Requests for other AWS services bypass mux. No client may send the headers that nodes trust from the gateway.
 	return stripInternalHeaders(d.routeByService(mux))
+}
+
+// serveInstrumented serves one KMS or STS request, and records a trace span and metrics for it. portRegion is
+// the Region of the port that received the request, or "" for a shared port.
+func (d *Door) serveInstrumented(w http.ResponseWriter, r *http.Request, portRegion string) {
+	start := time.Now()
+	ctx, span := d.tracer.StartRequest(r.Context(), "front door", r.Header)
+	if span.Recording() {
+		r = r.WithContext(ctx)
+	}
+	targetRegion, resp := d.serveAPI(w, r, portRegion)
+	span.SetString("meridian.region", targetRegion)
+	span.SetString("meridian.request_id", resp.Header.Get(awsjson.RequestIDHeader))
+	span.SetInt("http.response.status_code", int64(resp.Status))
+	if resp.Status >= http.StatusInternalServerError {
+		span.SetError("failed")
+	}
+	span.End(nil)
+	regionLabel := cmp.Or(targetRegion, "none") // a request can be rejected before it is routed
+	d.metrics.calls.WithLabelValues(regionLabel, strconv.Itoa(resp.Status)).Inc()
+	d.metrics.duration.WithLabelValues(regionLabel).Observe(time.Since(start).Seconds())
+	resp.writeFor(w, r)
 }
 
 // serveAPI routes, forwards and records one API request. It returns the target Region, or "" if the

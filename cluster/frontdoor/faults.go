@@ -153,9 +153,10 @@ func (d *Door) logCall(x *exchange) {
 	d.calls.Append(&x.Request, x.outcome, x.start)
 }
 
-// applyRules serves a request with the injected faults that the rules select: first all delays, and then
-// either a stale read or at most one other fault. It notes the fault in x.outcome. A zero response means
-// that the client gets none, because it has disconnected or the fault withholds it.
+// applyRules serves a request with the faults that the user's injection rules select: first all delays, and
+// then either a stale read, which is served from an earlier state, or at most one other fault. It notes the
+// fault in x.outcome. A zero response means that the client gets none, because it has disconnected or the
+// fault withholds it.
 func (d *Door) applyRules(x *exchange) response {
 	d.identify(x) // rules can match on the account and the caller
 	decision := d.rules.Decide(&x.Request)
@@ -169,16 +170,22 @@ func (d *Door) applyRules(x *exchange) response {
 	if len(decision.Stale) > 0 {
 		return d.forwardStale(x, decision.Stale)
 	}
-	hit := decision.Fault
-	if hit == nil {
-		return d.forwardLagged(x) // the normal path
+	if decision.Fault != nil {
+		return d.injectFault(x, decision.Fault)
 	}
+	return d.forwardLagged(x) // the normal path, which lags only if simulated eventual consistency is on
+}
+
+// injectFault serves a request with the fault of the injection rule that it hit, and notes the fault in
+// x.outcome. Depending on the rule, a node still executes the request, the gateway returns an API error, or the
+// client gets no response at all, for which the result is zero.
+func (d *Door) injectFault(x *exchange, hit *rules.Hit) response {
 	effect := hit.Rule.Effect
 	x.outcome.Injected, x.outcome.Rule = effect, hit.Rule.ID
 	switch effect {
-	case rules.LostResponse: // the node executes the request, and the caller discards the response
+	case rules.LostResponse: // the node executes the request, and serveKMS discards the response
 		return d.forward(x, inject.Directive{})
-	case rules.ShortPage:
+	case rules.ShortPage: // a list operation returns an empty first page with a marker
 		return d.forwardShortPage(x)
 	}
 	if apiErr := hit.Rule.APIError(&x.Request); apiErr != nil {
@@ -196,8 +203,9 @@ func (d *Door) applyRules(x *exchange) response {
 		return x.fail(apiErr)
 	}
 	if hit.Rule.Mode == rules.ModeHang {
-		d.logCall(x)             // now, so that a client that times out finds its request in the log
-		x.wait(nil, hit.Removed) // until the rule is removed or the client disconnects
+		d.logCall(x) // now, so that a client that times out finds its request in the log
+		var noTimer <-chan time.Time
+		x.wait(noTimer, hit.Removed) // until the rule is removed or the client disconnects
 	}
 	return response{} // the request is lost
 }

@@ -24,9 +24,9 @@ type pool struct {
 	backends atomic.Pointer[[]*backend] // copy-on-write
 	counter  atomic.Uint64              // round-robin counter
 
-	nodeReady wake.Signal // broadcast when a node becomes ready
-	requested wake.Signal // broadcast for each client request
-	starved   wake.Signal // broadcast when a request finds no ready node
+	nodeReady      wake.Signal // broadcast when a node becomes ready
+	requestArrived wake.Signal // broadcast for each client request
+	probeNow       wake.Signal // broadcast when a request finds no ready node
 }
 
 // backend holds the connections to one node and its readiness.
@@ -105,21 +105,22 @@ func (p *pool) setReady(b *backend, ready bool) {
 	}
 }
 
-// Watch probes the readiness of all nodes and reloads cluster.json and record.json until ctx is
-// done. [Door.Run] calls it; call it directly only when serving [Door.Handler] without Run.
+// Watch probes the readiness of all nodes until ctx is done. Periodically, and when [Door.Reload] is called, it
+// rereads and applies cluster.json, which lists the nodes, and record.json, which turns the recording of
+// requests on and off. [Door.Run] calls it; call it directly only when serving [Door.Handler] without Run.
 func (d *Door) Watch(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	defer d.recorder.apply(recordConfig{}) // stops any recording
 
+	hasFiles := d.dir != "" // without a data directory, the initial configuration stays
+	clusterFile := cachedClusterFile{content: d.file}
 	var reloadDone chan struct{} // if a Reload call is waiting, closed when the files have been applied
-	var loaded os.FileInfo       // cluster.json before it was last read
-	file := d.file
 	for {
-		d.applyCluster(ctx, file, &probes)
-		if d.dir != "" {
-			if o, err := loadRecordConfig(d.dir); err == nil {
-				d.recorder.apply(o)
+		d.applyCluster(ctx, clusterFile.content, &probes) // starts and stops the probes
+		if hasFiles {
+			if config, err := loadRecordConfig(d.dir); err == nil {
+				d.recorder.apply(config)
 			} else {
 				d.log.Warn("cannot read the recording configuration", "err", err)
 			}
@@ -134,52 +135,64 @@ func (d *Door) Watch(ctx context.Context) {
 		case <-wake.Tick(d.timing.reloadInterval):
 		case reloadDone = <-d.reloads:
 		}
-		if d.dir == "" {
-			continue
-		}
-		// On error, keep the old configuration; the commands that edit the file report errors.
-		info, err := os.Stat(d.dir.ClusterFile())
-		if err != nil {
-			continue
-		}
-		unchanged := loaded != nil && os.SameFile(loaded, info) && loaded.ModTime().Equal(info.ModTime())
-		forced := reloadDone != nil // Reload rereads the file even if it looks unchanged
-		if unchanged && !forced {
-			continue
-		}
-		if latest, err := layout.ReadCluster(d.dir); err == nil {
-			file, loaded = latest, info
+		if hasFiles {
+			force := reloadDone != nil // Reload rereads the file even if it looks unchanged
+			clusterFile.refresh(d.dir, force)
 		}
 	}
 }
 
-// applyCluster updates the routing table to match file. It stops the readiness probes of the Regions and
-// nodes that are gone, and starts a goroutine in probes for each new node.
+// cachedClusterFile is the last valid content of cluster.json.
+type cachedClusterFile struct {
+	content *layout.Cluster
+	info    os.FileInfo // of the file just before content was read; nil at first
+}
+
+// refresh rereads the file if it has changed or force is set. After an error it keeps the old content; the
+// commands that edit the file report errors.
+func (f *cachedClusterFile) refresh(dir layout.Dir, force bool) {
+	info, err := os.Stat(dir.ClusterFile())
+	if err != nil {
+		return
+	}
+	unchanged := f.info != nil && os.SameFile(f.info, info) && f.info.ModTime().Equal(info.ModTime())
+	if unchanged && !force {
+		return
+	}
+	if latest, err := layout.ReadCluster(dir); err == nil {
+		f.content, f.info = latest, info
+	}
+}
+
+// applyCluster brings the gateway up to date with file, the cluster's configuration: the Regions and nodes to
+// route to, whether requests must wait, and how nodes are picked. It stops the readiness probes of the nodes
+// that are gone, and starts a goroutine in probes for each new node.
 func (d *Door) applyCluster(ctx context.Context, file *layout.Cluster, probes *sync.WaitGroup) {
-	// Only Regions that started on demand can be removed, by a reset.
+	// The only Regions that come and go are those that are started when a request needs them (on demand).
 	removedRegions := d.setOnDemand(file)
 	for _, p := range removedRegions {
 		for _, b := range p.nodes() {
 			b.stopProbes()
 		}
 	}
-	d.followLock() // delay requests while `meridian up` holds the file lock for seeding the cluster
-	// With `up --consistency`, use another node for each request, so that clients can observe stale reads.
+	d.followLock() // delay requests while `meridian up` holds a file lock to create the initial keys
+	// If the user chose a read consistency level, use another node for each request, so that stale reads show.
 	d.rotateNodes.Store(file.Consistency != "")
 	for _, r := range file.Regions {
 		p := d.pool(r.Name)
-		if p == nil { // still starting on demand, or added in a way that needs a restart
+		if p == nil { // the Region is still starting, or the gateway must be restarted to serve it
 			continue
 		}
-		for _, b := range p.set(r.Nodes) {
+		removedNodes := p.set(r.Nodes)
+		for _, b := range removedNodes {
 			d.log.Info("node removed", "node", b.name)
 			b.stopProbes()
 		}
 		for _, b := range p.nodes() {
-			if b.stopProbes == nil {
-				var watched context.Context
-				watched, b.stopProbes = context.WithCancel(ctx)
-				probes.Go(func() { d.watchNode(watched, p, b) })
+			if isNew := b.stopProbes == nil; isNew {
+				var probeCtx context.Context
+				probeCtx, b.stopProbes = context.WithCancel(ctx)
+				probes.Go(func() { d.watchNode(probeCtx, p, b) })
 			}
 		}
 	}
@@ -192,22 +205,23 @@ const minProbeInterval = 5 * time.Millisecond
 // watchNode probes the readiness of node b until ctx is done. The interval starts short after each change of
 // readiness and doubles up to probeInterval, with two exceptions:
 //   - While the Region gets no requests, a ready node is probed less often, until the next request arrives.
-//   - A request that finds no ready node signals p.starved, which triggers a probe at once.
+//   - A request that finds no ready node signals p.probeNow, which triggers a probe at once.
 func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 	defer b.conns.Close()
 	gauge := d.metrics.ready.WithLabelValues(b.name)
 	defer d.metrics.ready.DeleteLabelValues(b.name)
 	// A signal's Wait does not block. It returns a channel that the next broadcast closes.
-	requested, lastRequest := p.requested.Wait(), time.Now()
-	for wait := minProbeInterval; ; wait = min(2*wait, d.timing.probeInterval) {
-		starved := p.starved.Wait() // before the probe, to avoid a lost wakeup
-		probed := time.Now()
+	requestArrived := p.requestArrived.Wait()
+	lastRequest := time.Now()
+	for interval := minProbeInterval; ; interval = min(2*interval, d.timing.probeInterval) {
+		probeNow := p.probeNow.Wait() // subscribe before the probe, to avoid a lost wakeup
+		probedAt := time.Now()
 		ready := d.isReady(ctx, b)
 		if ctx.Err() != nil {
 			return
 		}
 		if ready != b.ready.Load() {
-			wait = minProbeInterval // reset the backoff, because the state may soon change again
+			interval = minProbeInterval // reset the backoff, because the state may soon change again
 			d.log.Info("node readiness changed", "node", b.name, "ready", ready)
 		}
 		p.setReady(b, ready)
@@ -216,26 +230,32 @@ func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 		} else {
 			gauge.Set(0)
 		}
+
+		// Update lastRequest, which decides whether the Region is idle.
 		select {
-		case <-requested: // a request has arrived since the last check
-			requested, lastRequest = p.requested.Wait(), time.Now()
+		case <-requestArrived:
+			requestArrived = p.requestArrived.Wait()
+			lastRequest = time.Now()
 		default:
 		}
-		var next <-chan time.Time
-		var resume <-chan struct{} // nil unless the Region is idle
-		if ready && time.Since(lastRequest) > d.timing.idleAfter {
-			next, resume = wake.Tick(d.timing.idleProbeInterval), requested
+
+		// Wait until the next probe is due.
+		var probeDue <-chan time.Time
+		var idleEnded <-chan struct{} // stays nil, and so never fires, unless the Region is idle
+		if idle := time.Since(lastRequest) > d.timing.idleAfter; ready && idle {
+			probeDue = wake.Tick(d.timing.idleProbeInterval)
+			idleEnded = requestArrived
 		} else {
-			next = time.After(wait)
+			probeDue = time.After(interval)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-next:
-		case <-resume:
-		case <-starved:
-			// Probe at once, but not once per request of a flood that arrives during an outage.
-			<-time.After(minProbeInterval - time.Since(probed))
+		case <-probeDue:
+		case <-idleEnded:
+		case <-probeNow:
+			// During an outage every request sends this signal, so keep the probes minProbeInterval apart.
+			<-time.After(minProbeInterval - time.Since(probedAt))
 		}
 	}
 }

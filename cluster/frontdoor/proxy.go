@@ -41,41 +41,39 @@ func errorResponse(w http.ResponseWriter, id string, apiErr *kmsapi.Error) respo
 	return response{Status: apiErr.StatusCode(), Header: w.Header(), Body: apiErr.Body()}
 }
 
-// proxy forwards a request to a ready node, and fails over to another node when a retry is safe. If no
-// node is ready, it waits briefly for one. The response is built in w's header and buffer. It is zero if
-// the client has disconnected. directive tells the node which faults to inject.
+// proxy forwards a request to a ready node of its Region, and fails over to another node when a retry is safe.
+// directive tells the node which faults to inject. The response is built in w's header and buffer. It is zero
+// if the client has disconnected.
+//
+// Each iteration picks a node that has not been tried, and makes one attempt. It starts over after waiting for
+// either of two things: a ready node, for up to readyWait in total, or the end of a reset of the cluster.
 func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Directive) response {
 	r, p := x.r, x.pool
-	p.requested.Broadcast() // ends the slow probing of an idle Region
+	p.requestArrived.Broadcast() // the nodes of an idle Region are probed less often; return to the normal rate
 	start := time.Now()
-	directive.Via = x.via
-	// The request ID lets the Region recognize a retry through another node.
+	directive.Via = x.via // the AWS service that makes the request for its caller, if any
+	// One header carries the directive and the request ID, by which the Region recognizes a retry at another node.
 	extraHeader := http.Header{forward.RequestIDHeader: directive.Header(x.RequestID)}
-	sticky := d.stickyInterval(r) // for how long pick prefers the same node
+	sticky := d.stickyInterval(r) // for how long successive requests prefer the same node
 	var tried []*backend
 	var askedForProbe bool
-	var unready response // the last "not ready" response, returned if no other node succeeds
+	var lastUnready response // the last "not ready" response from a node
 	for {
-		changed := p.nodeReady.Wait() // before pick, to avoid a lost wakeup
+		becameReady := p.nodeReady.Wait() // subscribe before pick, to avoid a lost wakeup
 		b := p.pick(tried, sticky)
 		if b == nil {
-			// Wait for a node to become ready, without holding a fair-queue slot.
+			// Wait for a ready node. Meanwhile, let another request have this one's slot in the concurrency limit.
 			httpserver.ReleaseSlot(r.Context())
 			if !askedForProbe { // once, because a node can pass its probe and still reject requests
 				askedForProbe = true
-				p.starved.Broadcast()
+				p.probeNow.Broadcast()
 			}
 			select {
-			case <-changed:
+			case <-becameReady:
 				tried = nil // a node that failed earlier may have recovered
 				continue
 			case <-time.After(d.timing.readyWait - time.Since(start)):
-				if unready.Status != 0 {
-					maps.Copy(w.Header(), unready.Header)
-					return unready
-				}
-				const format = "No node in %s is ready to serve requests."
-				return errorResponse(w, x.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException, format, p.region))
+				return noReadyNodeResponse(w, x.RequestID, p.region, lastUnready)
 			case <-r.Context().Done():
 				return response{}
 			}
@@ -98,9 +96,9 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 			return resp
 		}
 		if outcome == unsent && resp.Status != 0 { // the node responded that it is not ready
-			unready = response{Status: resp.Status, Header: resp.Header.Clone(), Body: bytes.Clone(resp.Body)}
+			lastUnready = response{Status: resp.Status, Header: resp.Header.Clone(), Body: bytes.Clone(resp.Body)}
 		}
-		clear(resp.Header)
+		clear(resp.Header) // it is w's header, which the next attempt reuses
 		if r.Context().Err() != nil {
 			return response{}
 		}
@@ -113,6 +111,17 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 				"Node %s did not respond; it is unknown whether the request was executed.", b.name))
 		}
 	}
+}
+
+// noReadyNodeResponse returns the response to a request that no node was ready to serve. That is lastUnready,
+// the error of a node, if there is one.
+func noReadyNodeResponse(w http.ResponseWriter, requestID, regionName string, lastUnready response) response {
+	if lastUnready.Status != 0 {
+		maps.Copy(w.Header(), lastUnready.Header)
+		return lastUnready
+	}
+	const format = "No node in %s is ready to serve requests."
+	return errorResponse(w, requestID, kmsapi.Errorf(kmsapi.KMSInternalException, format, regionName))
 }
 
 // stickyInterval returns for how long one node of a host receives all of that host's requests.
@@ -142,13 +151,14 @@ func (d *Door) attempt(x *exchange, b *backend, extraHeader http.Header, resp *r
 		trace.Inject(ctx, extraHeader)
 	}
 	if !x.readOnly() {
-		httpserver.ReleaseSlot(ctx) // a write waits for the Raft log, and must not hold a fair-queue slot meanwhile
+		// A write waits for the Raft log. Meanwhile, let another request have its slot in the concurrency limit.
+		httpserver.ReleaseSlot(ctx)
 	}
-	limit := d.timing.attemptTimeout
-	if region.MayTakeLong(x.Operation, x.Body) {
-		limit = d.timing.keygenTimeout
+	timeout := d.timing.attemptTimeout
+	if region.MayTakeLong(x.Operation, x.Body) { // such as generating an RSA key
+		timeout = d.timing.keygenTimeout
 	}
-	sent, err := b.conns.Exchange(ctx, limit, r, x.Body, extraHeader, (*forward.Response)(resp))
+	sent, err := b.conns.Exchange(ctx, timeout, r, x.Body, extraHeader, (*forward.Response)(resp))
 	switch {
 	case !sent:
 		return unsent, err

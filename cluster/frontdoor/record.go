@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"sync"
 	"time"
@@ -92,24 +93,14 @@ func newRecorder(cluster string) *recorder {
 	}
 }
 
-// begin registers an in-flight KMS request, and returns the value to pass to end. It does so even while
-// recording is off, because a recording may start before the response. Each connection counts as one
-// client in the history.
+// begin registers an in-flight KMS request for the history, the recording of requests that consistency checkers
+// read. It returns the value to pass to end. It does so even while recording is off, because a recording may
+// start before the response.
 func (r *recorder) begin(x *exchange) *pendingCall {
 	req := x.r
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	name := r.clients[req.RemoteAddr]
-	if name == "" {
-		r.connCount++
-		name = fmt.Sprintf("c%d", r.connCount)
-		r.clients[req.RemoteAddr] = name
-	}
-	r.requestCount++
-	if cmp.Or(req.Header.Get(awsjson.ConsistencyHeader), r.defaultLevel) == "session" {
-		// Clients may share a connection, so each request is a session of its own.
-		name = fmt.Sprintf("%s/%d", name, r.requestCount)
-	}
+	name := r.assignClientName(req)
 	pending := &pendingCall{
 		arrived:    x.start,
 		invocation: x.InvocationID,
@@ -122,18 +113,37 @@ func (r *recorder) begin(x *exchange) *pendingCall {
 			AccessKey: x.AccessKey,
 		},
 	}
-	if r.rec != nil {
+	if r.rec != nil { // a recording is active, and has its own clock
 		pending.rec = r.rec
 		pending.call.Start = r.rec.Now()
 	}
 	if !x.readOnly() {
 		pending.writeID = x.RequestID
 		if r.monitor != nil {
-			r.monitor.expect(x.RequestID) // so that it is not marked as a write that bypassed the gateway
+			// The monitor searches the Regions' logs for writes that bypassed the gateway. This one does not.
+			r.monitor.expect(x.RequestID)
 		}
 	}
 	r.inflight[pending] = struct{}{}
 	return pending
+}
+
+// assignClientName counts a request, and returns the name of its client in the history. The caller holds r.mu.
+//
+// Each connection counts as one client. At the consistency level "session", each request does, because
+// different sessions may share a connection.
+func (r *recorder) assignClientName(req *http.Request) string {
+	name := r.clients[req.RemoteAddr]
+	if name == "" {
+		r.connCount++
+		name = fmt.Sprintf("c%d", r.connCount)
+		r.clients[req.RemoteAddr] = name
+	}
+	r.requestCount++
+	if cmp.Or(req.Header.Get(awsjson.ConsistencyHeader), r.defaultLevel) == "session" {
+		return fmt.Sprintf("%s/%d", name, r.requestCount)
+	}
+	return name
 }
 
 // end records a request's response, and stops the recording if it has reached its size limit.
@@ -158,44 +168,66 @@ func (r *recorder) end(pending *pendingCall, resp response, injected rules.Effec
 // r.mu.
 //
 // An SDK's retry may return the result of an earlier attempt whose outcome was unknown. write therefore
-// remembers when such an attempt arrived, by the SDK's invocation ID, and backdates its retries to that
-// time. The two maps of first attempts are the generations of a bounded cache.
+// remembers when such an attempt arrived, by the SDK's invocation ID, and backdates its retries to that time.
 func (r *recorder) write(pending *pendingCall, resp response, injected rules.Effect) {
 	if r.rec == nil {
 		return
 	}
-	arrived := pending.arrived
-	for _, generation := range []map[string]time.Time{r.oldFirstAttempts, r.firstAttempts} {
-		if first, ok := generation[pending.invocation]; ok {
-			arrived = first
-		}
-	}
+	arrived := r.firstArrival(pending)
 	call := pending.call
 	call.Status = resp.Status
 	call.Header = resp.Header
 	call.Answer = resp.Body
 	call.Injected = string(injected)
 	call.DefaultLevel = r.defaultLevel
-	developmentAccount, _ := sigv4.DevelopmentAccountOf(call.AccessKey)
-	call.Account = cmp.Or(r.accounts[call.AccessKey], developmentAccount) // in case the response names none
+	// In case the response names no account, use the one seen earlier for the access key, or the one it implies.
+	impliedAccount, _ := sigv4.DevelopmentAccountOf(call.AccessKey)
+	call.Account = cmp.Or(r.accounts[call.AccessKey], impliedAccount)
+	// The monitor searches the Regions' logs for writes that bypassed the gateway, and learns from responses where
+	// to start. During a reset, a response may refer to a log that is being deleted.
 	if r.monitor != nil && !r.resetting {
 		r.monitor.observe(&call)
 	}
-	// Convert the arrival time to the recording's clock, which starts at zero.
-	now := r.rec.Now() // read before time.Since, so that the start time errs early and never late
-	call.Start = max(now-time.Since(arrived).Nanoseconds(), 0)
-	if pending.rec == r.rec { // a virtual clock may have stood still since the request arrived
-		call.Start = min(call.Start, pending.call.Start)
-	}
+	call.Start = r.startTime(pending, arrived)
 	outcome := r.rec.Observe(call) // appends to the history
 	if outcome == history.Unknown && pending.invocation != "" {
-		if len(r.firstAttempts) >= maxRemembered {
-			r.oldFirstAttempts, r.firstAttempts = r.firstAttempts, map[string]time.Time{}
-		}
-		r.firstAttempts[pending.invocation] = arrived
+		r.rememberFirstArrival(pending.invocation, arrived)
 	}
 	r.status.Calls++
 	r.status.Bytes = r.rec.Written()
+}
+
+// firstArrival returns when the request arrived or, if it retries an attempt with an unknown outcome, when that
+// attempt did. The caller holds r.mu.
+func (r *recorder) firstArrival(pending *pendingCall) time.Time {
+	if first, ok := r.firstAttempts[pending.invocation]; ok {
+		return first
+	}
+	if first, ok := r.oldFirstAttempts[pending.invocation]; ok {
+		return first
+	}
+	return pending.arrived
+}
+
+// rememberFirstArrival stores an arrival time for firstArrival. To bound the memory, a full map replaces the
+// previous one, whose entries are forgotten. The caller holds r.mu.
+func (r *recorder) rememberFirstArrival(invocation string, arrived time.Time) {
+	if len(r.firstAttempts) >= maxRemembered {
+		r.oldFirstAttempts, r.firstAttempts = r.firstAttempts, map[string]time.Time{}
+	}
+	r.firstAttempts[invocation] = arrived
+}
+
+// startTime converts a request's arrival time to the clock of the active recording, which starts at zero. The
+// caller holds r.mu.
+func (r *recorder) startTime(pending *pendingCall, arrived time.Time) int64 {
+	now := r.rec.Now() // read before time.Since, so that the result errs early and never late
+	start := max(now-time.Since(arrived).Nanoseconds(), 0)
+	if arrivedInThisRecording := pending.rec == r.rec; arrivedInThisRecording {
+		// The recording's clock advances even if a virtual wall clock stands still, which would make start too late.
+		start = min(start, pending.call.Start)
+	}
+	return start
 }
 
 // apply starts, switches or stops the recording to match cfg; the zero value stops it. Calls must not
@@ -249,10 +281,11 @@ func (r *recorder) finishSweep(s Sweep) {
 	}
 }
 
-// open creates the history file. If an earlier gateway process already created it, open appends a
-// numeric suffix to the name. If the recorder has access to the nodes, open also starts the monitor,
-// which adds faults and writes that bypass the gateway to the history. The caller holds r.mu.
+// open starts a recording: it creates the history file and writes its header. If the recorder has access to the
+// nodes, open also starts the monitor, which adds injected faults and writes that bypass the gateway to the
+// history. The caller holds r.mu.
 func (r *recorder) open() (err error) {
+	// If an earlier gateway process already created the file, try the suffixes .2, .3 and so on.
 	for n := 2; ; n++ {
 		r.file, err = os.OpenFile(r.status.File, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if !errors.Is(err, fs.ErrExist) || n > maxFileSuffix {
@@ -265,6 +298,7 @@ func (r *recorder) open() (err error) {
 	}
 	header := history.Header{Cluster: r.cluster, About: "recorded at the gateway"}
 	if r.nodes != nil {
+		// Without a file of IAM users and roles, the history's checkers can assume that none is ever deleted.
 		_, err := os.Stat(r.nodes.Dir.IdentityFile())
 		header.NoIdentities = errors.Is(err, fs.ErrNotExist)
 	}
@@ -273,29 +307,32 @@ func (r *recorder) open() (err error) {
 		return err
 	}
 	r.monitor = startMonitor(*r.nodes, r.rec)
-	r.defaultLevel = r.monitor.current().File.Consistency
+	r.defaultLevel = r.monitor.current().File.Consistency // for requests that name no consistency level
 	for pending := range r.inflight {
 		r.monitor.expect(pending.writeID) // these writes did pass through the gateway
 	}
 	return nil
 }
 
-// close logs the in-flight requests with an unknown outcome, writes mark and closes the history file.
-// With a monitor, the last two steps run in the background; r.closing waits for them. The caller holds
-// r.mu.
+// close ends the recording. It records the in-flight requests with an unknown outcome, adds a final annotation
+// with the text mark, and closes the history file. The caller holds r.mu.
+//
+// A monitor, which adds the writes that bypassed the gateway, must first read the Regions' logs once more. If
+// there is one, the file is therefore finished in the background, and r.closing waits for that.
 func (r *recorder) close(mark string) {
 	if r.rec == nil {
 		return
 	}
+	const noFault = ""
 	for pending := range r.inflight {
-		r.write(pending, response{}, "")
+		r.write(pending, response{}, noFault) // without a response, the outcome is unknown
 	}
 	rec, file, monitor := r.rec, r.file, r.monitor
 	r.rec = nil
 	r.file = nil
 	r.monitor = nil
 	end := history.Mark{Text: mark, At: rec.Now()}
-	finish := func() {
+	finishFile := func() {
 		rec.AddMark(end)
 		r.status.Bytes = rec.Written()
 		if err := errors.Join(rec.Close(), file.Close()); err != nil {
@@ -303,14 +340,14 @@ func (r *recorder) close(mark string) {
 		}
 	}
 	if monitor == nil {
-		finish()
+		finishFile()
 		return
 	}
 	r.closing.Go(func() { // the monitor queries the nodes, which must not delay requests
 		monitor.finish()
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		finish()
+		finishFile()
 	})
 }
 

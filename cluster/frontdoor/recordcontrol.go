@@ -181,9 +181,10 @@ func CurrentRecording(ctx context.Context, c *client.Client) (Recording, error) 
 	return now.Recording, nil
 }
 
-// ConvergeRecording waits until the Regions have converged or ctx is done. It then adds the mark
-// "quiet" to the active recording, and records reads of each of its keys in every Region. The
-// recording continues. If the Regions do not converge, the error names the active faults.
+// ConvergeRecording adds the cluster's converged state to the active recording of requests, so that checkers can
+// verify it. It waits until no replication is pending or ctx is done. It then has the gateway run a sweep: add
+// the mark "quiet" to the recording, and record reads of each of its keys in every Region. The recording
+// continues. If the Regions do not converge, the error names the active faults.
 func ConvergeRecording(ctx context.Context, c *client.Client) error {
 	current, err := CurrentRecording(ctx, c)
 	switch {
@@ -198,22 +199,30 @@ func ConvergeRecording(ctx context.Context, c *client.Client) error {
 	if _, err := c.AwaitConverged(ctx); err != nil {
 		return fmt.Errorf("%w%s", err, activeFaults(c))
 	}
-	// The gateway writes the mark and does the reads (a sweep). since identifies this sweep in its
-	// status.
-	if err := requestSweep(c, since); err != nil {
+	if err := requestSweep(c, since); err != nil { // since also identifies the sweep in the gateway's status
 		return err
 	}
-	ctx = context.WithoutCancel(ctx) // each read has a timeout of its own
+	sweep, err := awaitSweep(context.WithoutCancel(ctx), c, since) // each of its reads has a timeout of its own
+	if err != nil {
+		return err
+	}
+	if sweep.Error != "" {
+		return fmt.Errorf("%w: cannot read every key: %s%s", client.ErrUnknown, sweep.Error, activeFaults(c))
+	}
+	return nil
+}
+
+// awaitSweep polls the gateway until the sweep identified by since is done. The timeout of await applies to each
+// poll, so the sweep may take any time as long as the gateway keeps reporting it.
+func awaitSweep(ctx context.Context, c *client.Client, since time.Time) (Sweep, error) {
 	hasSweep := func(r Recording) bool { return r.Sweep.Since.Equal(since) }
-	status, err := await(ctx, c, hasSweep)
-	for err == nil && !status.Sweep.Done {
+	for {
+		status, err := await(ctx, c, hasSweep)
+		if err != nil || status.Sweep.Done {
+			return status.Sweep, err
+		}
 		time.Sleep(controlPollInterval)
-		status, err = await(ctx, c, hasSweep)
 	}
-	if err == nil && status.Sweep.Error != "" {
-		err = fmt.Errorf("%w: cannot read every key: %s%s", client.ErrUnknown, status.Sweep.Error, activeFaults(c))
-	}
-	return err
 }
 
 func requestSweep(c *client.Client, since time.Time) error {

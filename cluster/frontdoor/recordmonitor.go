@@ -196,14 +196,14 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 	defer cancel()
 	began := m.rec.Now()
 	statuses := c.Statuses(ctx, region)
-	name, _ := client.LeaderOf(statuses)
-	if name == "" {
+	leaderName, _ := client.LeaderOf(statuses)
+	if leaderName == "" {
 		return fmt.Errorf("%s has no leader", region.Name)
 	}
-	head := statuses[name]
-	cursor := m.cursor(region.Name, head)
-	if head.Seq > cursor.seq {
-		leader, err := control.Connect(c.Network, c.Dir, name)
+	leaderStatus := statuses[leaderName]
+	cursor := m.cursor(region.Name, leaderStatus) // cursor.seq is the last record read
+	if leaderStatus.Seq > cursor.seq {
+		leader, err := control.Connect(c.Network, c.Dir, leaderName)
 		if err != nil {
 			return err
 		}
@@ -222,9 +222,9 @@ func (m *monitor) readLog(ctx context.Context, c *client.Client, region *layout.
 			m.markBypasses(region.Name, cursor, record)
 		}
 	}
-	// cursor.since is a lower bound on the commit time of the unread records, at which their marks will
-	// start. It is the start of the previous read, not of this one, because a new leader may not have
-	// applied every committed record yet.
+	// The next marks will start at cursor.since, so every unread record must have been committed after it. The
+	// start of this read would be too late, because a new leader may not have applied, and so not returned,
+	// every committed record. Use the start of the previous read.
 	cursor.since = cursor.lastRead
 	cursor.lastRead = began
 	return nil
@@ -252,6 +252,9 @@ func (m *monitor) markBypasses(region string, cursor *logCursor, record *eventlo
 	var last history.Mark
 	for _, e := range control.EventsOf(region, cursor.seq, record) {
 		operation := foreign[e.RequestID]
+		if operation == "" { // a record can hold several requests, and this event's did not bypass the gateway
+			continue
+		}
 		mark := history.Mark{
 			Kind:      history.KindBypass,
 			At:        cursor.since,
@@ -266,11 +269,12 @@ func (m *monitor) markBypasses(region string, cursor *logCursor, record *eventlo
 		}
 		target := cmp.Or(mark.Key, mark.Alias)
 		duplicate := mark == last // one request can cause several events
-		if operation == "" || target == "" || duplicate {
+		if target == "" || duplicate {
 			continue
 		}
-		duringRecording := m.noteBypass(cursor, e.Key)
-		if !duringRecording { // an older write is part of the state with which the recording begins
+		// A write from before the recording needs no mark: it is part of the state with which the recording begins.
+		duringRecording := m.noteBypass(cursor, e.Key) // if so, also notes that the recording has missed a write
+		if !duringRecording {
 			continue
 		}
 		last = mark

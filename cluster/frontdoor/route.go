@@ -13,53 +13,55 @@ import (
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
-// route returns the node pool of a request's Region. It selects the Region from, in order of precedence,
-// the port (portRegion is empty for the shared one), the SigV4 credential scope, the host name and the
-// default for unsigned requests, if one is set. A request with a malformed signature goes to the first
-// Region, whose node returns the proper error.
+// route returns the node pool of a request's Region. It takes the Region from, in order of precedence, the port
+// (portRegion is empty for the shared one), the SigV4 credential scope and the host name. If none of them
+// names a Region, the request's signature is missing or malformed, and it gets a default Region or an error.
 func (d *Door) route(x *exchange, portRegion string) (*pool, *kmsapi.Error) {
 	r := x.r
-	region := cmp.Or(portRegion, x.signedRegion)
-	if region == "" {
-		if host := hostRegion(r.Host); d.pool(host) != nil {
-			region = host
-		}
+	if region := cmp.Or(portRegion, x.signedRegion); region != "" {
+		return d.poolForRequest(x, region)
 	}
-	if region == "" && sts.Matches(r) { // AssumeRoleWithWebIdentity is unsigned
+	if region := hostRegion(r.Host); region != "" && d.pool(region) != nil {
+		return d.poolForRequest(x, region)
+	}
+	acceptsUnsigned := d.unsignedRegion != ""
+	switch {
+	case sts.Matches(r): // AssumeRoleWithWebIdentity is unsigned, and any Region can serve it
 		return d.anyReadyPool(r.Context(), d.unsignedRegion), nil
-	}
-	if region == "" && d.unsignedRegion != "" {
-		region = d.unsignedRegion
-		if !slices.Contains(d.file.Names(), region) {
-			region = d.file.Regions[0].Name
-		}
-	}
-	if region == "" && !hasSignature(r) {
+	case acceptsUnsigned && slices.Contains(d.file.Names(), d.unsignedRegion):
+		return d.poolForRequest(x, d.unsignedRegion)
+	case !acceptsUnsigned && !hasSignature(r):
 		return nil, kmsapi.Errorf(kmsapi.MissingAuthenticationTokenException, "Missing Authentication Token")
 	}
-	if region == "" {
-		region = d.file.Regions[0].Name
+	// Either the cluster lacks the Region configured for unsigned requests, or the signature is malformed, for
+	// which any node returns the proper error.
+	return d.poolForRequest(x, d.file.Regions[0].Name)
+}
+
+// poolForRequest returns the node pool of the Region that a request is for, or the API error for a Region that
+// is not running.
+func (d *Door) poolForRequest(x *exchange, region string) (*pool, *kmsapi.Error) {
+	if p := d.pool(region); p != nil {
+		return p, nil
 	}
-	p := d.pool(region)
-	if p == nil && x.forSTS && region == sts.GlobalRegion {
+	if x.forSTS && region == sts.GlobalRegion {
 		// Clients of the global STS endpoint sign for a fixed Region, which the cluster may lack.
-		p = d.anyReadyPool(r.Context(), "")
+		const noPreference = ""
+		return d.anyReadyPool(x.r.Context(), noPreference), nil
 	}
-	if p == nil && d.startRegions != nil && awsregion.Exists(region) {
-		// Regions are started on demand before routing, so a reset has removed this one since. The
+	startsOnDemand := d.startRegions != nil // any AWS Region is started when a request first needs it
+	if startsOnDemand && awsregion.Exists(region) {
+		// The Region was started before routing, so a reset of the cluster must have removed it since. The
 		// client's retry starts it again.
 		return nil, kmsapi.Errorf(kmsapi.KMSInternalException, "A reset removed Region %s. The request can be retried.",
 			region)
 	}
-	if p == nil {
-		served := strings.Join(d.file.Names(), ", ")
-		if d.startRegions != nil {
-			served = "every AWS Region, such as us-east-1"
-		}
-		return nil, kmsapi.Errorf(kmsapi.InvalidSignatureException,
-			"Credential should be scoped to a valid region, not %.64q: this cluster serves %s.", region, served)
+	served := strings.Join(d.file.Names(), ", ")
+	if startsOnDemand {
+		served = "every AWS Region, such as us-east-1"
 	}
-	return p, nil
+	return nil, kmsapi.Errorf(kmsapi.InvalidSignatureException,
+		"Credential should be scoped to a valid region, not %.64q: this cluster serves %s.", region, served)
 }
 
 // anyReadyPool selects a Region for a request that every Region can serve: preferred if it is ready,

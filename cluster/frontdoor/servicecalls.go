@@ -62,10 +62,10 @@ func (s serviceCalls) Call(client *http.Request, r stack.KMSRequest) ([]byte, *k
 	return nil, cmp.Or(kmsapi.ParseError(resp.Status, resp.Body), noResponse)
 }
 
-// newExchange builds the KMS request that another AWS service makes while it serves the request client.
-// The Authorization header only carries the caller's access key and the Region; its date and signature
-// are placeholders. In place of a signature, nodes accept x.via, which names the service and which no
-// client can send.
+// newExchange builds the KMS request r that another AWS service, such as S3, makes while it serves the client's
+// request. The Authorization header only carries the caller's access key and the Region; its date and
+// signature are placeholders. In place of a signature, nodes accept x.via, which names the service and which
+// no client can send.
 func (s serviceCalls) newExchange(client *http.Request, r stack.KMSRequest) *exchange {
 	credential := r.Caller.AccessKey + "/00000000/" + r.Region + "/kms/aws4_request"
 	header := http.Header{
@@ -77,7 +77,8 @@ func (s serviceCalls) newExchange(client *http.Request, r stack.KMSRequest) *exc
 	if r.Caller.Token != "" {
 		header.Set("X-Amz-Security-Token", r.Caller.Token)
 	}
-	if r.SourceARN != "" {
+	asServicePrincipal := r.SourceARN != "" // the service acts for one of its resources, instead of as the caller
+	if asServicePrincipal {
 		header.Set("X-Amz-Source-Arn", r.SourceARN)
 		header.Set("X-Amz-Source-Account", r.SourceAccount)
 	}
@@ -88,8 +89,9 @@ func (s serviceCalls) newExchange(client *http.Request, r stack.KMSRequest) *exc
 		Header:     header,
 		RemoteAddr: client.RemoteAddr,
 	}
-	x := newExchange(headerOnly{}, request.WithContext(client.Context()), s.d.newRequestID(), r.Body)
-	x.via = inject.Via{Service: r.Service, AsService: r.SourceARN != ""}
+	noClient := headerOnly{} // a ResponseWriter that sends nothing, because the service gets the response
+	x := newExchange(noClient, request.WithContext(client.Context()), s.d.newRequestID(), r.Body)
+	x.via = inject.Via{Service: r.Service, AsService: asServicePrincipal}
 	return x
 }
 

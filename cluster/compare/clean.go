@@ -24,18 +24,17 @@ var runName = regexp.MustCompile(`^(alias/)?` + prefix + `[0-9a-f]{8}\b`)
 // error lists everything that may remain.
 func Clean(ctx context.Context, e endpoint.Endpoint, o Options) (keys int, err error) {
 	r := newRunner(e, o)
-	// Without named Regions, a run uses the first two that respond, so find the same two. With them, one
-	// response is enough to show that the endpoint is up; all are then scanned, so that a failing one is reported.
-	limit := 2
-	if len(r.Regions) > 0 {
-		limit = 1
+	regionsNamed := len(r.Regions) > 0
+	wanted := regionsPerRun // without named Regions, a run uses the first that respond, so find the same ones
+	if regionsNamed {
+		wanted = 1 // just check that the endpoint is up; scanning then reports each named Region that fails
 	}
-	regions, err := r.probe(ctx, limit)
+	responding, err := r.probe(ctx, wanted)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %s: %w", ErrNoResults, e.URL, err)
 	}
-	if len(r.Regions) == 0 {
-		r.Regions = regions
+	if !regionsNamed {
+		r.Regions = responding
 	}
 	// scan lists what it finds in r.created, as if this runner had created it, so that the cleanup of a normal
 	// run applies.
@@ -52,16 +51,14 @@ func Clean(ctx context.Context, e endpoint.Endpoint, o Options) (keys int, err e
 	return keys, nil
 }
 
-// scan finds the aliases and keys that any comparison run left in a Region, and adds them to the
-// cleanup inventory. It returns a description of everything that it could not examine.
+// scan finds the aliases and keys that any comparison run left in a Region, and adds them to the cleanup
+// inventory, r.created. Their names or descriptions begin with the name of a run, which runName matches. It
+// returns a description of everything that it could not examine.
 func (r *runner) scan(ctx context.Context, region string) (failures []string) {
 	err := r.reader().List(ctx, region, "ListAliases", map[string]any{}, "Aliases", func(item any) error {
 		if name := endpoint.Text(item, "AliasName"); runName.MatchString(name) {
-			// An emulator that ignores the Region lists the same alias everywhere.
-			aliasRegion := region
-			if parts := strings.SplitN(endpoint.Text(item, "AliasArn"), ":", 6); len(parts) == 6 {
-				aliasRegion = parts[3]
-			}
+			// An emulator that ignores the Region lists the same alias everywhere. Use its ARN to add it only once.
+			aliasRegion := regionOfARN(endpoint.Text(item, "AliasArn"), region)
 			r.created.add(aliasResource, aliasRegion, name)
 		}
 		return nil
@@ -72,16 +69,16 @@ func (r *runner) scan(ctx context.Context, region string) (failures []string) {
 	denied := 0
 	err = r.reader().List(ctx, region, "ListKeys", map[string]any{}, "Keys", func(item any) error {
 		id := endpoint.Text(item, "KeyId")
-		a, err := r.reader().Call(ctx, region, "DescribeKey", map[string]any{"KeyId": id})
+		resp, err := r.reader().Call(ctx, region, "DescribeKey", map[string]any{"KeyId": id})
 		switch {
 		case err != nil:
 			return err
-		case a.Code == kmsapi.AccessDeniedException:
+		case resp.Code == kmsapi.AccessDeniedException:
 			denied++ // usual for other people's keys, so not a failure
-		case a.Code != "":
-			failures = append(failures, fmt.Sprintf("cannot read key %s in %s: %s", id, region, a))
-		case runName.MatchString(endpoint.Text(a.Output, "KeyMetadata.Description")):
-			r.addFamily(region, id, a.Output)
+		case resp.Code != "":
+			failures = append(failures, fmt.Sprintf("cannot read key %s in %s: %s", id, region, resp))
+		case runName.MatchString(endpoint.Text(resp.Output, "KeyMetadata.Description")):
+			r.addFamily(region, id, resp.Output) // the key and, if it is multi-Region, its primary and replicas
 		}
 		return nil
 	})
@@ -92,6 +89,15 @@ func (r *runner) scan(ctx context.Context, region string) (failures []string) {
 		r.Note("skipped %s in %s for which DescribeKey is denied", view.Count(denied, "key"), region)
 	}
 	return failures
+}
+
+// regionOfARN returns the Region of "arn:PARTITION:SERVICE:REGION:ACCOUNT:RESOURCE", or fallback if s has too few
+// fields.
+func regionOfARN(s, fallback string) string {
+	if parts := strings.SplitN(s, ":", 6); len(parts) == 6 {
+		return parts[3]
+	}
+	return fallback
 }
 
 // addFamily adds a described key and its related multi-Region keys to the inventory. Replicas do

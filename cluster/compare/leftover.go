@@ -84,18 +84,18 @@ func resourceName(identifier string) string {
 }
 
 // record updates the inventory of keys and aliases to clean up, after a request that succeeded or, if
-// unknown is set, may have. In doubt, it assumes that a resource still needs to be removed.
-func (r *runner) record(region, operation string, input map[string]any, output any, unknown bool) {
+// outcomeInDoubt is set, may have. In doubt, it assumes that a resource still needs to be removed.
+func (r *runner) record(region, operation string, input map[string]any, output any, outcomeInDoubt bool) {
 	inv := &r.created
 	keyID, alias := resourceName(endpoint.Text(input, "KeyId")), endpoint.Text(input, "AliasName")
 	switch operation {
 	case "CreateKey":
 		if id := endpoint.Text(output, "KeyMetadata.KeyId"); id != "" {
-			r.ids[id] = endpoint.Text(output, "KeyMetadata.Arn")
+			r.keyARNs[id] = endpoint.Text(output, "KeyMetadata.Arn")
 			inv.add(keyResource, region, id)
 			return
 		}
-		// The key may exist, but its ID is unknown. Cleanup searches for it by its description.
+		// The key may exist, but its ID is outcomeInDoubt. Cleanup searches for it by its description.
 		if inv.lostKeys == nil {
 			inv.lostKeys = map[string]int{}
 		}
@@ -108,11 +108,11 @@ func (r *runner) record(region, operation string, input map[string]any, output a
 	case "CreateAlias":
 		// If the response was lost, the alias may belong to someone else, so track it only if it
 		// starts with this run's name.
-		if !unknown || strings.HasPrefix(alias, "alias/"+r.run) {
+		if !outcomeInDoubt || strings.HasPrefix(alias, "alias/"+r.runName) {
 			inv.add(aliasResource, region, alias)
 		}
 	case "DeleteAlias":
-		if !unknown {
+		if !outcomeInDoubt {
 			deleted := inv.find(region, alias)
 			inv.resources = slices.DeleteFunc(inv.resources, func(res *resource) bool { return res == deleted })
 		}
@@ -121,14 +121,14 @@ func (r *runner) record(region, operation string, input map[string]any, output a
 			res.deletionCanceled = true // cleanup must not trust a stale read that shows it pending deletion
 		}
 	case "ScheduleKeyDeletion":
-		if res := inv.find(region, keyID); res != nil && !unknown {
+		if res := inv.find(region, keyID); res != nil && !outcomeInDoubt {
 			res.deletionCanceled = false
 		}
 	}
 }
 
-// finish removes what the run created, even if ctx is canceled. It reports and returns whatever
-// may remain.
+// finish removes the keys and aliases that the run created, even if ctx is canceled. That includes lost keys,
+// whose CreateKey request got no response. It reports and returns whatever may remain.
 func (r *runner) finish(ctx context.Context) (left []string) {
 	inv := &r.created
 	if ctx.Err() != nil && len(inv.resources)+len(inv.lostKeys) > 0 {
@@ -138,17 +138,18 @@ func (r *runner) finish(ctx context.Context) (left []string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout+r.Patience)
 	defer cancel()
 
-	// Remove the known resources first: searching for keys whose CreateKey response was lost can
-	// take long in a large account.
+	// Remove the known resources first, because searching for lost keys can take long in a large account.
 	_, left = r.removeAll(ctx, inv.resources)
-	known := len(inv.resources)
+	countBeforeSearch := len(inv.resources)
 	for _, region := range slices.Sorted(maps.Keys(inv.lostKeys)) {
-		if missing := r.findLostKeys(ctx, region); missing > 0 {
+		notFound := r.findLostKeys(ctx, region) // appends the keys that it finds to inv.resources
+		if notFound > 0 {
 			left = append(left, fmt.Sprintf("up to %s in %s with the description %s: "+
-				"the outcome of CreateKey is unknown", view.Count(missing, "key"), region, r.run))
+				"the outcome of CreateKey is unknown", view.Count(notFound, "key"), region, r.runName))
 		}
 	}
-	_, more := r.removeAll(ctx, inv.resources[known:])
+	foundKeys := inv.resources[countBeforeSearch:]
+	_, more := r.removeAll(ctx, foundKeys)
 	left = append(left, more...)
 	if len(left) > 0 {
 		r.Note("%v", r.leftoverError(left))
@@ -167,7 +168,7 @@ func (r *runner) findLostKeys(ctx context.Context, region string) (missing int) 
 			return nil
 		}
 		a, err := r.reader().Call(ctx, region, "DescribeKey", map[string]any{"KeyId": id})
-		if strings.HasPrefix(endpoint.Text(a.Output, "KeyMetadata.Description"), r.run) {
+		if strings.HasPrefix(endpoint.Text(a.Output, "KeyMetadata.Description"), r.runName) {
 			r.created.add(keyResource, region, id)
 			missing--
 		}
@@ -189,9 +190,10 @@ func (r *runner) leftoverError(left []string) error {
 // has made no progress for Options.Patience.
 func (r *runner) removeAll(ctx context.Context, resources []*resource) (scheduled int, left []string) {
 	pending := slices.Clone(resources)
-	// Aliases come first, then replicas, then the other keys.
+	// Aliases come first, then replicas, then the other keys: a primary's waiting period starts only when its
+	// replicas are gone.
 	slices.SortStableFunc(pending, func(a, b *resource) int { return int(a.kind - b.kind) })
-	progress := time.Now()
+	lastProgress := time.Now()
 	for pause := minBackoff; len(pending) > 0; pause = min(2*pause, maxBackoff) {
 		var again []*resource
 		var reasons []string
@@ -199,7 +201,7 @@ func (r *runner) removeAll(ctx context.Context, resources []*resource) (schedule
 			changed, err := r.remove(ctx, res)
 			switch {
 			case err == nil:
-				progress = time.Now()
+				lastProgress = time.Now()
 				if changed && res.kind != aliasResource {
 					scheduled++
 				}
@@ -214,7 +216,7 @@ func (r *runner) removeAll(ctx context.Context, resources []*resource) (schedule
 		if len(pending) == 0 {
 			break
 		}
-		if time.Since(progress) > r.Patience {
+		if time.Since(lastProgress) > r.Patience {
 			return scheduled, append(left, reasons...)
 		}
 		if err := client.Wait(ctx, pause); err != nil {

@@ -85,8 +85,13 @@ func (p *parser) end() error {
 	return nil
 }
 
-// line parses line n of a file. It handles the declarations (claim, source, text, and key outside a
-// claim), and passes any other line to parseStep.
+// line parses line n of a file of test cases (claims). It handles these declarations, and passes any other line
+// to parseStep, as a request or assertion of the claim or shared key that is open:
+//
+//	claim ID TITLE   starts a test case
+//	source ...       cites the evidence for AWS's behavior
+//	text NAME WORDS  outside a claim, defines the string constant $NAME
+//	key NAME ...     outside a claim, starts the setup of a fixture key that claims share
 func (p *parser) line(n int, text string) error {
 	if text == "" || text[0] == '#' {
 		return nil
@@ -106,7 +111,7 @@ func (p *parser) line(n int, text string) error {
 		p.texts["$"+name] = language.Literal(value)
 		return nil
 	case verb == "key" && p.claim == nil:
-		if err := p.end(); err != nil {
+		if err := p.end(); err != nil { // completes the previous shared key
 			return err
 		}
 		name, _, _ := strings.Cut(rest, " ")
@@ -115,7 +120,7 @@ func (p *parser) line(n int, text string) error {
 		return language.Unknown("word", verb, []string{"claim", "source", "text", "key"})
 	}
 	if p.claim != nil {
-		fmt.Fprintln(&p.text, text)
+		fmt.Fprintln(&p.text, text) // collects the claim's source text
 	}
 	return p.parseStep(n, text, verb, rest)
 }
@@ -197,7 +202,9 @@ func (p *parser) parseSource(rest string) error {
 	return nil
 }
 
-// sourceOf parses "RANK WHERE [date=YYYY-MM-DD confidence=LEVEL]".
+// sourceOf parses the evidence that a test case cites for AWS's behavior: "RANK WHERE [date=YYYY-MM-DD
+// confidence=LEVEL]". RANK is the strength of the evidence, and WHERE is a year, a recording or a documentation
+// page. The date and the confidence must appear together or not at all.
 func sourceOf(text string) (Source, error) {
 	rank, rest, _ := strings.Cut(text, " ")
 	s := Source{Rank: Rank(rank)}
@@ -231,12 +238,14 @@ func sourceOf(text string) (Source, error) {
 	return s, nil
 }
 
-// parseRequest parses a request line, which may start with "once", then with "in $away", and has one
-// of these forms:
+// parseRequest parses a request line of a test case, which has one of these forms:
 //
 //	OPERATION Field=value...
-//	key NAME Field=value...
-//	import $key material NAME Field=value...
+//	key NAME Field=value...                   CreateKey, which saves the key's ID in $NAME
+//	import $key material NAME Field=value...  ImportKeyMaterial; equal names mean equal key material
+//
+// Two prefixes may precede it, in this order. "once" disables the retries while a key is Creating or Updating,
+// and "in $away" sends the request to the second Region.
 func (p *parser) parseRequest(words []string) (st step, err error) {
 	if len(words) > 1 && words[0] == "once" {
 		st.once, words = true, words[1:]
@@ -274,7 +283,7 @@ func (p *parser) parseRequest(words []string) (st step, err error) {
 	if err := p.checkVariables(st.input); err != nil {
 		return st, err
 	}
-	return st, checkIsolated(st)
+	return st, checkIsolated(st) // test cases run in real accounts, and must not touch existing resources
 }
 
 // checkIsolated rejects a request that could touch keys, aliases or key stores that the run did not

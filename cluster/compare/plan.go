@@ -79,7 +79,7 @@ func (p *planner) add(set *Set, steps []step, own *sharedKey) {
 // leaves pending deletion.
 func (p *planner) addStep(st step) {
 	p.Calls++
-	if st.material != "" {
+	if importsMaterial := st.material != ""; importsMaterial { // which needs a wrapping key first
 		p.Calls++
 		p.allow("GetParametersForImport")
 	}
@@ -95,9 +95,10 @@ func (p *planner) addStep(st step) {
 	if creates && st.input["Policy"] != nil {
 		p.allow("PutKeyPolicy") // for the lockout safety check
 	}
-	if st.expectsError() {
+	if st.expectsError() { // a request that fails leaves nothing behind
 		return
 	}
+	// Describing an alias/aws/ alias creates its AWS managed key.
 	if alias := st.managedAlias(); alias != "" && !slices.Contains(p.ManagedAliases, alias) {
 		p.ManagedAliases = append(p.ManagedAliases, alias)
 	}
@@ -106,11 +107,12 @@ func (p *planner) addStep(st step) {
 		p.MultiRegion = p.MultiRegion || fmt.Sprint(st.input["MultiRegion"]) == "true"
 	}
 	switch st.operation {
-	case "ReplicateKey": // the primary's waiting period starts when its replica is gone
+	case "ReplicateKey":
+		// Cleanup takes two waiting periods, because the primary's starts only when its replica is gone.
 		p.MaxPendingDays = max(p.MaxPendingDays, 2*minWindowDays)
 	case "ScheduleKeyDeletion":
 		days, err := strconv.Atoi(fmt.Sprint(st.input["PendingWindowInDays"]))
-		if err != nil {
+		if err != nil { // the request omits the field
 			days = defaultWindowDays
 		}
 		p.MaxPendingDays = max(p.MaxPendingDays, days)

@@ -61,7 +61,9 @@ func (r *Report) Score() string {
 // Text formats the given results, followed by the verdict counts and the score of the whole report.
 func (r *Report) Text(results []Result) string { return r.TextWithKnown(results, nil) }
 
-// TextWithKnown is like [Report.Text], but marks each known difference and gives its reason.
+// TextWithKnown formats the given results, usually a selection of r.Results, followed by the verdict counts and
+// the score of the whole report. A result shows its test case (claim) and, if it differs from AWS, the request
+// and both responses. If known lists that difference as expected, it also shows the reason.
 func (r *Report) TextWithKnown(results []Result, known Known) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, %s: %d claims\n", r.Endpoint, strings.Join(r.Regions, " and "), len(r.Results))
@@ -84,8 +86,9 @@ func (r *Report) TextWithKnown(results []Result, known Known) string {
 		}
 	}
 	fmt.Fprintf(&b, "\n%s\n%s", r.table(), r.Score())
-	if n := len(r.Results) - len(r.Counted()); n > 0 {
-		fmt.Fprintf(&b, ", not counting %d with only a second-hand source", n)
+	// The score omits the claims whose evidence for AWS's behavior is too weak.
+	if uncounted := len(r.Results) - len(r.Counted()); uncounted > 0 {
+		fmt.Fprintf(&b, ", not counting %d with only a second-hand source", uncounted)
 	}
 	return b.String() + "\n"
 }

@@ -33,12 +33,14 @@ func (r *runner) perform(ctx context.Context, region string, st step, input map[
 
 // request sends the request of st, with backoff while it is throttled or, unless st.once is set, while
 // the key is being created or updated. It never repeats a request whose outcome is unknown, because
-// CreateKey is not idempotent. An isolated transport error is returned as a response with the code
-// "unavailable".
+// CreateKey is not idempotent.
+//
+// A transport error becomes a response with the code "unavailable", which fails only the current test case. It
+// is returned as an error, which ends the run, if the endpoint seems to be down or not to be KMS at all.
 func (r *runner) request(ctx context.Context, region string, st step, input map[string]any) (endpoint.Response, error) {
 	if _, described := input["Description"]; st.operation == "CreateKey" && !described {
 		input = maps.Clone(input)
-		input["Description"] = r.run // lets cleanup find the key if the response is lost
+		input["Description"] = r.runName // lets cleanup find the key if the response is lost
 	}
 	start := time.Now()
 	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
@@ -47,10 +49,11 @@ func (r *runner) request(ctx context.Context, region string, st step, input map[
 		case ctx.Err() != nil:
 			return resp, ctx.Err()
 		case err != nil:
-			// A lost response fails only its claim, unless the endpoint seems to be down or is not KMS at all.
 			r.lostResponses++
-			wrongService := errors.Is(err, endpoint.ErrNotKMS) && r.region == "" // empty until discover sets it
-			if r.lostResponses == maxLostResponses || wrongService {
+			seemsDown := r.lostResponses == maxLostResponses // in a row
+			noRegionFoundYet := r.region == ""
+			wrongService := errors.Is(err, endpoint.ErrNotKMS) && noRegionFoundYet
+			if seemsDown || wrongService {
 				return resp, err
 			}
 			return endpoint.Response{Code: "unavailable", Message: err.Error()}, nil
@@ -59,7 +62,7 @@ func (r *runner) request(ctx context.Context, region string, st step, input map[
 		transitional := resp.Code == kmsapi.KMSInvalidStateException &&
 			(strings.HasSuffix(resp.Message, " is creating.") || strings.HasSuffix(resp.Message, " is updating."))
 		retryable := resp.Code == kmsapi.ThrottlingException || (transitional && !st.once)
-		if !retryable || time.Since(start) > r.Patience {
+		if !retryable || time.Since(start) > r.Patience { // Patience is the timeout for retries
 			return resp, nil
 		}
 		if err := client.Wait(ctx, pause); err != nil {

@@ -82,6 +82,9 @@ const (
 	cleanupTimeout = 2 * time.Minute // for the cleanup after a run, in addition to Options.Patience
 )
 
+// regionsPerRun is the number of Regions that a run uses, if the endpoint has as many.
+const regionsPerRun = 2
+
 const noSecondRegion = "there is no second Region"
 
 // ErrNoResults means that the run could not finish, for example because the endpoint is
@@ -93,13 +96,13 @@ type runner struct {
 	endpoint.Endpoint
 	Options
 	set           *Set
-	run           string
-	meridian      bool // the endpoint is a Meridian cluster
+	runName       string // unique; marks the keys and aliases that the run creates
+	isMeridian    bool   // the endpoint is a Meridian cluster
 	region        string
 	secondRegion  string // second Region, or "" if there is none
 	vars          variables
 	setupErrors   map[string]string
-	ids           map[string]string // ARNs of created keys, by key ID
+	keyARNs       map[string]string // ARNs of created keys, by key ID
 	created       inventory
 	lostResponses int // consecutive requests without a response
 }
@@ -137,9 +140,9 @@ func newRunner(e endpoint.Endpoint, o Options) *runner {
 	r := &runner{
 		Endpoint:    e,
 		Options:     o,
-		run:         prefix + uuid.NewString()[:8],
+		runName:     prefix + uuid.NewString()[:8],
 		setupErrors: map[string]string{},
-		ids:         map[string]string{},
+		keyARNs:     map[string]string{},
 	}
 	if r.Note == nil {
 		r.Note = func(string, ...any) {}
@@ -153,29 +156,29 @@ func newRunner(e endpoint.Endpoint, o Options) *runner {
 	return r
 }
 
-// Run runs claims against e, then deletes the aliases and schedules the deletion of the keys that
-// it created, even if ctx is canceled. It reports resources that may remain through Options.Note
-// and in Report.Leftovers.
+// Run runs claims, the test cases that compare an endpoint with AWS KMS, against e. It then deletes the
+// aliases and schedules the deletion of the keys that it created, even if ctx is canceled. It reports
+// resources that may remain through Options.Note and in Report.Leftovers.
 func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (report *Report, err error) {
 	if len(claims) == 0 {
 		return nil, errors.New("no claims to run")
 	}
 	r := newRunner(e, o)
-	r.set = claims[0].set
+	r.set = claims[0].set // the fixture keys and constants that all claims share
 	defer func() {
 		if err != nil && ctx.Err() != nil {
 			err = fmt.Errorf("%w: interrupted: %w", ErrNoResults, ctx.Err())
 		}
-		left := r.finish(ctx)
+		left := r.finish(ctx) // cleans up
 		if report != nil {
 			report.Leftovers = left
 		}
 	}()
-	if err := r.discover(ctx); err != nil {
+	if err := r.discover(ctx); err != nil { // finds the account and the Regions to test
 		return nil, fmt.Errorf("%w: %s: %w", ErrNoResults, e.URL, err)
 	}
 	report = &Report{Endpoint: e.URL, Date: time.Now().UTC().Truncate(time.Second), Regions: []string{r.region}}
-	report.Meridian = r.meridian
+	report.Meridian = r.isMeridian
 	if r.secondRegion != "" {
 		report.Regions = append(report.Regions, r.secondRegion)
 	}
@@ -195,7 +198,7 @@ func Run(ctx context.Context, claims []*Claim, e endpoint.Endpoint, o Options) (
 // discover selects up to two Regions and sets the predefined variables that test cases can use. It creates
 // one key to learn the account, partition and Region from the key's ARN.
 func (r *runner) discover(ctx context.Context) error {
-	regions, err := r.probe(ctx, 2)
+	regions, err := r.probe(ctx, regionsPerRun) // the first that respond
 	if err != nil {
 		return err
 	}
@@ -213,24 +216,28 @@ func (r *runner) discover(ctx context.Context) error {
 		return fmt.Errorf("cannot create a key to identify the account: %s", created)
 	}
 	partition, keyRegion, account, resource := parts[1], parts[3], parts[4], parts[5]
-	// Some emulators ignore the Region of a request. They have no second Region to test.
-	if len(regions) == 2 && keyRegion == r.region && !r.keyVisibleIn(ctx, regions[1], resource) {
+	// Some emulators ignore the Region of a request: they create the key in another Region, or show it in all.
+	// They have no second Region to test.
+	inRequestedRegion := keyRegion == r.region
+	if len(regions) == regionsPerRun && inRequestedRegion && !r.keyVisibleIn(ctx, regions[1], resource) {
 		r.secondRegion = regions[1]
 	}
 	r.region = keyRegion
-	r.meridian = created.Node != "" // only Meridian names the serving node in a response
+	r.isMeridian = created.Node != "" // only Meridian names the serving node in a response
 	predefined := map[string]any{
 		"$region":    keyRegion,
 		"$away":      r.secondRegion,
 		"$account":   account,
 		"$partition": partition,
-		"$run":       r.run,
+		"$run":       r.runName,
 		"$caller":    "…", // a wildcard in expected messages
 	}
 	maps.Copy(predefined, r.set.texts) // the string constants that the test files declare
+	// Variables have two values, because a key is its ID in a request but its ARN in an expected response.
 	r.vars = variables{inRequests: predefined, inAssertions: maps.Clone(predefined)}
-	nobody := uuid.NewString() // the ID of a key that does not exist
-	r.bindKey("$nobody", nobody, strings.Join(parts[:5], ":")+":key/"+nobody)
+	missingKeyID := uuid.NewString() // $nobody is a key that does not exist
+	missingKeyARN := strings.Join(parts[:5], ":") + ":key/" + missingKeyID
+	r.bindKey("$nobody", missingKeyID, missingKeyARN)
 	return nil
 }
 
@@ -267,37 +274,43 @@ func (r *runner) runClaim(ctx context.Context, c *Claim) (Result, error) {
 // if there is none. It creates shared fixture keys as the steps need them, and skips the claim (NotAsked)
 // if that fails.
 func (r *runner) runOnce(ctx context.Context, c *Claim) (Result, error) {
-	keptVars := r.vars.clone() // shared keys outlive the claim; its own variables do not
+	// The claim's own variables end with it. Later claims get only the earlier ones and those of shared keys.
+	keptVars := r.vars.clone()
 	defer func() { r.vars = keptVars }()
-	worst := Result{Claim: *c, Verdict: AsAWS}
+	claimResult := Result{Claim: *c, Verdict: AsAWS}
 	for _, st := range c.steps {
 		skipReason, err := r.ensureSharedKeys(ctx, st)
 		if err != nil {
-			return worst, err
+			return claimResult, err
 		}
-		// Keep the variables of any shared key that was just created.
-		for name := range r.vars.inRequests {
-			if r.set.shared[base(name)] != nil {
-				keptVars.copyFrom(name, r.vars, name)
-			}
-		}
+		r.copySharedKeyVars(keptVars) // including those of keys that were just created
 		if skipReason != "" {
 			return Result{Claim: *c, Verdict: NotAsked, Here: skipReason}, nil
 		}
-		resp, found, err := r.step(ctx, st)
+		resp, result, err := r.step(ctx, st)
 		if err != nil {
-			return worst, err
+			return claimResult, err
 		}
-		if found.Verdict != AsAWS {
-			found.Claim, found.Call = *c, r.requestText(st)
-			worst = found
+		if result.Verdict != AsAWS {
+			result.Claim, result.Call = *c, r.requestText(st)
+			claimResult = result
 		}
-		if !found.Verdict.behavesAsAWS() {
-			r.discardShared(st, resp, keptVars) // the request may have changed the shared keys that it used
-			return worst, nil
+		if !result.Verdict.behavesAsAWS() { // more than the error message differs
+			// The request may have changed the shared keys that it used, so later claims must create new ones.
+			r.discardShared(st, resp, keptVars)
+			return claimResult, nil
 		}
 	}
-	return worst, nil
+	return claimResult, nil
+}
+
+// copySharedKeyVars copies the variables of all shared fixture keys that exist into dst.
+func (r *runner) copySharedKeyVars(dst variables) {
+	for name := range r.vars.inRequests {
+		if r.set.shared[base(name)] != nil {
+			dst.copyFrom(name, r.vars, name)
+		}
+	}
 }
 
 // base strips the ".id" or ".arn" suffix from a variable name.
@@ -311,21 +324,23 @@ func base(name string) string {
 // key that failed is not tried for later test cases.
 func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, err error) {
 	names := st.variables()
-	if r.secondRegion == "" && (st.inSecondRegion || slices.Contains(names, "$away")) { // $away is the second Region
+	needsSecondRegion := st.inSecondRegion || slices.Contains(names, "$away") // $away is that Region's name
+	if needsSecondRegion && r.secondRegion == "" {
 		return noSecondRegion, nil
 	}
 	for _, name := range names {
-		key := r.set.shared[name]
-		if _, exists := r.vars.inRequests[name]; key == nil || exists {
+		key := r.set.shared[name] // nil if the variable is not that of a shared key
+		_, alreadyCreated := r.vars.inRequests[name]
+		if key == nil || alreadyCreated {
 			continue
 		}
 		state := key.state(name) // the suffix that selects the enabled, disabled or pending-deletion variant
 		variant := "$" + key.name + state
 		if _, tried := r.setupErrors[variant]; !tried {
 			failure, err := r.createShared(ctx, key, state)
-			if err == nil && failure != "" && failure != noSecondRegion && !r.IsLocal() {
-				// Retry, because one lost response must not cause every test case that uses the
-				// shared key to be skipped.
+			// At a remote endpoint, retry once: one lost response must not skip every test case that uses the key.
+			mayBeTransient := failure != "" && failure != noSecondRegion && !r.IsLocal()
+			if err == nil && mayBeTransient {
 				failure, err = r.createShared(ctx, key, state)
 			}
 			if err != nil {
@@ -344,41 +359,47 @@ func (r *runner) ensureSharedKeys(ctx context.Context, st step) (reason string, 
 // selects the variant and is the suffix of their names: "" for an enabled key ($key), "Off" for a disabled
 // one ($keyOff), or "Dying" for one that is pending deletion. If a setup step fails, it returns the reason.
 func (r *runner) createShared(ctx context.Context, key *sharedKey, state string) (failure string, err error) {
-	// The steps define the key's variables without the suffix, so they run on a copy.
-	outer := r.vars
-	r.vars = outer.clone()
-	for _, st := range key.stepsTo(state) {
-		if st.inSecondRegion && r.secondRegion == "" {
-			failure = noSecondRegion
-			break
-		}
-		_, found, err := r.step(ctx, st)
-		if err != nil {
-			return "", err
-		}
-		if !found.Verdict.behavesAsAWS() {
-			failure = st.operation + ": " + found.Here // Here describes the actual response
-			break
-		}
+	defined, failure, err := r.runSetup(ctx, key, state)
+	if failure != "" || err != nil {
+		return failure, err
 	}
-	if failure == "" && state != "" && !r.IsLocal() {
-		// Wait until the key's new state is visible. If it never is, the test cases that use the
-		// key report the mismatch.
-		if _, _, err := r.step(ctx, key.awaitState(state)); err != nil {
-			return "", err
-		}
-	}
-	defined := r.vars
-	r.vars = outer
-	if failure != "" {
-		return failure, nil
-	}
-	for _, name := range key.defines { // copy each variable back, now with the suffix
+	for _, name := range key.defines { // the setup defined each variable without the suffix
 		for _, part := range []string{"", ".id", ".arn"} {
 			r.vars.copyFrom(name+state+part, defined, name+part)
 		}
 	}
 	return "", nil
+}
+
+// runSetup runs the steps that create a shared fixture key and put it into a state: enabled (""), disabled or
+// pending deletion. It returns the resulting variables, or the reason why a step failed. r.vars stays as it
+// was, because the steps use the same variable names for every state.
+func (r *runner) runSetup(
+	ctx context.Context, key *sharedKey, state string,
+) (defined variables, failure string, err error) {
+	original := r.vars
+	r.vars = original.clone()
+	defer func() { r.vars = original }()
+	for _, st := range key.stepsTo(state) {
+		if st.inSecondRegion && r.secondRegion == "" {
+			return variables{}, noSecondRegion, nil
+		}
+		_, result, err := r.step(ctx, st)
+		if err != nil {
+			return variables{}, "", err
+		}
+		if !result.Verdict.behavesAsAWS() {
+			return variables{}, st.operation + ": " + result.Here, nil // Here describes the actual response
+		}
+	}
+	if state != "" && !r.IsLocal() {
+		// A remote endpoint may be eventually consistent, so wait until the key's new state is visible. If it
+		// never is, the test cases that use the key report the mismatch.
+		if _, _, err := r.step(ctx, key.awaitState(state)); err != nil {
+			return variables{}, "", err
+		}
+	}
+	return r.vars, "", nil
 }
 
 // stepsTo returns the steps that create the key and put it into a state.
@@ -440,15 +461,46 @@ func (k *sharedKey) state(name string) string {
 	return ""
 }
 
-// step sends a step's request, checks its assertions and saves its variables. It polls for "until"
-// assertions and on possibly stale reads, for up to Options.Patience. It returns the last response and
+// step sends a step's request, checks its assertions and saves its variables. It returns the last response and
 // how that compares with AWS.
 func (r *runner) step(ctx context.Context, st step) (resp endpoint.Response, result Result, err error) {
+	resp, result, err = r.pollStep(ctx, st)
+	if err != nil {
+		return resp, result, err
+	}
+	mismatch := result.Verdict == Otherwise
+	if resp.Code != "" || mismatch { // an API error or a mismatch has nothing to save
+		return resp, result, nil
+	}
+	for _, s := range st.saved {
+		value, ok := language.At(resp.Output, s.path)
+		if !ok {
+			expected, actual := s.path+" exists", language.Show(resp.Output, nil)
+			return resp, Result{Verdict: Otherwise, AWS: expected, Here: actual}, nil
+		}
+		r.saveVariable(s.name, value)
+	}
+	return resp, result, nil
+}
+
+// saveVariable defines a variable with the same value in requests and assertions. The exception is the ID of
+// a key that this run created, for which assertions expect the ARN.
+func (r *runner) saveVariable(name string, value any) {
+	r.vars.set(name, value, value)
+	if id, isText := value.(string); isText && r.keyARNs[id] != "" {
+		r.bindKey(name, id, r.keyARNs[id])
+	}
+}
+
+// pollStep sends a step's request and compares the response with the step's assertions, which describe AWS. After a
+// mismatch it repeats the request, for up to Options.Patience, if the step has an "until" assertion or if
+// eventual consistency may explain the response. It returns the last response and comparison.
+func (r *runner) pollStep(ctx context.Context, st step) (resp endpoint.Response, result Result, err error) {
 	region := r.region
 	if st.inSecondRegion {
 		region = r.secondRegion
 	}
-	input, _ := language.Resolve(st.input, r.vars.inRequests).(map[string]any)
+	input, _ := language.Resolve(st.input, r.vars.inRequests).(map[string]any) // substitutes the variables
 	hasUntil := slices.ContainsFunc(st.assertions, func(s assertion) bool { return s.until })
 	start := time.Now()
 	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
@@ -457,33 +509,20 @@ func (r *runner) step(ctx context.Context, st step) (resp endpoint.Response, res
 			return resp, result, err
 		}
 		result = r.evaluate(st, resp)
-		mismatch := result.Verdict == Otherwise
-		stale := mismatch && r.mayBeStale(resp, input)
-		final := result.Verdict == AsAWS || result.Verdict == NotThere // a match, or an unimplemented operation
-		retry := !final && (hasUntil || stale)
+		matches, unimplemented := result.Verdict == AsAWS, result.Verdict == NotThere
+		if matches || unimplemented {
+			return resp, result, nil
+		}
+		behaviorDiffers := result.Verdict == Otherwise // not just an error message, and not a denial of access
+		stale := behaviorDiffers && r.mayBeStale(resp, input)
+		retry := hasUntil || stale
 		if !retry || time.Since(start) > r.Patience {
-			break
+			return resp, result, nil
 		}
 		if err := client.Wait(ctx, pause); err != nil {
 			return resp, result, err
 		}
 	}
-	if resp.Code != "" || result.Verdict == Otherwise { // an API error or a mismatch has nothing to save
-		return resp, result, nil
-	}
-	for _, s := range st.saved {
-		v, ok := language.At(resp.Output, s.path)
-		if !ok {
-			expected, actual := s.path+" exists", language.Show(resp.Output, nil)
-			return resp, Result{Verdict: Otherwise, AWS: expected, Here: actual}, nil
-		}
-		// A variable has one value for requests and one for assertions. They differ only for a key.
-		r.vars.set(s.name, v, v)
-		if id, isText := v.(string); isText && r.ids[id] != "" { // a key of this run: assertions expect its ARN
-			r.bindKey(s.name, id, r.ids[id])
-		}
-	}
-	return resp, result, nil
 }
 
 // requestText returns the step's request with the values of its variables, of which long ones are
@@ -501,15 +540,15 @@ func (r *runner) requestText(st step) string {
 	return fmt.Sprint(language.Resolve(st.text, values))
 }
 
-// evaluate checks a response against the step's assertions. It returns the first mismatch, except that a
-// different error message is returned only if nothing else differs. In the result, AWS describes the
-// expected response and Here the actual one.
+// evaluate checks a response against the step's assertions, which describe AWS's response. The verdict is AsAWS
+// for a match, OtherWords if only an error message differs, and Otherwise for any other mismatch. In the result,
+// AWS describes the expected response and Here the actual one.
 func (r *runner) evaluate(st step, resp endpoint.Response) Result {
 	wantError := st.expectsError()
 	switch {
 	case resp.Missing(): // the endpoint does not implement the operation
 		return Result{Verdict: NotThere, AWS: "knows " + st.operation, Here: resp.String()}
-	case resp.Code == kmsapi.AccessDeniedException && !wantError:
+	case resp.Code == kmsapi.AccessDeniedException && !wantError: // the credentials lack a permission, so skip the test
 		return Result{Verdict: NotAsked, Here: "access denied: " + resp.Message}
 	case resp.Code != "" && !wantError:
 		return Result{Verdict: Otherwise, AWS: "accepted", Here: resp.String()}
@@ -517,28 +556,39 @@ func (r *runner) evaluate(st step, resp endpoint.Response) Result {
 	worst := Result{Verdict: AsAWS}
 	for _, s := range st.assertions {
 		if s.Code == "" { // an assertion on the output
-			// Resolve first, because Check would show variables in place of their values.
+			// Substitute the variables here, and pass Check none: it would show their names in place of their values.
 			s.Value = language.Resolve(s.Value, r.vars.inAssertions)
 			if m := s.Check(resp.Output, nil); m != nil {
 				return Result{Verdict: Otherwise, AWS: m.Want, Here: m.Got}
 			}
 			continue
 		}
-		// The assertion expects an API error. The message "(none)" stands for an empty one.
-		wantMessage := fmt.Sprint(language.Resolve(s.Said, r.vars.inAssertions))
-		expected := s.Code
-		switch {
-		case wantMessage == "(none)":
-			wantMessage, expected = "", expected+", without a message"
-		case !s.anyMessage:
-			expected += ": " + wantMessage
-		}
-		switch {
-		case resp.Code != s.Code:
-			return Result{Verdict: Otherwise, AWS: expected, Here: resp.String()}
-		case !s.anyMessage && !language.MatchWildcard(resp.Message, wantMessage):
-			worst = Result{Verdict: OtherWords, AWS: expected, Here: resp.String()}
+		switch result := r.evaluateError(s, resp); result.Verdict {
+		case Otherwise:
+			return result
+		case OtherWords: // keep looking for a worse mismatch
+			worst = result
 		}
 	}
 	return worst
+}
+
+// evaluateError checks a response against an assertion that expects an API error. The verdict is Otherwise if the
+// code differs, and OtherWords if only the message does.
+func (r *runner) evaluateError(s assertion, resp endpoint.Response) Result {
+	wantMessage := fmt.Sprint(language.Resolve(s.Said, r.vars.inAssertions))
+	expected := s.Code
+	switch {
+	case wantMessage == "(none)": // how a test case writes an empty message
+		wantMessage, expected = "", expected+", without a message"
+	case !s.anyMessage:
+		expected += ": " + wantMessage
+	}
+	switch {
+	case resp.Code != s.Code:
+		return Result{Verdict: Otherwise, AWS: expected, Here: resp.String()}
+	case !s.anyMessage && !language.MatchWildcard(resp.Message, wantMessage):
+		return Result{Verdict: OtherWords, AWS: expected, Here: resp.String()}
+	}
+	return Result{Verdict: AsAWS}
 }

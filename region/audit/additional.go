@@ -8,15 +8,17 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
-// additionalOf returns CloudTrail's additionalEventData for a request as JSON, or nil if it has none.
-// The result is valid until the next call, which reuses its buffer.
+// additionalOf returns CloudTrail's additionalEventData for a request as JSON, or nil if it has none. That
+// identifies the key material, grant, custom key store and attested recipient that the request used. The result
+// is valid until the next call, which reuses its buffer.
 func (r *recorder) additionalOf(c *Call) []byte {
-	if denied(c.Fault) { // the caller may not learn anything about the key
+	if denied(c.Fault) { // after AccessDeniedException, the caller may not learn anything about the key
 		return nil
 	}
-	used := &c.Call.Used
-	o := object{r.added[:0]}
-	o.begin("")
+	used := &c.Call.Used     // what the operation reported that it acted on
+	o := object{r.added[:0]} // appends JSON; its method text omits an empty value
+	o.beginUnnamed()
+	// If the operation reported no key material, materialOf falls back to the named field of the response.
 	switch {
 	case c.Operation.Name == "ReEncrypt":
 		o.text("sourceKeyMaterialId", materialOf(c, used.Source, "SourceKeyMaterialId"))

@@ -73,62 +73,78 @@ const maxProblems = 20
 // Check verifies the hash chain of the audit log in dir, in which each record holds its sequence number
 // and the hash of the previous line. It reports edited, dropped or reordered records. To detect truncation
 // or a complete rewrite, it also compares the log with heads: the numbers and hashes of records that were
-// once the last, which other nodes stored. Findings go in c.Problems; err is only for I/O failures.
+// once the last, which other nodes stored. Findings go in Problems; err is only for I/O failures.
 func Check(dir string, heads []Head) (c CheckResult, err error) {
 	existing, err := fileNumbers(dir)
 	if err != nil {
 		return c, err
 	}
-	problem := func(format string, args ...any) {
-		if len(c.Problems) < maxProblems {
-			c.Problems = append(c.Problems, fmt.Sprintf(format, args...))
-		}
-	}
-	headHashes := map[uint64]string{}
+	v := chainVerifier{headHashes: map[uint64]string{}}
 	for _, h := range heads {
-		if other, twice := headHashes[h.Number]; twice && other != h.Hash {
-			problem("other nodes hold conflicting hashes for record %d", h.Number)
+		if other, twice := v.headHashes[h.Number]; twice && other != h.Hash {
+			v.problem("other nodes hold conflicting hashes for record %d", h.Number)
 		}
-		headHashes[h.Number] = h.Hash
+		v.headHashes[h.Number] = h.Hash
 	}
-	var tip chain     // the last sequence number and line hash so far
-	havePrev := false // whether the previous line is available for comparison
 	for i, n := range existing {
-		if i > 0 && n != existing[i-1]+1 {
-			problem("audit file %s is missing", fileName(n-1))
-			havePrev = false
+		if i > 0 && n != existing[i-1]+1 { // the files are numbered consecutively
+			v.problem("audit file %s is missing", fileName(n-1))
+			v.havePrevious = false
 		}
-		err := eachLine(filepath.Join(dir, fileName(n)), func(line []byte) {
-			number, previous := parseLink(line)
-			switch {
-			case number == 0 && tip.number > 0 && json.Valid(line):
-				problem("a record after record %d has no sequence number", tip.number)
-			case number == 0: // cut off by a crash, or older than the chain; the next record's hash covers it
-			case tip.number > 0 && number != tip.number+1:
-				problem("record %d follows record %d", number, tip.number)
-			case havePrev && previous != tip.previous():
-				problem("hash chain is broken at record %d: the previous line was edited or removed", number)
-			}
-			if c.First == 0 {
-				c.First = number
-			}
-			tip, havePrev = tip.next(line), true
-			if hash, ok := headHashes[number]; ok && number > 0 && hash != hex.EncodeToString(tip.last[:]) {
-				problem("record %d does not match the hash stored by other nodes", number)
-			}
-		})
+		err := eachLine(filepath.Join(dir, fileName(n)), v.checkLine)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // rotation may delete the oldest file concurrently
-			return c, err
+			return v.result, err
 		}
 	}
-	c.Last = tip.number
+	v.result.Last = v.tip.number // of the last record read
 	for _, h := range heads {
-		if h.Number > c.Last {
-			problem("record %d is missing although other nodes stored its hash: the log was truncated", h.Number)
+		if h.Number > v.result.Last {
+			v.problem("record %d is missing although other nodes stored its hash: the log was truncated", h.Number)
 			break
 		}
 	}
-	return c, nil
+	return v.result, nil
+}
+
+// A chainVerifier checks the lines of an audit log, in order.
+type chainVerifier struct {
+	headHashes   map[uint64]string // the hashes that other nodes stored, by record number
+	tip          chain             // the last sequence number and line hash so far
+	havePrevious bool              // tip is the hash of the line directly before the next one
+	result       CheckResult
+}
+
+// problem adds a finding to the result, up to maxProblems.
+func (v *chainVerifier) problem(format string, args ...any) {
+	if len(v.result.Problems) < maxProblems {
+		v.result.Problems = append(v.result.Problems, fmt.Sprintf(format, args...))
+	}
+}
+
+// checkLine verifies that the next line of the audit log has the next sequence number and holds the hash of the
+// line before it. If another node stored a hash for that number, the line must match it too.
+func (v *chainVerifier) checkLine(line []byte) {
+	number, claimedPreviousHash := parseLink(line)
+	numbered := number > 0
+	chainStarted := v.tip.number > 0 // an earlier line had a number
+	switch {
+	case !numbered && chainStarted && json.Valid(line):
+		v.problem("a record after record %d has no sequence number", v.tip.number)
+	case !numbered: // cut off by a crash, or older than the chain; the next record's hash covers it
+	case chainStarted && number != v.tip.number+1:
+		v.problem("record %d follows record %d", number, v.tip.number)
+	case v.havePrevious && claimedPreviousHash != v.tip.previous():
+		v.problem("hash chain is broken at record %d: the previous line was edited or removed", number)
+	}
+	if v.result.First == 0 {
+		v.result.First = number
+	}
+	v.tip = v.tip.next(line) // tip.last is now the hash of this line
+	v.havePrevious = true
+	storedHash, isHead := v.headHashes[number]
+	if isHead && numbered && storedHash != hex.EncodeToString(v.tip.last[:]) {
+		v.problem("record %d does not match the hash stored by other nodes", number)
+	}
 }
 
 // eachLine calls each for every line of a file, without its newline. It skips an unterminated last

@@ -58,11 +58,12 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 		r.setRemoteCaller(e, event)
 	}
 	if event.Input != nil {
-		e.parameters = r.structure(nil, event.Input)
+		e.parameters = r.structure(nil, event.Input) // as JSON, in a new buffer
 	}
 	if denied(event.Fault) {
-		e.omitParameters()
+		e.omitParameters() // CloudTrail leaves requestParameters null after AccessDeniedException
 	}
+	// The outcome is an API error, a response, or else the details of a service event.
 	switch {
 	case event.Fault != nil:
 		e.code, e.message = event.Fault.Code, clip(event.Fault.Message, maxMessage)
@@ -70,7 +71,7 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 		e.elements = r.structure(nil, event.Output)
 	case event.API, event.Name == "DeleteKey": // these records name the key in responseElements
 		var o object
-		o.begin("")
+		o.beginUnnamed()
 		o.text("keyId", event.Key.String())
 		o.end()
 		e.elements = o.b
@@ -79,14 +80,14 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 	}
 	if event.Store != nil { // the custom key store of a deleted key
 		var o object
-		o.begin("")
+		o.beginUnnamed()
 		o.store(event.Name, event.Store)
 		o.end()
 		e.additional = o.b
 	}
 	if event.API {
 		e.kind = apiCall
-		e.requestID = orElse(e.requestID, event.ID)
+		e.requestID = orElse(e.requestID, event.ID) // without a client's request, the event ID stands in
 	}
 	return e.append(b, r, event.Key.Account)
 }
@@ -94,7 +95,7 @@ func (r *recorder) appendEvent(b []byte, event *Event) []byte {
 // serviceDetails returns the serviceEventDetails of an event that is not an API call.
 func serviceDetails(event *Event) []byte {
 	var o object
-	o.begin("")
+	o.beginUnnamed()
 	if event.Name == "RotateKey" {
 		o.text("rotationType", event.RotationType)
 		o.text("keyOrigin", event.Origin)

@@ -19,7 +19,7 @@ func callerIdentity(buf []byte, c *kmsapi.Call) []byte {
 		return identityOf(buf, caller, invokedBy)
 	}
 	o := object{buf} // a caller without an IAM identity acts as the account root
-	o.begin("")
+	o.beginUnnamed()
 	o.text("type", "Root")
 	o.text("principalId", c.Caller.Account)
 	o.text("arn", c.Caller.ARN)
@@ -33,7 +33,7 @@ func callerIdentity(buf []byte, c *kmsapi.Call) []byte {
 // on the caller's behalf.
 func identityOf(buf []byte, caller *identity.Caller, invokedBy string) []byte {
 	o := object{buf}
-	o.begin("")
+	o.beginUnnamed()
 	o.text("type", kindName(caller.Who.Kind))
 	o.text("principalId", caller.Who.UserID)
 	o.text("arn", caller.Who.ARN)
@@ -99,7 +99,7 @@ func foreignIdentity(caller *identity.Caller, account string) []byte {
 		principal = caller.Who.UserID
 	}
 	var o object
-	o.begin("")
+	o.beginUnnamed()
 	o.text("type", "AWSAccount")
 	o.text("principalId", principal)
 	o.text("accountId", account)

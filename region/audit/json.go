@@ -103,6 +103,10 @@ func (o *object) raw(name string, value []byte) {
 // initialBufSize is a buffer size in bytes that fits most parts of an audit record.
 const initialBufSize = 256
 
+// beginUnnamed opens an object without writing a field name.
+func (o *object) beginUnnamed() { o.begin("") }
+
+// begin opens an object, as the value of the field name unless that is empty.
 func (o *object) begin(name string) {
 	if o.b == nil {
 		o.b = make([]byte, 0, initialBufSize)

@@ -194,21 +194,24 @@ const (
 	batchDelay = 5 * time.Millisecond
 )
 
-// write is the writer goroutine. It encodes and writes records in batches until the queue is closed.
-// Records that were dropped, by a full queue or a failed write, are counted in l.lost. The next batch,
-// or a final write at shutdown, reports that count in an AuditRecordsLost record.
+// write is the writer goroutine. It encodes and writes audit records in batches until the queue is closed. Each
+// record holds the hash of the previous one, which forms a chain.
+//
+// l.lost counts the records that were dropped, by a full queue or a failed write, and that the log does not
+// mention yet. The next batch, or a final write at shutdown, reports them in an AuditRecordsLost record.
 func (l *Log) write(files *files) {
 	defer close(l.done)
 	defer files.close()
 	r := newRecorder(&l.config)
 	var batch []byte
-	limit := int(min(maxBatch, l.config.MaxFile/4))
+	// Files are rotated only between batches, so keep a batch well below the size of a file.
+	batchLimit := int(min(maxBatch, l.config.MaxFile/4))
 	for first := range l.queue {
 		time.Sleep(batchDelay) // let more records queue up
 		r.end = files.chain()  // continue the hash chain from what was written, since the last write may have failed
 		batch = l.record(batch[:0], r, first)
 		batched := int64(1)
-		for len(batch) < limit && len(l.queue) > 0 {
+		for len(batch) < batchLimit && len(l.queue) > 0 {
 			next, ok := <-l.queue
 			if !ok {
 				break
@@ -216,17 +219,17 @@ func (l *Log) write(files *files) {
 			batch = l.record(batch, r, next)
 			batched++
 		}
-		lost := l.lost.Swap(0)
-		if lost > 0 {
-			batch = r.appendLoss(batch, lost)
+		lostEarlier := l.lost.Swap(0)
+		if lostEarlier > 0 {
+			batch = r.appendLoss(batch, lostEarlier)
 		}
-		tip := r.end
-		written := files.write(batch, tip)
+		chainTip := r.end // the number and hash of the batch's last record
+		written := files.write(batch, chainTip)
 		if written {
-			l.end.Store(&tip)
+			l.end.Store(&chainTip) // for other goroutines
 		} else {
-			l.lost.Add(lost + batched)
-			l.total.Add(batched) // the total of all losses already includes lost
+			l.lost.Add(lostEarlier + batched) // the report of the earlier losses was lost with the batch
+			l.total.Add(batched)              // a statistic of all losses, which already includes the earlier ones
 		}
 	}
 	if lost := l.lost.Swap(0); lost > 0 {
@@ -262,7 +265,7 @@ func (l *Log) record(b []byte, r *recorder, n *queueItem) (more []byte) {
 // appendLoss appends an AuditRecordsLost record with the number of dropped records.
 func (r *recorder) appendLoss(b []byte, lost int64) []byte {
 	var details object
-	details.begin("")
+	details.beginUnnamed()
 	details.number("records", lost)
 	details.end()
 	e := &entry{
@@ -275,7 +278,7 @@ func (r *recorder) appendLoss(b []byte, lost int64) []byte {
 // ownIdentity returns the CloudTrail userIdentity for actions taken by KMS itself.
 func ownIdentity(account string) []byte {
 	var o object
-	o.begin("")
+	o.beginUnnamed()
 	o.text("accountId", account)
 	o.text("invokedBy", internal)
 	o.end()

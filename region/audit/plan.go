@@ -96,10 +96,10 @@ func (p *planner) planFor(t reflect.Type) *plan {
 			if isRequest {
 				m.fallback = fallbackFor(f.Type) // CloudTrail shows the default of some omitted fields
 			}
-			if isRequest && f.Name == "CloudHsmClusterId" {
+			if isRequest && f.Name == "CloudHsmClusterId" { // the one name that is not just lowercased
 				m.name = "clusterId"
 			}
-			if recordable(f.Type) {
+			if recordable(f.Type) { // a field of a type that the encoder does not support is left out
 				built.shown = append(built.shown, m)
 			}
 		default:

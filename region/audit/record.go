@@ -155,19 +155,21 @@ func (r *recorder) entryOf(c *Call, keys []resource) *entry {
 	}
 	if c.Input != nil {
 		e.parameters = r.parametersOf(c)
-		e.affected = r.resourcesOf(c, keys)
+		e.affected = r.resourcesOf(c, keys) // adds the alias that the request manages, if any
 	}
 	if denied(c.Fault) || keyNotFound(c, keys) {
-		e.omitParameters()
+		e.omitParameters() // CloudTrail leaves requestParameters null after these two errors
 	}
-	if c.Fault == nil && keyengine.TracksUse(c.Operation.Name) && len(keys) > 0 {
-		e.id = keyengine.UseEventID(keys[0].arn, c.Call.RequestID) // GetKeyLastUsage returns the same ID
+	// GetKeyLastUsage returns the event ID of a key's last use, so that ID is derived instead of random.
+	countsAsKeyUse := c.Fault == nil && keyengine.TracksUse(c.Operation.Name) && len(keys) > 0
+	if countsAsKeyUse {
+		e.id = keyengine.UseEventID(keys[0].arn, c.Call.RequestID)
 	} else {
 		e.id = r.config.NewID()
 	}
 	e.additional = r.additionalOf(c)
 	switch {
-	case c.Fault != nil:
+	case c.Fault != nil: // an API error
 		e.code, e.message = c.Fault.Code, r.messageOf(c)
 	case c.Operation.Mutating():
 		e.elements = r.elementsOf(c, keys)
@@ -253,16 +255,18 @@ func (r *recorder) messageOf(c *Call) string {
 }
 
 // append appends the CloudTrail record for the recipient account as one line of JSON. The extra field
-// "meridian" links it into the hash chain with a sequence number and the previous line's hash. append
-// then advances r.end, the tip of that chain.
+// "meridian" holds what CloudTrail lacks, including a sequence number and the previous line's hash, which link
+// the records into a hash chain. append then advances r.end, the tip of that chain.
 func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	o, config := object{b}, r.config // o appends JSON to b; its method text omits an empty value
-	o.begin("")
+	o.beginUnnamed()
 	o.text("eventVersion", eventVersion)
 	o.raw("userIdentity", e.identity)
 	at := time.UnixMilli(e.at).UTC()
 	o.name("eventTime")
-	o.b = append(at.AppendFormat(append(o.b, '"'), time.RFC3339), '"')
+	o.b = append(o.b, '"')
+	o.b = at.AppendFormat(o.b, time.RFC3339)
+	o.b = append(o.b, '"')
 	o.text("eventSource", orElse(e.eventSource, eventSource))
 	o.text("eventName", e.name)
 	o.text("awsRegion", config.Region)
@@ -287,9 +291,9 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 		o.raw("serviceEventDetails", e.serviceDetails)
 	}
 	o.text("eventCategory", "Management")
-	o.name("meridian")
-	o.begin("")
+	o.begin("meridian")
 	o.text("node", config.Node)
+	// injected is the kind of fault that was injected into the request, if any.
 	o.text("injected", e.injected)
 	if e.omitted != nil { // parameters that CloudTrail leaves out of its own field
 		o.raw("requestParameters", e.omitted)
@@ -299,10 +303,13 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 	o.number("number", int64(r.end.number))
 	if r.end.last != [32]byte{} { // the first record has no predecessor
 		o.name("previous")
-		o.b = append(hex.AppendEncode(append(o.b, '"'), r.end.last[:]), '"')
+		o.b = append(o.b, '"')
+		o.b = hex.AppendEncode(o.b, r.end.last[:])
+		o.b = append(o.b, '"')
 	}
-	o.end()
-	o.end()
+	o.end() // of "meridian"
+	o.end() // of the record
+
 	r.end.last = sha256.Sum256(o.b[len(b):]) // this record only, without its newline
 	return append(o.b, '\n')
 }
@@ -320,7 +327,7 @@ func (e *entry) resources(o *object) {
 		if i > 0 {
 			o.b = append(o.b, ',')
 		}
-		o.begin("")
+		o.beginUnnamed()
 		o.text("accountId", one.account)
 		o.text("type", one.kind)
 		o.text("ARN", one.arn)

@@ -66,7 +66,7 @@ func (r *recorder) appendToken(b []byte, c *TokenCall) []byte {
 // tokenParameters returns the requestParameters of an STS request, or nil if empty or too large.
 func tokenParameters(c *TokenCall) []byte {
 	var o object
-	o.begin("")
+	o.beginUnnamed()
 	if in := c.Role; in != nil {
 		o.text("roleArn", in.RoleARN)
 		o.text("roleSessionName", in.SessionName)
@@ -120,7 +120,7 @@ func tokenElements(c *TokenCall) []byte {
 		return nil
 	}
 	var o object
-	o.begin("")
+	o.beginUnnamed()
 	o.begin("credentials")
 	o.text("accessKeyId", c.AccessKeyID)
 	o.text("expiration", c.Expires.UTC().Format(dateLayout))

@@ -151,12 +151,9 @@ type meanwhileAction struct {
 
 func (m *meanwhileAction) needs() []world.Feature { return needsOf(m.steps) }
 
-// run runs the block's steps while it decrypts the saved ciphertexts in the background, and fails if
-// any decryption did.
+// run runs the block's steps while it repeatedly decrypts the saved ciphertexts in the background, in each of the
+// block's Regions or nodes (places). It fails if any decryption did, or if there was none.
 func (m *meanwhileAction) run(ctx context.Context, r *runner) error {
-	var mu sync.Mutex // guards tries, failures and first
-	var tries, failures int
-	var first string // describes the first failure
 	var ciphertexts []savedCiphertext
 	for _, name := range m.ciphertexts {
 		s, ok := r.ciphers[name]
@@ -165,49 +162,59 @@ func (m *meanwhileAction) run(ctx context.Context, r *runner) error {
 		}
 		ciphertexts = append(ciphertexts, s)
 	}
-	count := func(name, place, failure string) {
-		mu.Lock()
-		defer mu.Unlock()
-		tries++
-		if failure == "" {
-			return
-		}
-		failures++
-		if first == "" {
-			first = fmt.Sprintf("%s in %s at %s: %s", name, place, formatSeconds(r.backend.Now()-r.start), failure)
-		}
-	}
-	stop := r.backend.Meanwhile(ctx, func(ctx context.Context) {
+	var tally decryptTally
+	decryptAll := func(ctx context.Context) {
 		for i, s := range ciphertexts {
 			for _, place := range m.places {
 				failure, err := s.decrypt(ctx, r.backend, place)
-				if ctx.Err() != nil {
+				if ctx.Err() != nil { // an interrupted decryption does not count
 					return
 				}
 				if err != nil {
 					failure = err.Error()
 				}
-				count(m.ciphertexts[i], place, failure)
+				tally.add(r, m.ciphertexts[i], place, failure)
 			}
 		}
-	})
+	}
+	stop := r.backend.Meanwhile(ctx, decryptAll) // calls it again and again until stop
 	err := r.runSteps(ctx, m.steps)
 	stop()
-	mu.Lock()
-	defer mu.Unlock()
-	r.decrypts += tries
+	tally.mu.Lock()
+	defer tally.mu.Unlock()
+	r.decrypts += tally.tries // the total for the report
 	switch {
 	case err != nil:
 		return err
-	case failures > 0:
-		return &mismatchError{
-			want: "every decryption to succeed",
-			got:  fmt.Sprintf("%d of %d decryptions failed; first failure: %s", failures, tries, first),
-		}
-	case tries == 0:
+	case tally.failures > 0:
+		got := fmt.Sprintf("%d of %d decryptions failed; first failure: %s", tally.failures, tally.tries, tally.first)
+		return &mismatchError{want: "every decryption to succeed", got: got}
+	case tally.tries == 0:
 		return &mismatchError{want: "at least one decryption during the meanwhile block", got: "no decryptions"}
 	}
 	return nil
+}
+
+// decryptTally counts the background decryptions of a meanwhile block.
+type decryptTally struct {
+	mu       sync.Mutex
+	tries    int
+	failures int
+	first    string // describes the first failure
+}
+
+// add counts one decryption of the named ciphertext in a Region or node. failure is empty if it succeeded.
+func (t *decryptTally) add(r *runner, name, place, failure string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.tries++
+	if failure == "" {
+		return
+	}
+	t.failures++
+	if t.first == "" {
+		t.first = fmt.Sprintf("%s in %s at %s: %s", name, place, formatSeconds(r.backend.Now()-r.start), failure)
+	}
 }
 
 // sleep lets the backend run for at least d of its own, possibly virtual, time.

@@ -21,9 +21,9 @@ type savedCiphertext struct {
 	algorithm any
 }
 
-// save stores value, a field of the decoded response to req, in the scenario variable that s names. It
-// also tracks saved ciphertexts and created keys, which the decryption and invariant checks need
-// later.
+// save stores value, the field at s.path of the decoded response to req, in the scenario variable s.name. Two
+// kinds of value are also tracked for later checks. For a ciphertext, r.ciphers holds what is needed to decrypt
+// and verify it, and r.cipherKeys the ID of its key. A newly created key is added to r.keys.
 func (r *runner) save(s capture, value any, req world.Call, response any) {
 	r.vars[s.name] = value
 	var in map[string]any
@@ -54,7 +54,7 @@ func (r *runner) save(s capture, value any, req world.Call, response any) {
 	case req.Operation == "CreateKey" && (s.path == "KeyMetadata.KeyId" || s.path == "KeyMetadata.Arn"):
 		id := bareKeyID(fmt.Sprint(value))
 		r.keys = append(r.keys, createdKey{s.name, id, req.Account})
-		if r.report.Keys[id] == "" { // a key keeps the first variable name it was saved under
+		if r.report.Keys[id] == "" { // reports name a key by the first variable that it was saved in
 			r.report.Keys[id] = s.name
 			r.audience.Made(id, s.name[1:]) // announce the key to an interactive viewer, without the "$"
 		}

@@ -56,31 +56,34 @@ func (p *parser) parseLag(words []string) (action, error) {
 		}
 		return &lagAction{preset: preset}, nil
 	}
-	if len(words) != 2 && len(words) != 4 && len(words) != 5 {
+	everywhere := len(words) == 2 // CLASS DURATION
+	bothWays := len(words) == 4   // CLASS DURATION A B
+	oneWay := len(words) == 5     // CLASS DURATION A -> B
+	if !everywhere && !bothWays && !oneWay {
 		return nil, errUsage
 	}
 	class, err := parseLagClass(words[0])
 	if err != nil {
 		return nil, err
 	}
-	l := &lagAction{class: class, change: true}
+	l := &lagAction{class: class, change: true} // modifies the current profile instead of replacing it
 	var d time.Duration
 	if words[1] != "0s" { // parseDuration rejects zero
 		if d, err = parseDuration(words[1]); err != nil {
 			return nil, err
 		}
 	}
-	if len(words) > 2 && slices.Contains(lagprofile.LocalClasses(), l.class) {
+	if !everywhere && slices.Contains(lagprofile.LocalClasses(), l.class) {
 		return nil, fmt.Errorf("lag class %s applies within a Region, not to a link: remove the Region names", l.class)
 	}
 	if d > lagprofile.MaxDelay {
 		return nil, fmt.Errorf("lag of %v exceeds the maximum of %v", d, lagprofile.MaxDelay)
 	}
 	l.delay = lagprofile.Fixed(d)
-	switch len(words) {
-	case 4: // CLASS DURATION A B
+	switch {
+	case bothWays:
 		l.link = lagprofile.Link{From: words[2], To: words[3]}
-	case 5: // CLASS DURATION A -> B
+	case oneWay:
 		if words[3] != "->" {
 			return nil, errUsage
 		}

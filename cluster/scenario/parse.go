@@ -227,14 +227,17 @@ func (p *parser) parseHeader(verb, rest string) (handled bool, err error) {
 	return true, nil
 }
 
-// parseAction parses a step, dispatching on its first word.
+// parseAction parses a step of a scenario, dispatching on verb, its first word. words are the remaining ones.
+// For a step without arguments, expectWords checks that they are exactly the given keywords.
 func (p *parser) parseAction(verb string, words []string) (action, error) {
+	// A fault may also be written as in the schedules of `meridian chaos`. Translate that syntax, and reject
+	// the faults that only those schedules support.
 	verb, words = respell(verb, words)
 	if err := checkFaultStep(verb, words); err != nil {
 		return nil, err
 	}
 	switch verb {
-	case "in":
+	case "in": // a KMS request: "in REGION OPERATION ..."
 		return p.parseRequest(words)
 	case "again":
 		return &retryAction{}, expectWords(words)
@@ -282,11 +285,11 @@ func (p *parser) parseAction(verb string, words []string) (action, error) {
 			return nil, fmt.Errorf("invalid count %q: must be 1 to %d", words[0], maxRepeat)
 		}
 		return &repeatAction{times: n}, nil
-	case "meanwhile":
+	case "meanwhile": // a block during which ciphertexts are decrypted in the background
 		return p.parseMeanwhile(words)
-	case "together":
+	case "together": // a block of concurrent requests
 		return &togetherAction{}, expectWords(words)
-	case "you":
+	case "you": // a task for the viewer of a lesson
 		return p.parseTask(words)
 	}
 	return nil, language.Unknown("word", verb, verbs[:])

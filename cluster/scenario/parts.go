@@ -44,53 +44,69 @@ func (s *Scenario) Parts() []Part {
 		task, isTask := st.action.(*taskAction)
 		switch {
 		case isNarration:
-			parts = append(parts, Part{
-				Line:    st.line,
-				Says:    prose.text,
-				Answers: prose.answers, // the choices, if the text is a question
-				Right:   prose.correct,
-				Because: prose.because,
-				Look:    trimDollars(prose.focus),
-			})
-			continue
-		case label == "": // no visible effect
-			continue
-		case narrated && len(parts) == 0: // setup
-			continue
+			parts = append(parts, narrationPage(st.line, prose))
+		case label == "": // omitted: no visible effect
+		case narrated && len(parts) == 0: // omitted: setup
 		case isTask:
-			parts = append(parts, Part{
-				Line:  st.line,
-				Says:  "Your turn: " + lowerFirst(task.text) + ".",
-				Next:  label,
-				Yours: true, // the viewer performs the steps
-				Look:  focusOf(task.steps[0].action),
-			})
-			for _, inner := range task.steps {
-				parts[len(parts)-1].add(inner)
+			parts = append(parts, taskPage(st.line, task, label))
+		default:
+			if !narrated {
+				sentence := strings.ToUpper(label[:1]) + label[1:] + "."
+				parts = append(parts, Part{Line: st.line, Says: sentence})
 			}
-			continue
-		case !narrated:
-			parts = append(parts, Part{Line: st.line, Says: strings.ToUpper(label[:1]) + label[1:] + "."})
+			page := &parts[len(parts)-1]
+			page.addAction(st, label, all)
 		}
-		// A page's first action labels the button that leads to it (Next). Its last action with a
-		// focus selects what the console highlights (Look), unless the narration does.
-		page := &parts[len(parts)-1]
-		if page.Next == "" {
-			page.Next = label
-		}
-		if focus := focusOf(st.action); focus != nil && !hasExplicitFocus(all, page.Line) {
-			page.Look = focus
-		}
-		page.add(st)
 	}
-	// A page without an action, such as a question, has nothing to name the button that leads to it. Name the
-	// action that the page asks about, which is that of the following page.
+	// Next labels the button that leads to a page, with the page's first action. A page without an action, such
+	// as a question, borrows the label of the following page, whose action it asks about.
 	for i := range parts {
 		if parts[i].Next == "" && i+1 < len(parts) {
 			parts[i].Next = parts[i+1].Next
 		}
 	}
 	return parts
+}
+
+// narrationPage returns the lesson page that starts with the text or question at the given line.
+func narrationPage(line int, prose *narration) Part {
+	return Part{
+		Line:    line,
+		Says:    prose.text,
+		Answers: prose.answers, // the choices, if the text is a question
+		Right:   prose.correct,
+		Because: prose.because,
+		Look:    trimDollars(prose.focus),
+	}
+}
+
+// taskPage returns the lesson page that asks the viewer to perform the task's steps. label is the text of the
+// button that leads to it.
+func taskPage(line int, task *taskAction, label string) Part {
+	page := Part{
+		Line:  line,
+		Says:  "Your turn: " + lowerFirst(task.text) + ".",
+		Next:  label,
+		Yours: true,
+		Look:  focusOf(task.steps[0].action),
+	}
+	for _, st := range task.steps {
+		page.add(st)
+	}
+	return page
+}
+
+// addAction adds a visible step, which label describes, to the page. The page's first action labels the button
+// that leads to it. Its last action that concerns a Region selects what the console highlights, unless the
+// page's narration, which is among allSteps, does.
+func (p *Part) addAction(st step, label string, allSteps []step) {
+	if p.Next == "" {
+		p.Next = label
+	}
+	if focus := focusOf(st.action); focus != nil && !hasExplicitFocus(allSteps, p.Line) {
+		p.Look = focus
+	}
+	p.add(st)
 }
 
 func (p *Part) add(st step) {

@@ -231,14 +231,16 @@ func SkipReason(s *Scenario, w world.World) string {
 	return ""
 }
 
-// runSteps executes steps in order and records their results. It returns errStop at the first
-// failure.
+// runSteps executes steps in order, and adds each result to the report and the transcript. At the first failure
+// it sets the report's verdict and returns errStop. A step that is a block calls runSteps for its own steps.
 func (r *runner) runSteps(ctx context.Context, steps []step) error {
 	for _, st := range steps {
 		err := r.runStep(ctx, st)
-		if errors.Is(err, errStop) {
+		if errors.Is(err, errStop) { // a step inside this block failed, and has been reported
 			return err
 		}
+		// The step leaves its details in r: a request its response and a summary of it, and a block of concurrent
+		// requests (a race) its possible outcomes.
 		result := Step{
 			Line:     st.line,
 			Text:     st.text,
@@ -254,7 +256,7 @@ func (r *runner) runSteps(ctx context.Context, steps []step) error {
 		}
 		r.report.Steps = append(r.report.Steps, result)
 		r.print(st, result, err)
-		r.audience.Ended(result)
+		r.audience.Ended(result) // notifies an interactive viewer, if any
 		if err != nil {
 			return errStop
 		}

@@ -50,27 +50,27 @@ func forceFlag(m operatorOptions) string {
 	return ""
 }
 
-// awsCommand returns the AWS CLI command for a request. The fields are the unparsed Field=value
-// words from the scenario.
+// awsCommand returns the AWS CLI command for a scenario's request. The fields are the unparsed Field=value words
+// from the scenario. If the scenario saves fields of the response, the command assigns them to shell variables.
 func awsCommand(c *requestAction, fields []string) string {
 	var b strings.Builder
-	if c.account != "" {
+	if c.account != "" { // the emulator accepts an account ID as an access key for that account
 		fmt.Fprintf(&b, "AWS_ACCESS_KEY_ID=%s ", c.account)
 	}
-	region, _, _ := strings.Cut(c.place, "/")
+	region, _, _ := strings.Cut(c.place, "/") // a place is a Region, or a node such as "us-east-1/2"
 	fmt.Fprintf(&b, "aws kms %s --region %s", kebabCase(c.operation), region)
 	blobs := blobFields(c.operation)
 	for _, word := range fields {
 		name, value, ok := strings.Cut(word, "=")
 		switch {
 		case !ok: // skip the words of "as ACCOUNT" and "with LEVEL"
-		case strings.HasPrefix(value, "$") && slices.Contains(blobs, name):
+		case strings.HasPrefix(value, "$") && slices.Contains(blobs, name): // a variable that holds base64
 			fmt.Fprintf(&b, " --%s %s", kebabCase(name), blobArgument(value))
 		case value == "true":
 			fmt.Fprintf(&b, " --%s", kebabCase(name))
 		case value == "false":
 			fmt.Fprintf(&b, " --no-%s", kebabCase(name))
-		case strings.HasPrefix(value, language.Text):
+		case strings.HasPrefix(value, language.Text): // a blob written as text, as in Plaintext=text:hello
 			text := language.Unquote(value[len(language.Text):])
 			fmt.Fprintf(&b, " --%s fileb://<(printf %%s %s)", kebabCase(name), shellQuote(text))
 		default:

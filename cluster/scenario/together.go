@@ -101,10 +101,10 @@ func (t *togetherAction) addRequest(p *parser, c *requestAction) error {
 	case !slices.Contains(modelcheck.Operations(), c.operation):
 		return fmt.Errorf("a `together` block cannot model %s: use %s",
 			c.operation, strings.Join(modelcheck.Operations(), ", "))
-	case c.account != "" || c.consistency != "" || strings.Contains(c.place, "/"):
+	case c.account != "" || c.consistency != "" || strings.Contains(c.place, "/"): // a node is REGION/NUMBER
 		return errors.New("a together block does not model accounts, consistency levels or nodes: name a Region, " +
 			"and remove `as` and `with`")
-	case !p.vars[key]:
+	case !p.vars[key]: // not a variable that an earlier step defines
 		return errors.New(
 			"a request in a together block needs KeyId=$variable, where the variable holds a saved key ID",
 		)
@@ -119,7 +119,7 @@ func (t *togetherAction) addRequest(p *parser, c *requestAction) error {
 		switch field {
 		case "KeyId", targetField:
 		case "PendingWindowInDays":
-			t.customDelay = true
+			t.customDelay = true // the caller rejects this if the block also advances the clock
 			if days, err := strconv.Atoi(fmt.Sprint(c.input[field])); err != nil || days < 7 || days > 30 {
 				return errors.New("PendingWindowInDays must be a number from 7 to 30")
 			}
@@ -233,20 +233,22 @@ func (t *togetherAction) run(ctx context.Context, r *runner) error {
 	return nil
 }
 
-// config returns a model checker configuration whose setup calls rebuild the key's current state. They
-// create the key, rotate it, replicate it, and then disable it or schedule its deletion where needed.
-// The model includes only the Regions that have the key or that one of the block's requests names.
+// config returns the model checker's configuration for a `together` block, which lists concurrent requests for
+// one multi-Region key. The model starts empty, so setup calls rebuild the key's current state: they create the
+// key, rotate it, replicate it, and then disable it or schedule its deletion where needed. The model includes
+// only the Regions that have the key or that one of the block's requests names.
 func (t *togetherAction) config(ctx context.Context, r *runner) (c modelcheck.Config, err error) {
-	members, err := t.members(ctx, r)
+	members, err := t.members(ctx, r) // the key's state, by Region
 	if err != nil {
 		return c, err
 	}
-	c.Calls, c.Expiry = t.calls, t.expiry
+	c.Calls = t.calls
+	c.Expiry = t.expiry // whether deletion waiting periods may end during the requests
 	var primary string
 	var rotations int
 	for _, m := range members { // the Regions have converged, so any member will do
 		primary = m.Shared.Primary
-		rotations = len(m.Shared.Materials) - 1
+		rotations = len(m.Shared.Materials) - 1 // each key material but the first comes from a rotation
 	}
 	c.Setup = []modelcheck.Call{{Region: primary, Operation: modelcheck.Create}}
 	for range rotations {
@@ -270,7 +272,7 @@ func (t *togetherAction) config(ctx context.Context, r *runner) (c modelcheck.Co
 			c.Setup = append(c.Setup, modelcheck.Call{Region: primary, Operation: modelcheck.Replicate, Target: region})
 		}
 		switch m.Own.State {
-		case family.Enabled.String():
+		case family.Enabled.String(): // the initial state
 		case family.Disabled.String():
 			stateChanges = append(stateChanges, modelcheck.Call{Region: region, Operation: modelcheck.Disable})
 		case family.PendingDeletion.String(), family.PendingReplicaDeletion.String():

@@ -98,8 +98,9 @@ func New(clusterID, region string, rand io.Reader) (*Ring, error) {
 }
 
 // assemble completes a Ring, the Region's secret keys, whose cluster ID, Region and seeds are set. It validates
-// the first two and derives the Ed25519 signing key, the NATS credential (nkey) and, if necessary, the tree of
-// key-encryption keys. The private keys are captured in closures, so that fmt cannot print them.
+// the first two, and derives the Ed25519 signing key and the NATS credential (nkey) from their seeds. Their
+// private keys are captured in closures, so that fmt cannot print them. It then sets up the keys that encrypt
+// the key material of KMS keys.
 func assemble(r *Ring) (*Ring, error) {
 	if err := checkNames(r.clusterID, r.region); err != nil {
 		return nil, err
@@ -125,11 +126,13 @@ func assemble(r *Ring) (*Ring, error) {
 	if err != nil {
 		return nil, fmt.Errorf("nkey: %w", err)
 	}
-	if r.tree == nil { // the tree of key-encryption keys was not loaded from a keystore
+	// Stored key material is encrypted under key-encryption keys, which derive from a tree. If no tree was loaded
+	// from a keystore, derive the initial one from the master key.
+	if r.tree == nil {
 		r.tree, err = treeFromMaster(r.master)
 	}
-	// Each key material gets a key-encryption key of its own when it is stored. Until then, it is held in memory
-	// under a random key, the transit cipher, which is created at first use.
+	// Key material that is not stored yet has no key-encryption key. In memory, it is encrypted with the transit
+	// cipher, whose random key is generated at first use.
 	r.transit = sync.OnceValues(newTransit)
 	return r, err
 }

@@ -108,10 +108,12 @@ func (s Store) Save(r *Ring, rand io.Reader) error {
 	return nil
 }
 
-// save encrypts r under the successor of the current root key, which a one-way function derives, so
-// that the new root key cannot decrypt leftovers of old keystores. It then replaces the keystore file
-// and the root key file, in that order. After a crash between the two, open derives the successor
-// itself.
+// save writes r, a Region's secret keys, to the keystore file, and rotates the root key that encrypts that file. A
+// one-way function derives the new root key (successor) from the current one, so the new key cannot decrypt
+// leftovers of old keystores.
+//
+// save replaces the keystore first and the root key file second. After a crash between the two, the keystore is
+// one key ahead of the root key file, which open handles by also trying the successor.
 func (s Store) save(r *Ring, rand io.Reader) error {
 	root, err := loadRoot(s.Root, s.Lock)
 	if err != nil {
@@ -123,7 +125,8 @@ func (s Store) save(r *Ring, rand io.Reader) error {
 		return err
 	}
 	defer current.Destroy()
-	if !current.Equal(root.Material) { // finish an interrupted Save, or the keystore could get two root keys ahead
+	if interrupted := !current.Equal(root.Material); interrupted {
+		// Finish the earlier save. Otherwise another crash would leave the keystore two keys ahead, and unreadable.
 		if err := current.replace(s.Root, s.OnWrite); err != nil {
 			return err
 		}
@@ -137,8 +140,9 @@ func (s Store) save(r *Ring, rand io.Reader) error {
 	if err != nil {
 		return err
 	}
-	decoded, err := openKeystore(b, successor)
-	clear(decoded)
+	// Verify that the new keystore decrypts before it replaces the old one.
+	plaintext, err := openKeystore(b, successor)
+	clear(plaintext) // it holds secrets
 	if err != nil {
 		return fmt.Errorf("the new keystore failed verification, so the old one was kept: %w", err)
 	}

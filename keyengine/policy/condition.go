@@ -56,12 +56,13 @@ func compileCondition(c *Condition, variables bool) (compiledCondition, error) {
 	return t, nil
 }
 
-// holds reports whether the request satisfies the condition. Without IfExists or a set operator, a
-// missing key satisfies only negated operators. AWS does not document multivalued keys without a
-// set operator, so this code fails closed: an Allow requires all values to match, and a Deny
-// requires one.
+// holds reports whether the request satisfies the condition. deny tells whether the condition is part of a Deny.
+//
+// Without IfExists or a set operator (ForAllValues, ForAnyValue), a missing key satisfies only negated operators.
+// AWS does not document multivalued keys without a set operator, so this code fails closed: an Allow requires
+// all values to match, and a Deny requires one.
 func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
-	var buf [1]string
+	var buf [1]string // storage for a single value, which saves lookup an allocation
 	values := e.lookup(t.key, &buf)
 	if t.compare == absence { // the Null operator
 		return t.isAbsent(len(values) == 0)
@@ -88,7 +89,8 @@ func (t *compiledCondition) holds(e *evaluation, deny bool) bool {
 			return false
 		}
 	}
-	return !oneSuffices // all values matched, or none did if one would have sufficed
+	// No value ended the loop early. If one match would have sufficed, there was none; otherwise all matched.
+	return !oneSuffices
 }
 
 // matches reports whether a request value matches any of the condition's values. A negated operator

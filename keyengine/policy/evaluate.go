@@ -75,8 +75,9 @@ func (e *evaluation) decide() Decision {
 	return v.decide()
 }
 
-// evaluateLayers evaluates every policy type (layer), since any of them can contain a Deny. If the
-// returned Decision has a nonzero Reason, the request is denied regardless of any Allow. Otherwise the
+// evaluateLayers evaluates every type of policy (layer), since any of them can contain a Deny: service control
+// policies (SCPs), the resource policy, identity policies, the permissions boundary and session policies. If
+// the returned Decision has a nonzero Reason, the request is denied regardless of any Allow. Otherwise the
 // verdict holds the matching Allow statements, for the caller to combine.
 func (e *evaluation) evaluateLayers() (verdict, Decision) {
 	scps, levelWithoutAllow := e.serviceControl()
@@ -94,16 +95,16 @@ func (e *evaluation) evaluateLayers() (verdict, Decision) {
 			return verdict{}, denied(layer.deny)
 		}
 	}
-	if levelWithoutAllow > 0 { // each level of the organization needs a service control policy that allows
+	if levelWithoutAllow > 0 { // each level of the organization, numbered from 1, needs an SCP that allows
 		return verdict{}, Decision{Reason: NoService, By: Where{Layer: LayerService, Level: levelWithoutAllow}}
 	}
 	// A boundary or session policy without an Allow is not yet a denial: it does not limit a resource
-	// policy that names the caller directly.
+	// policy that names the caller directly. Note the reason for which it denies the request otherwise.
 	switch {
 	case e.policies.Boundary != nil && !boundary.allows():
-		v.capped = NoBoundary
+		v.limitedBy = NoBoundary
 	case len(e.policies.Session) > 0 && !session.allows():
-		v.capped = NoSession
+		v.limitedBy = NoSession
 	}
 	return v, Decision{}
 }
@@ -192,8 +193,10 @@ func (e *evaluation) evaluateResourcePolicy(doc *Document, name string) (result 
 		if match == matchNone {
 			continue
 		}
-		// An Allow for the principal matters only if it matches more closely than an earlier one.
-		redundant := !r.deny && match != matchDelegated && match <= result.match
+		// An Allow for the caller matters only if it names the caller more directly (a larger match) than the best
+		// one so far. A Deny and an Allow that delegates are tracked separately, so they are never skipped here.
+		allowsCaller := !r.deny && match != matchDelegated
+		redundant := allowsCaller && match <= result.match
 		if redundant || !r.covers(e) || !r.conditionsHold(e) {
 			continue
 		}
@@ -264,10 +267,10 @@ func (r *rule) conditionsHold(e *evaluation) bool {
 
 // verdict combines the Allow results of all policy types once no Deny has matched.
 type verdict struct {
-	e        *evaluation
-	resource resourceResult
-	identity layerResult
-	capped   Reason // NoBoundary or NoSession if that policy type has no matching Allow; otherwise 0
+	e         *evaluation
+	resource  resourceResult
+	identity  layerResult
+	limitedBy Reason // NoBoundary or NoSession if that policy type has no matching Allow; otherwise 0
 }
 
 func (v *verdict) decide() Decision {
@@ -293,8 +296,8 @@ func (v *verdict) identityOnly() Decision {
 		return Decision{Allowed: true, Reason: ByRoot}
 	case !v.identity.allows():
 		return Decision{Reason: NoIdentity}
-	case v.capped != 0:
-		return Decision{Reason: v.capped}
+	case v.limitedBy != 0:
+		return Decision{Reason: v.limitedBy}
 	}
 	return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow}
 }
@@ -303,19 +306,19 @@ func (v *verdict) identityOnly() Decision {
 // identity.
 func (v *verdict) sameAccount() Decision {
 	r := &v.resource
-	if r.match == matchDirect || (r.match == matchLimited && v.capped == 0) {
+	if r.match == matchDirect || (r.match == matchLimited && v.limitedBy == 0) {
 		return v.allowedByResource()
 	}
 	allowedByIdentity := r.via.Statement > 0 && v.identity.allows()
-	if allowedByIdentity && v.capped == 0 {
+	if allowedByIdentity && v.limitedBy == 0 {
 		return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow, Via: r.via}
 	}
 	d := v.grant()
 	switch {
 	case d.Allowed:
 		return d
-	case v.capped != 0 && (d.Reason == v.capped || r.match == matchLimited || allowedByIdentity):
-		return Decision{Reason: v.capped}
+	case v.limitedBy != 0 && (d.Reason == v.limitedBy || r.match == matchLimited || allowedByIdentity):
+		return Decision{Reason: v.limitedBy}
 	case r.via.Statement > 0:
 		return Decision{Reason: NoIdentity, Via: r.via}
 	}
@@ -351,8 +354,8 @@ func (v *verdict) crossAccount() Decision {
 		return Decision{Allowed: true, Reason: ByRoot, By: given}
 	case !v.identity.allows():
 		return Decision{Reason: NoIdentity, Via: given}
-	case v.capped != 0:
-		return Decision{Reason: v.capped}
+	case v.limitedBy != 0:
+		return Decision{Reason: v.limitedBy}
 	}
 	return Decision{Allowed: true, Reason: ByIdentity, By: v.identity.allow, Via: given}
 }

@@ -76,35 +76,36 @@ func (x *explanation) noteUnsupported(r *rule, s *Statement) {
 	}
 }
 
-// failures counts and describes the statement's elements that do not match the request. All
-// conditions together count as one element.
-func (r *rule) failures(e *evaluation, s *Statement) (parts int, failed []string) {
+// failures explains why a policy statement does not apply to the request. r is the compiled form of s, whose text
+// the descriptions quote. It returns the number of elements that do not match (Action, Resource, Principal and
+// Condition), and a description of each. Every failed condition has a description, but together they count once.
+func (r *rule) failures(e *evaluation, s *Statement) (elements int, failed []string) {
 	if !r.coversAction(e) {
-		parts++
+		elements++
 		failed = append(failed, fmt.Sprintf("the action %s is not among %s", e.Action, listed(s.Actions, s.NotActions)))
 	}
 	if !r.coversResource(e) {
-		parts++
+		elements++
 		resources := listed(s.Resources, s.NotResources)
 		failed = append(failed, fmt.Sprintf("the resource %s is not among %s", e.Resource.ARN, resources))
 	}
 	if len(r.principals) > 0 && r.matchPrincipal(e.Principal) == matchNone {
-		parts++
+		elements++
 		principals := listed(nameAll(s.Principals), nameAll(s.NotPrincipals))
-		hint := r.recreatedHint(e.Principal)
+		hint := r.recreatedHint(e.Principal) // if the statement names a deleted principal with the same ARN
 		failed = append(failed, fmt.Sprintf("the principal %s is not among %s%s", e.Principal.ARN, principals, hint))
 	}
-	met := true
+	conditionsMet := true
 	for i := range r.conditions {
-		if !r.conditions[i].holds(e, r.deny) {
-			met = false
+		if !r.conditions[i].holds(e, r.deny) { // a Deny treats multivalued keys differently
+			conditionsMet = false
 			failed = append(failed, r.conditions[i].failure(e, &s.Conditions[i]))
 		}
 	}
-	if !met {
-		parts++
+	if !conditionsMet {
+		elements++
 	}
-	return parts, failed
+	return elements, failed
 }
 
 // recreatedHint returns a message suffix if the statement refers to a deleted principal that had

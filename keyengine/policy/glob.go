@@ -69,10 +69,11 @@ func compile(s string, wildcards, variables bool) (pattern, error) {
 			text.WriteByte(anyOne)
 			p.wild = true
 		case variables && strings.HasPrefix(s[i:], "${"):
-			inner, _, closed := strings.Cut(s[i+2:], "}")
+			inner, _, closed := strings.Cut(s[i+len("${"):], "}")
 			if !closed {
 				return pattern{}, fmt.Errorf("the policy variable in %.64q is not closed", s)
 			}
+			// Move to the closing brace, which the loop's i++ then skips.
 			i += len("${") + len(inner)
 			if inner == "*" || inner == "?" || inner == "$" { // ${*}, ${?} and ${$} are escapes for those characters
 				text.WriteString(inner)
@@ -82,7 +83,7 @@ func compile(s string, wildcards, variables bool) (pattern, error) {
 			if err != nil {
 				return pattern{}, err
 			}
-			p.parts = append(p.parts, part{text: text.String()}, v)
+			p.parts = append(p.parts, part{text: text.String()}, v) // the text before the variable, and the variable
 			text.Reset()
 		default:
 			text.WriteByte(s[i])
@@ -122,31 +123,32 @@ func (p *pattern) expand(e *evaluation) (string, bool) {
 		return p.text, true
 	}
 	var b strings.Builder
-	for _, q := range p.parts {
-		if q.variable == "" {
-			e.spend(len(q.text))
-			b.WriteString(q.text)
+	for _, piece := range p.parts {
+		if piece.variable == "" { // literal text
+			e.spend(len(piece.text))
+			b.WriteString(piece.text)
 			continue
 		}
-		var buf [1]string
-		values := e.lookup(q.variable, &buf)
+		var buf [1]string // storage for a single value, which saves lookup an allocation
+		values := e.lookup(piece.variable, &buf)
 		// Charge for the value before copying it, because a variable can repeat.
 		if len(values) == 1 {
-			if withinLimit := e.spend(len(values[0])); !withinLimit {
+			if withinBudget := e.spend(len(values[0])); !withinBudget {
 				return "", false
 			}
 		}
 		switch {
 		case len(values) == 1 && !strings.ContainsAny(values[0], wildcardBytes):
 			b.WriteString(values[0])
-		case len(values) == 0 && q.fallback != nil:
-			e.spend(len(*q.fallback))
-			b.WriteString(*q.fallback)
+		case len(values) == 0 && piece.fallback != nil: // the default in ${key, 'default'}
+			e.spend(len(*piece.fallback))
+			b.WriteString(*piece.fallback)
 		default:
 			return "", false
 		}
 	}
-	return b.String(), e.steps <= maxSteps
+	withinBudget := e.steps <= maxSteps // also covers the literal text and defaults, which the loop only charged
+	return b.String(), withinBudget
 }
 
 // matches reports whether value matches the pattern after variable substitution.

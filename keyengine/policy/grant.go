@@ -33,14 +33,14 @@ func (v *verdict) grant() Decision {
 func (v *verdict) grantReason(m principalMatch, own bool) Reason {
 	needsIdentity := m == matchDelegated || (!own && v.e.fromOtherAccount())
 	switch {
-	case m == matchLimited && v.capped != 0:
-		return v.capped
+	case m == matchLimited && v.limitedBy != 0:
+		return v.limitedBy
 	case !needsIdentity || v.e.Principal.Kind == Root:
 		return ByGrant
 	case !v.identity.allows():
 		return NoIdentity
-	case v.capped != 0:
-		return v.capped
+	case v.limitedBy != 0:
+		return v.limitedBy
 	}
 	return ByGrant
 }
@@ -52,7 +52,7 @@ func (v *verdict) withGrant(d Decision, id string, reason Reason) Decision {
 	switch {
 	case reason == ByGrant:
 		return Decision{Allowed: true, Reason: ByGrant, By: where}
-	case d.Reason == v.capped:
+	case d.Reason == v.limitedBy:
 		return d
 	}
 	return Decision{Reason: reason, Via: where}

@@ -61,12 +61,13 @@ func (v verifier) verify(public, mu, signature []byte) bool {
 	for i := range v.k { // compute and hash row i of w
 		t1 := unpack(public[seedBytes+i*t1Bytes:], t1Bits)
 		for j := range t1 {
-			t1[j] = mod(int64(t1[j]) << dropped) // t1·2^d
+			t1[j] = mod(int64(t1[j]) << dropped) // t1·2^d, where d is the number of low bits dropped from t
 		}
 		t1.ntt()
 		w := c.times(t1).minus() // −c·t1·2^d
 		for j := range z {
-			w = w.plus(rejNTT(public[:seedBytes], j, i).times(z[j])) // + A[i][j]·z[j]
+			aij := rejNTT(public[:seedBytes], j, i) // A[i][j], expanded from the seed; the column comes first
+			w = w.plus(aij.times(z[j]))
 		}
 		w.inverse()                             // leave the NTT domain
 		_, _ = h.Write(v.highBits(w, hints[i])) // the hints make up for the d low bits that t1 lacks

@@ -12,7 +12,8 @@ import (
 )
 
 // WritePage writes the results as a self-contained HTML page with no scripts or external resources. Each
-// result has one score per server. The headline compares the last server with the first, the baseline.
+// result is for one operation, and has one score per server. The page has a headline, which compares the last
+// server with the first (the baseline), a table of ratios, and a section for each operation.
 func WritePage(w io.Writer, results []Result) error {
 	p := report.Page{Title: "Benchmark", Status: report.Warn, Verdict: "No results"}
 	if len(results) == 0 {
@@ -24,7 +25,9 @@ func WritePage(w io.Writer, results []Result) error {
 	var throughputRatios []float64
 	var noisy []string
 	for _, r := range results {
-		throughputRatios = append(throughputRatios, r.Scores[len(r.Scores)-1].Speed.Median)
+		// Speed summarizes, over the rounds, the server's throughput divided by the baseline's.
+		subjectScore := r.Scores[len(r.Scores)-1]
+		throughputRatios = append(throughputRatios, subjectScore.Speed.Median)
 		if r.Noisy {
 			noisy = append(noisy, r.Operation)
 		}
@@ -33,7 +36,8 @@ func WritePage(w io.Writer, results []Result) error {
 	if len(throughputRatios) > 1 {
 		ratio += fmt.Sprintf(" to %.2f", slices.Max(throughputRatios))
 	}
-	p.Status, p.Verdict = "", ratio+" times the baseline's throughput"
+	p.Status = "" // neutral: a benchmark neither passes nor fails
+	p.Verdict = ratio + " times the baseline's throughput"
 	p.Summary = fmt.Sprintf("The server %q is compared with the baseline %q.", subject, reference)
 	if len(noisy) > 0 {
 		p.Status, p.Verdict = report.Warn, "Inconclusive: the machine was too noisy"

@@ -127,6 +127,7 @@ func Start(ctx context.Context, prepare func(dataDir string) (*cluster.Cluster, 
 // nodes and the gateway. ctx bounds only the start. On failure, it stops what it has started and removes
 // the temporary directory.
 func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, error), o Options) (*Cluster, error) {
+	// The cleanup functions do nothing until there is something to undo, so that Close is safe after any step.
 	nothing := func() error { return nil }
 	c := &Cluster{
 		options:         o,
@@ -139,29 +140,31 @@ func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, erro
 	c.close = sync.OnceValue(c.shutDown)
 	dataDir := o.Folder
 	if dataDir == "" {
-		m, err := newTempDir()
+		temp, err := newTempDir()
 		if err != nil {
 			return nil, err
 		}
-		dataDir, c.removeTemp = m.cluster(), m.remove
+		dataDir, c.removeTemp = temp.cluster(), temp.remove
 	}
 	var err error
 	if c.Cluster, err = prepare(dataDir); err != nil {
 		return nil, errors.Join(err, c.removeTemp())
 	}
-	if err := claim(c.Dir); err != nil {
+	if err := claim(c.Dir); err != nil { // fails if another process supervises the cluster
 		return nil, errors.Join(err, c.removeTemp())
 	}
-	c.Program.Keeper = c // run nodes as goroutines instead of processes
+	c.Program.Keeper = c // c starts and stops the nodes, as goroutines instead of processes
+	// Starting a Region when a request first needs it requires that the nodes' network can be in memory.
 	c.options.OnDemand = o.OnDemand && nodenet.Supports(c.File)
-	c.fixed = c.File.Fixed // the fixed clock and ID seed, if any
+	c.fixed = c.File.Fixed // for reproducible runs: a fixed clock and a seed for IDs, if any
 	c.seedRequestIDs(c.fixed)
 	c.log = o.Log(c.File)
+	// runCtx outlives ctx, and is canceled if a node or the gateway fails.
 	c.runCtx, c.fail = context.WithCancelCause(context.WithoutCancel(ctx))
 	if err := c.owner.Do(ctx, c.start); err != nil { // owner serializes all starts and stops of nodes
 		return nil, errors.Join(err, c.Close())
 	}
-	if o.Closed != nil { // only now, because a failed start must not call it
+	if o.Closed != nil { // add this callback to Close only now, because a failed start must not call it
 		c.close = sync.OnceValue(func() error {
 			defer o.Closed()
 			return c.shutDown()
@@ -180,11 +183,11 @@ func claim(dir layout.Dir) error {
 	return process.Supervisor(dir).Share()
 }
 
-// start starts the nodes, the gateway (door) and the maintenance tasks, waits until every Region is
-// ready, and seeds the cluster with Options.Fill. The gateway delays client requests until start
-// returns. After an error, the caller must close the cluster.
+// start starts the nodes, the gateway (door) and the maintenance tasks, waits until every Region is ready, and
+// creates the initial data with Options.Fill. The gateway delays client requests until start returns. After
+// an error, the caller must close the cluster.
 func (c *Cluster) start(ctx context.Context) error {
-	if c.options.Prepared != nil {
+	if c.options.Prepared != nil { // the caller's hook, which runs before any node starts
 		if err := c.options.Prepared(ctx, c.Cluster); err != nil {
 			return err
 		}
@@ -195,7 +198,7 @@ func (c *Cluster) start(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		c.unexpose = sync.OnceValue(stop)
+		c.unexpose = sync.OnceValue(stop) // closes the socket at shutdown
 	}
 	if err := c.startNodes(ctx, c.File.LocalNodes()); err != nil {
 		return err
@@ -206,21 +209,21 @@ func (c *Cluster) start(ctx context.Context) error {
 	door.Dir = c.Dir
 	door.Log = c.log
 	door.RequestID = c.requestID
-	door.Also = func(mux *http.ServeMux) {
+	door.Also = func(mux *http.ServeMux) { // extra routes: the nodes' metrics, and the caller's own
 		mux.HandleFunc("GET /_meridian/nodes/{region}/{number}/metrics", c.serveNodeMetrics)
 		if c.options.Door.Also != nil {
 			c.options.Door.Also(mux)
 		}
 	}
 	if c.options.OnDemand {
-		door.StartRegions = c.StartRegions
+		door.StartRegions = c.StartRegions // lets the gateway start a Region when a request first needs it
 	}
 	if err := c.startDoor(door); err != nil {
 		return err
 	}
 	c.startMaintenance()
 	defer c.releaseClients()
-	if err := c.unlessFailed(ctx, c.AwaitReady); err != nil {
+	if err := c.unlessFailed(ctx, c.AwaitReady); err != nil { // stops waiting if a node or the gateway fails
 		return err
 	}
 	return c.fill(ctx)
@@ -466,14 +469,16 @@ func (c *Cluster) startComponent(name string, role process.Role, run func(contex
 	go func() {
 		defer close(p.done)
 		err := run(ctx)
-		if ctx.Err() != nil {
+		if ctx.Err() != nil { // it was asked to stop
 			return
 		}
 		if err == nil {
 			err = errors.New("stopped by a shutdown request")
 		}
-		if c.options.Ended != nil && name != frontDoor {
-			err = c.removeComponent(name, p, func() error { return c.options.Ended(name, err) })
+		if isNode := name != frontDoor; isNode && c.options.Ended != nil {
+			// Unregister the node and report its exit. The cluster then fails only if Ended returns an error.
+			reportExit := func() error { return c.options.Ended(name, err) }
+			err = c.removeComponent(name, p, reportExit)
 		}
 		if err != nil {
 			c.fail(fmt.Errorf("%s: %w", name, err))

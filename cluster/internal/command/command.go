@@ -72,13 +72,14 @@ type Process struct {
 	copied chan struct{} // closed when no process has the output open
 }
 
-// Start starts a command. If output is not nil, it receives stdout and stderr as they are written.
+// Start starts a command. Its stdout and stderr share a pipe, whose last part the Process keeps. If output is not
+// nil, it also receives both as they are written.
 func Start(argv, env []string, output io.Writer) (*Process, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	defer w.Close()
+	defer w.Close() // the command has its own copy
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env = env
 	cmd.Stdout, cmd.Stderr = w, w
@@ -90,7 +91,8 @@ func Start(argv, env []string, output io.Writer) (*Process, error) {
 	}
 	go func() {
 		defer close(p.copied)
-		_, _ = io.Copy(io.MultiWriter(&p.tail, cmp.Or(output, io.Discard)), r) // at most until the read deadline
+		// This ends when no process has the pipe open, or at the read deadline that is set once the command has ended.
+		_, _ = io.Copy(io.MultiWriter(&p.tail, cmp.Or(output, io.Discard)), r)
 	}()
 	go func() {
 		defer close(p.exited)

@@ -276,17 +276,18 @@ func (s *Server) heal(r request, h Heal) (none, error) {
 		return none{}, r.cluster.Heal(r.Context(), a, b)
 	}
 	// Heal the network first, because a node is not ready until it can reach its leader.
-	err := r.cluster.Heal(r.Context(), "", "")
+	const anywhere = ""
+	err := r.cluster.Heal(r.Context(), anywhere, anywhere)
 	if h.All {
 		err = errors.Join(err, s.restoreSettings(r.Context(), r.cluster))
 	}
-	err = errors.Join(err, s.healNodes(r, h.All))
+	err = errors.Join(err, s.healNodes(r, h.All)) // ends the Region outages
 	switch {
-	case s.door == nil: // only the gateway has fault rules
+	case s.door == nil: // no gateway is running, and only the gateway has fault rules
 	case h.All:
-		s.door.Rules().Reset()
+		s.door.Rules().Reset() // back to the rules from startup
 	default:
-		s.door.Rules().Clear()
+		s.door.Rules().Clear() // removes even those
 	}
 	return none{}, err
 }

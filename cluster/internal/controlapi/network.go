@@ -23,7 +23,8 @@ type NetworkFault struct {
 	For         string     `json:"for,omitempty"`         // remove the fault after this duration; default never
 }
 
-// rule validates f and converts it to a rule that begins at now.
+// rule validates f, a network fault to inject between A and B, and converts it to a rule that begins at now. The
+// rule expires after f.For, if that is set.
 func (f NetworkFault) rule(now time.Time) (fault.Rule, error) {
 	rule := fault.Rule{Kind: f.Kind, A: f.A, B: f.B, OneWay: f.OneWay, P: f.Probability}
 	var lifetime time.Duration
@@ -39,7 +40,8 @@ func (f NetworkFault) rule(now time.Time) (fault.Rule, error) {
 		if field.text == "" {
 			continue
 		}
-		d, err := parseDuration(field.name, field.text, math.MaxInt64)
+		const noUpperLimit = math.MaxInt64
+		d, err := parseDuration(field.name, field.text, noUpperLimit)
 		if err != nil {
 			return rule, invalid("%s %.40q must be a positive duration, such as 250ms or 5s", field.name, field.text)
 		}

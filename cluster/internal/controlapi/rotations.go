@@ -32,14 +32,15 @@ func noteRotations(ctx context.Context, c *cluster.Cluster, only string) {
 		strings.Join(ids, ", "))
 }
 
-// rotatingKeys returns the IDs of the keys with an on-demand rotation in progress, in a converged
-// cluster. The result only feeds a warning, so errors are ignored.
+// rotatingKeys returns the IDs of the keys with an on-demand rotation in progress. No replication may be pending.
+// The result only feeds a warning, so errors are ignored.
 //
-// A rotation ends by a scheduled action, after a configured delay. Listing all keys is slow, so
-// rotatingKeys first checks each Region's next scheduled action. If none is due within the longest such
-// delay, no rotation is in progress. Otherwise one may be scheduled behind it, and the keys must be listed.
+// A rotation ends by a scheduled action, after a configured delay. Listing all keys is slow, so rotatingKeys
+// first looks at the one scheduled action that each Region reports, its earliest. If all of those are due later
+// than a rotation that began now would end, no rotation is in progress. Otherwise the keys must be listed,
+// because the end of a rotation may be scheduled after the reported action.
 func rotatingKeys(ctx context.Context, c *client.Client) map[string]bool {
-	settings, _ := c.ReplicationSettings() // without them, the clocks still show the next rotation
+	settings, _ := c.ReplicationSettings() // on error the delays are 0, and only a reported rotation counts
 	lag := settings.Lag
 	longestDelay := max(lag.Rotation.Longest(), lag.MRKRotation.Longest(), lag.ImportedMRKRotation.Longest())
 	latestEnd := c.RegionTime().Add(longestDelay) // of any rotation that has begun
@@ -54,8 +55,9 @@ func rotatingKeys(ctx context.Context, c *client.Client) map[string]bool {
 		if region.Next.What == rotationEnd {
 			rotating[region.Next.Key] = true
 		}
-		at, err := time.Parse(time.RFC3339, region.Next.Time)
-		if err == nil && longestDelay > 0 && !at.After(latestEnd) {
+		due, err := time.Parse(time.RFC3339, region.Next.Time)
+		rotationsTakeTime := longestDelay > 0
+		if err == nil && rotationsTakeTime && !due.After(latestEnd) {
 			actionDueSoon = true
 		}
 	}
@@ -65,7 +67,7 @@ func rotatingKeys(ctx context.Context, c *client.Client) map[string]bool {
 	const currentState = 0 // instead of a past time
 	all, _ := c.EveryKey(ctx, currentState)
 	for _, key := range all.States {
-		// Pending key material means a rotation, unless it was imported: that is pending beforehand too.
+		// Pending key material that KMS generated means a rotation. Imported material is pending before one begins.
 		if key.Shared != nil && key.Shared.Pending != "" && key.Shared.Origin == family.OriginAWS {
 			rotating[key.KeyID] = true
 		}

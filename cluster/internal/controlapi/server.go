@@ -59,9 +59,12 @@ type Server struct {
 	streams streamSet
 }
 
-// NewDoor returns a gateway that also serves the control API of the cluster in config.Dir. The
-// current lag profile and request quotas become the values that DELETE restores. owner is nil
-// unless the caller also starts and stops nodes. reset may be nil.
+// NewDoor returns a gateway that also serves the control API of the cluster in config.Dir, and the server of
+// that API. It notes the current replication delays (lag profile), request quotas and eventual consistency
+// window, which the API's DELETE routes restore.
+//
+// owner serializes the starts and stops of nodes. Pass nil unless the caller also starts and stops them. reset
+// returns the cluster to its initial state, and may be nil.
 func NewDoor(
 	config frontdoor.Config, program process.Program, owner *lifecycle.Owner, reset ResetFunc,
 ) (*frontdoor.Door, *Server, error) {
@@ -69,7 +72,7 @@ func NewDoor(
 		owner = lifecycle.New()
 	}
 	s := &Server{dir: config.Dir, program: program, reset: reset, onDemand: config.StartRegions, owner: owner}
-	c, err := s.open(discard)
+	c, err := s.open(discard) // loads the cluster, and ignores informational messages
 	if err != nil {
 		return nil, nil, err
 	}
@@ -83,9 +86,11 @@ func NewDoor(
 		return nil, nil, err
 	}
 	if config.Console != nil {
-		config.Console = s.withClient(config.Console)
+		config.Console = s.withClient(config.Console) // lets the web console call the API in process
 	}
-	api, callerRoutes := s.handler(admit), config.Also
+	// Add the API to the gateway's extra routes (Also), and keep the caller's.
+	api := s.handler(admit) // admit is the access check for requests from the network
+	callerRoutes := config.Also
 	config.Also = func(mux *http.ServeMux) {
 		mux.Handle(Prefix+"/", api)
 		mux.HandleFunc("POST "+ResetPath, s.serveReset)
@@ -94,7 +99,8 @@ func NewDoor(
 		}
 	}
 	s.door = frontdoor.New(config)
-	// Seeding suspends the lag profile. If the seeding process is killed, the gateway must resume it.
+	// A process that creates the initial keys closes the gateway's gate and suspends the lag profile. If it is
+	// killed meanwhile, the gate calls Repair.
 	s.door.Gate().Repair = func() { s.resumeLag(config.Log) }
 	s.startConsistency = s.door.EventualConsistency().Get()
 	return s.door, s, nil
@@ -235,7 +241,8 @@ func (s *Server) routeHandler(rt route, allow accessRule) http.HandlerFunc {
 	}
 }
 
-// serve checks access, the route's preconditions and the query, and then calls the route.
+// serve loads the cluster, checks the request's access with allow, then the route's preconditions and the query
+// parameters, and calls the route's handler. note receives informational messages for the client.
 func (s *Server) serve(rt route, r *http.Request, allow accessRule, note func(string, ...any)) (any, error) {
 	c, err := s.open(note)
 	if err != nil {
@@ -244,11 +251,12 @@ func (s *Server) serve(rt route, r *http.Request, allow accessRule, note func(st
 	if err := allow(c, r); err != nil {
 		return nil, err
 	}
-	if rt.needsGateway && s.door == nil {
+	if rt.needsGateway && s.door == nil { // door is the gateway
 		return nil, errorf(http.StatusServiceUnavailable,
 			"the cluster's gateway is not running: start it with `meridian up --detach`")
 	}
 	if rt.waitsForSeeding && s.door != nil {
+		// Wait while the cluster is reset or its initial keys are created. That can change it, so c is reloaded.
 		c, err = s.awaitSeeding(r.Context(), c)
 		if err != nil {
 			return nil, err

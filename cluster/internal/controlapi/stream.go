@@ -21,9 +21,12 @@ type StreamLine struct {
 // stream is the result of a route that responds with JSON Lines.
 type stream func(send func(StreamLine) error) error
 
-// writeTo runs the stream. An error before the first line becomes an ordinary error response.
+// writeTo calls s, a function that produces lines, and sends each line to the client at once as JSON. A final line
+// marks the end and carries s's error, if any, so that the client can tell it from a broken connection. An error
+// before the first line becomes an ordinary error response instead.
 func (s stream) writeTo(w http.ResponseWriter) {
 	controller := http.NewResponseController(w)
+	// A stream can outlast the server's write timeout.
 	_ = controller.SetWriteDeadline(time.Time{}) // fails only if there is no deadline to remove
 	out := json.NewEncoder(w)
 	out.SetEscapeHTML(false) // keep audit records as they are stored

@@ -46,9 +46,9 @@ func New(log *faultlog.Log, rec *history.Recorder) *Writer {
 	return &Writer{log: log, rec: rec, marked: map[uint64]progress{}}
 }
 
-// Write adds a mark (an annotation for the checkers) to the recording for each fault that has begun or
-// ended since the last call. If part of the fault log is missing, it marks a gap, in which anything may
-// have happened.
+// Write copies news from the cluster's log of injected faults to a recording of requests, which consistency
+// checkers read. It adds a mark (an annotation) for each fault that has begun or ended since the last call. If
+// part of the fault log is missing, it marks a gap, in which anything may have happened.
 func (w *Writer) Write() {
 	lastCheck := w.checked // times are relative to the start of the recording
 	w.checked = w.rec.Now()
@@ -57,13 +57,15 @@ func (w *Writer) Write() {
 		w.markGap(fmt.Sprintf("the history of faults cannot be read: %v", err), lastCheck, w.rec.Now())
 		return
 	}
-	if !h.CompleteAfter.IsZero() && w.rec.Time(h.CompleteAfter) > lastCheck { // unread entries may be lost
+	// The log may lack entries that ended up to CompleteAfter. That matters if it is later than the last read.
+	if !h.CompleteAfter.IsZero() && w.rec.Time(h.CompleteAfter) > lastCheck {
 		w.markGap("the history of faults is incomplete", lastCheck, w.rec.Time(h.CompleteAfter))
 	}
 	for i := range h.Entries {
 		e := &h.Entries[i]
 		endedBeforeRecording := !e.Active() && w.rec.Time(e.End) < 0
-		if endedBeforeRecording && !outlasts(e.Kind) { // a restore or takeover has lasting effects
+		hasLastingEffects := outlasts(e.Kind) // such as a restore from backup or the forced promotion of a replica
+		if endedBeforeRecording && !hasLastingEffects {
 			continue
 		}
 		if w.marked[e.Seq] == unmarked {
@@ -71,7 +73,8 @@ func (w *Writer) Write() {
 			w.marked[e.Seq] = beginMarked
 		}
 		if w.marked[e.Seq] == beginMarked && !e.Active() {
-			at := max(0, w.rec.Time(e.End)+slack) // the recording's clock may run slightly ahead
+			// Mark the end a little late, because the recording's clock may run slightly ahead of the fault log's.
+			at := max(0, w.rec.Time(e.End)+slack)
 			w.rec.AddMark(history.Mark{Text: "ended: " + e.Text, At: at, Ends: e.Seq, Failed: e.Error != ""})
 			w.marked[e.Seq] = endMarked
 		}

@@ -137,6 +137,17 @@ type slot struct {
 	ends [3]int // where the first three end in text
 }
 
+// setText copies the entry's variable-length fields into the slot's buffer, and notes where each ends.
+func (s *slot) setText(account string, key []byte, errorCode, invocationID string) {
+	s.text = appendBounded(s.text[:0], account)
+	s.ends[0] = len(s.text)
+	s.text = appendBounded(s.text, key)
+	s.ends[1] = len(s.text)
+	s.text = appendBounded(s.text, errorCode)
+	s.ends[2] = len(s.text)
+	s.text = appendBounded(s.text, invocationID)
+}
+
 func (s *slot) account() []byte { return s.text[:s.ends[0]] }
 
 func (s *slot) kind() kind { return kind{s.call.Operation, s.call.Region} }
@@ -155,7 +166,7 @@ func (s *slot) entry() Call {
 	return c
 }
 
-// Append logs an attempt that arrived at start and has just completed.
+// Append logs one attempt of a KMS request, which arrived at start and has just completed.
 //
 // The logged key is the first of these that exists: the request's KeyId or AliasName, the response's
 // KeyId, and the key that a CreateKey returned or that a rejected ciphertext belongs to.
@@ -189,20 +200,15 @@ func (l *Log) Append(req *Request, resp Response, start time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	entry, full := l.latest.next(LogSize)
-	if full { // the ring buffer reuses its oldest slot, whose call moves to a ring for its account
+	if full {
+		// The ring buffer reuses its oldest slot. Move that call to a smaller ring for its account, so that a busy
+		// account does not evict the calls of the others.
 		l.retire(entry)
 	}
 	l.last++
 	call.Seq = l.last
 	entry.call = call
-	// The variable-length fields share one reused buffer, and entry.ends marks their boundaries.
-	entry.text = appendBounded(entry.text[:0], req.Account)
-	entry.ends[0] = len(entry.text)
-	entry.text = appendBounded(entry.text, key)
-	entry.ends[1] = len(entry.text)
-	entry.text = appendBounded(entry.text, code)
-	entry.ends[2] = len(entry.text)
-	entry.text = appendBounded(entry.text, req.InvocationID)
+	entry.setText(req.Account, key, code, req.InvocationID)
 }
 
 // impliedKey returns the ID of the key that a request without a KeyId created or failed to use, or "".

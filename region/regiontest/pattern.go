@@ -74,11 +74,11 @@ var identifierRE = regexp.MustCompile(
 	`0{12}|mrk-[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{64}|crowd/\d{9}`,
 )
 
-// capture saves a log entry as a template for cloning keys, unless the set of templates is already
-// complete. A template marks the identifiers in the request's events and response, which each clone
-// replaces.
+// capture saves the log entry of an API request as a template. Tests fill a large Region quickly by creating a few
+// keys for real, and then appending copies of their log entries. A template marks the identifiers in the
+// request's events and response, which each copy replaces.
 func (p *pattern) capture(t testing.TB, entry []byte) {
-	if p.keys > 0 { // set when recording ends
+	if complete := p.keys > 0; complete { // the number of keys is set only once all templates are captured
 		return
 	}
 	raw, _, err := codec.SplitEntry(bytes.Clone(entry))
@@ -90,12 +90,12 @@ func (p *pattern) capture(t testing.TB, entry []byte) {
 		t.Fatal(err)
 	}
 	command := record.Commands[0]
-	if len(command.Dedup) == 0 { // an internal command, not an API request
+	if len(command.Dedup) == 0 { // without an idempotency key, it is an internal command and not an API request
 		return
 	}
 	captured := call{command: command, events: record.Events}
-	// newTemplate finds textual identifiers itself, but not the key material's ID or the number of its
-	// wrapping key (leaf).
+	// newTemplate finds textual identifiers itself. If the request created key material, it must be given two binary
+	// ones: the material's ID, and the number (Leaf) of the key that encrypts it.
 	var binaryIDs [][]byte
 	for _, encoded := range record.Events {
 		e, err := codec.Decode(encoded)
@@ -103,7 +103,7 @@ func (p *pattern) capture(t testing.TB, entry []byte) {
 			t.Fatal(err)
 		}
 		if wrapped, ok := e.(keyengine.MaterialsWrapped); ok {
-			captured.wrapped = &wrapped
+			captured.wrapped = &wrapped // each copy needs key material of its own
 			binaryIDs = append(binaryIDs, wrapped.Materials[0].ID[:], leafBytes(wrapped.Materials[0].Leaf))
 		}
 	}

@@ -63,7 +63,7 @@ func New(store keymanager.Settings, o Options) *Client {
 	if o.Dial == nil {
 		o.Dial = new(net.Dialer).DialContext
 	}
-	if o.Within == nil {
+	if o.Within == nil { // it sets the deadline of each request
 		o.Within = func(ctx context.Context) (context.Context, context.CancelFunc) {
 			return context.WithTimeout(ctx, Timeout)
 		}
@@ -77,7 +77,7 @@ func New(store keymanager.Settings, o Options) *Client {
 			Region:      store.Region,
 			Service:     Service,
 		},
-		probes: make(chan struct{}, maxProbes),
+		probes: make(chan struct{}, maxProbes), // limits concurrent requests while the proxy is timing out
 	}
 	c.transport = &http.Transport{ // HTTP/1.1, so that a stalled request blocks only its own connection
 		DialTLSContext:         c.dial,
@@ -260,9 +260,10 @@ func (c *Client) exchange(ctx context.Context, path string, request, response an
 	return nil
 }
 
-// dial connects and completes the TLS handshake. It sets its own deadline because net/http
-// continues a dial after the request is canceled.
+// dial connects to the external key store's proxy and completes the TLS handshake. A route, a local file for the
+// proxy's host name, can override the address and the trusted CAs, so that the proxy can run on this machine.
 func (c *Client) dial(ctx context.Context, network, _ string) (net.Conn, error) {
+	// Apply the request timeout again, because net/http continues a dial after the request is canceled.
 	ctx, cancel := c.options.Within(ctx)
 	defer cancel()
 	host := strings.TrimPrefix(c.store.Endpoint, "https://")
@@ -296,7 +297,7 @@ func (c *Client) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 		MinVersion: tls.VersionTLS12,
 		NextProtos: []string{"http/1.1"},
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			return cmp.Or(c.options.Certificate, new(tls.Certificate)), nil
+			return cmp.Or(c.options.Certificate, new(tls.Certificate)), nil // an empty one sends none
 		},
 	})
 	if err := conn.HandshakeContext(ctx); err != nil {

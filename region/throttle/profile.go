@@ -124,7 +124,7 @@ func Parse(text []byte, region string) (Profile, error) {
 	base := ""
 	rates := Profile{}
 	awsQuotas := AWS(region)
-	maxEntries := len(awsQuotas)
+	maxEntries := len(awsQuotas) + 1 // and SM2
 	r.Fields(root, "the file", strictyaml.Members{
 		"base": r.Text(&base),
 		"rates": r.Pairs("rates", maxEntries, func(n *yaml.Node, name, value string) {

@@ -360,7 +360,8 @@ func (s *Status) identities() (lines []string) {
 	nodesByDigest := map[string][]string{} // the digest is empty for a node without an identity file
 	for _, r := range s.Regions {
 		for _, n := range r.Nodes {
-			if n.State == Running && n.Role != "" { // without a role, the node has not reported its status
+			hasReported := n.Role != "" && n.Role != Sealed // a sealed node has not loaded the file yet
+			if n.State == Running && hasReported {
 				nodesByDigest[n.Identity] = append(nodesByDigest[n.Identity], n.Name)
 			}
 			if n.IdentityError != "" {

@@ -22,3 +22,15 @@ func TestStatusShowsLifeAfterRecovery(t *testing.T) {
 		}
 	}
 }
+
+// TestSealedNodeHasNoIdentityFileYet checks that a sealed node, which has not loaded the identity file,
+// does not seem to disagree with the other nodes about it.
+func TestSealedNodeHasNoIdentityFileYet(t *testing.T) {
+	s := Status{Regions: []RegionStatus{{Region: "us-east-1", Nodes: []NodeStatus{
+		{Name: "us-east-1/1", State: Running, Role: "leader", Identity: "0123456789abcdef"},
+		{Name: "us-east-1/2", State: Running, Role: Sealed, Sealed: "no passphrase"},
+	}}}}
+	if got := strings.Join(s.identities(), "\n"); got != "file 0123456789ab" {
+		t.Errorf("got %q, want only the file", got)
+	}
+}

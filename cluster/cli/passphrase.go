@@ -15,13 +15,26 @@ import (
 // ensurePassphrase prompts for the root key passphrase if the cluster in dir, or the requested
 // --root-key provider, needs one.
 func (a *app) ensurePassphrase(dir, requested string) error {
-	file, err := layout.ReadCluster(layout.Dir(dir))
-	if err == nil && file.RootKey == "passphrase" {
-		if err := a.promptPassphrase(file.RootKey, existingPassphrase); err != nil || requested == "" {
+	stored, exists := storedRootKey(dir)
+	if stored == "passphrase" {
+		if err := a.promptPassphrase(stored, existingPassphrase); err != nil || requested == "" {
 			return err
 		}
 	}
-	return a.promptPassphrase(requested, err != nil)
+	return a.promptPassphrase(requested, !exists)
+}
+
+// storedRootKey returns the root key provider of the cluster in dir, and whether there is such a cluster.
+// An empty dir stands for a server in memory, not for the working directory.
+func storedRootKey(dir string) (provider string, exists bool) {
+	if dir == "" {
+		return "", false
+	}
+	file, err := layout.ReadCluster(layout.Dir(dir))
+	if err != nil {
+		return "", false
+	}
+	return file.RootKey, true
 }
 
 // existingPassphrase is the isNew argument of promptPassphrase for a passphrase that was chosen earlier,

@@ -56,11 +56,13 @@ func TestAttemptsAreBoundedAndReportBatches(t *testing.T) {
 		}
 
 		fx.network.SetLoss(1)
-		fx.replicate(east, fx.create(east), west)
-		for len(sender.Attempts()) < 1000 {
-			time.Sleep(time.Hour)
+		for range 50 { // many keys fill the list in less virtual time than one
+			fx.replicate(east, fx.create(east), west)
 		}
-		time.Sleep(time.Hour)
+		for len(sender.Attempts()) < 1000 {
+			time.Sleep(time.Minute)
+		}
+		time.Sleep(10 * time.Minute)
 		attempts := sender.Attempts()
 		if sorted := slices.IsSortedFunc(attempts, func(a, b replication.Attempt) int { return int(a.SentMillis - b.SentMillis) }); !sorted || len(attempts) != 1000 {
 			t.Errorf("got %d attempts (sorted: %t), want the latest 1000 in order", len(attempts), sorted)

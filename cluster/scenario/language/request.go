@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -43,7 +44,10 @@ func operations() (names []string) {
 }
 
 // ErrorCodes returns all KMS API error codes, sorted.
-func ErrorCodes() []string {
+func ErrorCodes() []string { return slices.Clone(errorCodes()) }
+
+// errorCodes builds the list once, because the parsers look up every expected error in it.
+var errorCodes = sync.OnceValue(func() []string {
 	codes := []string{
 		kmsapi.ValidationException,
 		kmsapi.ThrottlingException,
@@ -57,7 +61,7 @@ func ErrorCodes() []string {
 	}
 	slices.Sort(codes)
 	return slices.Compact(codes)
-}
+})
 
 // fieldsOf returns the exported field names of a request struct.
 func fieldsOf(t reflect.Type) (names []string) {

@@ -71,9 +71,12 @@ func (t *Narrator) Event(e *timeline.Entry) string {
 		return fmt.Sprintf("%s raised an alarm about {key}: %s", local, data.Reason)
 	case "MemberFenced": // an operator declared the peer Region lost
 		return fmt.Sprintf("%s fenced the replica of {key} in %s (Meridian only)", local, peer)
-	case "CustomStoreCreated", "CustomStoreUpdated", "CustomStoreDeleted", "StoreConnectionChanged":
-		change := strings.ToLower(strings.TrimPrefix(e.Type, "CustomStore") + " " + data.Connection.State)
-		return strings.TrimSpace(fmt.Sprintf("%s changed the custom key store %s: %s", local, data.Ref.ID, change))
+	case "CustomStoreCreated", "CustomStoreUpdated", "CustomStoreDeleted":
+		change := strings.ToLower(strings.TrimPrefix(e.Type, "CustomStore"))
+		return fmt.Sprintf("%s changed the custom key store %s: %s", local, data.Ref.ID, change)
+	case "StoreConnectionChanged":
+		state := strings.ToLower(data.Connection.State)
+		return fmt.Sprintf("%s changed the custom key store %s: %s", local, data.Ref.ID, state)
 	}
 	// Other events have a fixed sentence, or none.
 	return strings.ReplaceAll(sentences[e.Type], "{here}", local)

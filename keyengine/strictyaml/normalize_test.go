@@ -58,6 +58,8 @@ func TestDecodeRepairsPastedFiles(t *testing.T) {
 		{"---\na:_&n_x\nb:_*n\n", "{a: x, b: x}"},
 		{"{\n__\"a\":_[\n____1,\n____2\n__]\n}", "a: [1, 2]"},
 		{"a: x\n  'y\nb:_\"\\ud83d\\ude80 \\ud83d\\ude80\"\n", `{a: "x 'y", b: 🚀 🚀}`},
+		{"a:b_c: d\n-e_f: g\n", `{"a:b_c": d, "-e_f": g}`}, // without a blank after them, : and - are text
+		{"a: [b:'c_d,_e]\nf:_g\n", `{a: ["b:'c_d", e], f: g}`},
 		{"a: \"x\n  _y\"\nb: x\n  _y\n", `{a: "x _y", b: "x _y"}`},
 	} {
 		var want any

@@ -188,14 +188,15 @@ func (c *conditionContext) requestValues(key string) (values []string, ok bool) 
 		if c.op != "GetKeyPolicy" && c.op != "PutKeyPolicy" {
 			return nil, true
 		}
-		given, _ := kmsapi.Text(in, "PolicyName") // the lockout check of CreateKey has none
+		// CreateKey evaluates PutKeyPolicy too, for its lockout check, and its input has no PolicyName.
+		given, _ := kmsapi.Text(in, "PolicyName")
 		return one(cmp.Or(given, policyName)), true
 	case "kms:trailingdayswithoutkeyusage":
 		return c.daysUnused(), true
 	}
 	if m, found := parameterConditions[key]; found { // the condition key mirrors one request field
-		given, has := kmsapi.Text(in, m.field)
-		if !has {
+		given, operationHasField := kmsapi.Text(in, m.field) // given is empty if the request omits the field
+		if !operationHasField {
 			return nil, true
 		}
 		return one(cmp.Or(given, m.defaultValue)), true

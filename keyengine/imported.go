@@ -51,8 +51,8 @@ func (c ImportKeyMaterial) decide(d *draft) (any, error) {
 	settings.ID = c.Material.ID
 	t.other = c.Material.ID.String() // lets a rejection's error message name the material
 
-	// A multi-Region primary replicates the material's description, if the replicas' Regions support that
-	// too. Otherwise the description stays in this Region.
+	// A multi-Region primary replicates the material's description, if every Region of the cluster
+	// supports that. Otherwise the description stays in this Region.
 	isMultiRegionPrimary := t.local.Shared.Multi && isPrimary(d.place, t.local)
 	shareDescription := isMultiRegionPrimary && d.recordLevel(&t.local.Shared) >= Level16
 	switch { // a reimport without a description keeps the old one

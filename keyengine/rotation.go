@@ -109,7 +109,7 @@ func (c RotateKeyOnDemand) decide(d *draft) (any, error) {
 		rotate.Type = family.Automatic
 	}
 	// c.Duration is the minimum time for which the rotation stays in progress. During a rolling upgrade, it
-	// is left out until all nodes that store this key have reached the feature level that supports it.
+	// is left out until this Region, or for a multi-Region key every Region of the cluster, supports it.
 	if d.recordLevel(r) >= Level16 {
 		rotate.Duration = c.Duration
 	}

@@ -293,10 +293,10 @@ func (b *batch) decide(pr *proposal) (o outcome) {
 		}
 	}
 	pr.facts.Now = b.record.At
-	// Each new key material is wrapped by its own key, a numbered leaf of the key tree. Each Raft term
-	// has its own range of leaves, so that a deposed leader's uncommitted material never shares a
-	// wrapping key with live material. Releases before feature level (format version) 12 do not support
-	// the ranges.
+	// Each new key material is wrapped by its own key. These keys, called leaves, are numbered, and the engine
+	// assigns the next unused one that is at least facts.Leaf. Each Raft term thus has its own range of leaves,
+	// so that a deposed leader's uncommitted material never shares a wrapping key with live material.
+	// Releases before feature level (format version) 12 do not support the ranges.
 	if b.view.Level() >= keyengine.Level12 {
 		pr.facts.Leaf = b.p.firstLeaf()
 	}
@@ -332,6 +332,8 @@ func (b *batch) include(pr *proposal, d keyengine.Decision) outcome {
 	if err != nil {
 		return outcome{err: err}
 	}
+	// The key engine never sees key material: d.Materials only names those of pr.secrets that the command
+	// accepted. They are stored beside the log record, so that they can be erased without changing the log.
 	secrets, err := b.wrap(pr.secrets, d.Materials)
 	if err != nil {
 		return outcome{err: err}

@@ -50,7 +50,7 @@ func (w *writer) rotateKeyOnDemand(
 		w.awaitStatus(ctx, call, command)
 	}
 	out, err := propose[kmsapi.RotateKeyOnDemandResponse](ctx, w, p, call, command, secrets...)
-	// Wait only if no delays are configured, and replication keeps running while this request waits.
+	// Wait only if there are no cross-Region delays, and replication keeps running while this request waits.
 	if err == nil && lag.Instant() && w.canAwaitReplicas() {
 		w.awaitRotation(ctx, ref)
 	}

@@ -56,7 +56,7 @@ func (r *Region) serveStale(
 	if !r.mayBeStale(op, call, in) { // for example, it would contact an HSM, or it retries a committed write
 		return nil, nil, false
 	}
-	// mustSee covers only the GrantTokens field. RetireGrant's GrantToken names a log position too.
+	// mustSee covers the session token and GrantTokens. RetireGrant's GrantToken names a log position too.
 	mustSee = max(mustSee, r.retireGrantSeq(in))
 	// withPast provides the private view. If it cannot, it skips the function, and done stays false.
 	r.withPast(ctx, func(p *pastState) {

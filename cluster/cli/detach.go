@@ -32,7 +32,7 @@ func (a *app) detachServe(cmd *cobra.Command, o *serveFlags) error {
 	if err != nil {
 		return err
 	}
-	dir := "" // without --data, the server is in memory and has no existing cluster to unlock
+	dir := ""
 	if cmd.Flags().Changed("data") {
 		dir = a.data
 	}

@@ -34,7 +34,8 @@ as AWS_ENDPOINT_URL_KMS names it. An in-memory server's keys are then gone. --pu
 //
 // `meridian serve` usually runs from a temporary directory instead. So if --data is not given and the
 // default directory holds no cluster, runDown looks for a local server. It stops that server only if the
-// user selected it with an endpoint variable or started it from the current directory.
+// user selected it with an endpoint variable or started it from the current directory, or if this
+// command runs in Meridian's container image.
 func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	foundDir, selectedByUser := a.findDataDir() // the directory of such a server, or else a.data
 	stopDir := a.data

@@ -85,7 +85,7 @@ func keyARNs(ctx context.Context, c *client.Client, text string, regions []strin
 	if err != nil {
 		return nil, err
 	}
-	if key.Region != "" { // text is an alias that exists in only this Region, so leave out the key's other Regions
+	if key.Region != "" { // text is an alias that was found in only this Region, so leave out the others
 		regions = []string{key.Region}
 	}
 	now := control.Point{}

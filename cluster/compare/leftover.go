@@ -95,7 +95,7 @@ func (r *runner) record(region, operation string, input map[string]any, output a
 			inv.add(keyResource, region, id)
 			return
 		}
-		// The key may exist, but its ID is outcomeInDoubt. Cleanup searches for it by its description.
+		// The key may exist, but its ID is unknown. Cleanup searches for it by its description.
 		if inv.lostKeys == nil {
 			inv.lostKeys = map[string]int{}
 		}

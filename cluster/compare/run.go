@@ -541,8 +541,9 @@ func (r *runner) requestText(st step) string {
 }
 
 // evaluate checks a response against the step's assertions, which describe AWS's response. The verdict is AsAWS
-// for a match, OtherWords if only an error message differs, and Otherwise for any other mismatch. In the result,
-// AWS describes the expected response and Here the actual one.
+// for a match, NotThere for an unimplemented operation, NotAsked for an unexpected denial of access, OtherWords
+// if only an error message differs, and Otherwise for any other mismatch. In the result, AWS describes the
+// expected response and Here the actual one.
 func (r *runner) evaluate(st step, resp endpoint.Response) Result {
 	wantError := st.expectsError()
 	switch {

@@ -282,7 +282,7 @@ func (d *Door) dial(ctx context.Context, n layout.Node, multiplexed bool) (net.C
 
 // Handler returns the HTTP handler for a Region's port. An empty region selects the shared port,
 // which routes to all Regions. Besides the AWS APIs, every port serves health checks, an overview of the
-// cluster, the web console, the CA certificate and metrics.
+// cluster and metrics, and the web console and CA certificate if there are any.
 func (d *Door) Handler(region string) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /_meridian/health", func(w http.ResponseWriter, _ *http.Request) {

@@ -127,7 +127,7 @@ func Start(ctx context.Context, prepare func(dataDir string) (*cluster.Cluster, 
 // nodes and the gateway. ctx bounds only the start. On failure, it stops what it has started and removes
 // the temporary directory.
 func startOnce(ctx context.Context, prepare func(string) (*cluster.Cluster, error), o Options) (*Cluster, error) {
-	// The cleanup functions do nothing until there is something to undo, so that Close is safe after any step.
+	// The cleanup functions do nothing until there is something to undo.
 	nothing := func() error { return nil }
 	c := &Cluster{
 		options:         o,

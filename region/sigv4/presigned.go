@@ -92,7 +92,8 @@ func (a *authorization) readPresigned(r *http.Request, q query) *kmsapi.Error {
 	if apiErr := a.readCredential(q["X-Amz-Credential"]); apiErr != nil {
 		return apiErr
 	}
-	if apiErr := a.readSignedHeaders(q["X-Amz-SignedHeaders"], r, "X-Amz-Date"); apiErr != nil {
+	const dateHeader = "X-Amz-Date" // as opposed to Date, which a presigned request may send unsigned
+	if apiErr := a.readSignedHeaders(q["X-Amz-SignedHeaders"], r, dateHeader); apiErr != nil {
 		return apiErr
 	}
 	if expires, ok := q["X-Amz-Expires"]; ok {

@@ -46,8 +46,8 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 			old.path, old.Seq, next.Region)
 	}
 	// Turn the rings that lie loose in d, such as the one at its top level, into regular copies, so that
-	// replacing the top level below loses nothing.
-	topLevelWriter, err := d.adoptLooseCopies(ctx)
+	// replacing the top level below loses nothing. topLevelOrigin says which cluster saved the ring there.
+	topLevelOrigin, err := d.adoptLooseCopies(ctx)
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 	}
 	// Hard-link the new copy into d's top level, unless the ring there is another cluster's.
 	written, _ := d.find(dirName)
-	return unlessNotOwner(d.publish(ctx, written, topLevelWriter))
+	return unlessNotOwner(d.publish(ctx, written, topLevelOrigin))
 }
 
 // withRetention returns next, the manifest of a new key ring copy, with the fields that decide when the copy

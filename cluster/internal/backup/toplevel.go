@@ -110,6 +110,7 @@ func (d *ringDir) adopt(ctx context.Context, c ringCopy) error {
 	if err != nil {
 		return err
 	}
+	// rootKeyLock encrypts the root key, with a passphrase for example. The copy is protected in the same way.
 	ring, rootKeyLock, err := openRing(ctx, c.path)
 	if err != nil { // the ring may open with another passphrase or release
 		maps.Copy(settings, ringFiles)

@@ -40,7 +40,8 @@ func noteRotations(ctx context.Context, c *cluster.Cluster, only string) {
 // than a rotation that began now would end, no rotation is in progress. Otherwise the keys must be listed,
 // because the end of a rotation may be scheduled after the reported action.
 func rotatingKeys(ctx context.Context, c *client.Client) map[string]bool {
-	settings, _ := c.ReplicationSettings() // on error the delays are 0, and only a reported rotation counts
+	// On error the delays are 0, so keys are listed only if a rotation is reported.
+	settings, _ := c.ReplicationSettings()
 	lag := settings.Lag
 	longestDelay := max(lag.Rotation.Longest(), lag.MRKRotation.Longest(), lag.ImportedMRKRotation.Longest())
 	latestEnd := c.RegionTime().Add(longestDelay) // of any rotation that has begun

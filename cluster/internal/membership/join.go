@@ -132,7 +132,8 @@ func rejoin(
 			var noCrashHook func(string) error
 			return got.Node, datadir.Create(d, install, noCrashHook)
 		}
-		// From here on the machine keeps its node, so only the caller's cancellation is an error.
+		// Retry while the coordinator is busy. After any other result, or the timeout, the machine keeps its
+		// node, and only the caller's cancellation is an error.
 		if busy := errors.As(err, new(busyError)); !busy {
 			return name, ctx.Err()
 		}

@@ -228,7 +228,7 @@ func (m *Manager) HandleJoin(ctx context.Context, req JoinRequest) (resp JoinRes
 		return resp, err
 	}
 	defer unlock()
-	region, _ = m.File.Region(req.Region) // locking has reloaded m.File; Regions are never removed
+	region, _ = m.File.Region(req.Region) // locking has reloaded m.File
 	n, err := m.assignNode(ctx, region, req)
 	if err != nil {
 		return resp, err
@@ -248,7 +248,7 @@ func (m *Manager) regionAfterRecovery(region *layout.Region) (*layout.Region, er
 		return nil, err
 	}
 	unlock()
-	reloaded, _ := m.File.Region(region.Name) // Regions are never removed
+	reloaded, _ := m.File.Region(region.Name)
 	return reloaded, nil
 }
 

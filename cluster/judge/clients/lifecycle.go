@@ -127,7 +127,7 @@ const (
 )
 
 // apply returns the set of key states in which a write with effect e can leave key m, if the key is in the
-// single state s. It returns 0 if e changes nothing in that state. The set has several states if the outcome
+// single state s. It returns 0 if e does not apply in that state. The set has several states if the outcome
 // depends on something that the history does not show; onlyIf adds a state if its condition holds.
 func (m *member) apply(e effect, s states) states {
 	f := m.family

@@ -17,6 +17,7 @@ func (c *Checker) LivenessViolations() []Finding {
 			primaries = append(primaries, m)
 		}
 	}
+	// A Region that an operator declared lost can return, and must then converge.
 	const includeLostRegions = true
 	if !c.someLive(includeLostRegions) { // the key exists nowhere
 		return nil
@@ -42,7 +43,8 @@ func (c *Checker) LivenessViolations() []Finding {
 		}
 	}
 	// A rotation is in progress if a client has requested one, or if generated key material awaits activation.
-	// Imported (External) material can stay pending for as long as the client likes.
+	// Imported (External) material can stay pending for as long as the client likes. A rotation can also have a
+	// configured minimum duration, and waiting for that to pass is not a lack of progress.
 	rotationRequested := primary.Shared.RotateAt != 0
 	generatedMaterialPending := !primary.Shared.Pending.IsZero() && !primary.Shared.External()
 	_, waitsOnlyForClock := family.RotationEnd(primaries[0].region, primary)

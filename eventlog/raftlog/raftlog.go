@@ -34,7 +34,7 @@ const (
 
 // Log implements eventlog.Log on hashicorp/raft. It is safe for concurrent use.
 type Log struct {
-	rpcs chan raft.RPC // incoming RPCs, consumed by Raft
+	rpcs chan raft.RPC // incoming RPCs, consumed by Raft; must be unbuffered
 
 	cfg          Config
 	raft         *raft.Raft
@@ -152,7 +152,7 @@ func (l *Log) start(cfg *Config) error {
 	}
 	l.raft = r
 	close(l.started)
-	go transport.forward(l.stores, l.stopped)
+	go transport.forward(r, l.stores, l.stopped)
 	// Count observations for the metrics, but wake watchLeadership only for a new leader or role.
 	const blocking = false // Raft drops the observation if a wake-up is already pending
 	l.observer = raft.NewObserver(l.stateChanged, blocking, func(o *raft.Observation) bool {

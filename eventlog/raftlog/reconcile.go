@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"errors"
+	"io"
 
 	"github.com/hashicorp/raft"
 )
@@ -37,8 +38,8 @@ func (s *stores) reconcileLog() error {
 	return s.log.DeleteRange(first, min(last, newest.Index))
 }
 
-// trimTransport removes entries already covered by the local snapshot from incoming AppendEntries
-// RPCs.
+// trimTransport keeps from Raft the incoming entries that the local snapshot covers, and the incoming
+// snapshots that the applied entries cover.
 type trimTransport struct {
 	Transport
 	rpcs chan raft.RPC
@@ -47,24 +48,56 @@ type trimTransport struct {
 // Consumer implements raft.Transport.
 func (t trimTransport) Consumer() <-chan raft.RPC { return t.rpcs }
 
-// forward passes incoming RPCs to Raft, trimming each AppendEntries, until stopped is closed.
-func (t trimTransport) forward(s *stores, stopped <-chan struct{}) {
+// forward passes incoming RPCs to r until stopped is closed. It trims each AppendEntries, and responds itself
+// to a snapshot of entries that r has already applied.
+//
+// Such a snapshot was delayed, or sent twice. The library would install it and go back to its index, although
+// the entries after that may have been compacted, and then panic when it looks for them.
+func (t trimTransport) forward(r *raft.Raft, s *stores, stopped <-chan struct{}) {
 	from := t.Transport.Consumer()
 	for {
+		var rpc raft.RPC
 		select {
-		case rpc := <-from:
-			if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
-				rpc.Command = trim(*a, s.snapshotIndex.Load())
-			}
-			select {
-			case t.rpcs <- rpc:
-			case <-stopped:
-				return
-			}
+		case rpc = <-from:
 		case <-stopped:
 			return
 		}
+		switch request := rpc.Command.(type) {
+		case *raft.AppendEntriesRequest:
+			rpc.Command = trim(*request, s.snapshotIndex.Load())
+		case *raft.InstallSnapshotRequest:
+			t.awaitIdle(stopped) // r may still be installing a newer snapshot
+			if applied := r.AppliedIndex(); request.LastLogIndex <= applied {
+				// The leader continues with the entries after its snapshot. This node may have compacted
+				// them, so trim them as if the snapshot had covered all that is applied.
+				s.snapshotIndex.Store(applied)
+				go acknowledgeSnapshot(r, rpc)
+				continue
+			}
+		}
+		t.deliver(rpc, stopped)
 	}
+}
+
+// deliver waits until Raft's main loop receives rpc, or stopped is closed.
+func (t trimTransport) deliver(rpc raft.RPC, stopped <-chan struct{}) {
+	select {
+	case t.rpcs <- rpc:
+	case <-stopped:
+	}
+}
+
+// awaitIdle waits until Raft has processed all earlier RPCs. The channel is unbuffered, so it is enough to
+// deliver one more. Raft silently rejects an RPC without a command.
+func (t trimTransport) awaitIdle(stopped <-chan struct{}) {
+	t.deliver(raft.RPC{RespChan: make(chan raft.RPCResponse, 1)}, stopped)
+}
+
+// acknowledgeSnapshot responds to an InstallSnapshot RPC as if r had installed the snapshot. A deposed
+// sender learns the current term from the response.
+func acknowledgeSnapshot(r *raft.Raft, rpc raft.RPC) {
+	_, err := io.Copy(io.Discard, rpc.Reader) // the connection's next request follows the snapshot
+	rpc.Respond(&raft.InstallSnapshotResponse{Term: r.CurrentTerm(), Success: err == nil}, err)
 }
 
 // trim removes the entries up to snapshotIndex from an AppendEntries request. That is safe because

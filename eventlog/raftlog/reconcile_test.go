@@ -3,8 +3,11 @@ package raftlog_test
 import (
 	"bytes"
 	"errors"
+	"io"
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
@@ -45,6 +48,59 @@ func TestAppendAfterSnapshot(t *testing.T) {
 	}
 }
 
+// TestDelayedSnapshotIsIgnored checks that a snapshot that a newer one has overtaken does not set the follower
+// back, which would make Raft look for the entries between the two, and panic.
+func TestDelayedSnapshotIsIgnored(t *testing.T) {
+	for name, send := range map[string]func(*fakeLeader){
+		"after the newer one": func(l *fakeLeader) {
+			l.snapshot()
+			l.snapshotAt(3)
+		},
+		"while the newer one is restored": func(l *fakeLeader) {
+			l.restoreTime = time.Second
+			var newer sync.WaitGroup
+			newer.Go(l.snapshot)
+			time.Sleep(time.Second / 2)
+			l.snapshotAt(3)
+			newer.Wait()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newFakeLeader(t)
+				send(l)
+				l.entries(3, 3, 3, 8, 8) // the sender of the older snapshot continues from there
+				synctest.Wait()
+				if at := l.state.Applied(); at.Index != 8 || at.Seq != 3 {
+					t.Errorf("the follower is at %+v", at)
+				}
+			})
+		})
+	}
+}
+
+// TestAppendAfterIgnoredSnapshot checks that a follower accepts the entries after a snapshot that it did not
+// need, even if it has compacted its log beyond that snapshot.
+func TestAppendAfterIgnoredSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLeader(t)
+		l.entries(3, 0, 0, 20, 20)
+		synctest.Wait()
+		if err := l.log.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if first, err := l.disk.FirstIndex(); err != nil || first <= 5 {
+			t.Fatalf("the log was not compacted: it begins at %d: %v", first, err)
+		}
+		l.snapshot()
+		l.entries(3, 5, 3, 21, 21)
+		synctest.Wait()
+		if at := l.state.Applied(); at.Index != 21 || at.Seq != 21 {
+			t.Errorf("the follower is at %+v", at)
+		}
+	})
+}
+
 // fakeLeader sends hand-built Raft RPCs to one real follower.
 type fakeLeader struct {
 	t      *testing.T
@@ -53,6 +109,20 @@ type fakeLeader struct {
 	header raft.RPCHeader
 	state  *keystore.Store // the follower's state machine
 	disk   *logtest.Disk   // the follower's log store
+
+	log         *raftlog.Log  // the follower
+	restoreTime time.Duration // how long the follower takes to restore a snapshot
+}
+
+// slowRestore is a state machine whose Restore takes a given time.
+type slowRestore struct {
+	*keystore.Store
+	time *time.Duration
+}
+
+func (s slowRestore) Restore(r io.Reader) error {
+	time.Sleep(*s.time)
+	return s.Store.Restore(r)
 }
 
 func newFakeLeader(t *testing.T) *fakeLeader {
@@ -71,11 +141,14 @@ func newFakeLeader(t *testing.T) *fakeLeader {
 	t.Cleanup(func() { disk.Close() })
 	log, err := raftlog.Open(raftlog.Config{
 		Stores: &raftlog.Stores{Log: disk, Stable: disk, Snapshots: snapshots},
-		ID:     "n2", Addr: string(l.to), Transport: follower, StateMachine: l.state, Join: true, Fatal: func(err error) { t.Error(err) },
+		ID:     "n2", Addr: string(l.to), Transport: follower, Join: true, Fatal: func(err error) { t.Error(err) },
+		StateMachine: slowRestore{l.state, &l.restoreTime},
+		Snapshots:    raftlog.Snapshots{Trailing: 10},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+	l.log = log
 	t.Cleanup(func() { log.Close() })
 	return l
 }
@@ -97,8 +170,14 @@ func (l *fakeLeader) entries(term, prevIndex, prevTerm, last, committed uint64) 
 // snapshot installs an empty snapshot at index 5, term 3 on the follower.
 func (l *fakeLeader) snapshot() {
 	l.t.Helper()
+	l.snapshotAt(5)
+}
+
+// snapshotAt sends the follower an empty snapshot at the given index, of term 3, and expects success.
+func (l *fakeLeader) snapshotAt(index uint64) {
+	l.t.Helper()
 	state := memoryState(l.t)
-	state.Apply([]eventlog.Entry{{Index: 5, Term: 3}})
+	state.Apply([]eventlog.Entry{{Index: index, Term: 3}})
 	frozen, err := state.Snapshot()
 	if err != nil {
 		l.t.Fatal(err)
@@ -109,7 +188,7 @@ func (l *fakeLeader) snapshot() {
 	var resp raft.InstallSnapshotResponse
 	if err == nil {
 		err = l.from.InstallSnapshot("n2", l.to, &raft.InstallSnapshotRequest{
-			RPCHeader: l.header, SnapshotVersion: 1, Term: 3, LastLogIndex: 5, LastLogTerm: 3, Size: size,
+			RPCHeader: l.header, SnapshotVersion: 1, Term: 3, LastLogIndex: index, LastLogTerm: 3, Size: size,
 			Configuration: raft.EncodeConfiguration(raft.Configuration{}),
 		}, &resp, &body)
 	}

@@ -32,7 +32,7 @@ type stores struct {
 	log           raft.LogStore
 	snapshots     snapshotStore
 	bolt          *raftboltdb.BoltStore // closed with the log; nil if Config.Stores was set
-	snapshotIndex atomic.Uint64         // last index of the snapshot loaded at startup or last installed
+	snapshotIndex atomic.Uint64         // incoming entries up to this index are committed here; see trim
 }
 
 func openStores(cfg *Config) (*stores, error) {

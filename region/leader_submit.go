@@ -30,6 +30,12 @@ func dedupKey(call *kmsapi.Call, operation string) []byte {
 	return h.Sum(nil)
 }
 
+// isCommitted reports whether an earlier attempt of call has committed command c.
+func (w *writer) isCommitted(call *kmsapi.Call, c keyengine.Command) bool {
+	_, _, committed := w.view().CachedReply(dedupKey(call, c.Operation()))
+	return committed
+}
+
 // activeProposer returns the current term's proposer, or eventlog.ErrNotLeader on a follower.
 func (w *writer) activeProposer() (*proposer, error) {
 	if w.past {

@@ -186,11 +186,10 @@ func (sw *customStoreWriter) describeCustomKeyStores(
 // wouldAccept reports whether the engine would accept c against the current state. It returns false
 // for a retry of a committed request, whose stored response is replayed instead.
 func (w *writer) wouldAccept(call *kmsapi.Call, c keyengine.Command) bool {
-	view := w.view()
-	if _, _, repeated := view.CachedReply(dedupKey(call, c.Operation())); repeated {
+	if w.isCommitted(call, c) {
 		return false
 	}
-	_, err := keyengine.Decide(view, w.facts(call), c)
+	_, err := keyengine.Decide(w.view(), w.facts(call), c)
 	return err == nil
 }
 

@@ -146,24 +146,36 @@ func (w *writer) linkIsDown(peer string) bool {
 }
 
 // precheckRemote asks Region dst whether it would accept command, a ReplicateKey or UpdatePrimaryRegion.
-// It adds the key's properties to query and sends it. There are three outcomes:
+// There are three outcomes:
 //   - agreed is true: dst accepts the command.
 //   - err is set: this Region or dst rejects the command, and the caller must not propose it.
 //   - Neither: dst did not respond in time or did not need to be asked. The caller proposes the command.
 //
-// The command is first tried on this Region's state. If that fails, precheckRemote returns the error itself:
-// if the caller proposed the command anyway, it could succeed on newer state without dst having been asked.
+// The retry of a committed request is never rejected, so that proposing it returns the original response.
 func (w *writer) precheckRemote(
 	ctx context.Context, call *kmsapi.Call,
 	command keyengine.Command, keyID, dst string, query replication.ConsentRequest,
 ) (agreed bool, err error) {
-	if w.relay == nil { // replication is not configured
+	if w.relay == nil || w.isCommitted(call, command) { // without a relay, replication is not configured
 		return false, nil
 	}
-	view, facts := w.view(), w.facts(call)
-	if _, _, repeated := view.CachedReply(dedupKey(call, command.Operation())); repeated {
-		return false, nil // the retry of a committed request gets its original response
+	agreed, err = w.checkBothRegions(ctx, call, command, keyID, dst, query)
+	if err != nil && w.isCommitted(call, command) { // an earlier attempt committed meanwhile, and may be the cause
+		return false, nil
 	}
+	return agreed, err
+}
+
+// checkBothRegions tries command on this Region's state, and then adds the key's properties to query and sends
+// it to Region dst. Its results are those of precheckRemote.
+//
+// If the trial fails, checkBothRegions returns the error itself: if the caller proposed the command anyway, it
+// could succeed on newer state without dst having been asked.
+func (w *writer) checkBothRegions(
+	ctx context.Context, call *kmsapi.Call,
+	command keyengine.Command, keyID, dst string, query replication.ConsentRequest,
+) (agreed bool, err error) {
+	view, facts := w.view(), w.facts(call)
 	ref, spec, localErr := view.Resolve(facts, command.Operation(), keyID)
 	if localErr == nil {
 		_, localErr = keyengine.Decide(view, facts, command) // a trial run

@@ -1,6 +1,7 @@
 package region_test
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"sync"
@@ -47,5 +48,43 @@ func TestRelaySeesOnlyMultiRegionKeys(t *testing.T) {
 	defer h.mu.Unlock()
 	if h.keys = slices.Compact(h.keys); !slices.Equal(h.keys, []string{*multi.KeyMetadata.KeyId}) {
 		t.Errorf("relay was notified of keys %q, want only the multi-Region key", h.keys)
+	}
+}
+
+// consentRelay is a fake Relay that calls a function in place of asking the other Region.
+type consentRelay struct {
+	recordingRelay
+	ask func() *kmsapi.Error
+}
+
+func (r *consentRelay) Precheck(context.Context, string, replication.ConsentRequest) *kmsapi.Error {
+	return r.ask()
+}
+
+// A request's earlier attempt can commit while its retry waits for the replica Region, which then reports
+// the replica that this very request has created.
+func TestRetryIsNotRejectedForItsOwnReplica(t *testing.T) {
+	relay := new(consentRelay)
+	fx := newFixtureWith(t, fixtureConfig{
+		place: place, regions: []string{place.Region, "eu-west-1"}, logger: slog.New(slog.DiscardHandler),
+		relay: func(replication.Region) region.Relay { return relay },
+	})
+	fx.lead(0)
+	var key kmsapi.CreateKeyResponse
+	fx.do(0, "CreateKey", `{"MultiRegion":true}`, &key)
+	replicate := func() error {
+		body := `{"ReplicaRegion":"eu-west-1","KeyId":"` + *key.KeyMetadata.KeyId + `"}`
+		_, _, err := fx.call(0, "ReplicateKey", "one invocation", body)
+		return err
+	}
+	relay.ask = func() *kmsapi.Error {
+		relay.ask = func() *kmsapi.Error { return nil }
+		if err := replicate(); err != nil {
+			t.Errorf("the earlier attempt failed: %v", err)
+		}
+		return kmsapi.Errorf(kmsapi.AlreadyExistsException, "The replica exists.")
+	}
+	if err := replicate(); err != nil {
+		t.Errorf("the retry of a committed request failed: %v", err)
 	}
 }

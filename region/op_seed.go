@@ -60,9 +60,8 @@ func (w *writer) seed(ctx context.Context, call *kmsapi.Call, s SeedKey) (*kmsap
 	}
 	ref := keyengine.Ref{Account: call.Caller.Account, KeyID: s.KeyID}
 	command := keyengine.CreateKey{Request: s.Request, KeyID: s.KeyID}
-	view := w.view()
-	_, _, repeated := view.CachedReply(dedupKey(call, command.Operation())) // a retry gets the original response
-	if _, known := view.Family(ref); known && !repeated {
+	_, known := w.view().Family(ref)
+	if known && !w.isCommitted(call, command) { // a retry gets the original response
 		return nil, nil
 	}
 	var secrets []eventlog.Secret

@@ -64,11 +64,21 @@ E2E          := ./cluster/e2e
 build: ## build bin/meridian; MERIDIAN_DEBUG_BUILD=1 keeps the debug information
 	GO=$(GO) scripts/build.sh $(BUILD_VERSION)
 
+# The tests that only ALL_TESTS=1 adds: random and exhaustive searches, and walks through a whole manual page,
+# library or interface. `go test ./PACKAGE`, `make check` and CI run them.
+SLOW_TESTS := ProductSearch RecoverySearch Linearizable ChangesCountAtOnce DefaultRunIsJudged TwoRegions RacesPage \
+	RaceOutcomes PowerLoss Damage HostileFields HostileMixtures AgainstTheModel EveryLostWriteIsFound \
+	RandomRecordingsAreAccepted Tutorial OneControlPlane OnSingleProcessServer FullRunMatchesPlan \
+	RecipesFailWithoutHandling
+SKIP_SLOW_TESTS := -skip '^Test($(subst $() ,|,$(strip $(SLOW_TESTS))))$$'
+
 # -count=1 disables the test cache, which cannot detect a change to the binary that the end-to-end
-# tests build.
+# tests build. The tests have small heaps and allocate heavily, hence GOGC. Some packages mostly wait for
+# timeouts, which would leave one of two cores idle, hence -p.
 .PHONY: test
-test: ## run the unit, integration and end-to-end tests
-	$(GOTEST) -count=1 -timeout $(TEST_TIMEOUT) ./...
+test: ## run the unit, integration and end-to-end tests; ALL_TESTS=1 adds the slowest
+	GOGC=400 $(GOTEST) -count=1 -timeout $(TEST_TIMEOUT) $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3) \
+		$(if $(ALL_TESTS),,$(SKIP_SLOW_TESTS)) ./...
 
 .PHONY: format
 format: ## format all Go files
@@ -88,7 +98,7 @@ lint: ## run gofumpt, vet, staticcheck, go fix and the architecture rules, and c
 .PHONY: check
 check: lint lint-scripts tidy api ## run everything that must pass before a change is merged
 	$(MAKE) --no-print-directory generated
-	$(MAKE) --no-print-directory test
+	$(MAKE) --no-print-directory test ALL_TESTS=1
 	$(MAKE) --no-print-directory modelcheck
 	$(MAKE) --no-print-directory mutants
 	$(MAKE) --no-print-directory levels

@@ -108,10 +108,10 @@ func (c *cluster) run(args ...string) (string, error) {
 }
 
 // cleanEnv returns the environment without AWS_* and MERIDIAN_* variables, which could redirect
-// clients.
+// clients, and without GOGC, which `make test` sets and which stops a node from tuning its collector.
 func cleanEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool {
-		return strings.HasPrefix(v, "AWS_") || strings.HasPrefix(v, "MERIDIAN_")
+		return strings.HasPrefix(v, "AWS_") || strings.HasPrefix(v, "MERIDIAN_") || strings.HasPrefix(v, "GOGC=")
 	})
 }
 

@@ -232,12 +232,12 @@ func TestSM2Quota(t *testing.T) {
 }
 
 func TestProfileMayListEveryQuota(t *testing.T) {
-	text := "rates:\n  sm2: 7\n"
+	text := []byte("rates:\n  sm2: 7\n")
 	quotas := throttle.AWS("eu-west-1")
 	for quota := range quotas {
-		text += fmt.Sprintf("  %s: 7\n", quota)
+		text = fmt.Appendf(text, "  %s: 7\n", quota)
 	}
-	p, err := throttle.Parse([]byte(text), "eu-west-1")
+	p, err := throttle.Parse(text, "eu-west-1")
 	if err != nil || len(p) != len(quotas)+1 {
 		t.Errorf("got %d of %d rates: %v", len(p), len(quotas)+1, err)
 	}

@@ -150,6 +150,7 @@ func TestAuthorize(t *testing.T) {
 		{"another encryption context", account, []string{conditionPrefix + `{"StringEquals":{"kms:EncryptionContext:app":"x"}}}`}, "Encrypt", `{"KeyId":"$k1","Plaintext":"eA==","EncryptionContext":{"app":"y"}}`, identity},
 		{"algorithm that is the default", account, []string{conditionPrefix + `{"StringEquals":{"kms:EncryptionAlgorithm":"SYMMETRIC_DEFAULT"}}}`}, "GenerateDataKey", `{"KeyId":"$k1"}`, ""},
 		{"a waiting period that is the default", account, []string{conditionPrefix + `{"NumericLessThan":{"kms:ScheduleKeyDeletionPendingWindowInDays":"30"}}}`}, "ScheduleKeyDeletion", `{"KeyId":"$k1"}`, identity},
+		{"the default of another operation", account, []string{conditionPrefix + `{"StringEquals":{"kms:MessageType":"RAW"}}}`}, "DescribeKey", `{"KeyId":"$k1"}`, identity},
 		{"a rotation period", account, []string{conditionPrefix + `{"NumericGreaterThan":{"kms:RotationPeriodInDays":"100"}}}`}, "EnableKeyRotation", `{"KeyId":"$k1","RotationPeriodInDays":90}`, identity},
 		{"tags of the request", account, []string{conditionPrefix + `{"ForAllValues:StringEquals":{"aws:TagKeys":["team"]}}}`}, "TagResource", `{"KeyId":"$k1","Tags":[{"TagKey":"cost","TagValue":"1"}]}`, identity},
 		{"a tag's value in the request", account, []string{conditionPrefix + `{"StringEquals":{"aws:RequestTag/team":"blue"}}}`}, "TagResource", `{"KeyId":"$k1","Tags":[{"TagKey":"team","TagValue":"blue"}]}`, ""},

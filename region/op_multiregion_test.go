@@ -2,6 +2,7 @@ package region_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -77,12 +78,18 @@ func TestRetryIsNotRejectedForItsOwnReplica(t *testing.T) {
 		_, _, err := fx.call(0, "ReplicateKey", "one invocation", body)
 		return err
 	}
+	exists := kmsapi.Errorf(kmsapi.AlreadyExistsException, "The replica exists.")
+	relay.ask = func() *kmsapi.Error { return exists }
+	if err := replicate(); !errors.Is(err, exists) {
+		t.Fatalf("before any attempt committed: got %v, want the replica Region's rejection", err)
+	}
+
 	relay.ask = func() *kmsapi.Error {
 		relay.ask = func() *kmsapi.Error { return nil }
 		if err := replicate(); err != nil {
 			t.Errorf("the earlier attempt failed: %v", err)
 		}
-		return kmsapi.Errorf(kmsapi.AlreadyExistsException, "The replica exists.")
+		return exists
 	}
 	if err := replicate(); err != nil {
 		t.Errorf("the retry of a committed request failed: %v", err)

@@ -36,6 +36,9 @@ func TestSeedIsIdempotent(t *testing.T) {
 	if made, err := fx.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !made || err != nil {
 		t.Fatalf("Seed returned %t, %v", made, err)
 	}
+	if made, err := fx.nodes[0].Seed(t.Context(), seedCall("s-1"), key); !made || err != nil {
+		t.Errorf("the retry of that request returned %t, %v", made, err)
+	}
 	var mac kmsapi.GenerateMacResponse
 	fx.do(1, "GenerateMac", input("KeyId", seededID, "Message", []byte("m"), "MacAlgorithm", "HMAC_SHA_256"), &mac)
 	want := hmac.New(sha256.New, material)

@@ -124,7 +124,7 @@ func (a *app) main(args []string) int {
 // printFailure prints the error that cmd returned to stderr, unless cmd has already reported it. If a
 // signal has canceled ctx, the message says that the command was interrupted.
 func (a *app) printFailure(ctx context.Context, cmd *cobra.Command, err error) {
-	// If a signal aborted the command, what it reported is misleading, so the user must be told.
+	// errReported means that the output explains the failure, unless a signal aborted the command.
 	if errors.Is(err, errReported) && !a.aborted() {
 		return
 	}

@@ -105,7 +105,7 @@ func (r *region) drainRelay(peer int, events []relay.Event) (all []*message) {
 				if wasRestored {
 					all = append(all, r.model.request(*m))
 				}
-			case relay.Question: // asks the peer for what a restore has lost, so its response cannot be faked
+			case relay.Question: // a recovery query, which needs the real response of the peer
 				all = append(all, r.model.request(*m))
 			default: // an update
 				all = append(all, r.model.updateVariants(*m)...)

@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/console/page"
+	"github.com/meridian-kms/meridian/cluster/internal/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/scenario/lesson"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
@@ -38,6 +39,9 @@ type liveCluster struct {
 var _ page.Cluster = (*liveCluster)(nil)
 
 func (c *console) open() (page.Cluster, error) {
+	if c.ctx.Err() != nil {
+		return nil, lifecycle.ErrClosed
+	}
 	r := &liveCluster{console: c}
 	cl, err := cluster.Open(string(c.dir), c.program, r.note)
 	if err != nil {
@@ -47,6 +51,7 @@ func (c *console) open() (page.Cluster, error) {
 	// ephemeral cluster.
 	r.cluster = cl
 	r.Client, r.World = cl.Client(), live.Running(cl, cl.File.Ephemeral)
+	r.SkipRestartsAfter(c.ctx.Done())
 	return r, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"sync"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/console/page"
@@ -19,7 +20,10 @@ const Path = "/_meridian/console/"
 
 // console serves the web console of one cluster.
 type console struct {
+	http.Handler
 	ctx     context.Context // canceled when the gateway shuts down
+	cancel  context.CancelFunc
+	inUse   sync.RWMutex // held for reading by each query, action and lesson, so that Close can wait for them
 	dir     layout.Dir
 	program process.Program
 	page    *page.Handler
@@ -29,10 +33,11 @@ type console struct {
 }
 
 // New returns the console's HTTP handler for the cluster in dir. Background work stops when ctx is
-// canceled.
+// canceled. The handler is also an [io.Closer], whose Close stops that work and waits for it.
 func New(ctx context.Context, dir layout.Dir, program process.Program) http.Handler {
-	c := &console{ctx: ctx, dir: dir, program: program, faults: faultlog.Open(dir, nil)}
-	c.page = page.New(ctx, noopLocker{}, c.open)
+	ctx, cancel := context.WithCancel(ctx)
+	c := &console{ctx: ctx, cancel: cancel, dir: dir, program: program, faults: faultlog.Open(dir, nil)}
+	c.page = page.New(ctx, c.inUse.RLocker(), c.open)
 	mux := http.NewServeMux()
 	mux.Handle("GET "+Path, http.StripPrefix(Path, http.FileServerFS(page.Files)))
 	mux.HandleFunc("GET /_meridian/{$}", servePage)
@@ -52,18 +57,23 @@ func New(ctx context.Context, dir layout.Dir, program process.Program) http.Hand
 		}))
 	}
 	c.handleInspector(mux)
-	return withSecurityHeaders(mux)
+	c.Handler = withSecurityHeaders(mux)
+	return c
+}
+
+// Close returns once the console no longer writes to the data directory. A lesson that is playing first
+// removes the faults that it injected.
+func (c *console) Close() error {
+	c.cancel()
+	c.page.Lessons.Leave()
+	c.inUse.Lock()
+	defer c.inUse.Unlock()
+	return nil
 }
 
 func servePage(w http.ResponseWriter, r *http.Request) {
 	http.ServeFileFS(w, r, page.Files, "index.html")
 }
-
-// noopLocker is a sync.Locker that does nothing, because a real cluster is safe for concurrent use.
-type noopLocker struct{}
-
-func (noopLocker) Lock()   {}
-func (noopLocker) Unlock() {}
 
 func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")

@@ -5,6 +5,8 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/base64"
+	"errors"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,6 +26,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
 	"github.com/meridian-kms/meridian/region/node"
+	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
 // slowGenerator simulates a loaded host by taking 20 seconds to generate an RSA key.
@@ -114,4 +117,24 @@ func TestRecordedHistoryIsLinearizable(t *testing.T) {
 	if v := clients.Linearizable(h, clients.Options{}); v.Violation == "" {
 		t.Errorf("the checker missed a stale read: %+v", v)
 	}
+}
+
+// failingConsole is a console whose Close fails.
+type failingConsole struct{ http.Handler }
+
+func (failingConsole) Close() error { return os.ErrClosed }
+
+// The caller may delete the data directory as soon as Run returns, so the console must have stopped by then.
+func TestRunClosesConsole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.New(t, 1, "us-east-1")
+		door := frontdoor.New(frontdoor.Config{
+			File: &c.File, Dir: c.Dir, Network: c.Network, Log: nodetest.Log(t), Console: failingConsole{},
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := door.Run(ctx); !errors.Is(err, os.ErrClosed) {
+			t.Errorf("Run returned %v, want the error of the console's Close", err)
+		}
+	})
 }

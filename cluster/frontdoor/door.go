@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -169,13 +170,16 @@ func New(c Config) *Door {
 }
 
 // Run loads the gateway's certificate and its initial fault injection rules, opens its ports and serves until
-// ctx is done. It then shuts down gracefully.
+// ctx is done. It then shuts down gracefully, and closes the console if that is an [io.Closer].
 func (d *Door) Run(ctx context.Context) (err error) {
 	if d.trust, err = trust.Load(d.dir, d.file, trust.Name{Role: trust.Front}); err != nil {
 		return fmt.Errorf("the gateway cannot load its certificate: %w", err)
 	}
 	stopFaultLog := d.startFaultLog() // the history of which injected faults were active when
 	defer stopFaultLog()
+	if console, ok := d.console.(io.Closer); ok {
+		defer func() { err = errors.Join(err, console.Close()) }()
+	}
 	if err := d.startRules(); err != nil {
 		return fmt.Errorf("the gateway cannot load %s: %w", rules.FilePath(d.dir), err)
 	}

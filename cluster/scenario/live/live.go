@@ -41,6 +41,7 @@ type World struct {
 	client        *http.Client
 	start         time.Time
 	stoppedNodes  []string              // killed or paused nodes, which Close restarts
+	shutdown      <-chan struct{}       // see SkipRestartsAfter; may be nil
 	faults        []fault.Rule          // injected faults, which Close removes
 	savedSettings *replication.Settings // settings for Close to restore; nil if unchanged
 	proxies       xksproxy.Fleet
@@ -228,6 +229,24 @@ func (w *World) Meanwhile(ctx context.Context, f func(context.Context)) (stop fu
 	}
 }
 
+// SkipRestartsAfter makes Close leave killed and paused nodes as they are once shutdown is closed. A node
+// that starts while its cluster shuts down would outlive the cluster.
+func (w *World) SkipRestartsAfter(shutdown <-chan struct{}) { w.shutdown = shutdown }
+
+// restartNodes starts the nodes that the scenario killed or paused.
+func (w *World) restartNodes(ctx context.Context) error {
+	select {
+	case <-w.shutdown:
+		return nil
+	default:
+	}
+	if len(w.stoppedNodes) == 0 {
+		return nil
+	}
+	slices.Sort(w.stoppedNodes)
+	return w.c.Start(ctx, slices.Compact(w.stoppedNodes)...)
+}
+
 // Close implements world.World.
 func (w *World) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
@@ -242,10 +261,7 @@ func (w *World) Close() error {
 			d.Paused = saved.Paused
 		}))
 	}
-	slices.Sort(w.stoppedNodes)
-	if nodes := slices.Compact(w.stoppedNodes); len(nodes) > 0 {
-		err = errors.Join(err, w.c.Start(ctx, nodes...))
-	}
+	err = errors.Join(err, w.restartNodes(ctx))
 	w.client.CloseIdleConnections()
 	return errors.Join(err, w.cleanup())
 }

@@ -12,7 +12,7 @@
 //
 // Records can be lost. Those that overflow the queue or fail to be written are counted, and the
 // count is logged as an AuditRecordsLost record. A crash loses the queue, and a power loss also
-// loses everything written since the last Sync.
+// loses everything written since the last Sync; the next Open logs an AuditLogInterrupted record.
 //
 // The caller must ensure that only one node logs each request.
 //

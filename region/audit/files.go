@@ -52,6 +52,7 @@ type files struct {
 	file    *os.File
 	size    int64
 	end     chain // hash chain tip of the records written so far
+	lastAt  int64 // time of the last record that was found on disk, in Unix milliseconds; 0 if none
 	openErr error // error from the last attempt to open the file
 	failed  bool  // the last write failed
 }
@@ -99,6 +100,9 @@ func (f *files) loadChain() error {
 		f.end.last = sha256.Sum256(lines[len(lines)-1])
 		for i := len(lines) - 1; i >= 0 && f.end.number == 0; i-- {
 			f.end.number, _ = parseLink(lines[i])
+			if record, err := Parse(string(lines[i])); err == nil {
+				f.lastAt = record.Event.Meridian.TimeMillis
+			}
 		}
 		return nil
 	}

@@ -84,6 +84,9 @@ func Open(c Config) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := markOpen(&c, files); err != nil { // a node must start even if its disk is full
+		c.Logger.Warn("the audit log may not show records that a crash loses", "dir", c.Dir, "err", err)
+	}
 	l := &Log{config: c, queue: make(chan *queueItem, c.Queue), done: make(chan struct{})}
 	l.end.Store(&chain{number: files.end.number, last: files.end.last})
 	l.synced.Store(new(chain))
@@ -201,6 +204,7 @@ const (
 // mention yet. The next batch, or a final write at shutdown, reports them in an AuditRecordsLost record.
 func (l *Log) write(files *files) {
 	defer close(l.done)
+	defer l.markClosed()
 	defer files.close()
 	r := newRecorder(&l.config)
 	var batch []byte
@@ -268,9 +272,14 @@ func (r *recorder) appendLoss(b []byte, lost int64) []byte {
 	details.beginUnnamed()
 	details.number("records", lost)
 	details.end()
+	return r.appendNotice(b, "AuditRecordsLost", r.config.Now(), details.b)
+}
+
+// appendNotice appends a record about the audit log itself.
+func (r *recorder) appendNotice(b []byte, name string, atMillis int64, details []byte) []byte {
 	e := &entry{
-		identity: ownIdentity(""), at: r.config.Now(), name: "AuditRecordsLost", source: internal, agent: internal,
-		id: r.config.NewID(), kind: serviceEvent, serviceDetails: details.b,
+		identity: ownIdentity(""), at: atMillis, name: name, source: internal, agent: internal,
+		id: r.config.NewID(), kind: serviceEvent, serviceDetails: details,
 	}
 	return e.append(b, r, "")
 }

@@ -106,7 +106,7 @@ func TestJoinServerRejectsBadRequests(t *testing.T) {
 			{"/other", token.Bearer(), valid, "403 Forbidden: this token is not valid"},
 			{joinPath, token.Bearer(), "{", "400 Bad Request: malformed join request: *"},
 			{joinPath, token.Bearer(), strings.Repeat(" ", 5000) + valid, "400 Bad Request: * too large"},
-			{joinPath, token.Bearer(), `{"region": "us-east-1", "host": "a b"}`, `409 Conflict: "a b" is not a valid host*`},
+			{joinPath, token.Bearer(), `{"region": "us-east-1", "host": "a b"}`, `400 Bad Request: "a b" is not a valid host*`},
 			{joinPath, token.Bearer(), `{"region": "eu-west-1"}`, `409 Conflict: the cluster has no Region "eu-west-1"*`},
 		} {
 			r, err := http.NewRequest(http.MethodPost, "https://"+joinAddr+tc.path, strings.NewReader(tc.body))

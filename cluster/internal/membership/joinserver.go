@@ -176,7 +176,7 @@ func joinHandler(token trust.Token, handle func(JoinRequest) (JoinResponse, erro
 			req.Host, _, _ = net.SplitHostPort(r.RemoteAddr) // RemoteAddr is always host:port
 		}
 		if err := CheckHost(req.Host); err != nil {
-			http.Error(w, err.Error(), http.StatusConflict)
+			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
 		resp, err := handle(req)

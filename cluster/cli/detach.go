@@ -32,13 +32,9 @@ func (a *app) detachServe(cmd *cobra.Command, o *serveFlags) error {
 	if err != nil {
 		return err
 	}
-	dir := ""
-	if cmd.Flags().Changed("data") {
-		dir = a.data
-	}
 	// If the root key needs a passphrase, prompt now, because the new session has no terminal. The server
 	// inherits the passphrase through the environment.
-	if err := a.ensurePassphrase(dir, o.RootKey); err != nil {
+	if err := a.ensurePassphrase(a.serveDataDir(cmd, o), o.RootKey); err != nil {
 		return err
 	}
 	readyReader, readyWriter, err := os.Pipe()

@@ -38,10 +38,7 @@ const (
 // applyEmulatorEnv fills the unset flags of `meridian serve` from the environment variables of LocalStack
 // and local-kms, so that Meridian can replace those emulators in an existing setup.
 func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
-	emulator := dropin.FromEnvironment(a.env)
-	if o.fullDropIn { // --full-drop-in also adopts the defaults of their container images
-		emulator = dropin.FullFromEnvironment(a.env)
-	}
+	emulator := a.emulatorSettings(o)
 	o.emulator = emulator
 	flags := cmd.Flags()
 	if !flags.Changed("listen") && !flags.Changed("port") {
@@ -67,6 +64,14 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 			"it is unsupported or its value is unusable (see docs/migrating.md)", name)
 	}
 	return nil
+}
+
+// emulatorSettings reads the environment variables of LocalStack and local-kms.
+func (a *app) emulatorSettings(o *serveFlags) dropin.Settings {
+	if o.fullDropIn { // --full-drop-in also adopts the defaults of their container images
+		return dropin.FullFromEnvironment(a.env)
+	}
+	return dropin.FromEnvironment(a.env)
 }
 
 // setUnsetFlags sets the flags of `meridian serve` that the user did not give to the values from another

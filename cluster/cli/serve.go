@@ -147,11 +147,20 @@ func (a *app) runServe(cmd *cobra.Command, o *serveFlags) error {
 	return errors.Join(a.serveUntilDone(ctx, c, o.readyFD), c.Close())
 }
 
+// serveDataDir returns the server's data directory, or "" if it keeps its data in memory.
+func (a *app) serveDataDir(cmd *cobra.Command, o *serveFlags) string {
+	if cmd.Flags().Changed("data") {
+		return a.data
+	}
+	if o.dropIn || o.fullDropIn {
+		return a.emulatorSettings(o).Data
+	}
+	return ""
+}
+
 // completeServeConfig fills in the parts of the server's configuration that serve's own flags do not set.
 func (a *app) completeServeConfig(cmd *cobra.Command, o *serveFlags) error {
-	if cmd.Flags().Changed("data") {
-		o.Dir = a.data
-	}
+	o.Dir = a.serveDataDir(cmd, o)
 	if err := a.ensurePassphrase(o.Dir, o.RootKey); err != nil {
 		return err
 	}

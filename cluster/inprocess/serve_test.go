@@ -14,6 +14,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -145,5 +146,29 @@ func TestOnDemandRegionSurvivesRestart(t *testing.T) {
 		_, err := c.KMS(onDemand).Describe(key)
 		kmstest.OK(t, err)
 		c.Verify()
+	})
+}
+
+// slowConsole is a console that takes a second to close.
+type slowConsole struct {
+	http.Handler
+	closed bool
+}
+
+func (c *slowConsole) Close() error {
+	time.Sleep(time.Second)
+	c.closed = true
+	return nil
+}
+
+// A console that writes while Close removes the data directory makes the removal fail.
+func TestCloseWaitsForConsole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		console := new(slowConsole)
+		c := bubbletest.Serve(t, bubbletest.Options{Door: frontdoor.Config{Console: console}})
+		kmstest.OK(t, c.Close())
+		if !console.closed {
+			t.Error("Close returned before the console was closed")
+		}
 	})
 }

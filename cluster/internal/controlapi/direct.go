@@ -37,10 +37,26 @@ func FromContext(ctx context.Context) *Client {
 
 // withClient makes the API available to next through [FromContext].
 func (s *Server) withClient(next http.Handler) http.Handler {
-	api := inProcess(s.handler(trusted))
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), clientKey{}, api)))
-	})
+	return clientHandler{next: next, api: inProcess(s.handler(trusted))}
+}
+
+// clientHandler adds api to the context of each request.
+type clientHandler struct {
+	next http.Handler
+	api  *Client
+}
+
+func (h clientHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	ctx := context.WithValue(r.Context(), clientKey{}, h.api)
+	h.next.ServeHTTP(w, r.WithContext(ctx))
+}
+
+// Close closes the wrapped handler, if it is an [io.Closer]. The gateway calls it at shutdown.
+func (h clientHandler) Close() error {
+	if closer, ok := h.next.(io.Closer); ok {
+		return closer.Close()
+	}
+	return nil
 }
 
 func inProcess(h http.Handler) *Client {

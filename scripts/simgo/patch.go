@@ -45,6 +45,12 @@ var edits = []edit{
 	{"runtime/sema.go", "func internal_sync_nanotime() int64 {\n", "§return simMutexTime()\n"},
 	{"runtime/debug.go", "return int(numCPUStartup)", "return 1"},
 
+	// A select starts its channels' timers in lock order, and each timer draws a random number. Channels
+	// are therefore locked in the order of their creation, not of their addresses.
+	{"runtime/chan.go", "\tbubble   *synctestBubble\n", "§simID uintptr\n"},
+	{"runtime/chan.go", "\tc.elemtype = elem\n", "§c.simID = sim.channels.Add(1)\n"},
+	{"runtime/select.go", "return uintptr(unsafe.Pointer(c))", "return c.simID"},
+
 	// The garbage collector must have no visible effect: it empties no sync.Pool and runs no finalizer.
 	{"runtime/mgc.go", "if poolcleanup != nil {", "if false {"},
 	{"runtime/mgc.go", "func GC() {\n", "§defer simReturn(simLeave())\n"},

@@ -29,7 +29,10 @@ func TestSeedDecidesEverything(t *testing.T) {
 	if seed, err := strconv.ParseUint(os.Getenv("SEEDED_CHILD"), 10, 64); err == nil {
 		Arm(seed, 1)
 		events := sha256.New()
-		synctest.Test(t, func(*testing.T) { race(events) })
+		synctest.Test(t, func(*testing.T) {
+			raceTimers(events)
+			race(events)
+		})
 		sum, decisions := Fingerprint()
 		fmt.Printf("result %x %x %d %d\n", events.Sum(nil), sum, decisions, len(Trace()))
 		return
@@ -51,6 +54,30 @@ func TestSeedDecidesEverything(t *testing.T) {
 	}
 	if run("2", "100") == first {
 		t.Error("seeds 1 and 2 give the same run")
+	}
+}
+
+// garbage keeps allocations on the heap.
+var garbage any
+
+// raceTimers writes which of two simultaneous timers wins a select. If the collector runs between their
+// creation, the second channel can have a lower address than the first.
+func raceTimers(w io.Writer) {
+	for range 20 {
+		for range 1000 {
+			garbage = make(chan time.Time, 1)
+		}
+		first := time.After(time.Second)
+		for range 20 {
+			garbage = make([]byte, 100_000)
+		}
+		second := time.After(time.Second)
+		select {
+		case <-first:
+			fmt.Fprint(w, "first")
+		case <-second:
+			fmt.Fprint(w, "second")
+		}
 	}
 }
 

@@ -35,14 +35,14 @@ func TestServerInMemoryIgnoresClusterInWorkingDirectory(t *testing.T) {
 func TestServeDataDir(t *testing.T) {
 	a := &app{env: func(name string) string { return map[string]string{"KMS_DATA_PATH": "/keys"}[name] }}
 	for _, tt := range []struct {
-		flags serveFlags
+		flags *serveFlags
 		want  string
 	}{
-		{serveFlags{}, ""},
-		{serveFlags{dropIn: true}, "/keys/meridian"},
-		{serveFlags{fullDropIn: true}, "/keys/meridian"},
+		{&serveFlags{}, ""},
+		{&serveFlags{dropIn: true}, "/keys/meridian"},
+		{&serveFlags{fullDropIn: true}, "/keys/meridian"},
 	} {
-		if got := a.serveDataDir(a.serve(), &tt.flags); got != tt.want {
+		if got := a.serveDataDir(a.serve(), tt.flags); got != tt.want {
 			t.Errorf("--drop-in=%t --full-drop-in=%t: got %q, want %q", tt.flags.dropIn, tt.flags.fullDropIn, got, tt.want)
 		}
 	}

@@ -65,7 +65,6 @@ func New(ctx context.Context, dir layout.Dir, program process.Program) http.Hand
 // removes the faults that it injected.
 func (c *console) Close() error {
 	c.cancel()
-	c.page.Lessons.Leave()
 	c.inUse.Lock()
 	defer c.inUse.Unlock()
 	return nil

@@ -28,7 +28,6 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/rebirth"
 )
 
@@ -319,7 +318,7 @@ func (r *recoverer) bestSurvivor(ctx context.Context) (best survivor, readable i
 			r.Note("node %s cannot be read: %v", n.Name, err)
 			if !n.Remote && datadir.Exists(r.Dir.Node(n.Name).NodeFile()) {
 				// Record the node as having exited with unusable files, so that repair advice does not count on it.
-				_ = r.node(n.Name).Fail(node.ExitUnusable)
+				_ = r.node(n.Name).Fail(control.ExitUnusable)
 			}
 			continue
 		}

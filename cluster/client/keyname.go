@@ -7,12 +7,13 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/internal/errkind"
+	"github.com/meridian-kms/meridian/cluster/internal/request"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
 
 // defaultAccount is the AWS account ID used when none is given.
-const defaultAccount = "000000000000"
+const defaultAccount = request.DefaultAccount
 
 // KeyName is a parsed key argument from the command line.
 type KeyName struct {

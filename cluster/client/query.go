@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/meridian-kms/meridian/cluster/internal/errkind"
+	"github.com/meridian-kms/meridian/cluster/internal/request"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -211,14 +212,7 @@ func IsAPIError(err error, code string) bool {
 }
 
 // Wait sleeps for d, or returns ctx's error if ctx is done first.
-func Wait(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
-}
+func Wait(ctx context.Context, d time.Duration) error { return request.Wait(ctx, d) }
 
 // Backoff is an exponential backoff for polling loops. The delay grows from 0.5 ms to at most 50 ms
 // by a quarter at a time, so a loop overshoots its condition by about a quarter of its wait at most.

@@ -2,35 +2,21 @@ package client
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"net/http"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
-	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/cluster/internal/request"
 )
 
 // DevelopmentKey returns the development credentials for an account's root principal. The access
 // key ID is the account ID, or "test" for the default account.
-func DevelopmentKey(account string) aws.Credentials {
-	if account == "" || account == defaultAccount {
-		account = "test"
-	}
-	return aws.Credentials{AccessKeyID: account, SecretAccessKey: "test"}
-}
+func DevelopmentKey(account string) aws.Credentials { return request.DevelopmentKey(account) }
 
 // NewSignedRequest builds a SigV4-signed KMS request for region, addressed to addr. The headers are
 // alternating names and values.
 func NewSignedRequest(
 	ctx context.Context, addr, region, operation string, input []byte, key aws.Credentials, headers ...string,
 ) (*http.Request, error) {
-	r, err := awsjson.NewRequest(ctx, addr, operation, input, headers...)
-	if err != nil {
-		return nil, err
-	}
-	sum := sha256.Sum256(input)
-	return r, v4.NewSigner().SignHTTP(ctx, key, r, hex.EncodeToString(sum[:]), "kms", region, time.Now())
+	return request.NewSigned(ctx, addr, region, operation, input, key, headers...)
 }

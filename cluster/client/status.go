@@ -15,7 +15,6 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/nodenet"
 	"github.com/meridian-kms/meridian/region/rootlock"
 	"github.com/meridian-kms/meridian/replication"
@@ -234,32 +233,32 @@ func (c *Client) addExitStatus(s *view.NodeStatus) {
 	code, ok := process.Node(c.Dir, s.Name).ExitCode()
 	info, err := os.Stat(c.Dir.Node(s.Name).Exit())
 	if err == nil && info.Size() == 0 { // the disk was too full for the node to write its exit code
-		code, ok = node.ExitFatal, true
+		code, ok = control.ExitFatal, true
 	}
 	if !ok {
 		return
 	}
 	s.ExitCode = &code
 	s.ExitReason = exitReason(code)
-	s.Lost = code == node.ExitUnusable // its files are missing or damaged
+	s.Lost = code == control.ExitUnusable // its files are missing or damaged
 	if code == 0 {
 		s.State = view.Stopped
 	}
 	// Replace the node only if it is lost or its state differs from the leader's. Other failures, such as a
 	// port in use or an outdated binary, can be fixed in place.
-	s.Replace = code == node.ExitDiverged || s.Lost
+	s.Replace = code == control.ExitDiverged || s.Lost
 }
 
 // exitReason maps a node's exit code to the value of NodeStatus.ExitReason.
 func exitReason(code int) string {
 	switch code {
-	case node.ExitFatal:
+	case control.ExitFatal:
 		return "storage"
-	case node.ExitDiverged:
+	case control.ExitDiverged:
 		return "diverged"
-	case node.ExitOutdated:
+	case control.ExitOutdated:
 		return "outdated"
-	case node.ExitUnusable:
+	case control.ExitUnusable:
 		return "lost"
 	}
 	return ""

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/request"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -219,7 +219,7 @@ func (r *runner) removeAll(ctx context.Context, resources []*resource) (schedule
 		if time.Since(lastProgress) > r.Patience {
 			return scheduled, append(left, reasons...)
 		}
-		if err := client.Wait(ctx, pause); err != nil {
+		if err := request.Wait(ctx, pause); err != nil {
 			return scheduled, append(left, reasons...)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
+	"github.com/meridian-kms/meridian/cluster/internal/request"
 	"github.com/meridian-kms/meridian/cluster/scenario/language"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 )
@@ -263,7 +263,7 @@ func (r *runner) runClaim(ctx context.Context, c *Claim) (Result, error) {
 	if err != nil || r.IsLocal() || result.Verdict != Otherwise {
 		return result, err
 	}
-	if err := client.Wait(ctx, replayDelay); err != nil {
+	if err := request.Wait(ctx, replayDelay); err != nil {
 		return result, err
 	}
 	return r.runOnce(ctx, c)
@@ -519,7 +519,7 @@ func (r *runner) pollStep(ctx context.Context, st step) (resp endpoint.Response,
 		if !retry || time.Since(start) > r.Patience {
 			return resp, result, nil
 		}
-		if err := client.Wait(ctx, pause); err != nil {
+		if err := request.Wait(ctx, pause); err != nil {
 			return resp, result, err
 		}
 	}

@@ -24,8 +24,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/jsonpath"
+	"github.com/meridian-kms/meridian/cluster/internal/request"
 	"github.com/meridian-kms/meridian/region/awsjson"
 )
 
@@ -117,13 +117,13 @@ func (e Endpoint) send(ctx context.Context, region, operation string, input any)
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	const defaultAccount = ""
-	key := client.DevelopmentKey(defaultAccount) // the dummy access key "test"
+	key := request.DevelopmentKey(defaultAccount) // the dummy access key "test"
 	if e.Key != nil {
 		if key, err = e.Key.Retrieve(ctx); err != nil {
 			return a, fmt.Errorf("cannot load AWS credentials: %w", err)
 		}
 	}
-	r, err := client.NewSignedRequest(ctx, e.url(region), region, operation, body, key)
+	r, err := request.NewSigned(ctx, e.url(region), region, operation, body, key)
 	if err != nil {
 		return a, err
 	}

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/client"
+	"github.com/meridian-kms/meridian/cluster/internal/request"
 )
 
 // The delay before a retry doubles from minBackoff up to maxBackoff.
@@ -30,7 +30,7 @@ func (e Endpoint) Call(ctx context.Context, region, operation string, input any)
 			return a, err
 		}
 		// Jitter keeps clients that share a request quota from retrying in step.
-		if client.Wait(ctx, backoff/2+rand.N(backoff/2)) != nil {
+		if request.Wait(ctx, backoff/2+rand.N(backoff/2)) != nil {
 			return Response{}, ctx.Err()
 		}
 		backoff = min(2*backoff, maxBackoff)

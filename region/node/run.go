@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
 	"github.com/meridian-kms/meridian/region"
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/forward"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -21,12 +22,12 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
-// Exit codes of a node process that stopped on an unrecoverable error.
+// Exit codes of a node process. Package control defines them, so that a client need not import the node.
 const (
-	ExitFatal    = 3 // its files are corrupt or unwritable
-	ExitDiverged = 4 // its state differs from the leader's
-	ExitOutdated = 5 // its binary is too old for the Region's log
-	ExitUnusable = 6 // it cannot start because files are missing or corrupt
+	ExitFatal    = control.ExitFatal
+	ExitDiverged = control.ExitDiverged
+	ExitOutdated = control.ExitOutdated
+	ExitUnusable = control.ExitUnusable
 )
 
 // Unusable wraps a startup error caused by missing or corrupt files. Restarting the node will not

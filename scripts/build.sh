@@ -8,7 +8,8 @@ cd "$(dirname "$0")/.."
 go=${GO:-go}
 version=${1:-$(scripts/version.sh --commit)}
 export CGO_ENABLED=${CGO_ENABLED:-0}
-export GOFLAGS=${GOFLAGS-$(scripts/goflags.sh)}
+GOFLAGS=$(scripts/goflags.sh)
+export GOFLAGS
 
 ldflags="-X main.version=$version"
 if [ -z "${MERIDIAN_DEBUG_BUILD:-}" ]; then

@@ -22,7 +22,7 @@ fi
 simulates=' --(simulate|replay)[ =]'
 if [[ " $* " =~ $simulates ]] && stale "$simulator"; then
     echo "building bin/meridian-simulator, which takes a few minutes the first time" >&2
-    (cd "$here" && CGO_ENABLED=0 GOFLAGS=${GOFLAGS-$(scripts/goflags.sh)} \
+    (cd "$here" && CGO_ENABLED=0 GOFLAGS=$(scripts/goflags.sh) \
         go run ./scripts/simgo build -o "$simulator" ./cluster/internal/simulator/worker) || exit 1
     touch "$simulator"
 fi

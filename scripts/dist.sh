@@ -16,7 +16,7 @@ version=${2:-$(scripts/version.sh)}
 system=$("$go" env GOOS)-$("$go" env GOARCH)
 
 export CGO_ENABLED=0 GOWORK=off
-GOFLAGS="${GOFLAGS:-} $(MERIDIAN_DEBUG_BUILD='' scripts/goflags.sh)"
+GOFLAGS=$(MERIDIAN_DEBUG_BUILD='' scripts/goflags.sh)
 export GOFLAGS
 "$go" build -buildvcs=false -ldflags "-s -w -buildid= -X main.version=$version" -o "$dir/meridian" ./cmd/meridian
 scripts/unpatched.sh "$dir/meridian"

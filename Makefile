@@ -6,8 +6,7 @@ SHELL       := bash
 .DEFAULT_GOAL := help
 
 export CGO_ENABLED ?= 0
-DEFAULT_GOFLAGS := $(shell MERIDIAN_DEBUG_BUILD=$(MERIDIAN_DEBUG_BUILD) scripts/goflags.sh)
-export GOFLAGS ?= $(DEFAULT_GOFLAGS)
+export GOFLAGS := $(shell MERIDIAN_DEBUG_BUILD=$(MERIDIAN_DEBUG_BUILD) scripts/goflags.sh)
 # A fixed seed keeps property tests reproducible, which matters because some of them also assert
 # that their cases were varied enough. RAPID_SEED=0 picks a random seed.
 export RAPID_SEED ?= 1
@@ -64,21 +63,13 @@ E2E          := ./cluster/e2e
 build: ## build bin/meridian; MERIDIAN_DEBUG_BUILD=1 keeps the debug information
 	GO=$(GO) scripts/build.sh $(BUILD_VERSION)
 
-# The tests that only ALL_TESTS=1 adds: random and exhaustive searches, and walks through a whole manual page,
-# library or interface. `go test ./PACKAGE`, `make check` and CI run them.
-SLOW_TESTS := ProductSearch RecoverySearch Linearizable ChangesCountAtOnce DefaultRunIsJudged TwoRegions RacesPage \
-	RaceOutcomes PowerLoss Damage HostileFields HostileMixtures AgainstTheModel EveryLostWriteIsFound \
-	RandomRecordingsAreAccepted Tutorial OneControlPlane OnSingleProcessServer FullRunMatchesPlan \
-	RecipesFailWithoutHandling
-SKIP_SLOW_TESTS := -skip '^Test($(subst $() ,|,$(strip $(SLOW_TESTS))))$$'
-
-# -count=1 disables the test cache, which cannot detect a change to the binary that the end-to-end
-# tests build. The tests have small heaps and allocate heavily, hence GOGC. Some packages mostly wait for
+# Each test states its own size; see keyengine/sizetest. Go's test cache skips the packages whose inputs have
+# not changed. The tests have small heaps and allocate heavily, hence GOGC. Some packages mostly wait for
 # timeouts, which would leave one of two cores idle, hence -p.
 .PHONY: test
-test: ## run the unit, integration and end-to-end tests; ALL_TESTS=1 adds the slowest
-	GOGC=400 $(GOTEST) -count=1 -timeout $(TEST_TIMEOUT) $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3) \
-		$(if $(ALL_TESTS),,$(SKIP_SLOW_TESTS)) ./...
+test: ## run the tests whose inputs have changed; ALL_TESTS=1 adds the slowest
+	MERIDIAN_TEST_SIZE=$(if $(ALL_TESTS),,quick) GOGC=400 $(GOTEST) -timeout $(TEST_TIMEOUT) \
+		$(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3) ./...
 
 .PHONY: format
 format: ## format all Go files
@@ -106,9 +97,20 @@ check: lint lint-scripts tidy api ## run everything that must pass before a chan
 	$(MAKE) --no-print-directory race-core
 	$(if $(filter 0,$(FUZZ_TIME)),,$(MAKE) --no-print-directory fuzz)
 
+# The targets that `make` lists.
+MAIN_TARGETS := build test format lint check examples browser search chaos bench release clean help-all
+
+# $(call list_targets,PATTERN) prints the headings and the described targets whose lines match the pattern.
+list_targets = awk -F ':.*\#\# ' '!/$(1)/ {next} /^\#\#@ / {printf "\n%s\n", substr($$0, 5)} \
+	/^[a-z][a-z0-9-]*:.*\#\# / {printf "  make %-15s %s\n", $$1, $$2}' Makefile
+
 .PHONY: help
-help: ## list the targets
-	@awk -F ':.*## ' '/^##@ / {printf "\n%s\n", substr($$0, 5)} /^[a-z][a-z0-9-]*:.*## / {printf "  make %-15s %s\n", $$1, $$2}' Makefile
+help: ## list the main targets
+	@$(call list_targets,^($(subst $() ,|,$(MAIN_TARGETS))):)
+
+.PHONY: help-all
+help-all: ## list all targets, including the parts of `make check`, long searches and benchmarks
+	@$(call list_targets,.)
 
 .PHONY: clean
 clean: ## remove build output (cluster data in .meridian is kept)
@@ -154,7 +156,7 @@ mutants: ## check that the tests detect every injected defect of the protocol an
 
 .PHONY: modelcheck
 modelcheck: ## model check the replication protocol in three Regions and with restores
-	MERIDIAN_MODELCHECK=1 $(GOTEST) -count=1 -v -run '^TestExhaustive$$' -timeout 60m ./cluster/internal/modelcheck
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestExhaustive$$' -timeout 60m ./cluster/internal/modelcheck
 
 .PHONY: levels
 levels: ## run the feature level tests with a build that supports one more level
@@ -162,7 +164,7 @@ levels: ## run the feature level tests with a build that supports one more level
 
 .PHONY: drills
 drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed nodes
-	MERIDIAN_DRILLS=1 $(GOTEST) -count=1 -run '^Test(Drill|MixedVersions|Chaos|ChaosProgram|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^Test(Drill|MixedVersions|Chaos|ChaosProgram|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
 
 # The most concurrent packages, slowest first. `make race` covers all packages.
 RACE_PACKAGES := ./eventlog/raftlog ./cluster/frontdoor ./cluster/internal/controlapi ./cluster/inprocess \
@@ -202,8 +204,8 @@ browser: build site ## test the console, the site and the HTML reports in Chromi
 
 .PHONY: lessons
 lessons: ## run every lesson in the browser at three widths, and with the AWS CLI
-	MERIDIAN_LESSONS=all $(MAKE) --no-print-directory browser
-	MERIDIAN_LESSONS=all $(GOTEST) -count=1 -run '^TestLessonsTyped$$' -timeout 30m $(E2E)
+	MERIDIAN_TEST_SIZE=long $(MAKE) --no-print-directory browser
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestLessonsTyped$$' -timeout 30m $(E2E)
 
 .PHONY: softhsm
 softhsm: ## test CloudHSM key stores and PKCS #11 root keys with SoftHSM 2
@@ -220,7 +222,7 @@ stack: ## test serve --forward-to against moto (needs micromamba)
 terraform: ## run the key lifecycle under Terraform (needs micromamba, or terraform and PLUGINS)
 	prefix=$$($(INSTALL) conda terraform || true); \
 	PATH=$${prefix:+$$prefix/bin:}$$PATH MERIDIAN_TERRAFORM_PLUGINS=$(or $(abspath $(PLUGINS)),$${prefix:+$$prefix/plugins}) \
-		MERIDIAN_TERRAFORM_LAG=$(TERRAFORM_LAG) $(GOTEST) -count=1 -v -parallel 4 -run '^TestTerraform' -timeout 40m $(E2E)
+		MERIDIAN_TEST_SIZE=$(if $(TERRAFORM_LAG),long) $(GOTEST) -count=1 -v -parallel 4 -run '^TestTerraform' -timeout 40m $(E2E)
 
 .PHONY: kubernetes
 kubernetes: ## validate the manifests in cluster/deploy against kube-apiserver (needs micromamba)
@@ -249,11 +251,11 @@ container: image ## build both container images and test them under Podman (need
 
 .PHONY: hosts
 hosts: ## test three Regions in nine network namespaces (needs root, iproute2, iptables)
-	MERIDIAN_HOSTS=9 MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GOTEST) -count=1 -v -run '^TestNineMachines$$' $(E2E)
+	MERIDIAN_TEST_SIZE=long MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GOTEST) -count=1 -v -run '^TestNineMachines$$' $(E2E)
 
 .PHONY: powerloss-real
 powerloss-real: ## simulate 50 power losses of a node on a real file system (needs root)
-	MERIDIAN_POWER_LOSSES=50 $(GOTEST) -count=1 -v -run '^TestRealPowerLoss$$' -timeout 0 $(E2E)
+	MERIDIAN_TEST_SIZE=50 $(GOTEST) -count=1 -v -run '^TestRealPowerLoss$$' -timeout 0 $(E2E)
 
 .PHONY: vuln
 vuln: ## scan for known vulnerabilities (needs access to the Go vulnerability database)
@@ -273,16 +275,16 @@ sim: build ## simulate the replication protocol with fresh seeds for SIM_SECONDS
 
 .PHONY: scenarios
 scenarios: ## run every scenario of the library on all three backends
-	MERIDIAN_SCENARIOS=all $(GOTEST) -count=1 -v -run '^(TestLibraryInTheSimulation|TestInThisProcess)$$' -timeout 20m ./cluster/scenario
-	MERIDIAN_SCENARIOS=all $(GOTEST) -count=1 -v -run '^TestScenarios$$' -timeout 20m $(E2E)
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^(TestLibraryInTheSimulation|TestInThisProcess)$$' -timeout 20m ./cluster/scenario
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestScenarios$$' -timeout 20m $(E2E)
 
 .PHONY: slowlink
 slowlink: ## hand off a primary over a link with 12 s of latency, on real processes
-	MERIDIAN_SCENARIOS=a-hand-off-over-a-slow-link $(GOTEST) -count=1 -v -run '^TestScenarios$$' $(E2E)
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestScenarios$$/^a-hand-off-over-a-slow-link$$' $(E2E)
 
 # $(call in_virtual_time,TEST) runs a whole-cluster test on the patched runtime, so that its seeds replay.
 # The logs of a failed run's nodes go to bin/nodes.log.
-in_virtual_time = MERIDIAN_SEARCH_SEED=$(SEARCH_SEED) $(GO) run ./scripts/simgo test -vet=off -count=1 -v -timeout 0 \
+in_virtual_time = MERIDIAN_TEST_SEED=$(SEARCH_SEED) $(GO) run ./scripts/simgo test -vet=off -count=1 -v -timeout 0 \
 	-run '^$(1)$$' ./cluster/chaos | { mkdir -p bin; tee bin/nodes.log; } | grep -v '^=== \| nodetest.go:'
 
 .PHONY: replay
@@ -293,7 +295,7 @@ replay: build simulator ## check that seeds of `chaos --simulate` replay exactly
 .PHONY: search
 search: build simulator ## search simulated chaos runs and the product, each for SEARCH_TIME, from SEARCH_SEED, on GOMAXPROCS cores
 	cd bin && ./meridian chaos --simulate --seed $(SEARCH_SEED) --seeds 1000000 --stop-after $(SEARCH_TIME) --shrink
-	MERIDIAN_SEARCH_FOR=$(SEARCH_TIME) $(call in_virtual_time,Test(Product|Stability)Search)
+	MERIDIAN_TEST_SIZE=$(SEARCH_TIME) $(call in_virtual_time,Test(Product|Stability)Search)
 
 .PHONY: search-replay
 search-replay: ## replay the FILE that a failure of the product search, `make linear` or `make fresh` saved
@@ -302,17 +304,17 @@ search-replay: ## replay the FILE that a failure of the product search, `make li
 
 .PHONY: linear
 linear: ## check LINEAR_CALLS requests under faults for linearizability, and that no correct recording is rejected
-	MERIDIAN_LINEAR_CALLS=$(LINEAR_CALLS) $(call in_virtual_time,TestLinearizable)
-	MERIDIAN_SOUNDNESS=$(RECORDINGS) MERIDIAN_SEARCH_SEED=$(SEARCH_SEED) \
+	MERIDIAN_TEST_SIZE=$(LINEAR_CALLS) $(call in_virtual_time,TestLinearizable)
+	MERIDIAN_TEST_SIZE=$(RECORDINGS) MERIDIAN_TEST_SEED=$(SEARCH_SEED) \
 		$(GOTEST) -count=1 -timeout 0 -run 'Accepted$$' ./cluster/judge/clients ./cluster/chaos
 
 .PHONY: fresh
 fresh: ## check read-your-writes at every node for FRESH_CHANGES changes of each kind, in virtual time
-	MERIDIAN_FRESH_CHANGES=$(FRESH_CHANGES) $(call in_virtual_time,TestChangesCountAtOnce)
+	MERIDIAN_TEST_SIZE=$(FRESH_CHANGES) $(call in_virtual_time,TestChangesCountAtOnce)
 
 .PHONY: hostile
 hostile: ## send random malformed requests to a Region for HOSTILE_TIME
-	MERIDIAN_HOSTILE=$(HOSTILE_TIME) $(GOTEST) -count=1 -v -timeout 0 -run '^TestHostileMixtures$$' ./region
+	MERIDIAN_TEST_SIZE=$(HOSTILE_TIME) $(GOTEST) -count=1 -v -timeout 0 -run '^TestHostileMixtures$$' ./region
 
 .PHONY: chaos
 chaos: build ## inject faults into a cluster under load for CHAOS_TIME and write CHAOS_REPORT
@@ -324,8 +326,8 @@ chaos-mutants: ## check that the simulator finds five injected bugs, and that ea
 
 .PHONY: powerloss
 powerloss: ## simulate 1,000 power-loss histories and 900 damaged files (about 35 minutes)
-	MERIDIAN_CRASH_SEEDS=500 $(GOTEST) -count=1 -v -run '^TestPowerLoss' -timeout 0 ./eventlog/raftlog
-	MERIDIAN_CRASH_SEEDS=900 $(GOTEST) -count=1 -v -run '^TestDamage$$' -timeout 0 ./eventlog/raftlog
+	MERIDIAN_TEST_SIZE=500 $(GOTEST) -count=1 -v -run '^TestPowerLoss' -timeout 0 ./eventlog/raftlog
+	MERIDIAN_TEST_SIZE=900 $(GOTEST) -count=1 -v -run '^TestDamage$$' -timeout 0 ./eventlog/raftlog
 
 .PHONY: cover
 cover: ## write statement coverage to coverage/index.html
@@ -348,29 +350,29 @@ microbench: ## run the package benchmarks six times, for benchstat
 
 .PHONY: failover
 failover: ## measure the leaderless and write-unavailable time over FAILOVERS leader kills
-	MERIDIAN_FAILOVERS=$(FAILOVERS) $(GOTEST) -count=1 -v -run '^TestFailover$$' -timeout 0 $(E2E)
+	MERIDIAN_TEST_SIZE=$(FAILOVERS) $(GOTEST) -count=1 -v -run '^TestFailover$$' -timeout 0 $(E2E)
 
 .PHONY: replicas
 replicas: ## measure lag, messages and CPU for REPLICAS replicated keys (and for BEFORE, if set)
-	MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GOTEST) -count=1 -v -run '^TestReplicasKeepUp$$' -timeout 0 $(E2E)
+	MERIDIAN_TEST_SIZE=$(REPLICAS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GOTEST) -count=1 -v -run '^TestReplicasKeepUp$$' -timeout 0 $(E2E)
 
 .PHONY: footprint
 footprint: ## measure what one client waits for, start-up and idle costs, beside BEFORE, LOCAL_KMS and MOTO_SERVER if set (Linux)
-	MERIDIAN_FOOTPRINT=$(ROWS) MERIDIAN_ROUNDS=$(ROUNDS) MERIDIAN_IDLE_SECONDS=$(IDLE_SECONDS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) \
+	MERIDIAN_FOOTPRINT=$(ROWS) MERIDIAN_TEST_SIZE=$(ROUNDS) MERIDIAN_IDLE_SECONDS=$(IDLE_SECONDS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) \
 		MERIDIAN_LOCAL_KMS=$(abspath $(LOCAL_KMS)) MERIDIAN_MOTO=$(abspath $(MOTO_SERVER)) \
 		$(GOTEST) -count=1 -v -run '^TestFootprint$$' -timeout 0 $(E2E) | grep -v '^=== \|--- PASS'
 
 .PHONY: keys
 keys: ## measure a Region with KEYS keys: restart, lists, memory, disk (KEYS_IN keeps the data)
-	MERIDIAN_KEYS=$(KEYS) MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_KEYS_IN=$(abspath $(KEYS_IN)) $(GOTEST) -count=1 -v -run '^TestManyKeys$$' -timeout 0 $(E2E)
+	MERIDIAN_TEST_SIZE=$(KEYS) MERIDIAN_REPLICAS=$(REPLICAS) MERIDIAN_KEYS_IN=$(abspath $(KEYS_IN)) $(GOTEST) -count=1 -v -run '^TestManyKeys$$' -timeout 0 $(E2E)
 
 .PHONY: snapshots
 snapshots: ## measure snapshots of 10^4 to 10^6 keys (ten minutes, 10 GB of disk)
-	MERIDIAN_SNAPSHOT_KEYS=10000,100000,1000000 $(GOTEST) -count=1 -v -run '^TestSizes$$' -timeout 0 ./region
+	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -v -run '^TestSizes$$' -timeout 0 ./region
 
 .PHONY: stores
 stores: ## measure Encrypt with external keys, and with ordinary keys while the proxy hangs
-	MERIDIAN_STORE_TURN=3s $(GOTEST) -count=1 -v -run '^TestKeyStoreSpeed$$' $(E2E)
+	MERIDIAN_TEST_SIZE=3s $(GOTEST) -count=1 -v -run '^TestKeyStoreSpeed$$' $(E2E)
 
 ##@ Distribution
 

@@ -13,9 +13,9 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
-	"github.com/meridian-kms/meridian/cluster/clustertest"
 	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -66,10 +66,11 @@ func runAdvice(ctx context.Context, c *bubbletest.Cluster, command string) (err 
 // seeded random histories of two kinds: "nodes" loses processes, disks and machines (see disaster),
 // and "backups" mixes several clusters' backups with deletions, damage, crashes, restores, and copies
 // of data directories (see backupSearch).
-// MERIDIAN_LOSSES sets the number of seeds of each kind, and MERIDIAN_LOSS_SEED the first seed.
+// MERIDIAN_TEST_SIZE sets the number of seeds of each kind, and MERIDIAN_TEST_SEED the first seed.
 func TestRecoverySearch(t *testing.T) {
-	first := clustertest.Setting(t, "MERIDIAN_LOSS_SEED", 4) // seeds 4 to 6 cover the three layouts of searchNodeLosses
-	count := clustertest.Setting(t, "MERIDIAN_LOSSES", 3)
+	sizetest.Slow(t)
+	first := sizetest.Seed(t, 4) // seeds 4 to 6 cover the three layouts of searchNodeLosses
+	count := sizetest.Budget(t, 3)
 	run := func(name string, search func(*testing.T, *rand.Rand, int)) {
 		t.Run(name, func(t *testing.T) {
 			for seed := first; seed < first+count; seed++ {

@@ -12,12 +12,14 @@ import (
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestAgainstTheModel applies random requests, replication messages and clock advances to three
 // Regions. After each step, the engine and the reference model must agree on the result and on the
 // visible keys. Finally, replaying each encoded log must reproduce the same rows.
 func TestAgainstTheModel(t *testing.T) {
+	sizetest.Slow(t)
 	outcomes := map[string]map[string]int{}
 	rapid.Check(t, func(rt *rapid.T) {
 		regions := []string{"ap-southeast-2", "eu-west-1", "us-east-1"}

@@ -14,7 +14,6 @@ import (
 	mathrand "math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -32,6 +31,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/primitive/builtin"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
@@ -282,6 +282,7 @@ func buildBody(good map[string]any, instead map[string]json.RawMessage) []byte {
 // TestHostileFields sets each field of each operation to every invalid value in turn. No response
 // may be a server error, use an undeclared error code or leak a secret.
 func TestHostileFields(t *testing.T) {
+	sizetest.Slow(t)
 	h := newHostile(t, "us-east-1")
 	model := readModel(t)
 	sent, done := 0, map[string]bool{}
@@ -309,16 +310,13 @@ func TestHostileFields(t *testing.T) {
 	}
 }
 
-// TestHostileMixtures sets several random fields at once to invalid values. If MERIDIAN_HOSTILE is
+// TestHostileMixtures sets several random fields at once to invalid values. If MERIDIAN_TEST_SIZE is
 // a duration, the test uses a random seed and runs for that long.
 func TestHostileMixtures(t *testing.T) {
+	sizetest.Slow(t)
 	const least = 500
 	seed, end := uint64(1), time.Now()
-	if text := os.Getenv("MERIDIAN_HOSTILE"); text != "" {
-		length, err := time.ParseDuration(text)
-		if err != nil {
-			t.Fatal(err)
-		}
+	if length := sizetest.Duration(t, 0); length > 0 {
 		seed, end = mathrand.Uint64(), end.Add(length)
 	}
 	source := mathrand.New(mathrand.NewPCG(seed, 0))

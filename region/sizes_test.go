@@ -10,12 +10,12 @@ import (
 	"regexp"
 	"runtime/debug"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/regiontest"
@@ -26,9 +26,10 @@ import (
 // have an alias and a tenth have a grant. It asserts only that writes continue during a snapshot
 // and that a restore reproduces the state.
 func TestSizes(t *testing.T) {
-	counts := []string{"1000"}
-	if s := os.Getenv("MERIDIAN_SNAPSHOT_KEYS"); s != "" {
-		counts = strings.Split(s, ",")
+	counts := []int{1000}
+	if sizetest.IsLong(t) {
+		largest := sizetest.Budget(t, 1_000_000)
+		counts = []int{largest / 100, largest / 10, largest}
 	}
 	dir := t.TempDir()
 	ring, err := keyring.New("cluster", place.Region, rand.Reader)
@@ -36,16 +37,12 @@ func TestSizes(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := regiontest.New(t, regiontest.Config{Dir: filepath.Join(dir, "state"), Ring: ring, Place: place, Regions: []string{place.Region}})
-	for _, count := range counts {
-		n, err := strconv.Atoi(count)
-		if err != nil || n < c.Keys {
-			t.Fatalf("key count %q must be an integer of at least %d", count, c.Keys)
-		}
+	for _, n := range counts {
 		filled := clocked(func() { c.Grow(n) })
 		t.Logf("filled up in %v: %s", filled.Round(time.Second), measureSize(t, c, dir))
 	}
 	c.Close()
-	if os.Getenv("MERIDIAN_SNAPSHOT_KEYS") != "" {
+	if sizetest.IsLong(t) {
 		return // replaying the log of a million keys takes minutes
 	}
 	report, err := keystore.Verify(nil, filepath.Join(dir, "state"), region.Domain{Place: place}, nil)

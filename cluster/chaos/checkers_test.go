@@ -14,6 +14,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // recordWorkload returns the history of the default workload under a schedule of faults. If that is nil,
@@ -35,6 +36,7 @@ func recordWorkload(t *testing.T, length time.Duration, faults chaos.Schedule) *
 }
 
 func TestDefaultRunIsJudged(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	h := recordWorkload(t, 10*time.Second, nil)
 	if len(h.Spans()) == 0 {
@@ -54,10 +56,8 @@ func TestDefaultRunIsJudged(t *testing.T) {
 // TestCheckersScale is a benchmark of the checkers on two histories of the default workload, one ten
 // times as long as the other. It needs a testing.T to record them in virtual time.
 func TestCheckersScale(t *testing.T) {
-	length, _ := time.ParseDuration(os.Getenv("MERIDIAN_SCALE_FOR"))
-	if length == 0 {
-		t.Skip("set MERIDIAN_SCALE_FOR to the length of the shorter run, such as 1m")
-	}
+	sizetest.Long(t, "")
+	length := sizetest.Duration(t, 15*time.Second) // of the shorter run
 	var calls, seconds, bytes [2]float64
 	for i, length := range []time.Duration{length, 10 * length} {
 		h := recordWorkload(t, length, chaos.Schedule{})

@@ -20,19 +20,20 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/clustertest"
 	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestChangesCountAtOnce checks that revoking or restoring another account's access to a key takes
 // effect immediately, at the gateway and on every node, while faults are injected. As a control, it
 // also requires stale responses at the eventual consistency level.
 //
-// MERIDIAN_FRESH_CHANGES sets how many times each change is made and reverted.
+// MERIDIAN_TEST_SIZE sets how many times each change is made and reverted.
 func TestChangesCountAtOnce(t *testing.T) {
-	most := clustertest.Setting(t, "MERIDIAN_FRESH_CHANGES", 10)
+	sizetest.Slow(t)
+	most := sizetest.Budget(t, 10)
 	pause := max(200*time.Millisecond, 10*time.Second/time.Duration(most)) // spreads the changes across the run
 	s := search{more: func(_ int, all *counters) bool {
 		return slices.ContainsFunc(accessChanges, func(l accessChange) bool {

@@ -6,19 +6,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/clustertest"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestLinearizable checks that one Region stays linearizable under node, network and membership
 // faults. As controls, the checker must reject both a history whose weak reads are relabeled as
 // strong and one with a fake lost write.
 //
-// MERIDIAN_LINEAR_CALLS sets the minimum number of requests to check.
+// MERIDIAN_TEST_SIZE sets the minimum number of requests to check.
 func TestLinearizable(t *testing.T) {
-	most := clustertest.Setting(t, "MERIDIAN_LINEAR_CALLS", 1000)
+	sizetest.Slow(t)
+	most := sizetest.Budget(t, 1000)
 	const stale = "histories with stale reads"
 	s := search{more: func(_ int, all *counters) bool {
 		return all.get(linearizableCalls) < most || all.get(stale) == 0

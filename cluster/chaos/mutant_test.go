@@ -81,7 +81,7 @@ func TestProductMutants(t *testing.T) {
 			t.Parallel()
 			run := exec.CommandContext(t.Context(), binary, "-test.run=^TestProductSearch$")
 			run.Env = append(os.Environ(), "GOMAXPROCS=1", "MERIDIAN_MUTANT="+m.defect, "MERIDIAN_SEARCH_SHORTEN=1",
-				fmt.Sprint("MERIDIAN_SEARCH_SEED=", m.seed), "MERIDIAN_SEARCH_FOR=5m")
+				fmt.Sprint("MERIDIAN_TEST_SEED=", m.seed), "MERIDIAN_TEST_SIZE=5m")
 			out, err := run.CombinedOutput()
 			found := regexp.MustCompile(`seed \d+ VIOLATED.*(` + m.symptom + `)`).Find(out)
 			if err == nil || found == nil || bytes.Contains(out, []byte(simulator.ErrNondeterministic.Error())) {

@@ -1,11 +1,10 @@
 package chaos_test
 
 import (
-	"os"
 	"testing"
 
-	"github.com/meridian-kms/meridian/cluster/clustertest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -23,11 +22,9 @@ func (w *world) setInitialLag() {
 // TestProductRecordingsAreAccepted runs one plan of the product search under each combination of a lag
 // profile and a consistency level. TestProductSearch samples those combinations.
 func TestProductRecordingsAreAccepted(t *testing.T) {
-	if os.Getenv("MERIDIAN_SOUNDNESS") == "" {
-		t.Skip("slow; run `make linear`")
-	}
+	sizetest.Long(t, "linear")
 	s := &productSearch{routes: loadRoutes(t), stats: &counters{n: map[string]int{}}}
-	seed := uint64(clustertest.Setting(t, "MERIDIAN_SEARCH_SEED", 1))
+	seed := uint64(sizetest.Seed(t, 1))
 	for n := range len(lagprofile.Presets()) * len(levels) {
 		p := newPlan(seed, s.routes)
 		for p.compareModes || p.mode.nodes == 1 {

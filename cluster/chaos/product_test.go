@@ -19,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/shrink"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/cluster/leak"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/network"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -43,17 +44,19 @@ const (
 // server is started, and what concurrent clients send to the KMS API and to every route of the control
 // API; see [plan]. The test checks each [property].
 //
-// It plays a few seeds, or continues for MERIDIAN_SEARCH_FOR. A failure is shrunk in at most
+// It plays a few seeds, or continues for MERIDIAN_TEST_SIZE. A failure is shrunk in at most
 // MERIDIAN_SEARCH_SHORTEN runs.
 func TestProductSearch(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	const few, long = 8, 300 // seeds
 	routes, began := loadRoutes(t), time.Now()
+	length := sizetest.Duration(t, 0)
 	s := search{more: func(played int, _ *counters) bool {
-		if searchTime() == 0 {
+		if length == 0 {
 			return played < few
 		}
-		return time.Since(began) < searchTime()
+		return time.Since(began) < length
 	}}
 	s.play = func(t *testing.T, a attempt, stats *counters) *violation {
 		return (&productSearch{routes: routes, stats: stats}).run(t, a.plan(routes))

@@ -19,17 +19,17 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/meridian-kms/meridian/cluster/clustertest"
 	"github.com/meridian-kms/meridian/cluster/internal/seeded"
 	"github.com/meridian-kms/meridian/cluster/internal/simulator"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // This file runs the searches of this package. When scripts/simgo has built the tests, a seed also fixes the
 // order of goroutines, so a failure replays exactly. Each run then needs a child process of its own.
 //
-//	MERIDIAN_SEARCH_SEED    the first seed
-//	MERIDIAN_SEARCH_FOR     how long the product search continues
+//	MERIDIAN_TEST_SEED      the first seed
+//	MERIDIAN_TEST_SIZE      how long the product search continues
 //	MERIDIAN_SEARCH_REPLAY  a file that a failed search saved, to run instead of seeds
 
 // childVariable gives a child process the directory for its attempt and its outcome.
@@ -61,12 +61,6 @@ type search struct {
 	shrink func(t *testing.T, a attempt, failure outcome) (attempt, outcome)
 }
 
-// searchTime returns MERIDIAN_SEARCH_FOR, or 0.
-func searchTime() time.Duration {
-	length, _ := time.ParseDuration(os.Getenv("MERIDIAN_SEARCH_FOR"))
-	return length
-}
-
 // run performs the search, and returns what it counted.
 func (s *search) run(t *testing.T) *counters {
 	if dir := os.Getenv(childVariable); dir != "" {
@@ -80,7 +74,7 @@ func (s *search) run(t *testing.T) *counters {
 		t.SkipNow()
 	}
 	const small = 46 // the seeds from here generate small clusters and short loads
-	first := clustertest.Setting(t, "MERIDIAN_SEARCH_SEED", small)
+	first := sizetest.Seed(t, small)
 	all := new(counters)
 	var begun atomic.Int64
 	var workers sync.WaitGroup

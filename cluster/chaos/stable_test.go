@@ -10,6 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -24,9 +25,10 @@ func TestLeaderIsStableOnSlowLinks(t *testing.T) {
 }
 
 // TestStabilitySearch runs the stability check with random round-trip times and loads: once, or once for
-// each minute of MERIDIAN_SEARCH_FOR.
+// each minute of MERIDIAN_TEST_SIZE.
 func TestStabilitySearch(t *testing.T) {
-	s := search{more: func(played int, _ *counters) bool { return played <= int(searchTime().Minutes()) }}
+	minutes := int(sizetest.Duration(t, 0).Minutes())
+	s := search{more: func(played int, _ *counters) bool { return played <= minutes }}
 	s.play = func(t *testing.T, a attempt, _ *counters) *violation {
 		r := rand.New(rand.NewPCG(a.Seed, 2))
 		rtt := time.Duration(1+r.Int64N(maxStableRTT.Milliseconds())) * time.Millisecond

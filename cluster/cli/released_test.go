@@ -25,6 +25,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 var release = flag.String("release", "", "record the current interface in testdata/released under this release name")
@@ -113,6 +115,7 @@ type source struct {
 
 func load(t *testing.T) *source {
 	t.Helper()
+	sizetest.TrackSources(t)
 	out, err := exec.Command("go", "list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles,Standard,Module",
 		"../../cmd/meridian").Output()
 	if err != nil {

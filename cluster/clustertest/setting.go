@@ -7,7 +7,7 @@ import (
 )
 
 // Setting returns the positive integer in the named environment variable, or fallback if it is
-// unset. Tests use it for iteration counts and sizes.
+// unset. A test with only one size uses [sizetest.Budget] instead.
 func Setting(t testing.TB, name string, fallback int) int {
 	t.Helper()
 	text := os.Getenv(name)

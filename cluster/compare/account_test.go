@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/compare"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
@@ -357,6 +358,7 @@ func TestLatePromotionIsADifference(t *testing.T) {
 }
 
 func TestFullRunMatchesPlan(t *testing.T) {
+	sizetest.Slow(t)
 	a := newAccount(t)
 	claims := choose(t)
 	plan := compare.PlanOf(claims)

@@ -7,11 +7,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // writeTree creates files in a new directory. All are executable except those whose name has "plain".
@@ -150,9 +151,7 @@ func TestScriptErrorsNameTheCause(t *testing.T) {
 }
 
 func TestPythonScriptWithCRLF(t *testing.T) {
-	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("needs python3")
-	}
+	sizetest.Needs(t, "python3")
 	s, out := strictStages(t, map[string]string{"ready.d/a.py": "#!/usr/bin/env python3\r\nprint('ran')\r\n"})
 	s.Run(t.Context(), Ready, nil)
 	if out.String() != "ran\n" {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestChaos runs `meridian chaos` for five seconds against real processes. All checkers must pass,
@@ -13,7 +15,7 @@ import (
 // virtual time and cannot pause a process.
 func TestChaos(t *testing.T) {
 	skipIfShort(t)
-	requireDrills(t)
+	sizetest.Long(t, "drills")
 	t.Parallel()
 	c := start(t, regions(), nodes)
 	workDir := t.TempDir()

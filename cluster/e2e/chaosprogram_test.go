@@ -20,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // userProgramArg, as the first argument, makes the test binary run userProgram.
@@ -158,7 +159,7 @@ func (r *programRun) wantNoLeftovers(t *testing.T, processes []net.Conn) {
 // depends on a request that meets a fault, the fault lasts until the program has met it.
 func TestChaosProgram(t *testing.T) {
 	skipIfShort(t)
-	requireDrills(t)
+	sizetest.Long(t, "drills")
 	t.Parallel()
 	endlessOutage := []string{"--for", "1h", "--fault", "0s outage " + east + " for 1h"}
 	shortLatency := []string{"--for", "1s", "--fault", "0s latency " + east + " by 10ms for 1s"}

@@ -15,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/console"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -177,6 +178,7 @@ func (c *cluster) faults(t *testing.T, command string) []controlapi.Fault {
 // the same faults.
 func TestOneControlPlane(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	quotaFile := filepath.Join(t.TempDir(), "quotas.yaml")
 	ok(t, os.WriteFile(quotaFile, []byte("rates: {ListKeys: 0}"), 0o600))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -19,9 +20,7 @@ import (
 // available. No key may be lost after the node is restarted or replaced.
 func TestDiskFails(t *testing.T) {
 	skipIfShort(t)
-	if _, err := exec.LookPath("strace"); err != nil {
-		t.Skip("strace is not installed")
-	}
+	sizetest.Needs(t, "strace")
 	t.Parallel()
 	c := start(t, []string{east}, nodes)
 	for _, f := range []struct{ what, calls, inject, cure string }{

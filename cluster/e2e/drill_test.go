@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 var retryable = regexp.MustCompile(`^aws kms (describe-key|decrypt|update-primary-region --region eu-west-1 .* eu-west-1$)`)
@@ -17,10 +19,8 @@ var retryable = regexp.MustCompile(`^aws kms (describe-key|decrypt|update-primar
 // their output with the page. "..." in the page is a wildcard.
 func TestDrill(t *testing.T) {
 	skipIfShort(t)
-	requireDrills(t)
-	if _, err := exec.LookPath("aws"); err != nil {
-		t.Skip("the AWS CLI is not installed")
-	}
+	sizetest.Long(t, "drills")
+	sizetest.Needs(t, "aws")
 	text, err := os.ReadFile("../../docs/region-loss.md")
 	ok(t, err)
 	_, drill, _ := strings.Cut(string(text), "<!-- drill -->\n```console\n")

@@ -16,19 +16,20 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
 // TestFailover kills the leader with SIGKILL under load. A new leader must be elected, every
 // acknowledged write must exist exactly once, and no retried request may fail. It logs the failover
-// times. MERIDIAN_FAILOVERS sets the number of rounds (default 1).
+// times. MERIDIAN_TEST_SIZE sets the number of rounds (default 1).
 func TestFailover(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	c := start(t, []string{east}, nodes)
 	load := testkit.Write(c.retryingClient(east), 2)
 	var elected, written []time.Duration
-	for range setting(t, "MERIDIAN_FAILOVERS", 1) {
+	for range sizetest.Budget(t, 1) {
 		load.More(30)
 		old := c.awaitHealthyLeader(t)
 		at := time.Now()

@@ -25,6 +25,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/keyengine/awsregion"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -39,7 +40,7 @@ func TestFootprint(t *testing.T) {
 		t.Skip("benchmark; run `make footprint`")
 	}
 	f := &footprint{
-		rounds: setting(t, "MERIDIAN_ROUNDS", 3),
+		rounds: sizetest.Budget(t, 3),
 		idle:   time.Duration(setting(t, "MERIDIAN_IDLE_SECONDS", 5)) * time.Second,
 	}
 	for _, s := range []subject{{localKMS, os.Getenv("MERIDIAN_LOCAL_KMS")}, {earlier, previousBinary()}, {current, program}} {

@@ -23,6 +23,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -32,14 +33,9 @@ import (
 // MERIDIAN_BEFORE if that is set.
 func TestNineMachines(t *testing.T) {
 	skipIfShort(t)
-	if os.Getenv("MERIDIAN_HOSTS") == "" {
-		t.Skip("needs ten network namespaces; run `make hosts`")
-	}
-	for _, tool := range []string{"ip", "iptables"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("it needs iproute2 and iptables: %v", err)
-		}
-	}
+	sizetest.Long(t, "hosts")
+	sizetest.Needs(t, "ip")
+	sizetest.Needs(t, "iptables")
 	next := filepath.Join(t.TempDir(), "next")
 	ok(t, build(next, "-ldflags", "-X main.version=next"))
 	n := newNetwork(t, cmp.Or(os.Getenv("MERIDIAN_BEFORE"), program))

@@ -18,20 +18,19 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/keymanager"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/xks"
 )
 
 // TestKeyStoreSpeed compares Encrypt throughput on an external (XKS) key with calling the proxy
-// directly, and measures an ordinary key while the proxy hangs. MERIDIAN_STORE_TURN sets the
-// duration of each measurement; the test is skipped if it is unset.
+// directly, and measures an ordinary key while the proxy hangs. MERIDIAN_TEST_SIZE sets the
+// duration of each measurement.
 func TestKeyStoreSpeed(t *testing.T) {
 	skipIfShort(t)
-	duration, err := time.ParseDuration(os.Getenv("MERIDIAN_STORE_TURN"))
-	if err != nil {
-		t.Skip("MERIDIAN_STORE_TURN is not set: make stores")
-	}
+	sizetest.Long(t, "stores")
+	duration := sizetest.Duration(t, 3*time.Second)
 	const callers = 16
 	const host = "xks.example.com"
 	c := start(t, []string{east}, nodes)

@@ -3,7 +3,6 @@ package e2e
 import (
 	"bytes"
 	"context"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -12,15 +11,15 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestLessonsTyped runs each lesson's closing shell script, in order, on one cluster. Exactly the
 // commands marked "# fails:" must fail, with the error code given there.
 func TestLessonsTyped(t *testing.T) {
 	skipIfShort(t)
-	if _, err := exec.LookPath("aws"); err != nil || os.Getenv("MERIDIAN_LESSONS") == "" {
-		t.Skip("needs the AWS CLI; run `make lessons`")
-	}
+	sizetest.Long(t, "lessons")
+	sizetest.Needs(t, "aws")
 	c, workDir := start(t, regions(), nodes), t.TempDir()
 	script := "#!/bin/sh\n[ \"$1\" = up ] || exec " + program + " --data " + c.data + ` "$@"` + "\n"
 	writeScript(t, filepath.Join(workDir, "meridian"), script)

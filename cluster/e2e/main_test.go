@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/clustertest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 var setting = clustertest.Setting
@@ -40,13 +41,7 @@ func skipIfShort(t *testing.T) {
 	if testing.Short() {
 		t.Skip("end-to-end tests do not run with -short")
 	}
-}
-
-// requireDrills skips a slow test unless it is run by `make drills`.
-func requireDrills(t *testing.T) {
-	if os.Getenv("MERIDIAN_DRILLS") == "" {
-		t.Skip("slow test; run `make drills`")
-	}
+	sizetest.TrackSources(t) // of the binary
 }
 
 // build compiles meridian with extra build flags. It omits debug information to link faster.

@@ -13,6 +13,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/testkit"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -36,7 +37,7 @@ type upgrade struct {
 // Regions at different feature levels.
 func TestMixedVersions(t *testing.T) {
 	skipIfShort(t)
-	requireDrills(t)
+	sizetest.Long(t, "drills")
 	t.Parallel()
 	next := filepath.Join(t.TempDir(), "meridian-next")
 	ok(t, build(next, "-tags", "nextlevel"))

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestRealPowerLoss simulates power loss on a one-node Region. The node's files are on a
@@ -26,7 +27,7 @@ func TestRealPowerLoss(t *testing.T) {
 	t.Cleanup(func() { _ = d.unmount() })
 	c := newCluster(t, 1, 1)
 	c.data = filepath.Join(d.at, "cluster")
-	losses := setting(t, "MERIDIAN_POWER_LOSSES", 1)
+	losses := sizetest.Budget(t, 1)
 	acknowledged := map[string]bool{}
 	for i := range losses {
 		c.up([]string{east}, 1)

@@ -5,12 +5,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestRaceOutcomes runs the example in docs/races.md on a real cluster, exports its five outcomes
 // and reproduces each on that cluster.
 func TestRaceOutcomes(t *testing.T) {
 	skipIfShort(t)
+	sizetest.Slow(t)
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/races.md")
 	ok(t, err)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/clustertest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // shellBlock matches a fenced block of commands (sh), or of commands with their output (console).
@@ -34,6 +35,7 @@ func TestREADME(t *testing.T) {
 
 // TestTutorial runs every command in docs/tutorial.md and checks the output that the page shows.
 func TestTutorial(t *testing.T) {
+	sizetest.Slow(t)
 	page, err := os.ReadFile("../../docs/tutorial.md")
 	ok(t, err)
 	var commands, want []string
@@ -58,9 +60,7 @@ func TestTutorial(t *testing.T) {
 // TestCIGuide runs the script in docs/testing.md that starts `meridian serve` in the background.
 func TestCIGuide(t *testing.T) {
 	skipIfShort(t)
-	if _, err := exec.LookPath("aws"); err != nil {
-		t.Skip("the AWS CLI is not installed")
-	}
+	sizetest.Needs(t, "aws")
 	t.Parallel()
 	blocks := codeBlocks(t, "../../docs/testing.md", "sh")
 	i := slices.IndexFunc(blocks, func(block string) bool { return strings.HasPrefix(block, "meridian serve --detach") })
@@ -93,9 +93,7 @@ func codeBlocks(t *testing.T, path, language string) (blocks []string) {
 func runDocumentedScript(t *testing.T, script string, want []string) {
 	t.Helper()
 	skipIfShort(t)
-	if _, err := exec.LookPath("aws"); err != nil {
-		t.Skip("the AWS CLI is not installed")
-	}
+	sizetest.Needs(t, "aws")
 	t.Parallel()
 	c, workDir := start(t, regions(), nodes), t.TempDir()
 	// The test starts and removes the cluster itself, so the wrapper ignores `up` and `down`.

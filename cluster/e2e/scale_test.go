@@ -24,20 +24,19 @@ import (
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/regiontest"
 )
 
-// TestManyKeys benchmarks a Region with MERIDIAN_KEYS keys, half of them multi-Region: recovery
+// TestManyKeys benchmarks a Region with MERIDIAN_TEST_SIZE keys, half of them multi-Region: recovery
 // time after kill -9 of all nodes, list pagination latency, memory and disk use. It then replicates
 // MERIDIAN_REPLICAS keys to a second Region under Encrypt load. MERIDIAN_KEYS_IN names a directory
 // that keeps the cluster between runs. The test logs timings but does not assert on them.
 func TestManyKeys(t *testing.T) {
 	skipIfShort(t)
-	keys := int(setting(t, "MERIDIAN_KEYS", 0))
-	if keys == 0 {
-		t.Skip("set MERIDIAN_KEYS to a key count to run this test")
-	}
+	sizetest.Long(t, "keys")
+	keys := sizetest.Budget(t, 1_000_000)
 	c := largeCluster(t, cmp.Or(os.Getenv("MERIDIAN_KEYS_IN"), filepath.Join(t.TempDir(), "cluster")), keys)
 	defer c.do(t, "down")
 	c.do(t, "up", "--detach")

@@ -1,21 +1,21 @@
 package e2e
 
 import (
-	"cmp"
 	"encoding/json"
-	"os"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
-// TestScenarios runs library scenarios against real processes. MERIDIAN_SCENARIOS names one
-// scenario or "all". The default is the scenario that pauses a process, which cannot be simulated.
+// TestScenarios runs library scenarios against real processes. `make scenarios` runs them all.
+// Otherwise it runs the scenario that pauses a process, which cannot be simulated.
 func TestScenarios(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	c := start(t, regions(), nodes)
-	names := []string{cmp.Or(os.Getenv("MERIDIAN_SCENARIOS"), "the-primary-stands-still")}
-	if names[0] == "all" {
+	names := []string{"the-primary-stands-still"}
+	if sizetest.IsLong(t) {
 		var all []struct{ Name string }
 		ok(t, json.Unmarshal([]byte(c.do(t, "scenario", "list", "-o", "json")), &all))
 		names = nil

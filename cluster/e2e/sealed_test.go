@@ -7,6 +7,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/rootlock"
 )
@@ -15,7 +16,7 @@ import (
 // that it is sealed, the Region must stay available, and `meridian unseal` must unseal the node.
 func TestSealedNodes(t *testing.T) {
 	skipIfShort(t)
-	requireDrills(t)
+	sizetest.Long(t, "drills")
 	t.Parallel()
 	passphraseEnv := []string{rootlock.PassphraseVariable + "=correct horse battery staple"}
 	c := newCluster(t, 1, nodes)

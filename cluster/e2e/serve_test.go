@@ -26,6 +26,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -222,11 +223,9 @@ func TestServePersistsData(t *testing.T) {
 // The AWS CLI must work against `meridian serve` with only the variables from `meridian env`.
 func TestServeWithAWSCLI(t *testing.T) {
 	skipIfShort(t)
-	requireDrills(t)
+	sizetest.Long(t, "drills")
 	t.Parallel()
-	if _, err := exec.LookPath("aws"); err != nil {
-		t.Skip("the AWS CLI is not installed")
-	}
+	sizetest.Needs(t, "aws")
 	s := serve(t)
 	walk := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", s.do(t, "env")+`
 id=$(aws kms create-key --multi-region --query KeyMetadata.KeyId --output text)

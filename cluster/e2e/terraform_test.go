@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/hsm"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -31,8 +32,8 @@ func TestTerraform(t *testing.T) {
 	t.Parallel() // the provider mostly sleeps between its checks for eventual consistency
 	for _, lag := range []string{"instant", "aws-like"} {
 		t.Run(lag, func(t *testing.T) {
-			if lag != "instant" && os.Getenv("MERIDIAN_TERRAFORM_LAG") == "" {
-				t.Skip("slow; run `make terraform TERRAFORM_LAG=1`")
+			if lag != "instant" {
+				sizetest.Long(t, "terraform TERRAFORM_LAG=1")
 			}
 			t.Parallel()
 			terraformLifecycle(t, plugins, lag)

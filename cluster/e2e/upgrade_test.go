@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
 	"github.com/meridian-kms/meridian/cluster/internal/testkit"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -58,15 +59,13 @@ func TestUpgrade(t *testing.T) {
 	u.defaultClient(east).Make(false)
 }
 
-// TestReplicasKeepUp creates and replicates MERIDIAN_REPLICAS multi-Region keys at full speed. It
+// TestReplicasKeepUp creates and replicates MERIDIAN_TEST_SIZE multi-Region keys at full speed. It
 // logs the replication lag after the last request and the cost per key, for the earlier release (if
 // MERIDIAN_BEFORE is set) and the current binary.
 func TestReplicasKeepUp(t *testing.T) {
 	skipIfShort(t)
-	keys := int(setting(t, "MERIDIAN_REPLICAS", 0))
-	if keys == 0 {
-		t.Skip("set MERIDIAN_REPLICAS to a key count to run this test")
-	}
+	sizetest.Long(t, "replicas")
+	keys := sizetest.Budget(t, 10_000)
 	for _, binary := range []string{previousBinary(), program} {
 		if binary != "" {
 			t.Run(filepath.Base(binary), func(t *testing.T) { startPair(t, binary).measureReplicaLag(t, keys) }) // a subtest, so each cluster stops before the next is measured

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -14,14 +13,15 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/cluster/view"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
 // TestLossPredictionsMatchOutcome validates view.LossesOf. It stops each built-in scenario at one
 // step, predicts which data and operations would survive the loss of a Region, kills that Region
-// and checks the predictions. With MERIDIAN_SCENARIOS=all it covers every step and every Region.
+// and checks the predictions. With MERIDIAN_TEST_SIZE=long it covers every step and every Region.
 func TestLossPredictionsMatchOutcome(t *testing.T) {
-	all := os.Getenv("MERIDIAN_SCENARIOS") == "all"
+	all := sizetest.IsLong(t)
 	tried := map[string]int{}
 	for i, s := range library(t) {
 		for _, at := range stopPoints(s.Steps(), i, all) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/modelcheck"
 	"github.com/meridian-kms/meridian/cluster/scenario"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 const (
@@ -18,6 +19,7 @@ const (
 
 // TestRacesPage checks that the tables in docs/races.md are current and that its example passes.
 func TestRacesPage(t *testing.T) {
+	sizetest.Slow(t)
 	page, err := os.ReadFile(racesPage)
 	if err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario/virtual"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
 	"github.com/meridian-kms/meridian/keyengine/primitive/rsa/rsatest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -211,6 +212,7 @@ func TestOnRealNodes(t *testing.T) {
 // TestOnSingleProcessServer is like TestOnRealNodes with the configuration of `serve` and --world
 // inprocess, whose links between Regions are lazy.
 func TestOnSingleProcessServer(t *testing.T) {
+	sizetest.Slow(t)
 	for _, s := range library(t) {
 		t.Run(s.Name, func(t *testing.T) {
 			t.Parallel()
@@ -227,12 +229,12 @@ func TestOnSingleProcessServer(t *testing.T) {
 }
 
 // TestInThisProcess runs one scenario on the backend behind --world inprocess, or all scenarios
-// with MERIDIAN_SCENARIOS=all.
+// with MERIDIAN_TEST_SIZE=long.
 func TestInThisProcess(t *testing.T) {
 	for _, s := range library(t) {
 		t.Run(s.Name, func(t *testing.T) {
-			if s.Name != "promote-during-a-partition" && os.Getenv("MERIDIAN_SCENARIOS") != "all" {
-				t.Skip("slow in real time; run `make scenarios`")
+			if s.Name != "promote-during-a-partition" {
+				sizetest.Long(t, "scenarios")
 			}
 			w, err := live.InProcess(t.Context(), live.Options{Regions: s.Regions, Nodes: s.Nodes})
 			if err != nil {

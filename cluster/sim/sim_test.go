@@ -2,11 +2,12 @@ package sim
 
 import (
 	"bytes"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // requiredCoverage lists the coverage counters that must be nonzero for TestSeeds to be meaningful.
@@ -34,15 +35,9 @@ var requiredCoverage = []string{
 }
 
 // TestSeeds runs seeds, with and without operator errors, until every required coverage counter is
-// nonzero. MERIDIAN_SIM_SEEDS sets the minimum number of seeds in each mode (default 600).
+// nonzero. MERIDIAN_TEST_SIZE sets the minimum number of seeds in each mode (default 600).
 func TestSeeds(t *testing.T) {
-	seeds := uint64(600)
-	if s := os.Getenv("MERIDIAN_SIM_SEEDS"); s != "" {
-		var err error
-		if seeds, err = strconv.ParseUint(s, 10, 64); err != nil || seeds == 0 {
-			t.Fatalf("MERIDIAN_SIM_SEEDS=%s: %v", s, err)
-		}
-	}
+	seeds := uint64(sizetest.Budget(t, 600))
 	seen := Coverage{}
 	for base := uint64(0); ; base += seeds {
 		for _, hostile := range []bool{false, true} {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/xksproxy"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/sigv4"
 	"github.com/meridian-kms/meridian/region/xks"
 )
@@ -222,10 +223,7 @@ func TestSpecification(t *testing.T) {
 
 // TestCurl calls the proxy with curl, an independent client that trusts only authority.pem.
 func TestCurl(t *testing.T) {
-	curl, err := exec.LookPath("curl")
-	if err != nil {
-		t.Skip("no curl on this machine")
-	}
+	curl := sizetest.Needs(t, "curl")
 	c := start(t)
 	call := func(more ...string) string {
 		out, err := exec.Command(curl, append([]string{

@@ -16,6 +16,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/keystore"
 )
 
@@ -80,6 +81,7 @@ func (n diskNode) close(t *testing.T) {
 // zeroing a page or truncating it. The node must either fail to start with a one-line error or
 // recover its full state.
 func TestDamage(t *testing.T) {
+	sizetest.Slow(t)
 	dir, state := t.TempDir(), vfs.NewMem()
 	n, err := openDiskNode(t, dir, state)
 	if err != nil {
@@ -101,7 +103,7 @@ func TestDamage(t *testing.T) {
 
 	files := filesIn(t, dir)
 	rejected, harmless := map[string]int{}, map[string]int{}
-	for seed := range seeds(t, 150) {
+	for seed := range sizetest.Budget(t, 150) {
 		r := rand.New(rand.NewPCG(uint64(seed), 9))
 		copied := filepath.Join(t.TempDir(), "raft")
 		if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {

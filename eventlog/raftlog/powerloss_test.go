@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,25 +15,14 @@ import (
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/logtest"
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/keystore"
 )
-
-// seeds returns the number of random runs for a test: MERIDIAN_CRASH_SEEDS if set, or fallback.
-func seeds(t *testing.T, fallback int) int {
-	s := os.Getenv("MERIDIAN_CRASH_SEEDS")
-	if s == "" {
-		return fallback
-	}
-	n, err := strconv.Atoi(s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
-}
 
 // TestPowerLoss repeatedly cuts power to one, two or three nodes, keeping a random fraction of the
 // unsynced data. Every acknowledged record must end up applied exactly once on every node.
 func TestPowerLoss(t *testing.T) {
+	sizetest.Slow(t)
 	small := raftlog.Snapshots{Threshold: 20, Trailing: 8, Interval: time.Second}
 	for _, c := range []struct {
 		name    string
@@ -49,7 +36,7 @@ func TestPowerLoss(t *testing.T) {
 			shown := func() bool {
 				return sum.crashes > 0 && sum.acked > 0 && sum.unknown > 0 && sum.regressed > 0 && (sum.snapshots > 0 || c.options.snapshots != small)
 			}
-			for seed := 0; seed < seeds(t, 1) || seed < 50 && !shown(); seed++ {
+			for seed := 0; seed < sizetest.Budget(t, 1) || seed < 50 && !shown(); seed++ {
 				o := runPowerLoss(t, uint64(seed), c.options)
 				if o.err != nil {
 					t.Errorf("seed %d: %v", seed, o.err)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/attestation"
 	"github.com/meridian-kms/meridian/keyengine/attestation/attestationtest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // now is the fixed time at which these tests verify documents.
@@ -249,10 +250,7 @@ func TestSeal(t *testing.T) {
 
 // OpenSSL must be able to decrypt the output of Seal.
 func TestOpenSSLReadsSealed(t *testing.T) {
-	openssl, err := exec.LookPath("openssl")
-	if err != nil {
-		t.Skip("openssl is not installed")
-	}
+	openssl := sizetest.Needs(t, "openssl")
 	enclave, dir := attestationtest.NewEnclave(), t.TempDir()
 	key := filepath.Join(dir, "key.pem")
 	if err := os.WriteFile(key, enclave.PrivateKey(), 0o600); err != nil {

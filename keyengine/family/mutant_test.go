@@ -121,7 +121,7 @@ func TestMutants(t *testing.T) {
 			bySearch, byTest := "survives", "survives"
 			if m.search != "" {
 				pattern := "^Test(TwoRegions|Exhaustive)$/^" + m.search
-				if found := suite.Kills(t, m.name, modelcheck, pattern, violation, "MERIDIAN_MODELCHECK=1"); found != "" {
+				if found := suite.Kills(t, m.name, modelcheck, pattern, violation, "MERIDIAN_TEST_SIZE=long"); found != "" {
 					bySearch = m.search + ": " + found
 					exhaustive++
 				}
@@ -130,7 +130,7 @@ func TestMutants(t *testing.T) {
 				if suite.Kills(t, m.name, ".", "^"+m.test+"$", failure) != "" {
 					byTest = m.test
 				}
-			} else if found := suite.Kills(t, m.name, sim, "^TestSeeds$", failure, "MERIDIAN_SIM_SEEDS=5000"); found != "" {
+			} else if found := suite.Kills(t, m.name, sim, "^TestSeeds$", failure, "MERIDIAN_TEST_SIZE=5000"); found != "" {
 				byTest = "random simulation, " + strings.TrimSuffix(found, ", ")
 			}
 			fmt.Fprintf(&table, "%-20s %-62s %s\n", m.name, bySearch, byTest)

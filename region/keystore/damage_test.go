@@ -6,29 +6,21 @@ import (
 	"io"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/meridian-kms/meridian/eventlog"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestDamage corrupts, truncates or deletes a random file of the store: an SSTable, the write-ahead
 // log, MANIFEST, OPTIONS, a marker or CURRENT. The store must either fail with a one-line error or
 // hold exactly the state after some log entry, from which Raft can catch it up.
 func TestDamage(t *testing.T) {
-	seeds := 130
-	if s := os.Getenv("MERIDIAN_CRASH_SEEDS"); s != "" {
-		n, err := strconv.Atoi(s)
-		if err != nil {
-			t.Fatal(err)
-		}
-		seeds = n
-	}
+	seeds := sizetest.Budget(t, 130)
 	entries := history(31, 400)
 	for _, c := range []struct {
 		name   string

@@ -70,7 +70,7 @@ func TestMutants(t *testing.T) {
 	found := regexp.MustCompile(`(seed|lessor_test.go:)\W*\d+: .*`)
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
-			mutanttest.Finds(t, m.test, m.edits, found, "MERIDIAN_LEASE_SEEDS=2000")
+			mutanttest.Finds(t, m.test, m.edits, found, "MERIDIAN_TEST_SIZE=2000")
 		})
 	}
 }

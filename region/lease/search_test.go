@@ -1,24 +1,11 @@
 package lease
 
 import (
-	"os"
-	"strconv"
 	"testing"
 	"time"
-)
 
-// seeds returns the number of simulations to run: MERIDIAN_LEASE_SEEDS, or 300 by default.
-func seeds(t *testing.T) uint64 {
-	text := os.Getenv("MERIDIAN_LEASE_SEEDS")
-	if text == "" {
-		return 300
-	}
-	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
-}
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
+)
 
 // repeat calls f now and then at random intervals shorter than d.
 func (w *simulation) repeat(d time.Duration, f func()) {
@@ -178,7 +165,8 @@ func (w *simulation) heal() (unavailable []string) {
 // healing, writes succeed and every member serves reads locally).
 func TestSearch(t *testing.T) {
 	reads, writes, leaseMisses := 0, 0, 0
-	for seed := range seeds(t) {
+	seeds := uint64(sizetest.Budget(t, 300))
+	for seed := range seeds {
 		w := newSimulation(seed)
 		w.simulate()
 		if seed%8 == 0 {
@@ -192,5 +180,5 @@ func TestSearch(t *testing.T) {
 		}
 		reads, writes, leaseMisses = reads+w.reads, writes+w.writes, leaseMisses+w.leaseMisses
 	}
-	t.Logf("%d simulations: %d reads and %d writes completed, %d reads without a lease", seeds(t), reads, writes, leaseMisses)
+	t.Logf("%d simulations: %d reads and %d writes completed, %d reads without a lease", seeds, reads, writes, leaseMisses)
 }

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/meridian-kms/meridian/eventlog/raftlog"
 	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/keystore"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -57,10 +57,7 @@ func populatedDir(t *testing.T) layout.Dir {
 // outcomes are acceptable: the node fails with a one-line error; its state is intact and matches
 // its event log; or the damage is in a block not read yet, and reading it fails a checksum.
 func TestFileCorruption(t *testing.T) {
-	seeds := 48
-	if s := os.Getenv("MERIDIAN_CRASH_SEEDS"); s != "" {
-		seeds = must(strconv.Atoi(s))(t)
-	}
+	seeds := sizetest.Budget(t, 48)
 	dir := populatedDir(t)
 	want, err := keystore.Verify(nil, dir.Node(east).State(), domain(), nil)
 	if err != nil || !want.OK() {

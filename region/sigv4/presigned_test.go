@@ -14,7 +14,9 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // presigned returns a request presigned by aws-sdk-go-v2.
@@ -150,10 +152,7 @@ func TestPublishedPresignedExamples(t *testing.T) {
 
 // botocore serves as an independent implementation of both header and query signing.
 func TestBotocoreSignatures(t *testing.T) {
-	python, err := exec.LookPath("python3")
-	if err != nil {
-		t.Skip("no python3 on this machine")
-	}
+	python := sizetest.Needs(t, "python3")
 	const script = `
 import sys
 try:

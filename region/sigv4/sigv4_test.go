@@ -14,8 +14,10 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // Credentials from the published AWS examples.
@@ -272,10 +274,7 @@ func TestDateHeader(t *testing.T) {
 
 // curl serves as an independent signer, and exercises header handling in net/http.
 func TestCurlSignatures(t *testing.T) {
-	curl, err := exec.LookPath("curl")
-	if err != nil {
-		t.Skip("no curl on this machine")
-	}
+	curl := sizetest.Needs(t, "curl")
 	if help, _ := exec.Command(curl, "--help", "all").Output(); !bytes.Contains(help, []byte("--aws-sigv4")) {
 		t.Skip("this curl cannot sign")
 	}

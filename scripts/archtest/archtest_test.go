@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // rule is a named check that returns its violations.
@@ -22,6 +24,7 @@ func rules() []rule {
 	return []rule{
 		{"ImportsGoDown", ImportsGoDown},
 		{"ClusterImportsGoDown", clusterImportsGoDown},
+		{"NodeIsBlackBox", nodeIsBlackBox},
 		{"ComponentsAreAcyclic", ComponentsAreAcyclic},
 		{"PackagesHaveOneHome", packagesHaveOneHome},
 		{"EngineIsPure", EngineIsPure},
@@ -60,6 +63,11 @@ func project(t *testing.T) *Tree {
 	t.Helper()
 	root, err := filepath.Abs("../..")
 	if err != nil {
+		t.Fatal(err)
+	}
+	// Go's test cache does not see what git reads, so it would miss a new file.
+	sizetest.TrackSources(t)
+	if _, err := os.ReadDir(root); err != nil {
 		t.Fatal(err)
 	}
 	out, err := exec.Command("git", "-C", root, "ls-files", "-co", "--exclude-standard", "-z").Output()
@@ -109,6 +117,10 @@ func TestRulesDetectViolations(t *testing.T) {
 		{"ClusterImportsGoDown", "cluster/view/a.go", importsCluster + `/internal/escape"`, ""},
 		{"ClusterImportsGoDown", "cluster/view/a_test.go", importsCluster + `/cli"`, ""},
 		{"ClusterImportsGoDown", "cluster/internal/fresh/a.go", pkg, "no tier"},
+		{"NodeIsBlackBox", "cluster/client/a.go", pkg + `import _ "` + Module + `/region/node"`, "use region/control"},
+		{"NodeIsBlackBox", "cluster/client/a_test.go", pkg + `import _ "` + Module + `/region/node"`, ""},
+		{"NodeIsBlackBox", "cluster/client/a.go", pkg + `import _ "` + Module + `/region/node/metrics"`, ""},
+		{"NodeIsBlackBox", "cluster/cli/a.go", pkg + `import _ "` + Module + `/region/node"`, ""},
 		{"ComponentsAreAcyclic", "region/above/a.go", pkg + `import _ "github.com/meridian-kms/meridian/region/below"`, "import cycle"},
 		{"ComponentsAreAcyclic", "region/below/b.go", pkg + `import _ "github.com/meridian-kms/meridian/region/below/deeper"`, ""},
 		{"PackagesHaveOneHome", "region/fresh/a.go", pkg + "func F() {}", "move it to region/internal"},
@@ -116,6 +128,8 @@ func TestRulesDetectViolations(t *testing.T) {
 		{"PackagesHaveOneHome", "region/fresh/a.go", pkg + "const a, B = 1, 2", "move it to region/internal"},
 		{"PackagesHaveOneHome", "region/above/a.go", pkg + "func F() {}", "move it to region/internal"},
 		{"PackagesHaveOneHome", "region/fresh/a.go", pkg + "type t int; func (t) M() {}", ""},
+		{"PackagesHaveOneHome", "eventlog/sharedtest/a.go", pkg + "func F() {}", ""},
+		{"PackagesHaveOneHome", "eventlog/fortests/a.go", pkg + "func F() {}", "move it to eventlog/internal"},
 		{"PackagesHaveOneHome", "region/fresh/a_test.go", pkg + "func F() {}", ""},
 		{"PackagesHaveOneHome", "region/internal/fresh/a.go", pkg + "func F() {}", ""},
 		{"PackagesHaveOneHome", "region/released/a.go", pkg + "func F() {}", ""},
@@ -172,11 +186,12 @@ func TestRulesDetectViolations(t *testing.T) {
 		{"FileStepsStopAtFirstError", "region/a.go", pkg + `import "errors"; var _ = errors.Join(f.Sync(), f.Close())`, ""},
 	} {
 		files := fstest.MapFS{
-			"region/below/a.go": {Data: []byte(pkg + `import _ "github.com/meridian-kms/meridian/region/above"`), Mode: 0o644},
-			"region/user/a.go":  {Data: []byte(pkg + `import _ "github.com/meridian-kms/meridian/eventlog/shared"`), Mode: 0o644},
-			releasedAPI:         {Data: []byte("func X_region_released__F() {}"), Mode: 0o644},
-			tierPage:            {Data: []byte(tierRows), Mode: 0o644},
-			c.file:              {Data: []byte(c.text), Mode: 0o644},
+			"region/below/a.go":     {Data: []byte(pkg + `import _ "github.com/meridian-kms/meridian/region/above"`), Mode: 0o644},
+			"region/user/a.go":      {Data: []byte(pkg + `import _ "github.com/meridian-kms/meridian/eventlog/shared"`), Mode: 0o644},
+			"region/user/a_test.go": {Data: []byte(pkg + `import (_ "` + Module + `/eventlog/sharedtest"; _ "` + Module + `/eventlog/fortests")`), Mode: 0o644},
+			releasedAPI:             {Data: []byte("func X_region_released__F() {}"), Mode: 0o644},
+			tierPage:                {Data: []byte(tierRows), Mode: 0o644},
+			c.file:                  {Data: []byte(c.text), Mode: 0o644},
 		}
 		tree, err := Load(files, slices.Collect(maps.Keys(files)))
 		if err != nil {

@@ -20,7 +20,7 @@ func TestCINamesEveryTestTarget(t *testing.T) {
 		t.Fatal(err)
 	}
 	// These targets test nothing, or only what other targets test.
-	named := []string{"build", "format", "check", "help", "clean", "generate", "e2e", "tools"}
+	named := []string{"build", "format", "check", "help", "help-all", "clean", "generate", "e2e", "tools"}
 	lists := regexp.MustCompile(`(?m)^steps=\(([^)]+)\)|^ +skip_targets ".+" (.+)$`)
 	for _, list := range lists.FindAllStringSubmatch(string(script), -1) {
 		named = append(named, strings.Fields(list[1]+list[2])...)

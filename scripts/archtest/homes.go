@@ -22,10 +22,14 @@ func packagesHaveOneHome(t *Tree) []string {
 	}
 	importedByOtherLayer := map[string]bool{}
 	for _, p := range t.Packages {
-		for path := range p.Imports() {
-			dir, ours := strings.CutPrefix(path, Module+"/")
-			if ours && dirPrefix(dir, 1) != dirPrefix(p.Folder, 1) {
-				importedByOtherLayer[dir] = true
+		for _, s := range p.Sources {
+			for _, spec := range s.Syntax.Imports {
+				dir, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), Module+"/")
+				// Only a test helper is justified by the imports of tests.
+				needed := !s.Test || strings.HasSuffix(dir, "test")
+				if ours && needed && dirPrefix(dir, 1) != dirPrefix(p.Folder, 1) {
+					importedByOtherLayer[dir] = true
+				}
 			}
 		}
 	}

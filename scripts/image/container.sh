@@ -10,7 +10,7 @@ podman=scripts/image/podman.sh
 debian=localhost/meridian-debian:13
 golang=localhost/meridian-golang:latest
 export CGO_ENABLED=0 # a test binary runs in the minimal image, which has no libc
-export MERIDIAN_CONTAINER=1 MERIDIAN_IMAGE=localhost/meridian:latest MERIDIAN_FULL_IMAGE=localhost/meridian-full:latest
+export MERIDIAN_TEST_SIZE=long MERIDIAN_IMAGE=localhost/meridian:latest MERIDIAN_FULL_IMAGE=localhost/meridian-full:latest
 
 skip() {
   scripts/skip.sh "make container" "$1"

@@ -13,6 +13,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // Environment variables that container.sh sets to the names of the images.
@@ -33,9 +35,7 @@ type container struct {
 // imageName returns the image that the variable names, or skips the test.
 func imageName(t *testing.T, variable string) string {
 	t.Helper()
-	if os.Getenv("MERIDIAN_CONTAINER") == "" {
-		t.Skip("needs Podman and the images: run `make container`")
-	}
+	sizetest.Long(t, "container")
 	return os.Getenv(variable)
 }
 

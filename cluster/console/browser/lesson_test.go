@@ -5,7 +5,6 @@ package browser
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"slices"
 	"testing"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // visit is a viewport size, input method and color scheme to test with.
@@ -26,14 +26,6 @@ type visit struct {
 	quick         bool // play only the first lessons, without the accessibility audits
 }
 
-// skipUnlessLessons skips the slow lesson tests unless MERIDIAN_LESSONS is set.
-func skipUnlessLessons(t *testing.T) {
-	t.Helper()
-	if os.Getenv("MERIDIAN_LESSONS") == "" {
-		t.Skip("`make lessons` plays them")
-	}
-}
-
 // TestLessonsDrawTheTruth is the part of `make lessons` that always runs. Its lessons include a partition,
 // replication lag and a Region that is down.
 func TestLessonsDrawTheTruth(t *testing.T) {
@@ -42,7 +34,7 @@ func TestLessonsDrawTheTruth(t *testing.T) {
 
 // TestLessonsOnTheSite completes every lesson on the static site by following the primary button.
 func TestLessonsOnTheSite(t *testing.T) {
-	skipUnlessLessons(t)
+	sizetest.Long(t, "lessons")
 	for _, v := range []visit{{width: 1440, height: 900}, {width: 1024, height: 768, keyboard: true}, {width: 390, height: 844, dark: true}, {width: 390, height: 844, keyboard: true}} {
 		t.Run(v.String(), func(t *testing.T) {
 			t.Parallel()
@@ -54,7 +46,7 @@ func TestLessonsOnTheSite(t *testing.T) {
 // TestLessonsOnACluster completes every lesson on a real cluster, and checks that an existing key
 // with an alias that the lessons use is unaffected.
 func TestLessonsOnACluster(t *testing.T) {
-	skipUnlessLessons(t)
+	sizetest.Long(t, "lessons")
 	for _, v := range []visit{{width: 1024, height: 768}, {width: 1440, height: 900, keyboard: true}, {width: 390, height: 844}} {
 		t.Run(v.String(), func(t *testing.T) {
 			t.Parallel()

@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // unsafeScript creates a key and never retries, so `meridian explore` has findings to report.
@@ -70,9 +72,7 @@ func TestReports(t *testing.T) {
 		report(t, 1, "compare", withoutOperation(t, w.Address(), "UpdateAlias"), "--only", "aliases", "--regions", east+","+west)
 	})
 	t.Run("explore", func(t *testing.T) {
-		if _, err := exec.LookPath("curl"); err != nil {
-			t.Skip("curl is not installed")
-		}
+		sizetest.Needs(t, "curl")
 		report(t, 1, "explore", "--", "sh", "-c", unsafeScript)
 	})
 }

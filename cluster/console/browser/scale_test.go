@@ -3,10 +3,7 @@
 package browser
 
 import (
-	"cmp"
 	"fmt"
-	"os"
-	"strconv"
 	"sync"
 	"testing"
 
@@ -14,6 +11,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // createKeys creates n multi-Region keys, and replicates every tenth.
@@ -39,13 +37,10 @@ func createKeys(t *testing.T, w *live.World, n int) []string {
 }
 
 // TestManyKeys checks that no view's responses or elements grow with the number of keys, which is
-// 1,000 unless MERIDIAN_CONSOLE_KEYS sets it.
+// 1,000 unless MERIDIAN_TEST_SIZE sets it.
 func TestManyKeys(t *testing.T) {
 	const maxResponseBytes, maxElements = 100_000, 2000
-	n, err := strconv.Atoi(cmp.Or(os.Getenv("MERIDIAN_CONSOLE_KEYS"), "1000"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	n := sizetest.Budget(t, 1000)
 	w, _ := startCluster(t, 1, east, west)
 	ids := createKeys(t, w, n)
 	p := inspector{open(t, w.Address()+"/_meridian/#/overview", 1440, 900)}

@@ -6,14 +6,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
 	"github.com/meridian-kms/meridian/cluster/scenario/world"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // frames summarizes animation frame durations in milliseconds.
@@ -31,12 +30,12 @@ const measure = `new Promise((done) => {
   requestAnimationFrame(next);
 })`
 
-// TestSpeed logs frame durations with MERIDIAN_CONSOLE_KEYS keys, both idle and under up to 250
+// TestSpeed logs frame durations with MERIDIAN_TEST_SIZE keys, both idle and under up to 250
 // events per second.
 func TestSpeed(t *testing.T) {
-	keys, _ := strconv.Atoi(os.Getenv("MERIDIAN_CONSOLE_KEYS"))
+	keys := sizetest.Budget(t, 0)
 	if keys == 0 {
-		t.Skip("benchmark; set MERIDIAN_CONSOLE_KEYS to a key count to run it")
+		t.Skip("benchmark; set MERIDIAN_TEST_SIZE to a key count to run it")
 	}
 	w, _ := startCluster(t, 1)
 	ids := createKeys(t, w, keys)

@@ -10,11 +10,14 @@ import (
 	"testing"
 
 	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestRecipesFailWithoutHandling runs the recipes without the lines marked "handling", to show that
 // the injected faults reach the application.
 func TestRecipesFailWithoutHandling(t *testing.T) {
+	sizetest.Slow(t)
+	sizetest.TrackSources(t)
 	source, err := os.ReadFile("recipes_test.go")
 	kmstest.OK(t, err)
 	stripped, overlay := filepath.Join(t.TempDir(), "recipes_test.go"), filepath.Join(t.TempDir(), "overlay.json")

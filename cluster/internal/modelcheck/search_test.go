@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // calls parses a list such as "A create; A replicate B; B import 1".
@@ -68,6 +69,7 @@ func withDenials(configs []Config) []Config {
 // TestTwoRegions checks every pair and triple of calls on a primary and one replica, and short
 // histories in which a Region denies a replica or its promotion.
 func TestTwoRegions(t *testing.T) {
+	sizetest.Slow(t)
 	t.Run("pairs", func(t *testing.T) { check(t, Suite(2, 2, false)...) })
 	t.Run("triples", func(t *testing.T) { check(t, Suite(3, 2, false)...) })
 	t.Run("denials", func(t *testing.T) {
@@ -102,9 +104,7 @@ func TestDenialsAreReached(t *testing.T) {
 // TestExhaustive runs the searches that are too slow for every test run. The mutant table in
 // keyengine/family refers to them by name.
 func TestExhaustive(t *testing.T) {
-	if os.Getenv("MERIDIAN_MODELCHECK") == "" {
-		t.Skip("use `make modelcheck` to run it")
-	}
+	sizetest.Long(t, "modelcheck")
 	const bounded = 25_000 // searches with restores are too large to complete
 	two, three := SuiteRegions()[:2], SuiteRegions()[:3]
 	sequences := func(setup, alphabet string, maxStates int) Config {

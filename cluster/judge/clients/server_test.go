@@ -30,6 +30,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/keyengine/customkey"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/fault"
 )
 
@@ -254,6 +255,7 @@ func (s server) prepare(operation, kind, alias string) subject {
 // TestEveryLostWriteIsFound sends each write of the service model to one of two twin keys. It then
 // edits the recording so that the other twin, which later reads show unchanged, acknowledged it.
 func TestEveryLostWriteIsFound(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
 	type loss struct {
 		name, operation string

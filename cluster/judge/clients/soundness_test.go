@@ -18,7 +18,6 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/client"
-	"github.com/meridian-kms/meridian/cluster/clustertest"
 	"github.com/meridian-kms/meridian/cluster/compare"
 	"github.com/meridian-kms/meridian/cluster/endpoint"
 	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
@@ -26,14 +25,12 @@ import (
 	"github.com/meridian-kms/meridian/cluster/kmstest"
 	"github.com/meridian-kms/meridian/cluster/scenario"
 	"github.com/meridian-kms/meridian/cluster/scenario/live"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 // This file records correct executions of a real server. The checkers must accept every one.
-
-// exhaustive reports whether the tests run under `make linear`. Otherwise they take a sample.
-func exhaustive() bool { return os.Getenv("MERIDIAN_SOUNDNESS") != "" }
 
 // A setup is a way to start a server.
 type setup struct {
@@ -111,7 +108,7 @@ func TestClaimsAreAccepted(t *testing.T) {
 	claims, err := set.Choose("identifiers", "regions")
 	kmstest.OK(t, err)
 	setups := []setup{{regions: []string{east, west}}}
-	if exhaustive() {
+	if sizetest.IsLong(t) {
 		claims = set.Claims
 		for n := range len(lagprofile.Presets()) {
 			setups = append(setups, relaxed(n))
@@ -143,7 +140,7 @@ func TestScenariosAreAccepted(t *testing.T) {
 	for n, script := range library {
 		var setups []setup
 		switch {
-		case exhaustive():
+		case sizetest.IsLong(t):
 			setups = []setup{{}, relaxed(n)}
 		case strings.HasPrefix(script.Name, "it-comes-back"): // takeovers have the most exceptions
 			setups = []setup{{}}
@@ -172,12 +169,13 @@ func TestScenariosAreAccepted(t *testing.T) {
 }
 
 // TestRandomRecordingsAreAccepted records random clients while an operator injects faults, moves the
-// clock, resets the server, restores a Region and takes keys over. MERIDIAN_SOUNDNESS is the number of
-// seeds, and MERIDIAN_SEARCH_SEED the first one.
+// clock, resets the server, restores a Region and takes keys over. MERIDIAN_TEST_SIZE is the number of
+// seeds, and MERIDIAN_TEST_SEED the first one.
 func TestRandomRecordingsAreAccepted(t *testing.T) {
+	sizetest.Slow(t)
 	t.Parallel()
-	first := clustertest.Setting(t, "MERIDIAN_SEARCH_SEED", 1)
-	for n := range clustertest.Setting(t, "MERIDIAN_SOUNDNESS", 2) {
+	first := sizetest.Seed(t, 1)
+	for n := range sizetest.Budget(t, 2) {
 		t.Run(strconv.Itoa(first+n), func(t *testing.T) {
 			var text []byte
 			synctest.Test(t, func(t *testing.T) { text = recordRandom(t, uint64(first+n)) })

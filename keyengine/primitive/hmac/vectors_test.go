@@ -8,6 +8,7 @@ import (
 
 	"github.com/meridian-kms/meridian/keyengine/primitive"
 	"github.com/meridian-kms/meridian/keyengine/primitive/hmac"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // TestVectors uses NIST's examples HMAC_SHA224.pdf to HMAC_SHA512.pdf (Cryptographic Standards and
@@ -39,10 +40,7 @@ func TestVectors(t *testing.T) {
 
 // TestOpenSSL verifies MACs computed by OpenSSL.
 func TestOpenSSL(t *testing.T) {
-	openssl, err := exec.LookPath("openssl")
-	if err != nil {
-		t.Skip("openssl is not installed: nothing to compare with")
-	}
+	openssl := sizetest.Needs(t, "openssl")
 	message := bytes.Repeat([]byte("message "), 512)
 	for _, bits := range []string{"224", "256", "384", "512"} {
 		p := providers()["HMAC_"+bits]

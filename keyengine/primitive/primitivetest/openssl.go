@@ -7,16 +7,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // OpenSSL runs openssl in a temporary directory that contains files, and returns its standard
 // output. It skips the test if openssl is not installed.
 func OpenSSL(t *testing.T, files map[string][]byte, args ...string) []byte {
 	t.Helper()
-	binary, err := exec.LookPath("openssl")
-	if err != nil {
-		t.Skip("openssl is not installed: nothing to compare with")
-	}
+	binary := sizetest.Needs(t, "openssl")
 	dir := t.TempDir()
 	for name, content := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {

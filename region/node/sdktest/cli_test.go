@@ -13,15 +13,14 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // commandLine checks that binary values round-trip through the AWS CLI and fileb:// files, as in
 // shell scripts.
 func commandLine(t *testing.T, fx *fixture) {
-	program, err := exec.LookPath("aws")
-	if err != nil {
-		t.Skip("the AWS CLI is not installed")
-	}
+	program := sizetest.Needs(t, "aws")
 	dir := t.TempDir()
 	n, _ := fx.cluster.File.Node("us-east-1/1")
 	run := func(args ...string) string {

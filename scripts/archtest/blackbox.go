@@ -1,0 +1,33 @@
+package archtest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// nodeImporters are the packages that run a node in their own process.
+var nodeImporters = []string{
+	"cluster/bubbletest",
+	"cluster/cli",
+	"cluster/internal/embedded",
+	"cluster/internal/simulator/worker",
+	"region/node/nodetest",
+}
+
+// nodeIsBlackBox restricts the imports of region/node, which links the whole server, including the NATS
+// broker. Every other package reaches a node through its files and its admin API.
+func nodeIsBlackBox(t *Tree) []string {
+	var violations []string
+	for _, p := range t.Packages {
+		for path, at := range p.Imports() {
+			if path == Module+"/region/node" && !slices.Contains(nodeImporters, p.Folder) {
+				violations = append(violations, fmt.Sprintf(
+					"%s: %s imports region/node; use region/control, because only these packages run a node: %s",
+					at, p.Folder, strings.Join(nodeImporters, ", "),
+				))
+			}
+		}
+	}
+	return violations
+}

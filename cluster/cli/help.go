@@ -15,14 +15,14 @@ type job struct {
 
 func jobs() []job {
 	return []job{
-		{"Test your application", []string{"serve", "env", "rule", "faults", "heal", "clock", "explore", "console"}},
-		{"Study multi-Region keys", []string{"scenario", "partition", "lag", "keys", "describe", "events"}},
+		{"Test your application", []string{"serve", "env", "rule", "calls", "faults", "heal", "clock", "explore"}},
+		{"Run chaos and consistency tests", []string{"chaos", "record", "check"}},
+		{"Study multi-Region keys", []string{"scenario", "console", "partition", "lag", "keys", "describe", "events"}},
 		{"Run a cluster", []string{"up", "status", "kill", "start", "down"}},
 	}
 }
 
-// setRootHelp replaces the root command's help with a summary that fits on one screen. Subcommands
-// keep cobra's default help.
+// setRootHelp replaces the root command's help with a summary of the most common commands.
 func (a *app) setRootHelp(root *cobra.Command) {
 	help := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {

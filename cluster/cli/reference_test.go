@@ -64,7 +64,7 @@ func writeCommandHelp(w io.Writer, cmd *cobra.Command) {
 	fmt.Fprintf(w, "\n### %s\n\n%s.\n\n```text\n%s\n", cmd.CommandPath(), cmd.Short, cmd.UseLine())
 	for _, section := range []struct{ title, text string }{
 		{"", cmd.Long},
-		{"Flags:\n", cmd.LocalFlags().FlagUsagesWrapped(120)},
+		{"", flagHelp(cmd)},
 		{"Examples:\n", cmd.Example},
 	} {
 		if section.text != "" {

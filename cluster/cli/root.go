@@ -17,7 +17,7 @@ func (a *app) root() *cobra.Command {
 		Use:   "meridian",
 		Short: "A multi-Region key service with the AWS KMS API and fault injection",
 		Long: `Meridian is a local AWS KMS with several Regions and fault injection. Use it to test your
-application, to study multi-Region keys, or to run a cluster.`,
+application, to run chaos and consistency tests, or to study multi-Region keys.`,
 		Example: `  meridian serve
   eval "$(meridian env)"    # in another terminal
   aws kms create-key --multi-region`,
@@ -49,6 +49,7 @@ application, to study multi-Region keys, or to run a cluster.`,
 		acceptDaysInDurations(cmd)
 		acceptFlagSynonyms(cmd)
 		a.addCompletion(cmd)
+		groupFlagsInHelp(cmd)
 	})
 	a.setRootHelp(root)
 	a.addBashCompletionShim(root)
@@ -72,35 +73,61 @@ func (a *app) applyGlobalFlags(cmd *cobra.Command, output string) error {
 
 // addCommands adds the top-level commands to root, in the groups that the help shows.
 func (a *app) addCommands(root *cobra.Command) {
-	root.AddGroup(
-		&cobra.Group{ID: "test", Title: "Test your application:"},
-		&cobra.Group{ID: "study", Title: "Study multi-Region keys:"},
-		&cobra.Group{ID: "run", Title: "Run a cluster:"},
-		&cobra.Group{ID: "check", Title: "Test Meridian or another emulator:"},
-		&cobra.Group{ID: "part", Title: "Individual processes (normally started by other commands):"},
-	)
-	add := func(group string, commands ...*cobra.Command) {
+	add := func(id, title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: id, Title: title + ":"})
 		for _, c := range commands {
-			c.GroupID = group
+			c.GroupID = id
 			root.AddCommand(c)
 		}
 	}
 	add(
-		"test",
+		"test", "Test your application",
 		a.serve(),
 		a.envCommand(),
 		a.awsConfig(),
 		a.seedCommand(),
-		a.rule(),
+		a.reset(),
+		a.clock(),
 		a.calls(),
+		a.explore(),
+		a.chaos(),
+	)
+	add(
+		"fault", "Inject faults",
+		a.rule(),
 		a.faults(),
 		a.heal(),
-		a.reset(),
 		a.throttle(),
 		a.eventualConsistency(),
-		a.clock(),
-		a.explore(),
+		a.partition(),
+		a.delay(),
+		a.drop(),
+		a.duplicate(),
+		a.sync(),
+		a.kill(),
+		a.pause(),
+		a.resume(),
+	)
+	add(
+		"check", "Check consistency, conformance and speed",
+		a.record(),
+		a.check(),
+		a.sim(),
+		a.compare(),
+		a.bench(),
+	)
+	add(
+		"study", "Study multi-Region keys",
+		a.scenario(),
 		a.console(),
+		a.keys(),
+		a.describe(),
+		a.diff(),
+		a.events(),
+		a.lag(),
+	)
+	add(
+		"access", "Access control and custom key stores",
 		a.explain(),
 		a.audit(),
 		a.identityCommand(),
@@ -109,24 +136,7 @@ func (a *app) addCommands(root *cobra.Command) {
 		a.hsms(),
 	)
 	add(
-		"study",
-		a.scenario(),
-		a.keys(),
-		a.describe(),
-		a.diff(),
-		a.events(),
-		a.lag(),
-		a.partition(),
-		a.delay(),
-		a.drop(),
-		a.duplicate(),
-		a.sync(),
-		a.loss(),
-		a.fence(),
-		a.forcePromote(),
-	)
-	add(
-		"run",
+		"run", "Run a cluster",
 		a.up(),
 		a.down(),
 		a.status(),
@@ -134,42 +144,37 @@ func (a *app) addCommands(root *cobra.Command) {
 		a.start(),
 		a.stop(),
 		a.restart(),
-		a.kill(),
-		a.pause(),
-		a.resume(),
 		a.logs(),
 		a.metrics(),
 		a.profile(),
 		a.verify(),
 		a.unseal(),
+	)
+	add(
+		"nodes", "Add and remove nodes and machines",
 		a.addNode(),
 		a.removeNode(),
 		a.replace(),
 		a.invite(),
 		a.join(),
 		a.token(),
+		a.node(),
+	)
+	add(
+		"recover", "Back up, fail over and recover",
 		a.backup(),
 		a.keyring(),
 		a.restore(),
 		a.recoverRegion(),
+		a.loss(),
+		a.fence(),
+		a.forcePromote(),
 	)
-	add(
-		"check",
-		a.compare(),
-		a.sim(),
-		a.chaos(),
-		a.record(),
-		a.check(),
-		a.bench(),
-	)
-	add(
-		"part",
-		a.node(),
-		a.front(),
-		a.supervise(),
-		a.holder(),
-		a.baseline(),
-	)
+	// Other commands start these processes, so the lists of commands omit them.
+	for _, c := range []*cobra.Command{a.front(), a.supervise(), a.holder(), a.baseline()} {
+		c.Hidden = true
+		root.AddCommand(c)
+	}
 	root.AddCommand(a.commands(), a.versionCommand())
 }
 

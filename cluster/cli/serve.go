@@ -52,20 +52,9 @@ default port.
 /_meridian/reset returns an in-memory cluster to its initial state, including the fixed clock
 and IDs.
 
---drop-in enables compatibility with LocalStack and local-kms:
-  - any access key is accepted, as are unsigned requests
-  - the CreateKey tags _custom_id_ and _custom_key_material_ set a key's ID and material
-  - scripts in ` + dropin.InitDir + `/ready.d run before "Ready."
-  - /_localstack/health is served
-  - variables such as PERSISTENCE and DEBUG provide defaults for unset flags
-
---full-drop-in, which the full container image sets, adds the conventions that change ports, ARNs,
-storage and exit codes:
-  - unless a port is set, it listens on ports 4566 and 8080 of all interfaces
-  - a local-kms set-up gets local-kms's Region, account and data directory
-  - a failed init script ends the server, unless ` + ignoreScriptErrorsVar + `=1
-  - /_localstack/health fails for other machines until the scripts have run
-  - without --forward-to, moto_server is started for other services, if it is installed`,
+--drop-in replaces LocalStack or local-kms. It accepts any access key and unsigned requests, runs
+init scripts, and reads those emulators' variables. --full-drop-in also follows the defaults of their
+container images, such as listening on all interfaces. See docs/migrating.md.`,
 		Example: `  meridian serve
   meridian serve --detach --port 4600
   meridian serve --listen 0.0.0.0:4566 --public-credentials --data /data --seed-file keys.yaml

@@ -55,8 +55,8 @@ func (a *app) checkEndpointFlag(cmd *cobra.Command) error {
 	switch {
 	case name == "env": // as released, it ignores an empty --endpoint, and --data beside another
 	case !worksOverHTTP(name):
-		return fmt.Errorf("%w: %s does not work over HTTP: run it without --endpoint, where the data directory is",
-			cluster.ErrUsage, name)
+		return fmt.Errorf("%w: %s does not work over HTTP: run it without --endpoint%s",
+			cluster.ErrUsage, name, adviceForEndpoint(name))
 	case a.endpoint == "":
 		return fmt.Errorf("%w: --endpoint must not be empty", cluster.ErrUsage)
 	case cmd.Flags().Changed("data"):

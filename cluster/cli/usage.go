@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,6 +17,9 @@ import (
 // noSuchCommand returns the usage error for an unknown command, with a spelling suggestion if one
 // is close.
 func noSuchCommand(parent *cobra.Command, name string) error {
+	if advice := adviceForCommand(name); advice != "" && !parent.HasParent() {
+		return fmt.Errorf("%w: unknown command %q%s", cluster.ErrUsage, name, advice)
+	}
 	var names []string
 	for _, c := range parent.Commands() {
 		if c.IsAvailableCommand() {
@@ -72,7 +76,8 @@ func noSuchFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
 			return fmt.Errorf("%w: unknown flag: -%s; did you mean %s?", cluster.ErrUsage, typed, suggestions)
 		}
 	}
-	return fmt.Errorf("%w: %w%s", cluster.ErrUsage, err, typo.Hint("--"+typed, names))
+	advice := cmp.Or(adviceForFlag(cmd, typed), typo.Hint("--"+typed, names))
+	return fmt.Errorf("%w: %w%s", cluster.ErrUsage, err, advice)
 }
 
 // describeFlagType describes the values of a pflag type, or returns "" if it has no description.
@@ -100,7 +105,8 @@ func between(least, most int) cobra.PositionalArgs {
 		case len(args) > most && cmd.HasAvailableSubCommands():
 			return noSuchCommand(cmd, args[0])
 		case len(args) > most:
-			return fmt.Errorf("%w: unexpected argument %.80q; usage: %s", cluster.ErrUsage, args[most], usage(cmd))
+			advice := cmp.Or(adviceForArgument(cmd, args[most]), "; usage: "+usage(cmd))
+			return fmt.Errorf("%w: unexpected argument %.80q%s", cluster.ErrUsage, args[most], advice)
 		case len(args) < least:
 			return missingArgs(cmd)
 		}

@@ -163,8 +163,10 @@ levels: ## run the feature level tests with a build that supports one more level
 	$(GOTEST) -tags nextlevel -run 'Level' ./eventlog/codec ./replication ./region
 
 .PHONY: drills
-drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed nodes
+drills: ## run the slow end-to-end tests: Region loss, upgrade, chaos, sealed nodes, the manual's slow examples
 	MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^Test(Drill|MixedVersions|Chaos|ChaosProgram|SealedNodes|ServeWithAWSCLI)$$' -timeout $(TEST_TIMEOUT) $(E2E)
+	python=$$($(INSTALL) python boto3 pytest pip hatchling || true); PATH=$${python:+$$(dirname "$$python"):}$$PATH \
+		MERIDIAN_TEST_SIZE=long $(GOTEST) -count=1 -run '^TestExamples$$//slow' -timeout $(TEST_TIMEOUT) $(E2E)/manual
 
 # The most concurrent packages, slowest first. `make race` covers all packages.
 RACE_PACKAGES := ./eventlog/raftlog ./cluster/frontdoor ./cluster/internal/controlapi ./cluster/inprocess \
@@ -291,6 +293,8 @@ in_virtual_time = MERIDIAN_TEST_SEED=$(SEARCH_SEED) $(GO) run ./scripts/simgo te
 replay: build simulator ## check that seeds of `chaos --simulate` replay exactly (the first build takes minutes)
 	$(GO) run ./scripts/simgo test -vet=off -count=1 ./cluster/internal/seeded
 	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator $(GOTEST) -count=1 ./cluster/internal/simulator ./scripts/simgo
+	MERIDIAN_SIMULATOR=$(CURDIR)/bin/meridian-simulator MERIDIAN_BINARY=$(CURDIR)/bin/meridian MERIDIAN_TEST_SIZE=long \
+		$(GOTEST) -count=1 -run '^TestExamples$$//simulated' -timeout $(TEST_TIMEOUT) $(E2E)/manual
 
 .PHONY: search
 search: build simulator ## search simulated chaos runs and the product, each for SEARCH_TIME, from SEARCH_SEED, on GOMAXPROCS cores

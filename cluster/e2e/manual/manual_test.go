@@ -26,7 +26,8 @@
 //	<!-- file: keys.yaml -->   saves the next code block, in any language, as that file
 //	<!-- numbers vary -->      lets each number in the next block match any number
 //
-// An example is skipped if a tool that it uses is not installed. To run one page's examples:
+// An example is skipped if a tool that it uses is not installed. `make replay` runs those that use
+// --simulate, and `make drills` installs pytest for the slow ones. To run one page's examples:
 //
 //	go test ./cluster/e2e/manual -run TestExamples/tutorial
 //
@@ -40,10 +41,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
-	"strings"
 	"sync"
 	"testing"
+
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // root is the root of the repository.
@@ -95,7 +96,7 @@ func TestExamples(t *testing.T) {
 			t.Parallel()
 			var corrections []correction
 			for i, e := range p.examples {
-				t.Run(fmt.Sprint(i+1), func(t *testing.T) {
+				t.Run(subtestName(i+1, e), func(t *testing.T) {
 					corrections = append(corrections, checkExample(t, p, e)...)
 				})
 			}
@@ -106,13 +107,27 @@ func TestExamples(t *testing.T) {
 	}
 }
 
+// subtestName returns the name of example n, by which `make replay` and `make drills` select theirs.
+func subtestName(n int, e example) string {
+	switch {
+	case e.uses("--simulate"):
+		return fmt.Sprint(n, "-simulated")
+	case e.slow:
+		return fmt.Sprint(n, "-slow")
+	}
+	return fmt.Sprint(n)
+}
+
 // checkExample runs e and compares its output with the page. With -update, it returns the
 // differences instead of reporting them.
 func checkExample(t *testing.T, p *page, e example) []correction {
-	if e.slow && os.Getenv("MERIDIAN_DRILLS") == "" {
-		t.Skip("slow test; run `make drills`")
+	if e.slow {
+		sizetest.Long(t, "drills")
+	} else if p.name() != "README" {
+		sizetest.Slow(t)
 	}
 	requireTools(t, e)
+	sizetest.TrackSources(t)
 	ok(t, installBinary())
 	var corrections []correction
 	for i, result := range runExample(t, e) {
@@ -153,23 +168,18 @@ func readPages(t *testing.T) []*page {
 // requireTools skips the test if e uses a tool that is not installed.
 func requireTools(t *testing.T, e example) {
 	t.Helper()
-	var words []string
-	for _, s := range e.steps {
-		if s.file == "" {
-			words = append(words, strings.Fields(strings.ReplaceAll(s.text, "(", " "))...)
-		}
-	}
 	probes := map[string]string{ // the shell command that must succeed, by the word that needs it
 		"aws":         "command -v aws",
 		"curl":        "command -v curl",
 		"jq":          "command -v jq",
+		"openssl":     "openssl list -digest-algorithms | grep -qi sm3",
 		"moto_server": "command -v moto_server",
 		"python3":     "python3 -c 'import boto3'",
 		"pytest":      "command -v pytest",
 		"--simulate":  `test -n "$MERIDIAN_SIMULATOR"`,
 	}
 	for word, probe := range probes {
-		if slices.Contains(words, word) && exec.Command("bash", "-c", probe).Run() != nil {
+		if e.uses(word) && exec.Command("bash", "-c", probe).Run() != nil {
 			t.Skipf("the example uses %s, but this fails: %s", word, probe)
 		}
 	}

@@ -25,6 +25,14 @@ type example struct {
 	steps []step
 }
 
+// uses reports whether one of the example's commands contains word.
+func (e example) uses(word string) bool {
+	return slices.ContainsFunc(e.steps, func(s step) bool {
+		words := strings.Fields(strings.ReplaceAll(s.text, "(", " "))
+		return s.file == "" && slices.Contains(words, word)
+	})
+}
+
 // A step runs a command or, if file is set, saves a file.
 type step struct {
 	line        int    // the last line of the command, counted from 1

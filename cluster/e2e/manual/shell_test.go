@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/clustertest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
 // exampleTimeout is long enough that only a hung example reaches it, even on a busy machine.
@@ -193,6 +194,7 @@ func TestRunExample(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs the meridian binary")
 	}
+	sizetest.TrackSources(t)
 	ok(t, installBinary())
 	got := runExample(t, example{steps: []step{
 		{file: "dir/a.txt", text: "it's saved\n"},

@@ -2,6 +2,8 @@ package region
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,8 +13,8 @@ import (
 )
 
 // Intervals and limits for reporting key usage (GetKeyLastUsage) to the leader. Every report adds a
-// log record, so reports for a busy key back off exponentially, up to an hour. Unreported usage is
-// flushed on graceful shutdown and lost in a crash.
+// log record, so reports for a busy key back off exponentially, up to an hour. Close makes a final
+// report, and package node recovers after a restart what that report or a crash left unreported.
 const (
 	minReportInterval  = 2 * time.Second
 	maxReportInterval  = time.Hour
@@ -108,16 +110,29 @@ func (r *Region) recordUsage(call *kmsapi.Call, operation string, out any, at in
 
 // reportUses sends due key usage, or all of it, to the leader, and requeues it on failure.
 func (r *Region) reportUses(ctx context.Context, all bool) {
-	pending := r.usage.take(r.Now(), all)
-	for len(pending) > 0 {
-		n := min(len(pending), keyengine.MaxUses)
-		if err := r.report(ctx, pending[:n]); err != nil {
-			r.Logger.Debug("failed to report key usage to the leader; will retry", "keys", len(pending), "err", err)
-			r.usage.requeue(pending)
-			return
+	due := r.usage.take(r.Now(), all)
+	r.usage.requeue(r.ReportUsage(ctx, due))
+}
+
+// ReportUsage sends key uses to the leader, and returns those that the leader has not acknowledged.
+func (r *Region) ReportUsage(ctx context.Context, uses []keyengine.Use) (unreported []keyengine.Use) {
+	for len(uses) > 0 {
+		n := min(len(uses), keyengine.MaxUses)
+		if err := r.report(ctx, uses[:n]); err != nil {
+			r.Logger.Debug("failed to report key usage to the leader; will retry", "keys", len(uses), "err", err)
+			return uses
 		}
-		pending = pending[n:]
+		uses = uses[n:]
 	}
+	return nil
+}
+
+// UnreportedUsage returns the key uses that wait for a report. After Close, these are the uses that the
+// final report did not deliver.
+func (r *Region) UnreportedUsage() []keyengine.Use {
+	r.usage.mu.Lock()
+	defer r.usage.mu.Unlock()
+	return slices.Collect(maps.Values(r.usage.newest))
 }
 
 func (r *Region) report(ctx context.Context, uses []keyengine.Use) error {

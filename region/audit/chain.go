@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 )
@@ -24,7 +25,7 @@ type chain struct {
 // next returns the hash chain extended by line. The line may be an incomplete record left by a
 // crash.
 func (c chain) next(line []byte) chain {
-	if n, _ := parseLink(line); n > 0 {
+	if n := parseLink(line).Number; n > 0 {
 		c.number = n
 	}
 	c.last = sha256.Sum256(line)
@@ -39,27 +40,16 @@ func (c *chain) previous() string {
 	return hex.EncodeToString(c.last[:])
 }
 
-// parseLink returns a record's sequence number and the hash of its predecessor. The number is 0 if
-// line is not a record or predates hash chaining.
-func parseLink(line []byte) (number uint64, previous string) {
-	var r struct {
-		Meridian struct {
-			Number   uint64 `json:"number"`
-			Previous string `json:"previous"`
-		} `json:"meridian"`
-	}
-	if json.Unmarshal(line, &r) != nil {
-		return 0, ""
-	}
-	return r.Meridian.Number, r.Meridian.Previous
-}
-
 // A Head identifies the last record of an audit log at some time. Other nodes store heads so that a
 // rewritten log can be detected.
 type Head struct {
 	Number uint64 `json:"number"`
 	Hash   string `json:"hash"` // hex-encoded SHA-256 of the record's line
 }
+
+// OwnerFile names the file in a former node's audit log that holds the ID of that node, under which other
+// nodes stored the log's heads. It is absent unless the directory held the node's complete log.
+const OwnerFile = "node-id"
 
 // CheckResult is the result of verifying an audit log with [Check].
 type CheckResult struct {
@@ -71,15 +61,16 @@ type CheckResult struct {
 const maxProblems = 20
 
 // Check verifies the hash chain of the audit log in dir, in which each record holds its sequence number
-// and the hash of the previous line. It reports edited, dropped or reordered records. To detect truncation
-// or a complete rewrite, it also compares the log with heads: the numbers and hashes of records that were
-// once the last, which other nodes stored. Findings go in Problems; err is only for I/O failures.
+// and the hash of the previous line. It reports edited, dropped or reordered records, and oldest records
+// that rotation did not delete. To detect truncation or a complete rewrite, it also compares the log with
+// heads: the numbers and hashes of records that were once the last, which other nodes stored. Findings go
+// in Problems; err is only for I/O failures.
 func Check(dir string, heads []Head) (c CheckResult, err error) {
 	existing, err := fileNumbers(dir)
 	if err != nil {
 		return c, err
 	}
-	v := chainVerifier{headHashes: map[uint64]string{}}
+	v := chainVerifier{headHashes: map[uint64]string{}, keptFiles: DefaultMaxFiles}
 	for _, h := range heads {
 		if other, twice := v.headHashes[h.Number]; twice && other != h.Hash {
 			v.problem("other nodes hold conflicting hashes for record %d", h.Number)
@@ -91,11 +82,12 @@ func Check(dir string, heads []Head) (c CheckResult, err error) {
 			v.problem("audit file %s is missing", fileName(n-1))
 			v.havePrevious = false
 		}
-		err := eachLine(filepath.Join(dir, fileName(n)), v.checkLine)
+		err := v.checkFile(dir, n)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // rotation may delete the oldest file concurrently
 			return v.result, err
 		}
 	}
+	v.checkOldestFile(existing)
 	v.result.Last = v.tip.number // of the last record read
 	for _, h := range heads {
 		if h.Number > v.result.Last {
@@ -111,6 +103,9 @@ type chainVerifier struct {
 	headHashes   map[uint64]string // the hashes that other nodes stored, by record number
 	tip          chain             // the last sequence number and line hash so far
 	havePrevious bool              // tip is the hash of the line directly before the next one
+	file         uint64            // the file that is being read
+	oldestFile   uint64            // the first file that could be read
+	keptFiles    int               // the number of files that rotation retains
 	result       CheckResult
 }
 
@@ -121,10 +116,58 @@ func (v *chainVerifier) problem(format string, args ...any) {
 	}
 }
 
+// checkFile verifies the lines of audit file number n.
+func (v *chainVerifier) checkFile(dir string, n uint64) error {
+	v.file = n
+	for line, err := range linesIn(filepath.Join(dir, fileName(n))) {
+		if err != nil {
+			return err
+		}
+		v.checkLine(line)
+	}
+	if v.oldestFile == 0 {
+		v.oldestFile = n
+	}
+	return nil
+}
+
+// checkOldestFile reports a deleted oldest file. Rotation deletes none until the log has too many.
+func (v *chainVerifier) checkOldestFile(existing []uint64) {
+	if len(existing) == 0 || existing[0] <= 1 {
+		return
+	}
+	oldest, newest := existing[0], existing[len(existing)-1]
+	if newest-oldest+1 < uint64(v.keptFiles) {
+		v.problem("audit file %s is missing, although the newest %d files are kept", fileName(oldest-1), v.keptFiles)
+	}
+}
+
+// checkFirstRecord verifies the first numbered record that the log still has.
+func (v *chainVerifier) checkFirstRecord(record link) {
+	v.result.First = record.Number
+	switch {
+	case v.file > 1 && v.oldestFile != 1: // a later record says where the oldest file began; see checkRotation
+	case record.Number > 1:
+		v.problem("the oldest records are missing: the log begins with record %d", record.Number)
+	case !v.havePrevious && record.Previous != "":
+		v.problem("the lines before record 1 are missing")
+	}
+}
+
+// checkRotation verifies that the oldest file still begins where it did when it was closed.
+func (v *chainVerifier) checkRotation(r *rotation) {
+	v.keptFiles = r.Kept
+	if r.File > 1 && r.File == v.oldestFile && r.First < v.result.First {
+		v.problem("the oldest records are missing: the log begins with record %d instead of %d",
+			v.result.First, r.First)
+	}
+}
+
 // checkLine verifies that the next line of the audit log has the next sequence number and holds the hash of the
 // line before it. If another node stored a hash for that number, the line must match it too.
 func (v *chainVerifier) checkLine(line []byte) {
-	number, claimedPreviousHash := parseLink(line)
+	record := parseLink(line)
+	number := record.Number
 	numbered := number > 0
 	chainStarted := v.tip.number > 0 // an earlier line had a number
 	switch {
@@ -133,11 +176,14 @@ func (v *chainVerifier) checkLine(line []byte) {
 	case !numbered: // cut off by a crash, or older than the chain; the next record's hash covers it
 	case chainStarted && number != v.tip.number+1:
 		v.problem("record %d follows record %d", number, v.tip.number)
-	case v.havePrevious && claimedPreviousHash != v.tip.previous():
+	case v.havePrevious && record.Previous != v.tip.previous():
 		v.problem("hash chain is broken at record %d: the previous line was edited or removed", number)
 	}
-	if v.result.First == 0 {
-		v.result.First = number
+	if numbered && !chainStarted {
+		v.checkFirstRecord(record)
+	}
+	if record.Rotation != nil {
+		v.checkRotation(record.Rotation)
 	}
 	v.tip = v.tip.next(line) // tip.last is now the hash of this line
 	v.havePrevious = true
@@ -147,22 +193,24 @@ func (v *chainVerifier) checkLine(line []byte) {
 	}
 }
 
-// eachLine calls each for every line of a file, without its newline. It skips an unterminated last
-// line.
-func eachLine(path string, each func(line []byte)) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	for in := bufio.NewReaderSize(f, 64<<10); ; {
-		line, err := in.ReadBytes('\n')
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
+// linesIn yields every line of a file, without its newline. It skips an unterminated last line.
+func linesIn(path string) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		f, err := os.Open(path)
 		if err != nil {
-			return err
+			yield(nil, err)
+			return
 		}
-		each(bytes.TrimSuffix(line, []byte("\n")))
+		defer f.Close()
+		in := bufio.NewReaderSize(f, 64<<10)
+		for {
+			line, err := in.ReadBytes('\n')
+			if errors.Is(err, io.EOF) {
+				return
+			}
+			if !yield(bytes.TrimSuffix(line, []byte("\n")), err) || err != nil {
+				return
+			}
+		}
 	}
 }

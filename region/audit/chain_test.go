@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // linesOf returns the lines of the first audit file in dir.
@@ -108,4 +111,44 @@ func TestHeadCoversOnlySyncedRecords(t *testing.T) {
 	if c, err := Check(l.config.Dir, []Head{l.Head()}); err != nil || len(c.Problems) > 0 || l.Head().Number != 50 || c.Last != 50 {
 		t.Errorf("%+v, told %+v, %v", c, l.Head(), err)
 	}
+}
+
+// TestCheckDetectsMissingOldestRecords removes records from the start of logs of every age. Check must report
+// each removal, and none of the deletions that rotation makes.
+func TestCheckDetectsMissingOldestRecords(t *testing.T) {
+	removals := map[string]func(path string, text []byte) error{
+		"nothing": func(string, []byte) error { return nil },
+		"first record": func(path string, text []byte) error {
+			_, rest, _ := bytes.Cut(text, []byte("\n"))
+			return os.WriteFile(path, rest, 0o600)
+		},
+		"content of the oldest file": func(path string, _ []byte) error { return os.Truncate(path, 0) },
+		"oldest file":                func(path string, _ []byte) error { return os.Remove(path) },
+	}
+	synctest.Test(t, func(t *testing.T) {
+		l := open(t, func(c *Config) { c.MaxFile, c.MaxFiles = 4000, 3 })
+		for i := range 40 {
+			l.Note(numbered(i))
+			time.Sleep(time.Second)
+			files, _ := fileNumbers(l.config.Dir)
+			for name, remove := range removals {
+				if wholeLog := len(files) == 1 && (i == 0 || name != "first record"); wholeLog && name != "nothing" {
+					continue // that is a truncation, which only heads reveal
+				}
+				dir := copyOf(t, l)
+				oldest := filepath.Join(dir, fileName(files[0]))
+				text, err := os.ReadFile(oldest)
+				if err := errors.Join(err, remove(oldest, text)); err != nil {
+					t.Fatal(err)
+				}
+				result, err := Check(dir, nil)
+				if err != nil || (len(result.Problems) == 0) != (name == "nothing") {
+					t.Errorf("%d records in files %v, removed %s: %q, %v", i+1, files, name, result.Problems, err)
+				}
+			}
+		}
+		if files, _ := fileNumbers(l.config.Dir); files[0] < 3 {
+			t.Errorf("rotation deleted too few files: %v remain", files)
+		}
+	})
 }

@@ -12,6 +12,16 @@ import (
 // openMarker names an empty file that exists while a log may have records that are not on disk.
 const openMarker = "open"
 
+// IsOpen reports whether the audit log in dir has been opened and not closed. If no process is writing the
+// log, its last records may have been lost in a crash.
+func IsOpen(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, openMarker))
+	return err == nil
+}
+
+// Interrupted reports whether the process that wrote the log before this one crashed.
+func (l *Log) Interrupted() bool { return l.interrupted }
+
 // markOpen creates the marker. If it already exists, the previous process crashed and may have lost
 // records, so markOpen writes an AuditLogInterrupted record instead.
 func markOpen(c *Config, files *files) error {

@@ -51,10 +51,11 @@ type files struct {
 	number  uint64
 	file    *os.File
 	size    int64
-	end     chain // hash chain tip of the records written so far
-	lastAt  int64 // time of the last record that was found on disk, in Unix milliseconds; 0 if none
-	openErr error // error from the last attempt to open the file
-	failed  bool  // the last write failed
+	end     chain     // hash chain tip of the records written so far
+	lastAt  int64     // time of the last record that was found on disk, in Unix milliseconds; 0 if none
+	openErr error     // error from the last attempt to open the file
+	failed  bool      // the last write failed
+	rotated *rotation // the latest rotation, until a record mentions it
 }
 
 // openFiles opens the newest audit file in c.Dir, creating the first one if needed.
@@ -99,7 +100,7 @@ func (f *files) loadChain() error {
 		}
 		f.end.last = sha256.Sum256(lines[len(lines)-1])
 		for i := len(lines) - 1; i >= 0 && f.end.number == 0; i-- {
-			f.end.number, _ = parseLink(lines[i])
+			f.end.number = parseLink(lines[i]).Number
 			if record, err := Parse(string(lines[i])); err == nil {
 				f.lastAt = record.Event.Meridian.TimeMillis
 			}
@@ -191,6 +192,7 @@ func (f *files) rotate(more int64) error {
 	}
 	f.file.Close()
 	f.file = nil
+	f.rotated = f.describeRotation()
 	f.number++
 	f.openErr = f.open()
 	if f.openErr != nil {

@@ -65,6 +65,7 @@ func (c *Config) setDefaults() {
 // A Log is the audit log of one node. Create one with [Open].
 type Log struct {
 	config      Config
+	interrupted bool // the log was not closed before Open
 	queue       chan *queueItem
 	queuedBytes atomic.Int64          // estimated memory held by queued requests
 	lost        atomic.Int64          // dropped records not yet reported by an AuditRecordsLost record
@@ -84,10 +85,11 @@ func Open(c Config) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
+	interrupted := IsOpen(c.Dir)
 	if err := markOpen(&c, files); err != nil { // a node must start even if its disk is full
 		c.Logger.Warn("the audit log may not show records that a crash loses", "dir", c.Dir, "err", err)
 	}
-	l := &Log{config: c, queue: make(chan *queueItem, c.Queue), done: make(chan struct{})}
+	l := &Log{config: c, interrupted: interrupted, queue: make(chan *queueItem, c.Queue), done: make(chan struct{})}
 	l.end.Store(&chain{number: files.end.number, last: files.end.last})
 	l.synced.Store(new(chain))
 	go l.write(files)
@@ -213,6 +215,7 @@ func (l *Log) write(files *files) {
 	for first := range l.queue {
 		time.Sleep(batchDelay) // let more records queue up
 		r.end = files.chain()  // continue the hash chain from what was written, since the last write may have failed
+		r.rotation = files.takeRotation()
 		batch = l.record(batch[:0], r, first)
 		batched := int64(1)
 		for len(batch) < batchLimit && len(l.queue) > 0 {

@@ -49,6 +49,8 @@ type recorder struct {
 	config  *Config
 	members *planner
 	end     chain // hash chain tip after the last encoded record
+	// rotation, if not nil, is added to the next record.
+	rotation *rotation
 
 	// Scratch space, reused for every record to avoid allocations.
 	call                    entry
@@ -299,6 +301,10 @@ func (e *entry) append(b []byte, r *recorder, recipient string) []byte {
 		o.raw("requestParameters", e.omitted)
 	}
 	o.number("timeMillis", e.at)
+	if r.rotation != nil {
+		r.rotation.appendTo(&o)
+		r.rotation = nil
+	}
 	r.end.number++
 	o.number("number", int64(r.end.number))
 	if r.end.last != [32]byte{} { // the first record has no predecessor

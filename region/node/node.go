@@ -51,6 +51,7 @@ type Node struct {
 	region     *region.Region
 	identities *sessions.Store
 	audit      *audit.Log
+	usage      *usageRecovery
 	// lastAuditable is an upper bound on the sequence number of the newest applied log record that
 	// contains an auditable event.
 	lastAuditable atomic.Uint64
@@ -110,7 +111,9 @@ func Start(c Config) (*Node, error) {
 		n.openBus,     // cross-Region messaging
 		n.openIdentity,
 		n.openAudit,
+		n.openUsage,
 		n.openRegion,
+		n.recoverUsage,
 		n.startArchiver,
 		n.openLayout, // applies and watches cluster.json
 		n.startAuditLoops,

@@ -1,6 +1,8 @@
 package node_test
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -8,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
+	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -48,4 +51,90 @@ func TestKeyUsageReachesEveryNode(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestKeyUsageSurvivesRestart ends every node of a Region while each has an unreported use.
+func TestKeyUsageSurvivesRestart(t *testing.T) {
+	// stop leaves no node a quorum for its final report, like a shutdown of the whole cluster.
+	stop := func(c *nodetest.Cluster, names []string) {
+		c.Kill(names[0])
+		c.Kill(names[1])
+		time.Sleep(time.Second)
+		c.Stop(names[2])
+	}
+	kill := func(c *nodetest.Cluster, names []string) {
+		for _, name := range names {
+			c.Kill(name)
+		}
+	}
+	for name, end := range map[string]func(*nodetest.Cluster, []string){
+		"crash": kill,
+		"shutdown after the audit log has lost the use": func(c *nodetest.Cluster, names []string) {
+			stop(c, names)
+			if err := os.Truncate(filepath.Join(c.Dir.Node(names[2]).Audit(), "00000001.jsonl"), 0); err != nil {
+				c.T.Fatal(err)
+			}
+		},
+		"shutdown with a damaged usage file": func(c *nodetest.Cluster, names []string) {
+			stop(c, names)
+			if err := os.Truncate(filepath.Join(c.Dir.Node(names[2]).Audit(), "unreported-usage.json"), 9); err != nil {
+				c.T.Fatal(err)
+			}
+		},
+		"crash, then a run without a quorum": func(c *nodetest.Cluster, names []string) {
+			kill(c, names)
+			c.Start(names[0])
+			c.Stop(names[0])
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := nodetest.NewCrashable(t, func(*node.Config) {}, 3, "us-east-1")
+				c.Ready()
+				ctx, names := t.Context(), c.File.Regions[0].Names()
+				keys := map[string]*string{} // each node serves one key
+				for _, name := range names {
+					keys[name] = create(c, kms.CreateKeyInput{}).KeyId
+				}
+				lastUse := func(name string) types.KeyLastUsageTrackingOperation {
+					out := must(c.Client(name).GetKeyLastUsage(ctx, &kms.GetKeyLastUsageInput{KeyId: keys[name]}))(t)
+					return out.KeyLastUsage.Operation
+				}
+				for range 20 { // make the nodes report less often
+					for _, name := range names {
+						must(c.Client(name).Encrypt(ctx, &kms.EncryptInput{KeyId: keys[name], Plaintext: []byte("x")}))(t)
+					}
+					time.Sleep(2 * time.Second)
+				}
+				for _, name := range names {
+					in := &kms.GenerateDataKeyInput{KeyId: keys[name], KeySpec: types.DataKeySpecAes256}
+					must(c.Client(name).GenerateDataKey(ctx, in))(t)
+					time.Sleep(10 * time.Millisecond)
+					// Neither a failure nor a management request is a use.
+					if _, err := c.Client(name).Decrypt(ctx, &kms.DecryptInput{KeyId: keys[name], CiphertextBlob: []byte("x")}); err == nil {
+						t.Fatal("decrypted an invalid ciphertext")
+					}
+				}
+				time.Sleep(3 * time.Second)
+				for _, name := range names {
+					if got := lastUse(name); got != types.KeyLastUsageTrackingOperationEncrypt {
+						t.Fatalf("%s has reported %s too early for this test", name, got)
+					}
+				}
+				time.Sleep(100 * time.Millisecond)
+
+				end(c, names)
+				for _, name := range names {
+					c.Start(name)
+				}
+				c.Ready()
+				time.Sleep(5 * time.Second)
+				for _, name := range names {
+					if got := lastUse(name); got != types.KeyLastUsageTrackingOperationGenerateDataKey {
+						t.Errorf("the last use of the key of %s is %s, want GenerateDataKey", name, got)
+					}
+				}
+			})
+		})
+	}
 }

@@ -1,8 +1,12 @@
 package cluster_test
 
 import (
+	"bytes"
+	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -47,5 +51,66 @@ func TestAuditLogSurvivesNodeRemoval(t *testing.T) {
 		if folders, err := os.ReadDir(c.Dir.KeptAudit(east)); err != nil || len(folders) != 3 {
 			t.Errorf("kept: %v, %v", folders, err)
 		}
+	})
+}
+
+func TestVerifyDetectsTruncatedLogOfReplacedNode(t *testing.T) {
+	withCluster(t, []string{east, west}, func(t *testing.T, c *bubbletest.Cluster) {
+		ctx := t.Context()
+		for range 3 {
+			must(t, second(c.At(east+"/2").ListKeys(ctx, &kms.ListKeysInput{})))
+		}
+		time.Sleep(time.Minute) // until the other Region has stored the log's head
+		must(t, second(c.Replace(ctx, east+"/2", true)))
+		if v, err := c.Client().Verify(ctx); err != nil || !v.OK {
+			t.Fatalf("before the truncation, Verify = %+v, %v", v, err)
+		}
+
+		files, _ := filepath.Glob(filepath.Join(c.Dir.KeptAudit(east), "*", "*.jsonl"))
+		if len(files) != 1 {
+			t.Fatalf("archived audit files: %q", files)
+		}
+		text, err := os.ReadFile(files[0])
+		must(t, err)
+		must(t, os.Truncate(files[0], int64(bytes.IndexByte(text, '\n')+1)))
+		v, err := c.Client().Verify(ctx)
+		if err != nil || v.OK || !strings.Contains(fmt.Sprint(v), "the log was truncated") {
+			t.Errorf("Verify = %+v, %v", v, err)
+		}
+	})
+}
+
+func TestAuditWarnsOfHiddenGaps(t *testing.T) {
+	withCluster(t, []string{east}, func(t *testing.T, c *bubbletest.Cluster) {
+		ctx, node := t.Context(), east+"/2"
+		createKey := func() string {
+			out, err := c.At(node).CreateKey(ctx, &kms.CreateKeyInput{})
+			must(t, err)
+			time.Sleep(time.Second)
+			return *out.KeyMetadata.KeyId
+		}
+		expect := func(q client.AuditQuery, want string) {
+			t.Helper()
+			reader, warnings := *c.Client(), ""
+			reader.Note = func(format string, args ...any) { warnings += fmt.Sprintf(format, args...) }
+			must(t, reader.Audit(ctx, q, func(*audit.Record) error { return nil }))
+			if (warnings == "") != (want == "") || !strings.Contains(warnings, want) {
+				t.Errorf("%+v warns %q, want %q", q, warnings, want)
+			}
+		}
+		older := createKey()
+		must(t, c.Stop(ctx, node))
+		expect(client.AuditQuery{Key: older}, "")
+		must(t, c.Start(ctx, node))
+		must(t, c.Kill(ctx, node))
+		expect(client.AuditQuery{Key: older}, "was interrupted at its end")
+		must(t, c.Start(ctx, node))
+		must(t, c.AwaitReady(ctx))
+		newer := createKey()
+
+		expect(client.AuditQuery{Key: older}, node+" was interrupted by a crash")
+		expect(client.AuditQuery{Failed: true}, node+" was interrupted by a crash")
+		expect(client.AuditQuery{Key: newer}, "")
+		expect(client.AuditQuery{}, "") // shows the AuditLogInterrupted record itself
 	})
 }

@@ -20,7 +20,8 @@ func (a *app) audit() *cobra.Command {
 		Use:   "audit",
 		Short: "Show the audit log in CloudTrail format",
 		Long: `Shows the audit records of API requests and of the Regions' automatic actions, merged by time.
-The nodes do not need to be running.
+The nodes do not need to be running. If a crash or a full disk may have lost records that a filter would
+have selected, a warning on standard error says so.
 
 With -o json the output is a CloudTrail log file, {"Records": [...]}, or one record per line
 with --follow.`,

@@ -30,6 +30,8 @@ type AuditQuery struct {
 // Audit passes the matching audit log records of all nodes to show, merged by time. It reads the
 // log files directly, so it covers stopped, removed, replaced and lost nodes too. With q.Follow it
 // then polls for new records until ctx is done.
+//
+// If records may be missing and no record passed to show says so, Audit warns through c.Note.
 func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Record) error) error {
 	regions, err := c.regions(q.Regions)
 	if err != nil {
@@ -50,6 +52,7 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 		if err != nil {
 			return err
 		}
+		c.warnUnclosedLogs(r, dirs)
 		for _, dir := range dirs {
 			reader := audit.NewReader(dir)
 			defer reader.Close()
@@ -57,7 +60,11 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 		}
 	}
 	isNew := newDeduplicator() // every node logs the Region's own actions, such as automatic rotation
+	gaps := auditGaps{key: q.Key}
 	showIfWanted := func(r *audit.Record) error {
+		if filtered := q.Key != "" || q.Failed; filtered {
+			gaps.observe(r)
+		}
 		matches := (q.Key == "" || r.About(q.Key)) && (!q.Failed || r.Event.ErrorCode != "")
 		if !matches {
 			return nil
@@ -67,10 +74,17 @@ func (c *Client) Audit(ctx context.Context, q AuditQuery, show func(*audit.Recor
 		}
 		return show(r)
 	}
-	if err := mergeRecords(ctx, readers, showIfWanted); err != nil || !q.Follow {
+	if err := mergeRecords(ctx, readers, showIfWanted); err != nil {
 		return err
 	}
-	return followRecords(ctx, readers, download, showIfWanted)
+	gaps.warn(c.Note)
+	if !q.Follow {
+		return nil
+	}
+	return followRecords(ctx, readers, download, func(r *audit.Record) error {
+		defer gaps.warn(c.Note)
+		return showIfWanted(r)
+	})
 }
 
 // downloadAuditLogs updates the local copies of the audit logs of those nodes that run on other hosts.

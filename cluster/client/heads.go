@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/audit"
@@ -80,7 +82,7 @@ func (h *signedHeads) of(region string) (heads []keystore.ChainWitness) {
 
 // checkFormerAuditLogs verifies the audit logs retained from removed, replaced or lost nodes, and
 // returns the problems found.
-func (c *Client) checkFormerAuditLogs() (found []string) {
+func (c *Client) checkFormerAuditLogs(signed signedHeads) (found []string) {
 	for _, r := range c.File.Regions {
 		dirs, err := c.auditDirs(&r)
 		if err != nil {
@@ -88,7 +90,8 @@ func (c *Client) checkFormerAuditLogs() (found []string) {
 			continue
 		}
 		for _, dir := range dirs[len(r.Nodes):] { // skip the current nodes, which verifyNode checks
-			checked, err := audit.Check(dir, nil)
+			owner, _ := os.ReadFile(filepath.Join(dir, audit.OwnerFile)) // without it, only the chain is checked
+			checked, err := audit.Check(dir, signed.audits[strings.TrimSpace(string(owner))])
 			if err != nil {
 				checked.Problems = append(checked.Problems, err.Error())
 			}

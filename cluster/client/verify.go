@@ -68,7 +68,7 @@ func (c *Client) Verify(ctx context.Context) (view.Verification, error) {
 		nodes = append(nodes, n)
 	}
 	// Some problems concern no current node: a forked or truncated event log, or a removed node's audit log.
-	regionProblems := append(signed.contradictions(nodes), c.checkFormerAuditLogs()...)
+	regionProblems := append(signed.contradictions(nodes), c.checkFormerAuditLogs(signed)...)
 	v := view.VerificationOf(nodes, regionProblems) // also compares the nodes of each Region
 	if len(unread) > 0 {
 		v.OK = false

@@ -62,6 +62,13 @@ func (lc *liveCluster) note(format string, args ...any) {
 	lc.messages = append(lc.messages, fmt.Sprintf(format, args...))
 }
 
+// withoutNotes returns a copy of c for background reads, whose warnings do not belong among an action's messages.
+func withoutNotes(c *client.Client) *client.Client {
+	quiet := *c
+	quiet.Note = func(string, ...any) {}
+	return &quiet
+}
+
 func (lc *liveCluster) RegionTime() int64 { return lc.Client.RegionTime().UnixMilli() }
 
 func (lc *liveCluster) Events() (*page.History, error) {
@@ -119,7 +126,7 @@ func (lc *liveCluster) Try(ctx context.Context, t *page.Try) (*page.Exchange, er
 }
 
 func (lc *liveCluster) Records(ctx context.Context, follow bool, show func(*audit.Record) error) error {
-	return lc.Audit(ctx, client.AuditQuery{Follow: follow}, show)
+	return withoutNotes(lc.Client).Audit(ctx, client.AuditQuery{Follow: follow}, show)
 }
 
 func (lc *liveCluster) Offers() ([]lesson.Offer, error) {

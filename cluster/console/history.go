@@ -75,7 +75,7 @@ func (r *historyTail) restart(ctx context.Context, c *client.Client) {
 	r.stop = cancel
 	r.idleTimer = time.AfterFunc(idleTimeout, cancel)
 	go func() {
-		_ = c.Audit(ctx, client.AuditQuery{Follow: true, Failed: true}, func(a *audit.Record) error {
+		_ = withoutNotes(c).Audit(ctx, client.AuditQuery{Follow: true, Failed: true}, func(a *audit.Record) error {
 			history.AddRejected(a)
 			return ctx.Err()
 		}) // runs until ctx is canceled

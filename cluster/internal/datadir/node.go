@@ -12,6 +12,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/backup"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
+	"github.com/meridian-kms/meridian/region/audit"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/rootlock"
 )
@@ -84,11 +85,28 @@ func ArchiveAuditLog(nodeDir string, at time.Time) error {
 	if err := os.MkdirAll(archive, 0o700); err != nil {
 		return fmt.Errorf("archive the audit log of %s: %w", nodeDir, err)
 	}
+	if err := labelAuditLog(layout.NodeDir(nodeDir)); err != nil {
+		return fmt.Errorf("archive the audit log of %s: %w", nodeDir, err)
+	}
 	name := filepath.Base(nodeDir) + "-" + at.UTC().Format(AsideStamp)
 	if err := os.Rename(from, filepath.Join(archive, name)); err != nil {
 		return fmt.Errorf("archive the audit log of %s: %w", nodeDir, err)
 	}
 	return nil
+}
+
+// labelAuditLog records which node wrote an audit log. It skips a node on another machine, whose log here
+// is a download that may lack the newest records, and a node whose node.json is lost.
+func labelAuditLog(d layout.NodeDir) error {
+	node, err := layout.ReadNode(d)
+	if err != nil || node.TakenBy != "" {
+		return nil
+	}
+	err = os.WriteFile(filepath.Join(d.Audit(), audit.OwnerFile), []byte(node.ID+"\n"), 0o600)
+	if layout.IsDiskFull(err) { // must not prevent replacing the node
+		return nil
+	}
+	return err
 }
 
 // RootLock returns the key provider's lock, which encrypts new root keys, or nil if root keys are

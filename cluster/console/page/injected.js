@@ -1,7 +1,7 @@
 // Everything that is injected into the cluster: as a list with buttons, as marks on the map, and as a headline.
 import { ask, perform } from './acts.js';
-import { onSite } from './navigation.js';
 import { elements } from './output.js';
+import { onSite } from './route.js';
 import { draw, state } from './state.js';
 
 const { a, button, code, div, h2, i: swatch, li, p, section, span, ul } = elements;

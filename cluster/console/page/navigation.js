@@ -1,14 +1,12 @@
 // The console's navigation, and the choice of the view that a URL selects.
 import { ask } from './acts.js';
 import { elements } from './output.js';
+import { inspecting, onSite, routeName } from './route.js';
 import { draw } from './state.js';
 
 const { a, li, nav, ul } = elements;
 
 /** @typedef {import('./output.js').VNode} VNode */
-
-/** Whether this is the static site, which has no server and therefore no inspector. */
-export const onSite = () => 'world' in globalThis;
 
 /** The tabs, by name. Those marked `server` belong to the inspector. */
 const tabs = [
@@ -27,11 +25,6 @@ let mapTab = 'overview';
 
 /** @type {{ tab: () => string, page: (banner: unknown) => VNode, open: () => void } | undefined} */
 let inspector;
-
-const routeName = () => location.hash.match(/^#\/(\w+)/)?.[1];
-
-/** @returns {boolean} Whether the URL selects a view of the inspector. */
-export const inspecting = () => !onSite() && ![undefined, 'overview', 'lessons'].includes(routeName());
 
 /** @returns {boolean} Whether the page offers the lessons. */
 export const learning = () => mapTab === 'lessons';

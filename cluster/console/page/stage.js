@@ -1,25 +1,13 @@
 // The stage: links between the Regions, the Regions, and what each has of the keys. A Region is a line from its links down to its keys.
 import { advised, choose, commandLine, perform } from './acts.js';
 import { faultMarks } from './injected.js';
+import { faultText, linksOf } from './links.js';
 import { breakable } from './output.js';
 import { first, part, yours } from './tell.js';
 import { address, at, chosen, count, draw, nameOf, place, places, span, state, tags, view } from './state.js';
 
 const { a, article, b, button, code, div, h2, input, label, li, p, path, rect, section, small, span: text, svg, ul, defs, pattern } = tags;
 const few = 12; // rows of keys, unless one asks for more
-
-// linksOf are the pairs of Regions, with what is wrong between them and what waits.
-export const linksOf = (status) => status.regions.flatMap((x, i) => status.regions.slice(i + 1).map((y, d) => {
-  const ends = [x.region, y.region];
-  const faults = status.faults.filter((f) => ends.includes(f.a.split('/')[0]) && ends.includes(f.b.split('/')[0]) && f.a.split('/')[0] !== f.b.split('/')[0]);
-  return { ends, i, j: i + 1 + d, faults, waits: status.waiting.filter((l) => ends.includes(l.from) && ends.includes(l.to)) };
-}));
-
-// faultText says in a few words what a fault does.
-export function faultText(f) {
-  const way = f.oneWay ? ` towards ${place(f.b)}` : '';
-  return { partition: 'partition', delay: `${span(f.latencyNanos / 1e6)} delay`, drop: `${Math.round(f.p * 100)}% loss`, duplicate: `${Math.round(f.p * 100)}% duplicates` }[f.kind] + way;
-}
 
 const linkChoices = (ends) => [
   ['Partition', { do: 'partition', at: ends }],

@@ -1,9 +1,9 @@
 // The one place that speaks: what to know now, and the one black button.
 import { advised, ask, commandLine, copies, perform } from './acts.js';
 import { faultHeadline, faultList, outageHeadline } from './injected.js';
+import { faultText, linksOf } from './links.js';
 import { learning } from './navigation.js';
 import { commandOutput, meridianOnly } from './output.js';
-import { faultText, linksOf } from './stage.js';
 import { at, chosen, clock, count, draw, go, nameOf, now, place, places, said, span, state, tags } from './state.js';
 
 const { a, b, button, code, details, div, form, h1, h2, input, label, li, ol, p, pre, section, small, span: text, summary, ul } = tags;

@@ -1,5 +1,5 @@
 // The inspector's router and polling loop. A view's URL is #/ROUTE?PARAMS.
-import { inspecting } from '../navigation.js';
+import { inspecting } from '../route.js';
 import { draw } from '../state.js';
 import { get } from './api.js';
 import { events, record } from './events.js';

@@ -14,7 +14,21 @@ jobs:
   test:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 45
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      matrix:
+        # Together, the jobs run the steps of .ci/run; scripts/archtest checks that.
+        include:
+          - name: tests
+            targets: test
+          - name: static-checks
+            targets: lint lint-scripts tidy api generated levels race-core
+          - name: clusters
+            targets: replay drills upgrade modelcheck
+          - name: other-programs
+            targets: last-release examples browser softhsm stack kubernetes container terraform
     steps:
       - uses: actions/checkout@v5
         with:
@@ -26,7 +40,36 @@ jobs:
         with:
           init-shell: none
       # Root is needed to install packages, and for the tests that use Podman, namespaces and loop devices.
-      - run: sudo env "PATH=$PATH" CI=true .ci/run
+      # Root uses the runner's Go caches, which setup-go restores and saves.
+      - run: >-
+          sudo env "PATH=$PATH" "GOCACHE=$(go env GOCACHE)" "GOMODCACHE=$(go env GOMODCACHE)"
+          CI=true "TEST_RESULTS=$RUNNER_TEMP/${{ matrix.name }}.tsv" .ci/run ${{ matrix.targets }}
+      - if: ${{ !cancelled() }}
+        run: sudo chown -R "$USER" "$RUNNER_TEMP" "$(go env GOCACHE)" "$(go env GOMODCACHE)"
+      - if: ${{ !cancelled() }}
+        uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.name }}
+          path: ${{ runner.temp }}/${{ matrix.name }}.tsv
+
+  summary:
+    if: ${{ !cancelled() && github.event_name != 'schedule' }}
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false
+      - uses: actions/download-artifact@v4
+        with:
+          path: ${{ runner.temp }}/results
+          merge-multiple: true
+      - run: |
+          cat "$RUNNER_TEMP"/results/*.tsv >"$RUNNER_TEMP/all.tsv"
+          TEST_RESULTS=$RUNNER_TEMP/all.tsv .ci/run --summary
 
   govulncheck:
     runs-on: ubuntu-24.04

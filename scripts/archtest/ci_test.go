@@ -40,3 +40,23 @@ func TestCINamesEveryTestTarget(t *testing.T) {
 		}
 	}
 }
+
+// TestWorkflowRunsEveryStep checks that GitHub's parallel jobs run each step of .ci/run once.
+func TestWorkflowRunsEveryStep(t *testing.T) {
+	sortedWords := func(path, pattern string) []string {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var words []string
+		for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(text), -1) {
+			words = append(words, strings.Fields(match[1])...)
+		}
+		return slices.Sorted(slices.Values(words))
+	}
+	steps := sortedWords("../../.ci/run", `(?m)^steps=\(([^)]+)\)`)
+	jobs := sortedWords("../../.github/workflows/ci.yml", `(?m)^ +targets: (.+)$`)
+	if len(steps) == 0 || !slices.Equal(steps, jobs) {
+		t.Errorf("the workflow runs %v, but .ci/run runs %v", jobs, steps)
+	}
+}

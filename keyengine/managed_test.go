@@ -160,3 +160,27 @@ func TestManagedKeyPolicies(t *testing.T) {
 		}
 	}
 }
+
+// TestEveryWriteIsClassifiedForManagedKeys guards against a new write that is allowed on AWS managed keys
+// only because nobody listed it.
+func TestEveryWriteIsClassifiedForManagedKeys(t *testing.T) {
+	const noKey, byPolicy = "names no key", "the key policy decides, and lets services manage grants"
+	unrestricted := map[string]string{
+		"CreateKey":                noKey,
+		"DeleteAlias":              "names no key; the alias/aws/ prefix is checked instead",
+		"CreateGrant":              byPolicy,
+		"RetireGrant":              byPolicy,
+		"RevokeGrant":              byPolicy,
+		"ConnectCustomKeyStore":    noKey,
+		"CreateCustomKeyStore":     noKey,
+		"DeleteCustomKeyStore":     noKey,
+		"DisconnectCustomKeyStore": noKey,
+		"UpdateCustomKeyStore":     noKey,
+	}
+	for op := range kmsapi.Operations() {
+		forbidden, listed := keyengine.CustomerManagedOnly(op.Name), unrestricted[op.Name] != ""
+		if op.Mutating() && forbidden == listed {
+			t.Errorf("%s must be either in customerManagedOnly or in this test's list", op.Name)
+		}
+	}
+}

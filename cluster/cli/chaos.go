@@ -16,6 +16,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/clusterflags"
+	"github.com/meridian-kms/meridian/cluster/internal/survival"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/textfile"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
@@ -53,7 +54,8 @@ faults and checks that:
   - Decrypt never failed in a Region that had had a quorum for five seconds
 
 With --running, the test uses the cluster in --data instead. That cluster keeps the new keys and
-any clock advance; all faults are healed and all nodes are running at the end.
+any clock advance; the network is healed and all nodes are running at the end. A violation that your
+own faults in that cluster may have caused is inconclusive.
 
 A seed fixes the fault schedule and each client's operations, but not their timing. --print shows
 the schedule, which you can edit and run with --schedule. Ctrl-C stops the workload, heals the
@@ -203,11 +205,22 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	if err != nil {
 		return unknownIfInterrupted(ctx, err)
 	}
+	var inPlace survival.InPlace
+	if o.running {
+		inPlace, err = survival.FaultsInPlace(ctx, c)
+		if err != nil {
+			return err
+		}
+	}
 	report, err := chaos.Run(ctx, c, o.Options)
 	err = errors.Join(err, cleanup())
+	if err != nil && len(inPlace) > 0 && !errors.Is(err, cluster.ErrUsage) {
+		return fmt.Errorf("%w: %s; these faults were in place before the run: %s", cluster.ErrUnknown, message(err), inPlace)
+	}
 	if err != nil {
 		return unknownIfInterrupted(ctx, err)
 	}
+	inPlace.Excuse(report.Verdicts)
 	if o.report != "" {
 		if err := writeReport(o.report, report.WriteHTML); err != nil {
 			return err

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/chaos"
@@ -81,6 +82,10 @@ func (a *app) addProgramMode(cmd *cobra.Command, shared *chaosFlags) {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if o.janitor { // this is the child process that cleans up after a run, even a killed one
 			return survival.Janitor(cmd.Context(), os.Stdin)
+		}
+		if cmd.ArgsLenAtDash() == 0 && (len(args) == 0 || args[0] == "") { // as from an unset shell variable
+			return fmt.Errorf("%w: missing the command after --, as in `meridian chaos -- ./app`; "+
+				"to test Meridian itself, omit the --", cluster.ErrUsage)
 		}
 		if len(args) > 0 {
 			o.Command = args
@@ -224,14 +229,25 @@ func (o *programFlags) parseFaultLines(cmd *cobra.Command) (err error) {
 	return nil
 }
 
-// checkFilePaths rejects names that cannot be files, before a long run. It ignores empty ones.
+// checkFilePaths rejects names that cannot be written as files, before a long run. It ignores empty ones.
 func checkFilePaths(paths ...string) error {
 	for _, path := range paths {
+		if path == "" {
+			continue
+		}
 		if _, err := os.Stat(filepath.Dir(path)); err != nil {
 			return fmt.Errorf("cannot use %s: %w", path, err)
 		}
-		if info, err := os.Stat(path); err == nil && info.IsDir() {
+		info, err := os.Stat(path)
+		if err == nil && info.IsDir() {
 			return fmt.Errorf("%s is a directory: specify a file", path)
+		}
+		written := path
+		if err != nil { // the file will be created
+			written = filepath.Dir(path)
+		}
+		if err := unix.Access(written, unix.W_OK); err != nil {
+			return fmt.Errorf("cannot write %s: %w", path, err)
 		}
 	}
 	return nil

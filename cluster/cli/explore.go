@@ -170,7 +170,11 @@ func (o *exploreFlags) validate(cmd *cobra.Command) error {
 			return fmt.Errorf("unknown Region %.40q: check the name, or add it to --regions", region)
 		}
 	}
-	if err := checkFilePaths(o.junit, o.report, o.knownFile); err != nil {
+	written := []string{o.junit, o.report}
+	if o.update {
+		written = append(written, o.knownFile)
+	}
+	if err := checkFilePaths(written...); err != nil {
 		return err
 	}
 	return o.Seeds.AssignRegions(served) // checks the seed file's Regions, and defaults them to the first

@@ -224,7 +224,8 @@ stack: ## test serve --forward-to against moto (needs micromamba)
 terraform: ## run the key lifecycle under Terraform (needs micromamba, or terraform and PLUGINS)
 	prefix=$$($(INSTALL) conda terraform || true); \
 	PATH=$${prefix:+$$prefix/bin:}$$PATH MERIDIAN_TERRAFORM_PLUGINS=$(or $(abspath $(PLUGINS)),$${prefix:+$$prefix/plugins}) \
-		MERIDIAN_TEST_SIZE=$(if $(TERRAFORM_LAG),long) $(GOTEST) -count=1 -v -parallel 4 -run '^TestTerraform' -timeout 40m $(E2E)
+		MERIDIAN_TEST_SIZE=$(if $(TERRAFORM_LAG),long) $(GOTEST) -count=1 -v -parallel 4 -run '^TestTerraform|^TestExamples$$//terraform' -timeout 40m \
+		$(E2E) $(E2E)/manual
 
 .PHONY: kubernetes
 kubernetes: ## validate the manifests in cluster/deploy against kube-apiserver (needs micromamba)

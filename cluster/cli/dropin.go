@@ -61,7 +61,7 @@ func (a *app) applyEmulatorEnv(cmd *cobra.Command, o *serveFlags) error {
 	}
 	for _, name := range emulator.Ignored {
 		a.note("ignoring the environment variable %s: "+
-			"it is unsupported or its value is unusable (see docs/migrating.md)", name)
+			"it is unsupported or its value is unusable (see docs/drop-in.md)", name)
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ and IDs.
 
 --drop-in replaces LocalStack or local-kms. It accepts any access key and unsigned requests, runs
 init scripts, and reads those emulators' variables. --full-drop-in also follows the defaults of their
-container images, such as listening on all interfaces. See docs/migrating.md.`,
+container images, such as listening on all interfaces. See docs/drop-in.md.`,
 		Example: `  meridian serve
   meridian serve --detach --port 4600
   meridian serve --listen 0.0.0.0:4566 --public-credentials --data /data --seed-file keys.yaml

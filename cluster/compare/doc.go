@@ -12,7 +12,7 @@
 //	Sign KeyId=$macOff Message=text:hello SigningAlgorithm=RSASSA_PSS_SHA_256
 //	refused InvalidKeyUsageException: $macOff key usage is GENERATE_VERIFY_MAC which is not valid for Sign.
 //
-// Requests, values, expect and save use the scenario syntax (docs/scenarios.md), without the Region
+// Requests, values, expect and save use the scenario syntax (docs/scenario-language.md), without the Region
 // prefix. Claims add these statements:
 //
 //	source RANK WHERE          sets the source of later claims or, directly after "claim", of that claim

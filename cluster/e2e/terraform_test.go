@@ -41,43 +41,30 @@ func TestTerraform(t *testing.T) {
 	}
 }
 
-// TestTerraformGuide applies the two configurations in docs/terraform.md.
+// TestTerraformGuide applies the configuration in docs/terraform.md that has the endpoints in its provider block.
+// The page's other configuration is an example, which package manual runs.
 func TestTerraformGuide(t *testing.T) {
 	skipIfShort(t)
 	plugins := terraformPlugins(t)
 	t.Parallel()
-	modules := codeBlocks(t, "../../docs/terraform.md", "hcl")
-	if len(modules) != 2 {
-		t.Fatalf("docs/terraform.md has %d configurations, want 2", len(modules))
+	page, err := os.ReadFile("../../docs/terraform.md")
+	ok(t, err)
+	_, module, _ := strings.Cut(string(page), "## Configure the provider")
+	_, module, _ = strings.Cut(module, "```hcl\n")
+	module, _, _ = strings.Cut(module, "```")
+	const endpoint = "http://127.0.0.1:4566"
+	if strings.Count(module, endpoint) != 2 { // otherwise the provider would call AWS
+		t.Fatalf("want %s as the endpoint of KMS and STS:\n%s", endpoint, module)
 	}
 	s := serve(t)
-	apply := func(t *testing.T, module string, env map[string]string) {
-		tf := newTerraformModule(t, &s.cluster, plugins, []byte(module))
-		for name, value := range env {
-			tf.env = append(tf.env, name+"="+value)
-		}
-		tf.do(t, "init")
-		tf.do(t, "apply", "-auto-approve")
-		tf.requireEmptyPlan(t)
-	}
-	t.Run("endpoints in the provider block", func(t *testing.T) {
-		const endpoint = "http://127.0.0.1:4566"
-		if strings.Count(modules[0], endpoint) != 2 { // otherwise the provider would call AWS
-			t.Fatalf("want %s as the endpoint of KMS and STS:\n%s", endpoint, modules[0])
-		}
-		apply(t, strings.ReplaceAll(modules[0], endpoint, "http://"+s.door()), nil)
-	})
-	t.Run("replica with meridian env", func(t *testing.T) {
-		var env map[string]string
-		parse(t, s.do(t, "env", "-o", "json"), &env)
-		apply(t, modules[1], env)
-	})
-	for region, want := range map[string]int{east: 2, west: 1} {
-		keys, err := s.client(region).ListKeys(t.Context(), &kms.ListKeysInput{})
-		ok(t, err)
-		if len(keys.Keys) != want {
-			t.Errorf("%s has %d keys, want %d", region, len(keys.Keys), want)
-		}
+	tf := newTerraformModule(t, &s.cluster, plugins, []byte(strings.ReplaceAll(module, endpoint, "http://"+s.door())))
+	tf.do(t, "init")
+	tf.do(t, "apply", "-auto-approve")
+	tf.requireEmptyPlan(t)
+	keys, err := s.client(east).ListKeys(t.Context(), &kms.ListKeysInput{})
+	ok(t, err)
+	if len(keys.Keys) != 1 {
+		t.Errorf("%s has %d keys, want 1", east, len(keys.Keys))
 	}
 }
 

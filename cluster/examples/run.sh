@@ -54,15 +54,6 @@ check_installed() {
   grep -q 'Go standard library' "$2/THIRD_PARTY_NOTICES"
 }
 
-# readme_chaos DIR runs the README's chaos test of a program, with DIR first on the path.
-readme_chaos() {
-  local script output
-  echo "==> the README's chaos test"
-  script=$(sed -n '/^cd cluster\/examples\/chaos$/,/^```$/{/^```/!p}' "$root/README.md")
-  output=$(cd "$root" && PATH=$1:$PATH bash -ec "$script" 2>&1) || fail "$output"
-  [[ $output == *"Your program passed"*"An ARN of us-east-1 was sent to eu-west-1"*"exit code 1" ]] || fail "$output"
-}
-
 # pip_install NAME SOURCE installs the package in a virtual environment and runs the first example.
 # The environment inherits pip, hatchling, pytest and boto3 from $python, so pip needs no index.
 pip_install() {
@@ -115,7 +106,6 @@ if python=$("$root/scripts/tools/install.sh" python boto3 pytest pip hatchling);
   pytest=(venv/bin/python -m pytest -q --tb=line)
   sed -n '/^```python$/,/^```$/{/^```/!p}' "$root/README.md" >test_readme.py
   "${pytest[@]}" test_readme.py # alone, so that pytest fails if the README has no test
-  readme_chaos "$PWD/venv/bin"
   "${pytest[@]}" --tb=short recipes tests --ignore tests/test_standalone.py
   fails_without_handling recipes/test_region_outage.py KMSInternalException "${pytest[@]}"
   fails_without_handling recipes/test_throttling.py ThrottlingException "${pytest[@]}"

@@ -6,7 +6,7 @@
 //	report := scenario.Run(ctx, s, backend, out)
 //
 // A scenario is a list of steps: KMS requests with their expected responses, injected faults, and
-// conditions to wait for. docs/scenarios.md describes the language, and [Library] returns the
+// conditions to wait for. docs/scenario-language.md describes the language, and [Library] returns the
 // built-in scenarios. A lesson is a scenario with narration and questions for a viewer. A place is
 // the name of a Region ("us-east-1") or of a node ("us-east-1/2").
 //

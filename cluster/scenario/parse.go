@@ -76,7 +76,8 @@ func Parse(name, text string) (*Scenario, error) {
 	}
 	switch {
 	case len(errs) > 0:
-		return nil, fmt.Errorf("%w\nsee docs/scenarios.md for the syntax, or run `meridian scenario list` for examples",
+		return nil, fmt.Errorf("%w\nsee docs/scenario-language.md for the syntax, "+
+			"or run `meridian scenario list` for examples",
 			errors.Join(errs...))
 	case len(p.blocks) > 0:
 		return nil, fmt.Errorf("%w %s: line %d: block %q is missing its `end` line",

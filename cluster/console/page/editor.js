@@ -153,7 +153,7 @@ export function editor() {
   return main({ id: 'stage', key: 'editor', class: 'editor' },
     div(
       div({ class: 'words' }, h1('Scenario editor'),
-        p('Write requests and faults, one per line. Each run uses a new simulation in virtual time. For the syntax, see docs/scenarios.md.')),
+        p('Write requests and faults, one per line. Each run uses a new simulation in virtual time. For the syntax, see docs/scenario-language.md.')),
       div({ class: 'below' }, Object.entries(examples).map(([name, text]) => button({ type: 'button', class: 'plain', 'data-example': name, onClick: () => load(text) }, `${name} example`))),
       div({ class: 'source' },
         div({ class: 'gutter', 'aria-hidden': true }, lines.map((_, i) => div({ class: failed.has(i + 1) ? 'fail' : '' }, i + 1))),

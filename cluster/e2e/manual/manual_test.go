@@ -14,20 +14,22 @@
 // Only console blocks run. A command starts with "$ ", and continues after a line that ends in \ or |.
 // It must exit with 0, unless the next command is `echo $?` or the page shows an error message of
 // meridian or the AWS CLI. The commands `meridian serve` and `meridian up` get a free port instead of
-// the default, and the numbers 4566 and 4700 in commands and files are replaced with free ports.
+// the default, and the numbers 4566 and 4700 in commands and files are replaced likewise.
 //
 // If the page shows a command's output, all of it must match, standard error included. Blank lines
-// and the width of spaces are ignored, and IDs, dates, times, durations and ports match others of
+// and the width of columns are ignored, and IDs, dates, times, durations and ports match others of
 // their kind. In a line, "..." matches any text. Alone on a line, it matches any number of lines.
 //
 // These comments are also recognized:
 //
 //	<!-- example: slow -->     starts an example that only `make drills` runs
 //	<!-- file: keys.yaml -->   saves the next code block, in any language, as that file
+//	<!-- run: COMMAND -->      runs a command that the page has given outside a console block
 //	<!-- numbers vary -->      lets each number in the next block match any number
 //
 // An example is skipped if a tool that it uses is not installed. `make replay` runs those that use
-// --simulate, and `make drills` installs pytest for the slow ones. To run one page's examples:
+// --simulate, `make terraform` those that use Terraform, and `make drills` installs pytest for the slow
+// ones. To run one page's examples:
 //
 //	go test ./cluster/e2e/manual -run TestExamples/tutorial
 //
@@ -107,11 +109,13 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// subtestName returns the name of example n, by which `make replay` and `make drills` select theirs.
+// subtestName returns the name of example n, by which the make targets select theirs.
 func subtestName(n int, e example) string {
 	switch {
 	case e.uses("--simulate"):
 		return fmt.Sprint(n, "-simulated")
+	case e.uses("terraform"):
+		return fmt.Sprint(n, "-terraform")
 	case e.slow:
 		return fmt.Sprint(n, "-slow")
 	}
@@ -176,6 +180,7 @@ func requireTools(t *testing.T, e example) {
 		"moto_server": "command -v moto_server",
 		"python3":     "python3 -c 'import boto3'",
 		"pytest":      "command -v pytest",
+		"terraform":   `test -n "$MERIDIAN_TERRAFORM_PLUGINS"`,
 		"--simulate":  `test -n "$MERIDIAN_SIMULATOR"`,
 	}
 	for word, probe := range probes {

@@ -60,11 +60,14 @@ func tokenPattern(text string, numbersVary bool) string {
 	return regexp.QuoteMeta(text)
 }
 
-// normalize drops blank lines, and reduces each run of spaces to one.
+var rule = regexp.MustCompile(`─+`)
+
+// normalize drops blank lines, and reduces each run of spaces, and each horizontal line, to one character.
 func normalize(text string) []string {
 	var lines []string
 	for line := range strings.Lines(text) {
 		line = strings.TrimPrefix(line, "aws: [ERROR]: ") // only some versions of the AWS CLI print this
+		line = rule.ReplaceAllString(line, "─")
 		if words := strings.Fields(line); len(words) > 0 {
 			lines = append(lines, strings.Join(words, " "))
 		}
@@ -104,6 +107,7 @@ func TestMismatch(t *testing.T) {
 	}{
 		{"", "anything", false, true},
 		{"a  b\n\nc", "\na\tb\nc\n", false, true},
+		{"├──▶", "├─────▶", false, true},
 		{"a", "", false, false},
 		{"a", "ab", false, false},
 		{"a", "a\nb", false, false},

@@ -45,6 +45,7 @@ type step struct {
 
 var (
 	fileComment  = regexp.MustCompile(`^<!-- file: ([\w./-]+) -->$`)
+	runComment   = regexp.MustCompile(`^<!-- run: (.+) -->$`)
 	errorMessage = regexp.MustCompile(`^(meridian: |An error occurred )`)
 )
 
@@ -61,6 +62,8 @@ func parsePage(path, text string) (*page, error) {
 			current = nil
 		case strings.HasPrefix(line, "<!-- example"):
 			return nil, fmt.Errorf("%s:%d: unknown comment %s", path, i+1, line)
+		case runComment.MatchString(line) && current != nil:
+			current.steps = append(current.steps, step{line: i + 1, text: runComment.FindStringSubmatch(line)[1]})
 		case line == "<!-- numbers vary -->":
 			next.numbersVary = true
 		case fileComment.MatchString(line):
@@ -158,6 +161,7 @@ $ echo $?
 $ second
 meridian: no
 '''
+<!-- run: hidden -->
 <!-- /example -->
 '''console
 $ after the example
@@ -170,6 +174,7 @@ $ after the example
 		{line: 15, text: "first \\\n    continued", output: []string{"one"}, numbersVary: true, mayFail: true},
 		{line: 17, text: "echo $?", output: []string{"1"}, numbersVary: true},
 		{line: 21, text: "second", output: []string{"meridian: no"}, mayFail: true},
+		{line: 24, text: "hidden"},
 	}}}
 	if !reflect.DeepEqual(p.examples, want) {
 		t.Fatalf("got %+v, want %+v", p.examples, want)

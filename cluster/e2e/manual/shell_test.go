@@ -77,24 +77,25 @@ func runExample(t *testing.T, e example) []result {
 }
 
 // port returns the free port that stands for a port in the page.
-func (s *session) port(t *testing.T, documented int) string {
+func (s *session) port(t *testing.T, documented int) int {
 	const regions, nodes = 5, 5
 	if s.ports[documented] == 0 {
 		s.ports[documented] = clustertest.FreePort(t, regions, nodes)
 	}
-	return strconv.Itoa(s.ports[documented])
+	return s.ports[documented]
 }
 
 // script returns the bash script that runs e and writes each step's result to resultDir.
 func (s *session) script(t *testing.T, e example) string {
 	var script strings.Builder
 	script.WriteString(prelude)
-	fmt.Fprintf(&script, "example_port=%s example_code=0\n", s.port(t, defaultPort))
-	script.WriteString("trap 'kill $(jobs -p) 2>/dev/null; exit 0' EXIT\n") // for commands that end in &
+	fmt.Fprintf(&script, "example_port=%d example_code=0\n", s.port(t, defaultPort))
+	// The shell has its own process group, so this ends only the commands that it ran in the background.
+	script.WriteString(`trap 'trap "" TERM; kill 0; wait; exit 0' EXIT` + "\n")
 	for i, step := range e.steps {
 		command := documentedPort.ReplaceAllStringFunc(step.text, func(text string) string {
 			port, _ := strconv.Atoi(text) // the pattern admits only numbers
-			return s.port(t, port)
+			return strconv.Itoa(s.port(t, port))
 		})
 		path := filepath.Join(s.resultDir, strconv.Itoa(i))
 		if step.file != "" {
@@ -121,7 +122,10 @@ func (s *session) environment(t *testing.T) []string {
 		selectsServer := strings.HasPrefix(v, "AWS_") || strings.HasPrefix(v, "MERIDIAN_")
 		return selectsServer && !strings.HasPrefix(v, "MERIDIAN_SIMULATOR=")
 	})
-	endpoint := "http://127.0.0.1:" + s.port(t, defaultPort)
+	if plugins := os.Getenv("MERIDIAN_TERRAFORM_PLUGINS"); plugins != "" {
+		env = append(env, "TF_CLI_ARGS_init=-plugin-dir="+plugins, "TF_CLI_ARGS=-no-color", "CHECKPOINT_DISABLE=1")
+	}
+	endpoint := fmt.Sprint("http://127.0.0.1:", s.port(t, defaultPort))
 	return append(
 		env,
 		"PATH="+binDir+":"+os.Getenv("PATH"),

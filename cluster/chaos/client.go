@@ -31,6 +31,8 @@ type clientFactory struct {
 	file *layout.Cluster
 	rec  *history.Recorder
 	http *http.Client
+
+	attempts attemptLog
 }
 
 func newClientFactory(file *layout.Cluster, over network.Network, rec *history.Recorder) *clientFactory {
@@ -57,7 +59,7 @@ func (f *clientFactory) client(c history.Client, number int) *kms.Client {
 		Region:       c.Region,
 		BaseEndpoint: aws.String("http://" + f.address(c.Region, number)),
 		Credentials:  credentials.NewStaticCredentialsProvider(cmp.Or(c.Account, "test"), "test", ""),
-		HTTPClient:   f.http,
+		HTTPClient:   loggingClient{name: c.Name, next: f.http, rec: f.rec, log: &f.attempts},
 		APIOptions:   []func(*middleware.Stack) error{f.rec.Middleware(c), labelInvocations},
 	})
 }

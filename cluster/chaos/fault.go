@@ -24,6 +24,7 @@ type Fault struct {
 	Mode     string        `json:"mode,omitempty"`     // of an outage, as in a fault rule
 	Attempts string        `json:"attempts,omitempty"` // as in a fault rule
 	File     string        `json:"file,omitempty"`     // the kind of file to corrupt
+	Count    int           `json:"count,omitempty"`    // the most requests to fail, as in a fault rule
 }
 
 // String formats the fault in schedule file syntax, without its start time.
@@ -110,9 +111,11 @@ func (f Fault) regions() (names []string) {
 }
 
 // quorumLostIn returns the Region that loses its Raft quorum while the fault is active, or "" if
-// none does.
+// none does. With fewer than three nodes, the quorum needs all of them, so any fault of one can cost it.
 func (f Fault) quorumLostIn(nodes int) string {
-	if f.spec().stops && (formOf(f.Places[0]) != aNode || nodes < 3) {
+	stopsMajority := f.spec().stops && formOf(f.Places[0]) != aNode
+	affectsNeededNode := nodes < 3 && len(f.regions()) > 0
+	if stopsMajority || affectsNeededNode {
 		return regionOf(f.Places[0])
 	}
 	return ""

@@ -202,6 +202,7 @@ func ruleFault(effect rules.Effect) func(*injector, Fault, []string) error {
 			Seed:        f.seed(),
 			Mode:        f.Mode,
 			Attempts:    f.Attempts,
+			Count:       f.Count,
 			For:         f.For.String(), // ends the fault even if this process is killed
 		}
 		switch effect {

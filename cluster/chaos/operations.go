@@ -17,10 +17,6 @@ func (c *Script) only(operations []string) *Script {
 	if len(operations) == 0 {
 		return c
 	}
-	c.mix = slices.DeleteFunc(c.mix, func(w weighted) bool { return !slices.Contains(operations, w.op) })
-	c.total = 0
-	for _, w := range c.mix {
-		c.total += w.weight
-	}
+	c.setMix(slices.DeleteFunc(c.mix, func(w weighted) bool { return !slices.Contains(operations, w.op) }))
 	return c
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/keyengine/arn"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -32,6 +33,9 @@ type Options struct {
 	For     time.Duration // duration of the load and fault phase
 	Clients int
 	Pace    time.Duration // mean delay between a client's requests
+	// NodeClients adds a reader and a writer of a few keys for each node. Operations does not limit them, and a run
+	// with Drive has none.
+	NodeClients bool
 	// Schedule lists the faults to inject. If nil, a schedule is generated from Seed.
 	Schedule Schedule
 	// Kinds, if not nil, selects the kinds of fault in a generated schedule.
@@ -106,6 +110,11 @@ func validateOptions(o Options, c *cluster.Cluster) error {
 	case o.Pace < 0:
 		return fmt.Errorf("invalid pace %s: must not be negative", o.Pace)
 	}
+	if !o.unloaded() {
+		if err := validateRegions(c.File.Names()); err != nil {
+			return err
+		}
+	}
 	for _, op := range o.Operations {
 		if !slices.Contains(Operations(), op) {
 			return fmt.Errorf("the workload has no operation %.60q", op)
@@ -123,9 +132,36 @@ func validateOptions(o Options, c *cluster.Cluster) error {
 				return fmt.Errorf("%s: %w", f, err)
 			}
 		}
+		if err := f.checkMajority(c); err != nil {
+			return err
+		}
 		if f.At >= o.For {
 			return fmt.Errorf("fault %s starts at %s, after the %s load has ended: increase --for", f, f.At, o.For)
 		}
+	}
+	return nil
+}
+
+// validateRegions rejects Regions among which the workload cannot replicate its keys.
+func validateRegions(names []string) error {
+	for _, name := range names {
+		if arn.PartitionOf(name) != arn.PartitionOf(names[0]) {
+			return fmt.Errorf("the workload replicates keys to every Region, but %s and %s are in different "+
+				"AWS partitions: choose Regions of one partition", names[0], name)
+		}
+	}
+	return nil
+}
+
+// checkMajority rejects a fault that a Region can survive only if a majority of its nodes is healthy, unless the
+// Region is large enough.
+func (f Fault) checkMajority(c *cluster.Cluster) error {
+	if f.Kind != "corrupt" && f.Kind != "skew" {
+		return nil
+	}
+	region, _ := c.File.Region(regionOf(f.Places[0]))
+	if len(region.Voters()) < 3 {
+		return fmt.Errorf("fault %s needs a majority of healthy nodes in %s: use --nodes 3 or more", f, region.Name)
 	}
 	return nil
 }

@@ -69,6 +69,8 @@ type Report struct {
 	Loops     []*Loop                  `json:"loops"`
 	Verdicts  []clients.Verdict        `json:"verdicts"`
 
+	Attempts []Attempt `json:"-"` // the workload's HTTP requests, in order of completion
+
 	history *history.History // for the HTML page; nil if the run had no workload
 }
 

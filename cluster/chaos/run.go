@@ -112,6 +112,9 @@ func (r *run) perform(ctx context.Context) error {
 	auditing, stopAuditors := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopAuditors()
 	auditVerdicts := r.audit(auditing)
+	shredding := newShreddingChecker(r.c, r.rec)
+	var following sync.WaitGroup
+	following.Go(func() { shredding.follow(auditing) })
 	// Replication lag and each Region's Decrypt availability are probed until the faults are healed.
 	probing, stopProbing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopProbing()
@@ -139,6 +142,10 @@ func (r *run) perform(ctx context.Context) error {
 	availability := checkLoops(r.report.Loops, r.report.Faults, r.report.Shape.Nodes)
 	r.report.Verdicts = append(r.report.Verdicts, availability, r.settled, r.verifyLogs(cleanupCtx))
 	r.report.Verdicts = append(r.report.Verdicts, <-auditVerdicts...)
+	following.Wait()
+	r.report.Attempts = r.factory.attempts.list()
+	r.report.Verdicts = append(r.report.Verdicts,
+		checkAudit(cleanupCtx, r.c, r.report.Attempts), shredding.verdict(cleanupCtx, r.report.Faults))
 	return nil
 }
 
@@ -182,6 +189,9 @@ func (r *run) load(ctx context.Context) {
 	for i := range r.Clients {
 		c := r.factory.newClient("c"+strconv.Itoa(i+1), levels()[i%len(levels())], i, r.keys)
 		wg.Go(func() { c.work(ctx, NewScript(r.Seed, i, r.report.Shape, r.Pace).only(r.Operations)) })
+	}
+	if r.NodeClients {
+		r.startNodeClients(ctx, &wg)
 	}
 	nemesis := newNemesis(r.c, r.rec, r.Note)
 	nemesis.hardware = r.Hardware

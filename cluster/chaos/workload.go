@@ -155,17 +155,24 @@ type Script struct {
 	total  int
 	pace   time.Duration
 	n      int
+
+	firstKeys bool // use only the first key of each class
 }
 
 // NewScript returns the request generator for a client, numbered from 0. The mean delay between
 // requests is pace. Even-numbered clients use only one Region, so that a healthy Region stays under
 // load while other clients block on an unavailable one.
 func NewScript(seed uint64, client int, s Shape, pace time.Duration) *Script {
-	c := &Script{r: newRand(seed, streamClients+client), client: client, shape: s, mix: mix(), pace: pace}
-	for _, w := range c.mix {
+	c := &Script{r: newRand(seed, streamClients+client), client: client, shape: s, pace: pace}
+	c.setMix(mix())
+	return c
+}
+
+func (c *Script) setMix(mix []weighted) {
+	c.mix, c.total = mix, 0
+	for _, w := range mix {
 		c.total += w.weight
 	}
-	return c
 }
 
 // Next returns the client's next request. The sequence does not depend on the results of earlier
@@ -183,6 +190,9 @@ func (c *Script) Next() Step {
 		Slot: c.r.IntN(slotsOf(w.class)), Pick: c.r.IntN(1 << 16),
 		Text:  fmt.Sprintf("client %d step %d", c.client+1, c.n),
 		Pause: time.Duration(c.r.Float64() * 2 * float64(c.pace)),
+	}
+	if c.firstKeys {
+		s.Slot = 0
 	}
 	if w.class == Mobile && (w.op == "DisableKey" || w.op == "EnableKey") { // spare the Decrypt probes' keys
 		s.Slot = permanentKeys + s.Slot%(mobileKeys-permanentKeys)

@@ -27,6 +27,8 @@ var properties = map[string]string{
 	"logs":         "Replaying each node's event log reproduces its state, and a Region's nodes agree.",
 	"invariants":   "The event logs satisfy the replication protocol's invariants.",
 	"secrets":      "No file or unauthenticated endpoint exposes key material or plaintext.",
+	"audit":        "Every request that a node responded to has an audit record, unless the log reports a gap.",
+	"shredding":    "After KeyMaterialDestroyed, no stored key ring of the Region can unwrap the material.",
 }
 
 // NewPage returns a page with the overall verdict, and a section for each checker that found a

@@ -119,11 +119,7 @@ func rebuild(path string, snapshot uint64) (err error) {
 	if err := os.Rename(fresh, path); err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return syncDir(filepath.Dir(path))
 }
 
 // copyTail copies what a rebuilt Raft database needs from the old one: the stable-store values (server

@@ -86,12 +86,55 @@ func openFiles(dir string, readOnly, noSync bool, log *slog.Logger) (*raftboltdb
 	if err != nil {
 		return nil, nil, fmt.Errorf("open raft.db: %w", err)
 	}
-	if !readOnly {
-		if err := removePartialSnapshots(filepath.Join(dir, "snapshots")); err != nil {
-			return nil, nil, errors.Join(err, bolt.Close())
-		}
+	if readOnly {
+		return bolt, files, nil
 	}
-	return bolt, files, nil
+	snapshotDir := filepath.Join(dir, "snapshots")
+	if err := removePartialSnapshots(snapshotDir); err != nil {
+		return nil, nil, errors.Join(err, bolt.Close())
+	}
+	if noSync {
+		return bolt, files, nil
+	}
+	// bbolt syncs a new file, but a power loss can still lose its name, and that of the Raft directory.
+	if err := errors.Join(syncDir(dir), syncDir(filepath.Dir(dir))); err != nil {
+		return nil, nil, errors.Join(err, bolt.Close())
+	}
+	return bolt, durableSnapshots{files, snapshotDir}, nil
+}
+
+// durableSnapshots syncs the directory of each new snapshot. Raft syncs the two files in it and the directory
+// above it, so a power loss could leave a published snapshot without its files, after the log was truncated.
+type durableSnapshots struct {
+	raft.SnapshotStore
+	dir string
+}
+
+// Create implements raft.SnapshotStore.
+func (s durableSnapshots) Create(
+	version raft.SnapshotVersion,
+	index, term uint64,
+	conf raft.Configuration,
+	confIndex uint64,
+	trans raft.Transport,
+) (raft.SnapshotSink, error) {
+	sink, err := s.SnapshotStore.Create(version, index, term, conf, confIndex, trans) // creates both files
+	if err != nil {
+		return nil, err
+	}
+	if err := syncDir(filepath.Join(s.dir, sink.ID()+".tmp")); err != nil {
+		return nil, errors.Join(err, sink.Cancel())
+	}
+	return sink, nil
+}
+
+// syncDir makes the entries of a directory durable.
+func syncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // removePartialSnapshots deletes snapshots whose write was interrupted. Each can be as large as the

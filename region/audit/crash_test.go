@@ -70,3 +70,20 @@ func TestCrashBeforeFirstRecord(t *testing.T) {
 		}
 	})
 }
+
+func TestFlushSyncsQueuedRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := open(t, func(c *Config) { c.Queue = 2 })
+		for i := range 4 { // overflows the queue
+			l.Note(numbered(i))
+		}
+		if err := l.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		r := NewReader(l.config.Dir)
+		defer r.Close()
+		if written := len(read(t, r)); written < 3 || l.Head().Number != uint64(written) {
+			t.Errorf("%d records are written and %d synced, want at least 3 of each", written, l.Head().Number)
+		}
+	})
+}

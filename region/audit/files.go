@@ -198,6 +198,9 @@ func (f *files) rotate(more int64) error {
 	if f.openErr != nil {
 		return f.openErr
 	}
+	if err := syncDir(f.dir); err != nil { // syncing the new file does not make its name durable
+		return err
+	}
 	existing, err := fileNumbers(f.dir)
 	if err != nil {
 		return err
@@ -208,6 +211,15 @@ func (f *files) rotate(more int64) error {
 		}
 	}
 	return nil
+}
+
+// syncDir makes the entries of a directory durable.
+func syncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
 }
 
 func (f *files) close() {

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"encoding/hex"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -68,6 +69,8 @@ type Log struct {
 	interrupted bool // the log was not closed before Open
 	queue       chan *queueItem
 	queuedBytes atomic.Int64          // estimated memory held by queued requests
+	noted       atomic.Int64          // items passed to enqueue
+	handled     atomic.Int64          // those of them that were written or dropped
 	lost        atomic.Int64          // dropped records not yet reported by an AuditRecordsLost record
 	total       atomic.Int64          // records dropped since Open
 	end         atomic.Pointer[chain] // hash chain tip of the written records
@@ -88,6 +91,10 @@ func Open(c Config) (*Log, error) {
 	interrupted := IsOpen(c.Dir)
 	if err := markOpen(&c, files); err != nil { // a node must start even if its disk is full
 		c.Logger.Warn("the audit log may not show records that a crash loses", "dir", c.Dir, "err", err)
+	}
+	// A power loss must lose neither the marker nor the names of the log's file and directory.
+	if err := errors.Join(syncDir(c.Dir), syncDir(filepath.Dir(c.Dir))); err != nil {
+		c.Logger.Warn("the audit log may not show records that a power loss drops", "dir", c.Dir, "err", err)
 	}
 	l := &Log{config: c, interrupted: interrupted, queue: make(chan *queueItem, c.Queue), done: make(chan struct{})}
 	l.end.Store(&chain{number: files.end.number, last: files.end.last})
@@ -123,6 +130,7 @@ func (l *Log) Note(c Call) {
 func (l *Log) enqueue(n *queueItem) {
 	l.closing.RLock()
 	defer l.closing.RUnlock()
+	l.noted.Add(1)
 	if !l.closed && l.queuedBytes.Add(n.size) <= l.config.MaxQueued {
 		select {
 		case l.queue <- n:
@@ -133,12 +141,22 @@ func (l *Log) enqueue(n *queueItem) {
 	if !l.closed {
 		l.queuedBytes.Add(-n.size)
 	}
+	l.handled.Add(1)
 	l.lost.Add(1)
 	l.total.Add(1)
 }
 
 // Lost returns the number of dropped records that no AuditRecordsLost record has reported yet.
 func (l *Log) Lost() int64 { return l.lost.Load() }
+
+// Flush waits until the queued records are written, and then syncs them. It has no timeout.
+func (l *Log) Flush() error {
+	noted := l.noted.Load()
+	for l.handled.Load() < noted {
+		time.Sleep(batchDelay)
+	}
+	return l.Sync()
+}
 
 // Sync fsyncs the records written so far, so that they survive a power loss. It has no timeout.
 func (l *Log) Sync() error {
@@ -238,6 +256,7 @@ func (l *Log) write(files *files) {
 			l.lost.Add(lostEarlier + batched) // the report of the earlier losses was lost with the batch
 			l.total.Add(batched)              // a statistic of all losses, which already includes the earlier ones
 		}
+		l.handled.Add(batched)
 	}
 	if lost := l.lost.Swap(0); lost > 0 {
 		r.end = files.chain()

@@ -43,12 +43,15 @@ func ParseCluster(text []byte) (*Cluster, error) {
 	return c, c.Validate()
 }
 
-// WriteCluster writes cluster.json.
+// WriteCluster writes cluster.json durably, together with the names of new Regions' directories.
 func WriteCluster(d Dir, c *Cluster) error {
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	return WriteFile(d.ClusterFile(), c, 0o644)
+	if err := WriteFile(d.ClusterFile(), c, 0o644); err != nil {
+		return err
+	}
+	return syncDir(string(d))
 }
 
 // ReadNode reads a node's node.json.
@@ -64,7 +67,12 @@ func WriteNode(d NodeDir, f NodeFile) error {
 	if err := WriteFile(d.NodeFile(), f, 0o644); err != nil {
 		return err
 	}
-	dir, err := os.Open(string(d))
+	return syncDir(string(d))
+}
+
+// syncDir makes the entries of a directory durable.
+func syncDir(path string) error {
+	dir, err := os.Open(path)
 	if err != nil {
 		return err
 	}

@@ -44,6 +44,7 @@ func (n *Node) auditEvents(ctx context.Context) {
 		for stored := range n.history(ctx, cursor.next, n.warnNotAudited) { // the log records from next on
 			for _, e := range n.eventsOf(stored) {
 				n.audit.NoteEvent(e)
+				cursor.unflushed = true
 			}
 			cursor.next = stored.Seq + 1
 			if ctx.Err() != nil {
@@ -71,14 +72,25 @@ type auditCursor struct {
 	next    uint64 // sequence number of the next log record to audit
 	saved   uint64 // the value of next at the last save
 	savedAt time.Time
+
+	unflushed bool // events before next may not be durable in the audit log yet
 }
 
-// saveAuditCursor writes the cursor's file, if the cursor has moved.
+// saveAuditCursor writes the cursor's file, if the cursor has moved. The events that it has passed must be durable
+// first, because a node that loses them in a crash never reads their log records again.
 func (n *Node) saveAuditCursor(c *auditCursor) {
 	if c.saved == c.next {
 		return
 	}
-	if err := writeCursor(c.path, c.next-1); err != nil {
+	var err error
+	if c.unflushed {
+		err = n.audit.Flush()
+		c.unflushed = err != nil
+	}
+	if err == nil {
+		err = writeCursor(c.path, c.next-1)
+	}
+	if err != nil {
 		n.config.Logger.Warn("failed to save the audit cursor; some events may be audited twice", "err", err)
 	}
 	c.saved, c.savedAt = c.next, time.Now()

@@ -34,6 +34,9 @@ func Create(d layout.Dir, fill func(layout.Dir) error, beforeStep func(name stri
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%w: choose a writable directory with --data", err)
 	}
+	if created {
+		_ = SyncDir(filepath.Dir(string(d))) // the user may have no permission to read it
+	}
 	unlock, err := d.Lock()
 	if err != nil {
 		return err
@@ -150,7 +153,7 @@ func (s staging) install(beforeStep func(name string) error) error {
 			return err
 		}
 	}
-	return nil
+	return SyncDir(string(s.target))
 }
 
 // rollBack moves the entries of an uncommitted install back and erases the staging directory. After

@@ -48,7 +48,17 @@ func WriteNode(d layout.NodeDir, ring *keyring.Ring, lock *keyring.Lock, f layou
 	if err := layout.WriteNode(d, f); err != nil {
 		return fmt.Errorf("node %s: %w", f.Name, err)
 	}
-	return nil
+	return SyncDir(filepath.Dir(string(d)))
+}
+
+// SyncDir makes the entries of a directory durable. Until then, a power loss can undo the creation or renaming of
+// a file in it, even of one that was synced itself.
+func SyncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // AsideStamp is the timestamp format in the names of directories that were moved aside.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -70,6 +71,9 @@ func (m *Manager) provision(ctx context.Context, n layout.Node) (placed layout.N
 		return n, "", err
 	}
 	if err := os.Rename(temp, string(m.Dir.Node(n.Name))); err != nil {
+		return n, aside, err
+	}
+	if err := datadir.SyncDir(filepath.Dir(temp)); err != nil {
 		return n, aside, err
 	}
 	err = m.UpdateRegion(layout.RegionOf(n.Name), func(region *layout.Region) { register(region, n) })

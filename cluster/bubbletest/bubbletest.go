@@ -53,6 +53,10 @@ type Options struct {
 	// Halt makes a fatal error end a node as an exit would: the goroutine that reports it never
 	// continues, and the node logs nothing more. Those goroutines leak; see [Cluster.Halted].
 	Halt bool
+
+	// StartFailed, if set, is called when a node cannot start.
+	StartFailed func(name string, err error)
+	OnCrash     func(nodetest.Crash) error // see nodetest.Machines.OnCrash
 }
 
 // Cluster is an in-process cluster running in a synctest bubble. It embeds the management commands
@@ -85,6 +89,7 @@ func New(t testing.TB, o Options) *Cluster {
 	}
 	nodetest.PrepareBubble(t)
 	c := &Cluster{Machines: nodetest.NewMachines(layout.Dir(dir), o.Crashable), t: t, options: o}
+	c.Machines.OnCrash = o.OnCrash
 	c.log = cmp.Or(o.Log, nodetest.Log(t))
 	clientHost := c.Machines.Net.Host()
 	c.HTTP = &http.Client{Transport: network.HTTP(clientHost)}
@@ -156,6 +161,9 @@ func (c *Cluster) failed(name string, err error) {
 // recordStartFailure writes the files that a real node process leaves when it fails to start: a pid
 // file, an exit code and a log containing the error.
 func (c *Cluster) recordStartFailure(name string, err error) error {
+	if c.options.StartFailed != nil {
+		c.options.StartFailed(name, err)
+	}
 	code := 1
 	if errors.As(err, new(node.Unusable)) {
 		code = node.ExitUnusable

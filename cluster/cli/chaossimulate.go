@@ -9,6 +9,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -44,8 +45,8 @@ func (s *simulateFlags) register(cmd *cobra.Command) {
 	f.StringVar(&s.logs, "logs", "", "write the simulated nodes' logs to this file")
 	f.StringVar(&s.trace, "trace", "",
 		"write a simulation's faults, elections, messages, events and requests to this file")
-	f.DurationVar(&s.filter.From, "trace-from", 0, "start the trace this long after the load begins")
-	f.DurationVar(&s.filter.To, "trace-to", 0, "end the trace this long after the load begins")
+	f.DurationVar(&s.filter.From, "trace-from", 0, "start the trace at this time, on the clock of the trace and the verdicts")
+	f.DurationVar(&s.filter.To, "trace-to", 0, "end the trace at this time")
 	f.StringVar(&s.filter.Key, "trace-key", "", "limit the trace's messages, events and requests to this key ID")
 }
 
@@ -130,6 +131,10 @@ func simulationSettings(cmd *cobra.Command, o *chaosFlags) (s simulator.Settings
 
 func readTrial(path string) (simulator.Trial, error) {
 	text, err := textfile.ReadFile(os.Open, path, 16<<20)
+	if _, notSeed := strconv.ParseUint(path, 10, 64); err != nil && notSeed == nil {
+		return simulator.Trial{}, fmt.Errorf("--replay takes a file that --shrink saved: "+
+			"to replay a seed, run `meridian chaos --simulate --seed %s` with the flags of its first run", path)
+	}
 	if err != nil {
 		return simulator.Trial{}, err
 	}
@@ -167,6 +172,9 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	if err == nil {
 		err = trial.Validate()
 	}
+	if err == nil {
+		err = checkFilePaths(simulationOutputs(o)...)
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
 	}
@@ -176,7 +184,7 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	}
 	worker, err := simulator.FindWorker(a.env(simulator.WorkerVariable))
 	if err != nil {
-		return err
+		return noVerdict(err)
 	}
 	runner := simulator.Runner{Worker: worker}
 	if flags.seeds > 0 {
@@ -190,13 +198,29 @@ func (a *app) simulate(cmd *cobra.Command, o *chaosFlags) error {
 	}
 	result, err := runner.Run(ctx, job)
 	if err != nil {
-		return unknownIfInterrupted(ctx, err)
+		return noVerdict(unknownIfInterrupted(ctx, err))
 	}
-	if err := a.writeSimulationFiles(result, o); err != nil {
+	outputErr := errors.Join(a.writeSimulationFiles(result, o), a.show(result, simulationText(result)))
+	return a.concludeSimulation(ctx, runner, result, o, outputErr)
+}
+
+// simulationOutputs returns the paths of the files that a simulation may write.
+func simulationOutputs(o *chaosFlags) []string {
+	paths := []string{o.History, o.report, o.simulation.logs, o.simulation.trace}
+	if o.shrink {
+		paths = append(paths, shrunkFile(o.Seed))
+	}
+	return paths
+}
+
+func shrunkFile(seed uint64) string { return fmt.Sprintf("meridian-seed-%d.json", seed) }
+
+// noVerdict gives an error of the simulator itself exit code 3, because code 1 would claim a violation.
+func noVerdict(err error) error {
+	if err == nil || errors.Is(err, cluster.ErrUsage) || errors.Is(err, cluster.ErrUnknown) {
 		return err
 	}
-	showErr := a.show(result, simulationText(result))
-	return errors.Join(showErr, a.concludeSimulation(ctx, runner, result, o))
+	return fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
 }
 
 // writeSimulationFiles writes the files that --record, --report, --logs and --trace ask for.
@@ -253,21 +277,27 @@ func (a *app) searchSeeds(ctx context.Context, runner simulator.Runner, s simula
 	switch {
 	case summary.Failure != nil:
 		a.note("to replay the failure, replace --seeds with --seed %d", summary.Failure.Seed)
-		return errors.Join(showErr, a.concludeSimulation(ctx, runner, summary.Failure, o))
+		return a.concludeSimulation(ctx, runner, summary.Failure, o, showErr)
 	case err != nil:
-		return unknownIfInterrupted(ctx, err)
+		return noVerdict(unknownIfInterrupted(ctx, err))
 	case len(summary.Unreached) > 0:
 		return errors.Join(showErr, errInconclusive)
 	}
-	return showErr
+	return noVerdict(showErr)
 }
 
 // concludeSimulation returns the error for a simulation's exit code. With --shrink, it first reduces a
 // violation to a smaller trial that still fails, and saves that in the current directory for --replay.
+// outputErr is the error, if any, from writing the result.
 func (a *app) concludeSimulation(
-	ctx context.Context, runner simulator.Runner, r *simulator.Result, o *chaosFlags,
+	ctx context.Context, runner simulator.Runner, r *simulator.Result, o *chaosFlags, outputErr error,
 ) error {
+	if r.Violated() && outputErr != nil {
+		a.note("%v", outputErr)
+	}
 	switch {
+	case !r.Violated() && outputErr != nil:
+		return noVerdict(outputErr)
 	case !r.Violated() && r.Undecided():
 		return errInconclusive
 	case !r.Violated():
@@ -277,12 +307,18 @@ func (a *app) concludeSimulation(
 		return errReported
 	}
 	begun := time.Now()
-	small := runner.Shrink(ctx, r, func(t simulator.Trial) { a.note("still fails with %s", t) })
+	small := runner.Shrink(ctx, r, func(step simulator.ShrinkStep) {
+		outcome := "does not fail"
+		if step.Fails {
+			outcome = "still fails"
+		}
+		a.note("shrinking, run %d: %s with %s", step.Number, outcome, step.Trial)
+	})
 	text, err := json.MarshalIndent(small.Trial, "", "  ")
 	if err != nil {
 		return err
 	}
-	path := fmt.Sprintf("meridian-seed-%d.json", r.Seed)
+	path := shrunkFile(r.Seed)
 	if err := os.WriteFile(path, append(text, '\n'), 0o644); err != nil {
 		return err
 	}

@@ -103,7 +103,8 @@ func run(args []string) error {
 // patchRelease patches the given Go release, or returns an error that names the supported one.
 func patchRelease(root, release string) (map[string]string, error) {
 	const advice = "the simulator needs " + supported + ": set GOTOOLCHAIN=" + supported + ".8 and try again"
-	if version.Lang(release) != supported {
+	number, _, _ := strings.Cut(release, " ") // a vendor may add to it, as in "go1.26.1 (Red Hat 1.26.1-1.el9)"
+	if version.Lang(number) != supported {
 		return nil, fmt.Errorf("this is %s, but %s", release, advice)
 	}
 	files, err := patch(filepath.Join(root, "src"))

@@ -19,6 +19,7 @@ var additions = map[string]string{
 	"runtime/sim.go":                 "add/runtime.go.txt",
 	"internal/runtime/maps/sim.go":   "add/maps.go.txt",
 	"crypto/internal/sysrand/sim.go": "add/sysrand.go.txt",
+	"syscall/sim.go":                 "add/syscall.go.txt",
 }
 
 // An edit replaces text that must occur exactly once in a file of GOROOT/src. In the replacement, §
@@ -75,6 +76,16 @@ var edits = []edit{
 	{"math/rand/v2/rand.go", "runtime_rand runtime.rand\n", "runtime_rand runtime.simRand\n"},
 	{"os/tempfile.go", "runtime_rand runtime.rand\n", "runtime_rand runtime.simRand\n"},
 	{"crypto/internal/sysrand/rand.go", "func Read(b []byte) {\n", "§simRead(b)\nreturn\n"},
+
+	// System calls are reported, so that a power loss can drop what was not synced.
+	{
+		"syscall/syscall_linux.go", "a3, 0, 0, 0)\n\truntime_exitsyscall()\n",
+		"§if err == 0 && simObserver != nil { simObserve(trap, a1, a2, a3, 0, r1) }\n",
+	},
+	{
+		"syscall/syscall_linux.go", "a4, a5, a6)\n\truntime_exitsyscall()\n",
+		"§if err == 0 && simObserver != nil { simObserve(trap, a1, a2, a3, a4, r1) }\n",
+	},
 }
 
 const assignment = "typ *abi.MapType, m *Map, key unsafe.Pointer) unsafe.Pointer {\n"

@@ -39,6 +39,10 @@ func TestUnsupportedGo(t *testing.T) {
 		"go1.25.3":       "this is go1.25.3",
 		"go1.99rc1":      "this is go1.99rc1",
 		supported + ".9": edits[0].file,
+
+		supported + ".9 (Red Hat 1.26.9-1.el9)": edits[0].file,
+		supported + ".9 X:nodwarf5":             edits[0].file,
+		supported + ".9-microsoft":              edits[0].file,
 	} {
 		_, err := patchRelease(changed, release)
 		if err == nil || !strings.Contains(err.Error(), cause) || !strings.Contains(err.Error(), "GOTOOLCHAIN=go1.") {

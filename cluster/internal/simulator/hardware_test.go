@@ -33,7 +33,7 @@ func TestNodesExitOnBadDisks(t *testing.T) {
 		t.Errorf("%s%+v", result.Report, result.Faults)
 	}
 	for _, want := range []string{
-		"the power failed during a write", "exited: .*no space left", "exited: .*input/output error",
+		"the power is off", "exited: .*no space left", "exited: .*input/output error",
 		"damaged raft.db", "damaged state/", "damaged (meta.json|state.bin)",
 	} {
 		if !regexp.MustCompile(want).Match(result.Files[LogFile]) {

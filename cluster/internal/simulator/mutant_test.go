@@ -64,7 +64,7 @@ func TestMutants(t *testing.T) {
 			mutated := Runner{Worker: worker, Env: []string{"MERIDIAN_MUTANT=" + m.defect}}
 			failure := m.find(t, mutated)
 			checkReplays(t, mutated, failure, 10)
-			small := mutated.Shrink(t.Context(), failure, func(Trial) {})
+			small := mutated.Shrink(t.Context(), failure, func(ShrinkStep) {})
 			t.Logf("shrunk to %s and the operations %v:\n%s\n%s",
 				small.Trial, small.Trial.Operations, strings.Join(small.Trial.Faults, "\n"), small.problem())
 			if n := len(small.Trial.Faults); n < 1 || n > 5 {

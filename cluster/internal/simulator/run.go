@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
@@ -47,9 +48,10 @@ type Job struct {
 	Profile   string   // path of a CPU profile
 	Args      []string // the command line, for the report
 	Version   string
+	Attached  bool // the worker removes its directory and exits when its standard input is closed
 }
 
-// A Filter selects lines of an account. Its times count from the start of the load.
+// A Filter selects lines of an account. Its times count from the beginning of the recording.
 type Filter struct {
 	From, To time.Duration // To is 0 for no limit
 	Key      string        // omits the requests, messages and events of other keys
@@ -64,19 +66,43 @@ type Result struct {
 	Situations  map[string]int `json:"situations"` // how often each of Situations occurred
 	Trial       Trial          `json:"trial"`
 	Rejected    string         `json:"rejected,omitempty"` // why the worker could not play the trial
+	// ExitedAt is the time of the violation that the checker "exits" found, since the recording began.
+	ExitedAt time.Duration `json:"exitedAtNanos,omitempty"`
 
 	CPU   time.Duration     `json:"-"`
 	Files map[string][]byte `json:"-"`
 }
 
-// Violation returns the first verdict with a violation, or an empty one.
-func (r *Result) Violation() clients.Verdict {
+// Violation returns the first verdict with a violation, or an empty one. It prefers the exit of a node, because
+// that is the cause of whatever the other checkers then find.
+func (r *Result) Violation() (first clients.Verdict) {
 	for _, v := range r.Verdicts {
-		if v.Violation != "" {
-			return v
+		if v.Violation != "" && (first.Violation == "" || v.Judge == "exits") {
+			first = v
 		}
 	}
-	return clients.Verdict{}
+	return first
+}
+
+// violatedAt returns how long after the start of the load the violation had happened, if its checker tells.
+func (r *Result) violatedAt() (at time.Duration, known bool) {
+	v := r.Violation()
+	var end int64 // since the recording began
+	for _, e := range v.Example {
+		end = max(end, e.End)
+	}
+	switch v.Judge {
+	case "exits":
+		end = int64(r.ExitedAt)
+	case "decrypt loop":
+		for _, loop := range r.Loops {
+			i := slices.IndexFunc(loop.Failures, func(f chaos.LoopFailure) bool { return !f.Excused })
+			if i >= 0 && (end == 0 || loop.Failures[i].End < end) {
+				end = loop.Failures[i].End
+			}
+		}
+	}
+	return time.Duration(end - r.LoadBegin), end > 0
 }
 
 // problem returns the first violation or, if there is none, the first checker that could not decide.
@@ -127,6 +153,7 @@ func (r Runner) Run(ctx context.Context, job Job) (*Result, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
+	job.Attached = true
 	text, err := json.Marshal(job)
 	if err != nil {
 		return nil, err
@@ -143,6 +170,9 @@ func (r Runner) Run(ctx context.Context, job Job) (*Result, error) {
 	worker := exec.CommandContext(limit, r.Worker, dir)
 	// The environment is not inherited: variables, such as those of the AWS SDK, could change the run.
 	worker.Env = append([]string{"GOMAXPROCS=1", "TZ=UTC", "TMPDIR=" + dir, "GOGC=" + os.Getenv("GOGC")}, r.Env...)
+	if _, err := worker.StdinPipe(); err != nil { // stays open until the worker has exited, or this process dies
+		return nil, err
+	}
 	output, failure := worker.CombinedOutput()
 	switch {
 	case ctx.Err() != nil:

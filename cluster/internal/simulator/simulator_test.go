@@ -66,7 +66,7 @@ func TestShrinkKeepsTheSameViolation(t *testing.T) {
 		verdicts := []clients.Verdict{{Judge: judge, Violation: "x"}}
 		return &Result{Trial: t, Report: &chaos.Report{Verdicts: verdicts}}, nil
 	}
-	s := shrinker{play: play, progress: func(Trial) {}}
+	s := shrinker{play: play, progress: func(ShrinkStep) {}}
 	s.best, _ = play(trial)
 	s.run()
 	want := Trial{

@@ -34,13 +34,14 @@ type Trial struct {
 	Nodes   int      `json:"nodes"` // per Region
 	Tuning  Tuning   `json:"tuning"`
 
-	For        Duration            `json:"for"`
-	Clients    int                 `json:"clients"`
-	Pace       Duration            `json:"pace"`
-	Operations []string            `json:"operations"` // those that the clients send
-	Faults     []string            `json:"faults"`     // lines of a schedule
-	Lag        *lagprofile.Profile `json:"lag,omitempty"`
-	Plant      bool                `json:"plant,omitempty"`
+	For         Duration            `json:"for"`
+	Clients     int                 `json:"clients"`
+	Pace        Duration            `json:"pace"`
+	NodeClients bool                `json:"nodeClients,omitempty"` // a reader and a writer for each node, besides Clients
+	Operations  []string            `json:"operations"`            // those that the clients send
+	Faults      []string            `json:"faults"`                // lines of a schedule
+	Lag         *lagprofile.Profile `json:"lag,omitempty"`
+	Plant       bool                `json:"plant,omitempty"`
 
 	// Aim is the rare situation that some of the faults are meant to cause. It does not affect the run.
 	Aim string `json:"aim,omitempty"`
@@ -100,6 +101,7 @@ func (s Settings) Trial(seed uint64) Trial {
 		t.Regions, t.Nodes = cluster.DefaultRegions(), cluster.DefaultNodes
 		t.Tuning, t.Lag = Tuning{}, nil
 		t.Operations = chaos.Operations()
+		t.NodeClients = true
 		t.For = Duration(endOf(s.Schedule) + 5*time.Second)
 	}
 	t.Seed = seed
@@ -151,7 +153,8 @@ func randomTrial(r *rand.Rand) Trial {
 			Rough:         r.IntN(3) > 0,                         // killed nodes die in the middle of a write
 		},
 	}
-	if t.Nodes == 5 { // at most 10 nodes in total
+	t.NodeClients = r.IntN(4) > 0 // their steady writes would hide a defect that needs an idle Region
+	if t.Nodes == 5 {             // at most 10 nodes in total
 		t.Regions = t.Regions[:min(len(t.Regions), 2)]
 	}
 	if r.IntN(4) == 0 { // one trial in four has replication delays
@@ -249,8 +252,12 @@ func (t Trial) Validate() error {
 
 // String summarizes the trial in one line.
 func (t Trial) String() string {
+	clients := view.Count(t.Clients, "client")
+	if t.NodeClients {
+		clients += " and 2 per node"
+	}
 	return fmt.Sprintf("%s of %s, %s, %s, %s", view.Count(len(t.Regions), "Region"), view.Count(t.Nodes, "node"),
-		view.Count(t.Clients, "client"), view.Count(len(t.Faults), "fault"), time.Duration(t.For))
+		clients, view.Count(len(t.Faults), "fault"), time.Duration(t.For))
 }
 
 // ParseTrial parses and validates the JSON form of a trial.

@@ -22,6 +22,9 @@ import (
 // methods are safe for concurrent use unless documented otherwise.
 type Machines struct {
 	Net *memnet.Net
+	// OnCrash, if set before the first start, is called at the moment of each crash, while all other goroutines
+	// are blocked. It must fill the directory Crash.To.
+	OnCrash func(Crash) error
 
 	dir       layout.Dir
 	addr      string // IP address of the hosts; see OnSameNetwork
@@ -153,21 +156,35 @@ func (s *Machines) Of(name string) *Machine {
 	return s.all[name]
 }
 
+// A Crash is the end of a node's process, by a kill or a power loss.
+type Crash struct {
+	Node     string
+	From, To layout.NodeDir // the directory of that process, and the empty one of the next
+
+	PowerLost bool
+	Kept      int // the percentage of unsynced writes that survive
+	Rand      *rand.Rand
+}
+
+// CopyAll lets all writes survive, synced or not. It is the default for [Machines.OnCrash].
+func (c Crash) CopyAll() error { return copyDir(string(c.To), string(c.From)) }
+
 // Kill simulates SIGKILL on a node. All of its writes survive, synced or not.
 func (s *Machines) Kill(name string) error {
-	return s.crash(name, 100, rand.New(rand.NewPCG(0, 0)), (*memnet.Host).Kill)
+	return s.crash(Crash{Node: name, Kept: 100, Rand: rand.New(rand.NewPCG(0, 0))}, (*memnet.Host).Kill)
 }
 
 // CutPower simulates a power loss on a node. Its peers get no replies until it restarts. kept is
 // the percentage of the state store's unsynced blocks that survive.
 func (s *Machines) CutPower(name string, kept int, r *rand.Rand) error {
-	return s.crash(name, kept, r, (*memnet.Host).PowerOff)
+	return s.crash(Crash{Node: name, PowerLost: true, Kept: kept, Rand: r}, (*memnet.Host).PowerOff)
 }
 
 // crash stops a node's machine with stopHost, unless it has already crashed. The node's goroutines
 // take time to exit and may still write, so crash first copies the disks for the next Start. The copy
-// has keptPercent of the state store's unsynced blocks, and any torn write of the Raft log.
-func (s *Machines) crash(name string, keptPercent int, r *rand.Rand, stopHost func(*memnet.Host)) error {
+// has c.Kept percent of the state store's unsynced blocks, and any torn write of the Raft log.
+func (s *Machines) crash(c Crash, stopHost func(*memnet.Host)) error {
+	name := c.Node
 	release := s.quiesce() // no file may be half written while it is copied
 	defer release()
 	old := s.Of(name)
@@ -177,14 +194,19 @@ func (s *Machines) crash(name string, keptPercent int, r *rand.Rand, stopHost fu
 	next := *old
 	next.dead = true
 	if old.disk != nil {
-		next.disk = old.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keptPercent, RNG: r})
+		next.disk = old.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: c.Kept, RNG: c.Rand})
 	}
 	folder, err := s.newDir()
 	if err != nil {
 		return err
 	}
 	next.Folder = folder
-	if err := copyDir(string(next.Folder), string(old.Folder)); err != nil {
+	c.From, c.To = old.Folder, next.Folder
+	copyFiles := Crash.CopyAll
+	if s.OnCrash != nil {
+		copyFiles = s.OnCrash
+	}
+	if err := copyFiles(c); err != nil {
 		return err
 	}
 	if len(*old.tornLog) > 0 {

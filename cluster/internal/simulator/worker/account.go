@@ -2,12 +2,14 @@ package main
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -38,19 +40,20 @@ const (
 const noKey = "-"
 
 // writeAccount writes the faults, elections, log lines, replication messages, events and requests of a run in
-// order of time.
+// order of time. Like the verdicts, it counts time from the beginning of the recording.
 func (w *world) writeAccount(out io.Writer, report *chaos.Report, filter simulator.Filter) error {
-	recorded, err := w.recordedLines()
+	recorded, err := w.recordedLines(report.Attempts)
 	if err != nil {
 		return err
 	}
 	lines := slices.Concat(recorded, w.logLines(), w.messageLines(), w.eventLines())
+	lines = append(lines, accountLine{at: time.Duration(report.LoadBegin), kind: "log", text: "the load begins"})
 	slices.SortStableFunc(lines, func(a, b accountLine) int {
 		return cmp.Or(cmp.Compare(a.at.Milliseconds(), b.at.Milliseconds()), a.rank-b.rank)
 	})
 	key := filter.Key[strings.LastIndex(filter.Key, "/")+1:] // of an ARN, which names only one Region
 	for _, l := range lines {
-		at := l.at.Truncate(time.Millisecond) - time.Duration(report.LoadBegin).Truncate(time.Millisecond)
+		at := l.at.Truncate(time.Millisecond)
 		early := filter.From > 0 && at < filter.From
 		late := filter.To > 0 && at > filter.To
 		otherKey := l.key != "" && !strings.Contains(l.key, key)
@@ -66,10 +69,23 @@ func (w *world) writeAccount(out io.Writer, report *chaos.Report, filter simulat
 
 var electionText = regexp.MustCompile(`raft: [^"]*([Ee]lection|entering|vote|stepping down)|leading`)
 
+// nodeReference matches the IDs and addresses by which Raft refers to nodes.
+var nodeReference = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[\d.]{7,}:\d+`)
+
+// nameNodes replaces the IDs and addresses of nodes with their names.
+func (w *world) nameNodes(text string) string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return nodeReference.ReplaceAllStringFunc(text, func(found string) string { return cmp.Or(w.names[found], found) })
+}
+
 func (w *world) logLines() (lines []accountLine) {
 	for _, l := range w.log.lines {
-		line := accountLine{at: l.at.Sub(w.began), kind: "log", place: l.node, text: l.text, rank: rankNode}
-		if electionText.MatchString(l.text) {
+		line := accountLine{at: l.at.Sub(w.began), kind: "log", place: l.node, text: w.nameNodes(l.text), rank: rankNode}
+		message, _ := strconv.Unquote(strings.TrimPrefix(line.text, "INFO msg=")) // empty if attributes follow it
+		if effect, isFault := strings.CutPrefix(message, faultPrefix); isFault {
+			line.kind, line.text = "fault", effect
+		} else if electionText.MatchString(l.text) {
 			line.kind = "election"
 		}
 		lines = append(lines, line)
@@ -123,8 +139,8 @@ func (w *world) timeOf(e event) time.Time {
 	return e.at
 }
 
-// recordedLines returns the faults, requests and responses of the recording.
-func (w *world) recordedLines() (lines []accountLine, err error) {
+// recordedLines returns the faults, requests and responses of the recording, and the attempts of the requests.
+func (w *world) recordedLines(attempts []chaos.Attempt) (lines []accountLine, err error) {
 	file, err := os.Open(filepath.Join(w.dir, simulator.RecordingFile))
 	if err != nil {
 		return nil, err
@@ -135,8 +151,10 @@ func (w *world) recordedLines() (lines []accountLine, err error) {
 		return nil, err
 	}
 	for _, m := range h.Marks {
-		lines = append(lines, accountLine{at: time.Duration(m.At), kind: "fault", text: m.Text, rank: rankFault})
+		text := w.markText(m.Text)
+		lines = append(lines, accountLine{at: time.Duration(m.At), kind: "fault", text: text, rank: rankFault})
 	}
+	troubled := troubledRequests(attempts)
 	for _, e := range slices.Concat(h.Entries, h.Injected) {
 		named := cmp.Or(e.Ask.Alias, e.Ask.Key, e.Answer.Key)
 		request := accountLine{at: time.Duration(e.Start), kind: "request", place: e.Region, rank: rankRequest}
@@ -145,7 +163,79 @@ func (w *world) recordedLines() (lines []accountLine, err error) {
 		response := accountLine{at: time.Duration(e.End), kind: "response", key: request.key, rank: rankResponse}
 		response.place = cmp.Or(e.Node, e.Region)
 		response.text = fmt.Sprint(request.text, ": ", cmp.Or(e.Code, string(e.Outcome)))
-		lines = append(lines, request, response)
+		if e.Answer.Key == named {
+			e.Answer.Key = ""
+		}
+		response.text += values(e.Answer)
+		if e.Level != "" {
+			request.text += " [" + e.Level + "]"
+		}
+		e.Ask.Key, e.Ask.Alias = "", "" // the line names them already
+		request.text += values(e.Ask)
+		lines = append(lines, request)
+		lines = append(lines, w.attemptLines(e, request.key, troubled[requestID{e.Client, e.Operation, e.Start}])...)
+		lines = append(lines, response)
 	}
 	return lines, nil
+}
+
+// markText returns the text of a fault's mark. A fault that waits for a write to interrupt is only armed when the
+// nemesis begins it. Another line shows when it strikes.
+func (w *world) markText(text string) string {
+	waits := strings.HasPrefix(text, "begun: power-loss ")
+	if w.job.Trial.Tuning.Rough {
+		waits = waits || strings.HasPrefix(text, "begun: kill ") || strings.HasPrefix(text, "begun: corrupt ")
+	}
+	if waits {
+		return "armed" + strings.TrimPrefix(text, "begun")
+	}
+	return text
+}
+
+// values formats the recorded fields of a request or response.
+func values(fields any) string {
+	text, _ := json.Marshal(fields) // these types always encode
+	if string(text) == "{}" {
+		return ""
+	}
+	return " " + string(text)
+}
+
+// A requestID identifies a request among those of the recording.
+type requestID struct {
+	client, operation string
+	start             int64
+}
+
+// troubledRequests returns the attempts of the requests that were retried or got no response.
+func troubledRequests(attempts []chaos.Attempt) map[requestID][]chaos.Attempt {
+	troubled := map[requestID][]chaos.Attempt{}
+	current := map[string][]chaos.Attempt{} // the attempts of each client's latest request
+	for _, a := range attempts {
+		if !a.Retry {
+			current[a.Client] = nil
+		}
+		own := append(current[a.Client], a)
+		current[a.Client] = own
+		if a.Retry || a.Error != "" {
+			troubled[requestID{a.Client, a.Operation, own[0].Start}] = own
+		}
+	}
+	return troubled
+}
+
+// attemptLines returns a line for the end of each attempt of the request e.
+func (w *world) attemptLines(e history.Entry, key string, attempts []chaos.Attempt) (lines []accountLine) {
+	for i, a := range attempts {
+		if a.End > e.End { // e took no time, and the attempts are those of the client's next request
+			return nil
+		}
+		line := accountLine{at: time.Duration(a.End), kind: "attempt", key: key, rank: rankResponse}
+		line.place = cmp.Or(a.Node, e.Region)
+		result := cmp.Or(w.nameNodes(a.Error), fmt.Sprint("status ", a.Status))
+		line.text = fmt.Sprintf("%s %s, attempt %d of %d, sent at %.3f: %s",
+			e.Client, e.Operation, i+1, len(attempts), time.Duration(a.Start).Truncate(time.Millisecond).Seconds(), result)
+		lines = append(lines, line)
+	}
+	return lines
 }

@@ -3,17 +3,13 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/chaos"
-	"github.com/meridian-kms/meridian/cluster/internal/simulator"
-	"github.com/meridian-kms/meridian/region/layout"
 )
 
 // The kinds of fault that only a simulation has.
@@ -80,34 +76,29 @@ func ioErrors(p float64) func(write bool) error {
 	}
 }
 
-// tearTimeout limits how long a power loss waits for a write to interrupt.
-const tearTimeout = 500 * time.Millisecond
-
-// cutPower cuts the power of all nodes at once, if possible while one of them writes its Raft log.
-func (w *world) cutPower(ctx context.Context, nodes []string, r *rand.Rand) error {
-	kept := min(r.IntN(121), 100) // often everything, but without an acknowledgment
-	writer := nodes[r.IntN(len(nodes))]
-	select {
-	case <-w.c.Machines.TearWrite(writer, kept, r):
-		w.logFault(writer, "the power failed during a write of the Raft log")
-	case <-time.After(tearTimeout):
-	}
-	w.c.Machines.Disarm(writer)
-	return w.c.CutPower(ctx, kept, r, nodes...)
-}
-
 // damage corrupts a file of a stopped node.
 func (w *world) damage(name, part string, r *rand.Rand) error {
 	change, err := w.c.Machines.Damage(name, cmp.Or(part, "key-ring"), r)
-	if err == nil {
-		w.logFault(name, "damaged "+change)
+	if err != nil {
+		return err
 	}
-	return err
+	w.logFault(name, "damaged "+change)
+	id := w.nodeID(name)
+	w.mu.Lock()
+	w.damaged[id] = true
+	w.mu.Unlock()
+	if w.disks == nil {
+		return nil
+	}
+	return w.disks.SyncAll(string(w.c.Machines.Of(name).Folder)) // a power loss must not undo the damage
 }
+
+// faultPrefix starts the log messages of logFault.
+const faultPrefix = "simulator: "
 
 // logFault adds what a fault did to the nodes' logs.
 func (w *world) logFault(name, text string) {
-	slog.New(slog.NewTextHandler(w.log, nil)).Info("simulator: "+text, "node", name)
+	slog.New(slog.NewTextHandler(w.log, nil)).Info(faultPrefix+text, "node", name)
 }
 
 // clockOf returns a node's wall clock.
@@ -120,27 +111,4 @@ func (w *world) clockOf(name string) func() time.Time {
 		}
 		return skewedNow(0)
 	}
-}
-
-// nodeFailed judges a node's exit. Only a bad disk or a damaged file may cause one, and the error must
-// name the cause.
-func (w *world) nodeFailed(name string, err error) {
-	w.logFault(name, "the node exited: "+err.Error())
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	switch kind := w.broken[name].Kind; {
-	case kind == hungDisk:
-		w.situations[simulator.ExitOnHungDisk]++
-	case kind == fullDisk && layout.IsDiskFull(err):
-	case kind == failingDisk && isIOError(err):
-	case kind == corrupt: // usually, the node refuses to start instead
-	default:
-		text := strings.ReplaceAll(err.Error(), w.dir, "")
-		w.exits.Violation = cmp.Or(w.exits.Violation, fmt.Sprintf("node %s exited by itself: %s", name, text))
-	}
-}
-
-// isIOError also checks the text, because Pebble formats some errors instead of wrapping them.
-func isIOError(err error) bool {
-	return errors.Is(err, syscall.EIO) || strings.Contains(err.Error(), syscall.EIO.Error())
 }

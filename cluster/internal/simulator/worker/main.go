@@ -52,6 +52,9 @@ func work(t *testing.T, dir string) {
 	if err := json.Unmarshal(text, &job); err != nil {
 		t.Fatal(err)
 	}
+	if job.Attached {
+		go exitWithParent(dir)
+	}
 	if job.Profile != "" {
 		defer startProfile(t, job.Profile)()
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/chaos"
 	"github.com/meridian-kms/meridian/cluster/internal/simulator"
+	"github.com/meridian-kms/meridian/cluster/internal/simulator/disk"
 	"github.com/meridian-kms/meridian/cluster/judge/clients"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view/timeline"
@@ -41,11 +42,20 @@ type world struct {
 	began  time.Time // of the recording
 	events []event
 
+	load     context.Context // canceled when a violation makes the rest of the load pointless
+	stopLoad func()
+
+	disks     *disk.Tracker        // nil if syncs cannot be observed
+	syncTraps map[string]*syncTrap // by node
+
 	mu         sync.Mutex
 	random     *rand.Rand
 	broken     map[string]chaos.Fault // the active hardware fault, by node
+	damaged    map[string]bool        // the IDs of the nodes with a damaged file
+	names      map[string]string      // of the nodes, by ID and by address
 	exits      clients.Verdict
-	restores   []logLine // the times and nodes of snapshot installs
+	exitedAt   time.Duration // the time of that verdict's violation, since the recording began
+	restores   []logLine     // the times and nodes of snapshot installs
 	applied    map[applyTime]bool
 	situations map[string]int
 }
@@ -55,7 +65,14 @@ func newWorld(t *testing.T, dir string, job simulator.Job) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
+	load, stopLoad := context.WithCancel(t.Context())
 	return &world{
+		load:       load,
+		stopLoad:   stopLoad,
+		began:      time.Now(), // until the cluster has started
+		syncTraps:  map[string]*syncTrap{},
+		damaged:    map[string]bool{},
+		names:      map[string]string{},
 		t:          t,
 		dir:        dir,
 		job:        job,
@@ -81,24 +98,25 @@ func (w *world) play() *simulator.Result {
 		return &simulator.Result{Rejected: err.Error()}
 	}
 	w.began = time.Now()
-	report, err := chaos.Run(w.t.Context(), w.c.Cluster.Cluster, chaos.Options{
-		Seed:       trial.Seed,
-		For:        time.Duration(trial.For),
-		Clients:    trial.Clients,
-		Pace:       time.Duration(trial.Pace),
-		Operations: trial.Operations,
-		Schedule:   schedule,
-		Lag:        trial.Lag,
-		Plant:      trial.Plant, // injects a fake lost write, to test the checkers
-		History:    filepath.Join(w.dir, simulator.RecordingFile),
-		Version:    w.job.Version,
-		Hardware:   w.breakAimed, // injects power, disk and clock faults
+	report, err := chaos.Run(w.load, w.c.Cluster.Cluster, chaos.Options{
+		Seed:        trial.Seed,
+		For:         time.Duration(trial.For),
+		Clients:     trial.Clients,
+		Pace:        time.Duration(trial.Pace),
+		NodeClients: trial.NodeClients,
+		Operations:  trial.Operations,
+		Schedule:    schedule,
+		Lag:         trial.Lag,
+		Plant:       trial.Plant, // injects a fake lost write, to test the checkers
+		History:     filepath.Join(w.dir, simulator.RecordingFile),
+		Version:     w.job.Version,
+		Hardware:    w.breakAimed, // injects power, disk and clock faults
 	})
 	if errors.Is(err, cluster.ErrUsage) {
 		return &simulator.Result{Rejected: strings.TrimPrefix(err.Error(), cluster.ErrUsage.Error()+": ")}
 	}
 	if err != nil {
-		w.t.Fatal(err)
+		w.t.Fatal(cmp.Or(w.exits.Violation, err.Error()))
 	}
 	// The checker "logs" compares each node's event log with its state. Package chaos reads both from real
 	// files, which simulated nodes lack, so replace its verdict.
@@ -113,19 +131,24 @@ func (w *world) play() *simulator.Result {
 	defer w.mu.Unlock()
 	w.countOverlaps()                                  // adds to w.situations
 	report.Verdicts = append(report.Verdicts, w.exits) // whether a node exited without a cause
-	return &simulator.Result{Report: report, Situations: w.situations}
+	return &simulator.Result{Report: report, Situations: w.situations, ExitedAt: w.exitedAt}
 }
 
+func (w *world) clusterDir() layout.Dir { return layout.Dir(filepath.Join(w.dir, "cluster")) }
+
 func (w *world) start() error {
+	w.observeSyncs()
 	trial := w.job.Trial
 	options := bubbletest.Options{
-		Options:   cluster.Options{Regions: trial.Regions, Nodes: trial.Nodes, Port: cluster.DefaultPort},
-		Folder:    filepath.Join(w.dir, "cluster"),
-		Crashable: true,
-		Halt:      true,
-		Change:    w.configure,
-		Failed:    w.nodeFailed,
-		Log:       w.log.logger(),
+		Options:     cluster.Options{Regions: trial.Regions, Nodes: trial.Nodes, Port: cluster.DefaultPort},
+		Folder:      string(w.clusterDir()),
+		Crashable:   true,
+		Halt:        true,
+		Change:      w.configure,
+		Failed:      w.nodeFailed,
+		StartFailed: w.startFailed,
+		OnCrash:     w.crashed,
+		Log:         w.log.logger(),
 	}
 	if trial.Tuning.Rough {
 		options.Rough = bubbletest.NewRough(trial.Seed)
@@ -166,6 +189,9 @@ func (w *world) configure(c *node.Config) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.names[c.Node.ID] = name
+	w.names[c.Node.Internal] = name
+	w.names[c.Node.KMS] = name
 	w.exits.Checked++ // the verdict on unexpected exits reports how many node starts it covers
 }
 

@@ -52,6 +52,8 @@ faults and checks that:
   - the Regions converge
   - replaying each node's event log reproduces its state
   - Decrypt never failed in a Region that had had a quorum for five seconds
+  - every request that a node responded to has an audit record
+  - no stored key ring can unwrap destroyed key material
 
 With --running, the test uses the cluster in --data instead. That cluster keeps the new keys and
 any clock advance; the network is healed and all nodes are running at the end. A violation that your
@@ -64,8 +66,8 @@ faults and checks the requests recorded so far.
 With --simulate, real nodes run in virtual time on simulated networks and disks, and a seed replays
 exactly. The seed then also chooses whatever of the cluster and workload the flags leave open.
 
-Exit codes: 1 a violation was found, which is a bug in Meridian; 3 a checker timed out or the
-run was interrupted.`,
+Exit codes: 1 a violation was found, which is a bug in Meridian; 3 a checker timed out, or the
+run was interrupted or could not be completed.`,
 		Example: `  meridian chaos --for 1m --report chaos.html
   meridian chaos --for 10m --lag adversarial
   meridian chaos --seed 7 --print
@@ -89,7 +91,10 @@ run was interrupted.`,
 			if o.print {
 				return a.printSchedule(&o)
 			}
-			return a.runChaos(cmd.Context(), &o)
+			if err := checkFilePaths(o.report, o.History); err != nil {
+				return fmt.Errorf("%w: %w", cluster.ErrUsage, err)
+			}
+			return noVerdict(a.runChaos(cmd.Context(), &o))
 		},
 	}
 	f := cmd.Flags()
@@ -222,12 +227,14 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	}
 	inPlace.Excuse(report.Verdicts)
 	if o.report != "" {
-		if err := writeReport(o.report, report.WriteHTML); err != nil {
-			return err
+		err = writeReport(o.report, report.WriteHTML)
+		if err == nil {
+			a.note("wrote the report to %s", o.report)
+		} else if report.Violated() || report.Undecided() { // the verdict decides the exit code
+			a.note("%v", err)
 		}
-		a.note("wrote the report to %s", o.report)
 	}
-	err = a.show(report, report.String())
+	err = errors.Join(err, a.show(report, report.String()))
 	switch {
 	case report.Violated():
 		if o.History == "" {
@@ -242,6 +249,15 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 		return errors.Join(err, incomplete)
 	}
 	return err
+}
+
+// noVerdict gives an error that is not a violation exit code 3, unless it is a usage error.
+func noVerdict(err error) error {
+	classified := errors.Is(err, errReported) || errors.Is(err, cluster.ErrUsage) || errors.Is(err, cluster.ErrUnknown)
+	if err == nil || classified {
+		return err
+	}
+	return fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
 }
 
 // unknownIfInterrupted returns the error of a chaos or scenario run that ended without a verdict. After a

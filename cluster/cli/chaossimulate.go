@@ -215,14 +215,6 @@ func simulationOutputs(o *chaosFlags) []string {
 
 func shrunkFile(seed uint64) string { return fmt.Sprintf("meridian-seed-%d.json", seed) }
 
-// noVerdict gives an error of the simulator itself exit code 3, because code 1 would claim a violation.
-func noVerdict(err error) error {
-	if err == nil || errors.Is(err, cluster.ErrUsage) || errors.Is(err, cluster.ErrUnknown) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", cluster.ErrUnknown, err)
-}
-
 // writeSimulationFiles writes the files that --record, --report, --logs and --trace ask for.
 func (a *app) writeSimulationFiles(result *simulator.Result, o *chaosFlags) error {
 	for name, path := range map[string]string{

@@ -22,7 +22,9 @@ import (
 )
 
 // deleteMaterial runs a workload that deletes imported material, and returns the verdicts by checker.
-func deleteMaterial(t *testing.T, o bubbletest.Options, faults string, extra ...chaos.Auditor) map[string]clients.Verdict {
+func deleteMaterial(
+	t *testing.T, o bubbletest.Options, faults string, extra ...chaos.Auditor,
+) map[string]clients.Verdict {
 	schedule, err := chaos.ParseSchedule(faults)
 	kmstest.OK(t, err)
 	verdicts := map[string]clients.Verdict{}

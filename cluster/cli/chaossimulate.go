@@ -45,7 +45,7 @@ func (s *simulateFlags) register(cmd *cobra.Command) {
 	f.StringVar(&s.logs, "logs", "", "write the simulated nodes' logs to this file")
 	f.StringVar(&s.trace, "trace", "",
 		"write a simulation's faults, elections, messages, events and requests to this file")
-	f.DurationVar(&s.filter.From, "trace-from", 0, "start the trace at this time, on the clock of the trace and the verdicts")
+	f.DurationVar(&s.filter.From, "trace-from", 0, "start the trace at this time, as the verdicts count it")
 	f.DurationVar(&s.filter.To, "trace-to", 0, "end the trace at this time")
 	f.StringVar(&s.filter.Key, "trace-key", "", "limit the trace's messages, events and requests to this key ID")
 }

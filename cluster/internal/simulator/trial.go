@@ -37,7 +37,7 @@ type Trial struct {
 	For         Duration            `json:"for"`
 	Clients     int                 `json:"clients"`
 	Pace        Duration            `json:"pace"`
-	NodeClients bool                `json:"nodeClients,omitempty"` // a reader and a writer for each node, besides Clients
+	NodeClients bool                `json:"nodeClients,omitempty"` // adds a reader and a writer per node
 	Operations  []string            `json:"operations"`            // those that the clients send
 	Faults      []string            `json:"faults"`                // lines of a schedule
 	Lag         *lagprofile.Profile `json:"lag,omitempty"`

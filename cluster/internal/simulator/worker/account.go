@@ -81,7 +81,8 @@ func (w *world) nameNodes(text string) string {
 
 func (w *world) logLines() (lines []accountLine) {
 	for _, l := range w.log.lines {
-		line := accountLine{at: l.at.Sub(w.began), kind: "log", place: l.node, text: w.nameNodes(l.text), rank: rankNode}
+		line := accountLine{at: l.at.Sub(w.began), kind: "log", place: l.node, rank: rankNode}
+		line.text = w.nameNodes(l.text)
 		message, _ := strconv.Unquote(strings.TrimPrefix(line.text, "INFO msg=")) // empty if attributes follow it
 		if effect, isFault := strings.CutPrefix(message, faultPrefix); isFault {
 			line.kind, line.text = "fault", effect
@@ -232,9 +233,10 @@ func (w *world) attemptLines(e history.Entry, key string, attempts []chaos.Attem
 		}
 		line := accountLine{at: time.Duration(a.End), kind: "attempt", key: key, rank: rankResponse}
 		line.place = cmp.Or(a.Node, e.Region)
+		sent := time.Duration(a.Start).Truncate(time.Millisecond)
 		result := cmp.Or(w.nameNodes(a.Error), fmt.Sprint("status ", a.Status))
 		line.text = fmt.Sprintf("%s %s, attempt %d of %d, sent at %.3f: %s",
-			e.Client, e.Operation, i+1, len(attempts), time.Duration(a.Start).Truncate(time.Millisecond).Seconds(), result)
+			e.Client, e.Operation, i+1, len(attempts), sent.Seconds(), result)
 		lines = append(lines, line)
 	}
 	return lines

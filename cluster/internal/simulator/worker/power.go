@@ -137,9 +137,15 @@ func (w *world) cutDiskPower(c nodetest.Crash) (dropped []string, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return w.disks.CutPower(string(c.To), string(c.From), c.Kept, c.Rand)
 	}
-	if err := errors.Join(err, os.Remove(c.From.PID())); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(c.From.PID()); err != nil {
 		return nil, err
 	}
 	dropped, err = w.disks.CutPower(string(c.To), string(c.From), c.Kept, c.Rand)
-	return dropped, errors.Join(err, os.WriteFile(c.To.PID(), pid, 0o600))
+	if err != nil {
+		return nil, err
+	}
+	return dropped, os.WriteFile(c.To.PID(), pid, 0o600)
 }

@@ -220,7 +220,8 @@ func (a *app) runChaos(ctx context.Context, o *chaosFlags) (err error) {
 	report, err := chaos.Run(ctx, c, o.Options)
 	err = errors.Join(err, cleanup())
 	if err != nil && len(inPlace) > 0 && !errors.Is(err, cluster.ErrUsage) {
-		return fmt.Errorf("%w: %s; these faults were in place before the run: %s", cluster.ErrUnknown, message(err), inPlace)
+		return fmt.Errorf("%w: %s; these faults were in place before the run: %s",
+			cluster.ErrUnknown, message(err), inPlace)
 	}
 	if err != nil {
 		return unknownIfInterrupted(ctx, err)

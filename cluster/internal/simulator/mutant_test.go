@@ -2,62 +2,102 @@ package simulator
 
 import (
 	"encoding/json"
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster"
 	"github.com/meridian-kms/meridian/keyengine/mutanttest"
+	"github.com/meridian-kms/meridian/keyengine/sizetest"
 )
 
-// A mutant is a defect that only shows under faults, and the cluster and first seed with which to find it.
-type mutant struct {
-	defect         string
-	regions, nodes int
-	seed           uint64
-	edits          [][3]string
-}
-
-const root = "../../../"
-
-var mutants = []mutant{{
-	"a follower ignores the snapshot that it receives", 1, 3, 176, [][3]string{
-		{root + "region/keystore/restore.go", "if s.contains(in.header.Meta) {", "if true {"},
-	},
-}, {
-	"a leader that inherits keys does not replicate", 2, 1, 29, [][3]string{
-		{root + "region/leader_term.go", "if r.relay != nil {", "if r.relay != nil && r.Store.Applied().Seq < 10 {"},
-	},
-}, {
-	"a restarted node applies entries again", 1, 1, 18, [][3]string{
-		{root + "region/keystore/apply.go", "if e.Index > s.Meta().Index {", "if true {"},
-	},
-}, {
-	"the state is not flushed before the Raft log is truncated", 1, 1, 50, [][3]string{{
-		root + "region/keystore/snapshot.go",
-		"s.view.gen.db.Flush(); err != nil {\n\t\treturn nil, ", "error(nil); err != nil {\n\t\treturn nil, ",
-	}},
-}, {
-	"a half-saved key ring does not open", 1, 1, 42, [][3]string{
-		{root + "keyengine/keyring/store.go", "Decode(b, after); err == nil", "Decode(b, root); err == nil"},
-	},
-}}
-
-// TestMutants checks that a search finds each mutant, and that the failure replays and shrinks. Any change to
-// the code changes what a seed does, so the search continues after the recorded one.
-func TestMutants(t *testing.T) {
+// buildDefects returns a worker that contains all defects, of which MERIDIAN_MUTANT selects one. Unless
+// MERIDIAN_MUTANTS is set, it only checks that the defects still apply, and skips the test.
+func buildDefects(t *testing.T) (worker string) {
 	edits := map[string][][3]string{}
-	for _, m := range mutants {
-		edits[m.defect] = m.edits
+	for _, d := range defects {
+		edits[d.name] = [][3]string{{root + d.file, d.text, d.replacement}}
 	}
-	worker := filepath.Join(t.TempDir(), WorkerName)
+	worker = filepath.Join(t.TempDir(), WorkerName)
 	build := exec.CommandContext(t.Context(), "go", "run", root+"scripts/simgo",
 		"build", "-overlay", mutanttest.Overlay(t, edits), "-o", worker, "./worker")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("compile the mutants: %v\n%s", err, out)
 	}
+	return worker
+}
+
+// TestDetectionScore measures how many of the defects the default search finds, from fresh seeds and within a
+// budget of CPU time for each. A miss lowers the score. The test fails only if a seed also fails without its defect.
+func TestDetectionScore(t *testing.T) {
+	worker := buildDefects(t)
+	budget := sizetest.Duration(t, 200*time.Second)
+	first := uint64(sizetest.Seed(t, int(time.Now().Unix())))
+	var tried, found atomic.Int64
+	t.Cleanup(func() {
+		fmt.Printf("found %d of %d defects within %s of CPU time each, from seed %d\n",
+			found.Load(), tried.Load(), budget, first)
+	})
+	for _, d := range defects {
+		t.Run(d.area+"/"+d.name, func(t *testing.T) {
+			t.Parallel()
+			tried.Add(1)
+			mutated := Runner{Worker: worker, Env: []string{"MERIDIAN_MUTANT=" + d.name}}
+			var spent time.Duration
+			seeds := uint64(0)
+			for spent < budget {
+				result, err := mutated.Run(t.Context(), Job{Trial: Settings{}.Trial(first + seeds)})
+				if err != nil {
+					t.Fatal(err)
+				}
+				seeds++
+				spent += result.CPU
+				if result.Violated() {
+					checkControl(t, worker, result)
+					found.Add(1)
+					fmt.Printf("found  %3d seeds %4.0f s  %s: %.200s\n", seeds, spent.Seconds(), d.name, result.problem())
+					return
+				}
+			}
+			fmt.Printf("missed %3d seeds %4.0f s  %s\n", seeds, spent.Seconds(), d.name)
+		})
+	}
+}
+
+// checkControl checks that a failed trial passes without the defect.
+func checkControl(t *testing.T, worker string, failure *Result) {
+	control, err := Runner{Worker: worker}.Run(t.Context(), Job{Trial: failure.Trial})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if control.problem() != "" {
+		t.Fatalf("seed %d also fails without the defect: %s", failure.Seed, control.problem())
+	}
+}
+
+// A mutant names a defect, and the cluster and first seed with which to find it quickly.
+type mutant struct {
+	defect         string
+	regions, nodes int
+	seed           uint64
+}
+
+var mutants = []mutant{
+	{"a follower ignores the snapshot that it receives", 1, 3, 176},
+	{"a leader that inherits keys does not replicate", 2, 1, 29},
+	{"a restarted node applies entries again", 1, 1, 18},
+	{"the state is not flushed before the Raft log is truncated", 1, 1, 50},
+	{"a half-saved key ring does not open", 1, 1, 42},
+}
+
+// TestMutants checks that a search finds each mutant, and that the failure replays and shrinks. Any change to
+// the code changes what a seed does, so the search continues after the recorded one.
+func TestMutants(t *testing.T) {
+	worker := buildDefects(t)
 	for _, m := range mutants {
 		t.Run(m.defect, func(t *testing.T) {
 			t.Parallel()
@@ -71,13 +111,7 @@ func TestMutants(t *testing.T) {
 				t.Errorf("it needs %d faults, want 1 to 5", n)
 			}
 			checkReplays(t, mutated, small, 1)
-			control, err := Runner{Worker: worker}.Run(t.Context(), Job{Trial: small.Trial})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if control.problem() != "" {
-				t.Errorf("it also fails without the mutant: %s", control.problem())
-			}
+			checkControl(t, worker, small)
 		})
 	}
 }

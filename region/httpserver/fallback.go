@@ -67,6 +67,9 @@ type chargedWriter struct {
 
 // Write implements http.ResponseWriter.
 func (w chargedWriter) Write(p []byte) (int, error) {
+	if w.conn.usage.streaming.Load() {
+		return w.ResponseWriter.Write(p)
+	}
 	w.conn.chargeResponse(len(p))
 	defer w.conn.discharge(int64(len(p)))
 	return w.ResponseWriter.Write(p)

@@ -15,15 +15,20 @@ const (
 	// requests therefore take no lock, and large ones cannot crowd them out. The limit on connections
 	// bounds their total.
 	smallRequest = 32 << 10
+	// stallTimeout is how long a client may read nothing of a response before it counts as stalled.
+	stallTimeout = 2 * time.Second
+	// responseLimit bounds a [Memory] while its clients have not had stallTimeout to read. Responses cannot be
+	// rejected at MemoryLimit, because they already exist.
+	responseLimit = 2 * MemoryLimit
 )
 
 // ErrBodyEvicted means that a request was aborted because of [MemoryLimit].
 var ErrBodyEvicted = errors.New("too many large requests are in progress")
 
 // Memory bounds the memory of requests: their headers and bodies, the bytes that handlers [Reserve], and
-// responses that the client has not read. At [MemoryLimit], it evicts the oldest request that waits for
-// its client, which penalizes slow clients rather than prompt ones. If there is none, it rejects the
-// request that needs more. The zero value is ready to use.
+// responses that the client has not read. At [MemoryLimit], it evicts the oldest request whose client is
+// still sending or has stopped reading, which penalizes slow clients rather than prompt ones. If there is none,
+// it rejects the request that needs more. The zero value is ready to use.
 type Memory struct {
 	mu    sync.Mutex
 	held  int64
@@ -42,6 +47,7 @@ type usage struct {
 	bytes     atomic.Int64
 	receiving atomic.Bool // the request has not arrived completely
 	evicted   atomic.Bool
+	streaming atomic.Bool // the handler has called Stream, so its writes do not count
 }
 
 // connKey is the context key for a request's trackedConn.
@@ -73,8 +79,8 @@ func (tc *trackedConn) charge(n int) bool {
 	return true
 }
 
-// chargeResponse adds a response that is about to be sent. It never fails, because the response
-// already exists. Later requests evict it if the client does not read it.
+// chargeResponse adds a response that is about to be sent. Later requests evict it if the client stops
+// reading it. Beyond responseLimit, it aborts the connection of a large response, which SDKs retry.
 func (tc *trackedConn) chargeResponse(n int) {
 	if tc.usage.bytes.Add(int64(n)) <= smallRequest {
 		return
@@ -83,6 +89,10 @@ func (tc *trackedConn) chargeResponse(n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.makeRoom(tc)
+	if n > smallRequest && m.held > responseLimit {
+		tc.abort()
+		tc.abortWrite()
+	}
 	m.update(tc)
 }
 
@@ -110,6 +120,7 @@ func (tc *trackedConn) received() bool {
 // endRequest releases the memory of a request that has ended.
 func (tc *trackedConn) endRequest() {
 	tc.discharge(tc.usage.bytes.Load())
+	tc.usage.streaming.Store(false)
 	tc.inHandler.Store(false)
 }
 
@@ -155,7 +166,7 @@ func (m *Memory) oldestStalled(tc *trackedConn) (oldest *trackedConn) {
 	own, known := m.large[tc]
 	for other, entry := range m.large {
 		isLater := known && tc.usage.receiving.Load() && entry.since.After(own.since)
-		stalled := other.writing.Load() || (other.usage.receiving.Load() && !isLater)
+		stalled := other.stoppedReading() || (other.usage.receiving.Load() && !isLater)
 		if other == tc || !stalled {
 			continue
 		}
@@ -170,9 +181,13 @@ func (m *Memory) oldestStalled(tc *trackedConn) (oldest *trackedConn) {
 // interrupted upload can still get an error response.
 func (tc *trackedConn) abort() {
 	tc.usage.evicted.Store(true)
-	past := time.Unix(1, 0)
-	_ = tc.SetReadDeadline(past) // fails only if the connection is already closed
+	_ = tc.SetReadDeadline(longAgo) // fails only if the connection is already closed
 	if tc.writing.Load() {
-		_ = tc.SetWriteDeadline(past)
+		tc.abortWrite()
 	}
 }
+
+func (tc *trackedConn) abortWrite() { _ = tc.SetWriteDeadline(longAgo) }
+
+// longAgo is a deadline that has passed.
+var longAgo = time.Unix(1, 0)

@@ -64,7 +64,7 @@ func TestMemoryEvictsStalledClients(t *testing.T) {
 				defer s.Close()
 				for range 2 * fit {
 					dial().send(tc.request)
-					time.Sleep(time.Millisecond)
+					time.Sleep(100 * time.Millisecond)
 				}
 				time.Sleep(time.Second) // net/http lingers before it closes a connection
 				if n := ended.Load(); n < fit-1 || n > fit+4 {
@@ -140,4 +140,67 @@ func TestManyHeadersLeaveFastPath(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestMemoryKeepsActiveDownloads fills the limit while a client downloads.
+func TestMemoryKeepsActiveDownloads(t *testing.T) {
+	const size = 4 * mebibyte
+	for _, tc := range []struct {
+		name, path string
+		pause      time.Duration // before each read of 128 KiB
+	}{
+		{"a streamed response is not counted", "/stream", 5 * time.Second},
+		{"a client that reads is not stalled", "/buffer", time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			config := httpserver.Config{Memory: new(httpserver.Memory)}
+			config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				switch r.URL.Path {
+				case "/stream":
+					httpserver.Stream(w, r)
+					for range size / mebibyte {
+						_, _ = w.Write(make([]byte, mebibyte))
+					}
+				case "/buffer":
+					_, _ = w.Write(make([]byte, size))
+				default:
+					_ = httpserver.Reserve(r.Context(), httpserver.MemoryLimit-2000)
+				}
+			})
+			download, other := dialNewServer(t, config), dialNewServer(t, config)
+			download.send("GET " + tc.path + " HTTP/1.1\r\nHost: a\r\n\r\n")
+			resp, err := http.ReadResponse(bufio.NewReader(download), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range size / (128 << 10) {
+				time.Sleep(tc.pause)
+				other.send(small)
+				other.receive()
+				if _, err := io.CopyN(io.Discard, resp.Body, 128<<10); err != nil {
+					t.Fatalf("%s: %v", tc.name, err)
+				}
+			}
+		})
+	}
+}
+
+// TestMemoryBoundsBurstOfResponses sends more responses than fit, before any client can count as stalled.
+func TestMemoryBoundsBurstOfResponses(t *testing.T) {
+	const fit = 2 * httpserver.MemoryLimit / mebibyte
+	large := make([]byte, mebibyte)
+	var ended atomic.Int64
+	config := httpserver.Config{Closed: func(net.Conn) { ended.Add(1) }}
+	config.Handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(large) })
+	inVirtualTime(t, config, func(t *testing.T, s *httpserver.Server, dial func() *client) {
+		defer s.Close()
+		for range fit + 10 {
+			dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(time.Second)
+		if n := ended.Load(); n != 10 {
+			t.Errorf("%d responses were aborted, want 10", n)
+		}
+	})
 }

@@ -7,13 +7,18 @@ import (
 	"time"
 )
 
-// Stream prepares a request for a handler that passes its body on without keeping it in memory,
-// such as a reverse proxy. It lifts the limits on body size and on read and write time, and returns
+// Stream prepares a request for a handler that passes its body and its response on without keeping them in
+// memory, such as a reverse proxy. Neither counts toward [MemoryLimit].
+//
+// Stream also lifts the limits on body size and on read and write time, and returns
 // a body that stays valid after the handler returns. The handler must [Reserve] what it keeps.
 func Stream(w http.ResponseWriter, r *http.Request) io.ReadCloser {
 	if b, ok := r.Body.(*body); ok { // the fast path reuses this memory
 		data, _ := io.ReadAll(b) // reading from memory cannot fail
 		return io.NopCloser(bytes.NewReader(data))
+	}
+	if tc, ok := r.Context().Value(connKey{}).(*trackedConn); ok {
+		tc.usage.streaming.Store(true)
 	}
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Time{}) // fails only if w has no deadlines

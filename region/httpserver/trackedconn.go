@@ -3,6 +3,7 @@ package httpserver
 import (
 	"io"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -21,6 +22,8 @@ type trackedConn struct {
 	writing atomic.Bool  // writing a response; blocks only if the client does not read
 	since   atomic.Int64 // Unix nanoseconds of the accept or the latest request
 
+	progress atomic.Int64 // Unix nanoseconds at which a large request's current write began
+
 	inHandler atomic.Bool // net/http has parsed the headers of the current request
 	usage     usage
 }
@@ -32,11 +35,31 @@ func newTrackedConn(c net.Conn, memory *Memory) *trackedConn {
 	return tc
 }
 
+// writeChunk is the size of the writes to the client of a large request. Each one shows that it is reading.
+const writeChunk = 64 << 10
+
 // Write implements net.Conn.
-func (tc *trackedConn) Write(p []byte) (int, error) {
-	tc.writing.Store(true)
+func (tc *trackedConn) Write(p []byte) (written int, err error) {
 	defer tc.writing.Store(false)
-	return tc.Conn.Write(p)
+	if tc.usage.bytes.Load() <= smallRequest {
+		tc.writing.Store(true)
+		return tc.Conn.Write(p)
+	}
+	for chunk := range slices.Chunk(p, writeChunk) {
+		tc.progress.Store(time.Now().UnixNano())
+		tc.writing.Store(true)
+		n, err := tc.Conn.Write(chunk)
+		written += n
+		if err != nil {
+			return written, err
+		}
+	}
+	return written, nil
+}
+
+// stoppedReading reports whether a large request's write has been blocked for stallTimeout.
+func (tc *trackedConn) stoppedReading() bool {
+	return tc.writing.Load() && time.Now().UnixNano()-tc.progress.Load() >= int64(stallTimeout)
 }
 
 // evictable reports whether the connection may be closed to make room for a new one: it is waiting

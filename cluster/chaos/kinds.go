@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
@@ -83,7 +84,19 @@ const (
 	anyTarget = aPlace | aMajority
 )
 
-// kindSpecs returns the table of faults, from which schedules are parsed, validated and injected.
+// kindTable caches newKindSpecs. It cannot be a variable's initializer, because the injectors refer to the table.
+var kindTable struct {
+	once  sync.Once
+	specs []kindSpec
+}
+
+// kindSpecs returns the table of faults, which the caller must not modify.
+func kindSpecs() []kindSpec {
+	kindTable.once.Do(func() { kindTable.specs = newKindSpecs() })
+	return kindTable.specs
+}
+
+// newKindSpecs builds the table of faults, from which schedules are parsed, validated and injected.
 //
 // The fields of an entry are:
 //
@@ -95,7 +108,7 @@ const (
 //   - command, route, step: its equivalents in the CLI and the control API, and whether scenario files have one.
 //   - generate: makes a random fault, for the kinds that default schedules omit. The numbers in lasting are the
 //     range of its duration, and those in withAmount the range of its delay, both in milliseconds.
-func kindSpecs() []kindSpec {
+func newKindSpecs() []kindSpec {
 	latency := durationArgument("by", "delay", time.Nanosecond, fault.MaxLatency)
 	probability := probabilityArgument(requiredProbability)
 	// These arguments limit a fault to a share of the requests, and say whether it affects their retries.

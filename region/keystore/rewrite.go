@@ -127,8 +127,8 @@ func (w *rewriter) run(in io.Reader, scratch string, out io.Writer) (err error) 
 	if err != nil {
 		return err
 	}
-	formatVersion := stream.header.Feature
-	if err := checkLevel(w.options.Domain, formatVersion); err != nil { // rejects a snapshot of a newer release
+	stateLevel := stream.header.Feature // not the level of the build that wrote the snapshot
+	if err := checkLevel(w.options.Domain, stateLevel); err != nil {
 		return err
 	}
 	for name, db := range map[string]**pebble.DB{"old": &w.old, "new": &w.new} {

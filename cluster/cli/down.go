@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/inprocess"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -18,7 +19,8 @@ func (a *app) down() *cobra.Command {
 
 If the default data directory holds no cluster and --data is not given, stops the ` + "`meridian serve`" + ` that
 ` + "`meridian status`" + ` would show, provided that it was started from this directory or that a variable such
-as AWS_ENDPOINT_URL_KMS names it. An in-memory server's keys are then gone. --purge deletes only --data.`,
+as AWS_ENDPOINT_URL_KMS names it. An in-memory server's keys are then gone. --purge deletes only --data.
+If it finds no server to stop, it lists the in-memory servers that run in the background.`,
 		Example: `  meridian down
   meridian down --purge`,
 		Args: exactly(0),
@@ -42,6 +44,7 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	if !cmd.Flags().Changed("data") && isOwnServer(foundDir, selectedByUser) {
 		stopDir = foundDir
 	}
+	foundNothing := foundDir == a.data && !cmd.Flags().Changed("data") && !a.dataSelectsTarget()
 	wasRunning, err := cluster.Down(cmd.Context(), stopDir, a.note)
 	if err == nil && purge {
 		err = cluster.Purge(a.data) // never the directory of a server that was only found
@@ -57,9 +60,15 @@ func (a *app) runDown(cmd *cobra.Command, purge bool) error {
 	case !wasRunning:
 		a.note("the cluster was not running")
 	}
-	if foundDir != stopDir { // the server may be another project's, so it was left running
-		a.note("another cluster is running in %s: stop it with `meridian down --data %s`",
-			foundDir, view.Quoted(foundDir))
+	var others []string // these servers may be another project's, so they were left running
+	switch {
+	case foundDir != stopDir:
+		others = []string{foundDir}
+	case foundNothing:
+		others = inprocess.Detached() // on ports that no variable names
+	}
+	for _, dir := range others {
+		a.note("another cluster is running in %s: stop it with `meridian down --data %s`", dir, view.Quoted(dir))
 	}
 	return a.show(map[string]bool{"ran": wasRunning, "purged": purge}, "")
 }

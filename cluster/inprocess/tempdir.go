@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/scratch"
 )
 
@@ -63,6 +65,24 @@ func roots() []string {
 		return []string{sharedMemory, os.TempDir()}
 	}
 	return []string{os.TempDir(), sharedMemory}
+}
+
+// Detached returns the temporary data directories of this user's in-memory servers that run in the background.
+func Detached() (dirs []string) {
+	for _, root := range roots() {
+		entries, _ := os.ReadDir(root) // a root need not exist
+		for _, entry := range entries {
+			if !strings.HasPrefix(entry.Name(), prefix) {
+				continue
+			}
+			dir := layout.Dir(filepath.Join(root, entry.Name(), clusterSubdir))
+			_, err := os.Stat(dir.SupervisorLog()) // a server in the foreground logs to its own output
+			if err == nil && process.Supervisor(dir).Alive() {
+				dirs = append(dirs, string(dir))
+			}
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(dirs))) // the roots may be the same directory
 }
 
 // cluster returns the path of the cluster's data directory.

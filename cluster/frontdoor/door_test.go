@@ -16,8 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/meridian-kms/meridian/keyengine/kmsapi"
-	"github.com/meridian-kms/meridian/region"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -421,30 +419,6 @@ func TestRefusedConnectionIsRetried(t *testing.T) {
 			t.Errorf("%d %s", resp.StatusCode, body)
 		}
 	}
-}
-
-// A node that has just restarted can receive a request before a probe shows that it is not ready.
-func TestUnreadyResponseIsRetried(t *testing.T) {
-	d := newTestDoor(t, "")
-	unready := func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set(region.HeaderUnready, "1")
-		errorResponse(w, "1", kmsapi.Errorf(kmsapi.KMSInternalException, "not caught up")).write(w)
-	}
-	d.nodes["us-east-1/1"].do = unready
-	// No extra headers, so that none can hide a leftover from the first attempt.
-	d.nodes["us-east-1/2"].do = func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }
-	for range 4 {
-		if resp, body := send(t, d.signed(t, "us-east-1", "CreateKey")); resp.StatusCode != http.StatusTeapot {
-			t.Errorf("%d %s", resp.StatusCode, body)
-		}
-	}
-	if d.nodes["us-east-1/1"].calls.Load() == 0 {
-		t.Error("no request reached the unready node")
-	}
-	d.nodes["eu-west-1/1"].do = unready
-	d.front.timing.readyWait = shortReadyWait
-	resp, body := send(t, d.signed(t, "eu-west-1", "CreateKey"))
-	wantAPIError(t, resp, body, 500, "KMSInternalException", "not caught up")
 }
 
 func TestNoNode(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/inject"
+	"github.com/meridian-kms/meridian/region/sigv4"
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
@@ -27,12 +28,19 @@ func (s serviceCalls) Account(client *http.Request, caller stack.Credentials) (s
 	query := stack.KMSRequest{Caller: caller, Region: sts.GlobalRegion, Operation: "ListKeys", Service: "sts"}
 	x := s.newExchange(client, query)
 	resp := s.d.ask(x, inject.Directive{DryRun: true}, s.d.timing.probeTimeout, s.d.pools()...)
-	account := cmp.Or(resp.Header.Get(awsjson.AccountHeader), s.d.likelyAccount(x))
-	if account != "" || caller.AccessKey == "" {
+	if account := resp.Header.Get(awsjson.AccountHeader); account != "" || caller.AccessKey == "" {
 		return account, nil
 	}
-	noResponse := kmsapi.Errorf(kmsapi.KMSInternalException, "No Region of KMS responded.")
-	return "", cmp.Or(kmsapi.ParseError(resp.Status, resp.Body), noResponse)
+	if account, ok := sigv4.DevelopmentAccountOf(caller.AccessKey); ok { // even with a made-up session token
+		return account, nil
+	}
+	if rejection := kmsapi.ParseError(resp.Status, resp.Body); rejection != nil {
+		return "", rejection // even if the key is known from earlier requests: it may have been deleted since
+	}
+	if account := s.d.likelyAccount(x); account != "" {
+		return account, nil
+	}
+	return "", kmsapi.Errorf(kmsapi.KMSInternalException, "No Region of KMS responded.")
 }
 
 // Call implements [stack.KMS].

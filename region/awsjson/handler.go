@@ -246,10 +246,16 @@ func (h *Handler) authenticate(call *kmsapi.Call, via inject.Via) (sigv4.Signed,
 
 // dryRun authenticates a request without executing it, so that the gateway can read the caller's
 // account and ARN from the response header. If d injects an error, that error is reported as
-// the request's outcome, which puts it in the audit log.
+// the request's outcome, which puts it in the audit log. Otherwise a caller that fails authentication
+// gets that error, which is not an outcome, because the gateway only asked who the caller is.
 func (h *Handler) dryRun(op *kmsapi.Operation, call *kmsapi.Call, d inject.Directive, header http.Header) Response {
-	in, _ := h.decode(op, call, d.Via) // the injected error takes precedence over the request's own
-	if d.Code != "" {
+	in, err := h.decode(op, call, d.Via)
+	rejection, _ := errors.AsType[*kmsapi.Error](err)
+	unidentified := rejection != nil && call.Caller.Account == ""
+	if unidentified && d.Code == "" {
+		return Response{Status: rejection.StatusCode(), Header: h.header(header, call), Body: rejection.Body()}
+	}
+	if d.Code != "" { // the injected error takes precedence over the request's own
 		apiErr := &kmsapi.Error{Code: d.Code, Message: d.Message, Status: d.Status}
 		h.finish(Outcome{
 			Operation: op.Name,

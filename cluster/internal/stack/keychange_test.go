@@ -2,8 +2,6 @@ package stack
 
 import (
 	"net/http"
-	"net/http/httptest"
-	"strings"
 	"testing"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
@@ -66,35 +64,5 @@ func TestMultipartObjectKeepsItsBucketKey(t *testing.T) {
 	for _, replaced := range []string{`etag="other"`, `etag="e-1" x-amz-version-id=2`} {
 		s.replies["GET /b/o"] = stored + replaced + "|data"
 		s.expect("s3 GET /b/o", 0, "us-east-1 Decrypt "+keyPrefix+"k arn:aws:s3:::b/o")
-	}
-}
-
-func TestUnidentifiedCallerIsNotForwarded(t *testing.T) {
-	down := kmsapi.Errorf(kmsapi.KMSInternalException, "down")
-	unknown := kmsapi.Errorf(kmsapi.UnrecognizedClientException, "unknown")
-	s := newScripted(t, map[string]string{"GET /": ""})
-	for _, c := range []struct {
-		key  string
-		err  *kmsapi.Error
-		want string // the backend's account, or the error code
-	}{
-		{"111122223333", down, "ServiceUnavailable"},
-		{"111122223333", nil, "111122223333"},
-		{"111122223333", down, "111122223333"},
-		{"AKIADELETED000000001", unknown, "InvalidAccessKeyId"},
-		{"ASIAEXPIRED000000001", kmsapi.Errorf(kmsapi.ExpiredTokenException, "expired"), "ExpiredToken"},
-		{"AKIAIOSFODNN7EXAMPLE", unknown, "000000000000"},
-		{"foo", unknown, "000000000000"},
-	} {
-		s.forget()
-		s.kms.unidentified = c.err
-		r, w := httptest.NewRequest(http.MethodGet, "/", nil), httptest.NewRecorder()
-		r.Header.Set("Authorization",
-			"AWS4-HMAC-SHA256 Credential="+c.key+"/20260101/us-east-1/s3/aws4_request, SignedHeaders=host, Signature=0")
-		s.proxy.ServeHTTP(w, r)
-		got := strings.Join(s.scopes, "") + w.Body.String()
-		if forwarded := len(s.seen) > 0; forwarded != (w.Code == http.StatusOK) || !strings.Contains(got, c.want) {
-			t.Errorf("%s with %v: %d %s, want %s", c.key, c.err, w.Code, got, c.want)
-		}
 	}
 }

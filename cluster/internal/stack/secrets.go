@@ -102,10 +102,19 @@ func (c *call) keyOfSecret(secret object) string {
 	return cmp.Or(key, defaultSecretKey)
 }
 
+// keyAfterWrite returns the key that a secret has once the request succeeds. An empty KmsKeyId selects the AWS
+// managed key, whereas an absent one keeps currentKey.
+func (c *call) keyAfterWrite(currentKey string) string {
+	if key, named := c.in["KmsKeyId"].(string); named {
+		return cmp.Or(key, defaultSecretKey)
+	}
+	return currentKey
+}
+
 // encryptSecret validates a key that the request names, and requests a data key for a new value.
 func (c *call) encryptSecret(secretARN, currentKey string) error {
 	newKey := c.in.text("KmsKeyId")
-	key := cmp.Or(newKey, currentKey)
+	key := c.keyAfterWrite(currentKey)
 	hasValue := c.in["SecretString"] != nil || c.in["SecretBinary"] != nil
 	if newKey != "" {
 		for _, operation := range []string{"GenerateDataKey", "Decrypt"} {
@@ -147,9 +156,8 @@ func (c *call) writeSecret() error {
 	if err := c.encryptSecret(secretARN, key); err != nil {
 		return err
 	}
-	newKey, named := c.in["KmsKeyId"].(string)
-	newKey = cmp.Or(newKey, defaultSecretKey)
-	if !named || newKey == key {
+	newKey := c.keyAfterWrite(key)
+	if newKey == key {
 		return nil
 	}
 	return c.changeSecretKey(secretARN, key, newKey)

@@ -3,10 +3,12 @@ package replication
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
@@ -48,7 +50,8 @@ func (s *Settings) Pauses(a, b string) bool {
 type LiveSettings struct {
 	mu          sync.Mutex
 	settings    Settings
-	subscribers map[*Relay]struct{} // Relays to notify of changes
+	subscribers map[*Relay]struct{}         // Relays to notify of changes
+	exempt      map[keyengine.Ref]time.Time // keys that the lag profile does not delay, and until when
 }
 
 // Set validates and activates settings. It ignores a version older than the active one, so updates
@@ -63,15 +66,47 @@ func (s *LiveSettings) Set(settings Settings) error {
 		return nil
 	}
 	s.settings = settings
-	var relays []*Relay
-	for r := range s.subscribers {
-		relays = append(relays, r)
-	}
+	s.mu.Unlock()
+	s.notify()
+	return nil
+}
+
+// notify tells the subscribers that the settings have changed.
+func (s *LiveSettings) notify() {
+	s.mu.Lock()
+	relays := slices.Collect(maps.Keys(s.subscribers))
 	s.mu.Unlock()
 	for _, r := range relays {
 		r.settingsChanged()
 	}
-	return nil
+}
+
+// Exempt lets a key's updates be sent without the lag profile's delays for the next d.
+func (s *LiveSettings) Exempt(key keyengine.Ref, d time.Duration) {
+	renewal := s.isExempt(key)
+	s.mu.Lock()
+	if s.exempt == nil {
+		s.exempt = map[keyengine.Ref]time.Time{}
+	}
+	s.exempt[key] = time.Now().Add(d)
+	s.mu.Unlock()
+	if !renewal {
+		s.notify()
+	}
+}
+
+// EndExemptions undoes every [LiveSettings.Exempt].
+func (s *LiveSettings) EndExemptions() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.exempt = nil
+}
+
+func (s *LiveSettings) isExempt(key keyengine.Ref) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	until, ok := s.exempt[key]
+	return ok && time.Now().Before(until)
 }
 
 // Current returns the active settings.

@@ -48,6 +48,9 @@ func (s *state) Now() int64 { return s.now }
 // implements relay.State.
 func (s *state) Dues(ref keyengine.Ref, to string, c Confirmed) Dues {
 	profile := s.config.Settings.Current().Lag
+	if profile.Instant() || s.config.Settings.isExempt(ref) {
+		return Dues{}
+	}
 	return s.schedule.Dues(&profile, s.config.Place.Region, ref, s.Family(ref), to, c, s.now)
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/meridian-kms/meridian/cluster/internal/gate"
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/control"
@@ -46,6 +47,7 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 		Endpoint:           "http://" + c.File.Addr(c.File.Port),
 		Faults:             append([]fault.Rule{}, faults...),
 		DiskFull:           c.Dir.DiskFull(),
+		Seeding:            gate.IsScopeLocked(c.Dir),
 	}
 	if p, ok := process.Front(c.Dir).Find(); ok { // the gateway
 		s.FrontPID = p.PID

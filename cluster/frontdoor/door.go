@@ -313,6 +313,8 @@ func (d *Door) Handler(region string) http.Handler {
 			_, _ = w.Write(trust.Bundle(root)) // a write fails only if the client has disconnected
 		})
 	}
+	mux.HandleFunc("/_localstack/chaos", rejectLocalStackChaos)
+	mux.HandleFunc("/_localstack/chaos/", rejectLocalStackChaos)
 	mux.Handle("GET /metrics", metrics.Handler(d.metrics.registry))
 	kmsAndSTS := func(w http.ResponseWriter, r *http.Request) { d.serveInstrumented(w, r, region) }
 	mux.Handle("/", d.rejectCrossSite(kmsAndSTS))
@@ -350,7 +352,7 @@ func (d *Door) serveAPI(w http.ResponseWriter, r *http.Request, region string) (
 	if apiErr != nil {
 		return "", errorResponse(w, id, apiErr) // the same error that a node would return
 	}
-	if apiErr := d.awaitGate(r.Context()); apiErr != nil {
+	if apiErr := d.awaitGate(r.Context(), nil); apiErr != nil {
 		return "", errorResponse(w, id, apiErr)
 	}
 	x := newExchange(w, r, id, body)
@@ -375,7 +377,7 @@ type Overview struct {
 	Endpoint  string           `json:"endpoint"`
 	Regions   []RegionOverview `json:"regions"`
 	Recording Recording        `json:"recording,omitzero"`
-	// Holding means that client requests wait for a reset or a seed file, and that none is at a node.
+	// Holding means that client requests wait for a reset or a seed file, and that none of those is at a node.
 	Holding bool `json:"holding,omitempty"`
 }
 
@@ -395,8 +397,7 @@ func (d *Door) overview() Overview {
 		Recording: d.recorder.state(),
 	}
 	d.followLock() // the holder of the lock polls the overview
-	closed, empty := d.gate.State()
-	o.Holding = closed && empty
+	o.Holding = d.gate.Holding()
 	for _, p := range d.pools() {
 		ro := RegionOverview{Region: p.region, Endpoint: o.Endpoint, Ready: []string{}}
 		if r, ok := d.file.Region(p.region); ok {

@@ -7,7 +7,10 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/internal/gate"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/httpserver"
+	"github.com/meridian-kms/meridian/region/inject"
 )
 
 // gateTimeout is how long a request waits at the gate. It is below the timeouts of the AWS SDKs.
@@ -23,16 +26,40 @@ func (d *Door) followLock() {
 	}
 }
 
-// awaitGate waits until the gate is open. Otherwise it returns an error that SDKs retry.
-func (d *Door) awaitGate(ctx context.Context) *kmsapi.Error {
-	if closed, _ := d.gate.State(); !closed {
+// awaitGate waits until the gate is open, and no scope covers x unless x is nil. Otherwise it returns an error
+// that SDKs retry.
+func (d *Door) awaitGate(ctx context.Context, x *exchange) *kmsapi.Error {
+	var covers func(*control.HoldScope) bool
+	if x != nil {
+		covers = func(scope *control.HoldScope) bool { return d.covers(scope, x) }
+	} else if closed, _ := d.gate.State(); !closed {
 		return nil
 	}
 	httpserver.ReleaseSlot(ctx)
-	if err := d.gate.AwaitOpen(ctx, gateTimeout); err != nil {
+	if err := d.gate.AwaitOpen(ctx, gateTimeout, covers); err != nil {
 		return kmsapi.Errorf(kmsapi.KMSInternalException, "Nothing was done: %v. Try again.", err)
 	}
 	return nil
+}
+
+// enterGate lets a routed request in, unless it must wait. If ok, the caller must leave d.gate with scope.
+func (d *Door) enterGate(x *exchange) (scope *control.HoldScope, ok bool) {
+	scope = d.gate.Scope()
+	if scope != nil && d.covers(scope, x) {
+		return nil, false
+	}
+	return scope, d.gate.TryEnter(scope)
+}
+
+// covers reports whether a request could see the keys that are being seeded. It asks a node for the caller's
+// account only if that decides it.
+func (d *Door) covers(scope *control.HoldScope, x *exchange) bool {
+	const anyAccount = ""
+	if !scope.Covers(x.pool.region, anyAccount, x.op, x.Body) {
+		return false
+	}
+	identified := d.ask(x, inject.Directive{DryRun: true}, d.timing.probeTimeout, x.pool)
+	return scope.Covers(x.pool.region, identified.Header.Get(awsjson.AccountHeader), x.op, x.Body)
 }
 
 // serveReady responds with 200 if every Region has a ready node and the gate is open. The process that

@@ -80,8 +80,9 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		}
 		// The gate holds requests while the cluster is reset or seeded. It may have closed while this request
 		// was delayed or waited for a node.
-		if !d.gate.TryEnter() {
-			if apiErr := d.awaitGate(r.Context()); apiErr != nil {
+		scope, entered := d.enterGate(x)
+		if !entered {
+			if apiErr := d.awaitGate(r.Context(), x); apiErr != nil {
 				return errorResponse(w, x.RequestID, apiErr)
 			}
 			p = cmp.Or(d.pool(p.region), p) // the reset may have replaced the pool
@@ -90,7 +91,10 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		}
 		tried = append(tried, b)
 		resp := response{Header: w.Header(), Body: httpserver.ResponseBuffer(w)}
-		outcome, err := d.attempt(x, b, extraHeader, &resp) // leaves the gate
+		outcome, err := func() (string, error) {
+			defer d.gate.Leave(scope)
+			return d.attempt(x, b, extraHeader, &resp)
+		}()
 		d.metrics.attempts.WithLabelValues(b.name, outcome).Inc()
 		if outcome == answered {
 			return resp
@@ -137,9 +141,8 @@ func (d *Door) stickyInterval(r *http.Request) time.Duration {
 
 // attempt forwards a request to one node and returns the outcome. The outcome is unsent only if no byte
 // was written, or if the node responded that it is not ready; in that case resp holds the node's error.
-// The caller must have entered d.gate, which keeps requests and resets apart; attempt leaves it.
+// The caller must have entered d.gate, which keeps requests and resets apart.
 func (d *Door) attempt(x *exchange, b *backend, extraHeader http.Header, resp *response) (outcome string, err error) {
-	defer d.gate.Leave()
 	r := x.r
 	ctx, span := trace.Start(r.Context(), "pass to node")
 	span.SetString("meridian.node", b.name)

@@ -42,6 +42,15 @@ func isOwnRoute(mux *http.ServeMux, r *http.Request) bool {
 	return pattern != "/"
 }
 
+// rejectLocalStackChaos responds to LocalStack's Chaos API. Its faults would otherwise seem to be active, or go
+// to the other emulator as an S3 request.
+func rejectLocalStackChaos(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, http.StatusNotImplemented, map[string]string{
+		"message": "Meridian does not implement LocalStack's Chaos API, so no fault was changed. " +
+			"Use fault rules: `meridian rule add`, or POST /_meridian/v1/rules. See docs/faults.md.",
+	})
+}
+
 // namesBucket reports whether host is certainly a virtual-hosted S3 address, such as
 // orders.s3.localhost.localstack.cloud or orders.localhost. Other dotted names may be the gateway's own.
 func namesBucket(host string) bool {

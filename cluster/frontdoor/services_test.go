@@ -17,6 +17,8 @@ func TestRouteByService(t *testing.T) {
 		{"a bucket named like a route", "s3", "/metrics", "--forward-to", forwarded},
 		{"an unclean S3 key", "s3", "/b/a//../c", "--forward-to", forwarded},
 		{"a public object", "", "/b/key", "MissingAuthenticationToken", forwarded},
+		{"LocalStack's faults", "", "/_localstack/chaos/faults", "fault rules", "fault rules"},
+		{"LocalStack's latency", "", "/_localstack/chaos/effects", "fault rules", "fault rules"},
 		{"health", "", "/_meridian/health", `"ok"`, `"ok"`},
 		{"KMS in a missing Region", "kms", "/", `"__type":"InvalidSignatureException"`, `"__type":"InvalidSignatureException"`},
 		{"STS in a missing Region", "sts", "/", "<Code>SignatureDoesNotMatch</Code>", "<Code>SignatureDoesNotMatch</Code>"},

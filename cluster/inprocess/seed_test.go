@@ -19,7 +19,6 @@ import (
 	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/fault"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
-	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
 const (
@@ -115,40 +114,6 @@ func TestNodePortWaitsForSeeding(t *testing.T) {
 		kmstest.OK(t, node.HoldClients(ctx, time.Minute))
 		if _, err := direct.ListKeys(ctx, nil); err == nil || !strings.Contains(err.Error(), "seed file") {
 			t.Errorf("a request that waited too long got %v", err)
-		}
-	})
-}
-
-// A seeder that is killed leaves the lag profile suspended in the leaders, and its mark in the lock file.
-func TestLagResumesAfterKilledSeeding(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		slow := writeFile(t, "name: slow\nclasses: {appearance: 24h, creation: 24h, status: 24h}")
-		c := bubbletest.Serve(t, bubbletest.Options{}, twoRegions, "--lag", slow)
-		suspended, err := c.Client().ReplicationSettings()
-		kmstest.OK(t, err)
-		suspended.Lag = lagprofile.Profile{}
-		for _, name := range c.File.Nodes() {
-			node, err := control.Connect(c.Program.Network, c.Dir, name)
-			kmstest.OK(t, err)
-			_, err = node.SetReplicationSettings(t.Context(), suspended)
-			kmstest.OK(t, err)
-		}
-		unlock, err := gate.Lock(c.Dir)
-		kmstest.OK(t, err)
-		lockFile := filepath.Join(string(c.Dir), "seeding.lock")
-		mark, err := os.ReadFile(lockFile)
-		kmstest.OK(t, err)
-		unlock()
-		kmstest.OK(t, os.WriteFile(lockFile, mark, 0o600))
-		time.Sleep(time.Second)
-
-		us := c.KMS("us-east-1")
-		key := us.Make(true)
-		_, err = us.ReplicateKey(t.Context(), &kms.ReplicateKeyInput{KeyId: &key, ReplicaRegion: new("eu-west-1")})
-		kmstest.OK(t, err)
-		time.Sleep(time.Minute)
-		if replica, err := c.KMS("eu-west-1").Describe(key); err == nil && replica.Enabled {
-			t.Error("the profile does not delay a replica")
 		}
 	})
 }

@@ -26,6 +26,15 @@ type seeder struct {
 	replicas *replicaWaits
 	account  string
 	note     func(format string, args ...any)
+
+	onExisting func(region, account string, names []string) // see File.OnExisting
+}
+
+// reportExisting reports a finished primary or replica of k that has all its aliases.
+func (s seeder) reportExisting(k *Key, region string, aliases []string) {
+	if s.onExisting != nil {
+		s.onExisting(region, k.Account, append([]string{k.ID}, aliases...))
+	}
 }
 
 // call sends a KMS request to a Region's leader. It returns an API error as a wrapped
@@ -81,7 +90,11 @@ func (s seeder) seedKey(ctx context.Context, k *Key) (created bool, err error) {
 
 	// Since the key was seeded, callers may have changed it or blocked its replication. A seed file does
 	// not undo that, so those failures are only noted.
-	err = s.addAliasesAndReplicas(ctx, k)
+	err = s.addAliases(ctx, k)
+	if err == nil {
+		s.reportExisting(k, k.Region, k.Aliases)
+		err = s.addReplicas(ctx, k)
+	}
 	if err == nil {
 		return false, nil
 	}
@@ -110,19 +123,27 @@ func (s seeder) configure(ctx context.Context, k *Key, onSetupPolicy bool) error
 			return err
 		}
 	}
-	if err := s.addAliasesAndReplicas(ctx, k); err != nil {
+	if err := s.addAliases(ctx, k); err != nil {
+		return err
+	}
+	if err := s.addReplicas(ctx, k); err != nil {
 		return err
 	}
 	return s.finish(ctx, k, primary, onSetupPolicy) // last, because only an enabled key can be replicated
 }
 
-// addAliasesAndReplicas adds the aliases and replicas that k lacks.
-func (s seeder) addAliasesAndReplicas(ctx context.Context, k *Key) error {
+// addAliases adds the aliases that k's primary lacks.
+func (s seeder) addAliases(ctx context.Context, k *Key) error {
 	for _, name := range k.Aliases {
 		if err := s.alias(ctx, k.Region, k.ID, name); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// addReplicas adds the replicas that k lacks, and their aliases.
+func (s seeder) addReplicas(ctx context.Context, k *Key) error {
 	for i := range k.Replicas {
 		if err := s.replica(ctx, k, &k.Replicas[i]); err != nil {
 			return err
@@ -366,6 +387,7 @@ func (s seeder) replica(ctx context.Context, k *Key, x *Replica) error {
 		}
 	}
 	if finished {
+		s.reportExisting(k, x.Region, x.Aliases)
 		return nil
 	}
 	if err := s.activate(ctx, k, m, onSetupPolicy); err != nil { // imports any material and enables the replica

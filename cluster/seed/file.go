@@ -29,6 +29,9 @@ const DefaultAccount = "000000000000"
 type File struct {
 	Keys  []Key
 	Notes []string // warnings about settings that are not applied as written
+	// OnExisting, if not nil, is called by Apply with the key ID and aliases of each primary or replica that
+	// an earlier run finished, once Apply has nothing left to add to it. Calls may be concurrent.
+	OnExisting func(region, account string, names []string)
 }
 
 // Key is one key in a seed file, with its replicas.

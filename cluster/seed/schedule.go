@@ -2,7 +2,6 @@ package seed
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -27,14 +26,15 @@ type Summary struct {
 //
 // Apply seeds keys concurrently, but reports notes and the first error in file order. After an
 // error, all earlier keys are complete and some later keys may be too. Configured replication delays
-// (the lag profile) are suspended while it waits for new replicas.
+// (the lag profile) do not apply to a key while Apply waits for its new replicas.
 func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err error) {
 	workers := concurrency
 	if c.File.Fixed.IDs != "" { // the cluster generates reproducible IDs, which depend on the order of requests
 		workers = 1
 	}
 	leaders := &leaders{client: c} // a cache of each Region's Raft leader
-	replicas := &replicaWaits{leaders: leaders}
+	replicas := &replicaWaits{lag: newLagExemptions(leaders)}
+	defer replicas.lag.close(ctx)
 	results := make([]struct {
 		done, created bool
 		notes         []string
@@ -43,7 +43,7 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 	seedOne := func(i int) (ok bool) {
 		k, r := &f.Keys[i], &results[i]
 		note := func(format string, args ...any) { r.notes = append(r.notes, fmt.Sprintf(format, args...)) }
-		worker := seeder{leaders: leaders, replicas: replicas, account: k.Account, note: note}
+		worker := seeder{leaders: leaders, replicas: replicas, account: k.Account, note: note, onExisting: f.OnExisting}
 		r.created, r.err = worker.seedKey(ctx, k)
 		r.done = r.err == nil
 		return r.done
@@ -64,7 +64,7 @@ func (f *File) Apply(ctx context.Context, c *client.Client) (s Summary, err erro
 			s.Left++ // already seeded, so left as it was
 		}
 	}
-	return s, errors.Join(err, replicas.close(ctx)) // close restores the replication delays
+	return s, err
 }
 
 // dependencies returns, for each key, the indexes of earlier keys that must be seeded first because

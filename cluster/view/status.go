@@ -47,6 +47,8 @@ type Status struct {
 	BackupsLate        bool                 `json:"backupsLate,omitempty"` // scheduled backups are overdue
 	DiskFull           bool                 `json:"diskFull,omitempty"`    // the cluster directory's disk is full
 	Diagnosis          []Advice             `json:"diagnosis,omitempty"`   // the result of Status.Advice
+	// Seeding is set while requests for the keys of a seed file wait, because it is applied to the running cluster.
+	Seeding bool `json:"seeding,omitempty"`
 	// InheritedBackups and InheritedKeyRings count the files that only `meridian backup prune` expires
 	// or crypto-shreds.
 	InheritedBackups  int `json:"inheritedBackups,omitempty"`
@@ -170,6 +172,9 @@ func (s *Status) writeConditions(b *strings.Builder) {
 	writeLabeled(b, "fault", s.OtherFaults...)
 	if s.LagProfile != "" {
 		writeLabeled(b, "lag profile", s.LagProfile)
+	}
+	if s.Seeding {
+		writeLabeled(b, "seeding", "requests for the keys and aliases of a seed file wait until it is applied")
 	}
 	writeLabeled(b, "replication paused", s.SyncPaused...)
 	for _, l := range s.Waiting {

@@ -17,6 +17,7 @@
 //	POST /v1/identity          reload the identity file -> Identity
 //	GET  /v1/dials             replication.Settings
 //	PUT  /v1/dials             replication.Settings; responds once they are active on this node
+//	PUT  /v1/lag/exempt        LagExemption; earlier releases respond 404
 //	GET  /v1/events            JSON Lines of Event; query: key, from (seq), follow=1
 //	GET  /v1/records           JSON Lines of Record, the raw event log; query: from (seq)
 //	GET  /v1/keys              JSON Lines of Holding: each multi-Region key, then a summary;

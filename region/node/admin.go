@@ -45,6 +45,7 @@ func (n *Node) adminHandler() http.Handler {
 	mux.HandleFunc("POST /v1/clock", n.advanceClock)
 	mux.HandleFunc("POST /v1/seed", n.seedKey)
 	mux.HandleFunc("PUT /v1/hold", n.hold.put)
+	mux.HandleFunc("PUT /v1/lag/exempt", n.putLagExemption)
 	mux.HandleFunc("POST /v1/call", n.callAsRoot)
 	mux.HandleFunc("POST /v1/fence", n.fenceLost)
 	mux.HandleFunc("POST /v1/promote", n.forcePromote)

@@ -1,16 +1,20 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/region/awsjson"
 	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/httpserver"
 )
 
 const (
@@ -23,33 +27,71 @@ const (
 // clientHold makes the requests on the node's own port wait while a seed file is applied, as the gateway
 // does with the others. The hold is a lease, so it also ends if the holder is killed.
 type clientHold struct {
-	until  atomic.Pointer[time.Time] // nil if there is no hold
-	inside atomic.Int64              // requests that have passed the hold and not ended
+	lease  atomic.Pointer[holdLease] // nil if there is no hold
+	inside atomic.Int64              // requests that arrived while there was no hold, and have not ended
 }
 
-// tryEnter lets a request in unless it is held. The caller must then decrement h.inside.
+type holdLease struct {
+	until time.Time
+	scope *control.HoldScope // nil holds all requests
+}
+
+// active returns the current lease, or nil.
+func (h *clientHold) active() *holdLease {
+	if lease := h.lease.Load(); lease != nil && !time.Now().After(lease.until) {
+		return lease
+	}
+	return nil
+}
+
+// tryEnter lets a request in if there is no hold. The caller must then decrement h.inside.
 func (h *clientHold) tryEnter() bool {
 	h.inside.Add(1) // before the check, so that a new holder cannot miss the request
-	if until := h.until.Load(); until == nil || time.Now().After(*until) {
+	if h.active() == nil {
 		return true
 	}
 	h.inside.Add(-1)
 	return false
 }
 
-// wrap applies the hold to next, apart from its health checks and metrics.
-func (h *clientHold) wrap(next http.Handler, api *awsjson.Handler) http.Handler {
+// wrap applies the hold to next, which serves a Region, apart from its health checks and metrics.
+func (h *clientHold) wrap(next http.Handler, api *awsjson.Handler, region string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodPost && r.URL.Path != "/" {
 			next.ServeHTTP(w, r)
 			return
 		}
-		if !pollUntil(r.Context(), h.tryEnter) {
+		if h.tryEnter() {
+			defer h.inside.Add(-1)
+			next.ServeHTTP(w, r)
+			return
+		}
+		body, apiErr := awsjson.ReadBody(w, r, awsjson.DefaultMaxBody)
+		if apiErr != nil {
+			api.Reject(w, apiErr)
+			return
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		_, operation, _ := strings.Cut(r.Header.Get("X-Amz-Target"), ".")
+		op, _ := kmsapi.Lookup(operation)
+		entered := false
+		mayProceed := func() bool {
+			const unknownAccount = "" // the request is not authenticated yet
+			if lease := h.active(); lease != nil {
+				return lease.scope != nil && !lease.scope.Covers(region, unknownAccount, op, body)
+			}
+			entered = h.tryEnter()
+			return entered
+		}
+		httpserver.ReleaseSlot(r.Context()) // so that held requests cannot keep the others waiting
+		if !pollUntil(r.Context(), mayProceed) {
 			api.Reject(w, kmsapi.Errorf(kmsapi.KMSInternalException,
 				"Nothing was done: the server is applying its seed file. Try again."))
 			return
 		}
-		defer h.inside.Add(-1)
+		if entered {
+			defer h.inside.Add(-1)
+		}
 		next.ServeHTTP(w, r)
 	})
 }
@@ -62,10 +104,11 @@ func (h *clientHold) put(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if hold.Millis <= 0 {
-		h.until.Store(nil)
+		h.lease.Store(nil)
 		return
 	}
-	h.until.Store(new(time.Now().Add(time.Duration(hold.Millis) * time.Millisecond)))
+	until := time.Now().Add(time.Duration(hold.Millis) * time.Millisecond)
+	h.lease.Store(&holdLease{until: until, scope: hold.Scope})
 	pollUntil(r.Context(), func() bool { return h.inside.Load() == 0 })
 }
 

@@ -4,7 +4,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"time"
 
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/replication"
 )
@@ -34,6 +37,21 @@ func (n *Node) putSettings(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	writeJSON(w, n.replicationSettings().Current())
+}
+
+// putLagExemption exempts a key from the lag profile while it is seeded, or ends all exemptions.
+func (n *Node) putLagExemption(w http.ResponseWriter, r *http.Request) {
+	var e control.LagExemption
+	if err := json.NewDecoder(r.Body).Decode(&e); err != nil {
+		writeError(w, http.StatusBadRequest, fmt.Errorf("decode lag exemption: %w", err))
+		return
+	}
+	if e.KeyID == "" {
+		n.replicationSettings().EndExemptions()
+		return
+	}
+	key := keyengine.Ref{Account: e.Account, KeyID: e.KeyID}
+	n.replicationSettings().Exempt(key, time.Duration(e.Millis)*time.Millisecond)
 }
 
 // loadSettings reads the replication settings from dials.json, so that they apply from the node's

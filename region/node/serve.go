@@ -64,7 +64,7 @@ func (n *Node) serve() error {
 	}
 
 	// n.hold makes direct clients wait while the keys of a seed file are being created.
-	n.startServer("AWS API listener", c.KMS, n.hold.wrap(public, kmsAPI))
+	n.startServer("AWS API listener", c.KMS, n.hold.wrap(public, kmsAPI, c.Region.Name))
 	return nil
 }
 

@@ -92,7 +92,21 @@ func (o *Flags) Finish(ctx context.Context, c *cluster.Cluster) error {
 	if o.Seeds == nil {
 		return nil
 	}
-	return o.withoutClients(ctx, c, func() error { return createSeeds(ctx, c, o.Seeds) })
+	setSeedAccount(o.Seeds, c.Client().File.DropInAccount)
+	keys := *o.Seeds
+	var release func()
+	if o.wasRunning {
+		names := namesOf(&keys)
+		keys.OnExisting = names.release
+		release, err = holdNames(ctx, c, names)
+	} else {
+		release, err = holdAll(ctx, c)
+	}
+	if err != nil {
+		return err
+	}
+	defer release()
+	return createSeeds(ctx, c, &keys)
 }
 
 // createSeeds creates the keys listed in a seed file.
@@ -100,7 +114,6 @@ func createSeeds(ctx context.Context, c *cluster.Cluster, keys *seed.File) error
 	for _, n := range keys.Notes {
 		c.Note("seed: %s", n)
 	}
-	setSeedAccount(keys, c.Client().File.DropInAccount)
 	s, err := keys.Apply(ctx, c.Client())
 	if err != nil {
 		return fmt.Errorf("seed: %w", err)

@@ -41,7 +41,8 @@ type Flags struct {
 	SeedRegion string     // Region of seeded keys that name none; empty for the first
 	OnDemand   bool       // AWS Regions that are not listed start when they are needed
 
-	set *pflag.FlagSet // nil without Register
+	set        *pflag.FlagSet // nil without Register
+	wasRunning bool           // HoldClients found the cluster serving clients
 
 	explain, public                                      bool
 	roots, throttle, seedFile, identityFile, lag, record string

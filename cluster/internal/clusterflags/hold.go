@@ -2,6 +2,7 @@ package clusterflags
 
 import (
 	"context"
+	"reflect"
 	"sync"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
 	"github.com/meridian-kms/meridian/cluster/internal/gate"
+	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/region/control"
 )
 
@@ -17,36 +19,68 @@ import (
 const drainTimeout = 10 * time.Second
 
 // HoldClients makes the gateway, which may start later, hold client requests until release is called.
-// It does nothing without a seed file. Call it before the cluster starts, so that no client can take a
-// name that the file needs.
+// Call it before the cluster starts, so that no client can take a name that the file needs. It does nothing
+// without a seed file, or if the gateway is already serving clients; Finish then holds only some requests.
 func (o *Flags) HoldClients(c *cluster.Cluster) (release func(), err error) {
-	if o.Seeds == nil {
+	o.wasRunning = process.Front(c.Dir).Alive()
+	if o.Seeds == nil || o.wasRunning {
 		return func() {}, nil
 	}
 	return gate.Lock(c.Dir)
 }
 
-// withoutClients calls seed while the gateway and the nodes' own ports hold client requests.
-func (o *Flags) withoutClients(ctx context.Context, c *cluster.Cluster, seed func() error) error {
-	release, err := o.HoldClients(c)
+// holdAll makes the gateway and the nodes' own ports hold every client request until release is called.
+func holdAll(ctx context.Context, c *cluster.Cluster) (release func(), err error) {
+	unlock, err := gate.Lock(c.Dir)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer release()
+	awaitGateway(ctx, c)
+	releaseNodes := holdNodePorts(ctx, c, func() *control.HoldScope { return nil })
+	return func() {
+		releaseNodes()
+		unlock()
+	}, nil
+}
+
+// holdNames is like holdAll for the requests that could see one of names. It follows their release.
+func holdNames(ctx context.Context, c *cluster.Cluster, names *heldNames) (release func(), err error) {
+	lock, err := gate.LockScope(ctx, c.Dir)
+	if err != nil {
+		return nil, err
+	}
+	published := names.scope()
+	if err := lock.Set(published); err != nil {
+		lock.Unlock()
+		return nil, err
+	}
+	awaitGateway(ctx, c)
+	releaseNodes := holdNodePorts(ctx, c, func() *control.HoldScope {
+		if scope := names.scope(); !reflect.DeepEqual(scope, published) {
+			published = scope
+			_ = lock.Set(scope) // otherwise the gateway keeps the wider scope
+		}
+		return published
+	})
+	return func() {
+		releaseNodes()
+		lock.Unlock()
+	}, nil
+}
+
+// awaitGateway waits until the gateway has seen a new lock, and the requests that passed it before have ended.
+func awaitGateway(ctx context.Context, c *cluster.Cluster) {
 	drain, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	for pace := client.NewBackoff(); ; {
 		gateway, err := frontdoor.FetchOverview(drain, c.Client())
 		if err == nil && gateway.Holding {
-			break
+			return
 		}
 		if pace.Wait(drain) != nil {
-			break
+			return
 		}
 	}
-	releaseNodes := holdNodePorts(ctx, c)
-	defer releaseNodes()
-	return seed()
 }
 
 // A node's hold is a lease, which the seeder renews.
@@ -55,10 +89,11 @@ const (
 	nodeLeaseRenewal = time.Second
 )
 
-// holdNodePorts makes the requests that bypass the gateway wait, until release is called.
-func holdNodePorts(ctx context.Context, c *cluster.Cluster) (release func()) {
+// holdNodePorts makes the requests that bypass the gateway wait, until release is called. It calls scope
+// before each renewal.
+func holdNodePorts(ctx context.Context, c *cluster.Cluster, scope func() *control.HoldScope) (release func()) {
 	ctx = context.WithoutCancel(ctx) // a canceled renewal could arrive after the release
-	setLeases(ctx, c, nodeLease)
+	setLeases(ctx, c, scope(), nodeLease)
 	done := make(chan struct{})
 	var renewals sync.WaitGroup
 	renewals.Go(func() {
@@ -67,27 +102,27 @@ func holdNodePorts(ctx context.Context, c *cluster.Cluster) (release func()) {
 			case <-done:
 				return
 			case <-time.After(nodeLeaseRenewal):
-				setLeases(ctx, c, nodeLease)
+				setLeases(ctx, c, scope(), nodeLease)
 			}
 		}
 	})
 	return func() {
 		close(done)
 		renewals.Wait()
-		setLeases(ctx, c, 0)
+		setLeases(ctx, c, nil, 0)
 	}
 }
 
 // setLeases sets the hold of every node that responds. The others are stopped, paused or of an older
 // release, and must not prevent seeding.
-func setLeases(ctx context.Context, c *cluster.Cluster, lease time.Duration) {
+func setLeases(ctx context.Context, c *cluster.Cluster, scope *control.HoldScope, lease time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, 2*nodeLeaseRenewal)
 	defer cancel()
 	var calls sync.WaitGroup
 	for _, name := range c.Client().File.Nodes() {
 		calls.Go(func() {
 			if node, err := control.Connect(c.Program.Network, c.Dir, name); err == nil {
-				_ = node.HoldClients(ctx, lease)
+				_ = node.HoldClientsIn(ctx, scope, lease)
 			}
 		})
 	}

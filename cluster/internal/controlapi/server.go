@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"mime"
 	"net/http"
 	"net/url"
@@ -26,8 +25,8 @@ import (
 	"github.com/meridian-kms/meridian/cluster/internal/faultlog"
 	"github.com/meridian-kms/meridian/cluster/internal/lifecycle"
 	"github.com/meridian-kms/meridian/cluster/process"
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
-	"github.com/meridian-kms/meridian/replication"
 	"github.com/meridian-kms/meridian/replication/lagprofile"
 )
 
@@ -99,27 +98,8 @@ func NewDoor(
 		}
 	}
 	s.door = frontdoor.New(config)
-	// A process that creates the initial keys closes the gateway's gate and suspends the lag profile. If it is
-	// killed meanwhile, the gate calls Repair.
-	s.door.Gate().Repair = func() { s.resumeLag(config.Log) }
 	s.startConsistency = s.door.EventualConsistency().Get()
 	return s.door, s, nil
-}
-
-// resumeLag sends the stored lag profile to the nodes again. Seeding suspends it, and cannot put it back
-// if it is killed.
-func (s *Server) resumeLag(log *slog.Logger) {
-	const timeout = 5 * time.Second
-	log.Warn("a start with --seed-file was interrupted: repeat it to apply the rest of the file")
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	c, err := s.open(discard)
-	if err == nil {
-		err = c.UpdateReplicationSettings(ctx, func(*replication.Settings) {})
-	}
-	if err != nil {
-		log.Warn("the lag profile may still be suspended: repeat `meridian lag set`", "err", err)
-	}
 }
 
 // withRegions starts the named Regions, or those of the named nodes, if the cluster adds Regions on
@@ -257,7 +237,7 @@ func (s *Server) serve(rt route, r *http.Request, allow accessRule, note func(st
 	}
 	if rt.waitsForSeeding && s.door != nil {
 		// Wait while the cluster is reset or its initial keys are created. That can change it, so c is reloaded.
-		c, err = s.awaitSeeding(r.Context(), c)
+		c, err = s.awaitSeeding(r.Context(), rt, c)
 		if err != nil {
 			return nil, err
 		}
@@ -275,12 +255,15 @@ func (s *Server) serve(rt route, r *http.Request, allow accessRule, note func(st
 	return rt.serve(request{r, c})
 }
 
-// awaitSeeding waits while the cluster is reset or seeded, and returns it as it is afterwards.
-func (s *Server) awaitSeeding(ctx context.Context, c *cluster.Cluster) (*cluster.Cluster, error) {
-	if closed, _ := s.door.Gate().State(); !closed {
+// awaitSeeding waits while the cluster is reset or seeded, and returns it as it is afterwards. While a
+// running cluster is seeded, only the routes that show keys wait.
+func (s *Server) awaitSeeding(ctx context.Context, rt route, c *cluster.Cluster) (*cluster.Cluster, error) {
+	gate := s.door.Gate()
+	if closed, _ := gate.State(); !closed && gate.Scope() == nil {
 		return c, nil
 	}
-	if err := s.door.Gate().AwaitOpen(ctx, MaxWait); err != nil {
+	showsKeys := strings.HasPrefix(rt.path, "/keys") || rt.path == "/explain"
+	if err := gate.AwaitOpen(ctx, MaxWait, func(*control.HoldScope) bool { return showsKeys }); err != nil {
 		return nil, errorf(http.StatusGatewayTimeout, "%v: try again", err)
 	}
 	return s.open(c.Note)

@@ -4,15 +4,23 @@
 // half-configured key, and could make a later one fail, for example by taking its alias. The gateway
 // therefore passes every request through a [Gate] on its way to a node, and whoever seeds closes that
 // gate first: with [Gate.Hold] in the gateway's process, and with [Lock] in any other.
+//
+// A cluster that is already running has clients that the seed file does not concern. Its seeder takes a
+// [ScopeLock] instead, which leaves the gate open for the requests that cannot see the file's keys.
 package gate
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog/wake"
+	"github.com/meridian-kms/meridian/region/control"
 	"github.com/meridian-kms/meridian/region/layout"
 )
 
@@ -21,15 +29,15 @@ var ErrClosed = errors.New("the server is being reset or is applying its seed fi
 
 // A Gate is open while nobody holds it. The zero value is open.
 type Gate struct {
-	// Repair, if set before the first use, runs behind the closed gate after a holder of the [Lock] was
-	// killed.
-	Repair func()
-
 	mu      sync.Mutex
 	holds   int
 	locked  bool // another process holds the gate
 	inside  int  // requests between Enter and Leave
 	changed wake.Signal
+
+	scope      atomic.Pointer[control.HoldScope] // of another process's ScopeLock; written with mu held
+	scopeText  []byte                            // scope as it was read
+	outOfScope int                               // the requests inside that were checked against scope
 }
 
 // Hold closes the gate until release is called.
@@ -38,25 +46,35 @@ func (g *Gate) Hold() (release func()) {
 	return sync.OnceFunc(func() { g.update(func() { g.holds-- }) })
 }
 
-// Follow closes or opens the gate according to whether a process now holds the [Lock] of dir.
+// Follow applies the [Lock] and the [ScopeLock] of dir as processes now hold them.
 func (g *Gate) Follow(dir layout.Dir) {
 	g.update(func() {
-		var abandoned bool
-		g.locked, abandoned = probe(dir)
-		if abandoned && g.Repair != nil {
-			g.holds++
-			g.inside++ // the next holder waits for the repair as it does for a request
-			go g.repair()
+		g.locked = isLocked(lockPath(dir), syscall.LOCK_EX)
+		text := readScope(dir)
+		if bytes.Equal(text, g.scopeText) {
+			return
 		}
+		var scope *control.HoldScope
+		if json.Unmarshal(text, &scope) != nil {
+			scope = nil
+		}
+		g.scope.Store(scope)
+		g.scopeText = text
+		g.outOfScope = 0
 	})
 }
 
-func (g *Gate) repair() {
-	g.Repair()
-	g.update(func() {
-		g.holds--
-		g.inside--
-	})
+// Scope returns the scope of the requests that must wait although the gate is open, or nil.
+func (g *Gate) Scope() *control.HoldScope { return g.scope.Load() }
+
+// Holding reports whether requests must wait, and no request that would have to wait now is still inside.
+func (g *Gate) Holding() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.closed() {
+		return g.inside == 0
+	}
+	return g.Scope() != nil && g.inside == g.outOfScope
 }
 
 func (g *Gate) update(change func()) {
@@ -76,32 +94,50 @@ func (g *Gate) State() (closed, empty bool) {
 	return g.closed(), g.inside == 0
 }
 
-// TryEnter lets a request in if the gate is open. The caller must then call [Gate.Leave].
-func (g *Gate) TryEnter() bool {
+// TryEnter lets in a request that scope does not cover, if the gate is open and scope is still the result of
+// [Gate.Scope]. The caller must then call [Gate.Leave] with the same scope.
+func (g *Gate) TryEnter(scope *control.HoldScope) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.closed() {
+	if g.closed() || scope != g.Scope() {
 		return false
 	}
 	g.inside++
+	if scope != nil {
+		g.outOfScope++
+	}
 	return true
 }
 
 // Leave ends what [Gate.TryEnter] began.
-func (g *Gate) Leave() {
+func (g *Gate) Leave(scope *control.HoldScope) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.inside--
+	if scope != nil && scope == g.Scope() {
+		g.outOfScope--
+	}
 	if g.closed() {
 		g.changed.Broadcast()
 	}
 }
 
-// AwaitOpen waits until the gate is open. It returns [ErrClosed] after timeout.
-func (g *Gate) AwaitOpen(ctx context.Context, timeout time.Duration) error {
+// AwaitOpen waits until the gate is open for a request. covers, unless it is nil, reports whether a scope
+// covers that request. AwaitOpen returns [ErrClosed] after timeout.
+func (g *Gate) AwaitOpen(ctx context.Context, timeout time.Duration, covers func(*control.HoldScope) bool) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, ErrClosed)
 	defer cancel()
-	return g.await(ctx, func(closed, _ bool) bool { return !closed })
+	var held *control.HoldScope // the last scope that covered the request
+	return g.await(ctx, func(closed, _ bool) bool {
+		scope := g.Scope()
+		if closed || scope == nil || covers == nil {
+			return !closed
+		}
+		if scope != held && covers(scope) {
+			held = scope
+		}
+		return scope != held
+	})
 }
 
 // AwaitEmpty waits until the requests that passed the gate have left. The caller must hold the gate.

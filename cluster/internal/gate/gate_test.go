@@ -1,0 +1,52 @@
+package gate
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/meridian-kms/meridian/region/control"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// A seeder must wait for the requests that entered before its scope, but not for those that were checked against it.
+func TestScopeDrainsOnlyEarlierRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var g Gate
+		dir := layout.Dir(t.TempDir())
+		g.TryEnter(nil)
+		lock, err := LockScope(t.Context(), dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := lock.Set(new(control.HoldScope)); err != nil {
+			t.Fatal(err)
+		}
+		g.Follow(dir)
+		scope := g.Scope()
+		if g.TryEnter(nil) || !g.TryEnter(scope) || !g.TryEnter(scope) {
+			t.Fatal("exactly the requests that were checked against the scope must enter")
+		}
+		g.Leave(scope)
+		if g.Holding() {
+			t.Error("holding, although an unchecked request is inside")
+		}
+		g.Leave(nil)
+		g.Follow(dir)
+		if !g.Holding() {
+			t.Error("not holding, although only a checked request is inside")
+		}
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := LockScope(ctx, dir); err == nil {
+			t.Error("two seeders hold the lock")
+		}
+		lock.file.Close() // as if the seeder were killed
+		g.Follow(dir)
+		if g.Scope() != nil || g.Holding() {
+			t.Error("the scope outlives its holder")
+		}
+	})
+}

@@ -8,7 +8,9 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"sync"
 
+	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/backup"
 	"github.com/meridian-kms/meridian/cluster/internal/datadir"
 	"github.com/meridian-kms/meridian/keyengine/keyring"
@@ -87,6 +89,7 @@ type PrunedFile struct {
 // nothing unless each affected Region has a backup and a saved key ring of its own that pass a trial restore.
 func (c *Cluster) PruneBackups(ctx context.Context, all bool, confirm func([]PrunedFile) (bool, error)) error {
 	var plans []*backup.PrunePlan
+	var refusal error
 	files := []PrunedFile{}
 	for _, region := range c.snapshot().Names() {
 		m, err := c.backups(region)
@@ -97,13 +100,23 @@ func (c *Cluster) PruneBackups(ctx context.Context, all bool, confirm func([]Pru
 		if err != nil {
 			return asUsage(err)
 		}
+		refusal = cmp.Or(refusal, plan.Refusal)
 		plans = append(plans, plan)
 		for _, loss := range plan.Losses {
 			files = append(files, PrunedFile(loss))
 		}
 	}
-	if confirmed, err := confirm(files); err != nil || !confirmed {
+	confirmed, err := confirm(files)
+	switch {
+	case err != nil:
 		return err
+	case !confirmed:
+		if refusal != nil {
+			c.Note("warning: these changes would be rejected: %v", refusal)
+		}
+		return nil
+	case refusal != nil:
+		return asUsage(refusal)
 	}
 	for _, plan := range plans {
 		if err := plan.Apply(ctx); err != nil {
@@ -119,10 +132,19 @@ type AdoptedFiles struct {
 	KeyRings int `json:"keyRings"`
 }
 
-// AdoptBackups makes the cluster the owner of the backups and key ring copies that it inherited because
-// its data directory was copied, or its schedule's locations changed. It then expires and shreds them
-// like its own. Without force, it fails if the original data directory still exists.
+// AdoptBackups gives the cluster the backups and key ring copies that it inherited because its data
+// directory was copied, or its schedule's locations changed. It then expires them like its own, and shreds
+// the deleted keys that a key ring lists. A key ring stays inherited if the original is known to have gone
+// on after the copy. Without force, it fails if the original data directory still exists.
 func (c *Cluster) AdoptBackups(force bool) (AdoptedFiles, error) {
+	for _, region := range c.snapshot().Names() {
+		m, err := c.backups(region)
+		if err != nil {
+			return AdoptedFiles{}, err
+		}
+		// This only makes the counts right, and fails if the Region is down. Each change checks again.
+		_ = m.CheckForTwin(context.Background())
+	}
 	backups, rings, err := backup.Catalog{Dir: c.Dir}.Adopt(force)
 	return AdoptedFiles{Backups: backups, KeyRings: rings}, asUsage(err)
 }
@@ -177,7 +199,24 @@ func (c *Cluster) backups(region string) (*backup.Manager, error) {
 		Schedule:   c.snapshot().Backups,
 		Logf:       c.Note,
 		BeforeStep: c.beforeStep,
+
+		CheckOthers: c.twinCheckExcept(region),
 	}, nil
+}
+
+// twinCheckExcept returns a function that looks for a twin in the files of the other Regions, at its first call.
+func (c *Cluster) twinCheckExcept(skip string) func(context.Context) {
+	var once sync.Once
+	return func(ctx context.Context) {
+		once.Do(func() {
+			for _, region := range c.snapshot().Names() {
+				m, err := c.backups(region)
+				if err == nil && region != skip {
+					_ = m.CheckUnknownFiles(ctx) // a Region that is down must not stop the backups of another
+				}
+			}
+		})
+	}
 }
 
 // backupSource implements backup.Region.
@@ -192,6 +231,15 @@ func (s backupSource) Nodes(ctx context.Context) []string {
 		x, y := statuses[a], statuses[b]
 		return cmp.Or(cmp.Compare(y.Life, x.Life), cmp.Compare(y.Seq, x.Seq), cmp.Compare(a, b))
 	})
+}
+
+func (s backupSource) Committed(ctx context.Context) (seq uint64, ok bool) {
+	statuses := s.c.Client().Statuses(ctx, s.region)
+	for _, status := range statuses {
+		seq = max(seq, status.Seq)
+	}
+	leader, _ := client.LeaderOf(statuses)
+	return seq, statuses[leader].Ready
 }
 
 func (s backupSource) Snapshot(ctx context.Context, name string) (io.ReadCloser, error) {

@@ -137,7 +137,14 @@ func TestPruneExpiresAncestorsFiles(t *testing.T) {
 		restored, _ := restoreElsewhere(t, rings, first)
 		time.Sleep(2 * time.Hour)
 		c := bubbletest.New(t, bubbletest.Options{Folder: string(restored.Dir)})
-		wantError(t, c.PruneBackups(t.Context(), false, nil), cluster.ErrUsage, "no backup of its own")
+		for _, confirmed := range []bool{false, true} { // only the deletion needs a backup
+			err := c.PruneBackups(t.Context(), false, func([]cluster.PrunedFile) (bool, error) { return confirmed, nil })
+			if confirmed {
+				wantError(t, err, cluster.ErrUsage, "no backup of its own")
+			} else {
+				must(t, err)
+			}
+		}
 		own := backUpNow(t, c)
 		wantInherited(t, c, "2 backups and 1 saved key ring")
 
@@ -181,10 +188,13 @@ func TestCopiedDataDirectoryKeepsLaterKeys(t *testing.T) {
 		must(t, c.Stop(ctx, node))
 		image.writeBack(t)
 		must(t, c.Start(ctx, node))
-		wantError(t, second(c.BackUpAll(ctx)), nil, "rolled back")
-		destroyKey(t, c, east, key) // the log is now longer than the original's
-		wantError(t, second(c.BackUpAll(ctx)), nil, "rolled back")
+		destroyKey(t, c, east, key)
+		wantLost(t, rings, backUpNow(t, c), 0)
 		wantLost(t, rings, later, 0)
+		s := status(t, c.Cluster.Cluster)
+		if text := s.Text(); !strings.Contains(text, "of a history that us-east-1 does not have") {
+			t.Errorf("status does not explain the inherited key ring:\n%s", text)
+		}
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -21,7 +22,7 @@ import (
 
 const (
 	// searchSteps is the number of random steps in one history.
-	searchSteps = 12
+	searchSteps = 10
 	// searchKeep is the retention period. A backup outlives one searchDowntime, but not two.
 	searchKeep     = 3 * time.Minute
 	searchDowntime = 100 * time.Second
@@ -34,9 +35,9 @@ const (
 //
 //   - a backup that was reported successful, is intact and has not expired restores, and decrypts
 //     each of its keys that its own cluster has not deleted since, and that no prune has listed;
-//   - except for a prune, no cluster changes another cluster's files;
+//   - except for a prune or after an adoption, no cluster changes another cluster's key rings;
 //   - from the first backup after a key's destruction on, the cluster's key ring copies do not unwrap
-//     its material;
+//     its material, unless `meridian status` reports them and another cluster has given it cause;
 //   - a cluster's key ring copy is removed when the last backup that needs it has expired;
 //   - the advice for a lost Region names the newest usable backup and leads to a working Region.
 type backupSearch struct {
@@ -53,6 +54,8 @@ type backupSearch struct {
 	ringUses    []ringUse
 	shredded    []shredding
 	writers     map[string]*searchCluster // see writerOf
+	excused     map[string]bool           // by slot: key ring copies that may keep deleted keys
+	archive     string                    // of the event logs; empty if the clusters archive no events
 	dirs        int                       // number of directories from newDir
 	foreign     map[string]string         // see foreignFiles; nil while a step may change those files
 }
@@ -69,6 +72,14 @@ type searchCluster struct {
 	manualRings          string // the --keyring directory of manual backups, besides the schedule's
 	avoidsScheduledRings bool   // no manual backup may name the schedule's directory
 	hasTwin              bool   // another cluster has the same ID
+	wasPruned            bool   // another cluster has pruned one of its key rings
+	// exposed has the slots of its key ring copies while it may yet find a reason to give them up.
+	exposed     []string
+	mayFindTwin bool
+	// It may expire the backups of the clusters in heirOf, and shred the key rings of those in adoptedFrom.
+	heirOf, adoptedFrom map[*searchCluster]bool
+	sawOriginal         bool // its original has written something in its sight since the copy
+	pendingAtCopy       []regionKey
 	// unsure has the generations from before a recovery of a cluster with a twin. The cluster spares
 	// them if the backup may be the twin's.
 	unsure map[string]bool
@@ -104,6 +115,7 @@ type knownBackup struct {
 	lost       map[regionKey]bool // keys that the backup need not recover any more
 	manual     bool               // not made by the schedule, so it never expires
 	unrecorded bool               // written just before a crash, so no record shows whose it is
+	unseen     bool               // no other cluster can know of it
 	reported   bool               // false if the command crashed before it reported success
 	gone       bool               // damaged, removed or expired
 }
@@ -122,12 +134,16 @@ type ringUse struct {
 	manual     bool
 }
 
-// searchBackups runs the history of one seed. Any three consecutive seeds include a copy, a clone and a
-// rename.
+// searchBackups runs the history of one seed. Any three consecutive seeds include a copy, a clone or a
+// rename, and each kind of return to an older copy. The clusters of odd seeds archive their events.
 func searchBackups(t *testing.T, r *rand.Rand, seed int) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &backupSearch{
 			Rand: r, t: t, store: nodetest.TempDir(t), ciphertexts: map[string][]byte{}, deleted: map[regionKey]bool{},
+		}
+		s.excused = map[string]bool{}
+		if seed%2 == 1 {
+			s.archive = nodetest.TempDir(t)
 		}
 		for _, name := range []string{"backups", "manual", "rings"} {
 			must(t, os.Mkdir(s.dir(name), 0o700))
@@ -140,14 +156,18 @@ func searchBackups(t *testing.T, r *rand.Rand, seed int) {
 			s.recoverAsAdvised, s.recoverAsAdvised, s.recoverEmpty, s.recoverFromAnyBackup, s.recoverFromAnyBackup,
 			s.restoreNewest, s.restoreAnyBackup, s.restoreAnyBackup, s.createCluster, s.switchCluster, s.switchCluster,
 			s.prune, s.copyDirectory, s.copyToNewLocations, s.cloneMachine, s.renameDirectory, s.moveDirectory,
+			s.replaceWithOlderCopy, s.rollBack, s.cloneIntact, s.archiveEvents, s.followStatus, s.followStatus,
 		}
-		certain, at := []func(){s.copyDirectory, s.cloneMachine, s.renameDirectory}[seed%3], s.IntN(searchSteps)
-		for i := range searchSteps {
-			if i == at {
-				certain()
-			} else {
-				steps[s.IntN(len(steps))]()
-			}
+		history := []func(){
+			[]func(){s.copyDirectory, s.cloneMachine, s.renameDirectory}[seed%3],
+			[]func(){s.cloneIntact, s.replaceWithOlderCopy, s.rollBack}[seed%3],
+		}
+		for len(history) < searchSteps {
+			history = append(history, steps[s.IntN(len(steps))])
+		}
+		s.Shuffle(len(history), reflect.Swapper(history))
+		for _, step := range history {
+			step()
 			s.checkFiles()
 		}
 		s.scheduledBackup()
@@ -185,6 +205,9 @@ func (s *backupSearch) addKey(key regionKey) regionKey {
 // backups are named by the time.
 func (s *backupSearch) beforeBackup(manual bool, regions ...string) {
 	time.Sleep(time.Second)
+	if s.mayFindTwin {
+		s.exposed = s.ownSlots()
+	}
 	for _, name := range regions {
 		s.createKey(name, false)
 		s.ringUses = append(s.ringUses, ringUse{s.generation(name), time.Now(), manual})
@@ -215,6 +238,7 @@ func (s *backupSearch) addBackup(file string) *knownBackup {
 // report adds a successful backup to the model.
 func (s *backupSearch) report(info cluster.BackupInfo, manual bool) *knownBackup {
 	s.shred() // for the directories that the backup did not write to
+	s.excuseInherited()
 	b := s.addBackup(info.File)
 	b.manual, b.reported = manual, true
 	s.shredded = append(s.shredded, s.toShred[b.region]...)
@@ -234,13 +258,15 @@ func (s *backupSearch) scheduledBackup() {
 	for _, info := range made {
 		s.report(info, false)
 	}
+	s.mayFindTwin, s.exposed = false, nil
 	s.checkRetention(began)
 }
 
 // manualBackup runs `meridian backup REGION FILE --keyring` with one of two key ring directories.
 // The file may look like a scheduled backup that has long expired.
-func (s *backupSearch) manualBackup() {
-	region := s.randomRegion()
+func (s *backupSearch) manualBackup() { s.manualBackupOf(s.randomRegion()) }
+
+func (s *backupSearch) manualBackupOf(region string) {
 	file := filepath.Join(s.dir("manual"), fmt.Sprint(len(s.backups), ".backup"))
 	if s.IntN(2) == 0 {
 		file = filepath.Join(s.c.File.Backups.To, fmt.Sprintf("%s.%d0101T000000Z", region, 1800+len(s.backups)))
@@ -295,7 +321,8 @@ func (s *backupSearch) crashedBackup() {
 		var err error
 		made, err = s.c.BackUpAll(s.t.Context())
 		must(s.t, err)
-	}, s.store, s.c.Dir.BackupsFile(), s.ledger(east), s.ledger(west))
+	}, s.store, s.c.Dir.BackupsFile(), s.ledger(east), s.ledger(west), s.dataFile("owner.json"),
+		s.dataFile("keyrings."+east+".json"), s.dataFile("keyrings."+west+".json"))
 	for _, info := range made {
 		if !isMissing(info.File) {
 			s.addBackup(info.File)
@@ -312,9 +339,9 @@ func (s *backupSearch) crashedBackup() {
 	}
 }
 
-func (s *backupSearch) ledger(region string) string {
-	return filepath.Join(string(s.c.Dir), "backups."+region+".json")
-}
+func (s *backupSearch) dataFile(name string) string { return filepath.Join(string(s.c.Dir), name) }
+
+func (s *backupSearch) ledger(region string) string { return s.dataFile("backups." + region + ".json") }
 
 // damageBackup truncates, corrupts or removes one of the newest backups.
 func (s *backupSearch) damageBackup() {

@@ -85,12 +85,12 @@ func (s *backupSearch) checkFiles() {
 func (s *backupSearch) foreignFiles() map[string]string {
 	var paths []string
 	for _, b := range s.backups {
-		if b.from != s.searchCluster && !isMissing(b.file) {
+		if b.from != s.searchCluster && !s.heirOf[b.from] && !isMissing(b.file) {
 			paths = append(paths, b.file)
 		}
 	}
 	for _, ring := range findRings(s.t, s.store) {
-		if !s.wrote(s.searchCluster, ring) {
+		if writer := s.writerOf(filepath.Dir(ring.path)); writer != s.searchCluster && !s.adoptedFrom[writer] {
 			paths = append(paths, ring.path)
 		}
 	}
@@ -122,6 +122,9 @@ func (s *backupSearch) fileViolation() error {
 		}
 	}
 	for _, ring := range rings {
+		if s.excused[ring.slot()] {
+			continue
+		}
 		generation := ring.Generation()
 		for _, gone := range s.shredded {
 			if gone.generation == generation && s.wrote(gone.writer, ring) && ring.unwraps(gone.material) {
@@ -175,7 +178,7 @@ func (s *backupSearch) checkRetention(began time.Time) {
 		needed := slices.ContainsFunc(s.ringUses, func(u ringUse) bool {
 			return u.generation == ring.Generation() && (u.manual || !expired(u.at))
 		})
-		if !needed && s.wrote(s.searchCluster, ring) {
+		if !needed && s.wrote(s.searchCluster, ring) && !s.excused[ring.slot()] {
 			s.t.Fatalf("%s is still there although all of its backups have expired", ring.path)
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/meridian-kms/meridian/cluster"
-	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/internal/backup"
 	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
@@ -76,17 +75,12 @@ func (s *backupSearch) startTwin(kind string, schedule cluster.Schedule, prepare
 		s.startNodes()
 	}
 
-	o := bubbletest.Options{Folder: dir, Options: cluster.Options{Schedule: schedule}}
-	twin := newSearchCluster(bubbletest.New(s.t, o))
-	twin.shared, twin.imported = original.shared, original.imported
-	twin.live, twin.pending = slices.Clone(original.live), slices.Clone(original.pending)
-	twin.spared, twin.unsure = maps.Clone(original.spared), maps.Clone(original.unsure)
-	twin.manualRings = original.manualRings
+	twin := s.forkModel()
+	twin.c = s.start(dir, cluster.Options{Schedule: schedule})
 	if kind == "clone" { // naming one of the original's directories would take it over
 		twin.manualRings = s.newDir("manual-rings")
 		twin.avoidsScheduledRings = schedule.BackupKeyring == ""
 	}
-	original.hasTwin, twin.hasTwin = true, true
 	s.run(twin)
 	s.converge()
 	s.deleteKey()
@@ -102,6 +96,18 @@ func (s *backupSearch) startTwin(kind string, schedule cluster.Schedule, prepare
 		s.run(twin)
 	}
 	s.stopped = append(s.stopped, original)
+}
+
+// forkModel returns the model of a copy of the running cluster, without its processes.
+func (s *backupSearch) forkModel() *searchCluster {
+	twin := newSearchCluster(nil)
+	twin.shared, twin.imported = s.shared, s.imported
+	twin.live, twin.pending = slices.Clone(s.live), slices.Clone(s.pending)
+	twin.pendingAtCopy = slices.Concat(s.pendingAtCopy, s.pending)
+	twin.spared, twin.unsure = maps.Clone(s.spared), maps.Clone(s.unsure)
+	twin.manualRings, twin.avoidsScheduledRings = s.manualRings, s.avoidsScheduledRings
+	s.hasTwin, twin.hasTwin = true, true
+	return twin
 }
 
 // copyData copies the data directory of the running cluster, whose nodes must be stopped.
@@ -150,7 +156,7 @@ func (s *backupSearch) renameDirectory() {
 	}
 	dir := filepath.Join(nodetest.TempDir(s.t), "renamed")
 	must(s.t, os.Rename(string(s.c.Dir), dir))
-	s.c = bubbletest.New(s.t, bubbletest.Options{Folder: dir})
+	s.c = s.start(dir, cluster.Options{})
 	s.converge()
 	s.deleteKey()
 	s.scheduledBackup()
@@ -167,15 +173,28 @@ func (s *backupSearch) moveDirectory() {
 	must(s.t, s.c.Close())
 	dir := s.copyData()
 	must(s.t, os.RemoveAll(string(s.c.Dir)))
-	s.c = bubbletest.New(s.t, bubbletest.Options{Folder: dir})
+	s.c = s.start(dir, cluster.Options{})
 	s.converge()
 	report := status(s.t, s.c.Cluster.Cluster)
 	if text := report.Text(); !strings.Contains(text, "meridian backup adopt") {
 		s.t.Fatalf("status does not name the command that adopts the files:\n%s", text)
 	}
 	must(s.t, second(s.c.AdoptBackups(false)))
+	// The schedule's key rings list every key, so they must lose the next one, unless the request to delete it is
+	// archived by then. No adopted ring need lose any other.
+	adopted := s.ownSlots()
+	for _, ring := range findRings(s.t, s.store) {
+		listsAll := strings.HasPrefix(ring.path, s.c.File.Backups.Keyring+"/") && ring.Generation() == s.generation(ring.Region())
+		if s.wrote(s.searchCluster, ring) && (!listsAll || s.archive != "") {
+			s.excused[ring.slot()] = true
+		}
+	}
 	s.deleteKey()
 	s.scheduledBackup()
+	s.checkFiles()
+	for _, slot := range adopted {
+		s.excused[slot] = true
+	}
 }
 
 // slotOf returns what stays the same when a key ring copy is replaced by its next version.
@@ -184,6 +203,17 @@ func slotOf(dir string) string {
 		return strings.TrimSuffix(dir, filepath.Ext(dir))
 	}
 	return dir
+}
+
+func (r ringCopy) slot() string { return slotOf(filepath.Dir(r.path)) }
+
+func (s *backupSearch) ownSlots() (slots []string) {
+	for _, ring := range findRings(s.t, s.store) {
+		if s.wrote(s.searchCluster, ring) {
+			slots = append(slots, ring.slot())
+		}
+	}
+	return slots
 }
 
 // writerOf returns the cluster that ran when the key ring copy in dir first appeared. The search thus

@@ -40,10 +40,7 @@ func (s *backupSearch) cancelledDeletion() {
 	key := s.createKey(s.randomRegion(), false)
 	s.scheduleDeletion(key)
 	s.scheduledBackup()
-	s.t.Logf("cancel the deletion of %v", key)
-	must(s.t, second(s.user(key.region).CancelKeyDeletion(s.t.Context(), &kms.CancelKeyDeletionInput{KeyId: &key.id})))
-	must(s.t, second(s.user(key.region).EnableKey(s.t.Context(), &kms.EnableKeyInput{KeyId: &key.id})))
-	s.pending, s.live = without(s.pending, key), append(s.live, key)
+	s.cancelDeletion(key)
 	s.scheduledBackup()
 }
 
@@ -116,6 +113,9 @@ func (s *backupSearch) destroyed(key regionKey, mustShred func(generation string
 	var materials []wrappedMaterial
 	for _, b := range s.backups {
 		if b.from == s.searchCluster && !s.spared[b.generation] {
+			b.lost[key] = true
+		}
+		if s.adoptedFrom[b.from] && !slices.Contains(s.pendingAtCopy, key) {
 			b.lost[key] = true
 		}
 		for _, m := range b.materials {

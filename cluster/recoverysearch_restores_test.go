@@ -12,6 +12,7 @@ import (
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/view"
 	"github.com/meridian-kms/meridian/region/layout"
+	"github.com/meridian-kms/meridian/region/node"
 	"github.com/meridian-kms/meridian/region/node/nodetest"
 )
 
@@ -23,6 +24,7 @@ func (s *backupSearch) run(next *searchCluster) {
 		s.noteWriters()
 	}
 	s.searchCluster = next
+	s.mayFindTwin = true
 	s.foreign = s.foreignFiles()
 }
 
@@ -35,17 +37,30 @@ func (s *backupSearch) suspend() {
 }
 
 func newSearchCluster(c *bubbletest.Cluster) *searchCluster {
-	return &searchCluster{c: c, spared: map[string]bool{}, unsure: map[string]bool{}, toShred: map[string][]shredding{}}
+	return &searchCluster{
+		c: c, spared: map[string]bool{}, unsure: map[string]bool{}, toShred: map[string][]shredding{},
+		heirOf: map[*searchCluster]bool{}, adoptedFrom: map[*searchCluster]bool{},
+	}
+}
+
+// start runs the cluster in dir, or a new one if dir is empty.
+func (s *backupSearch) start(dir string, o cluster.Options) *bubbletest.Cluster {
+	smallBatches := func(c *node.Config) { c.Leaving = node.ArchivePace{Bytes: 4 << 10, Every: time.Second} }
+	return bubbletest.New(s.t, bubbletest.Options{Folder: dir, Options: o, Change: smallBatches})
 }
 
 // createCluster starts a cluster that is unrelated to the others.
 func (s *backupSearch) createCluster() {
 	s.t.Log("create a cluster")
 	s.suspend()
-	s.run(newSearchCluster(bubbletest.New(s.t, bubbletest.Options{Options: cluster.Options{
+	o := cluster.Options{
 		Regions: []string{east, west}, Nodes: 1,
 		Schedule: cluster.Schedule{BackupTo: s.dir("backups"), BackupEvery: "1m", BackupKeep: searchKeep.String(), BackupKeyring: s.dir("rings")},
-	}})))
+	}
+	if s.archive != "" {
+		o.Retention = cluster.Retention{KeepEvents: "1d", Archive: s.archive}
+	}
+	s.run(newSearchCluster(s.start("", o)))
 	s.shared = s.createKey(east, true).id
 	s.c.KMS(east).Replicate(s.shared, s.c.KMS(west))
 	s.live = append(s.live, regionKey{west, s.shared})
@@ -74,6 +89,7 @@ func (s *backupSearch) loseRegion(region string) {
 	s.t.Logf("%s loses its disk", region)
 	must(s.t, os.RemoveAll(loseDisk(s.t, s.c, layout.NodeName(region, 1))))
 	s.epoch++
+	s.mayFindTwin = true
 	s.live = slices.DeleteFunc(s.live, func(key regionKey) bool { return key.region == region })
 	delete(s.toShred, region)
 }
@@ -273,7 +289,7 @@ func (s *backupSearch) restoreCluster(rings []string, names ...string) (used []*
 	if rings := findRings(s.t, parent); len(rings) != 2 {
 		s.t.Fatalf("the restore left %d key rings, want one per node", len(rings))
 	}
-	s.run(newSearchCluster(bubbletest.New(s.t, bubbletest.Options{Folder: dir})))
+	s.run(newSearchCluster(s.start(dir, cluster.Options{})))
 	if got := s.c.File.Names(); !slices.Equal(got, []string{east, west}) {
 		s.t.Fatalf("the restored cluster has the Regions %q", got)
 	}
@@ -335,7 +351,13 @@ func (s *backupSearch) pruned(f cluster.PrunedFile) {
 			for _, id := range f.Keys {
 				b.lost[regionKey{f.Region, id}] = true
 			}
+			if b.unseen && f.Incomplete { // the prune has warned of this
+				b.gone = true
+			}
 		}
+	}
+	if writer := s.writerOf(f.Path); writer != s.searchCluster {
+		writer.wasPruned = true
 	}
 	for _, id := range f.Keys {
 		if key := (regionKey{f.Region, id}); key != s.imported && slices.Contains(s.live, key) {

@@ -110,11 +110,13 @@ func (c *Cluster) BackUpAll(ctx context.Context) (made []BackupInfo, err error) 
 			"or `meridian up --backup-to PLACE` for daily backups of all Regions", ErrUsage)
 	}
 	var errs []error
+	checkAll := c.twinCheckExcept("") // once, and not for each Region
 	for _, region := range c.snapshot().Names() {
 		m, err := c.backups(region)
 		if err != nil {
 			return made, err
 		}
+		m.CheckOthers = checkAll
 		info, err := m.RunScheduled(ctx)
 		if info.File != "" {
 			made = append(made, BackupInfo(info))

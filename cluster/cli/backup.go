@@ -87,13 +87,21 @@ saved key rings of the original. Neither does a cluster change those from before
 --backup-keyring changed, because it could be a clone of another machine.
 
 This command declares that no such original exists. The cluster then expires those files, and
-crypto-shreds its deleted keys in them, including those that it has already deleted.`,
+crypto-shreds its deleted keys in them, including those that it has already deleted.
+
+An adopted key ring is never overwritten, and loses only keys that existed when it was saved,
+because the original may have made later backups with it. Other deleted keys stay recoverable
+there until the key ring expires or you prune it. If a file shows that the original went on after
+the copy, its key rings are not adopted at all.`,
 		Example: `  meridian backup adopt`,
 		Args:    exactly(0),
-		RunE: with(a.open, func(_ context.Context, c *cluster.Cluster, _ []string) error {
+		RunE: with(a.open, func(ctx context.Context, c *cluster.Cluster, _ []string) error {
 			adopted, err := c.AdoptBackups(force)
 			if err != nil {
 				return err
+			}
+			if s, err := c.Client().Status(ctx); err == nil && s.InheritedBecause != "" {
+				a.note("some key rings stay inherited, because %s; see `meridian backup prune`", s.InheritedBecause)
 			}
 			return a.show(adopted, fmt.Sprintf("adopted %s and %s\n",
 				view.Count(adopted.Backups, "backup"), view.Count(adopted.KeyRings, "saved key ring")))
@@ -111,7 +119,8 @@ func (a *app) pruneBackups() *cobra.Command {
 		Long: `A restored cluster never changes the backups and saved key rings of the clusters that it was
 restored from, so they do not expire and still recover keys that it deletes. The same holds for
 the files from before a data directory was copied or its backup locations changed, for scheduled
-backups from earlier releases, and for some key rings from before a recovery.
+backups from earlier releases, for some key rings from before a recovery, and for key rings that a
+clone of the data directory may need. Adopted key rings can also keep deleted keys.
 
 This command deletes those files that are older than --backup-keep, and crypto-shreds this
 cluster's deleted keys in the key rings that remain. It first lists each file with the keys that

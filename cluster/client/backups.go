@@ -31,13 +31,15 @@ func (c *Client) newestBackup(
 	return &recorded, nil
 }
 
-// inheritedFiles counts the backups and key ring copies that only a prune expires or shreds.
-func (c *Client) inheritedFiles() (backups, rings int) {
-	return backup.Catalog{Dir: c.Dir}.Inherited(c.File)
+// addInheritedFiles reports the backups and key ring copies that may keep deleted keys until the operator acts.
+func (c *Client) addInheritedFiles(s *view.Status) {
+	catalog := backup.Catalog{Dir: c.Dir}
+	in := catalog.Inherited(c.File)
+	s.InheritedBackups, s.InheritedKeyRings = in.Backups, in.Rings
+	s.InheritedBecause = in.Because
+	s.AdoptedKeyRings = in.AdoptedRings
+	s.Adoptable = catalog.Adoptable(c.File)
 }
-
-// adoptable returns the value of [view.Status.Adoptable].
-func (c *Client) adoptable() string { return backup.Catalog{Dir: c.Dir}.Adoptable(c.File) }
 
 // BackupDue reports whether any Region has no backup, or none newer than the given interval.
 func (c *Client) BackupDue(every time.Duration) bool {

@@ -99,8 +99,7 @@ func (c *Client) addBackupStatus(ctx context.Context, s *view.Status) error {
 	if b := c.File.Backups; b != nil {
 		s.BackupsLate = c.BackupDue(2 * time.Duration(b.Every) * time.Millisecond)
 	}
-	s.InheritedBackups, s.InheritedKeyRings = c.inheritedFiles()
-	s.Adoptable = c.adoptable()
+	c.addInheritedFiles(s)
 	return nil
 }
 

@@ -56,6 +56,11 @@ type Status struct {
 	// Adoptable is set if `meridian backup adopt` would take over some of them. It is "copy" if the data
 	// directory was copied, and "location" if its backup schedule's locations changed.
 	Adoptable string `json:"adoptable,omitempty"`
+	// InheritedBecause names a file that shows that another copy of the data directory may need some of
+	// the inherited key rings. An adoption leaves those alone.
+	InheritedBecause string `json:"inheritedBecause,omitempty"`
+	// AdoptedKeyRings counts the saved key rings that lose only the deleted keys that they list.
+	AdoptedKeyRings int `json:"adoptedKeyRings,omitempty"`
 	// Binary name to use in suggested commands; empty means "meridian".
 	Program string `json:"-"`
 	// OtherFaults describes the injected faults that no other field shows, such as fault rules.
@@ -186,6 +191,7 @@ func (s *Status) writeConditions(b *strings.Builder) {
 	writeLabeled(b, "sealed", s.sealed()...)        // nodes that cannot decrypt their keys yet
 	writeLabeled(b, "deletion", s.undestroyed()...) // unfinished crypto-shredding
 	writeLabeled(b, "inherited", s.inherited()...)  // old backups that the cluster will not expire
+	writeLabeled(b, "adopted", s.adopted()...)
 	writeLabeled(b, "identity", s.identities()...)
 	writeLabeled(b, "access key "+DevAccessKey, s.developmentKeys()...)
 }
@@ -222,33 +228,6 @@ func writeLabeled(b *strings.Builder, label string, lines ...string) {
 	for _, line := range lines {
 		escape.Fprintf(b, "%s: %s\n", label, line)
 	}
-}
-
-// inherited returns the notice about files that only the operator can expire or shred, if any.
-func (s *Status) inherited() []string {
-	var files []string
-	if s.InheritedBackups > 0 {
-		files = append(files, Count(s.InheritedBackups, "backup"))
-	}
-	if s.InheritedKeyRings > 0 {
-		files = append(files, Count(s.InheritedKeyRings, "saved key ring"))
-	}
-	if len(files) == 0 {
-		return nil
-	}
-	subject := strings.Join(files, " and ")
-	adopt := "`" + s.program() + " backup adopt` takes them over"
-	prune := "`" + s.program() + " backup prune`"
-	switch s.Adoptable {
-	case "":
-		return []string{subject + " from before a restore, recovery or upgrade may still recover deleted keys; " +
-			"unless another cluster still needs them, see " + prune}
-	case "copy":
-		return []string{subject + " from before this data directory was copied or moved may still recover " +
-			"deleted keys; if the original is gone for good, " + adopt}
-	}
-	return []string{subject + " from before the backup locations changed may still recover deleted keys; " +
-		"unless a clone of this machine still needs them, " + adopt + ", or see " + prune}
 }
 
 // hostPort strips the scheme from an endpoint URL so that the table fits a terminal.

@@ -67,7 +67,7 @@ func fileVersion(ctx context.Context, file string) string {
 		if err != nil {
 			return ""
 		}
-		return fmt.Sprint(info.Size(), info.ModTime().UnixNano())
+		return versionOf(info.Size(), info.ModTime())
 	}
 	dir, name := storage.Split(file)
 	place, err := storage.Open(ctx, dir)
@@ -79,8 +79,10 @@ func fileVersion(ctx context.Context, file string) string {
 			break
 		}
 		if f.Name == name {
-			return fmt.Sprint(f.Bytes, f.Time.UnixNano())
+			return versionOf(f.Bytes, f.Time)
 		}
 	}
 	return ""
 }
+
+func versionOf(size int64, modified time.Time) string { return fmt.Sprint(size, modified.UnixNano()) }

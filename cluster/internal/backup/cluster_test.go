@@ -152,6 +152,9 @@ func (c *testCluster) save() {
 // advance moves Region time forward and runs the work that is due.
 func (c *testCluster) advance(d time.Duration) {
 	c.clock += d
+	if d >= day { // as `meridian clock advance` does
+		editCluster(c.t, c.Manager, func(f *layout.Cluster) { f.ClockOffsetSeconds = int64(c.clock / time.Second) })
+	}
 	c.kms.RunDue(c.t.Context())
 	if !c.unconfirmed {
 		for _, m := range slices.Collect(c.view().Erased()) {

@@ -38,6 +38,7 @@ func TestOnlyDestroyChangesFiles(t *testing.T) {
 		"createFiles":      {"os.OpenFile"},            // with O_EXCL
 		"Restore":          {"os.Remove", "os.Rename"}, // its scratch files
 		"update":           {"layout.WriteFile"},       // the catalog
+		"updateRecord":     {"layout.WriteFile"},
 		"updateLedger":     {"layout.WriteFile"},
 		"updateSuccession": {"layout.WriteFile"},
 	}

@@ -4,12 +4,12 @@
 // It maintains one guarantee: a backup that was reported successful and has not expired restores,
 // and decrypts every key that has not been deleted since, as long as its files are intact.
 //
-// One rule protects it: a cluster deletes, overwrites or shreds a file only if a record shows that
-// the same data directory wrote it, and expires only what its schedule wrote. A restored cluster has a
-// new ID, and a copied data directory a new owner ID (see succession.go), so neither changes the earlier
-// files until the operator adopts them or confirms a [PrunePlan]. The records are a backup's header,
-// the ledger of scheduled backups, and a key ring copy's manifest. All destructive operations go
-// through Manager.destroy, which checks them.
+// A cluster deletes, overwrites or shreds a file only if a record shows that the same data directory
+// wrote it, and expires only what its schedule wrote. A restored cluster has a new ID, and a copied data
+// directory a new owner ID (see succession.go), so neither changes the earlier files until the operator
+// adopts them or confirms a [PrunePlan]. A clone cannot tell that it is one, so each change to a key ring
+// is also a compare-and-swap (see twin.go). All destructive operations go through Manager.destroy, which
+// checks the owner. DESIGN.md gives the reasons.
 //
 // A backup holds wrapped key material but no key ring. Every restore or recovery of a Region starts
 // a new life (recovery epoch) with a new generation of the ring, which cannot decrypt all backups

@@ -46,12 +46,21 @@ func (m *Manager) expireRings(ctx context.Context, remaining []storedBackup, cut
 	if dir == "" { // the schedule does not copy the key ring
 		return nil
 	}
+	o, err := m.in(dir).owner()
+	if err != nil {
+		return err
+	}
+	copies, _, err := readCopies(dir)
+	due := func(c ringCopy) bool { return o.mayExpire(c.origin()) && m.ringExpired(c, copies, remaining, cutoff) }
+	if err != nil || !slices.ContainsFunc(copies, due) { // avoids reading the Region's state again
+		return err
+	}
 	return m.withRingDir(ctx, dir, func(d *ringDir) error {
 		for _, c := range slices.Clone(d.copies) {
 			if !m.ringExpired(c, d.copies, remaining, cutoff) {
 				continue
 			}
-			err := d.remove(ctx, c)
+			err := d.expire(ctx, c)
 			if errors.Is(err, errNotOwner) {
 				continue
 			}
@@ -64,6 +73,22 @@ func (m *Manager) expireRings(ctx context.Context, remaining []storedBackup, cut
 	})
 }
 
+// expire removes a key ring copy. If the top level is a link to it, as it can be to an adopted one, the
+// Region's current copy takes its place first.
+func (d *ringDir) expire(ctx context.Context, c ringCopy) error {
+	if !d.owner.mayExpire(c.origin()) {
+		return errNotOwner
+	}
+	current, hasCurrent := d.current(d.live.manifest(d.owner.ID))
+	top, hasTop := d.topLevel(ctx)
+	if hasCurrent && hasTop && top.hasFilesOf(c) {
+		if err := d.publish(ctx, current, top.origin()); err != nil {
+			return err
+		}
+	}
+	return d.remove(ctx, c)
+}
+
 // ringExpired reports whether no backup needs the key ring copy c any more. copies are all those in
 // its directory, and remaining are the backups left at the schedule's place. Missing backup files are
 // not enough: the storage may only be unmounted.
@@ -71,11 +96,17 @@ func (m *Manager) ringExpired(c ringCopy, copies []ringCopy, remaining []storedB
 	if c.Region != m.Name || c.Pinned || c.Place != m.Schedule.To || !c.Last.Before(cutoff) {
 		return false
 	}
-	// A backup needs the copy unless the same owner copied a later generation before the backup.
+	// A backup needs the copy unless, before the backup, the same owner copied a later generation or the
+	// backup's owner saved a copy of its own.
 	return !slices.ContainsFunc(remaining, func(b storedBackup) bool {
 		supersedes := func(next ringCopy) bool {
-			sameWriter := next.ClusterID == c.ClusterID && next.Owner == c.Owner && next.Region == c.Region
-			return sameWriter && next.dirName != c.dirName && !next.First.Before(c.Last) && !next.First.After(b.time)
+			if next.ClusterID != c.ClusterID || next.Region != c.Region || next.First.After(b.time) {
+				return false
+			}
+			if next.Owner == c.Owner {
+				return next.dirName != c.dirName && !next.First.Before(c.Last)
+			}
+			return b.Scheduled && next.Owner == b.Owner && next.Life >= c.Life
 		}
 		sameCluster := b.ClusterID == c.ClusterID || b.unreadable
 		// A manual backup pins its own generation, and its name need not be its time.

@@ -124,10 +124,11 @@ func (n *byteCounter) Write(b []byte) (int, error) {
 
 // entry is a file in a backup directory.
 type entry struct {
-	path   string
-	region string    // from the name of a scheduled backup; empty for other files
-	time   time.Time // from the name of a scheduled backup, or else the modification time
-	failed bool
+	path    string
+	region  string    // from the name of a scheduled backup; empty for other files
+	time    time.Time // from the name of a scheduled backup, or else the modification time
+	failed  bool
+	version string // see fileVersion
 }
 
 // parseName parses the name of a scheduled backup.
@@ -147,7 +148,7 @@ func list(ctx context.Context, dir string) (entries []entry, err error) {
 		if err != nil {
 			return nil, err
 		}
-		e := entry{path: storage.Join(place, f.Name), time: f.Time}
+		e := entry{path: storage.Join(place, f.Name), time: f.Time, version: versionOf(f.Bytes, f.Time)}
 		name, failed := strings.CutSuffix(f.Name, failedSuffix)
 		if region, at, ok := parseName(name); ok {
 			e.region, e.time = region, at

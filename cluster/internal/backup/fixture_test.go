@@ -59,16 +59,18 @@ func (m *messages) want(t *testing.T, texts ...string) {
 
 // fakeRegion is a Region with a fixed state, at first without keys.
 type fakeRegion struct {
-	clusterID string
-	state     []byte
-	ring      *keyring.Ring
-	lock      *keyring.Lock
-	ringErr   error
-	ringReads int
+	clusterID  string
+	state      []byte
+	ring       *keyring.Ring
+	lock       *keyring.Lock
+	ringErr    error
+	ringReads  int
+	leaderless bool
 }
 
-func (*fakeRegion) Nodes(context.Context) []string { return []string{east + "/1"} }
-func (r *fakeRegion) Lock() (*keyring.Lock, error) { return r.lock, nil }
+func (*fakeRegion) Nodes(context.Context) []string             { return []string{east + "/1"} }
+func (r *fakeRegion) Committed(context.Context) (uint64, bool) { return 0, !r.leaderless }
+func (r *fakeRegion) Lock() (*keyring.Lock, error)             { return r.lock, nil }
 
 func (r *fakeRegion) Ring() (*keyring.Ring, error) {
 	r.ringReads++

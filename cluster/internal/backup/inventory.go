@@ -12,6 +12,7 @@ import (
 	"maps"
 	"math"
 	"os"
+	"path"
 	"slices"
 
 	"github.com/meridian-kms/meridian/eventlog/codec"
@@ -39,9 +40,14 @@ type inventory struct {
 	// destructionScheduled means that the Region will log a KeyMaterialDestroyed event without another
 	// request: a key is pending deletion, has material that expires, or has an unconfirmed erasure.
 	destructionScheduled bool
+	// keyDeletions has the Region time at which a client asked to delete each key, and materialDeletions the
+	// imported material that a client has deleted. Both lack the requests that are archived.
+	keyDeletions      map[string]int64
+	materialDeletions map[materialID]bool
 
-	seq    uint64    // of the last log record
-	chains [][8]byte // start of the hash chain value of each retained log record
+	seq      uint64    // of the last log record
+	chains   [][8]byte // start of the hash chain value of each retained log record
+	archived keystore.Archived
 }
 
 func (v *inventory) holds(id materialID) bool {
@@ -49,27 +55,48 @@ func (v *inventory) holds(id materialID) bool {
 	return ok
 }
 
+// position identifies a log record, and through the hash chain all records before it.
+type position struct {
+	Seq   uint64 `json:"seq,omitempty"`
+	Chain string `json:"chain,omitempty"` // see chainPrefix; empty if the release recorded none
+}
+
+func chainPrefix(chain []byte) string { return hex.EncodeToString(chain[:8]) }
+
+// presence is the result of looking for a position in a log.
+type presence int
+
+const (
+	present  presence = iota
+	absent            // the log is shorter, or has another record there
+	archived          // only the event archive can tell
+)
+
 // chainAt returns the start of the hash chain value of a log record, or "" if it was archived.
 func (v *inventory) chainAt(seq uint64) string {
 	age := v.seq - seq
 	if age >= uint64(len(v.chains)) {
 		return ""
 	}
-	return hex.EncodeToString(v.chains[len(v.chains)-1-int(age)][:])
+	return chainPrefix(v.chains[len(v.chains)-1-int(age)][:])
 }
 
-// continues reports whether the log includes the record that seq and chain identify, as far as it
-// can tell.
-func (v *inventory) continues(seq uint64, chain string) bool {
-	if seq > v.seq {
-		return false
+func (v *inventory) head() position { return position{Seq: v.seq, Chain: v.chainAt(v.seq)} }
+
+func (v *inventory) locate(p position) presence {
+	switch {
+	case p.Seq > v.seq:
+		return absent
+	case p.Seq == 0, p.Chain == "", p.Chain == v.chainAt(p.Seq):
+		return present
+	case v.chainAt(p.Seq) == "":
+		return archived
 	}
-	own := v.chainAt(seq)
-	return own == chain || own == "" || chain == ""
+	return absent
 }
 
-func readInventoryFile(path string) (*inventory, error) {
-	f, err := os.Open(path)
+func readInventoryFile(file string) (*inventory, error) {
+	f, err := os.Open(file)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +105,13 @@ func readInventoryFile(path string) (*inventory, error) {
 }
 
 func readInventory(snapshot io.Reader) (*inventory, error) {
-	v := &inventory{leaves: map[materialID]uint64{}, destroyed: map[materialID]int64{}, keys: map[materialID]string{}}
+	v := &inventory{
+		leaves:            map[materialID]uint64{},
+		destroyed:         map[materialID]int64{},
+		keys:              map[materialID]string{},
+		keyDeletions:      map[string]int64{},
+		materialDeletions: map[materialID]bool{},
+	}
 	var rowErr error
 	m, err := InspectState(snapshot, func(key, value []byte) {
 		if rowErr == nil {
@@ -86,6 +119,7 @@ func readInventory(snapshot io.Reader) (*inventory, error) {
 		}
 	})
 	v.life, v.seq = m.Life, m.Seq
+	v.archived = m.Archived
 	return v, cmp.Or(err, rowErr)
 }
 
@@ -103,7 +137,10 @@ func (v *inventory) add(key, value []byte) error {
 	case bytes.HasPrefix(key, []byte("c/erased/")):
 		// The event follows once every node has shredded the material. A Shredder cannot wait for it,
 		// because it polls only for changes to the key ring.
-		v.destroyed[materialID(key[len(key)-len(materialID{}):])] = destroyedNow
+		idStart := len(key) - len(materialID{}) // the row is c/erased/ACCOUNT/KEY/MATERIAL
+		erased := materialID(key[idStart:])
+		v.destroyed[erased] = destroyedNow
+		v.keys[erased] = path.Base(string(key[:idStart]))
 		v.destructionScheduled = true
 	case bytes.HasPrefix(key, []byte("e/")):
 		return v.addRecord(value)
@@ -145,7 +182,7 @@ func (v *inventory) addRecord(row []byte) error {
 		return err
 	}
 	for _, encoded := range record.Events {
-		if name := codec.Name(encoded); name != "KeyMaterialDestroyed" && name != "MaterialsWrapped" {
+		if !slices.Contains(inventoryEvents, codec.Name(encoded)) {
 			continue
 		}
 		event, err := codec.Decode(encoded)
@@ -163,9 +200,40 @@ func (v *inventory) addRecord(row []byte) error {
 				v.keys[m.ID] = e.KeyID
 				v.wrapped = append(v.wrapped, indexEntry{ID: m.ID, Leaf: m.Leaf})
 			}
+		case keyengine.FamilyEvent:
+			v.addDeletion(e, record.At)
 		}
 	}
 	return nil
+}
+
+// inventoryEvents are the types of event that addRecord decodes.
+var inventoryEvents = []string{
+	"KeyMaterialDestroyed", "MaterialsWrapped",
+	"DeletionScheduled", "ReplicaDeletionAwaited", "DeletionCancelled", "MaterialErased",
+}
+
+func (v *inventory) addDeletion(e keyengine.FamilyEvent, at int64) {
+	key := e.Ref.KeyID
+	switch event := e.Event.(type) {
+	case family.DeletionScheduled, family.ReplicaDeletionAwaited: // a primary logs both for one request
+		v.keyDeletions[key] = cmp.Or(v.keyDeletions[key], at)
+	case family.DeletionCancelled:
+		delete(v.keyDeletions, key)
+	case family.MaterialErased:
+		for _, id := range event.Materials {
+			v.materialDeletions[id] = !event.Expired
+		}
+	}
+}
+
+// wasPending reports whether material that has been destroyed may have been waiting for that at the given
+// Region time, because of a scheduled deletion or an expiry date.
+func (v *inventory) wasPending(id materialID, at int64) bool {
+	if v.materialDeletions[id] { // takes effect at once
+		return false
+	}
+	return v.keyDeletions[v.keys[id]] <= at && at < v.destroyed[id]
 }
 
 // indexEntry is one record, stored big-endian, of the index that lists the key material that a key
@@ -191,8 +259,8 @@ func (v *inventory) usedLeaves() []uint64 { return slices.Collect(maps.Values(v.
 
 // readIndex reads the index of key material that is stored with a key ring copy. Copies from
 // earlier releases have no index.
-func readIndex(path string) ([]indexEntry, error) {
-	b, err := os.ReadFile(path)
+func readIndex(file string) ([]indexEntry, error) {
+	b, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

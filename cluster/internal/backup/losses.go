@@ -6,12 +6,9 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"slices"
-
-	"github.com/meridian-kms/meridian/keyengine/format"
 )
 
 // This file determines the keys that a prune loses, and the backups that survive it.
@@ -21,10 +18,7 @@ import (
 func (p *PrunePlan) listLosses(ctx context.Context) error {
 	var survivors map[materialID]bool
 	if slices.ContainsFunc(p.Losses, func(l Loss) bool { return l.Action != actionShredRing }) {
-		var err error
-		if survivors, err = p.survivors(ctx); err != nil {
-			return err
-		}
+		survivors, p.Refusal = p.survivors(ctx)
 	}
 	for i := range p.Losses {
 		keys := []string{}
@@ -37,7 +31,7 @@ func (p *PrunePlan) listLosses(ctx context.Context) error {
 		slices.Sort(keys)
 		p.Losses[i].Keys = slices.Compact(keys)
 	}
-	return nil
+	return ctx.Err()
 }
 
 // survivors returns the key material that can still be restored after a prune, which deletes files
@@ -71,7 +65,7 @@ func (p *PrunePlan) survivors(ctx context.Context) (map[materialID]bool, error) 
 		}
 		// An error such as a full disk says nothing about the backup, unlike damage or a missing file.
 		if inconclusive(err) && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("nothing was pruned, because the trial restore of %s cannot run: %w", b.File, err)
+			return nil, fmt.Errorf("nothing can be pruned, because the trial restore of %s cannot run: %w", b.File, err)
 		}
 		firstFailure = cmp.Or(firstFailure, err)
 	}
@@ -83,15 +77,15 @@ func (p *PrunePlan) survivors(ctx context.Context) (map[materialID]bool, error) 
 		"run `meridian backup --keyring DIRECTORY` first", p.m.Name, firstFailure)
 }
 
-// ownRings returns the Region's key ring copies that are not inherited.
+// ownRings returns the Region's key ring copies that no prune changes.
 func (p *PrunePlan) ownRings(ctx context.Context) *Rings {
 	rings := NewRings(ctx, nil)
 	rings.byRegion[p.m.Name] = nil
 	for _, dir := range p.m.knownRingDirs(p.catalog) {
 		copies, _, _ := readCopies(dir)
 		for _, c := range copies {
-			if c.Region == p.m.Name && p.owner.inRingDir(dir).mayShred(c.origin()) {
-				rings.addDir(p.m.Name, source{place: dir, manifest: c.manifest}, c.path)
+			if c.Region == p.m.Name && p.owner.inRingDir(dir).keepsCurrent(c.origin()) {
+				rings.addDir(p.m.Name, source{place: dir, manifest: c.manifest, dirName: c.dirName}, c.path)
 			}
 		}
 	}
@@ -126,20 +120,14 @@ func (p *PrunePlan) stateOf(ctx context.Context, file string) (*inventory, error
 	if state, ok := p.states[file]; ok {
 		return state, nil
 	}
-	var state *inventory
-	err := withFile(ctx, file, func(in io.Reader) (err error) {
-		state, err = readInventory(in)
-		return err
-	})
-	switch {
-	case err == nil:
+	state, err := readBackupState(ctx, file)
+	if err != nil {
+		return nil, fmt.Errorf("cannot list the keys in %s: %w", file, err)
+	}
+	if state != nil {
 		maps.Copy(p.keys, state.keys)
 		// A prune reads many backups, so keep only what it needs.
 		state = &inventory{life: state.life, leaves: state.leaves}
-	case errors.Is(err, format.ErrNewer), isStorageError(err) && !errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("cannot list the keys in %s: %w", file, err)
-	default:
-		state = nil
 	}
 	p.states[file] = state
 	return state, nil

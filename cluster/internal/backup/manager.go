@@ -30,6 +30,9 @@ var errNameTaken = errors.New("already exists and was not changed")
 type Region interface {
 	// Nodes returns the nodes that respond, the most up-to-date first.
 	Nodes(ctx context.Context) []string
+	// Committed returns the last log record that a responding node has applied. It reports false if the
+	// Region has no leader that has caught up, so that later records may exist.
+	Committed(ctx context.Context) (seq uint64, ok bool)
 	// Snapshot streams the state of a node.
 	Snapshot(ctx context.Context, node string) (io.ReadCloser, error)
 	// Ring returns a private copy of the key ring.
@@ -46,6 +49,9 @@ type Manager struct {
 	Region   Region
 	Schedule *layout.Backups // nil if there is none
 	Logf     Logf
+	// CheckOthers, if set, calls CheckUnknownFiles for the cluster's other Regions. A twin is a copy of the whole
+	// data directory, but may have left a trace in only one Region.
+	CheckOthers func(context.Context)
 	// BeforeStep, if set, is called before each change to a file. Tests return an error to
 	// simulate a crash.
 	BeforeStep func(name string) error
@@ -75,6 +81,8 @@ func (m *Manager) Backup(ctx context.Context, file string) (Info, error) {
 			m.Logf("warning: the key ring was not copied to %s, so save it with --keyring: %v", ringDir, err)
 			ringDir = ""
 		}
+	} else {
+		m.keepOwnRing(ctx)
 	}
 	info, err := m.write(ctx, file)
 	if err != nil {
@@ -127,6 +135,7 @@ func (m *Manager) RunScheduled(ctx context.Context) (Info, error) {
 	var ring *keyring.Ring
 	var err error
 	if ringDir == "" { // the operator saves the ring separately, so only the trial restore needs it
+		m.keepOwnRing(ctx)
 		ring, err = m.Region.Ring()
 	} else {
 		neededBy := manifest{Last: at, Place: m.Schedule.To} // the copy is kept as long as this backup
@@ -239,17 +248,15 @@ func (m *Manager) CopyRing(ctx context.Context, dir string) error {
 }
 
 func (m *Manager) copyRing(ctx context.Context, dir string, use manifest) (*keyring.Ring, error) {
-	var live snapshot
-	err := m.withRingDir(ctx, dir, func(d *ringDir) (err error) {
-		if live, err = m.snapshot(ctx); err != nil {
-			return err
-		}
-		return d.store(ctx, live, use)
+	var ring *keyring.Ring
+	err := m.withRingDir(ctx, dir, func(d *ringDir) error {
+		ring = d.live.ring
+		return d.store(ctx, d.live, use)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("copy the key ring of %s to %s: %w", m.Name, dir, err)
 	}
-	return live.ring, nil
+	return ring, nil
 }
 
 // snapshot reads from the live Region what is needed to save or shred a key ring copy: the inventory of

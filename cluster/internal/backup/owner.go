@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"path/filepath"
 	"slices"
@@ -17,30 +18,46 @@ type origin struct {
 	Owner     string `json:"owner,omitempty"`     // the ID of a tenure
 	Scheduled bool   `json:"scheduled,omitempty"` // written by the schedule, or needed only by its backups
 	life      uint64 // of a key ring copy; 0 if unknown
+	manifest  string // digest of a key ring copy's manifest
 }
 
-// owner decides which files a Region may change.
+// owner decides which files a Region may change. Its methods are about key rings, unless it comes from
+// ofBackups.
 type owner struct {
 	succession
 	clusterID      string
 	region         string
-	ids            []string // the owner IDs whose files it may change
-	ancestors      []string // IDs of the clusters that this one was restored from
+	life           uint64
+	ids            []string          // the owner IDs whose files are its own
+	adoptedIDs     []string          // the owner IDs whose key rings lose only the keys that they list
+	disowned       map[string]string // recordedRing.Disowned, by the digest of the manifest
+	ancestors      []string          // IDs of the clusters that this one was restored from
 	shredsFromLife uint64
-	pruning        bool // the operator has confirmed a prune, which extends to all inherited files
+	shredsBecause  string // record.ShredsBecause, if that has raised shredsFromLife
+	pruning        bool   // the operator has confirmed a prune, which extends to all inherited files
 }
 
-func ownerOf(c *layout.Cluster, s succession, region string) owner {
-	o := owner{succession: s, clusterID: c.ID, region: region, ids: []string{s.ID}, ancestors: c.RestoredFrom}
+func ownerOf(dir layout.Dir, c *layout.Cluster, s succession, region string) (owner, error) {
+	o := owner{succession: s, clusterID: c.ID, region: region, ids: s.ownIDs(), ancestors: c.RestoredFrom}
 	for _, p := range s.Predecessors {
-		if p.Adopted {
-			o.ids = append(o.ids, p.ID)
+		if p.Adopted && p.Diverged == "" && !slices.Contains(o.ids, p.ID) {
+			o.adoptedIDs = append(o.adoptedIDs, p.ID)
 		}
 	}
 	if r, ok := c.Region(region); ok {
-		o.shredsFromLife = shredsFromLife(*r)
+		o.life, o.shredsFromLife = r.Life, shredsFromLife(*r)
 	}
-	return o
+	rec, err := readRecord(dir, c.ID, region)
+	if rec.ShredsFromLife > o.shredsFromLife {
+		o.shredsFromLife, o.shredsBecause = rec.ShredsFromLife, rec.ShredsBecause
+	}
+	o.disowned = map[string]string{}
+	for _, e := range rec.Rings {
+		if e.Disowned != "" {
+			o.disowned[e.Manifest] = e.Disowned
+		}
+	}
+	return o, err
 }
 
 // owner reads cluster.json and owner.json again, because a recovery or a new schedule may have changed
@@ -60,7 +77,11 @@ func (m *Manager) owner() (owner, error) {
 	if err != nil {
 		return owner{}, err
 	}
-	o := ownerOf(c, s, m.Name).inRingDir(m.ringDir)
+	o, err := ownerOf(m.Dir, c, s, m.Name)
+	if err != nil {
+		return owner{}, err
+	}
+	o = o.inRingDir(m.ringDir)
 	if m.named {
 		o = o.reclaiming(func(tenure) bool { return true })
 	}
@@ -68,12 +89,12 @@ func (m *Manager) owner() (owner, error) {
 	return o, nil
 }
 
-// reclaiming extends o to the files of the matching predecessors from which only a change of
+// reclaiming extends o to the key rings of the matching predecessors from which only a change of
 // locations separates it. Nothing but an adoption or a prune crosses a copy.
 func (o owner) reclaiming(match func(tenure) bool) owner {
 	o.ids = slices.Clone(o.ids)
 	for _, p := range o.Predecessors {
-		if !p.Copied && match(p.tenure) {
+		if !p.Copied && !p.Adopted && p.Diverged == "" && match(p.tenure) {
 			o.ids = append(o.ids, p.ID)
 		}
 	}
@@ -81,9 +102,16 @@ func (o owner) reclaiming(match func(tenure) bool) owner {
 }
 
 // ofBackups returns the owner of the backups at the schedule's place, which include those of
-// predecessors with the same place.
+// adopted predecessors and of those with the same place. A twin does not matter here: the ledger lists
+// only backups of this directory's history, and they expire when the twin's ledger says so too.
 func (o owner) ofBackups() owner {
-	return o.reclaiming(func(t tenure) bool { return t.To == o.To })
+	o.ids = slices.Clone(o.ids)
+	for _, p := range o.Predecessors {
+		if p.Adopted || (!p.Copied && p.To == o.To) {
+			o.ids = append(o.ids, p.ID)
+		}
+	}
+	return o
 }
 
 // inRingDir returns the owner of the key ring copies in dir. In the schedule's ring directory, they
@@ -99,9 +127,29 @@ func (o owner) inRingDir(dir string) owner {
 // own returns the origin of a file that the Region writes now.
 func (o owner) own() origin { return origin{ClusterID: o.clusterID, Owner: o.ID} }
 
-// owns reports whether a file is the Region's own, and not inherited or another cluster's.
-func (o owner) owns(f origin) bool {
-	return f.ClusterID == o.clusterID && slices.Contains(o.ids, f.Owner)
+// owns reports whether a file is the Region's own, and not adopted, inherited or another cluster's.
+func (o owner) owns(f origin) bool { return o.isOf(o.ids, f) }
+
+// adopted reports whether a key ring copy is the Region's through an adoption.
+func (o owner) adopted(f origin) bool { return o.isOf(o.adoptedIDs, f) }
+
+func (o owner) isOf(ids []string, f origin) bool {
+	return f.ClusterID == o.clusterID && slices.Contains(ids, f.Owner) && o.disowned[f.manifest] == ""
+}
+
+// keepsCurrent reports whether a key ring copy loses every key that the Region deletes.
+func (o owner) keepsCurrent(f origin) bool { return o.owns(f) && o.mayShred(f) }
+
+// whyInherited returns what the check for a twin has found against a key ring copy, or "".
+func (o owner) whyInherited(f origin) string {
+	if f.ClusterID != o.clusterID {
+		return ""
+	}
+	reason := cmp.Or(o.divergence(f.Owner), o.disowned[f.manifest])
+	if max(f.life, 1) < o.shredsFromLife {
+		return cmp.Or(reason, o.shredsBecause)
+	}
+	return reason
 }
 
 // related reports whether this cluster, a copy of it or one of its ancestors wrote a file.
@@ -115,7 +163,7 @@ func (o owner) mayReplace(f origin) bool {
 	if o.pruning {
 		return o.related(f)
 	}
-	return o.owns(f)
+	return o.owns(f) || o.adopted(f)
 }
 
 // mayExpire reports whether a file may be removed because of its age.
@@ -161,8 +209,11 @@ func (r Restored) MayBeOfTwin(dir layout.Dir, c *layout.Cluster) bool {
 	if err != nil {
 		return true
 	}
-	o := ownerOf(c, s, r.backup.Region)
-	if slices.ContainsFunc(r.writers, func(f origin) bool { return f.ClusterID == c.ID && !o.owns(f) }) {
+	o, err := ownerOf(dir, c, s, r.backup.Region)
+	if err != nil {
+		return true
+	}
+	if slices.ContainsFunc(r.writers, func(f origin) bool { return f.ClusterID == c.ID && !o.mayReplace(f) }) {
 		return true
 	}
 	hasTwin := slices.ContainsFunc(s.Predecessors, func(p predecessor) bool { return !p.Adopted })

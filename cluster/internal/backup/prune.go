@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"path/filepath"
@@ -32,6 +33,8 @@ type Loss struct {
 // automatically, although it or an ancestor wrote them.
 type PrunePlan struct {
 	Losses []Loss
+	// Refusal is why the plan cannot be applied, or nil. Its deletions then list all keys of each file.
+	Refusal error
 
 	m       *Manager // has the authority of a confirmed prune
 	owner   owner    // lacks it
@@ -84,7 +87,7 @@ func (m *Manager) newPrunePlan(ctx context.Context, all bool) (p *PrunePlan, err
 	pruner := *m
 	pruner.pruning = true // lets the plan's steps change inherited files
 	p = &PrunePlan{m: &pruner, all: all, states: map[string]*inventory{}}
-	if p.live, err = m.snapshot(ctx); err != nil {
+	if p.live, err = pruner.checkedSnapshot(ctx); err != nil {
 		return nil, err
 	}
 	if p.owner, err = m.owner(); err != nil {
@@ -100,6 +103,9 @@ func (m *Manager) newPrunePlan(ctx context.Context, all bool) (p *PrunePlan, err
 
 // Apply makes the planned changes, backups first, so that no backup outlives its key ring.
 func (p *PrunePlan) Apply(ctx context.Context) error {
+	if p.Refusal != nil {
+		return p.Refusal
+	}
 	for _, step := range p.steps {
 		if err := step(ctx); err != nil {
 			return err
@@ -126,6 +132,10 @@ func (o owner) inheritedBackup(e ledgerEntry) bool {
 
 // inheritedRing reports whether a key ring copy is shredded only by a prune.
 func (o owner) inheritedRing(f origin) bool { return o.related(f) && !o.mayShred(f) }
+
+// prunableRing reports whether a key ring copy is inherited or adopted, so that it may keep deleted keys
+// until a prune.
+func (o owner) prunableRing(f origin) bool { return o.related(f) && !o.keepsCurrent(f) }
 
 func (p *PrunePlan) planBackups(ctx context.Context) error {
 	backups, err := p.m.survey(ctx, p.cutoff)
@@ -221,13 +231,13 @@ func (o owner) mayBeInherited(c ringCopy) bool {
 	if c.Region == "" {
 		return !c.isLoose() || (o.related(c.origin()) && exists(c.file(keystoreFile)))
 	}
-	return c.Region == o.region && o.inheritedRing(c.origin())
+	return c.Region == o.region && o.prunableRing(c.origin())
 }
 
 // openInherited opens a key ring copy, and reports whether it is an inherited one of the Region.
 func (p *PrunePlan) openInherited(ctx context.Context, o owner, c ringCopy) (r retainedRing, ok bool, err error) {
 	r, ok, err = p.m.openRetained(ctx, c, p.live)
-	return r, ok && o.inheritedRing(r.origin()), err
+	return r, ok && o.prunableRing(r.origin()), err
 }
 
 // stepOnCopy returns a step that locks a ring directory and changes the copy with the given dirName. It
@@ -289,7 +299,8 @@ func (p *PrunePlan) planShred(ctx context.Context, r retainedRing, step pruneSte
 	}
 	loss := p.add(actionShredRing, r.path, r.origin(), lost, step)
 	// A copy of the data directory gives the same leaves to keys of its own.
-	loss.Incomplete = r.ClusterID == p.owner.clusterID && r.Owner != p.owner.ID
+	mayHaveTwin := r.Owner != p.owner.ID || p.owner.whyInherited(r.origin()) != ""
+	loss.Incomplete = r.ClusterID == p.owner.clusterID && mayHaveTwin
 	return nil
 }
 
@@ -309,37 +320,50 @@ func (m *Manager) knownRingDirs(catalog layout.BackupsFile) (dirs []string) {
 	return slices.DeleteFunc(slices.Compact(dirs), func(dir string) bool { return !hasRing(dir) })
 }
 
-// Inherited counts the backups and key ring copies that only a prune expires or shreds. It is cheap
-// enough for every status request: it reads local files only, opens no key ring, and skips what it
-// cannot read.
-func (c Catalog) Inherited(cluster *layout.Cluster) (backups, rings int) {
+// Inheritance counts the files that may keep deleted keys until the operator acts.
+type Inheritance struct {
+	Backups int // that only a prune expires
+	Rings   int // that only a prune shreds
+	// Because is the sign of a twin that made one of those key rings inherited, or "".
+	Because string
+	// AdoptedRings lose only the keys that they list.
+	AdoptedRings int
+}
+
+// Inherited is cheap enough for every status request: it reads local files only, opens no key ring, and
+// skips what it cannot read.
+func (c Catalog) Inherited(cluster *layout.Cluster) Inheritance {
 	s, _ := currentSuccession(c.Dir)
 	return c.inherited(cluster, s)
 }
 
-func (c Catalog) inherited(cluster *layout.Cluster, s succession) (backups, rings int) {
+func (c Catalog) inherited(cluster *layout.Cluster, s succession) (in Inheritance) {
 	catalog, _ := c.Read()
 	for _, region := range cluster.Names() {
 		m := &Manager{Dir: c.Dir, Name: region, Schedule: cluster.Backups}
-		o := ownerOf(cluster, s, region)
+		o, _ := ownerOf(c.Dir, cluster, s, region)
 		if m.Schedule != nil {
 			l, _ := readLedger(c.Dir, region)
 			for _, e := range l.Files {
 				if o.inheritedBackup(e) {
-					backups++
+					in.Backups++
 				}
 			}
 		}
 		lostDirs, _ := m.lostDirs()
 		for _, dir := range slices.Concat(m.knownRingDirs(catalog), lostDirs) {
 			for _, f := range o.recordedOrigins(dir, slices.Contains(lostDirs, dir)) {
-				if o.inRingDir(dir).inheritedRing(f) {
-					rings++
+				switch {
+				case o.inRingDir(dir).inheritedRing(f):
+					in.Rings++
+					in.Because = cmp.Or(in.Because, o.whyInherited(f))
+				case o.adopted(f):
+					in.AdoptedRings++
 				}
 			}
 		}
 	}
-	return backups, rings
+	return in
 }
 
 // recordedOrigins returns who wrote each of the Region's key rings in dir, without opening any. dir is a

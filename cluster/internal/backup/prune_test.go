@@ -42,9 +42,9 @@ func prune(t *testing.T, c *testCluster, all bool, want ...string) {
 
 func wantInherited(t *testing.T, m *Manager, backups, rings int) {
 	t.Helper()
-	gotBackups, gotRings := Catalog{m.Dir}.Inherited(clusterOf(t, m))
-	if gotBackups != backups || gotRings != rings {
-		t.Errorf("%d backups and %d key rings are inherited, want %d and %d", gotBackups, gotRings, backups, rings)
+	got := Catalog{m.Dir}.Inherited(clusterOf(t, m))
+	if got.Backups != backups || got.Rings != rings {
+		t.Errorf("%d backups and %d key rings are inherited, want %d and %d", got.Backups, got.Rings, backups, rings)
 	}
 }
 
@@ -66,7 +66,10 @@ func TestPruneShredsAndThenExpiresAncestorsFiles(t *testing.T) {
 		wantPlan(t, c, false)
 		c.deleteKey("deleted")
 		wantPlan(t, c, false, "shred key ring of original deleted")
-		_, err := c.PlanPrune(t.Context(), true)
+		// Without a backup of its own, the Region can list the changes, but not make them.
+		err := wantPlan(t, c, true, "delete backup of original deleted kept",
+			"delete backup of original deleted kept late1 late2 late3 late4",
+			"delete key ring of original deleted kept late1 late2 late3 late4").Apply(t.Context())
 		wantError(t, err, "no backup of its own")
 		if !errors.As(err, new(UsageError)) {
 			t.Errorf("%v is not a usage error", err)

@@ -50,10 +50,33 @@ type manifest struct {
 	// Seq and Chain identify the Region's last log record at the time of the copy.
 	Seq   uint64 `json:"seq,omitempty"`
 	Chain string `json:"chain,omitempty"`
+	// Write is a random ID of this version, and means that its writer has listed it in its record. Earlier
+	// releases drop the field when they change a copy.
+	Write string `json:"write,omitempty"`
+
+	digest string // of the file that the manifest was read from
 }
 
 func (m manifest) origin() origin {
-	return origin{ClusterID: m.ClusterID, Owner: m.Owner, Scheduled: m.Place != "" && !m.Pinned, life: m.Life}
+	return origin{
+		ClusterID: m.ClusterID,
+		Owner:     m.Owner,
+		Scheduled: m.Place != "" && !m.Pinned,
+		life:      m.Life,
+		manifest:  m.digest,
+	}
+}
+
+func (m manifest) position() position { return position{Seq: m.Seq, Chain: m.Chain} }
+
+// readManifest returns the zero manifest if the file is missing, damaged or in a later format.
+func readManifest(path string) (m manifest) {
+	text, err := os.ReadFile(path)
+	if err != nil || json.Unmarshal(text, &m) != nil || m.Format > layout.Format {
+		return manifest{}
+	}
+	m.digest = digest(text)
+	return m
 }
 
 func (m manifest) name() string { return fmt.Sprintf("%s.%d.%s", m.Region, m.Life, m.Generation) }
@@ -126,9 +149,7 @@ func readCopies(dir string) (copies, stale []ringCopy, err error) {
 // .tmp[-CLUSTER[+OWNER]]. The owner ID tells apart data directories that share a cluster ID.
 func readCopy(dir string, e fs.DirEntry) (ringCopy, bool) {
 	c := ringCopy{path: filepath.Join(dir, generationsDir, e.Name())}
-	if layout.ReadFile(c.file(manifestFile), &c.manifest) != nil {
-		c.manifest = manifest{}
-	}
+	c.manifest = readManifest(c.file(manifestFile))
 	if writer, isTemp := strings.CutPrefix(e.Name(), tempDir); isTemp {
 		if writer != "" {
 			c.ClusterID, c.Owner, _ = strings.Cut(strings.TrimPrefix(writer, "-"), "+")
@@ -238,15 +259,20 @@ type ringDir struct {
 	path   string
 	temp   string // this cluster's temporary directory
 	copies []ringCopy
+	live   snapshot // read under the lock; zero in a prune, which has its own
 }
 
-// withRingDir locks a directory of key ring copies, cleans up after interrupted runs, and calls
-// change.
+// withRingDir locks a directory of key ring copies, checks for a twin, cleans up after interrupted runs, and
+// calls change.
 func (m *Manager) withRingDir(ctx context.Context, path string, change func(*ringDir) error) error {
 	m = m.in(path)
-	o, err := m.owner()
-	if err != nil {
-		return err
+	d := &ringDir{m: m, path: path}
+	var e *evidence
+	var err error
+	if !m.pruning { // a prune has checked before it listed its changes
+		if e, err = m.collectEvidence(ctx); err != nil {
+			return err
+		}
 	}
 	parent := filepath.Join(path, generationsDir)
 	if err := os.MkdirAll(parent, 0o700); err != nil {
@@ -257,11 +283,33 @@ func (m *Manager) withRingDir(ctx context.Context, path string, change func(*rin
 		return err
 	}
 	defer unlock()
-	d := &ringDir{m: m, owner: o, path: path, temp: filepath.Join(parent, tempDir+"-"+o.clusterID+ownerSuffix(o.ID))}
+	if !m.pruning {
+		if err := d.check(ctx, e); err != nil {
+			return err
+		}
+	}
+	if d.owner, err = m.owner(); err != nil {
+		return err
+	}
+	d.temp = filepath.Join(parent, tempDir+"-"+d.owner.clusterID+ownerSuffix(d.owner.ID))
 	if err := d.sweep(ctx); err != nil {
 		return err
 	}
 	return change(d)
+}
+
+// check is the compare of the compare-and-swap. It sets d.live.
+func (d *ringDir) check(ctx context.Context, e *evidence) (err error) {
+	if err := e.readRingDir(d.m, d.path); err != nil { // again, now that it cannot change
+		return err
+	}
+	d.live, err = d.m.check(ctx, e)
+	hasNothingToLose := !exists(filepath.Join(d.path, keystoreFile)) &&
+		!slices.ContainsFunc(e.rings, func(r seenRing) bool { return r.dir == d.path })
+	if errors.Is(err, errUndecided) && hasNothingToLose {
+		return nil // a Region without a leader can still save its key ring in a new directory
+	}
+	return err
 }
 
 // in returns a Manager with the authority that m has in a ring directory.
@@ -289,9 +337,18 @@ func (d *ringDir) sweep(ctx context.Context) (err error) {
 		if c.ClusterID == "" {
 			c.manifest = identify(ctx, c.path, c.path, c.Owner)
 		}
-		if err := unlessNotOwner(d.erase(ctx, c)); err != nil {
+		err := d.erase(ctx, c)
+		if errors.Is(err, errNotOwner) {
+			continue
+		}
+		if err != nil {
 			return err
 		}
+		if err := d.m.step("forget ring copy"); err != nil {
+			return err
+		}
+		// If this fails, the entry only allows that version to come back.
+		_ = d.m.updateRecord(d.owner.clusterID, func(r *record) { r.forget(d.path, c.digest) })
 	}
 	return nil
 }
@@ -313,12 +370,12 @@ func (d *ringDir) find(dirName string) (ringCopy, bool) {
 }
 
 // newDirName returns the dirName for a copy that the directory does not have yet. It replaces one whose
-// manifest is lost, but never another owner's, who may have taken over the name by an adoption.
+// manifest is lost, but never another owner's, who may have taken over the name, nor a disowned one.
 func (d *ringDir) newDirName(m manifest) string {
 	dirName := m.name() + ownerSuffix(m.Owner)
 	for {
 		c, taken := d.find(dirName)
-		if !taken || c.ClusterID == "" || c.Owner == m.Owner {
+		if !taken || c.ClusterID == "" || (c.Owner == m.Owner && d.owner.disowned[c.digest] == "") {
 			return dirName
 		}
 		dirName = "_" + dirName
@@ -379,10 +436,6 @@ func (d *ringDir) commit(ctx context.Context, dirName string, writer origin, fil
 func (d *ringDir) write(
 	ctx context.Context, dirName string, m manifest, ring *keyring.Ring, lock *keyring.Lock, files layout.Files,
 ) error {
-	text, err := json.MarshalIndent(m, "", "  ")
-	if err != nil {
-		return err
-	}
 	return d.commit(ctx, dirName, m.origin(), func() error {
 		safe := layout.NodeDir(d.temp).Ring()
 		safe.Lock = lock
@@ -392,9 +445,47 @@ func (d *ringDir) write(
 		if _, err := safe.Open(); err != nil {
 			return fmt.Errorf("cannot open the new key ring copy, so the old one is kept: %w", err)
 		}
-		files[manifestFile] = append(text, '\n')
-		return d.create("write manifest and settings", func() error { return createFiles(d.temp, files) })
+		if err := d.create("write settings", func() error { return createFiles(d.temp, files) }); err != nil {
+			return err
+		}
+		text, err := d.recordVersion(dirName, m)
+		if err != nil {
+			return err
+		}
+		return d.create("write manifest", func() error { return createFiles(d.temp, layout.Files{manifestFile: text}) })
 	})
+}
+
+// recordVersion lists the copy in d.temp in the record, and returns the text of its manifest. The entry
+// precedes the commit, and that of the previous version stays until after it, so the record matches the
+// copy wherever a crash strikes.
+func (d *ringDir) recordVersion(dirName string, m manifest) ([]byte, error) {
+	keys, err := keysDigest(d.temp)
+	if err != nil {
+		return nil, err
+	}
+	m.Write = rand.Text()
+	text, err := m.text()
+	if err != nil {
+		return nil, err
+	}
+	if err := d.m.step("record ring copy"); err != nil {
+		return nil, err
+	}
+	entry := recordedRing{Dir: d.path, Name: dirName, Manifest: digest(text), Keys: keys}
+	entry.Disowned = d.owner.disowned[m.digest] // a prune does not make it the Region's own
+	err = d.m.updateRecord(d.owner.clusterID, func(r *record) { r.put(entry) })
+	if err == nil || entry.Disowned != "" {
+		return text, err
+	}
+	// A full disk must not stop a backup. Like a copy of an earlier release, this one qualifies by its position.
+	m.Write = ""
+	return m.text()
+}
+
+func (m manifest) text() ([]byte, error) {
+	text, err := json.MarshalIndent(m, "", "  ")
+	return append(text, '\n'), err
 }
 
 // publish hard-links the files of the current key ring copy into the top level of the ring
@@ -432,6 +523,9 @@ func (d *ringDir) remove(ctx context.Context, c ringCopy) error {
 		c.manifest = identify(ctx, c.path, c.path, c.Owner)
 	}
 	if err := d.m.destroy(ctx, change{op: expireRing, source: c.path, path: d.temp, origin: c.origin()}); err != nil {
+		return err
+	}
+	if err := syncDir(filepath.Dir(d.temp)); err != nil { // before the record forgets the copy
 		return err
 	}
 	return d.sweep(ctx)

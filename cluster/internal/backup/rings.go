@@ -39,6 +39,7 @@ type Rings struct {
 type source struct {
 	manifest
 	place    string
+	dirName  string // see ringCopy
 	ring     *keyring.Ring
 	settings layout.Files
 	cluster  *layout.Cluster // saved with the ring; may be nil
@@ -71,7 +72,7 @@ func (r *Rings) load(region string) []source {
 				r.failure[region] = err
 			}
 			for _, c := range copies {
-				r.addDir(region, source{place: place, manifest: c.manifest}, c.path)
+				r.addDir(region, source{place: place, manifest: c.manifest, dirName: c.dirName}, c.path)
 			}
 			// Besides the versioned copies, dir can have a ring at its top level. If an earlier release
 			// crashed while replacing that one, ".new-old" may hold the only intact copy.
@@ -201,9 +202,9 @@ func (r *Rings) noRingError(b Info, others []source) error {
 		b.Region, b.ClusterID, cmp.Or(failure, reason))
 }
 
-// mergeGenerations returns one source per key ring generation. One owner's copies of a generation
-// differ only in keys that it has deleted, so the first will do. Different owners delete different
-// keys, and a backup does not record its owner, so their copies are merged.
+// mergeGenerations returns one source per key ring generation. Data directories with the same cluster ID
+// delete different keys, and a backup does not record which of them wrote it, so their copies are merged.
+// One owner's rings outside "generations" differ only in keys that it has deleted, so the first will do.
 func mergeGenerations(sources []source) (merged []source) {
 	for _, s := range sources {
 		i := slices.IndexFunc(merged, func(other source) bool { return other.name() == s.name() })
@@ -213,7 +214,8 @@ func mergeGenerations(sources []source) (merged []source) {
 			continue
 		}
 		first := &merged[i]
-		if !slices.ContainsFunc(first.writers, func(f origin) bool { return f.Owner == s.Owner }) {
+		newOwner := !slices.ContainsFunc(first.writers, func(f origin) bool { return f.Owner == s.Owner })
+		if newOwner || s.dirName != "" {
 			first.ring.Merge(s.ring)
 			first.writers = append(first.writers, s.origin())
 		}

@@ -52,7 +52,7 @@ func (s *Shredder) Poll(ctx context.Context, m *Manager, cluster *layout.Cluster
 	}
 	// A directory must be shredded again when the set of destroyed keys grows, or the set of writers (o.ids)
 	// whose rings count as this cluster's own.
-	version := fmt.Sprint(s.destroyed, o.ids)
+	version := fmt.Sprintf("%s %q %q", s.destroyed, o.ids, o.adoptedIDs)
 	errs = append(errs, s.shredDirs(ctx, m, ringDirs, oldNodeDirs, version)...)
 	return errors.Join(errs...)
 }
@@ -78,7 +78,7 @@ func (s *Shredder) refreshDestroyed(m *Manager, cluster *layout.Cluster) error {
 func (s *Shredder) shredDirs(
 	ctx context.Context, m *Manager, ringDirs, oldNodeDirs []string, version string,
 ) (errs []error) {
-	liveSnapshot := sync.OnceValues(func() (snapshot, error) { return m.snapshot(ctx) }) // taken only if needed
+	liveSnapshot := sync.OnceValues(func() (snapshot, error) { return m.checkedSnapshot(ctx) }) // only if needed
 	done := map[string]string{}
 	for i, dir := range slices.Concat(ringDirs, oldNodeDirs) {
 		if s.done[dir] == version {
@@ -133,14 +133,17 @@ func (m *Manager) outdated(ctx context.Context, dir string, live snapshot) (bool
 	if err != nil {
 		return false, err
 	}
-	if slices.ContainsFunc(stale, func(c ringCopy) bool { return o.owns(c.origin()) }) {
+	if slices.ContainsFunc(stale, func(c ringCopy) bool { return o.mayReplace(c.origin()) }) {
 		return true, nil // an interrupted save left an old version or a temporary directory
 	}
-	d := ringDir{owner: o, copies: copies}
+	d := ringDir{m: m, owner: o, path: dir, copies: copies}
 	if copyOfLiveRing, ok := d.current(live.manifest(o.ID)); ok {
 		if behind, err := live.hasDestroyedKeysOf(ctx, copyOfLiveRing); err != nil || behind {
 			return true, err
 		}
+	}
+	if _, _, outdated := d.outdatedAdoptedTopLevel(ctx); outdated {
+		return true, nil
 	}
 	return m.anyCopyToShred(ctx, o, dir, copies, live)
 }
@@ -166,7 +169,7 @@ func (m *Manager) anyCopyToShred(
 ) (bool, error) {
 	for _, c := range slices.Concat(copies, looseCopies(ctx, dir, copies)) {
 		unreadable := c.Generation == "" // it has no ring ID
-		if c.isLoose() && (unreadable || slices.ContainsFunc(copies, c.hasFilesOf)) {
+		if c.isLoose() && (unreadable || o.adopted(c.origin()) || slices.ContainsFunc(copies, c.hasFilesOf)) {
 			continue // it cannot be shredded, or duplicates a copy that was checked
 		}
 		r, mayShred, err := m.shredInMemory(ctx, o, c, live)
@@ -186,6 +189,14 @@ func (m *Manager) shredInMemory(ctx context.Context, o owner, c ringCopy, live s
 	r, ok, err := m.openRetained(ctx, c, live)
 	if err != nil || !ok || !o.mayShred(r.origin()) {
 		return r, false, err
+	}
+	if o.adopted(r.origin()) && !o.pruning {
+		// The original may have cancelled a deletion that was pending when the data directory was copied.
+		copiedAt := o.beginningsAfter(r.Owner)
+		ours := func(id materialID) bool {
+			return !slices.ContainsFunc(copiedAt, func(at int64) bool { return live.state.wasPending(id, at) })
+		}
+		return r, true, live.destroyListed(r, ours)
 	}
 	return r, true, live.destroyIn(r)
 }
@@ -208,14 +219,14 @@ func (m *Manager) keystoreDigest(cluster *layout.Cluster) string {
 	return string(h.Sum(nil))
 }
 
-// ownRingDirs returns the known ring directories that hold one of the Region's own copies. That
+// ownRingDirs returns the known ring directories that hold one of the Region's own or adopted copies. That
 // excludes directories that were removed or are not mounted, and those with only inherited copies.
 func (m *Manager) ownRingDirs(o owner) ([]string, error) {
 	catalog, err := Catalog{m.Dir}.Read()
 	dirs := slices.DeleteFunc(m.knownRingDirs(catalog), func(dir string) bool {
 		copies, _, readErr := readCopies(dir)
 		err = errors.Join(err, readErr)
-		own := func(c ringCopy) bool { return c.Region == m.Name && o.inRingDir(dir).owns(c.origin()) }
+		own := func(c ringCopy) bool { return c.Region == m.Name && o.inRingDir(dir).mayReplace(c.origin()) }
 		return !slices.ContainsFunc(copies, own)
 	})
 	return dirs, err
@@ -341,8 +352,12 @@ func (live snapshot) divergence(r retainedRing) uint64 {
 		assigned[e.Leaf] = e.ID
 		first = min(first, e.Leaf)
 	}
+	for id, leaf := range live.state.leaves { // the records that assigned these may be archived
+		assigned[leaf] = id
+	}
 	for _, e := range r.index {
-		if e.Leaf >= max(first, keyring.FirstLeaf) && assigned[e.Leaf] != e.ID {
+		id, known := assigned[e.Leaf]
+		if e.Leaf >= keyring.FirstLeaf && (known || e.Leaf >= first) && id != e.ID {
 			end = min(end, e.Leaf)
 		}
 	}
@@ -352,10 +367,17 @@ func (live snapshot) divergence(r retainedRing) uint64 {
 // destroyIn crypto-shreds an older key ring in memory: it destroys the wrapping keys of all key
 // material that the live Region has destroyed.
 func (live snapshot) destroyIn(r retainedRing) error {
-	ring, index := r.ring, r.index
-	if err := ring.DestroyMissing(live.ring, live.divergence(r)); err != nil {
+	if err := r.ring.DestroyMissing(live.ring, live.divergence(r)); err != nil {
 		return err
 	}
+	return live.destroyListed(r, func(materialID) bool { return true })
+}
+
+// destroyListed is destroyIn for only the key material in the ring's own index. That is all that an
+// adopted ring may lose: the original may have used any later leaf for a key of its own, and left no trace
+// of it in the ring.
+func (live snapshot) destroyListed(r retainedRing, include func(materialID) bool) error {
+	ring, index := r.ring, r.index
 	// The key ring of a node that stopped early may still contain the master key, which makes
 	// Destroy a no-op. Once a leaf (position in the key hierarchy) at or above FirstLeaf is in use,
 	// the index lists every leaf that depends on the master key, so all other leaves below
@@ -370,7 +392,7 @@ func (live snapshot) destroyIn(r retainedRing) error {
 		}
 	}
 	for _, e := range index {
-		if !live.state.holds(e.ID) && live.state.destroyed[e.ID] > e.Destroyed {
+		if !live.state.holds(e.ID) && live.state.destroyed[e.ID] > e.Destroyed && include(e.ID) {
 			ring.Destroy(e.Leaf, e.Leaf)
 		}
 	}

@@ -3,8 +3,8 @@ package backup
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 
 	"github.com/meridian-kms/meridian/keyengine/keyring"
@@ -25,7 +25,7 @@ type snapshot struct {
 func (live snapshot) manifest(ownerID string) manifest {
 	m := describe(live.ring, parseCluster(live.settings), ownerID)
 	m.Life = max(m.Life, live.state.life)
-	m.Seq, m.Chain = live.state.seq, live.state.chainAt(live.state.seq)
+	m.Seq, m.Chain = live.state.seq, live.state.head().Chain
 	return m
 }
 
@@ -33,18 +33,9 @@ func (live snapshot) manifest(ownerID string) manifest {
 // that the Region has had, because every recovery creates a new one. store also erases the wrapping keys of
 // deleted key material from the older rings (crypto-shredding).
 //
-// It fails if the Region's log does not continue from where the live ring was last saved, because the
-// copy that it would replace may then decrypt keys that this Region does not have.
-//
 // use describes the backup that needs the copy, which determines when the copy expires.
 func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error {
 	next := live.manifest(d.owner.ID) // describes the copy to write
-	if old, ok := d.current(next); ok && !live.state.continues(old.Seq, old.Chain) {
-		return fmt.Errorf("%s was saved at log record %d, which no responding node of %s has: "+
-			"start the missing nodes or, if this data directory is a copy or was rolled back, "+
-			"use another key ring directory",
-			old.path, old.Seq, next.Region)
-	}
 	// Turn the rings that lie loose in d, such as the one at its top level, into regular copies, so that
 	// replacing the top level below loses nothing. topLevelOrigin says which cluster saved the ring there.
 	topLevelOrigin, err := d.adoptLooseCopies(ctx)
@@ -73,9 +64,35 @@ func (d *ringDir) store(ctx context.Context, live snapshot, use manifest) error 
 	if err := d.write(ctx, dirName, next, live.ring, live.lock, files); err != nil {
 		return err
 	}
+	if top, latest, outdated := d.outdatedAdoptedTopLevel(ctx); outdated {
+		return d.publish(ctx, latest, top.origin())
+	}
+	if d.owner.adopted(topLevelOrigin) && exists(filepath.Join(d.path, keystoreFile)) {
+		return nil
+	}
 	// Hard-link the new copy into d's top level, unless the ring there is another cluster's.
 	written, _ := d.find(dirName)
 	return unlessNotOwner(d.publish(ctx, written, topLevelOrigin))
+}
+
+// outdatedAdoptedTopLevel returns the top level of d if it is adopted and not a link to the latest version
+// of its copy, and that version. An adopted ring stays at the top level, and is shredded there too.
+func (d *ringDir) outdatedAdoptedTopLevel(ctx context.Context) (top, latest ringCopy, outdated bool) {
+	if len(d.owner.adoptedIDs) == 0 {
+		return top, latest, false
+	}
+	top, ok := d.topLevel(ctx)
+	if !ok || !d.owner.adopted(top.origin()) {
+		return top, latest, false
+	}
+	incomplete := !exists(top.file(rootFile)) || !exists(top.file(keystoreFile)) // after a crash in publish
+	for _, c := range d.copies {
+		sameRing := c.Generation == top.Generation || (incomplete && c.Life >= latest.Life)
+		if sameRing && c.Region == d.m.Name && c.Owner == top.Owner && d.owner.adopted(c.origin()) {
+			latest = c
+		}
+	}
+	return top, latest, latest.path != "" && !latest.hasFilesOf(top)
 }
 
 // withRetention returns next, the manifest of a new key ring copy, with the fields that decide when the copy

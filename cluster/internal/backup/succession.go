@@ -2,6 +2,7 @@ package backup
 
 import (
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/keyengine/format"
 	"github.com/meridian-kms/meridian/region/layout"
@@ -20,7 +22,9 @@ import (
 //
 //  1. Its mark has changed, so it is a copy.
 //  2. Its schedule's locations have changed. A cloned machine has the original's mark, and this is
-//     the only sign of it.
+//     the only sign that it has of itself. Adding a location that was not set is no change.
+//
+// A twin that passes both shows in the files that it writes; see twin.go.
 //
 // The first owner's ID is empty, which is also the owner of every file from a release without owner
 // IDs.
@@ -35,13 +39,53 @@ type tenure struct {
 	Mark    mark   `json:"mark"`
 	To      string `json:"to,omitempty"`      // the schedule's place
 	Keyring string `json:"keyring,omitempty"` // the schedule's ring directory
+	Began   int64  `json:"began,omitempty"`   // Region time in Unix milliseconds; 0 if unknown
 }
 
 // predecessor is an earlier tenure of a data directory, or of one that it was copied from.
 type predecessor struct {
 	tenure
-	Copied  bool `json:"copied,omitempty"`  // barrier 1 has separated it from the current tenure
-	Adopted bool `json:"adopted,omitempty"` // the operator has since declared that it has no twin
+	Copied  bool // barrier 1 has separated it from the current tenure
+	Adopted bool // the operator has since declared that it has no twin
+	// Diverged is the sign of a twin that may depend on its key rings. Only a prune changes them.
+	Diverged string
+}
+
+// storedPredecessor is a predecessor in owner.json. Release 9a707b2e knows only "copied" and "adopted", and
+// overwrites adopted key rings. So that it is safe to roll back to it, an adoption has another name now, and
+// a predecessor that has diverged is stored as a copy.
+type storedPredecessor struct {
+	tenure
+	Copied         bool   `json:"copied,omitempty"`
+	AdoptedEarlier bool   `json:"adopted,omitempty"`
+	Adopted        bool   `json:"adoptedListed,omitempty"`
+	Diverged       string `json:"diverged,omitempty"`
+	OnlyDiverged   bool   `json:"onlyDiverged,omitempty"` // Copied is set for no other reason
+}
+
+// MarshalJSON implements json.Marshaler.
+func (p predecessor) MarshalJSON() ([]byte, error) {
+	onlyDiverged := p.Diverged != "" && !p.Copied
+	return json.Marshal(storedPredecessor{
+		tenure:       p.tenure,
+		Copied:       p.Copied || onlyDiverged,
+		Adopted:      p.Adopted,
+		Diverged:     p.Diverged,
+		OnlyDiverged: onlyDiverged,
+	})
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (p *predecessor) UnmarshalJSON(text []byte) error {
+	var stored storedPredecessor
+	err := json.Unmarshal(text, &stored)
+	*p = predecessor{
+		tenure:   stored.tenure,
+		Copied:   stored.Copied && !stored.OnlyDiverged,
+		Adopted:  stored.Adopted || stored.AdoptedEarlier,
+		Diverged: stored.Diverged,
+	}
+	return err
 }
 
 // succession is the contents of owner.json.
@@ -74,10 +118,13 @@ func readSuccession(dir layout.Dir, c *layout.Cluster) (s succession, err error)
 		s.renewAsCopy()
 	case s.isCopyAt(dir):
 		s.renewAsCopy()
-	case s.To != to || s.Keyring != keyring:
+	case s.leavesFor(to, keyring):
 		s.renew()
 	}
-	s.unsaved = s.unsaved || s.Path != string(dir)
+	s.unsaved = s.unsaved || s.Path != string(dir) || s.To != to || s.Keyring != keyring
+	if s.renewed {
+		s.Began = time.Now().UnixMilli() + c.ClockOffsetSeconds*1000
+	}
 	s.Format = layout.Format
 	s.Path = string(dir)
 	s.To, s.Keyring = to, keyring
@@ -99,6 +146,64 @@ func locations(c *layout.Cluster) (to, keyring string) {
 		return "", ""
 	}
 	return strings.TrimRight(c.Backups.To, "/"), c.Backups.Keyring
+}
+
+// leavesFor reports whether the given locations replace or remove one of the tenure's.
+func (t tenure) leavesFor(to, keyring string) bool {
+	return (t.To != "" && t.To != to) || (t.Keyring != "" && t.Keyring != keyring)
+}
+
+// ownIDs returns the current owner ID, and those that release 9a707b2e ended only because a location
+// was added.
+func (s succession) ownIDs() []string {
+	ids, next := []string{s.ID}, s.tenure
+	for _, p := range slices.Backward(s.Predecessors) {
+		sameLocations := p.To == next.To && p.Keyring == next.Keyring // so it ended for another reason
+		if p.Copied || p.Diverged != "" || sameLocations || p.leavesFor(next.To, next.Keyring) {
+			break
+		}
+		ids, next = append(ids, p.ID), p.tenure
+	}
+	return ids
+}
+
+func (s succession) indexOf(ownerID string) int {
+	return slices.IndexFunc(s.Predecessors, func(p predecessor) bool { return p.ID == ownerID })
+}
+
+// includes reports whether ownerID is the current one or a predecessor's.
+func (s succession) includes(ownerID string) bool { return ownerID == s.ID || s.indexOf(ownerID) >= 0 }
+
+// beginningsAfter returns the Region times at which the successors of a predecessor took over.
+func (s succession) beginningsAfter(ownerID string) []int64 {
+	times := []int64{s.Began}
+	for _, p := range s.Predecessors[s.indexOf(ownerID)+1:] {
+		times = append(times, p.Began)
+	}
+	return times
+}
+
+// divergence returns predecessor.Diverged for an owner ID.
+func (s succession) divergence(ownerID string) string {
+	if i := s.indexOf(ownerID); i >= 0 {
+		return s.Predecessors[i].Diverged
+	}
+	return ""
+}
+
+// diverge records that an owner has a twin, which then also knows that owner's predecessors. It ends the
+// tenure of the current owner, and reports whether it has changed anything.
+func (s *succession) diverge(ownerID, reason string) (changed bool) {
+	if ownerID == s.ID {
+		s.takeNewID()
+	}
+	for i := range s.indexOf(ownerID) + 1 {
+		if p := &s.Predecessors[i]; p.Diverged == "" {
+			p.Diverged = reason
+			s.unsaved, changed = true, true
+		}
+	}
+	return changed
 }
 
 // isCopyAt reports whether dir is a copy of the tenure's data directory. A snapshot of a file system
@@ -128,13 +233,18 @@ func relocatedEarlier(dir layout.Dir, c *layout.Cluster) bool {
 	return false
 }
 
-// renew ends the current tenure. It revokes adoptions, because the new twin has them too.
+// renew ends the current tenure. It revokes adoptions, because the new twin has them too. Files that
+// were adopted then count as a copy's, so that nothing but another adoption takes them back.
 func (s *succession) renew() {
 	for i := range s.Predecessors {
 		p := &s.Predecessors[i]
-		p.Copied = p.Copied && !p.Adopted
+		p.Copied = p.Copied || p.Adopted
 		p.Adopted = false
 	}
+	s.takeNewID()
+}
+
+func (s *succession) takeNewID() {
 	s.Predecessors = append(s.Predecessors, predecessor{tenure: s.tenure})
 	s.Predecessors = s.Predecessors[max(0, len(s.Predecessors)-maxPredecessors):]
 	s.ID = strings.ToLower(rand.Text()[:12])
@@ -220,9 +330,9 @@ func Claim(dir layout.Dir, logf Logf) error {
 	return nil
 }
 
-// Adopt makes a data directory the owner of the files that it inherited through a copy or a change
-// of its schedule's locations, and returns how many backups and key ring copies those are. Without
-// force, it fails if an original still exists.
+// Adopt gives a data directory the files that it inherited through a copy or a change of its schedule's
+// locations, and returns how many backups and key ring copies those are. It leaves out the key rings that a
+// twin is known to depend on. Without force, it fails if an original still exists.
 func (c Catalog) Adopt(force bool) (backups, rings int, err error) {
 	_, err = updateSuccession(c.Dir, func(s *succession, cluster *layout.Cluster) error {
 		for _, p := range s.Predecessors {
@@ -239,10 +349,10 @@ func (c Catalog) Adopt(force bool) (backups, rings int, err error) {
 }
 
 func (c Catalog) adoptable(cluster *layout.Cluster, s succession) (backups, rings int) {
-	backups, rings = c.inherited(cluster, s)
+	before := c.inherited(cluster, s)
 	s.adoptAll()
-	stillBackups, stillRings := c.inherited(cluster, s)
-	return backups - stillBackups, rings - stillRings
+	after := c.inherited(cluster, s)
+	return before.Backups - after.Backups, before.Rings - after.Rings
 }
 
 // Reasons why a data directory has inherited files that Adopt would make its own.

@@ -33,7 +33,11 @@ func (c *testCluster) copy() *testCluster {
 	twin := stoppedCluster(c.t, c.fake.clusterID)
 	twin.Dir = layout.Dir(filepath.Join(c.t.TempDir(), "copy"))
 	must(c.t, os.CopyFS(string(twin.Dir), os.DirFS(string(c.Dir))))
-	twin.Schedule, twin.clock = new(*c.Schedule), c.clock
+	twin.clock = c.clock
+	twin.Schedule = nil
+	if c.Schedule != nil {
+		twin.Schedule = new(*c.Schedule)
+	}
 	ring, err := c.fake.Ring()
 	must(c.t, err)
 	twin.start(c.fake.state, ring)
@@ -170,8 +174,8 @@ func TestCopiesShareRingDirectory(t *testing.T) {
 		}
 		twin.deleteKey("c")
 		twin.deleteKey("both")
-		twins := twin.backUp()
 		original.poll(new(Shredder))
+		twins := twin.backUp()
 		wantLost(t, file, rings, "both")
 
 		time.Sleep(time.Second)
@@ -191,6 +195,7 @@ func TestAdoption(t *testing.T) {
 		original := scheduledCluster(t, "kept", "earlier", "later")
 		file, manual := original.backUp(), original.copyRing()
 		c, s := original.copy(), new(Shredder)
+		must(t, Claim(c.Dir, c.Logf))
 		c.deleteKey("earlier")
 		c.backUp()
 		c.poll(s)

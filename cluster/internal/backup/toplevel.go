@@ -41,6 +41,16 @@ func looseCopies(ctx context.Context, dir string, copies []ringCopy) (loose []ri
 	return loose
 }
 
+// topLevel returns the key ring at the top level of d, which may be incomplete.
+func (d *ringDir) topLevel(ctx context.Context) (ringCopy, bool) {
+	for _, c := range looseCopies(ctx, d.path, d.copies) {
+		if c.path == d.path {
+			return c, true
+		}
+	}
+	return ringCopy{}, false
+}
+
 // topLevelOwner returns the owner ID of the loose key rings in dir.
 func topLevelOwner(dir string) string {
 	id, err := os.ReadFile(filepath.Join(dir, ownerFile))
@@ -91,7 +101,7 @@ func (d *ringDir) adopt(ctx context.Context, c ringCopy) error {
 	if err != nil {
 		return err
 	}
-	if !o.mayReplace(c.origin()) {
+	if !o.mayReplace(c.origin()) || (o.adopted(c.origin()) && !o.pruning) {
 		return errNotOwner
 	}
 	ringFiles, err := readFiles(c.path, rootFile, keystoreFile)

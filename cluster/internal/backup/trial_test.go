@@ -83,8 +83,11 @@ func TestPruneNeedsBackupThatRestores(t *testing.T) {
 				own := c.backUp()
 				wantPlan(t, c, true, "delete backup of original", "delete key ring of original")
 				tc.spoil(c, own)
-				_, err := c.PlanPrune(t.Context(), true)
-				wantError(t, err, tc.want)
+				plan, err := c.PlanPrune(t.Context(), true)
+				must(t, err)
+				before := storedIn(t, original.Schedule.To, original.Schedule.Keyring)
+				wantError(t, plan.Apply(t.Context()), tc.want)
+				wantUnchanged(t, before)
 			})
 		})
 	}

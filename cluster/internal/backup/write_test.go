@@ -157,39 +157,18 @@ func TestScheduleWithoutRingDirectory(t *testing.T) {
 	})
 }
 
-// A copy of a data directory has the same cluster ID and key ring, but another log.
-func TestRolledBackRegionKeepsLaterRing(t *testing.T) {
-	c := newCluster(t, "cluster", "early")
-	state := c.fake.state
-	ring, err := c.fake.Ring()
-	must(t, err)
-	c.create("late")
-	later, dir := c.dump(), c.copyRing()
-	before := storedIn(t, dir)
-
-	c.start(state, ring)
-	wantError(t, c.CopyRing(t.Context(), dir), "rolled back")
-	c.create("other", "another") // the log is now longer than the original's
-	wantError(t, c.CopyRing(t.Context(), dir), "rolled back")
-	wantUnchanged(t, before)
-	wantLost(t, later, dir)
-}
-
-func TestLogContinuesWhereItCannotBeCompared(t *testing.T) {
+func TestLocate(t *testing.T) {
 	state := &inventory{seq: 5, chains: [][8]byte{{4}, {5}}} // records 1 to 3 are archived
-	for _, tc := range []struct {
-		seq   uint64
-		chain string
-		want  bool
-	}{
-		{4, "0400000000000000", true},
-		{4, "0500000000000000", false},
-		{4, "", true}, // from a release that recorded none
-		{3, "0300000000000000", true},
-		{6, "0600000000000000", false},
+	for p, want := range map[position]presence{
+		{4, "0400000000000000"}: present,
+		{4, "0500000000000000"}: absent,
+		{4, ""}:                 present, // from a release that recorded none
+		{0, "0100000000000000"}: present,
+		{3, "0300000000000000"}: archived,
+		{6, "0600000000000000"}: absent,
 	} {
-		if got := state.continues(tc.seq, tc.chain); got != tc.want {
-			t.Errorf("continues(%d, %q) = %t, want %t", tc.seq, tc.chain, got, tc.want)
+		if got := state.locate(p); got != want {
+			t.Errorf("locate(%v) = %d, want %d", p, got, want)
 		}
 	}
 }

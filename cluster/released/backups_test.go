@@ -135,15 +135,20 @@ type scheduledKey struct {
 	Ciphertext []byte // of "hi"
 }
 
-// unpackScheduled extracts scheduled.tar.gz, and moves the paths in its files to the new location.
-func unpackScheduled(t *testing.T) (root string, keys []scheduledKey) {
+// unpackAndMove extracts an archive that was made in oldRoot, and moves the paths in its files to the new location.
+func unpackAndMove(t *testing.T, archive, oldRoot string) (root string) {
 	root = nodetest.TempDir(t)
-	unpack(t, "testdata/6fb8673d/scheduled.tar.gz", root)
+	unpack(t, archive, root)
 	for path, text := range readTree(t, root) {
 		if filepath.Ext(path) == ".json" {
-			kmstest.OK(t, os.WriteFile(path, bytes.ReplaceAll([]byte(text), []byte("/tmp/meridian-scheduled"), []byte(root)), 0))
+			kmstest.OK(t, os.WriteFile(path, bytes.ReplaceAll([]byte(text), []byte(oldRoot), []byte(root)), 0))
 		}
 	}
+	return root
+}
+
+func unpackScheduled(t *testing.T) (root string, keys []scheduledKey) {
+	root = unpackAndMove(t, "testdata/6fb8673d/scheduled.tar.gz", "/tmp/meridian-scheduled")
 	return root, read[scheduledKey](t, filepath.Join(root, "keys.jsonl"))
 }
 

@@ -10,6 +10,7 @@
 //	run.jsonl        a request history from `meridian record`
 //	*.yaml, *.txt    configuration files, as documented for that release
 //	scheduled.tar.gz scheduled backups and their key ring directory (6fb8673d only; see scheduled.sh)
+//	keyrings.tar.gz  saved key rings, their data directory, and an older copy of it (see keyrings.sh)
 //
 // Where a release's response was wrong, corrections_test.go states the right one and the reason.
 //

@@ -15,14 +15,14 @@ func (s *Status) inherited() []string {
 		return nil
 	}
 	subject := strings.Join(files, " and ")
-	adopt := "`" + s.program() + " backup adopt` takes them over"
+	adopt := "`" + s.program() + " backup adopt`"
 	prune := "`" + s.program() + " backup prune`"
 	switch {
 	case s.InheritedBecause != "":
 		notice := subject + " may still recover deleted keys. Another copy of this data directory may need the " +
 			"key rings, because " + s.InheritedBecause + "; unless it does, see " + prune
 		if s.Adoptable != "" {
-			notice += ". If the original is gone for good, `" + s.program() + " backup adopt` takes over the other files"
+			notice += ". If the original is gone for good, " + adopt + " takes over the other files"
 		}
 		return []string{notice}
 	case s.Adoptable == "":
@@ -30,10 +30,10 @@ func (s *Status) inherited() []string {
 			"unless another cluster still needs them, see " + prune}
 	case s.Adoptable == "copy":
 		return []string{subject + " from before this data directory was copied or moved may still recover " +
-			"deleted keys; if the original is gone for good, " + adopt}
+			"deleted keys; if the original is gone for good, " + adopt + " takes them over"}
 	}
 	return []string{subject + " from before the backup locations changed may still recover deleted keys; " +
-		"unless a clone of this machine still needs them, " + adopt + ", or see " + prune}
+		"unless a clone of this machine still needs them, " + adopt + " takes them over, or see " + prune}
 }
 
 // adopted returns the notice about adopted key rings, if any.

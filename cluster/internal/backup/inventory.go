@@ -48,6 +48,7 @@ type inventory struct {
 	seq      uint64    // of the last log record
 	chains   [][8]byte // start of the hash chain value of each retained log record
 	archived keystore.Archived
+	born     int64 // Region time of the first log record, which a reset changes
 }
 
 func (v *inventory) holds(id materialID) bool {
@@ -120,6 +121,7 @@ func readInventory(snapshot io.Reader) (*inventory, error) {
 	})
 	v.life, v.seq = m.Life, m.Seq
 	v.archived = m.Archived
+	v.born = cmp.Or(m.Archived.Born, v.born)
 	return v, cmp.Or(err, rowErr)
 }
 
@@ -181,6 +183,7 @@ func (v *inventory) addRecord(row []byte) error {
 	if err != nil {
 		return err
 	}
+	v.born = cmp.Or(v.born, record.At)
 	for _, encoded := range record.Events {
 		if !slices.Contains(inventoryEvents, codec.Name(encoded)) {
 			continue

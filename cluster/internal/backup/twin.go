@@ -120,6 +120,9 @@ func (t *twinCheck) findStart() {
 	switch {
 	case t.record.Start.Owner == id:
 		t.start = t.record.Start
+		if t.live.state.locate(t.start.position) == absent { // the nodes were reset or rolled back
+			t.start = tenureStart{Owner: id}
+		}
 	case slices.ContainsFunc(t.rings, func(r seenRing) bool { return r.Owner == id }): // from an earlier release
 		t.start = tenureStart{Owner: id}
 	default:
@@ -149,13 +152,15 @@ func (t *twinCheck) checkRing(ctx context.Context, r seenRing) error {
 			return fmt.Errorf("compare %s with the event log: %w", r.path, err)
 		}
 		reason := t.lacks(r.path, r.position(), found)
-		if found == absent {
+		// Without a recovery, another generation comes from a reset, and is unrelated to the other rings.
+		unrelated := r.Life == 1 && r.Generation != t.live.ring.Generation()
+		if found == absent && !unrelated {
 			if t.decided(reason) {
 				t.diverge(r.Owner, reason)
 			}
 			return nil
 		}
-		if found == archived {
+		if found != present {
 			entry.Disowned = reason
 		}
 	}
@@ -174,7 +179,8 @@ func (t *twinCheck) checkBackup(ctx context.Context, b *visibleBackup) error {
 	if b.Foreign || (compared && b.Life < t.life) {
 		return nil
 	}
-	found, err := t.locate(ctx, b.position, compared || b.inCatalog)
+	own := compared || b.inCatalog
+	found, err := t.locate(ctx, b.position, own)
 	if err != nil {
 		return fmt.Errorf("compare %s with the event log: %w", b.path, err)
 	}
@@ -186,7 +192,8 @@ func (t *twinCheck) checkBackup(ctx context.Context, b *visibleBackup) error {
 	if err != nil {
 		return fmt.Errorf("%s may be from another copy of this data directory, but cannot be read: %w", b.path, err)
 	}
-	if theirs == nil { // it has no keys to lose
+	// A damaged backup has no keys to lose. A reset replaces the log and the key ring, but keeps the life.
+	if theirs == nil || (own && theirs.born != t.live.state.born) {
 		b.seenBackup = seenBackup{}
 		return nil
 	}

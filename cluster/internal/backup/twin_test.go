@@ -481,3 +481,29 @@ func TestPredecessorsInEarlierRelease(t *testing.T) {
 		t.Error("an adoption of the earlier release is lost")
 	}
 }
+
+// A reset replaces the log and the key ring, but keeps the cluster ID and the life.
+func TestResetIsNoTwin(t *testing.T) {
+	for name, inherited := range map[string]int{"this release": 0, "an earlier release": 1} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := scheduledCluster(t, "old")
+				c.backUp()
+				earlier := c.backUpLater()
+				c.fake.replaceRing(t, east)
+				c.start(emptyState(t, "cluster", east), c.fake.ring)
+				c.create("deleted")
+				file := c.backUpLater()
+				if inherited > 0 {
+					downgrade(t, c.scheduledRingDir())
+					must(t, os.Remove(recordFile(c.Dir, east)))
+				}
+				c.deleteKey("deleted")
+				c.poll(new(Shredder))
+				wantLost(t, earlier, c.Schedule.Keyring)
+				wantLost(t, file, c.Schedule.Keyring, "deleted")
+				wantBecause(t, c, inherited, "")
+			})
+		})
+	}
+}

@@ -1,0 +1,80 @@
+package released
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/meridian-kms/meridian/cluster"
+	"github.com/meridian-kms/meridian/cluster/bubbletest"
+	"github.com/meridian-kms/meridian/cluster/internal/backup"
+	"github.com/meridian-kms/meridian/cluster/internal/testkit"
+	"github.com/meridian-kms/meridian/cluster/kmstest"
+	"github.com/meridian-kms/meridian/region/layout"
+)
+
+// upgrade starts the data directory with the given name from each keyrings.tar.gz, as if it had not moved.
+func upgrade(t *testing.T, name string, test func(t *testing.T, c *bubbletest.Cluster, root, firstKey string)) {
+	for _, release := range []string{"442e7668", "9a707b2e"} {
+		t.Run(release, func(t *testing.T) {
+			root := unpackAndMove(t, filepath.Join("testdata", release, "keyrings.tar.gz"), "/tmp/meridian-keyrings")
+			dir := filepath.Join(root, name)
+			keepOwner(t, dir)
+			firstKey, err := os.ReadFile(filepath.Join(root, "first.key"))
+			kmstest.OK(t, err)
+			afterRetention(t, func(t *testing.T) {
+				c := bubbletest.New(t, bubbletest.Options{Folder: dir, Options: cluster.Options{Port: 21000}})
+				c.KMS(east).Trying(testkit.ElectionAttempts).Make(false)
+				test(t, c, root, string(firstKey))
+			})
+		})
+	}
+}
+
+// keepOwner makes owner.json, if the release wrote one, match the unpacked directory.
+func keepOwner(t *testing.T, dir string) {
+	path := filepath.Join(dir, "owner.json")
+	var recorded, here map[string]json.RawMessage
+	err := layout.ReadFile(path, &recorded)
+	if os.IsNotExist(err) {
+		return
+	}
+	kmstest.OK(t, err)
+	kmstest.OK(t, os.Remove(path))
+	kmstest.OK(t, backup.Claim(layout.Dir(dir), t.Logf))
+	kmstest.OK(t, layout.ReadFile(path, &here))
+	recorded["path"], recorded["mark"] = here["path"], here["mark"]
+	kmstest.OK(t, layout.WriteFile(path, recorded, 0o600))
+}
+
+func TestUpgradeShredsOwnKeyRings(t *testing.T) {
+	upgrade(t, "data", func(t *testing.T, c *bubbletest.Cluster, root, key string) {
+		destroyKey(t, c, key)
+		backUp(t, c)
+		kmstest.OK(t, c.BackupRing(east, filepath.Join(root, "manual")))
+		for _, rings := range []string{"rings", "manual"} {
+			_, lost := restore(t, filepath.Join(root, "later.backup"), filepath.Join(root, rings))
+			if len(lost) != 1 || !strings.HasSuffix(lost[0], key) {
+				t.Errorf("%s has lost %q, want only %s", rings, lost, key)
+			}
+		}
+	})
+}
+
+// The older copy lacks the position of the schedule's key ring. The manual one is earlier, so it stays too.
+func TestUpgradeOfOlderCopySparesKeyRings(t *testing.T) {
+	upgrade(t, "older", func(t *testing.T, c *bubbletest.Cluster, root, key string) {
+		before := readTree(t, filepath.Join(root, "rings"), filepath.Join(root, "manual"))
+		destroyKey(t, c, key)
+		kmstest.OK(t, c.BackupRing(east, filepath.Join(root, "manual")))
+		backUp(t, c)
+		wantUnchanged(t, before)
+		status, err := c.Client().Status(t.Context())
+		kmstest.OK(t, err)
+		if text := status.Text(); status.InheritedKeyRings != 2 || !strings.Contains(text, "was saved at log record") {
+			t.Errorf("status does not explain two inherited key rings:\n%s", text)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"log/slog"
 	"time"
@@ -45,6 +46,10 @@ type Config struct {
 	Fatal  func(error)
 	Logger *slog.Logger // nil discards log output
 
+	// CheckPeerDisk calls [Log.CheckDisk] on the node at addr. A leader whose own disk stalls uses it to
+	// find out whether the other nodes could elect a successor. If it is nil, the leader assumes so.
+	CheckPeerDisk func(ctx context.Context, addr string) error
+
 	// OnWrite, if set, is called before and after each disk write and each applied batch. Tests use
 	// it to inject delays and crashes.
 	OnWrite func(op string)
@@ -84,8 +89,13 @@ const DefaultElection = 500 * time.Millisecond
 type Timeouts struct {
 	Heartbeat time.Duration // default 500 ms
 	Election  time.Duration // default 500 ms
-	Lease     time.Duration // leader lease timeout; default 250 ms
+	Lease     time.Duration // how long a leader lasts without contact with a majority; default Heartbeat
 	Commit    time.Duration // longest delay before followers learn of a commit; default 10 ms
+}
+
+// scale stretches d, a timeout that suits DefaultElection, to a longer election timeout.
+func (t Timeouts) scale(d time.Duration) time.Duration {
+	return max(d, time.Duration(float64(d)*float64(t.Election)/float64(DefaultElection)))
 }
 
 // Snapshots configures log compaction. Zero fields use the defaults. In addition, a snapshot is
@@ -122,7 +132,8 @@ func (c *Config) setDefaults() error {
 	}
 	setDefault(&c.Timeouts.Heartbeat, DefaultElection)
 	setDefault(&c.Timeouts.Election, DefaultElection)
-	setDefault(&c.Timeouts.Lease, 250*time.Millisecond)
+	// Reads do not rely on Raft's leader lease, so a leader need not step down before its followers give up on it.
+	setDefault(&c.Timeouts.Lease, c.Timeouts.Heartbeat)
 	setDefault(&c.Timeouts.Commit, 10*time.Millisecond)
 	setDefault(&c.Snapshots.Threshold, 8192)
 	setDefault(&c.Snapshots.Trailing, 10000)

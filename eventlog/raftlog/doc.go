@@ -10,7 +10,8 @@
 //     [ErrLostDisk]. A node that forgot a vote or an entry could cause committed data to be lost.
 //   - The first failed or hung log write is fatal (Config.Fatal), because the disk's contents are
 //     unknown after a failed fsync.
-//   - A leader whose disk stalls stops its heartbeats, so that the other nodes elect a successor.
+//   - A leader whose disk stalls stops its heartbeats, so that the other nodes elect a successor,
+//     unless their disks are too slow for an election.
 //
 // The package treats entries as opaque and never retries an append. The caller owns the transport's
 // listener, although Raft closes the transport.

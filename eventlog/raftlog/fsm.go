@@ -48,7 +48,7 @@ type applyResult struct {
 // ApplyBatch implements raft.BatchingFSM. Configuration entries reach the state machine without
 // data and only advance its applied position.
 func (m fsm) ApplyBatch(logs []*raft.Log) []any {
-	defer m.guard.stalls.watch("apply", applyStallTimeout)()
+	defer m.guard.stalls.watchApply()()
 	m.guard.callHook("apply")
 	defer m.guard.callHook("applied")
 	m.progress.mu.Lock()

@@ -38,6 +38,7 @@ func (l *Log) publishLeader() (again bool) {
 	addr, id := l.raft.LeaderWithID()
 	current := eventlog.Leadership{ID: string(id), Addr: string(addr)}
 	term := l.raft.CurrentTerm()
+	l.counters.terms.observe(term)
 	if term < l.heardTerm.Load() {
 		l.leader.Announce(eventlog.Leadership{})
 		return true

@@ -47,6 +47,7 @@ type Log struct {
 	counters     *counters
 	applied      atomic.Pointer[[]Member] // membership from the last configuration entry applied since Open
 	heardTerm    atomic.Uint64            // the highest term of a heartbeat that had to wait for Raft
+	checkingDisk atomic.Bool              // the write of a CheckDisk is in progress
 
 	ctx         context.Context // canceled when Close starts
 	cancel      context.CancelFunc
@@ -114,6 +115,7 @@ func Open(cfg Config) (*Log, error) {
 		rpcs:         make(chan raft.RPC),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
+	st.guard.stalls.replaceable = l.replaceable
 	if err := l.start(&cfg); err != nil {
 		l.cancel()
 		return nil, fmt.Errorf("open log: %w", errors.Join(err, st.close()))

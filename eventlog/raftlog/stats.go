@@ -1,6 +1,8 @@
 package raftlog
 
 import (
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,10 +35,44 @@ type Stats struct {
 	SnapshotsMade  uint64 // snapshots created from local state
 	SnapshotsTaken uint64 // snapshots received from a leader and installed
 	InFlight       int    // appends in progress
+	RecentTerms    int    // new terms that this node has seen in the last minute
 }
 
 // counters holds the cumulative counts reported in Stats.
-type counters struct{ elections, leaders, snapshotsCreated, snapshotsInstalled atomic.Uint64 }
+type counters struct {
+	elections, leaders, snapshotsCreated, snapshotsInstalled atomic.Uint64
+
+	terms recentTerms
+}
+
+// recentTerms remembers when this node saw each new term of the last minute.
+type recentTerms struct {
+	mu     sync.Mutex
+	latest uint64
+	seenAt []time.Time
+}
+
+// observe notes the current term. The first one is not new: the node started with it.
+func (r *recentTerms) observe(term uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.latest > 0 && term > r.latest {
+		r.expire()
+		r.seenAt = append(r.seenAt, time.Now())
+	}
+	r.latest = term
+}
+
+func (r *recentTerms) count() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.expire()
+	return len(r.seenAt)
+}
+
+func (r *recentTerms) expire() {
+	r.seenAt = slices.DeleteFunc(r.seenAt, func(at time.Time) bool { return time.Since(at) > time.Minute })
+}
 
 // observe counts elections and leader changes. It runs on Raft's main goroutine.
 func (c *counters) observe(o *raft.Observation) {
@@ -65,6 +101,7 @@ func (l *Log) Stats() Stats {
 		SnapshotsMade:  l.counters.snapshotsCreated.Load(),
 		SnapshotsTaken: l.counters.snapshotsInstalled.Load(),
 		InFlight:       len(l.appendSem),
+		RecentTerms:    l.counters.terms.count(),
 	}
 	switch l.raft.State() {
 	case raft.Leader:

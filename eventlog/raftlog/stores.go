@@ -159,7 +159,7 @@ func newStores(cfg *Config, s Stores, bolt *raftboltdb.BoltStore) *stores {
 		wrote:        cfg.Wrote,
 		onWrite:      cfg.OnWrite,
 		intercept:    cfg.Intercept,
-		stalls:       stallDetector{log: cfg.Logger},
+		stalls:       stallDetector{log: cfg.Logger, timeouts: cfg.Timeouts},
 		needSnapshot: make(chan struct{}),
 	}
 	return &stores{

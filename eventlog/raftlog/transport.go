@@ -41,6 +41,7 @@ type Network struct {
 	*raft.NetworkTransport
 	stream   raft.StreamLayer
 	resolver AddressResolver
+	timeout  time.Duration // of one RPC
 	log      *slog.Logger
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
@@ -49,10 +50,16 @@ type Network struct {
 // NewTransport returns a Raft transport over stream that looks up each node's current address with
 // resolver, if it is not nil.
 func NewTransport(stream raft.StreamLayer, resolver AddressResolver, log *slog.Logger) *Network {
+	return Timeouts{}.NewTransport(stream, resolver, log)
+}
+
+// NewTransport is like the function [NewTransport], with an RPC timeout that grows with t.Election.
+func (t Timeouts) NewTransport(stream raft.StreamLayer, resolver AddressResolver, log *slog.Logger) *Network {
+	timeout := t.scale(rpcTimeout)
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: stream, MaxPool: 4, MaxRPCsInFlight: maxPipelinedRPCs, Timeout: rpcTimeout, Logger: Logger(log),
+		Stream: stream, MaxPool: 4, MaxRPCsInFlight: maxPipelinedRPCs, Timeout: timeout, Logger: Logger(log),
 	})
-	n := &Network{stream: stream, resolver: resolver, log: log, NetworkTransport: inner}
+	n := &Network{stream: stream, resolver: resolver, timeout: timeout, log: log, NetworkTransport: inner}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
 }
@@ -160,7 +167,7 @@ func (n *Network) sendLarge(size int64, send func(*raft.NetworkTransport) error)
 	ctx, cancel := context.WithTimeout(n.ctx, timeout)
 	defer cancel()
 	dedicated := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: dialer{n.stream, ctx},
+		Stream: dialer{n.stream, ctx, n.timeout},
 		Logger: Logger(n.log),
 	})
 	defer dedicated.Close()
@@ -174,12 +181,13 @@ func (n *Network) sendLarge(size int64, send func(*raft.NetworkTransport) error)
 // dialer is an outbound-only raft.StreamLayer whose connections close when ctx is done.
 type dialer struct {
 	raft.StreamLayer
-	ctx context.Context
+	ctx     context.Context
+	timeout time.Duration
 }
 
 // Dial implements raft.StreamLayer.
 func (d dialer) Dial(to raft.ServerAddress, _ time.Duration) (net.Conn, error) {
-	conn, err := d.StreamLayer.Dial(to, rpcTimeout)
+	conn, err := d.StreamLayer.Dial(to, d.timeout)
 	if err == nil {
 		context.AfterFunc(d.ctx, func() { conn.Close() })
 	}

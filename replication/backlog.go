@@ -37,3 +37,14 @@ func (r *Relay) Backlog(term, since uint64, overdue func() ([]keyengine.Ref, err
 	r.markStoppedPeers(b.Links)
 	return b, nil
 }
+
+// HandoffProgress returns the result of [relay.Relay.HandoffProgress]. known is false until the Relay has
+// started, and has found its pending updates.
+func (r *Relay) HandoffProgress(ref keyengine.Ref) (at int64, known bool) {
+	s := r.currentSession()
+	if s == nil || !s.stepped.Load() {
+		return 0, false
+	}
+	s.withMachine(func() { at = s.machine.HandoffProgress(ref) })
+	return at, true
+}

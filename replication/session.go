@@ -15,7 +15,7 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// proposeTimeout limits the wait for a proposal to be applied, and for handling a peer's request.
+// proposeTimeout limits the wait for a response to a peer's request, and for the start of a recovery.
 const proposeTimeout = 8 * time.Second
 
 // session is one run of a Relay, from Start to Stop. One goroutine steps the state machine of
@@ -36,6 +36,7 @@ type session struct {
 	digests    digests
 	links      sync.Map    // *link by peer, with its announced sealing key and feature level
 	recovering atomic.Bool // a call to Region.Outlived is in progress
+	stepped    atomic.Bool // the state machine has taken its first step
 
 	machineMu sync.Mutex // guards machine and state
 	machine   *relay.Relay
@@ -93,6 +94,7 @@ func (s *session) run() {
 		var work relay.Work
 		events := s.inbox.take()
 		s.withMachine(func() { work = s.machine.Step(time.Since(s.began), events...) })
+		s.stepped.Store(true)
 		if stepped != nil {
 			close(stepped)
 		}
@@ -185,7 +187,8 @@ func (s *session) submit(p *relay.Proposal) (err error) {
 	if received == nil {
 		received = &messageSecrets{traced: context.Background()}
 	}
-	ctx, cancel := context.WithTimeout(received.traced, proposeTimeout)
+	// There is no timeout: the proposal keeps its place in a busy Region's queue, and the peer's retries wait for it.
+	ctx, cancel := context.WithCancel(received.traced)
 	defer cancel()
 	stop := context.AfterFunc(s.ctx, cancel) // ctx continues the message's trace, but must end with the session
 	defer stop()

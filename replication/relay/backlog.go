@@ -26,6 +26,8 @@ type Backlog struct {
 	// Only that round finds the status reports that the previous leader did not send.
 	Uncompared []string `json:"uncompared,omitempty"`
 	Links      []Lag    `json:"links"`
+	// AbortedHandoffs counts the keys whose latest handoff was aborted. It is set by the node, not the Relay.
+	AbortedHandoffs int `json:"abortedHandoffs,omitempty"`
 }
 
 // PendingKey is a key for which a Region has work left.

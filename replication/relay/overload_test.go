@@ -1,0 +1,118 @@
+package relay
+
+import (
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/meridian-kms/meridian/keyengine"
+	"github.com/meridian-kms/meridian/keyengine/family"
+)
+
+// isolated returns a Region of a test cluster whose messages the test delivers itself.
+func isolated(t *testing.T, name string) (*testCluster, *fakeRegion) {
+	c := newTestCluster(t, 1)
+	g := c.regions[name]
+	for _, peer := range names {
+		g.lives[peer] = 1
+	}
+	c.elect(name)
+	return c, g
+}
+
+// TestProbesDoNotTriggerProbes probes a Region whose own probes get no response, as when both are very slow.
+func TestProbesDoNotTriggerProbes(t *testing.T) {
+	_, g := isolated(t, "east")
+	probes := 0
+	for now := time.Duration(0); now < time.Minute; now += 100 * time.Millisecond {
+		for _, m := range g.relay.Step(now, &Message{From: "west", To: "east", Life: 1, Body: Probe{}}).Messages {
+			if m.To == "west" {
+				probes++
+			}
+		}
+	}
+	if probes > 40 { // about 16 are regular, and each may be followed by an early one
+		t.Errorf("%d probes in a minute, want at most 40", probes)
+	}
+}
+
+// TestRetryJoinsPendingWrite resends a message while the receiver's log is still busy with it.
+func TestRetryJoinsPendingWrite(t *testing.T) {
+	c, west := isolated(t, "west")
+	ref := c.create("east", 0)
+	key := c.regions["east"].families[ref]
+	message := func(id uint64) *Message {
+		return &Message{From: "east", To: "west", Life: 1, ID: id, Ref: ref, Body: c.regions["east"].relay.recordBody(key, key.Held)}
+	}
+	codes := map[uint64]Code{}
+	writes := 0
+	for events := []Event{message(1), message(2), message(3)}; len(events) > 0; {
+		work := west.relay.Step(0, events...)
+		events = nil
+		for _, a := range work.Answers {
+			codes[a.ID] = a.Code
+		}
+		for _, p := range work.Proposals {
+			writes++
+			c.decide(west, p.Ref, p.Command)
+			events = append(events, Proposed{ID: p.ID, Outcome: Applied})
+		}
+	}
+	if want := map[uint64]Code{1: OK, 2: Later, 3: OK}; writes != 2 || !maps.Equal(codes, want) {
+		t.Errorf("%d log writes and the responses %v, want the 2 writes of a new replica and %v", writes, codes, want)
+	}
+}
+
+// TestHandoffProgress checks which messages restart the time limit of a handoff.
+func TestHandoffProgress(t *testing.T) {
+	c := newTestCluster(t, 1)
+	east := c.regions["east"]
+	var keys []keyengine.Ref
+	for i := range 40 {
+		keys = append(keys, c.create("east", i))
+	}
+	other := c.create("west", 0)
+	c.run(10 * time.Second)
+	want := func(when string, ref keyengine.Ref, at int64) {
+		t.Helper()
+		if got := east.relay.HandoffProgress(ref); got != at {
+			t.Errorf("%s: progress at %d, want %d", when, got, at)
+		}
+	}
+	// From here on, the test is the network.
+	var sent []*Message
+	step := func(regionTime int64, events ...Event) {
+		east.now = regionTime
+		for _, m := range east.relay.Step(c.now, events...).Messages {
+			if _, ok := m.Body.(*family.ReceiveRecord); ok && m.To == "west" {
+				sent = append(sent, m)
+			}
+		}
+	}
+	ack := func(m *Message) *Answer { return &Answer{From: "west", To: "east", Life: 1, ID: m.ID} }
+	fromWest := &Message{From: "west", To: "east", Life: 1, Ref: other, Body: c.regions["west"].relay.recordBody(c.regions["west"].families[other], nil)}
+	move := func(keys ...keyengine.Ref) {
+		for _, ref := range keys {
+			c.decide(east, ref, family.UpdatePrimary{To: "west"})
+		}
+	}
+
+	move(keys[0])
+	step(1, Changed(keys[:1]))
+	step(2, fromWest)
+	want("proposal not acknowledged", keys[0], 0)
+	step(3, ack(sent[0]))
+	step(4, fromWest)
+	want("response in the target's queue", keys[0], 4)
+
+	move(keys[1:]...)
+	east.now = 5
+	c.elect("east")
+	step(5)
+	last := keys[len(keys)-1]
+	want("backlog of the previous leader", last, 5)
+	step(6, fromWest)
+	want("backlog that does not drain", last, 5)
+	step(7, ack(sent[len(sent)-1]))
+	want("backlog that drains", last, 7)
+}

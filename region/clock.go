@@ -94,6 +94,8 @@ type ClockStatus struct {
 	Offset  int64           // milliseconds ahead of the nodes' wall clocks
 	Overdue bool            // some scheduled work is due but has not run yet
 	Next    *keyengine.Work // earliest future work, or nil
+	// FirstOverdue is the key with the oldest overdue work. It changes as the work proceeds.
+	FirstOverdue keyengine.Ref
 }
 
 // ReadClock returns the time on the Region's adjustable clock and the next scheduled task, such as
@@ -107,9 +109,10 @@ func (r *Region) ReadClock() (c ClockStatus) {
 			break
 		}
 		for ref := range v.Due(c.Now) {
-			until, waits := v.HandoffDeadline(ref, c.Now, r.handoffTimeout())
+			until, waits := v.HandoffDeadline(ref, c.Now, r.timeoutOfHandoff(v, ref))
 			if !waits {
 				c.Overdue = true
+				c.FirstOverdue = ref
 				break
 			}
 			c.keepEarliest(keyengine.Work{Ref: ref, At: until, What: "end of the hand-off"})

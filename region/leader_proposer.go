@@ -27,7 +27,7 @@ import (
 
 // Queue and batch limits for group commit.
 const (
-	maxQueued      = 256     // queued commands; further ones are throttled
+	maxQueued      = 4096    // queued commands; further ones are throttled
 	maxBatch       = 128     // commands per log record
 	maxRecordBytes = 1 << 20 // soft limit on a record's events, responses and secrets
 	maxSecrets     = 512     // soft limit on key materials per record; a command adds up to 64
@@ -42,7 +42,8 @@ const (
 	linger           = 500 * time.Microsecond // maximum wait for each further command
 )
 
-// errQueueFull throttles a command that arrives when the proposer's queue is full.
+// errQueueFull throttles a command that arrives when the proposer's queue is full, or too long for
+// the command to finish in time.
 var errQueueFull = &kmsapi.Error{
 	Code:    kmsapi.ThrottlingException,
 	Message: "You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls.",
@@ -57,6 +58,17 @@ type proposal struct {
 	secrets  []eventlog.Secret // wrapped key materials that the command refers to
 	done     chan outcome      // receives at most one outcome
 	traceCtx context.Context   // trace context, or nil if not traced
+	canceled <-chan struct{}   // closed if the submitter has stopped waiting; may be nil
+}
+
+// abandoned reports whether nobody waits for the outcome any more.
+func (pr *proposal) abandoned() bool {
+	select {
+	case <-pr.canceled:
+		return true
+	default:
+		return false
+	}
 }
 
 // outcome is the result of a proposal.
@@ -94,6 +106,10 @@ type proposer struct {
 	binding func(ref keyengine.Ref, id family.MaterialID, spec string) keyring.Binding
 
 	clients int // size of the last batch plus the commands queued behind it
+	// roundTime estimates how long a batch takes. It is the lesser of the last two times, so that one pause
+	// does not throttle anyone.
+	roundTime atomic.Int64
+	lastRound time.Duration
 
 	inline    bool // commit on the submitter's goroutine; see Manual
 	queue     chan *proposal
@@ -119,28 +135,52 @@ func (p *proposer) submit(ctx context.Context, pr *proposal) outcome {
 		span.SetString("meridian.operation", pr.command.Operation())
 		span.SetString("meridian.request_id", pr.facts.RequestID)
 	}
+	p.enqueue(ctx, pr)
 	o := p.await(ctx, pr)
 	span.SetInt("meridian.seq", int64(o.seq))
 	span.End(o.err)
 	return o
 }
 
-// await queues pr for the next group commit and waits for its outcome. A full queue throttles the
-// command instead of blocking. If ctx ends first, the error is ErrUnknown, because the command may
-// still commit.
-func (p *proposer) await(ctx context.Context, pr *proposal) outcome {
+// enqueue queues pr for a group commit, and never blocks. It throttles the command if the queue is full, or
+// too long to drain before ctx's deadline. If ctx ends while the command is queued, the command is dropped.
+func (p *proposer) enqueue(ctx context.Context, pr *proposal) {
 	pr.done = make(chan outcome, 1)
 	if p.inline { // there is no proposer goroutine, so commit on this one
 		_, _ = p.round(pr) // the error is also delivered in the outcome
-		return <-pr.done
+		return
+	}
+	pr.canceled = ctx.Done()
+	queue := p.queue
+	if p.wouldMissDeadline(ctx) {
+		queue = nil // as if it were full
 	}
 	select {
 	case <-p.stopped:
-		return outcome{err: eventlog.ErrNotLeader}
-	case p.queue <- pr:
+		pr.done <- outcome{err: eventlog.ErrNotLeader}
+	case queue <- pr:
 	default:
 		p.throttled.Add(1)
-		return outcome{err: errQueueFull}
+		pr.done <- outcome{err: errQueueFull}
+	}
+}
+
+// wouldMissDeadline reports whether the full batches in the queue will take until after ctx's deadline.
+func (p *proposer) wouldMissDeadline(ctx context.Context) bool {
+	batches := len(p.queue) / maxBatch
+	if batches == 0 {
+		return false
+	}
+	deadline, ok := ctx.Deadline()
+	wait := time.Duration(batches+1) * time.Duration(p.roundTime.Load()) // the new command's batch included
+	return ok && wait > time.Until(deadline)
+}
+
+// await waits for the outcome of a proposal that was passed to enqueue. If ctx ends first, the error is
+// ErrUnknown, because the command may be part of a batch already.
+func (p *proposer) await(ctx context.Context, pr *proposal) outcome {
+	if p.inline {
+		return <-pr.done
 	}
 	select {
 	case o := <-pr.done:
@@ -183,8 +223,11 @@ func (p *proposer) run(ctx context.Context) {
 // proposer must stop, because it no longer knows the log's contents.
 func (p *proposer) round(first *proposal) (next *proposal, err error) {
 	b := newBatch(p)
-	defer func() { p.clients = len(b.taken) + len(p.queue) }()
+	defer p.endRound(b)
 	for pr := first; pr != nil; pr = p.next(len(b.taken)) {
+		if pr.abandoned() { // its retry, if any, is further back in the queue
+			continue
+		}
 		if b.conflicts(pr) {
 			return pr, b.commit()
 		}
@@ -193,7 +236,18 @@ func (p *proposer) round(first *proposal) (next *proposal, err error) {
 			break
 		}
 	}
+	if len(b.taken) == 0 {
+		return nil, nil
+	}
 	return nil, b.commit()
+}
+
+// endRound updates the estimates of the load after batch b.
+func (p *proposer) endRound(b *batch) {
+	p.clients = len(b.taken) + len(p.queue)
+	took := time.Since(b.start)
+	p.roundTime.Store(int64(min(took, p.lastRound)))
+	p.lastRound = took
 }
 
 // next returns another queued proposal for the current batch, or nil if the batch should be

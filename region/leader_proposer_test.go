@@ -2,6 +2,7 @@ package region
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/family"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
 	"github.com/meridian-kms/meridian/keyengine/rows"
+	"github.com/meridian-kms/meridian/region/lease"
 )
 
 // tooNew returns a command that the engine accepts but the proposer cannot write, because its
@@ -151,4 +153,78 @@ func TestGroupCommit(t *testing.T) {
 			})
 		})
 	}
+}
+
+// pacedProposer starts a proposer whose log takes a second for each record. It counts the commands that it appends.
+func pacedProposer(t *testing.T) (p *proposer, appended *atomic.Int64) {
+	appended = new(atomic.Int64)
+	p = &proposer{
+		place: keyengine.Place{Partition: "aws", Region: "us-east-1"}, state: new(rows.Memory), log: slowLog{},
+		now: func(int64) int64 { return 1 }, logger: slog.New(slog.DiscardHandler),
+		hash: func() eventlog.StateHash { return eventlog.StateHash{} }, hashEvery: 1, applied: func() eventlog.Position { return eventlog.Position{} },
+		queue: make(chan *proposal, maxQueued), stopped: make(chan struct{}), throttled: new(atomic.Uint64),
+		announce: func(uint64, lease.Change) error {
+			time.Sleep(time.Second)
+			return nil
+		},
+		observe: func(r Round) { appended.Add(int64(r.Appended)) },
+	}
+	go p.run(t.Context())
+	t.Cleanup(func() { <-p.stopped })
+	return p, appended
+}
+
+func anyProposal() *proposal {
+	return &proposal{command: keyengine.SeePeer{Region: "eu-west-1", Life: 1}}
+}
+
+// A command whose client has given up must not cost the Region a write.
+func TestTimedOutCommandIsDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, appended := pacedProposer(t)
+		p.enqueue(t.Context(), anyProposal())
+		synctest.Wait() // the proposer is busy with that command
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
+		defer cancel()
+		if o := p.submit(ctx, anyProposal()); !errors.Is(o.err, eventlog.ErrUnknown) {
+			t.Errorf("error = %v, want %v", o.err, eventlog.ErrUnknown)
+		}
+		time.Sleep(time.Minute)
+		if n := appended.Load(); n != 1 {
+			t.Errorf("%d commands were appended, want 1", n)
+		}
+	})
+}
+
+// A burst is throttled only as far as it cannot be committed in time.
+func TestOnlyLateCommandsAreThrottled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, _ := pacedProposer(t)
+		for range 2 { // lets the proposer measure a batch
+			p.submit(t.Context(), anyProposal())
+		}
+		p.enqueue(t.Context(), anyProposal())
+		synctest.Wait()
+		time.Sleep(time.Second - time.Millisecond) // that batch is about to end
+		ctx, cancel := context.WithTimeout(t.Context(), 5500*time.Millisecond)
+		defer cancel()
+		burst := make([]*proposal, 10*maxBatch)
+		for i := range burst {
+			burst[i] = anyProposal()
+			p.enqueue(ctx, burst[i])
+		}
+		committed := 0
+		for _, pr := range burst {
+			switch err := p.await(ctx, pr).err; err {
+			case nil:
+				committed++
+			case errQueueFull:
+			default:
+				t.Fatalf("an admitted command failed: %v", err)
+			}
+		}
+		if committed != 5*maxBatch {
+			t.Errorf("%d commands were committed, want five batches of %d", committed, maxBatch)
+		}
+	})
 }

@@ -3,12 +3,14 @@ package region
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/meridian-kms/meridian/eventlog"
 	"github.com/meridian-kms/meridian/eventlog/wake"
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/keyengine/kmsapi"
+	"github.com/meridian-kms/meridian/replication"
 )
 
 // Polling interval and batch size for scheduled work, such as key rotation and deletion.
@@ -61,7 +63,7 @@ func (r *Region) wakeScheduler() {
 // dueKeys returns the first maxDuePerRound keys with scheduled work that is due.
 func (r *Region) dueKeys(view *keyengine.View, now int64) (due []keyengine.Ref) {
 	for ref := range view.Due(now) {
-		if _, waits := view.HandoffDeadline(ref, now, r.handoffTimeout()); waits {
+		if _, waits := view.HandoffDeadline(ref, now, r.timeoutOfHandoff(view, ref)); waits {
 			continue
 		}
 		due = append(due, ref)
@@ -72,16 +74,32 @@ func (r *Region) dueKeys(view *keyengine.View, now int64) (due []keyengine.Ref) 
 	return due
 }
 
+// dueRound runs the work that is due for up to maxDuePerRound keys, in as few log records as possible. If
+// more may be due, it schedules the next round at once.
 func (r *Region) dueRound(ctx context.Context) {
 	now := r.Now()
-	for _, ref := range r.dueKeys(r.view(), now) {
-		err := r.runDue(ctx, ref, now)
-		if ctx.Err() != nil || errors.Is(err, eventlog.ErrNotLeader) {
-			return
+	due := r.dueKeys(r.view(), now)
+	if len(due) == 0 {
+		return
+	}
+	p, err := r.activeProposer()
+	if err != nil {
+		return
+	}
+	more := len(due) == maxDuePerRound
+	for refs := range slices.Chunk(due, maxBatch) {
+		for i, err := range r.runDue(ctx, p, refs, now) {
+			if ctx.Err() != nil || errors.Is(err, eventlog.ErrNotLeader) {
+				return
+			}
+			if err != nil {
+				more = false
+				r.Logger.Warn("scheduled key operation failed; will retry", "key", refs[i].KeyID, "err", err)
+			}
 		}
-		if err != nil {
-			r.Logger.Warn("scheduled key operation failed; will retry", "key", ref.KeyID, "err", err)
-		}
+	}
+	if more {
+		r.wakeScheduler()
 	}
 }
 
@@ -91,33 +109,91 @@ func (st *state) handoffTimeout() int64 {
 	return st.Replication.HandoffTimeout(st.HandoffTimeout).Milliseconds()
 }
 
-// runDue commits one key's scheduled work. It does the parts that the engine cannot: generating the
-// material for an automatic rotation, and deleting a deleted key's backing key from its HSM.
-func (r *Region) runDue(ctx context.Context, ref keyengine.Ref, now int64) error {
-	p, err := r.activeProposer()
-	if err != nil {
-		return err
+// backlogTracker is a [Relay] that knows whether a handoff's messages wait behind others.
+type backlogTracker interface {
+	HandoffProgress(ref keyengine.Ref) (at int64, known bool)
+}
+
+var _ backlogTracker = (*replication.Relay)(nil)
+
+// timeoutOfHandoff returns the time limit for the handoff of key ref, counted from its start, in
+// milliseconds. The limit restarts whenever a replication backlog that holds up the handoff advances, so that
+// moving many keys at once aborts none of them.
+func (st *state) timeoutOfHandoff(view *keyengine.View, ref keyengine.Ref) int64 {
+	timeout := st.handoffTimeout()
+	tracker, ok := st.relay.(backlogTracker)
+	if !ok || st.proposer.Load() == nil {
+		return timeout
 	}
+	key, found := view.Family(ref)
+	if !found || key.Shared.Handoff == nil {
+		return timeout
+	}
+	progressAt, known := tracker.HandoffProgress(ref)
+	if !known { // this node has just become the leader, and is about to find out
+		return max(timeout, st.Now()-key.HandoffAt+schedulerInterval.Milliseconds())
+	}
+	return timeout + max(0, progressAt-key.HandoffAt)
+}
+
+// runDue commits the scheduled work of some keys, and returns an error or nil for each. It does the parts that
+// the engine cannot: generating the material for an automatic rotation, and deleting a deleted key's backing
+// key from its HSM.
+func (r *Region) runDue(ctx context.Context, p *proposer, refs []keyengine.Ref, now int64) []error {
+	errs := make([]error, len(refs))
+	proposals := make([]*proposal, len(refs))
+	afterCommit := make([]func(), len(refs))
+	for i, ref := range refs {
+		proposals[i], errs[i] = r.dueProposal(ctx, ref, now)
+		afterCommit[i] = r.backingKeyCleanup(ref)
+	}
+	for i, pr := range proposals { // back to back, so that they share a group commit
+		if errs[i] == nil {
+			p.enqueue(ctx, pr)
+		}
+	}
+	for i, pr := range proposals {
+		if errs[i] == nil {
+			errs[i] = p.await(ctx, pr).err
+		}
+		if errs[i] == nil {
+			afterCommit[i]()
+		}
+	}
+	return errs
+}
+
+// dueProposal returns the proposal for one key's scheduled work.
+func (r *Region) dueProposal(ctx context.Context, ref keyengine.Ref, now int64) (*proposal, error) {
+	view := r.view()
+	pr := &proposal{facts: r.systemFacts()}
+	pr.facts.HandoffTimeout = r.timeoutOfHandoff(view, ref)
 	command := keyengine.RunDue{Ref: ref}
-	var secrets []eventlog.Secret
-	if view := r.view(); view.RotationDue(ref, now) {
+	if view.RotationDue(ref, now) {
 		key, _ := view.Family(ref)
 		material, secret, err := r.newMaterial(ctx, ref, key.Shared.Spec)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		command.Material, secrets = material, []eventlog.Secret{secret}
+		command.Material = material
+		pr.secrets = []eventlog.Secret{secret}
 	}
+	pr.command = command
+	return pr, nil
+}
+
+// backingKeyCleanup returns a function that deletes a key's backing key from its HSM, if the key has been
+// deleted since this call.
+func (r *Region) backingKeyCleanup(ref keyengine.Ref) func() {
 	backing := r.view().BackingKeyOf(ref)
-	if err := r.proposeInternal(ctx, p, command, secrets); err != nil {
-		return err
-	}
-	if backing != nil && r.view().BackingKeyOf(ref) == nil { // the command deleted the key
+	return func() {
+		if backing == nil || r.view().BackingKeyOf(ref) != nil {
+			return
+		}
 		r.background(func() {
 			r.recoverPanic("delete an HSM key", func() { r.deleteHSMKey(backing.Store, backing.ManagerKey) })
 		})
 	}
-	return nil
 }
 
 // background runs f in a goroutine that Close waits for. In a deterministic simulation (see

@@ -105,11 +105,3 @@ func MayTakeLong(operation string, body []byte) bool {
 	}
 	return false
 }
-
-// timeoutFor returns how long the leader may spend on a request.
-func timeoutFor(in kmsapi.Input) time.Duration {
-	if isSlowSpec(generatedSpec(in)) {
-		return leaderTimeout + slowKeyGenTimeout
-	}
-	return leaderTimeout
-}

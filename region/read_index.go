@@ -3,6 +3,7 @@ package region
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -69,13 +70,35 @@ func (r *Region) CatchUp(ctx context.Context) error {
 // request triggers a catchUp. A node that is up to date under its lease needs no RPC.
 func (f *follower) refresh(ctx context.Context) {
 	now, applied := f.Wall(), f.Store.Applied().Seq
-	if announced, leased := f.holder.Load().Known(f.ticks); leased && applied >= announced {
-		f.caughtUp.Store(&now)
+	announced, leased := f.holder.Load().Known(f.ticks)
+	if leased {
+		f.goals = append(f.goals, catchUpGoal{announced, now})
+	}
+	f.noteReachedGoals(applied, now)
+	if leased && applied >= announced {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, refreshInterval)
 	defer cancel()
 	_ = f.catchUp(ctx) // a failure shows up as growing staleness
+}
+
+// A catchUpGoal is a log position that covers every write that was acknowledged before a given time.
+type catchUpGoal struct {
+	seq uint64
+	at  time.Time
+}
+
+// noteReachedGoals lowers the staleness to the age of the newest goal that this node has applied. A busy Region
+// always has a record in flight, so its nodes are never quite up to date, but they are not stale either.
+func (f *follower) noteReachedGoals(applied uint64, now time.Time) {
+	f.goals = slices.DeleteFunc(f.goals, func(g catchUpGoal) bool {
+		age := now.Sub(g.at)
+		if applied >= g.seq && age < f.staleness() {
+			f.caughtUp.Store(&g.at)
+		}
+		return applied >= g.seq || age > maxCryptoStaleness
+	})
 }
 
 // Fresh reports whether this node has caught up with a leader within maxCryptoStaleness. If not, it

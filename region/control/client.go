@@ -182,6 +182,11 @@ func (c *Client) Backlog(ctx context.Context, since uint64) (b relay.Backlog, er
 	return b, c.call(ctx, http.MethodGet, "/v1/backlog?since="+strconv.FormatUint(since, 10), nil, &b)
 }
 
+// AbortedHandoffs returns the keys that [relay.Backlog.AbortedHandoffs] counts, sorted by key ID.
+func (c *Client) AbortedHandoffs(ctx context.Context) (h []AbortedHandoff, err error) {
+	return h, c.call(ctx, http.MethodGet, "/v1/aborted-handoffs", nil, &h)
+}
+
 // Attempts returns the latest replication messages that the node sent while it was the leader.
 func (c *Client) Attempts(ctx context.Context) (a []Attempt, err error) {
 	return a, c.call(ctx, http.MethodGet, "/v1/attempts", nil, &a)

@@ -8,6 +8,7 @@
 //	GET  /v1/status            Status
 //	GET  /v1/lag               []Lag
 //	GET  /v1/backlog           Backlog; query: since (mark); leader only; earlier releases respond 404
+//	GET  /v1/aborted-handoffs  []AbortedHandoff; earlier releases respond 404
 //	GET  /v1/attempts          []Attempt: the latest replication messages that this node sent
 //	GET  /v1/clock             Clock
 //	POST /v1/clock             ClockOffset -> Clock, once applied; leader only
@@ -89,6 +90,8 @@ type Status struct {
 	// that hold no record, such as the no-op of a new leader.
 	CommitIndex  uint64 `json:"commitIndex,omitempty"`
 	AppliedIndex uint64 `json:"appliedIndex,omitempty"`
+	// RecentElections counts the new Raft terms that the node has seen in the last minute.
+	RecentElections int `json:"recentElections,omitempty"`
 	// Undestroyed is set by the leader while crypto-shredding of deleted key material is
 	// incomplete.
 	Undestroyed *Undestroyed `json:"undestroyed,omitempty"`
@@ -132,6 +135,8 @@ type Clock struct {
 	OffsetMillis int64  `json:"offsetMillis"`
 	Overdue      bool   `json:"overdue"`        // scheduled work is due but not yet done
 	Next         *Due   `json:"next,omitempty"` // next scheduled work, if any
+	// FirstOverdue is the ID of the key with the oldest overdue work. Earlier releases omit it.
+	FirstOverdue string `json:"firstOverdue,omitempty"`
 }
 
 // Due is an action scheduled for a key, such as a rotation or deletion.
@@ -139,6 +144,13 @@ type Due struct {
 	AtMillis int64  `json:"atMillis"`
 	Key      string `json:"key"` // key ID
 	What     string `json:"what"`
+}
+
+// AbortedHandoff is a key whose latest move of its primary to another Region was aborted.
+type AbortedHandoff struct {
+	Account string `json:"account"`
+	KeyID   string `json:"keyId"`
+	Reason  string `json:"reason"`
 }
 
 // Event is a decoded event from a Region's event log.

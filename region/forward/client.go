@@ -37,6 +37,7 @@ const (
 	pathClock        = "/internal/clock"
 	pathMemberStatus = "/internal/standing"
 	pathUses         = "/internal/uses"
+	pathCheckDisk    = "/internal/check-disk"
 )
 
 // Call is a client request to forward, exactly as it was received.
@@ -134,6 +135,20 @@ func (c *Client) ReportUses(ctx context.Context, addr string, uses []keyengine.U
 	}
 	if resp.Status != http.StatusNoContent {
 		return fmt.Errorf("report uses: %s", bytes.TrimSpace(resp.Body))
+	}
+	return nil
+}
+
+// CheckDisk returns an error unless the node at addr responds, and its disks are fast enough for a Raft
+// election. A node of a release that cannot tell passes the check.
+func (c *Client) CheckDisk(ctx context.Context, addr string) error {
+	r := &http.Request{Method: http.MethodPost, URL: &url.URL{Path: pathCheckDisk}, Host: addr}
+	resp, err := c.roundTrip(ctx, addr, r, nil, nil)
+	if err != nil {
+		return err
+	}
+	if resp.Status != http.StatusNoContent && resp.Status != http.StatusNotFound {
+		return fmt.Errorf("check disk: %s", bytes.TrimSpace(resp.Body))
 	}
 	return nil
 }

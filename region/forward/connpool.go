@@ -79,6 +79,7 @@ type pooledConn struct {
 	// State of the current request.
 	ctx      context.Context
 	deadline time.Time
+	renewal  Renewal
 	stop     func() bool // stops watching ctx; nil until watching starts
 }
 
@@ -93,22 +94,45 @@ type pooledConn struct {
 func (p *ConnPool) Exchange(
 	ctx context.Context, limit time.Duration, r *http.Request, body []byte, extra http.Header, a *Response,
 ) (sent bool, err error) {
+	return p.ExchangeRenewing(ctx, limit, Renewal{}, r, body, extra, a)
+}
+
+// A Renewal extends the wait for the response of a node that is busy rather than dead.
+type Renewal struct {
+	Until time.Time   // the end of all extensions
+	Alive func() bool // reports whether the node has recently shown other signs of life
+}
+
+// renewalStep is how long an extended wait lasts before Renewal.Alive is called again.
+const renewalStep = time.Second
+
+// ExchangeRenewing is like [ConnPool.Exchange], but waits beyond limit for as long as renewal allows. A node
+// in this process always counts as alive.
+func (p *ConnPool) ExchangeRenewing(
+	ctx context.Context, limit time.Duration, renewal Renewal,
+	r *http.Request, body []byte, extra http.Header, a *Response,
+) (sent bool, err error) {
 	deadline := time.Now().Add(limit)
-	if ctxDeadline, ok := ctx.Deadline(); ok && ctxDeadline.Before(deadline) {
-		deadline = ctxDeadline
+	if renewal.Until.Before(deadline) {
+		renewal.Until = deadline
+	}
+	if ctxDeadline, ok := ctx.Deadline(); ok {
+		deadline = earlier(deadline, ctxDeadline)
+		renewal.Until = earlier(renewal.Until, ctxDeadline)
 	}
 	// Small KMS requests share one multiplexed connection, or skip the network if the node runs in this
 	// process.
 	isSmallAPIRequest := r.Method == http.MethodPost && r.URL.Path == "/" && len(body) <= maxMuxBody
 	isReadyCheck := r.Method == http.MethodGet && r.URL.Path == readyPath
 	if s := p.localServer(); s != nil && (isSmallAPIRequest || isReadyCheck) {
-		return exchangeInProcess(ctx, s, deadline, r, body, extra, a)
+		return exchangeInProcess(ctx, s, renewal.Until, r, body, extra, a)
 	}
 	for {
 		c, err := p.get(ctx, deadline, isSmallAPIRequest)
 		if err != nil {
 			return false, err
 		}
+		c.renewal = renewal
 		reused := !c.used.IsZero()
 		err = p.roundTrip(c, r, body, extra, a)
 		if err == nil {
@@ -120,6 +144,13 @@ func (p *ConnPool) Exchange(
 			return true, err
 		}
 	}
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
 }
 
 func (p *ConnPool) localServer() *httpserver.Server {
@@ -248,15 +279,13 @@ func (c *pooledConn) begin(ctx context.Context, deadline time.Time) {
 	c.deadline = deadline
 	c.stop = nil
 	_ = c.SetWriteDeadline(deadline)
-	if soon := time.Now().Add(watchDelay); soon.Before(deadline) {
-		deadline = soon
-	}
-	_ = c.SetReadDeadline(deadline)
+	_ = c.SetReadDeadline(earlier(deadline, time.Now().Add(watchDelay)))
 }
 
 // put returns c to the idle pool, evicting the oldest connection if the pool is full.
 func (p *ConnPool) put(c *pooledConn) {
 	c.ctx, c.used = nil, time.Now()
+	c.renewal = Renewal{}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -289,14 +318,32 @@ func (p *ConnPool) Close() {
 
 // Read implements io.Reader. After watchDelay, canceling the request's context interrupts it.
 func (c *pooledConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	if c.stop != nil || !errors.Is(err, os.ErrDeadlineExceeded) || !time.Now().Before(c.deadline) {
-		return n, err
+	for {
+		n, err := c.Conn.Read(p)
+		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
+			return n, err
+		}
+		if extended := c.extendRead(); !extended {
+			return n, err
+		}
+	}
+}
+
+// extendRead sets the next read deadline after one has passed. It returns false if the request has timed
+// out or was canceled.
+func (c *pooledConn) extendRead() bool {
+	if now := time.Now(); !now.Before(c.deadline) {
+		if !now.Before(c.renewal.Until) || !c.renewal.Alive() {
+			return false
+		}
+		c.deadline = earlier(now.Add(renewalStep), c.renewal.Until)
 	}
 	_ = c.SetReadDeadline(c.deadline)
-	httpserver.ReleaseSlot(c.ctx)
-	c.stop = context.AfterFunc(c.ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })
-	return c.Conn.Read(p)
+	if c.stop == nil {
+		httpserver.ReleaseSlot(c.ctx)
+		c.stop = context.AfterFunc(c.ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })
+	}
+	return c.ctx.Err() == nil // checked last, because the new deadline may have undone an interruption
 }
 
 // readResponse reads the response to r into a. It tries httpserver's fast parser for a POST, and falls

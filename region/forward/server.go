@@ -22,6 +22,11 @@ type Peer interface {
 	RecordUses(ctx context.Context, uses []keyengine.Use) error
 }
 
+// diskChecker is a [Peer] that can test whether its disks are fast enough for a Raft election.
+type diskChecker interface {
+	CheckDisk(ctx context.Context) error
+}
+
 // Handler returns the handler for requests from the Region's other nodes, which arrive on [Port.Calls]. It
 // routes forwarded KMS requests to calls, and four internal RPCs to peer:
 //
@@ -29,6 +34,8 @@ type Peer interface {
 //   - WallClock returns this node's time.
 //   - Standing returns this node's Raft membership status.
 //   - RecordUses tells the leader which keys another node has used, for GetKeyLastUsage.
+//
+// If peer has a method CheckDisk, it also serves [Client.CheckDisk].
 func Handler(calls http.Handler, peer Peer) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("POST /{$}", calls)
@@ -62,6 +69,15 @@ func Handler(calls http.Handler, peer Peer) http.Handler {
 		}
 		w.WriteHeader(http.StatusNoContent)
 	})
+	if checker, ok := peer.(diskChecker); ok {
+		mux.HandleFunc("POST "+pathCheckDisk, func(w http.ResponseWriter, r *http.Request) {
+			if err := checker.CheckDisk(r.Context()); err != nil {
+				http.Error(w, err.Error(), http.StatusServiceUnavailable)
+				return
+			}
+			w.WriteHeader(http.StatusNoContent)
+		})
+	}
 	return mux
 }
 

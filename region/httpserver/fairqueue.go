@@ -13,8 +13,9 @@ import (
 
 const (
 	// An account's new requests are rejected once its oldest queued request has waited longer than
-	// maxWait.
-	maxWait = time.Second
+	// maxWait. A request may pass two such queues, the gateway's and a node's, and SDKs time out after
+	// 30 seconds or more.
+	maxWait = 10 * time.Second
 	// Each request is charged to its account as the time that it ran plus requestOverhead, which
 	// stands for its network I/O. The running time is capped at maxCharge, because a longer time
 	// usually means that the OS descheduled the process.
@@ -95,8 +96,8 @@ func (q *FairQueue) newSlot() *slot {
 }
 
 // AcquireSlot blocks until the fair queue lets r run. Call it after reading the whole body. It
-// returns ErrOverloaded immediately if the account's oldest request has been queued for over a
-// second.
+// returns ErrOverloaded immediately if the account's oldest request has been queued for over ten
+// seconds.
 func AcquireSlot(r *http.Request) error {
 	sl, _ := r.Context().Value(slotKey{}).(*slot)
 	if sl == nil {

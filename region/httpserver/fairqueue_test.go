@@ -198,7 +198,7 @@ func TestFloodDoesNotDelayOtherAccounts(t *testing.T) {
 	}
 }
 
-// TestOverloadedAccountIsRejected queues two seconds of work for one account.
+// TestOverloadedAccountIsRejected queues more than ten seconds of work for one account.
 func TestOverloadedAccountIsRejected(t *testing.T) {
 	queue := httpserver.NewFairQueue(1)
 	queue.SetAccount("flood", "1")
@@ -208,7 +208,7 @@ func TestOverloadedAccountIsRejected(t *testing.T) {
 			w.WriteHeader(http.StatusTooManyRequests)
 			return
 		}
-		time.Sleep(400 * time.Millisecond)
+		time.Sleep(4 * time.Second)
 	})
 	inVirtualTime(t, httpserver.Config{Handler: slow, Turns: queue}, func(t *testing.T, s *httpserver.Server, dial func() *client) {
 		call := func(key, want string, within time.Duration) {
@@ -220,14 +220,14 @@ func TestOverloadedAccountIsRejected(t *testing.T) {
 			}
 		}
 		var all sync.WaitGroup
-		for range 5 {
-			all.Go(func() { call("flood", "200 OK", 2400*time.Millisecond) })
+		for range 13 { // one runs at once, and then four at a time
+			all.Go(func() { call("flood", "200 OK", 24*time.Second) })
 		}
-		time.Sleep(1100 * time.Millisecond) // the fourth request has now exceeded maxWait
+		time.Sleep(11 * time.Second) // the last four requests have now exceeded maxWait
 		call("flood", "429 Too Many Requests", 0)
-		call("quiet", "200 OK", 500*time.Millisecond)
+		call("quiet", "200 OK", 5*time.Second)
 		all.Wait()
-		call("flood", "200 OK", 400*time.Millisecond)
+		call("flood", "200 OK", 4*time.Second)
 		s.Close()
 	})
 }

@@ -156,9 +156,7 @@ func (b *batch) applyEvents(d Domain, raw []byte, record *eventlog.Record) error
 		return fmt.Errorf("apply events: %w", err)
 	}
 	b.w.flush()
-	if b.w.beforeImages {
-		b.applied = record
-	}
+	b.applied = record
 	b.meta.Seq, b.meta.At = seq, record.At
 	b.meta.Chain = ChainNext(b.meta.Chain, raw)
 	b.meta.Digest = b.w.digest

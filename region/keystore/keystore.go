@@ -34,7 +34,7 @@ type Config struct {
 	// OnApply, if set, is called for each batch after its rows become readable and before Applied
 	// advances. Calls are serialized, in log order, and must not block.
 	OnApply func(Change)
-	// BeforeImages adds the record and the rows' previous values to each Change.
+	// BeforeImages adds the rows' previous values to each Change.
 	BeforeImages bool
 	// Fatal is called on a disk error or on a record that this build cannot apply. It must exit the
 	// process, and may be called from any goroutine.
@@ -53,9 +53,10 @@ type Change struct {
 	Erased []uint64 // key ring leaves of the key material that was deleted
 	All    bool     // a snapshot restore replaced all rows; Keys is empty
 
-	// Record and Before are set only with Config.BeforeImages, and only if a record was applied.
-	Record *eventlog.Record
-	Before [][]byte // previous value of each of Keys; nil if the row did not exist
+	Record *eventlog.Record // the record that was applied, if any
+	// Before holds the previous value of each of Keys, or nil for a row that did not exist. It is set only
+	// with Config.BeforeImages.
+	Before [][]byte
 }
 
 // Store holds a Region's state on this node. It is safe for concurrent use, except that the

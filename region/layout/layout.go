@@ -67,6 +67,8 @@ type Cluster struct {
 	DropInHost    string `json:"dropInHost,omitempty"` // one more host name that clients may use
 	// Delay before a grant works without its token; nil uses the lag profile.
 	GrantDelayMillis *int64 `json:"grantDelayMillis,omitempty"`
+	// Raft election timeout, which scales the other Raft timeouts; 0 means MinElectionTimeout.
+	ElectionTimeoutMillis int64 `json:"electionTimeoutMillis,omitempty"`
 	// Root key provider (see package rootlock); empty means plain files.
 	RootKey            string `json:"rootKey,omitempty"`
 	LogFormat          string `json:"logFormat,omitempty"` // "json", or empty for text
@@ -174,6 +176,18 @@ func (c *Cluster) GrantDelay() *time.Duration {
 	}
 	d := time.Duration(*c.GrantDelayMillis) * time.Millisecond
 	return &d
+}
+
+// The range of a cluster's Raft election timeout. The minimum is also the default. With the maximum, an
+// election still ends before the commands that wait for a leader give up.
+const (
+	MinElectionTimeout = 500 * time.Millisecond
+	MaxElectionTimeout = 5 * time.Second
+)
+
+// ElectionTimeout returns how long a Raft follower waits for its leader before it may start an election.
+func (c *Cluster) ElectionTimeout() time.Duration {
+	return min(max(time.Duration(c.ElectionTimeoutMillis)*time.Millisecond, MinElectionTimeout), MaxElectionTimeout)
 }
 
 // Region is one Region of a cluster.

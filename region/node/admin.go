@@ -40,6 +40,7 @@ func (n *Node) adminHandler() http.Handler {
 	mux.HandleFunc("GET /v1/serves", n.serves)
 	mux.HandleFunc("GET /v1/lag", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.lag()) })
 	mux.HandleFunc("GET /v1/backlog", n.getBacklog)
+	mux.HandleFunc("GET /v1/aborted-handoffs", n.getAbortedHandoffs)
 	mux.HandleFunc("GET /v1/attempts", n.getAttempts)
 	mux.HandleFunc("GET /v1/clock", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, n.clock()) })
 	mux.HandleFunc("POST /v1/clock", n.advanceClock)
@@ -128,6 +129,7 @@ func (n *Node) Status() control.Status {
 	}
 	raft := n.log.Stats()
 	s.CommitIndex, s.AppliedIndex = raft.Commit, raft.Applied
+	s.RecentElections = raft.RecentTerms
 	if own, member := n.membership(context.Background()); member && !own.Voter {
 		s.Role = control.Nonvoter
 	}

@@ -28,5 +28,6 @@ func (n *Node) getBacklog(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusServiceUnavailable, err)
 		return
 	}
+	backlog.AbortedHandoffs = n.aborted.count()
 	writeJSON(w, backlog)
 }

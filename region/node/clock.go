@@ -16,6 +16,7 @@ import (
 func (n *Node) clock() control.Clock {
 	r := n.region.ReadClock()
 	c := control.Clock{Region: n.config.Region.Name, TimeMillis: r.Now, OffsetMillis: r.Offset, Overdue: r.Overdue}
+	c.FirstOverdue = r.FirstOverdue.KeyID
 	if r.Next != nil {
 		c.Next = &control.Due{AtMillis: r.Next.At, Key: r.Next.Ref.KeyID, What: r.Next.What}
 	}

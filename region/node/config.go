@@ -137,6 +137,8 @@ func load(dir layout.Dir, name string, machine Machine, safe keyring.Store, log 
 		return c, err
 	}
 	c.setClockAndIDs()
+	c.Timeouts.Heartbeat = cluster.ElectionTimeout()
+	c.Timeouts.Election = cluster.ElectionTimeout()
 	c.Token = rand.Text() // protects the admin API if the cluster has no certificate authority
 	err = c.listen()
 	return c, err

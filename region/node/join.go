@@ -96,6 +96,9 @@ type peer struct {
 
 var _ forward.Peer = peer{}
 
+// CheckDisk tests whether this node's disks are fast enough for a Raft election.
+func (p peer) CheckDisk(ctx context.Context) error { return p.node.log.CheckDisk(ctx) }
+
 // Standing implements forward.Peer. It returns this node's ID, last log index and feature level.
 func (p peer) Standing() forward.MemberStatus {
 	n := p.node

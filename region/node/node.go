@@ -66,6 +66,7 @@ type Node struct {
 	limiter   atomic.Pointer[throttle.Limiter]
 	fairQueue *httpserver.FairQueue         // shared by all of the node's HTTP servers
 	regionRef atomic.Pointer[region.Region] // region, for the store's OnApply callback, which starts earlier
+	aborted   abortedHandoffs
 
 	layout atomic.Pointer[layout.Cluster] // the most recently loaded cluster.json
 	// reloadLock serializes reloads. It is a channel because a mutex held while the bus blocks
@@ -220,6 +221,9 @@ func (n *Node) onApply(change keystore.Change) {
 	if change.All { // a snapshot replaced the state, so any of its records may be auditable
 		n.lastAuditable.Store(change.Seq)
 	}
+	if change.Record != nil {
+		n.aborted.observe(change.Record)
+	}
 	if r := n.regionRef.Load(); r != nil {
 		notifyRegion(r, change)
 	}
@@ -286,7 +290,7 @@ func (n *Node) addrOf(id string) string {
 func (n *Node) openLog() (err error) {
 	c := &n.config
 	stream := raftStream{Listener: n.port.Raft(), port: n.port, addr: internalAddr(c.Node.Internal)}
-	transport := raftlog.NewTransport(stream, n.addrOf, c.Logger)
+	transport := c.Timeouts.NewTransport(stream, n.addrOf, c.Logger)
 	var bootstrap []raftlog.Member
 	if !c.Region.Bootstrapped {
 		for _, other := range c.Region.Nodes {
@@ -294,23 +298,24 @@ func (n *Node) openLog() (err error) {
 		}
 	}
 	n.log, err = raftlog.Open(raftlog.Config{
-		Dir:          c.Dir.Raft(),
-		ID:           c.Node.ID,
-		Addr:         c.Node.Internal,
-		Transport:    transport,
-		StateMachine: n.store,
-		Where:        n.addrOf,
-		Bootstrap:    bootstrap,
-		Join:         c.Joining,
-		Logger:       c.Logger,
-		Fatal:        c.Fatal,
-		NoSync:       c.Cluster.Ephemeral,
-		Timeouts:     c.Timeouts,
-		Snapshots:    c.Snapshots,
-		Batch:        c.RaftBatch,
-		Wrote:        n.metrics.ObserveLogWrite,
-		OnWrite:      c.Machine.OnWrite,
-		Intercept:    c.Machine.InterceptLog,
+		Dir:           c.Dir.Raft(),
+		ID:            c.Node.ID,
+		Addr:          c.Node.Internal,
+		Transport:     transport,
+		StateMachine:  n.store,
+		Where:         n.addrOf,
+		Bootstrap:     bootstrap,
+		Join:          c.Joining,
+		Logger:        c.Logger,
+		Fatal:         c.Fatal,
+		NoSync:        c.Cluster.Ephemeral,
+		Timeouts:      c.Timeouts,
+		CheckPeerDisk: n.peers.CheckDisk,
+		Snapshots:     c.Snapshots,
+		Batch:         c.RaftBatch,
+		Wrote:         n.metrics.ObserveLogWrite,
+		OnWrite:       c.Machine.OnWrite,
+		Intercept:     c.Machine.InterceptLog,
 	})
 	if err != nil {
 		transport.Close()

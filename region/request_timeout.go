@@ -1,0 +1,66 @@
+package region
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/meridian-kms/meridian/eventlog"
+)
+
+// maxRequestTime limits a request that a working leader has yet to finish. It is below 30 seconds, the
+// shortest timeout of an AWS SDK.
+const maxRequestTime = leaderTimeout + slowKeyGenTimeout
+
+// errOverloaded is the cause of a request's timeout after maxRequestTime.
+var errOverloaded = errors.New("the leader did not finish the request in time")
+
+// A leaderWait limits how long a request waits for the Region's leader.
+//
+// The request gets leaderTimeout to find a leader. After that, it may wait up to maxRequestTime, as long as
+// the node that is working on it remains the leader. A slow response then means that the Region is busy,
+// because Raft deposes a leader that is dead or cut off. Giving up would only make the client queue the
+// request again.
+type leaderWait struct {
+	log     eventlog.Log
+	attempt atomic.Pointer[attempt] // nil between attempts
+}
+
+// attempt identifies the leader that is working on a request.
+type attempt struct {
+	leader eventlog.Leadership
+	term   uint64 // tells a leader from the same node after a restart
+}
+
+// start returns a context that ends when the request has waited too long. Its limits are shorter by margin.
+func (w *leaderWait) start(ctx context.Context, margin time.Duration) (context.Context, func()) {
+	ctx, cancel := context.WithTimeoutCause(ctx, maxRequestTime-margin, errOverloaded)
+	timer := time.AfterFunc(leaderTimeout-margin, func() {
+		defer cancel()
+		for w.inProgress() && ctx.Err() == nil {
+			sleep(ctx, leaderTimeout-margin)
+		}
+	})
+	return ctx, func() {
+		timer.Stop()
+		cancel()
+	}
+}
+
+// beginAttempt returns the current leader, and notes that it is working on the request until endAttempt.
+func (w *leaderWait) beginAttempt() eventlog.Leadership {
+	a := w.current()
+	w.attempt.Store(&a)
+	return a.leader
+}
+
+func (w *leaderWait) endAttempt() { w.attempt.Store(nil) }
+
+func (w *leaderWait) current() attempt { return attempt{w.log.Leadership(), w.log.Term()} }
+
+// inProgress reports whether the current leader is working on the request.
+func (w *leaderWait) inProgress() bool {
+	a := w.attempt.Load()
+	return a != nil && *a == w.current()
+}

@@ -42,7 +42,7 @@ BEFORE ?=
 # moto_server, the row groups to measure, the number of rounds, and the length of an idle period.
 LOCAL_KMS    ?=
 MOTO_SERVER  ?=
-ROWS         ?= waits,start,serve,named,unnamed,up,seed,replica,writes,resets
+ROWS         ?= waits,start,serve,named,unnamed,up,seed,replica,writes,resets,evacuation,crowd,crowd-up
 ROUNDS       ?= 3
 IDLE_SECONDS ?= 5
 # The duration, HTML report and extra flags (such as --seed 7) of `make chaos`.
@@ -354,8 +354,8 @@ microbench: ## run the package benchmarks six times, for benchstat
 	$(GOTEST) -run '^$$' -bench . -benchmem -count 6 ./...
 
 .PHONY: failover
-failover: ## measure the leaderless and write-unavailable time over FAILOVERS leader kills
-	MERIDIAN_TEST_SIZE=$(FAILOVERS) $(GOTEST) -count=1 -v -run '^TestFailover$$' -timeout 0 $(E2E)
+failover: ## measure the leaderless and write-unavailable time over FAILOVERS leader kills (and for BEFORE, if set)
+	MERIDIAN_TEST_SIZE=$(FAILOVERS) MERIDIAN_BEFORE=$(abspath $(BEFORE)) $(GOTEST) -count=1 -v -run '^TestFailover$$' -timeout 0 $(E2E)
 
 .PHONY: replicas
 replicas: ## measure lag, messages and CPU for REPLICAS replicated keys (and for BEFORE, if set)

@@ -254,6 +254,7 @@ func (c *Cluster) optionChanges(o Options, running bool) []change {
 			return nil
 		}},
 		{"--log-format or --log-level", o.Logging.apply},
+		{"--election-timeout", applyElectionTimeout(o.ElectionTimeout)},
 		{"--allow-stale-reads or --eventual-consistency", func(f *layout.Cluster) error {
 			if !running {
 				settings.Restart(f)

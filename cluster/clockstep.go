@@ -22,7 +22,8 @@ import (
 	"github.com/meridian-kms/meridian/replication/relay"
 )
 
-// stepTimeout limits how long AdvanceClock waits for scheduled work and replication at each step.
+// stepTimeout limits how long AdvanceClock waits at each step while neither scheduled work nor replication
+// makes progress.
 const stepTimeout = 10 * time.Second
 
 // linkStartupGrace is how long a replication link may take to come up in a cluster that has just
@@ -148,7 +149,7 @@ func (rc *regionClock) try(ctx context.Context, op leaderOp) (err error) {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	ctx, cancel := rc.leader.WhileReady(ctx, adminTimeout)
 	defer cancel()
 	if err = op(ctx, rc); err != nil {
 		rc.leader = nil // leadership may have moved
@@ -156,17 +157,20 @@ func (rc *regionClock) try(ctx context.Context, op leaderOp) (err error) {
 	return err
 }
 
-// retry runs op on the Region's leader, retrying for up to pushTimeout while the Region has a
-// quorum.
+// retry runs op on the Region's leader. While the Region has a quorum, it retries for up to pushTimeout after
+// the first failure.
 func (rc *regionClock) retry(ctx context.Context, op leaderOp) error {
-	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
-	defer cancel()
+	var firstFailure time.Time
 	for backoff := client.NewBackoff(); ; {
 		err := rc.try(ctx, op)
 		if err == nil || !rc.c.hasQuorum(rc.region.Name) {
 			return err
 		}
-		if backoff.Wait(ctx) != nil {
+		if firstFailure.IsZero() {
+			firstFailure = time.Now()
+		}
+		waitErr := backoff.Wait(ctx)
+		if waitErr != nil || time.Since(firstFailure) >= pushTimeout {
 			return fmt.Errorf("%w: %s does not respond: %w", ErrUnknown, rc.region.Name, err)
 		}
 	}
@@ -259,20 +263,34 @@ func approach(offset int64) leaderOp {
 	}
 }
 
-// awaitIdle waits until scheduled work and replication are done, and describes whatever is still
-// pending after stepTimeout. It then reads the clocks, for the next scheduled work.
+// awaitIdle waits until scheduled work and replication are done. If neither makes progress for stepTimeout, it
+// describes whatever is still pending. It also reads the clocks, for the next scheduled work.
 func (s *clockStepper) awaitIdle(ctx context.Context) (pending string) {
-	limited, cancel := context.WithTimeout(ctx, stepTimeout)
-	defer cancel()
-	err := converge.Wait(limited, func(context.Context, converge.Round) (converge.Round, bool, error) {
+	poll := func(ctx context.Context, _ converge.Round) (converge.Round, bool, error) {
 		s.each(ctx, readReport)
 		return s.round(), true, nil
-	})
-	s.each(ctx, readClock)
-	if err != nil {
-		return cmp.Or(describePending(s.round()), "updates are still moving between Regions")
 	}
-	return ""
+	for {
+		overdue := s.firstOverdue()
+		err := converge.WaitWhileProgressing(ctx, stepTimeout, poll)
+		s.each(ctx, readClock)
+		if err == nil {
+			return ""
+		}
+		scheduledWorkStalled := slices.Equal(overdue, s.firstOverdue())
+		if scheduledWorkStalled || ctx.Err() != nil {
+			return cmp.Or(describePending(s.round()), "updates are still moving between Regions")
+		}
+	}
+}
+
+// firstOverdue returns the key with the oldest overdue work in each reachable Region, as of its latest clock
+// reading.
+func (s *clockStepper) firstOverdue() (keys []string) {
+	for _, clock := range s.clocks() {
+		keys = append(keys, clock.FirstOverdue)
+	}
+	return keys
 }
 
 // round returns the latest reports of the reachable Regions, without the work that cannot make
@@ -379,6 +397,11 @@ func (s *clockStepper) result(ctx context.Context, timeouts []string) error {
 	}
 	if unreachable := s.unreachable(); len(unreachable) > 0 {
 		err := fmt.Errorf("%w: %s %w", ErrUnknown, strings.Join(unreachable, ", "), ErrAway)
+		for _, rc := range s.regions {
+			if errors.Is(rc.err, ErrUnknown) { // the Region's nodes are running, so the cause is not obvious
+				err = fmt.Errorf("%w (%s)", err, strings.TrimPrefix(rc.err.Error(), ErrUnknown.Error()+": "))
+			}
+		}
 		if len(errs) == 0 {
 			return err
 		}

@@ -54,6 +54,8 @@ type Options struct {
 	AnyPort     bool // pick free ports for a new cluster
 	Consistency string
 	RootKey     string // root key provider: RootInFile or a rootlock specification
+	// ElectionTimeout scales Raft's timeouts, for a machine on which processes stall.
+	ElectionTimeout time.Duration
 	// Throttle configures request quotas, in the YAML format of package throttle. Nil keeps the
 	// stored quotas, and an empty slice removes them.
 	Throttle []byte
@@ -240,10 +242,11 @@ func plan(o Options) (*layout.Cluster, error) {
 	}
 	// Each apply function validates a group of options and stores it in c. Decisions are those for authorization,
 	// and Schedule those for backups.
-	if err := errors.Join(o.Logging.apply(c), applyRootKey(o.RootKey)(c)); err != nil {
+	err := errors.Join(o.Logging.apply(c), applyRootKey(o.RootKey)(c), applyElectionTimeout(o.ElectionTimeout)(c))
+	if err != nil {
 		return nil, err
 	}
-	err := errors.Join(o.Decisions.apply(c), o.Access.apply(c), o.Retention.apply(c), o.Schedule.apply(c))
+	err = errors.Join(o.Decisions.apply(c), o.Access.apply(c), o.Retention.apply(c), o.Schedule.apply(c))
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // fenceTimeout limits how long one Region may take to mark a peer Region as permanently lost
-// (fenced) in all its keys.
+// (fenced) in all its keys. A leader that stays ready may take longer.
 const fenceTimeout = 5 * time.Minute
 
 // ErrNotLost means that declaring a Region lost (fencing), or forcing the promotion of a replica,
@@ -74,7 +74,7 @@ func (c *Cluster) fenceAt(ctx context.Context, r *layout.Region, lost string) (c
 	if err != nil {
 		return control.Fenced{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, fenceTimeout)
+	ctx, cancel := leader.WhileReady(ctx, fenceTimeout)
 	defer cancel()
 	resp, err := leader.FenceLost(ctx, lost)
 	if err == nil && resp.Fault != nil {

@@ -163,6 +163,24 @@ func (d Decisions) apply(f *layout.Cluster) error {
 	return nil
 }
 
+// applyElectionTimeout returns a function that validates a Raft election timeout and stores it. Zero keeps the
+// stored one.
+func applyElectionTimeout(timeout time.Duration) func(*layout.Cluster) error {
+	return func(f *layout.Cluster) error {
+		switch {
+		case timeout == 0:
+		case timeout < layout.MinElectionTimeout || timeout > layout.MaxElectionTimeout:
+			return fmt.Errorf("%w: --election-timeout %v is not between %v and %v",
+				ErrUsage, timeout, layout.MinElectionTimeout, layout.MaxElectionTimeout)
+		case timeout == layout.MinElectionTimeout: // the default
+			f.ElectionTimeoutMillis = 0
+		default:
+			f.ElectionTimeoutMillis = timeout.Milliseconds()
+		}
+		return nil
+	}
+}
+
 // writeText replaces a file atomically, or removes it if text is empty.
 func writeText(path string, text []byte) error {
 	if len(text) > 0 {

@@ -55,9 +55,11 @@ shows what is pending and exits with code 3.`,
 	f.BoolVar(&o.allKeys, "keys", false, "list every multi-Region key with pending replication")
 	f.IntVar(&o.limit, "limit", defaultRowLimit, "maximum number of rows for --keys, or 0 for no limit")
 	f.BoolVar(&o.wait, "wait-converged", false, "wait until all earlier writes have replicated")
-	f.DurationVar(&o.timeout, "timeout", 30*time.Second, "time limit for --wait-converged")
+	f.DurationVar(&o.timeout, "timeout", 0, convergeTimeoutUsage)
 	return cmd
 }
+
+const convergeTimeoutUsage = "time limit for --wait-converged (default: until 30s pass without progress, at most 10m)"
 
 // lagFlags holds the flags of `meridian lag`.
 type lagFlags struct {
@@ -107,10 +109,14 @@ func (a *app) runLag(ctx context.Context, o lagFlags) error {
 	return cmp.Or(waitErr, err) // the wait's error already names any unreachable Region
 }
 
-// awaitConverged waits for up to timeout, which may exceed the limit of one request.
+// awaitConverged waits for up to timeout, which may exceed the limit of one request. If timeout is zero, it
+// waits for as long as replication makes progress.
 func awaitConverged(
 	ctx context.Context, api *controlapi.Client, request controlapi.Converge, timeout time.Duration,
 ) error {
+	if timeout == 0 {
+		return api.Do(ctx, http.MethodPost, "/converge", request, nil)
+	}
 	for left := timeout; ; left -= controlapi.MaxWait {
 		request.Timeout = min(left, controlapi.MaxWait).String()
 		err := api.Do(ctx, http.MethodPost, "/converge", request, nil)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/frontdoor"
+	"github.com/meridian-kms/meridian/cluster/internal/controlapi"
 	"github.com/meridian-kms/meridian/cluster/internal/escape"
 	"github.com/meridian-kms/meridian/cluster/view"
 )
@@ -83,16 +84,18 @@ recording and exits with code 3.`,
 		}),
 	}
 	cmd.Flags().BoolVar(&converge, "wait-converged", false, "wait for convergence and record reads of every key first")
-	cmd.Flags().DurationVar(&timeout, "timeout", 30*time.Second, "time limit for --wait-converged")
+	cmd.Flags().DurationVar(&timeout, "timeout", 0, convergeTimeoutUsage)
 	return cmd
 }
 
 func convergeRecording(ctx context.Context, c *client.Client, timeout time.Duration) error {
-	if timeout <= 0 {
-		return fmt.Errorf("%w: --timeout must be positive", client.ErrUsage)
+	if timeout == 0 {
+		c.StallTimeout = controlapi.StallTimeout
+	} else {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	err := frontdoor.ConvergeRecording(ctx, c)
 	if errors.Is(err, client.ErrUnknown) {
 		return fmt.Errorf("%w; the recording continues: run `meridian heal --all` and try again, "+

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,10 +76,14 @@ Exit codes:
 	f.IntVar(&o.Nodes, "nodes", 0, fmt.Sprintf("number of nodes per Region (default %d)", cluster.DefaultNodes))
 	a.addIgnoredFlag(cmd, "transport", "string", "Regions always communicate over NATS")
 	f.BoolVar(&detach, "detach", false, "run the cluster in the background and return when it is ready")
-	f.DurationVar(&timeout, "timeout", time.Minute,
-		"how long to wait for the cluster to become ready; without --detach, it keeps running after the timeout")
+	f.DurationVar(&timeout, "timeout", 0,
+		"how long to wait for the cluster to become ready; without --detach, it keeps running after the timeout "+
+			"(default 1m, plus the time that --seed-file takes)")
 	return cmd
 }
+
+// readyTimeout is how long `meridian up` waits for the Regions without --timeout.
+const readyTimeout = time.Minute
 
 // runUp starts the cluster in --data. Without detach, this process becomes the cluster's supervisor,
 // unless the cluster already has one.
@@ -97,7 +102,7 @@ func (a *app) runUp(ctx context.Context, o *clusterflags.Flags, detach bool, tim
 	if err != nil {
 		return err
 	}
-	return a.upForeground(ctx, c, timeout, o)
+	return a.upForeground(ctx, c, cmp.Or(timeout, readyTimeout), o)
 }
 
 // nodeProgram returns the means of starting the nodes of the cluster in --data. Normally each node is a
@@ -170,13 +175,19 @@ func revertIfRejected(ctx context.Context, err error) error {
 // upDetached starts the cluster under a background supervisor and waits until it is ready. On
 // failure it leaves the processes running for inspection.
 func (a *app) upDetached(ctx context.Context, c *cluster.Cluster, timeout time.Duration, o *clusterflags.Flags) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	limited, cancel := context.WithTimeout(ctx, cmp.Or(timeout, readyTimeout))
 	defer cancel()
+	if timeout > 0 { // by default, a seed file may take any time, because each of its keys has a timeout
+		ctx = limited
+	}
 	releaseClients, err := o.HoldClients(c)
 	if err != nil {
 		return err
 	}
-	err = c.Detach(ctx)
+	err = c.Detach(limited)
+	if err == nil {
+		err = c.AwaitReady(limited)
+	}
 	if err == nil {
 		err = a.finishStartup(ctx, c, o)
 	}

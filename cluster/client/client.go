@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/process"
 	"github.com/meridian-kms/meridian/keyengine/typo"
@@ -32,6 +33,8 @@ type Client struct {
 	Network network.Network
 	// Account is where [Client.FindKey] looks up alias names before trying the default account.
 	Account string
+	// StallTimeout, if positive, ends a wait for convergence that has made no progress for this long.
+	StallTimeout time.Duration
 }
 
 // Open returns a Client for the cluster in dir. The cluster need not be running.

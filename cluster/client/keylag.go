@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -121,11 +122,12 @@ func (c *Client) oneKey(ctx context.Context, key KeyName) (known []control.KeySt
 // ctx is done first. The result is the key's last observed replication lag.
 func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (lags view.KeyLags, err error) {
 	var silent []string // the Regions that did not report in the last round
+	var round converge.Round
 	backlogs := reporter{client: c}
-	// A round holds each Region's report of its replication backlog, narrowed to this key. converge.Wait
+	// A round holds each Region's report of its replication backlog, narrowed to this key. The wait
 	// calls pollRound until successive rounds show that no update is left.
 	pollRound := func(ctx context.Context, previous converge.Round) (converge.Round, bool, error) {
-		round := backlogs.poll(ctx, previous)
+		round = backlogs.poll(ctx, previous)
 		currentLags, unreachable, err := c.reloaded().keyLags(ctx, &key)
 		if ctx.Err() == nil { // keep the last complete round for the error message
 			lags, silent = currentLags, round.Silent()
@@ -138,8 +140,11 @@ func (c *Client) AwaitKeyConverged(ctx context.Context, key KeyName) (lags view.
 		roundCounts := len(unreachable) == 0 // the key's state could be read in every Region
 		return round, roundCounts, err
 	}
-	err = converge.Wait(ctx, pollRound)
-	gaveUp := err != nil && ctx.Err() != nil
+	err = converge.WaitWhileProgressing(ctx, c.StallTimeout, pollRound)
+	if err == nil {
+		backlogs.noteAbortedHandoffs(ctx, round, &key)
+	}
+	gaveUp := err != nil && (ctx.Err() != nil || errors.Is(err, converge.ErrStalled))
 	if !gaveUp {
 		return lags, err
 	}

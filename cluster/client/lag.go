@@ -27,15 +27,18 @@ func (c *Client) Lag(ctx context.Context) (lags view.Lags, silent []string) {
 
 // AwaitConverged waits until all replication links are up and every earlier write has taken effect
 // in every Region. It does not wait for later writes, so the lags that it returns need not be zero.
-// It returns ErrUnknown if ctx is done first.
+// It returns ErrUnknown if ctx is done first, or after c.StallTimeout without progress. It reports aborted
+// moves of a primary through c.Note.
 func (c *Client) AwaitConverged(ctx context.Context) (view.Lags, error) {
 	var round converge.Round
 	reports := reporter{client: c}
-	err := converge.Wait(ctx, func(ctx context.Context, previous converge.Round) (converge.Round, bool, error) {
+	poll := func(ctx context.Context, previous converge.Round) (converge.Round, bool, error) {
 		round = reports.poll(ctx, previous)
 		return round, linksReady(round), nil
-	})
+	}
+	err := converge.WaitWhileProgressing(ctx, c.StallTimeout, poll)
 	if err == nil {
+		reports.noteAbortedHandoffs(ctx, round, nil)
 		return c.linksOf(round), nil
 	}
 	if errors.Is(err, context.DeadlineExceeded) { // the last round may have been cut short
@@ -105,7 +108,7 @@ func (r *reporter) fetch(
 			return nil
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	ctx, cancel := leader.WhileReady(ctx, adminTimeout)
 	defer cancel()
 	report, err := converge.Fetch(ctx, leader, previous)
 	if err != nil {

@@ -134,8 +134,9 @@ func (c *Client) anyNode(ctx context.Context, r *layout.Region) (*control.Client
 	return control.Connect(c.Network, c.Dir, name)
 }
 
-// queryRegions runs query concurrently on one node per Region, chosen by find. Regions that fail or
-// time out are listed in silent. It returns an error only if a node rejects the query as invalid.
+// queryRegions runs query concurrently on one node per Region, chosen by find. Regions that fail, or
+// whose node is not ready after timeout, are listed in silent. It returns an error only if a node rejects the
+// query as invalid.
 func queryRegions[T any](
 	ctx context.Context, regions []*layout.Region, find func(context.Context, *layout.Region) (*control.Client, error),
 	timeout time.Duration, query func(*control.Client, context.Context) (T, error),
@@ -149,7 +150,7 @@ func queryRegions[T any](
 			if err != nil {
 				return nil
 			}
-			ctx, cancel := context.WithTimeout(ctx, timeout)
+			ctx, cancel := node.WhileReady(ctx, timeout)
 			defer cancel()
 			results[i], err = query(node, ctx)
 			responded[i] = err == nil

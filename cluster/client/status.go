@@ -48,6 +48,8 @@ func (c *Client) Status(ctx context.Context) (view.Status, error) {
 		Faults:             append([]fault.Rule{}, faults...),
 		DiskFull:           c.Dir.DiskFull(),
 		Seeding:            gate.IsScopeLocked(c.Dir),
+
+		ElectionTimeoutMillis: c.File.ElectionTimeoutMillis,
 	}
 	if p, ok := process.Front(c.Dir).Find(); ok { // the gateway
 		s.FrontPID = p.PID
@@ -128,6 +130,7 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 		Awaited:  r.Awaits, // planned nodes whose hosts have not joined yet
 	}
 	s.Leader, s.Term = LeaderOf(statuses)
+	s.RecentElections = recentElections(statuses)
 	for _, n := range r.Nodes {
 		node := c.nodeStatus(n)
 		reported, responded := statuses[n.Name]
@@ -167,6 +170,18 @@ func (c *Client) regionStatus(ctx context.Context, r *layout.Region) view.Region
 		s.Nodes = append(s.Nodes, node)
 	}
 	return s
+}
+
+// recentElections returns the number of recent elections that all the responding nodes have seen.
+func recentElections(statuses map[string]control.Status) int {
+	var counts []int
+	for _, s := range statuses {
+		counts = append(counts, s.RecentElections)
+	}
+	if len(counts) == 0 {
+		return 0
+	}
+	return slices.Min(counts)
 }
 
 // nodeFilesMissing reports whether a node's directory is gone. Damage to individual files is

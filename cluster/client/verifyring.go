@@ -18,7 +18,7 @@ import (
 	"github.com/meridian-kms/meridian/region/rootlock"
 )
 
-// ringCheckTimeout bounds how long a node may take to unwrap all of its key material.
+// ringCheckTimeout bounds how long a node that is not ready may take to unwrap all of its key material.
 const ringCheckTimeout = 10 * time.Minute
 
 // verifyRing checks that the key ring of node n, its set of key-encryption keys, unwraps the key material in
@@ -61,7 +61,7 @@ func (c *Client) verifyRingOnNode(ctx context.Context, n *view.NodeVerification)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, ringCheckTimeout)
+	ctx, cancel := node.WhileReady(ctx, ringCheckTimeout)
 	defer cancel()
 	check, err := node.CheckRing(ctx)
 	if rejection, ok := errors.AsType[*control.ResponseError](err); ok && rejection.Status == http.StatusNotFound {

@@ -22,11 +22,21 @@ import (
 
 // TestFailover kills the leader with SIGKILL under load. A new leader must be elected, every
 // acknowledged write must exist exactly once, and no retried request may fail. It logs the failover
-// times. MERIDIAN_TEST_SIZE sets the number of rounds (default 1).
+// times. MERIDIAN_TEST_SIZE sets the number of rounds (default 1). With MERIDIAN_BEFORE, it then
+// measures that release too.
 func TestFailover(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	c := start(t, []string{east}, nodes)
+	t.Run("current", func(t *testing.T) { testFailover(t, "") })
+	if before := previousBinary(); before != "" {
+		t.Run("before", func(t *testing.T) { testFailover(t, before) })
+	}
+}
+
+func testFailover(t *testing.T, binary string) {
+	c := newCluster(t, 1, nodes)
+	c.binary = binary
+	c.up([]string{east}, nodes)
 	load := testkit.Write(c.retryingClient(east), 2)
 	var elected, written []time.Duration
 	for range sizetest.Budget(t, 1) {

@@ -68,6 +68,10 @@ func TestFootprint(t *testing.T) {
 		"seed":    interleave(f.meridians, f.rounds, f.measureSeeding),
 		"replica": interleave(f.meridians, f.rounds, f.measureReplica),
 		"writes":  f.measureWrites,
+
+		"evacuation": interleave(f.meridians, f.rounds, f.measureEvacuation),
+		"crowd":      interleave(f.meridians, f.rounds, f.measureCrowdAtServe),
+		"crowd-up":   interleave(f.meridians, f.rounds, f.measureCrowdAtUp),
 	}
 	names := strings.Split(selected, ",")
 	for _, name := range names {

@@ -2,6 +2,7 @@ package frontdoor
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"os"
@@ -31,12 +32,21 @@ type pool struct {
 
 // backend holds the connections to one node and its readiness.
 type backend struct {
-	name       string
-	node       layout.Node
-	host       string // host part of the node's address
-	conns      *forward.ConnPool
-	ready      atomic.Bool
-	stopProbes context.CancelFunc // stops the readiness probes; nil until they have started
+	name        string
+	node        layout.Node
+	host        string // host part of the node's address
+	conns       *forward.ConnPool
+	ready       atomic.Bool
+	respondedAt atomic.Pointer[time.Time] // when the node last responded to a request or a probe; nil if never
+	stopProbes  context.CancelFunc        // stops the readiness probes; nil until they have started
+}
+
+func (b *backend) noteResponse() { b.respondedAt.Store(new(time.Now())) }
+
+// respondedWithin reports whether the node has responded to a request or a probe in the last d.
+func (b *backend) respondedWithin(d time.Duration) bool {
+	at := b.respondedAt.Load()
+	return at != nil && time.Since(*at) < d
 }
 
 // dial opens a connection to a node. A multiplexed connection carries concurrent requests.
@@ -260,6 +270,8 @@ func (d *Door) watchNode(ctx context.Context, p *pool, b *backend) {
 	}
 }
 
+// isReady probes a node. If the probe times out while the node serves requests, the node is only busy, and
+// keeps its readiness.
 func (d *Door) isReady(ctx context.Context, b *backend) bool {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+b.node.KMS+"/_meridian/ready", nil)
 	if err != nil {
@@ -267,5 +279,10 @@ func (d *Door) isReady(ctx context.Context, b *backend) bool {
 	}
 	resp := &forward.Response{Header: http.Header{}}
 	_, err = b.conns.Exchange(ctx, d.timing.probeTimeout, r, nil, nil, resp)
-	return err == nil && resp.Status == http.StatusOK
+	if err != nil {
+		busy := errors.Is(err, os.ErrDeadlineExceeded) && b.respondedWithin(d.timing.probeTimeout)
+		return busy && b.ready.Load()
+	}
+	b.noteResponse()
+	return resp.Status == http.StatusOK
 }

@@ -19,6 +19,9 @@ import (
 	"github.com/meridian-kms/meridian/replication/trace"
 )
 
+// retryCutoff is the age after which a request goes to no further node, because its client is about to time out.
+const retryCutoff = 25 * time.Second
+
 // response is a fully buffered response. Buffering lets the gateway retry on another node if one
 // fails partway through its response. The headers are already set on the ResponseWriter. A zero
 // Status means that the client disconnected.
@@ -113,6 +116,10 @@ func (d *Door) proxy(w http.ResponseWriter, x *exchange, directive inject.Direct
 		case !x.retryable(): // the node may have executed it, and the Region could not recognize a retry
 			return errorResponse(w, x.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException,
 				"Node %s did not respond; it is unknown whether the request was executed.", b.name))
+		case time.Since(start) >= retryCutoff:
+			return errorResponse(w, x.RequestID, kmsapi.Errorf(kmsapi.KMSInternalException,
+				"Node %s did not finish the request in time; it is unknown whether the request was executed.",
+				b.name))
 		}
 	}
 }
@@ -161,7 +168,12 @@ func (d *Door) attempt(x *exchange, b *backend, extraHeader http.Header, resp *r
 	if region.MayTakeLong(x.Operation, x.Body) { // such as generating an RSA key
 		timeout = d.timing.keygenTimeout
 	}
-	sent, err := b.conns.Exchange(ctx, timeout, r, x.Body, extraHeader, (*forward.Response)(resp))
+	// A request to a busy node keeps its place in that node's queues. A retry would start again at their end.
+	renewal := forward.Renewal{
+		Until: time.Now().Add(d.timing.keygenTimeout), // the longest that a node takes
+		Alive: func() bool { return b.respondedWithin(d.timing.attemptTimeout / 2) },
+	}
+	sent, err := b.conns.ExchangeRenewing(ctx, timeout, renewal, r, x.Body, extraHeader, (*forward.Response)(resp))
 	switch {
 	case !sent:
 		return unsent, err
@@ -170,6 +182,7 @@ func (d *Door) attempt(x *exchange, b *backend, extraHeader http.Header, resp *r
 	case resp.Header[region.HeaderUnready] != nil:
 		return unsent, errors.New("the node has lost contact with its Region's leader")
 	}
+	b.noteResponse()
 	return answered, nil
 }
 

@@ -2,8 +2,10 @@ package view
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/meridian-kms/meridian/region/layout"
 )
@@ -66,6 +68,7 @@ func (s *Status) clusterAdvice() (list []Advice) {
 		sealed = append(sealed, r.names(func(n NodeStatus) bool { return n.Sealed != "" })...)
 	}
 	list = mergeByVerb(list, "start ", "resume ") // "start a" and "start b" become "start a b"
+	list = append(list, s.electionStormAdvice()...)
 	if identityErr := s.identityError(); identityErr != "" {
 		problem := "invalid, so the previous version stays active: " + identityErr + ". Fix the file in place"
 		list = append(list, Advice{About: "identity file", Says: problem})
@@ -94,6 +97,34 @@ func (s *Status) clusterAdvice() (list []Advice) {
 		list = append(list, Advice{About: strings.Join(s.SyncPaused, " "), Says: problem, Next: "sync resume"})
 	}
 	return list
+}
+
+// stormElections is the number of elections in a minute that make an election storm.
+const stormElections = 5
+
+// electionStormAdvice recommends a longer election timeout if Regions keep losing their leaders although all
+// their nodes run and no network fault is injected.
+func (s *Status) electionStormAdvice() []Advice {
+	var regions []string
+	most := 0
+	for _, r := range s.Regions {
+		allRunning := !r.any(func(n NodeStatus) bool { return n.State != Running })
+		if allRunning && r.RecentElections >= stormElections {
+			regions = append(regions, r.Region)
+			most = max(most, r.RecentElections)
+		}
+	}
+	if len(regions) == 0 || len(s.Faults) > 0 {
+		return nil
+	}
+	timeout := max(time.Duration(s.ElectionTimeoutMillis)*time.Millisecond, layout.MinElectionTimeout)
+	remedy := "Give it more CPU time or a faster disk"
+	if longer := min(4*timeout, layout.MaxElectionTimeout); longer > timeout {
+		remedy = fmt.Sprintf("Stop the cluster, and start it with `--election-timeout %v`", longer)
+	}
+	problem := fmt.Sprintf("%d Raft elections in the last minute. Unless you paused or partitioned nodes, "+
+		"the machine is too slow for an election timeout of %v. %s", most, timeout, remedy)
+	return []Advice{{About: strings.Join(regions, " "), Says: problem}}
 }
 
 // identityError returns the first error that a node reports for the identity file, or "".

@@ -49,6 +49,8 @@ type Status struct {
 	Diagnosis          []Advice             `json:"diagnosis,omitempty"`   // the result of Status.Advice
 	// Seeding is set while requests for the keys of a seed file wait, because it is applied to the running cluster.
 	Seeding bool `json:"seeding,omitempty"`
+	// ElectionTimeoutMillis is the Raft election timeout, or 0 for the default.
+	ElectionTimeoutMillis int64 `json:"electionTimeoutMillis,omitempty"`
 	// InheritedBackups and InheritedKeyRings count the files that only `meridian backup prune` expires
 	// or crypto-shreds.
 	InheritedBackups  int `json:"inheritedBackups,omitempty"`
@@ -74,6 +76,9 @@ type RegionStatus struct {
 	Endpoint string `json:"endpoint"`
 	Leader   string `json:"leader"` // node name; empty if no leader is known
 	Term     uint64 `json:"term"`
+	// RecentElections counts the Raft elections of the last minute that every node has seen. Those caused by
+	// stopping or killing a node therefore do not count.
+	RecentElections int `json:"recentElections,omitempty"`
 	// FeatureLevel gates the event types that the Region's log may contain. It increases once every
 	// node of the Raft group supports a higher level.
 	FeatureLevel uint32       `json:"featureLevel"`

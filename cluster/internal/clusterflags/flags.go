@@ -94,6 +94,9 @@ func (o *Flags) Register(f *pflag.FlagSet) {
 	f.StringVar(&o.LogFormat, "log-format", "", "log format: text or json (default text)")
 	f.StringVar(&o.LogLevel, "log-level", "",
 		"log level: debug (logs every request), info, warn or error (default info for up, warn for serve)")
+	f.DurationVar(&o.ElectionTimeout, "election-timeout", 0,
+		fmt.Sprintf("Raft election timeout, up to %v; raise it if a busy machine causes elections; "+
+			"persists across restarts (default %v)", layout.MaxElectionTimeout, layout.MinElectionTimeout))
 	f.StringVar(&o.KeepEvents, "keep-events", "",
 		"event log retention by age, size or both, such as 90d, 10GiB or 90d,10GiB; "+
 			"older records move to the archive (default forever)")

@@ -113,6 +113,7 @@ func TestFlagsBecomeOptions(t *testing.T) {
 		"--listen localhost:80 --port 80":   {Access: listen("localhost"), Port: 80},
 		"--regions us-east-1,eu-west-1":     {Regions: []string{"us-east-1", "eu-west-1"}},
 		"--nodes 5 --consistency strong":    {Nodes: 5, Consistency: "strong"},
+		"--election-timeout 2s":             {ElectionTimeout: 2 * time.Second},
 		"--root-key passphrase":             {RootKey: "passphrase"},
 		"--throttle aws":                    {Throttle: []byte("base: aws\n")},
 		"--throttle off":                    {Throttle: []byte{}},

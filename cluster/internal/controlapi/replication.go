@@ -1,8 +1,8 @@
 package controlapi
 
 import (
-	"cmp"
 	"context"
+	"time"
 
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/view"
@@ -28,7 +28,7 @@ type Sync struct {
 
 // Converge selects the replication to wait for, and limits the wait.
 type Converge struct {
-	Timeout string `json:"timeout,omitempty"` // default 30s, at most 10m
+	Timeout string `json:"timeout,omitempty"` // at most 10m; by default, until StallTimeout passes without progress
 	Key     string `json:"key,omitempty"`     // wait only for this key ID, alias or ARN
 	Account string `json:"account,omitempty"` // where to look up an alias before the default account
 }
@@ -82,8 +82,17 @@ func (s *Server) setSync(paused bool) func(request, Sync) (none, error) {
 	})
 }
 
-func converge(r request, c Converge) (none, error) {
-	timeout, err := parseDuration("timeout", cmp.Or(c.Timeout, "30s"), MaxWait)
+// StallTimeout ends a wait for convergence that has no timeout of its own and makes no progress.
+const StallTimeout = 30 * time.Second
+
+func converge(r request, c Converge) (_ none, err error) {
+	waiter := r.cluster.Client()
+	timeout := MaxWait
+	if c.Timeout == "" {
+		waiter.StallTimeout = StallTimeout
+	} else {
+		timeout, err = parseDuration("timeout", c.Timeout, MaxWait)
+	}
 	if err != nil {
 		return none{}, err
 	}
@@ -97,9 +106,9 @@ func converge(r request, c Converge) (none, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
 	if c.Key != "" {
-		_, err = r.cluster.Client().AwaitKeyConverged(ctx, key)
+		_, err = waiter.AwaitKeyConverged(ctx, key)
 	} else {
-		_, err = r.cluster.Client().AwaitConverged(ctx)
+		_, err = waiter.AwaitConverged(ctx)
 	}
 	if err == nil {
 		noteRotations(r.Context(), r.cluster, key.ID)

@@ -2,6 +2,7 @@ package converge
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/meridian-kms/meridian/keyengine"
 	"github.com/meridian-kms/meridian/replication/relay"
@@ -57,6 +58,33 @@ func (round Round) tasks() map[keyengine.Ref]map[task]uint64 {
 		}
 	}
 	return all
+}
+
+// hasDownLink reports whether any Region reports a link as down.
+func (round Round) hasDownLink() bool {
+	for _, report := range round {
+		if report != nil && slices.ContainsFunc(report.Links, func(l relay.Lag) bool { return !l.LinkUp }) {
+			return true
+		}
+	}
+	return false
+}
+
+// showsUpdates reports whether a Region has applied an update since the previous round that may bring the wait
+// closer to its end. ready is the result of [Poll].
+func (t *tracker) showsUpdates(round, previous Round, ready bool) bool {
+	blocked := len(round.Silent()) > 0 || (!ready && round.hasDownLink())
+	if blocked { // no update that other Regions exchange can end the wait
+		return false
+	}
+	isUnsettled := func(ref keyengine.Ref) bool { return t.unsettled == nil || t.unsettled[ref] != nil }
+	for region, report := range round {
+		tooManyToList := previous[region] != nil && !report.ReceivedAll
+		if tooManyToList || slices.ContainsFunc(report.Received, isUnsettled) {
+			return true
+		}
+	}
+	return false
 }
 
 // skip notes a round that does not count.

@@ -3,6 +3,7 @@ package converge
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -23,10 +24,23 @@ type Poll func(ctx context.Context, previous Round) (round Round, ready bool, er
 // simultaneous, so one empty round proves nothing. A tracker compares successive rounds to decide which
 // keys have converged. Wait polls again at once if the tracker needs only another round to compare, and backs
 // off if it must wait for the Regions.
-func Wait(ctx context.Context, poll Poll) error {
+func Wait(ctx context.Context, poll Poll) error { return WaitWhileProgressing(ctx, 0, poll) }
+
+// MaxWait ends a wait that progress keeps renewing. While a backlog is too long to list, the updates of other
+// clients count as progress too, and those may never end.
+const MaxWait = 10 * time.Minute
+
+// ErrStalled is the timeout of [WaitWhileProgressing].
+var ErrStalled = fmt.Errorf("replication has stalled: %w", context.DeadlineExceeded)
+
+// WaitWhileProgressing is like [Wait], but if stallTimeout is positive, it returns ErrStalled once no Region has
+// applied an update to a key that it waits for in that time, and after MaxWait at the latest.
+func WaitWhileProgressing(ctx context.Context, stallTimeout time.Duration, poll Poll) error {
 	var t tracker
 	var previous Round
-	lastProgress := time.Now()
+	start := time.Now()
+	lastUpdate := start   // when a round last showed that replication advances
+	lastProgress := start // when the tracker last needed no pause
 	for first := true; ; first = false {
 		pollStart := time.Now()
 		round, ready, err := poll(ctx, previous) // ready is false until the caller's own conditions hold
@@ -35,6 +49,9 @@ func Wait(ctx context.Context, poll Poll) error {
 		}
 		if err != nil {
 			return err
+		}
+		if t.showsUpdates(round, previous, ready) {
+			lastUpdate = time.Now()
 		}
 		usable := ready && round.isComplete() // every Region has reported all of its pending work
 		if usable {
@@ -52,6 +69,10 @@ func Wait(ctx context.Context, poll Poll) error {
 			// Skipping the pause cannot spin, because a key converges within a bounded number of such rounds.
 			lastProgress = time.Now()
 			continue
+		}
+		stalled := time.Since(lastUpdate) >= stallTimeout || time.Since(start) >= MaxWait
+		if stallTimeout > 0 && stalled {
+			return ErrStalled
 		}
 		stalledFor, pollTime := time.Since(lastProgress), time.Since(pollStart)
 		pause(ctx, stalledFor, pollTime) // grows with both

@@ -74,6 +74,9 @@ var flagCases = []struct {
 		c := s.node.Cluster
 		s.want(c.Authorization == "soft" && c.Explain && *c.GrantDelayMillis == 7000, "the settings in the node")
 	}},
+	{args: "--election-timeout 2s", check: func(s *testServer) {
+		s.want(s.node.Timeouts.Heartbeat == 2*time.Second && s.node.Timeouts.Election == 2*time.Second, "the timeouts in the node")
+	}},
 	{args: "--log-format json --log-level info", check: func(s *testServer) { s.wantOutput(`"level":"INFO"`) }},
 	{args: "--event-archive archive", check: func(s *testServer) { s.wantOutput("warning: --event-archive", "--keep-events") }},
 	{args: "--keep-events 1d --event-archive archive", check: func(s *testServer) {

@@ -66,6 +66,7 @@ func Fields() []Setting {
 		{"Authorization", "authorization", Keep, Keep, Keep},
 		{"Explain", "explain", Keep, Keep, Keep},
 		{"GrantDelayMillis", "grant-delay", Keep, Keep, Keep},
+		{"ElectionTimeoutMillis", "election-timeout", Keep, Keep, Keep},
 		{"LogFormat", "log-format", Keep, Keep, Keep},
 		{"LogLevel", "log-level", Keep, Keep, Keep},
 		{"DropIn", "drop-in", Keep, Keep, Keep},

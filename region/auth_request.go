@@ -13,6 +13,9 @@ import (
 	"github.com/meridian-kms/meridian/keyengine/policy"
 )
 
+// headerAuthorization is "soft" in the responses of a node that does not enforce policies.
+const headerAuthorization = "X-Meridian-Authorization"
+
 // authState combines a request's AuthRequest and condition keys to save an allocation.
 type authState struct {
 	keyengine.AuthRequest
@@ -40,6 +43,9 @@ func (az *authorizer) newAuthRequest(
 	if az.Explain && len(call.Raw.Header[headerExplainRequest]) > 0 {
 		a.Explain = true
 		call.Judgements = new(decisionLog)
+	}
+	if a.Soft {
+		call.Set(headerAuthorization, "soft")
 	}
 	// Observe the decisions only to log denials in audit-only (Soft) mode, or to explain them to the client.
 	decisions, _ := call.Judgements.(*decisionLog)

@@ -25,13 +25,16 @@ func (a *app) check() *cobra.Command {
 		Long: `Reads a recording from ` + "`meridian record`" + ` or ` + "`meridian chaos --record`" + ` and checks that:
 
   - writes and strongly consistent reads are linearizable
+  - deletions, expiries and rotations are neither early nor, after a clock advance, late
   - no read was staler than its consistency level allows
   - ciphertexts decrypt to the original plaintext
   - a request explains each change to a multi-Region key's primary, replicas and rotation
   - the Regions have converged, in a recording of chaos or after ` + "`record stop --wait-converged`" + `
+  - each response fits its request, and no account, Region or reset sees another's keys
+  - the current key policy and grants decide each request
 
-Each violation is shown with a few conflicting requests. The last lines say how many requests were
-judged, and why the others were not.
+Each violation is shown with the conflicting requests and their line numbers. The last lines say how
+many requests were judged, and why the others were not.
 
 Exit codes: 1 a violation was found; 2 the file is not a valid recording; 3 a checker timed out.`,
 		Example: `  meridian check run.jsonl

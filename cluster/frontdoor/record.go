@@ -14,7 +14,9 @@ import (
 	"github.com/meridian-kms/meridian/cluster/client"
 	"github.com/meridian-kms/meridian/cluster/internal/rules"
 	"github.com/meridian-kms/meridian/cluster/judge/history"
+	"github.com/meridian-kms/meridian/keyengine/identity"
 	"github.com/meridian-kms/meridian/region/awsjson"
+	"github.com/meridian-kms/meridian/region/layout"
 	"github.com/meridian-kms/meridian/region/sigv4"
 )
 
@@ -299,8 +301,9 @@ func (r *recorder) open() (err error) {
 	header := history.Header{Cluster: r.cluster, About: "recorded at the gateway"}
 	if r.nodes != nil {
 		// Without a file of IAM users and roles, the history's checkers can assume that none is ever deleted.
-		_, err := os.Stat(r.nodes.Dir.IdentityFile())
-		header.NoIdentities = errors.Is(err, fs.ErrNotExist)
+		identities, err := layout.Load(r.nodes.Dir.IdentityFile(), identity.MaxBytes, nil, identity.Parse)
+		header.NoIdentities = err == nil && identities == nil
+		header.NoShares = err == nil && identities != nil && len(identities.Shares()) == 0
 	}
 	r.rec, err = history.NewRecorder(r.file, header)
 	if err != nil || r.nodes == nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -46,12 +47,16 @@ type monitor struct {
 	ctx    context.Context
 	// polling holds an element during a poll. Unlike a mutex, it lets virtual time pass meanwhile.
 	polling chan struct{}
+	// identity is the version of the identity file at the last poll, which began at identityChecked.
+	identity        string
+	identityChecked int64
 
 	mu       sync.Mutex
 	own      map[string]bool       // IDs of the recorded writes that no log has shown yet
-	created  map[string]bool       // IDs of the multi-Region keys that recorded requests have created
+	created  map[string]bool       // IDs of the keys that recorded requests have created
 	cursors  map[string]*logCursor // by Region; empty until a request has been answered
 	bypassed bool                  // some write has bypassed the gateway
+	resetAt  int64                 // when the last reset began; the logs are newer
 }
 
 // A logCursor is how far the monitor has read a Region's log.
@@ -62,13 +67,13 @@ type logCursor struct {
 	// but one, because a new leader may not have applied every committed record.
 	since, lastRead int64
 	// The records up to start may be older than the recording. They matter only if they concern a key
-	// that it has created, because the first state of that key's replicas is known without a read.
+	// that it has created, because that key is known to be absent elsewhere, and after a reset.
 	start uint64
 }
 
 // newCursor returns the cursor of a Region's first known position. m.mu must be held.
 func (m *monitor) newCursor(region, log string, seq uint64) *logCursor {
-	cursor := &logCursor{log: log, seq: seq, start: seq}
+	cursor := &logCursor{log: log, seq: seq, start: seq, since: m.resetAt, lastRead: m.resetAt}
 	if len(m.created) > 0 && m.cursors[region] == nil {
 		cursor.seq -= min(seq, lookBack)
 	}
@@ -85,6 +90,7 @@ func startMonitor(c client.Client, rec *history.Recorder) *monitor {
 		cursors: map[string]*logCursor{},
 		polling: make(chan struct{}, 1),
 	}
+	m.identity = identityVersion(c.Dir)
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	m.faults.Write()
 	m.tasks.Go(func() {
@@ -137,7 +143,7 @@ func (m *monitor) observe(call *history.Exchange) {
 	}
 	var out kmsapi.CreateKeyResponse
 	_ = json.Unmarshal(call.Answer, &out) // an error has no metadata
-	if key := out.KeyMetadata; key != nil && key.MultiRegionConfiguration != nil {
+	if key := out.KeyMetadata; key != nil {
 		m.created[*key.KeyId] = true
 	}
 }
@@ -149,7 +155,7 @@ func (m *monitor) forgetLogs() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	clear(m.cursors)
-	clear(m.created)
+	m.resetAt = m.rec.Now()
 }
 
 // current returns a client for the nodes that the cluster has now.
@@ -167,6 +173,7 @@ func (m *monitor) poll(ctx context.Context) (unread []string) {
 	m.polling <- struct{}{}
 	defer func() { <-m.polling }()
 	m.faults.Write()
+	m.markIdentityChange()
 	m.mu.Lock()
 	idle := len(m.cursors) == 0
 	m.mu.Unlock()
@@ -186,6 +193,33 @@ func (m *monitor) poll(ctx context.Context) (unread []string) {
 		}
 	}
 	return unread
+}
+
+// markIdentityChange marks an edit of the identity file. Nodes apply one by themselves, so the history of
+// faults need not have it.
+func (m *monitor) markIdentityChange() {
+	since := m.identityChecked
+	m.identityChecked = m.rec.Now()
+	version := identityVersion(m.client.Dir)
+	if version == m.identity {
+		return
+	}
+	m.identity = version
+	m.rec.AddMark(history.Mark{
+		Text:  "the identity file has changed",
+		Kind:  string(faultlog.Identity),
+		At:    since,
+		Until: m.rec.Now(),
+	})
+}
+
+// identityVersion returns a text that changes with the identity file. It is empty if there is no such file.
+func identityVersion(dir layout.Dir) string {
+	info, err := os.Stat(dir.IdentityFile())
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprint(info.ModTime().UnixNano(), info.Size())
 }
 
 // readLog reads a Region's new log records from its leader and advances the Region's cursor. For each

@@ -11,12 +11,13 @@ import (
 	"github.com/meridian-kms/meridian/region/inject"
 )
 
-// HTTP headers. Node, Account (the caller's), Session and RequestID are set on responses. Clients
-// may send Consistency, and may echo Session for read-your-writes consistency.
+// HTTP headers. Node, Account and Caller (the caller's account and ARN), Session and RequestID are set on
+// responses. Clients may send Consistency, and may echo Session for read-your-writes consistency.
 const (
 	NodeHeader        = "X-Meridian-Node"
 	SessionHeader     = "X-Meridian-Session"
 	AccountHeader     = "X-Meridian-Account"
+	CallerHeader      = "X-Meridian-Caller"
 	ConsistencyHeader = "X-Meridian-Consistency"
 	RequestIDHeader   = "X-Amzn-Requestid"
 )
@@ -112,6 +113,9 @@ func (h *Handler) header(header http.Header, call *kmsapi.Call) http.Header {
 	header[RequestIDHeader] = []string{call.RequestID}
 	if account := call.Caller.Account; account != "" {
 		header[AccountHeader] = []string{account}
+	}
+	if caller := call.Caller.ARN; caller != "" {
+		header[CallerHeader] = []string{caller}
 	}
 	for _, field := range call.Reply {
 		header.Set(field.Name, field.Value)

@@ -128,7 +128,8 @@ var commonHeaders = func() map[string]string {
 		"Content-Length", "Content-Type", "Host", "User-Agent",
 		"X-Amz-Content-Sha256", "X-Amz-Date", "X-Amz-Security-Token", "X-Amz-Target", "X-Amz-User-Agent",
 		"Cache-Control", "Date", "Expires", "Pragma", "X-Amzn-Requestid",
-		"X-Meridian-Account", "X-Meridian-Node", "X-Meridian-Request-Id", "X-Meridian-Session", "X-Meridian-Source",
+		"X-Meridian-Account", "X-Meridian-Caller", "X-Meridian-Node", "X-Meridian-Request-Id", "X-Meridian-Session",
+		"X-Meridian-Source",
 	} {
 		names[name], names[strings.ToLower(name)] = name, name
 	}

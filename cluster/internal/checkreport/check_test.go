@@ -45,7 +45,7 @@ func TestCheckShowsEveryRequest(t *testing.T) {
 			Outcome: history.Fault, Code: "ThrottlingException", Injected: "throttle",
 		}},
 	},
-		"No violations", "Skipped: sessions, fresh, decrypts, converged, replicated.",
+		"No violations", "Skipped: sessions, fresh, decrypts, converged, replicated, isolation, access.",
 		"They judged 1 of the 3 requests with a known outcome.",
 		"3 requests: 1 failed because of a fault, 2 succeeded. The checkers ignore 1 response from fault rules.",
 		"<h2>Failed requests", "ThrottlingException in r", "injected throttle", "fault rule: throttle",

@@ -3,6 +3,7 @@
 package checkreport
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,6 +23,9 @@ var properties = map[string]string{
 	"decrypts":     "Every ciphertext decrypts correctly in every Region.",
 	"converged":    "The Regions agree on each key after writes and faults have stopped.",
 	"replicated":   "A request or a schedule explains each primary, replica and rotation that a Region shows.",
+	"responses":    "Each response fits its request: the key, the state that it leaves, and the error.",
+	"isolation":    "No account, Region or reset sees another's keys, and a ciphertext needs its encryption context.",
+	"access":       "The current key policy and grants decide each request.",
 	"decrypt loop": "Decrypt always succeeds in a Region that has a quorum.",
 	"settled":      "The Regions converge within two minutes of the last fault.",
 	"logs":         "Replaying each node's event log reproduces its state, and a Region's nodes agree.",
@@ -82,7 +86,7 @@ func violation(v clients.Verdict) []report.Block {
 	first := v.Example[0].Start
 	for i := range v.Example {
 		e := &v.Example[i]
-		requests[i] = request{Entry: e, number: i + 1, result: rejected}
+		requests[i] = request{Entry: e, number: cmp.Or(e.Line, i+1), result: rejected}
 		if e.Outcome == history.OK {
 			requests[i].result = succeeded
 		}
@@ -93,7 +97,11 @@ func violation(v clients.Verdict) []report.Block {
 		X:     report.Axis{Title: "Time since the first request (ms)"},
 		Lanes: requestLanes(requests[:min(len(requests), maxTimeline)], first, time.Millisecond),
 	}
-	return []report.Block{facts, timeline, requestTable("Conflicting requests", requests)}
+	table := requestTable("Conflicting requests", requests)
+	if v.Example[0].Line > 0 {
+		table.Columns[0] = "Line"
+	}
+	return []report.Block{facts, timeline, table}
 }
 
 // Checkers returns a collapsed section with the result of each checker, and the reasons why some

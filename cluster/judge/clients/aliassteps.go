@@ -59,12 +59,12 @@ func (a *analysis) aliasesOf(account string, m *member) *collection {
 
 func (a *analysis) addAliasSteps(r *request) {
 	switch {
-	case r.Operation == "ListAliases" && r.ok():
+	case r.op.shows(aliases) && r.ok():
 		a.addAliasList(r)
 	case r.Ask.Alias == "":
-	case r.Operation == "CreateAlias" || r.Operation == "UpdateAlias" || r.Operation == "DeleteAlias":
+	case r.op.changes(aliases):
 		a.addAliasWrite(r)
-	case namesKey(r.Operation):
+	case r.op.names == byAlias:
 		a.addLookup(r)
 	}
 }
@@ -77,9 +77,9 @@ func (a *analysis) addAliasList(r *request) {
 		}
 	}
 	if r.Ask.Key == "" {
-		a.collection(collectionID{kind: "aliases", region: r.Region, account: r.account()}).addList(r, names)
+		a.addList(a.collection(collectionID{kind: "aliases", region: r.Region, account: r.account()}), r, names)
 	} else if r.key != nil {
-		a.aliasesOf(r.account(), r.key).addList(r, names)
+		a.addList(a.aliasesOf(r.account(), r.key), r, names)
 	}
 }
 
@@ -116,7 +116,6 @@ func (a *analysis) lookup(r *request) (*object, step) {
 		r.skip(ambiguousName)
 		return nil, s
 	case anyOverlaps(a.aliasLag, s.interval):
-		r.skip("a lag profile may have delayed the alias")
 		s.floor = always
 		s.delayed = true
 	}
@@ -158,7 +157,7 @@ func (a *analysis) addIndirectSteps(r *request) {
 		if o != nil && namesTarget && !r.key.mayBe(missing, window) && r.End < r.key.family.guaranteedUntil {
 			o.add(stepOf(r).reading(is(unset)))
 		}
-	case !r.mutating && r.key == nil && isStateError(r):
+	case r.op.names == byAlias && r.key == nil && isStateError(r):
 		o, s := a.lookup(r)
 		if o == nil {
 			return

@@ -3,7 +3,6 @@ package clients
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/keyengine/arn"
@@ -21,6 +20,9 @@ type analysis struct {
 	bypassed  map[string][]history.Mark // by key ID or alias name; "" for whole Regions
 	positions map[string][]position     // by log, with increasing end and seq
 	origins   map[string]*request       // by the hash of the ciphertext or signature that it returned
+	// bareOrigins holds the same by the hash without the encryption context or the message.
+	bareOrigins map[string]*request
+	permissions map[string]*history.Permissions // by the recorded value of a policy
 
 	familyByID map[familyID]*family
 	families   []*family
@@ -52,6 +54,8 @@ func analyze(h *history.History, f *findings) ([]*analysis, []*request) {
 			bypassed:       map[string][]history.Mark{},
 			positions:      map[string][]position{},
 			origins:        map[string]*request{},
+			bareOrigins:    map[string]*request{},
+			permissions:    map[string]*history.Permissions{},
 			familyByID:     map[familyID]*family{},
 			collections:    map[collectionID]*collection{},
 			grantKeys:      map[string]*member{},
@@ -124,6 +128,9 @@ func (a *analysis) addSteps() {
 	}
 	for _, m := range a.members { // each key in each Region
 		a.addReplications(m)
+		if a.extended { // the checker "access" needs every policy
+			a.policy(m)
+		}
 		m.addFirstPolicies()
 	}
 	for _, c := range a.collectionOrder { // a complete list shows that the items that it omits are absent
@@ -199,6 +206,11 @@ func (a *analysis) index() {
 		if output := cmp.Or(r.Answer.Blob, r.Answer.Signature); output != "" && r.ok() {
 			a.origins[output] = r
 		}
+		if r.Answer.Bare != "" {
+			a.bareOrigins[r.Answer.Bare] = r
+		}
+		a.permissions[r.Ask.Policy] = cmp.Or(a.permissions[r.Ask.Policy], r.Ask.Permissions)
+		a.permissions[r.Answer.Policy] = cmp.Or(a.permissions[r.Answer.Policy], r.Answer.Permissions)
 		if r.Answer.Token != "" {
 			a.grantTokens[r.Answer.Token] = r
 		}
@@ -220,22 +232,13 @@ func (a *analysis) resolve(r *request) *member {
 		r.skip("the error may concern either key of a ReEncrypt")
 	case r.Operation == "Decrypt":
 		return a.decryptingKey(r)
-	case name == "" || !namesKey(r.Operation):
+	case name == "" || r.op.names == noKey:
 	case !local:
 		r.skip("the request names another Region's resource, or is malformed")
 	default:
 		return a.member(account, r.Region, name)
 	}
 	return nil
-}
-
-// namesKey reports whether an operation has a parameter for a key. The others ignore one.
-func namesKey(operation string) bool {
-	switch operation {
-	case "CreateKey", "DeleteAlias", "ListKeys", "ListRetirableGrants", "GenerateRandom":
-		return false
-	}
-	return !strings.Contains(operation, "CustomKeyStore")
 }
 
 // answered returns the key that a successful response names.
@@ -286,6 +289,9 @@ func (a *analysis) attach(r *request, m *member) {
 	f.requests = append(f.requests, r)
 	if r.mayWrite() {
 		f.writes[r.Operation] = append(f.writes[r.Operation], r)
+	}
+	if r.ok() {
+		m.firstSeen = min(m.firstSeen, r.End)
 	}
 	if grant := r.Answer.Grant; grant != "" {
 		a.grantKeys[grant] = m

@@ -84,16 +84,20 @@ func (v Verdict) Word() string {
 func (v Verdict) String() string {
 	var b strings.Builder
 	escape.Fprintf(&b, "%-13s %-9s %7d %s", v.Judge, v.Word(), v.Checked, cmp.Or(v.Unit, "calls"))
-	for _, note := range v.Notes {
-		escape.Fprintf(&b, "\n    %s", note)
-	}
 	for _, text := range []string{v.Violation, v.Undecided} {
 		if text != "" {
 			escape.Fprintf(&b, "\n    %s", text)
 		}
 	}
 	for _, e := range v.Example {
-		escape.Fprintf(&b, "\n      %s", e)
+		if e.Line > 0 {
+			escape.Fprintf(&b, "\n      line %d: %s", e.Line, e)
+		} else {
+			escape.Fprintf(&b, "\n      %s", e)
+		}
+	}
+	for _, note := range v.Notes {
+		escape.Fprintf(&b, "\n    %s", note)
 	}
 	return b.String()
 }
@@ -107,6 +111,10 @@ var skipReasons = map[string]string{
 	converged: "no multi-Region key was read after writes and faults had stopped; " +
 		"end the recording with `meridian record stop --wait-converged`",
 	replicated: "no response shows the shared properties of a multi-Region key while the history is complete",
+	responses:  "no request has a response",
+	isolation:  "no successful request is about a key or lists any, or the recording lacks their accounts",
+	access: "no request has both a known caller and a key policy without conditions that the recording shows, " +
+		"or authorization is soft",
 }
 
 // All runs every checker in this package on the history. A checker that had nothing to check gets

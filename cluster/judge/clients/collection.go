@@ -2,6 +2,7 @@ package clients
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 )
@@ -29,8 +30,8 @@ type collectionID struct {
 // point between the start of the first page and the end of the last.
 type listing struct {
 	step
-	shown     map[string]bool
-	latestEnd int64 // of this listing and those before it
+	shown     map[string]*request // the page of each item
+	latestEnd int64               // of this listing and those before it
 }
 
 func newCollection(id collectionID) *collection {
@@ -60,10 +61,10 @@ func (c *collection) include(name string, o *object) {
 }
 
 // addList notes that a response showed the named items. If it completes a list, it shows that the
-// others are absent.
-func (c *collection) addList(r *request, names []string) {
+// others are absent. A marker is the position of a page's last item, so no item can appear twice.
+func (a *analysis) addList(c *collection, r *request, names []string) {
 	r.judged = true
-	l := listing{step: stepOf(r), shown: map[string]bool{}}
+	l := listing{step: stepOf(r), shown: map[string]*request{}}
 	if r.laterPage {
 		earlier, ok := c.unfinished[r.Ask.Marker]
 		if !ok || earlier.req.level != r.level || earlier.req.After != r.After {
@@ -75,7 +76,12 @@ func (c *collection) addList(r *request, names []string) {
 		l.floor = min(l.floor, earlier.floor)
 	}
 	for _, name := range names {
-		l.shown[name] = true
+		if earlier := l.shown[name]; earlier != nil && name != "" {
+			a.countOnce(isolation, r)
+			const text = "a list must have every item once, but %s returned %s twice"
+			a.report(isolation, fmt.Sprintf(text, r.Operation, name), earlier, r)
+		}
+		l.shown[name] = r
 	}
 	switch {
 	case !r.Answer.More:
@@ -129,8 +135,8 @@ func (c *collection) addFirstValues(name string, o *object) {
 	}
 	for _, birth := range c.owner.births {
 		first := unset
-		if tags := birth.req.Ask.Tags; tags != nil && c.kind == "tags" {
-			if value, ok := tags.Set[name]; ok {
+		if change := birth.req.Ask.Tags; change != nil && c.kind == "tags" {
+			if value, ok := change.Set[name]; ok {
 				first = value
 			}
 		}
@@ -144,7 +150,6 @@ func (s step) ofRegister(value string) step {
 	s.end = s.req.End
 	s.need = 0
 	s.effect = noEffect
-	s.becomes = 0
 	return s.writing(value)
 }
 
@@ -163,7 +168,7 @@ func (c *collection) addOmissions(name string, o *object, own []*step, lists []l
 		}
 		for i := max(next, from-1); i <= min(to, len(lists)-1); i++ {
 			next = i + 1
-			if l := lists[i]; !l.shown[name] {
+			if l := lists[i]; l.shown[name] == nil {
 				o.add(c.absent(l.step))
 			}
 		}

@@ -21,13 +21,13 @@ func (a *analysis) checkConverged(f *family) {
 			stable.end = min(stable.end, f.quiets[i+1].At)
 		}
 		var firstDescribe, firstRotationStatus *request
-		var notFound []*request
+		var absences []*request
 		for _, r := range f.requests {
 			switch {
 			case r.Start < stable.start || r.End >= stable.end || !r.strong():
 				continue
 			case r.Code == kmsapi.NotFoundException && a.isConclusiveNotFound(r, r.key):
-				notFound = append(notFound, r)
+				absences = append(absences, r)
 			case r.ok() && r.Operation == "DescribeKey":
 				firstDescribe = cmp.Or(firstDescribe, r)
 				a.compareMetadata(f, firstDescribe, r, quiet.Since)
@@ -40,7 +40,7 @@ func (a *analysis) checkConverged(f *family) {
 			r.judged = true
 			a.counts[converged]++
 		}
-		for _, r := range notFound {
+		for _, r := range absences {
 			if firstDescribe != nil && lists(firstDescribe, r.Region) {
 				text := fmt.Sprintf("%s and %s disagree about key %s after the mark \"quiet\": "+
 					"the first lists a key in the second, which has none", firstDescribe.Region, r.Region, f.id)
@@ -126,7 +126,7 @@ func (a *analysis) checkRole(f *family) {
 	lastShown := map[string]*request{} // by Region, the linearizable success that started last
 	for _, r := range f.requests {
 		last := lastShown[r.Region]
-		if r.ok() && r.strong() && (last == nil || r.Start > last.Start) {
+		if r.ok() && r.strong() && r.End < f.firstGap() && (last == nil || r.Start > last.Start) {
 			lastShown[r.Region] = r
 		}
 	}
@@ -158,7 +158,7 @@ func (a *analysis) showsNoReplicas(f *family, r *request) bool {
 		return false
 	}
 	mayPrecedeKey := f.creation != nil && r.Start <= f.creation.End
-	if mayPrecedeKey || !r.strong() || len(f.gaps) > 0 || !f.atPrimary(r) {
+	if mayPrecedeKey || !r.strong() || r.End >= f.firstGap() || !f.atPrimary(r) {
 		return false
 	}
 	mayFollow := func(w *request) bool { return !w.ok() || w.End >= r.Start }

@@ -16,6 +16,7 @@
 // The history is split into objects: the state and description of a key in one Region, its policy,
 // each tag, alias and grant, and each property that the Regions of a multi-Region key share. Every
 // request becomes a step of each object that it shows or changes (the files *steps.go and shared.go).
+// The table in operations.go declares what each operation reads, writes and may return.
 //
 // Each read is first compared with the values that its object may have had in the window of time that
 // its consistency level allows (timeline.go, stale.go). That is all that a stale read guarantees, and
@@ -23,8 +24,19 @@
 // writes and strong reads (linear.go). Its model of key states (lifecycle.go) includes the steps that
 // a key takes in the background, and is independent of the key engine.
 //
-// Key material (material.go), convergence (converged.go) and ciphertexts (decrypts.go) have rules of
-// their own. The checkers do not evaluate policies, so AccessDeniedException tells them nothing.
+// A key's deletion date and each Region's copy of its imported material are registers too, which writes
+// set but no response shows (deletion.go, imports.go). Their values in a request's window, and bounds on
+// Region time (clock.go), decide which background steps are possible or overdue (outlook.go).
+//
+// The other checks need no search: each response against its request (responses.go), accounts, Regions
+// and ciphertexts against each other (isolation.go, decrypts.go), authorization against the registers of
+// policies and grants (access.go), rotations (material.go, rotation.go) and convergence (converged.go).
+//
+// # Excuses
+//
+// Some legal responses have a cause that a history does not show. The rule that lets such a response pass
+// is an excuse. A request that needs one counts as unjudged, with the reason (see [Coverage]).
+//
 // Package protocol checks the Regions' logs. This package is deterministic except for the timeouts of
 // the search.
 package clients

@@ -1,17 +1,17 @@
 package clients
 
 import (
-	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/meridian-kms/meridian/cluster/judge/history"
 	"github.com/meridian-kms/meridian/keyengine/customkey"
 )
 
-// A family is one key in all Regions that can have it. Its fields are derived from the whole history,
-// and limit the changes that the key can undergo without a request.
+// A family is one key in all Regions that can have it.
+//
+// Its kind never changes. Everything else that limits how the key can change without a request is a register, or the
+// time from which something is possible. A request therefore cannot weaken the check of an earlier one.
 type family struct {
 	familyID
 	multi    bool
@@ -19,23 +19,27 @@ type family struct {
 	requests []*request            // in order of completion
 	writes   map[string][]*request // those that may have taken effect, by operation
 
-	creation *request // nil unless exactly one CreateKey of the history returned the key
-	complete bool     // the history has the creation and every later write
+	creation  *request // nil unless exactly one CreateKey of the history returned the key
+	described *request // the first response that shows its whole kind, or nil
 
-	imported, mayImport bool  // the origin is EXTERNAL, or may be
-	mayBeInStore        bool  // a custom key store can make the key unavailable
-	symmetric           bool  // a response has named its material, which only a symmetric key does
-	oneMaterial         bool  // no second key material was imported
-	mayLoseMaterial     int64 // from when imported material may expire, or a rotation may need another
-	guaranteedUntil     int64 // from when a restore or takeover suspends the multi-Region guarantees
-	restored            int64 // from when a restore may have lost key material
-	suspendable         int64 // from when a Region may reject changes until it has recovered the key
+	imported, mayImport bool // the origin is EXTERNAL, or may be
+	mayBeInStore        bool // a custom key store can make the key unavailable
+	symmetric           bool // a response has named its material, which only a symmetric key does
+
+	knownUntil        int64 // until when the history has the creation and every later write
+	importsKnownUntil int64 // until when imports is valid
+	guaranteedUntil   int64 // from when a restore or takeover suspends the multi-Region guarantees
+	restored          int64 // from when a restore may have lost key material
+	suspendable       int64 // from when a Region may reject changes until it has recovered the key
+	firstHandoff      int64 // the start of the first UpdatePrimaryRegion
 
 	gaps   []interval     // of the shared properties
 	quiets []history.Mark // the marks that cover all earlier writes to the key
 
 	primary, rotation, period *object
 	materials                 []sighting
+	imports                   []*importedMaterial
+	schedules                 []rotationSchedule
 }
 
 type familyID struct {
@@ -51,25 +55,34 @@ type member struct {
 	object  *object
 	gaps    []interval
 
-	policy           *object
-	births           []step     // the requests that give the key its first policy and tags
-	unansweredGrants []*request // CreateGrant requests with an unknown outcome
+	policy         *object
+	deletion       *timeline[*deadline]
+	births         []step     // the requests that give the key its first policy and tags
+	grantCreations []*request // the CreateGrant requests that may have taken effect
+	// unansweredGrants holds those whose outcome is unknown.
+	unansweredGrants []*request
 
 	currentSince map[string]int64 // by material ID, when the first response that shows it as current ended
 
-	deletionDue     int64 // from when a waiting period that began in the history may be over
-	deletable       int64 // from when the key may have been deleted
-	refusable       int64 // from when its Region may have declined to create it
-	mayBeReplaced   bool  // a takeover or restore may have let a second creation replace it without a deletion
-	mayBeIncomplete bool  // its deletion may have been canceled before it received its key material
+	firstSeen int64 // the end of the first successful request for the key in this Region
+	deletable int64 // from when the key may have been deleted
+	refusable int64 // from when its Region may have declined to create it
+	// incompleteFrom is from when its deletion may have been canceled before it received its key material.
+	incompleteFrom int64
+	createdOnce    bool // it is a replica that only one request of the history can have created
 }
 
 func (m *member) String() string { return "key " + m.family.id + " in " + m.region }
 
-// unseenHandoffs reports whether the key can be Updating without a request of the history.
-func (f *family) unseenHandoffs() bool {
-	return f.multi && (!f.complete || (f.mayImport && !f.oneMaterial))
+// unseenHandoffs reports whether the key can become Updating by time t without a request of the history. The state
+// PendingImport hides a handoff, so a replica that lacks the material of a rotation can show the same handoff twice.
+func (f *family) unseenHandoffs(t int64) bool {
+	return f.multi && (t >= f.knownUntil || f.mayNeedSeveral(t))
 }
+
+// mayBeSuspended reports whether, at time t, a Region may have stopped changing the key to recover from a restore
+// or a takeover.
+func (f *family) mayBeSuspended(t int64) bool { return t >= min(f.suspendable, f.guaranteedUntil) }
 
 // A directory knows the key IDs and alias names that occur in a history.
 type directory struct {
@@ -180,7 +193,7 @@ func (a *analysis) member(account, region, name string) *member {
 func (a *analysis) memberIn(f *family, region string) *member {
 	m := f.members[region]
 	if m == nil {
-		m = &member{family: f, region: region, currentSince: map[string]int64{}}
+		m = &member{family: f, region: region, currentSince: map[string]int64{}, firstSeen: never}
 		f.members[region] = m
 		a.members = append(a.members, m)
 	}
@@ -194,14 +207,19 @@ func (a *analysis) assess(f *family) {
 	if len(creations) == 1 && !unrelated {
 		f.creation = creations[0]
 	}
-	f.complete = f.creation != nil
+	f.knownUntil = always
+	if f.creation != nil {
+		f.knownUntil = never
+	}
 	a.findGaps(f)
 	if unrelated {
 		f.gaps = []interval{{always, never}}
 		f.guaranteedUntil = always
 	}
-	f.findOrigin(a.detailed)
-	f.mayLoseMaterial = a.earliestMaterialLoss(f)
+	f.firstHandoff = firstStart(f.writes["UpdatePrimaryRegion"])
+	a.findKind(f)
+	a.findImports(f)
+	f.findRotationSchedules()
 	for _, quiet := range a.quiets {
 		wait := interval{quiet.Since, quiet.At}
 		disturbs := func(r *request) bool { return r.mayWrite() && wait.overlaps(r.interval()) }
@@ -250,16 +268,6 @@ func (f *family) hasUnlinkedPrimaries() bool {
 	return len(groups) > 1
 }
 
-// changesShared reports whether an operation can change the shared properties of a key.
-func changesShared(operation string) bool {
-	switch operation {
-	case "", "ReplicateKey", "UpdatePrimaryRegion", "RotateKeyOnDemand", "EnableKeyRotation", "DisableKeyRotation",
-		"ImportKeyMaterial", "DeleteImportedKeyMaterial":
-		return true
-	}
-	return false
-}
-
 // findGaps finds the key's gaps: the intervals in which it may have changed without a recorded request,
 // because of a write that bypassed the recorder, a restore, or a takeover (a forced promotion or fence).
 // f.gaps covers the properties that the Regions share, and each member's gaps cover the key in one Region.
@@ -293,13 +301,21 @@ func (a *analysis) findGaps(f *family) {
 	f.gaps = merged(f.gaps)
 }
 
+// firstGap returns the start of the first gap of the shared properties.
+func (f *family) firstGap() int64 {
+	if len(f.gaps) == 0 {
+		return never
+	}
+	return f.gaps[0].start
+}
+
 // addBypass adds the gaps for a write that bypassed the recorder. An empty Place or Operation in mark
 // stands for any. The gap of a replicated change lasts until the Regions are known to have converged.
 func (a *analysis) addBypass(f *family, mark history.Mark) {
 	if !f.multi && mark.Place != "" && mark.Place != f.region {
 		return
 	}
-	f.complete = false
+	f.knownUntil = min(f.knownUntil, mark.At, a.bypassGap(mark).start)
 	createsReplica := mark.Operation == "ReplicateKey" || mark.Operation == ""
 	for _, m := range f.members {
 		if f.multi && createsReplica {
@@ -308,7 +324,7 @@ func (a *analysis) addBypass(f *family, mark history.Mark) {
 			m.gaps = append(m.gaps, a.bypassGap(mark))
 		}
 	}
-	if f.multi && changesShared(mark.Operation) {
+	if f.multi && (mark.Operation == "" || operationNamed(mark.Operation).changes(sharedProperties)) {
 		f.gaps = append(f.gaps, a.untilQuiet(mark))
 	}
 }
@@ -347,7 +363,7 @@ func (a *analysis) addRestore(f *family, mark history.Mark) {
 // longer explains its whole state, and the key may lack key material from t on.
 func (f *family) noteLostWrites(t int64) {
 	f.restored = min(f.restored, t)
-	f.complete = false
+	f.knownUntil = min(f.knownUntil, t)
 }
 
 // restoreGap returns the interval in which the restore of its Region may change key m.
@@ -377,86 +393,6 @@ func (a *analysis) bypassGap(mark history.Mark) interval {
 	return interval{seen[i].end, seen[i].end}
 }
 
-// findOrigin infers from the responses whether the key's material is imported, may be imported, or may be
-// in a custom key store. What no response rules out stays possible. It also notes whether the key is known
-// to be symmetric, and to have at most one imported key material.
-//
-// detailed says whether the history records the Origin field, in which "" stands for AWS_KMS.
-func (f *family) findOrigin(detailed bool) {
-	f.mayImport = true
-	f.mayBeInStore = !f.multi // custom key stores do not support multi-Region keys
-	for _, r := range f.requests {
-		changesImport := r.ok() && (r.Operation == "ImportKeyMaterial" || r.Operation == "DeleteImportedKeyMaterial")
-		showsOrigin := detailed && r.ok() && (r.Operation == "DescribeKey" || r.Operation == "CreateKey")
-		switch {
-		case changesImport || r.Answer.Origin == "EXTERNAL" || r.Answer.State == "PendingImport":
-			f.imported = true
-			f.mayBeInStore = false
-		case showsOrigin: // AWS_KMS or a custom key store
-			f.mayImport = false
-			f.mayBeInStore = r.Answer.Origin != ""
-		case r.Operation == "CreateKey" && r.ok(): // a key for imported material would be PendingImport
-			f.mayImport = false
-		}
-		if r.Answer.Material != "" { // only a symmetric key has material IDs
-			f.symmetric = true
-		}
-	}
-	if detailed && f.creation != nil { // the origin never changes, so CreateKey's response overrides the others
-		f.imported = f.creation.Answer.Origin == "EXTERNAL"
-	}
-	if f.symmetric { // known from a material ID, which a key in a custom key store lacks
-		f.mayBeInStore = false
-	}
-	f.mayImport = f.mayImport || f.imported
-	// Unless the history has every write to the key, an unrecorded request may have imported more material.
-	f.oneMaterial = f.complete && !f.mayHaveImportedSeveral(detailed)
-}
-
-// mayHaveImportedSeveral reports whether the recorded requests may have imported more than one key
-// material. Only a detailed history records whether an import asked for new material.
-func (f *family) mayHaveImportedSeveral(detailed bool) bool {
-	isNew := func(r *request) bool { return r.Ask.NewMaterial }
-	if detailed && !slices.ContainsFunc(f.writes["ImportKeyMaterial"], isNew) {
-		return false
-	}
-	materials := map[string]bool{}
-	for _, r := range f.requests {
-		switch {
-		case r.Operation != "ImportKeyMaterial":
-		case r.ok():
-			materials[r.Answer.Material] = true
-		case r.mayWrite() && (isNew(r) || !detailed): // no response says which material it was
-			return true
-		}
-	}
-	return len(materials) > 1
-}
-
-// earliestMaterialLoss returns from when a usable key may need an import without a request in its
-// Region.
-func (a *analysis) earliestMaterialLoss(f *family) int64 {
-	switch {
-	case !f.mayImport:
-		return never
-	case !f.complete || !a.detailed:
-		return always
-	}
-	earliest := never
-	for _, r := range f.writes["ImportKeyMaterial"] {
-		if r.Ask.ValidTo != 0 {
-			const rounding = 2
-			seconds := min(r.Ask.ValidTo-f.creation.Answer.Created-rounding, int64(100*365*day/time.Second))
-			expiry := a.reached(f.creation.Start, time.Duration(max(seconds, 0))*time.Second)
-			earliest = min(earliest, max(r.Start, expiry))
-		}
-	}
-	if f.multi { // a replica may lack the material to which the primary rotates
-		earliest = min(earliest, firstStart(f.writes["RotateKeyOnDemand"]))
-	}
-	return earliest
-}
-
 func firstStart(requests []*request) int64 {
 	first := never
 	for _, r := range requests {
@@ -484,44 +420,16 @@ func (a *analysis) assessMember(m *member) {
 	if f.creation == nil { // the key may be older than the history
 		m.initial = anyState &^ onlyIf(!f.multi, creating|updating|awaitingReplicas)
 	}
-	createdOnce := f.creation != nil && f.creation.Region != m.region && len(m.replications()) == 1
-	m.mayBeReplaced = f.guaranteedUntil != never && !createdOnce
-	canceledReplica := len(m.replications()) > 0 && len(m.writesIn("CancelKeyDeletion")) > 0
-	m.mayBeIncomplete = f.multi && (!f.complete || canceledReplica)
-	a.findDeletionTimes(m)
+	m.createdOnce = f.creation != nil && f.creation.Region != m.region && len(m.replications()) == 1
+	m.incompleteFrom = never
+	if f.multi {
+		m.incompleteFrom = f.knownUntil
+	}
+	if len(m.replications()) > 0 {
+		m.incompleteFrom = min(m.incompleteFrom, firstStart(m.writesIn("CancelKeyDeletion")))
+	}
+	a.findDeletionDates(m)
 	m.refusable = never
+	m.grantCreations = m.writesIn("CreateGrant")
 	m.unansweredGrants = slices.DeleteFunc(m.writesIn("CreateGrant"), (*request).ok)
-}
-
-// findDeletionTimes sets the earliest times at which the key's waiting period may be over (deletionDue),
-// and at which the key may be gone for any reason (deletable).
-func (a *analysis) findDeletionTimes(m *member) {
-	const shortestDays, defaultDays = 7, 30 // of PendingWindowInDays
-	f := m.family
-	days := defaultDays
-	schedules := m.writesIn("ScheduleKeyDeletion")
-	for _, r := range schedules {
-		days = min(days, cmp.Or(r.Ask.Days, defaultDays))
-	}
-	m.deletionDue = a.reached(firstStart(schedules), time.Duration(days)*day)
-	if !f.complete { // an unrecorded request may have scheduled the deletion
-		m.deletionDue = a.reached(0, shortestDays*day)
-	}
-	m.deletable = min(f.guaranteedUntil, max(m.deletionDue, firstStart(schedules)))
-	if len(m.gaps) > 0 {
-		m.deletable = min(m.deletable, m.gaps[0].start)
-	}
-	// A key from before the history may be about to be deleted, unless a response shows otherwise. After
-	// a ReplicateKey, that response may be about a new replica.
-	if f.creation == nil && (len(m.replications()) > 0 || !slices.ContainsFunc(f.requests, m.isNotDoomedIn)) {
-		m.deletable = always
-	}
-}
-
-// isNotDoomedIn reports whether r shows that the key exists, and that its deletion is not scheduled.
-func (m *member) isNotDoomedIn(r *request) bool {
-	if r.key != m || !r.ok() || !r.strong() {
-		return false
-	}
-	return successStates(r)&doomed == 0
 }

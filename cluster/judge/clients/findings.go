@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/meridian-kms/meridian/cluster/judge/history"
@@ -17,10 +18,13 @@ const (
 	decrypts     = "decrypts"
 	converged    = "converged"
 	replicated   = "replicated"
+	responses    = "responses"
+	isolation    = "isolation"
+	access       = "access"
 )
 
 // checkers lists the checkers in the order of their verdicts.
-var checkers = []string{linearizable, sessions, fresh, decrypts, converged, replicated}
+var checkers = []string{linearizable, sessions, fresh, decrypts, converged, replicated, responses, isolation, access}
 
 // findings collects the results of all checkers.
 type findings struct {
@@ -30,6 +34,7 @@ type findings struct {
 	reads     map[string]int           // by consistency level
 	staleness map[string]time.Duration // the maximum, by consistency level
 
+	retries          []*request // the attempts that a Region must have deduplicated
 	objectCount      int
 	busiest          *object
 	failed, timedOut []*object
@@ -45,7 +50,15 @@ func check(h *history.History, o Options, linearize bool) *findings {
 		staleness:  map[string]time.Duration{},
 	}
 	parts, requests := analyze(h, f)
+	generated := map[string]*request{} // the CreateKey requests so far, by key ID
 	for _, a := range parts {
+		for _, r := range a.requests {
+			a.checkResponse(r)
+			a.checkScope(r)
+			a.checkBinding(r)
+			a.checkAccess(r)
+		}
+		a.checkUniqueKeys(generated)
 		for _, object := range a.objects {
 			a.checkObject(object, o, linearize)
 		}
@@ -82,7 +95,7 @@ func (a *analysis) checkObject(o *object, options Options, linearize bool) {
 
 // countOnce counts r for a checker, and reports whether it did so for the first time.
 func (f *findings) countOnce(checker string, r *request) bool {
-	bit := uint8(1) << slices.Index(checkers, checker)
+	bit := uint16(1) << slices.Index(checkers, checker)
 	if r.counted&bit != 0 {
 		return false
 	}
@@ -104,12 +117,61 @@ func (f *findings) report(checker, text string, requests ...*request) {
 			distinct = append(distinct, r)
 		}
 	}
+	if retry := f.retryAmong(distinct); retry != nil {
+		text += fmt.Sprintf("; a retry of %s%s had no effect, because a Region applies a write once",
+			retry.Operation, showLines(retry))
+		distinct = append(distinct, retry)
+		if !slices.Contains(distinct, retry.retryOf) {
+			distinct = append(distinct, retry.retryOf)
+		}
+	}
 	slices.SortStableFunc(distinct, byStart)
-	v := Verdict{Violation: text}
+	v := Verdict{Violation: text + showLines(distinct...)}
 	for _, r := range distinct {
 		v.Example = append(v.Example, *r.Entry)
 	}
 	f.violations[checker] = v
+}
+
+// retryAmong returns the last deduplicated retry that wrote to the key or alias of one of the requests while they
+// ran, or nil. A reader who took it for a new write would not see the violation.
+func (f *findings) retryAmong(requests []*request) *request {
+	span := interval{never, always}
+	for _, r := range requests {
+		span = interval{min(span.start, r.Start), max(span.end, r.End)}
+	}
+	for _, retry := range slices.Backward(f.retries) {
+		first := retry.retryOf
+		sameTarget := func(r *request) bool {
+			sameAlias := r.Ask.Alias != "" && r.Ask.Alias == first.Ask.Alias
+			return sameAlias || (r.key != nil && r.key == first.key)
+		}
+		isNew := !slices.Contains(requests, retry)
+		if isNew && span.overlaps(retry.interval()) && slices.ContainsFunc(requests, sameTarget) {
+			return retry
+		}
+	}
+	return nil
+}
+
+// showLines returns the line numbers of requests in parentheses, or "" if the history is not from a file.
+func showLines(requests ...*request) string {
+	var lines []int
+	for _, r := range requests {
+		if r.Line > 0 {
+			lines = append(lines, r.Line)
+		}
+	}
+	slices.Sort(lines)
+	lines = slices.Compact(lines)
+	list := strings.ReplaceAll(strings.Trim(fmt.Sprint(lines), "[]"), " ", ", ")
+	switch len(lines) {
+	case 0:
+		return ""
+	case 1:
+		return " (line " + list + ")"
+	}
+	return " (lines " + list + ")"
 }
 
 func byStart(a, b *request) int { return cmp.Compare(a.Start, b.Start) }
@@ -164,6 +226,8 @@ func (f *findings) coverageOf(h *history.History, requests []*request) Coverage 
 	for _, r := range requests {
 		switch {
 		case r.Outcome == history.Unknown: // there is no response to count
+		case r.excused != "":
+			reasons[r.excused]++
 		case r.judged:
 			c.Judged++
 		case r.Code != "":

@@ -36,15 +36,15 @@ func (m *member) initialValue() string {
 // successStates returns the key states that explain a successful response.
 func successStates(r *request) states {
 	if r.Operation == "DescribeKey" {
-		return statesNamed(r.Answer.State)
+		return cmp.Or(statesNamed(r.Answer.State), live) // checkResponse reports a name that is no state
 	}
-	return accepting(r.Operation)
+	return r.op.accepted()
 }
 
 // addKeySteps adds r as a step to the history of the key that it names, and of any other keys that it
 // shows. A key is modeled as its key state and its description. The step says which states explain the
 // response (needing), which description it shows or sets (reading, writing), and how the state changes:
-// by a rule that depends on the old state (effect), or to the state that the response names (becomes).
+// by the rule of its operation (effect), as far as the response and the key's material agree (leaves).
 func (a *analysis) addKeySteps(r *request) {
 	if r.ok() {
 		a.addListedKeys(r)
@@ -59,22 +59,12 @@ func (a *analysis) addKeySteps(r *request) {
 	case r.Outcome == history.Fault: // an API error
 		a.addError(r, m)
 		return
-	case r.Operation == "CreateKey":
-		s = s.needing(missing).writing(r.Ask.Description)
-		s.becomes = statesNamed(r.Answer.State)
-		m.births = append(m.births, s) // the key's first policy and tags are derived from these
-		m.object.add(s)
-		return
 	case !r.ok() && !r.mayWrite(): // a read or dry run without a response
 		return
-	case r.Operation == "DescribeKey":
-		s = s.reading(is(r.Answer.Description))
-	case r.Operation == "UpdateKeyDescription":
+	case r.op.effect == create || r.op.changes(description):
 		s = s.writing(r.Ask.Description)
-	case r.Operation == "ScheduleKeyDeletion" && r.Answer.State != "" && !anyOverlaps(m.gaps, s.interval):
-		// No unrecorded write (gap) interferes, so the response gives the new state. The waiting period starts
-		// now, which rules out the variant of PendingDeletion in which it started before the history.
-		s.becomes = statesNamed(r.Answer.State) &^ scheduledEarlier
+	case r.op.shows(description) && r.showsKey():
+		s = s.reading(is(r.Answer.Description))
 	case r.Operation == "UpdatePrimaryRegion" && m.family.multi && namesOtherRegion:
 		// The old and the new primary may each pass through Updating once. The step is optional (it happens
 		// at any later time, or never) for both, because no response has to observe that state.
@@ -82,53 +72,19 @@ func (a *analysis) addKeySteps(r *request) {
 		m.object.add(begins)
 		m.family.members[r.Ask.ToRegion].object.add(begins)
 	}
-	s.effect = a.effectOf(r)
-	m.object.add(s.needing(successStates(r)))
-}
-
-func (a *analysis) effectOf(r *request) effect {
-	switch r.Operation {
-	case "EnableKey":
-		return enable
-	case "DisableKey":
-		return disable
-	case "ScheduleKeyDeletion":
-		return schedule
-	case "CancelKeyDeletion":
-		return cancel
-	case "ImportKeyMaterial":
-		if a.importsLast(r) {
-			return importLast
-		}
-		return importMaterial
-	case "DeleteImportedKeyMaterial":
-		if r.key.family.oneMaterial || (a.detailed && r.Ask.Material == "") || r.key.needs(r.Ask.Material, r) {
-			return deleteCurrent
-		}
-		return deleteOther
+	s.need = successStates(r)
+	s.effect = r.op.effect
+	switch {
+	case !r.ok() || s.effect == noEffect:
+	case r.op.leaves != 0:
+		s.leaves = statesNamed(r.Answer.State) & r.op.leaves
+	default:
+		s.leaves = a.statesAfter(m, r)
 	}
-	return noEffect
-}
-
-// needs reports whether the key is known to be unusable without a material when r starts. That is so of
-// any material that has been current, unless a restore or takeover has undone its rotation.
-func (m *member) needs(material string, r *request) bool {
-	since, wasCurrent := m.currentSince[material]
-	return wasCurrent && since < r.Start && r.End < min(m.family.restored, m.family.guaranteedUntil)
-}
-
-// importsLast reports whether a single-Region key needs the material that r imports, and can lack no other.
-func (a *analysis) importsLast(r *request) bool {
-	f, material := r.key.family, r.Answer.Material
-	if !a.detailed || f.multi || !f.complete || f.oneMaterial || !r.key.needs(material, r) {
-		return false
+	if s.effect == create {
+		m.births = append(m.births, s) // the key's first policy and tags are derived from these
 	}
-	mayErase := func(w *request) bool {
-		erases := w.Operation == "DeleteImportedKeyMaterial" || w.Ask.ValidTo != 0
-		return erases && w.Start <= r.End && w.Answer.Material != material
-	}
-	return !slices.ContainsFunc(f.writes["DeleteImportedKeyMaterial"], mayErase) &&
-		!slices.ContainsFunc(f.writes["ImportKeyMaterial"], mayErase)
+	m.object.add(s)
 }
 
 // addListedKeys adds the steps of the keys that r shows besides the one that it is about.
@@ -141,7 +97,7 @@ func (a *analysis) addListedKeys(r *request) {
 	for _, name := range sortedKeys(r.Answer.Aliases) {
 		a.member(r.account(), r.Region, r.Answer.Aliases[name]).object.add(stepOf(r).needing(live))
 	}
-	if r.Operation != "ListKeys" || !a.detailed {
+	if !r.op.shows(keyList) || !a.detailed {
 		return
 	}
 	if r.Ask.Filtered {
@@ -151,20 +107,20 @@ func (a *analysis) addListedKeys(r *request) {
 	for _, id := range r.Answer.Keys {
 		a.member(r.account(), r.Region, id).object.add(stepOf(r).needing(live))
 	}
-	a.collection(collectionID{kind: "keys", region: r.Region, account: r.account()}).addList(r, r.Answer.Keys)
+	a.addList(a.collection(collectionID{kind: "keys", region: r.Region, account: r.account()}), r, r.Answer.Keys)
 }
 
 // addError adds what the error of r shows about the state of key m.
 func (a *analysis) addError(r *request, m *member) {
-	need := m.errorStates(r)
+	s := m.errorStep(r)
+	need := s.need
 	if need == missing && !a.isConclusiveNotFound(r, m) {
 		return
 	}
 	if need == 0 {
-		r.skip(r.Code + " does not show the state of a key")
 		return
 	}
-	m.object.add(stepOf(r).needing(need))
+	m.object.add(s)
 	if need == missing && a.detailed && r.strong() && r.End < m.family.guaranteedUntil { // aliases go with their key
 		a.aliasesOf(m.family.owner, m).addOmissionOfAll(r)
 	}
@@ -183,7 +139,7 @@ func (a *analysis) addReEncryptError(r *request) {
 		return
 	}
 	source, destination := origin.family.members[r.Region], a.known(account, r.Region, r.Ask.Key)
-	mayCause := func(m *member) bool { return m.mayBe(m.errorStates(r), interval{r.floor, r.End}) }
+	mayCause := func(m *member) bool { return m.mayBe(m.errorStep(r).need, interval{r.floor, r.End}) }
 	switch {
 	case source == nil || destination == nil:
 	case !mayCause(source):
@@ -195,13 +151,8 @@ func (a *analysis) addReEncryptError(r *request) {
 
 // isConclusiveNotFound reports whether the NotFoundException of r means that key m does not exist.
 func (a *analysis) isConclusiveNotFound(r *request, m *member) bool {
-	switch r.Operation {
-	case "RevokeGrant", "RetireGrant", "UpdateAlias", "UpdatePrimaryRegion":
-		r.skip("NotFoundException may concern one of several resources")
-		return false
-	}
 	switch {
-	case r.Ask.PolicyName != "" || (r.Operation == "GetKeyPolicy" && !a.detailed):
+	case r.isOpaque() || r.Ask.PolicyName != "" || (r.op.shows(keyPolicy) && !a.detailed):
 		r.skip("NotFoundException may concern one of several resources")
 	case !a.namesAreExact(m):
 		r.skip(ambiguousName)
@@ -225,51 +176,76 @@ func (a *analysis) mayRejectName(r *request) bool {
 
 const ambiguousName = "a recording of an earlier release does not say which Region and account a request named"
 
-// errorStates returns the key states that explain the error of r, or 0 if it shows nothing.
-func (m *member) errorStates(r *request) states {
-	accepted := accepting(r.Operation)
+// errorStep returns the step of the error of r, with the key states that explain it. There are none if the error shows
+// nothing about them.
+func (m *member) errorStep(r *request) step {
+	s := stepOf(r)
 	switch r.Code {
 	case kmsapi.NotFoundException:
-		return missing
+		s.need = missing
 	case kmsapi.DisabledException:
-		if r.Operation == "UpdatePrimaryRegion" { // the replica may be the disabled one
-			return live
+		s.need = disabled
+		if r.isOpaque() {
+			s = s.excusing(live, "the error may be about the key in the other Region")
 		}
-		return disabled
 	case kmsapi.KMSInvalidStateException:
-		return m.invalidStates(r)
-	case kmsapi.DryRunOperationException, kmsapi.KMSInvalidSignatureException, kmsapi.KMSInvalidMacException,
-		kmsapi.AlreadyExistsException, kmsapi.ConflictException:
-		return accepted
-	case kmsapi.InvalidKeyUsageException, kmsapi.LimitExceededException, kmsapi.IncorrectKeyMaterialException:
-		return live
-	case kmsapi.UnsupportedOperationException:
-		return onlyIf(changesShared(r.Operation), live)
+		s = m.invalidStateStep(r)
+	case kmsapi.DryRunOperationException, kmsapi.KMSInvalidSignatureException, kmsapi.KMSInvalidMacException:
+		s.need = r.op.accepted()
+	case kmsapi.AlreadyExistsException: // the alias, or the list of replicas, must explain it too
+		s.need = r.op.accepted()
+	case kmsapi.InvalidKeyUsageException: // see [analysis.wrongKindError]
+		s.need = live
+	case kmsapi.UnsupportedOperationException: // KMS may reject a Recipient before it looks for the key
+		s.need = onlyIf(r.op.supports != nil && r.op.usage == "", live)
+	case kmsapi.ConflictException:
+		s = s.excusing(r.op.accepted(), unknownCause(r.Code))
+	case kmsapi.LimitExceededException, kmsapi.IncorrectKeyMaterialException:
+		s = s.excusing(live, unknownCause(r.Code))
 	}
-	return 0
+	return s
 }
 
-// invalidStates returns the key states that explain a KMSInvalidStateException. Some of its causes
-// do not show in the key state.
-func (m *member) invalidStates(r *request) states {
+// excusing returns s with more key states that explain its response, but only for the given reason.
+func (s step) excusing(more states, reason string) step {
+	s.expected = s.need
+	s.need |= more
+	s.excuse = reason
+	return s
+}
+
+// invalidStateStep returns the step of a KMSInvalidStateException. Some of its causes do not show in the key state.
+func (m *member) invalidStateStep(r *request) step {
 	f := m.family
-	rejected := live &^ accepting(r.Operation)
-	mayBeSuspended := r.mutating && r.End >= f.suspendable
-	mayLackMaterial := r.End >= min(f.restored, f.mayLoseMaterial)
-	if f.mayBeInStore || mayBeSuspended || mayLackMaterial || rejected == 0 {
-		return live
+	s := stepOf(r)
+	s.need = live &^ r.op.accepted()
+	if declares(r.Operation, kmsapi.DisabledException) {
+		s.need &^= disabled
 	}
-	switch r.Operation {
-	case "UpdatePrimaryRegion", "ImportKeyMaterial": // the role, the replica or pending material
-		return live
-	case "RotateKeyOnDemand": // no material is pending
-		return rejected | onlyIf(f.mayImport, live)
-	case "EnableKeyRotation", "DisableKeyRotation": // the role is being handed off
-		return rejected | updating
-	case "EnableKey":
-		return rejected | onlyIf(m.mayBeIncomplete || (f.mayImport && !f.complete), disabled)
+	if r.op.primaryOnly { // the role is being handed off
+		s.need |= updating
 	}
-	return rejected
+	usesMaterial := r.op.names == byAlias
+	switch {
+	case f.mayBeInStore:
+		return s.excusing(live, "a custom key store may have made the key unavailable")
+	case f.mayBeSuspended(r.End) && (r.mutating || s.need == 0), r.End >= f.restored:
+		return s.excusing(live, "a restored Region may not have recovered the key or its material")
+	case s.need == 0: // checkResponse reports this
+		return s.needing(live)
+	case r.isOpaque():
+		return s.excusing(live, "the error may be about the role of the key, or about the key in the other Region")
+	case r.op.effect == importMaterial && (r.Ask.NewMaterial || f.multi || !f.knowsImports(r.End)),
+		r.op.changes(currentMaterial) && f.mayImport:
+		return s.excusing(live, "the error may be about key material that is pending rotation")
+	case usesMaterial && m.mayLoseMaterial(interval{r.floor, r.End}):
+		return s.excusing(live, "imported key material may have expired before the key state showed it")
+	case r.op.effect == enable && (r.End >= m.incompleteFrom || (f.mayImport && !f.knowsImports(r.End))):
+		return s.excusing(disabled, "a disabled key may lack its key material")
+	case s.need&updating != 0 && f.unseenHandoffs(r.End) && f.mayImport:
+		return s.excusing(pendingImport, "the state PendingImport may hide a move of the primary")
+	}
+	return s
 }
 
 // addReplications adds a step to the history of replica m for each ReplicateKey that may have created it.

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"iter"
 	"math/bits"
 	"slices"
@@ -40,17 +41,23 @@ var stateNames = [stateCount]string{
 	"PendingDeletion", "PendingDeletion",
 }
 
-// statesNamed returns the states that the API shows as name. Any other name, such as Unavailable,
+// unavailable is how the API shows an enabled or disabled key whose custom key store is disconnected.
+const unavailable = "Unavailable"
+
+// statesNamed returns the states that the API shows as name, or 0 if there are none. A response without a state
 // shows only that the key exists.
 func statesNamed(name string) states {
+	switch name {
+	case "":
+		return live
+	case unavailable:
+		return enabled | disabled
+	}
 	var named states
 	for s := range live.each() {
 		if stateNames[s.index()] == name {
 			named |= s
 		}
-	}
-	if named == 0 {
-		return live
 	}
 	return named
 }
@@ -76,51 +83,18 @@ func (s states) String() string {
 	return strings.Join(slices.Compact(names), " or ")
 }
 
-// accepting returns the set of key states in which an operation can succeed, following AWS's table of key
-// states. usable is Enabled or Updating, doomed is PendingDeletion or PendingReplicaDeletion, and live is
-// any state of an existing key.
-func accepting(operation string) states {
-	switch operation {
-	case "Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext",
-		"GenerateDataKeyPair", "GenerateDataKeyPairWithoutPlaintext", "Sign", "Verify", "GenerateMac", "VerifyMac",
-		"DeriveSharedSecret", "Encapsulate", "Decapsulate",
-		"CreateGrant", "UpdatePrimaryRegion", "EnableKeyRotation", "DisableKeyRotation":
-		return usable
-	case "GetPublicKey":
-		return usable | disabled
-	case "ReplicateKey", "RotateKeyOnDemand":
-		return enabled
-	case "EnableKey", "DisableKey":
-		return enabled | disabled
-	case "ScheduleKeyDeletion":
-		return live &^ (doomed | updating)
-	case "CancelKeyDeletion":
-		return doomed
-	case "GetParametersForImport":
-		return enabled | disabled | pendingImport
-	case "ImportKeyMaterial":
-		return usable | disabled | pendingImport
-	case "DeleteImportedKeyMaterial":
-		return live &^ (creating | updating)
-	case "CreateAlias", "UpdateAlias", "TagResource", "UntagResource", "UpdateKeyDescription":
-		return live &^ doomed
-	}
-	return live
-}
-
 // An effect is what a write does to the key state.
 type effect uint8
 
 const (
 	noEffect effect = iota
+	create
 	enable
 	disable
 	schedule
 	cancel
 	importMaterial
-	importLast    // imports the only key material that the key may lack
-	deleteCurrent // deletes key material that is or has been current
-	deleteOther   // deletes key material that the key may not need
+	deleteMaterial
 	replicate
 	handOff
 	effectCount
@@ -128,31 +102,26 @@ const (
 
 // apply returns the set of key states in which a write with effect e can leave key m, if the key is in the
 // single state s. It returns 0 if e does not apply in that state. The set has several states if the outcome
-// depends on something that the history does not show; onlyIf adds a state if its condition holds.
+// depends on more than the state. For an acknowledged write, step.leaves then narrows it.
 func (m *member) apply(e effect, s states) states {
 	f := m.family
 	isIn := func(set states) bool { return s&set != 0 }
-	// A replica is incomplete if its deletion was scheduled and canceled before it received its key material.
-	// It is then Disabled, and may stay so when material is imported or deleted.
 	switch {
+	case e == create && isIn(missing):
+		return enabled | pendingImport
 	case e == enable && isIn(enabled|disabled):
 		return enabled
 	case e == disable && isIn(enabled|disabled):
 		return disabled
-	case e == schedule && isIn(accepting("ScheduleKeyDeletion")):
+	case e == schedule && isIn(live&^(doomed|updating)):
 		return scheduled | onlyIf(f.multi, awaitingReplicas) // a primary first waits for its replicas' deletion
-	case e == cancel && isIn(pendingDeletion|awaitingReplicas):
+	case e == cancel && isIn(doomed):
 		return disabled | onlyIf(f.mayImport, pendingImport) // the key may lack its imported material
-	case e == importMaterial && isIn(pendingImport|disabled):
-		mayNeedMore := !f.oneMaterial || m.mayBeIncomplete // the key is enabled only once it has all its materials
-		return enabled | onlyIf(mayNeedMore, s)
-	case e == importLast && isIn(pendingImport|disabled): // imports the only material that the key can lack
-		return enabled
-	case e == deleteCurrent && isIn(enabled|disabled): // deletes material that the key needs
-		return pendingImport | onlyIf(m.mayBeIncomplete, s&disabled)
-	case e == deleteOther && isIn(enabled|disabled): // deletes material that the key may or may not need
+	case e == importMaterial && isIn(pendingImport|disabled): // the key is enabled once it has all its materials
+		return enabled | s
+	case e == deleteMaterial && isIn(enabled|disabled): // the key may or may not need that material
 		return pendingImport | s
-	case e == replicate && (isIn(missing) || m.mayBeReplaced): // a restore or forced promotion can replace a replica
+	case e == replicate && isIn(missing):
 		return creating
 	case e == handOff && s == enabled: // UpdatePrimaryRegion
 		return updating
@@ -167,38 +136,38 @@ func onlyIf(condition bool, s states) states {
 	return 0
 }
 
-// drift returns the states into which a key in state s can pass by time t without a request.
-func (m *member) drift(s states, t int64) states {
+// drift returns the states into which a key in state s can pass without a request.
+func (m *member) drift(s states, at outlook) states {
 	f := m.family
 	switch s {
 	case absent:
-		return onlyIf(t >= f.guaranteedUntil, creating)
+		return onlyIf(at.takenOver, creating)
 	case unborn:
 		return onlyIf(f.multi, creating) | onlyIf(!f.multi, enabled|pendingImport)
 	case creating:
 		return onlyIf(!f.imported, enabled) | onlyIf(f.mayImport, pendingImport)
 	case enabled:
-		return onlyIf(t >= f.mayLoseMaterial, pendingImport) | onlyIf(f.unseenHandoffs(), updating)
+		return onlyIf(at.mayLoseMaterial, pendingImport) | onlyIf(at.mayBeHandedOff, updating)
 	case disabled:
-		return onlyIf(t >= f.mayLoseMaterial, pendingImport)
+		return onlyIf(at.mayLoseMaterial, pendingImport)
 	case updating:
 		return enabled
 	case awaitingReplicas:
-		return scheduled
+		return onlyIf(at.mayBeAlone, scheduled)
 	case scheduled: // a replica that was given up can return, and its primary must then outlive it
-		return onlyIf(t >= m.deletionDue, absent) | onlyIf(t >= f.guaranteedUntil, awaitingReplicas)
+		return onlyIf(at.mayBeDeleted, absent) | onlyIf(at.takenOver, awaitingReplicas)
 	case scheduledEarlier:
-		return absent | onlyIf(t >= f.guaranteedUntil, awaitingReplicas)
+		return absent | onlyIf(at.takenOver, awaitingReplicas)
 	}
 	return 0
 }
 
-// reach returns s and the states into which it can drift by time t.
-func (m *member) reach(s states, t int64) states {
+// reach returns s and the states into which it can drift.
+func (m *member) reach(s states, at outlook) states {
 	for {
 		next := s
 		for one := range s.each() {
-			next |= m.drift(one, t)
+			next |= m.drift(one, at)
 		}
 		if next == s {
 			return s
@@ -235,13 +204,13 @@ func (l *lifecycle) include(s states, c credits) bool {
 	return *l != before
 }
 
-// expand adds every state that drift and uncertain writes can lead to by time t.
-func (l *lifecycle) expand(m *member, t int64) {
+// expand adds every state that drift and uncertain writes can lead to.
+func (l *lifecycle) expand(m *member, at outlook) {
 	for changed := true; changed; {
 		changed = false
 		for s := range l.possible.each() {
 			left := l.unspent[s.index()]
-			changed = l.include(m.drift(s, t), left) || changed
+			changed = l.include(m.drift(s, at), left) || changed
 			for e := range effectCount {
 				if left[e] == 0 {
 					continue
@@ -250,7 +219,8 @@ func (l *lifecycle) expand(m *member, t int64) {
 				if rest[e] < maxCredits {
 					rest[e]--
 				}
-				changed = l.include(m.apply(e, s), rest) || changed
+				replaces := e == replicate && at.takenOver && !m.createdOnce // one replica can then replace another
+				changed = l.include(m.apply(e, s)|onlyIf(replaces, creating), rest) || changed
 			}
 		}
 	}
@@ -280,13 +250,13 @@ func (l lifecycle) next(m *member, s *step) lifecycle {
 		}
 		return l
 	}
-	l.expand(m, s.end) // add the states that credits and background transitions can lead to
+	l.expand(m, s.outlook) // add the states that credits and background transitions can lead to
 	for before := range l.possible.each() {
 		unspent := l.unspent[before.index()]
-		explainsResponse := before&s.need != 0
+		explainsResponse := before&s.need&^s.outlook.ruledOut() != 0
 		if explainsResponse {
 			after.include(m.result(s, before), unspent)
-		} else if m.mayBeLost(s) { // s found no key, and a restore or forced promotion may have removed it
+		} else if s.outlook.mayBeLost(s.need) { // s found no key, and a restore or forced promotion may have removed it
 			after.include(absent, unspent)
 		}
 	}
@@ -295,21 +265,13 @@ func (l lifecycle) next(m *member, s *step) lifecycle {
 
 // result returns the states in which step s leaves a key that was in one of the states from.
 func (m *member) result(s *step, from states) states {
-	if s.becomes != 0 {
-		return s.becomes
-	}
 	var to states
 	for one := range from.each() {
 		if changed := m.apply(s.effect, one); changed != 0 {
-			to |= changed
+			to |= changed & cmp.Or(s.leaves, anyState)
 		} else {
 			to |= one
 		}
 	}
 	return to
-}
-
-// mayBeLost reports whether s found no key at a time when a takeover may have removed it.
-func (m *member) mayBeLost(s *step) bool {
-	return s.need == missing && s.end >= m.family.guaranteedUntil
 }

@@ -138,7 +138,7 @@ func (o *object) model(initial state, final *state) porcupine.Model {
 	}
 }
 
-func operations(steps []*step) []porcupine.Operation {
+func porcupineOperations(steps []*step) []porcupine.Operation {
 	clients := map[string]int{}
 	ops := make([]porcupine.Operation, 0, len(steps)+1)
 	for _, s := range steps {
@@ -168,7 +168,7 @@ func (x search) run(from state, steps []*step) (state, porcupine.CheckResult) {
 		return from, porcupine.Unknown
 	}
 	final := new(state)
-	ops := append(operations(steps), porcupine.Operation{Input: (*step)(nil), Call: never, Return: never})
+	ops := append(porcupineOperations(steps), porcupine.Operation{Input: (*step)(nil), Call: never, Return: never})
 	result := porcupine.CheckOperationsTimeout(x.model(from, final), ops, timeout)
 	if result != porcupine.Ok {
 		return from, result
@@ -241,7 +241,8 @@ func Visualize(w io.Writer, h *history.History, o Options) (string, error) {
 			"the history has no writes and no reads at the default or strong consistency level")
 	}
 	m := shown.model(shown.initialState(), nil)
-	_, info := porcupine.CheckOperationsVerbose(m, operations(shown.linearSteps()), cmp.Or(o.Search, defaultSearch))
+	ops := porcupineOperations(shown.linearSteps())
+	_, info := porcupine.CheckOperationsVerbose(m, ops, cmp.Or(o.Search, defaultSearch))
 	var marks []porcupine.Annotation
 	for _, mark := range h.Marks {
 		marks = append(marks, porcupine.Annotation{Tag: "faults", Start: mark.At, Description: escape.Line(mark.Text)})

@@ -62,6 +62,10 @@ func countWhile[T any](list []T, in func(T) bool) int {
 type conditions struct {
 	// detailed is set if the history has the fields and marks of [history.Detail].
 	detailed bool
+	// extended is set if it also has the kinds of keys, chosen IDs, callers and permissions.
+	extended  bool
+	atGateway bool      // the gateway made the recording, and so marked what fault rules made up
+	began     time.Time // the wall-clock time of its start, if it is known
 	// unmarked is set for a recording of an earlier release, which says nothing of lag or of the
 	// cluster's consistency level. A history that was written by hand has neither flag.
 	unmarked bool
@@ -80,24 +84,33 @@ type conditions struct {
 
 	advances []interval // while the clock was being advanced
 	faults   []interval // while lag, an operator action or any fault but a rule was active
-	identity []interval // while the identity file was being replaced
-	aliasLag []interval
-	firstLag int64
+	// disruptions holds the faults that can keep a Region from working: those of nodes and of the network.
+	disruptions []interval
+	rules       []interval // while a fault rule was active
+	identity    []interval // while the identity file was being replaced
+	aliasLag    []interval
+	firstLag    int64
+	firstSkew   int64 // from when a node's clock may be wrong
+	firstShare  int64 // from when the identity file may share a key
 }
 
 // newConditions indexes the circumstances under which h was recorded, so that the checkers can allow for
 // them. They come from its header and its marks. A mark is an annotation for a fault, an operator action, or
 // the convergence of the Regions ("quiet").
 func newConditions(h *history.History) *conditions {
-	c := &conditions{detailed: h.Header.Detail > 0, firstLag: never}
+	c := &conditions{detailed: h.Header.Detail > 0, began: h.Header.Began, firstLag: never, firstSkew: never}
+	c.extended = h.Header.Detail > history.Detail
 	// A recording of an earlier release has a description (About) but no detail level, and lacks most marks.
 	c.unmarked = !c.detailed && h.Header.About != ""
-	madeAtGateway := strings.HasPrefix(h.Header.About, "recorded at")
-	c.anyClient = c.unmarked && madeAtGateway // its requests may have named any Region or account
+	c.atGateway = strings.HasPrefix(h.Header.About, "recorded at")
+	c.anyClient = c.unmarked && c.atGateway // its requests may have named any Region or account
 	for _, m := range h.Marks {
 		if m.Text == history.Quiet {
 			m.Since = cmp.Or(m.Since, m.At) // when the wait for convergence began
 			c.quiets = append(c.quiets, m)
+		}
+		if strings.HasPrefix(m.Text, "begun: skew ") { // the server cannot know of it, so the mark has no kind
+			c.firstSkew = min(c.firstSkew, m.At)
 		}
 	}
 	for _, m := range h.Spans() { // the faults and operator actions, each with its start and end
@@ -113,6 +126,14 @@ func newConditions(h *history.History) *conditions {
 	// No user or role can have been deleted if there were none at the start, and the identity file that defines
 	// them was never replaced.
 	c.fixedPrincipals = h.Header.NoIdentities && len(c.identity) == 0
+	switch {
+	case !h.Header.NoIdentities && !h.Header.NoShares:
+		c.firstShare = always
+	case len(c.identity) > 0:
+		c.firstShare = c.identity[0].start
+	default:
+		c.firstShare = never
+	}
 	return c
 }
 
@@ -124,6 +145,8 @@ func (c *conditions) sortByTime() {
 	c.resets = merged(c.resets)
 	c.advances = merged(c.advances)
 	c.faults = merged(c.faults)
+	c.disruptions = merged(c.disruptions)
+	c.rules = merged(c.rules)
 	c.identity = merged(c.identity)
 	c.aliasLag = merged(c.aliasLag)
 }
@@ -135,8 +158,12 @@ func (c *conditions) add(m history.Mark) {
 	switch m.Kind {
 	case history.KindBypass: // a write that the recorder did not see, which is not a disturbance
 		c.bypasses = append(c.bypasses, m)
+		if m.ID != 0 { // or a fault rule, in a recording that clients made
+			c.rules = append(c.rules, span)
+		}
 		return
 	case "request": // a fault rule acts at the gateway, and cannot disturb the Regions
+		c.rules = append(c.rules, span)
 		return
 	case history.KindClock: // an operator advanced the Regions' clocks
 		c.clocks = append(c.clocks, m)
@@ -154,6 +181,9 @@ func (c *conditions) add(m history.Mark) {
 		if m.Aliases {
 			c.aliasLag = append(c.aliasLag, span)
 		}
+	case "throttle", "consistency": // request quotas and stale reads affect only clients
+	default:
+		c.disruptions = append(c.disruptions, span)
 	}
 	c.faults = append(c.faults, span)
 }
@@ -190,35 +220,6 @@ func inferredMarks(entries []history.Entry) []history.Mark {
 		}
 	}
 	return marks
-}
-
-// reached returns the earliest time by which d of Region time may have passed since time from. It also
-// counts the earlier advances of the clock that failed, because a Region that was down applies one late.
-func (c *conditions) reached(from int64, d time.Duration) int64 {
-	switch {
-	case !c.detailed:
-		return always
-	case from == never:
-		return never
-	}
-	at := from + int64(d)
-	for _, m := range c.clocks {
-		if m.At >= at {
-			break
-		}
-		if m.Until >= from || m.Failed {
-			d = max(0, d-m.By)
-			at = max(m.At, from+int64(d))
-		}
-	}
-	return at
-}
-
-// mayJump reports whether some Region's clock may have been advanced during v.
-func (c *conditions) mayJump(v interval) bool {
-	return !c.detailed || slices.ContainsFunc(c.clocks, func(m history.Mark) bool {
-		return m.At <= v.end && (m.Failed || m.Until >= v.start)
-	})
 }
 
 // untilQuiet returns the interval from the start of m until its effects have reached every Region.

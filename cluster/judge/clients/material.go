@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"time"
 )
 
 // This file checks a key's current material. Only the server chooses its values, so they cannot be
@@ -21,11 +20,11 @@ type sighting struct {
 const firstMaterial = "of the key's creation"
 
 func (a *analysis) addSighting(f *family, r *request) {
-	if !r.ok() || (len(f.gaps) > 0 && r.End >= f.gaps[0].start) {
+	if !r.ok() || r.End >= f.firstGap() {
 		return
 	}
 	material := r.currentMaterial()
-	if r.Operation == "ListKeyRotations" && a.detailed {
+	if r.op.shows(rotationList) && a.detailed {
 		material = f.listedMaterial(r)
 	}
 	if material != "" {
@@ -36,8 +35,7 @@ func (a *analysis) addSighting(f *family, r *request) {
 
 // currentMaterial returns the material that the response names as the current one, or "".
 func (r *request) currentMaterial() string {
-	switch r.Operation {
-	case "Decrypt", "ImportKeyMaterial", "DeleteImportedKeyMaterial": // these name any material
+	if !r.op.shows(currentMaterial) { // others, such as Decrypt, may name any material
 		return ""
 	}
 	return r.Answer.Material
@@ -125,82 +123,25 @@ func (a *analysis) checkMaterial(f *family) {
 		if !a.mayHaveRotated(f, i, later.first) {
 			text := fmt.Sprintf("key material changes only by rotation, but none explains material %.12s of key %s",
 				later.material, f.id)
-			a.report(checker, text, materials[i-1].first, later.first)
+			schedule, enable := a.explainNextRotation(f, later.first)
+			a.report(checker, text+schedule, materials[i-1].first, enable, later.first)
 		}
 	}
 	for _, r := range f.requests {
 		if !a.explainsListedRotations(f, r) {
-			a.report(checker, "key "+f.id+" shows a rotation that no request or schedule explains", f.creation, r)
+			schedule, enable := a.explainNextRotation(f, r)
+			text := "key " + f.id + " shows a rotation that no request or schedule explains" + schedule
+			a.report(checker, text, f.creation, enable, r)
 		}
 	}
 	a.checkRotationsEnd(f, checker)
-}
-
-// mayHaveRotated reports whether key f may have completed n rotations by the end of r. Each
-// RotateKeyOnDemand that had started by then explains one. The rest must be automatic, so enough time must
-// have passed for them at the shortest period that was ever enabled.
-func (a *analysis) mayHaveRotated(f *family, n int, r *request) bool {
-	const shortestDays = 90 // the minimum of RotationPeriodInDays
-	automatic := n          // the rotations that no request explains
-	for _, rotation := range f.writes["RotateKeyOnDemand"] {
-		if rotation.Start <= r.End {
-			automatic--
-		}
-	}
-	periodDays := 0 // the shortest period; 0 if automatic rotation was never enabled
-	enabledSince := firstStart(f.writes["EnableKeyRotation"])
-	for _, enable := range f.writes["EnableKeyRotation"] {
-		days := cmp.Or(enable.Ask.Days, defaultRotationDays)
-		if enable.Start <= r.End && (periodDays == 0 || days < periodDays) {
-			periodDays = days
-		}
-	}
-	if f.creation == nil { // the key may be older than the history, with unknown rotation settings
-		mayBeStale := func(s sighting) bool { return !s.req.strong() }
-		if f.multi || slices.ContainsFunc(f.materials, mayBeStale) {
-			return true // a replica or a stale read can show any number of materials from before the history
-		}
-		automatic -= 2 // when the history begins, one rotation may be in progress, and another one due
-		periodDays = shortestDays
-		enabledSince = 0 // the start of the history
-	}
-	if automatic <= 0 {
-		return true
-	}
-	if periodDays <= 0 { // automatic rotation was never enabled
-		return false
-	}
-	const longestDays = 50_000 // more would overflow a Duration
-	needed := time.Duration(min(automatic*periodDays, longestDays)) * day
-	earliestDone := a.reached(enabledSince, needed) // allows for operators who advance the clock
-	enabledUntil := f.rotatesUntil(r.End)           // r.End, unless automatic rotation was disabled before
-	return earliestDone <= enabledUntil
-}
-
-// rotatesUntil returns the last time, no later than t, at which automatic rotation may have been enabled.
-func (f *family) rotatesUntil(t int64) int64 {
-	lastEnabled := always
-	for _, enable := range f.writes["EnableKeyRotation"] {
-		switch {
-		case enable.Start > t:
-		case !enable.ok(): // it may take effect at any time
-			return t
-		default:
-			lastEnabled = max(lastEnabled, enable.End)
-		}
-	}
-	for _, disable := range f.writes["DisableKeyRotation"] {
-		if disable.ok() && disable.Start > lastEnabled {
-			t = min(t, disable.End)
-		}
-	}
-	return t
+	a.checkRotatesInTime(f, materials, checker)
 }
 
 // explainsListedRotations reports whether the rotations that r lists, or shows to be in progress, may
 // have been started.
 func (a *analysis) explainsListedRotations(f *family, r *request) bool {
-	if !f.complete || len(f.gaps) > 0 {
+	if r.End >= min(f.knownUntil, f.firstGap()) {
 		return true
 	}
 	if status := r.Answer.Rotation; status != nil && status.InProgress {
@@ -219,7 +160,7 @@ func (a *analysis) checkRotationsEnd(f *family, checker string) {
 	}
 	var immediate []*request // the rotations that ended with their acknowledgment
 	for _, rotation := range f.writes["RotateKeyOnDemand"] {
-		if !rotation.ok() || f.mayAbandon(rotation) { // it need not have produced new material
+		if !rotation.ok() || a.mayAbandon(f, rotation) { // it need not have produced new material
 			continue
 		}
 		if a.endsAtOnce(f, rotation) {
@@ -243,7 +184,6 @@ func (a *analysis) checkOldMaterialReplaced(
 	ended := a.rotationEnd(f, rotation) // the first response that shows that it has ended, or nil
 	// Convergence also implies the end, unless a configured delay or an unrecorded write may interfere.
 	mayBeDelayed := rotation.End >= a.firstLag
-	endsByQuiet := !mayBeDelayed && f.complete
 	for _, s := range f.materials { // each response that shows which material is current
 		read := s.req
 		showsNeverRotated := s.material == firstMaterial
@@ -258,7 +198,7 @@ func (a *analysis) checkOldMaterialReplaced(
 		case endedBeforeRead && (s.atPrimary || ended.End < lastQuiet):
 			text := fmt.Sprintf(lost, f.id, read.Operation, "the rotation has ended")
 			a.report(checker, text, firstShown[s.material], rotation, ended, read)
-		case endsByQuiet && rotation.End < lastQuiet:
+		case !mayBeDelayed && read.End < f.knownUntil && rotation.End < lastQuiet:
 			text := fmt.Sprintf(lost, f.id, read.Operation, `the mark "quiet"`)
 			a.report(converged, text, firstShown[s.material], rotation, read)
 		}
@@ -268,7 +208,7 @@ func (a *analysis) checkOldMaterialReplaced(
 // endsAtOnce reports whether a rotation has ended when it is acknowledged. That is so if it has no
 // replica to wait for, and no lag profile has given it, or an earlier one that it joins, a duration.
 func (a *analysis) endsAtOnce(f *family, rotation *request) bool {
-	return a.detailed && !f.multi && f.complete && rotation.End < a.firstLag
+	return a.detailed && rotation.End < min(f.knownUntil, a.firstLag, firstStart(f.writes["ReplicateKey"]))
 }
 
 // rotationEnd returns the first response that shows that a rotation has ended, or nil.
@@ -289,7 +229,7 @@ func (a *analysis) rotationEnd(f *family, rotation *request) *request {
 // are in order of completion and have all ended at once.
 func (a *analysis) checkRotationsListed(f *family, rotations []*request) {
 	for _, r := range f.requests {
-		if r.Operation != "ListKeyRotations" || !r.ok() || r.laterPage || r.Answer.More {
+		if !r.op.shows(rotationList) || !r.ok() || r.laterPage || r.Answer.More || r.End >= f.knownUntil {
 			continue
 		}
 		due := countWhile(rotations, func(rotation *request) bool { return rotation.End < r.floor })
@@ -300,10 +240,13 @@ func (a *analysis) checkRotationsListed(f *family, rotations []*request) {
 	}
 }
 
-// mayAbandon reports whether the rotation that r began can end without new material. That happens if
-// pending imported material is deleted, or a new replica lacks it.
-func (f *family) mayAbandon(r *request) bool {
-	mayFollow := func(w *request) bool { return !w.ok() || w.End >= r.Start }
+// mayAbandon reports whether the rotation that r began can end without new material. That happens if a lag profile
+// gives it a duration, in which pending imported material is deleted, or a new replica comes to lack it.
+func (a *analysis) mayAbandon(f *family, r *request) bool {
+	if !f.mayImport || r.End < min(a.firstLag, f.knownUntil) {
+		return false
+	}
+	mayFollow := func(w *request) bool { return w.lastEffect() >= r.Start }
 	addsReplica := slices.ContainsFunc(f.writes["ReplicateKey"], mayFollow)
-	return f.mayImport && (!f.complete || addsReplica || len(f.writes["DeleteImportedKeyMaterial"]) > 0)
+	return f.knownUntil != never || addsReplica || len(f.writes["DeleteImportedKeyMaterial"]) > 0
 }

@@ -46,6 +46,9 @@ type object struct {
 	// vanishes returns the time from which the register may lose a value without a request, as an
 	// alias does with its key. It may be nil.
 	vanishes func(value string) int64
+	// excuseForLoss returns the exception, if any, by which the register may have lost a value by time t.
+	// It may be nil.
+	excuseForLoss func(t int64) string
 	// isNew reports whether a value cannot be older than the history. It may be nil.
 	isNew func(value string) bool
 	gaps  []interval // while the object may change without a trace in the history
@@ -64,28 +67,37 @@ type step struct {
 
 	need    states     // the key states that explain the response; 0 if the step is not about them
 	effect  effect     // changes the key state
-	becomes states     // replaces the key state, if it is not 0
+	leaves  states     // limits the states to which effect can lead, if it is not 0
+	outlook outlook    // set with need
 	read    *predicate // the register's values that explain the response
 	write   *string
 	// position replaces the request's session token, if that comes from another Region.
 	position string
 
-	optional bool // the write may take effect at any time after start, or never
-	gap      bool // anything may have happened to the object
-	lagging  bool // the read is a replica's view of a shared property
-	delayed  bool // the read resolves an alias under a lag profile, so no level or token keeps it current
+	// expected is the part of need that explains the response without excuse, which is the reason for the rest.
+	expected states
+	excuse   string
+
+	expires  int64 // if it is not 0, an optional write cannot take effect later
+	optional bool  // the write may take effect at any time after start, or never
+	gap      bool  // anything may have happened to the object
+	lagging  bool  // the read is a replica's view of a shared property
+	delayed  bool  // the read resolves an alias under a lag profile, so no level or token keeps it current
 
 	monotonicInRegion bool // the read is no older than the earlier such reads in its Region
 }
 
 func (s *step) strong() bool { return s.floor == s.start }
 func (s *step) changes() bool {
-	return s.effect != noEffect || s.becomes != 0 || s.write != nil || s.gap
+	return s.effect != noEffect || s.write != nil || s.gap
 }
+
+// lastEffect returns the last time at which an optional write may take effect.
+func (s *step) lastEffect() int64 { return cmp.Or(s.expires, never) }
 
 // stepOf returns a step of request r that shows nothing and changes nothing.
 func stepOf(r *request) step {
-	return step{req: r, interval: r.interval(), floor: r.floor, optional: r.mayWrite() && !r.ok()}
+	return step{req: r, interval: r.interval(), floor: r.floor, optional: r.mayWrite() && !r.ok(), expires: r.expires}
 }
 
 func (s step) needing(need states) step  { s.need = need; return s }
@@ -96,7 +108,7 @@ func (s step) asOptional() step          { s.optional = true; return s }
 // add appends s to the object's history. A response says nothing if it overlaps a gap.
 func (o *object) add(s step) {
 	if anyOverlaps(o.gaps, s.interval) {
-		s.req.skip("the request overlaps a write that was not recorded, a restore or a takeover")
+		s.req.excuse("the request overlaps a write that was not recorded, a restore or a takeover")
 		s.optional = true
 	}
 	if s.optional {
@@ -106,8 +118,11 @@ func (o *object) add(s step) {
 		s.need = 0
 		s.read = nil
 		s.floor = s.start
-	} else if !s.delayed {
+	} else {
 		s.req.judged = true
+	}
+	if s.need != 0 {
+		s.outlook = o.key.outlookIn(interval{s.floor, s.end})
 	}
 	o.steps = append(o.steps, &s)
 }
@@ -203,20 +218,30 @@ func (o *object) showStep(s *step, keyState bool) string {
 		who += " in " + r.Region
 	}
 	switch {
-	case keyState && s.changes() && (s.effect != noEffect || s.becomes != 0):
-		return fmt.Sprintf("%s left it %v", who, o.key.result(s, cmp.Or(s.need, anyState)))
-	case keyState && r.Code != "":
-		return fmt.Sprintf("%s failed with %s", who, r.Code)
-	case keyState && r.Operation == "DescribeKey":
-		return fmt.Sprintf("%s showed it to be %s", who, r.Answer.State)
-	case keyState && s.need == missing:
-		return who + " showed it to be absent"
+	case keyState && s.effect != noEffect:
+		return fmt.Sprintf("%s left it %v", who, o.key.resultOf(s))
 	case keyState:
-		return who + " succeeded"
+		return o.showState(s)
 	case s.write != nil:
 		return who + " caused " + o.showValue(*s.write)
 	}
 	return who + " showed " + o.showRead(s.read)
+}
+
+// showState describes what a step shows about the key state.
+func (o *object) showState(s *step) string {
+	r := s.req
+	switch {
+	case r.Code != "":
+		return fmt.Sprintf("%s failed with %s", r.Operation, r.Code)
+	case r.Operation == "DescribeKey":
+		return "DescribeKey showed it to be " + r.Answer.State
+	case s.need == missing:
+		return r.Operation + " showed it to be absent"
+	case r.op.shows(keyList | aliases):
+		return r.Operation + " showed it to exist"
+	}
+	return r.Operation + " succeeded"
 }
 
 func (o *object) showRead(p *predicate) string {

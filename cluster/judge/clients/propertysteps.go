@@ -18,8 +18,7 @@ const present = ""
 // addPropertySteps records what r reads from or writes to a key's grants, policy and tags. Each grant,
 // policy and tag is modeled as a register with a history of its own.
 func (a *analysis) addPropertySteps(r *request) {
-	switch r.Operation {
-	case "CreateGrant", "RevokeGrant", "RetireGrant", "ListGrants", "ListRetirableGrants":
+	if r.op.touches(grants) {
 		a.addGrantSteps(r)
 		return
 	}
@@ -29,21 +28,23 @@ func (a *analysis) addPropertySteps(r *request) {
 		return
 	}
 	s := stepOf(r)
-	switch r.Operation {
-	case "PutKeyPolicy":
+	switch {
+	case r.op.changes(keyPolicy):
 		a.policy(m).add(s.writing(policyValue(r.Ask.Policy)))
-	case "GetKeyPolicy":
+	case r.op.shows(keyPolicy):
 		hasDefaultName := r.Ask.PolicyName == ""
 		isKnown := policyValue(r.Answer.Policy) != anyValue
 		if hasDefaultName && isKnown {
 			a.policy(m).add(s.reading(is(r.Answer.Policy)))
 		}
-	case "ListResourceTags":
+	case r.op.shows(tags):
 		names := sortedKeys(r.Answer.Tags)
 		for _, name := range names {
 			a.tag(m, name).add(s.reading(is(r.Answer.Tags[name])))
 		}
-		a.tagsOf(m).addList(r, names) // a complete list also shows that all other tags are absent
+		a.addList(a.tagsOf(m), r, names) // a complete list also shows that all other tags are absent
+	case r.op.shows(rotationList):
+		a.addList(a.ownCollection("rotations", m), r, r.Answer.Rotations)
 	default:
 		a.addTagChange(r)
 	}
@@ -114,23 +115,23 @@ func (a *analysis) tagsOf(m *member) *collection   { return a.ownCollection("tag
 func (a *analysis) grantsOf(m *member) *collection { return a.ownCollection("grants", m) }
 
 func (a *analysis) tag(m *member, name string) *object {
-	tags := a.tagsOf(m)
-	if tags.items[name] == nil {
-		tags.include(name, a.newObject(object{
+	all := a.tagsOf(m)
+	if all.items[name] == nil {
+		all.include(name, a.newObject(object{
 			name:     "tag " + name + " of " + m.String(),
 			property: "the value",
 			initial:  m.initialValue(),
 			gaps:     m.gaps,
 		}))
 	}
-	return tags.items[name]
+	return all.items[name]
 }
 
 // grant returns the model of a grant on key m, a register that is either present or unset. It creates the
 // register on first use.
 func (a *analysis) grant(m *member, id string) *object {
-	grants := a.grantsOf(m)
-	if o := grants.items[id]; o != nil {
+	all := a.grantsOf(m)
+	if o := all.items[id]; o != nil {
 		return o
 	}
 	o := a.newObject(object{
@@ -145,8 +146,14 @@ func (a *analysis) grant(m *member, id string) *object {
 			}
 			return m.deletable
 		},
+		excuseForLoss: func(t int64) string {
+			if t < m.deletable {
+				return "a grant token that is not from this recording may have retired the grant"
+			}
+			return ""
+		},
 	})
-	grants.include(id, o)
+	all.include(id, o)
 	// A CreateGrant without a response may have created this grant, unless another one returned its ID.
 	// With a grant name it may have done so even then, because repeating it yields the same ID.
 	idWasReturned := a.grantKeys[id] != nil
@@ -210,10 +217,10 @@ func (a *analysis) addGrantList(r *request) {
 	}
 	switch {
 	case r.Ask.Grant == "" && a.listsAllGrantsOf(r.Ask.Grantee):
-		a.grantsTo(m, r.Ask.Grantee).addList(r, r.Answer.Grants)
+		a.addList(a.grantsTo(m, r.Ask.Grantee), r, r.Answer.Grants)
 	case r.Ask.Filtered || a.anyClient: // earlier releases did not record the filter
 	case r.Ask.Grant == "":
-		a.grantsOf(m).addList(r, r.Answer.Grants)
+		a.addList(a.grantsOf(m), r, r.Answer.Grants)
 	case !r.laterPage && !slices.Contains(r.Answer.Grants, r.Ask.Grant):
 		a.grant(m, r.Ask.Grant).add(s.reading(is(unset)))
 	}
@@ -226,7 +233,7 @@ func (a *analysis) addRetirableList(r *request) {
 		}
 	}
 	if a.listsAllGrantsOf(r.Ask.Retiring) {
-		a.retirableBy(r.Region, r.Ask.Retiring).addList(r, r.Answer.Grants)
+		a.addList(a.retirableBy(r.Region, r.Ask.Retiring), r, r.Answer.Grants)
 	}
 }
 

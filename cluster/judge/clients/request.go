@@ -15,6 +15,7 @@ import (
 // A request is an entry of the history with what the checkers have derived from it.
 type request struct {
 	*history.Entry
+	op       *operation
 	mutating bool
 	level    string // the consistency level in force
 	// floor is the earliest time whose state the response may show. It is Start for a linearizable
@@ -25,12 +26,16 @@ type request struct {
 
 	key *member // the key that the request is about, if that is known
 
-	// Each checker that uses the response sets judged. Otherwise reason says why none could.
+	// Each checker that uses the response sets judged. Otherwise reason says why none could. excused is the
+	// exception that let the response pass, if it needed one. It then counts as unjudged.
 	judged  bool
 	reason  string
-	counted uint8 // a bit for each checker that has counted the request
+	excused string
+	counted uint16 // a bit for each checker that has counted the request
 
-	synthetic bool // a copy that is not in the history
+	synthetic bool     // a copy that is not in the history
+	expires   int64    // if it is not 0, the copy cannot take effect later
+	retryOf   *request // the attempt into which this one was merged
 }
 
 func (r *request) interval() interval { return interval{r.Start, r.End} }
@@ -52,13 +57,24 @@ func (r *request) mayWrite() bool { return r.mutating && r.Outcome != history.Fa
 // skip notes why the response tells the checkers nothing. The first reason counts.
 func (r *request) skip(reason string) { r.reason = cmp.Or(r.reason, reason) }
 
+// excuse notes that the response passes only because of an exception. The first reason counts.
+func (r *request) excuse(reason string) { r.excused = cmp.Or(r.excused, reason) }
+
+// lastEffect returns the last time at which write r may take effect.
+func (r *request) lastEffect() int64 {
+	if r.ok() {
+		return r.End
+	}
+	return cmp.Or(r.expires, never)
+}
+
 // uncertain returns a copy of write r that may take effect at any time after its start, or never.
 func (r *request) uncertain() *request {
 	e := *r.Entry
 	e.Outcome = history.Unknown
 	e.Code = ""
 	e.Answer = history.Response{}
-	return &request{Entry: &e, mutating: true, level: r.level, floor: r.floor, synthetic: true}
+	return &request{Entry: &e, op: r.op, mutating: true, level: r.level, floor: r.floor, synthetic: true}
 }
 
 // requestsOf returns the history's requests in order of completion, including injected stale reads.
@@ -90,6 +106,7 @@ func requestsOf(h *history.History, c *conditions) []*request {
 
 func newRequest(e *history.Entry, assumedLevel string) *request {
 	r := &request{Entry: e, level: cmp.Or(e.Level, e.DefaultLevel, assumedLevel, "default"), floor: e.Start}
+	r.op = operationNamed(e.Operation)
 	op, known := kmsapi.Lookup(e.Operation)
 	r.mutating = known && op.Mutating()
 	r.laterPage = e.Ask.Page
@@ -172,8 +189,7 @@ const retryWindow = 15 * time.Minute
 
 // mergeRetries returns requests with the attempts of each retried write, which share an SDK invocation ID,
 // merged into one, because a Region deduplicates them. Where the Region may have forgotten the write and
-// applied it again, the result also has an uncertain copy: one that takes effect at any later time, or
-// never.
+// applied it again, the result also has an uncertain copy: one that may or may not take effect.
 func (a *analysis) mergeRetries(requests []*request) []*request {
 	attempts := map[string][]*request{}
 	for _, r := range requests {
@@ -197,21 +213,37 @@ func (a *analysis) mergeRetries(requests []*request) []*request {
 		}
 		result = append(result, r)
 		if r.mutating && r.Outcome != history.Unknown && a.mayRepeat(r) {
-			result = append(result, r.uncertain())
+			result = append(result, a.repetition(r))
 		}
 	}
 	return result
 }
 
 // mayRepeat reports whether an advance of the clock may have made the Region forget write r between
-// two attempts that the history does not show. Only a slow request leaves an attempt behind, for
-// example in a paused node.
+// two attempts that the history does not show, such as those of the gateway.
 func (a *analysis) mayRepeat(r *request) bool {
 	attempts := r.interval()
-	if time.Duration(r.End-r.Start) > time.Second {
+	if a.mayLeaveAttempt(r) {
 		attempts.end = max(r.End, r.End+int64(time.Minute))
 	}
 	return anyOverlaps(a.advances, attempts)
+}
+
+// mayLeaveAttempt reports whether an attempt of write r may still be in flight after the response, for example in a
+// paused node. An attempt is only given up after a timeout, so r must be slow, and not because a fault rule delayed it.
+func (a *analysis) mayLeaveAttempt(r *request) bool {
+	delayedByRule := r.Injected == "latency" && !anyOverlaps(a.disruptions, r.interval())
+	return r.Outcome == history.Unknown || (time.Duration(r.End-r.Start) > time.Second && !delayedByRule)
+}
+
+// repetition returns the copy of write r that stands for a second execution.
+func (a *analysis) repetition(r *request) *request {
+	again := r.uncertain()
+	continuesLater := r.op.changes(regions)
+	if !a.mayLeaveAttempt(r) && !continuesLater && !anyOverlaps(a.disruptions, r.interval()) {
+		again.expires = r.End
+	}
+	return again
 }
 
 // mergeAttempts merges the attempts of one write into the first successful one. It backdates that one's
@@ -251,10 +283,12 @@ func (a *analysis) mergeAttempts(group []*request, replaced map[*request]*reques
 		late := time.Duration(r.End-backdated.Start) >= retryWindow
 		if late || a.mayJump(span) || len(a.restores) > 0 {
 			r.skip("the Region may have forgotten the write before its retry")
-			replaced[r] = r.uncertain()
+			replaced[r] = a.repetition(r)
 			continue
 		}
 		replaced[r] = nil
+		r.retryOf = applied
+		a.retries = append(a.retries, r)
 		r.judged = true // counts as checked in the coverage statistics
 		sameResult := r.Answer.Key == applied.Answer.Key && r.Answer.Grant == applied.Answer.Grant
 		if r.ok() && !sameResult {

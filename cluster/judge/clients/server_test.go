@@ -2,6 +2,7 @@ package clients_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/rsa"
@@ -19,6 +20,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/meridian-kms/meridian/cluster/bubbletest"
 	"github.com/meridian-kms/meridian/cluster/client"
@@ -41,7 +44,14 @@ type input = map[string]any
 // server is a server in virtual time.
 type server struct {
 	*bubbletest.Cluster
-	t *testing.T
+	t   *testing.T
+	key aws.Credentials // signs the requests; the zero value stands for the default account's root user
+}
+
+// as returns the server as the root user of an account sees it.
+func (s server) as(account string) server {
+	s.key = client.DevelopmentKey(account)
+	return s
 }
 
 // record runs use against a new server, and returns the recording, which ends with a sweep.
@@ -83,7 +93,7 @@ func (s server) want(code, region, operation string, in input, headers ...string
 	s.t.Helper()
 	body, err := json.Marshal(in)
 	kmstest.OK(s.t, err)
-	addr, key := s.File.Addr(s.File.Port), client.DevelopmentKey("")
+	addr, key := s.File.Addr(s.File.Port), cmp.Or(s.key, client.DevelopmentKey(""))
 	r, err := client.NewSignedRequest(s.t.Context(), addr, region, operation, body, key, headers...)
 	kmstest.OK(s.t, err)
 	resp, err := s.HTTP.Do(r)
@@ -110,6 +120,7 @@ func (s server) converge() {
 }
 
 func (s server) advance(d time.Duration) {
+	time.Sleep(time.Millisecond) // without this, the recording cannot tell that the last request came first
 	kmstest.OK(s.t, s.AdvanceClock(s.t.Context(), d, func(view.DueEvent) error { return nil }))
 	time.Sleep(time.Millisecond) // its mark ends slightly later
 }

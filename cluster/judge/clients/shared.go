@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -52,8 +53,7 @@ func (f *family) quietBefore(t int64) int64 {
 // provesPrimary reports whether r itself shows that its Region acted as the primary. The roles that a
 // Region shows while it is Updating may be those of a handoff that is later aborted.
 func (f *family) provesPrimary(r *request) bool {
-	switch r.Operation {
-	case "CreateKey", "ReplicateKey", "RotateKeyOnDemand", "EnableKeyRotation", "DisableKeyRotation":
+	if r.op.primaryOnly {
 		return r.ok()
 	}
 	return r.Answer.Primary == r.Region && !f.mayBeHandingOff(r)
@@ -71,6 +71,12 @@ func (f *family) atPrimary(r *request) bool {
 	}
 	region, ok := f.primary.onlyValue(r.interval())
 	return ok && region == r.Region
+}
+
+// isSurelyPrimary reports whether the Region of r must have accepted a request that only the primary does.
+func (f *family) isSurelyPrimary(r *request) bool {
+	isStale := r.floor < r.Start
+	return !f.multi || (!isStale && !f.mayBeSuspended(r.End) && f.atPrimary(r))
 }
 
 // Values of readStep's parameter atPrimary.
@@ -182,7 +188,7 @@ func (f *family) addPrimaryAfterHandoff(oldPrimary string, over *step) {
 // mayJoinUnseen reports whether r may have joined a handoff that no request of the history began. One
 // from before the history is over once r's Region has shown itself as the primary, and Enabled.
 func (f *family) mayJoinUnseen(r *request) bool {
-	if !f.unseenHandoffs() {
+	if !f.unseenHandoffs(r.End) {
 		return false
 	}
 	hasGaps := len(f.gaps)+len(r.key.gaps)+len(f.members[r.Ask.ToRegion].gaps) > 0
@@ -217,24 +223,30 @@ func (a *analysis) mayAbort(f *family, r *request, v interval) bool {
 	if v.end == never || time.Duration(v.end-v.start) > handoffTimeout || a.mayJump(v) {
 		return true
 	}
-	mayBeDenied := a.mayBeUnanswered(r) || len(target.writesIn("PutKeyPolicy")) > 0 || anyOverlaps(a.identity, v)
-	disrupted := v.end >= min(f.guaranteedUntil, f.suspendable)
-	return mayBeDenied || disrupted || target.mayBe(disabled|pendingImport|doomed, v)
+	mayChangePolicy := firstStart(target.writesIn("PutKeyPolicy")) <= v.end
+	mayBeDenied := a.mayBeUnanswered(r) || mayChangePolicy || anyOverlaps(a.identity, v)
+	return mayBeDenied || f.mayBeSuspended(v.end) || target.mayBe(disabled|pendingImport|doomed, v)
 }
 
 // addMemberSteps models the list of Regions of multi-Region key f, with one register per Region that is
 // either present or unset. CreateKey and ReplicateKey write one register, and a response with a
 // MultiRegionConfiguration reads all the others.
 func (a *analysis) addMemberSteps(f *family) {
-	regions := sortedKeys(f.members)
+	names := sortedKeys(f.members)
 	listed := map[string]*object{} // the registers, by Region
-	for _, region := range regions {
+	for _, region := range names {
 		m := f.members[region]
 		const noProperty = "" // messages need no name for the value, which is only present or unset
 		listed[region] = a.sharedObject(f, "the member in "+region, noProperty)
 		// A Region can leave the list without a request, from the time at which its key may be deleted
 		// (deletable) or it may decline to create the replica (refusable).
 		listed[region].vanishes = func(string) int64 { return min(m.deletable, m.refusable) }
+		listed[region].excuseForLoss = func(t int64) string {
+			if t < m.deletable {
+				return "a Region that did not respond to ReplicateKey may have declined the replica"
+			}
+			return ""
+		}
 	}
 	for _, r := range f.requests {
 		added := "" // the Region that r adds to the list
@@ -243,6 +255,8 @@ func (a *analysis) addMemberSteps(f *family) {
 			added = r.Region
 		case r.Operation == "ReplicateKey" && r.mayWrite():
 			added = r.Ask.ToRegion
+		case r.Operation == "ReplicateKey" && r.Code == kmsapi.AlreadyExistsException:
+			a.checkReplicaExisted(f, r)
 		case a.isMissingAfterQuiet(f, r):
 			// A NotFoundException after the Regions have converged shows that r's Region is not in the list. It
 			// does not come from that Region's copy of the list, so it need not be as new as earlier reads there.
@@ -258,7 +272,7 @@ func (a *analysis) addMemberSteps(f *family) {
 		}
 		atPrimary := f.provesPrimary(r) // a replica's list may lag
 		s := f.readStep(r, atPrimary)
-		for _, region := range regions {
+		for _, region := range names {
 			switch {
 			case region == added: // written above
 			case lists(r, region):
@@ -267,6 +281,18 @@ func (a *analysis) addMemberSteps(f *family) {
 				listed[region].add(s.reading(is(unset)))
 			}
 		}
+	}
+}
+
+// checkReplicaExisted checks that some request may have created the replica which made ReplicateKey r fail.
+func (a *analysis) checkReplicaExisted(f *family, r *request) {
+	if !a.extended || r.End >= min(f.knownUntil, f.guaranteedUntil) || f.creation.Ask.Chosen {
+		return
+	}
+	target := f.members[r.Ask.ToRegion]
+	if target == nil || (target != f.creation.key && firstStart(target.replications()) > r.End) {
+		const text = "ReplicateKey failed with AlreadyExistsException, but no request had created key %s in %s"
+		a.report(replicated, fmt.Sprintf(text, f.id, r.Ask.ToRegion), f.creation, r)
 	}
 }
 
@@ -300,8 +326,7 @@ const (
 // detailed enough to have them.
 func (a *analysis) addRotationSteps(f *family, r *request) {
 	status := r.Answer.Rotation // set by GetKeyRotationStatus
-	sets := r.Operation == "EnableKeyRotation" || r.Operation == "DisableKeyRotation"
-	if !a.detailed || (status == nil && !sets) {
+	if !a.detailed || (status == nil && !r.op.changes(rotationSettings)) {
 		return
 	}
 	if f.rotation == nil {

@@ -77,7 +77,7 @@ func lastWriteBefore(steps []*step, read *step) *step {
 	for _, s := range slices.Backward(steps) {
 		writes := s.write != nil
 		if read.need != 0 {
-			writes = s.effect != noEffect || s.becomes != 0
+			writes = s.effect != noEffect
 		}
 		if writes && !s.optional && !s.gap && s.end < read.start {
 			return s

@@ -277,7 +277,7 @@ var operatorActions = []operatorAction{
 }
 
 func advanceClock(ctx context.Context, x *traffic, d dice) error {
-	_, err := x.api().AdvanceClock(ctx, oneOf(d, time.Second, time.Hour, 4*day, 8*day, 91*day, 366*day))
+	_, err := x.api().AdvanceClock(ctx, oneOf(d, time.Second, time.Hour, 4*day, 7*day, 8*day, 90*day, 366*day))
 	return err
 }
 

@@ -16,6 +16,11 @@ type readChecker[V comparable] struct {
 	keyState bool
 	// find returns the earliest change in a window that explains a read.
 	find func(window[V], *step) (change[V], bool)
+	// excuse returns the exception that a read needs in a window, or "".
+	excuse func(window[V], *step) string
+	// reportTiming reports an unexplained read if early or late work is the cause, and returns whether it is. It may
+	// be nil.
+	reportTiming func(checker string, w window[V], s *step) bool
 	// seen holds what each session has seen, in order of time, each newer than the last. A session is a
 	// client at the level session, or a Region's view of a shared property.
 	seen map[string][]progress[V]
@@ -34,10 +39,15 @@ func (a *analysis) checkReads(o *object) bool {
 	steps := slices.Clone(o.steps)
 	slices.SortStableFunc(steps, func(a, b *step) int { return cmp.Compare(a.end, b.end) })
 	values := readChecker[string]{analysis: a, object: o, timeline: o.valueTimeline(), find: o.findValue}
+	values.excuse = o.excuseForValue
 	found := values.check(steps)
 	if o.key != nil {
 		state := readChecker[states]{analysis: a, object: o, timeline: o.stateTimeline(), find: o.findState}
 		state.keyState = true
+		state.excuse = o.key.excuseFor
+		state.reportTiming = func(checker string, w window[states], s *step) bool {
+			return a.reportTiming(checker, o.key, w, s)
+		}
 		found = state.check(steps) || found
 	}
 	return found
@@ -56,8 +66,23 @@ func (o *object) findValue(w window[string], s *step) (change[string], bool) {
 }
 
 func (o *object) findState(w window[states], s *step) (change[states], bool) {
-	m := o.key
-	return o.states.find(w, func(held states) bool { return m.reach(held, s.end)&s.need != 0 || m.mayBeLost(s) }, nil)
+	return o.key.explainsState(w, s.need, s.outlook)
+}
+
+// excuseForValue returns the exception without which the values in w do not explain read s, or "".
+func (o *object) excuseForValue(w window[string], s *step) string {
+	if s.delayed {
+		if _, current := o.findValue(o.values.between(s.req.floor, s.end), s); !current {
+			return "a lag profile may have delayed the alias"
+		}
+	}
+	if o.excuseForLoss == nil {
+		return ""
+	}
+	if _, found := o.values.find(w, s.read.admits, nil); found {
+		return ""
+	}
+	return o.excuseForLoss(s.end)
 }
 
 func (rc *readChecker[V]) check(steps []*step) (notLinearizable bool) {
@@ -66,7 +91,7 @@ func (rc *readChecker[V]) check(steps []*step) (notLinearizable bool) {
 		reads, writes := s.read != nil, s.write != nil
 		if rc.keyState {
 			reads = s.need != 0
-			writes = s.effect != noEffect || s.becomes != 0
+			writes = s.effect != noEffect
 		}
 		if reads && !rc.checkRead(s) && s.strong() {
 			notLinearizable = true
@@ -114,6 +139,7 @@ func (rc *readChecker[V]) checkRead(s *step) bool {
 		rc.reportWindow(s, allowed)
 		return false
 	}
+	s.req.excuse(cmp.Or(excuseForSource(source.step), rc.excuse(allowed, s)))
 
 	// Two kinds of read may be stale whatever their level and token: that of a property which is replicated
 	// from the primary Region, and the lookup of an alias while alias changes are configured to take effect late.
@@ -128,6 +154,18 @@ func (rc *readChecker[V]) checkRead(s *step) bool {
 		return true
 	}
 	return rc.checkMonotonic(s, allowed, source)
+}
+
+// excuseForSource returns the exception, if any, that makes a step the source of a value. The step may be nil.
+func excuseForSource(s *step) string {
+	switch {
+	case s == nil:
+	case s.gap:
+		return "the request follows a write that was not recorded, a restore or a takeover"
+	case s.req.synthetic:
+		return "a write may have been applied twice, or to another key or account"
+	}
+	return ""
 }
 
 // checkMonotonic checks that read s shows nothing older than what its session had seen before s began, and
@@ -170,12 +208,12 @@ func (rc *readChecker[V]) count(s *step) {
 	switch {
 	case rc.object.shared:
 		rc.countOnce(replicated, r)
-	case r.mutating || s.delayed:
+	case r.mutating:
 	default:
 		if rc.countOnce(fresh, r) {
 			rc.reads[r.level]++
 		}
-		if r.strong() || r.level == "session" || r.After != "" {
+		if !s.delayed && (r.strong() || r.level == "session" || r.After != "") {
 			rc.countOnce(sessions, r)
 		}
 	}
@@ -219,9 +257,11 @@ func (rc *readChecker[V]) conflict(earlier, s *step) string {
 	read := *s
 	read.write = nil
 	read.effect = noEffect
-	read.becomes = 0
 	text := rc.object.showStep(&read, rc.keyState)
-	if earlier == nil {
+	switch {
+	case earlier == nil && rc.keyState:
+		return text + ", but no earlier call explains that state of the key"
+	case earlier == nil:
 		return text + ", which no call had written"
 	}
 	return rc.object.showStep(earlier, rc.keyState) + ", but then " + text
@@ -233,13 +273,19 @@ func (rc *readChecker[V]) conflict(earlier, s *step) string {
 // is stale or was never written. Each checker keeps only its first violation.
 func (rc *readChecker[V]) reportWindow(s *step, w window[V]) {
 	name, level := rc.object.name, s.req.level
+	checker := fresh
+	if s.strong() {
+		checker = rc.object.checker()
+	}
+	if rc.reportTiming != nil && rc.reportTiming(checker, w, s) {
+		return
+	}
 	_, wasWritten := rc.find(rc.timeline.between(always, s.end), s) // at any time before s ended
 	newer := w.lastKnown.step                                       // the latest step that s had to reflect, or nil
 
 	conflict := rc.conflict(newer, s)  // text of the form "X, but then Y"
 	unexplained := rc.conflict(nil, s) // "Y, which no call had written"
 	mayLag := s.lagging                // s reads a property that the primary replicates, from a copy that may be behind
-	checker := fresh
 	var text string
 	switch {
 	case mayLag && wasWritten: // a replica may lag, but only until the Regions have converged ("quiet")
@@ -249,7 +295,6 @@ func (rc *readChecker[V]) reportWindow(s *step, w window[V]) {
 		checker = replicated
 		text = fmt.Sprintf("%s shows a value that no request explains: %s", name, unexplained)
 	case s.strong(): // the read must be linearizable
-		checker = rc.object.checker()
 		text = notLinearizable(rc.object, conflict)
 	case wasWritten:
 		text = fmt.Sprintf("a read of %s at consistency level %q was stale by at least %v: %s",
@@ -263,6 +308,9 @@ func (rc *readChecker[V]) reportWindow(s *step, w window[V]) {
 	}
 	// A stale read that had to be linearizable violates the freshness guarantee as well.
 	staleStrongRead := checker == linearizable && wasWritten && !s.req.mutating && rc.age(s) > 0
+	if staleStrongRead || (checker == fresh && wasWritten) {
+		rc.staleness[level] = max(rc.staleness[level], rc.age(s))
+	}
 	if staleStrongRead && !rc.violated(fresh) {
 		text = fmt.Sprintf("a read of %s at consistency level %q was stale by at least %v", name, level, rc.age(s))
 		rc.reportSteps(fresh, text, newer, s)

@@ -138,6 +138,12 @@ func (t *timeline[V]) find(w window[V], accepts func(V) bool, values []V) (found
 	return found, ok
 }
 
+// mayHold returns an accepted value that the register may have had during v.
+func (t *timeline[V]) mayHold(v interval, accepts func(V) bool) (V, bool) {
+	c, ok := t.find(t.between(v.start, v.end), accepts, nil)
+	return c.value, ok
+}
+
 // valueTimeline returns the timeline of the object's register. Writes that are added later are
 // missing from it.
 func (o *object) valueTimeline() *timeline[string] {
@@ -150,7 +156,7 @@ func (o *object) valueTimeline() *timeline[string] {
 		switch {
 		case s.write != nil && s.optional:
 			c.value = *s.write
-			c.end = never
+			c.end = s.lastEffect()
 			writes = append(writes, c)
 		case s.write != nil:
 			c.value = *s.write
@@ -186,19 +192,24 @@ func (o *object) stateTimeline() *timeline[states] {
 			anchors = append(anchors, c)
 		case s.optional: // a write that may take effect at any later time, or never
 			c.value = m.outcomes(s.effect)
-			c.end = never
+			c.end = s.lastEffect()
 			writes = append(writes, c)
-		case s.effect != noEffect || s.becomes != 0: // an acknowledged write
-			c.value = m.result(s, s.need) // s.need holds the states in which it can have succeeded
+		case s.effect != noEffect: // an acknowledged write
+			c.value = m.resultOf(s)
 			writes = append(writes, c)
 			anchors = append(anchors, c)
 		case s.strong() && m.isPrecise(s): // a linearizable read that only a few states (s.need) explain
-			c.value = s.need & m.everPossible()
+			c.value = s.need & m.possibleBy(s.end)
 			anchors = append(anchors, c)
 		}
 	}
 	o.states = newTimeline(m.initial, anchors, writes)
 	return o.states
+}
+
+// resultOf returns the states in which write s can leave the key, given only those in which it can have succeeded.
+func (m *member) resultOf(s *step) states {
+	return m.result(s, cmp.Or(s.need, anyState)&m.possibleBy(s.end))
 }
 
 // outcomes returns the states into which e can change a key.
@@ -216,17 +227,17 @@ func (m *member) isPrecise(s *step) bool {
 	return slices.Contains([]states{missing, usable, pendingDeletion}, s.need) || s.need&(s.need-1) == 0
 }
 
-// everPossible returns the states that the key can have at any time.
-func (m *member) everPossible() states {
+// possibleBy returns the states that the key can have had by time t.
+func (m *member) possibleBy(t int64) states {
 	f := m.family
-	handoffs := f.unseenHandoffs() || len(f.writes["UpdatePrimaryRegion"]) > 0
-	return anyState &^ onlyIf(!handoffs, updating) &^ onlyIf(f.complete, unborn|scheduledEarlier)
+	handoffs := f.unseenHandoffs(t) || f.firstHandoff <= t
+	return anyState &^ onlyIf(!handoffs, updating) &^ onlyIf(t < f.knownUntil, unborn|scheduledEarlier)
 }
 
 // mayBe reports whether the key may be in one of the states s at some time in v.
 func (m *member) mayBe(s states, v interval) bool {
-	t := m.object.stateTimeline()
-	_, ok := t.find(t.between(v.start, v.end), func(held states) bool { return m.reach(held, v.end)&s != 0 }, nil)
+	at := m.outlookIn(v)
+	_, ok := m.object.stateTimeline().mayHold(v, func(held states) bool { return m.reach(held, at)&s != 0 })
 	return ok
 }
 

@@ -193,7 +193,7 @@ func (x *traffic) randomCall(d dice, operation string) (call, knownKey) {
 		c.region = oneOf(d, x.regions...)
 	}
 	name := k.id
-	if d.chance(0.1) {
+	if d.chance(0.15) {
 		c.account = oneOf(d, history.DefaultAccount, otherAccount)
 		name = fmt.Sprintf("arn:aws:kms:%s:%s:key/%s", oneOf(d, c.region, c.region, east), k.account, k.id)
 	}
@@ -367,13 +367,15 @@ func randomTags(d dice) []input {
 	return []input{{"TagKey": oneOf(d, "a", "b"), "TagValue": oneOf(d, "", fmt.Sprint(d.IntN(100)))}}
 }
 
-// addPolicy adds a policy that allows both accounts everything, or denies one operation.
+// addPolicy adds a policy that allows one or both accounts everything but one operation. Some have a condition.
 func addPolicy(d dice, c *call) {
 	const format = `{"Version":"2012-10-17","Statement":[` +
 		`{"Sid":"s%d","Effect":"Allow","Principal":{"AWS":[%q,%q]},"Action":"kms:*","Resource":"*"},` +
-		`{"Effect":"Deny","Principal":"*","Action":"kms:%s","Resource":"*"}]}`
-	denied := oneOf(d, "Sign", "Sign", "Encrypt", "DescribeKey", "UpdatePrimaryRegion")
-	c.in["Policy"] = fmt.Sprintf(format, d.IntN(100), rootOf(history.DefaultAccount), rootOf(otherAccount), denied)
+		`{"Effect":"Deny","Principal":"*","Action":"kms:%s","Resource":"*"%s}]}`
+	denied := oneOf(d, "Sign", "Sign", "Encrypt", "DescribeKey", "UpdatePrimaryRegion", "reencrypt*", "De?rypt")
+	second := oneOf(d, rootOf(history.DefaultAccount), rootOf(otherAccount), otherAccount)
+	condition := oneOf(d, "", "", "", `,"Condition":{"StringEquals":{"kms:EncryptionContext:a":"b"}}`)
+	c.in["Policy"] = fmt.Sprintf(format, d.IntN(100), rootOf(c.account), second, denied, condition)
 }
 
 // addMaterial adds the parameters that import material number n of a key.

@@ -76,19 +76,44 @@ func (f fields) tags() map[string]string {
 	tags := map[string]string{}
 	f.each("Tags", func(tag fields) { tags[tag.text("TagKey")] = tag.text("TagValue") })
 	delete(tags, customkey.MaterialTag)
-	delete(tags, "_custom_id_")
+	delete(tags, idTag)
 	return tags
+}
+
+// idTag is the tag with which a client chooses a key's ID.
+const idTag = "_custom_id_"
+
+// choosesKey reports whether a request has a tag that chooses a key's ID or its material.
+func (f fields) choosesKey() (chooses bool) {
+	f.each("Tags", func(tag fields) {
+		name := tag.text("TagKey")
+		chooses = chooses || name == idTag || name == customkey.MaterialTag
+	})
+	return chooses
+}
+
+// texts returns the strings in a field that holds one string or an array of them.
+func (f fields) texts(name string) []string {
+	var texts []string
+	for _, item := range listOf(f[name]) {
+		if text, ok := item.(string); ok {
+			texts = append(texts, text)
+		}
+	}
+	return texts
+}
+
+// listOf returns the items of a JSON array, or a list of any other value.
+func listOf(v any) []any {
+	if list, ok := v.([]any); ok || v == nil {
+		return list
+	}
+	return []any{v}
 }
 
 // tagChange returns the tags that a request sets or removes, or nil.
 func (f fields) tagChange() *TagChange {
-	change := &TagChange{Set: f.tags()}
-	names, _ := f["TagKeys"].([]any)
-	for _, item := range names {
-		if name, ok := item.(string); ok {
-			change.Remove = append(change.Remove, name)
-		}
-	}
+	change := &TagChange{Set: f.tags(), Remove: f.texts("TagKeys")}
 	if len(change.Set)+len(change.Remove) == 0 {
 		return nil
 	}
@@ -141,6 +166,16 @@ func (d digest) ofSignature(f, request fields) string {
 		cmp.Or(request.text("MessageType"), "RAW"),
 		cmp.Or(request.text("SigningAlgorithm"), request.text("MacAlgorithm")),
 	}, " "))
+}
+
+// ofBare fingerprints the ciphertext, signature or MAC in f without the encryption context or the message.
+// Two requests that differ only in those have the same result.
+func (d digest) ofBare(f, request fields) string {
+	scheme := fields{}
+	for _, name := range []string{"MessageType", "SigningAlgorithm", "MacAlgorithm"} {
+		scheme[name] = request[name]
+	}
+	return cmp.Or(d.ofCiphertext(f, nil), d.ofSignature(f, scheme))
 }
 
 // encryptionContext returns a request's encryption context. ReEncrypt has two, of which side selects
@@ -212,7 +247,12 @@ func (d digest) request(f fields) Request {
 		Grantee:     cmp.Or(f.text("GranteePrincipal"), f.text("GranteeServicePrincipal")),
 		Retiring:    cmp.Or(f.text("RetiringPrincipal"), f.text("RetiringServicePrincipal")),
 		Marker:      d.of(f.text("Marker")),
+		Operations:  strings.Join(f.texts("Operations"), ","),
+		Constrained: f["Constraints"] != nil,
+		Chosen:      f.choosesKey(),
 	}
+	req.Bare = d.ofBare(f, f)
+	req.Permissions = permissionsOf(f.text("Policy"), req.Policy)
 	// Filtered marks a list request that selects only some items, by owner or by grantee. CreateGrant, which
 	// is recognized by its Operations, names a grantee too, but not as a filter.
 	owners, _ := f["ResourceOwners"].([]any)
@@ -250,6 +290,9 @@ func (d digest) response(e *Entry, request, f fields) Response {
 		Next:      d.of(f.text("NextMarker")),
 		Source:    f.text("SourceKeyId"),
 	}
+	resp.Bare = d.ofBare(f, request)
+	resp.Permissions = permissionsOf(f.text("Policy"), resp.Policy)
+	resp.Deletion = f.seconds("DeletionDate")
 	resp.Key, _ = parseKeyRef(f.text("KeyId"))
 	for _, field := range []string{"KeyMetadata", "ReplicaKeyMetadata"} {
 		if m := f.object(field); m != nil {
@@ -301,6 +344,8 @@ func (a *Response) setMetadata(m fields) {
 	a.State = m.text("KeyState")
 	a.Description = m.text("Description")
 	a.Origin = omitIfEqual(m.text("Origin"), "AWS_KMS")
+	a.Spec = omitIfEqual(m.text("KeySpec"), "SYMMETRIC_DEFAULT")
+	a.Usage = omitIfEqual(m.text("KeyUsage"), "ENCRYPT_DECRYPT")
 	a.Material = m.text("CurrentKeyMaterialId")
 	a.MultiRegion = m.flag("MultiRegion")
 	regions := m.object("MultiRegionConfiguration")

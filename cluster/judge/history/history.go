@@ -14,9 +14,13 @@ import (
 // Format is the version of the history file format. Read rejects other versions.
 const Format = 1
 
-// Detail is the revision of the fields and marks that a [Recorder] writes. Revisions only add to the
+// Detail is the first revision of the fields and marks that a [Recorder] writes. Revisions only add to the
 // format. A history without one cannot tell an empty field from one that was not recorded.
 const Detail = 1
+
+// revision is what a [Recorder] writes to [Header.Detail]. Revision 2 adds the callers, what policies and
+// grants permit, the kinds of keys, and whether a client chose a key's ID.
+const revision = 2
 
 // Size limits that Read enforces on a history file.
 const (
@@ -41,10 +45,12 @@ type Header struct {
 	Seed    uint64 `json:"seed,omitempty"`    // random seed of the recorded workload, if any
 	About   string `json:"about,omitempty"`
 
-	Detail int       `json:"detail,omitempty"` // see [Detail]; 0 in the recordings of earlier releases
+	Detail int       `json:"detail,omitempty"` // see [Detail]; 0 in the earliest recordings
 	Began  time.Time `json:"began,omitzero"`   // wall-clock time of the history's time 0
 	// NoIdentities is set if the cluster had no identity file, so that no user or role could be deleted.
 	NoIdentities bool `json:"noIdentities,omitempty"`
+	// NoShares is set if the cluster had an identity file, but that shared no key with another account.
+	NoShares bool `json:"noShares,omitempty"`
 }
 
 // Outcome is the result of a request from the client's point of view.
@@ -80,7 +86,17 @@ type Entry struct {
 	DefaultLevel string `json:"defaultLevel,omitempty"`
 	// Invocation is equal for the attempts of one write, if a proxy recorded each attempt.
 	Invocation string `json:"invocation,omitempty"`
+
+	// Caller is [Root], or the ARN of another principal. It is empty if the response did not name the caller.
+	Caller string `json:"caller,omitempty"`
+	// Soft is set if the node allowed the requests that policies deny.
+	Soft bool `json:"soft,omitempty"`
+	// Line is the entry's line number. [Read] sets it.
+	Line int `json:"line,omitempty"`
 }
+
+// Root is the value of [Entry.Caller] for the root user of the caller's account.
+const Root = "root"
 
 // Request holds the request parameters that the consistency checkers need.
 type Request struct {
@@ -114,6 +130,14 @@ type Request struct {
 	Grantee     string     `json:"grantee,omitempty"`  // of a new grant, or of the grants to list
 	Retiring    string     `json:"retiring,omitempty"` // the same for the retiring principal
 	Marker      string     `json:"marker,omitempty"`   // HMAC of the pagination marker
+
+	// Bare is the HMAC of a ciphertext without its encryption context, or of a signature or MAC without its
+	// message.
+	Bare        string       `json:"bare,omitempty"`
+	Permissions *Permissions `json:"permissions,omitempty"` // of Policy, unless that is the default
+	Operations  string       `json:"operations,omitempty"`  // of a new grant, separated by commas
+	Constrained bool         `json:"constrained,omitempty"` // the new grant has constraints
+	Chosen      bool         `json:"chosen,omitempty"`      // the client chose the new key's ID or material
 }
 
 // TagChange holds the tags that a request sets, and the tag keys that it removes.
@@ -150,6 +174,12 @@ type Response struct {
 	Token     string            `json:"token,omitempty"`     // HMAC of the new grant's token
 	Next      string            `json:"next,omitempty"`      // HMAC of the next page's marker
 	Source    string            `json:"source,omitempty"`    // ARN of the key that decrypted for a ReEncrypt
+
+	Spec        string       `json:"spec,omitempty"`        // key spec; empty for SYMMETRIC_DEFAULT
+	Usage       string       `json:"usage,omitempty"`       // key usage; empty for ENCRYPT_DECRYPT
+	Deletion    int64        `json:"deletion,omitempty"`    // date set by ScheduleKeyDeletion, in Unix seconds
+	Bare        string       `json:"bare,omitempty"`        // see [Request.Bare]
+	Permissions *Permissions `json:"permissions,omitempty"` // of Policy, unless that is the default
 }
 
 // Rotation is the response of GetKeyRotationStatus.
@@ -171,7 +201,7 @@ func Read(r io.Reader) (*History, error) {
 	for text, err := range textfile.Lines(r, maxLine) {
 		n++
 		if err == nil && strings.TrimSpace(text) != "" {
-			err = h.add([]byte(text))
+			err = h.add([]byte(text), n)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("line %d of the history: %w", n, err)
@@ -183,8 +213,8 @@ func Read(r io.Reader) (*History, error) {
 	return h, nil
 }
 
-// add parses one non-blank line of a history file. The first such line is the header.
-func (h *History) add(text []byte) error {
+// add parses the non-blank line with the given number. The first such line is the header.
+func (h *History) add(text []byte, number int) error {
 	if h.Header.Format == 0 {
 		return h.parseHeader(text)
 	}
@@ -208,6 +238,7 @@ func (h *History) add(text []byte) error {
 	if err := l.Entry.validate(); err != nil {
 		return err
 	}
+	l.Entry.Line = number
 	if l.Entry.synthetic() { // a fault rule made up the response
 		h.Injected = append(h.Injected, *l.Entry)
 	} else {

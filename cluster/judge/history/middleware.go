@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -95,12 +96,17 @@ func (r *Recorder) setOutcome(e *Entry, request fields, result any, meta middlew
 	e.Outcome, e.Code = outcome(e.Operation, status, apiErr.ErrorCode())
 }
 
-// setResponseHeaders copies the node, session token, account and staleness from the response headers.
+// setResponseHeaders copies the node, session token, caller and staleness from the response headers.
 func (e *Entry) setResponseHeaders(h http.Header) {
 	e.Node, e.Session = h.Get("X-Meridian-Node"), h.Get("X-Meridian-Session")
 	if account := h.Get("X-Meridian-Account"); account != "" {
 		e.Account = omitIfEqual(account, DefaultAccount)
 	}
+	e.Caller = h.Get("X-Meridian-Caller")
+	if strings.HasSuffix(e.Caller, ":iam::"+cmp.Or(e.Account, DefaultAccount)+":root") {
+		e.Caller = Root
+	}
+	e.Soft = h.Get("X-Meridian-Authorization") == "soft"
 	if h.Get("X-Meridian-Stale-Position") != "" {
 		e.Injected = StaleRead
 	}

@@ -47,7 +47,7 @@ func NewRecorder(w io.Writer, h Header) (*Recorder, error) {
 	}
 	r := &Recorder{began: time.Now(), digest: key, w: bufio.NewWriterSize(w, 64<<10), keys: map[Key]bool{}}
 	h.Format = Format
-	h.Detail = Detail
+	h.Detail = revision
 	h.Began = r.began.UTC()
 	r.write(h)
 	return r, r.err

@@ -1,0 +1,121 @@
+package clients
+
+import (
+	"slices"
+	"time"
+)
+
+// This file models a key's deletion date as a register, which ScheduleKeyDeletion sets and CancelKeyDeletion clears.
+
+// findDeletionDates builds the register m.deletion, and derives m.deletable from it.
+func (a *analysis) findDeletionDates(m *member) {
+	const shortestPeriod = 7 * day
+	f := m.family
+	unknown := &deadline{earliest: a.reached(0, shortestPeriod)} // set by a request that the history lacks
+	var initial *deadline
+	if f.creation == nil {
+		initial = unknown
+	}
+	cancellations := m.writesIn("CancelKeyDeletion")
+	var settings []setting
+	for _, r := range cancellations {
+		settings = append(settings, setting{step: stepOf(r)})
+	}
+	m.deletable = f.guaranteedUntil
+	for _, r := range m.writesIn("ScheduleKeyDeletion") {
+		due := a.deletionDate(m, r)
+		settings = append(settings, setting{stepOf(r), due})
+		if !isCanceled(due, cancellations) {
+			m.deletable = min(m.deletable, due.earliest)
+		}
+	}
+	m.deletion = newDeadlines(initial, unknown, m.gaps, settings)
+	if len(m.gaps) > 0 {
+		m.deletable = min(m.deletable, m.gaps[0].start)
+	}
+	// A key from before the history may be about to be deleted, unless a response shows otherwise. After
+	// a ReplicateKey, that response may be about a new replica.
+	if f.creation == nil && (len(m.replications()) > 0 || !slices.ContainsFunc(f.requests, m.isNotDoomedIn)) {
+		m.deletable = always
+	}
+}
+
+// isCanceled reports whether one of cancellations, which are in order of completion, certainly removes a deletion date
+// before it is due.
+func isCanceled(due *deadline, cancellations []*request) bool {
+	scheduled := due.cause.lastEffect()
+	first := countWhile(cancellations, func(r *request) bool { return r.End <= scheduled })
+	for _, r := range cancellations[first:] {
+		if r.ok() && r.Start > scheduled {
+			return r.End < due.earliest
+		}
+	}
+	return false
+}
+
+// deletionDate returns the date that ScheduleKeyDeletion r gives key m.
+//
+// The waiting period of a primary with replicas begins only when the last one is deleted. That adds the replica's own
+// waiting period to the earliest date, and leaves no latest one, because replication takes time.
+func (a *analysis) deletionDate(m *member, r *request) *deadline {
+	f := m.family
+	due := a.newDeadline(r, r, waitingPeriod(r), 0)
+	if r.Answer.State != "PendingReplicaDeletion" {
+		return due
+	}
+	due.advance = nil
+	for _, region := range sortedKeys(f.members) {
+		if replica := f.members[region]; replica != m && replica.firstSeen != never {
+			a.postponeAfter(due, replica, waitingPeriod(r))
+		}
+	}
+	return due
+}
+
+// postponeAfter moves a primary's deletion date to at least period after the earliest deletion of a replica.
+func (a *analysis) postponeAfter(due *deadline, replica *member, period time.Duration) {
+	var first *deadline
+	for _, r := range replica.writesIn("ScheduleKeyDeletion") {
+		both := a.newDeadline(due.cause, r, waitingPeriod(r)+period, 0)
+		if first == nil || both.earliest < first.earliest {
+			first = both
+		}
+	}
+	if first == nil {
+		return
+	}
+	f := replica.family
+	first.earliest = min(first.earliest, f.knownUntil, f.guaranteedUntil)
+	first.advance = nil
+	if first.earliest > due.earliest {
+		*due = *first
+	}
+}
+
+// isNotDoomedIn reports whether r shows that the key exists, and that its deletion is not scheduled.
+func (m *member) isNotDoomedIn(r *request) bool {
+	if r.key != m || !r.ok() || !r.strong() {
+		return false
+	}
+	return successStates(r)&doomed == 0
+}
+
+// mayBeAlone reports whether every other Region that had the key before v may have deleted it by the end of v.
+func (m *member) mayBeAlone(v interval) bool {
+	for _, other := range m.family.members {
+		if other != m && other.firstSeen < v.start && other.deletable > v.end {
+			return false
+		}
+	}
+	return true
+}
+
+// overdueDeletion returns the key's deletion date if that had certainly passed before v, and otherwise nil.
+func (m *member) overdueDeletion(v interval) *deadline {
+	due, ok := m.deletion.mayHold(v, func(d *deadline) bool { return d != nil })
+	_, mayWait := m.deletion.mayHold(v, func(d *deadline) bool { return d != nil && !d.isOverdue(v.start) })
+	if !ok || mayWait {
+		return nil
+	}
+	return due
+}

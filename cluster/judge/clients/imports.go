@@ -1,0 +1,274 @@
+package clients
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// This file models imported key material. Each Region's copy of each material is a register: it is nil while the Region
+// lacks the material, and otherwise holds the date of its expiry. A key is usable if its Region has every permanent
+// material, that is, the first one and those to which the key has been rotated.
+
+// An importedMaterial is one key material that clients import into a key.
+type importedMaterial struct {
+	id        string // empty for a key that cannot rotate, and so has only one
+	first     bool   // it is certainly the key's first material
+	permanent int64  // from when it may be permanent
+
+	copies map[*member]*timeline[*deadline]
+}
+
+// unseenMaterial is the ID of any material that only requests without a response have imported.
+const unseenMaterial = "\x00unseen"
+
+// findImports builds the registers of the key's imported materials. They are valid before f.importsKnownUntil.
+func (a *analysis) findImports(f *family) {
+	f.importsKnownUntil = min(f.knownUntil, f.guaranteedUntil)
+	if !a.detailed { // the history lacks the expiry dates and the types of imports
+		f.importsKnownUntil = always
+	}
+	if !f.mayImport || f.importsKnownUntil == always {
+		return
+	}
+	imports := f.writes["ImportKeyMaterial"]
+	first := firstImport(imports)
+	var ids []string
+	for _, r := range imports {
+		switch {
+		case r.ok():
+			ids = append(ids, r.Answer.Material)
+		case r.Ask.NewMaterial || first == nil:
+			ids = append(ids, unseenMaterial)
+		}
+	}
+	slices.Sort(ids)
+	expiries := map[*request]*deadline{}
+	for _, r := range imports {
+		expiries[r] = a.expiryDate(f, r)
+	}
+	for _, id := range slices.Compact(ids) {
+		x := &importedMaterial{id: id, copies: map[*member]*timeline[*deadline]{}}
+		x.first = first != nil && first.Answer.Material == id
+		x.permanent = a.permanentFrom(f, id)
+		for _, m := range f.members {
+			x.copies[m] = newDeadlines(nil, nil, nil, x.settingsIn(m, expiries))
+		}
+		f.imports = append(f.imports, x)
+	}
+}
+
+// firstImport returns an import of the material that is certainly the key's first, or nil. imports are in order of
+// completion.
+func firstImport(imports []*request) *request {
+	i := slices.IndexFunc(imports, (*request).ok)
+	if i < 0 {
+		return nil
+	}
+	first := imports[i]
+	mayImportOtherBefore := func(r *request) bool {
+		if r.ok() {
+			return r.Start <= first.End && r.Answer.Material != first.Answer.Material
+		}
+		return r.Start <= first.End && (r.Ask.NewMaterial || first.Ask.NewMaterial)
+	}
+	if slices.ContainsFunc(imports, mayImportOtherBefore) {
+		return nil
+	}
+	return first
+}
+
+// permanentFrom returns the time from which key f may need a material.
+func (a *analysis) permanentFrom(f *family, id string) int64 {
+	imports := f.writes["ImportKeyMaterial"]
+	introduced := never
+	for _, r := range imports {
+		if !r.ok() || r.Answer.Material == id {
+			introduced = min(introduced, r.Start)
+		}
+	}
+	precedes := func(r *request) bool { return r.ok() && r.End < introduced }
+	if !slices.ContainsFunc(imports, precedes) { // it may be the first
+		return always
+	}
+	from := never
+	for _, r := range f.writes["RotateKeyOnDemand"] {
+		// Under a lag profile, a rotation takes the material that is pending when it ends.
+		if r.lastEffect() >= introduced || r.End >= a.firstLag {
+			from = min(from, max(r.Start, introduced))
+		}
+	}
+	return from
+}
+
+// expiryDate returns the date on which the material that r imports expires.
+func (a *analysis) expiryDate(f *family, r *request) *deadline {
+	if r.Ask.ValidTo == 0 {
+		return &deadline{earliest: never}
+	}
+	const rounding = 2 * time.Second // both dates are in whole seconds
+	const longest = int64(100 * 365 * day / time.Second)
+	seconds := min(max(r.Ask.ValidTo-f.creation.Answer.Created, 0), longest)
+	return a.newDeadline(r, f.creation, time.Duration(seconds)*time.Second, rounding)
+}
+
+// settingsIn returns the writes to the copy of material x in the Region of m.
+func (x *importedMaterial) settingsIn(m *member, expiries map[*request]*deadline) []setting {
+	var settings []setting
+	mayConcern := func(r *request) bool { return !r.ok() || r.Answer.Material == x.id }
+	for _, r := range m.writesIn("ImportKeyMaterial") {
+		if mayConcern(r) {
+			settings = append(settings, setting{stepOf(r), expiries[r]})
+		}
+	}
+	for _, r := range m.family.writes["DeleteImportedKeyMaterial"] {
+		switch {
+		case !mayConcern(r):
+		case r.key == m:
+			settings = append(settings, setting{step: stepOf(r)})
+		case !x.first: // the primary's deletion of pending material reaches the replicas at some later time
+			s := stepOf(r).asOptional()
+			s.expires = 0
+			settings = append(settings, setting{step: s})
+		}
+	}
+	for _, r := range m.replications() { // a new replica has no material
+		settings = append(settings, setting{step: stepOf(r)})
+	}
+	return settings
+}
+
+// knowsImports reports whether the registers of the key's imported material are valid at time t.
+func (f *family) knowsImports(t int64) bool { return t < f.importsKnownUntil }
+
+// mayNeedSeveral reports whether the key may have been rotated to a second imported material by time t.
+func (f *family) mayNeedSeveral(t int64) bool {
+	isSecond := func(x *importedMaterial) bool { return !x.first && x.permanent <= t }
+	return f.mayImport && (!f.knowsImports(t) || slices.ContainsFunc(f.imports, isSecond))
+}
+
+// needs reports whether the key is known to be unusable without a material during v. That is so of its first
+// one, and of any that has been current, unless a restore or takeover has undone its rotation.
+func (m *member) needs(material string, v interval) bool {
+	f := m.family
+	isFirst := func(x *importedMaterial) bool { return x.first && x.id == material }
+	if f.knowsImports(v.end) && slices.ContainsFunc(f.imports, isFirst) {
+		return true
+	}
+	since, wasCurrent := m.currentSince[material]
+	return wasCurrent && since < v.start && v.end < min(f.restored, f.guaranteedUntil)
+}
+
+// mayNeed reports whether a material may be permanent by time t.
+func (f *family) mayNeed(material string, t int64) bool {
+	i := slices.IndexFunc(f.imports, func(x *importedMaterial) bool { return x.id == material })
+	return !f.knowsImports(t) || i < 0 || f.imports[i].permanent <= t
+}
+
+// mayReimport reports whether the key may accept the material of r without the import type NEW_KEY_MATERIAL. That
+// needs it to be the first material, or one that another request has added.
+func (f *family) mayReimport(r *request) bool {
+	mayAdd := func(w *request) bool {
+		return w.Ask.NewMaterial && w.Start <= r.End && (!w.ok() || w.Answer.Material == r.Answer.Material)
+	}
+	return f.mayNeed(r.Answer.Material, always) || slices.ContainsFunc(f.writes["ImportKeyMaterial"], mayAdd)
+}
+
+// noMaterial is an ID that no material has.
+const noMaterial = "\x00none"
+
+// lacks reports whether, during v, the key's Region may lack a permanent material other than except, and whether it
+// certainly does.
+func (m *member) lacks(except string, v interval) (may, must bool) {
+	f := m.family
+	if !f.knowsImports(v.end) {
+		return true, false
+	}
+	if len(f.imports) == 0 {
+		return true, true
+	}
+	for _, x := range f.imports {
+		if x.id == except || x.permanent > v.end {
+			continue
+		}
+		_, mayLack := x.copies[m].mayHold(v, func(d *deadline) bool { return d == nil || d.mayBeDue(v.end) })
+		_, mayHave := x.copies[m].mayHold(v, func(d *deadline) bool { return d != nil })
+		may = may || mayLack
+		must = must || (!mayHave && m.needs(x.id, v))
+	}
+	return may, must
+}
+
+// mayLoseMaterial reports whether a usable key may come to need an import during v, without a request in its Region.
+// Either a material expires, or the primary rotates to one that this Region lacks.
+func (m *member) mayLoseMaterial(v interval) bool {
+	f := m.family
+	if !f.knowsImports(v.end) {
+		return f.mayImport
+	}
+	return slices.ContainsFunc(f.imports, func(x *importedMaterial) bool {
+		isLost := func(d *deadline) bool { return d.mayBeDue(v.end) || (d == nil && !x.first) }
+		_, found := x.copies[m].mayHold(v, isLost)
+		return found && x.permanent <= v.end
+	})
+}
+
+// nextExpiry returns the earliest expiry date that a material may have during v, or nil.
+func (m *member) nextExpiry(v interval) (next *deadline) {
+	for _, x := range m.family.imports {
+		d, ok := x.copies[m].mayHold(v, func(d *deadline) bool { return d != nil && d.cause != nil })
+		if ok && x.permanent <= v.end && (next == nil || d.after < next.after) {
+			next = d
+		}
+	}
+	return next
+}
+
+// overdueExpiry returns the expiry date of a permanent material if that had certainly passed before v, and otherwise
+// nil. Material does not expire while it is pending rotation, or while the primary is moving.
+func (m *member) overdueExpiry(v interval) *deadline {
+	f := m.family
+	if !f.knowsImports(v.end) || f.firstHandoff <= v.end {
+		return nil
+	}
+	for _, x := range f.imports {
+		mayRemain := func(d *deadline) bool {
+			return !d.isOverdue(v.start) || !m.needs(x.id, interval{d.advance.At, v.end})
+		}
+		if _, found := x.copies[m].mayHold(v, mayRemain); !found {
+			d, _ := x.copies[m].mayHold(v, func(*deadline) bool { return true })
+			return d
+		}
+	}
+	return nil
+}
+
+// statesAfter returns the states in which acknowledged write r may leave the key, as far as its material decides that.
+// It does not know the state before r, so [member.apply] narrows the result further.
+//
+// An incomplete replica stays Disabled, whatever material it has.
+func (a *analysis) statesAfter(m *member, r *request) states {
+	f := m.family
+	v := r.interval()
+	material := r.Answer.Material
+	mayStayDisabled := onlyIf(r.End >= m.incompleteFrom, disabled)
+	switch {
+	case !f.mayImport:
+	case r.op.effect == cancel:
+		may, must := m.lacks(noMaterial, v)
+		return onlyIf(may, pendingImport) | onlyIf(!must, disabled) | mayStayDisabled
+	case r.op.effect == importMaterial:
+		may, must := m.lacks(material, v)
+		mayBePending := !m.needs(material, v) // the import of pending material does not enable a disabled key
+		stays := onlyIf(may, pendingImport|disabled) | onlyIf(mayBePending, disabled) | mayStayDisabled
+		return onlyIf(!must, enabled) | stays
+	case r.op.effect == deleteMaterial:
+		deletesCurrent := a.detailed && r.Ask.Material == ""
+		material = cmp.Or(material, r.Ask.Material)
+		if deletesCurrent || m.needs(material, v) {
+			return pendingImport | mayStayDisabled
+		}
+		return enabled | disabled | onlyIf(f.mayNeed(material, r.End), pendingImport)
+	}
+	return anyState
+}

@@ -1,0 +1,28 @@
+package history
+
+import (
+	"encoding/json"
+	"testing"
+)
+
+func TestPermissions(t *testing.T) {
+	const (
+		plain      = `"Effect":"Allow","Principal":{"AWS":["1","2"]},"Action":"kms:Get*","Resource":["*"]`
+		named      = `{"allow":[{"principals":["1","2"],"actions":["kms:Get*"]`
+		everything = `{"deny":[{"principals":["*"],"actions":["*"],"conditional":true}]}`
+	)
+	for statement, want := range map[string]string{
+		plain: named + `}]}`,
+		plain + `,"Condition":{"StringEquals":{"kms:EncryptionContext:a":"secret"}}`: named + `,"conditional":true}]}`,
+
+		`"Effect":"Deny","NotPrincipal":{"AWS":"1"},"NotAction":"kms:Get*","Resource":"*"`: everything,
+		`"Effect":"Deny","Principal":"*","Action":"*","Resource":"arn:aws:kms:*"`:          everything,
+		`"Effect":"Deny","Principal":"*","Action":"kms:[a]","Resource":"*"`:                everything,
+		`"Effect":"Permit","Principal":"*","Action":"*","Resource":"*"`:                    `null`,
+	} {
+		request := digest("key").request(fields{"Policy": `{"Statement":{` + statement + `}}`})
+		if got, _ := json.Marshal(request.Permissions); string(got) != want {
+			t.Errorf("%s: got %s, want %s", statement, got, want)
+		}
+	}
+}

@@ -38,6 +38,13 @@ func TestScopeDrainsOnlyEarlierRequests(t *testing.T) {
 			t.Error("not holding, although only a checked request is inside")
 		}
 
+		for _, covered := range []bool{false, true} {
+			err := g.AwaitOpen(t.Context(), time.Second, func(*control.HoldScope) bool { return covered })
+			if (err != nil) != covered {
+				t.Errorf("AwaitOpen for a request that the scope covers (%t): %v", covered, err)
+			}
+		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := LockScope(ctx, dir); err == nil {

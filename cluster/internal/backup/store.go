@@ -187,3 +187,51 @@ func (d *ringDir) shred(ctx context.Context, c ringCopy, live snapshot) error {
 	}
 	return d.erase(ctx, r.ringCopy)
 }
+
+// keepOwnRing is for a backup that saves no key ring, and so depends on the directory in which the Region
+// last saved one. If the copy there now belongs to a twin, it may lose the backup's keys, so keepOwnRing
+// saves another beside it.
+func (m *Manager) keepOwnRing(ctx context.Context) {
+	catalog, _ := Catalog{m.Dir}.Read()
+	dir := catalog.Newest[m.Name].Keyring
+	if dir == "" || !m.hasOnlyTwinsCopy(dir) {
+		return
+	}
+	if _, err := m.copyRing(ctx, dir, manifest{Last: now(), Pinned: true}); err != nil {
+		m.Logf("warning: the key ring in %s may not decrypt this backup, so save it with --keyring: %v", dir, err)
+		return
+	}
+	m.Logf("saved the key ring in %s again, because another copy of this data directory may change the one there", dir)
+}
+
+// hasOnlyTwinsCopy reports whether dir has a key ring copy of the Region that a twin may change, and none
+// that the data directory has written since.
+func (m *Manager) hasOnlyTwinsCopy(dir string) bool {
+	o, err := m.owner()
+	if err != nil {
+		return false
+	}
+	rec, _ := readRecord(m.Dir, o.clusterID, m.Name)
+	copies, _, _ := readCopies(dir)
+	found := false
+	for _, c := range copies {
+		if c.ClusterID != o.clusterID || c.Region != m.Name || !o.includes(c.Owner) {
+			continue
+		}
+		_, recorded := rec.find(dir, c.digest)
+		switch {
+		case c.Write != "" && !recorded, o.divergence(c.Owner) != "", o.isOriginalsManualRing(c):
+			found = true
+		case c.Owner == o.ID && c.Life >= o.life:
+			return false
+		}
+	}
+	return found
+}
+
+// isOriginalsManualRing reports whether the directory that this one was copied from saved c with --keyring.
+// A schedule's directory does not count, because a copy that has left it must stay out of it.
+func (o owner) isOriginalsManualRing(c ringCopy) bool {
+	i := o.indexOf(c.Owner)
+	return i >= 0 && o.Predecessors[i].Copied && !o.Predecessors[i].Adopted && c.Place == ""
+}

@@ -184,26 +184,37 @@ func TestLiveClonesSettle(t *testing.T) {
 	})
 }
 
-// A backup without a key ring copy depends on the last one, which a twin may have shredded meanwhile.
-func TestBackupReplacesRingThatTwinHasTaken(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		original := newCluster(t, "cluster", "shared")
-		original.Schedule = nil
-		rings := original.copyRing()
-		c := original.clone()
-		c.create("ours")
-		c.deleteKey("ours")
-		c.poll(new(Shredder))
+// A backup without a key ring copy depends on the last one, which a twin may shred before or after it.
+func TestBackupReplacesRingThatTwinMayChange(t *testing.T) {
+	for name, twinIsFirst := range map[string]bool{"clone": true, "copy": false} {
+		t.Run(name, func(t *testing.T) {
+			twin := newCluster(t, "cluster", "shared")
+			twin.Schedule = nil
+			rings := twin.copyRing()
+			shred := func() {
+				twin.create("theirs")
+				twin.deleteKey("theirs")
+				twin.poll(new(Shredder))
+			}
+			c := twin.replacement()
+			if twinIsFirst {
+				c = twin.clone()
+				shred()
+			}
+			c.create("ours")
+			info, err := c.Backup(t.Context(), filepath.Join(t.TempDir(), "manual"))
+			must(t, err)
+			if !twinIsFirst {
+				shred()
+			}
+			wantLost(t, info.File, rings)
 
-		original.create("theirs")
-		info, err := original.Backup(t.Context(), filepath.Join(t.TempDir(), "manual"))
-		must(t, err)
-		wantLost(t, info.File, rings)
-		before := storedIn(t, rings)
-		_, err = original.Backup(t.Context(), filepath.Join(t.TempDir(), "manual"))
-		must(t, err)
-		wantUnchanged(t, before)
-	})
+			before := storedIn(t, rings)
+			_, err = c.Backup(t.Context(), filepath.Join(t.TempDir(), "manual"))
+			must(t, err)
+			wantUnchanged(t, before)
+		})
+	}
 }
 
 // A clone that recovers before it looks has only its earlier life to give up.

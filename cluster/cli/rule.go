@@ -81,7 +81,17 @@ func (a *app) ruleAdd() *cobra.Command {
   lost-response  execute the request, then close the connection; a retry is a new request
   stale-read     respond from the state before a recent change
   outage         act as an unavailable Region, according to --mode
-  short-page     respond to the first request of a listing with no items and a marker`,
+  short-page     respond to the first request of a listing with no items and a marker
+
+SDKs retry most of these faults. --attempts says what a rule does with retries:
+
+  one    count each attempt as a request of its own (default)
+  all    also hit the retries of a request that was hit
+  first  never hit a retry
+  fair   like first, and pause before the SDK's retry quota runs out
+
+Retries are recognized by the SDK's invocation ID or attempt number. If an SDK sends neither, identical
+requests count as its retries. "all" cannot recognize the retries of other clients, such as curl.`,
 		Example: `  meridian rule add error --operation Decrypt --count 1 --attempts all
   meridian rule add throttle --operation Encrypt,Decrypt --probability 0.2 --seed 7
   meridian rule add error --error ServiceUnavailable --caller arn:aws:iam::111122223333:role/app --for 30s
@@ -120,8 +130,7 @@ func (a *app) ruleAdd() *cobra.Command {
 		"let the rule expire after this long; the command returns at once (default never)")
 	f.Float64Var((*float64)(&r.Probability), "probability", 1, "chance of hitting a matching request")
 	f.Uint64Var(&r.Seed, "seed", 0, "random seed for --probability and --latency")
-	f.StringVar(&r.Attempts, "attempts", "",
-		"one: count each attempt separately (default); all: also hit the SDK's retries; first: spare retries")
+	f.StringVar(&r.Attempts, "attempts", "", "which attempts of a request to hit: one (default), all, first or fair")
 	f.StringVar(&r.Error, "error", "",
 		"error code (default KMSInternalException); for stale-read: the error that the earlier state must give")
 	f.StringVar(&r.Message, "message", "", "error message (default a typical one)")

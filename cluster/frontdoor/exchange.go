@@ -12,10 +12,6 @@ import (
 	"github.com/meridian-kms/meridian/region/sts"
 )
 
-// invocationHeader carries an ID that AWS SDKs keep constant across retries. Regions use it to
-// deduplicate requests.
-const invocationHeader = "Amz-Sdk-Invocation-Id"
-
 // An exchange is one API request and its outcome. It is parsed once, for routing, the fault rules,
 // the recorder, the request log and the interceptor.
 type exchange struct {
@@ -37,11 +33,9 @@ type exchange struct {
 func newExchange(w http.ResponseWriter, r *http.Request, id string, body []byte) *exchange {
 	x := &exchange{
 		Request: rules.Request{
-			AccessKey:    sigv4.ScopeAccessKey(r),
-			RequestID:    id,
-			InvocationID: r.Header.Get(invocationHeader),
-			Retry:        isRetry(r.Header.Get("Amz-Sdk-Request")),
-			Body:         body,
+			AccessKey: sigv4.ScopeAccessKey(r),
+			RequestID: id,
+			Body:      body,
 		},
 		w:            w,
 		r:            r,
@@ -49,19 +43,13 @@ func newExchange(w http.ResponseWriter, r *http.Request, id string, body []byte)
 		forSTS:       sigv4.ScopeService(r) == sts.Service,
 		signedRegion: sigv4.ScopeRegion(r),
 	}
+	x.ReadHeaders(r.Header)
 	_, name, _ := strings.Cut(r.Header.Get("X-Amz-Target"), ".")
 	if op, ok := kmsapi.Lookup(name); ok && !x.forSTS {
 		x.op, x.Operation = op, op.Name
 		x.Fields = rules.ParseFields(body)
 	}
 	return x
-}
-
-// isRetry reports whether an SDK's description of an attempt, such as "attempt=2; max=3", marks a retry.
-func isRetry(header string) bool {
-	_, rest, found := strings.Cut(header, "attempt=")
-	number, _, _ := strings.Cut(rest, ";")
-	return found && strings.TrimSpace(number) != "1"
 }
 
 func (x *exchange) readOnly() bool { return x.op != nil && x.op.ReadOnly() }

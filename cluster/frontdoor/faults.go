@@ -125,6 +125,9 @@ func (d *Door) serveKMS(x *exchange) (resp response) {
 	if x.outcome.Injected == rules.LostResponse {
 		resp = response{}
 	}
+	if resp.Status == http.StatusOK {
+		d.rules.Succeeded(&x.Request)
+	}
 	x.setOutcome(resp)
 	d.logCall(x)
 	return resp
@@ -145,7 +148,6 @@ func (d *Door) logCall(x *exchange) {
 	if x.logged {
 		return
 	}
-	x.logged = true
 	noNode := x.outcome.Status == 0 || x.outcome.Status >= http.StatusInternalServerError
 	if x.Account == "" && noNode { // the account's list of calls must include these too
 		x.Account = d.likelyAccount(x)
@@ -203,7 +205,10 @@ func (d *Door) injectFault(x *exchange, hit *rules.Hit) response {
 		return x.fail(apiErr)
 	}
 	if hit.Rule.Mode == rules.ModeHang {
-		d.logCall(x) // now, so that a client that times out finds its request in the log
+		// Log the request now, so that a client that times out finds it in the log.
+		release := d.calls.Hold(&x.Request, x.outcome, x.start)
+		defer release()
+		x.logged = true
 		var noTimer <-chan time.Time
 		x.wait(noTimer, hit.Removed) // until the rule is removed or the client disconnects
 	}

@@ -17,7 +17,7 @@ import (
 func Environment(inherited []string, url, region string) []string {
 	env := slices.DeleteFunc(slices.Clone(inherited), func(v string) bool {
 		name, _, _ := strings.Cut(strings.ToUpper(v), "=")
-		if name == "AWS_MAX_ATTEMPTS" || name == "AWS_RETRY_MODE" { // part of the behavior under test
+		if selectsRetries(name) { // part of the behavior under test
 			return false
 		}
 		others := []string{"HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY", "MERIDIAN_ACCESS_CODE"}
@@ -43,4 +43,11 @@ func Environment(inherited []string, url, region string) []string {
 		// A new value gives each test an empty account, and keeps `go test` from using cached results.
 		"MERIDIAN_ACCOUNT_SEED="+rand.Text(),
 	)
+}
+
+// selectsRetries reports whether a variable selects an SDK's retry behavior or timeouts, as AWS_RETRY_MODE and
+// AWS_NEW_RETRIES_2026 do.
+func selectsRetries(name string) bool {
+	namesRetries := strings.Contains(name, "_RETRY") || strings.Contains(name, "_RETRIES")
+	return namesRetries || name == "AWS_MAX_ATTEMPTS" || name == "AWS_DEFAULTS_MODE"
 }

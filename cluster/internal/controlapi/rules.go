@@ -79,5 +79,6 @@ func (s *Server) listCalls(r request, _ none) (list Calls, err error) {
 	}
 	list.Last = s.door.Calls().Last() // first, so that polling with after never misses a call
 	list.Calls, list.Dropped = s.door.Calls().Calls(f)
+	list.Held = s.door.Calls().Held() // last, so that a listed call is missing here only if it was released
 	return list, nil
 }

@@ -42,6 +42,8 @@ type Calls struct {
 	Dropped uint64 `json:"dropped"`
 	// seq of the latest call, whether or not it matches; pass it as after to skip earlier calls
 	Last uint64 `json:"last"`
+	// seq of each call, whether or not it matches, whose client is still waiting in an outage of mode hang
+	Held []uint64 `json:"held,omitempty"`
 }
 
 // Partition blocks replication between two Regions. Clients can still use both.

@@ -152,7 +152,7 @@ func TestInconclusiveBaseline(t *testing.T) {
 func TestCommandGetsOnlyLocalAWSSettings(t *testing.T) {
 	t.Parallel()
 	o := testOptions(t, []string{"env"})
-	o.Env = []string{"KEPT=1", "AWS_RETRY_MODE=adaptive"}
+	o.Env = []string{"KEPT=1", "AWS_RETRY_MODE=adaptive", "AWS_NEW_RETRIES_2026=true", "AWS_DEFAULTS_MODE=mobile"}
 	for name := range strings.FieldsSeq(`AWS_ENDPOINT_URL AWS_ENDPOINT_URL_KMS AWS_ENDPOINT_URL_S3 AWS_IGNORE_CONFIGURED_ENDPOINT_URLS
 		AWS_PROFILE AWS_DEFAULT_PROFILE AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN AWS_CONFIG_FILE
 		AWS_SHARED_CREDENTIALS_FILE AWS_WEB_IDENTITY_TOKEN_FILE AWS_ROLE_ARN AWS_CONTAINER_CREDENTIALS_FULL_URI
@@ -175,6 +175,7 @@ func TestCommandGetsOnlyLocalAWSSettings(t *testing.T) {
 	for name, want := range map[string]string{
 		"AWS_ENDPOINT_URL_KMS": url, "MERIDIAN_ENDPOINT": url, "HTTPS_PROXY": url, "AWS_ACCESS_KEY_ID": "test", "AWS_CONFIG_FILE": os.DevNull,
 		"AWS_SHARED_CREDENTIALS_FILE": os.DevNull, "AWS_EC2_METADATA_DISABLED": "true", "KEPT": "1", "AWS_RETRY_MODE": "adaptive",
+		"AWS_NEW_RETRIES_2026": "true", "AWS_DEFAULTS_MODE": "mobile",
 	} {
 		if env[name] != want {
 			t.Errorf("%s is %q, want %q", name, env[name], want)

@@ -2,7 +2,9 @@ package rules
 
 import (
 	"encoding/json"
+	"maps"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 )
@@ -34,6 +36,7 @@ type Call struct {
 	RequestID    string    `json:"requestId"`
 	InvocationID string    `json:"invocationId"`
 	LatencyMs    float64   `json:"latencyMs"`
+	SDK          string    `json:"sdk,omitempty"` // from the user agent, such as aws-sdk-go-v2 or Boto3
 }
 
 // A Filter selects log entries. The zero value selects all.
@@ -52,6 +55,7 @@ type Log struct {
 	last    uint64 // Seq of the latest entry
 	cleared uint64 // value of last at the latest Clear
 	latest  ring
+	held    map[uint64]bool // by Seq; see Hold
 
 	newer, older generation
 	discarded    lastSeqs // of the discarded generations
@@ -132,13 +136,13 @@ func (r *ring) appendCalls(calls []Call, f Filter) []Call {
 // slot stores an entry. Values that point into a request or response are copied to a buffer that
 // the slot reuses, so a full log allocates nothing and retains no request.
 type slot struct {
-	call Call   // without Account, KeyID, Error and InvocationID
-	text []byte // those four values, concatenated
-	ends [3]int // where the first three end in text
+	call Call   // without Account, KeyID, Error, InvocationID and SDK
+	text []byte // those five values, concatenated
+	ends [4]int // where the first four end in text
 }
 
 // setText copies the entry's variable-length fields into the slot's buffer, and notes where each ends.
-func (s *slot) setText(account string, key []byte, errorCode, invocationID string) {
+func (s *slot) setText(account string, key []byte, errorCode, invocationID, sdk string) {
 	s.text = appendBounded(s.text[:0], account)
 	s.ends[0] = len(s.text)
 	s.text = appendBounded(s.text, key)
@@ -146,6 +150,8 @@ func (s *slot) setText(account string, key []byte, errorCode, invocationID strin
 	s.text = appendBounded(s.text, errorCode)
 	s.ends[2] = len(s.text)
 	s.text = appendBounded(s.text, invocationID)
+	s.ends[3] = len(s.text)
+	s.text = appendBounded(s.text, sdk)
 }
 
 func (s *slot) account() []byte { return s.text[:s.ends[0]] }
@@ -162,7 +168,8 @@ func (s *slot) entry() Call {
 	c.Account = text[:s.ends[0]]
 	c.KeyID = text[s.ends[0]:s.ends[1]]
 	c.Error = text[s.ends[1]:s.ends[2]]
-	c.InvocationID = text[s.ends[2]:]
+	c.InvocationID = text[s.ends[2]:s.ends[3]]
+	c.SDK = text[s.ends[3]:]
 	return c
 }
 
@@ -170,7 +177,27 @@ func (s *slot) entry() Call {
 //
 // The logged key is the first of these that exists: the request's KeyId or AliasName, the response's
 // KeyId, and the key that a CreateKey returned or that a rejected ciphertext belongs to.
-func (l *Log) Append(req *Request, resp Response, start time.Time) {
+func (l *Log) Append(req *Request, resp Response, start time.Time) { l.append(req, resp, start, false) }
+
+// Hold logs a request that will get no response, while its client is still waiting. [Log.Held] lists the entry
+// until release is called.
+func (l *Log) Hold(req *Request, resp Response, start time.Time) (release func()) {
+	seq := l.append(req, resp, start, true)
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.held, seq)
+	}
+}
+
+// Held returns the Seq of each entry whose client is still waiting, in ascending order.
+func (l *Log) Held() []uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Sorted(maps.Keys(l.held))
+}
+
+func (l *Log) append(req *Request, resp Response, start time.Time, held bool) (seq uint64) {
 	key := req.Fields.KeyID
 	if key == nil {
 		key = req.Fields.AliasName
@@ -197,6 +224,7 @@ func (l *Log) Append(req *Request, resp Response, start time.Time) {
 		RequestID:  req.RequestID,
 		LatencyMs:  float64(time.Since(start).Microseconds()) / 1000,
 	}
+	sdk := req.sdk()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	entry, full := l.latest.next(LogSize)
@@ -208,7 +236,14 @@ func (l *Log) Append(req *Request, resp Response, start time.Time) {
 	l.last++
 	call.Seq = l.last
 	entry.call = call
-	entry.setText(req.Account, key, code, req.InvocationID)
+	entry.setText(req.Account, key, code, req.invocation(), sdk)
+	if held {
+		if l.held == nil {
+			l.held = map[uint64]bool{}
+		}
+		l.held[call.Seq] = true
+	}
+	return call.Seq
 }
 
 // impliedKey returns the ID of the key that a request without a KeyId created or failed to use, or "".

@@ -8,6 +8,7 @@
 //	file.go       the file of rules at start
 //	set.go        matching and hit counts
 //	attempts.go   tells first attempts from retries
+//	fair.go       keeps faults within an SDK's retry quota
 //	keys.go       finds the keys that a request names
 //	log.go        the bounded request log
 //	intercept.go  the hook for observers in the gateway's process
@@ -58,8 +59,9 @@ const (
 // Values of Rule.Attempts.
 const (
 	AttemptsOne   = "one"   // each attempt matches and counts separately
-	AttemptsAll   = "all"   // a hit also applies to every retry with the same SDK invocation ID
+	AttemptsAll   = "all"   // a hit also applies to the SDK's retries; see allAttempts
 	AttemptsFirst = "first" // retries never match; see firstAttempts
+	AttemptsFair  = "fair"  // like AttemptsFirst, and pauses before an SDK's retry quota runs out; see fairHits
 )
 
 // maxText is the length limit of each text field of a rule, in bytes.
@@ -150,6 +152,9 @@ func (r *Rule) Validate() error {
 	return cmp.Or(r.validateMatch(), r.validateCaller(), r.validateEffect(), err)
 }
 
+// SparesRetries reports whether the rule hits only first attempts.
+func (r *Rule) SparesRetries() bool { return r.Attempts == AttemptsFirst || r.Attempts == AttemptsFair }
+
 // lifetime returns the duration in For, or 0 if the rule does not expire.
 func (r *Rule) lifetime() (time.Duration, error) {
 	if r.For == "" {
@@ -185,8 +190,8 @@ func (r *Rule) validateMatch() error {
 		return errors.New("skip and count must not be negative")
 	case !(r.Probability >= 0 && r.Probability <= 1): // also rejects NaN; 0 means that it is not set
 		return fmt.Errorf("probability must be above 0 and at most 1, not %v", r.Probability)
-	case !slices.Contains([]string{"", AttemptsFirst, AttemptsOne, AttemptsAll}, r.Attempts):
-		return fmt.Errorf("attempts must be first, one or all, not %.20q", r.Attempts)
+	case !slices.Contains([]string{"", AttemptsFirst, AttemptsOne, AttemptsAll, AttemptsFair}, r.Attempts):
+		return fmt.Errorf("attempts must be one, all, first or fair, not %.20q", r.Attempts)
 	}
 	return nil
 }
@@ -249,7 +254,7 @@ func (r Rule) String() string {
 	add(r.Skip > 0, ", skip %d", r.Skip)
 	add(r.Count > 0, ", count %d", r.Count)
 	add(r.Probability > 0 && r.Probability < 1, ", probability %v", r.Probability)
-	add(r.Attempts == AttemptsAll || r.Attempts == AttemptsFirst, ", %s attempts", r.Attempts)
+	add(r.Attempts == AttemptsAll || r.SparesRetries(), ", %s attempts", r.Attempts)
 	add(r.For != "", ", for %s", r.For)
 	add(r.Expired, ", %s", "expired")
 	return b.String()

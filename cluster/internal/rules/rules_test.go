@@ -63,7 +63,7 @@ func TestInvalidRules(t *testing.T) {
 		`{"effect":"error","count":-1}`:                                                         "negative",
 		`{"effect":"error","probability":0}`:                                                    "probability",
 		`{"effect":"error","probability":1.5}`:                                                  "probability",
-		`{"effect":"error","attempts":"two"}`:                                                   "one or all",
+		`{"effect":"error","attempts":"two"}`:                                                   "first or fair",
 		`{"effect":"error","error":"Oops"}`:                                                     "unknown error",
 		`{"effect":"throttle","latency":"1s"}`:                                                  "does not apply",
 		`{"effect":"latency"}`:                                                                  "needs a latency",

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,10 +18,6 @@ import (
 // MaxRules is the maximum number of rules in a Set.
 const MaxRules = 1000
 
-// maxInvocations is the number of recently affected requests whose SDK retries a rule with
-// AttemptsAll can recognize.
-const maxInvocations = 1024
-
 // A Request is one attempt of a KMS request.
 type Request struct {
 	Operation    string
@@ -31,7 +26,7 @@ type Request struct {
 	Caller       string // the caller's ARN; set only if known and [Set.NeedsAccount]
 	AccessKey    string // unverified
 	RequestID    string
-	InvocationID string // shared by an SDK's retries; may be empty
+	InvocationID string // shared by an SDK's retries, which Regions deduplicate by it; may be empty
 	Retry        bool   // the SDK has marked the attempt as a retry
 	Body         []byte
 	Fields       Fields // of Body
@@ -48,6 +43,12 @@ type Request struct {
 	// Waiting, if an Interceptor sets it before next, is called when a rule starts to delay or hold
 	// the request. The function that it returns is called when the wait ends.
 	Waiting func() (resume func())
+
+	// ReadHeaders also sets these.
+	phpInvocationID string // unlike with InvocationID, Regions do not deduplicate requests by it
+	userAgent       string
+	numbered        bool // the SDK numbers its attempts
+	countsFromZero  bool // this attempt has the number 0
 }
 
 // A Set holds the active rules, oldest first. It is safe for concurrent use. The zero value is an
@@ -65,22 +66,25 @@ type Set struct {
 	active  []*activeRule
 	lastID  int
 	initial []Rule // see Start
+
+	zeroBased zeroBasedCalls
+	fair      fairHits
 }
 
 // activeRule is a rule with its matching state, which Set.mu guards.
 type activeRule struct {
 	Rule
-	set         *Set
-	key         keyRef
-	latency     lagprofile.Dist
-	random      *rand.Rand
-	skipped     int
-	invocations []string      // of recent hits, oldest first; only for AttemptsAll
-	first       firstAttempts // only for AttemptsFirst
-	ended       chan struct{} // closed when the rule expires or is removed
-	expires     time.Time     // zero if the rule does not expire
-	expiry      *time.Timer   // nil if the rule does not expire
-	while       func() bool   // see Set.AddWhile; may be nil
+	set     *Set
+	key     keyRef
+	latency lagprofile.Dist
+	random  *rand.Rand
+	skipped int
+	all     allAttempts   // only for AttemptsAll
+	first   firstAttempts // only for AttemptsFirst and AttemptsFair
+	ended   chan struct{} // closed when the rule expires or is removed
+	expires time.Time     // zero if the rule does not expire
+	expiry  *time.Timer   // nil if the rule does not expire
+	while   func() bool   // see Set.AddWhile; may be nil
 }
 
 // Add validates and activates a rule. It returns the rule with its new ID.
@@ -133,6 +137,9 @@ func (s *Set) addLocked(r Rule, while func() bool) Rule {
 			a.Expired = true
 			a.end()
 		})
+	}
+	if !slices.ContainsFunc(s.active, func(a *activeRule) bool { return a.Attempts == AttemptsFair }) {
+		s.fair.region = "" // of rules that are gone
 	}
 	a.report(true) // tells s.Changed of the addition
 	s.active = append(s.active, a)
@@ -282,11 +289,12 @@ func (s *Set) decide(req *Request, d *Decision) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.removeLocked(func(a *activeRule) bool { return a.matchesTarget(req) && a.obsolete() })
+	s.zeroBased.markRetry(req)
 	for _, a := range s.active {
 		switch {
 		case a.Effect != Latency && d.Fault != nil, !a.matches(req, keys):
 		case a.Effect == StaleRead:
-			if !a.exhausted() || slices.Contains(a.invocations, req.InvocationID) {
+			if !a.exhausted() || a.all.find(req) != nil {
 				d.Stale = append(d.Stale, a.hit())
 			}
 		case !a.fire(req):
@@ -334,26 +342,39 @@ func (a *activeRule) end() {
 
 // fire reports whether the rule hits a matching request, and updates the rule's counters.
 func (a *activeRule) fire(req *Request) bool {
-	spared := a.Attempts == AttemptsFirst && !a.first.observe(req)
-	switch {
-	case spared:
+	if a.spares(req) {
 		return false
-	case slices.Contains(a.invocations, req.InvocationID):
+	}
+	if a.all.retried(req) {
 		return true
-	case a.skipped < a.Skip:
+	}
+	if a.skipped < a.Skip {
 		a.skipped++
 		return false
-	case a.exhausted(), a.Probability > 0 && a.random.Float64() >= float64(a.Probability):
+	}
+	if a.exhausted() || (a.Probability > 0 && a.random.Float64() >= float64(a.Probability)) {
 		return false
 	}
 	a.Hits++
-	if a.Attempts == AttemptsFirst {
+	switch a.Attempts {
+	case AttemptsAll:
+		a.all.remember(req)
+	case AttemptsFirst:
 		a.first.remember(req)
-	}
-	if id := req.InvocationID; a.Attempts == AttemptsAll && id != "" && len(id) <= maxLogged {
-		a.invocations = append(a.invocations[max(0, len(a.invocations)+1-maxInvocations):], strings.Clone(id))
+	case AttemptsFair:
+		a.first.remember(req)
+		a.set.fair.remember(req)
 	}
 	return true
+}
+
+// spares reports whether the rule's Attempts rule out a hit of req.
+func (a *activeRule) spares(req *Request) bool {
+	if !a.SparesRetries() {
+		return false
+	}
+	isFirst := a.first.observe(req)
+	return !isFirst || (a.Attempts == AttemptsFair && !a.set.fair.allow(&a.Rule, req))
 }
 
 func (a *activeRule) matches(req *Request, keys func() []keyRef) bool {

@@ -71,11 +71,11 @@ func TestSetLimits(t *testing.T) {
 		t.Errorf("got %v, want the error of Check", err)
 	}
 
-	// The rule does not retain an invocation ID of any size that a client sends.
+	// The rule keeps only a hash of an invocation ID, so one of any size works.
 	s = newSet(t, Rule{Effect: Throttle, Count: 1, Attempts: AttemptsAll})
 	req := &Request{InvocationID: strings.Repeat("i", maxLogged+1)}
-	if s.Decide(req).Fault == nil || s.Decide(req).Fault != nil {
-		t.Error("a long invocation ID was remembered")
+	if hits(s, req, req) != "xx" {
+		t.Error("the retry of a call with a long invocation ID was not hit")
 	}
 }
 

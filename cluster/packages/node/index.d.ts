@@ -38,7 +38,7 @@ export interface RuleOptions {
   error?: string;
   message?: string;
   /** With "all", a hit also applies to the SDK's retries of the request. */
-  attempts?: "one" | "all" | "first";
+  attempts?: "one" | "all" | "first" | "fair";
   /** For "latency": a duration or a distribution. */
   latency?: Duration;
   /** For "stale-read": the operation whose latest change is not visible yet. */

@@ -62,7 +62,7 @@ class Controls:
         seed: int | None = None,
         error: str | None = None,
         message: str | None = None,
-        attempts: Literal["one", "all", "first"] | None = None,
+        attempts: Literal["one", "all", "first", "fair"] | None = None,
         latency: Duration | None = None,
         after: str | None = None,
         mode: OutageMode | None = None,
